@@ -107,8 +107,9 @@ func (n *Node) PromiseOwned(chain placement.ChainID, token placement.Token, limi
 // what the service needs, and then a leader. Only many chains on a slow machine take longer.
 const yieldTimeout = 20 * time.Second
 
-// YieldOwned gives back what this node owns, before it stops. Run does this, too, but a service
-// may need more of this process than the node. Only the first call has an effect.
+// YieldOwned gives back what this node owns, and waits a moment so that callers learn of it. After
+// that, the service can close its port. Run does this before it stops; call it earlier if the
+// service needs the node to finish its last requests. Only the first call has an effect.
 func (n *Node) YieldOwned(ctx context.Context) {
 	if n.owners == nil || !n.yielded.CompareAndSwap(false, true) {
 		return

@@ -149,25 +149,33 @@ func TestOwnerKilledUnderLoad(t *testing.T) {
 }
 
 // When nodes are stopped in order and started again, no request may fail, and none may take long.
+// A distant caller always has requests on their way to an owner that has just handed over.
 func TestRollingRestartUnderLoad(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := startLive(t)
-		stop := l.load(http.MethodPost, "text")
-		for _, i := range l.Nodes() {
-			l.Advance(2 * time.Second)
-			l.Stop(i)
-			if err := l.servers[i].Shutdown(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			l.listen(i)
-			l.Restart(i)
-			l.WaitLeader()
-		}
+	for name, distance := range map[string]time.Duration{"near": 0, "distant": 50 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { rollingRestart(t, distance) }) })
+	}
+}
+
+func rollingRestart(t *testing.T, distance time.Duration) {
+	l := startLive(t)
+	for _, i := range l.Nodes() {
+		l.net.Delay("caller", fmt.Sprint("s", i), distance)
+	}
+	stop := l.load(http.MethodPost, "text")
+	for _, i := range l.Nodes() {
 		l.Advance(2 * time.Second)
-		count, longest := stop()
-		t.Logf("%d requests; the longest took %v", count, longest)
-		if longest > time.Second {
-			t.Errorf("a request took %v", longest)
+		l.Stop(i)
+		if err := l.servers[i].Shutdown(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	})
+		l.listen(i)
+		l.Restart(i)
+		l.WaitLeader()
+	}
+	l.Advance(2 * time.Second)
+	count, longest := stop()
+	t.Logf("%d requests; the longest took %v", count, longest)
+	if longest > time.Second {
+		t.Errorf("a request took %v", longest)
+	}
 }

@@ -46,6 +46,10 @@ const (
 	// releaseTimeout is how long a stopping node tries to reach a leader after the service has
 	// yielded. An election usually takes less.
 	releaseTimeout = 2 * time.Second
+	// linger is how long a stopping node stays after it has given everything back. Requests are
+	// still on their way to its service. Their callers can repeat them after a refusal, but not
+	// after a closed connection. A leader also uses the time to choose the remaining owners.
+	linger = 500 * time.Millisecond
 )
 
 // Keeper keeps the lease of one process, and runs the service for what it owns.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -29,8 +30,8 @@ func (k *Keeper) endAll() {
 
 // Stop gives everything back while Run still runs. The leader is asked to choose the next owners
 // first, so that they start with the release. Then the service has stopTimeout to yield. Stop
-// returns once the leader knows and has chosen other owners, or when ctx ends. If no leader
-// answers, it waits only for the service, and then releaseTimeout.
+// returns once the leader knows and callers have had time to learn it, or when ctx ends. If no
+// leader answers, it waits only for the service, and then releaseTimeout.
 func (k *Keeper) Stop(ctx context.Context) {
 	if !needsOwners(k.cfg.View()) {
 		return
@@ -59,11 +60,7 @@ func (k *Keeper) Stop(ctx context.Context) {
 		k.cfg.Logger.Warn("the owned chains were not given back: they get another owner when the lease has expired, or this node starts again")
 		return
 	}
-	// If this node leads, it should still choose the next owners: another leader must first be
-	// asked to renew the leases of their processes.
-	choosing, cancel := context.WithTimeout(ctx, chooseTimeout)
-	defer cancel()
-	k.await(choosing, func(view *fsm.View) bool { return view.OwnedOn("").Len() == 0 })
+	wait.Sleep(ctx, linger)
 }
 
 // awaitRelease waits until the state, at index or later, shows that this process owns nothing. Once

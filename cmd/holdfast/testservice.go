@@ -14,7 +14,7 @@ import (
 )
 
 // testService is the flag with which bench owners gives a node a service that owns chains. It
-// answers GET /CHAIN with its token, if it owns the chain.
+// answers a request for /CHAIN with its token, if it owns the chain.
 const testService = "test-service"
 
 // ownUntilAsked is the service: it has nothing to do.

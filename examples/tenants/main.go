@@ -23,10 +23,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/route"
 )
 
-// learnDelay is how long a node that stops still takes requests from nodes that have not learned yet
-// who the new owners are.
-const learnDelay = 200 * time.Millisecond
-
 // options are the flags.
 type options struct {
 	data  string
@@ -142,7 +138,6 @@ func (s *service) listen(ctx context.Context, address string, ended chan error) 
 	// First, other nodes become the owners. Until the last request is answered, this one passes
 	// requests on to them.
 	s.node.Node().YieldOwned(context.Background())
-	time.Sleep(learnDelay)
 	closing, cancel := context.WithTimeout(context.Background(), stopMax)
 	defer cancel()
 	if err := server.Shutdown(closing); err != nil {

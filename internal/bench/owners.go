@@ -187,7 +187,7 @@ func (o *owners) change(ctx context.Context, c cause, chain int) (gap time.Durat
 	if err != nil {
 		return 0, all, err
 	}
-	first, err := o.ask(ctx, id)
+	first, err := o.ask(ctx, http.MethodGet, id)
 	if err != nil {
 		return 0, all, err
 	}
@@ -196,7 +196,7 @@ func (o *owners) change(ctx context.Context, c cause, chain int) (gap time.Durat
 	began := last
 	go func() { struck <- c.strike(ctx, owner) }()
 	for time.Since(began) < gap+time.Second || token == first {
-		if token, err = o.ask(ctx, id); err != nil {
+		if token, err = o.ask(ctx, http.MethodGet, id); err != nil {
 			return 0, all, err
 		}
 		now := time.Now()
@@ -214,8 +214,8 @@ func (o *owners) change(ctx context.Context, c cause, chain int) (gap time.Durat
 
 // ask sends a request to the owner of a chain, and returns its answer: the token, which is another
 // one for each owner.
-func (o *owners) ask(ctx context.Context, chain string) (token string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://service/"+chain, http.NoBody)
+func (o *owners) ask(ctx context.Context, method, chain string) (token string, err error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://service/"+chain, http.NoBody)
 	if err != nil {
 		return "", err
 	}
@@ -231,7 +231,8 @@ func (o *owners) ask(ctx context.Context, chain string) (token string, err error
 	return string(text), err
 }
 
-// rollingRestart restarts all nodes, one after the other, while clients send requests.
+// rollingRestart restarts all nodes, one after the other, while clients send requests. They use
+// POST, because package route would hide a broken connection by repeating a GET.
 func (o *owners) rollingRestart(ctx context.Context, cfg OwnersConfig, report *Report) error {
 	if cfg.Nodes > FailoverNodesMax {
 		return nil
@@ -242,7 +243,7 @@ func (o *owners) rollingRestart(ctx context.Context, cfg OwnersConfig, report *R
 	for i := range 8 {
 		clients.Go(func() {
 			for n := i; asking.Err() == nil; n++ {
-				_, err := o.ask(ctx, string(chainName(n%cfg.Chains)))
+				_, err := o.ask(ctx, http.MethodPost, string(chainName(n%cfg.Chains)))
 				if sent.Add(1); err != nil {
 					cfg.progress("a request failed: %v", err)
 					failed.Add(1)
@@ -265,7 +266,7 @@ func (o *owners) rollingRestart(ctx context.Context, cfg OwnersConfig, report *R
 	stop()
 	clients.Wait()
 	report.add(
-		Figure{Key: "restart_requests", What: "requests during a rolling restart", Value: float64(sent.Load())},
+		Figure{Key: "restart_requests", What: "POST requests during a rolling restart", Value: float64(sent.Load())},
 		Figure{Key: "restart_failed", What: "of these, failed", Value: float64(failed.Load()), Goal: AtMost, Limit: 0.5},
 	)
 	return nil

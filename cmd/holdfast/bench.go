@@ -47,13 +47,15 @@ takes until all chains of that process have another owner. Then it restarts all 
 other, and counts the requests that fail.
 
 Before that, it measures what owners cost while nothing happens: each node renews a lease about once
-a second. With --runs 0 it measures only this, also for large clusters.`,
-		Example: "  holdfast bench owners --runs 5\n  holdfast bench owners --chains 100000 --runs 3\n  holdfast bench owners --nodes 30 --runs 0",
+a second. With --runs 0 it measures only this. For more nodes than this machine can run, add
+--callers: each renews a lease as a node does.`,
+		Example: "  holdfast bench owners --runs 5\n  holdfast bench owners --chains 100000 --runs 3\n  holdfast bench owners --nodes 30 --runs 0\n  holdfast bench owners --callers 1000 --runs 0",
 	}
 	f := cmd.Flags()
 	f.IntVar(&cfg.Runs, "runs", cfg.Runs, "`NUMBER` of changes of owner of each kind; 0: measure only what owners cost")
 	f.IntVar(&cfg.Nodes, "nodes", cfg.Nodes, "`NUMBER` of nodes, each a process")
 	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of owned chains")
+	f.IntVar(&cfg.Callers, "callers", 0, "`NUMBER` of synthetic callers that renew leases, besides the nodes")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Owners)
 }
 

@@ -51,6 +51,8 @@ func TestBenchRefuses(t *testing.T) {
 		"failover --load -1s":       "--load: -1s is not within",
 		"failover -o xml":           "--output: \"xml\" is neither table nor json",
 
+		"owners --callers -1": "--callers: -1 is not within 0..",
+
 		"place --chains 0":            "--chains: 0 is not within 1..",
 		"repair --copies 3 --nodes 3": "--copies: 3 is not within 1..2",
 		"place --size x":              "--size:",

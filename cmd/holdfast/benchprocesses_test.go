@@ -22,8 +22,9 @@ func TestBenchProcesses(t *testing.T) {
 		{"failover --runs 1 --profile local", "kill_min_seconds kill_median_seconds kill_p90_seconds kill_max_seconds kill_max_seconds_ratio stop_max_seconds first_decision_max_seconds"},
 		{"failover --runs 1 --write-delay 5ms", "kill_max_seconds stop_max_seconds"},
 		{"failover --load 1s", "load_seconds writes"},
-		{"owners --runs 0 --nodes 3 --chains 3", "cpu_idle cpu_owning leader_cpu_owning calls_idle calls_owning renewals"},
-		{"repair --chains 20 --copies 2 --nodes 3 --size 1KiB", "healthy_seconds uploads_per_second resident_bytes lost_copies repair_copies_per_second"},
+		{"owners --runs 0 --nodes 3 --chains 3 --callers 50", "callers_renewals callers_leader_cpu cpu_idle cpu_owning leader_cpu_owning calls_idle calls_owning renewals"},
+		{"repair --chains 20 --copies 2 --nodes 3 --size 1KiB", "healthy_seconds uploads_per_second resident_bytes lost_copies repair_copies_per_second repair_copies_per_second_ratio"},
+		{"repair --chains 6 --copies 2 --nodes 3 --size 1MiB", "repair_bytes_per_second_ratio stream_bytes_per_second local_bytes_per_second"},
 	} {
 		r := execute(t, os.Environ(), "", append(strings.Fields("bench "+c.args), "--dir", t.TempDir(), "-o", "json")...)
 		var flat map[string]float64
@@ -33,6 +34,9 @@ func TestBenchProcesses(t *testing.T) {
 		keys := strings.Fields(c.keys)
 		if _, err := exec.LookPath("etcd"); err == nil && strings.HasPrefix(c.args, "write") {
 			keys = append(keys, "writes_per_second_ratio") // compared with etcd
+		}
+		if with, ok := flat["callers_renewals"]; ok && with <= 2*flat["renewals"] {
+			t.Errorf("bench %s: the leader has not renewed the leases of the callers: %s", c.args, r.out)
 		}
 		for _, key := range keys {
 			if flat[key] <= 0 {

@@ -44,30 +44,36 @@ func (b *bulk) measure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	b.disk = append(b.disk, written.Seconds())
+	return b.measureStream(ctx)
+}
+
+// measureStream does one round of the stream alone.
+func (b *bulk) measureStream(ctx context.Context) error {
 	sent, err := timed(func() error { return streamFile(ctx, b.path, b.sha) })
 	if err != nil {
 		return fmt.Errorf("one TCP stream: %w", err)
 	}
-	b.disk, b.stream = append(b.disk, written.Seconds()), append(b.stream, sent.Seconds())
+	b.stream = append(b.stream, sent.Seconds())
 	return nil
 }
 
-// limit returns a figure in bytes per second with its goal: a share of the slower baseline.
-func (b *bulk) limit(f Figure) Figure {
-	seconds := median(b.stream)
-	f.Goal, f.Reach, f.Against = AtLeast, bulkReach, "of one stream"
-	if disk := median(b.disk); disk > seconds {
-		seconds, f.Against = disk, "of the disk"
+// limit returns a figure in bytes per second with its goal: a share of the stream or the disk,
+// whichever is slower.
+func (b *bulk) limit(f, disk Figure) Figure {
+	f.Goal, f.Reach, f.Limit, f.Against = AtLeast, bulkReach, b.streamRate().Value, "of one stream"
+	if disk.Value < f.Limit {
+		f.Limit, f.Against = disk.Value, "of the disk"
 	}
-	f.Limit = float64(b.size) / seconds
 	return f
 }
 
-func (b *bulk) report(r *Report) {
-	r.add(
-		Figure{Key: "stream_bytes_per_second", What: "one TCP stream into SHA-256", Value: float64(b.size) / median(b.stream), Unit: BytesRate},
-		Figure{Key: "disk_bytes_per_second", What: "written to a file and synced", Value: float64(b.size) / median(b.disk), Unit: BytesRate},
-	)
+func (b *bulk) streamRate() Figure {
+	return Figure{Key: "stream_bytes_per_second", What: "one TCP stream into SHA-256", Value: float64(b.size) / median(b.stream), Unit: BytesRate}
+}
+
+func (b *bulk) diskRate() Figure {
+	return Figure{Key: "disk_bytes_per_second", What: "written to a file and synced", Value: float64(b.size) / median(b.disk), Unit: BytesRate}
 }
 
 // writeFile writes a file of pseudorandom bytes in the simplest way, also to sum, and syncs it.

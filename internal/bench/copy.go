@@ -78,10 +78,10 @@ func Copy(ctx context.Context, cfg Config) (_ *Report, err error) {
 	r, rate := new(Report), func(seconds float64) float64 { return float64(cfg.Size) / seconds }
 	r.add(
 		Figure{Key: "content_bytes", What: "content", Value: float64(cfg.Size), Unit: Bytes},
-		raw.limit(Figure{Key: "copy_bytes_per_second", What: "pulled, hashed and synced", Value: rate(median(pulled)), Unit: BytesRate}),
-		raw.limit(Figure{Key: "repair_bytes_per_second", What: "a whole repair: decided, pulled, reported", Value: rate(repaired.Seconds()), Unit: BytesRate}),
+		raw.limit(Figure{Key: "copy_bytes_per_second", What: "pulled, hashed and synced", Value: rate(median(pulled)), Unit: BytesRate}, raw.diskRate()),
+		raw.limit(Figure{Key: "repair_bytes_per_second", What: "a whole repair: decided, pulled, reported", Value: rate(repaired.Seconds()), Unit: BytesRate}, raw.diskRate()),
+		raw.streamRate(), raw.diskRate(),
 	)
-	raw.report(r)
 	return r, nil
 }
 

@@ -27,15 +27,17 @@ const (
 type OwnersConfig struct {
 	Setup
 
-	Runs   int // changes of owner of each kind; 0 = measure only the cost of renewals
-	Nodes  int // number of processes
-	Chains int // number of owned chains
+	Runs    int // changes of owner of each kind; 0 = measure only the cost of renewals
+	Nodes   int // number of processes
+	Chains  int // number of owned chains
+	Callers int // synthetic ones that renew leases, in addition to the nodes
 }
 
 // Limits of an OwnersConfig.
 const (
-	OwnersNodesMax  = 100
-	OwnersChainsMax = 1_000_000
+	OwnersNodesMax   = 100
+	OwnersChainsMax  = 1_000_000
+	OwnersCallersMax = 10_000
 )
 
 // DefaultOwners returns the sizes to which the limits apply.
@@ -51,6 +53,8 @@ func (c OwnersConfig) Validate() error {
 		return fmt.Errorf("nodes: %d is not within %d..%d", c.Nodes, FailoverNodesMin, OwnersNodesMax)
 	case c.Chains < 1 || c.Chains > OwnersChainsMax:
 		return fmt.Errorf("chains: %d is not within 1..%d", c.Chains, OwnersChainsMax)
+	case c.Callers < 0 || c.Callers > OwnersCallersMax:
+		return fmt.Errorf("callers: %d is not within 0..%d", c.Callers, OwnersCallersMax)
 	}
 	return nil
 }

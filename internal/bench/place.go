@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,73 +72,6 @@ func Place(ctx context.Context, cfg PlaceConfig) (*Report, error) {
 	defer p.close()
 	r := new(Report)
 	return r, p.fill(ctx, cfg, r)
-}
-
-// Repair measures the time from the loss of a node until other nodes have all its copies.
-func Repair(ctx context.Context, cfg PlaceConfig) (*Report, error) {
-	p, err := cfg.start(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer p.close()
-	r := new(Report)
-	if err := p.fill(ctx, cfg, r); err != nil {
-		return nil, err
-	}
-	if _, err := p.all[0].patient.PatchConfig(ctx, map[string]any{"repair_delay": repairDelay.String()}); err != nil {
-		return nil, err
-	}
-	leader, err := p.whole(ctx)
-	if err != nil {
-		return nil, err
-	}
-	victim := p.all[slices.IndexFunc(p.all, func(one *process) bool { return one != leader })]
-	node, err := leader.patient.Node(ctx, victim.name)
-	if err != nil {
-		return nil, err
-	}
-	cfg.progress("killing a node with %d copies", node.Holders.Ready)
-	began := time.Now()
-	victim.running.Kill()
-	if err := p.until(ctx, "the node is seen as dead", func() bool {
-		n, err := leader.calls.Node(ctx, victim.name)
-		return err == nil && n.State == "dead"
-	}); err != nil {
-		return nil, err
-	}
-	if err := p.untilHealthy(ctx, cfg.Chains); err != nil {
-		return nil, err
-	}
-	return r, p.reportRepair(ctx, cfg, r, node.Holders.Ready, time.Since(began)-repairDelay)
-}
-
-// reportRepair adds the figures of a repair. Large contents are compared with what the network
-// and the disk give, small ones with a fixed limit.
-func (p *processes) reportRepair(ctx context.Context, cfg PlaceConfig, r *Report, lost int, took time.Duration) error {
-	copies := float64(lost)
-	back := Figure{Key: "repair_seconds", What: fmt.Sprintf("all back, less the repair_delay of %v", repairDelay), Value: took.Seconds(), Unit: Seconds}
-	rate := Figure{Key: "repair_bytes_per_second", What: "their bytes", Value: copies * float64(cfg.Size) / took.Seconds(), Unit: BytesRate}
-	r.add(
-		Figure{Key: "lost_copies", What: "copies on the lost node", Value: copies},
-		Figure{Key: "repair_copies_per_second", What: "copies made again", Value: copies / took.Seconds(), Unit: PerSecond},
-	)
-	if cfg.Size < bulkBuffer {
-		back.Goal, back.Limit = AtMost, repairLimit.Seconds()*max(copies/10_000, 0.1)
-		r.add(back, rate)
-		return nil
-	}
-	raw, err := newBulk(ctx, p.dir, min(cfg.Size*int64(lost), bulkMax))
-	if err != nil {
-		return err
-	}
-	for range bulkRounds {
-		if err := raw.measure(ctx); err != nil {
-			return err
-		}
-	}
-	r.add(back, raw.limit(rate))
-	raw.report(r)
-	return nil
 }
 
 func (c PlaceConfig) start(ctx context.Context) (*processes, error) {

@@ -46,6 +46,7 @@ type processes struct {
 // process is one agent. It can be restarted.
 type process struct {
 	name    string
+	address string // of its node port
 	http    string // address of its API
 	args    []string
 	log     string
@@ -117,7 +118,7 @@ func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(
 func (p *processes) process(i, base int) *process {
 	name := fmt.Sprintf("n%d", i+1)
 	one := &process{
-		name: name, http: local(base + 2*i + 1), log: filepath.Join(p.dir, name+".log"),
+		name: name, address: local(base + 2*i), http: local(base + 2*i + 1), log: filepath.Join(p.dir, name+".log"),
 		web: &http.Client{Transport: p.web},
 		args: []string{
 			"agent", "--node-id", name, "--data-dir", filepath.Join(p.dir, name), "--cluster", "bench",
@@ -173,6 +174,14 @@ func (p *processes) leaderAmong(ctx context.Context, some []*process) *process {
 		}
 	}
 	return nil
+}
+
+// other returns any agent but this one.
+func (p *processes) other(than *process) *process {
+	if p.all[0] == than {
+		return p.all[1]
+	}
+	return p.all[0]
 }
 
 // writer returns a client that updates the labels of a few chains over a dedicated connection.

@@ -50,7 +50,10 @@ func (o *owners) renewals(ctx context.Context, cfg OwnersConfig, report *Report)
 		Figure{Key: "renewals", What: "leases renewed", Value: owning.renewals, Unit: PerSecond},
 	)
 	report.note("Each node renews one lease for all of its chains, every second, or less often if the nodes need a long heartbeat because the machine is busy. For that it calls the leader, which calls the other voters. A call is two messages: a request and its answer.")
-	return nil
+	if cfg.Callers == 0 {
+		return nil
+	}
+	return o.syntheticRenewals(ctx, cfg.Callers, report)
 }
 
 // cost measures a cluster with one leader.

@@ -99,7 +99,7 @@ func (p *processes) syntheticRenewals(ctx context.Context, count int, report *Re
 		Figure{Key: "callers_leader_cpu", What: "processor time per second, leader", Value: used.leader, Unit: Seconds},
 		Figure{Key: "callers_median_seconds", What: "a renewal takes, median", Value: median(c.seconds), Unit: Seconds},
 		Figure{Key: "callers_max_seconds", What: "a renewal takes, worst", Value: slices.Max(c.seconds), Unit: Seconds},
-		Figure{Key: "callers_failed", What: "renewals that failed", Value: float64(c.failed), Goal: AtMost, Limit: 0.5},
+		Figure{Key: "callers_failed", What: "renewals that failed", Value: float64(c.failed), Goal: AtMost},
 	)
 	report.note("A synthetic caller only renews a lease. A real node also costs the leader its log, probes and gossip.")
 	return nil

@@ -271,7 +271,7 @@ func (o *owners) rollingRestart(ctx context.Context, cfg OwnersConfig, report *R
 	clients.Wait()
 	report.add(
 		Figure{Key: "restart_requests", What: "POST requests during a rolling restart", Value: float64(sent.Load())},
-		Figure{Key: "restart_failed", What: "of these, failed", Value: float64(failed.Load()), Goal: AtMost, Limit: 0.5},
+		Figure{Key: "restart_failed", What: "of these, failed", Value: float64(failed.Load()), Goal: AtMost},
 	)
 	return nil
 }

@@ -39,7 +39,7 @@ type Figure struct {
 	Unit  Unit
 
 	Goal    Goal
-	Limit   float64 // limit or baseline, in the same unit; 0 = none
+	Limit   float64 // limit or baseline, in the same unit; 0 without a Goal = none
 	Reach   float64 // fraction of Limit that is the goal; 0 = 1
 	Against string  // what Limit is; "" = a fixed limit
 }
@@ -139,7 +139,7 @@ func (r *Report) WriteTable(w io.Writer) {
 }
 
 func (f Figure) limit() string {
-	if f.Limit == 0 {
+	if f.Limit == 0 && f.Goal == NoGoal {
 		return "-"
 	}
 	s := f.Unit.format(f.Limit)
@@ -186,6 +186,9 @@ func (u Unit) format(v float64) string {
 	case PerSecond:
 		return scaled(v, 1000, " /s", " k/s", " M/s")
 	case Count:
+		if v >= 1000 {
+			return fmt.Sprintf("%.0f", v)
+		}
 	}
 	return fmt.Sprintf("%.4g", v)
 }
@@ -202,7 +205,7 @@ func precision(seconds float64) time.Duration {
 
 func scaled(v, step float64, units ...string) string {
 	i := 0
-	for ; v >= step && i < len(units)-1; i++ {
+	for ; v >= 999.5 && i < len(units)-1; i++ { // more would be printed as 1e+03
 		v /= step
 	}
 	return fmt.Sprintf("%.3g%s", v, units[i])

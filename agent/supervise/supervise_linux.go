@@ -145,6 +145,9 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 	for {
 		select {
 		case status := <-ended:
+			if late != nil {
+				s.awaitGroup(pid, late)
+			}
 			killRest()
 			return describe(status), nil
 		case _, open := <-s.orders:
@@ -153,10 +156,28 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 				late = time.After(termTimeout)
 				continue
 			}
-			s.orders = nil
+			s.orders, late = nil, nil
 			killGroup(pid, pid)
 		case <-late:
+			late = nil
 			killGroup(pid, pid)
+		}
+	}
+}
+
+// awaitGroup waits until a process group has ended, it is late, or the agent has ended. The shell
+// dies of SIGTERM at once, while the program that it has started may need time.
+func (s *supervisor) awaitGroup(group int, late <-chan time.Time) {
+	for syscall.Kill(-group, 0) == nil {
+		if pid, _ := syscall.Wait4(-1, nil, syscall.WNOHANG, nil); pid > 0 {
+			continue
+		}
+		select {
+		case <-s.orders:
+			return
+		case <-late:
+			return
+		case <-time.After(pollEvery):
 		}
 	}
 }

@@ -120,6 +120,27 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 }
 
+// A program must get time to end after SIGTERM, although the shell that has started it dies at
+// once. It gets no more time if the agent dies meanwhile.
+func TestProgramOutlivesItsShell(t *testing.T) {
+	for _, agentDies := range []bool{false, true} {
+		s := &shop{t, t.TempDir()}
+		ctx, end := context.WithCancel(t.Context())
+		now, endNow := context.WithCancel(t.Context())
+		go func() { s.wait("ready"); end() }()
+		work := "sleep 0.2"
+		if agentDies {
+			work = "sleep 8"
+			go func() { s.wait("saving"); endNow() }()
+		}
+		s.run(ctx, now, `sh -c 'trap "echo 1 >saving; `+work+`; echo 1 >saved; exit" TERM; echo 1 >ready; while :; do sleep 0.01; done'; true`)
+		if _, err := os.Stat(filepath.Join(s.dir, "saved")); (err != nil) != agentDies {
+			t.Errorf("the agent dies: %t; the program's last file: %v", agentDies, err)
+		}
+		endNow()
+	}
+}
+
 // If the supervisor itself is killed, nobody may claim that the program has ended. The next
 // supervisor first kills what is left of it.
 func TestSupervisorDies(t *testing.T) {

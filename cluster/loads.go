@@ -13,6 +13,7 @@ import (
 func (n *Node) newLoads() {
 	n.loads = telemetry.NewLoads(telemetry.LoadsConfig{
 		Monotonic: n.cfg.Elapsed, Logger: n.log,
+		Term:      func() uint64 { return n.consensus.Status().Term },
 		Committed: func(chain placement.ChainID) (placement.Load, bool) { return n.View().Measured(chain) },
 		Send: func(ctx context.Context, loads map[placement.ChainID]int64) (uint64, error) {
 			answer, err := rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodLoad, rpc.LoadRequest{Node: n.cfg.Node, Loads: loads}, n.addLoads)

@@ -29,6 +29,8 @@ const (
 type LoadsConfig struct {
 	// Send sends loads, in thousandths, to the leader and returns its term.
 	Send func(ctx context.Context, loads map[placement.ChainID]int64) (term uint64, err error)
+	// Term returns the newest raft term that this node knows.
+	Term func() uint64
 	// Committed returns the committed load of a chain. The average begins there, so that one
 	// reading of a new owner changes little.
 	Committed func(placement.ChainID) (placement.Load, bool)
@@ -113,6 +115,9 @@ func (l *Loads) length() int {
 
 // send sends what has changed. known is the term of the leader that got everything before.
 func (l *Loads) send(ctx context.Context, known uint64) (term uint64) {
+	if l.cfg.Term() > known {
+		l.resend()
+	}
 	for {
 		part := l.changed()
 		if len(part) == 0 {

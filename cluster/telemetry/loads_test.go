@@ -27,6 +27,11 @@ func TestLoadsAreSent(t *testing.T) {
 				return placement.Load{Value: 7000}, chain == "known"
 			},
 			Monotonic: func() time.Duration { return time.Since(began) }, Logger: hclog.NewNullLogger(),
+			Term: func() uint64 {
+				mu.Lock()
+				defer mu.Unlock()
+				return term
+			},
 			Send: func(_ context.Context, loads map[placement.ChainID]int64) (uint64, error) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -74,7 +79,10 @@ func TestLoadsAreSent(t *testing.T) {
 		report("known", 70)
 		wants("no leader", nil)
 		leader(2, nil)
-		wants("a new leader", map[placement.ChainID]int64{"a": 10_500, "b": 50_000, "c": 1_000, "known": 7_000})
+		all := map[placement.ChainID]int64{"a": 10_500, "b": 50_000, "c": 1_000, "known": 7_000}
+		wants("a new leader", all)
+		leader(3, nil)
+		wants("a new leader, and no load has changed", all)
 
 		for _, load := range []float64{-1, math.NaN(), math.Inf(1), 2e12} {
 			if l.Report("a", load) == nil {

@@ -262,7 +262,7 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	}
 	n.Own = c.Own
 	if a.desk != nil {
-		n.Own, n.OwnProgram = a.desk.Own, true
+		n.Own, n.OwnProgram, n.OwnDown = a.desk.Own, true, a.desk.Down
 	}
 	if n.Own != nil {
 		measured[placement.CapabilityOwner] = "yes"

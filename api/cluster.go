@@ -11,7 +11,8 @@ type ClusterStatus struct {
 	Term         uint64       `json:"term"`
 	Index        uint64       `json:"index"`
 	Revision     uint64       `json:"revision"`
-	ClusterTime  ClusterTime  `json:"cluster_time"`
+	ClusterTime  ClusterTime  `json:"cluster_time"` // of the last log entry
+	LeaderTime   ClusterTime  `json:"leader_time"`  // the same clock now; null: the answering node does not lead
 	Nodes        NodeCounts   `json:"nodes"`
 	Voters       []string     `json:"voters"`
 	Chains       ChainCounts  `json:"chains"`
@@ -94,6 +95,10 @@ type OwnedCounts struct {
 	// LeaseTTL is how long the chains of a lost machine wait until others may own them: the
 	// configured lease_ttl, or longer if writes to the disks are slow.
 	LeaseTTL Duration `json:"lease_ttl"`
+	// Down and Stuck are nodes whose service is not running, or has not stopped working for a chain
+	// that it has lost. Only the leader knows them.
+	Down  []string `json:"down"`
+	Stuck []string `json:"stuck"`
 }
 
 // Freeze prevents new moves, except forced ones.

@@ -153,6 +153,8 @@ type Config struct {
 	// OwnProgram means that Own only tells another program what it owns, which may outlive
 	// this process. Its supervisor uses [datadir.LockProgram].
 	OwnProgram bool
+	// OwnDown reports whether that program is not running. Then other nodes are preferred as owners.
+	OwnDown func() bool
 	// Awake is a monotonic clock that also runs while the machine sleeps. Default: the
 	// machine's, [AwakeClock]. Tests set it wrong.
 	Awake func() time.Duration

@@ -46,7 +46,6 @@ type Node struct {
 	history   *history.Store
 	owners    *lease.Keeper         // nil without a service
 	ended     placement.Incarnation // an earlier process that has ended; set by Run
-	yielded   atomic.Bool           // YieldOwned was called
 	loads     *telemetry.Loads
 	gossip    *gossip.Gossip
 	telemetry *telemetry.Store

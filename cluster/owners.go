@@ -29,7 +29,7 @@ func (n *Node) newOwners() error {
 			_, err := rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodRelease, rpc.ReleaseRequest{Node: n.cfg.Node, Items: items}, n.release)
 			return err
 		},
-		Awake: n.cfg.Awake, Own: n.cfg.Own, Logger: n.log.Named("owners"),
+		Awake: n.cfg.Awake, Own: n.cfg.Own, Down: n.cfg.OwnDown, Logger: n.log.Named("owners"),
 	})
 	return nil
 }
@@ -109,9 +109,9 @@ const yieldTimeout = 20 * time.Second
 
 // YieldOwned gives back what this node owns, and waits a moment so that callers learn of it. After
 // that, the service can close its port. Run does this before it stops; call it earlier if the
-// service needs the node to finish its last requests. Only the first call has an effect.
+// service needs the node to finish its last requests. Further calls wait for the first one.
 func (n *Node) YieldOwned(ctx context.Context) {
-	if n.owners == nil || !n.yielded.CompareAndSwap(false, true) {
+	if n.owners == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)

@@ -29,6 +29,16 @@ func (n *Node) Status() Status {
 	}
 }
 
+// LeaderTime returns the present cluster time, or Never if this node does not lead.
+func (n *Node) LeaderTime() placement.Time { return n.leader.Now() }
+
+// ServiceHealth returns whether the service of a node is not running, and how many of its calls of
+// Own ignore the end of their context. Only the leader knows this.
+func (n *Node) ServiceHealth(node *placement.Node) (down bool, stuck int) {
+	last := n.leader.LastRenewal(node)
+	return last.Down, last.Stuck
+}
+
 // Peer is a server of the raft configuration and the result of the leader's last
 // successful probe.
 type Peer struct {

@@ -1,6 +1,9 @@
 package placement
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Absence is the maintenance of a node: a planned absence, during which its copies stay where
 // they are and are not replaced (docs/SAFETY.md#s26).
@@ -72,6 +75,25 @@ func (v *View) CanStop(node NodeID, voters []NodeID) StopCheck {
 	})
 	v.ChainsOn(node, func(c *Chain, h *Holder) bool {
 		s.checkChain(v, c, h)
+		return true
+	})
+	return s
+}
+
+// CanStopService is [View.CanStop], and then also requires that another node can take over each
+// chain that the node owns. The state machine does not check this, because it must decide as the
+// first builds of its feature level did.
+func (v *View) CanStopService(node NodeID, voters []NodeID) StopCheck {
+	s := v.CanStop(node, voters)
+	if !s.OK() {
+		return s
+	}
+	v.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
+		c := v.Chain(id)
+		takesOver := func(h Holder) bool { return h.Node != node && !v.Node(h.Node).Absent() && v.MayOwn(c, h.Node).OK() }
+		if c != nil && c.Spec.Owned && !slices.ContainsFunc(c.Holders, takesOver) {
+			s.block(id, Refuse(NoOwner, "chain %s would have no owner: no other node with a live copy runs a service", id))
+		}
 		return true
 	})
 	return s

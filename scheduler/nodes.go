@@ -10,10 +10,11 @@ import (
 // nodeIndex is a table of a view's nodes with constant-time lookup, because planning looks
 // up several nodes per chain.
 type nodeIndex struct {
-	ids   []placement.NodeID // sorted
-	nodes []*placement.Node  // in the same order
-	at    map[placement.NodeID]int
-	open  []placement.NodeID // nodes that may get copies, not considering capacity, budgets and requirements
+	ids    []placement.NodeID // sorted
+	nodes  []*placement.Node  // in the same order
+	at     map[placement.NodeID]int
+	open   []placement.NodeID // nodes that may get copies, not considering capacity, budgets and requirements
+	owners []placement.NodeID // those of open that can own chains
 
 	emptyReady bool // some node needs no task for an empty copy
 
@@ -28,6 +29,9 @@ func indexNodes(v *placement.View) *nodeIndex {
 		r.emptyReady = r.emptyReady || n.EmptyReady()
 		if n.Open() {
 			r.open = append(r.open, id)
+			if n.CanOwn() {
+				r.owners = append(r.owners, id)
+			}
 		}
 		return true
 	})

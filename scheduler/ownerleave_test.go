@@ -126,3 +126,19 @@ func TestTargetLosesItsService(t *testing.T) {
 		t.Errorf("the chain still has the moves %+v", c.Moves)
 	}
 }
+
+// A node whose program crashes again and again must get only the chains that no other node can own.
+// Naive: balance sees a node that owns nothing, and interrupts healthy owners after each cooldown.
+func TestServiceIsDown(t *testing.T) {
+	f := newFleet(t, 3)
+	f.down = "n3"
+	f.create(placement.Spec{}, "a", 14, "n1", "n2", "n3")
+	f.create(placement.Spec{}, "only", 1, "n3")
+	f.settle()
+	f.Clock = f.Clock.Add(f.Machine.View().Config.OwnerCooldown)
+	f.settle()
+	f.owns(0, 7, 7, 1)
+	f.down = ""
+	f.settle()
+	f.owns(0, 5, 5, 5)
+}

@@ -49,11 +49,12 @@ type ownerLevels struct {
 // and owners are more even than the copies need.
 const ownerLoadBand = 0.1
 
-// newOwnerLevels returns the levels of a view in which nodes have that weight.
+// newOwnerLevels returns the levels of a view in which nodes have that weight. A node with a
+// negative one does not take part.
 func newOwnerLevels(v *placement.View, now placement.Time, weight func(placement.NodeID) int64) *ownerLevels {
 	l := &ownerLevels{view: v, now: now, load: map[placement.NodeID]float64{}}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		if n.CanOwn() && n.Open() && !n.Leaving() {
+		if n.CanOwn() && n.Open() && !n.Leaving() && weight(id) >= 0 {
 			l.open = append(l.open, id)
 		}
 		return true
@@ -147,12 +148,7 @@ func (l *ownerLevels) helps(node placement.NodeID) bool {
 // done what they can, those of the other chains follow. They change nothing for the measured ones,
 // so the two cannot work against each other.
 func (p *ownerPass) balanceLoad() {
-	weight := func(id placement.NodeID) int64 {
-		if owned, ok := p.owned[id]; ok {
-			return int64(owned)
-		}
-		return int64(ownedOn(p.view, id))
-	}
+	weight := func(id placement.NodeID) int64 { return int64(p.count(p.view.Node(id))) }
 	before := len(p.plan.HandOvers)
 	p.level(newOwnerLevels(p.view, p.Now, weight))
 	if idle := idleWeights(p.view); len(idle) > 0 && len(p.plan.HandOvers) == before {
@@ -205,7 +201,7 @@ func (p *ownerPass) level(l *ownerLevels) {
 				continue
 			}
 			next := l.successor(&x)
-			if next == "" || !p.Renewed(p.view.Node(next)) {
+			if next == "" {
 				continue
 			}
 			p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{x.chain.ID, next, placement.YieldBalance})

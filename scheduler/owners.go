@@ -13,6 +13,9 @@ type OwnerInput struct {
 	// Renewed reports whether the present process of a node renewed its lease recently
 	// enough to become an owner.
 	Renewed func(*placement.Node) bool
+	// Down reports whether the service of a node is not running. Such a node gets only vacant chains
+	// that no other node can own. nil = all run.
+	Down func(*placement.Node) bool
 	// Stopping are processes that are about to end. They hand over what they own.
 	Stopping map[placement.Incarnation]bool
 	// Balance asks for hand-overs from nodes that own more than their share, too, unless the plan
@@ -54,14 +57,18 @@ func Owners(in OwnerInput) OwnerPlan {
 	}
 	view := *in.View
 	view.Now = in.Now
-	p := ownerPass{OwnerInput: in, view: &view, owned: map[placement.NodeID]int{}, grants: map[placement.NodeID]int{}}
+	p := ownerPass{OwnerInput: in, view: &view, owned: ownedByNode{}, down: ownedByNode{}, grants: map[placement.NodeID]int{}}
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		if n.CanOwn() && n.State == placement.NodeAlive && in.Renewed(n) {
+		switch {
+		case !n.CanOwn() || n.State != placement.NodeAlive || !in.Renewed(n):
+		case in.Down != nil && in.Down(n):
+			p.down[id] = ownedOn(&view, id)
+		default:
 			p.owned[id] = ownedOn(&view, id)
 		}
 		return true
 	})
-	if len(p.owned) == 0 {
+	if len(p.owned)+len(p.down) == 0 {
 		return OwnerPlan{}
 	}
 	p.grantVacant()
@@ -86,18 +93,22 @@ type ownerPass struct {
 	OwnerInput
 	view   *placement.View // at the time of the pass
 	plan   OwnerPlan
-	owned  map[placement.NodeID]int // how much the nodes that may become owners own after the plan
+	owned  ownedByNode              // the nodes that may become owners
+	down   ownedByNode              // those that may only as a last resort
 	grants map[placement.NodeID]int // index in plan.Grants
 
 	perWeight float64 // how many chains balanced nodes own per weight
 }
 
-// with returns how much a node would own with c after the plan, or -1 if it cannot become an
-// owner. See ownedOn.
-func (p *ownerPass) with(c *placement.Chain) func(*placement.Node) int {
+// ownedByNode is how much nodes own after the plan. See ownedOn.
+type ownedByNode map[placement.NodeID]int
+
+// with returns how much a node would own with c after the plan, or -1 if it is not among the
+// candidates.
+func (p *ownerPass) with(c *placement.Chain, candidates ownedByNode) func(*placement.Node) int {
 	part := ownedPart(p.view, c)
 	return func(n *placement.Node) int {
-		if count, ok := p.owned[n.ID]; ok {
+		if count, ok := candidates[n.ID]; ok {
 			return count + part
 		}
 		return -1
@@ -117,7 +128,10 @@ func (p *ownerPass) grantVacant() {
 	left := grantsMax
 	p.view.OwnedOn("").Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		c, o := p.view.Chain(id), p.view.Owner(id)
-		n := p.view.NextOwner(c, p.with(c))
+		n, among := p.view.NextOwner(c, p.with(c, p.owned)), p.owned
+		if n == nil {
+			n, among = p.view.NextOwner(c, p.with(c, p.down)), p.down
+		}
 		if n == nil {
 			return true
 		}
@@ -134,7 +148,7 @@ func (p *ownerPass) grantVacant() {
 			p.grants[n.ID], p.plan.Grants = i, append(p.plan.Grants, OwnerGrant{Node: n})
 		}
 		p.plan.Grants[i].Chains = append(p.plan.Grants[i].Chains, id)
-		p.owned[n.ID] += ownedPart(p.View, c)
+		among[n.ID] += ownedPart(p.View, c)
 		return true
 	})
 }
@@ -158,7 +172,7 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 		case cause == placement.YieldBalance && !p.mayBalance(c, o):
 			return true
 		}
-		next := p.view.Successor(c, p.with(c))
+		next := p.view.Successor(c, p.with(c, p.owned))
 		if next == nil || cause == placement.YieldBalance && !p.hasRoom(next) {
 			return true
 		}

@@ -18,6 +18,7 @@ type fleet struct {
 	testing.TB
 	simcluster.Cluster
 	silent map[placement.NodeID]bool // nodes that did not renew their lease lately
+	down   placement.NodeID          // its service is not running
 }
 
 func newFleet(t testing.TB, nodes int) *fleet {
@@ -82,6 +83,7 @@ func (f *fleet) plan() scheduler.OwnerPlan {
 	in := scheduler.OwnerInput{
 		View: &f.Machine.View().View, Now: f.Clock, Balance: true,
 		Renewed: func(n *placement.Node) bool { return !f.silent[n.ID] },
+		Down:    func(n *placement.Node) bool { return n.ID == f.down },
 	}
 	plan := scheduler.Owners(in)
 	if again := scheduler.Owners(in); !reflect.DeepEqual(plan, again) {

@@ -24,6 +24,9 @@ func (p *pass) admit(c *placement.Chain, w targetQuery, node placement.NodeID) p
 	if why, ok := p.mayHold(c, node); !ok {
 		return placement.Refuse(placement.IneligibleTarget, "node %s: %s", node, why)
 	}
+	if w.from == "" && c.Spec.Owned && !p.view.Node(node).CanOwn() && p.serviceTakes(c, w) {
+		return placement.Refuse(placement.IneligibleTarget, "node %s runs no service that can own chain %s, but another node does", node, c.ID)
+	}
 	if v := p.view.MayReplace(c, w.from, node); !v.OK() || w.booked {
 		return v
 	}
@@ -39,6 +42,14 @@ func (p *pass) admit(c *placement.Chain, w targetQuery, node placement.NodeID) p
 		return p.view.RepairBudget(c, node)
 	}
 	return p.view.Budget(w.cause, w.from, node)
+}
+
+// serviceTakes reports whether a node that can own c may get a copy of it, once the budgets allow.
+func (p *pass) serviceTakes(c *placement.Chain, w targetQuery) bool {
+	w.booked = true
+	return slices.ContainsFunc(p.index.nodes.owners, func(id placement.NodeID) bool {
+		return id != w.avoid && !p.ignores(c, id) && p.admit(c, w, id).OK()
+	})
 }
 
 // target returns the node that should get the copy: the scorer's choice or, if it has none,

@@ -120,8 +120,8 @@ func (d *Desk) Ask(ctx context.Context, in *api.OwnershipRequest, since uint64, 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	id, err := uuid.Parse(in.Process)
-	if err != nil {
-		return nil, api.InvalidField("process", "process: %.80q is not a UUID", in.Process)
+	if err != nil || id == uuid.Nil {
+		return nil, api.InvalidField("process", "process: %.80q is not a random UUID", in.Process)
 	}
 	if err := d.admit(id); err != nil {
 		return nil, err

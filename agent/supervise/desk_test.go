@@ -174,6 +174,30 @@ func TestSilentProgram(t *testing.T) {
 	})
 }
 
+// A program must count as running only while it asks. The nil UUID is refused, because the desk
+// could not tell that process from the next one.
+func TestDown(t *testing.T) {
+	inOffice(t, func(t *testing.T, o *office) {
+		down := func(when string, want bool) {
+			t.Helper()
+			if got := o.desk.Down(); got != want {
+				t.Errorf("%s: down is %t", when, got)
+			}
+		}
+		if _, err := o.desk.Ask(t.Context(), &api.OwnershipRequest{Process: "00000000-0000-0000-0000-000000000000"}, 0, 0); !isCode(err, api.Invalid) {
+			t.Errorf("the nil UUID got %v, want %s", err, api.Invalid)
+		}
+		down("before it has asked", true)
+		o.owns(first)
+		down("after it has asked", false)
+		time.Sleep(validMax)
+		down("when it hangs", true)
+		o.owns(first)
+		o.desk.Ended()
+		down("after its end", true)
+	})
+}
+
 // A question with the revision of the last answer waits for a change, but not longer than asked,
 // and never until that answer is no longer valid.
 func TestAskWaits(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 )
 
@@ -13,6 +15,13 @@ func (d *Desk) Started() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.replace(&process{until: d.cfg.Awake() + startTimeout})
+}
+
+// Down reports whether no program asks what it owns: it is starting, has ended, or hangs.
+func (d *Desk) Down() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.asking == nil || d.asking.id == uuid.Nil || d.cfg.Awake() >= d.asking.until
 }
 
 // Ended gives all chains back, because no process of the program is left.

@@ -8,18 +8,23 @@ import (
 
 // reportLoads reports what chains cost on this node. It reports none if any is invalid.
 func (s *Server) reportLoads(loads []api.ChainLoad) error {
-	for _, report := range []bool{false, true} {
-		for i, l := range loads {
-			id, err := placement.ParseChainID(l.Chain)
-			if err != nil {
-				return api.InvalidField("load", "load[%d]: %v", i, err)
-			}
-			if _, ok := placement.LoadOf(l.Value); !ok {
-				return api.InvalidField("load", "load[%d]: value %v is not from 0 to 10^12", i, l.Value)
-			}
-			if report && s.cfg.ReportLoad != nil {
-				_ = s.cfg.ReportLoad(id, l.Value) // it is valid
-			}
+	if err := checkLoads(loads); err != nil || s.cfg.ReportLoad == nil {
+		return err
+	}
+	for _, l := range loads {
+		_ = s.cfg.ReportLoad(placement.ChainID(l.Chain), l.Value) // it is valid
+	}
+	return nil
+}
+
+// checkLoads returns an error for the first invalid load.
+func checkLoads(loads []api.ChainLoad) error {
+	for i, l := range loads {
+		if _, err := placement.ParseChainID(l.Chain); err != nil {
+			return api.InvalidField("load", "load[%d]: %v", i, err)
+		}
+		if _, ok := placement.LoadOf(l.Value); !ok {
+			return api.InvalidField("load", "load[%d]: value %v is not from 0 to 10^12", i, l.Value)
 		}
 	}
 	return nil

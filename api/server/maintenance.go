@@ -18,7 +18,7 @@ func (s *Server) getCanStop(ctx context.Context, in *nodeRead) (*api.CanStop, er
 	if err != nil {
 		return nil, err
 	}
-	check := v.CanStop(n.ID, s.cfg.Leadership.Status().Voters)
+	check := v.CanStopService(n.ID, s.cfg.Leadership.Status().Voters)
 	return &api.CanStop{
 		OK: check.OK(), VotersLeft: check.VotersLeft,
 		Blockers: list(check.Blockers, renderStopBlocker), BlockersTotal: check.Blocked,
@@ -54,6 +54,9 @@ func (s *Server) startMaintenance(ctx context.Context, in *nodeWrite) (*api.Node
 		return nil, err
 	}
 	voters := s.cfg.Leadership.Status().Voters
+	if err := s.checkSuccessors(ctx, nid, voters); err != nil {
+		return nil, err
+	}
 	node, err := s.nodeAct(ctx, nid, body.Reason, &fsm.StartMaintenance{Node: nid, For: length, Voters: voters})
 	var p *api.Problem
 	if errors.As(err, &p) && p.Code == api.CannotStop {
@@ -61,6 +64,22 @@ func (s *Server) startMaintenance(ctx context.Context, in *nodeWrite) (*api.Node
 		p.Blockers = list(check.Blockers, renderStopBlocker)
 	}
 	return node, err
+}
+
+// checkSuccessors refuses a maintenance that would leave chains without an owner. The state machine
+// checks everything else.
+func (s *Server) checkSuccessors(ctx context.Context, node placement.NodeID, voters []placement.NodeID) error {
+	v, err := s.cfg.State.Read(ctx, false)
+	if err != nil || v.Answered(exchangeOf(ctx).request.Key) {
+		return err
+	}
+	check := v.CanStopService(node, voters)
+	if check.OK() || check.Blockers[0].Code != placement.NoOwner {
+		return nil
+	}
+	p := api.NewProblem(api.CannotStop, "%s", check.Verdict(node).Detail)
+	p.Blockers = list(check.Blockers, renderStopBlocker)
+	return p
 }
 
 // endMaintenance does nothing if the node is not in maintenance, so it may be repeated.

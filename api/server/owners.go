@@ -66,11 +66,26 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	return showChain(x, v, c), nil
 }
 
-func countOwned(v *fsm.View) api.OwnedCounts {
+func (s *Server) countOwned(v *fsm.View) api.OwnedCounts {
+	out := api.OwnedCounts{Down: []string{}, Stuck: []string{}}
 	if v.Owners == nil {
-		return api.OwnedCounts{}
+		return out
 	}
-	return api.OwnedCounts{Total: v.Owners.Len(), Vacant: v.OwnedOn("").Len(), LeaseTTL: api.Duration(v.LeaseMax)}
+	out.Total, out.Vacant, out.LeaseTTL = v.Owners.Len(), v.OwnedOn("").Len(), api.Duration(v.LeaseMax)
+	if s.cfg.ServiceHealth == nil || out.Total == 0 { // without owned chains, no lease is renewed
+		return out
+	}
+	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		switch down, stuck := s.cfg.ServiceHealth(n); {
+		case n.State != placement.NodeAlive:
+		case down:
+			out.Down = append(out.Down, string(id))
+		case stuck > 0:
+			out.Stuck = append(out.Stuck, string(id))
+		}
+		return true
+	})
+	return out
 }
 
 // ownedOnly reads the parameters of a list of chains that select by owner: the node that owns them, or

@@ -3,6 +3,7 @@ package server
 import (
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -56,7 +57,7 @@ func TestOwnersAreShown(t *testing.T) {
 	b.settle()
 	token := b.grant("n2", "a1")
 
-	if got, want := into[api.ClusterStatus](t, ask(t, s, "GET", "/v1/status", ""), http.StatusOK).Owned, (api.OwnedCounts{Total: 3, Vacant: 2, LeaseTTL: api.Duration(5 * time.Second)}); got != want {
+	if got, want := into[api.ClusterStatus](t, ask(t, s, "GET", "/v1/status", ""), http.StatusOK).Owned, (api.OwnedCounts{Total: 3, Vacant: 2, LeaseTTL: api.Duration(5 * time.Second), Down: []string{}, Stuck: []string{}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("the status has %+v, want %+v", got, want)
 	}
 	for id, want := range map[string]int{"n1": 0, "n2": 1} {

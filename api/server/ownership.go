@@ -41,10 +41,8 @@ func (s *Server) postOwnership(ctx context.Context, in *ownershipAsk) (*api.Owne
 	if err := x.decode(&body, false); err != nil {
 		return nil, err
 	}
-	for i, l := range body.Load {
-		if l.Value < 0 {
-			return nil, api.InvalidField("load", "load[%d]: the value of chain %.140s is negative", i, l.Chain)
-		}
+	if err := checkLoads(body.Load); err != nil {
+		return nil, err
 	}
 	return s.cfg.Program.Ask(ctx, &body, x.revision, x.wait)
 }

@@ -36,6 +36,7 @@ func TestOwnership(t *testing.T) {
 		t.Errorf("the program asked %+v %+v", a, a.in)
 	}
 	refusedWith(t, ask(t, s, http.MethodPost, "/v1/nodes/n1/ownership", `{"process":"p","load":[{"chain":"c","value":-1}]}`), api.Invalid, "load")
+	refusedWith(t, ask(t, s, http.MethodPost, "/v1/nodes/n1/ownership", `{"process":"p","load":[{"chain":"c","value":2e12}]}`), api.Invalid, "load")
 	w = ask(t, s, http.MethodPost, "/v1/nodes/n2/ownership", question)
 	refusedWith(t, w, api.WrongNode, "")
 	if p := into[api.Problem](t, w, http.StatusMisdirectedRequest); p.Node == nil || p.Node.HTTP != "n2:7401" {

@@ -138,6 +138,10 @@ type Config struct {
 	Content    Content   // nil: this node stores no content
 	Runner     Runner    // nil: no external program makes this node's copies
 	Program    Program   // nil: this node owns nothing, or its service is in this process
+	// LeaderTime returns the present cluster time, or Never if this node does not lead. Optional.
+	LeaderTime func() placement.Time
+	// ServiceHealth returns what the leader knows about the service of a node. Optional.
+	ServiceHealth func(*placement.Node) (down bool, stuck int)
 	// ReportLoad reports what a chain costs on this node. nil: loads are ignored.
 	ReportLoad func(chain placement.ChainID, load float64) error
 	// Heard returns the nodes that gossip reports as alive. nil: unknown.

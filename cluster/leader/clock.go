@@ -67,3 +67,15 @@ func (c *clock) steadyFor() time.Duration {
 	defer c.mu.Unlock()
 	return now.Sub(c.clamped)
 }
+
+// Now returns the cluster time by the leader's clock, or Never if this node does not lead. The time
+// in the state is that of the last log entry, which is old in an idle cluster.
+func (l *Loop) Now() placement.Time {
+	t := l.current.Load()
+	if t == nil {
+		return placement.Never
+	}
+	t.clock.mu.Lock()
+	defer t.clock.mu.Unlock()
+	return t.clock.now // read would hide from the loop that it has stood still
+}

@@ -58,6 +58,14 @@ func (l *Loop) Renew(ctx context.Context, asked lessor.Renewal) (Lease, error) {
 	return Lease{Lineage: view.Lineage, Index: view.Index, TTL: ttl}, nil
 }
 
+// LastRenewal returns what a node said when it last renewed its lease. Only the leader knows it.
+func (l *Loop) LastRenewal(n *placement.Node) lessor.Renewal {
+	if t := l.current.Load(); t != nil {
+		return t.leases.Last(n)
+	}
+	return lessor.Renewal{}
+}
+
 // Supersede stops renewals of a node's earlier process before a newer one is announced. The
 // returned function must be called with whether the outcome is known.
 func (l *Loop) Supersede(node placement.NodeID) (decided func(bool)) {
@@ -127,6 +135,7 @@ func (t *leadership) manageOwners(ctx context.Context, view *fsm.View, now place
 		plan := scheduler.Owners(scheduler.OwnerInput{
 			View: &view.View, Now: now, Balance: balance,
 			Renewed:  func(n *placement.Node) bool { return t.leases.MayGrant(n, now, ttl) },
+			Down:     func(n *placement.Node) bool { return t.leases.Last(n).Down },
 			Stopping: t.leases.Stopping(),
 		})
 		ops, more = t.ownerOps(plan)

@@ -84,7 +84,10 @@ func (k *Keeper) askLeader(ctx context.Context, timeout time.Duration) (rpc.Leas
 }
 
 func (k *Keeper) request() rpc.LeaseRequest {
-	return rpc.LeaseRequest{Node: k.cfg.Node, Incarnation: k.cfg.Incarnation(), Stopping: k.stopping.Load()}
+	return rpc.LeaseRequest{
+		Node: k.cfg.Node, Incarnation: k.cfg.Incarnation(), Stopping: k.stopping.Load(),
+		Down: k.cfg.Down != nil && k.cfg.Down(), Stuck: k.stuck(endTimeout),
+	}
 }
 
 // releaseMax is how many chains are given back in one call: with the longest ids, they fit.

@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Config is what a Keeper needs from its node. All fields are required.
+// Config is what a Keeper needs from its node. All fields but Down are required.
 type Config struct {
 	Node        placement.NodeID
 	View        func() *fsm.View
@@ -29,6 +29,7 @@ type Config struct {
 	// Awake is a clock that also runs while the machine sleeps.
 	Awake  func() time.Duration
 	Own    holder.Own
+	Down   func() bool // reports whether the service is not running; nil = it always runs
 	Logger hclog.Logger
 }
 
@@ -59,7 +60,8 @@ type Keeper struct {
 
 	mu    sync.RWMutex // only Run writes the fields that it guards; it reads them without it
 	calls map[placement.ChainID]*call
-	end   time.Duration // of the lease, by Config.Awake
+	over  map[*call]time.Duration // those of calls whose context has ended, and when
+	end   time.Duration           // of the lease, by Config.Awake
 
 	// The fields below belong to the goroutine of Run.
 	used     map[placement.ChainID]placement.Token // the last token for which Own was called, or that was given back
@@ -75,6 +77,7 @@ type Keeper struct {
 	elected  chan struct{} // size 1: there is a new leader, which does not know this process's lease
 	outbox   outbox
 	stops    chan struct{}
+	stopped  chan struct{} // closed when Stop has returned
 	ended    chan struct{} // closed when Run no longer receives
 }
 
@@ -108,9 +111,9 @@ func New(cfg Config) *Keeper {
 	return &Keeper{
 		cfg: cfg, calls: map[placement.ChainID]*call{},
 		used: map[placement.ChainID]placement.Token{}, waiting: map[placement.ChainID]idle{},
-		yielding: map[*call]bool{},
+		yielding: map[*call]bool{}, over: map[*call]time.Duration{},
 		returned: make(chan *call), renewals: make(chan renewal), counted: make(chan struct{}, 1), elected: make(chan struct{}, 1),
-		outbox: newOutbox(), stops: make(chan struct{}), ended: make(chan struct{}),
+		outbox: newOutbox(), stops: make(chan struct{}), stopped: make(chan struct{}), ended: make(chan struct{}),
 	}
 }
 
@@ -282,7 +285,7 @@ func (k *Keeper) start(o *placement.Owner) {
 // finish ends the context of a call.
 func (k *Keeper) finish(c *call) {
 	k.mu.Lock()
-	c.live = false
+	c.live, k.over[c] = false, k.cfg.Awake()
 	k.mu.Unlock()
 	c.end()
 }
@@ -302,6 +305,7 @@ func (k *Keeper) hasReturned(c *call) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.calls, c.chain)
+	delete(k.over, c)
 }
 
 // checkTimes gives up everything once the lease has ended, the chains whose service takes too long
@@ -351,15 +355,16 @@ func (k *Keeper) giveUp(c *call) int {
 	return 1
 }
 
-// Stuck returns how many calls of Own have not returned although their ownership is over.
-func (k *Keeper) Stuck() int {
+// stuck returns how many calls of Own have not returned, although their context ended at least
+// that long ago.
+func (k *Keeper) stuck(after time.Duration) (calls int) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
-	n := 0
-	for _, c := range k.calls {
-		if !c.live {
-			n++
+	now := k.cfg.Awake()
+	for _, ended := range k.over {
+		if now-ended >= after {
+			calls++
 		}
 	}
-	return n
+	return calls
 }

@@ -215,7 +215,7 @@ func (r *rig) owns(when string, running, live int) {
 	r.mu.Lock()
 	n := len(r.running)
 	r.mu.Unlock()
-	if got := n - r.Stuck(); n != running || got != live {
+	if got := n - r.stuck(0); n != running || got != live {
 		r.t.Errorf("%s: the service runs for %d chains and owns %d, want %d and %d", when, n, got, running, live)
 	}
 }

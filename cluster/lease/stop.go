@@ -31,14 +31,22 @@ func (k *Keeper) endAll() {
 // Stop gives everything back while Run still runs. The leader is asked to choose the next owners
 // first, so that they start with the release. Then the service has stopTimeout to yield. Stop
 // returns once the leader knows and callers have had time to learn it, or when ctx ends. If no
-// leader answers, it waits only for the service, and then releaseTimeout.
+// leader answers, it waits only for the service, and then releaseTimeout. Further calls wait for
+// the first one.
 func (k *Keeper) Stop(ctx context.Context) {
+	// From now on, the leader does not choose this process. If it cannot be asked, the
+	// process gives back what it gets.
+	if k.stopping.Swap(true) {
+		select {
+		case <-k.stopped:
+		case <-ctx.Done():
+		}
+		return
+	}
+	defer close(k.stopped)
 	if !needsOwners(k.cfg.View()) {
 		return
 	}
-	// From now on, the leader does not choose this process. If it cannot be asked, the
-	// process gives back what it gets.
-	k.stopping.Store(true)
 	asking, cancel := context.WithTimeout(ctx, time.Second)
 	answer, err := k.cfg.Renew(asking, k.request())
 	cancel()

@@ -30,6 +30,7 @@ type Leases struct {
 	// lease and must not get chains.
 	answered map[placement.Incarnation]placement.Time
 	stopped  map[placement.Incarnation]bool // it is stopping and gets no more chains
+	last     map[placement.NodeID]Renewal
 	// blocked counts the undecided proposals about a process: it is not renewed until their
 	// outcome is known, so that a renewal cannot follow an expiry.
 	blocked map[placement.Incarnation]int
@@ -47,6 +48,8 @@ type Renewal struct {
 	Node        placement.NodeID
 	Incarnation placement.Incarnation
 	Stopping    bool // it must not get more chains
+	Down        bool // its service is not running
+	Stuck       int  // calls of Own that ignore the end of their context
 }
 
 // Expiry is the end of the lease of a process.
@@ -60,7 +63,7 @@ func New(cfg Config) *Leases {
 	return &Leases{
 		cfg:     cfg,
 		renewed: map[placement.Incarnation]placement.Time{}, answered: map[placement.Incarnation]placement.Time{},
-		stopped: map[placement.Incarnation]bool{}, blocked: map[placement.Incarnation]int{},
+		stopped: map[placement.Incarnation]bool{}, blocked: map[placement.Incarnation]int{}, last: map[placement.NodeID]Renewal{},
 	}
 }
 
@@ -123,7 +126,7 @@ func (l *Leases) Record(asked Renewal) (time.Duration, error) {
 	case asked.Stopping:
 		l.stopped[asked.Incarnation] = true
 	}
-	l.renewed[asked.Incarnation] = now
+	l.renewed[asked.Incarnation], l.last[asked.Node] = now, asked
 	return view.LeaseTTL(), nil
 }
 
@@ -141,6 +144,16 @@ func (l *Leases) MayGrant(n *placement.Node, now placement.Time, ttl time.Durati
 	defer l.mu.Unlock()
 	at, ok := l.answered[n.Incarnation]
 	return ok && now.Sub(at) < ttl/2 && l.blocked[n.Incarnation] == 0 && !l.stopped[n.Incarnation]
+}
+
+// Last returns the last renewal of the present process of a node, or the zero value.
+func (l *Leases) Last(n *placement.Node) Renewal {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if last := l.last[n.ID]; last.Incarnation == n.Incarnation {
+		return last
+	}
+	return Renewal{}
 }
 
 // Stopping returns the processes that are stopping.

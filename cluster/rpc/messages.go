@@ -111,6 +111,8 @@ type LeaseRequest struct {
 	Node        placement.NodeID      `json:"node"`
 	Incarnation placement.Incarnation `json:"incarnation"`
 	Stopping    bool                  `json:"stopping,omitempty"` // it must not get more chains
+	Down        bool                  `json:"down,omitempty"`     // its service is not running
+	Stuck       int                   `json:"stuck,omitempty"`    // calls of Own that ignore the end of their context
 }
 
 // LeaseAnswer renews a lease. It counts once the process has acted on the state at Index.

@@ -74,7 +74,7 @@ func chainListCommand(a *access) *cobra.Command {
 		if i := slices.IndexFunc(l.Chains, stuck); i >= 0 {
 			defer s.hint("To see why %s is %s: holdfast chain show %[1]s", l.Chains[i].ID, l.Chains[i].Health)
 		}
-		return s.print(func(w io.Writer) { writeChains(w, l.Chains) })
+		return s.print(func(w io.Writer) { s.writeChains(cmd.Context(), w, l.Chains) })
 	})
 	return cmd
 }

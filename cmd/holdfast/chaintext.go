@@ -13,11 +13,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 )
 
-func writeChains(w io.Writer, chains []api.Chain) {
-	owned := slices.ContainsFunc(chains, func(c api.Chain) bool { return ownerCell(&c) != "-" })
+func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Chain) {
+	owned := slices.ContainsFunc(chains, func(c api.Chain) bool { return c.Owner != nil || c.Vacant != nil })
 	head := "CHAIN\tHEALTH\tLIVE COPIES\tSIZE\tOPEN MOVES"
+	var now api.ClusterTime
 	if owned {
-		head += "\tOWNER"
+		head, now = head+"\tOWNER\tFOR\tTOKEN", s.now(ctx)
 	}
 	fmt.Fprintln(w, head+"\tNODES")
 	for i := range chains {
@@ -28,7 +29,7 @@ func writeChains(w io.Writer, chains []api.Chain) {
 		}
 		row := fmt.Sprintf("%s\t%s\t%d of %s\t%s\t%d", c.ID, c.Health, live(c), number(c.Spec.Desired), size, len(c.Moves))
 		if owned {
-			row += "\t" + ownerCell(c)
+			row += "\t" + ownerCells(c, now)
 		}
 		fmt.Fprintln(w, row+"\t"+holders(c))
 	}

@@ -200,8 +200,10 @@ func eventText(e client.Event) string {
 		var c api.Chain
 		err = json.Unmarshal(e.Data, &c)
 		text = fmt.Sprintf("%s: %s, %d of %s live, on %s", c.ID, c.Health, live(&c), copies(c.Spec.Desired), holders(&c))
-		if owner := ownerCell(&c); owner != "-" {
-			text += "; owner " + owner
+		if c.Owner != nil {
+			text += "; owner " + c.Owner.Node
+		} else if c.Vacant != nil {
+			text += "; owner none"
 		}
 	case api.EventNode:
 		var n api.Node

@@ -72,6 +72,8 @@ func stopHelp(code api.Code) string {
 		return `start the other voters first; "holdfast raft peers" lists them`
 	case api.OtherZone:
 		return `wait until that node is back, or end its maintenance: "holdfast node maintenance NODE --end"`
+	case api.NoOwner:
+		return `move a copy to a node that runs the service: "holdfast chain move CHAIN"`
 	case api.LastCopy:
 		return `wait until its other copies are live; a chain with only one copy needs a second one first: "holdfast chain update CHAIN --desired 2"`
 	case api.BelowMinReady:

@@ -148,15 +148,21 @@ func (s *session) writeOwner(ctx context.Context, w io.Writer, o *api.Owner, vac
 	}
 }
 
-// ownerCell returns the owner of a chain for a table.
-func ownerCell(c *api.Chain) string {
+// ownerCells returns the owner of a chain, for how long, and its token, for a table.
+func ownerCells(c *api.Chain, now api.ClusterTime) string {
+	span := func(since api.ClusterTime) string {
+		if now == 0 {
+			return "-"
+		}
+		return formatCoarse(time.Duration(now - since))
+	}
 	switch {
 	case c.Owner != nil:
-		return c.Owner.Node
+		return fmt.Sprintf("%s\t%s\t%d", c.Owner.Node, span(c.Owner.Since), c.Owner.Token)
 	case c.Vacant != nil:
-		return "none"
+		return "none\t" + span(c.Vacant.Since) + "\t-"
 	}
-	return "-"
+	return "-\t-\t-"
 }
 
 // writeVacant lists chains that need an owner and have none.

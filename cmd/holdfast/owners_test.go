@@ -43,7 +43,7 @@ func TestOwners(t *testing.T) {
 	} {
 		answers := exampleAnswers()
 		status := answers["GET /v1/status"].(api.ClusterStatus)
-		status.Owned = api.OwnedCounts{Total: 40, Vacant: 2}
+		status.Owned = api.OwnedCounts{Total: 40, Vacant: 2, Down: []string{"n2"}, Stuck: []string{"n3"}}
 		answers["GET /v1/status"] = status
 		answers["GET /v1/nodes"], answers["GET /v1/nodes/n1"] = api.NodeList{Nodes: []api.Node{node, {ID: "n2"}}}, node
 		answers["POST /v1/nodes/n1/maintenance"] = node

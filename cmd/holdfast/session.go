@@ -130,10 +130,13 @@ func (p *program) print(table func(w io.Writer), wide bool) error {
 // now returns the cluster time, or 0 if it is not known.
 func (s *session) now(ctx context.Context) api.ClusterTime {
 	status, err := s.Status(ctx)
+	if err == nil && status.Leader != nil && status.Leader.Node != status.Node {
+		status, err = s.newestStatus(ctx)
+	}
 	if err != nil {
 		return 0
 	}
-	return status.ClusterTime
+	return max(status.ClusterTime, status.LeaderTime)
 }
 
 // say is [session.print] with one line of text.

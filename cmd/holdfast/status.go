@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -27,10 +28,7 @@ nodes to start, and exits with code 1.`,
 		Example: "  holdfast status\n  holdfast status -o json",
 	}
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
-		status, err := s.Status(cmd.Context(), client.At(api.FromLeader), client.Within(leaderPatience))
-		if isNoLeader(err) {
-			status, err = s.Status(cmd.Context(), client.At(api.Stale))
-		}
+		status, err := s.newestStatus(cmd.Context())
 		if err == nil && status.Cluster.ID == "" {
 			err = api.NewProblem(api.NotReady, "node %s has not joined a cluster yet; try again in a moment, or ask another node with --addr", status.Node)
 		}
@@ -44,6 +42,15 @@ nodes to start, and exits with code 1.`,
 		return cmp.Or(s.print(func(w io.Writer) { writeStatus(w, status, s.wide) }), err)
 	})
 	return cmd
+}
+
+// newestStatus returns the status of the leader or, if there is none, of any node.
+func (s *session) newestStatus(ctx context.Context) (*api.ClusterStatus, error) {
+	status, err := s.Status(ctx, client.At(api.FromLeader), client.Within(leaderPatience))
+	if isNoLeader(err) {
+		return s.Status(ctx, client.At(api.Stale))
+	}
+	return status, err
 }
 
 func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
@@ -86,9 +93,7 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 			fmt.Fprintf(w, "\tto see which are %s: holdfast chain list --health %[1]s\n", h.name)
 		}
 	}
-	if s.Owned.Vacant > 0 {
-		fmt.Fprintf(w, "owners\t%d of %s without one; to see why: holdfast chain list --vacant\n", s.Owned.Vacant, plural(s.Owned.Total, "owned chain"))
-	}
+	writeOwned(w, s)
 	fmt.Fprintf(w, "moves\t%d open\n", s.MovesOpen)
 	writeWaiting(w, s)
 	writeExceptions(w, s)
@@ -100,6 +105,23 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 	fmt.Fprintf(w, "answered by\t%s, version %s\n", s.Node, s.Version)
 	if h := s.Heartbeat; h != nil {
 		fmt.Fprintf(w, "heartbeat\t%s (%s)\n", h.Timeout, h.Reason)
+	}
+}
+
+// writeOwned writes what is wrong with owners and their services.
+func writeOwned(w io.Writer, s *api.ClusterStatus) {
+	o := &s.Owned
+	switch {
+	case s.Leader == nil && o.Total > 0:
+		fmt.Fprintf(w, "owners\tno chain has one after %s without a leader\n", formatSpan(time.Duration(o.LeaseTTL)))
+	case o.Vacant > 0:
+		fmt.Fprintf(w, "owners\t%d of %s without one; to see why: holdfast chain list --vacant\n", o.Vacant, plural(o.Total, "owned chain"))
+	}
+	if len(o.Down) > 0 {
+		fmt.Fprintf(w, "service\tnot running on %s; see the agent's log there\n", list(o.Down))
+	}
+	if len(o.Stuck) > 0 {
+		fmt.Fprintf(w, "service\tstuck on %s: it still works for a chain that it has lost; restart it\n", list(o.Stuck))
 	}
 }
 

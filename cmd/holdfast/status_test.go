@@ -1,6 +1,12 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
 
 // While a cluster starts, its voters have no names yet. The status must count them, and not list
 // empty names.
@@ -17,5 +23,14 @@ func TestVotersText(t *testing.T) {
 		if got := votersText(c.voters); got != c.want {
 			t.Errorf("voters %q: %q, want %q", c.voters, got, c.want)
 		}
+	}
+}
+
+// Without a leader, the last state still lists owners. The status must say that they have ended.
+func TestOwnersWithoutLeader(t *testing.T) {
+	var out strings.Builder
+	writeStatus(&out, &api.ClusterStatus{Owned: api.OwnedCounts{Total: 3, LeaseTTL: api.Duration(5 * time.Second)}}, false)
+	if want := "owners\tno chain has one after 5s without a leader"; !strings.Contains(out.String(), want) {
+		t.Errorf("no line %q in\n%s", want, &out)
 	}
 }

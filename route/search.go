@@ -33,6 +33,7 @@ type search struct {
 	attempts  int
 	broken    int           // attempts that ended without an answer, although they were sent
 	last      string        // address of the last attempt
+	token     uint64        // of the newest owner that was known then
 	why       error         // why that failed
 	pause     time.Duration // after it
 	resume    time.Time     // when the pause is over
@@ -58,6 +59,9 @@ func (s *search) target(ctx context.Context) (Target, error) {
 		if wait <= 0 {
 			s.attempts++
 			s.last = to.Address
+			if e.owner.Token > s.token {
+				s.token, s.pause = e.owner.Token, pauseMin
+			}
 			return to, nil
 		}
 		timer := time.NewTimer(min(wait, time.Until(s.deadline)))
@@ -81,6 +85,8 @@ func (s *search) choose(e *entry) (to Target, wait time.Duration) {
 	switch to = e.owner; {
 	case to.Address == "":
 		wait = idle
+	case s.attempts > 0 && to.Token > s.token: // the failures were those of an earlier owner
+		return to, 0
 	case rest > 0 && (to.Address == s.last || s.attempts > 1):
 		wait = rest
 	default:

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -59,6 +60,27 @@ func TestVacant(t *testing.T) {
 		c = caller(w.open(route.Options{}))
 		wantText(t, "by default", send(c, time.Hour, "GET", "http://a/3", ""), "a new owner is being chosen: gave up after 1m0s")
 	})
+}
+
+// A request that has failed many times must go to the next owner as soon as that is known, and not
+// after its pause.
+func TestNewOwnerEndsPause(t *testing.T) {
+	for _, after := range []time.Duration{2 * time.Second, 2200 * time.Millisecond, 2400 * time.Millisecond} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.serve("s1", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { api.WriteNotOwner(w, "", 0) }))
+			w.service("s2", nil)
+			w.own("a", "s1")
+			c := caller(w.open(route.Options{}))
+			var change sync.WaitGroup
+			defer change.Wait()
+			change.Go(func() { w.pass(after); w.own("a", "s2") })
+			began := time.Now()
+			wantText(t, "the answer", send(c, time.Hour, "POST", "http://a/", "x"), "s2")
+			if late := time.Since(began) - after; late > 20*time.Millisecond {
+				t.Errorf("the answer came %v after the new owner", late)
+			}
+		})
+	}
 }
 
 // A chain that the map does not have must be found if it was created just now. Else the request must

@@ -90,7 +90,7 @@ func TestHeartbeatFollowsDisk(t *testing.T) {
 		})
 		w.until("all run with 600 ms", time.Minute, w.allRun(600*time.Millisecond))
 		names = append(names, w.writes("after")...)
-		if why := w.lead().node.View().Heartbeat.Reason; why != "n2: its longest synced write took 52ms" {
+		if why := w.lead().node.View().Heartbeat.Reason; why != "n2: its slowest synced writes took 52ms" {
 			t.Errorf("the reason is %q", why)
 		}
 		if w.leader() == old {

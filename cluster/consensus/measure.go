@@ -76,8 +76,7 @@ func (r *Runtime) minHeartbeat() tuning.Report {
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return r.cfg.Heartbeat
 	}
-	write, timer := r.WorstDelays()
-	m := tuning.Measurements{Write: write, Lag: timer}
+	m := tuning.Measurements{Write: r.storage.Load().log.SlowWrite(), Lag: r.lag.worst.Get(time.Now())}
 	if server := r.server.Load(); r.IsLeader() {
 		for _, s := range r.Servers() {
 			if trip := server.trans.trips.to(raft.ServerID(s.Instance)); s.Voter && trip > m.Trip {

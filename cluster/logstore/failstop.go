@@ -33,6 +33,7 @@ func (s *Store) write(what string, do func() error) error {
 	ended, stopped, err := wait(done, started, time.Duration(s.limit.Load()))
 	if now := time.Now(); !stopped { // otherwise the duration says nothing about the disk
 		s.worst.Add(now, now.Sub(started))
+		s.slow.Add(now, now.Sub(started))
 	}
 	if !ended {
 		return s.fail(what, fmt.Errorf("no answer from the disk for %v", time.Duration(s.limit.Load())))

@@ -55,6 +55,7 @@ type Store struct {
 	gate   func(string) error
 	limit  atomic.Int64 // nanoseconds
 	worst  tuning.RecentMax
+	slow   tuning.RepeatedMax
 	failed chan struct{}
 	// continuous is the first index after which no entry was missing when the log was
 	// opened.
@@ -151,8 +152,12 @@ func openBolt(path string) (store *raftboltdb.BoltStore, continuous uint64, err 
 func (s *Store) SetWriteLimit(limit time.Duration) { s.limit.Store(int64(limit)) }
 
 // WorstWrite returns the longest duration of a write in the last one to two minutes, or 0
-// if there was none. The heartbeat must be a multiple of it.
+// if there was none.
 func (s *Store) WorstWrite() time.Duration { return s.worst.Get(time.Now()) }
+
+// SlowWrite is like WorstWrite, but leaves out a single outlier. The heartbeat must be a multiple of
+// it.
+func (s *Store) SlowWrite() time.Duration { return s.slow.Get(time.Now()) }
 
 // Failed returns a channel that is closed when the store has failed. The node must then
 // stop.

@@ -43,3 +43,25 @@ func (r *RecentMax) advance(at time.Time) {
 	}
 	r.began, r.now = at, 0
 }
+
+// RepeatedMax is like [RecentMax], but tracks the longest duration that was reached twice. A single
+// stall costs at most one election, and so does a change of the heartbeat, which then also makes
+// failovers and leases longer for up to an hour.
+type RepeatedMax struct {
+	mu          sync.Mutex
+	last        time.Time // end of the last measurement
+	once, twice RecentMax
+}
+
+// Add records a duration that ended at the given time. What overlaps the one before does not count,
+// because both may have waited for the same stall.
+func (r *RepeatedMax) Add(at time.Time, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	took, r.last = min(took, at.Sub(r.last)), at
+	r.twice.Add(at, min(took, r.once.Get(at)))
+	r.once.Add(at, took)
+}
+
+// Get returns the maximum as of the given time.
+func (r *RepeatedMax) Get(at time.Time) time.Duration { return r.twice.Get(at) }

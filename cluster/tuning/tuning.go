@@ -79,7 +79,7 @@ func Lease(heartbeat time.Duration) time.Duration { return heartbeat * 2 / 3 }
 
 // Measurements are the recent maxima of one voter.
 type Measurements struct {
-	Write time.Duration // longest synced write
+	Write time.Duration // longest synced write, without a single outlier
 	Trip  time.Duration // longest round trip to another voter
 	Peer  string        // that voter
 	Lag   time.Duration // longest delay of a timer
@@ -99,7 +99,7 @@ func (m Measurements) Report() Report {
 		factor   int64
 		why      string
 	}{
-		{m.Write, writeFactor, "its longest synced write took %v"},
+		{m.Write, writeFactor, "its slowest synced writes took %v"},
 		{m.Trip, tripFactor, "a round trip to " + m.Peer + " takes %v"},
 		{m.Lag, lagFactor, "its timers fire up to %v late"},
 	} {

@@ -21,11 +21,11 @@ func TestReport(t *testing.T) {
 	}{
 		{Measurements{}, 150 * ms, "no measurement needs a longer one"},
 		{Measurements{Write: 15 * ms, Trip: 15 * ms, Lag: 30 * ms}, 150 * ms, "no measurement needs a longer one"},
-		{Measurements{Write: 52 * ms, Trip: 20 * ms, Peer: "n2"}, 600 * ms, "its longest synced write took 52ms"},
+		{Measurements{Write: 52 * ms, Trip: 20 * ms, Peer: "n2"}, 600 * ms, "its slowest synced writes took 52ms"},
 		{Measurements{Write: 5 * ms, Trip: 80 * ms, Peer: "n2"}, time.Second, "a round trip to n2 takes 80ms"},
 		{Measurements{Lag: 41 * ms}, 300 * ms, "its timers fire up to 41ms late"},
-		{Measurements{Write: 300 * ms}, 5 * time.Second, "its longest synced write took 300ms"},
-		{Measurements{Write: time.Hour}, 5 * time.Second, "its longest synced write took 1h0m0s"},
+		{Measurements{Write: 300 * ms}, 5 * time.Second, "its slowest synced writes took 300ms"},
+		{Measurements{Write: time.Hour}, 5 * time.Second, "its slowest synced writes took 1h0m0s"},
 	} {
 		if got := c.m.Report(); got != (Report{c.want, c.why}) {
 			t.Errorf("%+v: got %+v, want %v, %s", c.m, got, c.want, c.why)
@@ -120,4 +120,21 @@ func TestNextProperties(t *testing.T) {
 			}
 		}
 	})
+}
+
+// One stall must not count, however many writes have waited for it. A second one must, for a while.
+func TestRepeatedMax(t *testing.T) {
+	var r RepeatedMax
+	for _, step := range []struct{ at, took, want time.Duration }{
+		{0, 2 * ms, 0},
+		{1000 * ms, 400 * ms, 2 * ms},
+		{1001 * ms, 390 * ms, 2 * ms},
+		{5000 * ms, 300 * ms, 300 * ms},
+		{3 * time.Minute, 500 * ms, 0},
+	} {
+		at := time.Unix(1e9, 0).Add(step.at)
+		if r.Add(at, step.took); r.Get(at) != step.want {
+			t.Errorf("after %v at %v: %v, want %v", step.took, step.at, r.Get(at), step.want)
+		}
+	}
 }

@@ -90,7 +90,7 @@ func exampleAnswers() map[string]any {
 		Quorum:       true, SpentBudgets: []string{"64 moves are open, moves_max is 64"},
 		StuckMoves:  []api.StuckMove{{Move: exampleMove(), Since: seconds(3605)}},
 		Unplaceable: []api.WhyNowhere{{Chains: 3, Example: "picky", Why: `the node does not satisfy "ssd"`}, {Chains: 1, Example: "large", Why: "the node has no room for one more copy of the chain"}},
-		Heartbeat:   &api.Heartbeat{Timeout: api.Duration(600 * time.Millisecond), Reason: "n2: its longest synced write took 52ms"},
+		Heartbeat:   &api.Heartbeat{Timeout: api.Duration(600 * time.Millisecond), Reason: "n2: its slowest synced writes took 52ms"},
 	}
 	decision := api.Decision{
 		Revision: 54, Chain: "web", Kind: "open-move", Cause: "balance", From: "n3", To: "n4", Reason: "load: 0.31 is below 0.5", Verdict: "accepted",

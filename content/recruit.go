@@ -110,13 +110,17 @@ func (p *put) use(accepted []*upload, want int) {
 	}
 }
 
-// newChainWait is how long an upload waits for a new chain to get holders before it asks
-// for them. This avoids a request for each of thousands of new chains.
-const newChainWait = 50 * time.Millisecond
+// An upload waits for a new chain to get holders before it asks for them, which avoids a request for
+// each of thousands of new chains: for newChainWait, or until so many other changes have come first
+// that the chain must be in a long queue.
+const (
+	newChainWait = 50 * time.Millisecond
+	overtakenMax = 256
+)
 
 // awaitHolders asks the leader for holders that wait for the new content. It does so if
-// no copy is live from which new holders could copy, or if the chain is new and has had
-// no holders for newChainWait.
+// no copy is live from which new holders could copy, or if the chain is new and does
+// not get holders soon.
 func (p *put) awaitHolders(view *fsm.View, c *placement.Chain, want int) error {
 	able := 0
 	for i := range c.Holders {
@@ -128,7 +132,8 @@ func (p *put) awaitHolders(view *fsm.View, c *placement.Chain, want int) error {
 		return nil
 	}
 	switch isNew := c.Content == nil; {
-	case isNew && time.Since(p.began) < newChainWait, !isNew && (!c.EverReady || view.LiveCount(c) > 0):
+	case isNew && time.Since(p.began) < newChainWait && view.Revision-c.Revision < overtakenMax,
+		!isNew && (!c.EverReady || view.LiveCount(c) > 0):
 		return nil
 	}
 	err := p.node.AwaitContent(p.ctx, c.ID)

@@ -15,6 +15,7 @@ type pass struct {
 	r         *Reservations
 	scores    Scores // nil = no scorer
 	plan      Plan
+	awaited   int // decisions up to the last one for which a client waits
 	textBytes int // approximate size of the decisions in bytes
 	touched   map[placement.ChainID]bool
 	waits     int               // chains of the present stage that wait for a busy node
@@ -137,9 +138,18 @@ func (p *pass) stop(cause placement.Cause, examined, all int) bool {
 
 // filled reports whether the plan is full.
 func (p *pass) filled() bool {
-	filled := len(p.plan.Decisions) >= DecisionsMax || p.textBytes > textMax
+	filled := len(p.plan.Decisions) >= p.decisionsMax() || p.textBytes > textMax
 	p.plan.More = p.plan.More || filled
 	return filled
+}
+
+// decisionsMax returns how many decisions the plan may have. One for which a client waits has few
+// others, so that it is committed soon.
+func (p *pass) decisionsMax() int {
+	if p.awaited > 0 {
+		return min(p.awaited+DecisionsMax/8, DecisionsMax)
+	}
+	return DecisionsMax
 }
 
 // spent reports whether no more moves of that cause can be opened, because the budget of

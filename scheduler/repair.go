@@ -11,11 +11,15 @@ import (
 // kind in cyclic order of live copies and id. During a repair pause, it examines only
 // chains with one live copy, or that never had any.
 func (p *pass) repairStage() {
+	before := len(p.plan.Decisions)
 	for id := range after(&p.index.awaited, "") { // there are only a few
 		if p.filled() {
 			return
 		}
 		p.examine(id, p.examineRepair)
+	}
+	if len(p.plan.Decisions) > before {
+		p.awaited = len(p.plan.Decisions)
 	}
 	for kind := range repairKinds {
 		examined, at := 0, p.Cursor.Repair[kind]

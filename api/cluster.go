@@ -139,6 +139,7 @@ type Decision struct {
 	Cause       string      `json:"cause"`
 	From        NullString  `json:"from"`
 	To          NullString  `json:"to"`
+	Source      NullString  `json:"source"` // the node from which a new copy is to be read
 	Reason      string      `json:"reason"`
 	Verdict     string      `json:"verdict"` // accepted, or the code of the refusal
 	ScoreFrom   *float64    `json:"score_from"`

@@ -256,6 +256,11 @@ func (p *pass) desiredText(c *placement.Chain, live int) gateText {
 		n := p.view.Node(h.Node)
 		switch {
 		case h.Phase != placement.Ready || h.Lost || n == nil || p.view.Live(c, h):
+		case n.Unreachable != placement.Never && n.Absent():
+			left := p.span(max(n.Absence.Until, n.Unreachable.Add(p.view.Config.RepairDelayFor(c.Spec))))
+			w.text += fmt.Sprintf("; node %s is in maintenance, and its copy is replaced if it is away for another %s", h.Node, left)
+			w.change = fmt.Sprintf("node %s is back, or %s have passed", h.Node, left)
+			return w
 		case n.Unreachable != placement.Never:
 			left := p.span(n.Unreachable.Add(p.view.Config.RepairDelayFor(c.Spec)))
 			w.text += fmt.Sprintf("; node %s does not answer, and its copy is replaced if that lasts for another %s", h.Node, left)

@@ -30,6 +30,7 @@ type (
 		Owner  string `query:"owner" doc:"only chains that this node owns; not with since"`
 		Vacant string `query:"vacant" doc:"true: only chains that need an owner and have none; not with since"`
 		Since  string `query:"since" doc:"only chains changed after this revision; the default consistency is then stale"`
+		At     string `query:"at" doc:"the chains and node states of an earlier time: RFC 3339, or a duration ago such as 2h"`
 		Fields string `query:"fields" doc:"owners: of each chain, only its owner and the nodes with a copy"`
 	}
 )
@@ -244,6 +245,9 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 	limit, err := pageLimit(in.Limit)
 	if err != nil {
 		return nil, err
+	}
+	if in.At != "" {
+		return s.chainsAt(ctx, in, limit)
 	}
 	if err := checkHealth(in); err != nil {
 		return nil, err

@@ -71,7 +71,7 @@ func (s *Server) status(v *fsm.View) *api.ClusterStatus {
 	out := &api.ClusterStatus{
 		Cluster: api.Cluster{ID: v.ClusterID, Name: v.ClusterName, Lineage: v.Lineage, FeatureLevel: v.FeatureLevel},
 		Node:    string(status.Node), Version: s.cfg.Version, Term: status.Term, Index: v.Index,
-		Revision: uint64(v.Revision), ClusterTime: api.ClusterTime(v.Now), Nodes: countNodes(v),
+		Revision: uint64(v.Revision), ClusterTime: api.ClusterTime(v.Now), LeaderTime: s.leaderTime(), Nodes: countNodes(v),
 		Voters: texts(status.Voters), Chains: s.health.counts(v), Owned: s.countOwned(v), MovesOpen: v.OpenMoves.Total, Orphans: v.OrphanCount(),
 	}
 	out.SpentBudgets, out.StuckMoves, out.Unplaceable = spentBudgets(v), s.stuckMoves(v), s.whyUnplaceable(v, out.Chains.Unplaceable)
@@ -79,9 +79,6 @@ func (s *Server) status(v *fsm.View) *api.ClusterStatus {
 		out.Leader, out.Quorum = &api.Leader{Node: string(l.Node), HTTP: l.HTTP}, true
 	} else {
 		out.Gossip = s.gossip(v)
-	}
-	if s.cfg.LeaderTime != nil {
-		out.LeaderTime = api.ClusterTime(s.cfg.LeaderTime())
 	}
 	if f := v.Freeze; f != nil {
 		out.Freeze = &api.Freeze{Reason: f.Reason, Actor: f.Actor, Since: api.ClusterTime(f.Since), Until: api.ClusterTime(f.Until)}
@@ -96,6 +93,13 @@ func (s *Server) status(v *fsm.View) *api.ClusterStatus {
 		out.Heartbeat = &api.Heartbeat{Timeout: api.Duration(h.Timeout), Reason: h.Reason, Since: api.ClusterTime(h.Since)}
 	}
 	return out
+}
+
+func (s *Server) leaderTime() api.ClusterTime {
+	if s.cfg.LeaderTime == nil {
+		return 0
+	}
+	return api.ClusterTime(s.cfg.LeaderTime())
 }
 
 func countNodes(v *fsm.View) (out api.NodeCounts) {

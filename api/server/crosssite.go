@@ -53,12 +53,14 @@ func (s *Server) checkHost(r *http.Request) *api.Problem {
 	return p
 }
 
-// isMember reports whether a node of the cluster has this origin.
+// isMember reports whether a node of the cluster has this origin. A node at 127.0.0.1 also has that
+// of localhost.
 func (s *Server) isMember(origin string) bool {
-	found := false
+	found, loopback := false, strings.Replace(origin, "://localhost:", "://127.0.0.1:", 1)
 	if origin != "" {
 		s.cfg.State.View().Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-			found = n.State != placement.NodeLeft && n.Addresses.HTTP != "" && strings.EqualFold(origin, originOf(n.Addresses.HTTP))
+			own := originOf(n.Addresses.HTTP)
+			found = n.State != placement.NodeLeft && n.Addresses.HTTP != "" && (strings.EqualFold(origin, own) || loopback == own)
 			return !found
 		})
 	}

@@ -109,6 +109,10 @@ var reasons = []struct {
 		ask(st.T, st.s, http.MethodPut, "/v1/snapshot", saved, api.HeaderConfirm, clusterID)
 	}},
 	{"an unreachable node that may come back", func(st *stage) { st.kill("n2") }},
+	{"a node that is away for maintenance", func(st *stage) {
+		ask(st.T, st.s, http.MethodPost, "/v1/nodes/n2/maintenance", `{"for":"15m"}`)
+		st.kill("n2")
+	}},
 	{"a repair pause", func(st *stage) {
 		st.put("web", `{"desired":3,"size_bytes":1000}`)
 		st.kill("n3", "n4", "n5")

@@ -54,7 +54,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	defer c.mu.Unlock()
 	if c.last != nil && c.leader == leader && (time.Now().Before(c.until) || leader != "" && c.last.Status.Index == v.Index) {
 		out := *c.last
-		out.Time = time.Now().UTC()
+		out.Time, out.Status.LeaderTime, out.Status.Owned = time.Now().UTC(), s.leaderTime(), s.countOwned(v) // they change without the log
 		return &out
 	}
 	began := time.Now()

@@ -127,45 +127,61 @@ func undo[K ~string, V any](h History, w fsm.Walk, id K, now *V, last func(*V) p
 // missing.
 func (s *Server) chainAt(v *fsm.View, id placement.ChainID, at time.Time) (*api.Chain, error) {
 	if s.cfg.History == nil {
-		return nil, api.InvalidField("at", "at: this node keeps no history")
-	}
-	unknown := func(g *fsm.Gap) error {
-		if g.Began.IsZero() {
-			return api.InvalidField("at", "at: the history of this node begins at %s", g.Ended.Format(time.RFC3339))
-		}
-		return api.InvalidField("at", "at: this node has no history from %s to %s, so it cannot tell; ask another node with --consistency stale",
-			g.Began.Format(time.RFC3339), g.Ended.Format(time.RFC3339))
+		return nil, noHistory(nil)
 	}
 	c, gap := undo(s.cfg.History, fsm.Walk{Since: at, Kind: fsm.ChangedChains}, id, v.Chain(id),
 		func(c *placement.Chain) placement.Revision { return c.Revision },
 		func(e *fsm.Entry) []fsm.Earlier[placement.ChainID, placement.Chain] { return e.Chains })
 	if gap != nil {
-		return nil, unknown(gap)
+		return nil, noHistory(gap)
 	}
 	if c == nil {
 		return nil, api.NewProblem(api.UnknownChain, "chain %s did not exist at %s", id, at.UTC().Format(time.RFC3339))
 	}
-	c = c.Clone()
-	c.Foreign = nil
 	nodes := map[placement.NodeID]*placement.Node{}
 	for i := range c.Holders {
 		h := &c.Holders[i]
-		h.Unconfirmed = false
 		n, gap := undo(s.cfg.History, fsm.Walk{Since: at, Kind: fsm.ChangedNodes}, h.Node, v.Node(h.Node),
 			func(n *placement.Node) placement.Revision { return n.Revision },
 			func(e *fsm.Entry) []fsm.Earlier[placement.NodeID, placement.Node] { return e.Nodes })
 		if gap != nil {
-			return nil, unknown(gap)
+			return nil, noHistory(gap)
 		}
 		if n != nil {
 			nodes[h.Node] = n
 		}
 	}
+	return new(renderPast(s.viewAt(v, nodes, at), c)), nil
+}
+
+// noHistory returns the error for a time that a gap hides. nil = there is no history at all.
+func noHistory(g *fsm.Gap) error {
+	switch {
+	case g == nil:
+		return api.InvalidField("at", "at: this node keeps no history")
+	case g.Began.IsZero():
+		return api.InvalidField("at", "at: the history of this node begins at %s", g.Ended.Format(time.RFC3339))
+	}
+	return api.InvalidField("at", "at: this node has no history from %s to %s, so it cannot tell; ask another node with --consistency stale",
+		g.Began.Format(time.RFC3339), g.Ended.Format(time.RFC3339))
+}
+
+// viewAt returns a view for [renderPast], with the nodes of an earlier time.
+func (s *Server) viewAt(v *fsm.View, nodes map[placement.NodeID]*placement.Node, at time.Time) *fsm.View {
 	past := *v
 	past.Nodes, past.Now = placement.TableOf(nodes), clusterTimeAt(s.cfg.History, v, at)
 	past.Owners = nil // the history has them only as decisions
-	out := renderChainAs(&past, c, past.CopyHealth(c))
-	return &out, nil
+	return &past
+}
+
+// renderPast renders a chain without the fields whose changes are not in the history.
+func renderPast(past *fsm.View, c *placement.Chain) api.Chain {
+	c = c.Clone()
+	c.Foreign = nil
+	for i := range c.Holders {
+		c.Holders[i].Unconfirmed = false
+	}
+	return renderChainAs(past, c, past.CopyHealth(c))
 }
 
 // clusterTimeAt returns the cluster time at a wall time, from the last decision before it.

@@ -108,6 +108,42 @@ func TestPlacementOfThePast(t *testing.T) {
 	check("after a restart")
 }
 
+// A list of an earlier time must be what the list was then, page by page, although chains were created,
+// changed and deleted, and a node has failed. Across a gap in the history, it must be refused.
+func TestListOfThePast(t *testing.T) {
+	b := newBackend(t)
+	h := b.remember(t.TempDir())
+	_, s := b.serve("n1", func(c *Config) { c.History = h })
+	put := func(desired int, ids ...placement.ChainID) {
+		for _, id := range ids {
+			b.must(fsm.NewPutChain(id, placement.Spec{Desired: desired}))
+		}
+		b.settle()
+	}
+	pages := func(query string) (all [][]api.Chain) {
+		for after := ""; all == nil || after != ""; {
+			l := into[api.ChainList](t, ask(t, s, http.MethodGet, "/v1/chains?prefix=c&limit=2&after="+after+query, ""), http.StatusOK)
+			all, after = append(all, l.Chains), string(l.Next)
+		}
+		return all
+	}
+	put(2, "b", "c1", "c3", "c5", "c6", "c7", "c8", "c9", "d")
+	at, then := b.wall(), pages("")
+	b.now = b.now.Add(time.Minute)
+	put(3, "c0", "c2", "c3", "c9", "d")
+	b.must(&fsm.DeleteChain{Chain: "c1"})
+	b.must(&fsm.Observe{Node: "n2", Incarnation: b.m.View().Node("n2").Incarnation, State: placement.NodeSuspect})
+	if diff := cmp.Diff(then, pages("&at="+at)); diff != "" {
+		t.Errorf("the pages (-then +now):\n%s", diff)
+	}
+	refusedWith(t, ask(t, s, http.MethodGet, "/v1/chains?health=under&at="+at, ""), api.Invalid, "at")
+	b.m.Follow(nil)
+	put(1, "c5")
+	b.m.Follow(h.Add)
+	put(1, "c6")
+	refusedWith(t, ask(t, s, http.MethodGet, "/v1/chains?at="+at, ""), api.Invalid, "at")
+}
+
 // Decisions and acts come from the node's history. Where that has a gap, they come from the
 // state, and the answer names the gap.
 func TestHistoryOfNode(t *testing.T) {

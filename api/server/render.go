@@ -178,7 +178,7 @@ func renderDecision(r *placement.Record) api.Decision {
 	return api.Decision{
 		Revision: uint64(r.Revision), Index: r.Index, Term: r.Term, Chain: string(d.Chain),
 		Kind: string(d.Kind), Cause: string(d.Cause), From: api.NullString(d.From), To: api.NullString(d.To),
-		Reason: d.Reason.String(), Verdict: verdict,
+		Source: api.NullString(d.Source), Reason: d.Reason.String(), Verdict: verdict,
 		ScoreFrom: renderScore(d.ScoreFrom), ScoreTo: renderScore(d.ScoreTo),
 		Actor: r.Actor, ClusterTime: api.ClusterTime(r.At), WallTime: r.Wall.UTC(),
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -19,7 +20,8 @@ import (
 func (d *dev) wait(ctx context.Context) ([]api.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, devReadyIn)
 	defer cancel()
-	c, err := client.New(d.apis(d.nodes), client.WithRetry(0))
+	token, _ := d.p.env("HOLDFAST_TOKEN")
+	c, err := client.New(d.apis(d.nodes), client.WithToken(token), client.WithRetry(0))
 	if err != nil {
 		return nil, err
 	}
@@ -28,6 +30,9 @@ func (d *dev) wait(ctx context.Context) ([]api.Node, error) {
 		nodes, err := c.Nodes(ctx)
 		if err == nil && len(nodes) >= d.nodes {
 			return nodes, nil
+		}
+		if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.Unauthorized {
+			return nil, err
 		}
 		select {
 		case died := <-d.deaths:

@@ -26,6 +26,9 @@ do next.`,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+			return unknownCommand(cmd, args)
+		}
 		if value := badValue(err); value != nil {
 			return usage("--%s: %w", value.GetFlag().Name, inWords(err))
 		}

@@ -30,7 +30,7 @@ func TestToken(t *testing.T) {
 	tab.sees("This cluster asks who you are.")
 	tab.fits("token")
 	tab.clean("token")
-	tab.fill("token", "wrong")
+	tab.fill("token", "“wrong”")
 	tab.click("Show the cluster")
 	tab.sees("It does not know that token.")
 	tab.fill("token", "secret")

@@ -31,6 +31,9 @@ func own(ctx context.Context, o holder.Ownership) error {
 }
 
 func main() {
+	if len(os.Args) != 2 {
+		log.Fatal("usage: owner 1|2|3")
+	}
 	i, _ := strconv.Atoi(os.Args[1])
 	at := func(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 	node, err := agent.New(agent.Config{

@@ -82,6 +82,9 @@ func (w *world) mayStop(n *node) says {
 	if n.leads {
 		more += "; another node leads within a second"
 	}
+	if !n.unplanned() {
+		return says{bold, "You may stop " + n.ID + ".", more + ". Nothing is copied during its maintenance."}
+	}
 	return says{bold, "You may stop " + n.ID + ".", fmt.Sprintf(
 		"%s. If it is back within %s, nothing is copied. For longer, announce it: holdfast node maintenance %s",
 		more, length(time.Duration(w.Config.RepairDelay)), n.ID)}

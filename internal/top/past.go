@@ -84,6 +84,7 @@ func (s *State) before(t time.Time) *State {
 		out.Decisions = out.Decisions[1:]
 	}
 	for len(out.Acts) > 0 && out.Acts[0].WallTime.After(t) {
+		out.undoAct(&out.Acts[0], chains)
 		out.Acts = out.Acts[1:]
 	}
 	out.Chains = nil
@@ -122,6 +123,18 @@ func (s *State) undo(d *api.Decision, chains map[string]*api.Chain) {
 		hold(c, from, "ready")
 	case "call-off":
 		hold(c, to, "pulling")
+	}
+}
+
+// undoAct takes back a change of the desired copies, or the start of a maintenance.
+func (s *State) undoAct(a *api.ActRecord, chains map[string]*api.Chain) {
+	if desired, ok := a.Before["desired"].(float64); ok && chains[string(a.Target)] != nil {
+		chains[string(a.Target)].Spec.Desired = new(int(desired))
+	}
+	for i := range s.Overview.Nodes {
+		if n := &s.Overview.Nodes[i]; a.Act == "start-maintenance" && n.ID == string(a.Target) && n.Eligibility == "maintenance" {
+			n.Eligibility = "eligible"
+		}
 	}
 }
 

@@ -79,7 +79,7 @@ func (w *world) story() []event {
 }
 
 // causeOf returns which event a burst followed from, or -1. A repair follows from the loss of a machine
-// that was still gone, and anything else from the last event before it. Events come newest first.
+// that was still gone, and anything else from the last event that concerns it. Events come newest first.
 func (w *world) causeOf(b *burst, events []event) int {
 	last, back := -1, map[string]bool{}
 	for i := range events {
@@ -90,12 +90,11 @@ func (w *world) causeOf(b *burst, events []event) int {
 		if b.begin.Sub(e.at) >= time.Duration(w.Config.RepairDelay)+time.Minute {
 			break
 		}
-		if last < 0 {
+		if last < 0 && b.concerns(e) {
 			last = i
 		}
 		switch {
 		case b.cause != "repair" || b.first:
-			return last
 		case strings.HasSuffix(e.tag, " back"):
 			for _, id := range e.about {
 				back[id] = true
@@ -105,6 +104,14 @@ func (w *world) causeOf(b *burst, events []event) int {
 		}
 	}
 	return last
+}
+
+// concerns reports whether an event is about the chains or nodes of a burst, or the whole cluster.
+func (b *burst) concerns(e *event) bool {
+	if created := strings.HasSuffix(e.text, " created"); created || b.first {
+		return created && b.cause == "repair"
+	}
+	return slices.ContainsFunc(e.about, func(id string) bool { return id == "" || b.chains[id] || b.from[id] > 0 || b.to[id] })
 }
 
 // changes returns what happened to the nodes, the newest first. Nodes that changed in the same way

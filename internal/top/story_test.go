@@ -9,7 +9,7 @@ import (
 )
 
 // A repair is told with the loss of the machine that it makes up for, even if something else
-// happened since, but not once that machine is back.
+// happened since, but not once that machine is back, and never with an act on another machine.
 func TestCauseOfRepair(t *testing.T) {
 	change := func(at time.Duration, reason string) api.Decision {
 		d := decision(at, "node", "", "", "", "n5")
@@ -23,7 +23,7 @@ func TestCauseOfRepair(t *testing.T) {
 		log  []api.Decision
 	}{
 		{"n5 stopped answering", []api.Decision{repair, lost}},
-		{"n2 is cordoned", []api.Decision{repair, back, lost}},
+		{"", []api.Decision{repair, back, lost}},
 	} {
 		s := wellState(28)
 		s.Decisions, s.Acts = append(c.log, s.Decisions...), append([]api.ActRecord{cordon}, s.Acts...)
@@ -57,7 +57,21 @@ func TestCopiedAgain(t *testing.T) {
 			}
 		}
 	}
-	if want := "1 chain got a new copy. 1 chain gets a new copy. "; texts != want {
+	if want := "1 chain gets a new copy. 1 chain got a new copy. "; texts != want { // the newest first
 		t.Errorf("%q, want %q", texts, want)
+	}
+}
+
+// No repair may be promised during a maintenance, and without a leader, old numbers prove nothing.
+func TestNoFalsePromise(t *testing.T) {
+	s := failedState()
+	s.Overview.Nodes[0].Eligibility = "maintenance"
+	if more := newWorld(s, noon()).headline().more; !strings.HasSuffix(more, "No new ones are made while n1 is in maintenance.") {
+		t.Errorf("in maintenance: %q", more)
+	}
+	s = manyState()
+	s.Overview.Status.Leader = nil
+	if safe := newWorld(s, noon()).safe().title; safe != "Not known." {
+		t.Errorf("without a leader: %q", safe)
 	}
 }

@@ -2,6 +2,7 @@ package top
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -185,13 +186,16 @@ func (w *world) missing() says {
 	default:
 		out.title += "Every chain has all its copies."
 	}
-	left := w.repairIn(w.down[0].ID)
+	first := w.down[max(0, slices.IndexFunc(w.down, node.unplanned))].ID
+	left := w.repairIn(first)
 	switch {
 	case w.coming > 0:
 		out.more = plural(w.coming, "new copy is", "new copies are") + " on the way."
+	case w.waits > 0 && w.repairHeld() != "":
+		out.more = plural(w.waits, "chain has", "chains have") + " fewer copies than wanted. No new ones are made while " + w.repairHeld() + "."
 	case w.waits > 0 && left > 0:
 		out.more = fmt.Sprintf("%s fewer copies than wanted. New ones are made in %s, unless %s is back by then.",
-			plural(w.waits, "chain has", "chains have"), length(left), w.down[0].ID)
+			plural(w.waits, "chain has", "chains have"), length(left), first)
 	case w.waits > 0:
 		out.more = plural(w.waits, "chain has", "chains have") + " fewer copies than wanted. New ones are made as soon as a node can take them."
 	case w.dead > 0:
@@ -201,6 +205,17 @@ func (w *world) missing() says {
 		}
 	}
 	return out
+}
+
+// repairHeld says why the copies of the nodes that are down are not replaced, or returns "".
+func (w *world) repairHeld() string {
+	switch {
+	case !slices.ContainsFunc(w.down, node.unplanned):
+		return machines(w.down) + " " + be(len(w.down)) + " in maintenance"
+	case w.Overview.Status.Freeze != nil:
+		return "the cluster is frozen"
+	}
+	return ""
 }
 
 // answers answers three questions.
@@ -227,7 +242,7 @@ func (w *world) safe() says {
 	case w.dead > 0 && len(thin) > 0:
 		return says{gone, "Not " + w.unreadable() + ".", plural(len(thin), "other chain has", "other chains have") + " a single copy."}
 	case w.dead > 0:
-		return says{gone, "Not " + w.unreadable() + ".", fmt.Sprintf("The other %s survive the loss of any one machine.", num(rest))}
+		return says{gone, "Not " + w.unreadable() + ".", plural(rest, "other chain survives", "other chains survive") + " the loss of any one machine."}
 	case len(thin) == 0:
 		return says{bold, "Yes.", "Every chain survives the loss of any one machine."}
 	case wanted:
@@ -239,6 +254,8 @@ func (w *world) safe() says {
 // safeInNumbers is safe for so many chains that only their numbers are known.
 func (w *world) safeInNumbers() says {
 	switch {
+	case w.leader == "":
+		return says{short, "Not known.", "Only a leader counts which copies are live. Nothing is deleted meanwhile."}
 	case w.dead > 0:
 		return says{gone, "Not " + w.unreadable() + ".", num(w.total-w.short-w.dead) + " chains have all their copies."}
 	case w.short > 0:

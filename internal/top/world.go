@@ -24,6 +24,9 @@ type node struct {
 	leads bool
 }
 
+// unplanned reports whether nobody has announced that the node may be away.
+func (n node) unplanned() bool { return n.Eligibility != "maintenance" }
+
 // chain is a chain with what follows from the states of its nodes.
 type chain struct {
 	*api.Chain
@@ -159,6 +162,9 @@ func (w *world) node(id string) *node {
 // repairIn returns when the missing copies of a node that is down are replaced; 0: at once, or
 // not known.
 func (w *world) repairIn(id string) time.Duration {
+	if n := w.node(id); n == nil || !n.unplanned() || w.Overview.Status.Freeze != nil {
+		return 0
+	}
 	for i := range w.Decisions {
 		if d := &w.Decisions[i]; d.Kind == "node" && string(d.To) == id && strings.HasSuffix(d.Reason, "was alive") {
 			return max(0, d.WallTime.Add(time.Duration(w.Config.RepairDelay)).Sub(w.now))

@@ -26,7 +26,7 @@ function deedsOf(n: Node): Deed[] {
       field: { name: 'for', label: 'For how long', value: '15m', type: 'text' },
     });
   }
-  if (/^dr/.test(n.eligibility)) all.push({ name: 'Cancel drain', says: 'It keeps what it still has.', path: at + 'drain', method: 'DELETE' });
+  if (/^dr/.test(n.eligibility)) all.push({ name: 'Cancel drain', says: 'It keeps what it still has, and stays cordoned.', path: at + 'drain', method: 'DELETE' });
   else all.push({ name: 'Drain', says: 'Its copies go elsewhere first. Then stop it for good.', path: at + 'drain' });
   if (n.eligibility === 'eligible') all.push({ name: 'Cordon', says: 'Keeps what it has, gets nothing new.', path: at + 'cordon' });
   else if (n.eligibility !== 'maintenance') all.push({ name: 'Uncordon', says: 'It gets copies again.', path: at + 'uncordon' });
@@ -48,6 +48,10 @@ function handover(c: Chain): Deed[] {
 /** Acts offers what can be done with a node or a chain. */
 export function Acts({ live, w, node, chain }: { live: Live; w: World; node?: Node; chain?: Chain }) {
   const [chosen, choose] = useState(''), deeds = node ? deedsOf(node) : handover(chain!), deed = deeds.find((d) => d.name === chosen);
+  const close = () => {
+    document.querySelector<HTMLElement>('.acts [aria-expanded=true]')?.focus();
+    choose('');
+  };
   return (
     <section class="acts">
       <h2>Act on it</h2>
@@ -55,7 +59,7 @@ export function Acts({ live, w, node, chain }: { live: Live; w: World; node?: No
       {deeds.map((d) => (
         <Fragment key={d.name}>
           <p><button aria-expanded={d === deed} disabled={!w.leader} onClick={() => choose(d === deed ? '' : d.name)}>{d.name}</button><span>{d.says}</span></p>
-          {d === deed && <Confirm live={live} deed={d} node={node?.id ?? chain?.owner ?? null} done={() => choose('')} />}
+          {d === deed && <Confirm live={live} deed={d} node={node?.id ?? chain?.owner ?? null} done={close} />}
         </Fragment>
       ))}
     </section>
@@ -85,9 +89,9 @@ function Confirm({ live, deed, node, done }: { live: Live; deed: Deed; node: str
     <form class="confirm" onSubmit={submit}>
       {node && <Stop live={live} node={node} />}
       {deed.field && <Field {...deed.field} />}
-      <label>Why? It is kept with every move that follows.<input name="reason" placeholder="slow disk, ticket 4711" required autocomplete="off" /></label>
+      <label>Why? It is kept with every move that follows.<input name="reason" placeholder="slow disk, ticket 4711" required pattern=".*\S.*" autocomplete="off" /></label>
       {says && <p class="refused" role="alert">{says}</p>}
-      <p><button disabled={busy}>{deed.name} now</button><button type="button" onClick={done}>Leave it</button></p>
+      <p><button disabled={busy}>{deed.name} now</button><button type="button" onClick={done}>Leave it</button>{says && live.token && <button type="button" onClick={() => (live.token = '')}>Use another token</button>}</p>
     </form>
   );
 }

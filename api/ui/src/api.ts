@@ -77,6 +77,7 @@ export interface APIDecision {
   cause: string;
   from: string | null;
   to: string | null;
+  source: string | null;
   reason: string;
   verdict: string;
   score_to: number | null;

@@ -91,6 +91,12 @@ export interface Progress {
 /** Everything that the page knows, newest state first. */
 export interface Film {
   now: number;
+  /** The log has every decision from this time on; 0: all that the node keeps. */
+  from: number;
+  /** The time of members and chains: now, unless this is an earlier part of the history. */
+  until: number;
+  freeze: Status['freeze'];
+  repairPaused: boolean;
   leader: string | null;
   term: number;
   voters: string[];

@@ -2,7 +2,7 @@
 import {
   APIAct, APIChain, APIDecision, Activity, ChainList, Config, NodeBrief, Overview, parseDuration,
 } from './api';
-import { Act, Chain, Copy, Decision, Film, Settings, link, opens } from './model';
+import { Act, Chain, Copy, Decision, Film, Settings, link } from './model';
 
 /** More chains than this are shown by node, not one by one. */
 export const CHAINS_MAX = 2000;
@@ -12,7 +12,7 @@ export const NODES_MAX = 40;
 const DECISIONS_MAX = 5000;
 const ACTS_MAX = 500;
 /** The longest list that one answer has. */
-const PAGE = 1000;
+export const PAGE = 1000;
 /** A node that says nothing for so long is given up. */
 const SILENCE = 6000;
 
@@ -41,6 +41,7 @@ export class Live {
   private offset = 0; // of the cluster's clock to this browser's
   private chains = new Map<string, APIChain>();
   private log: APIDecision[] = []; // newest first
+  private whole = true; // log has all decisions that the node keeps
   private acts: APIAct[] = [];
   private settings: Settings = { repairDelay: 6e4, cooldown: 3e5, floor: 0.5, gap: 0.2 };
   private activity: Activity | null = null;
@@ -62,7 +63,7 @@ export class Live {
   }
 
   set token(text: string) {
-    sessionStorage.setItem('token', text);
+    sessionStorage.setItem('token', text.replace(/[^ -~]/g, '?')); // fetch would refuse to send it
   }
 
   /** Sends a request to the present node. */
@@ -105,6 +106,11 @@ export class Live {
     await sleep(this.current === 0 ? 1000 : 50);
   }
 
+  /** The address of this view at a node that answers. */
+  get address(): string {
+    return (this.origins[this.current] || location.origin) + location.pathname + location.hash;
+  }
+
   /** The node that is asked now. */
   get trying(): string {
     return this.names[this.current] ?? '';
@@ -121,11 +127,16 @@ export class Live {
     }
     if (this.lineage && this.lineage !== o.status.cluster.lineage) this.forget();
     this.lineage = o.status.cluster.lineage;
+    if (!this.small) {
+      this.chains.clear();
+      this.revision = 0;
+    }
   }
 
   private forget() {
     this.chains.clear();
     this.log = [];
+    this.whole = true;
     this.acts = [];
     this.revision = 0;
   }
@@ -205,10 +216,13 @@ export class Live {
 
   /** Loads what is new in the lists of decisions and acts. */
   private async history() {
+    const max = this.small ? DECISIONS_MAX : PAGE;
     const [log, acts] = await Promise.all([
-      this.newer<APIDecision>('decisions', this.log[0]?.revision ?? 0, this.small ? DECISIONS_MAX : 1000),
+      this.newer<APIDecision>('decisions', this.log[0]?.revision ?? 0, max),
       this.newer<APIAct>('audit', this.acts[0]?.revision ?? 0, ACTS_MAX),
     ]);
+    if (log.length >= max) this.log = []; // more may lie between
+    if (log.length >= max || log.length + this.log.length > DECISIONS_MAX) this.whole = false;
     const known = new Set(this.log.slice(0, 2000).map((d) => d.revision));
     this.log = [...log.filter((d) => !known.has(d.revision)), ...this.log].slice(0, DECISIONS_MAX);
     this.acts = [...acts, ...this.acts].slice(0, ACTS_MAX);
@@ -217,7 +231,7 @@ export class Live {
   private async newer<T extends { revision: number }>(kind: 'decisions' | 'audit', than: number, max: number): Promise<T[]> {
     const out: T[] = [];
     for (let after = ''; out.length < max; ) {
-      const limit = than ? 50 : Math.min(PAGE, max);
+      const limit = than && !after ? 50 : Math.min(PAGE, max);
       const page = await this.call<Record<string, unknown>>(
         `/v1/${kind}?consistency=stale&limit=${limit}&after=${after}`);
       const list = (kind === 'audit' ? page.acts : page.decisions) as T[];
@@ -232,10 +246,10 @@ export class Live {
   }
 
   /** Without a leader, the log does not say that a node is gone. */
-  private unheard(o: Overview): Decision[] {
-    const now = new Set(o.nodes.filter((n) => n.heard === false && n.state === 'alive').map((n) => n.id));
-    for (const id of this.silent.keys()) if (!now.has(id)) this.silent.delete(id);
-    for (const id of now) if (!this.silent.has(id)) this.silent.set(id, this.now());
+  private unheard(o: Overview, now: number): Decision[] {
+    const ids = new Set(o.nodes.filter((n) => n.heard === false && n.state === 'alive').map((n) => n.id));
+    for (const id of this.silent.keys()) if (!ids.has(id)) this.silent.delete(id);
+    for (const id of ids) if (!this.silent.has(id)) this.silent.set(id, now);
     return [...this.silent].map(([id, t]) => nodeChange(id, t, 'suspect', 'alive'));
   }
 
@@ -244,14 +258,13 @@ export class Live {
     const o = this.overview!;
     const clock = o.status.cluster_time;
     const wall = (clusterTime: number) => this.now() - (clock - clusterTime) * 1000;
-    const log = this.log.filter((d) => d.verdict === 'accepted').map(decisionOf).reverse();
-    link(log, (d) => this.chains.get(d.chain)?.holders.find((k) => k.node === d.to)?.phase === 'pulling');
-    for (const d of log) {
-      if (opens(d)) d.source = this.chains.get(d.chain)?.holders.find((k) => k.node === d.to)?.source ?? null;
-    }
-    log.push(...this.unheard(o));
+    const log = logOf(this.log, this.chains), now = this.now();
+    const begin = this.whole ? 0 : Date.parse(this.log.at(-1)!.wall_time) + 1;
+    log.push(...this.unheard(o, now));
     const film: Film = {
-      now: this.now(), leader: o.status.leader?.node ?? null, term: o.status.term, voters: o.status.voters,
+      from: this.small || !this.activity ? begin : Date.parse(this.activity.from), until: now,
+      freeze: o.status.freeze, repairPaused: !!o.status.repair_pause,
+      now, leader: o.status.leader?.node ?? null, term: o.status.term, voters: o.status.voters,
       members: o.nodes.map((n) => ({
         id: n.id, zone: n.zone, http: n.http, voter: n.voter, eligibility: n.eligibility, weight: n.weight,
         copies: n.copies,
@@ -268,6 +281,13 @@ export class Live {
     this.film = film;
     this.draw();
   }
+}
+
+/** logOf returns the accepted decisions, oldest first. The chains are those after the last one. */
+export function logOf(newest: APIDecision[], chains: Map<string, APIChain>): Decision[] {
+  const log = newest.filter((d) => d.verdict === 'accepted').map(decisionOf).reverse();
+  link(log, (d) => chains.get(d.chain)?.holders.find((k) => k.node === d.to)?.phase === 'pulling');
+  return log;
 }
 
 function nodeChange(node: string, t: number, state: string, was: string): Decision {
@@ -291,7 +311,7 @@ function withStates(log: Decision[], a: Activity | null): Decision[] {
 
 export const sleep = (ms: number) => new Promise((done) => setTimeout(done, ms));
 
-function chainOf(c: APIChain, wall: (clusterTime: number) => number): Chain {
+export function chainOf(c: APIChain, wall: (clusterTime: number) => number): Chain {
   const copies = new Map<string, Copy>();
   for (const h of c.holders) {
     if (h.phase === 'dropping') continue;
@@ -311,11 +331,11 @@ function chainOf(c: APIChain, wall: (clusterTime: number) => number): Chain {
 function decisionOf(d: APIDecision): Decision {
   return {
     revision: d.revision, t: Date.parse(d.wall_time), term: d.term, chain: d.chain, kind: d.kind, cause: d.cause,
-    from: d.from, to: d.to, reason: d.reason, verdict: d.verdict, scoreTo: d.score_to, source: null, done: null,
+    from: d.from, to: d.to, reason: d.reason, verdict: d.verdict, scoreTo: d.score_to, source: d.source, done: null,
   };
 }
 
-function actOf(a: APIAct): Act {
+export function actOf(a: APIAct): Act {
   return {
     revision: a.revision, t: Date.parse(a.wall_time), actor: a.actor, reason: a.reason, act: a.act,
     target: a.target ?? '', before: a.before, after: a.after,

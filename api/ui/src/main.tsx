@@ -7,9 +7,10 @@ import { Overview } from './overview';
 import { worldAt } from './model';
 import { NodePage } from './node';
 import { PastBar, Says, Top } from './parts';
+import { Past } from './past';
 import { bind, onKey, view } from './state';
 import { Token } from './token';
-import { first } from './words';
+import { disconnected, first, sentence } from './words';
 
 const root = document.getElementById('app')!;
 
@@ -30,12 +31,11 @@ function draw() {
   });
 }
 
-const live = new Live(present(), draw);
+const live = new Live(present(), draw), past = new Past(live, draw);
 
 function App() {
-  const f = live.film;
   if (live.via.state === 'token') return <Fragment><Top w={null} via={live.via} trying="" /><Token live={live} /></Fragment>;
-  if (!f) {
+  if (!live.film) {
     return (
       <Fragment>
         <Top w={null} via={live.via} trying={live.trying} />
@@ -43,20 +43,29 @@ function App() {
       </Fragment>
     );
   }
-  const w = worldAt(f, view.at ?? f.now);
+  const { now } = live.film, moment = view.at !== null && view.at < now ? past.at(view.at) : null;
+  const f = past.filmAt(view.at), w = f && worldAt(f, moment?.t ?? now, moment?.chains);
   return (
     <Fragment>
       <Top w={w} via={live.via} trying={live.trying} />
-      {w.past && <PastBar w={w} now={f.now} />}
-      {view.page === 'chain' ? <ChainPage f={f} w={w} id={view.id} live={live} />
-        : view.page === 'node' ? <NodePage f={f} w={w} id={view.id} live={live} />
+      {moment && <PastBar t={moment.t} now={now} exact={!!(moment.chains || f?.counts)} live={live} />}
+      {!f || !w || (moment && !w.nodes.length) ? <Unknown why={moment?.error ?? (f ? 'the cluster did not exist yet' : '')} />
+        : view.page && !moment && live.via.state === 'lost' ? <main><Says head={disconnected(live.via)} w={null} /></main>
+        : view.page === 'chain' ? <ChainPage key={view.id} f={f} w={w} id={view.id} live={live} />
+        : view.page === 'node' ? <NodePage key={view.id} f={f} w={w} id={view.id} live={live} />
         : <Overview f={f} w={w} live={live} />}
     </Fragment>
   );
 }
 
+/** Unknown stands for a moment that cannot be shown or, without a reason, is still being loaded. */
+function Unknown({ why }: { why: string }) {
+  const title = why ? 'That moment cannot be shown.' : 'Reading the history …';
+  return <main><Says head={{ tone: 'blind', title, more: sentence(why) }} w={null} /></main>;
+}
+
 root.textContent = '';
-bind(draw, () => live.film);
+bind(draw, (at) => past.filmAt(at));
 addEventListener('resize', draw);
 matchMedia('(prefers-color-scheme: dark)').addEventListener('change', draw);
 addEventListener('keydown', onKey);

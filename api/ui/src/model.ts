@@ -33,8 +33,8 @@ function judge(c: Chain, up: (node: string) => boolean, complete: boolean) {
     if (!k.pulling) ready++;
   }
   if (c.live >= c.desired) c.state = 'well';
-  else if (!complete) c.state = 'new';
-  else c.state = c.live === 0 && ready > 0 ? 'gone' : c.live === 0 && !ready ? 'new' : 'short';
+  else if (c.live === 0) c.state = ready ? 'gone' : 'new';
+  else c.state = complete || c.live < ready ? 'short' : 'new';
 }
 
 /** Rewind undoes one decision after the other, from the present state. */
@@ -59,12 +59,19 @@ export class Rewind {
         else this.owners.set(d.chain, [d]);
       }
     }
-    for (const c of chains) {
-      this.chains.set(c.id, { ...c, copies: new Map([...c.copies].map(([n, k]) => [n, { ...k }])) });
-    }
     this.next = log.length;
     for (const [id, t] of this.complete) if (t === Infinity) this.young.add(id);
-    for (const c of this.chains.values()) this.judge(c);
+    this.replace(chains);
+  }
+
+  /** Goes on with these chains. */
+  replace(chains: Chain[]) {
+    this.chains.clear();
+    for (const c of chains) {
+      const own = { ...c, copies: new Map([...c.copies].map(([n, k]) => [n, { ...k }])) };
+      this.chains.set(c.id, own);
+      this.judge(own);
+    }
   }
 
   private judge(c: Chain) {
@@ -107,14 +114,17 @@ export class Rewind {
     this.judge(c);
   }
 
-  /** The owner at a time; undefined: the log does not tell. */
-  ownerAt(id: string, t: number): string | null | undefined {
+  /** The owner at a time. */
+  ownerAt(id: string, t: number): string | null {
     const list = this.owners.get(id);
-    if (!list) return undefined;
+    if (!list) return lastOwners(this.film).get(id) ?? null;
     const d = list.findLast((o) => o.t <= t);
-    return d?.kind === 'grant' ? d.to : null;
+    if (!d) return list[0].kind === 'grant' ? null : list[0].from;
+    return d.kind === 'grant' ? d.to : null;
   }
 }
+
+const lastOwners = once((film) => new Map(film.chains.map((c) => [c.id, c.owner])));
 
 const STATES = new Set(['alive', 'suspect', 'sick', 'dead', 'left']);
 
@@ -167,10 +177,14 @@ function predecessor(film: Film, next: Decision): string | null {
   return failed?.to ?? null;
 }
 
-/** worldAt returns the cluster at a time. */
-export function worldAt(film: Film, t: number): World {
+/**
+ * worldAt returns the cluster at a time. Decisions do not tell of deleted chains and earlier specs, so
+ * it prefers the exact chains of that time, once a node has sent them.
+ */
+export function worldAt(film: Film, t: number, exact?: Chain[]): World {
   const past = t < film.now, rewind = new Rewind(film);
   while (rewind.at !== null && rewind.at > t) rewind.step();
+  if (exact) rewind.replace(exact);
   const lead = past ? terms(film).findLast((l) => l.from <= t && t <= l.to) : null;
   const leader = past ? (lead?.node ?? null) : film.leader;
   const nodes: Node[] = [];
@@ -179,7 +193,7 @@ export function worldAt(film: Film, t: number): World {
     if (state === undefined || (state === 'left' && past)) continue;
     nodes.push({
       ...m, state, up: isUp(state), since: downSince(film, m.id, t), copies: film.counts ? m.copies : 0, owns: 0,
-      leads: m.id === leader, weight: weightAt(film, m, t), eligibility: rewind.eligibility.get(m.id) ?? m.eligibility,
+      leads: m.id === leader, weight: weightAt(film, m, t), eligibility: rewind.eligibility.get(m.id) ?? eligibilityAt(film, m, t),
     });
   }
   const byID = new Map(nodes.map((n) => [n.id, n]));
@@ -188,7 +202,7 @@ export function worldAt(film: Film, t: number): World {
   chains.sort((a, b) => (a.id < b.id ? -1 : 1));
   for (const c of chains) {
     if (past) {
-      c.owner = rewind.ownerAt(c.id, t) ?? null;
+      c.owner = rewind.ownerAt(c.id, t);
       c.moved = null;
     }
     for (const k of c.copies.values()) {
@@ -251,6 +265,12 @@ function downSince(film: Film, id: string, t: number): number {
   return since;
 }
 
+/** A maintenance is not among the decisions. */
+function eligibilityAt(film: Film, m: Member, t: number): string {
+  const later = m.eligibility === 'maintenance' && film.acts.some((a) => a.act === 'start-maintenance' && a.target === m.id && a.t > t);
+  return later ? 'eligible' : m.eligibility;
+}
+
 function weightAt(film: Film, m: Member, t: number): number {
   const later = film.acts.find((a) => a.act === 'set-weight' && a.target === m.id && a.t > t);
   return later ? Number(later.before.weight ?? 1) : m.weight;
@@ -288,6 +308,6 @@ export function risks(film: Film, from: number): Risk[] {
 export const moments = once((film): number[] => {
   const all = new Set<number>();
   for (const d of film.log) all.add(d.t);
-  for (const a of film.acts) all.add(a.t);
+  for (const a of film.acts) if (a.t >= film.from && a.t <= film.until) all.add(a.t);
   return [...all].sort((a, b) => a - b);
 });

@@ -4,7 +4,7 @@ import { Acts } from './acts';
 import { Live } from './live';
 import { Chain, Film, World } from './model';
 import { Says, Story, To } from './parts';
-import { Head, list, num, plural, span } from './words';
+import { Head, list, num, plural, sentence, span } from './words';
 
 /** So many chains of a node are listed. */
 const LISTED = 60;
@@ -39,9 +39,11 @@ function mayStop(f: Film, w: World, id: string, mine: Chain[]): Head {
   const n = w.nodes.find((m) => m.id === id)!, can = f.stop.get(id);
   if (!n.up) return { tone: 'short', title: `${id} does not answer.`, more: 'Start it again with its old data directory, and its copies count at once.' };
   if (w.past) return { tone: 'well', title: `${id} held ${plural(n.copies, 'copy', 'copies')}.`, more: n.leads ? 'It led the cluster.' : '' };
-  if (!can?.ok) return { tone: 'short', title: `Do not stop ${id} yet.`, more: can?.why ? `${can.why[0].toUpperCase()}${can.why.slice(1)}.` : '' };
+  if (!w.leader) return { tone: 'short', title: `Do not stop ${id} now.`, more: 'Wait until there is a leader.' };
+  if (!can?.ok) return { tone: 'short', title: `Do not stop ${id} yet.`, more: sentence(can?.why ?? '') };
   const next = n.leads ? '; another node leads within a second' : '';
   const holds = mine.length || n.copies;
   const kept = holds ? `Its ${plural(holds, 'chain')} can be read elsewhere meanwhile${next}.` : `It holds nothing${next}.`;
-  return { tone: 'well', title: `You may stop ${id}.`, more: `${kept} If it is back within ${span(f.settings.repairDelay)}, nothing is copied.` };
+  const when = n.eligibility === 'maintenance' ? 'before its maintenance ends' : `within ${span(f.settings.repairDelay)}`;
+  return { tone: 'well', title: `You may stop ${id}.`, more: `${kept} If it is back ${when}, nothing is copied.` };
 }

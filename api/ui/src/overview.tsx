@@ -8,7 +8,7 @@ import { Film, World } from './model';
 import { Rich, Says, Story, Transport } from './parts';
 import { go, set, spanOf, view, visit } from './state';
 import { story } from './story';
-import { Head, answers, headline, plural, span } from './words';
+import { answers, disconnected, headline, plural, span } from './words';
 
 /** pageWidth returns the width that the page has for drawings. */
 export const pageWidth = () => {
@@ -26,21 +26,13 @@ export function Overview({ f, w, live }: { f: Film; w: World; live: Live }) {
   const lost = live.via.state === 'lost' && !w.past;
   return (
     <main>
-      <Says head={lost ? disconnected(live) : headline(f, w)} w={w} />
+      <Says head={lost ? disconnected(live.via) : headline(f, w)} w={w} />
       {some && <Answers f={f} w={w} lost={lost ? live.via.since : 0} />}
-      {!some ? <First f={f} /> : w.nodes.length <= NODES_MAX ? <Loom f={f} w={w} stale={lost} /> : f.activity && <Fragment><Bands f={f} w={w} a={f.activity} /><BandsLegend /></Fragment>}
+      {!some ? !w.past && <First f={f} /> : w.nodes.length <= NODES_MAX || f.until < f.now ? <Loom f={f} w={w} stale={lost} /> : f.activity && <Fragment><Bands f={f} w={w} a={f.activity} /><BandsLegend /></Fragment>}
       {w.moving.length > 0 && <Way f={f} w={w} />}
       {some && <Story f={f} w={w} />}
     </main>
   );
-}
-
-function disconnected(live: Live): Head {
-  return {
-    tone: 'blind', title: `${live.via.node} has stopped answering this page.`,
-    more: `What you see is ${span(Date.now() - live.via.since)} old. ` + (live.via.alone ? 'No other node can be reached from here either: check your network, then the nodes.'
-      : 'The cluster may well be fine: asking the other nodes.'),
-  };
 }
 
 function Answers({ f, w, lost }: { f: Film; w: World; lost: number }) {

@@ -1,7 +1,7 @@
 // Parts that several pages use.
 import { Fragment, h } from 'preact';
 import { useState } from 'preact/hooks';
-import { Via } from './live';
+import { Live, Via } from './live';
 import { Film, World } from './model';
 import { go, link, play, set, step, view, visit } from './state';
 import { Event, story } from './story';
@@ -56,6 +56,7 @@ function Find({ w }: { w: World }) {
   ].slice(0, HITS_MAX);
   const open = (page: string) => {
     setFind('');
+    (document.activeElement as HTMLElement).blur(); // so that the keys of the page work
     go(page);
   };
   const submit = (e: SubmitEvent) => {
@@ -75,17 +76,18 @@ function Find({ w }: { w: World }) {
 }
 
 /** PastBar says that the page shows an earlier moment. */
-export function PastBar({ w, now }: { w: World; now: number }) {
+export function PastBar({ t, now, exact, live }: { t: number; now: number; exact: boolean; live: Live }) {
   const [copied, setCopied] = useState(false);
   const copy = async () => {
-    await navigator.clipboard?.writeText(location.href);
+    if (!navigator.clipboard) return void prompt('The link to this moment', live.address); // without https
+    await navigator.clipboard.writeText(live.address);
     setCopied(true);
     setTimeout(() => setCopied(false), 2000);
   };
   return (
     <div class="pastbar" role="status">
-      <b>{day(w.t, now)}{clock(w.t, true)}</b>
-      <span>{span(now - w.t)} ago, as the log has it</span>
+      <b>{day(t, now)}{clock(t, true)}</b>
+      <span>{span(now - t)} ago{exact && ', as the log has it'}</span>
       <button class="copy" onClick={copy}>{copied ? 'Copied' : 'Copy a link to this moment'}</button>
       <button onClick={() => visit(null)}>Back to now <kbd>End</kbd></button>
     </div>

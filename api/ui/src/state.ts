@@ -16,12 +16,12 @@ export interface View {
 export const view: View = { page: '', id: '', at: null, chain: null, lit: null, playing: false };
 
 let draw = () => {};
-let film: () => Film | null = () => null;
+let film: (at: number | null) => Film | null = () => null;
 
 /** bind connects the view to the page. */
-export function bind(redraw: () => void, present: () => Film | null) {
+export function bind(redraw: () => void, filmAt: typeof film) {
   draw = redraw;
-  film = present;
+  film = filmAt;
   addEventListener('hashchange', read);
   read();
 }
@@ -29,7 +29,7 @@ export function bind(redraw: () => void, present: () => Film | null) {
 function read() {
   const [path, query] = location.hash.slice(2).split('?'), [page, id] = path.split('/');
   const at = new URLSearchParams(query).get('at'), t = at ? Date.parse(at) : NaN;
-  Object.assign(view, { page: page ?? '', id: decodeURIComponent(id ?? ''), at: Number.isNaN(t) ? null : t, chain: null, lit: null });
+  Object.assign(view, { page: page ?? '', id: new URLSearchParams(`id=${id ?? ''}`).get('id'), at: Number.isNaN(t) ? null : t, chain: null, lit: null });
   draw();
 }
 
@@ -49,7 +49,7 @@ export function go(page: string) {
 
 /** visit shows a moment; null is now. */
 export function visit(at: number | null) {
-  const f = film();
+  const f = film(null);
   view.at = f && at !== null && at >= f.now - 1 ? null : at;
   const page = view.page ? `${view.page}/${encodeURIComponent(view.id)}` : '';
   history.replaceState(null, '', link(page) === '#/' ? location.pathname : link(page));
@@ -61,16 +61,16 @@ const STEP = 80;
 
 /** step goes to the next moment at which something happened, or back. */
 export function step(by: 1 | -1) {
-  const f = film();
+  const f = film(view.at);
   if (!f) return;
   const at = view.at ?? f.now, all = moments(f);
   view.playing = false;
   if (by < 0) {
     const last = all.findLast((t) => t < at - 1);
-    if (last === undefined) return;
+    if (last === undefined) return f.from ? visit(f.from - 1) : undefined; // which loads the part before
     const first = all.find((t) => t > last - STEP)!;
     visit(first < last && last < at - STEP ? last : first);
-  } else visit(all.find((t) => t > at + STEP) ?? null);
+  } else visit(all.find((t) => t > at + STEP) ?? (f.until < f.now ? film(null)!.from : null));
 }
 
 /** The number of events that the time line shows on a wide screen. */
@@ -78,12 +78,12 @@ const SHOWN = 6;
 
 /** spanOf returns the part of time that the time line shows: the last events, or those around at. */
 export function spanOf(f: Film, at: number | null, shown = SHOWN): Span {
-  const marked = story(f).filter((e) => e.tag), last = marked[Math.min(shown, marked.length) - 1]; // newest first
-  const edge = (e?: Event) => (e ? e.t - 400 : (moments(f)[0] ?? f.now - 60000));
-  if (at === null || at >= edge(last)) return { from: Math.min(edge(last), f.now - 1000), to: f.now };
+  const marked = story(f).filter((e) => e.tag && e.t >= f.from && e.t <= f.until), last = marked[Math.min(shown, marked.length) - 1]; // newest first
+  const edge = (e?: Event) => (e ? e.t - 400 : (moments(f)[0] ?? f.until - 60000));
+  if (at === null || at >= edge(last)) return { from: Math.min(edge(last), f.until - 1000), to: f.until };
   const i = marked.findIndex((e) => e.t <= at), k = i < 0 ? marked.length - 1 : i;
   const first = marked[Math.min(marked.length - 1, k + 2)], end = marked[k - Math.max(1, shown - 3)];
-  return { from: Math.min(edge(first), at - 400), to: end ? end.t : f.now };
+  return { from: Math.min(edge(first), at - 400), to: end ? end.t : f.until };
 }
 
 let timer = 0;
@@ -92,7 +92,7 @@ let timer = 0;
 export function play() {
   clearInterval(timer);
   if (view.playing) return set({ playing: false });
-  const f = film();
+  const f = film(view.at);
   if (!f) return;
   const range = spanOf(f, view.at), s = fold(moments(f), range.from, range.to, 0, 1000);
   let x = view.at === null ? 0 : s.x(view.at);

@@ -15,17 +15,21 @@ export interface Event {
   kids: Event[];
   /** A few words for the time line; without them the event is not marked there. */
   tag?: string;
+  /** The chain or node of an act; '': the cluster, or many chains. */
+  target?: string;
 }
 
 /** Decisions of one cause within this time, in milliseconds, are told as one. */
 const TOGETHER = 2000;
+/** So many events before a decision may be its cause. */
+const RECENT = 50;
 
 /** story returns the events, newest first. */
 export const story = once((f): Event[] => {
   const out = [...acts(f), ...nodes(f), ...elections(f)].sort((a, b) => a.t - b.t);
   const alone: Event[] = [];
-  for (const g of groups(f)) {
-    const parent = causeOf(f, out, g[0]), kid = told(f, g, parent);
+  for (const { decisions, parent } of groups(f, out)) {
+    const kid = told(f, decisions, parent);
     if (parent) {
       parent.kids.push(kid);
       parent.end = Math.max(parent.end, kid.end);
@@ -37,16 +41,21 @@ export const story = once((f): Event[] => {
 /** isFirst reports whether a decision makes one of the first copies of a new chain. */
 const isFirst = (f: Film, d: Decision) => d.cause === 'repair' && d.t <= (completions(f).get(d.chain) ?? 0);
 
-/** causeOf returns the event that a decision followed from, if one did. */
-function causeOf(f: Film, all: Event[], d: Decision): Event | undefined {
-  const most = d.kind === 'grant' ? 10000 : f.settings.repairDelay + 60000;
-  const before = all.filter((e) => e.t <= d.t + 60 && d.t - e.end < most), back = new Set<string>();
-  if (isFirst(f, d)) return before.findLast((e) => e.tag === 'created') ?? before.at(-1);
-  const lost = before.findLast((e) => { // a machine that was still gone
+/**
+ * causeOf returns which of the recent events a decision followed from, if one did. For a grant, from is
+ * the owner before.
+ */
+function causeOf(f: Film, recent: Event[], d: Decision, from: string | null): Event | undefined {
+  if (isFirst(f, d) || (d.kind === 'grant' && !from)) return recent.findLast((e) => e.tag === 'created' || e.target === d.chain);
+  const back = new Set<string>();
+  const lost = d.cause === 'repair' && recent.findLast((e) => { // a machine that was still gone
     if (e.tag?.endsWith(' back')) e.nodes.forEach((n) => back.add(n));
     return e.tone && e.nodes.some((n) => !back.has(n));
   });
-  return (d.cause === 'repair' && lost) || before.at(-1);
+  const names = d.kind === 'grant' ? [d.chain, from] : [d.chain, from, d.to];
+  const named = (e: Event) => names.some((name) => name && (e.target === name || e.nodes.includes(name)));
+  const others = recent.filter((e) => e.tag !== 'created');
+  return lost || others.findLast(named) || others.findLast((e) => e.target === '' && d.kind !== 'grant');
 }
 
 const event = (t: number, title: string, why: string, tag?: string): Event => ({
@@ -58,19 +67,20 @@ function acts(f: Film): Event[] {
   let made: { e: Event; n: number } | null = null;
   for (const a of f.acts) {
     if (a.act === 'put-chain' || a.act === 'put-chains') {
-      const n = Number.parseInt(a.target) || 1, fresh = !Object.keys(a.before).length;
-      if (made && fresh && a.t - made.e.t < 5000) made.n += n;
+      const n = Number(/^(\d+) chains$/.exec(a.target)?.[1] ?? 1), fresh = !Object.keys(a.before).length;
+      if (made?.e.tag === 'created' && fresh && a.t - made.e.t < 5000) made.n += n;
       else {
         made = { e: event(a.t, '', by(a), fresh ? 'created' : 'changed'), n };
         out.push(made.e);
       }
-      const one = a.act === 'put-chain' && made.n === 1 ? a.target : plural(made.n, 'chain');
-      made.e.title = `${one} ${fresh ? 'created' : 'changed'}`;
+      made.e.target = made.n === 1 ? a.target : '';
+      made.e.title = `${made.e.target || plural(made.n, 'chain')} ${fresh ? 'created' : 'changed'}`;
       continue;
     }
     made = null;
     const tag = a.reason.split(/[,;.]/)[0];
-    out.push(event(a.t, titleOf(a), by(a), tag.length > 22 || !tag ? a.act.replace('put-config', 'settings').replaceAll('-', ' ') : tag));
+    const e = event(a.t, titleOf(a), by(a), tag.length > 22 || !tag ? a.act.replace('put-config', 'settings').replaceAll('-', ' ') : tag);
+    out.push({ ...e, target: a.target });
   }
   return out;
 }
@@ -90,6 +100,8 @@ function titleOf(a: Act): string {
       return `Maintenance of ${of} ends`;
     case 'put-config':
       return 'Settings: ' + Object.entries(a.after).map(([k, v]) => `${k.replaceAll('_', ' ')} ${v}`).join(', ');
+    case 'set-freeze':
+      return 'The cluster is frozen';
     case 'delete-chain':
       return `${of} deleted`;
     default: {
@@ -164,7 +176,7 @@ function restarts(f: Film, gone: Together[], back: Together[]): Event[] {
 function failure(f: Film, t: number, ids: string[]): Event {
   const next = ids.map((id) => heir(f, id, t)).find(Boolean), w = worldAt(f, t);
   const led = next && ids.length === 1 ? ', the leader,' : '';
-  const e = event(Math.min(t, next?.from ?? t), `${machines(f.members.filter((m) => ids.includes(m.id)))}${led} stopped answering`, f.counts ? '' : loss(w), ids.length > 1 ? `${ids.length} gone` : `${ids[0]} gone`);
+  const e = event(Math.min(t, next?.from ?? t), `${machines(f.members.filter((m) => ids.includes(m.id)))}${led} stopped answering`, f.counts || t < f.from ? '' : loss(w), ids.length > 1 ? `${ids.length} gone` : `${ids[0]} gone`);
   e.end = t;
   e.nodes = ids;
   e.tone = w.gone.length ? 'gone' : 'short';
@@ -190,15 +202,27 @@ function elections(f: Film): Event[] {
   return out;
 }
 
-/** groups returns decisions of the same cause that were made together. */
-function groups(f: Film): Decision[][] {
-  const out: Decision[][] = [], open = new Map<string, Decision[]>();
+interface Group {
+  decisions: Decision[];
+  parent?: Event;
+}
+
+/** groups returns decisions that were made together, and followed from the same one of the events. */
+function groups(f: Film, events: Event[]): Group[] {
+  const out: Group[] = [], open = new Map<string, Group>(), owners = new Map<string, string | null>();
+  const active = new Map(events.map((e) => [e, e.end])); // when something last followed from it
+  let recent: Event[] = [], at = NaN;
   for (const d of f.log) {
+    if (d.kind === 'release' || d.kind === 'expire') owners.set(d.chain, d.from);
     if (!opens(d) && d.kind !== 'grant') continue;
-    const key = d.kind === 'grant' ? 'grant' : isFirst(f, d) ? 'first' : d.cause, last = open.get(key);
-    if (last && d.t - last.at(-1)!.t < TOGETHER) last.push(d);
+    if (d.t !== at) recent = events.filter((e) => e.t <= d.t && d.t - active.get(e)! < f.settings.repairDelay + 60000).slice(-RECENT);
+    at = d.t;
+    const parent = causeOf(f, recent, d, d.kind === 'grant' ? (owners.get(d.chain) ?? null) : d.from);
+    if (parent) active.set(parent, Math.max(active.get(parent)!, d.done ?? d.t));
+    const key = `${d.kind === 'grant' ? 'grant' : isFirst(f, d) ? 'first' : d.cause} ${parent?.t}`, last = open.get(key);
+    if (last && d.t - last.decisions.at(-1)!.t < TOGETHER) last.decisions.push(d);
     else {
-      const g = [d];
+      const g = { decisions: [d], parent };
       open.set(key, g);
       out.push(g);
     }

@@ -1,5 +1,6 @@
 // What the page says, in whole sentences.
 import { Overview } from './api';
+import { Via } from './live';
 import { Chain, Counts, Film, Node, World } from './model';
 
 const numbers = new Intl.NumberFormat('en');
@@ -25,6 +26,9 @@ export function span(ms: number): string {
   if (h) return `${h} h ${m} min`;
   return `${m} min` + (whole % 60 ? ` ${whole % 60} s` : '');
 }
+
+/** sentence makes one of a text of the API. */
+export const sentence = (text: string) => text && `${text[0].toUpperCase()}${text.slice(1)}.`;
 
 const two = (n: number) => String(n).padStart(2, '0');
 
@@ -58,8 +62,24 @@ export function machines(nodes: { id: string; zone: string }[]): string {
   return `${num(nodes.length)} machines${same ? ` of zone ${zone}` : ''}`;
 }
 
+/** disconnected says that the page has lost its node. */
+export function disconnected(via: Via): Head {
+  return {
+    tone: 'blind', title: `${via.node} has stopped answering this page.`,
+    more: `The last answer is ${span(Date.now() - via.since)} old. ` + (via.alone ? 'No other node can be reached from here either: check your network, then the nodes.'
+      : 'The cluster may well be fine: asking the other nodes.'),
+  };
+}
+
 /** headline says the worst thing that is true. */
 export function headline(f: Film, w: World): Head {
+  const head = health(f, w);
+  if (w.past || !f.freeze || !w.leader) return head;
+  const more = `Nothing is moved or repaired while the cluster is frozen, by ${f.freeze.actor}${f.freeze.reason && `: “${f.freeze.reason}”`}.`;
+  return head.tone === 'well' ? { tone: 'short', title: 'The cluster is frozen.', more: more.replace('the cluster', 'it') } : { ...head, more };
+}
+
+function health(f: Film, w: World): Head {
   if (!w.past && !w.leader) return leaderless(w);
   if (f.counts) return summary(f, f.counts, w);
   if (!w.chains.length) {
@@ -79,10 +99,10 @@ export function headline(f: Film, w: World): Head {
     };
   }
   const fresh = unmade(w);
-  if (fresh) return { tone: 'short', title: fresh, more: w.moving.length ? `${plural(w.moving.length, 'copy is', 'copies are')} on the way.` : 'No node has taken one yet.' };
+  if (fresh) return { tone: 'short', title: fresh, more: w.moving.length ? `${plural(w.moving.length, 'copy is', 'copies are')} on the way.` : 'No copy is on the way.' };
   if (w.vacant.length && !w.past) {
     const why = w.vacant[0].vacant;
-    return { tone: 'short', title: `${w.vacant.length > 3 ? num(w.vacant.length) + ' chains' : list(ids(w.vacant))} ${w.vacant.length === 1 ? 'has' : 'have'} no owner.`, more: why && `${why[0].toUpperCase()}${why.slice(1)}.` };
+    return { tone: 'short', title: `${w.vacant.length > 3 ? num(w.vacant.length) + ' chains' : list(ids(w.vacant))} ${w.vacant.length === 1 ? 'has' : 'have'} no owner.`, more: sentence(why) };
   }
   const rest = w.moving.length ? `${plural(w.moving.length, 'is', 'are')} on the way to a better node.` : 'Nothing needs to move.';
   return {
@@ -117,14 +137,22 @@ function inNumbers(f: Film, c: Counts, w: World): Answer[] {
   const lack = c.under + c.unplaceable, up = w.nodes.filter((n) => n.up), ok = up.filter((n) => f.stop.get(n.id)?.ok);
   const safe: Answer = { question: 'Is my data safe?', answer: 'Yes.', more: lack ? `${num(c.total - lack - c.unavailable)} chains have all their copies.` : 'Every chain has all its copies.' };
   if (c.unavailable) Object.assign(safe, { answer: 'Not all of it.', tone: 'gone', more: `${list(f.unavailable)} cannot be read.` });
-  const stop: Answer = { question: 'May I stop a machine?', answer: ok.length === up.length ? 'Any one of them.' : `One of ${num(ok.length)}.`, more: '' };
+  const stop: Answer = { question: 'May I stop a machine?', answer: ok.length === up.length ? 'Any one of them.' : `${ok.length > 1 ? 'One of' : 'Only'} ${list(ids(ok), 4, 'or')}.`, more: '' };
   const no = up.find((n) => !f.stop.get(n.id)?.ok);
   if (no) stop.more = reason(f, no);
   if (!ok.length) Object.assign(stop, { answer: lack ? 'Not yet.' : 'No.', tone: 'short' });
   const doing: Answer = { question: 'What is it doing?', answer: 'Nothing.', more: 'Nothing could be held better elsewhere.' };
   if (c.moving) Object.assign(doing, { answer: `Making ${plural(c.moving, 'copy', 'copies')} now.`, more: lack ? `${num(lack)} to go.` : 'They go to better nodes.' });
   else if (lack && w.down.length) Object.assign(doing, { answer: `Waiting for ${machines(w.down)}.`, more: 'A machine that is back soon saves copying everything.' });
-  return [safe, stop, doing];
+  return [safe, stop, (!c.moving && halted(f)) || doing];
+}
+
+/** halted answers what the cluster is doing if it may not do anything. */
+function halted(f: Film): Answer | null {
+  const question = 'What is it doing?', tone = 'short';
+  if (f.freeze) return { question, tone, answer: 'Nothing: it is frozen.', more: 'To end that: holdfast thaw' };
+  if (f.repairPaused) return { question, tone, answer: 'Nothing: repair is paused.', more: 'Many machines were lost at once. To go on: holdfast repair resume' };
+  return null;
 }
 
 function leaderless(w: World): Head {
@@ -143,16 +171,22 @@ function leaderless(w: World): Head {
 /** lackOne reports whether no chain lacks more than one copy. */
 export const lackOne = (chains: Chain[]) => chains.every((c) => c.live === c.desired - 1);
 
+/** unplanned returns the first machine that is away without a maintenance. */
+const unplanned = (w: World) => w.down.find((n) => n.eligibility !== 'maintenance');
+
 function missing(f: Film, w: World): Head {
-  const first = w.down[0], who = `${machines(w.down)} ${w.down.length === 1 ? 'does' : 'do'} not answer.`;
-  const left = first.since + f.settings.repairDelay - w.t, waiting = w.short.filter((c) => ![...c.copies.values()].some((k) => k.pulling));
+  const first = unplanned(w), who = `${machines(w.down)} ${w.down.length === 1 ? 'does' : 'do'} not answer.`;
+  const waiting = w.short.filter((c) => ![...c.copies.values()].some((k) => k.pulling));
   let what = unmade(w) || 'Every chain has all its copies again.', more = '';
   if (w.short.length) what = 'All data can be read.';
   if (w.gone.length) what = `${list(ids(w.gone))} cannot be read.`;
   if (w.moving.length) more = `${plural(w.moving.length, 'chain is', 'chains are')} getting a new copy now.`;
   else if (waiting.length) {
-    more = `${plural(waiting.length, 'chain has', 'chains have')} ${lackOne(waiting) ? 'one copy fewer' : 'fewer copies'} than wanted. New ones are made ` +
-      (left > 0 ? `in ${span(left)}, unless ${first.id} is back by then.` : 'as soon as a node can take them.');
+    const left = first ? first.since + f.settings.repairDelay - w.t : 0;
+    more = `${plural(waiting.length, 'chain has', 'chains have')} ${lackOne(waiting) ? 'one copy fewer' : 'fewer copies'} than wanted. `;
+    if (!first) more += `No new ones are made while ${machines(w.down)} ${w.down.length === 1 ? 'is' : 'are'} in maintenance.`;
+    else if (f.repairPaused && !w.past) more += 'Repair is paused, except for last copies.';
+    else more += 'New ones are made ' + (left > 0 ? `in ${span(left)}, unless ${first.id} is back by then.` : 'as soon as a node can take them.');
   } else if (w.gone.length) {
     const on = list([...w.gone[0].copies.keys()]);
     more = `The only copy of ${w.gone[0].id} is on ${on}. Start that machine again, and it is back. All others are complete.`;
@@ -169,18 +203,21 @@ export interface Answer {
 
 /** answers answers the three questions. */
 export function answers(f: Film, w: World): Answer[] {
-  if (f.counts) return w.past ? [] : inNumbers(f, f.counts, w);
-  return [safe(w), stop(f, w), doing(f, w)];
+  if (!f.counts) return [safe(w), stop(f, w), doing(f, w)];
+  if (w.past) return [];
+  if (w.leader) return inNumbers(f, f.counts, w);
+  const more = 'Only a leader counts which copies are live. Nothing is deleted meanwhile.';
+  return [{ question: 'Is my data safe?', tone: 'short', answer: 'Not known.', more }, stop(f, w), doing(f, w)];
 }
 
 function safe(w: World): Answer {
-  const question = w.past ? 'Was my data safe?' : 'Is my data safe?', survive = w.past ? 'would have survived' : 'survive', real = w.chains.filter((c) => c.state !== 'new');
+  const question = w.past ? 'Was my data safe?' : 'Is my data safe?', survive = w.past ? 'would have survived' : 'survive', real = w.chains.filter((c) => c.state !== 'new' || c.live > 0);
   const thin = real.filter((c) => c.live === 1), rest = real.filter((c) => c.live > 1).length;
   if (!w.leader && !w.past && w.gone.length) {
     return { question, answer: 'Yes, but not all can be read.', more: `${list(ids(w.gone))} ${w.gone.length === 1 ? 'is' : 'are'} only on machines that do not answer.` };
   }
   if (w.gone.length) {
-    const others = thin.length ? `${plural(thin.length, 'chain hangs', 'chains hang')} on one copy.` : `The other ${num(rest)} ${survive} the loss of any one machine.`;
+    const others = thin.length ? `${plural(thin.length, 'chain hangs', 'chains hang')} on one copy.` : `${plural(rest, 'other chain ' + (w.past ? survive : 'survives'), 'other chains ' + survive)} the loss of any one machine.`;
     return { question, tone: 'gone', answer: `Not ${list(ids(w.gone))}.`, more: others };
   }
   if (!real.length) return { question, answer: 'There is none yet.', more: unmade(w) };
@@ -244,9 +281,12 @@ function doing(f: Film, w: World): Answer {
     const to = [...new Set(copies.map((k) => k.node))].sort();
     return { question, answer: `Making ${plural(copies.length, 'copy', 'copies')}.`, more: `${list(to)} ${to.length === 1 ? 'takes' : 'take'} them.` };
   }
-  if (w.short.length && w.down.length) {
+  const halt = !w.past && halted(f);
+  if (halt) return halt;
+  if (w.short.length + w.gone.length && w.down.length) {
     return { question, answer: `Waiting for ${w.down[0].id}.`, more: 'A machine that is back soon saves copying everything.' };
   }
+  if (w.short.length || unmade(w)) return { question, answer: 'Waiting for a node that can take a copy.', more: '' };
   const cool = w.chains.filter((c) => c.moved && w.t - c.moved < f.settings.cooldown).length;
   return {
     question, answer: 'Nothing.',
@@ -261,8 +301,8 @@ export interface Due {
 }
 
 export function due(f: Film, w: World): Due | null {
-  if (!w.leader || w.past) return null;
-  const d = w.down[0], n = w.short.filter((c) => ![...c.copies.values()].some((k) => k.pulling)).length;
+  if (!w.leader || w.past || halted(f)) return null;
+  const d = unplanned(w), n = w.short.filter((c) => ![...c.copies.values()].some((k) => k.pulling)).length;
   if (d && n && d.since + f.settings.repairDelay > w.t) {
     return { t: d.since + f.settings.repairDelay, lines: [plural(n, 'new copy', 'new copies'), `unless ${d.id} is back`] };
   }
@@ -280,6 +320,7 @@ export function first(o: Overview): Head {
   if (s.chains.under + s.chains.unplaceable) {
     return { tone: 'short', title: `${plural(s.chains.under + s.chains.unplaceable, 'chain waits', 'chains wait')} for a copy.`, more: '' };
   }
+  if (s.freeze) return { tone: 'short', title: 'The cluster is frozen.', more: '' };
   if (!s.chains.total) return { tone: 'well', title: `${plural(o.nodes.length, 'node')}, and nothing to hold yet.`, more: '' };
   return { tone: 'well', title: 'All is well.', more: `${plural(s.chains.total, 'chain')} on ${plural(o.nodes.length, 'node')}, each with all its copies.` };
 }

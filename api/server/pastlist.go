@@ -1,0 +1,100 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// undoneMax limits the changed chains that one request keeps in memory.
+const undoneMax = 100_000
+
+// undone has chains and nodes as they were at an earlier time; nil = it did not exist.
+type undone struct {
+	chains map[placement.ChainID]*placement.Chain
+	nodes  map[placement.NodeID]*placement.Node
+}
+
+// chainsAt lists the chains of an earlier time, also those that were deleted since, and the states of
+// all nodes then. Each chain is as in [Server.chainAt].
+func (s *Server) chainsAt(ctx context.Context, in *chainsRead, limit int) (*api.ChainList, error) {
+	at, err := moment("at", in.At)
+	if err != nil {
+		return nil, err
+	}
+	if in.Health+in.Owner+in.Vacant+in.Since+in.Fields != "" {
+		return nil, api.InvalidField("at", "at: cannot be combined with health, owner, vacant, since or fields")
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	first := placement.ChainID(firstAfter(in.Prefix, in.After))
+	wanted := func(id placement.ChainID) bool { return id >= first && strings.HasPrefix(string(id), in.Prefix) }
+	then, err := s.undoAll(ctx, v, at, wanted)
+	if err != nil {
+		return nil, err
+	}
+	unchanged := 0
+	v.Chains.Ascend(first, func(id placement.ChainID, c *placement.Chain) bool {
+		if _, changed := then.chains[id]; !changed && wanted(id) {
+			then.chains[id] = c
+			unchanged++
+		}
+		return wanted(id) && unchanged <= limit
+	})
+	maps.DeleteFunc(then.chains, func(_ placement.ChainID, c *placement.Chain) bool { return c == nil })
+	maps.DeleteFunc(then.nodes, func(_ placement.NodeID, n *placement.Node) bool { return n == nil })
+
+	out, past, ids := emptyList(v), s.viewAt(v, then.nodes, at), slices.Sorted(maps.Keys(then.chains))
+	if len(ids) > limit {
+		ids, out.Next = ids[:limit], api.NullString(ids[limit-1])
+	}
+	for _, id := range ids {
+		out.Chains = append(out.Chains, renderPast(past, then.chains[id]))
+	}
+	for _, id := range slices.Sorted(maps.Keys(then.nodes)) {
+		out.Nodes = append(out.Nodes, renderNodeState(past, id, ""))
+	}
+	return out, nil
+}
+
+// undoAll returns all nodes of an earlier time, and the wanted chains that have changed since.
+func (s *Server) undoAll(ctx context.Context, v *fsm.View, at time.Time, wanted func(placement.ChainID) bool) (then undone, err error) {
+	if s.cfg.History == nil {
+		return then, noHistory(nil)
+	}
+	then = undone{map[placement.ChainID]*placement.Chain{}, map[placement.NodeID]*placement.Node{}}
+	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		then.nodes[id] = n
+		return true
+	})
+	s.cfg.History.Walk(fsm.Walk{
+		Since: at,
+		Entry: func(e *fsm.Entry) bool {
+			for _, change := range slices.Backward(e.Chains) {
+				if wanted(change.ID) {
+					then.chains[change.ID] = change.Was
+				}
+			}
+			for _, change := range slices.Backward(e.Nodes) {
+				then.nodes[change.ID] = change.Was
+			}
+			if err = ctx.Err(); len(then.chains) > undoneMax {
+				err = api.InvalidField("at", "at: more than %d chains have changed since then: select fewer with a prefix", undoneMax)
+			}
+			return err == nil
+		},
+		Gap: func(g fsm.Gap) bool {
+			err = noHistory(&g)
+			return false
+		},
+	})
+	return then, err
+}

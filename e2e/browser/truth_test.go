@@ -1,0 +1,109 @@
+//go:build browser
+
+package browser
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+)
+
+// create creates chains of three copies.
+func (c *cluster) create(prefix string, count int) {
+	c.t.Helper()
+	var all []string
+	for i := range count {
+		all = append(all, fmt.Sprintf(`{"id":"%s-%d","spec":{"desired":3}}`, prefix, i))
+	}
+	c.send(http.MethodPost, "/v1/chains:batch", `{"chains":[`+strings.Join(all, ",")+`]}`)
+}
+
+// load loads the page again, at another view.
+func (tab *tab) load(view string) {
+	tab.t.Helper()
+	tab.run(chromedp.Navigate("about:blank"), chromedp.Navigate(tab.text("location.origin")+"/ui/#/"+view))
+}
+
+// A link to a moment must show the same, whatever happens later: chains are deleted or changed, or there
+// are more decisions and chains than the page keeps.
+func TestPastStays(t *testing.T) {
+	browser, c := launch(t), start(t)
+	tab := browser.open(c.http["n1"] + "/ui/")
+	tab.expected = []string{"net::ERR_", "status of 400"}
+	c.send(http.MethodPut, "/v1/chains/2024-logs", `{"spec":{"desired":2}}`)
+	tab.sees("2024-logs created")
+	c.create("old", 2)
+	const then = "All is well. 3 chains on 5 nodes"
+	tab.sees(then)
+	moment := "?at=" + time.Now().UTC().Format(time.RFC3339Nano)
+	same := func() {
+		t.Helper()
+		tab.load(moment)
+		tab.sees("as the log has it")
+		tab.sees(then)
+		tab.load("chain/old-0" + moment)
+		tab.sees("old-0 is on ")
+		tab.load("")
+	}
+	same()
+	c.send(http.MethodDelete, "/v1/chains/old-0?reason=unused", "")
+	c.send(http.MethodPut, "/v1/chains/2024-logs", `{"spec":{"desired":3}}`)
+	tab.sees("All is well. 2 chains")
+	same()
+	c.create("a", 900)
+	c.create("b", 900)
+	tab.sees("All is well. 1,802 chains")
+	same()
+	tab.sees("All is well. 1,802 chains")
+	c.create("c", 200)
+	tab.sees("All is well. 2,002 chains")
+	tab.do(`location.hash = '#/node/n1'`)
+	tab.until(`/What it holds\s+[\d,]+ copies/.test(document.body.innerText)`) // not the last list of chains
+	same()
+	tab.load("?at=2020-01-01T00:00:00Z")
+	tab.sees("That moment cannot be shown.")
+
+	tab.load("")
+	tab.sees("All is well.")
+	c.kill("n3", "n4", "n5")
+	tab.sees("Is my data safe? Not known.")
+	tab.sees("May I stop a machine? No.")
+}
+
+// The page must not reassure when the cluster is frozen, a chain cannot be read, or no node answers,
+// and must promise no repair during a maintenance. It is opened as localhost, which no node announces.
+func TestSaysWhatIsWrong(t *testing.T) {
+	browser, c := launch(t), start(t)
+	tab := browser.open(strings.Replace(c.http["n5"], "127.0.0.1", "localhost", 1) + "/ui/#/chain/100%")
+	tab.expected = []string{"net::ERR_", "status of 503"}
+	tab.sees("There is no chain “100%”.")
+	tab.do(`location.hash = '#/'`)
+	c.send(http.MethodPut, "/v1/chains/everywhere", `{"spec":{"desired":5}}`)
+	tab.sees("All is well. 1 chain")
+
+	c.send(http.MethodPost, "/v1/freeze", `{"reason":"`+strings.Repeat("long", 60)+`"}`)
+	tab.sees("The cluster is frozen.")
+	tab.fits("frozen")
+	c.send(http.MethodPost, "/v1/thaw", "")
+
+	c.send(http.MethodPost, "/v1/nodes/n5/maintenance", `{"reason":"new kernel"}`)
+	c.send(http.MethodPut, "/v1/chains/solo", `{"spec":{"desired":2,"require":["zone=z4"]}}`)
+	tab.sees("solo has one copy.")
+	c.kill("n5")
+	tab.sees("No new ones are made while n5 is in maintenance.")
+	c.kill("n4")
+	tab.sees("solo cannot be read.")
+
+	tab.do(`location.hash = '#/node/n1'`)
+	tab.click("Drain")
+	tab.sees("Drain now")
+	tab.do(`location.hash = '#/node/n2'`)
+	tab.sees("Do not stop n2")
+	tab.until(`!document.querySelector('.confirm')`)
+	c.kill("n1", "n2", "n3")
+	tab.sees("has stopped answering this page.")
+}

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -29,6 +30,18 @@ func LockProgram(path string) (*Program, error) {
 		return nil, err
 	}
 	return &Program{path, lock}, nil
+}
+
+// Supervised reports whether a supervisor works for a data directory. It creates no file.
+func Supervised(path string) bool {
+	if _, err := os.Stat(filepath.Join(path, programLockFile)); err != nil {
+		return false
+	}
+	p, err := LockProgram(path)
+	if err == nil {
+		p.Close()
+	}
+	return errors.Is(err, ErrInUse)
 }
 
 // Close releases the lock.

@@ -22,6 +22,7 @@ const (
 	devNodesCPU = 10               // nodes per processor; with more they miss heartbeats
 	devBasePort = 7400             // that of [addrDefault]
 	devReadyIn  = 60 * time.Second // until all nodes have joined
+	devStopIn   = 5 * time.Second  // until their programs have ended
 	devPoll     = 50 * time.Millisecond
 )
 

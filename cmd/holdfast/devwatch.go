@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 )
 
 // wait waits until all nodes have joined the cluster, and returns them.
@@ -141,5 +142,11 @@ func (d *dev) stop() {
 	}
 	for _, c := range d.children {
 		<-c.ended
+	}
+	// The supervisor of a --service outlives its agent, and still writes to the data directory.
+	for i, began := 1, time.Now(); i <= d.nodes; i++ {
+		for datadir.Supervised(d.dataDir(i)) && time.Since(began) < devStopIn {
+			time.Sleep(devPoll)
+		}
 	}
 }

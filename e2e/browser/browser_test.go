@@ -139,7 +139,9 @@ func (tab *tab) run(actions ...chromedp.Action) {
 // until waits until an expression is true.
 func (tab *tab) until(expression string) {
 	tab.t.Helper()
-	tab.run(chromedp.Poll(expression, nil, chromedp.WithPollingTimeout(0)))
+	// Not chromedp.Poll, which may still use the script context of the page before a navigation.
+	tab.run(chromedp.Evaluate(`(async () => { while (!(`+expression+`)) await new Promise(requestAnimationFrame) })()`, nil,
+		func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
 }
 
 // click waits until a button can be used, and presses it.

@@ -140,7 +140,7 @@ func (tab *tab) run(actions ...chromedp.Action) {
 func (tab *tab) until(expression string) {
 	tab.t.Helper()
 	// Not chromedp.Poll, which may still use the script context of the page before a navigation.
-	tab.run(chromedp.Evaluate(`(async () => { while (!(`+expression+`)) await new Promise(requestAnimationFrame) })()`, nil,
+	tab.run(chromedp.Evaluate(`(async () => { while (!await (`+expression+`)) await new Promise(requestAnimationFrame) })()`, nil,
 		func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
 }
 

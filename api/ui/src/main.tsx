@@ -48,7 +48,7 @@ function App() {
   return (
     <Fragment>
       <Top w={w} via={live.via} trying={live.trying} />
-      {moment && <PastBar t={moment.t} now={now} exact={!!(moment.chains || f?.counts)} live={live} />}
+      {moment && <PastBar t={moment.t} now={now} exact={!!moment.chains} live={live} />}
       {!f || !w || (moment && !w.nodes.length) ? <Unknown why={moment?.error ?? (f ? 'the cluster did not exist yet' : '')} />
         : view.page && !moment && live.via.state === 'lost' ? <main><Says head={disconnected(live.via)} w={null} /></main>
         : view.page === 'chain' ? <ChainPage key={view.id} f={f} w={w} id={view.id} live={live} />

@@ -7,6 +7,8 @@ import { Chain, Film } from './model';
 const REST = 150;
 /** A node may need this long to read days of history. */
 const PATIENCE = 30000;
+/** A cluster with more chains is not asked whether it had few enough to show each a short while ago. */
+const HOPELESS = 10 * CHAINS_MAX;
 
 /** What the node has said about a moment, so far. */
 export interface Moment {
@@ -17,15 +19,16 @@ export interface Moment {
 
 export class Past {
   private moment: Moment = { t: NaN };
-  private earlier: Film | null = null; // a part of the history before the live film
+  private earlier: Film | null = null; // a part of the history of which the live film knows too little
 
   constructor(private readonly live: Live, private readonly draw: () => void) {}
 
   /** The film that has a time, if one is loaded; null is now. */
   filmAt(t: number | null): Film | null {
     const { film } = this.live, part = this.earlier;
-    if (!film || t === null || t >= film.from) return film;
-    return part && part.from <= t && t <= part.until ? part : null;
+    if (!film || t === null || (t >= film.from && !film.counts)) return film;
+    if (part && part.from <= t && t <= part.until) return part;
+    return t >= film.from ? film : null;
   }
 
   /** Returns what is known of a moment, and loads the rest. */
@@ -38,10 +41,11 @@ export class Past {
   }
 
   private async load(m: Moment) {
-    if (m !== this.moment || this.filmAt(m.t)?.counts) return;
+    const known = this.filmAt(m.t);
+    if (m !== this.moment || (known?.counts?.total ?? 0) > HOPELESS) return;
     try {
       const list = await this.list(m.t), chains = list.chains.map((c) => chainOf(c, () => 0));
-      const part = this.filmAt(m.t) ? this.earlier : await this.part(m.t, list, chains);
+      const part = known && !known.counts ? this.earlier : await this.part(m.t, list, chains);
       if (m !== this.moment) return;
       this.earlier = part;
       m.chains = chains;

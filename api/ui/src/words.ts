@@ -122,7 +122,7 @@ function summary(f: Film, c: Counts, w: World): Head {
   const who = w.down.length ? `${machines(w.down)} ${w.down.length === 1 ? 'does' : 'do'} not answer. ` : '';
   if (w.past) {
     const copies = w.nodes.reduce((sum, n) => sum + n.copies, 0);
-    return { tone: who ? 'short' : 'well', title: who || 'Every machine answers.', more: `${num(copies)} copies on ${plural(w.nodes.length, 'node')}.` };
+    return { tone: who ? 'short' : 'well', title: who || 'Every machine answers.', more: `About ${num(copies)} copies on ${plural(w.nodes.length, 'node')}.` };
   }
   const lack = c.under + c.unplaceable, moving = c.moving ? ` ${plural(c.moving, 'copy is', 'copies are')} on the way.` : '';
   const more = lack ? `${num(lack)} of ${num(c.total)} chains lack a copy.${moving}` : `${num(c.total)} chains on ${plural(w.nodes.length, 'node')}.${moving}`;

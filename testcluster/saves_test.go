@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
@@ -49,6 +51,10 @@ func slowLinks(c *testcluster.Cluster, nodes ...int) {
 	}
 }
 
+// longHeartbeat keeps the leader in place when links become slow. With the leader behind such a link,
+// a save would take longer than a pull, and the tests would not provoke what they are about.
+func longHeartbeat(_ int, cfg *agent.Config) { cfg.Profile = cluster.ProfileWAN }
+
 // holdersOf returns the nodes that hold chain c0, and those that do not.
 func holdersOf(c *testcluster.Cluster) (holders, others []int) {
 	chain := c.View(c.WaitLeader()).Chain("c0")
@@ -67,7 +73,7 @@ func holdersOf(c *testcluster.Cluster) (holders, others []int) {
 func TestDrainWhileContentIsSaved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := testcluster.Start(t, testcluster.Options{Nodes: 4})
+		c := testcluster.Start(t, testcluster.Options{Config: longHeartbeat, Nodes: 4})
 		create(t, c, 1)
 		c.Settle()
 		holders, others := holdersOf(c)
@@ -90,14 +96,15 @@ func TestDrainWhileContentIsSaved(t *testing.T) {
 func TestMaintenanceWhileContentIsSaved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := testcluster.Start(t, testcluster.Options{Nodes: 3, Replicated: func(cfg *placement.Config) { cfg.WriteCopies = 1 }})
+		c := testcluster.Start(t, testcluster.Options{Config: longHeartbeat, Nodes: 3, Replicated: func(cfg *placement.Config) { cfg.WriteCopies = 1 }})
 		create(t, c, 1)
 		c.Settle()
+		leader := c.WaitLeader()
 		slowLinks(c, c.Nodes()...)
 		voters := []placement.NodeID{c.ID(1), c.ID(2), c.ID(3)}
-		saveUntil(t, c, 1, "node 1 may stop", func() bool {
-			v := c.View(1)
-			check := v.CanStop(c.ID(1), voters)
+		saveUntil(t, c, leader, "the node that takes the saves may stop", func() bool {
+			v := c.View(leader)
+			check := v.CanStop(c.ID(leader), voters)
 			return v.Chain("c0").Content != nil && check.OK()
 		})
 	})
@@ -108,7 +115,7 @@ func TestMaintenanceWhileContentIsSaved(t *testing.T) {
 func TestSaveWithoutOutdatedCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := testcluster.Start(t, testcluster.Options{Nodes: 3})
+		c := testcluster.Start(t, testcluster.Options{Config: longHeartbeat, Nodes: 3})
 		create(t, c, 1)
 		c.Settle()
 		old := c.WaitLeader()%3 + 1

@@ -83,14 +83,17 @@ func (v *View) CanStop(node NodeID, voters []NodeID) StopCheck {
 // CanStopService is [View.CanStop], and then also requires that another node can take over each
 // chain that the node owns. The state machine does not check this, because it must decide as the
 // first builds of its feature level did.
-func (v *View) CanStopService(node NodeID, voters []NodeID) StopCheck {
+func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) StopCheck {
 	s := v.CanStop(node, voters)
 	if !s.OK() {
 		return s
 	}
 	v.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
 		c := v.Chain(id)
-		takesOver := func(h Holder) bool { return h.Node != node && !v.Node(h.Node).Absent() && v.MayOwn(c, h.Node).OK() }
+		takesOver := func(h Holder) bool {
+			n := v.Node(h.Node)
+			return h.Node != node && !n.Absent() && v.MayOwn(c, h.Node).OK() && !down.On(n)
+		}
 		if c != nil && c.Spec.Owned && !slices.ContainsFunc(c.Holders, takesOver) {
 			s.block(id, Refuse(NoOwner, "chain %s would have no owner: no other node with a live copy runs a service", id))
 		}

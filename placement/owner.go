@@ -139,6 +139,13 @@ func (n *Node) CanOwn() bool {
 	return owner.Text == "yes"
 }
 
+// ServiceDown reports whether the service of a node is not running now. Only the leader knows
+// this; it is not in the state. nil = all run.
+type ServiceDown func(*Node) bool
+
+// On reports whether the service on n is not running.
+func (down ServiceDown) On(n *Node) bool { return down != nil && down(n) }
+
 // Leaving reports whether the node must hand over what it owns. n may be nil.
 func (n *Node) Leaving() bool {
 	return n == nil || n.Absent() || n.Draining() || n.State == NodeLeft

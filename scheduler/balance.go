@@ -18,7 +18,12 @@ func (p *pass) balanceStage() {
 	examined := 0
 	var owners *ownerLevels
 	if p.view.Loads.Chains != nil && p.view.Owners != nil && len(g.nodes) > 0 {
-		owners = newOwnerLevels(p.view, p.Now, p.r.Load)
+		owners = newOwnerLevels(p.view, p.Now, func(id placement.NodeID) int64 {
+			if p.Down.On(p.view.Node(id)) {
+				return -1
+			}
+			return p.r.Load(id)
+		})
 	}
 	for node, copies := range g.from(p.Cursor.BalanceNode, p.Cursor.Balance) {
 		if p.spent(placement.CauseBalance) {

@@ -36,7 +36,13 @@ func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placem
 	if p.view.Owner(c.ID).Yielding != "" {
 		return true
 	}
-	next := p.view.Successor(c, func(n *placement.Node) int { return p.view.OwnedOn(n.ID).Len() })
+	next := p.view.Successor(c, func(n *placement.Node) int {
+		if p.Down.On(n) {
+			p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when it runs again
+			return -1
+		}
+		return p.view.OwnedOn(n.ID).Len()
+	})
 	if next == nil {
 		for _, b := range p.view.Owner(c.ID).Backoffs { // another node may be able to own it then
 			if p.Now < b.Until {

@@ -4,7 +4,7 @@ import "github.com/holdfast-cluster/holdfast/placement"
 
 // NextOwner returns the node that should own c in place of the present owner, for an operator
 // who names none. If no other node can, the verdict says why.
-func NextOwner(v *placement.View, c *placement.Chain) (placement.NodeID, placement.Verdict) {
+func NextOwner(v *placement.View, c *placement.Chain, down placement.ServiceDown) (placement.NodeID, placement.Verdict) {
 	o := v.Owner(c.ID)
 	switch {
 	case o == nil:
@@ -12,7 +12,12 @@ func NextOwner(v *placement.View, c *placement.Chain) (placement.NodeID, placeme
 	case o.Vacant():
 		return "", placement.Refuse(placement.NoOwner, "chain %s has no owner now: %s", c.ID, v.WhyVacant(c))
 	}
-	next := v.Successor(c, func(n *placement.Node) int { return ownedOn(v, n.ID) + ownedPart(v, c) })
+	next := v.Successor(c, func(n *placement.Node) int {
+		if down.On(n) {
+			return -1
+		}
+		return ownedOn(v, n.ID) + ownedPart(v, c)
+	})
 	if next != nil {
 		return next.ID, placement.Verdict{}
 	}
@@ -21,6 +26,8 @@ func NextOwner(v *placement.View, c *placement.Chain) (placement.NodeID, placeme
 		case id == o.Node:
 		case !v.MayOwn(c, id).OK():
 			return "", placement.Refuse(placement.IneligibleTarget, "no other node can own chain %s: %s", c.ID, v.MayOwn(c, id).Detail)
+		case down.On(v.Node(id)):
+			return "", placement.Refuse(placement.IneligibleTarget, "no other node can own chain %s: the service on node %s is not running", c.ID, id)
 		default:
 			return "", placement.Refuse(placement.IneligibleTarget, "no other node can own chain %s: node %s is leaving, or its service has just given the chain up", c.ID, id)
 		}

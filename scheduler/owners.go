@@ -13,9 +13,8 @@ type OwnerInput struct {
 	// Renewed reports whether the present process of a node renewed its lease recently
 	// enough to become an owner.
 	Renewed func(*placement.Node) bool
-	// Down reports whether the service of a node is not running. Such a node gets only vacant chains
-	// that no other node can own. nil = all run.
-	Down func(*placement.Node) bool
+	// Down nodes get only vacant chains that no other node can own.
+	Down placement.ServiceDown
 	// Stopping are processes that are about to end. They hand over what they own.
 	Stopping map[placement.Incarnation]bool
 	// Balance asks for hand-overs from nodes that own more than their share, too, unless the plan
@@ -61,7 +60,7 @@ func Owners(in OwnerInput) OwnerPlan {
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		switch {
 		case !n.CanOwn() || n.State != placement.NodeAlive || !in.Renewed(n):
-		case in.Down != nil && in.Down(n):
+		case in.Down.On(n):
 			p.down[id] = ownedOn(&view, id)
 		default:
 			p.owned[id] = ownedOn(&view, id)

@@ -31,6 +31,8 @@ type Input struct {
 	Scorer PlacementScorer // nil = none, and balance does nothing
 	Cursor Cursor          // where the last pass stopped; zero = start at the beginning
 	Work   int             // maximum number of chains that a stage examines; 0 = unlimited
+
+	Down placement.ServiceDown
 }
 
 // Cursor says where each stage continues if the last pass could not examine all of its

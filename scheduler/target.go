@@ -24,7 +24,7 @@ func (p *pass) admit(c *placement.Chain, w targetQuery, node placement.NodeID) p
 	if why, ok := p.mayHold(c, node); !ok {
 		return placement.Refuse(placement.IneligibleTarget, "node %s: %s", node, why)
 	}
-	if w.from == "" && c.Spec.Owned && !p.view.Node(node).CanOwn() && p.serviceTakes(c, w) {
+	if w.from == "" && c.Spec.Owned && !p.view.Node(node).CanOwn() && p.serviceTakes(c, w, node) {
 		return placement.Refuse(placement.IneligibleTarget, "node %s runs no service that can own chain %s, but another node does", node, c.ID)
 	}
 	if v := p.view.MayReplace(c, w.from, node); !v.OK() || w.booked {
@@ -44,11 +44,22 @@ func (p *pass) admit(c *placement.Chain, w targetQuery, node placement.NodeID) p
 	return p.view.Budget(w.cause, w.from, node)
 }
 
-// serviceTakes reports whether a node that can own c may get a copy of it, once the budgets allow.
-func (p *pass) serviceTakes(c *placement.Chain, w targetQuery) bool {
+// serviceTakes reports whether a node that can own c may get the copy instead of another node, once
+// the budgets allow. If the chain can have an owner already, this must not cost it a zone.
+func (p *pass) serviceTakes(c *placement.Chain, w targetQuery, instead placement.NodeID) bool {
+	held := func(by func(*placement.Node) bool) bool {
+		return slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
+			n := p.view.Node(h.Node)
+			return n != nil && !h.Lost && h.Phase != placement.Dropping && by(n)
+		})
+	}
+	addsZone := func(id placement.NodeID) bool {
+		return !held(func(n *placement.Node) bool { return n.Zone == p.view.Node(id).Zone })
+	}
+	needsZone := held((*placement.Node).CanOwn) && addsZone(instead)
 	w.booked = true
 	return slices.ContainsFunc(p.index.nodes.owners, func(id placement.NodeID) bool {
-		return id != w.avoid && !p.ignores(c, id) && p.admit(c, w, id).OK()
+		return id != w.avoid && !p.ignores(c, id) && (!needsZone || addsZone(id)) && p.admit(c, w, id).OK()
 	})
 }
 

@@ -51,6 +51,26 @@ func TestOnlyOneService(t *testing.T) {
 	})
 }
 
+// All services run in one zone. The second copy of an owned chain must still go to the other one.
+func TestServicesCostNoZone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Zones: []string{"a", "a", "b"}, Config: func(_ int, cfg *agent.Config) {
+			if cfg.Zone == "a" {
+				cfg.Own = func(ctx context.Context, _ holder.Ownership) error { <-ctx.Done(); return nil }
+			}
+		}})
+		c.Settle()
+		if _, err := c.Client().PutChain(t.Context(), "room", api.Spec{Desired: new(2), Owned: new(true)}); err != nil {
+			t.Fatal(err)
+		}
+		c.Settle()
+		if room := c.View(c.WaitOwner("room")).Chain("room"); room.Holder("n3") == nil {
+			t.Errorf("no copy in zone b: %+v", room.Holders)
+		}
+	})
+}
+
 // The leader's status must name a node whose service ignores the end of its ownership, until it
 // returns. Its time must go on while nothing is written to the log.
 func TestStatusOfServices(t *testing.T) {

@@ -18,7 +18,7 @@ func (s *Server) getCanStop(ctx context.Context, in *nodeRead) (*api.CanStop, er
 	if err != nil {
 		return nil, err
 	}
-	check := v.CanStopService(n.ID, s.cfg.Leadership.Status().Voters)
+	check := v.CanStopService(n.ID, s.cfg.Leadership.Status().Voters, s.serviceDown)
 	return &api.CanStop{
 		OK: check.OK(), VotersLeft: check.VotersLeft,
 		Blockers: list(check.Blockers, renderStopBlocker), BlockersTotal: check.Blocked,
@@ -73,7 +73,7 @@ func (s *Server) checkSuccessors(ctx context.Context, node placement.NodeID, vot
 	if err != nil || v.Answered(exchangeOf(ctx).request.Key) {
 		return err
 	}
-	check := v.CanStopService(node, voters)
+	check := v.CanStopService(node, voters, s.serviceDown)
 	if check.OK() || check.Blockers[0].Code != placement.NoOwner {
 		return nil
 	}

@@ -83,7 +83,7 @@ func briefOf(v *fsm.View, n *placement.Node, voters []placement.NodeID, heard ma
 	if heard != nil {
 		out.Heard = new(heard[n.ID])
 	}
-	check := v.CanStopService(n.ID, voters)
+	check := v.CanStopService(n.ID, voters, nil) // every node must give the same overview
 	if out.CanStop = check.OK(); !out.CanStop && len(check.Blockers) > 0 {
 		out.Blocker = api.NullString(check.Blockers[0].Text)
 	}

@@ -50,7 +50,7 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	}
 	if c := v.Chain(id); c != nil && op.To == "" && !v.Answered(x.request.Key) {
 		var verdict placement.Verdict
-		if op.To, verdict = scheduler.NextOwner(&v.View, c); !verdict.OK() {
+		if op.To, verdict = scheduler.NextOwner(&v.View, c, s.serviceDown); !verdict.OK() {
 			return nil, refusal(verdict.Code, verdict.Detail)
 		}
 	}
@@ -64,6 +64,14 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	}
 	x.status = http.StatusAccepted
 	return showChain(x, v, c), nil
+}
+
+// serviceDown implements [placement.ServiceDown].
+func (s *Server) serviceDown(n *placement.Node) (down bool) {
+	if s.cfg.ServiceHealth != nil {
+		down, _ = s.cfg.ServiceHealth(n)
+	}
+	return down
 }
 
 func (s *Server) countOwned(v *fsm.View) api.OwnedCounts {

@@ -216,3 +216,17 @@ func TestContentAtToken(t *testing.T) {
 		}
 	})
 }
+
+// Nodes whose service is down must be named, and must not count as successors.
+func TestServicesDown(t *testing.T) {
+	b := newOwners(t)
+	_, s := b.serve("n1", func(c *Config) { c.ServiceHealth = func(n *placement.Node) (bool, int) { return n.ID != "n1", 0 } })
+	into[api.Chain](t, ask(t, s, "PUT", "/v1/chains/a", `{"spec":{"desired":3,"owned":true}}`), http.StatusCreated)
+	b.settle()
+	b.grant("n1", "a")
+	if down := into[api.ClusterStatus](t, ask(t, s, "GET", "/v1/status", ""), http.StatusOK).Owned.Down; len(down) != 2 {
+		t.Errorf("down are %v, want n2 and n3", down)
+	}
+	refusedWith(t, ask(t, s, "POST", "/v1/nodes/n1/maintenance", ""), api.CannotStop, "")
+	refusedWith(t, ask(t, s, "POST", "/v1/chains/a/handover", ""), api.IneligibleTarget, "")
+}

@@ -66,6 +66,8 @@ func (l *Loop) LastRenewal(n *placement.Node) lessor.Renewal {
 	return lessor.Renewal{}
 }
 
+func (t *leadership) serviceDown(n *placement.Node) bool { return t.leases.Last(n).Down }
+
 // Supersede stops renewals of a node's earlier process before a newer one is announced. The
 // returned function must be called with whether the outcome is known.
 func (l *Loop) Supersede(node placement.NodeID) (decided func(bool)) {
@@ -135,7 +137,7 @@ func (t *leadership) manageOwners(ctx context.Context, view *fsm.View, now place
 		plan := scheduler.Owners(scheduler.OwnerInput{
 			View: &view.View, Now: now, Balance: balance,
 			Renewed:  func(n *placement.Node) bool { return t.leases.MayGrant(n, now, ttl) },
-			Down:     func(n *placement.Node) bool { return t.leases.Last(n).Down },
+			Down:     t.serviceDown,
 			Stopping: t.leases.Stopping(),
 		})
 		ops, more = t.ownerOps(plan)

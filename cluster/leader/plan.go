@@ -73,7 +73,7 @@ func (t *leadership) plan(ctx context.Context, view *fsm.View) (decides bool) {
 func (t *leadership) input(view *fsm.View) scheduler.Input {
 	return scheduler.Input{
 		View: &view.View, Facts: t.planning.facts, Now: max(t.clock.read(), view.Now), Config: view.Config,
-		Scorer: t.Registry.Current(), Cursor: t.planning.cursor, Work: scheduler.WorkUsual,
+		Scorer: t.Registry.Current(), Cursor: t.planning.cursor, Work: scheduler.WorkUsual, Down: t.serviceDown,
 	}
 }
 

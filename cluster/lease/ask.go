@@ -37,7 +37,7 @@ func (k *Keeper) renew(ctx context.Context) {
 			retry := time.NewTimer(askRetry)
 			select {
 			case <-retry.C:
-			case <-k.elected:
+			case <-k.hurry:
 			case <-ctx.Done():
 			}
 			retry.Stop()
@@ -56,10 +56,18 @@ func (k *Keeper) renew(ctx context.Context) {
 		next := time.NewTimer(every - (k.cfg.Awake() - asked))
 		select {
 		case <-next.C:
-		case <-k.elected: // it grants nothing to this process before a renewal
+		case <-k.hurry:
 		case <-ctx.Done():
 		}
 		next.Stop()
+	}
+}
+
+// renewNow ends the wait for the next renewal.
+func (k *Keeper) renewNow() {
+	select {
+	case k.hurry <- struct{}{}:
+	default:
 	}
 }
 

@@ -67,6 +67,7 @@ type Keeper struct {
 	used     map[placement.ChainID]placement.Token // the last token for which Own was called, or that was given back
 	waiting  map[placement.ChainID]idle            // chains of this process that wait for a lease
 	seen     *fsm.View
+	down     bool                  // the last answer of Config.Down
 	process  placement.Incarnation // for which seen was worked through
 	pending  *renewal              // counts once the local state has reached it
 	yielding map[*call]bool        // until they return or their deadline has passed
@@ -74,7 +75,7 @@ type Keeper struct {
 	returned chan *call
 	renewals chan renewal
 	counted  chan struct{} // size 1: the last renewal counts, or has been dropped
-	elected  chan struct{} // size 1: there is a new leader, which does not know this process's lease
+	hurry    chan struct{} // size 1: renew at once, because the leader is new or the service has started or ended
 	outbox   outbox
 	stops    chan struct{}
 	stopped  chan struct{} // closed when Stop has returned
@@ -112,7 +113,7 @@ func New(cfg Config) *Keeper {
 		cfg: cfg, calls: map[placement.ChainID]*call{},
 		used: map[placement.ChainID]placement.Token{}, waiting: map[placement.ChainID]idle{},
 		yielding: map[*call]bool{}, over: map[*call]time.Duration{},
-		returned: make(chan *call), renewals: make(chan renewal), counted: make(chan struct{}, 1), elected: make(chan struct{}, 1),
+		returned: make(chan *call), renewals: make(chan renewal), counted: make(chan struct{}, 1), hurry: make(chan struct{}, 1),
 		outbox: newOutbox(), stops: make(chan struct{}), stopped: make(chan struct{}), ended: make(chan struct{}),
 	}
 }
@@ -151,6 +152,10 @@ func (k *Keeper) Run(ctx context.Context) error {
 		case <-view.Next():
 		case <-ticker.C:
 			k.checkTimes()
+			if k.cfg.Down != nil && k.cfg.Down() != k.down {
+				k.down = !k.down
+				k.renewNow()
+			}
 		case c := <-k.returned:
 			k.hasReturned(c)
 		case r := <-k.renewals:
@@ -196,10 +201,7 @@ func (k *Keeper) act(view *fsm.View) {
 	}
 	k.seen = view
 	if old != nil && old.Term != view.Term {
-		select {
-		case k.elected <- struct{}{}:
-		default:
-		}
+		k.renewNow() // a new leader grants nothing to this process before that
 	}
 	var changed []placement.ChainID // in this order, many chains are found faster
 	known := old != nil && process == k.process && old.Lineage == view.Lineage &&

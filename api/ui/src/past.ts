@@ -13,12 +13,13 @@ const HOPELESS = 10 * CHAINS_MAX;
 /** What the node has said about a moment, so far. */
 export interface Moment {
   t: number;
+  node: string; // that is asked
   chains?: Chain[];
   error?: string;
 }
 
 export class Past {
-  private moment: Moment = { t: NaN };
+  private moment: Moment = { t: NaN, node: '' };
   private earlier: Film | null = null; // a part of the history of which the live film knows too little
 
   constructor(private readonly live: Live, private readonly draw: () => void) {}
@@ -33,8 +34,9 @@ export class Past {
 
   /** Returns what is known of a moment, and loads the rest. */
   at(t: number): Moment {
-    if (t !== this.moment.t) {
-      const m = (this.moment = { t });
+    const { node } = this.live.via;
+    if (t !== this.moment.t || node !== this.moment.node) {
+      const m = (this.moment = { t, node });
       setTimeout(() => this.load(m), REST);
     }
     return this.moment;

@@ -70,7 +70,10 @@ export function step(by: 1 | -1) {
     if (last === undefined) return f.from ? visit(f.from - 1) : undefined; // which loads the part before
     const first = all.find((t) => t > last - STEP)!;
     visit(first < last && last < at - STEP ? last : first);
-  } else visit([...all, ...moments(film(null)!)].find((t) => t > at + STEP) ?? null);
+  } else {
+    const live = film(null)!, unloaded = at + 60000 < live.from ? [at + 60000] : []; // there, a step is a minute
+    visit([...all, ...unloaded, ...moments(live)].find((t) => t > at + STEP) ?? null);
+  }
 }
 
 /** The number of events that the time line shows on a wide screen. */

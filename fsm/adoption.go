@@ -193,6 +193,9 @@ func (t *tx) forgetAdoption(c *placement.Chain) {
 			continue
 		}
 		t.unlisted.delete(s)
+		if t.node(s.Node) == nil {
+			continue // an older build has restored the copy of a removed node
+		}
 		n := *t.node(s.Node)
 		n.Inventoried = false
 		t.putNode(&n)

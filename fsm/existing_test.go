@@ -67,6 +67,22 @@ func TestS1AdoptedCopyOutlivesItsNode(t *testing.T) {
 	r.wants("x", "a:ready")
 }
 
+// A snapshot is restored in which a node, which was removed since, is adopting a copy. Naive: the copy
+// stays in the state without its node, and deleting the chain crashes every server.
+func TestRestoredAdoptionOfRemovedNode(t *testing.T) {
+	r := newRig(t, "a", "b", "c")
+	r.report("a", true, old("x", "", 10))
+	r.do(NewPutChain("x", spec(1)))
+	saved := r.bytes()
+	r.observe("a", placement.NodeDead)
+	r.do(&RemoveNode{Node: "a", AllowDataLoss: true})
+	r.restoreFrom(saved)
+	if left := r.m.View().unlisted.on("a", ""); len(left) > 0 {
+		t.Errorf("copies of a node that is no member: %+v", left)
+	}
+	r.do(&DeleteChain{Chain: "x"})
+}
+
 // S1: if copies differ or cannot be compared, an operator must choose. Nothing changes
 // before that.
 func TestS1CopiesThatDiffer(t *testing.T) {

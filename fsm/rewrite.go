@@ -70,11 +70,11 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 	return err
 }
 
-// forgetUnlisted keeps only the copies that chains were adopting. The nodes report the
-// others again.
+// forgetUnlisted keeps only the copies that chains were adopting on present members. The
+// nodes report the others again.
 func (s *state) forgetUnlisted() {
 	for _, x := range s.unlisted.all() {
-		if x.Verdict != CopyAdopt {
+		if x.Verdict != CopyAdopt || s.node(x.Node) == nil {
 			s.unlisted.delete(x)
 		}
 	}

@@ -190,7 +190,7 @@ func TestDown(t *testing.T) {
 		down("before it has asked", true)
 		o.owns(first)
 		down("after it has asked", false)
-		time.Sleep(validMax)
+		time.Sleep(validMax) // fake time; the last answer expires
 		down("when it hangs", true)
 		o.owns(first)
 		o.desk.Ended()

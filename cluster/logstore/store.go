@@ -151,8 +151,8 @@ func openBolt(path string) (store *raftboltdb.BoltStore, continuous uint64, err 
 // SetWriteLimit changes the time limit of later writes.
 func (s *Store) SetWriteLimit(limit time.Duration) { s.limit.Store(int64(limit)) }
 
-// WorstWrite returns the longest duration of a write in the last one to two minutes, or 0
-// if there was none.
+// WorstWrite returns the longest duration of a write in the last one to two minutes. It
+// returns 0 if nothing was written.
 func (s *Store) WorstWrite() time.Duration { return s.worst.Get(time.Now()) }
 
 // SlowWrite is like WorstWrite, but leaves out a single outlier. The heartbeat must be a multiple of

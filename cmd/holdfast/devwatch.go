@@ -146,7 +146,7 @@ func (d *dev) stop() {
 	// The supervisor of a --service outlives its agent, and still writes to the data directory.
 	for i, began := 1, time.Now(); i <= d.nodes; i++ {
 		for datadir.Supervised(d.dataDir(i)) && time.Since(began) < devStopIn {
-			time.Sleep(devPoll)
+			time.Sleep(devPoll) // it is not a child of this process, so poll its lock
 		}
 	}
 }

@@ -44,7 +44,7 @@ nodes to start, and exits with code 1.`,
 	return cmd
 }
 
-// newestStatus returns the status of the leader or, if there is none, of any node.
+// newestStatus returns the leader's status. Without a leader, it falls back to any node.
 func (s *session) newestStatus(ctx context.Context) (*api.ClusterStatus, error) {
 	status, err := s.Status(ctx, client.At(api.FromLeader), client.Within(leaderPatience))
 	if isNoLeader(err) {

@@ -86,7 +86,7 @@ func TestEntriesAreWrittenAndRead(t *testing.T) {
 		t.Errorf("the test lacks some kind of change: %b", kinds)
 	}
 	diff := cmp.Diff(entries, back, cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(Entry{}),
-		cmpopts.IgnoreFields(placement.Decision{}, "ChainRevision", "Move", "Source", "Mode", "Forced"),
+		cmpopts.IgnoreFields(placement.Decision{}, "ChainRevision", "Move", "Mode", "Forced"),
 		cmpopts.IgnoreFields(placement.Chain{}, "Foreign"))
 	if diff != "" {
 		t.Errorf("entries (-written +read):\n%s", diff)
@@ -98,5 +98,24 @@ func TestEntriesAreWrittenAndRead(t *testing.T) {
 			bad[random.IntN(len(bad))] = byte(random.Uint32())
 		}
 		_, _ = DecodeEntries(bad[:len(bad)-random.IntN(2)])
+	}
+}
+
+func TestEntriesWithoutSourcesAreRead(t *testing.T) {
+	_, entries := busy(t)
+	data, err := EncodeEntries(entries)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var earlier entriesRecord
+	if err := modes.dec.Unmarshal(data, &earlier); err != nil {
+		t.Fatal(err)
+	}
+	earlier.Sources = nil
+	if data, err = modes.enc.Marshal(&earlier); err != nil {
+		t.Fatal(err)
+	}
+	if back, err := DecodeEntries(data); err != nil || len(back) != len(entries) {
+		t.Errorf("got %d entries and the error %v, want %d", len(back), err, len(entries))
 	}
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"encoding/binary"
 	"errors"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -16,6 +17,8 @@ type entriesRecord struct {
 	Chains  []frameRecord `cbor:"3,keyasint,omitempty"`
 	Nodes   []nodeRecord  `cbor:"4,keyasint,omitempty"`
 	Lineage string        `cbor:"5,keyasint"`
+	// Sources has a word for each decision. Blocks of earlier builds lack it.
+	Sources []byte `cbor:"6,keyasint,omitempty"`
 }
 
 // entryWriter encodes entries. It uses the table and the numbers of a frame.
@@ -46,6 +49,7 @@ func (w *entryWriter) entry(e *Entry) {
 		w.number(uint64(r.Revision), signed(d.ScoreFrom-placement.NoScore), signed(d.ScoreTo-placement.NoScore))
 		w.words(string(d.Kind), string(d.Cause), string(d.Chain), string(d.From), string(d.To),
 			string(d.Reason.Name), d.Reason.Detail, string(r.Verdict), r.Actor)
+		w.Sources = binary.AppendUvarint(w.Sources, tableIndex(string(d.Source), w.hashes, &w.Hashes))
 	}
 	for i := range e.Acts {
 		a := &e.Acts[i]
@@ -96,12 +100,12 @@ func DecodeEntries(data []byte) ([]*Entry, error) {
 	if err := modes.dec.Unmarshal(data, &r.entriesRecord); err != nil {
 		return nil, errors.Join(errEntries, err)
 	}
-	r.frameReader.Numbers = r.entriesRecord.Numbers
+	r.frameReader.Numbers, r.sources.Numbers = r.entriesRecord.Numbers, r.Sources
 	var entries []*Entry
 	for len(r.frameReader.Numbers) > 0 && !r.bad {
 		entries = append(entries, r.entry())
 	}
-	if r.bad {
+	if r.bad || r.sources.bad {
 		return nil, errEntries
 	}
 	return entries, nil
@@ -111,7 +115,8 @@ func DecodeEntries(data []byte) ([]*Entry, error) {
 type entryReader struct {
 	entriesRecord
 	frameReader
-	chains *frameReader // the frame being read
+	chains  *frameReader // the frame being read
+	sources frameReader
 }
 
 func (r *entryReader) entry() *Entry {
@@ -129,6 +134,9 @@ func (r *entryReader) entry() *Entry {
 		d.From, d.To = placement.NodeID(r.word()), placement.NodeID(r.word())
 		d.Reason = placement.Reason{Name: placement.ReasonName(r.word()), Detail: r.word()}
 		x.Verdict, x.Actor = placement.Code(r.word()), r.word()
+		if len(r.Sources) > 0 {
+			d.Source = placement.NodeID(word(&r.sources, r.Words))
+		}
 		e.Records = append(e.Records, x)
 	}
 	for ; acts > 0 && !r.bad; acts-- {

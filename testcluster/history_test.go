@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
@@ -91,6 +93,33 @@ func TestHistoryIsCompleteEverywhere(t *testing.T) {
 			if elected < 4 || gone < 3 {
 				t.Errorf("node %d knows of %d elections and %d lost nodes, want at least 4 and 3", i, elected, gone)
 			}
+		}
+	})
+}
+
+// A node that has restarted reads decisions from its files, and the others from memory.
+func TestDecisionsAreTheSameFromFiles(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 3})
+		for copies := 1; copies <= 3; copies++ {
+			if _, err := c.Client().PutChain(t.Context(), "web", api.Spec{Desired: &copies}); err != nil {
+				t.Fatal(err)
+			}
+			c.Settle()
+		}
+		c.Stop(3)
+		c.Restart(3)
+		c.Settle()
+		decisions := func(node int) []api.Decision {
+			list, err := c.Client(node).Decisions(t.Context(), client.DecisionFilter{}, client.At(api.Stale))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return list.Decisions
+		}
+		if diff := cmp.Diff(decisions(1), decisions(3)); diff != "" {
+			t.Errorf("decisions (-from memory +from files):\n%s", diff)
 		}
 	})
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 )
 
 // firstPort is random, so that two checkouts can be tested on one machine at once. It is
@@ -105,6 +106,7 @@ func prepare(t *testing.T, dir string, count int, extra ...string) *machines {
 		for i := range m.procs {
 			m.kill(i)
 		}
+		m.awaitSupervisors()
 		if t.Failed() {
 			for i := 1; i <= count; i++ {
 				log, _ := os.ReadFile(m.log(i))
@@ -224,6 +226,20 @@ func (m *machines) kill(i int) {
 	delete(m.procs, i)
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
+}
+
+// awaitSupervisors waits until no supervisor of a --service runs. One outlives its killed agent,
+// to record in the data directory that the program has ended.
+func (m *machines) awaitSupervisors() {
+	m.t.Helper()
+	for i, began := 1, time.Now(); i <= m.count; i++ {
+		for ; datadir.Supervised(m.data(i)); <-time.After(10 * time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				m.t.Errorf("the supervisor of n%d has not ended", i)
+				return
+			}
+		}
+	}
 }
 
 // client returns a client for node i only.

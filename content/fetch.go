@@ -2,7 +2,6 @@ package content
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -29,7 +28,7 @@ func (c *Service) Open(ctx context.Context, r server.ContentRead) (io.ReadCloser
 	}
 	relay := &relay{content: c, ctx: ctx, read: r, at: r.Offset, end: r.Offset + r.Length, sources: r.Sources}
 	if r.Length == r.Content.Size {
-		relay.sum = sha256.New()
+		relay.sum = c.store.newHash()
 	}
 	if err := relay.next(); err != nil {
 		return nil, api.NewProblem(api.NoLiveCopy, "no live copy of chain %s can be read: %v", r.Chain, err)

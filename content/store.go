@@ -2,7 +2,9 @@ package content
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"hash"
 	"net/http"
 	"sync/atomic"
 
@@ -42,6 +44,14 @@ func (s *Store) Filestore() (*filestore.Store, error) {
 		return fs, nil
 	}
 	return nil, errNotOpen
+}
+
+// newHash returns a SHA-256 that takes turns with those of the filestore, if that is open.
+func (s *Store) newHash() hash.Hash {
+	if fs := s.open.Load(); fs != nil {
+		return fs.NewHash()
+	}
+	return sha256.New()
 }
 
 // Pull implements holder.Runner.

@@ -103,6 +103,7 @@ type Store struct {
 	stripes [1024]chan struct{}
 	// scrubRequests are contents that Run should check soon, because reading them failed.
 	scrubRequests chan blobName
+	throttle      *throttle
 	proofs        chan struct{} // one slot per proof that is running
 
 	mu      sync.Mutex // never held across I/O
@@ -146,8 +147,8 @@ func Open(dir string, cfg Config) (*Store, error) {
 		writers: map[placement.ChainID]int{},
 		pulling: map[blobName]bool{},
 
-		scrubRequests: make(chan blobName, scrubRequestsMax),
-		proofs:        make(chan struct{}, proofsMax), challenges: map[key]*challenge{},
+		throttle: newThrottle(), scrubRequests: make(chan blobName, scrubRequestsMax),
+		proofs: make(chan struct{}, proofsMax), challenges: map[key]*challenge{},
 	}
 	for i := range s.stripes {
 		s.stripes[i] = make(chan struct{}, 1)

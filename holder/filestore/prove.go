@@ -3,7 +3,6 @@ package filestore
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -114,7 +113,7 @@ func (s *Store) readForProof(ctx context.Context, b blobName, salt []byte, progr
 		return "", "", err
 	}
 	defer f.Close()
-	plain, salted := sha256.New(), sha256.New()
+	plain, salted := s.NewHash(), s.NewHash()
 	salted.Write(salt)
 	_, err = copyAndHash(ctx, &diskReader{f, size, setDirect(f, true) == nil}, size, io.MultiWriter(plain, salted), func([]byte) error { return progress() })
 	return hex.EncodeToString(plain.Sum(nil)), hex.EncodeToString(salted.Sum(nil)), err

@@ -2,7 +2,6 @@ package filestore
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -246,12 +245,12 @@ type part struct {
 
 // openPart opens the file that an earlier pull left, or a new one, and hashes it.
 func (s *Store) openPart(ctx context.Context, a holder.Assignment) (*part, error) {
-	p := &part{store: s, a: a, path: s.partPath(a.Chain, a.Content.SHA256), sum: sha256.New()}
+	p := &part{store: s, a: a, path: s.partPath(a.Chain, a.Content.SHA256), sum: s.NewHash()}
 	f, err := os.OpenFile(p.path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, noSpace(err)
 	}
-	p.file, p.out = f, steadyWriter{file: f}
+	p.file, p.out = f, steadyWriter{file: f, throttle: s.throttle}
 	p.have, err = copyAndHash(ctx, f, a.Content.Size, p.sum, func([]byte) error { return nil })
 	if err == nil && p.have > a.Content.Size {
 		err = p.reset()
@@ -334,7 +333,7 @@ func (p *part) fetch(ctx context.Context, src placement.Source) error {
 	}
 	rest := io.LimitReader(aliveReader{body, alive}, p.a.Content.Size-p.have)
 	_, err = copyAndHash(watched, rest, p.a.Content.Size-p.have, p.sum, p.append)
-	if failed := p.out.wait(); failed != nil {
+	if failed := p.out.finish(); failed != nil {
 		p.writeFailed, err = true, errors.Join(err, noSpace(failed))
 	}
 	if err != nil {

@@ -3,7 +3,6 @@ package filestore
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -110,13 +109,13 @@ func (s *Store) spool(ctx context.Context, u Upload, body io.Reader, claim *spac
 			discard(f)
 		}
 	}()
-	sum, out := sha256.New(), steadyWriter{file: f}
+	sum, out := s.NewHash(), steadyWriter{file: f, throttle: s.throttle}
 	n, err := copyAndHash(ctx, io.LimitReader(body, u.Size+1), u.Size, sum, func(b []byte) error {
 		claim.use(int64(len(b)))
 		_, err := out.Write(b)
 		return err
 	})
-	err = errors.Join(err, out.wait())
+	err = errors.Join(err, out.finish())
 	sha = hex.EncodeToString(sum.Sum(nil))
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF), err == nil && n != u.Size:

@@ -1,7 +1,6 @@
 package filestore
 
 import (
-	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"hash"
@@ -23,7 +22,7 @@ func (s *Store) OpenToServe(chain placement.ChainID, sha string) (io.ReadSeekClo
 	if err != nil {
 		return nil, 0, err
 	}
-	return &verifyingReader{ReadSeekCloser: f, store: s, blob: blobName{chain, sha}, size: size, sum: sha256.New(), whole: true}, size, nil
+	return &verifyingReader{ReadSeekCloser: f, store: s, blob: blobName{chain, sha}, size: size, sum: s.NewHash(), whole: true}, size, nil
 }
 
 // requestScrub makes Run check a content soon.

@@ -14,7 +14,7 @@ import (
 const bufferBytes = 1 << 20
 
 // buffers is the number of pieces between reading and hashing.
-const buffers = 8
+const buffers = 4
 
 // copyAndHash reads src to its end and passes each piece to write, then to sum. Reading,
 // writing and hashing take about the same time, so they run concurrently for large
@@ -129,29 +129,56 @@ const syncBytes = 16 << 20
 // steadyWriter writes to a file and syncs it in the background every syncBytes. The disk then
 // works while more bytes arrive, the sync at the end is short, and the log's syncs on the
 // same disk never wait for a large file. What is synced leaves the page cache, so that large
-// content does not evict other data. The caller calls wait before it syncs the file.
+// content does not evict other data. The caller calls finish before it syncs the file.
 type steadyWriter struct {
 	file     *os.File
+	throttle *throttle
 	unsynced int
 	syncing  chan error // result of the background sync; nil if none is running
 }
 
 // Write implements io.Writer. An error can be that of an earlier sync.
-func (s *steadyWriter) Write(b []byte) (int, error) {
-	n, err := s.file.Write(b)
-	if s.unsynced += n; err != nil || s.unsynced < syncBytes {
+func (s *steadyWriter) Write(b []byte) (n int, err error) {
+	s.throttle.writes.do(len(b), func() { n, err = s.file.Write(b) })
+	limit := syncBytes
+	if s.throttle.unsynced.Add(int64(n)) > unsyncedMax {
+		limit /= 4
+	}
+	if s.unsynced += n; err != nil || s.unsynced < limit {
 		return n, err
 	}
+	return n, s.startSync()
+}
+
+// startSync waits for the sync in the background, and starts the next one.
+func (s *steadyWriter) startSync() error {
 	if err := s.wait(); err != nil {
-		return n, err
+		return err
 	}
-	s.unsynced, s.syncing = 0, make(chan error, 1)
-	go func() {
+	s.syncing = make(chan error, 1)
+	go s.throttle.syncs.do(s.unsynced, func() {
 		err := s.file.Sync()
 		DropCached(s.file)
 		s.syncing <- err
-	}()
-	return n, nil
+	})
+	s.forgetUnsynced()
+	return nil
+}
+
+func (s *steadyWriter) forgetUnsynced() {
+	s.throttle.unsynced.Add(-int64(s.unsynced))
+	s.unsynced = 0
+}
+
+// finish returns when so little is unsynced that the last sync need not wait for a turn.
+func (s *steadyWriter) finish() error {
+	defer s.forgetUnsynced()
+	if s.unsynced >= bufferBytes {
+		if err := s.startSync(); err != nil {
+			return err
+		}
+	}
+	return s.wait()
 }
 
 // wait waits for the sync in the background. After an error the content must be written

@@ -17,7 +17,7 @@ func TestSteadyWriter(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	out, want := steadyWriter{file: f}, make([]byte, 2*syncBytes+1)
+	out, want := steadyWriter{file: f, throttle: newThrottle()}, make([]byte, 2*syncBytes+1)
 	rand.NewChaCha8([32]byte{}).Read(want)
 	for at := 0; at < len(want); {
 		n, err := out.Write(want[at:min(at+bufferBytes+511, len(want))])
@@ -26,7 +26,7 @@ func TestSteadyWriter(t *testing.T) {
 		}
 		at += n
 	}
-	if err := out.wait(); err != nil {
+	if err := out.finish(); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(f.Name()); err != nil || !bytes.Equal(got, want) {
@@ -35,7 +35,7 @@ func TestSteadyWriter(t *testing.T) {
 }
 
 // The system reports a failed sync only once. A steadyWriter passes it on, either from the
-// next writes or from wait. Here the file is a pipe, which cannot be synced.
+// next writes or from finish. Here the file is a pipe, which cannot be synced.
 func TestSteadyWriterReportsFailedSync(t *testing.T) {
 	in, f, err := os.Pipe()
 	if err != nil {
@@ -51,15 +51,18 @@ func TestSteadyWriterReportsFailedSync(t *testing.T) {
 		<-drained
 		in.Close()
 	}()
-	for _, size := range []int{syncBytes, 2 * syncBytes} {
-		out := steadyWriter{file: f}
+	for _, size := range []int{bufferBytes, syncBytes, 2 * syncBytes} {
+		out := steadyWriter{file: f, throttle: newThrottle()}
 		var writeErr error
 		for range size / bufferBytes {
 			_, err := out.Write(make([]byte, bufferBytes))
 			writeErr = errors.Join(writeErr, err)
 		}
-		if err := errors.Join(writeErr, out.wait()); err == nil {
+		if err := errors.Join(writeErr, out.finish()); err == nil {
 			t.Errorf("after %d bytes: no error, want that of the sync", size)
+		}
+		if left := out.throttle.unsynced.Load(); left != 0 {
+			t.Errorf("after %d bytes: %d still count as unsynced", size, left)
 		}
 	}
 }

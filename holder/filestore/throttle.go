@@ -1,0 +1,60 @@
+package filestore
+
+import (
+	"crypto/sha256"
+	"hash"
+	"runtime"
+	"sync/atomic"
+)
+
+const (
+	// throttledBytes is the size from which a piece of content waits for its turn. Smaller
+	// contents go first.
+	throttledBytes = 16 << 10
+	// syncsMax is how many large files are synced at once. The log's syncs on the same disk wait
+	// for up to syncBytes of each.
+	syncsMax = 2
+	// unsyncedMax is the number of unsynced bytes in all files together from which each is synced
+	// earlier. With gigabytes, the system would write them by itself, all at once.
+	unsyncedMax = 4 * syncBytes
+)
+
+// throttle keeps any number of large transfers from taking all processors and filling the
+// disk's queue. The node would miss heartbeats and probes, and count as sick. A turn never
+// includes the network, so a slow peer delays nobody else.
+type throttle struct {
+	hashes, writes, syncs turns
+	unsynced              atomic.Int64 // bytes for which no sync has been started
+}
+
+func newThrottle() *throttle {
+	half := max(runtime.GOMAXPROCS(0)/2, 1)
+	return &throttle{hashes: make(turns, half), writes: make(turns, half), syncs: make(turns, syncsMax)}
+}
+
+// turns is a semaphore.
+type turns chan struct{}
+
+// do runs work on that many bytes when it is its turn.
+func (t turns) do(bytes int, work func()) {
+	if bytes >= throttledBytes {
+		t <- struct{}{}
+		defer func() { <-t }()
+	}
+	work()
+}
+
+// NewHash returns a SHA-256 for content. All hashes of a store together use at most half of the
+// processors.
+func (s *Store) NewHash() hash.Hash { return throttledHash{sha256.New(), s.throttle.hashes} }
+
+type throttledHash struct {
+	hash.Hash
+	turns turns
+}
+
+// Write implements io.Writer.
+func (h throttledHash) Write(b []byte) (n int, err error) {
+	h.turns.do(len(b), func() { n, err = h.Hash.Write(b) })
+	return n, err
+}

@@ -252,3 +252,23 @@ func TestHeartbeatOfProfiles(t *testing.T) {
 		}
 	})
 }
+
+// A probe must wait for another write to the data directory, such as that of a new heartbeat.
+// Otherwise a healthy node fails it, and is quarantined after five times.
+func TestDiskCheckWaitsForOtherWrites(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		disk := new(slowDisk)
+		w.start(1, 1, disk.on)
+		w.settle(1)
+		disk.set(10 * time.Millisecond)
+		node, checked := w.lead().node, make(chan error, 2)
+		for range cap(checked) {
+			go func() { checked <- node.CheckDisk(t.Context()) }()
+		}
+		for range cap(checked) {
+			if err := <-checked; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}

@@ -60,7 +60,7 @@ func (n *Node) CheckDisk(ctx context.Context) error {
 	if dir == nil {
 		return ErrStopped
 	}
-	return dir.Volume().Check(ctx, dir.Probe)
+	return dir.Volume().Do(ctx, dir.Probe)
 }
 
 // checkWork checks every volume that the local copies need. A separate content volume has
@@ -69,5 +69,5 @@ func (n *Node) checkWork(ctx context.Context) error {
 	if err := n.CheckDisk(ctx); err != nil || n.cfg.CheckContent == nil {
 		return err
 	}
-	return n.contents.Check(ctx, n.cfg.CheckContent)
+	return n.contents.Do(ctx, n.cfg.CheckContent)
 }

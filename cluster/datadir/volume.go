@@ -16,17 +16,6 @@ type Volume struct {
 // NewVolume returns a volume; name is used in its errors.
 func NewVolume(name string) *Volume { return &Volume{name, make(chan struct{}, 1)} }
 
-// Check runs do. If an earlier operation is still running, it returns an error
-// immediately.
-func (v *Volume) Check(ctx context.Context, do func() error) error {
-	select {
-	case v.busy <- struct{}{}:
-		return v.run(ctx, do)
-	default:
-		return fmt.Errorf("an earlier check of %s is still running", v.name)
-	}
-}
-
 // Do waits for earlier operations and runs do. If ctx ends first, do may still run to
 // completion.
 func (v *Volume) Do(ctx context.Context, do func() error) error {

@@ -2,10 +2,18 @@ package consensus
 
 import (
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+)
+
+// After a burst of newsBurst rounds of news, only one is sent per newsGap. If entries keep following
+// each other faster, each brings the news of the one before, and extra requests would delay it.
+const (
+	newsBurst = 8
+	newsGap   = 10 * time.Millisecond
 )
 
 // commitNews sends the commit index to the followers as soon as it advances. raft itself
@@ -113,9 +121,11 @@ func (n *commitNews) reset() {
 func (n *commitNews) run(closed <-chan struct{}) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
+	var next time.Time // of the next round, if there were no bursts
 	for {
 		changed := n.changed.Next()
-		for id, f := range n.due() {
+		due := n.due()
+		for id, f := range due {
 			sending.Go(func() {
 				end := n.begin(id, f.address, &f.matched)
 				var resp raft.AppendEntriesResponse
@@ -123,8 +133,17 @@ func (n *commitNews) run(closed <-chan struct{}) {
 				end(err == nil && resp.Success)
 			})
 		}
+		var rested <-chan time.Time
+		if len(due) > 0 {
+			ahead := max(time.Until(next), 0) + newsGap
+			next = time.Now().Add(ahead)
+			if ahead > newsBurst*newsGap {
+				changed, rested = nil, time.After(newsGap)
+			}
+		}
 		select {
 		case <-changed:
+		case <-rested:
 		case <-closed:
 			return
 		}

@@ -142,3 +142,27 @@ func TestServiceIsDown(t *testing.T) {
 	f.settle()
 	f.owns(0, 5, 5, 5)
 }
+
+// A move must not take a chain from a healthy owner while the target's program is down.
+func TestMoveWaitsForService(t *testing.T) {
+	f := newFleet(t, 2)
+	f.create(placement.Spec{}, "a", 1, "n1")
+	f.settle()
+	f.do(&fsm.Force{Chain: "a00000", From: "n1", To: "n2"})
+	plan := func() scheduler.Plan {
+		v := f.Machine.View()
+		down := func(n *placement.Node) bool { return n.ID == f.down }
+		return scheduler.Decide(scheduler.Input{View: &v.View, Now: f.Clock, Config: v.Config, Down: down})
+	}
+	if _, err := f.Commit(f.Proposal(plan().Decisions)); err != nil {
+		t.Fatal(err)
+	}
+	f.down = "n2"
+	if p, next := plan(), f.Clock.Add(f.Machine.View().Config.TickInterval); len(p.Decisions) > 0 || p.Wake != next {
+		t.Errorf("the leader looks again at %v, want %v and no decision: %+v", p.Wake, next, p.Decisions)
+	}
+	f.down = ""
+	if len(plan().Decisions) == 0 {
+		t.Error("no hand-over although the service runs again")
+	}
+}

@@ -153,7 +153,8 @@ func (p *put) removeFailed(view *fsm.View, c *placement.Chain) {
 		switch {
 		case u.failed():
 			p.refusal = fmt.Errorf("node %s: %w", u.node, u.err)
-			p.notUntil[u.node] = time.Now().Add(holderRetry)
+			p.retry = min(p.retry+holderRetryMin, holderRetryMax)
+			p.notUntil[u.node] = time.Now().Add(p.retry)
 		case h == nil || h.Epoch != u.epoch || !reachable(view, c, h):
 			p.refusal = fmt.Errorf("node %s is no longer a reachable holder", u.node)
 			p.discard(u)
@@ -228,7 +229,7 @@ func (p *put) candidates(view *fsm.View, c *placement.Chain) []*upload {
 
 // pause waits for a new state, for an answer, or until nodes may be asked again.
 func (p *put) pause(view *fsm.View) {
-	timer := time.NewTimer(min(holderRetry, max(time.Until(p.deadline), 0)))
+	timer := time.NewTimer(min(cmp.Or(p.retry, holderRetryMax), max(time.Until(p.deadline), 0)))
 	defer timer.Stop()
 	select {
 	case <-view.Next():

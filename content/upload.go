@@ -2,7 +2,6 @@ package content
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -22,9 +21,10 @@ import (
 // Sizes and timeouts of uploads.
 const (
 	chunkBytes      = 256 << 10
-	earlyBytes      = 16 << 10               // minimum to forward without a whole chunk, so that a slow client, not the disks, runs into a timeout
-	chunksAhead     = 4                      // chunks that a disk may lag behind the fastest
-	holderRetry     = 50 * time.Millisecond  // before a node that refused is asked again
+	earlyBytes      = 16 << 10             // minimum to forward without a whole chunk, so that a slow client, not the disks, runs into a timeout
+	chunksAhead     = 4                    // chunks that a disk may lag behind the fastest
+	holderRetryMin  = 5 * time.Millisecond // before a node that refused is asked again; mostly its state is one entry behind
+	holderRetryMax  = 50 * time.Millisecond
 	acceptTimeout   = 300 * time.Millisecond // before another node is asked in addition to one that has not answered
 	stallTimeout    = 30 * time.Second       // for a disk to accept a chunk or to sync all of them; for a source to send any data
 	startTimeout    = 5 * time.Second        // for a source to start, before another is asked; a client waits 10 s
@@ -49,6 +49,7 @@ type put struct {
 	unwanted       []*upload                      // what these have stored will not be committed
 	changed        chan struct{}                  // receives a value when an upload is accepted or ends
 	notUntil       map[placement.NodeID]time.Time // when nodes that refused may be asked again
+	retry          time.Duration                  // how long after the last refusal that is; 0 before the first
 	refusal        error                          // last refusal
 	holdersAwaited bool                           // holders that wait for the content have been requested
 }
@@ -144,7 +145,7 @@ func (u *upload) failed() bool { return u.ended() && u.err != nil }
 // stream sends body to all uploads, waits until their disks have stored it, and returns
 // its hash.
 func (p *put) stream(body io.Reader) (string, error) {
-	sum := sha256.New()
+	sum := p.store.newHash()
 	var room []byte
 	for sent := int64(0); sent < p.write.Size; {
 		if left := p.write.Size - sent; int64(len(room)) < min(earlyBytes, left) {

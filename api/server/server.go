@@ -192,6 +192,7 @@ type Server struct {
 
 	forecasts  chan struct{} // size 1: one forecast at a time
 	streams    atomic.Int64  // open event streams
+	pacer      pacer
 	events     eventTexts
 	overviews  overviewCache
 	activities activityCache
@@ -211,6 +212,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("api server: %w", err)
 	}
 	s := &Server{cfg: cfg, mux: http.NewServeMux(), routes: map[string]*route{}, metrics: m, limits: cfg.Limits.withDefaults(), forecasts: make(chan struct{}, 1), page: ui.New()}
+	s.pacer.turn = make(chan struct{}, 1)
 	s.clients, s.peers = newPortLimits(s.limits, m, "http"), newPortLimits(s.limits, m, "node")
 	if err := cfg.Metrics.Register(newStateCollector(cfg.State, &s.health)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)

@@ -40,6 +40,11 @@ func (s *Server) propose(ctx context.Context, reason string, body fsm.Body) (fsm
 
 // submit commits an operation with the given idempotency key.
 func (s *Server) submit(ctx context.Context, reason string, req fsm.Request, body fsm.Body) (fsm.Result, error) {
+	items := 1
+	if batch, ok := body.(*fsm.PutChains); ok {
+		items = len(batch.Items)
+	}
+	defer s.pacer.admit(ctx, items)()
 	op := fsm.Op{Actor: actor(ctx), Reason: reason, Request: req, Body: body}
 	results, err := s.cfg.Writer.Propose(ctx, op)
 	if err != nil {

@@ -78,9 +78,9 @@ func (t *leadership) input(view *fsm.View) scheduler.Input {
 }
 
 // decide proposes a plan as one batch, valid only in the current term and configuration
-// (docs/SAFETY.md#s11), and logs each decision with its verdict. It reports whether any
-// was accepted.
-func (t *leadership) decide(ctx context.Context, view *fsm.View, decisions []placement.Decision) (accepted bool) {
+// (docs/SAFETY.md#s11), and logs each decision with its verdict. It reports whether the
+// next plan will differ: a decision was accepted, or its chain has changed meanwhile.
+func (t *leadership) decide(ctx context.Context, view *fsm.View, decisions []placement.Decision) (changed bool) {
 	ops := make([]fsm.Op, len(decisions))
 	for i, d := range decisions {
 		ops[i] = fsm.Op{Actor: "scheduler", Reason: boundReason(d.Reason), Body: fsm.NewDecide(d)}
@@ -89,13 +89,17 @@ func (t *leadership) decide(ctx context.Context, view *fsm.View, decisions []pla
 		d := decisions[i]
 		verdict := string(res.Code)
 		if res.OK() {
-			verdict, accepted = "accepted", true
+			verdict = "accepted"
+		}
+		if !changed {
+			c := t.Consensus.View().Chain(d.Chain)
+			changed = res.OK() || c == nil || c.Revision != d.ChainRevision
 		}
 		t.Metrics.Decision(string(d.Cause), verdict)
 		t.Logger.Info("decision", "chain", d.Chain, "kind", d.Kind, "cause", d.Cause, "from", d.From, "to", d.To,
 			"reason", d.Reason.String(), "verdict", verdict, "detail", res.Detail)
 	}
-	return accepted
+	return changed
 }
 
 func boundReason(reason placement.Reason) string {

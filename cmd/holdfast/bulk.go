@@ -25,7 +25,7 @@ import (
 // Limits of `chain create --file`. A request of this size is usually one log entry. With two
 // at a time, one is sent while the other is committed; more only need memory.
 const (
-	bulkChains   = 4000
+	bulkChains   = 1000
 	bulkBytesMax = api.BatchBodyBytesMax / 2
 	bulkParallel = 2
 	bulkLineMax  = 1 << 20

@@ -93,7 +93,7 @@ func TestBulk(t *testing.T) {
 		stdout, stderr string // what must be said
 	}{
 		{"ids", ids(3), 0, exitDone, []int{3}, "created   3 ", ""},
-		{"many", ids(2*bulkChains + 1), 0, exitDone, []int{1, bulkChains, bulkChains}, "created   8001 ", ""},
+		{"many", ids(2*bulkChains + 1), 0, exitDone, []int{1, bulkChains, bulkChains}, "created  2001 ", ""},
 		{"nothing", "\n# nobody\n", 0, exitDone, nil, "created   0 ", ""},
 		{"again", "old\nc1\n", 0, exitDone, []int{2}, "existing   1   left as they are", ""},
 		{"refused", "a\n{\"id\":\"x1\",\"spec\":{\"desired\":12}}\n{\"id\":\"x2\",\"spec\":{\"desired\":12}}\n{\"id\":\"x3\",\"spec\":{\"desired\":12}}\n{\"id\":\"x4\",\"spec\":{\"desired\":12}}", 0, exitRefused, []int{5}, "refused   4   invalid: x1, x2, x3, … (spec.desired: not within 1..9)", "4 of 5 chains were refused"},

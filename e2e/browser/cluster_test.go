@@ -73,27 +73,33 @@ func start(t *testing.T) *cluster {
 // itself has started only sleeps.
 func (c *cluster) serve() {
 	c.t.Helper()
-	for node, address := range c.http {
-		own, err := client.New([]string{address})
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		go func() {
-			ask, revision := api.OwnershipRequest{Process: "00000000-0000-4000-8000-00000000000" + node[1:]}, uint64(0)
-			for c.t.Context().Err() == nil {
-				answer, err := own.Ownership(c.t.Context(), node, ask, client.After(revision, time.Second))
-				if err != nil {
-					continue // the client has tried for a while, and the node may be gone
-				}
-				revision, ask.Released = answer.Revision, nil
-				for _, o := range answer.Owned {
-					if o.Yield {
-						ask.Released = append(ask.Released, api.OwnedChain{Chain: o.Chain, Token: o.Token})
-					}
+	for node := range c.http {
+		c.serveOn(node)
+	}
+}
+
+// serveOn is serve for one node.
+func (c *cluster) serveOn(node string) {
+	c.t.Helper()
+	own, err := client.New([]string{c.http[node]})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	go func() {
+		ask, revision := api.OwnershipRequest{Process: "00000000-0000-4000-8000-00000000000" + node[1:]}, uint64(0)
+		for c.t.Context().Err() == nil {
+			answer, err := own.Ownership(c.t.Context(), node, ask, client.After(revision, time.Second))
+			if err != nil {
+				continue // the client has tried for a while, and the node may be gone
+			}
+			revision, ask.Released = answer.Revision, nil
+			for _, o := range answer.Owned {
+				if o.Yield {
+					ask.Released = append(ask.Released, api.OwnedChain{Chain: o.Chain, Token: o.Token})
 				}
 			}
-		}()
-	}
+		}
+	}()
 }
 
 // kill ends the processes of nodes with kill -9.

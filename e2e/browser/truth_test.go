@@ -107,3 +107,18 @@ func TestSaysWhatIsWrong(t *testing.T) {
 	c.kill("n1", "n2", "n3")
 	tab.sees("has stopped answering this page.")
 }
+
+// An owner may not be stopped while no other service runs that could take over.
+func TestOwnerWithoutSuccessor(t *testing.T) {
+	browser, c := launch(t), start(t)
+	c.send(http.MethodPut, "/v1/chains/room", `{"spec":{"desired":5,"owned":true}}`)
+	c.serveOn("n1")
+	tab := browser.open(c.http["n2"] + "/ui/#/chain/room")
+	tab.sees("n1 owns it.")
+	tab.load("")
+	tab.sees("All is well.")
+	tab.load("node/n1")
+	tab.sees("Do not stop n1 yet.")
+	c.serveOn("n2")
+	tab.sees("You may stop n1.")
+}

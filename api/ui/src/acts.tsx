@@ -1,8 +1,7 @@
 // The acts that the page offers. Each asks for a reason, and first shows what can-stop says.
 import { Fragment, h } from 'preact';
 import { useState } from 'preact/hooks';
-import { CanStop } from './api';
-import { useAnswer } from './ask';
+import { useCanStop } from './ask';
 import { Live } from './live';
 import { Chain, Node, World } from './model';
 import { plural } from './words';
@@ -106,7 +105,7 @@ function Field({ name, label, value, type, options }: NonNullable<Deed['field']>
 
 /** Stop is what can-stop says of a node. */
 function Stop({ live, node }: { live: Live; node: string }) {
-  const { data, error } = useAnswer<CanStop>(live, `/v1/nodes/${encodeURIComponent(node)}/can-stop`, live.overview?.status.revision);
+  const { data, error } = useCanStop(live, node);
   if (!data) return <p class="muted" role="status">{error || `Asking what ${node} is needed for …`}</p>;
   if (data.ok) return <p role="status"><b>{node} may be stopped.</b> {plural(data.voters_left, 'voter')} would be left.</p>;
   return (

@@ -20,6 +20,7 @@ export interface Status {
     total: number; healthy: number; under: number; over: number;
     unavailable: number; unplaceable: number; quarantined: number;
   };
+  owned: { total: number };
   moves_open: number;
   gossip: { alive: string[]; silent: string[] } | null;
   freeze: { reason: string; actor: string } | null;

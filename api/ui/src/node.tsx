@@ -1,6 +1,7 @@
 // One machine: may I stop it, what would follow, and the acts, each with its reason.
 import { h } from 'preact';
 import { Acts } from './acts';
+import { useCanStop } from './ask';
 import { Live } from './live';
 import { Chain, Film, World } from './model';
 import { Says, Story, To } from './parts';
@@ -11,11 +12,13 @@ const LISTED = 60;
 
 export function NodePage({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) {
   const n = w.nodes.find((m) => m.id === id);
+  // The overview does not know whether the services run that would take over what the node owns.
+  const asked = useCanStop(live, n?.up && w.leader && !w.past && live.overview?.status.owned.total ? id : null);
   if (!n) return <main><Says head={{ tone: 'blind', title: `There is no node “${id}”.`, more: `${plural(w.nodes.length, 'node')} exist.` }} w={null} /></main>;
   const mine = w.chains.filter((c) => c.copies.has(id)).sort((a, b) => a.live - b.live);
   return (
     <main class="nodepage">
-      <Says head={mayStop(f, w, id, mine)} w={w} />
+      <Says head={mayStop(f, w, id, mine, asked.data?.blockers[0]?.text)} w={w} />
       <div class="two">
         {w.past ? <section><h2>Act on it</h2><p class="muted">That moment is over.</p></section> : <Acts live={live} w={w} node={n} />}
         <section>
@@ -35,12 +38,12 @@ function others(c: Chain, id: string): string {
   return (c.owner === id ? 'owner, ' : '') + (rest.length ? `also on ${list(rest)}` : 'only copy');
 }
 
-function mayStop(f: Film, w: World, id: string, mine: Chain[]): Head {
+function mayStop(f: Film, w: World, id: string, mine: Chain[], blocker?: string): Head {
   const n = w.nodes.find((m) => m.id === id)!, can = f.stop.get(id);
   if (!n.up) return { tone: 'short', title: `${id} does not answer.`, more: 'Start it again with its old data directory, and its copies count at once.' };
   if (w.past) return { tone: 'well', title: `${id} held ${plural(n.copies, 'copy', 'copies')}.`, more: n.leads ? 'It led the cluster.' : '' };
   if (!w.leader) return { tone: 'short', title: `Do not stop ${id} now.`, more: 'Wait until there is a leader.' };
-  if (!can?.ok) return { tone: 'short', title: `Do not stop ${id} yet.`, more: sentence(can?.why ?? '') };
+  if (!can?.ok || blocker) return { tone: 'short', title: `Do not stop ${id} yet.`, more: sentence(blocker ?? can?.why ?? '') };
   const next = n.leads ? '; another node leads within a second' : '';
   const holds = mine.length || n.copies;
   const kept = holds ? `Its ${plural(holds, 'chain')} can be read elsewhere meanwhile${next}.` : `It holds nothing${next}.`;

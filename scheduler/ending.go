@@ -37,7 +37,7 @@ func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placem
 		return true
 	}
 	next := p.view.Successor(c, func(n *placement.Node) int {
-		if p.Down.On(n) {
+		if p.Down.On(n) || p.Renewed != nil && !p.Renewed(n) {
 			p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when it runs again
 			return -1
 		}

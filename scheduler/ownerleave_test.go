@@ -143,7 +143,8 @@ func TestServiceIsDown(t *testing.T) {
 	f.owns(0, 5, 5, 5)
 }
 
-// A move must not take a chain from a healthy owner while the target's program is down.
+// A move must not take a chain from a healthy owner while the target's program is down, or
+// while the leader has not heard whether it is.
 func TestMoveWaitsForService(t *testing.T) {
 	f := newFleet(t, 2)
 	f.create(placement.Spec{}, "a", 1, "n1")
@@ -152,7 +153,8 @@ func TestMoveWaitsForService(t *testing.T) {
 	plan := func() scheduler.Plan {
 		v := f.Machine.View()
 		down := func(n *placement.Node) bool { return n.ID == f.down }
-		return scheduler.Decide(scheduler.Input{View: &v.View, Now: f.Clock, Config: v.Config, Down: down})
+		renewed := func(n *placement.Node) bool { return !f.silent[n.ID] }
+		return scheduler.Decide(scheduler.Input{View: &v.View, Now: f.Clock, Config: v.Config, Down: down, Renewed: renewed})
 	}
 	if _, err := f.Commit(f.Proposal(plan().Decisions)); err != nil {
 		t.Fatal(err)
@@ -161,7 +163,11 @@ func TestMoveWaitsForService(t *testing.T) {
 	if p, next := plan(), f.Clock.Add(f.Machine.View().Config.TickInterval); len(p.Decisions) > 0 || p.Wake != next {
 		t.Errorf("the leader looks again at %v, want %v and no decision: %+v", p.Wake, next, p.Decisions)
 	}
-	f.down = ""
+	f.down, f.silent["n2"] = "", true
+	if p := plan(); len(p.Decisions) > 0 {
+		t.Errorf("before the target has renewed its lease: %+v", p.Decisions)
+	}
+	f.silent["n2"] = false
 	if len(plan().Decisions) == 0 {
 		t.Error("no hand-over although the service runs again")
 	}

@@ -33,6 +33,9 @@ type Input struct {
 	Work   int             // maximum number of chains that a stage examines; 0 = unlimited
 
 	Down placement.ServiceDown
+	// Renewed is as in [OwnerInput]; nil = all nodes have. Before a node renews, a new leader does
+	// not know whether its service is down.
+	Renewed func(*placement.Node) bool
 }
 
 // Cursor says where each stage continues if the last pass could not examine all of its

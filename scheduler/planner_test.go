@@ -250,3 +250,21 @@ func TestRepairOrderOutlastsBudget(t *testing.T) {
 		t.Errorf("decided %+v, want one repair, of c1", plan.Decisions)
 	}
 }
+
+// A chain that falls to one live copy must go first, also while the cursor is among those with two.
+func TestLastCopyGoesBeforeCursor(t *testing.T) {
+	s := scene.New()
+	for _, id := range []placement.NodeID{"a", "b", "c"} {
+		s.AddNode(id)
+	}
+	s.AddChain("c1", 3, "a", "b")
+	s.AddChain("c2", 3, "a", "b")
+	s.Config.MovesMax = 1
+	cursor := scheduler.Decide(inputOf(s, nil)).Next
+	s.AddChain("last", 3, "a")
+	in := inputOf(s, nil)
+	in.Cursor = cursor
+	if plan := scheduler.Decide(in); len(plan.Decisions) != 1 || plan.Decisions[0].Chain != "last" {
+		t.Errorf("decided %+v, want one repair, of last", plan.Decisions)
+	}
+}

@@ -23,6 +23,9 @@ func (p *pass) repairStage() {
 	}
 	for kind := range repairKinds {
 		examined, at := 0, p.Cursor.Repair[kind]
+		if at.Live > 1 && kind != repairEmpty {
+			p.repairLastCopies(kind)
+		}
 		p.waits = 0
 		for next := range p.repairCandidates(kind, at.Live, at.Chain) {
 			if p.stop("", examined, p.index.repairCount(kind)) || p.waits >= waitsMax || p.repairsFull(kind) {
@@ -33,6 +36,21 @@ func (p *pass) repairStage() {
 			at = RepairCursor{next.live, next.id}
 			examined++
 		}
+	}
+}
+
+// lastCopiesMax limits the chains that go before the cursor, since they may have no target.
+const lastCopiesMax = 100
+
+// repairLastCopies examines chains with one live copy that the cursor has passed. After a second
+// failure, they would otherwise wait for all repairs of the first.
+func (p *pass) repairLastCopies(kind repairKind) {
+	examined := 0
+	for id := range after(&p.index.repair[kind][1], "") {
+		if examined++; examined > lastCopiesMax || p.filled() || p.repairsFull(kind) {
+			return
+		}
+		p.examine(id, p.examineRepair)
 	}
 }
 

@@ -71,9 +71,11 @@ func (t *leadership) plan(ctx context.Context, view *fsm.View) (decides bool) {
 
 // input returns the input of a pass.
 func (t *leadership) input(view *fsm.View) scheduler.Input {
+	now := t.clock.read()
 	return scheduler.Input{
-		View: &view.View, Facts: t.planning.facts, Now: max(t.clock.read(), view.Now), Config: view.Config,
+		View: &view.View, Facts: t.planning.facts, Now: max(now, view.Now), Config: view.Config,
 		Scorer: t.Registry.Current(), Cursor: t.planning.cursor, Work: scheduler.WorkUsual, Down: t.serviceDown,
+		Renewed: func(n *placement.Node) bool { return t.leases.MayGrant(n, now, view.LeaseTTL()) },
 	}
 }
 
@@ -116,5 +118,6 @@ func (l *Loop) Input(view *fsm.View) scheduler.Input {
 	}
 	return scheduler.Input{
 		View: &view.View, Facts: l.cfg.Facts(), Now: now, Config: view.Config, Scorer: l.cfg.Registry.Current(),
+		Down: func(n *placement.Node) bool { return l.LastRenewal(n).Down },
 	}
 }

@@ -333,7 +333,7 @@ func (p *part) fetch(ctx context.Context, src placement.Source) error {
 	}
 	rest := io.LimitReader(aliveReader{body, alive}, p.a.Content.Size-p.have)
 	_, err = copyAndHash(watched, rest, p.a.Content.Size-p.have, p.sum, p.append)
-	if failed := p.out.finish(); failed != nil {
+	if failed := p.out.finish(err == nil); failed != nil {
 		p.writeFailed, err = true, errors.Join(err, noSpace(failed))
 	}
 	if err != nil {

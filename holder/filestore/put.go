@@ -115,7 +115,7 @@ func (s *Store) spool(ctx context.Context, u Upload, body io.Reader, claim *spac
 		_, err := out.Write(b)
 		return err
 	})
-	err = errors.Join(err, out.finish())
+	err = errors.Join(err, out.finish(err == nil))
 	sha = hex.EncodeToString(sum.Sum(nil))
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF), err == nil && n != u.Size:

@@ -123,8 +123,11 @@ func readPiece(src io.Reader, buf []byte) (n int, err error) {
 	return n, err
 }
 
-// syncBytes is how many bytes are written between two syncs of a large file.
-const syncBytes = 16 << 20
+// How many bytes are written between two syncs of a large file.
+const (
+	syncBytes    = 16 << 20
+	syncBytesMin = 4 << 20 // while many files are written
+)
 
 // steadyWriter writes to a file and syncs it in the background every syncBytes. The disk then
 // works while more bytes arrive, the sync at the end is short, and the log's syncs on the
@@ -142,7 +145,7 @@ func (s *steadyWriter) Write(b []byte) (n int, err error) {
 	s.throttle.writes.do(len(b), func() { n, err = s.file.Write(b) })
 	limit := syncBytes
 	if s.throttle.unsynced.Add(int64(n)) > unsyncedMax {
-		limit /= 4
+		limit = syncBytesMin
 	}
 	if s.unsynced += n; err != nil || s.unsynced < limit {
 		return n, err
@@ -170,10 +173,11 @@ func (s *steadyWriter) forgetUnsynced() {
 	s.unsynced = 0
 }
 
-// finish returns when so little is unsynced that the last sync need not wait for a turn.
-func (s *steadyWriter) finish() error {
+// finish returns when so little is unsynced that the last sync need not wait for a turn. If the file is
+// not complete, it only waits for the sync in the background.
+func (s *steadyWriter) finish(complete bool) error {
 	defer s.forgetUnsynced()
-	if s.unsynced >= bufferBytes {
+	if complete && s.unsynced >= syncBytesMin {
 		if err := s.startSync(); err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ func TestSteadyWriter(t *testing.T) {
 		}
 		at += n
 	}
-	if err := out.finish(); err != nil {
+	if err := out.finish(true); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(f.Name()); err != nil || !bytes.Equal(got, want) {
@@ -51,14 +51,14 @@ func TestSteadyWriterReportsFailedSync(t *testing.T) {
 		<-drained
 		in.Close()
 	}()
-	for _, size := range []int{bufferBytes, syncBytes, 2 * syncBytes} {
+	for _, size := range []int{syncBytesMin, syncBytes, 2 * syncBytes} {
 		out := steadyWriter{file: f, throttle: newThrottle()}
 		var writeErr error
 		for range size / bufferBytes {
 			_, err := out.Write(make([]byte, bufferBytes))
 			writeErr = errors.Join(writeErr, err)
 		}
-		if err := errors.Join(writeErr, out.finish()); err == nil {
+		if err := errors.Join(writeErr, out.finish(true)); err == nil {
 			t.Errorf("after %d bytes: no error, want that of the sync", size)
 		}
 		if left := out.throttle.unsynced.Load(); left != 0 {

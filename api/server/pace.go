@@ -10,7 +10,7 @@ const (
 	pacedItems  = 256                    // batches with fewer chains are ordinary writes
 	pacedShare  = 4                      // larger ones get 1/pacedShare of the log's time
 	pacedFor    = time.Second            // after an ordinary write
-	paceWaitMax = 500 * time.Millisecond // for one entry, so that no batch runs into its timeout
+	paceWaitMax = 500 * time.Millisecond // for one entry, and at most a tenth of the time until its timeout
 )
 
 // pacer lets other writes go before large batches. The log takes one entry at a time, and an upload
@@ -27,7 +27,11 @@ func (p *pacer) admit(ctx context.Context, items int) (done func()) {
 		p.written.Store(new(time.Now()))
 		return func() {}
 	}
-	ctx, cancel := context.WithTimeout(ctx, paceWaitMax)
+	patience := paceWaitMax
+	if deadline, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(deadline)/10)
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	select {
 	case p.turn <- struct{}{}:

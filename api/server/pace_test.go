@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,10 +11,11 @@ func TestPacer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const takes = 20 * time.Millisecond
 		p := pacer{turn: make(chan struct{}, 1)}
+		ctx := t.Context()
 		write := func(what string, items int, want time.Duration) {
 			t.Helper()
 			began := time.Now()
-			defer p.admit(t.Context(), items)()
+			defer p.admit(ctx, items)()
 			if waited := time.Since(began); waited != want {
 				t.Errorf("%s waited for %v, want %v", what, waited, want)
 			}
@@ -30,5 +32,8 @@ func TestPacer(t *testing.T) {
 		write("the next one", 1000, 0)
 		defer p.admit(t.Context(), 1000)()
 		write("a batch behind one that hangs", 1000, paceWaitMax)
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		write("a batch with a short timeout", 1000, time.Second/10)
 	})
 }

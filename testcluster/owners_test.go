@@ -91,6 +91,7 @@ func TestStatusOfServices(t *testing.T) {
 		if _, err := c.Client().PutChain(t.Context(), "room", api.Spec{Owned: new(true)}); err != nil {
 			t.Fatal(err)
 		}
+		c.Settle() // a hand-over needs a second copy
 		old := string(c.ID(c.WaitOwner("room")))
 		if _, err := c.Client().HandOver(t.Context(), "room", "", "test"); err != nil {
 			t.Fatal(err)

@@ -303,9 +303,25 @@ func (o *owners) owner(leads bool) *member {
 			}
 			return found == nil
 		})
+		if found == nil {
+			o.offer(chain(0), func(m *member) bool { return (m == l) == leads })
+		}
 		return found != nil
 	})
 	return found
+}
+
+// offer asks for a hand-over to a holder that fits. The node that first renews its lease may get
+// all chains, and keeps them until their cooldown has passed.
+func (o *owners) offer(id placement.ChainID, fits func(*member) bool) {
+	leader := o.lead().node
+	for _, h := range leader.View().Chain(id).Holders {
+		if m := o.members[string(h.Node)]; m.running() && fits(m) {
+			op := fsm.Op{Actor: "test", Reason: "test", Body: &fsm.HandOver{Chain: id, To: h.Node, Cause: placement.YieldOperator}}
+			_, _ = leader.Propose(o.t.Context(), op) // the caller tries again
+			return
+		}
+	}
 }
 
 // pause stops a process, as its clocks and all others see it, until resume is called.

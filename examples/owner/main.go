@@ -11,7 +11,9 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"os/signal"
 	"strconv"
+	"syscall"
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api/client"
@@ -44,7 +46,13 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	go func() { log.Fatal(node.Run(context.Background())) }()
+	stopped, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	go func() {
+		if err := node.Run(stopped); err != nil { // it hands its chains over before it returns
+			log.Fatal(err)
+		}
+		os.Exit(0)
+	}()
 	<-node.Ready()
 	cluster, _ := client.New([]string{"http://" + node.HTTPAddr()})
 	owners, err := route.Open(context.Background(), cluster, route.Options{Owned: node.Owned})

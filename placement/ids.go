@@ -43,8 +43,7 @@ func checkID(what, s string, limit int) error {
 	if len(s) > limit {
 		return fmt.Errorf("%s %.20q… has %d characters: at most %d are allowed", what, s, len(s), limit)
 	}
-	for i := range len(s) {
-		c := s[i]
+	for i, c := range s {
 		alnum := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
 		if !alnum && (i == 0 || c != '.' && c != '_' && c != '-') {
 			return fmt.Errorf("%s %q: character %q at %d is not allowed; use A-Z a-z 0-9 . _ - and begin with a letter or digit", what, s, c, i+1)

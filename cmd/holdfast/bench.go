@@ -122,8 +122,16 @@ func (p *program) benchPlace(
 	name, short, example string, size int64, measure func(context.Context, bench.PlaceConfig) (*bench.Report, error),
 ) *cobra.Command {
 	cfg := bench.DefaultPlace()
-	cfg.Size = size
-	cmd := &cobra.Command{Use: name, Short: short, Example: example}
+	cfg.Size, cfg.Loses = size, name == "repair"
+	long := `Starts its own cluster of processes on loopback, creates chains, and waits until they are healthy.
+RATIO is the measured value divided by the limit or rival beside it.`
+	if cfg.Loses {
+		long += `
+
+Then it kills one of these processes, and measures how long the others take to make its copies
+again, not counting the repair_delay.`
+	}
+	cmd := &cobra.Command{Use: name, Short: short, Long: long, Example: example}
 	f := cmd.Flags()
 	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of chains")
 	f.IntVar(&cfg.Copies, "copies", cfg.Copies, "`NUMBER` of copies of each chain")

@@ -25,6 +25,7 @@ type PlaceConfig struct {
 	Copies int   // of each chain
 	Nodes  int   // number of processes
 	Size   int64 // bytes of each content; 0 = the chains stay empty
+	Loses  bool  // a node is lost, as in Repair
 }
 
 // Limits at the default sizes.
@@ -56,7 +57,9 @@ func (c PlaceConfig) Validate() error {
 	case c.Nodes < FailoverNodesMin || c.Nodes > FailoverNodesMax:
 		return fmt.Errorf("nodes: %d is not within %d..%d", c.Nodes, FailoverNodesMin, FailoverNodesMax)
 	case c.Copies < 1 || c.Copies >= c.Nodes:
-		return fmt.Errorf("copies: %d is not within 1..%d: one node must be left to repair on", c.Copies, c.Nodes-1)
+		return fmt.Errorf("copies: %d is not within 1..%d: use more --nodes than copies", c.Copies, c.Nodes-1)
+	case c.Loses && c.Copies == 1:
+		return errors.New("copies: a lost copy can only be made again from another one: use at least 2")
 	case c.Size < 0 || c.Size > SizeMax:
 		return fmt.Errorf("size: %d is not within 0..%d", c.Size, int64(SizeMax))
 	}

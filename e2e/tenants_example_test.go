@@ -32,8 +32,8 @@ func TestTenantsExample(t *testing.T) {
 		cause func(i int)
 	}{
 		{"kill -9 and restart", func(i int) { s.kill(i); s.start(i) }},
-		{"kill -9, no restart", func(i int) { s.kill(i); s.pass(lostFor); s.start(i) }},
-		{"pause for 7s", s.pause},
+		{"kill -9, no restart", func(i int) { s.kill(i); s.pass(s.lease + lostFor); s.start(i) }},
+		{"pause for longer than the lease", s.pause},
 		{"drain", s.drain},
 		{"rolling restart", s.restartAll},
 		{"one-way partition, sends nothing", func(i int) { s.cut(i, true) }},
@@ -71,11 +71,12 @@ type tenantsService struct {
 	port    int // of the first node's service
 	clients *tenantClients
 	resumed []resumption
+	lease   time.Duration // when the current fault began; it grows on a busy machine
 }
 
 const (
-	lostFor  = 8 * time.Second // until a killed node is started again
-	faultFor = 7 * time.Second // of a pause or a partition: longer than a lease
+	lostFor  = 3 * time.Second // after the lease, until a killed node is started again
+	faultFor = 2 * time.Second // that a pause or a partition lasts longer than the lease
 	patience = 5 * time.Minute // this test does not measure speed
 )
 
@@ -191,7 +192,7 @@ func (s *tenantsService) pause(i int) {
 	if err := s.procs[i].Process.Signal(syscall.SIGSTOP); err != nil {
 		s.t.Fatal(err)
 	}
-	s.pass(faultFor)
+	s.pass(s.lease + faultFor)
 	s.clients.isUp(i, s.address(i)) // the first requests may arrive before it knows that its lease has ended
 	s.clients.resumes()
 	s.resumed = append(s.resumed, resumption{fmt.Sprintf("n%d", i), awake()})
@@ -212,7 +213,7 @@ func (s *tenantsService) cut(i int, sent bool) {
 			s.network.cut(j, i)
 		}
 	}
-	s.pass(faultFor)
+	s.pass(s.lease + faultFor)
 	s.network.heal()
 }
 
@@ -248,12 +249,19 @@ func (s *tenantsService) restartAll(int) {
 // fault causes a fault, and waits until all tenants are served and all chains are healthy again.
 func (s *tenantsService) fault(name string, cause func()) {
 	s.t.Helper()
+	s.eventually(patience, "the length of the lease is known", func() error {
+		status, err := s.any().Status(s.t.Context())
+		if err == nil {
+			s.lease = time.Duration(status.Owned.LeaseTTL)
+		}
+		return err
+	})
 	s.clients.reset()
 	began := time.Now()
 	cause()
 	since := time.Now()
 	s.eventually(patience, "all tenants are served after: "+name, func() error { return s.clients.servedSince(since) })
-	s.t.Logf("%-33s %s; it took %v", name, s.clients.summary(), time.Since(began).Round(time.Second))
+	s.t.Logf("%-33s lease %v; %s; it took %v", name, s.lease, s.clients.summary(), time.Since(began).Round(time.Second))
 	s.clients.check()
 	s.clients.quiet.Lock() // a copy is never live for long while the content changes many times a second
 	defer s.clients.quiet.Unlock()

@@ -225,6 +225,9 @@ func (s *tenantsService) drain(i int) {
 		return err
 	})
 	s.eventually(patience, name+" is drained", func() error {
+		if err := s.endQuarantines(); err != nil {
+			return err
+		}
 		n, err := s.any().Node(s.t.Context(), name, client.At(api.Linearizable))
 		if err == nil && (n.Eligibility != "drained" || n.Owners > 0) {
 			err = fmt.Errorf("it is %s with %d owned chains and %+v", n.Eligibility, n.Owners, n.Holders)
@@ -235,6 +238,23 @@ func (s *tenantsService) drain(i int) {
 		_, err := s.any().Uncordon(s.t.Context(), name, "test")
 		return err
 	})
+}
+
+// endQuarantines uncordons nodes that the faults have made flap. They would get no copy for ten
+// minutes, and a drain may have no other target.
+func (s *tenantsService) endQuarantines() error {
+	c := s.any()
+	defer c.Close()
+	for i := 1; i <= s.count; i++ {
+		n, err := c.Node(s.t.Context(), fmt.Sprintf("n%d", i))
+		if err == nil && n.Eligibility == "quarantined" {
+			_, err = c.Uncordon(s.t.Context(), n.ID, "test")
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // restartAll stops and starts all nodes, one after the other.

@@ -173,7 +173,7 @@ func (x *drainExam) help(c *placement.Chain) string {
 		case c.Holder(id) != nil || !suits:
 		case n.State != placement.NodeAlive:
 			start = append(start, string(id))
-		case n.Eligibility == placement.Cordoned:
+		case n.Eligibility == placement.Cordoned, n.Eligibility == placement.NodeQuarantined:
 			uncordon = append(uncordon, string(id))
 		case n.NoSpace || x.view.TargetCode(c, id) == placement.OverCapacity:
 			full = append(full, string(id))

@@ -49,7 +49,7 @@ type put struct {
 	unwanted       []*upload                      // what these have stored will not be committed
 	changed        chan struct{}                  // receives a value when an upload is accepted or ends
 	notUntil       map[placement.NodeID]time.Time // when nodes that refused may be asked again
-	retry          time.Duration                  // how long after the last refusal that is; 0 before the first
+	retry          time.Duration                  // pause after a refusal; it grows with each
 	refusal        error                          // last refusal
 	holdersAwaited bool                           // holders that wait for the content have been requested
 }

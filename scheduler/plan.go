@@ -33,8 +33,8 @@ type Input struct {
 	Work   int             // maximum number of chains that a stage examines; 0 = unlimited
 
 	Down placement.ServiceDown
-	// Renewed is as in [OwnerInput]; nil = all nodes have. Before a node renews, a new leader does
-	// not know whether its service is down.
+	// Renewed reports whether a node has renewed its lease lately; nil = all have. Until then, a new
+	// leader does not know whether the node's service is down.
 	Renewed func(*placement.Node) bool
 }
 

@@ -173,8 +173,8 @@ func (s *steadyWriter) forgetUnsynced() {
 	s.unsynced = 0
 }
 
-// finish returns when so little is unsynced that the last sync need not wait for a turn. If the file is
-// not complete, it only waits for the sync in the background.
+// finish waits for the sync in the background. If the file is complete and much of it is unsynced,
+// it syncs that too, because the caller's last sync is not throttled.
 func (s *steadyWriter) finish(complete bool) error {
 	defer s.forgetUnsynced()
 	if complete && s.unsynced >= syncBytesMin {

@@ -14,8 +14,8 @@ const (
 	// syncsMax is how many large files are synced at once. The log's syncs on the same disk wait
 	// for up to syncBytes of each.
 	syncsMax = 2
-	// unsyncedMax is the number of unsynced bytes in all files together from which each is synced
-	// earlier. With gigabytes, the system would write them by itself, all at once.
+	// Above unsyncedMax bytes in all files together, each file is synced more often. Otherwise
+	// gigabytes pile up, and the system writes them all at once.
 	unsyncedMax = 4 * syncBytes
 )
 
@@ -35,7 +35,7 @@ func newThrottle() *throttle {
 // turns is a semaphore.
 type turns chan struct{}
 
-// do runs work on that many bytes when it is its turn.
+// do runs work. Unless it is about few bytes, it first waits for a turn.
 func (t turns) do(bytes int, work func()) {
 	if bytes >= throttledBytes {
 		t <- struct{}{}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -179,6 +180,7 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	v = s.awaitLiveCopy(x, v, id)
 	s.stamp(x, v)
 	c := v.Chain(id)
 	switch {
@@ -192,6 +194,36 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 		return api.NewProblem(api.NoLiveCopy, "no node with a live copy of chain %s is reachable", id)
 	}
 	return s.sendContent(w, r, read)
+}
+
+// awaitLiveCopy returns v or a later state. It waits, for at most ?timeout=, while a chain has no
+// live copy but can expect one.
+func (s *Server) awaitLiveCopy(x *exchange, v *fsm.View, id placement.ChainID) *fsm.View {
+	ctx, cancel := context.WithTimeout(x.r.Context(), x.timeout)
+	defer cancel()
+	for s.expectsLiveCopy(v, v.Chain(id)) {
+		select {
+		case <-v.Next():
+			v = s.cfg.State.View()
+		case <-ctx.Done():
+			return v
+		}
+	}
+	return v
+}
+
+// expectsLiveCopy reports whether c has no live copy, although a running node holds its content.
+// That is so after a restart, until the node has reported its copies (docs/SAFETY.md#s2).
+func (s *Server) expectsLiveCopy(v *fsm.View, c *placement.Chain) bool {
+	if c == nil || c.Content == nil || v.LiveCount(c) > 0 {
+		return false
+	}
+	self := s.cfg.Leadership.Status().Node
+	return slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
+		n := v.Node(h.Node)
+		runs := h.Node == self || n != nil && n.State == placement.NodeAlive
+		return runs && h.Phase == placement.Ready && h.SHA256 == c.SHA256()
+	})
 }
 
 // passed returns v or a later state that is newer than ?revision=. Unlike other reads, it fails if

@@ -371,7 +371,7 @@ func TestContent(t *testing.T) {
 	for _, id := range []placement.NodeID{"n1", "n2", "n3"} {
 		b.must(&fsm.Observe{Node: id, Incarnation: b.m.View().Node(id).Incarnation, State: placement.NodeSuspect})
 	}
-	refusedWith(t, ask(t, s, http.MethodGet, "/v1/chains/c/content", ""), api.NoLiveCopy, "")
+	refusedWith(t, ask(t, s, http.MethodGet, "/v1/chains/c/content?timeout=10ms", ""), api.NoLiveCopy, "")
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/v1/chains/c/content", strings.NewReader("x"))
 	r.ContentLength = -1
 	w := httptest.NewRecorder()

@@ -106,7 +106,7 @@ func (s *session) createMany(cmd *cobra.Command, file, why string, flags *specVa
 // gives each an idempotency key, so a retry after a failover does not apply it twice.
 func (b *bulk) run(ctx context.Context) {
 	answers, open := make(chan bulkAnswer), 0
-	for b.read == nil && b.sent == nil {
+	for b.read == nil {
 		var items []api.BatchItem
 		if items, b.read = b.lines.batch(); len(items) == 0 {
 			break
@@ -114,6 +114,9 @@ func (b *bulk) run(ctx context.Context) {
 		if open == bulkParallel {
 			b.take(<-answers)
 			open--
+		}
+		if b.sent != nil {
+			break
 		}
 		open++
 		go func() {

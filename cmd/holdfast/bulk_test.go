@@ -19,13 +19,13 @@ import (
 )
 
 // batches answers chains:batch like a cluster that has some of the chains. It refuses more
-// than nine copies, and can fail at a given request.
+// than nine copies, and can fail from a given request on.
 type batches struct {
 	mu     sync.Mutex
 	has    map[string]bool
 	sizes  []int
 	keys   []string
-	failAt int // the request that is answered 503, from 1; 0 = none
+	failAt int // the first request that is answered 503, from 1; 0 = none
 	specs  map[string]map[string]any
 }
 
@@ -47,7 +47,7 @@ func (b *batches) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	b.sizes, b.keys = append(b.sizes, len(in.Chains)), append(b.keys, r.Header.Get(api.HeaderIdempotencyKey))
-	if len(b.sizes) == b.failAt {
+	if b.failAt > 0 && len(b.sizes) >= b.failAt {
 		p := api.NewProblem(api.NoLeader, "no leader")
 		w.Header().Set("Content-Type", api.ProblemType)
 		w.WriteHeader(p.Status)
@@ -123,7 +123,7 @@ func TestBulk(t *testing.T) {
 			if slices.Sort(b.sizes); test.failAt == 0 && !slices.Equal(b.sizes, test.sizes) {
 				t.Errorf("requests of %v chains, want %v", b.sizes, test.sizes)
 			}
-			if test.failAt != 0 && len(b.sizes) > test.failAt+bulkParallel {
+			if test.failAt != 0 && len(b.sizes) >= test.failAt+bulkParallel {
 				t.Errorf("%d requests although number %d failed", len(b.sizes), test.failAt)
 			}
 			slices.Sort(b.keys)

@@ -48,9 +48,14 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
-	if c := v.Chain(id); c != nil && op.To == "" && !v.Answered(x.request.Key) {
+	if c := v.Chain(id); c != nil && !v.Answered(x.request.Key) {
 		var verdict placement.Verdict
-		if op.To, verdict = scheduler.NextOwner(&v.View, c, s.serviceDown); !verdict.OK() {
+		if op.To == "" {
+			op.To, verdict = scheduler.NextOwner(&v.View, c, s.serviceDown)
+		} else if v.MayOwn(c, op.To).OK() && s.serviceDown(v.Node(op.To)) { // the state machine checks the rest
+			verdict = placement.Refuse(placement.IneligibleTarget, "node %s cannot own chain %s: its service is not running", op.To, id)
+		}
+		if !verdict.OK() {
 			return nil, refusal(verdict.Code, verdict.Detail)
 		}
 	}

@@ -229,4 +229,5 @@ func TestServicesDown(t *testing.T) {
 	}
 	refusedWith(t, ask(t, s, "POST", "/v1/nodes/n1/maintenance", ""), api.CannotStop, "")
 	refusedWith(t, ask(t, s, "POST", "/v1/chains/a/handover", ""), api.IneligibleTarget, "")
+	refusedWith(t, ask(t, s, "POST", "/v1/chains/a/handover", `{"to":"n2"}`), api.IneligibleTarget, "")
 }

@@ -117,8 +117,12 @@ func TestOwnerWithoutSuccessor(t *testing.T) {
 	tab.sees("n1 owns it.")
 	tab.load("")
 	tab.sees("All is well.")
-	tab.load("node/n1")
+	tab.record()
+	tab.do(`location.hash = '#/node/n1'`)
 	tab.sees("Do not stop n1 yet.")
+	if said := tab.transcript(); strings.Contains(said, "You may stop") {
+		t.Errorf("before the leader had answered, the page said:\n%s", said)
+	}
 	c.serveOn("n2")
 	tab.sees("You may stop n1.")
 }

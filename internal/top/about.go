@@ -60,7 +60,9 @@ func (w *world) where(id string) says {
 // mayStop says whether a machine may be stopped, and what follows from that.
 func (w *world) mayStop(n *node) says {
 	stop, why := n.CanStop, string(n.Blocker)
-	if a := &w.Answer; a.Ask.Node == n.ID && a.Stop != nil {
+	a := &w.Answer
+	answered := a.Ask.Node == n.ID && a.Stop != nil
+	if answered {
 		if stop = a.Stop.OK; !stop && len(a.Stop.Blockers) > 0 {
 			why = a.Stop.Blockers[0].Text
 		}
@@ -74,6 +76,8 @@ func (w *world) mayStop(n *node) says {
 		return says{short, "Do not stop " + n.ID + " now.", "Wait until there is a leader."}
 	case !stop:
 		return says{short, "Do not stop " + n.ID + " yet.", sentence(why)}
+	case !answered && w.Overview.Status.Owned.Total > 0: // only the leader knows whose service runs
+		return says{bold, "Asking the leader whether " + n.ID + " may stop.", ""}
 	}
 	more := "No chain needs it"
 	if n.Copies > 0 {

@@ -75,3 +75,15 @@ func TestNoFalsePromise(t *testing.T) {
 		t.Errorf("without a leader: %q", safe)
 	}
 }
+
+// If chains have owners, only the leader's answer may allow stopping a node.
+func TestMayStopWaitsForLeader(t *testing.T) {
+	s := wellState(3)
+	s.Overview.Status.Owned.Total = 1
+	for want, stop := range map[string]*api.CanStop{"Asking the leader whether n2 may stop.": nil, "You may stop n2.": {OK: true}} {
+		s.Answer.Ask.Node, s.Answer.Stop = "n2", stop
+		if w := newWorld(s, noon()); w.mayStop(&w.nodes[1]).title != want {
+			t.Errorf("%q, want %q", w.mayStop(&w.nodes[1]).title, want)
+		}
+	}
+}

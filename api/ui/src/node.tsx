@@ -13,12 +13,13 @@ const LISTED = 60;
 export function NodePage({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) {
   const n = w.nodes.find((m) => m.id === id);
   // The overview does not know whether the services run that would take over what the node owns.
-  const asked = useCanStop(live, n?.up && w.leader && !w.past && live.overview?.status.owned.total ? id : null);
+  const mustAsk = n?.up && w.leader && !w.past && live.overview?.status.owned.total;
+  const asked = useCanStop(live, mustAsk ? id : null);
   if (!n) return <main><Says head={{ tone: 'blind', title: `There is no node “${id}”.`, more: `${plural(w.nodes.length, 'node')} exist.` }} w={null} /></main>;
   const mine = w.chains.filter((c) => c.copies.has(id)).sort((a, b) => a.live - b.live);
   return (
     <main class="nodepage">
-      <Says head={mayStop(f, w, id, mine, asked.data?.blockers[0]?.text)} w={w} />
+      <Says head={mayStop(f, w, id, mine, mustAsk ? asked : null)} w={w} />
       <div class="two">
         {w.past ? <section><h2>Act on it</h2><p class="muted">That moment is over.</p></section> : <Acts live={live} w={w} node={n} />}
         <section>
@@ -38,12 +39,13 @@ function others(c: Chain, id: string): string {
   return (c.owner === id ? 'owner, ' : '') + (rest.length ? `also on ${list(rest)}` : 'only copy');
 }
 
-function mayStop(f: Film, w: World, id: string, mine: Chain[], blocker?: string): Head {
-  const n = w.nodes.find((m) => m.id === id)!, can = f.stop.get(id);
+function mayStop(f: Film, w: World, id: string, mine: Chain[], asked: ReturnType<typeof useCanStop> | null): Head {
+  const n = w.nodes.find((m) => m.id === id)!, can = f.stop.get(id), blocker = asked?.data?.blockers[0]?.text;
   if (!n.up) return { tone: 'short', title: `${id} does not answer.`, more: 'Start it again with its old data directory, and its copies count at once.' };
   if (w.past) return { tone: 'well', title: `${id} held ${plural(n.copies, 'copy', 'copies')}.`, more: n.leads ? 'It led the cluster.' : '' };
   if (!w.leader) return { tone: 'short', title: `Do not stop ${id} now.`, more: 'Wait until there is a leader.' };
   if (!can?.ok || blocker) return { tone: 'short', title: `Do not stop ${id} yet.`, more: sentence(blocker ?? can?.why ?? '') };
+  if (asked && !asked.data) return { tone: 'blind', title: `Asking the leader whether ${id} may stop.`, more: asked.error && sentence(asked.error) };
   const next = n.leads ? '; another node leads within a second' : '';
   const holds = mine.length || n.copies;
   const kept = holds ? `Its ${plural(holds, 'chain')} can be read elsewhere meanwhile${next}.` : `It holds nothing${next}.`;

@@ -14,7 +14,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -22,7 +24,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 )
 
 // firstPort is random, so that two checkouts can be tested on one machine at once. It is
@@ -229,17 +230,19 @@ func (m *machines) kill(i int) {
 }
 
 // awaitSupervisors waits until no supervisor of a --service runs. One outlives its killed agent,
-// to record in the data directory that the program has ended.
+// to record in the data directory that the program has ended. It may not have its lock yet.
 func (m *machines) awaitSupervisors() {
 	m.t.Helper()
-	for i, began := 1, time.Now(); i <= m.count; i++ {
-		for ; datadir.Supervised(m.data(i)); <-time.After(10 * time.Millisecond) {
-			if time.Since(began) > time.Minute {
-				m.t.Errorf("the supervisor of n%d has not ended", i)
-				return
-			}
+	supervises := func(cmdline string) bool {
+		args, _ := os.ReadFile(cmdline) // the process may have ended
+		return strings.Contains(string(args), "\x00supervise\x00--\x00"+m.dir+"/")
+	}
+	for began := time.Now(); time.Since(began) < time.Minute; <-time.After(10 * time.Millisecond) {
+		if all, _ := filepath.Glob("/proc/[0-9]*/cmdline"); !slices.ContainsFunc(all, supervises) {
+			return
 		}
 	}
+	m.t.Error("a supervisor has not ended")
 }
 
 // client returns a client for node i only.

@@ -1,8 +1,10 @@
 package consensus
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -28,5 +30,33 @@ func TestCommitNewsOfOneTerm(t *testing.T) {
 			t.Errorf("the follower was told in term %d to commit up to %d", sent[0].Term, sent[0].LeaderCommitIndex)
 		}
 		close(closed)
+	})
+}
+
+// A follower must hear of a few commits at once, of a flood of them at a limited rate, and always
+// of the last one.
+func TestCommitNewsAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const commits, every = 1000, newsGap / 10
+		var sent, told atomic.Uint64
+		news := commitNews{send: func(_ raft.ServerID, _ raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+			sent.Add(1)
+			told.Store(a.LeaderCommitIndex)
+			resp.Success = true
+			return nil
+		}}
+		go news.run(t.Context().Done())
+		news.begin("b", "b:1", &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: commits, PrevLogTerm: 1})(true)
+		for index := uint64(1); index <= commits; index++ {
+			time.Sleep(every)
+			news.committed(1, index)
+			if synctest.Wait(); index <= newsBurst && told.Load() != index {
+				t.Errorf("commit %d was not told at once", index)
+			}
+		}
+		time.Sleep(2 * newsGap)
+		if limit := uint64(commits/10 + 2*newsBurst); sent.Load() > limit || told.Load() != commits {
+			t.Errorf("%d requests told commit %d, want at most %d and commit %d", sent.Load(), told.Load(), limit, commits)
+		}
 	})
 }

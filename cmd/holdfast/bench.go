@@ -27,10 +27,11 @@ happens on loopback and in a temporary directory.`
 			"holdfast bench copy --size 256MiB", bench.Copy, "size"),
 		p.benchFailover(),
 		p.benchPlace("place", "Time until new chains are healthy",
-			"  holdfast bench place --chains 1000000 --copies 3\n  holdfast bench place --size 4KiB", 0, bench.Place),
+			"  holdfast bench place --chains 1000000 --copies 3\n  holdfast bench place --size 4KiB\n  holdfast bench place --chains 100000 --meanwhile", 0, bench.Place),
 		p.benchPlace("repair", "Time until the copies of a lost node are replaced",
 			"  holdfast bench repair --chains 25000\n  holdfast bench repair --chains 250 --size 100MiB", 4<<10, bench.Repair),
 		p.benchOwners(),
+		p.benchIdle(),
 	)
 	return cmd
 }
@@ -57,6 +58,23 @@ a second. With --runs 0 it measures only this. For more nodes than this machine 
 	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of owned chains")
 	f.IntVar(&cfg.Callers, "callers", 0, "`NUMBER` of synthetic callers that renew leases, besides the nodes")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Owners)
+}
+
+func (p *program) benchIdle() *cobra.Command {
+	cfg := bench.DefaultIdle()
+	cmd := &cobra.Command{
+		Use:   "idle",
+		Short: "What a cluster and its watchers cost while nothing happens",
+		Long: `Starts a cluster of processes on loopback, and measures their processor time while nothing happens:
+10ms per second is 1 % of a core. Then it opens event streams that no change concerns, and measures
+how much they slow down writes.`,
+		Example: "  holdfast bench idle\n  holdfast bench idle --nodes 30 --streams 0\n  holdfast bench idle --count-entries 230s",
+	}
+	f := cmd.Flags()
+	f.IntVar(&cfg.Nodes, "nodes", cfg.Nodes, "`NUMBER` of nodes, each a process")
+	f.IntVar(&cfg.Streams, "streams", cfg.Streams, "`NUMBER` of event streams; 0: do not time writes")
+	f.DurationVar(&cfg.Quiet, "count-entries", 0, "`TIME` for which log entries are counted, from 70s after an upload")
+	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Idle)
 }
 
 // benchmark completes the command of one benchmark. It checks cfg, of which setup is
@@ -137,6 +155,9 @@ again, not counting the repair_delay.`
 	f.IntVar(&cfg.Copies, "copies", cfg.Copies, "`NUMBER` of copies of each chain")
 	f.IntVar(&cfg.Nodes, "nodes", cfg.Nodes, "`NUMBER` of nodes, each a process")
 	f.Var((*bytesValue)(&cfg.Size), "size", "`BYTES` of content in each chain; 0 leaves them empty")
+	if !cfg.Loses {
+		f.BoolVar(&cfg.Meanwhile, "meanwhile", false, "also time uploads to new chains while the others are placed")
+	}
 	return benchmark(p, cmd, &cfg, &cfg.Setup, measure)
 }
 

@@ -51,6 +51,7 @@ func TestBenchRefuses(t *testing.T) {
 		"failover --load -1s":       "--load: -1s is not within",
 		"failover -o xml":           "--output: \"xml\" is neither table nor json",
 
+		"idle --streams -1":   "--streams: -1 is not within 0..",
 		"owners --callers -1": "--callers: -1 is not within 0..",
 
 		"place --chains 0":            "--chains: 0 is not within 1..",

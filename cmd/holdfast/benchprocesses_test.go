@@ -23,6 +23,8 @@ func TestBenchProcesses(t *testing.T) {
 		{"failover --runs 1 --write-delay 5ms", "kill_max_seconds stop_max_seconds"},
 		{"failover --load 1s", "load_seconds writes"},
 		{"owners --runs 0 --nodes 3 --chains 3 --callers 50", "callers_renewals callers_leader_cpu cpu_idle cpu_owning leader_cpu_owning calls_idle calls_owning renewals"},
+		{"idle --streams 20", "leader_cpu follower_cpu write_seconds streams_write_seconds_ratio"},
+		{"place --chains 20 --nodes 3 --meanwhile", "healthy_seconds meanwhile_median_seconds meanwhile_max_seconds"},
 		{"repair --chains 20 --copies 2 --nodes 3 --size 1KiB", "healthy_seconds uploads_per_second resident_bytes lost_copies repair_copies_per_second repair_copies_per_second_ratio"},
 		{"repair --chains 6 --copies 2 --nodes 3 --size 1MiB", "repair_bytes_per_second_ratio stream_bytes_per_second local_bytes_per_second"},
 	} {

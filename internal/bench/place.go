@@ -26,6 +26,8 @@ type PlaceConfig struct {
 	Nodes  int   // number of processes
 	Size   int64 // bytes of each content; 0 = the chains stay empty
 	Loses  bool  // a node is lost, as in Repair
+
+	Meanwhile bool // another client uploads to new chains while the others are placed
 }
 
 // Limits at the default sizes.
@@ -94,6 +96,30 @@ func (p *processes) fill(ctx context.Context, cfg PlaceConfig, r *Report) error 
 	if err := raw.measure(ctx, rawLength); err != nil {
 		return err
 	}
+	if cfg.Meanwhile {
+		err = p.uploadDuring(ctx, cfg.Copies, r, func(ctx context.Context) error { return p.place(ctx, cfg, r) })
+	} else {
+		err = p.place(ctx, cfg, r)
+	}
+	if err != nil {
+		return err
+	}
+	r.add(Figure{Key: "synced_writes_per_second", What: "synced writes to the same disk, in turn", Value: raw.rate(), Unit: PerSecond})
+	if cfg.Size > 0 {
+		if err := p.upload(ctx, cfg, r, raw.rate()); err != nil {
+			return err
+		}
+	}
+	largest := 0.0
+	for _, one := range p.all {
+		largest = math.Max(largest, one.metric(ctx, "process_resident_memory_bytes"))
+	}
+	r.add(Figure{Key: "resident_bytes", What: "memory of the largest process", Value: largest, Unit: Bytes})
+	return nil
+}
+
+// place creates the chains and waits until all are healthy.
+func (p *processes) place(ctx context.Context, cfg PlaceConfig, r *Report) error {
 	leader, err := p.whole(ctx)
 	if err != nil {
 		return err
@@ -122,18 +148,7 @@ func (p *processes) fill(ctx context.Context, cfg PlaceConfig, r *Report) error 
 			Goal: AtMost, Limit: placeLimit.Seconds() * max(float64(cfg.Chains*cfg.Copies)/20_000, 0.1),
 		},
 		Figure{Key: "copies_per_second", What: "copies placed", Value: float64(cfg.Chains*cfg.Copies) / healthy.Seconds(), Unit: PerSecond},
-		Figure{Key: "synced_writes_per_second", What: "synced writes to the same disk, in turn", Value: raw.rate(), Unit: PerSecond},
 	)
-	if cfg.Size > 0 {
-		if err := p.upload(ctx, cfg, r, raw.rate()); err != nil {
-			return err
-		}
-	}
-	largest := 0.0
-	for _, one := range p.all {
-		largest = math.Max(largest, one.metric(ctx, "process_resident_memory_bytes"))
-	}
-	r.add(Figure{Key: "resident_bytes", What: "memory of the largest process", Value: largest, Unit: Bytes})
 	return nil
 }
 
@@ -182,14 +197,14 @@ func (one *process) put(ctx context.Context, chain string, content []byte) error
 	}
 }
 
-// untilHealthy waits until that many chains are healthy.
+// untilHealthy waits until there are at least that many chains, and all are healthy.
 func (p *processes) untilHealthy(ctx context.Context, want int) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, placePatience, fmt.Errorf("%d chains are not healthy within %v", want, placePatience))
 	defer cancel()
 	for {
 		if leader := p.leaderAmong(ctx, p.all); leader != nil {
 			status, err := leader.calls.Status(ctx)
-			if err == nil && status.RepairPause == nil && status.Chains.Healthy >= want {
+			if err == nil && status.RepairPause == nil && status.Chains.Healthy >= max(want, status.Chains.Total) {
 				return nil
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"hash/fnv"
 	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
@@ -93,11 +94,12 @@ func (c Config) withDefaults(dir string) (Config, error) {
 
 // Store keeps copies as files in one directory. It is a holder.Runner.
 type Store struct {
-	cfg    Config
-	dir    string
-	chains string
-	log    *slog.Logger
-	lock   *os.File
+	cfg     Config
+	dir     string
+	chains  string
+	log     *slog.Logger
+	lock    *os.File
+	handler http.Handler
 	// stripes serialize changes to a chain's directory. Each is a channel with one slot, so
 	// that a caller can stop waiting when its context ends.
 	stripes [1024]chan struct{}
@@ -150,6 +152,7 @@ func Open(dir string, cfg Config) (*Store, error) {
 		throttle: newThrottle(), scrubRequests: make(chan blobName, scrubRequestsMax),
 		proofs: make(chan struct{}, proofsMax), challenges: map[key]*challenge{},
 	}
+	s.handler = s.routes()
 	for i := range s.stripes {
 		s.stripes[i] = make(chan struct{}, 1)
 	}

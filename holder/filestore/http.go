@@ -45,7 +45,9 @@ type problem struct {
 //	DELETE /pull/v1/chains/{chain}/content/{sha256}?epoch=&ticket=  Abandon
 //
 // It does not authenticate clients, so serve it on the node port only.
-func (s *Store) Handler() http.Handler {
+func (s *Store) Handler() http.Handler { return s.handler }
+
+func (s *Store) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+versionPath, s.serveGet)
 	mux.HandleFunc("GET "+proofPath, s.serveProof)

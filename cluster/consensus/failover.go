@@ -25,7 +25,7 @@ const (
 func (r *Runtime) WatchLeader(ctx context.Context) error {
 	for ctx.Err() == nil {
 		disconnected, s := r.disconnects.Next(), r.server.Load()
-		if _, leader := s.raft.LeaderWithID(); leader != "" && s.raft.State() == raft.Follower && s.streams.from(leader) == 0 {
+		if leader := s.disconnectedLeader(); leader != "" {
 			r.electEarly(ctx, s, leader)
 		}
 		select {
@@ -36,14 +36,20 @@ func (r *Runtime) WatchLeader(ctx context.Context) error {
 	return nil
 }
 
+// disconnectedLeader returns the leader of this follower if no stream from it is open, or else "".
+func (s *server) disconnectedLeader() raft.ServerID {
+	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && s.streams.from(leader) == 0 {
+		return leader
+	}
+	return ""
+}
+
 // electEarly shortens this follower's heartbeat timeout to the lease for one round, if
 // the leader's port refuses connections and the leader has been silent for a lease.
 func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerID) {
 	began, lease := time.Now(), tuning.Lease(s.heartbeat)
 	silent := func() bool {
-		_, now := s.raft.LeaderWithID()
-		return now == leader && s.raft.State() == raft.Follower && s.streams.from(leader) == 0 &&
-			s.raft.LastContact().Before(began) && r.server.Load() == s
+		return s.disconnectedLeader() == leader && s.raft.LastContact().Before(began) && r.server.Load() == s
 	}
 	turn, votes := r.turn(leader)
 	dialing, cancel := context.WithTimeout(ctx, lease)
@@ -64,9 +70,27 @@ func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerI
 		r.log.Warn("cannot shorten the heartbeat timeout for an election", "error", err)
 		return
 	}
-	wait.Sleep(ctx, s.heartbeat)
+	r.awaitRound(ctx, s, leader)
 	if err := s.raft.ReloadConfig(usual); err != nil {
 		r.log.Warn("cannot reset the heartbeat timeout", "error", err)
+	}
+}
+
+// awaitRound waits for one heartbeat, in which a successor of the dead leader is elected. It returns
+// early if that one disconnects, too: its port must be tried before its process has restarted.
+func (r *Runtime) awaitRound(ctx context.Context, s *server, dead raft.ServerID) {
+	ctx, cancel := context.WithTimeout(ctx, s.heartbeat)
+	defer cancel()
+	for {
+		disconnected := r.disconnects.Next()
+		if leader := s.disconnectedLeader(); leader != "" && leader != dead {
+			return
+		}
+		select {
+		case <-disconnected:
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

@@ -26,6 +26,8 @@ type brokenDisk struct {
 	what string
 	err  error
 	hang chan struct{}
+
+	matched atomic.Int64 // matching operations that have ended
 }
 
 func (d *brokenDisk) on(c *Config) { c.Gate = d.gate }
@@ -43,6 +45,7 @@ func (d *brokenDisk) gate(what string) error {
 	if !matches {
 		return nil
 	}
+	defer d.matched.Add(1)
 	if hang != nil {
 		<-hang
 	}
@@ -218,12 +221,11 @@ func TestSickNode(t *testing.T) {
 		if took := time.Since(began); took < leader.node.View().Config.SickAfter {
 			t.Errorf("sick after %v already", took)
 		}
-		disks[sick.name].set("", nil, nil)
+		disks[sick.name].matched.Store(0)
 		close(release)
-		healed := time.Now()
 		w.until("it is alive", 20*time.Second, func() bool { return state() == placement.NodeAlive })
-		if took := time.Since(healed); took < 2*time.Second {
-			t.Errorf("alive again after %v: fewer than three probes", took)
+		if probes := disks[sick.name].matched.Load(); probes < 3 {
+			t.Errorf("alive again after %d probes, want 3", probes)
 		}
 		w.settle(3)
 	})

@@ -161,7 +161,8 @@ func greet(t *testing.T, nodes []*realNode, leader *realNode) {
 		ReadHeaderTimeout: time.Second,
 	}
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(leader.node.HTTPListener()) }()
+	listener := leader.node.HTTPListener() // until this call, the port refuses HTTP
+	go func() { served <- server.Serve(listener) }()
 	for _, r := range nodes {
 		eventually(t, "the leader is known", func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -231,11 +232,14 @@ func TestAddressTooLongForGossip(t *testing.T) {
 		Node: "n1", DataDir: t.TempDir(), BootstrapExpect: 1, Listen: "127.0.0.1:0",
 		HTTP: strings.Repeat("a", 210) + ":7401", Profile: ProfileLocal, Runner: newMemoryRunner(),
 	}
-	r := startReal(t, cfg)
-	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "address") {
+	node, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := node.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "address") {
 		t.Errorf("the node ended with: %v", err)
 	}
-	if id := r.node.Status().ClusterID; id != "" {
+	if id := node.Status().ClusterID; id != "" {
 		t.Errorf("the node has bootstrapped cluster %s", id)
 	}
 }

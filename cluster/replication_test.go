@@ -97,7 +97,12 @@ func TestSilentStandby(t *testing.T) {
 		w.settle(4)
 		w.until("the standby runs with the longest heartbeat", time.Minute, func() bool { return standby.node.consensus.Heartbeat() == tuning.Longest })
 		w.members["n3"].kill()
-		w.until("the dead voter is demoted", time.Minute, func() bool { return len(w.voters(w.lead())) == 2 })
+		// The promotion follows within milliseconds, so until would not check often enough.
+		for killed := time.Now(); len(w.voters(w.members["n1"])) != 2; advance(time.Millisecond) {
+			if time.Since(killed) > time.Minute {
+				t.Fatalf("the dead voter is not demoted\n%s", w.describe())
+			}
+		}
 		w.net.Partition([]string{"n4"})
 		w.start(5, 0, joinOnly)
 		began := time.Now()

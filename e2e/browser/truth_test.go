@@ -117,12 +117,14 @@ func TestOwnerWithoutSuccessor(t *testing.T) {
 	tab.sees("n1 owns it.")
 	tab.load("")
 	tab.sees("All is well.")
-	tab.record()
+	tab.do(`(() => {
+		const send = window.fetch, held = new Promise((release) => (window.release = release));
+		window.fetch = (url, init) => (url.includes('/can-stop') ? held.then(() => send(url, init)) : send(url, init));
+	})()`)
 	tab.do(`location.hash = '#/node/n1'`)
+	tab.sees("Asking the leader whether n1 may stop.")
+	tab.do(`release()`)
 	tab.sees("Do not stop n1 yet.")
-	if said := tab.transcript(); strings.Contains(said, "You may stop") {
-		t.Errorf("before the leader had answered, the page said:\n%s", said)
-	}
 	c.serveOn("n2")
 	tab.sees("You may stop n1.")
 }

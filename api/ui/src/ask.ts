@@ -1,22 +1,22 @@
 // Answers that only one view needs.
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { CanStop } from './api';
 import { Live } from './live';
 
 /** useAnswer asks for a path, and again when the key changes. Null: there is no answer yet. */
 export function useAnswer<T>(live: Live, path: string | null, key: unknown): { data: T | null; error: string } {
   const [answer, setAnswer] = useState<{ path: string | null; data: T | null; error: string }>({ path, data: null, error: '' });
+  const count = useRef({ asked: 0, shown: 0 }).current;
   useEffect(() => {
-    let current = true;
-    if (path) {
-      live.call<T>(path).then(
-        (data) => current && setAnswer({ path, data, error: '' }),
-        (e: Error) => current && setAnswer({ path, data: null, error: e.message }),
-      );
-    }
-    return () => {
-      current = false;
+    if (!path) return;
+    // An answer counts although the key has changed: in a busy cluster, it always has.
+    const number = ++count.asked;
+    const show = (data: T | null, error: string) => {
+      if (number < count.shown) return;
+      count.shown = number;
+      setAnswer({ path, data, error });
     };
+    live.call<T>(path).then((data) => show(data, ''), (e: Error) => show(null, e.message));
   }, [path, key]);
   return answer.path === path ? answer : { data: null, error: '' };
 }

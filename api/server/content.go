@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -173,14 +174,17 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 	if s.cfg.Content == nil {
 		return api.NewProblem(api.Unsupported, "this node serves no content, because its runner is external")
 	}
+	until := time.Now().Add(x.timeout)
 	v, err := s.catchUp(x)
 	if err == nil && x.revision > 0 {
 		v, err = s.passed(x, v)
 	}
+	if err == nil {
+		v, err = s.awaitLiveCopy(r.Context(), v, id, until)
+	}
 	if err != nil {
 		return err
 	}
-	v = s.awaitLiveCopy(x, v, id)
 	s.stamp(x, v)
 	c := v.Chain(id)
 	switch {
@@ -196,20 +200,26 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 	return s.sendContent(w, r, read)
 }
 
-// awaitLiveCopy returns v or a later state. It waits, for at most ?timeout=, while a chain has no
-// live copy but can expect one.
-func (s *Server) awaitLiveCopy(x *exchange, v *fsm.View, id placement.ChainID) *fsm.View {
-	ctx, cancel := context.WithTimeout(x.r.Context(), x.timeout)
-	defer cancel()
-	for s.expectsLiveCopy(v, v.Chain(id)) {
+// copyWaitersMax limits the reads that wait for a live copy, so that they leave most of
+// [Limits.Contents] to other chains.
+const copyWaitersMax = 32
+
+// awaitLiveCopy returns v or a later state. It waits, at most until the given time, while a chain
+// has no live copy but can expect one.
+func (s *Server) awaitLiveCopy(ctx context.Context, v *fsm.View, id placement.ChainID, until time.Time) (*fsm.View, error) {
+	mayWait := s.copyWaiters.Add(1) <= copyWaitersMax
+	defer s.copyWaiters.Add(-1)
+	for mayWait && s.expectsLiveCopy(v, v.Chain(id)) {
 		select {
 		case <-v.Next():
 			v = s.cfg.State.View()
+		case <-time.After(time.Until(until)):
+			return v, nil
 		case <-ctx.Done():
-			return v
+			return nil, ctx.Err()
 		}
 	}
-	return v
+	return v, nil
 }
 
 // expectsLiveCopy reports whether c has no live copy, although a running node holds its content.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/http"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,7 +36,13 @@ func TestContentWaitsForRestartedHolder(t *testing.T) {
 		n := b.m.View().Node(h.Node)
 		b.must(&fsm.Observe{Node: n.ID, Incarnation: n.Incarnation, State: placement.NodeSuspect})
 		read("the holder is away", other, http.StatusServiceUnavailable, 0)
-		read("it runs, but is not admitted", holder, http.StatusServiceUnavailable, 3*time.Second)
+		var waiters sync.WaitGroup
+		for range copyWaitersMax {
+			waiters.Go(func() { read("it runs, but is not admitted", holder, http.StatusServiceUnavailable, 3*time.Second) })
+		}
+		synctest.Wait()
+		read("too many wait", holder, http.StatusServiceUnavailable, 0)
+		waiters.Wait()
 
 		again := b.must(&fsm.Announce{Node: n.ID, Instance: n.Instance, Process: "again", Role: n.Role, FeatureLevel: 1})
 		time.AfterFunc(time.Second, func() {

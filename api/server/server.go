@@ -190,13 +190,14 @@ type Server struct {
 	clients *portLimits // of the HTTP port
 	peers   *portLimits // of the node port
 
-	forecasts  chan struct{} // size 1: one forecast at a time
-	streams    atomic.Int64  // open event streams
-	pacer      pacer
-	events     eventTexts
-	overviews  overviewCache
-	activities activityCache
-	page       *ui.Page
+	forecasts   chan struct{} // size 1: one forecast at a time
+	streams     atomic.Int64  // open event streams
+	copyWaiters atomic.Int64  // reads that wait for a live copy
+	pacer       pacer
+	events      eventTexts
+	overviews   overviewCache
+	activities  activityCache
+	page        *ui.Page
 }
 
 // New returns a Server, which is an [http.Handler]. It starts nothing.

@@ -158,7 +158,11 @@ and correct. Without FILE, or with "-", the content goes to standard output.`,
 	}
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
-		content, err := s.Content(cmd.Context(), args[0], at())
+		opts := []client.CallOption{at()}
+		if timeout, err := cmd.Flags().GetDuration("timeout"); err == nil && timeout > 0 && cmd.Flags().Changed("timeout") {
+			opts = append(opts, client.Within(timeout))
+		}
+		content, err := s.Content(cmd.Context(), args[0], opts...)
 		if err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 
 func (p *program) benchCommand() *cobra.Command {
 	cmd := group("bench", "Measure how fast Holdfast is on this machine", "  holdfast bench plan\n  holdfast bench apply -o json")
-	cmd.Long = `Measures how fast Holdfast is on this machine. Each figure is shown with its limit, or with a
+	cmd.Long = `Measures how fast Holdfast is on this machine. The main figures are shown with a limit, or with a
 baseline that is measured in the same run. No running cluster is needed or touched: everything
 happens on loopback and in a temporary directory.`
 	cmd.AddCommand(
@@ -66,14 +66,17 @@ func (p *program) benchIdle() *cobra.Command {
 		Use:   "idle",
 		Short: "What a cluster and its watchers cost while nothing happens",
 		Long: `Starts a cluster of processes on loopback, and measures their processor time while nothing happens:
-10ms per second is 1 % of a core. Then it opens event streams that no change concerns, and measures
-how much they slow down writes.`,
-		Example: "  holdfast bench idle\n  holdfast bench idle --nodes 30 --streams 0\n  holdfast bench idle --count-entries 230s",
+10ms per second is 1 % of a core. Then it opens event streams that receive nothing, and measures how
+much they slow down writes. On a busy machine, the nodes choose a longer heartbeat than 150ms.
+
+With --count-entries it also uploads one content, waits 70s for the timers that this starts, and
+then counts new log entries. There should be none.`,
+		Example: "  holdfast bench idle\n  holdfast bench idle --nodes 30 --streams 0\n  holdfast bench idle --count-entries 4m",
 	}
 	f := cmd.Flags()
 	f.IntVar(&cfg.Nodes, "nodes", cfg.Nodes, "`NUMBER` of nodes, each a process")
 	f.IntVar(&cfg.Streams, "streams", cfg.Streams, "`NUMBER` of event streams; 0: do not time writes")
-	f.DurationVar(&cfg.Quiet, "count-entries", 0, "`TIME` for which log entries are counted, from 70s after an upload")
+	f.DurationVar(&cfg.Quiet, "count-entries", 0, "`TIME` for which log entries are counted")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Idle)
 }
 
@@ -156,7 +159,7 @@ again, not counting the repair_delay.`
 	f.IntVar(&cfg.Nodes, "nodes", cfg.Nodes, "`NUMBER` of nodes, each a process")
 	f.Var((*bytesValue)(&cfg.Size), "size", "`BYTES` of content in each chain; 0 leaves them empty")
 	if !cfg.Loses {
-		f.BoolVar(&cfg.Meanwhile, "meanwhile", false, "also time uploads to new chains while the others are placed")
+		f.BoolVar(&cfg.Meanwhile, "meanwhile", false, "also time uploads to new chains meanwhile; needs many --chains")
 	}
 	return benchmark(p, cmd, &cfg, &cfg.Setup, measure)
 }

@@ -25,7 +25,7 @@ const (
 )
 
 const (
-	streamsMax  = 10_000
+	streamsMax  = 4096             // a node accepts no more
 	timedWrites = 500              // for one median
 	quietAfter  = 70 * time.Second // by then, the timers that an upload starts have ended
 )
@@ -130,7 +130,7 @@ func (p *processes) idleStreams(ctx context.Context, streams int, r *Report) err
 	defer stop()
 	for i := range streams {
 		if err := leader.openStream(watching); err != nil {
-			return fmt.Errorf("open event stream %d of %d: %w", i+1, streams, err)
+			return fmt.Errorf("open event stream %d of %d: %w; use fewer --streams, or raise the limit of open files", i+1, streams, err)
 		}
 	}
 	with, err := p.medianWrite(ctx, leader.writer("watched"))

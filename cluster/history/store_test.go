@@ -257,5 +257,6 @@ func TestHangingDisk(t *testing.T) {
 			t.Errorf("closed: %v", err)
 		}
 		close(hangs)
+		synctest.Wait() // the write goes on, and must end before its directory is removed
 	})
 }

@@ -29,9 +29,15 @@ func (m *Mux) Run(ctx context.Context) error {
 	if again {
 		return errors.New("transport: Run called twice")
 	}
-	stop := context.AfterFunc(ctx, m.shutdown)
+	closed := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		m.shutdown()
+		close(closed)
+	})
 	err := m.acceptLoop(ctx, tcp)
-	stop()
+	if !stop() {
+		<-closed // a second Close of a socket returns before the first has released the port
+	}
 	m.shutdown()
 	m.running.Wait()
 	return err

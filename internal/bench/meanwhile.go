@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -30,8 +31,7 @@ func (p *processes) uploadDuring(ctx context.Context, copies int, r *Report, wor
 		}
 		if err != nil {
 			cancel()
-			<-worked
-			return err
+			return cmp.Or(err, <-worked)
 		}
 		seconds = append(seconds, took.Seconds())
 	}

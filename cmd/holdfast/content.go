@@ -18,6 +18,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 )
 
+// nodeTimeoutMax is the longest ?timeout= that a node accepts.
+const nodeTimeoutMax = 10 * time.Minute
+
 func contentCommand(a *access) *cobra.Command {
 	cmd := group("content", "Store and fetch the content of a chain", "  holdfast content put web site.tar\n  holdfast content get web copy.tar")
 	cmd.AddCommand(contentPutCommand(a), contentGetCommand(a))
@@ -58,7 +61,7 @@ changes that). The others follow.`,
 			return api.NewProblem(api.Exists, "nodes already had data for chain %s, which it has adopted (see holdfast chain show %s); run the command again to replace that data", created.ID, created.ID)
 		}
 		if timeout, err := cmd.Flags().GetDuration("timeout"); err == nil && timeout > 0 {
-			opts = append(opts, client.Within(timeout))
+			opts = append(opts, client.Within(min(timeout, nodeTimeoutMax)))
 		}
 		put, err := s.PutContent(cmd.Context(), args[0], f, size, opts...)
 		if err != nil {
@@ -160,7 +163,7 @@ and correct. Without FILE, or with "-", the content goes to standard output.`,
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		opts := []client.CallOption{at()}
 		if timeout, err := cmd.Flags().GetDuration("timeout"); err == nil && timeout > 0 && cmd.Flags().Changed("timeout") {
-			opts = append(opts, client.Within(timeout))
+			opts = append(opts, client.Within(min(timeout, nodeTimeoutMax)))
 		}
 		content, err := s.Content(cmd.Context(), args[0], opts...)
 		if err != nil {

@@ -48,21 +48,8 @@ var _ server.Content = (*Service)(nil)
 func New(self placement.NodeID, node Node, store *Store, peers http.RoundTripper) *Service {
 	return &Service{
 		self: self, node: node, store: store,
-		remote: filestore.Client{HTTP: &http.Client{Transport: expecting{peers}}, Check: true},
+		remote: filestore.Client{HTTP: &http.Client{Transport: peers}, Check: true},
 	}
-}
-
-// expecting sets "Expect: 100-continue", so that a node can refuse an upload before any
-// content is sent.
-type expecting struct{ next http.RoundTripper }
-
-// RoundTrip implements http.RoundTripper.
-func (e expecting) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Method == http.MethodPut && req.ContentLength > 0 {
-		req = req.Clone(req.Context())
-		req.Header.Set("Expect", "100-continue")
-	}
-	return e.next.RoundTrip(req)
 }
 
 // Put implements server.Content. It streams body to the disks of write_copies holders and of

@@ -174,6 +174,15 @@ func (s *Server) limitBody(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// discardBody sends the answer, and reads on until the sender has seen it and stops, or until the
+// deadline of limitBody. Closing a connection with unread data resets it, and the sender would report
+// that instead. net/http prevents this itself, except after "Expect: 100-continue".
+func discardBody(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Expect") != "" && http.NewResponseController(w).Flush() == nil {
+		_, _ = io.Copy(io.Discard, r.Body) // fails when the sender stops
+	}
+}
+
 // pacedBody fails if the sender makes no progress within Limits.Stall. The time between reads does not
 // count.
 type pacedBody struct {

@@ -218,6 +218,34 @@ func TestSlowContentHears(t *testing.T) {
 	})
 }
 
+// A sender that expects 100 Continue, as curl does, gets the whole error of a failed upload, and
+// may go on sending meanwhile.
+func TestErrorDuringUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBackend(t)
+		_, s := b.serve("n1")
+		b.must(fsm.NewPutChain("c", placement.Spec{Desired: 1}))
+		b.settle()
+		near := pipes(t, s)()
+		defer near.Close()
+		fmt.Fprintf(near, "PUT /v1/chains/c/content HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n", 2<<20)
+		answers := bufio.NewReader(near)
+		for _, want := range []int{http.StatusContinue, http.StatusBadRequest} { // since nothing is sent
+			resp, err := http.ReadResponse(answers, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = io.ReadAll(resp.Body)
+			if resp.Body.Close(); err != nil || resp.StatusCode != want {
+				t.Fatalf("got %s, %v, want %d", resp.Status, err, want)
+			}
+		}
+		if _, err := near.Write(make([]byte, 1<<20)); err != nil {
+			t.Errorf("the connection was closed while the sender still wrote: %v", err)
+		}
+	})
+}
+
 // asks sends a request in a goroutine and returns when it is blocked.
 func asks(t *testing.T, h http.Handler, method, target, body string) (end func()) {
 	t.Helper()

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -93,12 +95,16 @@ func (s *Server) writeProblem(w http.ResponseWriter, p *api.Problem) {
 	writeJSON(w, p.Status, api.ProblemType, p)
 }
 
+// writeJSON states the length, so that the answer is complete before its handler returns.
 func writeJSON(w http.ResponseWriter, status int, contentType string, body any) {
-	w.Header().Set("Content-Type", contentType)
-	w.WriteHeader(status)
-	enc := json.NewEncoder(w)
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(body) // the client is gone if this fails
+	_ = enc.Encode(body) // the types of package api always encode
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("Content-Length", strconv.Itoa(b.Len()))
+	w.WriteHeader(status)
+	_, _ = b.WriteTo(w) // the client is gone if this fails
 }
 
 // fieldName matches the field at the start of a refusal.

@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -98,9 +99,19 @@ func (s *Store) servePut(w http.ResponseWriter, r *http.Request) {
 	}, deadlineReader{r.Body, http.NewResponseController(w), s.cfg.StallAfter})
 	if err != nil {
 		writeError(w, err)
+		s.discardBody(w, r)
 		return
 	}
 	writeJSON(w, http.StatusOK, stored)
+}
+
+// discardBody sends the response, and reads on until the sender has seen it and stops. Closing a
+// connection with unread data resets it, and the sender would report that instead.
+func (s *Store) discardBody(w http.ResponseWriter, r *http.Request) {
+	control := http.NewResponseController(w)
+	if control.Flush() == nil && control.SetReadDeadline(time.Now().Add(s.cfg.StallAfter)) == nil {
+		_, _ = io.Copy(io.Discard, r.Body) // fails when the sender stops
+	}
 }
 
 // deadlineReader fails if the sender sends nothing for limit.
@@ -149,8 +160,12 @@ func writeError(w http.ResponseWriter, err error) {
 	writeJSON(w, status, problem{code, err.Error()})
 }
 
+// writeJSON states the length, so that the response is complete before its handler returns.
 func writeJSON(w http.ResponseWriter, status int, body any) {
+	var b bytes.Buffer
+	_ = json.NewEncoder(&b).Encode(body) // only strings and numbers
 	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(b.Len()))
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // fails only if the client is gone
+	_, _ = b.WriteTo(w) // fails only if the client is gone
 }

@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/sha256"
 	"errors"
@@ -185,4 +186,28 @@ func rawCopy(b *testing.B, data []byte) error {
 		err = fmt.Errorf("received %d of %d bytes", n, len(data))
 	}
 	return errors.Join(err, <-sent)
+}
+
+// A sender whose upload fails gets the whole error, and may go on sending meanwhile.
+func TestErrorDuringUpload(t *testing.T) {
+	s := openStore(t, t.TempDir(), Config{Volume: func() (int64, int64, error) { return 0, 1 << 40, nil }})
+	address, _ := serve(t, s)
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	const half = 32 << 20 // more than the buffers of a connection hold
+	fmt.Fprintf(conn, "PUT /pull/v1/chains/x/content?epoch=40&base=0 HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n", 2*half)
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if body, err := io.ReadAll(resp.Body); err != nil || !bytes.Contains(body, []byte(placement.NoSpace)) {
+		t.Errorf("got %s, %v, want %s", body, err, placement.NoSpace)
+	}
+	if _, err := conn.Write(make([]byte, half)); err != nil {
+		t.Errorf("the connection was closed while the sender still wrote: %v", err)
+	}
 }

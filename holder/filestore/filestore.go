@@ -106,6 +106,7 @@ type Store struct {
 	// scrubRequests are contents that Run should check soon, because reading them failed.
 	scrubRequests chan blobName
 	throttle      *throttle
+	chainsSync    sharedSync
 	proofs        chan struct{} // one slot per proof that is running
 
 	mu      sync.Mutex // never held across I/O

@@ -63,7 +63,7 @@ func (s *Store) serveGet(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Get(checkQuery) == "" {
 		open = s.Open // a pulling node verifies the hash itself
 	}
-	f, _, err := open(placement.ChainID(r.PathValue("chain")), sha)
+	f, size, err := open(placement.ChainID(r.PathValue("chain")), sha)
 	if err != nil {
 		writeError(w, err)
 		return
@@ -72,7 +72,7 @@ func (s *Store) serveGet(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("ETag", `"`+sha+`"`)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	http.ServeContent(w, r, "", time.Time{}, f)
-	if file, ok := f.(*os.File); ok {
+	if file, ok := f.(*os.File); ok && size >= bufferBytes {
 		DropCached(file) // a repair reads much content once, which must not evict other data
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -147,6 +148,29 @@ func syncDir(dir string) error {
 	}
 	defer d.Close()
 	return d.Sync()
+}
+
+// sharedSync lets concurrent callers share the syncs of one directory.
+type sharedSync struct {
+	begun atomic.Uint64 // number of syncs
+	mu    sync.Mutex    // held during a sync
+	err   error         // of the last one
+}
+
+// do returns the result of a call of syncDir that began after the call of do.
+func (s *sharedSync) do(syncDir func() error) error {
+	before := s.begun.Load()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.begun.CompareAndSwap(before, before+1) {
+		s.err = syncDir()
+	}
+	return s.err
+}
+
+// syncChains makes the names of the chains' directories durable.
+func (s *Store) syncChains() error {
+	return s.chainsSync.do(func() error { return syncDir(s.chains) })
 }
 
 // setAside renames a damaged file so that it is not used any more.

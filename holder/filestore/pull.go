@@ -117,7 +117,7 @@ func (s *Store) commitLocked(r record, content *os.File) error {
 		return err
 	}
 	defer discard(recordFile)
-	syncs := []func() error{recordFile.Sync, func() error { return syncDir(s.chains) }}
+	syncs := []func() error{recordFile.Sync, s.syncChains}
 	if content != nil {
 		syncs = append(syncs, func() error { return syncOrRemove(content) })
 	}

@@ -229,7 +229,7 @@ func (p *processes) failover(ctx context.Context, c cause) (outage, decided time
 	outage = writing.longest(began)
 	writing.stop()
 	err = p.until(ctx, "the new leader has made its first pass", func() bool {
-		seconds := next.metric(ctx, "holdfast_first_decision_seconds")
+		seconds := next.scrape(ctx).value("holdfast_first_decision_seconds")
 		decided = time.Duration(seconds * float64(time.Second))
 		return !math.IsNaN(seconds)
 	})
@@ -243,7 +243,7 @@ func (p *processes) failover(ctx context.Context, c cause) (outage, decided time
 func (p *processes) heartbeat(ctx context.Context) float64 {
 	longest := 0.0
 	for _, one := range p.all {
-		if now := one.metric(ctx, "holdfast_heartbeat_seconds"); !math.IsNaN(now) {
+		if now := one.scrape(ctx).value("holdfast_heartbeat_seconds"); !math.IsNaN(now) {
 			longest = max(longest, now)
 		}
 	}

@@ -112,7 +112,7 @@ func (p *processes) tally(ctx context.Context) tally {
 	var t tally
 	for _, one := range p.all {
 		number := func(name string) float64 {
-			if v := one.metric(ctx, "holdfast_"+name); !math.IsNaN(v) {
+			if v := one.scrape(ctx).value("holdfast_" + name); !math.IsNaN(v) {
 				return v
 			}
 			return 0

@@ -112,7 +112,7 @@ func (p *processes) fill(ctx context.Context, cfg PlaceConfig, r *Report) error 
 	}
 	largest := 0.0
 	for _, one := range p.all {
-		largest = math.Max(largest, one.metric(ctx, "process_resident_memory_bytes"))
+		largest = math.Max(largest, one.scrape(ctx).value("process_resident_memory_bytes"))
 	}
 	r.add(Figure{Key: "resident_bytes", What: "memory of the largest process", Value: largest, Unit: Bytes})
 	return nil

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -217,21 +216,34 @@ func writersOf(all []*process) []write {
 	return writers
 }
 
-// metric returns a metric without labels, or NaN if the node does not report it.
-func (one *process) metric(ctx context.Context, name string) float64 {
+// metrics is what a node has answered at /metrics.
+type metrics string
+
+// scrape returns the metrics of a node, or none if it does not answer.
+func (one *process) scrape(ctx context.Context) metrics {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+one.http+"/metrics", http.NoBody)
 	if err != nil {
-		return math.NaN()
+		return ""
 	}
+	req.Header.Set("Accept-Encoding", "identity") // compressing would add to the processor time that is measured
 	resp, err := one.web.Do(req)
 	if err != nil {
-		return math.NaN()
+		return ""
 	}
 	defer resp.Body.Close()
-	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
-		if text, ok := strings.CutPrefix(lines.Text(), name+" "); ok {
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return ""
+	}
+	return metrics(text)
+}
+
+// value returns a metric without labels, or NaN if it is missing.
+func (m metrics) value(name string) float64 {
+	for line := range strings.SplitSeq(string(m), "\n") {
+		if text, ok := strings.CutPrefix(line, name+" "); ok {
 			if value, err := strconv.ParseFloat(text, 64); err == nil {
 				return value
 			}

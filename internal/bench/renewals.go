@@ -89,11 +89,12 @@ func (p *processes) cost(ctx context.Context) (cost, error) {
 // used returns what the nodes have used since they started.
 func (p *processes) used(ctx context.Context, leader *process) (sum cost) {
 	for _, one := range p.all {
-		cpu := one.metric(ctx, "process_cpu_seconds_total")
+		m := one.scrape(ctx)
+		cpu := m.value("process_cpu_seconds_total")
 		sum.all += cpu
-		sum.calls += one.metric(ctx, "holdfast_node_calls_total")
+		sum.calls += m.value("holdfast_node_calls_total")
 		if one == leader {
-			sum.leader, sum.renewals = cpu, one.metric(ctx, "holdfast_leases_renewed_total")
+			sum.leader, sum.renewals = cpu, m.value("holdfast_leases_renewed_total")
 		}
 	}
 	return sum

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"runtime"
 	"strings"
 	"sync"
 
@@ -75,8 +76,25 @@ func inFlags(err error, flags *pflag.FlagSet) string {
 	return text
 }
 
+// ballastBytes is how much garbage a node may make between two collections, at least. Go collects
+// whenever the heap has doubled. With the few megabytes that a small cluster needs, that takes a
+// quarter of the time of a burst of work. A higher GOGC would cost large clusters gigabytes.
+const ballastBytes = 32 << 20
+
+// ballast returns memory that counts as heap but is never touched, or nil if the operator tunes
+// the garbage collector.
+func (p *program) ballast() []byte {
+	_, percent := p.env("GOGC")
+	_, limit := p.env("GOMEMLIMIT")
+	if percent || limit {
+		return nil
+	}
+	return make([]byte, ballastBytes)
+}
+
 // runAgent runs a node, and kills it at the second interrupt.
 func (p *program) runAgent(ctx context.Context, a *agent.Agent) error {
+	defer runtime.KeepAlive(p.ballast())
 	ended := make(chan struct{})
 	watched := make(chan struct{})
 	go func() {

@@ -64,3 +64,13 @@ func (b *countingBuffer) Write(p []byte) (int, error) {
 	}
 	return n, err
 }
+
+// An operator who tunes the garbage collector gets exactly that.
+func TestBallast(t *testing.T) {
+	for variable, want := range map[string]int{"GOGC=": ballastBytes, "GOGC=100": 0, "GOMEMLIMIT=64MiB": 0} {
+		p := &program{environ: []string{variable}}
+		if got := len(p.ballast()); got != want {
+			t.Errorf("%s: %d bytes, want %d", variable, got, want)
+		}
+	}
+}

@@ -34,7 +34,7 @@
 // methods may be called from any goroutine. Changes to one chain's directory are serialized by
 // a semaphore, which is not held while content is transferred. Waiting for it ends with the
 // caller's context. The mutex of the index is never held during I/O. Large transfers take
-// turns to hash, write and sync.
+// turns to hash, write and sync, uploads before pulls.
 //
 // # Testing
 //

@@ -106,6 +106,7 @@ type Store struct {
 	// scrubRequests are contents that Run should check soon, because reading them failed.
 	scrubRequests chan blobName
 	throttle      *throttle
+	pullThrottle  *throttle // lets uploads go first
 	chainsSync    sharedSync
 	proofs        chan struct{} // one slot per proof that is running
 
@@ -153,7 +154,7 @@ func Open(dir string, cfg Config) (*Store, error) {
 		throttle: newThrottle(), scrubRequests: make(chan blobName, scrubRequestsMax),
 		proofs: make(chan struct{}, proofsMax), challenges: map[key]*challenge{},
 	}
-	s.handler = s.routes()
+	s.handler, s.pullThrottle = s.routes(), s.throttle.background()
 	for i := range s.stripes {
 		s.stripes[i] = make(chan struct{}, 1)
 	}

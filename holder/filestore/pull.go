@@ -245,12 +245,12 @@ type part struct {
 
 // openPart opens the file that an earlier pull left, or a new one, and hashes it.
 func (s *Store) openPart(ctx context.Context, a holder.Assignment) (*part, error) {
-	p := &part{store: s, a: a, path: s.partPath(a.Chain, a.Content.SHA256), sum: s.NewHash()}
+	p := &part{store: s, a: a, path: s.partPath(a.Chain, a.Content.SHA256), sum: s.pullThrottle.newHash()}
 	f, err := os.OpenFile(p.path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, noSpace(err)
 	}
-	p.file, p.out = f, steadyWriter{file: f, throttle: s.throttle}
+	p.file, p.out = f, steadyWriter{file: f, throttle: s.pullThrottle}
 	p.have, err = copyAndHash(ctx, f, a.Content.Size, p.sum, func([]byte) error { return nil })
 	if err == nil && p.have > a.Content.Size {
 		err = p.reset()

@@ -24,29 +24,44 @@ const (
 // includes the network, so a slow peer delays nobody else.
 type throttle struct {
 	hashes, writes, syncs turns
-	unsynced              atomic.Int64 // bytes for which no sync has been started
+	unsynced              *atomic.Int64 // bytes for which no sync has been started
 }
 
 func newThrottle() *throttle {
 	half := max(runtime.GOMAXPROCS(0)/2, 1)
-	return &throttle{hashes: make(turns, half), writes: make(turns, half), syncs: make(turns, syncsMax)}
+	return &throttle{hashes: newTurns(half), writes: newTurns(half), syncs: newTurns(syncsMax), unsynced: new(atomic.Int64)}
 }
 
-// turns is a semaphore.
-type turns chan struct{}
+// background returns a throttle with the same turns, for work that no user waits for.
+func (t *throttle) background() *throttle {
+	return &throttle{hashes: t.hashes.background(), writes: t.writes.background(), syncs: t.syncs.background(), unsynced: t.unsynced}
+}
+
+// turns are semaphores, all of which a piece of work needs.
+type turns []chan struct{}
+
+func newTurns(n int) turns { return turns{make(chan struct{}, n)} }
+
+// background puts a queue of its own before t. Those who use t directly pass all who wait there.
+// The head of that queue waits in line with them, so it never starves.
+func (t turns) background() turns { return append(newTurns(cap(t[0])), t...) }
 
 // do runs work. Unless it is about few bytes, it first waits for a turn.
 func (t turns) do(bytes int, work func()) {
-	if bytes >= throttledBytes {
-		t <- struct{}{}
-		defer func() { <-t }()
+	if bytes < throttledBytes || len(t) == 0 {
+		work()
+		return
 	}
-	work()
+	t[0] <- struct{}{}
+	defer func() { <-t[0] }()
+	t[1:].do(bytes, work)
 }
 
 // NewHash returns a SHA-256 for content. All hashes of a store together use at most half of the
 // processors.
-func (s *Store) NewHash() hash.Hash { return throttledHash{sha256.New(), s.throttle.hashes} }
+func (s *Store) NewHash() hash.Hash { return s.throttle.newHash() }
+
+func (t *throttle) newHash() hash.Hash { return throttledHash{sha256.New(), t.hashes} }
 
 type throttledHash struct {
 	hash.Hash

@@ -2,6 +2,7 @@ package filestore
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"sync"
 	"testing"
@@ -16,7 +17,7 @@ func TestLargeTransfersTakeTurns(t *testing.T) {
 	for _, step := range []string{"hash", "write", "sync"} {
 		synctest.Test(t, func(t *testing.T) {
 			s := openStore(t, t.TempDir(), Config{Fetch: &sources{bytes: map[placement.NodeID][]byte{"n2": large}}})
-			taken := map[string]turns{"hash": s.throttle.hashes, "write": s.throttle.writes, "sync": s.throttle.syncs}[step]
+			taken := map[string]turns{"hash": s.throttle.hashes, "write": s.throttle.writes, "sync": s.throttle.syncs}[step][0]
 			for range cap(taken) {
 				taken <- struct{}{}
 			}
@@ -43,6 +44,39 @@ func TestLargeTransfersTakeTurns(t *testing.T) {
 	}
 }
 
+// An upload passes all pulls that wait for the disk, except those that are next.
+func TestUploadsGoBeforePulls(t *testing.T) {
+	piece, version := content(1, throttledBytes)
+	synctest.Test(t, func(t *testing.T) {
+		s := openStore(t, t.TempDir(), Config{Fetch: &sources{bytes: map[placement.NodeID][]byte{"n2": piece}}})
+		disk := s.throttle.writes[0]
+		for range cap(disk) {
+			disk <- struct{}{}
+		}
+		var all sync.WaitGroup
+		for i := range cap(disk) + 10 {
+			all.Go(func() {
+				if err := s.Pull(t.Context(), assignment(placement.ChainID(fmt.Sprint("c", i)), 1, version, "n2")); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		all.Go(func() { receive(t, s, Upload{Chain: "put", Epoch: 1}, piece) })
+		synctest.Wait()
+		all.Go(func() { disk <- struct{}{} }) // stops the disk again after the upload
+		synctest.Wait()
+		<-disk
+		synctest.Wait()
+		wantBytes(t, s, "put", version, piece)
+		if pulled := len(s.all()) - 1; pulled != cap(disk) {
+			t.Errorf("%d pulls went before the upload, want %d", pulled, cap(disk))
+		}
+		<-disk
+		all.Wait()
+	})
+}
+
 // Senders that stop in the middle must not keep a turn.
 func TestStalledSendersDelayNobody(t *testing.T) {
 	large, version := content(1, 2*bufferBytes)
@@ -50,7 +84,7 @@ func TestStalledSendersDelayNobody(t *testing.T) {
 		s := openStore(t, t.TempDir(), Config{})
 		silent, hangUp := io.Pipe()
 		var senders sync.WaitGroup
-		for range cap(s.throttle.hashes) + syncsMax {
+		for range cap(s.throttle.hashes[0]) + syncsMax {
 			senders.Go(func() {
 				body := io.MultiReader(bytes.NewReader(large), silent)
 				if _, err := s.Receive(t.Context(), Upload{Chain: "stalled", Epoch: 1, Size: 2 * version.Size}, body); err == nil {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/iotest"
@@ -37,9 +38,12 @@ type sources struct {
 	bytes   map[placement.NodeID][]byte
 	breakAt int64 // the body fails at this offset, 0 = never
 	asked   []string
+	mu      sync.Mutex // held during Fetch
 }
 
 func (f *sources) Fetch(_ context.Context, src placement.Source, _ placement.ChainID, _ string, offset int64) (io.ReadCloser, int64, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.asked = append(f.asked, fmt.Sprintf("%s@%d", src.Node, offset))
 	b, ok := f.bytes[src.Node]
 	if !ok {

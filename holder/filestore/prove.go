@@ -48,9 +48,9 @@ func (s *Store) Prove(ctx context.Context, c holder.Copy, successor placement.So
 	if err != nil || pending == nil {
 		return err
 	}
-	watched, alive, stop := withStallTimeout(ctx, s.cfg.StallAfter)
+	watched, stall, stop := withStallTimeout(ctx, s.cfg.StallAfter)
 	defer stop()
-	got, err := s.cfg.Fetch.Prove(watched, successor, c.Chain, c.SHA256, pending.salt, alive)
+	got, err := s.cfg.Fetch.Prove(watched, successor, c.Chain, c.SHA256, pending.salt, stall.restart)
 	if err != nil {
 		return fmt.Errorf("ask %s at %s for a proof: %w", successor.Node, successor.Address, stallCause(watched, err))
 	}

@@ -321,7 +321,7 @@ func (p *part) fetch(ctx context.Context, src placement.Source) error {
 	if p.store.cfg.Fetch == nil {
 		return errors.New("cannot read from other nodes: Config.Fetch is not set")
 	}
-	watched, alive, stop := withStallTimeout(ctx, p.store.cfg.StallAfter)
+	watched, stall, stop := withStallTimeout(ctx, p.store.cfg.StallAfter)
 	defer stop()
 	body, size, err := p.store.cfg.Fetch.Fetch(watched, src, p.a.Chain, p.a.Content.SHA256, p.have)
 	if err != nil {
@@ -331,7 +331,7 @@ func (p *part) fetch(ctx context.Context, src placement.Source) error {
 	if size != p.a.Content.Size {
 		return fmt.Errorf("the source has %d bytes, expected %d", size, p.a.Content.Size)
 	}
-	rest := io.LimitReader(aliveReader{body, alive}, p.a.Content.Size-p.have)
+	rest := io.LimitReader(timedReader{body, stall}, p.a.Content.Size-p.have)
 	_, err = copyAndHash(watched, rest, p.a.Content.Size-p.have, p.sum, p.append)
 	if failed := p.out.finish(err == nil); failed != nil {
 		p.writeFailed, err = true, errors.Join(err, noSpace(failed))

@@ -224,17 +224,36 @@ func (h aliveReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// withStallTimeout returns a context that is cancelled when alive has not been called for
-// limit.
-func withStallTimeout(parent context.Context, limit time.Duration) (ctx context.Context, alive, stop func()) {
+// stallTimer cancels a context when another node has been waited for too long.
+type stallTimer struct {
+	timer *time.Timer
+	limit time.Duration
+}
+
+// withStallTimeout returns a context and its timer, which runs. The caller calls stop.
+func withStallTimeout(parent context.Context, limit time.Duration) (ctx context.Context, stall stallTimer, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("no data received for %v", limit)) })
-	alive = func() { timer.Reset(limit) }
-	stop = func() {
+	return ctx, stallTimer{timer, limit}, func() {
 		timer.Stop()
 		cancel(nil)
 	}
-	return ctx, alive, stop
+}
+
+func (s stallTimer) restart() { s.timer.Reset(s.limit) }
+
+// timedReader runs a stallTimer only during reads: waiting for this node's disk is not the
+// sender's fault.
+type timedReader struct {
+	io.Reader
+	stall stallTimer
+}
+
+// Read implements io.Reader.
+func (r timedReader) Read(b []byte) (int, error) {
+	r.stall.restart()
+	defer r.stall.timer.Stop()
+	return r.Reader.Read(b)
 }
 
 // stallCause returns why ctx was cancelled, or err if it was not.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -32,6 +33,7 @@ func TestLargeTransfersTakeTurns(t *testing.T) {
 				t.Errorf("%d large transfers did not wait to %s", len(ended), step)
 			}
 			receive(t, s, Upload{Chain: "small", Epoch: 1}, large[:4096])
+			<-time.After(2 * s.cfg.StallAfter) // the source is not to blame for this wait
 			<-taken
 			for range cap(ended) {
 				if err := <-ended; err != nil {

@@ -45,7 +45,7 @@ func (s *Server) putContent(w http.ResponseWriter, r *http.Request) error {
 	case r.ContentLength > cfg.ContentSizeMax:
 		return api.NewProblem(api.TooLarge, "the content has %d bytes, content_size_max is %d", r.ContentLength, cfg.ContentSizeMax)
 	}
-	out, err := s.cfg.Content.Put(r.Context(), write, &committer{s, x, write}, s.paced(w, r))
+	out, err := s.cfg.Content.Put(r.Context(), write, &committer{s, x, write}, paced(w, r, s.limits.Stall))
 	if err != nil {
 		s.limitBody(w, r)
 		return err //nolint:wrapcheck // see problem

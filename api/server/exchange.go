@@ -62,6 +62,7 @@ func exchangeOf(ctx context.Context) *exchange {
 // ServeHTTP handles one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	out := &outcomeWriter{ResponseWriter: w}
+	defer s.discardBody(out, r) // last, when the request no longer counts against a limit
 	pattern := ""
 	if isClean(r.URL.EscapedPath()) { // else the mux would answer with a redirect
 		_, pattern = s.mux.Handler(r)

@@ -174,17 +174,17 @@ func (s *Server) limitBody(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// discardBody sends the answer, and reads on until the sender has seen it and stops, or until the
-// deadline of limitBody. Closing a connection with unread data resets it, and the sender would report
-// that instead. net/http prevents this itself, except after "Expect: 100-continue".
-func discardBody(w http.ResponseWriter, r *http.Request) {
-	if r.Header.Get("Expect") != "" && http.NewResponseController(w).Flush() == nil {
+// discardBody sends an error that has been written, and reads on until the sender has seen it and
+// stops. Closing a connection with unread data resets it, and the sender would report that instead.
+// net/http prevents this itself, except after "Expect: 100-continue".
+func (s *Server) discardBody(w *outcomeWriter, r *http.Request) {
+	if w.status >= http.StatusBadRequest && r.Header.Get("Expect") != "" && http.NewResponseController(w).Flush() == nil {
+		s.limitBody(w, r)
 		_, _ = io.Copy(io.Discard, r.Body) // fails when the sender stops
 	}
 }
 
-// pacedBody fails if the sender makes no progress within Limits.Stall. The time between reads does not
-// count.
+// pacedBody fails if the sender makes no progress within stall. The time between reads does not count.
 type pacedBody struct {
 	io.ReadCloser
 	control *http.ResponseController
@@ -193,8 +193,8 @@ type pacedBody struct {
 	got     int           // received of them
 }
 
-func (s *Server) paced(w http.ResponseWriter, r *http.Request) io.ReadCloser {
-	return &pacedBody{ReadCloser: r.Body, control: http.NewResponseController(w), stall: s.limits.Stall, left: s.limits.Stall}
+func paced(w http.ResponseWriter, r *http.Request, stall time.Duration) io.ReadCloser {
+	return &pacedBody{ReadCloser: r.Body, control: http.NewResponseController(w), stall: stall, left: stall}
 }
 
 // Read implements io.Reader.

@@ -243,6 +243,24 @@ func TestErrorDuringUpload(t *testing.T) {
 		if _, err := near.Write(make([]byte, 1<<20)); err != nil {
 			t.Errorf("the connection was closed while the sender still wrote: %v", err)
 		}
+		if used := s.clients.contents.used.Load(); used != 0 {
+			t.Errorf("%d uploads count against the limit, want 0", used)
+		}
+		closes(t, answers)
+	})
+}
+
+// Only one restore runs at a time, so one whose sender has stopped must end.
+func TestStalledRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s := newBackend(t).serve("n1")
+		near, began := pipes(t, s)(), time.Now()
+		fmt.Fprintf(near, "PUT /v1/snapshot HTTP/1.1\r\nHost: x\r\n%s: %s\r\nContent-Length: %d\r\n\r\n", api.HeaderConfirm, clusterID, 1<<30)
+		answers := bufio.NewReader(near)
+		if _, p := answerOf(t, answers); p.Code != api.Invalid || time.Since(began) != s.limits.BodyTimeout {
+			t.Errorf("got %+v after %v, want %s after %v", p, time.Since(began), api.Invalid, s.limits.BodyTimeout)
+		}
+		closes(t, answers)
 	})
 }
 

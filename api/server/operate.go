@@ -145,7 +145,7 @@ func (s *Server) signature(ctx context.Context, reason string) string {
 }
 
 func (s *Server) restoreHere(w http.ResponseWriter, r *http.Request, x *exchange, opts Restoration) error {
-	if err := s.cfg.Operator.Restore(r.Context(), r.Body, opts); err != nil {
+	if err := s.cfg.Operator.Restore(r.Context(), paced(w, r, s.limits.BodyTimeout), opts); err != nil {
 		return err //nolint:wrapcheck // see problem
 	}
 	v := s.cfg.State.View()

@@ -119,7 +119,6 @@ func (s *Server) plain(rt route, params []string, h func(http.ResponseWriter, *h
 	s.mux.HandleFunc(rt.pattern(), func(w http.ResponseWriter, r *http.Request) {
 		if err := h(w, r); err != nil {
 			s.writeProblem(w, s.problem(r.Context(), err).Problem)
-			discardBody(w, r)
 		}
 	})
 }

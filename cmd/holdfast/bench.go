@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,13 +17,14 @@ func (p *program) benchCommand() *cobra.Command {
 	cmd := group("bench", "Measure how fast Holdfast is on this machine", "  holdfast bench plan\n  holdfast bench apply -o json")
 	cmd.Long = `Measures how fast Holdfast is on this machine. The main figures are shown with a limit, or with a
 baseline that is measured in the same run. No running cluster is needed or touched: everything
-happens on loopback and in a temporary directory.`
+happens on loopback and in a temporary directory. A missed limit does not change the exit code.`
 	cmd.AddCommand(
 		p.benchOf("plan", "Time that the scheduler needs for a large cluster",
 			"holdfast bench plan --chains 100000 --nodes 100", bench.Plan, "chains", "nodes"),
 		p.benchOf("apply", "Decisions committed per second, compared with raft alone",
 			"holdfast bench apply --seconds 10 --dir /var/tmp", bench.Apply),
-		p.benchOf("write", "API writes per second from many clients", "holdfast bench write --clients 64", bench.Write, "clients"),
+		p.benchOf("write", "API writes per second on three nodes, compared with etcd if it is installed",
+			"holdfast bench write --clients 64", bench.Write, "clients"),
 		p.benchOf("copy", "Content copied per second, compared with one TCP stream and SHA-256",
 			"holdfast bench copy --size 256MiB", bench.Copy, "size"),
 		p.benchFailover(),
@@ -90,6 +92,9 @@ func benchmark[C interface{ Validate() error }](
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := (*cfg).Validate(); err != nil {
 			return usage("--%w", err)
+		}
+		if info, err := os.Stat(setup.Dir); setup.Dir != "" && (err != nil || !info.IsDir()) {
+			return usage("--dir: %q is not a directory", setup.Dir)
 		}
 		switch *output {
 		case "table":

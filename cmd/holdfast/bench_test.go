@@ -40,10 +40,11 @@ func TestBench(t *testing.T) {
 // that is interrupted must say so.
 func TestBenchRefuses(t *testing.T) {
 	for args, want := range map[string]string{
-		"plan --nodes 3":     "--nodes: 3 is not within 4..",
-		"copy --size much":   "--size: \"much\" is not a number of bytes",
-		"apply --seconds -1": "--seconds: -1s is not within",
-		"write -o xml":       "--output: \"xml\" is neither table nor json",
+		"plan --nodes 3":      "--nodes: 3 is not within 4..",
+		"copy --size much":    "--size: \"much\" is not a number of bytes",
+		"apply --seconds -1":  "--seconds: must be above 0 and at most 600",
+		"place --dir missing": `--dir: "missing" is not a directory`,
+		"write -o xml":        "--output: \"xml\" is neither table nor json",
 
 		"failover --runs 0":         "--runs: 0 is not within 1..",
 		"failover --nodes 2":        "--nodes: 2 is not within 3..",

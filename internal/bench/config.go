@@ -75,7 +75,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.Length <= 0 || c.Length > LengthMax {
-		return fmt.Errorf("seconds: %v is not within 0s..%v", c.Length, LengthMax)
+		return fmt.Errorf("seconds: must be above 0 and at most %v", LengthMax.Seconds())
 	}
 	return nil
 }

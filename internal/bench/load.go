@@ -111,8 +111,9 @@ type tally struct {
 func (p *processes) tally(ctx context.Context) tally {
 	var t tally
 	for _, one := range p.all {
+		m := one.scrape(ctx)
 		number := func(name string) float64 {
-			if v := one.scrape(ctx).value("holdfast_" + name); !math.IsNaN(v) {
+			if v := m.value("holdfast_" + name); !math.IsNaN(v) {
 				return v
 			}
 			return 0

@@ -159,7 +159,7 @@ func (p *processes) upload(ctx context.Context, cfg PlaceConfig, r *Report, sync
 	cfg.progress("putting %d contents of %s", cfg.Chains, Bytes.format(float64(cfg.Size)))
 	var next atomic.Int64
 	var callers sync.WaitGroup
-	errs := make([]error, placeCallers)
+	errs := make([]error, min(placeCallers, cfg.Chains))
 	began := time.Now()
 	for caller := range errs {
 		callers.Go(func() {
@@ -180,7 +180,7 @@ func (p *processes) upload(ctx context.Context, cfg PlaceConfig, r *Report, sync
 	}
 	rate := float64(cfg.Chains) / stored.Seconds()
 	r.add(
-		Figure{Key: "uploads_per_second", What: fmt.Sprintf("contents put by %d clients", placeCallers), Value: rate, Unit: PerSecond, Limit: synced, Against: "synced writes"},
+		Figure{Key: "uploads_per_second", What: fmt.Sprintf("contents put by %d clients", len(errs)), Value: rate, Unit: PerSecond, Limit: synced, Against: "synced writes"},
 		Figure{Key: "uploaded_seconds", What: "all put and healthy", Value: time.Since(began).Seconds(), Unit: Seconds},
 	)
 	return nil

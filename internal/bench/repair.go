@@ -65,13 +65,15 @@ func (p *processes) reportRepair(ctx context.Context, cfg PlaceConfig, r *Report
 	}
 	copies := float64(lost)
 	back := Figure{Key: "repair_seconds", What: fmt.Sprintf("all back, less the repair_delay of %v", repairDelay), Value: took.Seconds(), Unit: Seconds}
-	rate := Figure{Key: "repair_bytes_per_second", What: "their bytes", Value: copies * float64(cfg.Size) / took.Seconds(), Unit: BytesRate}
+	rate := Figure{Key: "repair_bytes_per_second", What: "bytes copied", Value: copies * float64(cfg.Size) / took.Seconds(), Unit: BytesRate}
 	r.add(
 		Figure{Key: "lost_copies", What: "copies on the lost node", Value: copies},
 		Figure{Key: "repair_copies_per_second", What: "copies made again", Value: copies / took.Seconds(), Unit: PerSecond, Limit: plain, Against: "files copied locally"},
 	)
 	if cfg.Size < bulkBuffer || plain == 0 {
-		back.Goal, back.Limit = AtMost, repairLimit.Seconds()*max(copies/10_000, 0.1)
+		if lost >= 2000 { // with fewer, most of the time is for noticing the loss
+			back.Goal, back.Limit = AtMost, repairLimit.Seconds()*copies/10_000
+		}
 		r.add(back, rate)
 		return nil
 	}

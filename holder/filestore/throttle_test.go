@@ -14,7 +14,7 @@ import (
 
 // While other transfers have all turns, large uploads and pulls wait. Small ones do not.
 func TestLargeTransfersTakeTurns(t *testing.T) {
-	large, version := content(1, syncBytesMin)
+	large, version := content(1, 2*syncBytesMin)
 	for _, step := range []string{"hash", "write", "sync"} {
 		synctest.Test(t, func(t *testing.T) {
 			s := openStore(t, t.TempDir(), Config{Fetch: &sources{bytes: map[placement.NodeID][]byte{"n2": large}}})

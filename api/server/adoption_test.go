@@ -186,6 +186,9 @@ func TestAdoptChains(t *testing.T) {
 // Adoption continues after the last chain of a page.
 func TestAdoptPages(t *testing.T) {
 	sweep.Long(t)
+	if testing.Short() {
+		t.Skip("one request at a time, and slow with the race detector: run by make sweep")
+	}
 	b, s := newFleet(t, nil)
 	const more = 500
 	n1 := b.m.View().Node("n1")

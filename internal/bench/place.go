@@ -207,6 +207,9 @@ func (p *processes) untilHealthy(ctx context.Context, want int) error {
 			if err == nil && status.RepairPause == nil && status.Chains.Healthy >= max(want, status.Chains.Total) {
 				return nil
 			}
+			if err == nil && status.Nodes.Full > 0 && status.Chains.Unplaceable > 0 {
+				return fmt.Errorf("the nodes have reached their disk reserve in %s: use fewer --chains, a smaller --size, or another --dir", p.dir)
+			}
 		}
 		select {
 		case <-ctx.Done():

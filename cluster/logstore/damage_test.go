@@ -128,7 +128,7 @@ func must(file []byte) (places []int) {
 			places = append(places, at+i)
 		}
 		if id := binary.NativeEndian.Uint64(file[at:]); id < 2 && at < 2*page {
-			for i := 48; i < metaAt+metaEnd; i++ {
+			for i := 48; i < metaEnd; i++ {
 				places = append(places, at+i)
 			}
 		}
@@ -404,3 +404,6 @@ func BenchmarkOpen(b *testing.B) {
 		}
 	})
 }
+
+// metaEnd is the offset in a meta page at which its last field, a checksum of eight bytes, ends.
+const metaEnd = 80

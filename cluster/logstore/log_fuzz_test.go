@@ -69,7 +69,7 @@ func FuzzLogFile(f *testing.F) {
 	at := bytes.Index(sound, stored[20].Data)
 	f.Add(uint32(at), []byte{1}, uint32(0))
 	f.Add(uint32(0), []byte{0xff}, uint32(0))
-	f.Add(uint32(os.Getpagesize()+metaAt+metaSum), []byte{1}, uint32(0))
+	f.Add(uint32(os.Getpagesize()+metaEnd-8), []byte{1}, uint32(0))
 	f.Add(uint32(2*os.Getpagesize()+8), []byte{0, 0, 1}, uint32(0))
 	f.Add(uint32(0), []byte(nil), uint32(os.Getpagesize()))
 	f.Fuzz(func(t *testing.T, at uint32, change []byte, cut uint32) {

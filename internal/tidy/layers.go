@@ -35,7 +35,7 @@ func House() Rules {
 	shell := slices.Concat(core, []string{"transport", "holder/filestore", "cluster", "api", "api/client", "api/server"}, parts)
 	return Rules{
 		Module: "github.com/holdfast-cluster/holdfast",
-		Layers: append(node, []Layer{
+		Layers: slices.Concat(node, testLayers(core), []Layer{
 			{Path: "placement", Pure: true},
 			{Path: "scheduler", Imports: []string{"placement"}, External: []string{btree}, Pure: true},
 			{Path: "scheduler/scorer", Imports: []string{"placement", "scheduler"}, Pure: true},
@@ -49,7 +49,9 @@ func House() Rules {
 			},
 			{Path: "internal/whatif", Imports: []string{"placement", "scheduler", "fsm"}, Pure: true},
 			{Path: "holder", Imports: []string{"placement"}, External: anything, PureFiles: []string{"diff.go"}, Goroutines: true},
-			{Path: "holder/filestore", Imports: []string{"placement", "holder"}, External: anything, Goroutines: true},
+			{Path: "internal/boltcheck"},
+			{Path: "internal/kvfile", Imports: []string{"internal/boltcheck"}, External: []string{"go.etcd.io/bbolt"}, Goroutines: true},
+			{Path: "holder/filestore", Imports: []string{"placement", "holder", "internal/kvfile"}, External: anything, Goroutines: true},
 			{Path: "transport", External: anything, Goroutines: true},
 			{Path: "internal/secure"},
 			{Path: "cluster", Imports: slices.Concat(core, []string{"transport"}, parts), External: anything, Goroutines: true},
@@ -69,15 +71,6 @@ func House() Rules {
 			{Path: "agent", Imports: slices.Concat(shell, []string{"content", "internal/secure", "internal/testhook"}), External: anything, Goroutines: true},
 			{Path: "internal/bench", Imports: slices.Concat(shell, []string{"agent", "internal/simcluster", "route"}), External: anything, Goroutines: true},
 			{Path: "cmd/holdfast", Imports: slices.Concat(shell, []string{"agent", "internal/bench", "internal/secure", "internal/simulator", "internal/top"}), External: anything, Goroutines: true},
-			{Path: "internal/testing/allocated", TestsOnly: true},
-			{Path: "internal/testing/golden", External: []string{"github.com/google/go-cmp/cmp"}, TestsOnly: true},
-			{Path: "internal/testing/invariant", Imports: []string{"placement", "fsm", "holder"}, TestsOnly: true},
-			{Path: "internal/testing/lincheck", External: []string{"github.com/anishathalye/porcupine"}, TestsOnly: true},
-			{Path: "internal/testing/sweep", TestsOnly: true},
-			{Path: "internal/testing/powercut", Imports: []string{"internal/testing/sweep"}, Goroutines: true, TestsOnly: true},
-			{Path: "internal/testing/scene", Imports: []string{"placement", "fsm", "internal/simcluster"}, TestsOnly: true},
-			{Path: "internal/testing/sim", Imports: slices.Concat(core, []string{"cluster/lessor", "internal/simcluster", "internal/testing/invariant"}), TestsOnly: true},
-			{Path: "internal/testing/simnet", Imports: []string{"transport"}, External: anything, Goroutines: true, TestsOnly: true},
 			{
 				Path:     "testcluster",
 				Imports:  slices.Concat(shell, []string{"agent", "internal/testhook", "internal/testing/invariant", "internal/testing/simnet"}),
@@ -85,7 +78,7 @@ func House() Rules {
 			},
 			{Path: "e2e", Imports: []string{"api", "api/client"}, External: anything, Goroutines: true},
 			{Path: "internal/tidy"},
-		}...),
+		}),
 		Exceptions: HouseExceptions(),
 		compiled:   newCompiledTypes(),
 	}
@@ -101,7 +94,7 @@ func nodeLayers() []Layer {
 		{Path: "cluster/metrics"},
 		{Path: "cluster/pledge", Imports: []string{"cluster/tuning"}},
 		{Path: "cluster/datadir", Imports: []string{"placement"}, External: []string{"*"}, Goroutines: true},
-		{Path: "cluster/logstore", Imports: []string{"cluster/tuning", "cluster/datadir"}, External: []string{"*"}, Goroutines: true},
+		{Path: "cluster/logstore", Imports: []string{"cluster/tuning", "cluster/datadir", "internal/boltcheck"}, External: []string{"*"}, Goroutines: true},
 		{Path: "cluster/gossip", Imports: []string{"transport"}, External: []string{"*"}, Goroutines: true},
 		{Path: "cluster/telemetry", Imports: []string{"placement"}, External: []string{"*"}, Goroutines: true},
 		{Path: "cluster/rpc", Imports: []string{"placement", "fsm", "transport", "cluster/tuning", "cluster/pledge"}},
@@ -231,4 +224,19 @@ func listOr(names []string, empty string) string {
 		return empty
 	}
 	return strings.Join(names, ", ")
+}
+
+// testLayers returns the packages below internal/testing.
+func testLayers(core []string) []Layer {
+	return []Layer{
+		{Path: "internal/testing/allocated", TestsOnly: true},
+		{Path: "internal/testing/golden", External: []string{"github.com/google/go-cmp/cmp"}, TestsOnly: true},
+		{Path: "internal/testing/invariant", Imports: []string{"placement", "fsm", "holder"}, TestsOnly: true},
+		{Path: "internal/testing/lincheck", External: []string{"github.com/anishathalye/porcupine"}, TestsOnly: true},
+		{Path: "internal/testing/sweep", TestsOnly: true},
+		{Path: "internal/testing/powercut", Imports: []string{"internal/testing/sweep"}, Goroutines: true, TestsOnly: true},
+		{Path: "internal/testing/scene", Imports: []string{"placement", "fsm", "internal/simcluster"}, TestsOnly: true},
+		{Path: "internal/testing/sim", Imports: slices.Concat(core, []string{"cluster/lessor", "internal/simcluster", "internal/testing/invariant"}), TestsOnly: true},
+		{Path: "internal/testing/simnet", Imports: []string{"transport"}, External: []string{"*"}, Goroutines: true, TestsOnly: true},
+	}
 }

@@ -344,7 +344,8 @@ func (s *Server) catchUpOnce(ctx context.Context, x *exchange) (*fsm.View, error
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
-	case http.StatusOK:
+	case http.StatusOK: // only the headers matter, but closing an unread body closes the connection
+		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, answerBytesMax))
 	case http.StatusUnauthorized, http.StatusForbidden, // the leader may require a token, even if this node does not
 		http.StatusTooManyRequests: // asking again at once would make it worse
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax)) // a part is no problem document

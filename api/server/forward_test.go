@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -376,6 +378,28 @@ func TestContentOnFollower(t *testing.T) {
 			t.Errorf("leader: %d %s", w.Code, w.Body)
 		}
 	})
+}
+
+// A follower asks the leader for its revision before each upload and each read of content. It
+// keeps the connection, since a new one costs more than a small upload.
+func TestFollowerKeepsConnection(t *testing.T) {
+	b, s2, l := two(t)
+	b.must(fsm.NewPutChain("c", placement.Spec{Desired: 2}))
+	b.settle()
+	var dials atomic.Int64
+	l.RoundTripper.(*http.Transport).DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		dials.Add(1)
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	into[api.ContentPut](t, ask(t, s2, http.MethodPut, "/v1/chains/c/content", "one"), http.StatusOK)
+	for range 20 {
+		if w := ask(t, s2, http.MethodGet, "/v1/chains/c/content", ""); w.Code != http.StatusOK {
+			t.Fatalf("%d %s", w.Code, w.Body)
+		}
+	}
+	if n := dials.Load(); n > 5 { // net/http may close a connection whose writer is slow
+		t.Errorf("%d connections for 21 requests", n)
+	}
 }
 
 // A leader that cannot reach a majority must refuse content requests too, so that the client asks

@@ -86,9 +86,10 @@ func newVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *verifier {
 		own:       term,
 		queue:     make(chan chan error, readsMax), closed: make(chan struct{}),
 	}
+	caller := transport.NewCaller(r.cfg.Port)
 	v.term = func(ctx context.Context, voter raft.Server) (uint64, error) {
 		asked := rpc.TermRequest{Instance: string(voter.ID), Write: v.write != nil}
-		answer, err := rpc.Call[rpc.TermAnswer](ctx, r.cfg.Port, string(voter.Address), rpc.MethodTerm, asked)
+		answer, err := rpc.CallOften[rpc.TermAnswer](ctx, caller, string(voter.Address), rpc.MethodTerm, asked)
 		return answer.Term, err
 	}
 	return v

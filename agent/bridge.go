@@ -93,7 +93,7 @@ func (b bridge) DecideInput(view *fsm.View) scheduler.Input { return b.node.Deci
 func (b bridge) Facts() placement.Facts { return b.node.Facts() }
 
 // Incarnation implements content.Node.
-func (b bridge) Incarnation() placement.Incarnation { return b.node.Status().Incarnation }
+func (b bridge) Incarnation() placement.Incarnation { return b.node.Incarnation() }
 
 // Holds implements content.Node.
 func (b bridge) Holds(lineage string) bool { return b.node.Holds(lineage) }

@@ -29,6 +29,9 @@ func (n *Node) Status() Status {
 	}
 }
 
+// Incarnation returns the incarnation of this process, or 0 before it has announced itself.
+func (n *Node) Incarnation() placement.Incarnation { return n.member.Incarnation() }
+
 // LeaderTime returns the present cluster time, or Never if this node does not lead.
 func (n *Node) LeaderTime() placement.Time { return n.leader.Now() }
 

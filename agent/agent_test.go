@@ -406,6 +406,26 @@ func TestSourceHangs(t *testing.T) {
 	})
 }
 
+// In a cluster of this build, a small content gets no files of its own.
+func TestSmallContentSharesFile(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.startAll()
+		one, two := w.twoHolders("web")
+		want := text(3000)
+		if _, err := w.client(one.name).PutContent(t.Context(), "web", bytes.NewReader(want), int64(len(want))); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := w.get(w.otherThan(one, two).name, "web"); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("read %d bytes: %v", len(got), err)
+		}
+		for _, path := range w.files() {
+			if filepath.Ext(path) == ".blob" {
+				t.Errorf("found %s", path)
+			}
+		}
+	})
+}
+
 // A node without a copy must never serve corrupt data from the first source as a complete
 // answer, even if the other copy has the last bytes. The reader must get an error, and
 // the right content once the corrupt copy is gone.

@@ -7,6 +7,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
 )
 
+// sharedFileLevel is the feature level from which small contents share a file. An older build would
+// miss these copies, but cannot run in the cluster any more.
+const sharedFileLevel = 5
+
 // openStore opens the content directory. By default it is inside the data directory,
 // which only package datadir may create. The data directory also provides the cluster ids
 // before the node runs.
@@ -33,9 +37,10 @@ func (r *running) openStore() (*filestore.Store, error) {
 			}
 			return stored
 		},
-		Fetch:   filestore.Client{HTTP: &http.Client{Transport: node.PullTransport()}},
-		Accept:  r.content.Accept,
-		Reserve: a.cfg.DiskReserve, Volume: a.cfg.Testing.Volume,
+		ShareSmall: func() bool { return node.View().FeatureLevel >= sharedFileLevel },
+		Fetch:      filestore.Client{HTTP: &http.Client{Transport: node.PullTransport()}},
+		Accept:     r.content.Accept,
+		Reserve:    a.cfg.DiskReserve, Volume: a.cfg.Testing.Volume,
 		Logger: a.log.With("logger", "content"),
 	})
 }

@@ -5,7 +5,10 @@ package fsm
 // Level is the highest feature level that this build supports (docs/SAFETY.md#s19). What a
 // new level adds is defined in this file, so that a test build with the tag nextlevel can
 // be one level ahead.
-const Level = 4
+//
+// Level 5 changes nothing in the log. From it on, nodes keep small contents in a file that
+// older builds do not read.
+const Level = 5
 
 // newestOperation returns the operation that only a build one level ahead knows.
 func newestOperation(opKind) (operation, bool) { return operation{}, false }

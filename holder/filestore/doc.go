@@ -1,11 +1,13 @@
-// Package filestore is the built-in holder.Runner. It keeps the content of each chain as a
-// file, copies content between nodes and verifies it, stores uploads, and regularly checks
+// Package filestore is the built-in holder.Runner. It keeps the content of each chain on
+// disk, copies content between nodes and verifies it, stores uploads, and regularly checks
 // the files for damage.
 //
 // # On disk
 //
 //	<dir>/LOCK                      locked while a Store is open
 //	<dir>/origin                    the id of the cluster that made the copies, and a list of foreign copies
+//	<dir>/small.db                  contents of up to SmallBytes and their records (package kvfile)
+//	<dir>/small.db.bad-*            damaged versions and entries of it, set aside for the operator
 //	<dir>/chains/<name>/            name = lower-case base32 of the SHA-256 of the chain id (docs/SAFETY.md#s6)
 //	    id                          the chain id
 //	    <sha256>.blob               verified bytes, never changed
@@ -18,6 +20,10 @@
 // blob is complete and synced before it gets its name, and its record is written after it. So
 // a crash leaves either the old copies or the new ones. Different versions never share a
 // file, and a reader names the version that it wants by its hash (docs/SAFETY.md#s3).
+//
+// In small.db, one transaction stores a content and its record, and concurrent copies share it.
+// The keys are "<chain> <sha256>" and "<chain> <sha256> <epoch>". A content is in one place only,
+// with all its records: small ones stay in files if they were stored before Config.ShareSmall.
 //
 // Copies that another cluster made are listed as foreign until a Pull of the same content
 // adopts them.

@@ -12,9 +12,11 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/kvfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -41,6 +43,9 @@ type Config struct {
 	// before each recovery. It returns none before the node has joined a cluster. Copies
 	// made by any other cluster are listed as foreign. nil = no copy becomes foreign.
 	Cluster func() []string
+	// ShareSmall reports whether new copies of up to [SmallBytes] go into the shared file. It
+	// must be false while the node may return to a build that does not read it. nil = never.
+	ShareSmall func() bool
 	// Reserve is how many bytes of the volume content must leave free. 0 = DefaultReserve.
 	Reserve int64
 	// Volume measures the content volume. Default: ask the operating system.
@@ -63,6 +68,9 @@ type Config struct {
 func (c Config) withDefaults(dir string) (Config, error) {
 	if c.Volume == nil {
 		c.Volume = func() (int64, int64, error) { return volumeOf(dir) }
+	}
+	if c.ShareSmall == nil {
+		c.ShareSmall = func() bool { return false }
 	}
 	if c.Reserve < 0 || c.StallAfter < 0 || c.ScrubEvery < 0 || c.ScrubRate < 0 || c.PartKeep < 0 {
 		return c, errors.New("filestore: Reserve, StallAfter, ScrubEvery, ScrubRate and PartKeep must not be negative")
@@ -92,13 +100,14 @@ func (c Config) withDefaults(dir string) (Config, error) {
 	return c, nil
 }
 
-// Store keeps copies as files in one directory. It is a holder.Runner.
+// Store keeps copies in one directory. It is a holder.Runner.
 type Store struct {
 	cfg     Config
 	dir     string
 	chains  string
 	log     *slog.Logger
 	lock    *os.File
+	small   *kvfile.DB // the file that small contents share
 	handler http.Handler
 	// stripes serialize changes to a chain's directory. Each is a channel with one slot, so
 	// that a caller can stop waiting when its context ends.
@@ -108,7 +117,8 @@ type Store struct {
 	throttle      *throttle
 	pullThrottle  *throttle // lets uploads go first
 	chainsSync    sharedSync
-	proofs        chan struct{} // one slot per proof that is running
+	failedRepair  atomic.Pointer[failure] // the last one of small
+	proofs        chan struct{}           // one slot per proof that is running
 
 	mu      sync.Mutex // never held across I/O
 	records map[placement.ChainID][]record
@@ -158,37 +168,63 @@ func Open(dir string, cfg Config) (*Store, error) {
 	for i := range s.stripes {
 		s.stripes[i] = make(chan struct{}, 1)
 	}
-	if err := errors.Join(syncDir(dir), syncDir(chains), s.scan(), s.openOrigin()); err != nil {
-		lock.Close()
+	err = errors.Join(syncDir(dir), syncDir(chains), s.scan(), s.openSmall())
+	if err == nil {
+		err = s.openOrigin()
+	}
+	if err != nil {
+		s.Close()
 		return nil, fmt.Errorf("read the content directory %s: %w", dir, err)
 	}
 	return s, nil
 }
 
 // Close unlocks the directory. The caller makes sure that no call is running.
-func (s *Store) Close() error { return s.lock.Close() }
+func (s *Store) Close() (err error) {
+	if s.small != nil {
+		err = s.small.Close()
+	}
+	return errors.Join(err, s.lock.Close())
+}
 
 // Held lists the copies whose record and bytes are on disk. A copy whose files have
 // vanished, or whose size has changed, is not held.
 func (s *Store) Held(ctx context.Context) ([]holder.Copy, error) {
-	if err := s.updateOrigin(); err != nil {
-		return nil, fmt.Errorf("list the copies held: %w", err)
+	if err := s.prepareListing(ctx); err != nil {
+		return nil, err
 	}
 	return s.held(ctx, s.all())
 }
 
 // HeldOf implements holder.Lister.
 func (s *Store) HeldOf(ctx context.Context, chain placement.ChainID) ([]holder.Copy, error) {
-	if err := s.updateOrigin(); err != nil {
-		return nil, fmt.Errorf("list the copies held: %w", err)
+	if err := s.prepareListing(ctx); err != nil {
+		return nil, err
 	}
 	return s.held(ctx, s.of(chain))
 }
 
-func (s *Store) held(ctx context.Context, records []record) ([]holder.Copy, error) {
-	if _, err := os.Stat(s.chains); err != nil {
-		return nil, fmt.Errorf("list the copies held: %w", err)
+// prepareListing returns an error if the index may not be trusted.
+func (s *Store) prepareListing(ctx context.Context) error {
+	_, err := os.Stat(s.chains)
+	if err == nil {
+		err = s.refresh(ctx)
 	}
+	if err != nil {
+		return fmt.Errorf("list the copies held: %w", err)
+	}
+	return nil
+}
+
+// refresh updates the index after the shared file was damaged or the node has changed its cluster.
+func (s *Store) refresh(ctx context.Context) error {
+	if err := s.checkSmall(ctx); err != nil {
+		return err
+	}
+	return s.updateOrigin()
+}
+
+func (s *Store) held(ctx context.Context, records []record) ([]holder.Copy, error) {
 	var held []holder.Copy
 	for _, r := range records {
 		if err := ctx.Err(); err != nil {
@@ -212,6 +248,9 @@ func (s *Store) held(ctx context.Context, records []record) ([]holder.Copy, erro
 // intact reports whether the files of a copy exist with the right size. An error means that
 // the disk cannot be read.
 func (s *Store) intact(r record) (bool, error) {
+	if r.small {
+		return true, nil // see checkSmall
+	}
 	if _, err := os.Stat(s.recordPath(r)); err != nil {
 		return false, ignoreMissing(err)
 	}
@@ -261,6 +300,10 @@ func (s *Store) removeDamaged(ctx context.Context, r record) error {
 // setAsideBlob sets aside a blob and the records that refer to it. The caller holds the
 // chain's semaphore.
 func (s *Store) setAsideBlob(chain placement.ChainID, sha, why string) {
+	if first, _ := s.referrer(blobName{chain, sha}); first.small {
+		s.setAsideSmallBlob(first.blob(), why)
+		return
+	}
 	for _, r := range s.of(chain) {
 		if r.SHA256 == sha {
 			s.remove(r.key())
@@ -276,32 +319,6 @@ func (s *Store) setAsideIfExists(path, why string) {
 	if _, err := os.Lstat(path); err == nil {
 		s.setAside(path, why)
 	}
-}
-
-// Open returns the content of one version for reading. It finds only verified content,
-// which stays readable if the copy is dropped meanwhile.
-func (s *Store) Open(chain placement.ChainID, sha256 string) (io.ReadSeekCloser, int64, error) {
-	f, size, err := s.openBlob(blobName{chain, sha256})
-	if err != nil {
-		return nil, 0, err // not f: a nil *os.File in an interface is not nil
-	}
-	return f, size, nil
-}
-
-func (s *Store) openBlob(b blobName) (f *os.File, sizeBytes int64, err error) {
-	if b.sha == "" || !s.isReferenced(b) {
-		return nil, 0, fmt.Errorf("content %.16s of chain %s is not on this node: %w", b.sha, b.chain, os.ErrNotExist)
-	}
-	f, err = os.Open(s.blobPath(b.chain, b.sha))
-	if err != nil {
-		return nil, 0, fmt.Errorf("open content %.16s of chain %s: %w", b.sha, b.chain, err)
-	}
-	info, err := f.Stat()
-	if err != nil {
-		f.Close()
-		return nil, 0, fmt.Errorf("open content %.16s of chain %s: %w", b.sha, b.chain, err)
-	}
-	return f, info.Size(), nil
 }
 
 // CheckDisk writes and reads a small file in the content directory. A full volume is not an

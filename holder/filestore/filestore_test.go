@@ -483,7 +483,7 @@ func TestNoSpace(t *testing.T) {
 // A source that stops sending is dropped after StallAfter, and the next one continues.
 func TestPullStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, c := content(11, 3000)
+		b, c := content(11, 3*SmallBytes)
 		s := openStore(t, t.TempDir(), Config{Fetch: stalling{b}})
 		err := s.Pull(t.Context(), assignment("x", 40, c, "n2"))
 		if err == nil || !strings.Contains(err.Error(), "no data received for 30s") {
@@ -496,11 +496,11 @@ func TestPullStalls(t *testing.T) {
 	})
 }
 
-// stalling sends 1000 bytes per request, then nothing until ctx ends.
+// stalling sends SmallBytes per request, then nothing until ctx ends.
 type stalling struct{ b []byte }
 
 func (f stalling) Fetch(ctx context.Context, _ placement.Source, _ placement.ChainID, _ string, offset int64) (io.ReadCloser, int64, error) {
-	end := min(offset+1000, int64(len(f.b)))
+	end := min(offset+SmallBytes, int64(len(f.b)))
 	body := io.Reader(bytes.NewReader(f.b[offset:end]))
 	if end < int64(len(f.b)) {
 		body = io.MultiReader(body, untilDone{ctx})

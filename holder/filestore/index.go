@@ -57,9 +57,22 @@ func (s *Store) remove(k key) {
 	}
 }
 
+// referrer returns a record that refers to the content.
+func (s *Store) referrer(b blobName) (record, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.records[b.chain] {
+		if r.SHA256 == b.sha {
+			return r, true
+		}
+	}
+	return record{}, false
+}
+
 // isReferenced reports whether a record refers to the content.
 func (s *Store) isReferenced(b blobName) bool {
-	return slices.ContainsFunc(s.of(b.chain), func(r record) bool { return r.SHA256 == b.sha })
+	_, ok := s.referrer(b)
+	return ok
 }
 
 // addWriter keeps files in the chain's directory from being removed until done is called.

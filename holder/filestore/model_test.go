@@ -18,15 +18,15 @@ import (
 
 // After any sequence of pulls, uploads, abandons, drops (even outdated ones), tidying,
 // restarts and moves to another cluster, the store holds the same copies as a map, and all
-// of their content can be read.
+// of their content can be read. It makes no difference which are in the shared file.
 func TestStoreAgainstModel(t *testing.T) {
 	type version struct {
 		bytes   []byte
 		content *placement.Content
 	}
 	var versions []version
-	for seed := range uint64(3) {
-		b, c := content(seed+100, 100*int(seed))
+	for seed, size := range []int{0, 100, SmallBytes + 1} {
+		b, c := content(uint64(seed)+100, size)
 		versions = append(versions, version{b, c})
 	}
 	root := t.TempDir()
@@ -38,6 +38,8 @@ func TestStoreAgainstModel(t *testing.T) {
 		defer os.RemoveAll(dir)
 		id := 1
 		cfg := Config{Accept: acceptAll, Volume: freeVolume, Cluster: func() []string { return []string{strconv.Itoa(id)} }}
+		share := false
+		cfg.ShareSmall = func() bool { return share }
 		s, err := Open(dir, cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -49,6 +51,7 @@ func TestStoreAgainstModel(t *testing.T) {
 		var tickets []Stored
 		owned := map[key]map[string]bool{}
 		for range rapid.IntRange(1, 12).Draw(t, "steps") {
+			share = rapid.Bool().Draw(t, "share")
 			v := rapid.SampledFrom(versions).Draw(t, "version")
 			epoch := placement.Epoch(rapid.IntRange(1, 2).Draw(t, "epoch"))
 			k := key{"x", epoch, v.content.SHA256}

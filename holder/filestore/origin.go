@@ -157,11 +157,7 @@ func (s *Store) dropAdopted(r record) error {
 		if !old.foreign || old.SHA256 != r.SHA256 {
 			continue
 		}
-		if err := ignoreMissing(os.Remove(s.recordPath(old))); err != nil {
-			return err
-		}
-		s.remove(old.key())
-		if err := syncDir(s.chainDir(r.Chain)); err != nil {
+		if err := s.removeRecord(old); err != nil {
 			return err
 		}
 	}

@@ -24,15 +24,19 @@ import (
 
 func TestMain(m *testing.M) {
 	powercut.Enter()
-	powercut.Play(contentScenario(), failedSyncScenario(), newClusterScenario())
+	powercut.Play(contentScenario(false), contentScenario(true), failedSyncScenario(), newClusterScenario(false), newClusterScenario(true))
 	goleak.VerifyTestMain(m)
 }
 
-// contentScenario uploads and pulls content, replaces a version, and drops a copy.
-func contentScenario() powercut.Scenario {
+// contentScenario uploads and pulls content, replaces a version, and drops a copy. With
+// share, all contents are in the shared file.
+func contentScenario(share bool) powercut.Scenario {
 	ctx := context.Background()
 	a, _ := content(50, 3000)
 	b, cb := content(51, 100_000)
+	if share {
+		b, cb = content(51, 20_000)
+	}
 	upload := func(s *Store, chain placement.ChainID, epoch placement.Epoch, bytesOf []byte) error {
 		_, err := s.Receive(ctx, Upload{Chain: chain, Epoch: epoch, Size: int64(len(bytesOf))}, bytes.NewReader(bytesOf))
 		return err
@@ -53,9 +57,12 @@ func contentScenario() powercut.Scenario {
 		func(s *Store) error { return drop(s, "y", 41) },
 	}
 	return powercut.Scenario{
-		Name: "content", Steps: len(steps), State: heldIn,
+		Name: fmt.Sprint("content ", share), Steps: len(steps), State: heldIn,
 		Do: func(dir string, n int, done func()) error {
-			s, err := Open(dir, Config{Accept: acceptAll, Volume: freeVolume, Fetch: &sources{bytes: map[placement.NodeID][]byte{"n2": b}}})
+			s, err := Open(dir, Config{
+				Accept: acceptAll, Volume: freeVolume, Fetch: &sources{bytes: map[placement.NodeID][]byte{"n2": b}},
+				ShareSmall: func() bool { return share },
+			})
 			if err != nil {
 				return err
 			}
@@ -101,11 +108,14 @@ func heldIn(dir string) (string, error) {
 
 // No acknowledged copy is lost, and no copy is incomplete, whenever the process is killed
 // or the power fails.
-func TestCrashAtEverySync(t *testing.T) { contentScenario().Sweep(t) }
+func TestCrashAtEverySync(t *testing.T) {
+	contentScenario(false).Sweep(t)
+	contentScenario(true).Sweep(t)
+}
 
 // newClusterScenario starts with a directory from an older build, whose node joins another
 // cluster. The node adopts one copy, stores another, and purges the third.
-func newClusterScenario() powercut.Scenario {
+func newClusterScenario(share bool) powercut.Scenario {
 	ctx := context.Background()
 	b, c := content(52, 3000)
 	upload := func(s *Store, chain placement.ChainID, epoch placement.Epoch) error {
@@ -113,11 +123,11 @@ func newClusterScenario() powercut.Scenario {
 		return err
 	}
 	open := func(dir string) (*Store, error) {
-		return Open(dir, Config{Accept: acceptAll, Volume: freeVolume, Cluster: joined(dir)})
+		return Open(dir, Config{Accept: acceptAll, Volume: freeVolume, Cluster: joined(dir), ShareSmall: func() bool { return share }})
 	}
 	before := func(chain placement.ChainID, epoch placement.Epoch) func(string, *Store) error {
 		return func(dir string, _ *Store) error {
-			old, err := Open(dir, Config{Accept: acceptAll, Volume: freeVolume})
+			old, err := Open(dir, Config{Accept: acceptAll, Volume: freeVolume, ShareSmall: func() bool { return share }})
 			if err != nil {
 				return err
 			}
@@ -143,7 +153,7 @@ func newClusterScenario() powercut.Scenario {
 		},
 	}
 	return powercut.Scenario{
-		Name: "new cluster", Steps: len(steps), State: originsIn,
+		Name: fmt.Sprint("new cluster ", share), Steps: len(steps), State: originsIn,
 		Do: func(dir string, n int, done func()) error {
 			var s *Store
 			defer func() {
@@ -199,11 +209,14 @@ func originsIn(dir string) (string, error) {
 
 // Copies made by another cluster are foreign, and those made by this one are not, whenever
 // the process is killed or the power fails.
-func TestOriginAfterCrashAtEverySync(t *testing.T) { newClusterScenario().Sweep(t) }
+func TestOriginAfterCrashAtEverySync(t *testing.T) {
+	newClusterScenario(false).Sweep(t)
+	newClusterScenario(true).Sweep(t)
+}
 
 // failedSyncScenario pulls content, and pulls it again after the first pull has failed.
 func failedSyncScenario() powercut.Scenario {
-	s := contentScenario()
+	s := contentScenario(false)
 	b, c := content(51, 100_000)
 	s.Name = "failed sync"
 	s.Do = func(dir string, _ int, done func()) error {

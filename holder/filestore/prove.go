@@ -108,15 +108,31 @@ func (s *Store) setChallenge(k key, c *challenge) {
 // readForProof reads content from the disk. It returns its hash, and the hash of salt
 // followed by the content. It calls progress for each piece.
 func (s *Store) readForProof(ctx context.Context, b blobName, salt []byte, progress func() error) (sha, proof string, err error) {
-	f, size, err := s.openBlob(b)
+	disk, size, err := s.openOnDisk(b)
 	if err != nil {
 		return "", "", err
 	}
-	defer f.Close()
+	defer disk.Close()
 	plain, salted := s.NewHash(), s.NewHash()
 	salted.Write(salt)
-	_, err = copyAndHash(ctx, &diskReader{f, size, setDirect(f, true) == nil}, size, io.MultiWriter(plain, salted), func([]byte) error { return progress() })
+	_, err = copyAndHash(ctx, disk, size, io.MultiWriter(plain, salted), func([]byte) error { return progress() })
 	return hex.EncodeToString(plain.Sum(nil)), hex.EncodeToString(salted.Sum(nil)), err
+}
+
+// openOnDisk opens a content for reading without the page cache, if the system supports that.
+func (s *Store) openOnDisk(b blobName) (_ io.ReadCloser, sizeBytes int64, _ error) {
+	r, err := s.lookUp(b)
+	if err != nil {
+		return nil, 0, err
+	}
+	if r.small {
+		return s.openSmallOnDisk(b)
+	}
+	f, size, err := s.openBlob(b)
+	if err != nil {
+		return nil, 0, err
+	}
+	return newDiskReader(f, size), size, nil
 }
 
 // readDirect returns the hash of the content that is on disk.
@@ -133,6 +149,13 @@ type diskReader struct {
 	left   int64
 	direct bool
 }
+
+func newDiskReader(f *os.File, size int64) *diskReader {
+	return &diskReader{f, size, setDirect(f, true) == nil}
+}
+
+// Close implements io.Closer.
+func (d *diskReader) Close() error { return d.file.Close() }
 
 // Read implements io.Reader.
 func (d *diskReader) Read(b []byte) (int, error) {

@@ -8,7 +8,6 @@ import (
 	"hash"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -29,7 +28,7 @@ func (s *Store) Pull(ctx context.Context, a holder.Assignment) error {
 		}
 		want.Size = a.Content.Size
 	}
-	if err := s.updateOrigin(); err != nil {
+	if err := s.refresh(ctx); err != nil {
 		return err
 	}
 	if have, ok := s.find(want.key()); ok && !have.foreign {
@@ -38,16 +37,17 @@ func (s *Store) Pull(ctx context.Context, a holder.Assignment) error {
 		}
 	}
 	defer s.addWriter(a.Chain)()
-	if err := s.openDir(ctx, a.Chain); err != nil {
-		return err
-	}
 	if a.Content == nil {
 		if err := s.pullEmpty(a); err != nil {
 			return err
 		}
 		return s.commit(ctx, want, nil)
 	}
-	if info, err := os.Stat(s.blobPath(a.Chain, want.SHA256)); err == nil && info.Size() == want.Size {
+	if other, _ := s.referrer(want.blob()); other.small {
+		if content, err := s.small.Get(want.blob().smallKey()); err == nil && sumOf(content) == want.SHA256 {
+			return s.commit(ctx, want, &draft{bytes: content}) // held under another epoch
+		}
+	} else if info, err := os.Stat(s.blobPath(a.Chain, want.SHA256)); err == nil && info.Size() == want.Size {
 		return s.commit(ctx, want, nil) // held under another epoch, or left by a pull that a crash interrupted
 	}
 	return s.pullBytes(ctx, a, want)
@@ -75,87 +75,6 @@ func (s *Store) pullEmpty(a holder.Assignment) error {
 	return fmt.Errorf("chain %s has had copies before, but no source is known", a.Chain)
 }
 
-// commit records a copy. content is the file with its bytes, or nil if the blob exists. A
-// record that an upload has staged meanwhile under the same epoch and hash stays staged. A
-// foreign copy of the same content is adopted.
-func (s *Store) commit(ctx context.Context, r record, content *os.File) error {
-	release, err := s.acquire(ctx, r.Chain)
-	if err != nil {
-		return err
-	}
-	defer release()
-	if have, ok := s.find(r.key()); ok && !have.foreign {
-		if ok, err := s.intact(have); ok || err != nil {
-			return err
-		}
-	}
-	err = s.commitLocked(r, content)
-	if err == nil {
-		err = s.dropAdopted(r)
-	}
-	if err != nil {
-		return fmt.Errorf("record the copy of chain %s: %w", r.Chain, noSpace(err))
-	}
-	return nil
-}
-
-// commitLocked makes a copy durable: first the content gets its name (nil = it has it
-// already), then the record. Neither is visible before it is synced. The caller holds the
-// chain's semaphore.
-func (s *Store) commitLocked(r record, content *os.File) error {
-	if !r.foreign {
-		if err := s.unmarkForeign(r); err != nil {
-			return err
-		}
-	}
-	b, err := r.encode()
-	if err != nil {
-		return err
-	}
-	recordFile, err := writeTemp(s.recordPath(r), b)
-	if err != nil {
-		return err
-	}
-	defer discard(recordFile)
-	syncs := []func() error{recordFile.Sync, s.syncChains}
-	if content != nil {
-		syncs = append(syncs, func() error { return syncOrRemove(content) })
-	}
-	if err := inParallel(syncs...); err != nil {
-		return err
-	}
-	if content != nil {
-		if err := os.Rename(content.Name(), s.blobPath(r.Chain, r.SHA256)); err != nil {
-			return err
-		}
-	}
-	if r.SHA256 != "" {
-		if info, err := os.Stat(s.blobPath(r.Chain, r.SHA256)); err != nil {
-			return err
-		} else if info.Size() != r.Size {
-			return fmt.Errorf("%s has %d bytes, not %d", s.blobPath(r.Chain, r.SHA256), info.Size(), r.Size)
-		}
-	}
-	if err := os.Rename(recordFile.Name(), s.recordPath(r)); err != nil {
-		return err
-	}
-	if err := syncDir(s.chainDir(r.Chain)); err != nil {
-		return err
-	}
-	s.set(r)
-	return nil
-}
-
-// syncOrRemove syncs a file, and removes it if that fails. After a failed sync, the system
-// may still show bytes that are not on disk, and report success for the next sync.
-func syncOrRemove(f *os.File) error {
-	err := f.Sync()
-	if err != nil {
-		os.Remove(f.Name())
-	}
-	return err
-}
-
 // pullBytes reads the content of a from its sources, and commits it as r.
 func (s *Store) pullBytes(ctx context.Context, a holder.Assignment, r record) error {
 	done, err := s.lockPart(blobName{a.Chain, r.SHA256})
@@ -163,14 +82,11 @@ func (s *Store) pullBytes(ctx context.Context, a holder.Assignment, r record) er
 		return err
 	}
 	defer done()
-	if err := s.removeOtherParts(a.Chain, r.SHA256); err != nil {
-		return fmt.Errorf("pull chain %s: %w", a.Chain, err)
-	}
 	p, err := s.openPart(ctx, a)
 	if err != nil {
 		return err
 	}
-	defer p.close()
+	defer p.out.close()
 	claim, err := s.claimSpace(r.Size - p.have)
 	if err != nil {
 		return fmt.Errorf("pull chain %s: %w", a.Chain, err)
@@ -179,14 +95,14 @@ func (s *Store) pullBytes(ctx context.Context, a holder.Assignment, r record) er
 	p.wrote = claim.use
 	if err := p.fill(ctx, a.Sources); err != nil {
 		if errors.Is(err, holder.ErrNoSpace) {
-			os.Remove(p.path) // to free space on a full disk
+			p.out.remove() // to free space on a full disk
 		}
 		return fmt.Errorf("pull chain %s: %w", a.Chain, err)
 	}
-	if err := s.commit(ctx, r, p.file); err != nil {
+	if err := s.commit(ctx, r, &p.out); err != nil {
 		return err
 	}
-	os.Remove(p.path) // it still exists if an upload has stored the same content meanwhile
+	p.out.remove() // it still exists if an upload has stored the same content meanwhile
 	return nil
 }
 
@@ -230,49 +146,52 @@ func (s *Store) removeOtherParts(chain placement.ChainID, sha string) error {
 	return nil
 }
 
-// part is a pull in progress: the file so far, and its hash.
+// part is a pull in progress: the content so far, and its hash.
 type part struct {
 	store       *Store
 	a           holder.Assignment
-	path        string
-	file        *os.File
-	out         steadyWriter // writes to file
+	out         draft
 	sum         hash.Hash
 	have        int64
 	writeFailed bool          // the file may lack bytes that were hashed, so start again
 	wrote       func(n int64) // reduces the claimed space
 }
 
-// openPart opens the file that an earlier pull left, or a new one, and hashes it.
+// openPart opens the file that an earlier pull left, or a new one, and hashes it. Small content has
+// no file.
 func (s *Store) openPart(ctx context.Context, a holder.Assignment) (*part, error) {
-	p := &part{store: s, a: a, path: s.partPath(a.Chain, a.Content.SHA256), sum: s.pullThrottle.newHash()}
-	f, err := os.OpenFile(p.path, os.O_RDWR|os.O_CREATE, 0o644)
+	p := &part{store: s, a: a, sum: s.pullThrottle.newHash()}
+	p.out.throttle = s.pullThrottle
+	if a.Content.Size <= SmallBytes {
+		return p, nil
+	}
+	if err := s.openDir(ctx, a.Chain); err != nil {
+		return nil, err
+	}
+	if err := s.removeOtherParts(a.Chain, a.Content.SHA256); err != nil {
+		return nil, fmt.Errorf("pull chain %s: %w", a.Chain, err)
+	}
+	f, err := os.OpenFile(s.partPath(a.Chain, a.Content.SHA256), os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, noSpace(err)
 	}
-	p.file, p.out = f, steadyWriter{file: f, throttle: s.pullThrottle}
+	p.out.file = f
 	p.have, err = copyAndHash(ctx, f, a.Content.Size, p.sum, func([]byte) error { return nil })
 	if err == nil && p.have > a.Content.Size {
 		err = p.reset()
 	}
 	if err != nil {
-		p.close()
+		f.Close()
 		return nil, fmt.Errorf("read the unfinished pull of chain %s: %w", a.Chain, err)
 	}
 	return p, nil
 }
 
-func (p *part) close() { p.file.Close() }
-
-// reset empties the file.
+// reset empties the part.
 func (p *part) reset() error {
 	p.sum.Reset()
 	p.have, p.writeFailed = 0, false
-	if err := p.file.Truncate(0); err != nil {
-		return err
-	}
-	_, err := p.file.Seek(0, io.SeekStart)
-	return err
+	return p.out.reset()
 }
 
 // fill asks the sources one after the other until the part is complete and verified. It
@@ -360,35 +279,4 @@ func (p *part) append(b []byte) error {
 		p.a.Progress(p.have, p.a.Content.Size)
 	}
 	return nil
-}
-
-// Drop removes the copy that Held listed as c. A copy that has been stored again since, or
-// that has another epoch, stays (docs/SAFETY.md#s4).
-func (s *Store) Drop(ctx context.Context, c holder.Copy) error {
-	release, err := s.acquire(ctx, c.Chain)
-	if err != nil {
-		return err
-	}
-	defer release()
-	i := slices.IndexFunc(s.of(c.Chain), func(r record) bool { return r.copy() == c })
-	if i < 0 {
-		return nil
-	}
-	if err := s.dropLocked(s.of(c.Chain)[i]); err != nil {
-		return fmt.Errorf("drop epoch %d of chain %s: %w", c.Epoch, c.Chain, err)
-	}
-	return nil
-}
-
-// dropLocked removes a record. It also removes the content if no other record refers to it
-// and there is no writer in the directory.
-func (s *Store) dropLocked(r record) error {
-	if err := ignoreMissing(os.Remove(s.recordPath(r))); err != nil {
-		return err
-	}
-	s.remove(r.key())
-	if err := ignoreMissing(syncDir(s.chainDir(r.Chain))); err != nil {
-		return err
-	}
-	return s.tidyChain(s.chainDir(r.Chain), r.Chain, true)
 }

@@ -44,7 +44,7 @@ var ErrMismatch = errors.New("the request is invalid or does not match the conte
 func (s *Store) Receive(ctx context.Context, u Upload, body io.Reader) (_ Stored, err error) {
 	incarnation, err := s.checkUpload(u)
 	if err == nil {
-		err = s.updateOrigin()
+		err = s.refresh(ctx)
 	}
 	if err != nil {
 		return Stored{}, err
@@ -60,14 +60,16 @@ func (s *Store) Receive(ctx context.Context, u Upload, body io.Reader) (_ Stored
 			err = errors.Join(err, s.tidyDir(context.WithoutCancel(ctx), s.chainDir(u.Chain)))
 		}
 	}()
-	if err := s.openDir(ctx, u.Chain); err != nil {
+	content, err := s.newDraft(ctx, u)
+	if err != nil {
 		return Stored{}, err
 	}
-	content, sha, err := s.spool(ctx, u, body, claim)
+	defer content.remove()
+	defer content.close()
+	sha, err := s.spool(ctx, u, body, content, claim)
 	if err != nil {
 		return Stored{}, fmt.Errorf("store content of chain %s: %w", u.Chain, noSpace(err))
 	}
-	defer discard(content)
 	// The transfer may have taken long, so check again that the node has this epoch.
 	if again, err := s.checkUpload(u); err != nil || again != incarnation {
 		return Stored{}, errors.Join(fmt.Errorf("the assignment of chain %s changed during the upload: %w", u.Chain, ErrNotHolder), err)
@@ -97,19 +99,25 @@ func (s *Store) checkUpload(u Upload) (placement.Incarnation, error) {
 	return incarnation, nil
 }
 
-// spool writes the body to a temporary file, verifies it, and returns the file and its
-// hash. The file is not synced. After an error, the file is removed.
-func (s *Store) spool(ctx context.Context, u Upload, body io.Reader, claim *spaceClaim) (content *os.File, sha string, err error) {
-	f, err := os.CreateTemp(s.chainDir(u.Chain), "put-*"+tmpEnding)
-	if err != nil {
-		return nil, "", err
+// newDraft returns a draft for an upload. The caller closes and removes it.
+func (s *Store) newDraft(ctx context.Context, u Upload) (*draft, error) {
+	d := &draft{steadyWriter: steadyWriter{throttle: s.throttle}}
+	if u.Size <= SmallBytes {
+		return d, nil
 	}
-	defer func() {
-		if err != nil {
-			discard(f)
-		}
-	}()
-	sum, out := s.NewHash(), steadyWriter{file: f, throttle: s.throttle}
+	err := s.openDir(ctx, u.Chain)
+	if err != nil {
+		return nil, err
+	}
+	if d.file, err = os.CreateTemp(s.chainDir(u.Chain), "put-*"+tmpEnding); err != nil {
+		return nil, fmt.Errorf("store content of chain %s: %w", u.Chain, noSpace(err))
+	}
+	return d, nil
+}
+
+// spool writes the body to a draft, verifies it, and returns its hash. The draft is not synced.
+func (s *Store) spool(ctx context.Context, u Upload, body io.Reader, out *draft, claim *spaceClaim) (sha string, err error) {
+	sum := s.NewHash()
 	n, err := copyAndHash(ctx, io.LimitReader(body, u.Size+1), u.Size, sum, func(b []byte) error {
 		claim.use(int64(len(b)))
 		_, err := out.Write(b)
@@ -119,19 +127,19 @@ func (s *Store) spool(ctx context.Context, u Upload, body io.Reader, claim *spac
 	sha = hex.EncodeToString(sum.Sum(nil))
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF), err == nil && n != u.Size:
-		return nil, "", fmt.Errorf("received %d bytes, expected %d: %w", n, u.Size, ErrMismatch)
+		return "", fmt.Errorf("received %d bytes, expected %d: %w", n, u.Size, ErrMismatch)
 	case err != nil:
-		return nil, "", err
+		return "", err
 	case u.SHA256 != "" && u.SHA256 != sha:
-		return nil, "", fmt.Errorf("the received content has the hash %.16s, expected %.16s: %w", sha, u.SHA256, ErrMismatch)
+		return "", fmt.Errorf("the received content has the hash %.16s, expected %.16s: %w", sha, u.SHA256, ErrMismatch)
 	}
-	return f, sha, nil
+	return sha, nil
 }
 
 // stage commits uploaded content. If a record of the same content exists, it gets the newer
 // base, so that it is not superseded while this upload may still be committed. This upload
 // cannot abandon such a record, and a foreign one stays foreign.
-func (s *Store) stage(ctx context.Context, r record, content *os.File) (ticket string, err error) {
+func (s *Store) stage(ctx context.Context, r record, content *draft) (ticket string, err error) {
 	release, err := s.acquire(ctx, r.Chain)
 	if err != nil {
 		return "", err

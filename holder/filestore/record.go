@@ -24,6 +24,7 @@ type record struct {
 	Base   placement.Revision `json:"base"`
 
 	foreign bool // stored in the origin file
+	small   bool // the record and its content are in the shared file
 }
 
 // key identifies a record within a store.
@@ -34,6 +35,8 @@ type key struct {
 }
 
 func (r record) key() key { return key{r.Chain, r.Epoch, r.SHA256} }
+
+func (r record) blob() blobName { return blobName{r.Chain, r.SHA256} }
 
 func (r record) copy() holder.Copy {
 	return holder.Copy{Chain: r.Chain, Epoch: r.Epoch, SHA256: r.SHA256, SizeBytes: r.Size, Staged: r.Staged, Base: r.Base, Foreign: r.foreign}

@@ -62,6 +62,9 @@ func (s *Store) Scrub(ctx context.Context) error {
 func (s *Store) scrubBlob(ctx context.Context, b blobName, read func(context.Context, blobName) (sha string, err error)) error {
 	why := ""
 	for range 2 {
+		if err := s.checkSmall(ctx); err != nil {
+			return err
+		}
 		got, err := read(ctx, b)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -87,14 +90,14 @@ func (s *Store) scrubBlob(ctx context.Context, b blobName, read func(context.Con
 
 // readSlowly returns the hash of a blob, which it reads at Config.ScrubRate.
 func (s *Store) readSlowly(ctx context.Context, b blobName) (sha string, err error) {
-	f, err := os.Open(s.blobPath(b.chain, b.sha))
+	f, size, err := s.Open(b.chain, b.sha)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
 	sum := sha256.New()
 	began, read := time.Now(), int64(0)
-	_, err = copyAndHash(ctx, f, bufferBytes, sum, func(b []byte) error {
+	_, err = copyAndHash(ctx, f, size, sum, func(b []byte) error {
 		read += int64(len(b))
 		due := time.Duration(float64(read) / float64(s.cfg.ScrubRate) * float64(time.Second))
 		return sleep(ctx, due-time.Since(began))
@@ -117,7 +120,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 }
 
 // Tidy removes unfinished pulls and content without a record, if they have not changed for
-// Config.PartKeep, and empty directories.
+// Config.PartKeep, and empty directories. It shrinks the shared file if much of it is free.
 func (s *Store) Tidy(ctx context.Context) error {
 	dirs, err := os.ReadDir(s.chains)
 	if err != nil {
@@ -128,7 +131,7 @@ func (s *Store) Tidy(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return s.small.Compact(ctx)
 }
 
 func (s *Store) tidyDir(ctx context.Context, dir string) error {

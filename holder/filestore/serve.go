@@ -1,10 +1,12 @@
 package filestore
 
 import (
+	"bytes"
 	"encoding/hex"
 	"fmt"
 	"hash"
 	"io"
+	"os"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -12,6 +14,50 @@ import (
 // scrubRequestsMax bounds the contents that wait for an early check. The regular scrub
 // finds the others.
 const scrubRequestsMax = 16
+
+// Open returns the content of one version for reading. It finds only verified content,
+// which stays readable if the copy is dropped meanwhile.
+func (s *Store) Open(chain placement.ChainID, sha256 string) (io.ReadSeekCloser, int64, error) {
+	b := blobName{chain, sha256}
+	r, err := s.lookUp(b)
+	if err != nil {
+		return nil, 0, err
+	}
+	if !r.small {
+		f, size, err := s.openBlob(b)
+		if err != nil {
+			return nil, 0, err // not f: a nil *os.File in an interface is not nil
+		}
+		return f, size, nil
+	}
+	content, err := s.small.Get(b.smallKey())
+	if err != nil {
+		return nil, 0, fmt.Errorf("open content %.16s of chain %s: %w", sha256, chain, err)
+	}
+	return smallContent{bytes.NewReader(content)}, int64(len(content)), nil
+}
+
+// lookUp returns a record of a content, or an error that wraps os.ErrNotExist.
+func (s *Store) lookUp(b blobName) (record, error) {
+	r, ok := s.referrer(b)
+	if !ok || b.sha == "" {
+		return r, fmt.Errorf("content %.16s of chain %s is not on this node: %w", b.sha, b.chain, os.ErrNotExist)
+	}
+	return r, nil
+}
+
+func (s *Store) openBlob(b blobName) (f *os.File, sizeBytes int64, err error) {
+	f, err = os.Open(s.blobPath(b.chain, b.sha))
+	if err != nil {
+		return nil, 0, fmt.Errorf("open content %.16s of chain %s: %w", b.sha, b.chain, err)
+	}
+	info, err := f.Stat()
+	if err != nil {
+		f.Close()
+		return nil, 0, fmt.Errorf("open content %.16s of chain %s: %w", b.sha, b.chain, err)
+	}
+	return f, info.Size(), nil
+}
 
 // OpenToServe is like Open, for readers that cannot verify the hash themselves. If a reader
 // reads all content from the start and the hash is wrong, the last read returns an error

@@ -48,7 +48,7 @@ func TestLargeTransfersTakeTurns(t *testing.T) {
 
 // An upload passes all pulls that wait for the disk, except those that are next.
 func TestUploadsGoBeforePulls(t *testing.T) {
-	piece, version := content(1, throttledBytes)
+	piece, version := content(1, SmallBytes+1)
 	synctest.Test(t, func(t *testing.T) {
 		s := openStore(t, t.TempDir(), Config{Fetch: &sources{bytes: map[placement.NodeID][]byte{"n2": piece}}})
 		disk := s.throttle.writes[0]

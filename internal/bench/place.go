@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -104,9 +105,10 @@ func (p *processes) fill(ctx context.Context, cfg PlaceConfig, r *Report) error 
 	if err != nil {
 		return err
 	}
-	r.add(Figure{Key: "synced_writes_per_second", What: "synced writes to the same disk, in turn", Value: raw.rate(), Unit: PerSecond})
+	p.synced = raw.rate()
+	r.add(Figure{Key: "synced_writes_per_second", What: "synced writes to the same disk, in turn", Value: p.synced, Unit: PerSecond})
 	if cfg.Size > 0 {
-		if err := p.upload(ctx, cfg, r, raw.rate()); err != nil {
+		if err := p.upload(ctx, cfg, r); err != nil {
 			return err
 		}
 	}
@@ -155,12 +157,12 @@ func (p *processes) place(ctx context.Context, cfg PlaceConfig, r *Report) error
 func placeChain(i int) string { return fmt.Sprintf("c%d", i) }
 
 // upload stores a different content in each chain.
-func (p *processes) upload(ctx context.Context, cfg PlaceConfig, r *Report, synced float64) error {
+func (p *processes) upload(ctx context.Context, cfg PlaceConfig, r *Report) error {
 	cfg.progress("putting %d contents of %s", cfg.Chains, Bytes.format(float64(cfg.Size)))
 	var next atomic.Int64
 	var callers sync.WaitGroup
 	errs := make([]error, min(placeCallers, cfg.Chains))
-	began := time.Now()
+	cpu, began := p.cpuSeconds(ctx, nil), time.Now()
 	for caller := range errs {
 		callers.Go(func() {
 			content := make([]byte, cfg.Size)
@@ -178,12 +180,28 @@ func (p *processes) upload(ctx context.Context, cfg PlaceConfig, r *Report, sync
 	if err := p.untilHealthy(ctx, cfg.Chains); err != nil {
 		return err
 	}
-	rate := float64(cfg.Chains) / stored.Seconds()
+	rate, healthy := float64(cfg.Chains)/stored.Seconds(), time.Since(began)
 	r.add(
-		Figure{Key: "uploads_per_second", What: fmt.Sprintf("contents put by %d clients", len(errs)), Value: rate, Unit: PerSecond, Limit: synced, Against: "synced writes"},
-		Figure{Key: "uploaded_seconds", What: "all put and healthy", Value: time.Since(began).Seconds(), Unit: Seconds},
+		Figure{Key: "uploads_per_second", What: fmt.Sprintf("contents put by %d clients", len(errs)), Value: rate, Unit: PerSecond, Limit: p.synced, Against: "synced writes"},
+		Figure{Key: "uploaded_seconds", What: "all put and healthy", Value: healthy.Seconds(), Unit: Seconds},
+		processorsBusy("upload_processors", p.cpuSeconds(ctx, nil)-cpu, healthy),
 	)
 	return nil
+}
+
+// cpuSeconds returns the processor time that all nodes but one have used so far.
+func (p *processes) cpuSeconds(ctx context.Context, except *process) (sum float64) {
+	for _, one := range p.all {
+		if one != except {
+			sum += one.scrape(ctx).value("process_cpu_seconds_total")
+		}
+	}
+	return sum
+}
+
+// processorsBusy shows whether the processors were the limit: they are if its ratio is near 1.
+func processorsBusy(key string, cpuSeconds float64, took time.Duration) Figure {
+	return Figure{Key: key, What: "processors that the nodes kept busy", Value: cpuSeconds / took.Seconds(), Limit: float64(runtime.NumCPU()), Against: "processors"}
 }
 
 // put stores content in a chain. On a busy machine, too few nodes may take it at first.

@@ -40,6 +40,7 @@ type processes struct {
 	all    []*process
 	web    *http.Transport
 	remove func()
+	synced float64 // synced writes per second of the disk, once fill has measured it
 }
 
 // process is one agent. It can be restarted.

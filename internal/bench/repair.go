@@ -41,7 +41,7 @@ func Repair(ctx context.Context, cfg PlaceConfig) (*Report, error) {
 		return nil, err
 	}
 	cfg.progress("killing a node with %d copies", node.Holders.Ready)
-	began := time.Now()
+	cpu, began := p.cpuSeconds(ctx, victim), time.Now()
 	victim.running.Kill()
 	if err := p.until(ctx, "the node is seen as dead", func() bool {
 		n, err := leader.calls.Node(ctx, victim.name)
@@ -52,23 +52,33 @@ func Repair(ctx context.Context, cfg PlaceConfig) (*Report, error) {
 	if err := p.untilHealthy(ctx, cfg.Chains); err != nil {
 		return nil, err
 	}
-	return r, p.reportRepair(ctx, cfg, r, victim, node.Holders.Ready, time.Since(began)-repairDelay)
+	took := time.Since(began) - repairDelay
+	busy := processorsBusy("repair_processors", p.cpuSeconds(ctx, victim)-cpu, took)
+	if err := p.reportRepair(ctx, cfg, r, victim, node.Holders.Ready, took); err != nil {
+		return nil, err
+	}
+	r.add(busy)
+	return r, nil
 }
 
-// reportRepair adds the figures of a repair, beside a plain copy of the victim's files. The goal for
-// large contents depends on that and the network; small ones have a fixed limit.
-func (p *processes) reportRepair(ctx context.Context, cfg PlaceConfig, r *Report, victim *process, lost int, took time.Duration) error {
-	cfg.progress("copying the same files without Holdfast")
-	plain, err := copyLocally(ctx, filepath.Join(p.dir, victim.name))
-	if err != nil {
-		return err
+// reportRepair adds the figures of a repair. Small contents have a fixed limit, and are compared with
+// synced writes. The goal for large ones depends on a plain copy of the victim's files, and on the
+// network.
+func (p *processes) reportRepair(ctx context.Context, cfg PlaceConfig, r *Report, victim *process, lost int, took time.Duration) (err error) {
+	plain, against := p.synced, "synced writes"
+	if cfg.Size > filestore.SmallBytes {
+		cfg.progress("copying the same files without Holdfast")
+		if plain, err = copyLocally(ctx, filepath.Join(p.dir, victim.name)); err != nil {
+			return err
+		}
+		against = "files copied locally"
 	}
 	copies := float64(lost)
 	back := Figure{Key: "repair_seconds", What: fmt.Sprintf("all back, less the repair_delay of %v", repairDelay), Value: took.Seconds(), Unit: Seconds}
 	rate := Figure{Key: "repair_bytes_per_second", What: "bytes copied", Value: copies * float64(cfg.Size) / took.Seconds(), Unit: BytesRate}
 	r.add(
 		Figure{Key: "lost_copies", What: "copies on the lost node", Value: copies},
-		Figure{Key: "repair_copies_per_second", What: "copies made again", Value: copies / took.Seconds(), Unit: PerSecond, Limit: plain, Against: "files copied locally"},
+		Figure{Key: "repair_copies_per_second", What: "copies made again", Value: copies / took.Seconds(), Unit: PerSecond, Limit: plain, Against: against},
 	)
 	if cfg.Size < bulkBuffer || plain == 0 {
 		if lost >= 2000 { // with fewer, most of the time is for noticing the loss

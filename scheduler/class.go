@@ -24,7 +24,9 @@ type Class struct {
 // ClassOf returns the class of the copy of c on one of its holders. It depends only on the
 // chain and its holders' zones.
 func ClassOf(v *placement.View, c *placement.Chain, h *placement.Holder) Class {
-	return classOf(c, c.HolderIndex(h.Node), nodesOf(v.Nodes, c, nil))
+	class := specClass(c.Spec)
+	class.Zones = string(appendZones(nil, c, c.HolderIndex(h.Node), nodesOf(v.Nodes, c, nil)))
+	return class
 }
 
 // nodesUsual is the capacity of buffers for a chain's nodes. It is enough for nearly every
@@ -40,9 +42,8 @@ func nodesOf(nodes placement.Table[placement.NodeID, *placement.Node], c *placem
 	return list
 }
 
-// classOf returns the class of the i-th copy of c. nodes are the nodes of its holders.
-func classOf(c *placement.Chain, i int, nodes []*placement.Node) Class {
-	s := c.Spec
+// specClass returns what the classes of all copies of a chain have in common: all but Zones.
+func specClass(s *placement.Spec) Class {
 	class := Class{
 		Floor: -1, Gap: -1, Lazy: s.Policy == placement.PolicyLazy, Desired: s.Desired, Spread: s.Spread, MaxPerZone: s.MaxPerZone,
 		Require: strings.Join(s.Require, "\n"), Prefer: strings.Join(s.Prefer, "\n"),
@@ -54,14 +55,14 @@ func classOf(c *placement.Chain, i int, nodes []*placement.Node) Class {
 	if s.Gap != nil {
 		class.Gap = *s.Gap
 	}
-	if s.Spread != placement.SpreadNone || s.MaxPerZone > 0 {
-		class.Zones = otherZones(c, i, nodes)
-	}
 	return class
 }
 
-// otherZones returns the zones of the copies that stay when the i-th copy is moved.
-func otherZones(c *placement.Chain, i int, nodes []*placement.Node) string {
+// appendZones appends Class.Zones of the i-th copy of c. nodes are the nodes of its holders.
+func appendZones(text []byte, c *placement.Chain, i int, nodes []*placement.Node) []byte {
+	if c.Spec.Spread == placement.SpreadNone && c.Spec.MaxPerZone <= 0 {
+		return text
+	}
 	var zones [nodesUsual]string
 	list := zones[:0]
 	for k, n := range nodes {
@@ -70,5 +71,11 @@ func otherZones(c *placement.Chain, i int, nodes []*placement.Node) string {
 		}
 	}
 	slices.Sort(list)
-	return strings.Join(list, "\n")
+	for k, zone := range list {
+		if k > 0 {
+			text = append(text, '\n')
+		}
+		text = append(text, zone...)
+	}
+	return text
 }

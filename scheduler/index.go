@@ -269,49 +269,54 @@ func (c *classCopies) of(rank int) *chainSet {
 // indexCopies adds the copies of a balanced chain to its nodes' indexes, or removes them if
 // put is false.
 func (a *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put bool) {
+	class := specClass(c.Spec)
+	var buffer [64]byte
 	for i := range nodes {
 		h := &c.Holders[i]
 		if !settled(h) || h.Lost {
 			continue
 		}
-		class := classOf(c, i, nodes)
 		s := a.copiesOn[h.Node]
 		if s == nil {
 			s = &copyIndex{byClass: map[Class]*classCopies{}}
 			a.copiesOn[h.Node] = s
 		}
+		g := s.of(&class, appendZones(buffer[:0], c, i, nodes))
 		if rank := rankOf(a.view.WeightOn(c, h.Node)); put {
-			s.of(class).of(rank).Load(c.ID)
+			g.of(rank).Load(c.ID)
 		} else {
-			s.remove(class, rank, c.ID)
+			s.remove(g, rank, c.ID)
 		}
 	}
 }
 
-// of returns the copies of a class.
-func (s *copyIndex) of(class Class) *classCopies {
-	if s.last != nil && s.last.class == class {
+// of returns the copies of the class with those zones. The zones are passed as bytes, so that
+// only a new class allocates a string.
+func (s *copyIndex) of(class *Class, zones []byte) *classCopies {
+	key := *class
+	key.Zones = string(zones)
+	if s.last != nil && s.last.class == key {
 		return s.last
 	}
-	g := s.byClass[class]
+	g := s.byClass[key]
 	if g == nil {
-		g = &classCopies{class: class}
-		s.byClass[class] = g
+		g = &classCopies{class: *class}
+		g.class.Zones = string(zones)
+		s.byClass[g.class] = g
 		s.copies = append(s.copies, g)
 	}
 	s.last = g
 	return g
 }
 
-func (s *copyIndex) remove(class Class, rank int, id placement.ChainID) {
-	g := s.of(class)
+func (s *copyIndex) remove(g *classCopies, rank int, id placement.ChainID) {
 	set := g.of(rank)
 	if set.Delete(id); set.Len() > 0 {
 		return
 	}
 	if g.weights = slices.DeleteFunc(g.weights, func(w weightGroup) bool { return w.rank == rank }); len(g.weights) == 0 {
 		s.last = nil
-		delete(s.byClass, class)
+		delete(s.byClass, g.class)
 		s.copies = slices.DeleteFunc(s.copies, func(x *classCopies) bool { return x == g })
 	}
 }

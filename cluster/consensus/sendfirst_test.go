@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
+	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 )
 
@@ -39,7 +40,26 @@ type slowLeader struct {
 	*raft.Raft
 	address  raft.ServerAddress
 	follower *raft.NetworkTransport
+	beats    heartbeatCounter
 	held     atomic.Pointer[chan struct{}] // appends to the leader's log wait for it, if it is set
+}
+
+// heartbeatCounter counts the heartbeats to a single follower.
+type heartbeatCounter struct {
+	*serialTransport
+	last         time.Time    // when the last one was answered
+	sent, atOnce atomic.Int64 // all, and those for which raft did not sleep
+}
+
+func (c *heartbeatCounter) AppendEntries(id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if a.PrevLogEntry == 0 && len(a.Entries) == 0 {
+		if time.Since(c.last) == 0 {
+			c.atOnce.Add(1)
+		}
+		c.sent.Add(1)
+		defer func() { c.last = time.Now() }()
+	}
+	return c.serialTransport.AppendEntries(id, to, a, resp)
 }
 
 func withSlowLeader(t *testing.T, scenario func(t *testing.T, l *slowLeader)) {
@@ -68,7 +88,8 @@ func withSlowLeader(t *testing.T, scenario func(t *testing.T, l *slowLeader)) {
 		if err := raft.BootstrapCluster(config, logs, stable, raft.NewInmemSnapshotStore(), trans, servers); err != nil {
 			t.Fatal(err)
 		}
-		if l.Raft, err = raft.NewRaft(config, new(raft.MockFSM), logs, stable, raft.NewInmemSnapshotStore(), trans); err != nil {
+		l.beats.serialTransport = trans
+		if l.Raft, err = raft.NewRaft(config, new(raft.MockFSM), logs, stable, raft.NewInmemSnapshotStore(), &l.beats); err != nil {
 			t.Fatal(err)
 		}
 		trans.raft.Store(l.Raft)
@@ -120,6 +141,32 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 		l.mustWait(t, "a write", func() error { return l.Apply([]byte("x"), 0).Error() })
 		l.mustWait(t, "the removal of the other voter", func() error { return l.RemoveServer("b", 0, 0).Error() })
 		l.mustWait(t, "a write of the only voter", func() error { return l.Apply([]byte("y"), 0).Error() })
+	})
+}
+
+// An idle leader sends its heartbeats without raft's own sleeps. They also continue while raft's
+// main thread waits for the disk.
+func TestHeartbeatsSkipTimers(t *testing.T) {
+	withSlowLeader(t, func(t *testing.T, l *slowLeader) {
+		const length = 40 * time.Second // simulated
+		const want = int64(length/time.Second*tuning.HeartbeatsSent) - 5
+		time.Sleep(length)
+		if n := l.beats.atOnce.Load(); n < want*9/10 {
+			t.Errorf("raft did not sleep before %d of %d heartbeats", n, l.beats.sent.Load())
+		}
+		hold := make(chan struct{})
+		l.held.Store(&hold)
+		l.beats.sent.Store(0)
+		written := l.AddVoter("b", l.follower.LocalAddr(), 0, 0) // the main thread itself writes configurations
+		time.Sleep(length)
+		if n := l.beats.sent.Load(); n < want {
+			t.Errorf("%d heartbeats during a slow write, want %d", n, want)
+		}
+		l.held.Store(nil)
+		close(hold)
+		if err := written.Error(); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

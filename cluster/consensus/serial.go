@@ -50,6 +50,10 @@ type serialTransport struct {
 // detect that it has diverged.
 var errEntriesRejected = errors.New("the follower has the preceding log entry but rejected the entries after it")
 
+// errTermEnded replaces a refusal that tells this node nothing new. raft would count it against an
+// open VerifyLeader of the earlier term, and step down even if it has been elected again.
+var errTermEnded = errors.New("the term of the request has ended")
+
 // idleStreams is how many idle streams to a server stay open: one each for heartbeats,
 // entries and news of commits.
 const idleStreams = 3
@@ -83,6 +87,9 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 			}
 		}
 		end(err == nil && resp.Success)
+		if r := t.raft.Load(); err == nil && resp.Term > args.Term && r != nil && r.CurrentTerm() >= resp.Term {
+			return errTermEnded
+		}
 		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term {
 			return errEntriesRejected
 		}
@@ -129,12 +136,34 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		took := time.Since(began)
 		if err == nil {
 			t.trips.add(id, took)
+			t.skipTimers(id)
+			resp.Success = true // only VerifyLeader reads it; see errTermEnded
 		}
 		if _, down := errors.AsType[dialError](err); err == nil || down || took > t.interval {
 			return err
 		}
 	}
 	return err
+}
+
+// skipTimers makes raft ask for its next heartbeats at once. Otherwise it first sleeps for a
+// random time per server, although sendHeartbeat waits anyway. Those wake-ups are a quarter of
+// what an idle leader costs. VerifyLeader has this effect; its result means nothing here.
+//
+// Unanswered calls of VerifyLeader would fill a queue, which blocks the heartbeats and raft's
+// shutdown. That queue is empty if raft's main thread is waiting for work, which it shows by
+// taking a request at once. It ignores a request of term 0.
+func (t *serialTransport) skipTimers(answered raft.ServerID) {
+	r := t.raft.Load()
+	if r == nil || t.trips.isStandby(answered) { // each call takes time for every server
+		return
+	}
+	ignored := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	select {
+	case t.rpcs <- raft.RPC{Command: ignored, RespChan: make(chan raft.RPCResponse, 1)}:
+		r.VerifyLeader()
+	default:
+	}
 }
 
 // awaitHeartbeat waits until a server answers a heartbeat. It returns false if the term

@@ -68,6 +68,13 @@ func (t *roundTrips) pause(id raft.ServerID, interval time.Duration) time.Durati
 	return pause
 }
 
+// isStandby reports whether a server gets the rare heartbeats of a standby.
+func (t *roundTrips) isStandby(id raft.ServerID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.of(id).standby > standbyRounds
+}
+
 // countRound records whether a server votes or is about to. A new voter gets a heartbeat
 // at once, because the leader needs its answer to keep its lease.
 func (t *roundTrips) countRound(id raft.ServerID, votes bool) {

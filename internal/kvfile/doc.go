@@ -3,7 +3,8 @@
 //   - Concurrent writes share a transaction and its syncs. Unlike bbolt's Batch, a write never
 //     waits for a timer.
 //   - [DB.Repair] sets a damaged file aside, and keeps the entries of all intact leaves. If the
-//     list of free pages is damaged, deleted entries may return.
+//     list of free pages is damaged, deleted entries may return. If the newer meta page is,
+//     the last transaction is lost.
 //   - [DB.Compact] returns the space of deleted entries to the file system.
 //
 // Damage that appears while the file is open is an error too, with two exceptions that need a new

@@ -207,14 +207,15 @@ func (db *DB) Check() error {
 }
 
 func (db *DB) check() error {
-	if db.damage != nil || db.bolt == nil {
+	if db.damage != nil {
 		return db.fail(nil)
 	}
-	now, err := os.Stat(db.path)
-	if err != nil {
+	switch now, err := os.Stat(db.path); {
+	case db.bolt == nil && errors.Is(err, os.ErrNotExist):
+		return nil
+	case err != nil:
 		return db.fail(err)
-	}
-	if !os.SameFile(now, db.file) || now.Size() < db.size {
+	case db.bolt == nil || !os.SameFile(now, db.file) || now.Size() < db.size:
 		return db.fail(errors.New("it was replaced or truncated"))
 	}
 	tx, err := db.lastTx()

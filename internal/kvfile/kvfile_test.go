@@ -303,3 +303,40 @@ func TestCompact(t *testing.T) {
 		t.Errorf("the entries differ after the compaction; set aside: %v", db.aside)
 	}
 }
+
+// A key that is damaged while the file is open must not make a compaction lose other entries.
+func TestCompactWithDamagedKey(t *testing.T) {
+	const size = copyBytes / 32
+	for _, letter := range []byte("K{") {
+		db := open(t, filepath.Join(t.TempDir(), "db"))
+		must(t, db.Write(puts(0, 400, size)...))
+		must(t, db.Write(deletes(100, 400)...))
+		var at int64
+		must(t, db.Find(key(32), func(_ []byte, offset int64) { at = offset - int64(len(key(32))) })) // the first of the second part
+		f, err := os.OpenFile(db.path, os.O_WRONLY, 0)
+		must(t, err)
+		_, err = f.WriteAt([]byte{letter}, at)
+		must(t, errors.Join(err, f.Close()))
+		if err := db.Compact(t.Context()); !errors.Is(err, ErrDamaged) {
+			t.Fatalf("%c: %v", letter, err)
+		}
+		must(t, db.Repair())
+		if n := len(entries(t, db)); n < 96 {
+			t.Errorf("%c: %d of 100 entries are left", letter, n)
+		}
+	}
+}
+
+// A file that was missing and is put back is not overwritten by the next write.
+func TestFileReturns(t *testing.T) {
+	db := open(t, filepath.Join(t.TempDir(), "db"))
+	must(t, db.Write(puts(0, 5, 10)...))
+	must(t, errors.Join(os.Rename(db.path, db.path+"-away"), db.Repair(), os.Rename(db.path+"-away", db.path)))
+	if err := db.Write(puts(5, 6, 10)...); !errors.Is(err, ErrDamaged) {
+		t.Errorf("write: %v", err)
+	}
+	must(t, db.Repair())
+	if n := len(entries(t, db)); n != 5 {
+		t.Errorf("%d of 5 entries are left", n)
+	}
+}

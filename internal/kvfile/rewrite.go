@@ -36,11 +36,11 @@ func (db *DB) Repair() error {
 
 // create creates the file. The caller holds db.writing.
 func (db *DB) create() error {
+	db.reading.Lock()
+	defer db.reading.Unlock()
 	if err := db.rewrite(func(*draft) error { return nil }); err != nil {
 		return err
 	}
-	db.reading.Lock()
-	defer db.reading.Unlock()
 	return db.reopen(func() error { return nil })
 }
 
@@ -192,23 +192,41 @@ func (db *DB) usage() (used, free int64) {
 	return max(db.size-free, 0), free
 }
 
+// copyAll copies the entries in parts. A damaged key could make it skip or repeat many of them, so
+// it checks that keys ascend, and that each part begins where the last one ended.
 func (db *DB) copyAll(ctx context.Context, d *draft) error {
-	for from := []byte{}; from != nil; {
-		var next []byte
+	var from []byte
+	for more := true; more; {
+		var first, last []byte
+		sorted := true
+		more = false
 		err := db.Scan(from, func(key, value []byte) bool {
-			if d.full() {
-				next = bytes.Clone(key)
-				return false
+			sorted, last = bytes.Compare(last, key) < 0, bytes.Clone(key)
+			if first == nil {
+				first = last
 			}
-			d.add(key, value)
-			return true
+			if more = d.full(); !more {
+				d.add(key, value)
+			}
+			return sorted && !more
 		})
+		if err == nil && (!sorted || from != nil && !bytes.Equal(first, from) && !db.wasChanged(from)) {
+			db.reading.Lock()
+			err = db.fail(errors.New("its keys are out of order"))
+			db.reading.Unlock()
+		}
 		if err := cmp.Or(err, ctx.Err(), d.flush()); err != nil {
 			return err
 		}
-		from = next
+		from = last
 	}
 	return nil
+}
+
+func (db *DB) wasChanged(key []byte) bool {
+	db.writing.Lock()
+	defer db.writing.Unlock()
+	return db.changed[string(key)]
 }
 
 // copyChanged copies what was written during copyAll. The caller holds db.writing.

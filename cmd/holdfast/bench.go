@@ -149,14 +149,18 @@ func (p *program) benchPlace(
 ) *cobra.Command {
 	cfg := bench.DefaultPlace()
 	cfg.Size, cfg.Loses = size, name == "repair"
-	long := `Starts its own cluster of processes on loopback, creates chains, and waits until they are healthy.
-RATIO is the measured value divided by the limit or rival beside it.`
+	long := `Starts its own cluster of processes on loopback, creates empty chains, and waits until they are
+healthy. If --size is not 0, it uploads a content to each, and waits again.`
 	if cfg.Loses {
 		long += `
 
 Then it kills one of these processes, and measures how long the others take to make its copies
-again, not counting the repair_delay.`
+again. That does not include the repair_delay, which it sets to 5s.`
 	}
+	long += `
+
+RATIO is the measured value divided by what is beside it: a limit, or what this machine does
+without Holdfast. If the ratio of busy processors is near 1, they are what limits the rate.`
 	cmd := &cobra.Command{Use: name, Short: short, Long: long, Example: example}
 	f := cmd.Flags()
 	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of chains")

@@ -184,7 +184,7 @@ func (p *processes) upload(ctx context.Context, cfg PlaceConfig, r *Report) erro
 	r.add(
 		Figure{Key: "uploads_per_second", What: fmt.Sprintf("contents put by %d clients", len(errs)), Value: rate, Unit: PerSecond, Limit: p.synced, Against: "synced writes"},
 		Figure{Key: "uploaded_seconds", What: "all put and healthy", Value: healthy.Seconds(), Unit: Seconds},
-		processorsBusy("upload_processors", p.cpuSeconds(ctx, nil)-cpu, healthy),
+		processorsBusy("upload_processors", "these uploads", p.cpuSeconds(ctx, nil)-cpu, healthy),
 	)
 	return nil
 }
@@ -200,8 +200,8 @@ func (p *processes) cpuSeconds(ctx context.Context, except *process) (sum float6
 }
 
 // processorsBusy shows whether the processors were the limit: they are if its ratio is near 1.
-func processorsBusy(key string, cpuSeconds float64, took time.Duration) Figure {
-	return Figure{Key: key, What: "processors that the nodes kept busy", Value: cpuSeconds / took.Seconds(), Limit: float64(runtime.NumCPU()), Against: "processors"}
+func processorsBusy(key, what string, cpuSeconds float64, took time.Duration) Figure {
+	return Figure{Key: key, What: "processors busy with " + what, Value: cpuSeconds / took.Seconds(), Limit: float64(runtime.NumCPU()), Against: "processors"}
 }
 
 // put stores content in a chain. On a busy machine, too few nodes may take it at first.

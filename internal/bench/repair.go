@@ -40,7 +40,7 @@ func Repair(ctx context.Context, cfg PlaceConfig) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.progress("killing a node with %d copies", node.Holders.Ready)
+	cfg.progress("killing node %s with %d copies", victim.name, node.Holders.Ready)
 	cpu, began := p.cpuSeconds(ctx, victim), time.Now()
 	victim.running.Kill()
 	if err := p.until(ctx, "the node is seen as dead", func() bool {
@@ -53,7 +53,7 @@ func Repair(ctx context.Context, cfg PlaceConfig) (*Report, error) {
 		return nil, err
 	}
 	took := time.Since(began) - repairDelay
-	busy := processorsBusy("repair_processors", p.cpuSeconds(ctx, victim)-cpu, took)
+	busy := processorsBusy("repair_processors", "this repair", p.cpuSeconds(ctx, victim)-cpu, took)
 	if err := p.reportRepair(ctx, cfg, r, victim, node.Holders.Ready, took); err != nil {
 		return nil, err
 	}

@@ -426,6 +426,39 @@ func TestSmallContentSharesFile(t *testing.T) {
 	})
 }
 
+// A node reports damaged copies as soon as it notices them, not at its next regular listing, and
+// gets them again. Meanwhile it serves the content from another copy.
+func TestDamageIsRepairedAtOnce(t *testing.T) {
+	want := text(3000)
+	for name, damage := range map[string]func([]byte) []byte{
+		"content": func(b []byte) []byte { return bytes.ReplaceAll(b, want, make([]byte, len(want))) },
+		"file":    func(b []byte) []byte { return b[:100] },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				w.startAll()
+				w.chain("web", 3)
+				if _, err := w.client("n1").PutContent(t.Context(), "web", bytes.NewReader(want), int64(len(want))); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(20 * time.Second) // until nothing else makes the node list the chain
+				path := filepath.Join(w.root, "n1", contentDir, "small.db")
+				b, err := os.ReadFile(path)
+				if err := errors.Join(err, os.WriteFile(path, damage(b), 0o644)); err != nil {
+					t.Fatal(err)
+				}
+				if got, err := w.get("n1", "web"); err != nil || !bytes.Equal(got, want) {
+					t.Errorf("read %d bytes: %v", len(got), err)
+				}
+				<-time.After(5 * time.Second) // simulated
+				if b, err := os.ReadFile(path); err != nil || !bytes.Contains(b, want) {
+					t.Errorf("the node does not have the content again: %v", err)
+				}
+			})
+		})
+	}
+}
+
 // A node without a copy must never serve corrupt data from the first source as a complete
 // answer, even if the other copy has the last bytes. The reader must get an error, and
 // the right content once the corrupt copy is gone.

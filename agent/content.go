@@ -38,6 +38,7 @@ func (r *running) openStore() (*filestore.Store, error) {
 			return stored
 		},
 		ShareSmall: func() bool { return node.View().FeatureLevel >= sharedFileLevel },
+		Lost:       a.store.NoteLoss,
 		Fetch:      filestore.Client{HTTP: &http.Client{Transport: node.PullTransport()}},
 		Accept:     r.content.Accept,
 		Reserve:    a.cfg.DiskReserve, Volume: a.cfg.Testing.Volume,

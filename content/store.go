@@ -20,17 +20,19 @@ var errNotOpen = errors.New("the content directory is not open yet")
 // content directory is open; until then, every call fails.
 type Store struct {
 	open atomic.Pointer[filestore.Store]
-	free atomic.Int64 // last measured bytes above the reserve; -1 = unknown
+	lost chan struct{} // size 1
+	free atomic.Int64  // last measured bytes above the reserve; -1 = unknown
 }
 
 var (
-	_ holder.Prover = (*Store)(nil)
-	_ holder.Lister = (*Store)(nil)
+	_ holder.Prover  = (*Store)(nil)
+	_ holder.Lister  = (*Store)(nil)
+	_ holder.Watcher = (*Store)(nil)
 )
 
 // NewStore returns a store that is not open yet.
 func NewStore() *Store {
-	s := new(Store)
+	s := &Store{lost: make(chan struct{}, 1)}
 	s.free.Store(-1)
 	return s
 }
@@ -97,6 +99,17 @@ func (s *Store) HeldOf(ctx context.Context, chain placement.ChainID) ([]holder.C
 		return nil, err
 	}
 	return fs.HeldOf(ctx, chain)
+}
+
+// Lost implements holder.Watcher.
+func (s *Store) Lost() <-chan struct{} { return s.lost }
+
+// NoteLoss is the filestore.Config.Lost of the filestore.
+func (s *Store) NoteLoss() {
+	select {
+	case s.lost <- struct{}{}:
+	default:
+	}
 }
 
 // Space returns the free bytes of the volume, and how many of them content must leave

@@ -13,8 +13,8 @@ import (
 var ErrNoSpace = errors.New(string(placement.NoSpace))
 
 // Runner creates and removes the local copies of chains. Calls for one chain are serial;
-// different chains may be worked on at the same time. A Runner may also be a [Lister] and a
-// [Prover].
+// different chains may be worked on at the same time. A Runner may also be a [Lister], a
+// [Prover] and a [Watcher].
 type Runner interface {
 	// Pull creates a complete local copy under the assignment's epoch. It is idempotent,
 	// and may resume what an earlier call left.
@@ -42,6 +42,15 @@ type Lister interface {
 	Runner
 	// HeldOf is like Held, for one chain.
 	HeldOf(ctx context.Context, chain placement.ChainID) ([]Copy, error)
+}
+
+// Watcher is a [Runner] that notices when it loses a copy. The loss is then reported at once,
+// instead of after the next regular call of Held.
+type Watcher interface {
+	Runner
+	// Lost returns a channel that receives a value after Held has stopped listing a copy that
+	// was not dropped. It is called once.
+	Lost() <-chan struct{}
 }
 
 // ErrWrongBytes is wrapped by the error of [Prover.Prove] if the successor answered and

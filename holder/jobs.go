@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -250,7 +251,7 @@ func (r *run) finishJob(c *chain, j *job, err error, now time.Time) {
 	if noSpace || t.failures%r.cfg.Tries == 0 {
 		t.failed = &placement.ReportItem{
 			Chain: id, Epoch: j.pull.Epoch, Phase: placement.ReportFailed, SHA256: j.pull.SHA256(),
-			BytesDone: j.doneBytes.Load(), BytesTotal: j.totalBytes.Load(), Error: err.Error(),
+			BytesDone: j.doneBytes.Load(), BytesTotal: j.totalBytes.Load(), Error: strings.ReplaceAll(err.Error(), "\n", "; "),
 		}
 	}
 }

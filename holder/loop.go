@@ -93,6 +93,10 @@ func (l *Loop) Run(ctx context.Context) error {
 	r.lineage = &l.lineage
 	defer r.workers.Wait()
 	r.spawn(r.watch)
+	var lost <-chan struct{}
+	if watcher, ok := l.cfg.Runner.(Watcher); ok {
+		lost = watcher.Lost()
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -105,6 +109,8 @@ func (l *Loop) Run(ctx context.Context) error {
 			r.probe(answer)
 		case answer := <-l.lists:
 			answer <- r.held()
+		case <-lost:
+			r.listing.wanted = true
 		case <-timer.C:
 		}
 		timer.Reset(r.step(time.Now()))

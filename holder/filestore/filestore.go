@@ -46,6 +46,8 @@ type Config struct {
 	// ShareSmall reports whether new copies of up to [SmallBytes] go into the shared file. It
 	// must be false while the node may return to a build that does not read it. nil = never.
 	ShareSmall func() bool
+	// Lost is called after damaged copies have been removed, and must not block. nil = not needed.
+	Lost func()
 	// Reserve is how many bytes of the volume content must leave free. 0 = DefaultReserve.
 	Reserve int64
 	// Volume measures the content volume. Default: ask the operating system.
@@ -71,6 +73,9 @@ func (c Config) withDefaults(dir string) (Config, error) {
 	}
 	if c.ShareSmall == nil {
 		c.ShareSmall = func() bool { return false }
+	}
+	if c.Lost == nil {
+		c.Lost = func() {}
 	}
 	if c.Reserve < 0 || c.StallAfter < 0 || c.ScrubEvery < 0 || c.ScrubRate < 0 || c.PartKeep < 0 {
 		return c, errors.New("filestore: Reserve, StallAfter, ScrubEvery, ScrubRate and PartKeep must not be negative")
@@ -365,4 +370,23 @@ func (s *Store) acquire(ctx context.Context, chain placement.ChainID) (release f
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+}
+
+// acquireAll waits for the semaphores of all chains. The caller holds none, and calls release.
+func (s *Store) acquireAll(ctx context.Context) (release func(), err error) {
+	held := 0
+	release = func() {
+		for _, stripe := range s.stripes[:held] {
+			<-stripe
+		}
+	}
+	for ; held < len(s.stripes); held++ {
+		select {
+		case s.stripes[held] <- struct{}{}:
+		case <-ctx.Done():
+			release()
+			return nil, ctx.Err()
+		}
+	}
+	return release, nil
 }

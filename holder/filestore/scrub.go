@@ -20,6 +20,8 @@ const tidyEvery = 10 * time.Minute
 // error when ctx ends.
 func (s *Store) Run(ctx context.Context) error {
 	tidy, scrub := time.NewTicker(tidyEvery), time.NewTicker(s.cfg.ScrubEvery)
+	check := time.NewTicker(checkSmallEvery)
+	defer check.Stop()
 	defer tidy.Stop()
 	defer scrub.Stop()
 	for {
@@ -27,6 +29,8 @@ func (s *Store) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
+		case <-check.C:
+			err = s.checkSmall(ctx)
 		case <-tidy.C:
 			err = s.Tidy(ctx)
 		case <-scrub.C:
@@ -84,6 +88,7 @@ func (s *Store) scrubBlob(ctx context.Context, b blobName, read func(context.Con
 	defer release()
 	if s.isReferenced(b) {
 		s.setAsideBlob(b.chain, b.sha, why)
+		s.cfg.Lost()
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package filestore
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"hash"
 	"io"
@@ -31,7 +32,11 @@ func (s *Store) Open(chain placement.ChainID, sha256 string) (io.ReadSeekCloser,
 		return f, size, nil
 	}
 	content, err := s.small.Get(b.smallKey())
+	if err == nil && sumOf(content) != sha256 { // before the response begins, so that another copy can be used
+		err = errors.New("it is damaged")
+	}
 	if err != nil {
+		s.requestScrub(b)
 		return nil, 0, fmt.Errorf("open content %.16s of chain %s: %w", sha256, chain, err)
 	}
 	return smallContent{bytes.NewReader(content)}, int64(len(content)), nil

@@ -37,7 +37,7 @@ func (s *Store) openSmall() (err error) {
 	s.small, err = kvfile.Open(s.smallPath(), kvfile.Config{
 		Room: s.roomForRewrite, Intact: intactEntry,
 		SetAside: func(path string, damage error) {
-			s.log.Error("set aside a damaged file; the copies that could be read from it are still held", "file", s.smallPath(), "as", filepath.Base(path), "why", damage)
+			s.log.Error("set aside a damaged file; copies that could not be read from it no longer count as held", "file", s.smallPath(), "as", filepath.Base(path), "why", damage)
 		},
 	})
 	if err != nil {
@@ -117,8 +117,9 @@ func (s *Store) scanSmall(found func(record)) error {
 	return nil
 }
 
-// repairRetry is the pause after a failed repair of the shared file. Each reads all of it.
-const repairRetry = 10 * time.Second
+// checkSmallEvery is how often Run checks that the shared file is still there. It is also the pause
+// after a failed repair, since each reads the whole file.
+const checkSmallEvery = 10 * time.Second
 
 type failure struct {
 	at  time.Time
@@ -131,22 +132,19 @@ func (s *Store) checkSmall(ctx context.Context) error {
 	if s.small.Check() == nil {
 		return nil
 	}
-	if last := s.failedRepair.Load(); last != nil && time.Since(last.at) < repairRetry {
+	if last := s.failedRepair.Load(); last != nil && time.Since(last.at) < checkSmallEvery {
 		return last.err
 	}
-	for _, stripe := range s.stripes {
-		select {
-		case stripe <- struct{}{}:
-			defer func() { <-stripe }()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	release, err := s.acquireAll(ctx)
+	if err != nil {
+		return err
 	}
+	defer release()
 	why := s.small.Check()
 	if why == nil {
 		return nil // repaired meanwhile
 	}
-	s.log.Warn("checking the file of small copies", "why", why)
+	s.log.Warn("repairing the file of small copies", "why", why)
 	if err := s.small.Repair(); err != nil {
 		s.failedRepair.Store(&failure{time.Now(), err})
 		return err
@@ -155,6 +153,7 @@ func (s *Store) checkSmall(ctx context.Context) error {
 	if err := s.scanSmall(func(r record) { found[r.key()] = true }); err != nil {
 		return err
 	}
+	defer s.cfg.Lost()
 	for _, r := range s.all() {
 		if r.small && !found[r.key()] {
 			s.log.Error("copy damaged", "chain", r.Chain, "epoch", r.Epoch, "sha256", r.SHA256, "why", "it is missing from "+s.smallPath())
@@ -230,7 +229,10 @@ func (s *Store) setAsideSmall(why string, keys ...[]byte) {
 		err = s.small.Write(deletions(keys...)...)
 	}
 	s.log.Error("set aside damaged entries; their copies no longer count as held",
-		"file", s.smallPath(), "entries", len(keys), "first", string(keys[0]), "as", filepath.Base(path), "why", why, "error", err)
+		"file", s.smallPath(), "entries", len(keys), "first", string(keys[0]), "as", filepath.Base(path), "why", why)
+	if err != nil {
+		s.log.Warn("the damaged entries stay in the file until the next start", "file", s.smallPath(), "error", err)
+	}
 }
 
 // appendEntries writes a line with the key and the size of each entry, and then its value.

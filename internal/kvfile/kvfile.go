@@ -19,7 +19,7 @@ const bucket = "contents"
 
 // ErrDamaged is wrapped by all errors from the moment that the file is found damaged, or a write
 // has failed for another reason than a full disk, until [DB.Repair] succeeds.
-var ErrDamaged = errors.New("the file must be checked")
+var ErrDamaged = errors.New("the file is unusable until it has been repaired")
 
 // Change sets or deletes a key.
 type Change struct {

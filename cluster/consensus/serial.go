@@ -147,8 +147,8 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 }
 
 // skipTimers makes raft ask for its next heartbeats at once. Otherwise it first sleeps for a
-// random time per server, although sendHeartbeat waits anyway. Those wake-ups are a quarter of
-// what an idle leader costs. VerifyLeader has this effect; its result means nothing here.
+// random time per server, although sendHeartbeat waits anyway. Those wake-ups are up to a
+// quarter of an idle leader's cost. VerifyLeader has this effect; its result means nothing here.
 //
 // Unanswered calls of VerifyLeader would fill a queue, which blocks the heartbeats and raft's
 // shutdown. That queue is empty if raft's main thread is waiting for work, which it shows by

@@ -3,6 +3,7 @@ package consensus
 import (
 	"bytes"
 	"errors"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -87,7 +88,7 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 			}
 		}
 		end(err == nil && resp.Success)
-		if r := t.raft.Load(); err == nil && resp.Term > args.Term && r != nil && r.CurrentTerm() >= resp.Term {
+		if err == nil && t.knownRefusal(args.Term, resp.Term) {
 			return errTermEnded
 		}
 		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term {
@@ -97,6 +98,22 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 			return err
 		}
 	}
+}
+
+// InstallSnapshot sends a snapshot.
+func (t *serialTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	err := t.NetworkTransport.InstallSnapshot(id, to, args, resp, data)
+	if err == nil && t.knownRefusal(args.Term, resp.Term) {
+		return errTermEnded
+	}
+	return err
+}
+
+// knownRefusal reports whether a request was answered with a later term that this node has
+// already reached.
+func (t *serialTransport) knownRefusal(asked, answered uint64) bool {
+	r := t.raft.Load()
+	return answered > asked && r != nil && r.CurrentTerm() >= answered
 }
 
 // maySendFirst reports whether raft may send new entries to the followers before they are on

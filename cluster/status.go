@@ -132,8 +132,6 @@ const (
 func (n *Node) gauges(ctx context.Context) error {
 	m := n.cfg.Metrics
 	var known uint64 // commit index when a leader was first known
-	ticker := time.NewTicker(gaugesEvery)
-	defer ticker.Stop()
 	for {
 		view, leaders, raft := n.View(), n.consensus.LeaderChanged(), n.consensus.Status()
 		if known == 0 && raft.Leader != nil {
@@ -168,7 +166,7 @@ func (n *Node) gauges(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-ticker.C:
+		case <-time.After(wait.Aligned(gaugesEvery)):
 		case <-leaders:
 		case <-next:
 			wait.Sleep(ctx, gaugesGap)

@@ -30,7 +30,7 @@ type lag struct{ worst tuning.RecentMax }
 // WatchTimers measures how late timers fire, until ctx ends.
 func (r *Runtime) WatchTimers(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if late := r.timerDelay(ctx, lagEvery); late < tuning.Stall {
+		if late := r.timerDelay(ctx, wait.Aligned(lagEvery)); late < tuning.Stall {
 			r.lag.worst.Add(time.Now(), late)
 		}
 	}
@@ -145,5 +145,5 @@ func (r *Runtime) askVoter(ctx context.Context, s raft.Server, request rpc.Heart
 	if string(s.ID) == r.Instance() {
 		return r.AnswerHeartbeat(ctx, transport.Identity{}, request)
 	}
-	return rpc.Call[rpc.HeartbeatAnswer](ctx, r.cfg.Port, r.AddressOf(string(s.ID)), rpc.MethodHeartbeat, request)
+	return rpc.CallOften[rpc.HeartbeatAnswer](ctx, r.caller, r.AddressOf(string(s.ID)), rpc.MethodHeartbeat, request)
 }

@@ -75,6 +75,7 @@ type Runtime struct {
 	cfg     Config
 	log     hclog.Logger
 	machine *machine
+	caller  *transport.Caller // asks the voters about their heartbeat
 
 	storage  atomic.Pointer[storage] // nil before Open
 	server   atomic.Pointer[server]  // nil before Open; replaced only by the goroutine of Run
@@ -108,7 +109,7 @@ func New(cfg Config) *Runtime {
 	m.sync = cfg.SyncEntries
 	m.fsm.Follow(cfg.OnEntry)
 	return &Runtime{
-		cfg: cfg, log: cfg.Logger, machine: m,
+		cfg: cfg, log: cfg.Logger, machine: m, caller: transport.NewCaller(cfg.Port),
 		admitted: newAdmission(), diverged: make(chan error, 1),
 		restores: make(chan restoreRequest), changes: make(chan heartbeatChange), ended: make(chan struct{}), restoring: make(chan struct{}, 1),
 	}

@@ -1,8 +1,10 @@
 package consensus
 
 import (
+	"errors"
 	"io"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,17 +15,23 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 )
 
-// hasty answers every request of raft with yes, at once.
+// hasty answers every request of raft at once, with yes unless its term has ended.
 func hasty(trans *raft.NetworkTransport, stop <-chan struct{}) {
+	var term uint64
 	for {
 		select {
 		case rpc := <-trans.Consumer():
 			switch asked := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
-				rpc.Respond(&raft.AppendEntriesResponse{Term: asked.Term, Success: true}, nil)
+				term = max(term, asked.Term)
+				rpc.Respond(&raft.AppendEntriesResponse{Term: term, Success: term == asked.Term}, nil)
+			case *raft.InstallSnapshotRequest:
+				term = max(term, asked.Term)
+				rpc.Respond(&raft.InstallSnapshotResponse{Term: term, Success: term == asked.Term}, nil)
 			case *raft.RequestPreVoteRequest:
 				rpc.Respond(&raft.RequestPreVoteResponse{Term: asked.Term, Granted: true}, nil)
 			case *raft.RequestVoteRequest:
@@ -166,6 +174,49 @@ func TestHeartbeatsSkipTimers(t *testing.T) {
 		close(hold)
 		if err := written.Error(); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// raft must not get the refusal of a request from an earlier term of this leader, because it would
+// step down. It must get a refusal that names a term which it does not know yet.
+func TestRefusalOfEndedTerm(t *testing.T) {
+	withSlowLeader(t, func(t *testing.T, l *slowLeader) {
+		send := func(term uint64) (entries, snapshot error) {
+			to := l.follower.LocalAddr()
+			return l.beats.AppendEntries("b", to, &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 1}, new(raft.AppendEntriesResponse)),
+				l.beats.InstallSnapshot("b", to, &raft.InstallSnapshotRequest{Term: term}, new(raft.InstallSnapshotResponse), strings.NewReader(""))
+		}
+		term := l.CurrentTerm()
+		if entries, snapshot := send(term - 1); !errors.Is(entries, errTermEnded) || !errors.Is(snapshot, errTermEnded) {
+			t.Errorf("earlier term: entries: %v; snapshot: %v", entries, snapshot)
+		}
+		_, _ = send(term + 1) // stands for another leader
+		if entries, snapshot := send(term); entries != nil || snapshot != nil {
+			t.Errorf("unknown term: entries: %v; snapshot: %v", entries, snapshot)
+		}
+	})
+}
+
+// Periodic work must wake the process at a time at which it sends heartbeats anyway.
+func TestPeriodicWorkMeetsHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const interval = tuning.Shortest / tuning.HeartbeatsSent
+		time.Sleep(11 * time.Millisecond) // a term may begin at any time
+		var trips roundTrips
+		trips.reset()
+		for _, period := range []time.Duration{lagEvery, time.Second, tuneEvery} {
+			aligned := wait.Aligned(period)
+			if aligned < period || aligned >= period+interval {
+				t.Errorf("%v is aligned to %v", period, aligned)
+			}
+			work := time.Now().Add(aligned)
+			for time.Now().Before(work) {
+				time.Sleep(trips.pause("b", interval))
+			}
+			if apart := time.Since(work); apart != 0 {
+				t.Errorf("work after %v is %v before the next heartbeat", period, apart)
+			}
 		}
 	})
 }

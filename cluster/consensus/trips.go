@@ -20,7 +20,6 @@ const tripsKept = 32
 type roundTrips struct {
 	mu      sync.Mutex
 	servers map[raft.ServerID]*answers
-	began   time.Time // at the start of the term
 }
 
 // answers records one server's answers to heartbeats.
@@ -62,9 +61,9 @@ func (t *roundTrips) pause(id raft.ServerID, interval time.Duration) time.Durati
 	if a.standby > standbyRounds {
 		interval = tuning.Longest / tuning.HeartbeatsSent
 	}
-	// Heartbeats to all servers at the same time wake this process less often.
+	// One wake-up serves the heartbeats to all servers, and the work that uses wait.Aligned.
 	next := a.due.Add(interval)
-	a.due = next.Add(-(next.Sub(t.began) % interval))
+	a.due = next.Add(-wait.Offset(next, interval))
 	return pause
 }
 
@@ -117,5 +116,5 @@ func (t *roundTrips) reset() {
 	for _, a := range t.servers {
 		a.next.Notify() // release those who waited in the last term
 	}
-	t.servers, t.began = map[raft.ServerID]*answers{}, time.Now()
+	t.servers = map[raft.ServerID]*answers{}
 }

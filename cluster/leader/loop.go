@@ -164,20 +164,21 @@ func (t *leadership) run(ctx context.Context) {
 		if !t.reconcile(ctx, view) {
 			gap = min(max(gap, idleShare*time.Since(began)), passGapMax)
 		}
+		ended := time.Now()
 		if !t.planning.more {
 			t.await(ctx, view)
 		}
 		if t.Consensus.View().OwnedOn("").Len() > view.OwnedOn("").Len() {
 			gap = passGap // chains have just lost their owner
 		}
-		wait.Sleep(ctx, gap)
+		wait.Sleep(ctx, gap-time.Since(ended))
 	}
 }
 
 // await waits until there may be something to reconcile: a newer state than view, an
 // observation, or a timeout.
 func (t *leadership) await(ctx context.Context, view *fsm.View) {
-	timer := time.NewTimer(min(view.Config.TickInterval, clockStepMax/4))
+	timer := time.NewTimer(wait.Aligned(min(view.Config.TickInterval, clockStepMax/4)))
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():

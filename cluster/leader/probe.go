@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -32,9 +33,8 @@ type prober struct {
 func (t *leadership) probe(ctx context.Context) {
 	p := &prober{term: t, slots: make(chan struct{}, probesMax), probing: map[placement.NodeID]bool{}}
 	defer p.inFlight.Wait()
-	ticker := time.NewTicker(probeEvery)
-	defer ticker.Stop()
-	for {
+	for ctx.Err() == nil {
+		began := time.Now()
 		var due []*placement.Node
 		t.Consensus.View().Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
 			if n.State != placement.NodeLeft {
@@ -45,11 +45,7 @@ func (t *leadership) probe(ctx context.Context) {
 		for _, n := range due {
 			p.start(ctx, n)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+		wait.Sleep(ctx, wait.Aligned(probeEvery-time.Since(began)))
 	}
 }
 

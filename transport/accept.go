@@ -63,10 +63,10 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	if err := raw.SetDeadline(time.Now().Add(m.cfg.Timeout)); err != nil {
 		return fail(err)
 	}
-	conn := raw
+	conn, enableDirect := direct(raw)
 	if m.cfg.Wrap.ServerConn != nil {
 		var err error
-		if conn, err = m.cfg.Wrap.ServerConn(raw); err != nil {
+		if conn, err = m.cfg.Wrap.ServerConn(conn); err != nil {
 			return fail(fmt.Errorf("incoming stream: %w: %w", ErrUnsecured, err))
 		}
 	}
@@ -78,6 +78,9 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	slot, refused := m.admit(own, h)
 	if refused != nil {
 		return fail(m.sendRefusal(conn, own, h, refused, refused))
+	}
+	if h.kind == KindRaft {
+		enableDirect()
 	}
 	b, err := reply{from: own}.encode()
 	if err == nil {

@@ -70,10 +70,13 @@ func (m *Mux) dial(ctx context.Context, kind Kind, addr string) (*Conn, error) {
 // clientHandshake runs the dialer's side of the handshake.
 func (m *Mux) clientHandshake(raw net.Conn, kind Kind, addr string) (net.Conn, Identity, error) {
 	fail := func(err error) (net.Conn, Identity, error) { return nil, Identity{}, err }
-	conn := raw
+	conn, enableDirect := direct(raw)
+	if kind == KindRaft {
+		enableDirect()
+	}
 	if m.cfg.Wrap.ClientConn != nil {
 		var err error
-		if conn, err = m.cfg.Wrap.ClientConn(raw, addr); err != nil {
+		if conn, err = m.cfg.Wrap.ClientConn(conn, addr); err != nil {
 			return fail(fmt.Errorf("%w: %w", ErrUnsecured, err))
 		}
 	}

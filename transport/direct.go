@@ -11,28 +11,33 @@ import (
 	"unsafe"
 )
 
-// directConn is a TCP stream that reads and writes without announcing the system call to
+// directConn is a TCP stream that can read and write without announcing the system call to
 // Go's scheduler. The scheduler expects that an announced call may block, and wakes its
 // monitor thread to watch it. In an idle node, that costs more than the heartbeat itself.
 // These calls cannot block: Go's sockets are non-blocking, and the waiting, the deadlines and
 // Close are still left to package net.
+//
+// While the monitor sleeps, nothing preempts the reader or polls other sockets. So this suits
+// only raft's streams, whose readers pass each message to another goroutine at once.
 type directConn struct {
 	*net.TCPConn
-	socket syscall.RawConn
+	socket syscall.RawConn // nil while calls are announced
 }
 
-// direct returns a stream that behaves like c, but costs an idle process less.
-func direct(c *net.TCPConn) net.Conn {
-	socket, err := c.SyscallConn()
-	if err != nil {
-		return c
+// direct returns a stream that behaves like c. After a call of enable, which must not run
+// concurrently with its use, it costs an idle process less.
+func direct(c net.Conn) (conn net.Conn, enable func()) {
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return c, func() {}
 	}
-	return &directConn{c, socket}
+	d := &directConn{TCPConn: tcp}
+	return d, func() { d.socket, _ = tcp.SyscallConn() } // nil if it fails
 }
 
 // Read implements net.Conn.
 func (c *directConn) Read(b []byte) (int, error) {
-	if len(b) == 0 {
+	if c.socket == nil || len(b) == 0 {
 		return c.TCPConn.Read(b)
 	}
 	var n int
@@ -49,6 +54,9 @@ func (c *directConn) Read(b []byte) (int, error) {
 
 // Write implements net.Conn.
 func (c *directConn) Write(b []byte) (int, error) {
+	if c.socket == nil {
+		return c.TCPConn.Write(b)
+	}
 	var written int
 	var errno syscall.Errno
 	err := c.socket.Write(func(fd uintptr) (done bool) {

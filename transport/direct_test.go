@@ -1,4 +1,6 @@
-package transport_test
+//go:build linux && !race
+
+package transport
 
 import (
 	"bytes"
@@ -15,33 +17,35 @@ import (
 	"time"
 
 	"golang.org/x/net/nettest"
-
-	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// systemPair returns both ends of a stream on the machine's network.
-func systemPair() (dialed, accepted net.Conn, stop func(), err error) {
-	listener, err := transport.System().Listen("127.0.0.1:0")
+// directPair returns both ends of a direct stream.
+func directPair() (dialed, accepted net.Conn, stop func(), err error) {
+	listener, err := System().Listen("127.0.0.1:0")
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	defer listener.Close()
-	if dialed, err = transport.System().Dial(context.Background(), listener.Addr().String()); err != nil {
+	if dialed, err = System().Dial(context.Background(), listener.Addr().String()); err != nil {
 		return nil, nil, nil, err
 	}
 	if accepted, err = listener.Accept(); err != nil {
 		dialed.Close()
 		return nil, nil, nil, err
 	}
+	dialed, enableDialed := direct(dialed)
+	accepted, enableAccepted := direct(accepted)
+	enableDialed()
+	enableAccepted()
 	return dialed, accepted, func() { dialed.Close(); accepted.Close() }, nil
 }
 
-// The machine's streams must keep the contract of net.Conn: data, deadlines and concurrent use.
-func TestSystemStreams(t *testing.T) { nettest.TestConn(t, systemPair) }
+// Direct streams must keep the contract of net.Conn: data, deadlines and concurrent use.
+func TestDirectStreams(t *testing.T) { nettest.TestConn(t, directPair) }
 
 // A write that exceeds the socket's buffers must arrive complete and in order.
-func TestSystemStreamLargeWrite(t *testing.T) {
-	a, b, stop, err := systemPair()
+func TestDirectStreamLargeWrite(t *testing.T) {
+	a, b, stop, err := directPair()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,8 +63,8 @@ func TestSystemStreamLargeWrite(t *testing.T) {
 	}
 }
 
-// The machine's streams must fail with the errors of package net, which callers examine and log.
-func TestSystemStreamErrors(t *testing.T) {
+// Direct streams must fail with the errors of package net, which callers examine and log.
+func TestDirectStreamErrors(t *testing.T) {
 	reset := func(_, other net.Conn) {
 		_ = other.(interface{ SetLinger(int) error }).SetLinger(0)
 		other.Close()
@@ -74,7 +78,7 @@ func TestSystemStreamErrors(t *testing.T) {
 		"reset":    {reset, syscall.ECONNRESET, syscall.EPIPE},
 	} {
 		t.Run(name, func(t *testing.T) {
-			own, other, stop, err := systemPair()
+			own, other, stop, err := directPair()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -90,5 +94,37 @@ func TestSystemStreamErrors(t *testing.T) {
 			check("read", own.Read, c.read)
 			check("write", own.Write, c.write)
 		})
+	}
+}
+
+// Only raft's streams may be direct, at both ends: the readers of others compute for too long.
+func TestOnlyRaftIsDirect(t *testing.T) {
+	m, err := New(Config{Network: System(), Listen: "127.0.0.1:0", Identity: func() Identity {
+		return Identity{ClusterName: "test", Node: "a", Instance: "a"}
+	}})
+	if err == nil {
+		err = m.Bind()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error)
+	go func() { ended <- m.Run(t.Context()) }()
+	t.Cleanup(func() { <-ended })
+	for _, kind := range []Kind{KindRaft, KindRPC, KindHTTP, KindPull, KindGossip} {
+		listener := m.Accept(kind)
+		dialed, err := m.Dial(t.Context(), kind, m.AdvertiseAddr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		accepted, err := listener.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range []*Conn{dialed, accepted.(*Conn)} {
+			if is := c.Conn.(*directConn).socket != nil; is != (kind == KindRaft) {
+				t.Errorf("%s stream: direct is %v", kind, is)
+			}
+		}
 	}
 }

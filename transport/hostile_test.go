@@ -184,7 +184,7 @@ func TestHostileStreams(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := c.Write(attack); err == nil {
-			_ = c.(interface{ CloseWrite() error }).CloseWrite() // fails if it has already been disconnected
+			_ = c.(*net.TCPConn).CloseWrite() // fails if it has already been disconnected
 		}
 		answer, _ := io.ReadAll(c) // until it is disconnected
 		for _, secret := range []string{"HOLD", "test", "instance", "127.0.0.1"} {

@@ -42,18 +42,7 @@ func (system) Listen(addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return directListener{ln.(*net.TCPListener)}, nil
-}
-
-type directListener struct{ *net.TCPListener }
-
-// Accept implements net.Listener.
-func (l directListener) Accept() (net.Conn, error) {
-	c, err := l.AcceptTCP()
-	if err != nil {
-		return nil, err
-	}
-	return direct(c), nil
+	return ln, nil
 }
 
 // ListenPacket implements Network.
@@ -68,13 +57,14 @@ func (system) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	tcp := c.(*net.TCPConn)
-	// This is Go's default, but raft's latency depends on it.
-	if err := tcp.SetNoDelay(true); err != nil {
-		c.Close()
-		return nil, err
+	if tcp, ok := c.(*net.TCPConn); ok {
+		// This is Go's default, but raft's latency depends on it.
+		if err := tcp.SetNoDelay(true); err != nil {
+			c.Close()
+			return nil, err
+		}
 	}
-	return direct(tcp), nil
+	return c, nil
 }
 
 // Resolve implements Network with the machine's resolver.

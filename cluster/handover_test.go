@@ -2,10 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // However leadership is transferred, the next leader must continue from the old one's
@@ -46,4 +50,34 @@ func TestHandOverKeepsClusterTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Transfers of leadership to a voter that is dead must be refused, and must not hold up writes or
+// a later transfer. raft refuses writes for as long as it tries to reach the target.
+func TestTransferToDeadVoter(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.startAll(3, 3)
+		w.settle(3)
+		leader := w.members["n1"]
+		w.makeLeader(leader)
+		w.members["n3"].kill()
+		refused := make(chan error)
+		for _, want := range []placement.Code{placement.NotReady, placement.NotReady, placement.Invalid} {
+			if want == placement.Invalid {
+				w.until("n3 is dead", time.Minute, func() bool { return leader.nodeRecord("n3").State == placement.NodeDead })
+			}
+			go func() { refused <- leader.node.Transfer(t.Context(), "n3", "test") }()
+			advance(10 * time.Millisecond)
+			if _, err := leader.node.Propose(t.Context(), put("meanwhile")); err != nil {
+				t.Errorf("write during a transfer: %v", err)
+			}
+			if err, ok := errors.AsType[*rpc.RefusedError](<-refused); !ok || err.Code != want {
+				t.Errorf("transfer: %v, want %v", err, want)
+			}
+		}
+		if err := leader.node.Transfer(t.Context(), "", "test"); err != nil {
+			t.Fatal(err)
+		}
+		w.until("n2 leads", time.Minute, func() bool { return w.leader() == w.members["n2"] })
+	})
 }

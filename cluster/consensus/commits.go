@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,7 +28,8 @@ type commitNews struct {
 	term      uint64 // the latest term in which this node has led
 	commit    uint64 // the leader's commit index in that term
 	followers map[raft.ServerID]*followerLog
-	changed   wait.Notifier
+	changed   wait.Notifier // a follower may be behind
+	confirmed wait.Notifier // a request has succeeded
 }
 
 // followerLog is the part of a follower's log that the leader knows to match its own.
@@ -67,6 +70,7 @@ func (n *commitNews) begin(id raft.ServerID, to raft.ServerAddress, a *raft.Appe
 			return
 		}
 		f.answered(to, a)
+		n.confirmed.Notify()
 		if f.behind(n.commit) {
 			n.changed.Notify()
 		}
@@ -85,6 +89,28 @@ func (f *followerLog) answered(to raft.ServerAddress, a *raft.AppendEntriesReque
 		f.address, f.matched = to, matched
 	}
 	f.matched.LeaderCommitIndex = told
+}
+
+// awaitMatch waits until one of the servers has confirmed the log up to index, and returns the
+// first that has. It returns false if ctx ends before that.
+func (n *commitNews) awaitMatch(ctx context.Context, servers []raft.Server, index uint64) (raft.Server, bool) {
+	for {
+		confirmed := n.confirmed.Next()
+		n.mu.Lock()
+		i := slices.IndexFunc(servers, func(s raft.Server) bool {
+			f := n.followers[s.ID]
+			return f != nil && f.matched.PrevLogEntry >= index
+		})
+		n.mu.Unlock()
+		if i >= 0 {
+			return servers[i], true
+		}
+		select {
+		case <-confirmed:
+		case <-ctx.Done():
+			return raft.Server{}, false
+		}
+	}
 }
 
 // enter begins a term if it is later than the current one, and reports whether it is

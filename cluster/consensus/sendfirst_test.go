@@ -92,6 +92,8 @@ func withSlowLeader(t *testing.T, scenario func(t *testing.T, l *slowLeader)) {
 		logs, stable := store.ForRaft(trans.maySendFirst)
 		config := raft.DefaultConfig()
 		config.LocalID, config.Logger, config.NoLegacyTelemetry = "a", hclog.NewNullLogger(), true
+		// raft's default is a multiple of the interval, so that its checks would compete with heartbeats.
+		config.LeaderLeaseTimeout = tuning.Lease(time.Second)
 		servers := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: l.address}, {ID: "b", Address: l.follower.LocalAddr()}}}
 		if err := raft.BootstrapCluster(config, logs, stable, raft.NewInmemSnapshotStore(), trans, servers); err != nil {
 			t.Fatal(err)
@@ -159,7 +161,7 @@ func TestHeartbeatsSkipTimers(t *testing.T) {
 		const length = 40 * time.Second // simulated
 		const want = int64(length/time.Second*tuning.HeartbeatsSent) - 5
 		time.Sleep(length)
-		if n := l.beats.atOnce.Load(); n < want*9/10 {
+		if n := l.beats.atOnce.Load(); n < want {
 			t.Errorf("raft did not sleep before %d of %d heartbeats", n, l.beats.sent.Load())
 		}
 		hold := make(chan struct{})

@@ -9,9 +9,10 @@ import (
 // step is the interval between two heartbeats at the shortest heartbeat timeout.
 const step = tuning.Shortest / tuning.HeartbeatsSent
 
-// Aligned returns d, extended by less than 40 ms so that it ends when a leader sends its
-// heartbeats. Periodic work waits for aligned times, because waking an idle process costs more
-// than most of that work. The wall clock only chooses the extension, so it may jump.
+// Aligned returns d, extended by less than 40 ms so that it ends when a leader with the shortest
+// heartbeat sends one. Periodic work waits for aligned times, because waking an idle process costs
+// more than most of that work. Followers gain only if their wall clock agrees with the leader's.
+// That clock only chooses the extension, so it may jump.
 func Aligned(d time.Duration) time.Duration {
 	return d + (step-Offset(time.Now().Add(d), step))%step
 }

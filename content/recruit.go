@@ -242,7 +242,7 @@ func (p *put) pause(view *fsm.View) {
 // tooFew returns the error for content that not enough nodes have accepted.
 func (p *put) tooFew(want int) error {
 	accepted, waiting, _ := p.progress()
-	code, why := api.TooFewHolders, "the chain has no more holders that are reachable"
+	code, why := api.TooFewHolders, "no other holder is reachable, and a lost one is replaced only after repair_delay"
 	switch {
 	case errors.Is(p.refusal, holder.ErrNoSpace):
 		code, why = api.NoSpace, p.refusal.Error()

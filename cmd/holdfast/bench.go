@@ -72,7 +72,9 @@ func (p *program) benchIdle() *cobra.Command {
 much they slow down writes. On a busy machine, the nodes choose a longer heartbeat than 150ms.
 
 With --count-entries it also uploads one content, waits 70s for the timers that this starts, and
-then counts new log entries. There should be none.`,
+then counts new log entries. There should be none.
+
+RATIO is the measured value divided by the limit or baseline beside it.`,
 		Example: "  holdfast bench idle\n  holdfast bench idle --nodes 30 --streams 0\n  holdfast bench idle --count-entries 4m",
 	}
 	f := cmd.Flags()

@@ -56,7 +56,7 @@ func TestBenchRefuses(t *testing.T) {
 		"owners --callers -1": "--callers: -1 is not within 0..",
 
 		"place --chains 0":            "--chains: 0 is not within 1..",
-		"repair --copies 3 --nodes 3": "--copies: 3 is not within 1..2",
+		"repair --copies 3 --nodes 3": "--copies: 3 copies need more than 3 nodes",
 		"repair --copies 1":           "use at least 2",
 		"place --size x":              "--size:",
 		"place -o xml":                "--output: \"xml\" is neither table nor json",

@@ -59,12 +59,14 @@ func (c PlaceConfig) Validate() error {
 		return fmt.Errorf("chains: %d is not within 1..%d", c.Chains, ChainsMax)
 	case c.Nodes < FailoverNodesMin || c.Nodes > FailoverNodesMax:
 		return fmt.Errorf("nodes: %d is not within %d..%d", c.Nodes, FailoverNodesMin, FailoverNodesMax)
-	case c.Copies < 1 || c.Copies >= c.Nodes:
-		return fmt.Errorf("copies: %d is not within 1..%d: use more --nodes than copies", c.Copies, c.Nodes-1)
-	case c.Loses && c.Copies == 1:
+	case c.Loses && c.Copies < 2:
 		return errors.New("copies: a lost copy can only be made again from another one: use at least 2")
+	case c.Copies < 1:
+		return fmt.Errorf("copies: %d is less than 1", c.Copies)
+	case c.Copies >= c.Nodes:
+		return fmt.Errorf("copies: %d copies need more than %d nodes: raise --nodes", c.Copies, c.Nodes)
 	case c.Size < 0 || c.Size > SizeMax:
-		return fmt.Errorf("size: %d is not within 0..%d", c.Size, int64(SizeMax))
+		return fmt.Errorf("size: must be within 0..%d GiB", SizeMax>>30)
 	}
 	return nil
 }
@@ -106,7 +108,7 @@ func (p *processes) fill(ctx context.Context, cfg PlaceConfig, r *Report) error 
 		return err
 	}
 	p.synced = raw.rate()
-	r.add(Figure{Key: "synced_writes_per_second", What: "synced writes to the same disk, in turn", Value: p.synced, Unit: PerSecond})
+	r.add(Figure{Key: "synced_writes_per_second", What: "synced writes to the same disk, one by one", Value: p.synced, Unit: PerSecond})
 	if cfg.Size > 0 {
 		if err := p.upload(ctx, cfg, r); err != nil {
 			return err

@@ -97,7 +97,12 @@ func (p *processes) reportRepair(ctx context.Context, cfg PlaceConfig, r *Report
 		}
 	}
 	disk := Figure{Key: "local_bytes_per_second", What: "the same files copied locally and synced", Value: plain * float64(cfg.Size), Unit: BytesRate}
-	r.add(back, raw.limit(rate, disk), raw.streamRate(), disk)
+	rate = raw.limit(rate, disk)
+	if cfg.Size*int64(lost) < bulkMax {
+		rate.Goal = NoGoal
+		r.note("With less than 1 GiB to copy, most of the time is for noticing the loss, so the rate has no goal.")
+	}
+	r.add(back, rate, raw.streamRate(), disk)
 	r.note("All nodes share one disk, which reads and writes every byte. So does the local copy, without a network or a hash.")
 	return nil
 }

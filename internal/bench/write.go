@@ -92,7 +92,7 @@ func writeReport(cfg Config, rival *etcd, d *disk, all []*crowd) *Report {
 			Key: "spread_writes_per_second", What: "writes, clients ask all nodes", Value: all[1].rate(), Unit: PerSecond,
 			Limit: all[0].rate(), Against: "asking the leader",
 		},
-		Figure{Key: "fsyncs_per_second", What: "synced writes to the same disk, in turn", Value: d.rate(), Unit: PerSecond},
+		Figure{Key: "fsyncs_per_second", What: "synced writes to the same disk, one by one", Value: d.rate(), Unit: PerSecond},
 	)
 	r.note("A write changes a label of a chain. The cluster is frozen, so that nothing else happens.")
 	return r

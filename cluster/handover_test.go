@@ -3,12 +3,14 @@ package cluster
 import (
 	"context"
 	"errors"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -53,7 +55,7 @@ func TestHandOverKeepsClusterTime(t *testing.T) {
 }
 
 // Transfers of leadership to a voter that is dead must be refused, and must not hold up writes or
-// a later transfer. raft refuses writes for as long as it tries to reach the target.
+// a later transfer.
 func TestTransferToDeadVoter(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
@@ -80,4 +82,63 @@ func TestTransferToDeadVoter(t *testing.T) {
 		}
 		w.until("n2 leads", time.Minute, func() bool { return w.leader() == w.members["n2"] })
 	})
+}
+
+// Writes must go on soon if the target of a transfer is cut off, at whichever step that happens.
+func TestTransferToVanishingVoter(t *testing.T) {
+	const delay = 2 * time.Millisecond
+	for step := range 10 {
+		t.Run(strconv.Itoa(step), func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				w.startAll(3, 3)
+				w.settle(3)
+				leader := w.members["n1"]
+				w.makeLeader(leader)
+				w.net.Delay("n1", "n2", delay)
+				w.net.Delay("n1", "n3", delay)
+				advance(time.Second)
+				ended := make(chan error)
+				go func() { ended <- leader.node.Transfer(t.Context(), "n3", "test") }()
+				advance(time.Duration(step)*delay + delay/2)
+				w.net.Partition([]string{"n3"})
+				cut := time.Now()
+				<-ended
+				w.until("a write", time.Minute, func() bool {
+					return w.writeBy(leader, "after") == nil || w.writeBy(w.members["n2"], "after") == nil
+				})
+				if took := time.Since(cut); took > 3*time.Second { // simulated; the transport waits for 10 s
+					t.Errorf("no write for %v", took)
+				}
+			})
+		})
+	}
+}
+
+// Writes must go on if transfers to a distant voter fail under load, and that voter then dies.
+func TestTransferToDistantVoter(t *testing.T) {
+	for range 20 { // the outcome depends on random choices within raft
+		inBubble(t, func(t *testing.T, w *world) {
+			w.startAll(3, 3)
+			w.settle(3)
+			leader := w.members["n1"]
+			w.makeLeader(leader)
+			w.net.Delay("n1", "n2", 2*time.Millisecond)
+			advance(time.Second)
+			w.net.Delay("n1", "n3", 100*time.Millisecond)
+			writing, stop := context.WithCancel(t.Context())
+			go func() {
+				for wait.Sleep(writing, 20*time.Millisecond) {
+					_ = w.writeBy(leader, "load")
+				}
+			}()
+			advance(100 * time.Millisecond)
+			for range 2 {
+				advance(time.Millisecond)
+				_ = leader.node.Transfer(t.Context(), "n3", "test") // may also succeed
+			}
+			w.members["n3"].kill()
+			stop()
+			w.write("after")
+		})
+	}
 }

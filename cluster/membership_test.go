@@ -136,6 +136,27 @@ func TestDuplicateNodeID(t *testing.T) {
 	})
 }
 
+// A voter must not leave while another one is down, because the last would have no majority.
+func TestLeaveKeepsMajority(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.startAll(3, 3)
+		w.settle(3)
+		w.makeLeader(w.members["n1"])
+		w.members["n3"].kill()
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		if err := w.members["n2"].node.Leave(ctx); err == nil || !strings.Contains(err.Error(), "majority") {
+			t.Errorf("leave: %v", err)
+		}
+		w.write("after")
+		w.start(3, 3)
+		w.settle(3)
+		if err := w.members["n2"].node.Leave(ctx); err != nil {
+			t.Errorf("leave with all voters: %v", err)
+		}
+	})
+}
+
 // A node that leaves must be removed from raft, and its state must be "left". A leader
 // must transfer leadership first.
 func TestLeave(t *testing.T) {

@@ -194,7 +194,7 @@ func (n *Node) AwaitContent(ctx context.Context, chain placement.ChainID) error 
 
 // Leave removes this node from the cluster permanently. Its copies count as lost at once
 // and are replaced elsewhere. A leader first transfers leadership. The caller should then
-// stop Run.
+// stop Run. A voter is refused if the others would have no majority without it.
 func (n *Node) Leave(ctx context.Context) error { return n.member.Leave(ctx) }
 
 // ClusterIDs returns the id of the cluster that the node belongs to, followed by the ids

@@ -91,24 +91,24 @@ func (f *followerLog) answered(to raft.ServerAddress, a *raft.AppendEntriesReque
 	f.matched.LeaderCommitIndex = told
 }
 
-// awaitMatch waits until one of the servers has confirmed the log up to index, and returns the
-// first that has. It returns false if ctx ends before that.
-func (n *commitNews) awaitMatch(ctx context.Context, servers []raft.Server, index uint64) (raft.Server, bool) {
+// awaitMatch waits until count of the servers have confirmed the log up to index, or ctx ends. It
+// returns those that have.
+func (n *commitNews) awaitMatch(ctx context.Context, servers []raft.Server, count int, index uint64) []raft.Server {
 	for {
 		confirmed := n.confirmed.Next()
 		n.mu.Lock()
-		i := slices.IndexFunc(servers, func(s raft.Server) bool {
+		matching := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool {
 			f := n.followers[s.ID]
-			return f != nil && f.matched.PrevLogEntry >= index
+			return f == nil || f.matched.PrevLogEntry < index
 		})
 		n.mu.Unlock()
-		if i >= 0 {
-			return servers[i], true
+		if len(matching) >= count {
+			return matching
 		}
 		select {
 		case <-confirmed:
 		case <-ctx.Done():
-			return raft.Server{}, false
+			return matching
 		}
 	}
 }

@@ -9,22 +9,19 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Limits of a transfer of leadership.
 const (
-	transferTries   = 3           // if any voter may take over: the chosen one may have just died
-	successorWithin = time.Second // to confirm an entry; the heartbeat applies if it is longer
+	transferTries = 3           // if any voter may take over: the chosen one may have just died
+	confirmWithin = time.Second // for a follower to confirm an entry; the heartbeat if that is longer
 )
 
-// Reasons why nobody can take over.
 var (
 	errOnlyVoter   = errors.New("there is no other voter")
-	errNoSuccessor = errors.New("the latest log entry was not confirmed in time")
+	errUnconfirmed = errors.New("the latest log entry was not confirmed in time")
 )
 
 // TransferLeadership transfers leadership to a server or, if to is nil, to any other voter that
@@ -35,7 +32,7 @@ func (t *Term) TransferLeadership(ctx context.Context, to *raft.Server) error {
 		if err == nil || to != nil || errors.Is(err, errOnlyVoter) || !wait.Sleep(ctx, 10*time.Millisecond) {
 			break
 		}
-		if t.raft.State() != raft.Leader {
+		if t.deposed() {
 			return nil
 		}
 		err = t.tryTransfer(ctx, nil)
@@ -48,45 +45,99 @@ func (t *Term) TransferLeadership(ctx context.Context, to *raft.Server) error {
 
 // tryTransfer makes one attempt to transfer leadership. It first commits cluster time, because
 // the next leader continues from there (docs/SAFETY.md#s13).
-//
-// Only a server that has confirmed that entry is named to raft. raft refuses all writes during a
-// transfer, and its second transfer to a server that does not answer lasts until that server
-// is back.
 func (t *Term) tryTransfer(ctx context.Context, to *raft.Server) error {
-	if _, err := t.Propose(ctx, Fence{}); err != nil {
-		return fmt.Errorf("commit cluster time: %w", err)
-	}
-	r := t.runtime
-	candidates := slices.DeleteFunc(r.votingServers(), func(s raft.Server) bool { return string(s.ID) == r.Instance() })
+	candidates := t.otherVoters()
 	if to != nil {
 		candidates = []raft.Server{*to}
+		if err := t.checkAnswers(ctx, candidates, 1); err != nil { // before any write must wait for it
+			return err
+		}
+	}
+	if _, err := t.Propose(ctx, Fence{}); err != nil {
+		return fmt.Errorf("commit cluster time: %w", err)
 	}
 	if len(candidates) == 0 {
 		return errOnlyVoter
 	}
-	waiting, cancel := context.WithTimeout(ctx, max(successorWithin, r.Heartbeat()))
-	defer cancel()
-	successor, ok := r.server.Load().trans.commits.awaitMatch(waiting, candidates, t.CommitIndex())
-	if !ok {
-		return errNoSuccessor
+	resume, err := t.proposer.pause(ctx)
+	if err != nil {
+		return err
 	}
-	return r.await(ctx, func() raft.Future {
-		return countedTransfer{t.raft.LeadershipTransferToServer(successor.ID, successor.Address), r.cfg.Metrics.HandOvers}
-	})
+	defer resume()
+	return t.handOver(ctx, candidates)
 }
 
-// countedTransfer counts successful transfers. The caller cannot, because its term may
-// end before it sees the result.
-type countedTransfer struct {
-	raft.Future
-	handOvers metrics.Counter
+// handOver tells the first candidate that has the whole log to start an election, and waits until
+// this node is deposed. It gives up after two heartbeats, because writes wait meanwhile.
+//
+// raft's LeadershipTransfer has no such limit. If its target stops answering, it can refuse all
+// writes until the target is back, also in later terms.
+func (t *Term) handOver(ctx context.Context, candidates []raft.Server) error {
+	server := t.runtime.server.Load()
+	ctx, cancel := context.WithTimeout(ctx, 2*server.heartbeat)
+	defer cancel()
+	ready := server.trans.commits.awaitMatch(ctx, candidates, 1, t.raft.LastIndex())
+	switch {
+	case t.deposed():
+		return t.runtime.NotLeader()
+	case len(ready) == 0:
+		return errUnconfirmed
+	}
+	failed := make(chan error, 1)
+	go func() { // ends at the transport's timeout, or when that is closed
+		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+		if err := server.trans.TimeoutNow(ready[0].ID, ready[0].Address, request, new(raft.TimeoutNowResponse)); err != nil {
+			failed <- err
+		}
+	}()
+	err := errors.New("no election has followed")
+	select {
+	case err = <-failed:
+	case <-t.ended:
+	case <-ctx.Done():
+	}
+	if !t.deposed() {
+		return err
+	}
+	t.runtime.cfg.Metrics.HandOvers.Add(1)
+	return nil
 }
 
-// Error implements raft.Future.
-func (c countedTransfer) Error() error {
-	err := c.Future.Error()
-	if err == nil {
-		c.handOvers.Add(1)
+// deposed reports whether raft no longer leads in this term.
+func (t *Term) deposed() bool {
+	return t.raft.State() != raft.Leader || t.raft.CurrentTerm() != t.Number
+}
+
+// otherVoters returns the voters except this node.
+func (t *Term) otherVoters() []raft.Server {
+	return slices.DeleteFunc(t.runtime.votingServers(), func(s raft.Server) bool { return string(s.ID) == t.runtime.Instance() })
+}
+
+// checkAnswers commits an entry, and fails unless count of the servers confirm it soon.
+func (t *Term) checkAnswers(ctx context.Context, servers []raft.Server, count int) error {
+	if _, err := t.Propose(ctx, Fence{}); err != nil {
+		return err
+	}
+	server := t.runtime.server.Load()
+	ctx, cancel := context.WithTimeout(ctx, max(confirmWithin, server.heartbeat))
+	defer cancel()
+	if len(server.trans.commits.awaitMatch(ctx, servers, count, t.CommitIndex())) < count {
+		return errUnconfirmed
+	}
+	return nil
+}
+
+// CheckRemoval refuses the removal of a voter if no majority of the remaining ones answers.
+func (t *Term) CheckRemoval(ctx context.Context, id raft.ServerID) error {
+	others := t.otherVoters()
+	i := slices.IndexFunc(others, func(s raft.Server) bool { return s.ID == id })
+	if i < 0 {
+		return nil
+	}
+	others = slices.Delete(others, i, i+1)
+	err := t.checkAnswers(ctx, others, (len(others)+1)/2) // a majority together with this node
+	if errors.Is(err, errUnconfirmed) {
+		return &rpc.RefusedError{Code: placement.NotReady, Detail: "too few of the other voters answer to form a majority: start or remove them first"}
 	}
 	return err
 }
@@ -126,7 +177,7 @@ func (r *Runtime) Transfer(ctx context.Context, to placement.NodeID, by string) 
 		return err
 	}
 	err := term.TransferLeadership(ctx, &raft.Server{ID: raft.ServerID(target.Instance), Address: raft.ServerAddress(target.Address)})
-	if n := r.View().Node(to); errors.Is(err, errNoSuccessor) && n != nil && n.State == placement.NodeDead {
+	if n := r.View().Node(to); errors.Is(err, errUnconfirmed) && n != nil && n.State == placement.NodeDead {
 		return &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("to: node %s is dead: start it, or choose another voter", to)}
 	}
 	_, deposed := errors.AsType[*rpc.NotLeaderError](err)

@@ -50,7 +50,8 @@ type proposer struct {
 	count     func(ops int)
 	committed func() // called after an entry has been applied here
 	queue     chan *proposal
-	closed    chan struct{} // closed when the queue is no longer read
+	pauses    chan chan struct{} // each is closed to resume
+	closed    chan struct{}      // closed when the queue is no longer read
 }
 
 func newProposer(r *Runtime, apply func([]byte, time.Duration) raft.ApplyFuture, stamp func() placement.Time) *proposer {
@@ -66,6 +67,7 @@ func newProposer(r *Runtime, apply func([]byte, time.Duration) raft.ApplyFuture,
 		},
 		committed: func() {},
 		queue:     make(chan *proposal, proposalsMax),
+		pauses:    make(chan chan struct{}),
 		closed:    make(chan struct{}),
 	}
 }
@@ -113,20 +115,44 @@ func (p *proposer) finalOutcome(one *proposal) ([]fsm.Result, error) {
 	}
 }
 
+// pause returns when no entry is in flight. Proposals then wait until resume is called.
+func (p *proposer) pause(ctx context.Context) (resume func(), err error) {
+	resumed := make(chan struct{})
+	select {
+	case p.pauses <- resumed:
+		return func() { close(resumed) }, nil
+	case <-p.closed:
+		return nil, p.notLeader()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("waiting for other writes: %w", ctx.Err())
+	}
+}
+
 // run sends entries until ctx ends.
 func (p *proposer) run(ctx context.Context) {
 	defer close(p.closed)
-	var next *proposal
-	for ctx.Err() == nil { // propose answers those that are left
-		if next == nil {
-			select {
-			case next = <-p.queue:
-			case <-ctx.Done():
-				return
-			}
+	left := make(chan *proposal, 1) // did not fit into the last entry
+	for ctx.Err() == nil {          // propose answers those that are left
+		queue := p.queue
+		if len(left) > 0 {
+			queue = left
 		}
-		var batch []*proposal
-		batch, next = p.gather(next)
+		var first *proposal
+		select {
+		case first = <-queue:
+		case resumed := <-p.pauses:
+			select {
+			case <-resumed:
+			case <-ctx.Done():
+			}
+			continue
+		case <-ctx.Done():
+			return
+		}
+		batch, rest := p.gather(first)
+		if rest != nil {
+			left <- rest
+		}
 		if future, ops := p.send(batch); future != nil {
 			p.finish(batch, future, ops)
 		}

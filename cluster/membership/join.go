@@ -169,6 +169,9 @@ func (m *Member) acceptLeave(ctx context.Context, req rpc.LeaveRequest) (struct{
 		return struct{}{}, err
 	}
 	defer term.Unlock()
+	if err := term.CheckRemoval(ctx, raft.ServerID(req.Instance)); err != nil {
+		return struct{}{}, err
+	}
 	_, err := propose(ctx, term, req.Node, "left the cluster", &fsm.Leave{Node: req.Node, Instance: req.Instance, Incarnation: req.Incarnation})
 	if err != nil {
 		return struct{}{}, err
@@ -183,7 +186,7 @@ func (m *Member) acceptLeave(ctx context.Context, req rpc.LeaveRequest) (struct{
 
 // Leave takes this node out of the cluster permanently. Its copies count as lost at once
 // and are replaced elsewhere. A leader first transfers leadership. The caller should then
-// stop the node.
+// stop the node. A voter is refused if the others would have no majority without it.
 func (m *Member) Leave(ctx context.Context) error {
 	for {
 		err := m.tryLeave(ctx)

@@ -49,7 +49,8 @@ func (t *Term) tryTransfer(ctx context.Context, to *raft.Server) error {
 	candidates := t.otherVoters()
 	if to != nil {
 		candidates = []raft.Server{*to}
-		if err := t.checkAnswers(ctx, candidates, 1); err != nil { // before any write must wait for it
+		// Check the target first, so that writes are not paused for one that is down.
+		if err := t.checkAnswers(ctx, candidates, 1); err != nil {
 			return err
 		}
 	}

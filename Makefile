@@ -14,6 +14,8 @@ BENCH    ?= .
 # The benchmarks that make bench runs.
 WHAT     ?= plan apply write copy
 COUNT    ?= 1
+# For make compat and make e2e: a regular expression for the tests to run.
+RUN      ?= .
 # For make linear and make tenants: the duration of a run. For make linear: the number of
 # runs per nemesis, and the kinds of nemesis. Without NODES, runs alternate between 3 and 5
 # nodes.
@@ -30,6 +32,8 @@ MODULE   := github.com/holdfast-cluster/holdfast
 # end-to-end tests upgrade a cluster from it to this build.
 LEVEL1   := a64941d92af28f9536fddf64ca23598de7edae0e
 LEVEL3   := 2b53c68d5aa8e9a6b93010e91d0be2e946c4eaa1
+# The release. make compat checks that this tree keeps what it offered.
+RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11
 
 # Like those of a release, the binaries have no C code, so that all share what is compiled.
 BUILD    := CGO_ENABLED=0 $(GO) build
@@ -73,7 +77,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build dev test race sweep sim prop e2e linear tenants bench gobench fuzz browser pictures figures ui alerts release packages golden tidy lint fmt fmt-check check clean
+.PHONY: help build dev test race sweep sim prop e2e linear tenants bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -187,6 +191,9 @@ golden: ## rewrite the golden files; read the diff before you commit it
 tidy: ## check the repository's own rules: imports, purity, sizes
 	$(GO) test -tags $(TAGS) -count=1 ./internal/tidy
 
+compat: ## check that no Go name, command, flag, route, JSON field or metric of the release changed
+	HOLDFAST_RELEASED=$(RELEASED) $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./compat
+
 lint: ## run the linters of .golangci.yml
 	$(TOOL) golangci-lint run ./...
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
@@ -199,7 +206,7 @@ fmt-check: ## list the Go files that are not formatted
 	@bad=$$($(TOOL) gofumpt -modpath $(MODULE) -l .) || exit 1; \
 	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
 
-check: fmt-check lint tidy race sweep e2e alerts browser ## what CI runs, except packages, which needs root
+check: fmt-check lint tidy compat race sweep e2e alerts browser ## what CI runs, except packages, which needs root
 
 clean: ## remove the files that building and testing create
 	rm -rf bin coverage .dev

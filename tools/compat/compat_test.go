@@ -1,0 +1,137 @@
+package compat
+
+import (
+	"go/constant"
+	"go/types"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/tools/go/packages"
+)
+
+const repository = "../.."
+
+// This tree must offer all that the release did. The other subtests check the check.
+func TestCompatible(t *testing.T) {
+	dir := releasedSource(t)
+	released := mustRead(t, dir)
+	t.Run("this tree keeps the release", func(t *testing.T) {
+		if list := breaks(released, mustRead(t, repository)); len(list) > 0 {
+			t.Errorf("these changes break programs written for the release; add new names, and keep the old ones:\n%s", strings.Join(list, "\n"))
+		}
+	})
+	t.Run("every documented metric is compared", func(t *testing.T) {
+		page, err := os.ReadFile(filepath.Join(dir, "docs/METRICS.md"))
+		rows := regexp.MustCompile("(?m)^\\| `(holdfast_\\w+)`").FindAllSubmatch(page, -1)
+		if len(rows) == 0 {
+			t.Fatalf("no metric is documented: %v", err)
+		}
+		for _, row := range rows {
+			if released.facts["metric "+string(row[1])] == "" {
+				t.Errorf("the node did not export %s", row[1])
+			}
+		}
+	})
+	t.Run("breaks are found", func(t *testing.T) { findsBreaks(t, released) })
+}
+
+// An edit replaces a text in a file of the release.
+type edit struct {
+	file, old, new string
+	report         string // the start of a line that must be reported; "" = it is compatible
+}
+
+// findsBreaks breaks a copy of the release once for each kind of promise. The check must report each
+// break, and none of the new names, which are all "harmless".
+func findsBreaks(t *testing.T, released *surface) {
+	edits := []edit{
+		{"route/slots.go", ") Chains() ", ") names() ", "go route.SlotMap.Chains: removed"},
+		{"agent/agent.go", "Ready() <-chan", "Ready() chan", "go agent.(*Agent).Ready: changed"},
+		{"agent/agent.go", "// Kill makes", "func Harmless() {}\n\n// Kill makes", ""},
+		{"cmd/holdfast/root.go", "thawCommand(a), ", "", "command holdfast thaw: gone"},
+		{"cmd/holdfast/snapshot.go", `"inspect FILE"`, `"inspect FILE OTHER"`, "command holdfast snapshot inspect with 1 arguments: gone"},
+		{"cmd/holdfast/agentflags.go", `"zone", ""`, `"harmless", ""`, "flag holdfast agent --zone: gone"},
+		{"cmd/holdfast/agentflags.go", `"max-pulls", 2`, `"max-pulls", 3`, "flag holdfast agent --max-pulls default: changed"},
+		{"cmd/holdfast/agentflags.go", "StringSliceVar(&v.join", "StringArrayVar(&v.join", "flag holdfast agent --join: changed"},
+		{"cmd/holdfast/session.go", `"output", "o"`, `"output", ""`, "flag holdfast chain list --output shorthand: gone"},
+		{"api/server/probes.go", `"/livez"`, `"/harmless"`, "route GET /livez: gone"},
+		{"api/server/probes.go", "s.addPage()", "", "route GET /ui/: gone"},
+		{"api/server/probes.go", `[]string{"prefix"}`, "nil", "parameter GET /v1/events query prefix: gone"},
+		{"api/server/routes.go", `query:"after"`, `query:"harmless"`, "parameter GET /v1/chains query after: gone"},
+		{"api/raft.go", `json:"commit_index"`, `json:"harmless"`, "json GET /v1/raft response 200 .commit_index: gone"},
+		{"api/raft.go", `json:"voter"`, `json:"voter,omitempty"`, "json api.RaftServer .voter is never omitted: gone"},
+		{"api/raft.go", `json:"to"`, `json:"harmless"`, "json POST /v1/raft/transfer request .to: gone"},
+		{"internal/simulator/scenario.go", `json:"zones"`, `json:"-"`, "json scenario .zones: gone"},
+		{"internal/simulator/result.go", `json:"stddev"`, `json:"-"`, "output of simCommand .samples[].stddev: gone"},
+		{"cmd/holdfast/version.go", `json:"arch"`, `json:"harmless"`, "output of versionCommand .arch: gone"},
+		{"agent/metrics.go", `"raft_term"`, `"harmless"`, "metric holdfast_raft_term: gone"},
+		{"agent/metrics.go", `"cause", "verdict"`, `"cause", "result"`, "metric holdfast_decisions_total labels: changed"},
+		{"api/server/metrics.go", "prometheus.GaugeValue", "prometheus.CounterValue", "metric holdfast_open_moves: changed"},
+	}
+	dir := releasedSource(t)
+	for _, e := range edits {
+		name := filepath.Join(dir, e.file)
+		text, err := os.ReadFile(name)
+		if !strings.Contains(string(text), e.old) {
+			t.Fatalf("%s does not contain %q: %v", e.file, e.old, err)
+		}
+		if err := os.WriteFile(name, []byte(strings.Replace(string(text), e.old, e.new, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	list := breaks(released, mustRead(t, dir))
+	for _, e := range edits {
+		if e.report != "" && !slices.ContainsFunc(list, func(line string) bool { return strings.HasPrefix(line, e.report) }) {
+			t.Errorf("not reported: %s", e.report)
+		}
+	}
+	for _, line := range list {
+		if strings.Contains(strings.ToLower(line), "harmless") {
+			t.Errorf("an addition is reported: %s", line)
+		}
+	}
+}
+
+// The highest feature level may rise. It may not fall, and no other constant may change.
+func TestOnlyTheLevelMayRise(t *testing.T) {
+	fsm := func(name string, value int64) []*packages.Package {
+		p := types.NewPackage(module+"/fsm", "fsm")
+		p.Scope().Insert(types.NewConst(0, p, name, types.Typ[types.UntypedInt], constant.MakeInt64(value)))
+		return []*packages.Package{{PkgPath: p.Path(), Name: p.Name(), Types: p}}
+	}
+	for _, c := range []struct {
+		name   string
+		value  int64
+		breaks int
+	}{{"Level", 6, 0}, {"Level", 4, 1}, {"ReasonMax", 6, 1}} {
+		if list := goBreaks(fsm(c.name, 5), fsm(c.name, c.value)); len(list) != c.breaks {
+			t.Errorf("%s from 5 to %d: reported %q", c.name, c.value, list)
+		}
+	}
+}
+
+// releasedSource returns a new directory with the source of the release.
+func releasedSource(t *testing.T) string {
+	t.Helper()
+	commit, dir := os.Getenv("HOLDFAST_RELEASED"), t.TempDir()
+	if commit == "" {
+		t.Fatal("HOLDFAST_RELEASED is not set: run `make compat`")
+	}
+	if err := extract(t.Context(), repository, commit, dir); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func mustRead(t *testing.T, dir string) *surface {
+	t.Helper()
+	s, err := read(t.Context(), dir, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}

@@ -1,0 +1,84 @@
+package compat
+
+import (
+	"context"
+	"errors"
+	"go/constant"
+	"go/token"
+	"go/types"
+	"slices"
+	"strings"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+)
+
+// rising returns the only exceptions: constants whose value may rise, but not fall.
+func rising() []string {
+	return []string{
+		// It means "the highest feature level of this build". A build that changes what a log
+		// entry does must raise it (docs/SAFETY.md#s19).
+		"fsm.Level",
+	}
+}
+
+// load type-checks the packages of the tree in dir.
+func load(ctx context.Context, dir string) ([]*packages.Package, error) {
+	all, err := packages.Load(&packages.Config{
+		Context: ctx, Dir: dir, Env: buildEnv(), BuildFlags: buildFlags(),
+		Mode: packages.NeedName | packages.NeedImports | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo,
+	}, "./...")
+	for _, p := range all {
+		for _, e := range p.Errors {
+			err = errors.Join(err, e)
+		}
+	}
+	return all, err
+}
+
+// public returns the packages that other modules can import.
+func public(all []*packages.Package) []*types.Package {
+	var list []*types.Package
+	for _, p := range all {
+		if p.Name != "main" && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
+			list = append(list, p.Types)
+		}
+	}
+	return list
+}
+
+// lookup returns the declaration with a name such as "api/client.New", or nil.
+func lookup(all []*packages.Package, name string) types.Object {
+	dir, name, _ := strings.Cut(name, ".")
+	for _, p := range all {
+		if p.PkgPath == module+"/"+dir {
+			return p.Types.Scope().Lookup(name)
+		}
+	}
+	return nil
+}
+
+// goBreaks returns the changes that apidiff calls incompatible.
+func goBreaks(released, present []*packages.Package) []string {
+	report := apidiff.ModuleChanges(
+		&apidiff.Module{Path: module, Packages: public(released)},
+		&apidiff.Module{Path: module, Packages: public(present)})
+	var list []string
+	for _, change := range report.Changes {
+		message := strings.TrimPrefix(change.Message, "./")
+		name, _, isValue := strings.Cut(message, ": value changed")
+		allowed := isValue && slices.Contains(rising(), name) && rose(lookup(released, name), lookup(present, name))
+		if !change.Compatible && !allowed {
+			list = append(list, "go "+message)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// rose reports whether both are constants, and the present one is greater.
+func rose(released, present types.Object) bool {
+	was, wasConstant := released.(*types.Const)
+	is, isConstant := present.(*types.Const)
+	return wasConstant && isConstant && constant.Compare(is.Val(), token.GTR, was.Val())
+}

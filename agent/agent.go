@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/content"
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -134,6 +135,10 @@ func (a *Agent) Run(ctx context.Context) error {
 	if !a.ran.CompareAndSwap(false, true) {
 		return errors.New("agent: Run called twice")
 	}
+	return diskerr.Explain(a.run(ctx), a.cfg.DataDir, a.cfg.ContentDir)
+}
+
+func (a *Agent) run(ctx context.Context) error {
 	ln, err := a.bind()
 	if err != nil {
 		return err

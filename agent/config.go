@@ -105,6 +105,9 @@ type Config struct {
 	// ContentDir is where the filestore keeps content. Default: "content" in DataDir. On
 	// a separate volume, content cannot fill the disk that the log needs.
 	ContentDir string
+	// ReplaceContentDir lets the node start although its content directory is lost, incomplete
+	// or another one. It is the id that the refusal names, and has no effect on a later loss.
+	ReplaceContentDir string
 	// DiskReserve is how many bytes of its volume the filestore leaves free. Default: 1
 	// GiB or 5 % of the volume, whichever is larger.
 	DiskReserve int64
@@ -162,7 +165,7 @@ const contentDir = "content"
 
 // volumeDir returns the content directory, or its nearest existing parent.
 func (c Config) volumeDir() string {
-	dir := cmp.Or(c.ContentDir, filepath.Join(c.DataDir, contentDir))
+	dir := c.contentPath()
 	for {
 		if _, err := os.Stat(dir); err == nil || dir == filepath.Dir(dir) {
 			return dir
@@ -180,6 +183,8 @@ func (c Config) Validate() error {
 		return invalid("runner", "Runner and ExternalRunner are mutually exclusive")
 	case !c.filestore() && c.ContentDir != "":
 		return invalid("content-dir", "requires the filestore")
+	case !c.filestore() && c.ReplaceContentDir != "":
+		return invalid("replace-content-dir", "requires the filestore")
 	case c.Service != "" && c.Own != nil:
 		return invalid("service", "Service and Own are mutually exclusive")
 	case c.Service != "" && len(c.Supervisor) == 0:

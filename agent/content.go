@@ -11,26 +11,37 @@ import (
 // miss these copies, but cannot run in the cluster any more.
 const sharedFileLevel = 5
 
-// openStore opens the content directory. By default it is inside the data directory,
-// which only package datadir may create. The data directory also provides the cluster ids
-// before the node runs.
+// openStore opens the content directory, if it is that of the node. By default it is inside the
+// data directory, which only package datadir may create.
 func (r *running) openStore() (*filestore.Store, error) {
-	a, node := r.agent, r.node
+	a := r.agent
 	data, err := datadir.Open(a.cfg.DataDir, datadir.Options{Gate: a.cfg.Testing.Gate})
 	if err != nil {
 		return nil, err
 	}
-	dir, stored := a.cfg.ContentDir, data.Cluster().IDs()
-	if dir == "" {
-		dir, err = data.Sub(contentDir)
-	}
-	if closed := data.Close(); err == nil {
-		err = closed
+	defer data.Close() // all its writes are synced
+	label, err := a.checkContentDir(data)
+	if err == nil && a.cfg.ContentDir == "" {
+		_, err = data.Sub(contentDir)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return filestore.Open(dir, filestore.Config{
+	store, err := filestore.Open(a.cfg.contentPath(), r.storeConfig(data.Cluster().IDs()))
+	if err != nil {
+		return nil, err
+	}
+	if err := a.rememberContentDir(data, store, label); err != nil { // a full volume must still be served
+		a.log.Warn("cannot record which content directory the node uses; the next start tries again", "error", err)
+	}
+	return store, nil
+}
+
+// storeConfig returns the configuration of the filestore. stored are the cluster ids in the data
+// directory, which count until the node runs.
+func (r *running) storeConfig(stored []string) filestore.Config {
+	a, node := r.agent, r.node
+	return filestore.Config{
 		Cluster: func() []string {
 			if now := node.ClusterIDs(); len(now) > 0 {
 				return now
@@ -43,5 +54,5 @@ func (r *running) openStore() (*filestore.Store, error) {
 		Accept:     r.content.Accept,
 		Reserve:    a.cfg.DiskReserve, Volume: a.cfg.Testing.Volume,
 		Logger: a.log.With("logger", "content"),
-	})
+	}
 }

@@ -271,7 +271,7 @@ func TestFullDiskUnderContent(t *testing.T) {
 	m := boot(t, 3, "--disk-reserve", "4MiB")
 	for i := 1; i <= 3; i++ {
 		m.kill(i)
-		mount(t, filepath.Join(m.data(i), "content"), "16m")
+		moveToVolume(t, filepath.Join(m.data(i), "content"), "16m")
 		m.start(i)
 		m.eventually(time.Minute, "the node is ready", func() error { return m.client(i).Ready(t.Context(), true) })
 	}
@@ -337,7 +337,7 @@ func TestDiskFillsUnderContent(t *testing.T) {
 	content := func(i int) string { return filepath.Join(m.data(i), "content") }
 	for i := 1; i <= 3; i++ {
 		m.kill(i)
-		mount(t, content(i), "32m")
+		moveToVolume(t, content(i), "32m")
 		m.start(i)
 		m.eventually(time.Minute, "the node is ready", func() error { return m.client(i).Ready(t.Context(), true) })
 	}
@@ -498,5 +498,18 @@ func TestSavedFilesSurvivePowerCut(t *testing.T) {
 		if got, err := os.ReadFile(filepath.Join(dir, "file")); err != nil || !bytes.Equal(got, f.data) {
 			t.Errorf("%d bytes of the content are left (%v), want all", len(got), err)
 		}
+	}
+}
+
+// moveToVolume mounts a volume of that size at a directory, and moves its files there.
+func moveToVolume(t *testing.T, dir, size string) {
+	t.Helper()
+	old := filepath.Join(t.TempDir(), "old")
+	if err := os.CopyFS(old, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	mount(t, dir, size)
+	if err := os.CopyFS(dir, os.DirFS(old)); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -73,7 +73,7 @@ func (x *drainExam) examine(c *placement.Chain, h *placement.Holder) (moving boo
 	case h.Phase == placement.Dropping && away && !x.node.Absent():
 		return false, StuckCopy{
 			Why:  fmt.Sprintf("it has been replaced, but node %s is %s and cannot delete it", h.Node, x.node.State),
-			Help: fmt.Sprintf("remove the node: holdfast node remove %s", h.Node),
+			Help: fmt.Sprintf("start the node again, or remove it: holdfast node remove %s", h.Node),
 		}
 	case h.Phase != placement.Ready:
 		return true, StuckCopy{}

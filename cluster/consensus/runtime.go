@@ -183,7 +183,7 @@ func checkMember(s *storage) error {
 	if err != nil || pledged {
 		return err
 	}
-	return fmt.Errorf("data directory %s has a raft log of %d entries, but the file cluster is missing: restore the file, or remove the node and start it with an empty data directory", s.dir.Path(), last)
+	return fmt.Errorf("data directory %s has a raft log of %d entries, but the file cluster is missing: restore the file, or %s", s.dir.Path(), last, datadir.RejoinAdvice(s.dir.Path()))
 }
 
 // Close stops raft once the calls in progress have ended.

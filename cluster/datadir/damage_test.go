@@ -35,7 +35,7 @@ func TestEveryBitCounts(t *testing.T) {
 			}
 			var damage *DamageError
 			damaged, err := Open(d.Path(), Options{})
-			if !errors.As(err, &damage) || damage.File != path || !strings.Contains(err.Error(), "restore the file, or remove the node") {
+			if !errors.As(err, &damage) || damage.File != path || !strings.Contains(err.Error(), "restore the file, or ") {
 				t.Errorf("%s, %s: %v", name, what, err)
 			}
 			if err == nil {

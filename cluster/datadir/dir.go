@@ -2,7 +2,7 @@ package datadir
 
 import (
 	"bytes"
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 )
 
 // Format is the version of the layout that this build reads and writes.
@@ -31,6 +33,9 @@ const (
 	probeFile     = "probe"
 	leaseFile     = "lease"
 	ownerFile     = "owner"
+	contentFile   = "content-label"
+	raftDir       = "raft"
+	asidePrefix   = "raft-of-" // and an instance: its log, after a reset
 
 	programFile     = "program"
 	programLockFile = "program-lock"
@@ -41,17 +46,6 @@ const formatPrefix = "holdfast data directory, format "
 // ErrInUse is wrapped by the error of Open if another process uses the directory.
 var ErrInUse = errors.New("stop that process or choose another directory")
 
-// DamageError reports a damaged file. The file is left as it is.
-type DamageError struct {
-	File   string // path
-	Reason string // what is wrong with it
-}
-
-// Error returns what is damaged and what to do.
-func (e *DamageError) Error() string {
-	return fmt.Sprintf("%s is damaged: %s; restore the file, or remove the node and start it with an empty directory", e.File, e.Reason)
-}
-
 // Options are for tests and tools; nodes use the zero value.
 type Options struct {
 	// Gate, if set, is called before every write with a description of it. It may block.
@@ -59,6 +53,8 @@ type Options struct {
 	Gate func(what string) error
 	// MustExist makes Open fail if the directory does not exist.
 	MustExist bool
+	// ForReset makes Open accept damage in the files that [Dir.Reset] can do without.
+	ForReset bool
 }
 
 // Cluster is the cluster that a directory belongs to.
@@ -87,6 +83,8 @@ type Dir struct {
 	lock     *os.File
 	instance string
 	volume   *Volume
+	forReset bool
+	damaged  []string // paths; only with forReset
 
 	writeMu sync.Mutex // held while files are written
 
@@ -97,15 +95,17 @@ type Dir struct {
 
 // Open opens the directory at path, or creates it with mode 0700, and locks it for this
 // process until Close. It refuses a directory that is damaged, has an unknown format or
-// contains other files, and does not change it.
+// contains other files, and does not change it. It refuses root if the node runs as another user.
 func Open(path string, options Options) (*Dir, error) {
-	if _, err := os.Stat(filepath.Join(path, formatFile)); options.MustExist && err != nil {
+	if _, err := os.Stat(filepath.Join(path, formatFile)); options.MustExist && diskerr.Environmental(err) {
+		return nil, err
+	} else if options.MustExist && err != nil {
 		return nil, fmt.Errorf("%s is not the data directory of a node: %w", path, err)
 	}
 	if err := MakeDirs(path); err != nil {
 		return nil, fmt.Errorf("create data directory %s: %w", path, err)
 	}
-	d := &Dir{path: path, gate: options.Gate, volume: NewVolume("the data directory")}
+	d := &Dir{path: path, gate: options.Gate, forReset: options.ForReset, volume: NewVolume("the data directory")}
 	complete, err := d.isComplete()
 	if err != nil {
 		return nil, err
@@ -215,7 +215,8 @@ func (d *Dir) isComplete() (bool, error) {
 	for _, entry := range entries {
 		name := entry.Name()
 		if !slices.Contains(harmless, name) && !strings.HasPrefix(name, ".tmp-") {
-			return false, fmt.Errorf("%s is not a data directory: it has a file %q, but no file %q; choose an empty directory", d.path, name, formatFile)
+			return false, fmt.Errorf("%s is not a data directory: it has a file %q, but no file %q; "+
+				"if a node has used it, copy that file from another node; otherwise leave it as it is, and choose another --data-dir", d.path, name, formatFile)
 		}
 	}
 	return false, nil
@@ -268,24 +269,16 @@ func (d *Dir) load() error {
 		return &DamageError{File: d.file(instanceFile), Reason: "no instance id"}
 	}
 	d.instance = line
-	if d.nodeID, _, err = readSealed(d.file(nodeFile)); err != nil {
-		return err
+	var nodeErr error
+	d.nodeID, _, nodeErr = readSealed(d.file(nodeFile))
+	belongs, clusterErr := readJSON(d.file(clusterFile), &d.cluster)
+	if nodeErr == nil && d.nodeID == "" && belongs {
+		nodeErr = &DamageError{File: d.file(nodeFile), Reason: "the file is missing, but the directory belongs to a cluster"}
 	}
-	belongs, err := d.readJSON(clusterFile, &d.cluster)
-	if err != nil {
-		return err
-	}
-	if d.nodeID == "" && belongs {
-		return &DamageError{File: d.file(nodeFile), Reason: "the file is missing, but the directory belongs to a cluster"}
-	}
-	if _, _, err := d.Pledge(); err != nil {
-		return err
-	}
-	if _, err := d.Withdrawn(); err != nil {
-		return err
-	}
-	_, err = d.Heartbeat()
-	return err
+	_, _, pledgeErr := d.Pledge()
+	_, withdrawnErr := d.Withdrawn()
+	_, heartbeatErr := d.Heartbeat()
+	return cmp.Or(d.tolerate(nodeErr), d.tolerate(clusterErr), d.tolerate(pledgeErr), d.tolerate(withdrawnErr), d.tolerate(heartbeatErr))
 }
 
 // Heartbeat returns the last heartbeat of the cluster, or 0 if unknown.
@@ -318,14 +311,3 @@ func (d *Dir) replace(name string, data []byte) error {
 	return nil
 }
 
-// readJSON decodes a file; ok is false if it does not exist.
-func (d *Dir) readJSON(name string, into any) (ok bool, err error) {
-	line, ok, err := readSealed(d.file(name))
-	if err != nil || !ok {
-		return false, err
-	}
-	if err := json.Unmarshal([]byte(line), into); err != nil {
-		return false, &DamageError{File: d.file(name), Reason: err.Error()}
-	}
-	return true, nil
-}

@@ -11,6 +11,7 @@
 //	heartbeat   the cluster's heartbeat (docs/SAFETY.md#s17)
 //	owner       last process that could own chains
 //	program     last run of the program that the agent supervises, and whether it has ended
+//	content-label  the label of the node's content directory, which has it in its file "label"
 //
 // Every file is one line of text and a checksum. It is replaced atomically: written to a
 // temporary file, synced, renamed, and the directory synced. After a crash, it has either

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -112,4 +113,16 @@ func readSealed(path string) (line string, ok bool, err error) {
 		return "", false, &DamageError{File: path, Reason: err.Error()}
 	}
 	return line, true, nil
+}
+
+// readJSON decodes the line in a file; ok is false if the file does not exist.
+func readJSON(path string, into any) (ok bool, err error) {
+	line, ok, err := readSealed(path)
+	if err != nil || !ok {
+		return false, err
+	}
+	if err := json.Unmarshal([]byte(line), into); err != nil {
+		return false, &DamageError{File: path, Reason: err.Error()}
+	}
+	return true, nil
 }

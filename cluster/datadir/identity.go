@@ -57,7 +57,8 @@ func (d *Dir) SetClusterID(id string) error {
 		return nil
 	}
 	if d.cluster.ID != "" {
-		return fmt.Errorf("data directory %s belongs to cluster id %s, not to %s: choose an empty directory to join another cluster", d.path, d.cluster.ID, id)
+		return fmt.Errorf("data directory %s belongs to cluster id %s, not to %s: check --join; to move the node and its content to "+
+			"that cluster, run: holdfast raft recover --rejoin --data-dir %[1]s", d.path, d.cluster.ID, id)
 	}
 	return d.saveCluster(Cluster{Name: d.cluster.Name, ID: id, Former: d.cluster.Former})
 }
@@ -75,9 +76,9 @@ func (d *Dir) ReplaceClusterID(id string) error {
 func (d *Dir) Reset() (aside string, err error) {
 	d.writeMu.Lock()
 	defer d.writeMu.Unlock()
-	aside = d.file("raft-of-" + d.instance)
-	_ = os.Remove(d.file("raft")) // succeeds only if empty, which means that the node was started after an interrupted Reset
-	err = os.Rename(d.file("raft"), aside)
+	aside = d.file(asidePrefix + d.instance)
+	_ = os.Remove(d.file(raftDir)) // succeeds only if empty, which means that the node was started after an interrupted Reset
+	err = os.Rename(d.file(raftDir), aside)
 	if err == nil || errors.Is(err, os.ErrNotExist) {
 		err = os.Remove(d.file(pledgeFile)) // an old pledge would allow other nodes than the leader to send raft messages
 	}
@@ -92,7 +93,21 @@ func (d *Dir) Reset() (aside string, err error) {
 		return "", err
 	}
 	d.instance = instance
+	if err := d.setDamagedAside(); err != nil { // only a new server may forget what they said
+		return "", fmt.Errorf("move damaged files aside: %w", err)
+	}
+	if d.nodeID == "" { // without both files, the next start binds the directory again
+		return aside, d.forgetCluster()
+	}
 	return aside, d.saveCluster(Cluster{Name: d.cluster.Name, Former: d.cluster.allIDs()})
+}
+
+// forgetCluster removes the file of the cluster durably.
+func (d *Dir) forgetCluster() error {
+	if err := os.Remove(d.file(clusterFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return SyncDir(d.path)
 }
 
 // allIDs returns all ids that the cluster has had, including the current one.
@@ -126,7 +141,7 @@ func (d *Dir) SetHeartbeat(heartbeat time.Duration) error {
 
 // Pledge returns the stored pledge; ok is false if there is none.
 func (d *Dir) Pledge() (record json.RawMessage, ok bool, err error) {
-	ok, err = d.readJSON(pledgeFile, &record)
+	ok, err = readJSON(d.file(pledgeFile), &record)
 	return record, ok, err
 }
 
@@ -162,7 +177,7 @@ func (d *Dir) ClearPledge() error {
 
 // Withdrawn returns the numbers of withdrawn proposals.
 func (d *Dir) Withdrawn() (numbers []string, err error) {
-	_, err = d.readJSON(withdrawnFile, &numbers)
+	_, err = readJSON(d.file(withdrawnFile), &numbers)
 	return numbers, err
 }
 
@@ -190,7 +205,7 @@ type Owner struct {
 // Owner returns the last process that was stored, or the zero value.
 func (d *Dir) Owner() (Owner, error) {
 	var o Owner
-	_, err := d.readJSON(ownerFile, &o)
+	_, err := readJSON(d.file(ownerFile), &o)
 	return o, err
 }
 

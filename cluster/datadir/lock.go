@@ -33,9 +33,12 @@ func InUse(path string) (bool, error) {
 
 // lockDir locks the directory until the file is closed or the process ends.
 func lockDir(dir, file string) (*os.File, error) {
+	if err := checkUser(dir); err != nil {
+		return nil, err
+	}
 	lock, err := os.OpenFile(file, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("data directory %s is not writable: %w: give this user write access, or mount it writable", dir, err)
+		return nil, fmt.Errorf("data directory %s is not writable: %w", dir, err)
 	}
 	err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if err == nil {

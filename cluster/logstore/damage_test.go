@@ -165,7 +165,7 @@ func TestDamagedLog(t *testing.T) {
 			damages(whole, must(whole), func(damage string, bytes []byte) {
 				got, err := openDamaged(path, bytes, nil)
 				switch {
-				case err != nil && (!strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "remove the node and start it with an empty data directory")):
+				case err != nil && (!strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "holdfast raft recover --rejoin")):
 					t.Errorf("%s: refused with %v", damage, err)
 				case err != nil:
 					refused++

@@ -108,7 +108,7 @@ func (s *Store) fail(what string, cause error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err == nil {
-		s.err = fmt.Errorf("raft log %s: %s: %w; stopping, because the log may be incomplete: check the disk, then restart the node; if it stops again, remove the node and start it with an empty data directory", s.path, what, cause)
+		s.err = fmt.Errorf("raft log %s: %s: %w; stopping, because the log may be incomplete: check the disk, then restart the node", s.path, what, cause)
 		close(s.failed)
 	}
 	return s.err

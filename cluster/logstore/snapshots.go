@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 )
 
 // retain is the number of snapshots kept: the newest and one fallback.
@@ -111,8 +112,12 @@ func (s sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, err
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the checksum of snapshot %s: %w", id, err)
 	}
-	if now, err := sumOfMeta(dir); err != nil || now != string(kept) {
-		return nil, nil, errors.Join(fmt.Errorf("%s in %s is damaged: the checksum does not match the content", metaFile, dir), err)
+	now, err := sumOfMeta(dir)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read snapshot %s: %w", id, err)
+	}
+	if now != string(kept) {
+		return nil, nil, fmt.Errorf("%s in %s is damaged: the checksum does not match the content", metaFile, dir)
 	}
 	return s.FileSnapshotStore.Open(id)
 }
@@ -168,7 +173,11 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 		if _, err := fmt.Sscanf(name, "%d-%d-", &term, &index); err != nil || !entry.IsDir() {
 			continue // not a snapshot
 		}
-		if intact(snapshots, name) {
+		ok, err := intact(snapshots, name)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
 			covered = max(covered, index)
 			continue
 		}
@@ -178,7 +187,7 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 		}
 	}
 	refused := func(why string) error {
-		return fmt.Errorf("raft snapshots in %s are missing or damaged: the log starts at entry %d, the newest readable snapshot ends at %d%s: restore the snapshots, or remove the node and start it with an empty data directory", dir, first, covered, why)
+		return fmt.Errorf("raft snapshots in %s are missing or damaged: the log starts at entry %d, the newest readable snapshot ends at %d%s: restore the snapshots, or %s", dir, first, covered, why, rejoinAdvice(dir))
 	}
 	for _, name := range damaged {
 		if needed[name] > covered {
@@ -191,14 +200,17 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 	return damaged, setAside(dir, damaged)
 }
 
-// intact reports whether a snapshot is intact.
-func intact(snapshots raft.SnapshotStore, name string) bool {
+// intact reports whether a snapshot is intact. An error means that this process cannot tell.
+func intact(snapshots raft.SnapshotStore, name string) (bool, error) {
 	meta, state, err := snapshots.Open(name) // verifies the checksums
+	if diskerr.Environmental(err) {
+		return false, fmt.Errorf("check raft snapshot %s: %w", name, err)
+	}
 	if err != nil {
-		return false
+		return false, nil //nolint:nilerr // it is damaged
 	}
 	state.Close()
-	return meta.ID == name
+	return meta.ID == name, nil
 }
 
 // contains reports whether the log has the last entry of a snapshot. A snapshot that came

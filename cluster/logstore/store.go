@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 )
 
 // Config configures a Store.
@@ -103,18 +104,21 @@ func checkExists(config Config) error {
 	case errors.Is(err, os.ErrNotExist) && !config.MustExist:
 		return nil
 	case errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 && config.MustExist:
-		return fmt.Errorf("raft log %s is missing or empty, but this node is a member of a cluster: restore the file, or remove the node and start it with an empty data directory", config.Path)
+		return fmt.Errorf("raft log %s is missing or empty, but this node is a member of a cluster: put the file back, or %s", config.Path, rejoinAdvice(filepath.Dir(config.Path)))
 	case err != nil:
 		return fmt.Errorf("raft log: %w", err)
 	}
 	return nil
 }
 
+// rejoinAdvice says how to go on without raft's directory, which is in the data directory.
+func rejoinAdvice(raftDir string) string { return datadir.RejoinAdvice(filepath.Dir(raftDir)) }
+
 // openBolt opens the file after checking it, because opening writes to it, and because
 // bolt panics on some kinds of damage and faults on a truncated file.
 func openBolt(path string) (store *raftboltdb.BoltStore, continuous uint64, err error) {
 	damaged := func(why any) error {
-		return fmt.Errorf("raft log %s cannot be read: %v; the file was not changed: restore it, or remove the node and start it with an empty data directory", path, why)
+		return fmt.Errorf("raft log %s cannot be read: %v; the file was not changed: check the disk, and %s", path, why, rejoinAdvice(filepath.Dir(path)))
 	}
 	old := debug.SetPanicOnFault(true)
 	defer debug.SetPanicOnFault(old)
@@ -135,8 +139,8 @@ func openBolt(path string) (store *raftboltdb.BoltStore, continuous uint64, err 
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, 0, fmt.Errorf("raft log %s is in use by another process: stop that process", path)
-	case errors.Is(err, os.ErrPermission):
-		return nil, 0, fmt.Errorf("raft log: %w", err)
+	case diskerr.Environmental(err):
+		return nil, 0, fmt.Errorf("raft log %s: %w", path, err)
 	case err != nil:
 		return nil, 0, damaged(err)
 	}

@@ -51,7 +51,7 @@ func (m *Member) refuseCopy(ctx context.Context, known *placement.Node, process 
 		return nil
 	}
 	return &rpc.RefusedError{Code: rpc.CodeCopied, Detail: fmt.Sprintf(
-		"the data directory was copied: node %s runs with it at %s; stop this process, or start it with an empty directory and another node id",
+		"the data directory was copied: node %s runs with it at %s; stop this process; to add a node, give it another --node-id and a --data-dir of its own",
 		known.ID, known.Addresses.Node)}
 }
 

@@ -84,7 +84,7 @@ func DecodeError(err error) error {
 func DecodeLeaderError(err error, leader string) error {
 	if IsDuplicate(err) {
 		return &RefusedError{CodeCopied, fmt.Sprintf(
-			"the data directory was copied: the leader, at %s, runs with it; stop this process, or start it with an empty directory and another node id", leader)}
+			"the data directory was copied: the leader, at %s, runs with it; stop this process; to add a node, give it another --node-id and a --data-dir of its own", leader)}
 	}
 	return DecodeError(err)
 }

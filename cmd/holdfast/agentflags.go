@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 	"github.com/holdfast-cluster/holdfast/internal/secure"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -24,7 +25,7 @@ type agentFlags struct {
 	serviceAddr, service, cluster          string
 	expect                                 int
 	join, labels, capabilities             []string
-	zone, contentDir                       string
+	zone, contentDir, replaceContentDir    string
 	capacity, reserve, history             int64
 	maxPulls                               int
 	role, runner, profile, gossipKey       string
@@ -55,6 +56,7 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.StringSliceVar(&v.capabilities, "capability", nil, "`KEY=VALUE` that chains may require or prefer, where VALUE may be a number or a size. It replaces what the node measures: cores, memory_bytes, disk_bytes (repeatable)")
 	f.Var((*bytesValue)(&v.capacity), "capacity", "`BYTES` that content may use, such as 500GiB (default: the volume minus --disk-reserve)")
 	f.StringVar(&v.contentDir, "content-dir", "", "`DIRECTORY` for the content (default: in the data directory)")
+	f.StringVar(&v.replaceContentDir, "replace-content-dir", "", "`ID` of a content directory that is lost for good, as the node names it when it refuses to start; the node goes on with the one that is there")
 	f.Var((*bytesValue)(&v.reserve), "disk-reserve", "`BYTES` of the volume that content never uses (default: 1GiB or 5%, whichever is more)")
 	f.Var((*bytesValue)(&v.history), "history-size", "`BYTES` that the history of the cluster may use in the data directory (default: 1GiB)")
 	f.IntVar(&v.maxPulls, "max-pulls", 2, "`NUMBER` of copies that the node fetches at the same time")
@@ -103,7 +105,7 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 		Listen: v.listen, Advertise: v.advertise, HTTP: v.http, HTTPAdvertise: v.httpAdvertise, ServiceAddr: v.serviceAddr, Service: v.service, Supervisor: []string{superviseName, "--"},
 		TLSCA: v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
 		GossipKeyFile: v.gossipKeyFile, AuthFile: v.authFile, Insecure: v.insecure,
-		ExternalRunner: v.runner == "external", MaxPulls: v.maxPulls, ContentDir: v.contentDir,
+		ExternalRunner: v.runner == "external", MaxPulls: v.maxPulls, ContentDir: v.contentDir, ReplaceContentDir: v.replaceContentDir,
 		CapacityBytes: v.capacity, DiskReserve: v.reserve, HistoryBytes: v.history,
 		Zone: v.zone, Profile: cluster.Profile(v.profile), Version: buildVersion(),
 	}
@@ -200,9 +202,9 @@ func (v *agentFlags) checkEntry() error {
 		return nil
 	}
 	if err != nil && !os.IsNotExist(err) {
-		return usage("--data-dir: %w", err)
+		return usage("--data-dir: %w", diskerr.Explain(err, v.dataDir))
 	}
-	return usage("node %s has no cluster: found one with --bootstrap-expect, join one with --join, or use the --data-dir of an existing node (%s is empty)", v.nodeID, filepath.Clean(v.dataDir))
+	return usage("node %s has no cluster: found one with --bootstrap-expect, join one with --join, or use the --data-dir of an existing node (%s is empty; is its volume mounted?)", v.nodeID, filepath.Clean(v.dataDir))
 }
 
 // checkExposure returns an error for ports that other machines can reach without

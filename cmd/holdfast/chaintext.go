@@ -197,7 +197,7 @@ func writeTroubles(w io.Writer, c *api.Chain) {
 		title = ""
 	}
 	if len(c.Unadopted) > 0 {
-		fmt.Fprintf(w, "other data\tunused, on %s. To delete it:\n", list(c.Unadopted))
+		fmt.Fprintf(w, "other data\tunused and kept, on %s. Only if nobody needs it, delete it:\n", list(c.Unadopted))
 		fmt.Fprintf(w, "\tholdfast node orphans %s --purge %s --reason TEXT\n", c.Unadopted[0], c.ID)
 	}
 }

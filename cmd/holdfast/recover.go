@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 )
 
 // recoverFlags holds the flags of `raft recover`.
@@ -24,7 +26,10 @@ func (p *program) raftRecoverCommand() *cobra.Command {
 		Use:   "recover",
 		Short: "Continue with one node after a majority of the voters is lost for good",
 		Long: `Changes the data directory of a stopped node. Without --confirm it only shows what the directory
-contains and what would be done.
+contains and what would be done. Run it as the user that the node runs as.
+
+While the voters can still come back, start them instead: that loses nothing. If only the log of one
+node is damaged, do step 3 for it alone.
 
 If a majority of the voters is lost for good:
  1. Stop the remaining nodes, and run this command on each.
@@ -52,9 +57,9 @@ comes back, it is refused until you do step 3 for it.`,
 		case v.dataDir == "":
 			return usage("--data-dir: name the data directory of the node that is stopped")
 		case v.rejoin:
-			return p.rejoin(v)
+			return diskerr.Explain(p.rejoin(v), v.dataDir)
 		}
-		return p.recover(cmd.Context(), v)
+		return diskerr.Explain(p.recover(cmd.Context(), v), v.dataDir)
 	}
 	return cmd
 }
@@ -74,6 +79,7 @@ func (p *program) recover(ctx context.Context, v *recoverFlags) (err error) {
 		for _, s := range running {
 			fmt.Fprintf(p.stdout, "A program answers at %s, the address of node %s: stop it first.\n", s.Address, dash(string(s.Node)))
 		}
+		fmt.Fprintln(p.stdout, "Writes that only other nodes have would be lost. If a majority of the voters can come back, start them instead.")
 		fmt.Fprintf(p.stdout, "To make node %s the only server, with a new cluster id and lineage, add:\n  --confirm %s\n", found.Node, found.ClusterID)
 		return nil
 	}
@@ -105,17 +111,18 @@ func writeFound(w io.Writer, f *membership.Summary) {
 
 // rejoin makes a node forget its cluster, if confirmed, so that it can join another one.
 func (p *program) rejoin(v *recoverFlags) (err error) {
-	dir, err := datadir.Open(v.dataDir, datadir.Options{MustExist: true})
+	dir, err := datadir.Open(v.dataDir, datadir.Options{MustExist: true, ForReset: true})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	id := dir.Cluster().ID
+	id := cmp.Or(dir.Cluster().ID, dir.Instance()) // the file with the cluster's id may be lost
 	switch {
-	case id == "":
+	case !dir.NeedsReset():
 		return usage("--data-dir: the node of %s is not a member of a cluster: start it with --join", v.dataDir)
 	case v.confirm == "":
-		fmt.Fprintf(p.stdout, "To make node %s forget its log and its cluster, add:\n  --confirm %s\nIt can then join again, with its name and content.\n", dir.NodeID(), id)
+		fmt.Fprintf(p.stdout, "To make node %s forget its log and its cluster, add:\n  --confirm %s\nIt can then join again, with its name and content.\n"+
+			"The log is moved aside, not deleted. If no other node has one, first read \"When every log is lost\" in OPERATIONS.md.\n", dash(dir.NodeID()), id)
 		return nil
 	case v.confirm != id:
 		return usage("--confirm: the directory is of cluster id %s, not %s", id, v.confirm)
@@ -124,6 +131,6 @@ func (p *program) rejoin(v *recoverFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(p.stdout, "Node %s can join again: start it with --join. When the cluster is healthy, delete its old log:\n  %s\n", dir.NodeID(), aside)
+	fmt.Fprintf(p.stdout, "Node %s can join again: start it with --join. When the cluster is healthy, delete its old log:\n  %s\n", dash(dir.NodeID()), aside)
 	return nil
 }

@@ -5,6 +5,7 @@
 // # On disk
 //
 //	<dir>/LOCK                      locked while a Store is open
+//	<dir>/label                     written by the agent, which recognizes the directory by it
 //	<dir>/origin                    the id of the cluster that made the copies, and a list of foreign copies
 //	<dir>/small.db                  contents of up to SmallBytes and their records (package kvfile)
 //	<dir>/small.db.bad-*            damaged versions and entries of it, set aside for the operator

@@ -147,7 +147,7 @@ var _ holder.Prover = (*Store)(nil)
 // Open opens the store in dir and creates it if necessary. It removes unfinished writes and
 // sets damaged files aside. The caller closes the store.
 func Open(dir string, cfg Config) (*Store, error) {
-	chains := filepath.Join(dir, "chains")
+	chains := filepath.Join(dir, chainsName)
 	if err := makeDirs(chains); err != nil {
 		return nil, fmt.Errorf("make the content directory: %w", err)
 	}
@@ -211,7 +211,7 @@ func (s *Store) HeldOf(ctx context.Context, chain placement.ChainID) ([]holder.C
 
 // prepareListing returns an error if the index may not be trusted.
 func (s *Store) prepareListing(ctx context.Context) error {
-	_, err := os.Stat(s.chains)
+	err := s.checkMounted()
 	if err == nil {
 		err = s.refresh(ctx)
 	}
@@ -335,6 +335,9 @@ func (s *Store) setAsideIfExists(path, why string) {
 // Updating the file's times may still wait while the file system commits its journal, and
 // so may any write on a copy-on-write file system.
 func (s *Store) CheckDisk() error {
+	if err := s.checkMounted(); err != nil {
+		return err
+	}
 	path := filepath.Join(s.dir, "probe")
 	want := []byte("the content directory can be written and read\n")
 	got := make([]byte, len(want))

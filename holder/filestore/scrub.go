@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -75,6 +76,12 @@ func (s *Store) scrubBlob(ctx context.Context, b blobName, read func(context.Con
 		}
 		if err == nil && got == b.sha || !s.isReferenced(b) {
 			return nil
+		}
+		if diskerr.Environmental(err) {
+			return diskerr.Explain(err, s.dir)
+		}
+		if err := s.checkMounted(); err != nil {
+			return err
 		}
 		why = fmt.Sprintf("its content has the hash %.16s", got)
 		if err != nil {

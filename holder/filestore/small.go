@@ -132,6 +132,9 @@ func (s *Store) checkSmall(ctx context.Context) error {
 	if s.small.Check() == nil {
 		return nil
 	}
+	if err := s.checkMounted(); err != nil { // the file is not lost, and must not be begun anew
+		return err
+	}
 	if last := s.failedRepair.Load(); last != nil && time.Since(last.at) < checkSmallEvery {
 		return last.err
 	}
@@ -159,6 +162,9 @@ func (s *Store) checkSmall(ctx context.Context) error {
 			s.log.Error("copy damaged", "chain", r.Chain, "epoch", r.Epoch, "sha256", r.SHA256, "why", "it is missing from "+s.smallPath())
 			s.remove(r.key())
 		}
+	}
+	if err := s.Complete(); err != nil { // the loss is known: the next start need not find it again
+		s.log.Warn("cannot create the file of small copies", "error", err)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func House() Rules {
 	core := []string{"placement", "scheduler", "scheduler/scorer", "fsm", "holder"}
 	node := nodeLayers()
 	parts := pathsOf(node)
-	shell := slices.Concat(core, []string{"transport", "holder/filestore", "cluster", "api", "api/client", "api/server"}, parts)
+	shell := slices.Concat(core, []string{"transport", "holder/filestore", "cluster", "api", "api/client", "api/server", "internal/diskerr"}, parts)
 	return Rules{
 		Module: "github.com/holdfast-cluster/holdfast",
 		Layers: slices.Concat(node, testLayers(core), []Layer{
@@ -50,8 +50,9 @@ func House() Rules {
 			{Path: "internal/whatif", Imports: []string{"placement", "scheduler", "fsm"}, Pure: true},
 			{Path: "holder", Imports: []string{"placement"}, External: anything, PureFiles: []string{"diff.go"}, Goroutines: true},
 			{Path: "internal/boltcheck"},
+			{Path: "internal/diskerr"},
 			{Path: "internal/kvfile", Imports: []string{"internal/boltcheck"}, External: []string{"go.etcd.io/bbolt"}, Goroutines: true},
-			{Path: "holder/filestore", Imports: []string{"placement", "holder", "internal/kvfile"}, External: anything, Goroutines: true},
+			{Path: "holder/filestore", Imports: []string{"placement", "holder", "internal/kvfile", "internal/diskerr"}, External: anything, Goroutines: true},
 			{Path: "transport", External: anything, Goroutines: true},
 			{Path: "internal/secure"},
 			{Path: "cluster", Imports: slices.Concat(core, []string{"transport"}, parts), External: anything, Goroutines: true},
@@ -93,8 +94,8 @@ func nodeLayers() []Layer {
 		{Path: "cluster/wait", Imports: []string{"cluster/tuning"}},
 		{Path: "cluster/metrics"},
 		{Path: "cluster/pledge", Imports: []string{"cluster/tuning"}},
-		{Path: "cluster/datadir", Imports: []string{"placement"}, External: []string{"*"}, Goroutines: true},
-		{Path: "cluster/logstore", Imports: []string{"cluster/tuning", "cluster/datadir", "internal/boltcheck"}, External: []string{"*"}, Goroutines: true},
+		{Path: "cluster/datadir", Imports: []string{"placement", "internal/diskerr"}, External: []string{"*"}, Goroutines: true},
+		{Path: "cluster/logstore", Imports: []string{"cluster/tuning", "cluster/datadir", "internal/boltcheck", "internal/diskerr"}, External: []string{"*"}, Goroutines: true},
 		{Path: "cluster/gossip", Imports: []string{"transport"}, External: []string{"*"}, Goroutines: true},
 		{Path: "cluster/telemetry", Imports: []string{"placement", "cluster/wait"}, External: []string{"*"}, Goroutines: true},
 		{Path: "cluster/rpc", Imports: []string{"placement", "fsm", "transport", "cluster/tuning", "cluster/pledge"}},

@@ -1,0 +1,76 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// DamageError reports a damaged file. The file is left as it is.
+type DamageError struct {
+	File   string // path
+	Reason string // what is wrong with it
+}
+
+// Error returns what is damaged, and the least that must be given up to go on.
+func (e *DamageError) Error() string {
+	dir, name := filepath.Split(e.File)
+	var advice string
+	switch name {
+	case heartbeatFile, ownerFile, contentFile:
+		advice = "delete this file alone, and the node will write it again"
+	case programFile:
+		advice = "make sure that no process of --service is left, and delete this file alone"
+	case formatFile:
+		advice = "copy it from another node of this version, where it is the same"
+	case instanceFile:
+		advice = "start a new node with another --node-id and --data-dir, and with the content of this one as --content-dir; " +
+			"keep this directory until all chains are healthy"
+	default:
+		advice = RejoinAdvice(filepath.Clean(dir))
+	}
+	return fmt.Sprintf("%s is damaged: %s; restore the file, or %s", e.File, e.Reason, advice)
+}
+
+// RejoinAdvice says how a node whose copy of the cluster's state is unusable goes on without losing
+// its content. It is the end of an error message.
+func RejoinAdvice(dir string) string {
+	return "let the node get the state from the others again, which keeps its name and content: holdfast raft recover --rejoin --data-dir " + dir
+}
+
+// tolerate returns nil for the damage of a file that Reset can do without, if the directory was
+// opened for that.
+func (d *Dir) tolerate(err error) error {
+	if damage, ok := errors.AsType[*DamageError](err); ok && d.forReset {
+		d.damaged = append(d.damaged, damage.File)
+		return nil
+	}
+	return err
+}
+
+// setDamagedAside renames the files whose damage was tolerated.
+func (d *Dir) setDamagedAside() error {
+	for _, path := range d.damaged {
+		if err := os.Rename(path, path+"-of-"+d.instance); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// NeedsReset reports whether the directory has anything that [Dir.Reset] would change: a cluster id,
+// a damaged file, or raft's files.
+func (d *Dir) NeedsReset() bool {
+	raft, _ := os.ReadDir(d.file(raftDir)) // it may not exist
+	return !d.Fresh() || len(d.damaged) > 0 || len(raft) > 0
+}
+
+// WasMember reports whether the node is or has ever been a member of a cluster.
+func (d *Dir) WasMember() bool {
+	entries, _ := os.ReadDir(d.path) // Open has read it
+	return len(d.Cluster().IDs()) > 0 ||
+		slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), asidePrefix) })
+}

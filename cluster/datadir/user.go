@@ -1,0 +1,47 @@
+package datadir
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+)
+
+// checkUser refuses root in the directory of a node that runs as another user, who could not read
+// the files that root writes. Other users are stopped by the permissions of the files.
+//
+// The files tell who runs the node, not the directory: root may have been given a user's directory.
+func checkUser(dir string) error {
+	const root = 0
+	if os.Geteuid() != root {
+		return nil
+	}
+	owner, err := diskerr.Owner(filepath.Join(dir, probeFile)) // a running node replaces it all the time
+	if err != nil {
+		owner, err = diskerr.Owner(filepath.Join(dir, formatFile))
+	}
+	if err != nil || owner == root || givesFilesTo(dir, owner) {
+		return nil //nolint:nilerr // a new directory, or one that cannot be opened anyway
+	}
+	name := diskerr.User(owner)
+	sudo := name
+	if name == fmt.Sprint(owner) {
+		sudo = "'#" + name + "'"
+	}
+	return fmt.Errorf("data directory %s belongs to user %s, who could not use the files that root would write; nothing was changed: "+
+		"run this as that user (sudo -u %s …), or, if the node is to run as root from now on, first: chown -R root %[1]s", dir, name, sudo)
+}
+
+// givesFilesTo reports whether the files that this process creates in dir belong to that user, as
+// on NFS with root_squash.
+func givesFilesTo(dir string, user int) bool {
+	f, err := os.CreateTemp(dir, ".tmp-user-")
+	if err != nil {
+		return false
+	}
+	defer os.Remove(f.Name())
+	defer f.Close()
+	owner, err := diskerr.Owner(f.Name())
+	return err == nil && owner == user
+}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/content"
@@ -59,6 +60,15 @@ func (b bridge) Status() server.Status {
 		out.Leader = &l
 	}
 	return out
+}
+
+// replicas returns what the comparisons of the servers' states have found, or nil before the first.
+func (b bridge) replicas() *api.Replicas {
+	c := b.node.Comparison()
+	if c.Index == 0 {
+		return nil
+	}
+	return &api.Replicas{Index: c.Index, Compared: c.Compared, Differ: c.Differ, Undecided: c.Undecided, Advice: api.NullString(c.Advice)}
 }
 
 // WaitLeader implements server.Leadership.

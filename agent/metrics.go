@@ -60,6 +60,10 @@ func (m *meter) cluster() *cluster.Metrics {
 
 		Calls: m.counter("node_calls_total", "Calls of other nodes that this node answered: probes, reports, renewals of leases and others, but not raft or gossip."),
 
+		StateComparisons:  m.counter("state_comparisons_total", "Comparisons of the servers' states for which this node gave the digest of its own."),
+		StateDiffers:      m.gauge("state_differs", "1 while this node's state differs from that of the majority."),
+		ReplicasDiffering: m.gauge("replicas_differing", "Servers whose state differs from that of the majority or, if there is none, from each other's."),
+
 		HistoryBytes: m.gauge("history_bytes", "Bytes of this node's history on disk."),
 		HistoryBegan: m.gauge("history_began_timestamp_seconds", "The oldest moment that this node's history has, in seconds since 1970; NaN if it is empty."),
 		HistoryGaps:  m.gauge("history_gaps", "Gaps in this node's history that other nodes could fill."),

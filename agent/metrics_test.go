@@ -56,6 +56,11 @@ old numbers, so use those of the leader:
 holdfast_chains_by_health * on (job, instance) group_left () (holdfast_leader == 1)
 ` + "```" + `
 
+The leader compares the servers' states about twice a minute, and tells every node the result
+([S28](SAFETY.md#s28)). If they differ, ` + "`holdfast_replicas_differing`" + ` is above 0 on every node, and the
+alert ` + "`HoldfastReplicasDiffer`" + ` fires. ` + "`holdfast_state_differs`" + ` is 1 on the nodes that a majority
+contradicts. A node whose ` + "`holdfast_state_comparisons_total`" + ` stands still is not being checked.
+
 ` + "`make golden`" + ` writes this page from the code.
 
 | metric | type | labels | meaning |

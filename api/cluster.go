@@ -23,6 +23,7 @@ type ClusterStatus struct {
 	RestoreGuard *Guard       `json:"restore_guard"`
 	Orphans      int          `json:"orphans"`
 	Heartbeat    *Heartbeat   `json:"heartbeat"` // null: none yet
+	Replicas     *Replicas    `json:"replicas"`  // null: the answering node knows of no comparison yet
 
 	// Quorum reports whether the answering node knows a leader. Without one, the other fields
 	// have the last committed state, and Gossip says which nodes answer now.

@@ -65,10 +65,13 @@ func inBubble(t *testing.T, scenario func(t *testing.T, w *world)) {
 			}
 			w.net.Close()
 			time.Sleep(time.Minute) // wait for remaining timers of libraries
+			w.logs.mu.Lock()
+			defer w.logs.mu.Unlock()
+			if strings.Contains(w.logs.text.String(), "replicas differ") {
+				t.Error("a node has logged that replicas differ")
+			}
 			if t.Failed() {
-				w.logs.mu.Lock()
 				t.Log(w.logs.text.String())
-				w.logs.mu.Unlock()
 			}
 		}()
 		scenario(t, w)

@@ -41,6 +41,7 @@ func New(cfg Config) (*Node, error) {
 		}
 	}
 	n.newLoads()
+	n.newDigests()
 	return n, nil
 }
 
@@ -90,7 +91,7 @@ func (n *Node) newConsensus() error {
 		Lead:      func(ctx context.Context, term *consensus.Term) { n.leader.Lead(ctx, term) },
 		Gossip:    n.gossipAddresses,
 		Heartbeat: tuning.Report{Heartbeat: fixed, Why: "its profile is " + string(n.cfg.Profile)},
-		Snapshots: n.cfg.Snapshots, Gate: n.cfg.Gate, CheckDisk: n.writeDisk, OnApply: n.cfg.OnApply,
+		Snapshots: n.cfg.Snapshots, Gate: n.cfg.Gate, CheckDisk: n.writeDisk, OnApply: n.beforeApply,
 		OnEntry: n.history.Add, SyncEntries: n.history.Sync,
 		Elapsed: n.cfg.Elapsed, Wall: n.cfg.Wall, Metrics: n.cfg.Metrics, Logger: n.log,
 		RaftLogger: func(name string) hclog.Logger {

@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/digest"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/transport"
@@ -44,6 +45,7 @@ type Node struct {
 	copies    *copies.Service
 	leader    *leader.Loop
 	history   *history.Store
+	digests   *digest.Comparer
 	owners    *lease.Keeper         // nil without a service
 	ended     placement.Incarnation // an earlier process that has ended; set by Run
 	loads     *telemetry.Loads

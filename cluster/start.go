@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/digest"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
@@ -64,6 +65,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	parts.run("elections", n.consensus.WatchElections)
 	parts.run("leader probe", n.consensus.WatchLeader)
 	parts.run("missing history", n.fillHistory)
+	parts.run("comparison of states", n.digests.Run)
 	parts.run("gauges", n.gauges)
 	return ctx.Err()
 }
@@ -147,6 +149,9 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodLease:     rpc.Handle(n.answerLease),
 			rpc.MethodRelease:   rpc.Handle(n.answerRelease),
 			rpc.MethodLoad:      rpc.Handle(n.answerLoads),
+			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),
+			digest.MethodSum:    rpc.Handle(n.digests.AnswerSum),
+			digest.MethodTell:   rpc.Handle(n.digests.AnswerTell),
 		},
 	}
 }

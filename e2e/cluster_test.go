@@ -108,6 +108,11 @@ func prepare(t *testing.T, dir string, count int, extra ...string) *machines {
 			m.kill(i)
 		}
 		m.awaitSupervisors()
+		for i := 1; i <= count; i++ {
+			if log, _ := os.ReadFile(m.log(i)); strings.Contains(string(log), "replicas differ") {
+				t.Errorf("n%d has logged that replicas differ", i)
+			}
+		}
 		if t.Failed() {
 			for i := 1; i <= count; i++ {
 				log, _ := os.ReadFile(m.log(i))

@@ -143,6 +143,27 @@ func BenchmarkSnapshot(b *testing.B) {
 	}
 }
 
+// BenchmarkDigest computes the digest of many chains. It should cost as much as a snapshot, with
+// which it takes turns.
+func BenchmarkDigest(b *testing.B) {
+	v := bigRig(b, *benchChains).m.View()
+	var snapshots time.Duration
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := v.Digest(); err != nil {
+			b.Fatal(err)
+		}
+		b.StopTimer()
+		began := time.Now()
+		if _, err := v.WriteTo(io.Discard); err != nil {
+			b.Fatal(err)
+		}
+		snapshots += time.Since(began)
+		b.StartTimer()
+	}
+	b.ReportMetric(float64(b.Elapsed())/float64(snapshots), "digest/snapshot")
+}
+
 // BenchmarkRestore restores a snapshot of many chains.
 func BenchmarkRestore(b *testing.B) {
 	r := bigRig(b, *benchChains)

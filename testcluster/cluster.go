@@ -109,7 +109,8 @@ func (c *Cluster) close() {
 	}
 }
 
-// watch checks that each term has one leader, and that chains find owners, until the cluster ends.
+// watch checks that each term has one leader, that no node reports differing states, and that
+// chains find owners, until the cluster ends.
 func (c *Cluster) watch() {
 	const every = 200 * time.Millisecond // a third of the shortest possible time as leader
 	ticker := time.NewTicker(every)
@@ -126,12 +127,25 @@ func (c *Cluster) watch() {
 				claims[m.name] = s.Term
 			}
 		}
-		if err := seen.observe(claims); err != nil {
+		if err := cmp.Or(seen.observe(claims), c.alarm()); err != nil {
 			c.t.Errorf("after %v: %v", c.age(), err)
 			return
 		}
 		c.checkOwners()
 	}
+}
+
+// alarm returns an error if a node reports that the servers' states differ. Either they do, or the
+// report is false.
+func (c *Cluster) alarm() error {
+	for _, m := range c.all() {
+		if a := m.present(); a != nil && a.Node() != nil {
+			if found := a.Node().Comparison(); found.Advice != "" {
+				return fmt.Errorf("same-state: node %s reports at index %d that states differ: %v, undecided %v", m.name, found.Index, found.Differ, found.Undecided)
+			}
+		}
+	}
+	return nil
 }
 
 // age returns the fake time since the bubble started, which is always at the start of the

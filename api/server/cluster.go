@@ -75,6 +75,7 @@ func (s *Server) status(v *fsm.View) *api.ClusterStatus {
 		Voters: texts(status.Voters), Chains: s.health.counts(v), Owned: s.countOwned(v), MovesOpen: v.OpenMoves.Total, Orphans: v.OrphanCount(),
 	}
 	out.SpentBudgets, out.StuckMoves, out.Unplaceable = spentBudgets(v), s.stuckMoves(v), s.whyUnplaceable(v, out.Chains.Unplaceable)
+	out.Replicas = s.replicas()
 	if l := status.Leader; l != nil {
 		out.Leader, out.Quorum = &api.Leader{Node: string(l.Node), HTTP: l.HTTP}, true
 	} else {
@@ -100,6 +101,13 @@ func (s *Server) leaderTime() api.ClusterTime {
 		return 0
 	}
 	return api.ClusterTime(s.cfg.LeaderTime())
+}
+
+func (s *Server) replicas() *api.Replicas {
+	if s.cfg.Replicas == nil {
+		return nil
+	}
+	return s.cfg.Replicas()
 }
 
 func countNodes(v *fsm.View) (out api.NodeCounts) {

@@ -55,6 +55,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	if c.last != nil && c.leader == leader && (time.Now().Before(c.until) || leader != "" && c.last.Status.Index == v.Index) {
 		out := *c.last
 		out.Time, out.Status.LeaderTime, out.Status.Owned = time.Now().UTC(), s.leaderTime(), s.countOwned(v) // they change without the log
+		out.Status.Replicas = s.replicas()
 		return &out
 	}
 	began := time.Now()

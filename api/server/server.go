@@ -144,6 +144,8 @@ type Config struct {
 	ServiceHealth func(*placement.Node) (down bool, stuck int)
 	// ReportLoad reports what a chain costs on this node. nil: loads are ignored.
 	ReportLoad func(chain placement.ChainID, load float64) error
+	// Replicas returns what the comparisons of the servers' states have found, or nil. Optional.
+	Replicas func() *api.Replicas
 	// Heard returns the nodes that gossip reports as alive. nil: unknown.
 	Heard   func() []placement.NodeID
 	Metrics *prometheus.Registry // served at /metrics; the server adds its own

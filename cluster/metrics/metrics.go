@@ -12,8 +12,8 @@ type Counter interface{ Add(delta float64) }
 type Observer interface{ Observe(value float64) }
 
 // Metrics holds the metrics of a node. They are passed in, so that a process can run
-// several nodes and the caller chooses how to export them. All fields must be set; [New]
-// returns a value that discards everything.
+// several nodes and the caller chooses how to export them. All fields must be set unless
+// their comment says otherwise; [New] returns a value that discards everything.
 type Metrics struct {
 	Leader       Gauge // 1 while this node is the leader, past its barrier
 	Term         Gauge // raft term
@@ -30,6 +30,11 @@ type Metrics struct {
 	LeasesExpired   Counter  // the same
 
 	Calls Counter // answered for other nodes
+
+	// These three may be nil.
+	StateComparisons  Counter // for which this node gave the digest of its state
+	StateDiffers      Gauge   // 1 while its state differs from that of the majority
+	ReplicasDiffering Gauge   // servers whose state is wrong, or may be
 
 	HistoryBytes Gauge // of this node, on disk
 	HistoryBegan Gauge // its oldest moment, in seconds since 1970; NaN = empty
@@ -75,6 +80,7 @@ func New() *Metrics {
 	return &Metrics{
 		Leader: discard{}, Term: discard{}, AppliedIndex: discard{}, Revision: discard{}, Chains: discard{}, Nodes: discard{},
 		Owned: discard{}, Vacant: discard{}, VacantSeconds: discard{}, HandoverSeconds: discard{}, LeasesRenewed: discard{}, LeasesExpired: discard{}, Calls: discard{},
+		StateComparisons: discard{}, StateDiffers: discard{}, ReplicasDiffering: discard{},
 		HistoryBytes: discard{}, HistoryBegan: discard{}, HistoryGaps: discard{},
 		Load: discard{}, FreeBytes: discard{}, MemoryFreeBytes: discard{},
 		Entries: discard{}, Operations: discard{}, ApplySeconds: discard{},

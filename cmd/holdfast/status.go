@@ -75,6 +75,7 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 		fmt.Fprintln(w, "\tfree space there, or add nodes; to see which are full: holdfast node list")
 	}
 	fmt.Fprintf(w, "voters\t%s\n", votersText(s.Voters))
+	writeReplicas(w, s)
 	c := s.Chains
 	fmt.Fprintf(w, "chains\t%s\n", counts([]count{
 		{c.Healthy, "healthy"},
@@ -102,10 +103,37 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 	}
 	fmt.Fprintf(w, "id\t%s, lineage %s\n", dash(s.Cluster.ID), s.Cluster.Lineage)
 	fmt.Fprintf(w, "state\tterm %d, index %d, revision %d, feature level %d\n", s.Term, s.Index, s.Revision, s.Cluster.FeatureLevel)
+	if r := s.Replicas; r != nil {
+		fmt.Fprintf(w, "compared\tthe states of %s, at index %d\n", plural(r.Compared, "server"), r.Index)
+	}
 	fmt.Fprintf(w, "answered by\t%s, version %s\n", s.Node, s.Version)
 	if h := s.Heartbeat; h != nil {
 		fmt.Fprintf(w, "heartbeat\t%s (%s)\n", h.Timeout, h.Reason)
 	}
+}
+
+// writeReplicas writes which servers have different states, and what to do about it.
+func writeReplicas(w io.Writer, s *api.ClusterStatus) {
+	r := s.Replicas
+	if r == nil || r.Advice == "" {
+		return
+	}
+	if len(r.Differ) > 0 {
+		fmt.Fprintf(w, "replicas\tDIFFER: the state on %s is not that of the majority, so answers from there may be wrong\n", list(r.Differ))
+	}
+	if len(r.Undecided) > 0 {
+		groups := make([]string, len(r.Undecided))
+		for i, g := range r.Undecided {
+			groups[i] = list(g)
+		}
+		fmt.Fprintf(w, "replicas\tDIFFER: one state on %s; no majority tells which is right\n", strings.Join(groups, ", another on "))
+	}
+	if s.Leader != nil && slices.Contains(r.Differ, s.Leader.Node) {
+		if i := slices.IndexFunc(s.Voters, func(v string) bool { return v != "" && !slices.Contains(r.Differ, v) }); i >= 0 {
+			fmt.Fprintf(w, "\t%s is the leader, so first run: holdfast raft transfer %s\n", s.Leader.Node, s.Voters[i])
+		}
+	}
+	fmt.Fprintf(w, "\t%s\n", r.Advice)
 }
 
 // writeOwned writes what is wrong with owners and their services.

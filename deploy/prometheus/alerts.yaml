@@ -11,6 +11,14 @@ groups:
           summary: The cluster {{ $labels.job }} has no leader.
           description: Copies stay where they are, but nothing can change. "holdfast status" says which nodes to start.
 
+      # Every node counts here: the leader may be the one that is wrong, and it may change.
+      - alert: HoldfastReplicasDiffer
+        expr: max by (job) (holdfast_replicas_differing) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The servers of the cluster {{ $labels.job }} have different states.
+          description: Some of them give wrong answers. "holdfast status" names them and says what to do.
+
       - alert: HoldfastChainsUnavailable
         expr: holdfast_chains_by_health{health="unavailable"} * on (job, instance) group_left () holdfast_leader > 0
         for: 1m

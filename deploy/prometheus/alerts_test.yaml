@@ -42,3 +42,20 @@ tests:
             exp_annotations:
               summary: The cluster h has no leader.
               description: Copies stay where they are, but nothing can change. "holdfast status" says which nodes to start.
+
+  # The state of n2 differs from minute 3 to 7. The alert lasts while n2 is stopped for its repair.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_replicas_differing{job="h", instance="n1"}', values: 0x2 1x4 0x3}
+      - {series: 'holdfast_replicas_differing{job="h", instance="n2"}', values: 0x2 1x1 stale _ 0x4}
+    alert_rule_test:
+      - {alertname: HoldfastReplicasDiffer, eval_time: 2m}
+      - alertname: HoldfastReplicasDiffer
+        eval_time: 3m
+        exp_alerts: &differ
+          - exp_labels: {severity: critical, job: h}
+            exp_annotations:
+              summary: The servers of the cluster h have different states.
+              description: Some of them give wrong answers. "holdfast status" names them and says what to do.
+      - {alertname: HoldfastReplicasDiffer, eval_time: 6m, exp_alerts: *differ}
+      - {alertname: HoldfastReplicasDiffer, eval_time: 8m}

@@ -108,6 +108,11 @@ func nodeLayers() []Layer {
 			External: []string{"*"}, Goroutines: true,
 		},
 		{
+			Path:     "internal/digest",
+			Imports:  []string{"placement", "fsm", "transport", "cluster/wait", "cluster/metrics", "cluster/rpc", "cluster/consensus"},
+			External: []string{"*"}, Goroutines: true,
+		},
+		{
 			Path: "cluster/membership",
 			Imports: []string{
 				"placement", "fsm", "transport", "cluster/wait", "cluster/tuning", "cluster/pledge", "cluster/datadir", "cluster/logstore",

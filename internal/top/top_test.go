@@ -344,3 +344,12 @@ func BenchmarkDraw(b *testing.B) {
 		Draw(s, View{Width: 140, Height: 40, Now: noon()})
 	}
 }
+
+// All is not well while the state of a server differs.
+func TestHeadlineNamesAReplicaThatDiffers(t *testing.T) {
+	s := wellState(3)
+	s.Overview.Status.Replicas = &api.Replicas{Differ: []string{"n3"}, Advice: "act"}
+	if got, want := newWorld(s, noon()).headline().title, "The state on n3 differs from the majority's."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

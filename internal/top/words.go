@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
 )
 
 // num writes a number with a comma after each group of three digits.
@@ -116,6 +118,8 @@ func (w *world) headline() says {
 		return says{bold, who, "The chains are too many to know how each was then."}
 	case w.leader == "":
 		return w.leaderless()
+	case !w.past && w.Overview.Status.Replicas != nil && w.Overview.Status.Replicas.Advice != "":
+		return differing(w.Overview.Status.Replicas)
 	case len(w.down) > 0:
 		return w.missing()
 	case w.dead > 0:
@@ -135,6 +139,15 @@ func (w *world) headline() says {
 		more += " " + plural(w.coming, "copy is", "copies are") + " on the way."
 	}
 	return says{bold, "All is well.", more}
+}
+
+// differing says which servers have different states.
+func differing(r *api.Replicas) says {
+	const more = "What is shown here may be wrong. To see what to do: holdfast status"
+	if len(r.Undecided) > 0 {
+		return says{gone, "The servers' states differ.", more}
+	}
+	return says{gone, "The state on " + list(r.Differ, "and") + " differs from the majority's.", more}
 }
 
 // voters returns how many voters answer, and how many are needed to elect a leader.

@@ -24,6 +24,7 @@ export interface Status {
   moves_open: number;
   gossip: { alive: string[]; silent: string[] } | null;
   freeze: { reason: string; actor: string } | null;
+  replicas?: { differ: string[]; undecided: string[][]; advice: string | null } | null;
   repair_pause: { nodes: string[] } | null;
 }
 

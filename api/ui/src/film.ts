@@ -96,6 +96,7 @@ export interface Film {
   /** The time of members and chains: now, unless this is an earlier part of the history. */
   until: number;
   freeze: Status['freeze'];
+  replicas?: Status['replicas'];
   repairPaused: boolean;
   leader: string | null;
   term: number;

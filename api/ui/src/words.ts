@@ -1,5 +1,5 @@
 // What the page says, in whole sentences.
-import { Overview } from './api';
+import { Overview, Status } from './api';
 import { Via } from './live';
 import { Chain, Counts, Film, Node, World } from './model';
 
@@ -74,9 +74,16 @@ export function disconnected(via: Via): Head {
 /** headline says the worst thing that is true. */
 export function headline(f: Film, w: World): Head {
   const head = health(f, w);
+  if (!w.past && w.leader && f.replicas?.advice) return differing(f.replicas);
   if (w.past || !f.freeze || !w.leader) return head;
   const more = `Nothing is moved or repaired while the cluster is frozen, by ${f.freeze.actor}${f.freeze.reason && `: “${f.freeze.reason}”`}.`;
   return head.tone === 'well' ? { tone: 'short', title: 'The cluster is frozen.', more: more.replace('the cluster', 'it') } : { ...head, more };
+}
+
+/** differing says which servers have different states. */
+function differing(r: NonNullable<Status['replicas']>): Head {
+  const title = r.undecided.length ? "The servers' states differ." : `The state on ${list(r.differ)} differs from the majority's.`;
+  return { tone: 'gone', title, more: 'What is shown here may be wrong. To see what to do: holdfast status' };
 }
 
 function health(f: Film, w: World): Head {
@@ -314,6 +321,7 @@ export function due(f: Film, w: World): Due | null {
 export function first(o: Overview): Head {
   const s = o.status, down = o.nodes.filter((n) => n.state !== 'alive' || n.heard === false);
   if (!s.leader) return { tone: 'blind', title: 'Nobody leads.', more: '' };
+  if (s.replicas?.advice) return differing(s.replicas);
   const who = down.length ? `${list(down.map((n) => n.id))} ${down.length === 1 ? 'does' : 'do'} not answer. ` : '';
   if (o.unavailable.length) return { tone: 'gone', title: `${who}${list(o.unavailable)} cannot be read.`, more: '' };
   if (who) return { tone: 'short', title: who + 'All data can be read.', more: '' };

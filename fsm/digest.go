@@ -1,0 +1,86 @@
+package fsm
+
+import (
+	"crypto/sha256"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// DigestFormat changes when an existing state gets another digest. Digests of different formats
+// cannot be compared.
+const DigestFormat = 1
+
+// Digest returns a checksum of the state that is the same on every server that has applied the
+// same entries, whichever builds applied them (docs/SAFETY.md#s28). It is the checksum of a
+// snapshot without explanations, so it covers whatever a snapshot has, and costs as much.
+func (v *View) Digest() ([sha256.Size]byte, error) {
+	var end tail
+	_, err := v.withoutExplanations().WriteTo(&end)
+	return end, err
+}
+
+// withoutExplanations returns the state without the texts that Apply composes for people. No rule
+// reads them, so a build may reword them without a new feature level. They then depend on the
+// build that applied the entry.
+func (v *View) withoutExplanations() *View {
+	bare := *v
+	bare.Chains = bareChains{v.Chains}
+	bare.decisions = edited(&v.decisions, func(r *placement.Record) { r.Decision.Reason.Detail = "" })
+	bare.acts = edited(&v.acts, func(a *Act) { a.Before, a.After = "", "" })
+	bare.requests = fork(v.requests)
+	v.requests.Scan(func(key string, r *request) bool {
+		if a := &r.answer; a.Detail != "" || a.Chain != nil && a.Chain.Quarantine != nil {
+			bare.requests.Set(key, bareRequest(*r))
+		}
+		return true
+	})
+	return &bare
+}
+
+// bareChains lists chains without the text of their quarantine.
+type bareChains struct {
+	placement.Table[placement.ChainID, *placement.Chain]
+}
+
+// Ascend implements placement.Table.
+func (t bareChains) Ascend(from placement.ChainID, visit func(placement.ChainID, *placement.Chain) bool) {
+	t.Table.Ascend(from, func(id placement.ChainID, c *placement.Chain) bool {
+		if c.Quarantine != nil {
+			c = new(*c)
+			c.Quarantine = new(*c.Quarantine)
+			c.Quarantine.Error = ""
+		}
+		return visit(id, c)
+	})
+}
+
+func bareRequest(r request) *request {
+	r.answer.Detail = ""
+	if c := r.answer.Chain; c != nil && c.Quarantine != nil {
+		c = new(*c)
+		c.Quarantine = new(*c.Quarantine)
+		c.Quarantine.Error = ""
+		r.answer.Chain = c
+	}
+	return &r
+}
+
+// edited returns a copy of a ring in which edit has changed each value.
+func edited[T any](r *ring[T], edit func(*T)) (out ring[T]) {
+	for i := range r.len() {
+		out.push(r.at(i).revision, r.at(i).value)
+		edit(&out.at(i).value)
+	}
+	return out
+}
+
+// tail keeps the last bytes that are written to it. Those of a snapshot are its checksum.
+type tail [sha256.Size]byte
+
+// Write implements io.Writer.
+func (t *tail) Write(p []byte) (int, error) {
+	last := p[max(0, len(p)-len(t)):]
+	kept := copy(t[:], t[len(last):])
+	copy(t[kept:], last)
+	return len(p), nil
+}

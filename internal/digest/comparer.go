@@ -1,0 +1,100 @@
+package digest
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/metrics"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// Config is what a Comparer needs from its node. All fields are required.
+type Config struct {
+	Consensus *consensus.Runtime
+	Caller    *transport.Caller
+	// LeaderTime returns the present cluster time, or Never if this node does not lead.
+	LeaderTime func() placement.Time
+	Metrics    *metrics.Metrics
+	Logger     hclog.Logger
+}
+
+// Comparer answers the leader's calls, and makes them while this node leads.
+type Comparer struct {
+	cfg     Config
+	replica replica
+
+	result atomic.Pointer[Result]
+	mu     sync.Mutex // held while the result changes
+	logged time.Time  // when a difference was last logged
+}
+
+// New returns a Comparer that knows no result. It starts nothing.
+func New(cfg Config) *Comparer {
+	m, none := cfg.Metrics, metrics.New()
+	cfg.Metrics = &metrics.Metrics{
+		StateComparisons:  cmp.Or(m.StateComparisons, none.StateComparisons),
+		StateDiffers:      cmp.Or(m.StateDiffers, none.StateDiffers),
+		ReplicasDiffering: cmp.Or(m.ReplicasDiffering, none.ReplicasDiffering),
+	}
+	c := &Comparer{cfg: cfg, replica: replica{view: cfg.Consensus.View, digest: hexDigest}}
+	c.result.Store(new(Result))
+	return c
+}
+
+// Result returns the last result that this node has learned. It never blocks.
+func (c *Comparer) Result() Result { return *c.result.Load() }
+
+// BeforeApply must be called before each entry is applied.
+func (c *Comparer) BeforeApply() { c.replica.beforeApply() }
+
+// AnswerKeep answers the first call of a round.
+func (c *Comparer) AnswerKeep(_ context.Context, _ transport.Identity, q KeepRequest) (KeepAnswer, error) {
+	c.replica.keep(q.Until)
+	return KeepAnswer{Known: c.Result()}, nil
+}
+
+// AnswerSum answers the second call of a round.
+func (c *Comparer) AnswerSum(ctx context.Context, _ transport.Identity, q SumRequest) (SumAnswer, error) {
+	a, err := c.replica.sum(ctx, q.Index)
+	a.Instance = c.cfg.Consensus.Instance()
+	if a.Digest != "" {
+		c.cfg.Metrics.StateComparisons.Add(1)
+	}
+	return a, err
+}
+
+// logEvery is how often a node repeats in its log that states differ.
+const logEvery = 10 * time.Minute
+
+// AnswerTell answers the third call of a round. It ignores the result of a replaced leader.
+func (c *Comparer) AnswerTell(_ context.Context, _ transport.Identity, r Result) (struct{}, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.result.Load()
+	if r.Term < before.Term {
+		return struct{}{}, nil
+	}
+	c.result.Store(&r)
+
+	own, message := 0.0, "the states of servers differ"
+	if has(Server{Instance: c.cfg.Consensus.Instance()})(r.Differ) {
+		own, message = 1, "the state of this node differs from that of the majority"
+	}
+	c.cfg.Metrics.StateDiffers.Set(own)
+	c.cfg.Metrics.ReplicasDiffering.Set(float64(len(r.Suspects())))
+	switch found := r.finding(); {
+	case found != "" && (found != before.finding() || time.Since(c.logged) >= logEvery):
+		c.logged = time.Now()
+		c.cfg.Logger.Error("replicas differ: "+message, "finding", found, "index", r.Index, "advice", r.Advice())
+	case found == "" && before.finding() != "":
+		c.cfg.Logger.Info("replicas agree again", "index", r.Index, "compared", r.Compared)
+	}
+	return struct{}{}, nil
+}

@@ -1,0 +1,161 @@
+package digest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Server identifies a server. Its instance changes when it rejoins with an empty state.
+type Server struct {
+	Node     string `json:"node"`
+	Instance string `json:"instance"`
+}
+
+// Result is what the rounds so far have found. It must not be changed.
+type Result struct {
+	Term     uint64 `json:"term"`     // of the leader of the last round; 0 = there was none
+	Index    uint64 `json:"index"`    // at which it compared
+	Compared int    `json:"compared"` // servers that took part
+	// Took is how long the slowest server took for its digest.
+	Took time.Duration `json:"took,omitempty"`
+	// Differ has the servers whose state differs from that of a majority.
+	Differ []Server `json:"differ,omitempty"`
+	// Undecided has groups of servers. Those of a group agree, the groups differ, and none is a
+	// majority.
+	Undecided [][]Server `json:"undecided,omitempty"`
+}
+
+// Suspects returns the servers whose state is wrong, or may be.
+func (r *Result) Suspects() []Server { return slices.Concat(r.Differ, slices.Concat(r.Undecided...)) }
+
+// Advice says what an operator should do, or returns "" if no states differ.
+func (r *Result) Advice() string {
+	const repair = "If it still differs after the next comparison, stop it, run `holdfast raft recover --rejoin --data-dir DIR` " +
+		"and start it with --join: it keeps its content and gets the leader's state."
+	switch {
+	case len(r.Undecided) > 0:
+		return "Start or upgrade the other servers, so that a majority can tell. If that is not possible, " +
+			"choose the state to keep, and let a node that has it lead. Then restart each node that differs from it. " + repair
+	case len(r.Differ) == 1:
+		return fmt.Sprintf("Restart %s while another node leads: it rebuilds its state from its disk. %s", r.Differ[0].Node, repair)
+	case len(r.Differ) > 1:
+		return "Let another node lead, then restart one of them at a time: it rebuilds its state from its disk. " + repair
+	}
+	return ""
+}
+
+// Names returns the node ids of servers.
+func Names(servers []Server) []string {
+	names := make([]string, len(servers))
+	for i, s := range servers {
+		names[i] = s.Node
+	}
+	return names
+}
+
+// finding describes the differences for the log, or returns "" if there are none.
+func (r *Result) finding() string {
+	var parts []string
+	if len(r.Differ) > 0 {
+		parts = append(parts, "the majority differs from "+strings.Join(Names(r.Differ), ", "))
+	}
+	if len(r.Undecided) > 0 {
+		var groups []string
+		for _, g := range r.Undecided {
+			groups = append(groups, strings.Join(Names(g), ", "))
+		}
+		parts = append(parts, "no majority decides between "+strings.Join(groups, " | "))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// ballot is what a round has learned about a server of the raft configuration.
+type ballot struct {
+	Server
+	voter bool
+	state string // equal for equal states; "" = it did not take part
+}
+
+// judge returns what is known after a round. A majority is more than half of the voters and of the
+// standbys that took part: an absent voter might side with anybody.
+func judge(before *Result, ballots []ballot) Result {
+	groups, electorate := tally(ballots)
+	after := Result{Compared: len(slices.Concat(groups...))}
+	member := func(s Server) bool {
+		return slices.ContainsFunc(ballots, func(b ballot) bool { return b.Instance == s.Instance })
+	}
+	absent := func(s Server) bool { return member(s) && !slices.ContainsFunc(groups, has(s)) }
+
+	if len(groups) > 0 && 2*len(groups[0]) > electorate {
+		after.Differ = slices.Concat(slices.Concat(groups[1:]...), only(before.Differ, absent))
+		for _, g := range before.Undecided {
+			if !slices.ContainsFunc(g, func(s Server) bool { return has(s)(groups[0]) }) {
+				after.Differ = append(after.Differ, only(g, absent)...)
+			}
+		}
+		slices.SortFunc(after.Differ, byNode)
+		return after
+	}
+
+	// Without a majority, nobody is cleared, and what one has found is not put in doubt.
+	after.Differ = only(before.Differ, member)
+	after.Undecided = onlyIn(groups, func(s Server) bool { return !has(s)(after.Differ) })
+	if len(after.Undecided) < 2 {
+		after.Undecided = onlyIn(before.Undecided, member)
+	}
+	if len(after.Undecided) < 2 {
+		after.Undecided = nil
+	}
+	return after
+}
+
+// tally groups the servers that took part by their states, the largest group first.
+func tally(ballots []ballot) (groups [][]Server, electorate int) {
+	place := map[string]int{}
+	for _, b := range slices.SortedFunc(slices.Values(ballots), func(a, b ballot) int { return byNode(a.Server, b.Server) }) {
+		if b.voter || b.state != "" {
+			electorate++
+		}
+		if b.state == "" {
+			continue
+		}
+		if _, known := place[b.state]; !known {
+			place[b.state], groups = len(groups), append(groups, nil)
+		}
+		groups[place[b.state]] = append(groups[place[b.state]], b.Server)
+	}
+	slices.SortStableFunc(groups, func(a, b []Server) int { return cmp.Compare(len(b), len(a)) })
+	return groups, electorate
+}
+
+func byNode(a, b Server) int { return cmp.Compare(a.Node, b.Node) }
+
+// has returns a function that reports whether a group contains s.
+func has(s Server) func([]Server) bool {
+	return func(group []Server) bool {
+		return slices.ContainsFunc(group, func(other Server) bool { return other.Instance == s.Instance })
+	}
+}
+
+// only returns the servers for which keep is true.
+func only(servers []Server, keep func(Server) bool) (kept []Server) {
+	for _, s := range servers {
+		if keep(s) {
+			kept = append(kept, s)
+		}
+	}
+	return kept
+}
+
+// onlyIn applies only to each group, and leaves out those that become empty.
+func onlyIn(groups [][]Server, keep func(Server) bool) (kept [][]Server) {
+	for _, g := range groups {
+		if g = only(g, keep); g != nil {
+			kept = append(kept, g)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,166 @@
+package digest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+const (
+	// The pause between rounds is busyShare times as long as the slowest server took for its
+	// digest, within these limits. The upper one is for a server that was suspended meanwhile.
+	busyShare = 100
+	pauseMin  = 30 * time.Second
+	pauseMax  = 15 * time.Minute
+
+	callTimeout = 2 * time.Second // of Keep and Tell; also how far ahead the time of Keep is
+	commitMax   = time.Second     // how long the leader waits for entries of that time
+	sumTimeout  = time.Minute
+)
+
+// Run compares the states whenever this node leads, until ctx ends. The pause does not depend on
+// terms, so frequent elections do not prevent rounds.
+func (c *Comparer) Run(ctx context.Context) error {
+	var took time.Duration
+	for wait.Sleep(ctx, wait.Aligned(pauseAfter(took))) {
+		took = max(c.round(ctx), c.Result().Took)
+	}
+	c.replica.keep(placement.Never)
+	return nil
+}
+
+func pauseAfter(took time.Duration) time.Duration {
+	return max(busyShare*min(took, pauseMax/busyShare), pauseMin)
+}
+
+// peer is a server during a round.
+type peer struct {
+	consensus.Server
+	answers bool // it has answered Keep
+	known   Result
+	sum     SumAnswer
+}
+
+// round compares the states once if this node leads. It returns how long the slowest digest took.
+func (c *Comparer) round(ctx context.Context) (took time.Duration) {
+	term, now := c.cfg.Consensus.Term(), c.cfg.LeaderTime()
+	if term == nil || now == placement.Never {
+		return 0
+	}
+	number := c.cfg.Consensus.View().Term
+	var peers []*peer
+	for _, s := range c.cfg.Consensus.Servers() {
+		peers = append(peers, &peer{Server: s})
+	}
+	if len(peers) < 2 && c.result.Load().finding() == "" {
+		return 0
+	}
+	index, ok := c.keepAll(ctx, peers, now.Add(callTimeout))
+	if !ok {
+		return 0
+	}
+	answering := slices.DeleteFunc(slices.Clone(peers), func(p *peer) bool { return !p.answers })
+	each(ctx, answering, sumTimeout, func(ctx context.Context, p *peer) {
+		if a, err := ask(ctx, c, p, MethodSum, SumRequest{index}, c.AnswerSum); err == nil && a.Instance == p.Instance {
+			p.sum = a
+		}
+	})
+
+	before, last := c.Result(), c.cfg.Consensus.Raft().LastIndex()
+	var ballots []ballot
+	for _, p := range peers {
+		took = max(took, p.sum.Took)
+		ballots = append(ballots, p.ballot(last))
+		if cmp.Or(cmp.Compare(p.known.Term, before.Term), cmp.Compare(p.known.Index, before.Index)) > 0 {
+			before = p.known
+		}
+	}
+	result := judge(&before, ballots)
+	result.Term, result.Index, result.Took = number, index, took
+	if c.stillLeads(ctx, term, &result) {
+		each(ctx, answering, callTimeout, func(ctx context.Context, p *peer) {
+			_, _ = ask(ctx, c, p, MethodTell, result, c.AnswerTell) // the next round tells it again
+		})
+	}
+	return took
+}
+
+// keepAll makes the servers keep their last view up to a cluster time, waits for that time, and
+// returns the index of the view.
+func (c *Comparer) keepAll(ctx context.Context, peers []*peer, until placement.Time) (index uint64, ok bool) {
+	due := time.Now().Add(callTimeout + commitMax)
+	each(ctx, peers, callTimeout, func(ctx context.Context, p *peer) {
+		a, err := ask(ctx, c, p, MethodKeep, KeepRequest{until}, c.AnswerKeep)
+		p.answers, p.known = err == nil, a.Known
+	})
+	if !wait.Sleep(ctx, time.Until(due)) {
+		return 0, false
+	}
+	_, kept := c.replica.views()
+	if kept == nil {
+		return 0, false
+	}
+	return kept.Index, true
+}
+
+// ballot returns what the server's answer says. last is the last index in the leader's log after
+// that answer.
+func (p *peer) ballot(last uint64) ballot {
+	b := ballot{Server: Server{Node: cmp.Or(string(p.Node), p.Instance), Instance: p.Instance}, voter: p.Voter}
+	switch {
+	case p.sum.Applied > last: // it has applied entries that the leader lacks; an idle cluster never reaches its index
+		b.state = fmt.Sprintf("ahead, at %d", p.sum.Applied)
+	case p.sum.Format == fsm.DigestFormat:
+		b.state = p.sum.Digest
+	}
+	return b
+}
+
+// stillLeads reports whether the term in which a round began has lasted. Otherwise a server may be
+// ahead for good reason, or a restore may have replaced the state at the index. Before a result
+// raises an alarm, a majority must confirm that.
+func (c *Comparer) stillLeads(ctx context.Context, term *consensus.Term, r *Result) bool {
+	if r.finding() != "" {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if _, err := c.cfg.Consensus.Read(ctx, consensus.Linearizable); err != nil {
+			return false
+		}
+	}
+	return c.cfg.Consensus.Term() == term
+}
+
+// each calls do for all peers at once, and waits for the calls.
+func each(ctx context.Context, peers []*peer, timeout time.Duration, do func(context.Context, *peer)) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, p := range peers {
+		calls.Go(func() { do(ctx, p) })
+	}
+	calls.Wait()
+}
+
+// ask calls a method of a server, or local if that is this node.
+func ask[Q, A any](ctx context.Context, c *Comparer, p *peer, method string, request Q,
+	local func(context.Context, transport.Identity, Q) (A, error),
+) (A, error) {
+	if p.Instance == c.cfg.Consensus.Instance() {
+		return local(ctx, transport.Identity{}, request)
+	}
+	answer, err := rpc.CallOften[A](ctx, c.cfg.Caller, c.cfg.Consensus.AddressOf(p.Instance), method, request)
+	if err != nil {
+		c.cfg.Logger.Debug("a server takes no part in the comparison of states", "server", p.Node, "error", err)
+	}
+	return answer, err
+}

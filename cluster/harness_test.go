@@ -81,6 +81,12 @@ func inBubble(t *testing.T, scenario func(t *testing.T, w *world)) {
 // start starts machine i, counted from 1, with its existing data directory.
 func (w *world) start(i, expect int, change ...func(*Config)) *member {
 	w.t.Helper()
+	return w.startOn(i, fmt.Sprintf("10.0.0.%d", i), expect, change...)
+}
+
+// startOn is like start, for a machine that has the given IP address.
+func (w *world) startOn(i int, ip string, expect int, change ...func(*Config)) *member {
+	w.t.Helper()
 	name := fmt.Sprintf("n%d", i)
 	m := w.members[name]
 	if m == nil {
@@ -93,8 +99,8 @@ func (w *world) start(i, expect int, change ...func(*Config)) *member {
 	}
 	m.cfg = Config{
 		Node: placement.NodeID(name), DataDir: filepath.Join(w.root, name), Cluster: "test",
-		BootstrapExpect: expect, Network: w.net.Host(name, fmt.Sprintf("10.0.0.%d", i)),
-		Listen: fmt.Sprintf("10.0.0.%d:7400", i), HTTP: fmt.Sprintf("10.0.0.%d:7401", i),
+		BootstrapExpect: expect, Network: w.net.Host(name, ip),
+		Listen: ip + ":7400", HTTP: ip + ":7401",
 		Insecure: true, Runner: m.runner,
 		Logger: hclog.New(&hclog.LoggerOptions{Output: io.Writer(w.logs), Level: level}),
 	}

@@ -88,17 +88,17 @@ func (n *Node) showHistory(ctx context.Context) error {
 func (n *Node) fetchHistory(ctx context.Context, index uint64) (block []byte) {
 	n.View().Nodes.Ascend("", func(id placement.NodeID, node *placement.Node) bool {
 		if id != n.cfg.Node && node.State == placement.NodeAlive {
-			block = n.fetchHistoryFrom(ctx, node.Addresses.Node, index)
+			block = n.fetchHistoryFrom(ctx, n.consensus.Target(node.Instance), index)
 		}
 		return block == nil && ctx.Err() == nil
 	})
 	return block
 }
 
-func (n *Node) fetchHistoryFrom(ctx context.Context, address string, index uint64) []byte {
+func (n *Node) fetchHistoryFrom(ctx context.Context, from transport.Target, index uint64) []byte {
 	var block []byte
 	for {
-		answer, err := rpc.Call[rpc.HistoryAnswer](ctx, n.port, address, rpc.MethodHistory, rpc.HistoryRequest{Index: index, Offset: len(block)})
+		answer, err := rpc.CallTarget[rpc.HistoryAnswer](ctx, n.port, from, rpc.MethodHistory, rpc.HistoryRequest{Index: index, Offset: len(block)})
 		if err != nil || len(answer.Part) == 0 { // an older build does not know the method
 			return nil
 		}

@@ -55,12 +55,28 @@ func (n *Node) newPort() (err error) {
 		Vet:           func(peer transport.Identity) *transport.Refused { return n.member.Vet(peer) },
 		OnAcceptError: func(peer string, err error) { n.member.LogRefused(peer, err) },
 		OnDialRefused: func(r *transport.Refused) { n.member.RefusedBy(r) },
+		OnDialFailed:  func(to transport.Target) { n.consensus.Missed(to) },
+		OnPeer:        func(peer transport.Identity, addr string) { n.consensus.Heard(peer, addr) },
+		// The leader admits a process only when no other server has its address.
+		Contested: func() bool { return n.member.Incarnation() == 0 && n.consensus.AddressContested() },
 	})
 	if err == nil {
 		n.caller = transport.NewCaller(n.port)
-		n.https, n.pulls = n.port.HTTPTransport(transport.KindHTTP), n.port.HTTPTransport(transport.KindPull)
+		n.https, n.pulls = n.port.NodeTransport(transport.KindHTTP, n.instanceOf), n.port.NodeTransport(transport.KindPull, n.instanceOf)
 	}
 	return err
+}
+
+// instanceOf returns the instance of the node with the given id or, if id is "", with the given
+// address. It returns "" if there is none.
+func (n *Node) instanceOf(id, address string) string {
+	if id == "" {
+		return n.consensus.InstanceAt(address)
+	}
+	if node := n.View().Node(placement.NodeID(id)); node != nil {
+		return node.Instance
+	}
+	return ""
 }
 
 // newGossip creates the gossip and the telemetry that it carries.
@@ -162,7 +178,9 @@ func (n *Node) gossipAddresses() map[string]string {
 func (n *Node) knownAddresses() []string {
 	var all []string
 	for _, s := range n.consensus.Servers() {
-		all = append(all, s.Address)
+		if s.Address != "" {
+			all = append(all, s.Address)
+		}
 	}
 	n.View().Nodes.Ascend("", func(_ placement.NodeID, node *placement.Node) bool {
 		if node.State != placement.NodeLeft && node.Addresses.Node != "" {

@@ -38,8 +38,8 @@ type Node struct {
 	// Created by New, run by Run.
 	port      *transport.Mux
 	caller    *transport.Caller // for the leader's probes
-	https     *http.Transport
-	pulls     *http.Transport
+	https     *transport.NodeTransport
+	pulls     *transport.NodeTransport
 	consensus *consensus.Runtime
 	member    *membership.Member
 	copies    *copies.Service
@@ -213,13 +213,14 @@ func (n *Node) DecideInput(view *fsm.View) scheduler.Input { return n.leader.Inp
 func (n *Node) Facts() placement.Facts { return n.telemetry.Facts() }
 
 // NodeTransport sends HTTP requests over the node port. The host of a URL is a node
-// address; the handler on that node's HTTPListener answers.
+// address; the handler on that node's HTTPListener answers. A request fails unless it reaches
+// the node that [transport.ForNode] names, or else the member that is known to have the address.
 func (n *Node) NodeTransport() http.RoundTripper { return n.https }
 
 // HTTPListener accepts the requests that other nodes send with NodeTransport.
 func (n *Node) HTTPListener() net.Listener { return n.port.Accept(transport.KindHTTP) }
 
-// PullTransport sends HTTP requests for content over the node port.
+// PullTransport sends HTTP requests for content over the node port, as NodeTransport does.
 func (n *Node) PullTransport() http.RoundTripper { return n.pulls }
 
 // PullListener accepts the requests that other nodes send with PullTransport.

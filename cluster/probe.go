@@ -16,7 +16,7 @@ func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, e
 		answer, err := n.answerProbe(ctx, n.member.Identity(), request)
 		return answer.Index, err
 	}
-	answer, err := rpc.CallOften[rpc.ProbeAnswer](ctx, n.caller, n.consensus.AddressOf(node.Instance), rpc.MethodProbe, request)
+	answer, err := rpc.CallTargetOften[rpc.ProbeAnswer](ctx, n.caller, n.consensus.Target(node.Instance), rpc.MethodProbe, request)
 	return answer.Index, err
 }
 

@@ -45,6 +45,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	n.external.count(0)
 	n.dir.Store(dir)
 	parts.run("raft log and state", n.consensus.Watch)
+	parts.run("addresses", n.consensus.Locate)
 	parts.run("membership", n.member.Run)
 	parts.run("rpc", func(ctx context.Context) error {
 		return transport.ServeRPC(ctx, n.port.Accept(transport.KindRPC), n.calls().Serve)

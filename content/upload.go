@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // Sizes and timeouts of uploads.
@@ -97,7 +98,7 @@ func (p *put) begin(u *upload) {
 			// The transport may start to read the body while it waits for an answer, so
 			// only the answer counts.
 			ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{Got100Continue: accept})
-			u.stored, u.err = p.remote.Store(ctx, u.address, what, body)
+			u.stored, u.err = p.remote.Store(transport.ForNode(ctx, string(u.node)), u.address, what, body)
 			return
 		}
 		body.begin = accept
@@ -294,7 +295,7 @@ func (p *put) end() {
 		all.Go(func() {
 			// Best effort.
 			if u.node != p.self {
-				_ = p.remote.Abandon(ctx, u.address, p.write.Chain, u.stored)
+				_ = p.remote.Abandon(transport.ForNode(ctx, string(u.node)), u.address, p.write.Chain, u.stored)
 				return
 			}
 			if fs, err := p.store.Filestore(); err == nil {

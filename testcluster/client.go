@@ -19,7 +19,7 @@ func (c *Cluster) Client(nodes ...int) *client.Client {
 	}
 	addrs := make([]string, len(nodes))
 	for k, i := range nodes {
-		addrs[k] = "http://" + nodeIP(c.member(i).number) + httpPort
+		addrs[k] = "http://" + aliasIP(c.member(i).number) + httpPort
 	}
 	api, err := client.New(addrs, client.WithHTTPClient(&http.Client{Transport: c.transport()}))
 	if err != nil {
@@ -39,9 +39,10 @@ func (c *Cluster) transport() *http.Transport {
 
 // dial connects to a node from the host of that node's clients.
 func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	host, port, _ := strings.Cut(addr, ":")
 	for _, m := range c.all() {
-		if strings.HasPrefix(addr, nodeIP(m.number)+":") {
-			return c.net.Host(m.client, clientIP(m.number)).Dial(ctx, addr)
+		if host == aliasIP(m.number) || host == m.ip() {
+			return c.net.Host(m.client, clientIP(m.number)).Dial(ctx, m.ip()+":"+port)
 		}
 	}
 	return nil, &net.AddrError{Err: "no node has that address", Addr: addr}

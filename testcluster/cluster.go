@@ -253,10 +253,6 @@ func (c *Cluster) connected(i, j int) bool {
 	return c.group[i] == c.group[j] && !c.members[i-1].paused && !c.members[j-1].paused
 }
 
-// nodeIP and clientIP return the addresses of node i and of the host of its clients.
-func nodeIP(i int) string   { return fmt.Sprintf("10.0.0.%d", i) }
-func clientIP(i int) string { return fmt.Sprintf("10.0.1.%d", i) }
-
 // Ports of every node.
 const (
 	nodePort = ":7400"

@@ -12,10 +12,10 @@
 // Call [Start] in a testing/synctest bubble, once per bubble. It returns a cluster that has
 // formed. Nodes are numbered from 1, and node i has the id n<i>. The test can cause faults
 // ([Cluster.Kill], [Cluster.Partition], [Cluster.Wipe], [Cluster.Pause],
-// [Cluster.StallDisk], [Cluster.Skew] and others), let time pass ([Cluster.Advance],
-// [Cluster.WaitFor]), use the HTTP API ([Cluster.Client]), and wait until the cluster has
-// recovered ([Cluster.Settle]). The cluster ends with the test. If the test fails, the logs
-// of all nodes are printed in one sequence.
+// [Cluster.StallDisk], [Cluster.Skew], [Cluster.RestartAt] and others), let time pass
+// ([Cluster.Advance], [Cluster.WaitFor]), use the HTTP API ([Cluster.Client]), and wait until
+// the cluster has recovered ([Cluster.Settle]). The cluster ends with the test. If the test
+// fails, the logs of all nodes are printed in one sequence.
 //
 // # Services with owners
 //

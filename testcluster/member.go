@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/agent"
@@ -16,7 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// member is a machine. Its disk and addresses outlive its processes.
+// member is a machine. Its disk and address outlive its processes.
 type member struct {
 	number int
 	name   string
@@ -24,6 +25,8 @@ type member struct {
 	dir    string
 	zone   string
 	expect int // number of servers that found the cluster, including this one; 0 = it joins
+
+	address atomic.Int32 // see Cluster.Address
 
 	external bool // the test runs its external runner and reports its inventory
 
@@ -46,6 +49,10 @@ type process struct {
 
 // newMember adds a machine without starting a process.
 func (c *Cluster) newMember() *member {
+	address := c.Len() + 1
+	if c.memberAt(address) != nil {
+		address = c.unusedAddress()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	i := len(c.members) + 1
@@ -57,7 +64,8 @@ func (c *Cluster) newMember() *member {
 	if n := expect(c.opts.Nodes); i <= n {
 		m.expect = n
 	}
-	c.net.Host(m.name, nodeIP(i))
+	m.address.Store(int32(address))
+	c.net.Host(m.name, m.ip())
 	c.net.Host(m.client, clientIP(i))
 	for _, other := range c.members {
 		delay := 500*time.Microsecond + time.Duration(c.rng.Int64N(int64(2*time.Millisecond)))
@@ -71,11 +79,11 @@ func (c *Cluster) newMember() *member {
 func (c *Cluster) config(m *member) agent.Config {
 	cfg := agent.Config{
 		Node: m.name, DataDir: m.dir, Cluster: "test", BootstrapExpect: m.expect,
-		Listen: nodeIP(m.number) + nodePort, HTTP: nodeIP(m.number) + httpPort,
+		Listen: m.ip() + nodePort, HTTP: m.ip() + httpPort,
 		Insecure: true, // nobody else is on this network
 		Zone:     m.zone, Logger: c.logs.logger(m.name),
 		Testing: testhook.Hooks{
-			Network: c.net.Host(m.name, nodeIP(m.number)),
+			Network: c.net.Host(m.name, m.ip()),
 			Volume:  func() (freeBytes, totalBytes int64, err error) { return volumeBytes, volumeBytes, nil },
 			Capabilities: func() placement.Capabilities {
 				return placement.Capabilities{{Key: placement.CapabilityCores, Number: 8, IsNumber: true}}
@@ -85,7 +93,7 @@ func (c *Cluster) config(m *member) agent.Config {
 	}
 	for _, other := range c.all() {
 		alone := m.expect == 1 && m.present() == nil // it founds the cluster alone
-		if other != m && !alone {
+		if nodeIP(other.number) != m.ip() && !alone {
 			cfg.Join = append(cfg.Join, nodeIP(other.number)+nodePort)
 		}
 	}
@@ -241,6 +249,9 @@ func (c *Cluster) Restart(i int) {
 		c.t.Fatalf("testcluster: Restart: node %s is still running: call Kill or Stop first", m.name)
 	}
 	c.checkEnd(m)
+	if m.address.Load() == 0 {
+		c.move(m, c.unusedAddress())
+	}
 	c.launch(m)
 }
 

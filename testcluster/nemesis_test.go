@@ -60,6 +60,9 @@ var faults = map[string]func(n *nemesis) fault{
 	"loss":      (*nemesis).loss,
 	"skew":      (*nemesis).skew,
 	"transfer":  (*nemesis).transfer,
+	"move":      (*nemesis).move,
+	"exchange":  (*nemesis).exchange,
+	"outage":    (*nemesis).outage,
 }
 
 // logf logs a line of the schedule.
@@ -348,20 +351,21 @@ func (n *nemesis) transfer() fault {
 }
 
 // No combination of faults breaks an invariant: nodes killed, stopped, paused or cut off,
-// disks that hang or are lost, slow and lossy links, and wrong clocks. When the faults end,
-// the cluster recovers automatically, has all acknowledged writes with the same content on
-// every node, and becomes idle. Use -nemesis.seeds=N to run more seeds, starting with
-// -nemesis.seed. A seed repeats the schedule of faults, but not the exact run.
+// disks that hang or are lost, slow and lossy links, wrong clocks, and changing addresses.
+// When the faults end, the cluster recovers automatically, has all acknowledged writes with the
+// same content on every node, and becomes idle. Use -nemesis.seeds=N to run more seeds, starting
+// with -nemesis.seed. A seed repeats the schedule of faults, but not the exact run.
 func TestNemesis(t *testing.T) {
 	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(2, 6)); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { runNemesis(t, seed) })
+			synctest.Test(t, func(t *testing.T) { runNemesis(t, seed, 30) })
 		})
 	}
 }
 
-func runNemesis(t *testing.T, seed int64) {
+// runNemesis causes a number of faults of the given kinds, or of kinds that the seed draws.
+func runNemesis(t *testing.T, seed int64, steps int, kinds ...string) {
 	rng := rand.New(rand.NewPCG(uint64(seed), 7))
 	opts := testcluster.Options{Nodes: []int{3, 3, 4, 5, 5}[rng.IntN(5)], Seed: seed, Replicated: func(cfg *placement.Config) {
 		cfg.Cooldown, cfg.RepairDelay = time.Minute, 10*time.Second
@@ -370,10 +374,12 @@ func runNemesis(t *testing.T, seed int64) {
 		opts.Zones = []string{"a", "b", "c"}
 	}
 	n := &nemesis{Cluster: testcluster.Start(t, opts), t: t, rng: rng, began: time.Now(), count: map[string]int{}}
-	n.swarm()
+	if n.kinds = kinds; kinds == nil {
+		n.swarm()
+	}
 	n.logf("seed %d: %d nodes, zones %v, faults %v", seed, opts.Nodes, opts.Zones, n.kinds)
 	l := startLoad(t, n.Cluster, seed, 3, 0)
-	for range 30 {
+	for range steps {
 		n.step()
 	}
 	n.endAll()

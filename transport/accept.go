@@ -12,7 +12,7 @@ import (
 // too many unfinished handshakes, it closes the oldest. A normal handshake takes one
 // round trip.
 func (m *Mux) startHandshake(raw net.Conn) {
-	if !m.track(raw, 0) {
+	if !m.track(raw, stream{}) {
 		return
 	}
 	m.mu.Lock()
@@ -75,6 +75,7 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	if err != nil {
 		return fail(m.sendRefusal(conn, own, hello{}, unreadable(own, err), err))
 	}
+	m.heard(own, h.from, h.at)
 	slot, refused := m.admit(own, h)
 	if refused != nil {
 		return fail(m.sendRefusal(conn, own, h, refused, refused))
@@ -82,14 +83,14 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	if h.kind == KindRaft {
 		enableDirect()
 	}
-	b, err := reply{from: own}.encode()
+	b, err := reply{from: own, at: m.AdvertiseAddr()}.encode()
 	if err == nil {
 		_, err = conn.Write(b)
 	}
 	if err == nil {
 		err = raw.SetDeadline(time.Time{})
 	}
-	if err == nil && !m.setKind(raw, h.kind) {
+	if err == nil && !m.describe(raw, stream{kind: h.kind}) {
 		err = net.ErrClosed
 	}
 	if err != nil {
@@ -98,14 +99,14 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	return conn, h, slot, nil
 }
 
-// setKind records the kind of a stream. It returns false if the stream has been closed.
-func (m *Mux) setKind(raw net.Conn, kind Kind) bool {
+// describe updates the record of a stream. It returns false if the stream has been closed.
+func (m *Mux) describe(raw net.Conn, s stream) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, ok := m.streams[raw]; !ok {
 		return false
 	}
-	m.streams[raw] = kind
+	m.streams[raw] = s
 	return true
 }
 
@@ -120,7 +121,7 @@ func unreadable(own Identity, err error) *Refused {
 
 // sendRefusal tries to send a refusal and returns the error to report locally.
 func (m *Mux) sendRefusal(conn net.Conn, own Identity, h hello, refused *Refused, cause error) error {
-	b, err := reply{refused: refused, from: own}.encode()
+	b, err := reply{refused: refused, from: own, at: m.AdvertiseAddr()}.encode()
 	if errors.Is(cause, errHTTP) {
 		b = httpAnswer()
 	}
@@ -140,6 +141,9 @@ func (m *Mux) admit(own Identity, h hello) (*listener, *Refused) {
 		return nil, r
 	}
 	if r := check(own, h.from); r != nil {
+		return nil, r
+	}
+	if r := m.checkTarget(own, h); r != nil {
 		return nil, r
 	}
 	if !h.kind.known() {

@@ -16,12 +16,12 @@ const (
 	callerCalls = 10
 )
 
-// Caller calls the same nodes again and again, as [Call] does, but keeps a stream to each.
+// Caller calls the same nodes again and again, as [CallTarget] does, but keeps a stream to each.
 // If a kept stream fails, it repeats the call on a new one, so calls must be idempotent.
 type Caller struct {
 	mux  *Mux
 	mu   sync.Mutex
-	kept map[string]*keptStream // idle streams by address
+	kept map[Target]*keptStream // idle streams by target
 }
 
 type keptStream struct {
@@ -31,69 +31,74 @@ type keptStream struct {
 }
 
 // NewCaller returns a Caller that dials through m. Its idle streams close by themselves.
-func NewCaller(m *Mux) *Caller { return &Caller{mux: m, kept: map[string]*keptStream{}} }
+func NewCaller(m *Mux) *Caller { return &Caller{mux: m, kept: map[Target]*keptStream{}} }
 
-// Call calls a method of the node at addr and returns the answer.
+// Call is like CallTarget, for whichever node answers at addr.
 func (c *Caller) Call(ctx context.Context, addr, method string, body []byte) ([]byte, error) {
-	answer, err := c.call(ctx, addr, method, body)
+	return c.CallTarget(ctx, Anyone(addr), method, body)
+}
+
+// CallTarget calls a method of the target and returns the answer.
+func (c *Caller) CallTarget(ctx context.Context, to Target, method string, body []byte) ([]byte, error) {
+	answer, err := c.call(ctx, to, method, body)
 	if err != nil {
 		return nil, fmt.Errorf("rpc %s: %w", method, err)
 	}
 	return answer, nil
 }
 
-func (c *Caller) call(ctx context.Context, addr, method string, body []byte) ([]byte, error) {
+func (c *Caller) call(ctx context.Context, to Target, method string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, RPCTimeoutMax)
 	defer cancel()
-	if s := c.take(addr); s != nil {
-		answer, err := c.exchange(ctx, s, addr, method, body)
+	if s := c.take(to); s != nil {
+		answer, err := c.exchange(ctx, s, to, method, body)
 		if _, answered := errors.AsType[*RPCError](err); err == nil || answered || ctx.Err() != nil {
 			return answer, err
 		}
 	}
-	conn, err := c.mux.Dial(ctx, KindRPC, addr)
+	conn, err := c.mux.DialTarget(ctx, KindRPC, to)
 	if err != nil {
 		return nil, err
 	}
-	return c.exchange(ctx, &keptStream{conn: conn}, addr, method, body)
+	return c.exchange(ctx, &keptStream{conn: conn}, to, method, body)
 }
 
 // exchange makes one call on a stream, and then keeps or closes it.
-func (c *Caller) exchange(ctx context.Context, s *keptStream, addr, method string, body []byte) ([]byte, error) {
-	answer, err := exchange(ctx, s.conn, addr, method, body)
+func (c *Caller) exchange(ctx context.Context, s *keptStream, to Target, method string, body []byte) ([]byte, error) {
+	answer, err := exchange(ctx, s.conn, to.Address, method, body)
 	if s.calls++; err != nil || ctx.Err() != nil || s.calls >= callerCalls {
 		s.conn.Close()
 		return answer, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.kept[addr] != nil { // that of a concurrent call
+	if c.kept[to] != nil { // that of a concurrent call
 		s.conn.Close()
 		return answer, nil
 	}
-	c.kept[addr] = s
-	s.idle = time.AfterFunc(callerIdle, func() { c.drop(addr, s) })
+	c.kept[to] = s
+	s.idle = time.AfterFunc(callerIdle, func() { c.drop(to, s) })
 	return answer, nil
 }
 
-// take returns the idle stream to addr for one call, or nil.
-func (c *Caller) take(addr string) *keptStream {
+// take returns the idle stream to a target for one call, or nil.
+func (c *Caller) take(to Target) *keptStream {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := c.kept[addr]
+	s := c.kept[to]
 	if s != nil {
 		s.idle.Stop() // if it is too late, drop finds that the stream is no longer idle
-		delete(c.kept, addr)
+		delete(c.kept, to)
 	}
 	return s
 }
 
 // drop closes a stream if it is still idle.
-func (c *Caller) drop(addr string, s *keptStream) {
+func (c *Caller) drop(to Target, s *keptStream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.kept[addr] == s {
-		delete(c.kept, addr)
+	if c.kept[to] == s {
+		delete(c.kept, to)
 		s.conn.Close()
 	}
 }

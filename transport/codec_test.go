@@ -58,7 +58,7 @@ func TestGoldenBytes(t *testing.T) {
 // Decoding must return the encoded message, ignore additional fields, and not read beyond
 // the message.
 func TestHandshakeRoundTrip(t *testing.T) {
-	h := hello{kind: KindPull, from: alice}
+	h := hello{kind: KindPull, from: alice, at: "10.0.0.1:7400", to: "i-2"}
 	b := must(h.encode())
 	longer := append(append([]byte{}, b...), 3, 'n', 'e', 'w')
 	longer[frameLen-1] += 4

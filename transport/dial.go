@@ -5,34 +5,61 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"syscall"
 	"time"
 )
 
-// Limits of HTTP over the node port.
-const (
-	httpIdlePerHost    = 256 // one per concurrent forwarded request
-	httpIdle           = 512
-	httpIdleTimeout    = 90 * time.Second
-	httpHeaderBytesMax = 64 << 10
-)
-
-// Dial opens a stream of one kind to the node at addr and returns it after the handshake.
-// It waits until ctx ends, but not longer than Config.Timeout. The error wraps a *Refused
-// if the node refused the stream.
-func (m *Mux) Dial(ctx context.Context, kind Kind, addr string) (*Conn, error) {
+// DialTarget opens a stream of one kind to the target and returns it after the handshake.
+// It waits until ctx ends, but not longer than Config.Timeout. The error wraps
+// ErrWrongInstance if another node answered, and a *Refused if the target refused the stream.
+func (m *Mux) DialTarget(ctx context.Context, kind Kind, to Target) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timeout)
 	defer cancel()
 	defer context.AfterFunc(m.done, cancel)()
-	c, err := m.dial(ctx, kind, addr)
-	if err != nil {
-		if m.done.Err() != nil {
-			err = net.ErrClosed
-		}
-		return nil, fmt.Errorf("%s stream to %s: %w", kind, addr, err)
+	defer m.trackDial(&dialing{to, cancel})()
+	c, err := m.dial(ctx, kind, to)
+	switch {
+	case err == nil:
+		return c, nil
+	case m.done.Err() != nil:
+		err = net.ErrClosed
+	case to.Instance != "" && !errors.Is(ctx.Err(), context.Canceled):
+		m.cfg.OnDialFailed(to)
 	}
-	return c, nil
+	return nil, fmt.Errorf("%s stream to %s: %w", kind, to.Address, err)
+}
+
+// dialing is a dial in progress.
+type dialing struct {
+	to     Target
+	cancel context.CancelFunc
+}
+
+// trackDial records a dial until done is called.
+func (m *Mux) trackDial(d *dialing) (done func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.dials[d] = true
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.dials, d)
+	}
+}
+
+// Dial is like DialTarget, for whichever node answers at addr.
+func (m *Mux) Dial(ctx context.Context, kind Kind, addr string) (*Conn, error) {
+	return m.DialTarget(ctx, kind, Anyone(addr))
+}
+
+// Gone reports whether the target has certainly left its address: nothing listens there, or
+// another node answers. It returns false if the host does not respond.
+func (m *Mux) Gone(ctx context.Context, to Target) bool {
+	conn, err := m.DialTarget(ctx, KindRPC, to)
+	if err == nil {
+		conn.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, ErrWrongInstance)
 }
 
 // ConnectionRefused dials addr and reports whether the host refuses the connection
@@ -45,19 +72,25 @@ func (m *Mux) ConnectionRefused(ctx context.Context, addr string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-func (m *Mux) dial(ctx context.Context, kind Kind, addr string) (*Conn, error) {
-	raw, err := m.cfg.Network.Dial(ctx, addr)
+func (m *Mux) dial(ctx context.Context, kind Kind, to Target) (*Conn, error) {
+	if err := to.check(); err != nil {
+		return nil, err
+	}
+	raw, err := m.cfg.Network.Dial(ctx, to.Address)
 	if err != nil {
 		return nil, err
 	}
-	if !m.track(raw, kind) {
+	if !m.track(raw, stream{kind: kind}) {
 		return nil, net.ErrClosed
 	}
 	// Interrupt the handshake when ctx ends.
 	stop := context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })
-	conn, peer, err := m.clientHandshake(raw, kind, addr)
+	conn, peer, err := m.clientHandshake(raw, kind, to)
 	if !stop() {
 		err = fmt.Errorf("no answer to the handshake: %w", ctx.Err())
+	}
+	if err == nil && !to.anyone && !m.describe(raw, stream{kind, peer.Instance, peer.Process}) {
+		err = net.ErrClosed
 	}
 	if err != nil {
 		m.untrack(raw)
@@ -68,7 +101,7 @@ func (m *Mux) dial(ctx context.Context, kind Kind, addr string) (*Conn, error) {
 }
 
 // clientHandshake runs the dialer's side of the handshake.
-func (m *Mux) clientHandshake(raw net.Conn, kind Kind, addr string) (net.Conn, Identity, error) {
+func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Identity, error) {
 	fail := func(err error) (net.Conn, Identity, error) { return nil, Identity{}, err }
 	conn, enableDirect := direct(raw)
 	if kind == KindRaft {
@@ -76,12 +109,12 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, addr string) (net.Conn, I
 	}
 	if m.cfg.Wrap.ClientConn != nil {
 		var err error
-		if conn, err = m.cfg.Wrap.ClientConn(conn, addr); err != nil {
+		if conn, err = m.cfg.Wrap.ClientConn(conn, to.Address); err != nil {
 			return fail(fmt.Errorf("%w: %w", ErrUnsecured, err))
 		}
 	}
 	own := m.identity()
-	b, err := hello{kind: kind, from: own}.encode()
+	b, err := hello{kind: kind, from: own, at: m.AdvertiseAddr(), to: to.Instance}.encode()
 	if err != nil {
 		return fail(err)
 	}
@@ -92,9 +125,12 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, addr string) (net.Conn, I
 	if err != nil {
 		return fail(err)
 	}
+	m.heard(own, rep.from, rep.at)
 	if rep.refused != nil {
 		m.cfg.OnDialRefused(rep.refused)
-		return fail(rep.refused)
+	}
+	if err := to.checkReply(rep); err != nil {
+		return fail(err)
 	}
 	// The acceptor should already have checked this.
 	if r := check(own, rep.from); r != nil {
@@ -103,19 +139,9 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, addr string) (net.Conn, I
 	return conn, rep.from, nil
 }
 
-// HTTPTransport returns an HTTP/1.1 transport whose connections are streams of the given
-// kind to the node port in the URL, such as http://10.0.0.1:7400/path. The caller must
-// call CloseIdleConnections when done. Closing the Mux closes all connections.
-func (m *Mux) HTTPTransport(kind Kind) *http.Transport {
-	return &http.Transport{
-		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return m.Dial(ctx, kind, addr)
-		},
-		DisableCompression:     true,
-		MaxIdleConns:           httpIdle,
-		MaxIdleConnsPerHost:    httpIdlePerHost,
-		IdleConnTimeout:        httpIdleTimeout,
-		ExpectContinueTimeout:  time.Second,
-		MaxResponseHeaderBytes: httpHeaderBytesMax,
+// heard passes on the address that a peer has advertised, if it is a member of this cluster.
+func (m *Mux) heard(own, peer Identity, addr string) {
+	if addr != "" && own.ClusterID != "" && own.ClusterID == peer.ClusterID {
+		m.cfg.OnPeer(peer, addr)
 	}
 }

@@ -4,6 +4,9 @@
 // other node answers with its own identity, or with a code and a line that say why it
 // refuses the stream.
 //
+// A stream is dialed to a [Target], and fails unless that instance answers. Functions that
+// take only an address reach whichever node is there, which suits only joining and gossip.
+//
 // The package has no policy: Config.Admit decides who may open which stream. It does not
 // authenticate: identities are claims that prevent mistakes, and Config.Wrap adds TLS. It
 // does not retry and logs nothing.

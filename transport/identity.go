@@ -55,6 +55,7 @@ const (
 	CodeWrongClusterName  = "wrong-cluster-name" // the cluster names differ
 	CodeWrongClusterID    = "wrong-cluster-id"   // both ends know their cluster id, and they differ
 	CodeDuplicateInstance = "duplicate-instance" // two live processes use the same data directory, or copies of it
+	CodeWrongInstance     = "wrong-instance"     // the stream is meant for another instance
 	CodeKindRefused       = "kind-refused"       // this kind of stream is not accepted at the moment
 	CodeOverloaded        = "overloaded"         // too many streams of this kind are waiting
 )

@@ -51,6 +51,16 @@ type Config struct {
 	Vet func(peer Identity) *Refused
 	// OnDialRefused is called when another node refuses a stream. Optional.
 	OnDialRefused func(r *Refused)
+	// OnDialFailed is called when a dial to an instance fails, unless it was canceled.
+	// Optional.
+	OnDialFailed func(to Target)
+	// OnPeer is called with the address that a member of this cluster advertises in a
+	// handshake, even if the stream is refused. Older releases advertise none. Optional.
+	OnPeer func(peer Identity, addr string)
+	// Contested reports whether peers may take this node's address for that of another node.
+	// Then raft and pull streams are refused unless they name their target, which those of
+	// older releases do not. Default: never.
+	Contested func() bool
 	// Wrap adds TLS. Default: plain text.
 	Wrap Wrap
 	// OnAcceptError is called with the remote address for each incoming stream that is
@@ -80,6 +90,15 @@ func (c *Config) validate() error {
 	}
 	if c.OnDialRefused == nil {
 		c.OnDialRefused = func(*Refused) {}
+	}
+	if c.OnDialFailed == nil {
+		c.OnDialFailed = func(Target) {}
+	}
+	if c.OnPeer == nil {
+		c.OnPeer = func(Identity, string) {}
+	}
+	if c.Contested == nil {
+		c.Contested = func() bool { return false }
 	}
 	if c.OnAcceptError == nil {
 		c.OnAcceptError = func(string, error) {}
@@ -124,8 +143,9 @@ type Mux struct {
 	advertise string
 	started   bool
 	listeners map[Kind]*listener
-	streams   map[net.Conn]Kind // open streams by their network connection; kind 0 during the handshake
-	pending   []net.Conn        // accepted with an unfinished handshake, oldest first
+	streams   map[net.Conn]stream // open streams by their network connection
+	dials     map[*dialing]bool
+	pending   []net.Conn // accepted with an unfinished handshake, oldest first
 }
 
 // New checks the configuration and returns a Mux that is not bound.
@@ -140,7 +160,8 @@ func New(cfg Config) (*Mux, error) {
 		done:      done,
 		end:       end,
 		listeners: make(map[Kind]*listener),
-		streams:   make(map[net.Conn]Kind),
+		dials:     make(map[*dialing]bool),
+		streams:   make(map[net.Conn]stream),
 	}, nil
 }
 

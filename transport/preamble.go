@@ -14,9 +14,10 @@ import (
 //
 // The body is a list of fields, each preceded by its length as u8. The hello contains
 // cluster name, cluster id, node, instance and process. The reply contains code and
-// detail, both empty if accepted, and then the same five fields. Further fields are
-// ignored, so later releases may add some. Header, code and detail must never change,
-// because they tell a node with another version why it is refused.
+// detail, both empty if accepted, and then the same five fields. Both may continue with
+// the sender's advertised address, and the hello then with the instance that it is meant for.
+// Further fields are ignored, so later releases may add some. Header, code and detail must
+// never change, because they tell a node with another version why it is refused.
 const (
 	magic    = "HOLD"
 	version  = 1
@@ -54,30 +55,45 @@ func (e *versionError) Error() string {
 type hello struct {
 	kind Kind
 	from Identity
+	at   string // advertised address of the dialer; "" = not sent
+	to   string // instance that the stream is meant for; "" = any
 }
 
 // reply is the answer of the acceptor. refused is nil if it accepts.
 type reply struct {
 	refused *Refused
 	from    Identity
+	at      string // advertised address of the acceptor; "" = not sent
 }
 
 // encode returns an error if a field of the identity is too long or not printable.
 func (h hello) encode() ([]byte, error) {
-	return appendMessage(byte(h.kind), h.from.fields())
+	return appendMessage(byte(h.kind), h.from.fields(h.at, h.to))
 }
 
 // encode returns an error if a field of the identity is too long or not printable.
 func (r reply) encode() ([]byte, error) {
 	if r.refused == nil {
-		return appendMessage(statusAccepted, append([]string{"", ""}, r.from.fields()...))
+		return appendMessage(statusAccepted, append([]string{"", ""}, r.from.fields(r.at)...))
 	}
 	head := []string{oneLine(r.refused.Code), oneLine(r.refused.Detail)}
-	return appendMessage(statusRefused, append(head, r.from.fields()...))
+	return appendMessage(statusRefused, append(head, r.from.fields(r.at)...))
 }
 
-func (id Identity) fields() []string {
-	return []string{id.ClusterName, id.ClusterID, id.Node, id.Instance, id.Process}
+// fields returns the identity, followed by optional fields up to the last that is set.
+func (id Identity) fields(optional ...string) []string {
+	for len(optional) > 0 && optional[len(optional)-1] == "" {
+		optional = optional[:len(optional)-1]
+	}
+	return append([]string{id.ClusterName, id.ClusterID, id.Node, id.Instance, id.Process}, optional...)
+}
+
+// optionalField returns f[i], or "" if it was not sent.
+func optionalField(f []string, i int) string {
+	if i < len(f) {
+		return f[i]
+	}
+	return ""
 }
 
 // identityOf reverses fields; f must have at least five elements.
@@ -145,7 +161,7 @@ func readHello(r io.Reader) (hello, error) {
 	case len(f) < 5:
 		return hello{}, errBody
 	}
-	return hello{kind: Kind(tag), from: identityOf(f)}, nil
+	return hello{kind: Kind(tag), from: identityOf(f), at: optionalField(f, 5), to: optionalField(f, 6)}, nil
 }
 
 // readReply reads the acceptor's answer. It understands refusals of any version.
@@ -157,7 +173,7 @@ func readReply(r io.Reader) (reply, error) {
 	case tag == statusRefused && len(f) >= 2:
 		rep := reply{refused: &Refused{Code: f[0], Detail: f[1]}}
 		if ver == version && len(f) >= 7 {
-			rep.from = identityOf(f[2:])
+			rep.from, rep.at = identityOf(f[2:]), optionalField(f, 7)
 		}
 		return rep, nil
 	case ver != version:
@@ -167,5 +183,5 @@ func readReply(r io.Reader) (reply, error) {
 	case len(f) < 7:
 		return reply{}, errBody
 	}
-	return reply{from: identityOf(f[2:])}, nil
+	return reply{from: identityOf(f[2:]), at: optionalField(f, 7)}, nil
 }

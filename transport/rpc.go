@@ -44,26 +44,31 @@ func (e *RPCError) Error() string { return fmt.Sprintf("%s (%s)", e.Detail, e.Co
 // with the code "failed".
 type RPCHandler func(ctx context.Context, peer Identity, method string, body []byte) ([]byte, error)
 
-// Call calls a method of the node at addr and returns the answer. It opens a stream for
+// Call is like CallTarget, for whichever node answers at addr.
+func Call(ctx context.Context, m *Mux, addr, method string, body []byte) ([]byte, error) {
+	return CallTarget(ctx, m, Anyone(addr), method, body)
+}
+
+// CallTarget calls a method of the target and returns the answer. It opens a stream for
 // each call and waits until ctx ends, but not longer than RPCTimeoutMax. The error wraps
 // a *Refused if the stream was refused, and an *RPCError if the handler failed.
-func Call(ctx context.Context, m *Mux, addr, method string, body []byte) ([]byte, error) {
-	answer, err := call(ctx, m, addr, method, body)
+func CallTarget(ctx context.Context, m *Mux, to Target, method string, body []byte) ([]byte, error) {
+	answer, err := call(ctx, m, to, method, body)
 	if err != nil {
 		return nil, fmt.Errorf("rpc %s: %w", method, err)
 	}
 	return answer, nil
 }
 
-func call(ctx context.Context, m *Mux, addr, method string, body []byte) ([]byte, error) {
+func call(ctx context.Context, m *Mux, to Target, method string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, RPCTimeoutMax)
 	defer cancel()
-	conn, err := m.Dial(ctx, KindRPC, addr)
+	conn, err := m.DialTarget(ctx, KindRPC, to)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	return exchange(ctx, conn, addr, method, body)
+	return exchange(ctx, conn, to.Address, method, body)
 }
 
 // exchange makes one call on a stream to addr. ctx must have a deadline.

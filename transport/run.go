@@ -91,20 +91,40 @@ func (m *Mux) shutdown() {
 	for _, l := range listeners {
 		l.Close()
 	}
-	m.closeStreams(func(Kind) bool { return true })
+	m.closeStreams(func(stream) bool { return true })
 }
 
 // CloseStreams closes all open streams of one kind. It must be called before that
 // protocol is restarted.
 func (m *Mux) CloseStreams(kind Kind) {
-	m.closeStreams(func(k Kind) bool { return k == kind })
+	m.closeStreams(func(s stream) bool { return s.kind == kind })
 }
 
-func (m *Mux) closeStreams(which func(Kind) bool) {
+// Supersede closes the streams that were dialed to other processes of a peer's instance,
+// and cancels the dials to its other addresses. If its former machine has vanished, their
+// users would otherwise wait for their timeouts.
+func (m *Mux) Supersede(peer Identity, at string) {
+	m.mu.Lock()
+	for d := range m.dials {
+		if d.to.Instance == peer.Instance && d.to.Address != at {
+			d.cancel()
+		}
+	}
+	m.mu.Unlock()
+	m.closeStreams(func(s stream) bool { return s.instance == peer.Instance && s.process != peer.Process })
+}
+
+// stream describes an open stream.
+type stream struct {
+	kind              Kind   // 0 during the handshake of an accepted stream
+	instance, process string // of the peer; only after the handshake of a stream to a Target
+}
+
+func (m *Mux) closeStreams(which func(stream) bool) {
 	m.mu.Lock()
 	var conns []net.Conn
-	for c, k := range m.streams {
-		if which(k) {
+	for c, s := range m.streams {
+		if which(s) {
 			conns = append(conns, c)
 			delete(m.streams, c)
 		}
@@ -117,13 +137,13 @@ func (m *Mux) closeStreams(which func(Kind) bool) {
 
 // track records an open stream. If the Mux is shut down, it closes the stream and returns
 // false.
-func (m *Mux) track(raw net.Conn, kind Kind) bool {
+func (m *Mux) track(raw net.Conn, s stream) bool {
 	m.mu.Lock()
 	// Check under the lock, because shutdown cancels m.done before it closes recorded
 	// streams.
 	ended := m.done.Err() != nil
 	if !ended {
-		m.streams[raw] = kind
+		m.streams[raw] = s
 	}
 	m.mu.Unlock()
 	if ended {

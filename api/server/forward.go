@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // Pauses between two attempts to reach the leader. They are short, because they prolong a failover.
@@ -161,7 +162,7 @@ func (s *Server) forward(ctx context.Context, w http.ResponseWriter, x *exchange
 	defer cancel()
 	self, unwatch := s.watchLeader(leader, cancel)
 	defer unwatch()
-	resp, code := s.roundTrip(ctx, s.outgoing(ctx, x, leader, self), x.route.kind == write)
+	resp, code := s.roundTrip(ctx, leader, s.outgoing(ctx, x, leader, self), x.route.kind == write)
 	if code != "" {
 		x.resume(time.Since(begin))
 		return code
@@ -241,14 +242,15 @@ func (s *Server) outgoing(ctx context.Context, x *exchange, leader Leader, self 
 
 // roundTrip sends a request to the leader. It returns a code if there is no answer: no-leader if
 // nothing can have been changed, else outcome-unknown.
-func (s *Server) roundTrip(ctx context.Context, req *http.Request, writes bool) (*http.Response, api.Code) {
+func (s *Server) roundTrip(ctx context.Context, leader Leader, req *http.Request, writes bool) (*http.Response, api.Code) {
 	var sent atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent.Store(true) }}
+	ctx = transport.ForNode(ctx, string(leader.Node))
 	resp, err := s.cfg.Leadership.NodeTransport().RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, trace)))
 	if err != nil {
 		var dial *net.OpError
-		dialed := sent.Load() || !errors.As(err, &dial) || dial.Op != "dial"
-		if writes && dialed {
+		unreached := errors.As(err, &dial) && dial.Op == "dial" || errors.Is(err, transport.ErrWrongInstance)
+		if writes && (sent.Load() || !unreached) {
 			return nil, api.OutcomeUnknown
 		}
 		return nil, api.NoLeader
@@ -338,7 +340,7 @@ func (s *Server) catchUpOnce(ctx context.Context, x *exchange) (*fsm.View, error
 		return nil, errorf("ask the leader at %q: %w", leader.Address, err)
 	}
 	s.setCaller(req.Header, x, status.Node)
-	resp, code := s.roundTrip(ctx, req, false)
+	resp, code := s.roundTrip(ctx, leader, req, false)
 	if code != "" {
 		return nil, ErrNotLeader
 	}

@@ -161,7 +161,7 @@ func (s *Server) restoreThere(w http.ResponseWriter, r *http.Request, x *exchang
 	defer unwatch()
 	out := s.outgoing(ctx, x, leader, self)
 	out.Body, out.ContentLength = r.Body, r.ContentLength
-	resp, code := s.roundTrip(ctx, out, true)
+	resp, code := s.roundTrip(ctx, leader, out, true)
 	switch code {
 	case "":
 	case api.OutcomeUnknown:

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // bookMaxAge is how long an address book is cached: raft looks up an address for each
@@ -20,40 +21,101 @@ const bookMaxAge = 200 * time.Millisecond
 type addressBook struct {
 	made    time.Time
 	address map[string]string
+	listed  map[string][]string // by the raft configuration, the state and gossip, in this order
 	node    map[string]*placement.Node
 }
 
-// addresses returns the cached book or builds a new one. Addresses from gossip override
-// those in the state, which override the raft configuration. The node itself is always
-// included, because raft looks up its own address too.
+// addresses returns the cached book or builds a new one. An address that the locator has found
+// overrides that from gossip, then come the state and the raft configuration.
 func (r *Runtime) addresses() *addressBook {
 	now := time.Now()
 	if b := r.book.Load(); b != nil && now.Sub(b.made) < bookMaxAge && len(b.node) == r.View().Nodes.Len() {
 		return b
 	}
-	b := &addressBook{made: now, address: map[string]string{r.Instance(): r.cfg.Port.AdvertiseAddr()}, node: NodesByInstance(r.View())}
+	b := &addressBook{made: now, address: map[string]string{}, listed: map[string][]string{}, node: NodesByInstance(r.View())}
+	list := func(instance, address string) {
+		b.address[instance], b.listed[instance] = address, append(b.listed[instance], address)
+	}
 	for _, s := range r.configuration() {
-		b.address[string(s.ID)] = string(s.Address)
+		list(string(s.ID), dialable(s))
 	}
 	for instance, node := range b.node {
-		b.address[instance] = node.Addresses.Node
+		list(instance, node.Addresses.Node)
 	}
 	for instance, address := range r.cfg.Gossip() {
-		b.address[instance] = address
+		list(instance, address)
 	}
+	r.locator.correct(b)
+	b.address[r.Instance()] = r.cfg.Port.AdvertiseAddr() // raft looks up its own address too
 	r.book.Store(b)
 	return b
 }
 
+// noAddress returns what the raft configuration lists for a server whose address another one
+// has taken. raft refuses empty and duplicate addresses.
+func noAddress(id raft.ServerID) raft.ServerAddress { return raft.ServerAddress("unknown/" + id) }
+
+// dialable returns the address of a server in the raft configuration, or "" if it has none.
+func dialable(s raft.Server) string {
+	if s.Address == noAddress(s.ID) {
+		return ""
+	}
+	return string(s.Address)
+}
+
 // AddressOf returns the current address of an instance, or "" if unknown.
-func (r *Runtime) AddressOf(instance string) string { return r.addresses().address[instance] }
+func (r *Runtime) AddressOf(instance string) string {
+	if address, ok := r.addresses().address[instance]; ok {
+		return address
+	}
+	for _, s := range r.configuration() { // it may be newer than the book
+		if string(s.ID) == instance {
+			return dialable(s)
+		}
+	}
+	return ""
+}
+
+// Target returns the target for streams to an instance.
+func (r *Runtime) Target(instance string) transport.Target {
+	return transport.Target{Instance: instance, Address: r.AddressOf(instance)}
+}
+
+var _ rpc.Directory = (*Runtime)(nil)
+
+// InstanceAt returns the instance that is expected at an address, or "" if there is none or
+// more than one. Nodes that are dead or have left count only if no other is expected there.
+func (r *Runtime) InstanceAt(address string) string {
+	book := r.addresses()
+	var all []string
+	for instance, at := range book.address {
+		if at == address {
+			all = append(all, instance)
+		}
+	}
+	if len(all) > 1 {
+		all = slices.DeleteFunc(all, func(instance string) bool {
+			n := book.node[instance]
+			return n != nil && (n.State == placement.NodeDead || n.State == placement.NodeLeft)
+		})
+	}
+	if len(all) != 1 {
+		return ""
+	}
+	return all[0]
+}
+
+// AddressContested reports whether the raft configuration lists this node's address for another
+// server.
+func (r *Runtime) AddressContested() bool {
+	own := r.cfg.Port.AdvertiseAddr()
+	return slices.ContainsFunc(r.configuration(), func(s raft.Server) bool { return string(s.Address) == own && string(s.ID) != r.Instance() })
+}
 
 // NodeOf returns the node of the state that has the given instance, or nil.
 func (r *Runtime) NodeOf(instance string) *placement.Node { return r.addresses().node[instance] }
 
-// ServerAddr implements [raft.ServerAddressProvider]. The addresses in the raft
-// configuration are not enough: updating one needs a quorum, so raft must first reach the
-// server at its new address.
+// ServerAddr is like AddressOf, but returns an error if the address is unknown.
 func (r *Runtime) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if address := r.AddressOf(string(id)); address != "" {
 		return raft.ServerAddress(address), nil

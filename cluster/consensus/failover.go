@@ -45,7 +45,7 @@ func (s *server) disconnectedLeader() raft.ServerID {
 }
 
 // electEarly shortens this follower's heartbeat timeout to the lease for one round, if
-// the leader's port refuses connections and the leader has been silent for a lease.
+// the leader has left its port and has been silent for a lease.
 func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerID) {
 	began, lease := time.Now(), tuning.Lease(s.heartbeat)
 	silent := func() bool {
@@ -54,7 +54,7 @@ func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerI
 	turn, votes := r.turn(leader)
 	dialing, cancel := context.WithTimeout(ctx, lease)
 	defer cancel()
-	for votes && !r.cfg.Port.ConnectionRefused(dialing, r.AddressOf(string(leader))) {
+	for votes && !r.cfg.Port.Gone(dialing, r.Target(string(leader))) {
 		if !silent() || !wait.Sleep(dialing, s.heartbeat/dialShare) {
 			return
 		}

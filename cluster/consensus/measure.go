@@ -145,5 +145,5 @@ func (r *Runtime) askVoter(ctx context.Context, s raft.Server, request rpc.Heart
 	if string(s.ID) == r.Instance() {
 		return r.AnswerHeartbeat(ctx, transport.Identity{}, request)
 	}
-	return rpc.CallOften[rpc.HeartbeatAnswer](ctx, r.caller, r.AddressOf(string(s.ID)), rpc.MethodHeartbeat, request)
+	return rpc.CallTargetOften[rpc.HeartbeatAnswer](ctx, r.caller, r.Target(string(s.ID)), rpc.MethodHeartbeat, request)
 }

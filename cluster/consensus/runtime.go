@@ -82,6 +82,7 @@ type Runtime struct {
 	admitted admission               // admits raft's streams
 	calls    callTracker
 	book     atomic.Pointer[addressBook]
+	locator  *locator
 
 	term           atomic.Pointer[Term] // nil unless this node leads and serves
 	leaderNotifier wait.Notifier        // the leader or the term may have changed
@@ -109,7 +110,7 @@ func New(cfg Config) *Runtime {
 	m.sync = cfg.SyncEntries
 	m.fsm.Follow(cfg.OnEntry)
 	return &Runtime{
-		cfg: cfg, log: cfg.Logger, machine: m, caller: transport.NewCaller(cfg.Port),
+		cfg: cfg, log: cfg.Logger, machine: m, caller: transport.NewCaller(cfg.Port), locator: newLocator(),
 		admitted: newAdmission(), diverged: make(chan error, 1),
 		restores: make(chan restoreRequest), changes: make(chan heartbeatChange), ended: make(chan struct{}), restoring: make(chan struct{}, 1),
 	}

@@ -208,6 +208,11 @@ func (t *serialTransport) leads(id raft.ServerID, term uint64) bool {
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
+// EncodePeer returns the plain address: other nodes read it, and know nothing of [targets].
+func (*serialTransport) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []byte {
+	return []byte(address)
+}
+
 // SetHeartbeatHandler does nothing, so that heartbeats also go through Consumer.
 func (*serialTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 

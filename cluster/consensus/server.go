@@ -35,7 +35,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	}
 	s := &server{heartbeat: heartbeat, streams: streams}
 	s.trans = newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: streams, ServerAddressProvider: r, Logger: r.cfg.RaftLogger("raft-net"),
+		Stream: streams, ServerAddressProvider: targets(r.Target), Logger: r.cfg.RaftLogger("raft-net"),
 		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: 10 * time.Second, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
 	s.trans.stored = disk.log.Stored

@@ -14,7 +14,7 @@ import (
 type Server struct {
 	Node     placement.NodeID // "" until the server has announced itself
 	Instance string
-	Address  string
+	Address  string // "" if another server has taken it
 	Voter    bool
 }
 
@@ -65,7 +65,7 @@ func (r *Runtime) Servers() []Server {
 }
 
 func serverOf(s raft.Server, nodes map[string]*placement.Node) Server {
-	one := Server{Instance: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter}
+	one := Server{Instance: string(s.ID), Address: dialable(s), Voter: s.Suffrage == raft.Voter}
 	if node := nodes[one.Instance]; node != nil {
 		one.Node = node.ID
 	}

@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -113,11 +114,25 @@ type dialError struct{ error }
 // Unwrap returns the cause.
 func (e dialError) Unwrap() error { return e.error }
 
-// Dial opens a stream to a server.
-func (s *raftStreams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// targets gives raft's transport "instance@address" in place of an address, so that Dial knows
+// whom to expect, and the pool keeps streams by instance (docs/SAFETY.md#s27). The addresses in
+// the raft configuration are not enough: updating one needs a quorum, so raft must first reach
+// the server at its new address.
+type targets func(instance string) transport.Target
+
+// ServerAddr implements [raft.ServerAddressProvider]. It never fails, because raft would then
+// dial the address in its configuration.
+func (t targets) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	to := t(string(id))
+	return raft.ServerAddress(to.Instance + "@" + to.Address), nil
+}
+
+// Dial opens a stream to a server that [targets] has named.
+func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	conn, err := s.port.Dial(ctx, transport.KindRaft, string(address))
+	instance, address, _ := strings.Cut(string(target), "@")
+	conn, err := s.port.DialTarget(ctx, transport.KindRaft, transport.Target{Instance: instance, Address: address})
 	if err != nil {
 		return nil, dialError{err}
 	}

@@ -232,6 +232,12 @@ func (t *Term) AddNonvoter(ctx context.Context, id raft.ServerID, address raft.S
 	})
 }
 
+// ForgetAddress frees the address of a server for another one. The server stays a member, and
+// a voter stays a voter.
+func (t *Term) ForgetAddress(ctx context.Context, id raft.ServerID) error {
+	return t.AddNonvoter(ctx, id, noAddress(id))
+}
+
 // Promote makes a server a voter.
 func (t *Term) Promote(ctx context.Context, id raft.ServerID, address raft.ServerAddress) error {
 	if err := t.prepareVoter(ctx, raft.Server{ID: id, Address: address}); err != nil {

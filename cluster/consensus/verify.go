@@ -89,7 +89,7 @@ func newVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *verifier {
 	caller := transport.NewCaller(r.cfg.Port)
 	v.term = func(ctx context.Context, voter raft.Server) (uint64, error) {
 		asked := rpc.TermRequest{Instance: string(voter.ID), Write: v.write != nil}
-		answer, err := rpc.CallOften[rpc.TermAnswer](ctx, caller, string(voter.Address), rpc.MethodTerm, asked)
+		answer, err := rpc.CallTargetOften[rpc.TermAnswer](ctx, caller, r.Target(asked.Instance), rpc.MethodTerm, asked)
 		return answer.Term, err
 	}
 	return v

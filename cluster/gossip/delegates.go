@@ -74,6 +74,9 @@ func (d delegates) NotifyMerge(peers []*memberlist.Node) error {
 // NotifyConflict warns that two nodes use one name. memberlist keeps the first
 // while it is alive.
 func (d delegates) NotifyConflict(existing, other *memberlist.Node) {
+	if d.g.noteClaim(existing, other) {
+		return
+	}
 	d.warnOnce(other.Name, fmt.Sprintf("node id %s is used by two nodes: %s and %s; the second is refused: give each node its own id", existing.Name, hostPort(existing), hostPort(other)))
 }
 
@@ -142,6 +145,9 @@ func (d delegates) record(n *memberlist.Node, alive bool) {
 	d.g.members[m.ID] = m
 	if alive {
 		delete(d.g.logged, m.ID)
+		delete(d.g.claims, m.ID)
+	} else if _, claimed := d.g.claims[m.ID]; claimed {
+		signal(d.g.moved)
 	}
 	d.g.mu.Unlock()
 	signal(d.g.changed)

@@ -55,7 +55,7 @@ type Timing struct {
 func LocalTiming() Timing {
 	return Timing{
 		Probe: 200 * time.Millisecond, ProbeTimeout: 100 * time.Millisecond, Gossip: 100 * time.Millisecond,
-		PushPull: time.Second, Stream: time.Second, Reclaim: 2 * time.Second, Rejoin: 2 * time.Second, SuspicionMult: 3,
+		PushPull: time.Second, Stream: time.Second, Reclaim: atOnce, Rejoin: 2 * time.Second, SuspicionMult: 3,
 	}
 }
 
@@ -63,7 +63,7 @@ func LocalTiming() Timing {
 func LANTiming() Timing {
 	return Timing{
 		Probe: time.Second, ProbeTimeout: 500 * time.Millisecond, Gossip: 200 * time.Millisecond,
-		PushPull: 15 * time.Second, Stream: 2 * time.Second, Reclaim: 30 * time.Second, Rejoin: 5 * time.Second, SuspicionMult: 4,
+		PushPull: 15 * time.Second, Stream: 2 * time.Second, Reclaim: atOnce, Rejoin: 5 * time.Second, SuspicionMult: 4,
 	}
 }
 
@@ -71,7 +71,7 @@ func LANTiming() Timing {
 func WANTiming() Timing {
 	return Timing{
 		Probe: 3 * time.Second, ProbeTimeout: 2 * time.Second, Gossip: 500 * time.Millisecond,
-		PushPull: 30 * time.Second, Stream: 5 * time.Second, Reclaim: time.Minute, Rejoin: 10 * time.Second, SuspicionMult: 5,
+		PushPull: 30 * time.Second, Stream: 5 * time.Second, Reclaim: atOnce, Rejoin: 10 * time.Second, SuspicionMult: 5,
 	}
 }
 
@@ -92,6 +92,7 @@ type Gossip struct {
 	aliveCount atomic.Int64  // live members
 	changed    chan struct{} // size 1
 	dirty      chan struct{} // size 1: meta changed
+	moved      chan struct{} // size 1: a member with a claim has died
 	budget     logBudget
 
 	mu      sync.Mutex // never held while memberlist is called
@@ -99,6 +100,7 @@ type Gossip struct {
 	meta    []byte
 	cluster ClusterHash
 	members map[string]Member
+	claims  map[string]claim  // by node id
 	logged  map[string]string // last text logged, by address or node
 }
 
@@ -118,9 +120,9 @@ func New(cfg Config) (*Gossip, error) {
 		cfg.Piggyback = none{}
 	}
 	g := &Gossip{
-		cfg: cfg, changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1),
+		cfg: cfg, changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1), moved: make(chan struct{}, 1),
 		meta: meta, cluster: HashCluster(cfg.Meta.ClusterID),
-		members: map[string]Member{}, logged: map[string]string{},
+		members: map[string]Member{}, claims: map[string]claim{}, logged: map[string]string{},
 	}
 	g.queue.NumNodes = func() int { return int(g.aliveCount.Load()) }
 	g.queue.RetransmitMult = retransmitMult

@@ -43,6 +43,9 @@ type limitedLog struct {
 
 // Write writes or drops one line.
 func (l *limitedLog) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("memberlist: Conflicting address")) {
+		return len(line), nil // NotifyConflict reports it, unless the node has only moved
+	}
 	if !bytes.HasPrefix(line, []byte("[ERR]")) && !bytes.HasPrefix(line, []byte("[WARN]")) {
 		return l.next.Write(line)
 	}

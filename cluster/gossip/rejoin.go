@@ -18,11 +18,13 @@ import (
 const joinsMax = 8
 
 // rejoin contacts some of the missing nodes every few seconds, because memberlist itself
-// never contacts a dead member.
+// never contacts a dead member. A member that has moved is contacted as soon as its old
+// address is dead.
 func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist, wire *wire) {
 	for ctx.Err() == nil {
 		missing := g.missing(ctx, wire.own.String())
 		rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
+		missing = append(g.takeClaims(), missing...)
 		var tries sync.WaitGroup
 		for _, address := range missing[:min(len(missing), joinsMax)] {
 			tries.Go(func() { g.join(ctx, list, address) })
@@ -35,6 +37,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist, wire *
 		}
 		select {
 		case <-time.After(pause):
+		case <-g.moved:
 		case <-ctx.Done():
 		}
 	}

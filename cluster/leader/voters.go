@@ -109,6 +109,9 @@ func (t *leadership) voterInput(view *fsm.View, seen seenServers) voters.Input {
 		} else {
 			e.Healthy = e.ID == in.Leader
 			e.Remove = seen.removalReason(e.ID, e.Voter, now, view.Config.DeadServerTimeout)
+			if since, ok := seen.unknown[e.ID]; ok && !e.Healthy { // another server may take over its vote
+				e.DeadFor = now.Sub(since)
+			}
 		}
 		in.Servers = append(in.Servers, e)
 	}

@@ -254,12 +254,17 @@ func (b *bootstrapper) request(ctx context.Context, send pledge.Send) {
 	default:
 		return // sent again in the next round
 	}
-	body := rpc.PledgeRequest{Request: send.Request, Known: b.seen.direct(time.Now())}
+	to, body := b.seen.target(send), rpc.PledgeRequest{Request: send.Request, Known: b.seen.direct(time.Now())}
 	b.inFlight.Go(func() {
 		defer func() { <-b.slots }()
 		calling, cancel := context.WithTimeout(ctx, pledgeTimeout)
 		defer cancel()
-		reply, err := rpc.Call[rpc.PledgeAnswer](calling, b.member.cfg.Port, send.To, rpc.MethodPledge, body)
+		reply, err := rpc.CallTarget[rpc.PledgeAnswer](calling, b.member.cfg.Port, to, rpc.MethodPledge, body)
+		if errors.Is(err, transport.ErrWrongInstance) { // the node that is there may know of the cluster
+			send = send.Status()
+			body.Request = send.Request
+			reply, err = rpc.Call[rpc.PledgeAnswer](calling, b.member.cfg.Port, send.To, rpc.MethodPledge, body)
+		}
 		// An error means that run has ended; the answer is then not needed.
 		_ = b.do(ctx, func() { b.answered(send, reply, err) })
 	})

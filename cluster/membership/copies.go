@@ -60,10 +60,10 @@ func (m *Member) refuseCopy(ctx context.Context, known *placement.Node, process 
 func (m *Member) stillRuns(ctx context.Context, known *placement.Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerMax)
 	defer cancel()
-	conn, err := m.cfg.Port.Dial(ctx, transport.KindRPC, known.Addresses.Node)
+	conn, err := m.cfg.Port.DialTarget(ctx, transport.KindRPC, transport.Target{Instance: known.Instance, Address: known.Addresses.Node})
 	if err != nil {
 		return rpc.IsDuplicate(err) // refused as a duplicate: the other process has the same directory
 	}
 	defer conn.Close()
-	return conn.Peer.Instance == known.Instance && conn.Peer.Process == known.Process
+	return conn.Peer.Process == known.Process
 }

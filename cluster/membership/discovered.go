@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/pledge"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // Limits of discovery.
@@ -60,6 +61,18 @@ func (d *discovered) record(seen map[string]seenServer, s pledge.Server, now tim
 	if _, known := seen[s.Instance]; s.Instance != d.self && (known || len(seen) < seenMax) {
 		seen[s.Instance] = seenServer{s, now}
 	}
+}
+
+// target returns the target of a request. A server may have moved since the proposal was made.
+func (d *discovered) target(send pledge.Send) transport.Target {
+	if send.Instance == "" {
+		return transport.Anyone(send.To)
+	}
+	to := transport.Target{Instance: send.Instance, Address: send.To}
+	if seen, ok := d.contacts[send.Instance]; ok {
+		to.Address = seen.server.Address
+	}
+	return to
 }
 
 // direct returns the servers that contacted this node recently, limited to what fits in

@@ -57,6 +57,9 @@ func (m *Member) acceptJoin(ctx context.Context, req rpc.JoinRequest) (rpc.JoinA
 	if err := m.removeStaleServers(ctx, term, a); err != nil {
 		return rpc.JoinAnswer{}, err
 	}
+	if err := m.freeAddress(ctx, term, a); err != nil {
+		return rpc.JoinAnswer{}, err
+	}
 	if state.View().FeatureLevel < 4 {
 		a.Ended = 0 // older builds do not know the field
 	}
@@ -113,27 +116,33 @@ func propose(ctx context.Context, term *consensus.Term, node placement.NodeID, r
 	return results[0], nil
 }
 
-// removeStaleServers removes older servers that have the same node id or address. If one
-// of them may still be alive, it refuses the new node instead.
+// removeStaleServers removes an older server that has the same node id. If it may still be
+// alive, it refuses the new node instead.
 func (m *Member) removeStaleServers(ctx context.Context, term *consensus.Term, a fsm.Announce) error {
-	nodes := consensus.NodesByInstance(m.cfg.Consensus.View())
+	old := m.cfg.Consensus.View().Node(a.Node)
+	if old == nil || old.Instance == a.Instance || !slices.ContainsFunc(term.Servers(), func(s raft.Server) bool { return string(s.ID) == old.Instance }) {
+		return nil
+	}
+	if old.State != placement.NodeDead && old.State != placement.NodeLeft {
+		return &rpc.RefusedError{Code: placement.NodeIDTaken, Detail: fmt.Sprintf("node %s at %s is %s and has another data directory: wait until it is dead, or give the new node another id", old.ID, old.Addresses.Node, old.State)}
+	}
+	m.log.Info("removing a stale server", "instance", old.Instance, "address", old.Addresses.Node, "for", a.Node)
+	return term.Remove(ctx, raft.ServerID(old.Instance))
+}
+
+// freeAddress takes the announced address from another server that the raft configuration lists
+// there. That server keeps its vote: it may have moved, or come back elsewhere with its data
+// (docs/SAFETY.md#s27). If it still answers at the address, the new node is refused instead.
+func (m *Member) freeAddress(ctx context.Context, term *consensus.Term, a fsm.Announce) error {
 	for _, s := range term.Servers() {
-		if string(s.ID) == a.Instance {
+		if string(s.ID) == a.Instance || string(s.Address) != a.Addresses.Node {
 			continue
 		}
-		old := nodes[string(s.ID)]
-		sameName := old != nil && old.ID == a.Node
-		sameAddress := string(s.Address) == a.Addresses.Node || old != nil && old.Addresses.Node == a.Addresses.Node
-		if !sameName && !sameAddress {
-			continue
+		if m.cfg.Consensus.AnswersAt(ctx, transport.Target{Instance: string(s.ID), Address: a.Addresses.Node}) {
+			return &rpc.RefusedError{Code: placement.NodeIDTaken, Detail: fmt.Sprintf("node %s advertises %s, but another node answers there: check --advertise", a.Node, s.Address)}
 		}
-		if old != nil && old.State != placement.NodeDead && old.State != placement.NodeLeft {
-			return &rpc.RefusedError{Code: placement.NodeIDTaken, Detail: fmt.Sprintf("node %s at %s is %s and has another data directory: wait until it is dead, or give the new node another id and address", old.ID, s.Address, old.State)}
-		}
-		m.log.Info("removing a stale server", "instance", s.ID, "address", s.Address, "for", a.Node)
-		if err := term.Remove(ctx, s.ID); err != nil {
-			return err
-		}
+		m.log.Info("a node has taken the address of another server", "address", s.Address, "instance", s.ID, "for", a.Node)
+		return term.ForgetAddress(ctx, s.ID)
 	}
 	return nil
 }

@@ -218,7 +218,7 @@ func (m *Machine) requests(view View) []Send {
 	m.waiting = fmt.Sprintf("pledged to the proposal of %s; if that node's data directory is lost, stop this node and delete its file \"pledge\"", p.Proposer.NodeID)
 	query := m.request(KindQuery)
 	query.Number = p.Number
-	return []Send{{To: p.Proposer.Address, Request: query}}
+	return []Send{{To: p.Proposer.Address, Instance: p.Proposer.Instance, Request: query}}
 }
 
 func (m *Machine) statusRound(view View) []Send {
@@ -244,7 +244,7 @@ func (m *Machine) askRound() []Send {
 		if s != m.cfg.Self && !m.pledges[s.NodeID] {
 			ask := m.request(KindAsk)
 			ask.Proposal = &p
-			sends = append(sends, Send{To: s.Address, Request: ask})
+			sends = append(sends, Send{To: s.Address, Instance: s.Instance, Request: ask})
 			missing = append(missing, s.NodeID)
 		}
 	}
@@ -302,7 +302,7 @@ func (m *Machine) withdraw() error {
 		if s.Instance != m.cfg.Self.Instance {
 			release := m.request(KindRelease)
 			release.Number = p.Number
-			m.outbox = append(m.outbox, Send{To: s.Address, Request: release})
+			m.outbox = append(m.outbox, Send{To: s.Address, Instance: s.Instance, Request: release})
 		}
 	}
 	return m.release()

@@ -115,6 +115,12 @@ type Answer struct {
 
 // Send is a request and its destination.
 type Send struct {
-	To      string // address of a node port
-	Request Request
+	To       string // address of a node port
+	Instance string // that must answer there; "" = any, for KindStatus
+	Request  Request
+}
+
+// Status returns a request for the status of whichever node has the address of s.
+func (s Send) Status() Send {
+	return Send{To: s.To, Request: Request{Kind: KindStatus, From: s.Request.From, Cluster: s.Request.Cluster, Expect: s.Request.Expect}}
 }

@@ -8,15 +8,25 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Call calls a method of the node at addr.
-func Call[A, Q any](ctx context.Context, port *transport.Mux, addr, method string, request Q) (A, error) {
-	return call[A](method, addr, request, func(body []byte) ([]byte, error) { return transport.Call(ctx, port, addr, method, body) })
+// CallTarget calls a method of the target.
+func CallTarget[A, Q any](ctx context.Context, port *transport.Mux, to transport.Target, method string, request Q) (A, error) {
+	return call[A](method, to.Address, request, func(body []byte) ([]byte, error) { return transport.CallTarget(ctx, port, to, method, body) })
 }
 
-// CallOften is like Call, but keeps the stream for the next call. The method must be
-// idempotent.
+// CallTargetOften is like CallTarget, but keeps the stream for the next call. The method must
+// be idempotent.
+func CallTargetOften[A, Q any](ctx context.Context, caller *transport.Caller, to transport.Target, method string, request Q) (A, error) {
+	return call[A](method, to.Address, request, func(body []byte) ([]byte, error) { return caller.CallTarget(ctx, to, method, body) })
+}
+
+// Call is like CallTarget, for whichever node answers at addr.
+func Call[A, Q any](ctx context.Context, port *transport.Mux, addr, method string, request Q) (A, error) {
+	return CallTarget[A](ctx, port, transport.Anyone(addr), method, request)
+}
+
+// CallOften is like CallTargetOften, for whichever node answers at addr.
 func CallOften[A, Q any](ctx context.Context, caller *transport.Caller, addr, method string, request Q) (A, error) {
-	return call[A](method, addr, request, func(body []byte) ([]byte, error) { return caller.Call(ctx, addr, method, body) })
+	return CallTargetOften[A](ctx, caller, transport.Anyone(addr), method, request)
 }
 
 func call[A, Q any](method, addr string, request Q, send func(body []byte) ([]byte, error)) (A, error) {
@@ -57,13 +67,31 @@ func AskLeader[A, Q any](ctx context.Context, port *transport.Mux, leadership Le
 	if leader == nil || leader.Instance == leadership.Instance() {
 		return none, leadership.NotLeader()
 	}
-	at := leader.Address
-	answer, err := Call[A](ctx, port, at, method, request)
-	if hint := LeaderHint(err); hint != "" && hint != at {
-		at = hint
-		answer, err = Call[A](ctx, port, at, method, request)
+	to := transport.Target{Instance: leader.Instance, Address: leader.Address}
+	answer, err := CallTarget[A](ctx, port, to, method, request)
+	if hint := LeaderHint(err); hint != "" && hint != to.Address {
+		if next, ok := hinted(leadership, hint); ok {
+			to = next
+			answer, err = CallTarget[A](ctx, port, to, method, request)
+		}
 	}
-	return answer, DecodeLeaderError(err, at)
+	return answer, DecodeLeaderError(err, to.Address)
+}
+
+// Directory is a Leadership that knows the addresses of the members.
+type Directory interface {
+	InstanceAt(address string) string // "" = none, or several
+}
+
+// hinted returns the target for a leader of which a hint gives only the address. Without a
+// Directory, that is whichever node is there.
+func hinted(leadership Leadership, address string) (to transport.Target, ok bool) {
+	directory, ok := leadership.(Directory)
+	if !ok {
+		return transport.Anyone(address), true
+	}
+	to = transport.Target{Instance: directory.InstanceAt(address), Address: address}
+	return to, to.Instance != ""
 }
 
 // Handler handles the calls of one method.

@@ -3,6 +3,6 @@
 // one answer over the node port. Unknown fields are ignored, so that different builds are
 // compatible.
 //
-// The package starts no goroutine and has no state. [Call] and [AskLeader] are safe for
+// The package starts no goroutine and has no state. [CallTarget] and [AskLeader] are safe for
 // concurrent use.
 package rpc

@@ -65,7 +65,7 @@ type JoinRequest struct {
 }
 
 // JoinAnswer admits the node. It is sent after two changes of the raft configuration are
-// committed: every older server with the node's id or address is removed, and the node is
+// committed: every older server with the node's id is removed, and the node is
 // added (docs/SAFETY.md#s14).
 type JoinAnswer struct {
 	ClusterID   string                `json:"cluster_id"`

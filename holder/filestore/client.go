@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // Client reads and writes content on other nodes through their Handler. It is a [Fetcher].
@@ -36,7 +37,7 @@ func (c Client) Fetch(ctx context.Context, src placement.Source, chain placement
 	if c.Check {
 		query.Set(checkQuery, "1")
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, contentURL(src.Address, chain, sha256, query), http.NoBody)
+	req, err := http.NewRequestWithContext(transport.ForNode(ctx, string(src.Node)), http.MethodGet, contentURL(src.Address, chain, sha256, query), http.NoBody)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -70,7 +71,7 @@ func (c Client) Fetch(ctx context.Context, src placement.Source, chain placement
 // Prove implements [Fetcher].
 func (c Client) Prove(ctx context.Context, src placement.Source, chain placement.ChainID, sha256 string, salt []byte, alive func()) (string, error) {
 	query := url.Values{"salt": {hex.EncodeToString(salt)}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, contentURL(src.Address, chain, sha256+"/proof", query), http.NoBody)
+	req, err := http.NewRequestWithContext(transport.ForNode(ctx, string(src.Node)), http.MethodGet, contentURL(src.Address, chain, sha256+"/proof", query), http.NoBody)
 	if err != nil {
 		return "", err
 	}
@@ -106,7 +107,7 @@ func wholeSize(contentRange string, offset int64) (int64, error) {
 	return n, nil
 }
 
-// Store uploads content to the node at address.
+// Store uploads content to the node at address. [transport.ForNode] says which node that must be.
 func (c Client) Store(ctx context.Context, address string, u Upload, body io.Reader) (Stored, error) {
 	query := url.Values{"epoch": {strconv.FormatUint(uint64(u.Epoch), 10)}, "base": {strconv.FormatUint(uint64(u.Base), 10)}}
 	if u.SHA256 != "" {
@@ -135,7 +136,7 @@ func (c Client) Store(ctx context.Context, address string, u Upload, body io.Rea
 	return stored, nil
 }
 
-// Abandon removes what Store stored on the node at address.
+// Abandon removes what Store stored on the node at address, which is named as for Store.
 func (c Client) Abandon(ctx context.Context, address string, chain placement.ChainID, stored Stored) error {
 	query := url.Values{"epoch": {strconv.FormatUint(uint64(stored.Epoch), 10)}, "ticket": {stored.Ticket}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodDelete, contentURL(address, chain, stored.SHA256, query), http.NoBody)

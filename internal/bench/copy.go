@@ -179,7 +179,7 @@ func newPull(dir string, from, to *agent.Agent, content *placement.Content) (*pu
 	}
 	return &pull{store, holder.Assignment{Task: placement.Task{
 		Chain: copyChain, Epoch: 1, Content: content,
-		Sources: []placement.Source{{Node: "source", Address: from.Addr()}},
+		Sources: []placement.Source{{Node: from.Node().Status().Node, Address: from.Addr()}},
 	}}}, nil
 }
 

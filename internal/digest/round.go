@@ -158,7 +158,7 @@ func ask[Q, A any](ctx context.Context, c *Comparer, p *peer, method string, req
 	if p.Instance == c.cfg.Consensus.Instance() {
 		return local(ctx, transport.Identity{}, request)
 	}
-	answer, err := rpc.CallOften[A](ctx, c.cfg.Caller, c.cfg.Consensus.AddressOf(p.Instance), method, request)
+	answer, err := rpc.CallTargetOften[A](ctx, c.cfg.Caller, c.cfg.Consensus.Target(p.Instance), method, request)
 	if err != nil {
 		c.cfg.Logger.Debug("a server takes no part in the comparison of states", "server", p.Node, "error", err)
 	}

@@ -86,6 +86,28 @@ func (n *Net) Host(name, ip string) transport.Network {
 	return h
 }
 
+// Move gives a host another IP address, as DHCP does at a restart. Nothing may listen on the
+// host. If another host has the address, that one loses it, and must be moved before it is used.
+// The old address answers nothing until a host gets it.
+func (n *Net) Move(name, ip string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h := n.named(name)
+	if net.ParseIP(ip) == nil {
+		panic(fmt.Sprintf("simnet: host %q: %q is not an IP address", name, ip))
+	}
+	for _, changed := range []*host{h, n.byIP[ip]} {
+		if changed != nil && len(changed.tcp)+len(changed.udp) > 0 {
+			panic(fmt.Sprintf("simnet: host %q cannot move to %s while host %q listens", name, ip, changed.name))
+		}
+	}
+	if n.byIP[h.ip] == h {
+		delete(n.byIP, h.ip)
+	}
+	h.ip, n.byIP[ip] = ip, h
+	n.topo.wake()
+}
+
 // DNS sets the IP addresses of a name for all hosts. Without addresses, the name does not
 // resolve.
 func (n *Net) DNS(name string, ips ...string) {

@@ -1,0 +1,50 @@
+package gossip
+
+import (
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// atOnce is the shortest Timing.Reclaim. memberlist takes 0 for never.
+const atOnce = time.Nanosecond
+
+// claim is a second address under which a member has appeared. memberlist ignores it until it has
+// declared the first one dead.
+type claim struct {
+	address string
+	since   time.Time
+}
+
+// noteClaim records that a member has appeared at a second address. It reports whether the member
+// may simply have moved: it is the same instance, and its first address may yet be declared dead.
+func (g *Gossip) noteClaim(existing, other *memberlist.Node) (moved bool) {
+	was, _, _ := decodeMeta(existing.Meta)
+	is, _, _ := decodeMeta(other.Meta)
+	if was.Instance != is.Instance {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c := g.claims[other.Name]
+	if c.address != hostPort(other) {
+		c = claim{hostPort(other), time.Now()}
+		g.claims[other.Name] = c
+	}
+	const longestSuspicion = 6 // times the shortest: memberlist's SuspicionMaxTimeoutMult
+	return time.Since(c.since) < longestSuspicion*time.Duration(g.cfg.Timing.SuspicionMult)*g.cfg.Timing.Probe
+}
+
+// takeClaims returns the second addresses of members that are dead at their first, and forgets them.
+func (g *Gossip) takeClaims() []string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var addresses []string
+	for id, c := range g.claims {
+		if !g.members[id].Alive {
+			addresses = append(addresses, c.address)
+			delete(g.claims, id)
+		}
+	}
+	return addresses
+}

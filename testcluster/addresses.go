@@ -1,0 +1,75 @@
+package testcluster
+
+import "fmt"
+
+// addressesMax is the highest address that a machine can have.
+const addressesMax = 254
+
+// Address returns the number of the address that node i has, or 0 if another node has taken
+// it. At first, node i has address i.
+func (c *Cluster) Address(i int) int {
+	c.t.Helper()
+	return int(c.member(i).address.Load())
+}
+
+// RestartAt is like Restart, but the machine gets another IP address first, as from DHCP. address
+// is a number from 1 to 254. It may be that of another node, which must not be running; if that
+// one is restarted with Restart, it gets an unused address.
+//
+// The nodes keep their --join lists, which have the addresses 1 to Len. So they find each other as
+// long as one of them has such an address, or one that they remember. Clients follow the node.
+func (c *Cluster) RestartAt(i, address int) {
+	c.t.Helper()
+	m := c.member(i)
+	if m.running() {
+		c.t.Fatalf("testcluster: RestartAt: node %s is still running: call Kill or Stop first", m.name)
+	}
+	if address < 1 || address > addressesMax {
+		c.t.Fatalf("testcluster: RestartAt: address %d is not within 1..%d", address, addressesMax)
+	}
+	if other := c.memberAt(address); other != nil {
+		if other.running() {
+			c.t.Fatalf("testcluster: RestartAt: node %s is running at address %d", other.name, address)
+		}
+		other.address.Store(0)
+	}
+	c.move(m, address)
+	c.Restart(i)
+}
+
+// move gives a machine an address that no other has.
+func (c *Cluster) move(m *member, address int) {
+	m.address.Store(int32(address))
+	c.net.Move(m.name, nodeIP(address))
+}
+
+// memberAt returns the machine that has an address, or nil.
+func (c *Cluster) memberAt(address int) *member {
+	for _, m := range c.all() {
+		if int(m.address.Load()) == address {
+			return m
+		}
+	}
+	return nil
+}
+
+// unusedAddress returns the lowest address that no machine has.
+func (c *Cluster) unusedAddress() int {
+	address := 1
+	for c.memberAt(address) != nil {
+		address++
+	}
+	return address
+}
+
+// ip returns the IP address of a machine. Nothing answers there if it has none.
+func (m *member) ip() string { return nodeIP(int(m.address.Load())) }
+
+// nodeIP returns the IP address with a number.
+func nodeIP(address int) string { return fmt.Sprintf("10.0.0.%d", address) }
+
+// clientIP returns the IP address of the host of the clients of node i.
+func clientIP(i int) string { return fmt.Sprintf("10.0.1.%d", i) }
+
+// aliasIP returns the IP address under which clients reach node i, wherever it is.
+func aliasIP(i int) string { return fmt.Sprintf("10.0.2.%d", i) }

@@ -1,0 +1,93 @@
+package transport
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+)
+
+// Limits of HTTP over the node port.
+const (
+	httpIdlePerHost    = 256 // one per concurrent forwarded request
+	httpIdle           = 512
+	httpIdleTimeout    = 90 * time.Second
+	httpHeaderBytesMax = 64 << 10
+)
+
+type nodeKey struct{}
+
+// ForNode returns a context for requests that a [NodeTransport] must send to the node with
+// the given id, and to no other.
+func ForNode(ctx context.Context, node string) context.Context {
+	return context.WithValue(ctx, nodeKey{}, node)
+}
+
+// NodeTransport sends HTTP/1.1 requests to the node port in their URL, such as
+// http://10.0.0.1:7400/path. It keeps connections by instance.
+type NodeTransport struct {
+	streams  *http.Transport
+	instance func(node, addr string) string
+}
+
+// NodeTransport returns a transport whose connections are streams of the given kind. instance
+// returns the instance that a request is meant for, or "" if that is unknown; node is the id
+// from [ForNode], or "". A request for an unknown instance fails if ForNode was used, and otherwise
+// goes to whichever node answers. The caller must call CloseIdleConnections when done. Closing the
+// Mux closes all connections.
+func (m *Mux) NodeTransport(kind Kind, instance func(node, addr string) string) *NodeTransport {
+	return &NodeTransport{instance: instance, streams: m.httpTransport(kind, targetOfHost)}
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *NodeTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	node, named := req.Context().Value(nodeKey{}).(string)
+	out, url := *req, *req.URL
+	if out.Host == "" {
+		out.Host = url.Host
+	}
+	to := Target{Instance: t.instance(node, url.Host), Address: url.Host}
+	to.anyone = !named && to.Instance == ""
+	url.Host = hostOfTarget(to)
+	out.URL = &url
+	resp, err := t.streams.RoundTrip(&out)
+	if err == nil {
+		resp.Request = req
+	}
+	return resp, err
+}
+
+// CloseIdleConnections closes the streams that are kept for later requests.
+func (t *NodeTransport) CloseIdleConnections() { t.streams.CloseIdleConnections() }
+
+// hostOfTarget encodes a target as host and port, because net/http keeps connections by those.
+func hostOfTarget(t Target) string { return fmt.Sprintf("%x.%x.%t:1", t.Instance, t.Address, t.anyone) }
+
+// targetOfHost reverses hostOfTarget.
+func targetOfHost(host string) Target {
+	parts := strings.Split(host, ".")
+	instance, _ := hex.DecodeString(parts[0])
+	address, _ := hex.DecodeString(parts[1])
+	return Target{Instance: string(instance), Address: string(address), anyone: parts[2] == "true:1"}
+}
+
+// HTTPTransport is like [Mux.NodeTransport], but its requests go to whichever node answers at
+// the address in the URL.
+func (m *Mux) HTTPTransport(kind Kind) *http.Transport { return m.httpTransport(kind, Anyone) }
+
+func (m *Mux) httpTransport(kind Kind, target func(host string) Target) *http.Transport {
+	return &http.Transport{
+		DialContext: func(ctx context.Context, _, host string) (net.Conn, error) {
+			return m.DialTarget(ctx, kind, target(host))
+		},
+		DisableCompression:     true,
+		MaxIdleConns:           httpIdle,
+		MaxIdleConnsPerHost:    httpIdlePerHost,
+		IdleConnTimeout:        httpIdleTimeout,
+		ExpectContinueTimeout:  time.Second,
+		MaxResponseHeaderBytes: httpHeaderBytesMax,
+	}
+}

@@ -68,6 +68,9 @@ func (s *Server) contentWrite(x *exchange, r *http.Request) (ContentWrite, error
 	if out.Reason, err = x.reasonOf(""); err != nil {
 		return out, err
 	}
+	if err := requireWhole(r.Header); err != nil {
+		return out, err
+	}
 	if p := x.readKey(); p != nil {
 		return out, p
 	}

@@ -1,11 +1,11 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package cluster
 
 import "time"
 
 // AwakeClock returns a clock that starts now. It may stop while the machine sleeps:
-// only Linux has one that does not.
+// only on Linux and macOS is there one that does not.
 func AwakeClock() func() time.Duration {
 	began := time.Now()
 	return func() time.Duration { return time.Since(began) }

@@ -39,7 +39,7 @@ RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11
 BUILD    := CGO_ENABLED=0 $(GO) build
 
 # CI installs what some targets need, when the first of them lacks a program.
-DEBIAN   := chromium prometheus mmdebstrap systemd-container
+DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql
 needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || { \
 	apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $(DEBIAN) >/dev/null; }
 
@@ -112,6 +112,7 @@ prop: ## try each property CHECKS times (default 2000), with new seeds
 
 e2e: build ## test the built binary with real processes, sockets and kills
 ifneq ($(wildcard e2e),)
+	@$(call needs,pg_createcluster)
 	$(BUILD) -tags $(TAGS),nextlevel -trimpath -o $(BINARY)-next ./cmd/holdfast
 	@for old in $(LEVEL1) $(LEVEL3); do \
 		if git cat-file -e "$$old^{commit}"; then $(MAKE) --no-print-directory $(BINARY)-$$old || exit 1; \

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/content"
 	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 // Times of startup and shutdown.
@@ -41,6 +42,7 @@ type Agent struct {
 	tokens *authfile.File // nil without an AuthFile
 	awake  func() time.Duration
 	desk   *supervise.Desk // nil without a Service
+	scorer scheduler.Registry
 	ready  chan struct{}
 	killed context.Context // canceled by Kill
 	kill   context.CancelFunc
@@ -57,6 +59,7 @@ func New(cfg Config) (*Agent, error) {
 		a.awake = cluster.AwakeClock()
 	}
 	a.log = a.cfg.Logger
+	a.scorer.Install(a.cfg.Scorer)
 	a.killed, a.kill = context.WithCancel(context.Background())
 	if cfg.Service != "" {
 		a.desk = supervise.NewDesk(supervise.DeskConfig{Awake: a.awake, Promise: a.promiseOwned, Load: a.reportLoads})
@@ -84,6 +87,11 @@ func New(cfg Config) (*Agent, error) {
 
 // Node returns the node, or nil before Run has bound the API port.
 func (a *Agent) Node() *cluster.Node { return a.node.Load() }
+
+// Registry returns the registry with this node's scorer, at first [Config.Scorer]. Another one may
+// be installed at any time; the leader uses it from its next tick on. Scorers are not replicated,
+// so install it on every node that may lead, and again after a restart.
+func (a *Agent) Registry() *scheduler.Registry { return &a.scorer }
 
 // Owned returns the token with which this node owns a chain now. It takes tens of nanoseconds,
 // so request handlers can call it each time.

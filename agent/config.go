@@ -119,7 +119,7 @@ type Config struct {
 	// Profile chooses the heartbeat that this node requests. Default auto.
 	Profile cluster.Profile
 	// Scorer rates nodes for chains. Default: the production scorer, scorer.New. To add
-	// your own score to it, use scorer.With.
+	// your own score to it, use scorer.With. To replace it later, see [Agent.Registry].
 	Scorer scheduler.PlacementScorer
 	// Logger receives the logs of the node, raft and gossip. Default: warnings and errors
 	// to stderr.
@@ -238,7 +238,7 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 		Listen: c.Listen, Advertise: c.Advertise, HTTP: a.ports.announced(http), Service: c.ServiceAddr,
 		Wrap: a.ports.wrap(), GossipKeys: a.ports.keys, Insecure: c.Insecure,
 		Zone: c.Zone, CapacityBytes: c.CapacityBytes, Version: c.Version, Profile: c.Profile, HistoryBytes: c.HistoryBytes,
-		Runner: c.Runner, MaxPulls: c.MaxPulls, Registry: new(scheduler.Registry), Logger: hclogOver(c.Logger),
+		Runner: c.Runner, MaxPulls: c.MaxPulls, Registry: &a.scorer, Logger: hclogOver(c.Logger),
 		Network: hooks.Network, Gate: hooks.Gate, Snapshots: hooks.Snapshots, OnApply: hooks.OnApply,
 		Elapsed: hooks.Elapsed, Wall: hooks.Wall, Awake: a.awake,
 		Telemetry: func() placement.Sample {
@@ -247,7 +247,6 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 			return sample
 		},
 	}
-	n.Registry.Install(c.Scorer)
 	var err error
 	if n.Labels, err = placement.LabelsOf(c.Labels); err != nil {
 		return n, invalid("label", "%w", err)

@@ -10,8 +10,8 @@
 // names the chain's revision, which the first accepted one changes. Later stages take
 // earlier decisions into account, see [Reservations].
 //
-// Scores come from package scorer or from the user's own [Custom]. Only a [Planner] keeps
-// state between passes. No pass assumes that its decisions will be accepted.
+// Scores come from package scorer, or from the user's own [Simple] or [Custom]. Only a
+// [Planner] keeps state between passes. No pass assumes that its decisions will be accepted.
 //
 // Decide and Explain may be called concurrently, so a scorer must be safe for concurrent
 // use, as a [Registry] is. The [Scores] that it returns for a pass are used by one

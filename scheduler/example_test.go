@@ -2,6 +2,8 @@ package scheduler_test
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -39,4 +41,33 @@ func ExampleDecide() {
 	// Output:
 	// open-move books: cellar → hall, place-first
 	// below-floor: node cellar scores 0.3, below the floor 0.5; node hall would score 0.8
+}
+
+// measured is a scorer that rates each node by one number, whatever the chain.
+type measured map[scheduler.NodeID]float64
+
+func (m measured) Score(_ scheduler.ChainID, node scheduler.NodeID) (float64, bool) {
+	score, ok := m[node]
+	return score, ok
+}
+
+func (m measured) BestAlternative(_ scheduler.ChainID, exclude []scheduler.NodeID) (best scheduler.NodeID, score float64, ok bool) {
+	for _, node := range slices.Sorted(maps.Keys(m)) {
+		if !slices.Contains(exclude, node) && (!ok || m[node] > score) {
+			best, score, ok = node, m[node], true
+		}
+	}
+	return best, score, ok
+}
+
+// A program installs its scorer in the registry of its agent, see agent.Agent.Registry. Here, node
+// a has the copy, and the node with the best score is dead.
+func ExampleFromSimple() {
+	var registry scheduler.Registry
+	registry.Install(scheduler.FromSimple(measured{"a": 0.3, "b": 0.6, "c": 0.8, "dead": 1}))
+
+	in := simpleInput(nil, 1)
+	in.Scorer = registry.Current()
+	fmt.Println(scheduler.Decide(in).Decisions[0].Reason)
+	// Output: below-floor: node a scores 0.3, below the floor 0.5; node c would score 0.8
 }

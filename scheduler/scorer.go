@@ -4,8 +4,8 @@ import "github.com/holdfast-cluster/holdfast/placement"
 
 // PlacementScorer scores nodes for chains.
 //
-// To write a scorer, fill in a [Custom]. Implement this interface only if scores depend on
-// the whole state, like those of package scorer.
+// To write a scorer, implement [Simple] or fill in a [Custom]. Implement this interface only
+// if scores depend on the whole state, like those of package scorer.
 type PlacementScorer interface {
 	// Bind returns the scores for one pass. view shows the state as planned: its usages and
 	// open moves change as the pass makes decisions, and r.Version advances.
@@ -129,10 +129,11 @@ func (s customScores) Axes(chain placement.ChainID, node placement.NodeID) ([]Ax
 		return nil, ""
 	}
 	value, ok := s.Score(chain, node)
-	if !ok {
+	score, finite := placement.ScoreOf(value)
+	if !ok || !finite {
 		return nil, ""
 	}
-	axis, limiting := Axis{Name: CustomAxis, Value: value}, ""
+	axis, limiting := Axis{Name: CustomAxis, Value: score.Float()}, ""
 	if s.Explain != nil {
 		axis.Input, limiting = s.Explain(c, n), CustomAxis
 	}

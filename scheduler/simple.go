@@ -1,0 +1,100 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// ChainID and NodeID let a [Simple] scorer be written without package placement.
+type (
+	// ChainID is the name of a chain.
+	ChainID = placement.ChainID
+	// NodeID is the name of a node.
+	NodeID = placement.NodeID
+)
+
+// Simple is a scorer with two methods, which ranks the nodes itself. [FromSimple] makes it a
+// [PlacementScorer].
+//
+// Scores are from 0 to 1. Finite scores outside are clamped; NaN and ±Inf count as no score.
+// The methods may be called concurrently. They should be fast, because the leader asks about
+// every copy on every tick.
+type Simple interface {
+	// Score returns how good node is for chain, or false if it has no opinion. A copy
+	// without a score stays where it is.
+	Score(chain ChainID, node NodeID) (float64, bool)
+	// BestAlternative returns the best node for chain that is not in exclude, with its
+	// score, or false if there is none. exclude has the holders of the chain. If the node
+	// that it returns cannot take the copy, it is asked again with a longer list.
+	BestAlternative(chain ChainID, exclude []NodeID) (NodeID, float64, bool)
+}
+
+// FromSimple returns a scorer that asks s, or nil if s is nil. It is used instead of the
+// production scorer, so it alone decides about load and zones.
+//
+// The worst copy of a chain moves if it scores below the floor (by default 0.5), and the best
+// alternative scores higher by more than the gap (by default 0.2). A missing copy goes to the
+// best alternative or, if there is none, to the least loaded node. Whatever s returns, the
+// safety rules, requirements, cooldowns and budgets hold.
+func FromSimple(s Simple) PlacementScorer {
+	if s == nil {
+		return nil
+	}
+	return &simpleScorer{simple: s, Custom: Custom{
+		Score: func(c *placement.Chain, n *placement.Node) (float64, bool) { return s.Score(c.ID, n.ID) },
+	}}
+}
+
+// simpleScorer is a [Custom] that leaves the choice of a target to a [Simple].
+type simpleScorer struct {
+	Custom
+	simple Simple
+}
+
+func (s *simpleScorer) Bind(view *placement.View, _ placement.Facts, r *Reservations) Scores {
+	return simpleScores{customScores{&s.Custom, view, r}, s.simple}
+}
+
+// simpleScores are the scores of a [Simple] for one pass.
+type simpleScores struct {
+	customScores
+	simple Simple
+}
+
+// strangersMax is how many alternatives that are not in the cluster, such as removed nodes, one
+// choice can skip. A scorer could name such nodes forever.
+const strangersMax = 64
+
+// Choose asks for alternatives until one is admitted. The first answer usually is. If not, all
+// nodes that are not admitted are excluded at once, since there may be a thousand.
+func (s simpleScores) Choose(chain ChainID, _ NodeID, above placement.Score, admit func(NodeID) bool) (NodeID, float64, bool) {
+	c := s.view.Chain(chain)
+	if c == nil {
+		return "", 0, false
+	}
+	var exclude []NodeID
+	for i := range c.Holders {
+		exclude = append(exclude, c.Holders[i].Node)
+	}
+	for try := range s.view.Nodes.Len() + strangersMax {
+		node, value, ok := s.simple.BestAlternative(chain, slices.Clone(exclude))
+		score, finite := placement.ScoreOf(value)
+		if !ok || slices.Contains(exclude, node) || finite && score <= above {
+			break
+		}
+		if finite && s.view.Node(node) != nil && admit(node) {
+			return node, value, true
+		}
+		if try == 0 {
+			s.view.Nodes.Ascend("", func(id NodeID, _ *placement.Node) bool {
+				if id != node && c.Holder(id) == nil && !admit(id) {
+					exclude = append(exclude, id)
+				}
+				return true
+			})
+		}
+		exclude = append(exclude, node)
+	}
+	return "", 0, false
+}

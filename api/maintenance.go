@@ -13,10 +13,12 @@ type Maintenance struct {
 	Reason NullString  `json:"reason"`
 }
 
-// MaintenanceRequest is the body of POST /v1/nodes/{id}/maintenance.
+// MaintenanceRequest is the body of POST /v1/nodes/{id}/maintenance. With End, the request does
+// the same as DELETE.
 type MaintenanceRequest struct {
 	For    *Duration  `json:"for" required:"false"` // null: 15m
 	Reason NullString `json:"reason" required:"false"`
+	End    bool       `json:"end,omitempty" required:"false"` // omitted if false, for nodes that do not know it
 }
 
 // CanStop is the answer to GET /v1/nodes/{id}/can-stop. The lists have the first entries only;

@@ -46,6 +46,12 @@ func (s *Server) startMaintenance(ctx context.Context, in *nodeWrite) (*api.Node
 	if err := exchangeOf(ctx).decode(&body, true); err != nil {
 		return nil, err
 	}
+	if body.End && body.For != nil {
+		return nil, api.InvalidField("for", "for: a maintenance that ends has no length; give either for or end")
+	}
+	if body.End {
+		return s.leaveMaintenance(ctx, nid, body.Reason)
+	}
 	length := api.MaintenanceDefault
 	if body.For != nil {
 		length = time.Duration(*body.For)
@@ -82,7 +88,6 @@ func (s *Server) checkSuccessors(ctx context.Context, node placement.NodeID, vot
 	return p
 }
 
-// endMaintenance does nothing if the node is not in maintenance, so it may be repeated.
 func (s *Server) endMaintenance(ctx context.Context, in *nodeWrite) (*api.Node, error) {
 	nid, err := nodeID("id", in.ID)
 	if err != nil {
@@ -92,6 +97,11 @@ func (s *Server) endMaintenance(ctx context.Context, in *nodeWrite) (*api.Node, 
 	if err := exchangeOf(ctx).decode(&body, true); err != nil {
 		return nil, err
 	}
+	return s.leaveMaintenance(ctx, nid, body.Reason)
+}
+
+// leaveMaintenance does nothing if the node is not in maintenance, so it may be repeated.
+func (s *Server) leaveMaintenance(ctx context.Context, nid placement.NodeID, reason api.NullString) (*api.Node, error) {
 	v, err := s.cfg.State.Read(ctx, false)
 	if err != nil {
 		return nil, err
@@ -101,9 +111,9 @@ func (s *Server) endMaintenance(ctx context.Context, in *nodeWrite) (*api.Node, 
 	case n == nil:
 		return nil, unknownNode(nid)
 	case n.Absent():
-		return s.nodeAct(ctx, nid, body.Reason, &fsm.EndMaintenance{Node: nid})
+		return s.nodeAct(ctx, nid, reason, &fsm.EndMaintenance{Node: nid})
 	case n.Eligibility == placement.Maintenance: // an older build began it
-		return s.nodeAct(ctx, nid, body.Reason, &fsm.SetEligibility{Node: nid, Eligibility: placement.Eligible})
+		return s.nodeAct(ctx, nid, reason, &fsm.SetEligibility{Node: nid, Eligibility: placement.Eligible})
 	}
 	s.stamp(exchangeOf(ctx), v)
 	return new(s.node(v, n)), nil

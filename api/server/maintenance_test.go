@@ -1,7 +1,9 @@
 package server
 
 import (
+	"encoding/json"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -20,7 +22,7 @@ func TestMaintenance(t *testing.T) {
 	b.settle()
 
 	refusedWith(t, ask(t, s, http.MethodPost, "/v1/nodes/n2/maintenance", `{"for":"0s"}`), api.Invalid, "for")
-	refusedWith(t, ask(t, s, http.MethodPost, "/v1/nodes/n2/maintenance", `{"end":true}`), api.Invalid, "end")
+	refusedWith(t, ask(t, s, http.MethodPost, "/v1/nodes/n2/maintenance", `{"end":true,"for":"5m"}`), api.Invalid, "for")
 	before := b.m.View().Now
 	n := into[api.Node](t, ask(t, s, http.MethodPost, "/v1/nodes/n2/maintenance", `{"for":"20m","reason":"new disk"}`), http.StatusOK)
 	if n.Maintenance == nil || n.Maintenance.Reason != "new disk" || n.Maintenance.Until < api.ClusterTime(before.Add(1200e9)) {
@@ -44,5 +46,30 @@ func TestMaintenance(t *testing.T) {
 	}
 	if can = into[api.CanStop](t, ask(t, s, http.MethodGet, "/v1/nodes/n3/can-stop", ""), http.StatusOK); !can.OK {
 		t.Errorf("n3 may not stop: %+v", can)
+	}
+}
+
+// A POST with "end" ends a maintenance as DELETE does: also at feature level 1, and repeatedly.
+func TestMaintenanceEndsByPost(t *testing.T) {
+	b := newBackend(t)
+	_, s := b.serve("n1")
+	post := func(body, want string) {
+		t.Helper()
+		n := into[api.Node](t, ask(t, s, http.MethodPost, "/v1/nodes/n2/maintenance", body), http.StatusOK)
+		if n.Eligibility != want || (n.Maintenance != nil) != (want == "maintenance") {
+			t.Errorf("after %s: %s, %+v, want %s", body, n.Eligibility, n.Maintenance, want)
+		}
+	}
+	b.must(&fsm.SetEligibility{Node: "n2", Eligibility: placement.Maintenance})
+	post(`{"end":true}`, "eligible")
+	b.must(&fsm.RaiseLevel{Level: 3})
+	post(`{"end":false}`, "maintenance")
+	post(`{"end":true,"reason":"done"}`, "eligible")
+	post(`{"end":true}`, "eligible")
+	refusedWith(t, ask(t, s, http.MethodPost, "/v1/nodes/n9/maintenance", `{"end":true}`), api.UnknownNode, "")
+
+	// Released nodes refuse the field, so a client that begins a maintenance must not send it.
+	if text, err := json.Marshal(api.MaintenanceRequest{}); err != nil || strings.Contains(string(text), "end") {
+		t.Errorf("a request to begin is %s, %v", text, err)
 	}
 }

@@ -21,6 +21,8 @@ happens on loopback and in a temporary directory. A missed limit does not change
 	cmd.AddCommand(
 		p.benchOf("plan", "Time that the scheduler needs for a large cluster",
 			"holdfast bench plan --chains 100000 --nodes 100", bench.Plan, "chains", "nodes"),
+		p.benchOf("state", "Memory of a large state, and the time to write and restore a snapshot",
+			"holdfast bench state --chains 100000 --nodes 100", bench.State, "chains", "nodes"),
 		p.benchOf("apply", "Decisions committed per second, compared with raft alone",
 			"holdfast bench apply --seconds 10 --dir /var/tmp", bench.Apply),
 		p.benchOf("write", "API writes per second on three nodes, compared with etcd if it is installed",

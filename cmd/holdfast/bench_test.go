@@ -15,6 +15,7 @@ func TestBench(t *testing.T) {
 		keys string
 	}{
 		{"plan --chains 300 --nodes 6", "chains nodes cold_seconds idle_seconds idle_allocs node_loss_seconds one_change_seconds rss_bytes"},
+		{"state --chains 300 --nodes 6", "heap_bytes snapshot_seconds restore_seconds stall_seconds"},
 		{"apply", "decisions_per_second bare_per_second"},
 		{"copy --size 1MiB", "copy_bytes_per_second"},
 	} {

@@ -74,6 +74,16 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+// The state benchmark writes snapshots while entries are applied, and restores one.
+func TestState(t *testing.T) {
+	r, err := State(t.Context(), tiny(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	has(t, r, "rss_bytes", "snapshot_seconds", "snapshot_bytes", "restore_seconds", "restore_seconds_ratio",
+		"stall_seconds", "stall_seconds_ratio", "stall_entries", "spin_seconds", "alone_seconds", "heap_bytes", "heap_bytes_per_chain")
+}
+
 // The apply benchmark commits decisions on one real node and on three, beside
 // bare raft, and reports both with their ratio.
 func TestApply(t *testing.T) {

@@ -34,7 +34,7 @@ func (s Setup) directory() (dir string, remove func(), err error) {
 type Config struct {
 	Setup
 
-	Chains  int           // in the state that Plan builds
+	Chains  int           // in the state that Plan and State build
 	Nodes   int           // in the same state, at least 4
 	Clients int           // of Write
 	Size    int64         // bytes that Copy copies

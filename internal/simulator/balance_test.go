@@ -384,3 +384,17 @@ events: [{at: 0s, drift: {share: 0.02, factor: [0.3, 3]}}]`, seed))
 		t.Errorf("%d moves in 4 runs, want at most 405", moves)
 	}
 }
+
+// With "placement: scheduled" all copies are there at the start, where the chains prefer them, so
+// nothing is left to move.
+func TestScheduledPlacement(t *testing.T) {
+	r := play(t, `
+name: scheduled
+placement: scheduled
+nodes: [{name: fast, count: 4, labels: {disk: ssd}}, {name: slow, count: 4}]
+chains: [{count: 100, desired: 2, spec: {prefer: [disk=ssd]}}, {name: d, count: 100, desired: 2, spec: {require: ["!disk"]}}]`)
+	if first := r.Samples[0]; first.Under != 0 || first.Unavailable != 0 {
+		t.Errorf("at the start: %+v", first)
+	}
+	settled(t, r, 0, 0.1)
+}

@@ -109,7 +109,10 @@ func (s *Scenario) check() error {
 		problem{s.Pulls < 1, "pulls: must be at least 1"},
 		problem{len(s.Nodes) == 0, "nodes: give at least one group"},
 		problem{len(s.Chains) == 0, "chains: give at least one group"},
-		problem{s.Placement != "even" && s.Placement != "random" && s.onFirst < 1, fmt.Sprintf("placement: %q is none of even, random, on-first-K", s.Placement)},
+		problem{
+			!slices.Contains([]string{"even", "random", "scheduled"}, s.Placement) && s.onFirst < 1,
+			fmt.Sprintf("placement: %q is none of even, random, scheduled, on-first-K", s.Placement),
+		},
 	); err != nil {
 		return err
 	}

@@ -16,8 +16,8 @@ type Scenario struct {
 	Bandwidth Amount         `json:"bandwidth"` // bytes per second that a node pulls with, default 100MB
 	Pulls     int            `json:"pulls"`     // concurrent pulls per node, default 2; they share the bandwidth
 	// Placement says which nodes hold the chains at the start: "even" (default: all,
-	// evenly loaded), "on-first-K" (only the first K nodes, evenly loaded) or "random"
-	// (each copy on any node).
+	// evenly loaded), "on-first-K" (only the first K nodes, evenly loaded), "random" (each
+	// copy on any node) or "scheduled" (where the scheduler puts new chains).
 	Placement string       `json:"placement"`
 	Nodes     []NodeGroup  `json:"nodes"`
 	Chains    []ChainGroup `json:"chains"`

@@ -1,17 +1,21 @@
 package simulator
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 // setUp founds the cluster and places the chains before the scenario begins.
-func (w *world) setUp() error {
+func (w *world) setUp(ctx context.Context) error {
 	s := w.scenario
 	cfg, err := override(placement.DefaultConfig(), s.Config)
 	if err != nil {
@@ -34,9 +38,14 @@ func (w *world) setUp() error {
 			return err
 		}
 	}
-	if s.Placement == "random" {
+	switch s.Placement {
+	case "random":
 		w.placeRandomly()
-	} else {
+	case "scheduled":
+		if err := w.placeByScheduler(ctx); err != nil {
+			return fmt.Errorf("placement: %w", err)
+		}
+	default:
 		w.placeEvenly()
 	}
 	if err := each(w.nodes, w.inventory); err != nil {
@@ -156,6 +165,45 @@ func byCopies(a, b *zone) int {
 		return cmp.Compare(a.copies, b.copies)
 	}
 	return byLoad(a.nodes[0], b.nodes[0])
+}
+
+// placeByScheduler puts the copies of all chains on the disks of the nodes that the scheduler
+// chooses. It runs the scheduler on a copy of the state, without budgets and pull times.
+func (w *world) placeByScheduler(ctx context.Context) error {
+	trial := simcluster.New()
+	trial.Clock = w.Clock
+	var state bytes.Buffer
+	if _, err := w.Machine.View().WriteTo(&state); err != nil {
+		return err
+	}
+	if err := trial.Machine.Restore(&state); err != nil {
+		return err
+	}
+	cfg := trial.Machine.View().Config
+	cfg.MovesMax, cfg.RepairMovesInMax = 1<<20, 1<<20
+	if _, err := trial.Do(fsm.Op{Actor: "scenario", Reason: "scenario", Body: fsm.NewPutConfig(cfg)}); err != nil {
+		return err
+	}
+	leader := simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: w.leader.Scorer, Facts: w.leader.Facts}
+	for repairs := true; repairs && ctx.Err() == nil; {
+		v := trial.Machine.View()
+		in := leader.Input(v)
+		in.Work = 0 // examine all chains
+		plan := leader.Plan(in, v.Touched)
+		decisions := slices.DeleteFunc(plan.Decisions, func(d placement.Decision) bool { return d.Cause != placement.CauseRepair })
+		results, err := trial.Commit(trial.Proposal(decisions))
+		if err := cmp.Or(err, trial.Work()); err != nil {
+			return err
+		}
+		repairs = slices.ContainsFunc(results, func(r fsm.Result) bool { return r.OK() })
+	}
+	trial.Machine.View().Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
+		for i := range c.Holders {
+			w.byID[c.Holders[i].Node].disk[c.ID] = 1
+		}
+		return true
+	})
+	return ctx.Err()
 }
 
 // placeRandomly puts the copies of all chains on the disks of random nodes.

@@ -62,7 +62,7 @@ func run(ctx context.Context, s *Scenario, log func(index, term uint64, data []b
 		}
 		return log(index, term, data)
 	}
-	if err := w.setUp(); err != nil {
+	if err := w.setUp(ctx); err != nil {
 		return nil, err
 	}
 	w.start = w.Clock

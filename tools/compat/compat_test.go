@@ -68,6 +68,7 @@ func findsBreaks(t *testing.T, released *surface) {
 		{"internal/simulator/scenario.go", `json:"zones"`, `json:"-"`, "json scenario .zones: gone"},
 		{"internal/simulator/result.go", `json:"stddev"`, `json:"-"`, "output of simCommand .samples[].stddev: gone"},
 		{"cmd/holdfast/version.go", `json:"arch"`, `json:"harmless"`, "output of versionCommand .arch: gone"},
+		{"internal/bench/plan.go", `"cold_seconds"`, `"harmless"`, `output of bench "cold_seconds": gone`},
 		{"agent/metrics.go", `"raft_term"`, `"harmless"`, "metric holdfast_raft_term: gone"},
 		{"agent/metrics.go", `"cause", "verdict"`, `"cause", "result"`, "metric holdfast_decisions_total labels: changed"},
 		{"api/server/metrics.go", "prometheus.GaugeValue", "prometheus.CounterValue", "metric holdfast_open_moves: changed"},

@@ -50,9 +50,17 @@ func public(all []*packages.Package) []*types.Package {
 // lookup returns the declaration with a name such as "api/client.New", or nil.
 func lookup(all []*packages.Package, name string) types.Object {
 	dir, name, _ := strings.Cut(name, ".")
+	if p := find(all, dir); p != nil {
+		return p.Types.Scope().Lookup(name)
+	}
+	return nil
+}
+
+// find returns the package in a directory, or nil.
+func find(all []*packages.Package, dir string) *packages.Package {
 	for _, p := range all {
 		if p.PkgPath == module+"/"+dir {
-			return p.Types.Scope().Lookup(name)
+			return p
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"go/ast"
+	"go/token"
 	"go/types"
 	"reflect"
 	"slices"
@@ -135,23 +136,49 @@ func outputBreaks(released, present []*packages.Package) []string {
 	return list
 }
 
+// figureBreaks compares the keys in the JSON of `holdfast bench`. Running every benchmark would take
+// minutes, so it looks at the source: each text in a field named key must still be in the package.
+func figureBreaks(released, present []*packages.Package) []string {
+	was, is := facts{}, facts{}
+	add := func(to facts, within ast.Node) {
+		for node := range ast.Preorder(within) {
+			if text, ok := node.(*ast.BasicLit); ok && text.Kind == token.STRING {
+				to["output of bench "+text.Value] = ""
+			}
+		}
+	}
+	for _, file := range syntax(released, "internal/bench") {
+		for node := range ast.Preorder(file) {
+			if field, ok := node.(*ast.KeyValueExpr); ok && strings.EqualFold(types.ExprString(field.Key), "key") {
+				add(was, field.Value)
+			}
+		}
+	}
+	for _, file := range syntax(present, "internal/bench") {
+		add(is, file)
+	}
+	return was.lost(is)
+}
+
+func syntax(all []*packages.Package, dir string) []*ast.File {
+	if p := find(all, dir); p != nil {
+		return p.Syntax
+	}
+	return nil
+}
+
 // arguments calls visit for each struct that a function of the program passes to another one.
 func arguments(all []*packages.Package, visit func(caller string, callee types.Object, t types.Type)) {
-	for _, p := range all {
-		if p.PkgPath != module+"/cmd/holdfast" {
-			continue
-		}
-		for _, file := range p.Syntax {
-			caller := ""
-			for node := range ast.Preorder(file) {
-				switch n := node.(type) {
-				case *ast.FuncDecl:
-					caller = n.Name.Name
-				case *ast.CallExpr:
-					for _, arg := range n.Args {
-						if t := pointee(p.TypesInfo.TypeOf(arg)); isTagged(t) {
-							visit(caller, typeutil.Callee(p.TypesInfo, n), t)
-						}
+	p, caller := find(all, "cmd/holdfast"), ""
+	for _, file := range p.Syntax {
+		for node := range ast.Preorder(file) {
+			switch n := node.(type) {
+			case *ast.FuncDecl:
+				caller = n.Name.Name
+			case *ast.CallExpr:
+				for _, arg := range n.Args {
+					if t := pointee(p.TypesInfo.TypeOf(arg)); isTagged(t) {
+						visit(caller, typeutil.Callee(p.TypesInfo, n), t)
 					}
 				}
 			}

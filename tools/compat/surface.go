@@ -61,6 +61,7 @@ func breaks(released, present *surface) []string {
 		goBreaks(released.packages, present.packages),
 		released.facts.lost(present.facts),
 		outputBreaks(released.packages, present.packages),
+		figureBreaks(released.packages, present.packages),
 	)
 }
 

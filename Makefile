@@ -12,7 +12,7 @@ CHECKS   ?= 2000
 FUZZTIME ?= 10s
 BENCH    ?= .
 # The benchmarks that make bench runs.
-WHAT     ?= plan apply write copy
+WHAT     ?= plan state apply write copy
 COUNT    ?= 1
 # For make compat and make e2e: a regular expression for the tests to run.
 RUN      ?= .
@@ -28,10 +28,12 @@ VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev
 BINARY   := bin/holdfast
 MODULE   := github.com/holdfast-cluster/holdfast
 
-# The commits of the last builds of feature levels 1 and 3. Each is built once, because the
-# end-to-end tests upgrade a cluster from it to this build.
-LEVEL1   := a64941d92af28f9536fddf64ca23598de7edae0e
-LEVEL3   := 2b53c68d5aa8e9a6b93010e91d0be2e946c4eaa1
+# The last commits of the feature levels 1, 2 and so on. The end-to-end tests open the data of
+# their builds, and upgrade clusters from them.
+LEVELS   := a64941d92af28f9536fddf64ca23598de7edae0e b6b566128fe5c53b2d182c8b3e566b94c52c0e98 \
+	2b53c68d5aa8e9a6b93010e91d0be2e946c4eaa1 82eb9e15b6252b6f0294fb72f2348276a5f174b9 \
+	0a9424fa53d7ceb4f94b795db5253e004010da11
+OLD_BINS := $(LEVELS:%=$(BINARY)-%)
 # The release. make compat checks that this tree keeps what it offered.
 RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11
 
@@ -40,8 +42,7 @@ BUILD    := CGO_ENABLED=0 $(GO) build
 
 # CI installs what some targets need, when the first of them lacks a program.
 DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql
-needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || { \
-	apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $(DEBIAN) >/dev/null; }
+needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-directory debian
 
 # The tools have their own module, so that their dependencies are not ours.
 TOOL     := $(GO) tool -modfile=tools/go.mod
@@ -77,7 +78,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build dev test race sweep sim prop e2e linear tenants bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -87,6 +88,10 @@ help: ## list the targets
 build: ## build bin/holdfast
 	@echo building $(BINARY)
 	@$(BUILD) -tags $(TAGS) -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BINARY) ./cmd/holdfast
+
+debian: ## install the Debian packages that the tests need; needs root
+	@[ "$$(dpkg-query -W -f '$${db:Status-Status}\n' $(DEBIAN) 2>&1 | sort -u)" = installed ] || { \
+	apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $(DEBIAN) >/dev/null; }
 
 dev: build ## build, then run a cluster of three on this machine
 	@./$(BINARY) dev
@@ -101,8 +106,8 @@ race: ## run the tests of everything concurrent under the race detector
 	@$(if $(filter-out $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 15m $(filter-out $(PROP_PKGS),$(RACE_PKGS)))
 	@$(if $(filter $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 15m $(filter $(PROP_PKGS),$(RACE_PKGS)) -rapid.seed=$(PROP_SEED))
 
-sweep: ## run the long tests, and more random seeds
-	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(SWEPT_PKGS))
+sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
+	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
 
 sim: ## simulate clusters with faults; SEED=n repeats a run, SEEDS=n tries n new ones
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 12h -v -run 'Sim$$' ./internal/testing/sim
@@ -110,23 +115,19 @@ sim: ## simulate clusters with faults; SEED=n repeats a run, SEEDS=n tries n new
 prop: ## try each property CHECKS times (default 2000), with new seeds
 	$(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(call tests_with,pgregory.net/rapid)) -rapid.checks=$(CHECKS)
 
-e2e: build ## test the built binary with real processes, sockets and kills
-ifneq ($(wildcard e2e),)
+e2e: build builds ## test the built binary with real processes, sockets and kills; RUN=regexp
 	@$(call needs,pg_createcluster)
-	$(BUILD) -tags $(TAGS),nextlevel -trimpath -o $(BINARY)-next ./cmd/holdfast
-	@for old in $(LEVEL1) $(LEVEL3); do \
-		if git cat-file -e "$$old^{commit}"; then $(MAKE) --no-print-directory $(BINARY)-$$old || exit 1; \
-		else echo "e2e: the upgrade from commit $$old is not tested: it is not in the history of this tree"; fi; done
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_NEXT_BIN=$(CURDIR)/$(BINARY)-next \
-		HOLDFAST_LEVEL1_BIN=$(CURDIR)/$(BINARY)-$(LEVEL1) HOLDFAST_LEVEL3_BIN=$(CURDIR)/$(BINARY)-$(LEVEL3) \
-		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 15m ./e2e/...
-else
-	@echo "e2e: this tree has no end-to-end tests"
-endif
+		HOLDFAST_OLD_BINS=$(subst $() ,:,$(abspath $(OLD_BINS))) \
+		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 30m -run '$(RUN)' ./e2e/...
 
-$(BINARY)-$(LEVEL1) $(BINARY)-$(LEVEL3):
+builds: $(OLD_BINS) ## build the programs of all earlier feature levels, and of the next one
+	$(BUILD) -tags $(TAGS),nextlevel -trimpath -o $(BINARY)-next ./cmd/holdfast
+
+$(OLD_BINS): $(BINARY)-%:
+	@git cat-file -e '$*^{commit}' || { echo "the upgrade tests need commit $*; in a shallow clone, run git fetch --unshallow"; exit 1; }
 	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
-	git archive -o "$$dir/source.tar" $(@:$(BINARY)-%=%) && tar -xf "$$dir/source.tar" -C "$$dir" && \
+	git archive -o "$$dir/source.tar" $* && tar -xf "$$dir/source.tar" -C "$$dir" && \
 	$(BUILD) -C "$$dir" -tags $(TAGS) -trimpath -buildvcs=false -o $(CURDIR)/$@ ./cmd/holdfast
 
 linear: build ## check linearizability: RUNS of DURATION under each NEMESIS
@@ -197,6 +198,7 @@ compat: ## check that no Go name, command, flag, route, JSON field or metric of 
 
 lint: ## run the linters of .golangci.yml
 	$(TOOL) golangci-lint run ./...
+	$(GO) tool -C tools golangci-lint run ./...
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
 	$(GO) vet -C examples/tenants -tags $(TAGS) .
 

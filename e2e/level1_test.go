@@ -5,7 +5,6 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -15,30 +14,18 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// olderBinary returns the path of the last build of an earlier feature level.
-func olderBinary(t *testing.T, level int) string {
-	t.Helper()
-	name := fmt.Sprintf("HOLDFAST_LEVEL%d_BIN", level)
-	bin := os.Getenv(name)
-	if bin == "" {
-		t.Skipf("%s is not set: run `make e2e`", name)
-	}
-	if _, err := os.Stat(bin); err != nil {
-		t.Skipf("the last build of feature level %d is missing: its commit is not in the git history of this tree (%v)", level, err)
-	}
-	return bin
-}
-
 // TestUpgradeFromLevel1: three nodes of the last build of feature level 1 are replaced one
 // after the other by this build, under load. During and after the upgrade, all nodes have
 // the same state at the same index, and no acknowledged write is lost.
 func TestUpgradeFromLevel1(t *testing.T) {
+	t.Parallel()
 	old := olderBinary(t, 1)
 	t.Run("old build leads", func(t *testing.T) { upgradeFromLevel1(t, old, false) })
 	t.Run("new build leads", func(t *testing.T) { upgradeFromLevel1(t, old, true) })
 }
 
 func upgradeFromLevel1(t *testing.T, old string, newLeads bool) {
+	t.Parallel()
 	m := prepare(t, t.TempDir(), 3)
 	m.bins = map[int]string{1: old, 2: old, 3: old}
 	m.startAll()

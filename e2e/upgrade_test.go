@@ -24,9 +24,22 @@ func nextBinary(t *testing.T) string {
 	t.Helper()
 	bin := os.Getenv("HOLDFAST_NEXT_BIN")
 	if bin == "" {
-		t.Skip("HOLDFAST_NEXT_BIN is not set: run `make e2e`")
+		t.Fatal("HOLDFAST_NEXT_BIN is not set: run `make e2e`")
 	}
 	return bin
+}
+
+// olderBinaries returns the paths of the last builds of the feature levels 1, 2 and so on.
+func olderBinaries() []string { return filepath.SplitList(os.Getenv("HOLDFAST_OLD_BINS")) }
+
+// olderBinary returns the path of the last build of an earlier feature level.
+func olderBinary(t *testing.T, level int) string {
+	t.Helper()
+	bins := olderBinaries()
+	if level > len(bins) {
+		t.Fatalf("HOLDFAST_OLD_BINS has no build of feature level %d: add its last commit to LEVELS in the Makefile, and run `make e2e`", level)
+	}
+	return bins[level-1]
 }
 
 // replace stops node i with SIGTERM and restarts it with another binary; "" = the one under
@@ -105,6 +118,7 @@ func (m *machines) writer(prefix string) (stop func() []string) {
 // run: with a data directory of the new level, when it joins, and when it reads a snapshot.
 // No acknowledged write is lost.
 func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
 	next := nextBinary(t)
 	m := boot(t, 3)
 	m.bins = map[int]string{}

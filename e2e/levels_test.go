@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 // after the other by this build, under load. All nodes have the same state at the same index,
 // and no acknowledged write is lost. A chain can need an owner only after the last upgrade.
 func TestUpgradeFromLevel3(t *testing.T) {
+	t.Parallel()
 	old := olderBinary(t, 3)
 	m := prepare(t, t.TempDir(), 3)
 	m.bins = map[int]string{1: old, 2: old, 3: old}
@@ -60,6 +62,63 @@ func TestUpgradeFromLevel3(t *testing.T) {
 	m.start(1) // it replays the entries of both levels
 	m.served([]file{f})
 	m.equalStates()
+}
+
+// TestUpgradeFromRelease: three nodes of the release are replaced one after the other by this
+// build, under load. In each mixture an old and a new node lead in turn, and a node that was
+// away catches up from the other build. All nodes have the same state at the same index, and no
+// acknowledged write is lost. The released program still works as a client afterwards.
+func TestUpgradeFromRelease(t *testing.T) {
+	t.Parallel()
+	const releasedLevel = 5
+	old := olderBinary(t, releasedLevel)
+	m := prepare(t, t.TempDir(), 3)
+	m.bins = map[int]string{1: old, 2: old, 3: old}
+	m.startAll()
+	m.reaches(releasedLevel)
+	m.set(map[string]any{"drop_grace": "100ms"})
+	files := []file{newFile("large", 300_000, 1), newFile("small", 100, 2)}
+	m.put(m.any(), files[0], 2)
+	m.put(m.any(), files[1], 3)
+	m.eventually(time.Minute, "all nodes can take copies", func() error {
+		_, err := m.any().Move(t.Context(), files[0].id, "", m.without(files[0].id), "test")
+		return err
+	})
+	clients := m.load(files[0].id)
+	mixed := func(node int, bin string) {
+		m.replace(node, bin)
+		for _, leader := range []int{3, 2, 1} {
+			m.lead(leader)
+			clients.equalStates()
+		}
+		m.served(files)
+		if level := m.level(); level != releasedLevel {
+			t.Fatalf("feature level %d with a node of the release", level)
+		}
+	}
+	mixed(1, "")
+	mixed(2, "")
+	mixed(2, old) // a downgrade is possible until the level rises
+	m.replace(2, "")
+	m.replace(3, "")
+	m.reaches(fsm.Level)
+	clients.equalStates()
+	clients.end()
+	m.terminate(1)
+	m.start(1) // it replays the entries of both levels
+	m.served(files)
+	m.equalStates()
+
+	m.bin = old
+	for _, command := range []string{
+		"status", "nodes", "chain list", "chain create new", "chain explain new", "chain delete new --reason test",
+		"config set cooldown=7m", "decisions", "audit",
+	} {
+		m.must(strings.Fields(command)...)
+	}
+	if got := m.must("content", "get", files[1].id); got != string(files[1].data) {
+		t.Errorf("the released program read %q", got)
+	}
 }
 
 // without returns a node that has no copy of a chain, or "".

@@ -67,6 +67,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	parts.run("leader probe", n.consensus.WatchLeader)
 	parts.run("missing history", n.fillHistory)
 	parts.run("comparison of states", n.digests.Run)
+	parts.run("majority's state", n.digests.Preserve)
 	parts.run("gauges", n.gauges)
 	return ctx.Err()
 }

@@ -35,9 +35,9 @@ const noticedWithin = 45 * time.Second
 // replicas is a cluster in which the test can make a node's state differ.
 type replicas struct {
 	*testcluster.Cluster
-	t      *testing.T
-	dirs   map[int]string
-	victim atomic.Int32 // the node that misreads entries
+	t       *testing.T
+	dirs    map[int]string
+	victims atomic.Int32 // a bit for each node that misreads entries
 }
 
 // startReplicas starts a cluster. With snapshots, a wrong state soon reaches the disk.
@@ -50,7 +50,7 @@ func startReplicas(t *testing.T, nodes int, snapshots bool) *replicas {
 			cfg.Testing.Snapshots = cluster.Snapshots{Entries: 1, Every: 5 * time.Second}
 		}
 		cfg.Testing.OnApply = func(_, _ uint64, data []byte) {
-			if at := bytes.Index(data, []byte("blue")); at >= 0 && int(r.victim.Load()) == i {
+			if at := bytes.Index(data, []byte("blue")); at >= 0 && r.victims.Load()&(1<<i) != 0 {
 				copy(data[at:], "grue")
 			}
 		}
@@ -65,14 +65,30 @@ func (r *replicas) must(err error) {
 	}
 }
 
-// spoil makes a follower apply one entry with another label than all other nodes.
-func (r *replicas) spoil(i int) {
+// spoil makes followers apply one entry with another label than the log has.
+func (r *replicas) spoil(followers ...int) {
 	r.t.Helper()
-	r.victim.Store(int32(i))
+	for _, i := range followers {
+		r.victims.Or(1 << i)
+	}
 	_, err := r.Client().PutChain(r.t.Context(), "spoiled", api.Spec{Labels: map[string]string{"team": "blue"}})
 	r.must(err)
-	r.WaitFor("the victim has applied the entry", time.Minute, func() bool { return r.View(i).Chain("spoiled") != nil })
-	r.victim.Store(0)
+	for _, i := range followers {
+		r.WaitFor("the victim has applied the entry", time.Minute, func() bool { return r.View(i).Chain("spoiled") != nil })
+	}
+	r.victims.Store(0)
+}
+
+// rejoin does what `raft recover --rejoin` and a restart do.
+func (r *replicas) rejoin(i int) {
+	r.t.Helper()
+	r.Stop(i)
+	dir, err := datadir.Open(r.dirs[i], datadir.Options{MustExist: true})
+	r.must(err)
+	_, err = dir.Reset()
+	r.must(errors.Join(err, dir.Close()))
+	r.Restart(i)
+	r.Settle()
 }
 
 // follower returns a voter that does not lead, or a standby.
@@ -191,18 +207,34 @@ func TestRejoinRepairsAReplica(t *testing.T) {
 		r.Restart(bad)
 		r.says([]int{bad})
 
-		r.Stop(bad)
-		dir, err := datadir.Open(r.dirs[bad], datadir.Options{MustExist: true})
-		r.must(err)
-		_, err = dir.Reset()
-		r.must(errors.Join(err, dir.Close()))
-		r.Restart(bad)
-		r.Settle()
+		r.rejoin(bad)
+		r.awaitComparison(3)
 		r.says(nil)
-		if n := r.Node(bad).Node().Comparison().Compared; n != 3 {
-			t.Errorf("%d servers were compared, want 3", n)
-		}
 		wantContent(t, r.Cluster, "only", data, sum)
+	})
+}
+
+// Two leaders in one term can overwrite entries that a majority has applied. The majority must keep
+// its state when it restarts, and a server that rejoins must get that state, not that of the log.
+func TestMajorityOutlastsItsLog(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := startReplicas(t, 3, false)
+		alone := r.WaitLeader()
+		majority := slices.DeleteFunc(r.Nodes(), func(i int) bool { return i == alone })
+		r.spoil(majority...)
+		r.says([]int{alone})
+		for _, i := range majority {
+			r.Stop(i)
+			r.Restart(i)
+			r.Settle()
+		}
+		r.rejoin(alone)
+		r.awaitComparison(3)
+		r.says(nil)
+		if labels := r.View(alone).Chain("spoiled").Spec.Labels; labels[0].Value != "grue" {
+			t.Errorf("the labels are %v, want those that the majority had", labels)
+		}
 	})
 }
 
@@ -248,12 +280,13 @@ func TestReplicaAheadOfTheLog(t *testing.T) {
 		list, err := snaps.List()
 		r.must(err)
 		ahead, last := *r.View(bad), list[0]
-		ahead.Index += 1000
+		ahead.Index += 1_000_000
 		_, names := raft.NewInmemTransport("")
 		sink, err := snaps.Create(last.Version, last.Index, last.Term, last.Configuration, last.ConfigurationIndex, names)
 		r.must(err)
 		_, err = ahead.WriteTo(sink)
 		r.must(errors.Join(err, sink.Close()))
+		r.Delay(r.WaitLeader(), bad, 50*time.Millisecond) // it never sees its announcement, and repeats it
 		r.Restart(bad)
 		r.says([]int{bad})
 	})
@@ -274,23 +307,31 @@ func TestNoFalseAlarm(t *testing.T) {
 		r.must(errors.Join(err, s.Close()))
 		slow := r.follower(false)
 		for _, during := range []func(){
-			func() { // the standby lags behind the compared index, and then loads a snapshot
+			func() { // the standby stays behind the compared index, and later loads a snapshot
 				c.StallDisk(slow)
 				stop := keepWriting(t, c)
-				c.Advance(3 * time.Second)
+				c.Advance(time.Second)
 				stop()
+				c.Advance(8 * time.Second)
 				c.MendDisk(slow)
 			},
-			func() { // the leader has computed its digest, and the standby answers after the restore
-				c.Delay(c.WaitLeader(), slow, 600*time.Millisecond)
-				c.Advance(3*time.Second + 100*time.Millisecond)
-				c.Delay(c.WaitLeader(), slow, time.Millisecond)
+			func() { // the leader is replaced, and the others go on beyond its log before it asks them
+				old := c.WaitLeader()
+				r.must(c.Node(old).Node().Transfer(t.Context(), "", "test"))
+				c.Advance(2 * time.Second)
+				c.StallDisk(old)
+				defer keepWriting(t, c)()
+				c.Advance(2 * time.Second)
+				c.MendDisk(old)
+			},
+			func() { // the state is replaced between the first call and the second
+				c.Advance(2 * time.Second)
 				_, err := c.Client().Restore(t.Context(), s.Cluster, bytes.NewReader(saved), int64(len(saved)), client.Because("test"))
 				r.must(err)
 			},
 		} {
 			r.awaitComparison(4)
-			c.Advance(30 * time.Second) // the next one begins
+			c.Advance(30*time.Second + 100*time.Millisecond) // the next one has begun
 			during()
 		}
 		r.awaitComparison(4)

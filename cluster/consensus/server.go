@@ -23,6 +23,7 @@ type server struct {
 	trans      *serialTransport
 	forwarding sync.WaitGroup // waits for the goroutines of trans
 	streams    *raftStreams
+	logs       raft.LogStore // the log as raft sees it, with its cache
 	heartbeat  time.Duration
 }
 
@@ -48,6 +49,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		config := r.raftConfig(heartbeat)
 		config.NoSnapshotRestoreOnStart = len(list) > 0 && list[0].Index <= r.View().Index
 		logs, stable := disk.log.ForRaft(s.trans.maySendFirst)
+		s.logs = logs
 		s.raft, err = raft.NewRaft(config, r.machine, logs, stable, disk.snapshots, s.trans)
 		return err
 	})

@@ -30,6 +30,9 @@ type Comparer struct {
 	cfg     Config
 	replica replica
 
+	summed atomic.Uint64 // index of the last digest that this node gave
+	told   chan struct{} // size 1: there is a new result
+
 	result atomic.Pointer[Result]
 	mu     sync.Mutex // held while the result changes
 	logged time.Time  // when a difference was last logged
@@ -43,7 +46,7 @@ func New(cfg Config) *Comparer {
 		StateDiffers:      cmp.Or(m.StateDiffers, none.StateDiffers),
 		ReplicasDiffering: cmp.Or(m.ReplicasDiffering, none.ReplicasDiffering),
 	}
-	c := &Comparer{cfg: cfg, replica: replica{view: cfg.Consensus.View, digest: hexDigest}}
+	c := &Comparer{cfg: cfg, replica: replica{view: cfg.Consensus.View, digest: hexDigest}, told: make(chan struct{}, 1)}
 	c.result.Store(new(Result))
 	return c
 }
@@ -65,6 +68,7 @@ func (c *Comparer) AnswerSum(ctx context.Context, _ transport.Identity, q SumReq
 	a, err := c.replica.sum(ctx, q.Index)
 	a.Instance = c.cfg.Consensus.Instance()
 	if a.Digest != "" {
+		c.summed.Store(q.Index)
 		c.cfg.Metrics.StateComparisons.Add(1)
 	}
 	return a, err
@@ -82,6 +86,10 @@ func (c *Comparer) AnswerTell(_ context.Context, _ transport.Identity, r Result)
 		return struct{}{}, nil
 	}
 	c.result.Store(&r)
+	select {
+	case c.told <- struct{}{}:
+	default:
+	}
 
 	own, message := 0.0, "the states of servers differ"
 	if has(Server{Instance: c.cfg.Consensus.Instance()})(r.Differ) {

@@ -1,5 +1,5 @@
 // Package digest notices servers whose replicated states differ (docs/SAFETY.md#s28). It repairs
-// nothing, and writes nothing to the log.
+// nothing, and adds nothing to the log.
 //
 // The leader compares the states in rounds, with three calls to each server:
 //

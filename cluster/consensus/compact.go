@@ -1,0 +1,31 @@
+package consensus
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+)
+
+// Compact writes a snapshot, and deletes all entries before it. Afterwards a restart of this
+// server, and a server that joins while it leads, get its present state instead of what its log
+// would yield.
+func (r *Runtime) Compact(ctx context.Context) error {
+	if err := r.await(ctx, func() raft.Future { return r.Raft().Snapshot() }); err != nil {
+		return fmt.Errorf("write a snapshot: %w", err)
+	}
+	if !r.calls.enter() {
+		return ErrStopped
+	}
+	defer r.calls.leave()
+	list, err := r.storage.Load().snapshots.List()
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	logs := r.server.Load().logs
+	first, err := logs.FirstIndex()
+	if err != nil || first == 0 || first >= list[0].Index {
+		return err
+	}
+	return logs.DeleteRange(first, list[0].Index-1)
+}

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -28,6 +30,45 @@ func TestBootstrap(t *testing.T) {
 					v := leader.node.View()
 					return v.LiveCount(v.Chain("a")) == 1
 				})
+			})
+		})
+	}
+}
+
+// Servers that rotate their addresses at any moment of the founding must still form one cluster.
+func TestBootstrapWithRotatedAddresses(t *testing.T) {
+	for _, members := range []int{0, 1, 2} {
+		t.Run(strconv.Itoa(members)+" members", func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				w.startAll(3, 3)
+				for began := time.Now(); ; advance(200 * time.Microsecond) {
+					pledged, joined := 0, 0
+					for _, m := range w.members {
+						if _, err := os.Stat(filepath.Join(m.cfg.DataDir, "pledge")); err == nil {
+							pledged++
+						}
+						if m.node.member.ClusterID() != "" {
+							joined++
+						}
+					}
+					if pledged+joined >= 2 && joined >= members {
+						break
+					}
+					if time.Since(began) > time.Minute {
+						t.Fatal("the founding does not begin")
+					}
+				}
+				for _, m := range w.members {
+					w.net.Kill(m.name)
+				}
+				for _, m := range w.members {
+					m.kill()
+				}
+				for i := 1; i <= 3; i++ {
+					w.startAt(i, i%3+1, 3)
+				}
+				w.awaitCluster("n1", "n2", "n3")
+				w.settle(3)
 			})
 		})
 	}

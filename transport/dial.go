@@ -139,9 +139,10 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Ide
 	return conn, rep.from, nil
 }
 
-// heard passes on the address that a peer has advertised, if it is a member of this cluster.
+// heard passes on the address that a peer has advertised, unless it belongs to another cluster.
+// A founder may not know the cluster id yet.
 func (m *Mux) heard(own, peer Identity, addr string) {
-	if addr != "" && own.ClusterID != "" && own.ClusterID == peer.ClusterID {
+	if addr != "" && check(own, peer) == nil {
 		m.cfg.OnPeer(peer, addr)
 	}
 }

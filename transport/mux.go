@@ -54,8 +54,9 @@ type Config struct {
 	// OnDialFailed is called when a dial to an instance fails, unless it was canceled.
 	// Optional.
 	OnDialFailed func(to Target)
-	// OnPeer is called with the address that a member of this cluster advertises in a
-	// handshake, even if the stream is refused. Older releases advertise none. Optional.
+	// OnPeer is called with the address that a peer advertises in a handshake, even if the
+	// stream is refused, unless it belongs to another cluster. Older releases advertise none.
+	// Optional.
 	OnPeer func(peer Identity, addr string)
 	// Contested reports whether peers may take this node's address for that of another node.
 	// Then raft and pull streams are refused unless they name their target, which those of

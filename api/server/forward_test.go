@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // link is a transport between nodes that records requests and can fail.
@@ -26,8 +28,9 @@ type link struct {
 
 	mu       sync.Mutex
 	requests []*http.Request
-	dial     int // requests to refuse before they are sent
-	breaks   int // requests whose answer to lose
+	dial     int   // requests to refuse before they are sent
+	refusal  error // of those; default: the connection is refused
+	breaks   int   // requests whose answer to lose
 }
 
 func (l *link) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -41,7 +44,7 @@ func (l *link) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	l.mu.Unlock()
 	if dial {
-		return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+		return nil, cmp.Or[error](l.refusal, &net.OpError{Op: "dial", Err: errors.New("connection refused")})
 	}
 	resp, err := l.RoundTripper.RoundTrip(r)
 	if breaks && err == nil {
@@ -57,9 +60,9 @@ func two(t *testing.T) (*backend, *Server, *link) {
 	b := newBackend(t)
 	b.listen("n1")
 	n2, s2 := b.serve("n2")
-	transport := &http.Transport{}
-	t.Cleanup(transport.CloseIdleConnections)
-	l := &link{RoundTripper: transport}
+	sockets := &http.Transport{}
+	t.Cleanup(sockets.CloseIdleConnections)
+	l := &link{RoundTripper: sockets}
 	n2.transport = l
 	return b, s2, l
 }
@@ -140,6 +143,13 @@ func TestForwardOnce(t *testing.T) {
 	if w.Header().Get("Retry-After") == "" || len(l.requests) != 0 {
 		t.Errorf("Retry-After %q, %d requests forwarded", w.Header().Get("Retry-After"), len(l.requests))
 	}
+}
+
+// A write that has only reached another node at the leader's address has a known outcome: none.
+func TestForwardToWrongInstance(t *testing.T) {
+	_, s2, l := two(t)
+	l.dial, l.refusal = 1<<30, transport.ErrWrongInstance
+	refusedWith(t, ask(t, s2, http.MethodPut, "/v1/chains/c?timeout=100ms", `{"spec":{}}`), api.NoLeader, "")
 }
 
 // A write is retried if the connection fails, and under the same key if the answer is lost. It is applied once.

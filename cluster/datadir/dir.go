@@ -310,4 +310,3 @@ func (d *Dir) replace(name string, data []byte) error {
 	}
 	return nil
 }
-

@@ -47,6 +47,7 @@ type node struct {
 
 type options struct {
 	cluster, clusterID, listen string
+	ip                         string // default: 10.0.0.i
 	seeds                      []string
 	timing                     Timing
 	keys                       *Keys
@@ -58,9 +59,12 @@ type options struct {
 func start(t *testing.T, net *simnet.Net, i int, o options) *node {
 	t.Helper()
 	id := fmt.Sprint("n", i)
-	network := net.Host(id, fmt.Sprint("10.0.0.", i))
+	if o.ip == "" {
+		o.ip = fmt.Sprint("10.0.0.", i)
+	}
+	network := net.Host(id, o.ip)
 	if o.listen == "" {
-		o.listen = fmt.Sprintf("10.0.0.%d:7400", i)
+		o.listen = o.ip + ":7400"
 	}
 	if o.cluster == "" {
 		o.cluster = "blue"
@@ -390,4 +394,40 @@ func TestFewJoinsAtOnce(t *testing.T) {
 		}
 		stopAll(a)
 	})
+}
+
+// With the timing for production, nodes that move or exchange their addresses must be known there
+// as soon as their old addresses are found dead, and nobody must warn of a conflict.
+func TestMovedMembers(t *testing.T) {
+	for name, ips := range map[string]map[int]string{"unused": {5: "10.0.0.15"}, "exchanged": {4: "10.0.0.5", 5: "10.0.0.4"}} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *simnet.Net) {
+				nodes := five(t, net, options{timing: LANTiming()})
+				for i := range ips {
+					nodes[i-1].stop()
+				}
+				for i, ip := range ips {
+					net.Move(fmt.Sprint("n", i), ip)
+					nodes[i-1] = start(t, net, i, options{ip: ip, timing: LANTiming(), seeds: []string{"n1:7400"}})
+				}
+				defer stopAll(nodes...)
+				outdated := func(n *node) bool {
+					members := n.Members()
+					return len(members) != 5 || slices.ContainsFunc(members, func(m Member) bool { return !m.Alive || m.Gossip != nodes[m.ID[1]-'1'].addr })
+				}
+				began := time.Now()
+				for ; slices.ContainsFunc(nodes, outdated); time.Sleep(50 * time.Millisecond) {
+					if time.Since(began) > 25*time.Second {
+						t.Fatalf("the new addresses are not known everywhere\n%s", nodes[0].log)
+					}
+				}
+				t.Logf("known after %v", time.Since(began))
+				for _, n := range nodes {
+					if log := n.log.String(); strings.Contains(log, "two nodes") || strings.Contains(log, "Conflicting") {
+						t.Errorf("%s warns:\n%s", n.id, log)
+					}
+				}
+			})
+		})
+	}
 }

@@ -301,6 +301,10 @@ func TestStatusWithoutLeader(t *testing.T) {
 	if r.code != exitFailed || !strings.Contains(r.err, why) || !strings.Contains(r.out, "n1    answers") || !strings.Contains(r.out, "n2    no answer") {
 		t.Errorf("node list: exit %d, %q, %q", r.code, r.out, r.err)
 	}
+	known.Gossip = &api.Gossip{Alive: []string{"n2"}} // n2 answers at the old address of n1
+	if r = execute(t, c.environ(), "", "status", "--timeout", "0s"); !strings.Contains(r.err, "Start 1 of these: n1, n3.") {
+		t.Errorf("at a reused address: %q", r.err)
+	}
 }
 
 // Content must be read from a file or standard input, into a new chain if necessary, and

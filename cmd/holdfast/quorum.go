@@ -39,7 +39,7 @@ func (s *session) explainNoLeader(ctx context.Context, err error) error {
 	if failed != nil {
 		return err
 	}
-	silent := s.silent(ctx, nodes, status.Voters)
+	silent := s.silent(ctx, nodes, status)
 	voters, up := len(status.Voters), len(status.Voters)-len(silent)
 	missing := voters/2 + 1 - up
 	if missing <= 0 {
@@ -49,8 +49,10 @@ func (s *session) explainNoLeader(ctx context.Context, err error) error {
 		up, voters, missing, strings.Join(silent, ", "))
 }
 
-// silent returns the voters that do not answer.
-func (s *session) silent(ctx context.Context, nodes []api.Node, voters []string) []string {
+// silent returns the voters that do not answer. Without a leader, the state may list addresses that
+// other nodes have taken.
+func (s *session) silent(ctx context.Context, nodes []api.Node, status *api.ClusterStatus) []string {
+	voters := status.Voters
 	silent := slices.Clone(voters)
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -66,11 +68,18 @@ func (s *session) silent(ctx context.Context, nodes []api.Node, voters []string)
 			}
 			err = c.Ready(ctx, false)
 			var answer *api.Problem
-			if err == nil || errors.As(err, &answer) {
-				mu.Lock()
-				defer mu.Unlock()
-				silent = slices.DeleteFunc(silent, func(id string) bool { return id == n.ID })
+			if err != nil && !errors.As(err, &answer) {
+				return
 			}
+			who := n.ID
+			if status.Gossip == nil || !slices.Contains(status.Gossip.Alive, who) {
+				if there, err := c.Status(ctx, client.At(api.Stale)); err == nil {
+					who = there.Node
+				}
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			silent = slices.DeleteFunc(silent, func(id string) bool { return id == who })
 		})
 	}
 	all.Wait()

@@ -34,6 +34,7 @@ func (c *checker) checkText() error {
 		}
 		for i, line := range strings.Split(string(text), "\n") {
 			c.checkLine(rel, i+1, line)
+			c.checkDial(rel, i+1, line)
 			c.checkReferences(rel, i+1, line)
 		}
 	}

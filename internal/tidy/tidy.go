@@ -23,6 +23,7 @@ const (
 	RuleDocs        = "docs"         // an exported name or package without a comment
 	RuleMarker      = "marker"       // unfinished work left in the source
 	RuleHost        = "host"         // a path or address of one machine or registry
+	RuleDial        = "dial"         // a call to whichever node is at an address
 	RuleSkip        = "skip"         // a test skipped without a reason
 	RuleSleep       = "sleep"        // a test that sleeps in real time
 	RuleReference   = "reference"    // a link or name in the docs that leads nowhere

@@ -58,7 +58,7 @@ func TestEveryRuleFails(t *testing.T) {
 	}
 	for _, rule := range []string{
 		RuleLayer, RuleImports, RulePure, RuleMapOrder, RuleGoroutine, RuleInit, RuleGlobal, RuleFunction, RuleFile,
-		RuleInterface, RulePackageName, RuleDocs, RuleMarker, RuleHost, RuleSkip, RuleSleep, RuleReference, RuleException,
+		RuleInterface, RulePackageName, RuleDocs, RuleMarker, RuleHost, RuleDial, RuleSkip, RuleSleep, RuleReference, RuleException,
 	} {
 		if !strings.Contains(all.String(), ": "+rule+": ") {
 			t.Errorf("no case in testdata shows rule %s failing", rule)

@@ -1,0 +1,26 @@
+package tidy
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// dialsAnyone matches the calls that reach whichever node is at an address.
+var dialsAnyone = regexp.MustCompile(`\brpc\.Call(Often)?\[|\btransport\.(Call|Anyone)\(|\.Dial\(\w+, transport\.Kind|\.HTTPTransport\(`)
+
+// checkDial allows such calls only for joining and gossip, for benchmarks and tests, and in the
+// packages that define them (docs/SAFETY.md#s27).
+func (c *checker) checkDial(rel string, number int, line string) {
+	allowed := []string{"transport/", "cluster/rpc/", "cluster/gossip/", "cluster/membership/", "internal/bench/"}
+	if !strings.HasSuffix(rel, ".go") || strings.HasSuffix(rel, "_test.go") ||
+		slices.ContainsFunc(allowed, func(dir string) bool { return strings.HasPrefix(rel, dir) }) {
+		return
+	}
+	if found := dialsAnyone.FindString(line); found != "" {
+		c.found = append(c.found, Violation{
+			Rule: RuleDial, File: rel, Line: number, Name: found,
+			Text: "an address is not an identity, and another node may have it: dial a transport.Target, as rpc.CallTarget does",
+		})
+	}
+}

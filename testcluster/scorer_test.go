@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
+	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
@@ -79,6 +80,21 @@ func TestScorerIsReplacedWhileRunning(t *testing.T) {
 		}
 		c.Settle()
 		movesTo(nodes[2])
+
+		// The production scorer is asked only after a change, so the installation itself must count as one.
+		if _, err := c.Client().SetWeight(t.Context(), string(nodes[2]), 0.1, "test"); err != nil {
+			t.Fatal(err)
+		}
+		c.Advance(time.Minute)
+		leader := c.WaitLeader()
+		moved := func() bool {
+			return len(c.View(leader).Chain("x").Moves) > 0 || c.View(leader).Chain("x").Holder(nodes[2]) == nil
+		}
+		if moved() {
+			t.Fatal("the copy has moved for a weight that the scorer does not know")
+		}
+		installOnAll(c, scorer.New())
+		c.WaitFor("a move off the node with a low weight", 2*c.View(leader).Config.TickInterval, moved)
 	})
 }
 

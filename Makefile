@@ -120,6 +120,7 @@ e2e: build builds ## test the built binary with real processes, sockets and kill
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_NEXT_BIN=$(CURDIR)/$(BINARY)-next \
 		HOLDFAST_OLD_BINS=$(subst $() ,:,$(abspath $(OLD_BINS))) \
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 30m -run '$(RUN)' ./e2e/...
+	$(GO) test -C examples/tenants -tags $(TAGS) -run '$(RUN)' .
 
 builds: $(OLD_BINS) ## build the programs of all earlier feature levels, and of the next one
 	$(BUILD) -tags $(TAGS),nextlevel -trimpath -o $(BINARY)-next ./cmd/holdfast

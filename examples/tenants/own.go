@@ -79,6 +79,7 @@ func (s *service) load(ctx context.Context, o holder.Ownership) (*tenant, error)
 	t := &tenant{
 		chain: o.Chain, token: o.Token, path: filepath.Join(s.dir, fmt.Sprintf("%s.%d", o.Chain, o.Token)),
 		wake: make(chan struct{}, 1), news: make(chan struct{}),
+		owned: func() bool { return ctx.Err() == nil },
 	}
 	// This node knows the state in which it became the owner. Since then, nobody else can save.
 	if chain := s.node.Node().View().Chain(o.Chain); chain != nil && chain.Content != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log"
 	"os"
 	"sync"
@@ -19,6 +20,7 @@ const (
 
 var (
 	errMoved   = errors.New("this node no longer owns the tenant")
+	errLate    = fmt.Errorf("%w: it has lost the tenant during the statement", errMoved)
 	errBusy    = errors.New("the tenant is busy: try again in a moment")
 	errUnsaved = errors.New("nothing was changed, because earlier changes cannot be saved")
 	errUnknown = errors.New("the statement was run, but it is not known whether the change is saved: read before you repeat it")
@@ -28,6 +30,7 @@ var (
 type tenant struct {
 	chain placement.ChainID
 	token placement.Token
+	owned func() bool // reports whether the token still counts
 	path  string
 	db    *database
 	wake  chan struct{} // size 1: asks for a save
@@ -44,16 +47,21 @@ type tenant struct {
 	lost    bool          // nothing can be saved any more
 }
 
-// use runs a statement, unless the tenant is being given back.
+// use runs a statement, unless the tenant is being given back. If the ownership ends meanwhile, its
+// result does not count: the next owner may have changed the tenant, and never sees this statement.
 func (t *tenant) use(ctx context.Context, run func(context.Context) error) error {
 	t.requests.RLock()
 	defer t.requests.RUnlock()
-	if t.closed {
+	if t.closed || !t.owned() {
 		return errMoved
 	}
 	ctx, cancel := context.WithTimeout(ctx, statementMax)
 	defer cancel()
-	return run(ctx)
+	err := run(ctx)
+	if !t.owned() {
+		return errLate
+	}
+	return err
 }
 
 // change runs a statement that may change the database. With sync, it returns when the change is
@@ -68,6 +76,9 @@ func (t *tenant) change(ctx context.Context, sync bool, run func(context.Context
 		number = t.changed() // even after an error: the statement may contain a COMMIT
 		return err
 	})
+	if errors.Is(err, errLate) {
+		return false, errUnknown // a save may have included the change, so it must not be repeated
+	}
 	if err != nil || !sync {
 		return false, err
 	}

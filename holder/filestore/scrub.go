@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -48,7 +49,8 @@ func (s *Store) Run(ctx context.Context) error {
 // Scrub reads every blob once, at Config.ScrubRate, and verifies its hash. A damaged blob
 // is set aside with the records that refer to it. The next Held does not list them, and the
 // cluster repairs the copies.
-func (s *Store) Scrub(ctx context.Context) error {
+// A blob that the process may not read is kept; Scrub goes on, and returns the first such error.
+func (s *Store) Scrub(ctx context.Context) (unread error) {
 	done := map[blobName]bool{}
 	for _, r := range s.all() {
 		b := blobName{r.Chain, r.SHA256}
@@ -56,11 +58,13 @@ func (s *Store) Scrub(ctx context.Context) error {
 			continue
 		}
 		done[b] = true
-		if err := s.scrubBlob(ctx, b, s.readSlowly); err != nil {
+		if err := s.scrubBlob(ctx, b, s.readSlowly); diskerr.Environmental(err) {
+			unread = cmp.Or(unread, err)
+		} else if err != nil {
 			return err
 		}
 	}
-	return nil
+	return unread
 }
 
 // scrubBlob verifies one blob. Only if it fails twice is it treated as damaged.

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -166,6 +167,7 @@ func TestSQLRecipe(t *testing.T) {
 		read  = "SELECT writer FROM data WHERE tenant = :tenant;"
 		next  = 1<<40 + 1 // as text, it is smaller than the first token
 	)
+	nextText := strconv.FormatUint(next, 10)
 	for tenant, pause := range map[string]func(old *sqlOwner){
 		"between transactions": func(*sqlOwner) {},
 		"after the check":      func(old *sqlOwner) { old.want(begin, "9") },
@@ -192,24 +194,24 @@ func TestSQLRecipe(t *testing.T) {
 			}
 			successor.acquire(acquire)
 			successor.acquire(acquire) // as after a lost answer: it changes no row
-			successor.want(begin+write, fmt.Sprint(next))
+			successor.want(begin+write, nextText)
 
 			late := p.owner(t, tenant, 9) // it must not disturb the transaction of its successor
 			late.try(acquire)
 			successor.want("COMMIT;", "")
 			for statement := range strings.SplitAfterSeq(acquire, ";\n") { // nor block it by a pause at any point
 				late.acquire(statement)
-				successor.want(begin+write+"COMMIT;", fmt.Sprint(next))
+				successor.want(begin+write+"COMMIT;", nextText)
 			}
-			late.want(begin+"ROLLBACK;", fmt.Sprint(next))
+			late.want(begin+"ROLLBACK;", nextText)
 
 			old.signal(syscall.SIGCONT)
 			if tenant == "between transactions" {
-				old.want(begin+"ROLLBACK;", fmt.Sprint(next))
+				old.want(begin+"ROLLBACK;", nextText)
 			} else if _, ok := old.try(write + "COMMIT;"); ok {
 				t.Error("the earlier owner has committed")
 			}
-			successor.want(read, fmt.Sprint(next))
+			successor.want(read, nextText)
 			neighbour.want("COMMIT;"+read, "5")
 		})
 	}

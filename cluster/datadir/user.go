@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 )
@@ -26,7 +27,7 @@ func checkUser(dir string) error {
 	}
 	name := diskerr.User(owner)
 	sudo := name
-	if name == fmt.Sprint(owner) {
+	if name == strconv.Itoa(owner) {
 		sudo = "'#" + name + "'"
 	}
 	return fmt.Errorf("data directory %s belongs to user %s, who could not use the files that root would write; nothing was changed: "+

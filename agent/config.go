@@ -244,6 +244,9 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 		Telemetry: func() placement.Sample {
 			sample := hooks.Telemetry()
 			sample.FreeBytes = a.store.FreeBytes() // last measured value, because measuring may block
+			if node := a.Node(); node != nil && sample.FreeBytes >= 0 {
+				sample.FreeBytes += node.View().ExpendableBytes(placement.NodeID(c.Node)) // kept versions give way
+			}
 			return sample
 		},
 	}

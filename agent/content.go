@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // sharedFileLevel is the feature level from which small contents share a file. An older build would
@@ -50,6 +51,7 @@ func (r *running) storeConfig(stored []string) filestore.Config {
 		},
 		ShareSmall: func() bool { return node.View().FeatureLevel >= sharedFileLevel },
 		Lost:       a.store.NoteLoss,
+		Expendable: func(visit func(placement.Kept) bool) { node.View().Expendable(placement.NodeID(a.cfg.Node), visit) },
 		Fetch:      filestore.Client{HTTP: &http.Client{Transport: node.PullTransport()}},
 		Accept:     r.content.Accept,
 		Reserve:    a.cfg.DiskReserve, Volume: a.cfg.Testing.Volume,

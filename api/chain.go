@@ -133,7 +133,8 @@ type ChainPut struct {
 
 // ChainRemoval is the body of DELETE /v1/chains/{id}.
 type ChainRemoval struct {
-	IfEmpty bool       `json:"if_empty" required:"false"` // refuse with stale-content if the chain has data
+	IfEmpty bool       `json:"if_empty" required:"false"`        // refuse with stale-content if the chain has data
+	Purge   bool       `json:"purge,omitempty" required:"false"` // keep nothing for an undelete; the chain may be deleted already
 	Reason  NullString `json:"reason" required:"false"`
 }
 
@@ -231,6 +232,7 @@ type ContentCommit struct {
 	Holders []StoredCopy `json:"holders"`
 	Lineage string       `json:"lineage,omitempty" required:"false"` // expected lineage; "": any
 	Token   uint64       `json:"token,omitempty" required:"false"`   // of the chain's owner; 0: it has none
+	Keep    bool         `json:"keep,omitempty" required:"false"`    // keep the replaced content for delete_grace
 }
 
 // StoredCopy is a holder that has stored the bytes for an assignment.

@@ -22,8 +22,9 @@ type ClusterStatus struct {
 	RepairPause  *RepairPause `json:"repair_pause"`
 	RestoreGuard *Guard       `json:"restore_guard"`
 	Orphans      int          `json:"orphans"`
-	Heartbeat    *Heartbeat   `json:"heartbeat"` // null: none yet
-	Replicas     *Replicas    `json:"replicas"`  // null: the answering node knows of no comparison yet
+	Heartbeat    *Heartbeat   `json:"heartbeat"`          // null: none yet
+	Replicas     *Replicas    `json:"replicas"`           // null: the answering node knows of no comparison yet
+	Recovery     *Recovery    `json:"recovery,omitempty"` // left out if no chain needs attention
 
 	// Quorum reports whether the answering node knows a leader. Without one, the other fields
 	// have the last committed state, and Gossip says which nodes answer now.

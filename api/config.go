@@ -36,4 +36,5 @@ type Config struct {
 	LeaseTTL           Duration `json:"lease_ttl" required:"false"`
 	HandoverTimeout    Duration `json:"handover_timeout" required:"false"`
 	OwnerCooldown      Duration `json:"owner_cooldown" required:"false"`
+	DeleteGrace        Duration `json:"delete_grace" required:"false"` // 0s: deletions are final
 }

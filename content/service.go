@@ -134,7 +134,7 @@ func (c *Service) Accept(chain placement.ChainID, epoch placement.Epoch) (placem
 	if n := view.Node(c.self); own == 0 || n == nil || n.Incarnation != own {
 		return 0, fmt.Errorf("node %s has not announced itself yet", c.self)
 	}
-	if !c.node.Holds(view.Lineage) {
+	if !c.node.Holds(view.Lineage) || !view.Surveyed(c.self) {
 		return 0, fmt.Errorf("node %s has not processed the restore yet", c.self)
 	}
 	held := view.Chain(chain)

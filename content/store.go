@@ -113,12 +113,15 @@ func (s *Store) NoteLoss() {
 }
 
 // Space returns the free bytes of the volume, and how many of them content must leave
-// free.
+// free. If that reserve is reached, kept versions give way first.
 func (s *Store) Space() (freeBytes, reserveBytes int64, err error) {
 	fs, err := s.Filestore()
 	if err != nil {
 		return 0, 0, err
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), stallTimeout)
+	defer cancel()
+	_ = fs.MakeRoom(ctx, 0) // if it fails, the node reports that it has no space
 	freeBytes, reserveBytes, err = fs.Space()
 	above := max(freeBytes-reserveBytes, 0)
 	if err != nil {

@@ -264,7 +264,7 @@ func interrupted(node placement.NodeID, err error) error {
 
 // commitment returns the commit request, which lists the disks that have the content.
 func (p *put) commitment(sum string) api.ContentCommit {
-	out := api.ContentCommit{Base: uint64(p.base), SHA256: sum, Size: p.write.Size, Lineage: p.lineage, Token: p.write.Token}
+	out := api.ContentCommit{Base: uint64(p.base), SHA256: sum, Size: p.write.Size, Lineage: p.lineage, Token: p.write.Token, Keep: p.write.Keep}
 	for _, u := range p.uploads {
 		out.Holders = append(out.Holders, api.StoredCopy{Node: string(u.node), Incarnation: uint64(u.stored.Incarnation), Epoch: uint64(u.stored.Epoch)})
 	}

@@ -96,6 +96,11 @@ func (t *tx) recordAct(old *subject) {
 	} else {
 		t.describe(&a, old, body)
 	}
+	t.noteAct(a)
+}
+
+// noteAct adds an act to the state and to the history of the entry.
+func (t *tx) noteAct(a Act) {
 	if t.level >= 3 {
 		t.addAct(a)
 	}
@@ -130,6 +135,10 @@ func (t *tx) describe(a *Act, old *subject, body reflect.Value) {
 	case len(old.ids) > 0:
 		a.Target = string(old.ids[0])
 		differ(&d, old.chains[0], t.chain(old.ids[0]))
+		switch t.op.Body.(type) {
+		case *RevertChain, *ReplaceContent:
+			d.contents(old.chains[0], t.chain(old.ids[0]))
+		}
 	case named(body, "Node") != "":
 		a.Target = named(body, "Node")
 		differ(&d, old.node, t.node(placement.NodeID(a.Target)))

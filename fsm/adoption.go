@@ -84,7 +84,7 @@ func (u unlistedCopies) ofUse(id placement.ChainID, deleted tombstones) []Unlist
 
 // choose returns the copies that a chain can adopt, at most one per node, all with the same
 // bytes. If their content differs, or may differ because hashes are missing, from must name
-// the node with the right copy.
+// the node with the right copy, unless they are versions that this cluster made and can order.
 func choose(all []UnlistedCopy, id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
 	var chosen *UnlistedCopy
 	for i := range all {
@@ -99,8 +99,12 @@ func choose(all []UnlistedCopy, id placement.ChainID, from placement.NodeID) ([]
 		return nil, placement.Verdict{}
 	}
 	right := *chosen
+	latest, ordered := newestCopy(slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from }))
+	if ordered = ordered && (from != "" || !slices.ContainsFunc(all, func(s UnlistedCopy) bool { return s.Foreign })); ordered {
+		right = latest
+	}
 	same := func(s UnlistedCopy) bool { return s == right || s.SHA256 != "" && s.SHA256 == right.SHA256 }
-	if i := slices.IndexFunc(all, func(s UnlistedCopy) bool { return !same(s) }); i >= 0 && from == "" {
+	if i := slices.IndexFunc(all, func(s UnlistedCopy) bool { return !same(s) }); i >= 0 && from == "" && !ordered {
 		return nil, placement.Refuse(placement.CopiesDiffer, "chain %s exists on several nodes with different or unknown content: %s; say which is right (--from NODE)", id, describe(all))
 	}
 	copies := slices.DeleteFunc(all, func(s UnlistedCopy) bool { return !same(s) })

@@ -91,6 +91,9 @@ func (t *tx) answer() Result {
 	if client && r.OK() {
 		t.recordAct(&old)
 	}
+	if r.OK() {
+		t.finishSearches()
+	}
 	r.Revision, r.Detail = t.rev, clip(r.Detail)
 	return r
 }
@@ -162,10 +165,7 @@ func (t *tx) putConfig(b *PutConfig) Result {
 	if err := c.Validate(); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
-	if c = c.WithOwnership(); t.level < 4 {
-		c = c.WithoutOwnership()
-	}
-	if c != t.config {
+	if c = c.AtLevel(t.level); c != t.config {
 		t.config = c
 		t.timers = max(t.timers, t.now.Add(max(c.Cooldown, c.ConstraintCooldown))) // a timer may be longer now
 		t.leaseChanged()
@@ -217,15 +217,22 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 			}
 		}
 	}
-	if t.level = b.Level; t.level >= 4 {
-		t.config = t.config.WithOwnership()
-		t.leaseChanged()
-	}
+	t.config = raisedConfig(t.config, t.level, b.Level)
+	t.level = b.Level
+	t.leaseChanged()
 	for _, s := range t.unlisted.all() {
 		t.updateForeign(s.Chain)
 	}
 	t.touchConfig()
 	return Result{}
+}
+
+// raisedConfig returns c with defaults for the settings that the levels after from add.
+func raisedConfig(c placement.Config, from, to int) placement.Config {
+	if from < VersionsLevel {
+		c.DeleteGrace = placement.DefaultConfig().DeleteGrace
+	}
+	return c.AtLevel(to)
 }
 
 func (t *tx) releaseGuard(*ReleaseGuard) Result {

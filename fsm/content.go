@@ -4,7 +4,18 @@ import "github.com/holdfast-cluster/holdfast/placement"
 
 // commitContent makes stored bytes the current content if enough disks have them
 // (docs/SAFETY.md#s3).
-func (t *tx) commitContent(b *CommitContent) Result {
+func (t *tx) commitContent(b *CommitContent) Result { return t.commitOrRefuse(b, false) }
+
+// commitOrRefuse is commitContent. With keep, the replaced content stays on disk for a while.
+func (t *tx) commitOrRefuse(b *CommitContent, keep bool) Result {
+	r := t.tryCommit(b, keep)
+	if !r.OK() {
+		t.noteRefused(b)
+	}
+	return r
+}
+
+func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 	old := t.chain(b.Chain)
 	if old == nil {
 		return unknownChain(b.Chain)
@@ -17,6 +28,8 @@ func (t *tx) commitContent(b *CommitContent) Result {
 		return refused(verdict)
 	}
 	switch {
+	case b.Token != 0 && b.Token <= t.past.of(b.Chain).fenced:
+		return refuse(placement.StaleToken, "the content of chain %s was replaced after token %d was granted; give the chain back", b.Chain, b.Token)
 	case !isSHA256(b.SHA256):
 		return refuse(placement.Invalid, "sha256: %.80q is not a lower-case hexadecimal SHA-256", b.SHA256)
 	case b.Size < 0 || b.Size > t.config.ContentSizeMax:
@@ -42,12 +55,15 @@ func (t *tx) commitContent(b *CommitContent) Result {
 		return refuse(placement.TooFewHolders, "without the nodes in maintenance, %d disks have the bytes of chain %s; %d must", left, b.Chain, c.StopFloor())
 	}
 	if old.SHA256() != b.SHA256 {
+		t.noteCommit(old, b, keep)
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: b.SHA256, Size: b.Size}
 		if t.level >= 2 {
 			t.endAdoption(c.ID)
 			c.Foreign = t.unlisted.foreign(c.ID)
 		}
 		t.refresh(c, stored)
+	} else if t.past.of(c.ID).search != 0 { // the client had the lost content
+		t.noteCommit(old, b, false)
 	}
 	for _, node := range stored {
 		if h := c.Holder(node); h.Phase == placement.Pulling {

@@ -184,8 +184,9 @@ func (t *tx) callOffMove(c *placement.Chain, d placement.Decision) placement.Ver
 		return placement.Refuse(placement.OwnedCopy, "node %s owns chain %s and must hand it over first", m.To, c.ID)
 	}
 	if d.Reason.Name == placement.ReasonDeadline && m.ToEpoch != 0 {
-		if c.AwaitsContent {
-			c.AwaitsContent = false // the client has not come back
+		sourceless := t.keepsVersions(m.To) && c.Content != nil && v.LiveCount(c) == 0
+		if c.AwaitsContent || sourceless {
+			c.AwaitsContent = false // the client has not come back, which is not the fault of the node
 		} else {
 			t.failedTarget(c, m.To, "no progress until the deadline")
 		}

@@ -107,6 +107,9 @@ func withOtherNumber(t *testing.T, kind recordKind, body []byte) []byte {
 	if kind == recChains {
 		fields[5].([]byte)[1] ^= 1 // the generation of the first chain
 	}
+	if kind == recPast {
+		fields[7] = uint64(1) // it may have no number: fence an owner
+	}
 	out, err := modes.enc.Marshal(fields)
 	if err != nil {
 		t.Fatal(err)

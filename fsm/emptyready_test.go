@@ -35,8 +35,8 @@ func TestS5RestoreBeforeContent(t *testing.T) {
 		r.report("b", true, items["b"])
 		r.report("c", true)
 	}
-	if h := r.m.View().HealthOf(r.is("x")); h == placement.HealthHealthy {
-		t.Errorf("the chain is %s: %s", h, r.picture("x"))
+	if r.wants("x", "a:ready b:ready"); r.is("x").SHA256() != sha(1) {
+		t.Errorf("the chain has the content %q, not what its disks have", r.is("x").SHA256())
 	}
 }
 
@@ -51,8 +51,8 @@ func TestEmptyCopyDuringUpload(t *testing.T) {
 	r.wants("x", "a:ready")
 }
 
-// The bytes of a deleted chain must be dropped, even if a new chain of the same name is
-// ready at once on that node.
+// The bytes of a deleted chain must be dropped after the grace, even if a new chain of the same
+// name is ready at once on that node.
 func TestCreatedAgainWhereBytesAre(t *testing.T) {
 	r := newRig(t, "a", "b")
 	r.chain("x", spec(1), "a")
@@ -64,6 +64,7 @@ func TestCreatedAgainWhereBytesAre(t *testing.T) {
 	r.do(r.assign("x", "a"))
 	r.wants("x", "a:ready")
 	r.report("a", true, bytes)
+	r.pass(r.m.View().Config.DeleteGrace)
 	if tasks := r.m.View().Tasks("a"); len(tasks.Discard) != 1 || tasks.Discard[0].Epoch != bytes.Epoch {
 		t.Errorf("the bytes are not discarded: %+v", tasks)
 	}

@@ -30,9 +30,10 @@ func (s *state) expire() {
 	}
 }
 
-// sweep removes expired tombstones and ends overdue drains, quarantines and maintenance. It runs at most
-// once per second of cluster time.
+// sweep removes expired versions and tombstones, and ends overdue drains, quarantines and
+// maintenance. It runs at most once per second of cluster time.
 func (s *state) sweep() {
+	s.expireVersions()
 	for {
 		at, id, ok := s.tombstoneExpiries.Min()
 		if !ok {

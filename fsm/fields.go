@@ -94,7 +94,7 @@ func internalField(name string) bool {
 		"Content", "Backoffs", "AwaitsContent", "Foreign",
 		"Instance", "Incarnation", "Process", "Inventoried", "Since", "Unreachable", "OperatorChangedAt", "Falls",
 		"FailedPulls", "Listed", "Addresses", "Capabilities", "NoSpace", "Version", "FeatureLevel",
-		"Absence", "Drain":
+		"Absence", "Drain", "Surveyed":
 		return true
 	}
 	return false

@@ -38,6 +38,7 @@ func (v *View) Fork() *Fork {
 	s.tombstones = fork(v.tombstones)
 	s.owners = ownersOf(&v.View)
 	s.loads = loadsOf(&v.View)
+	s.past = v.past.fork()
 	s.openMoves, s.timers = v.OpenMoves, v.timers
 	m := &Machine{s: s}
 	m.publish(nil)

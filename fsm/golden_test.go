@@ -50,7 +50,7 @@ func samples() []Body {
 			After: "c0", Until: "c9",
 			Items: []placement.ReportItem{{
 				Chain: "c1", Epoch: 9, Phase: placement.ReportReady, SHA256: sha(1), SizeBytes: 10,
-				BytesDone: 11, BytesTotal: 12, Error: "why", Foreign: true, Staged: true, Successor: "n2",
+				BytesDone: 11, BytesTotal: 12, Error: "why", Foreign: true, Staged: true, Successor: "n2", Version: 28,
 			}},
 		},
 		NewDecide(placement.Decision{
@@ -67,6 +67,8 @@ func samples() []Body {
 		&Elected{"n1"}, &GrantOwners{"n1", 7, []placement.ChainID{"c1"}}, &HandOver{"c1", "n2", placement.YieldOperator},
 		&ReleaseOwners{[]Release{{"c1", 27, true}}}, &ExpireLease{7}, &SettleLeases{time.Minute},
 		&SetLoads{[]placement.ChainID{"c1"}, []int64{1500}},
+		&UndeleteChain{"c1"}, &RevertChain{"c1", sha(3)}, &PurgeVersions{"c1"}, &PurgeChain{"c1", 5, true},
+		&ReplaceContent{"c1", 19, sha(2), 20, []StoredCopy{{"n1", 7, 9}}, "lineage", 26},
 	}
 }
 
@@ -151,13 +153,13 @@ func TestGoldenLevel1Ops(t *testing.T) {
 		case *Announce:
 			b.Ended = 0
 		case *PutConfig:
-			b.Config = configRecord(placement.Config(b.Config).WithoutOwnership())
+			b.Config = configRecord(placement.Config(b.Config).AtLevel(1))
 		case *DeleteChain:
 			b.IfEmpty = false
 		case *CommitContent:
 			b.Lineage, b.Token = "", 0
 		case *Report:
-			b.Items[0].Foreign, b.Items[0].Staged, b.Items[0].Successor = false, false, ""
+			b.Items[0].Foreign, b.Items[0].Staged, b.Items[0].Successor, b.Items[0].Version = false, false, "", 0
 		default:
 			continue
 		}
@@ -172,6 +174,25 @@ func TestGoldenLevel1Ops(t *testing.T) {
 		if diff := cmp.Diff(sampleBatch(body), got, cmp.Exporter(func(reflect.Type) bool { return true })); diff != "" {
 			t.Errorf("decoded golden bytes (-want +got):\n%s", diff)
 		}
+	}
+}
+
+// The same for the fields that level 6 has added.
+func TestGoldenLevel5Ops(t *testing.T) {
+	for _, body := range samples() {
+		switch b := body.(type) {
+		case *PutConfig:
+			b.Config = configRecord(placement.Config(b.Config).AtLevel(5))
+		case *Report:
+			b.Items[0].Version = 0
+		default:
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level5-"+kindName(body), data)
 	}
 }
 

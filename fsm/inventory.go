@@ -10,6 +10,7 @@ import (
 // state lists, removes missing ones, and returns a verdict for the others
 // (docs/SAFETY.md#s1).
 func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyAnswer {
+	held = t.survey(b, held)
 	byChain := make(map[placement.ChainID][]*placement.ReportItem, len(held))
 	for i := range held {
 		item := &held[i]
@@ -29,6 +30,9 @@ func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyA
 	}
 	if b.Until == "" && !t.outdated(b) {
 		t.markInventoried(b.Node)
+	}
+	if b.Until == "" {
+		t.surveyed(b)
 	}
 	if t.level < 2 {
 		return t.answerUnlistedLevel1(b, held)

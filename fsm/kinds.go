@@ -42,6 +42,11 @@ const (
 	opExpireLease
 	opSettleLeases
 	opSetLoads
+	opUndeleteChain
+	opRevertChain
+	opPurgeVersions
+	opPurgeChain
+	opReplaceContent
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -128,6 +133,11 @@ var operations = [...]operation{
 	opExpireLease:      applied((*tx).expireLease),
 	opSettleLeases:     applied((*tx).settleLeases),
 	opSetLoads:         applied((*tx).setLoads),
+	opUndeleteChain:    applied((*tx).undeleteChain),
+	opRevertChain:      applied((*tx).revertChain),
+	opPurgeVersions:    applied((*tx).purgeVersions),
+	opPurgeChain:       applied((*tx).purgeChain),
+	opReplaceContent:   applied((*tx).replaceContent),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

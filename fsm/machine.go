@@ -50,6 +50,7 @@ type View struct {
 	unlisted   unlistedCopies
 	tombstones *btree.Map[placement.ChainID, Tombstone]
 	requests   *btree.Map[string, *request]
+	past       pastTable
 	changesCut placement.Revision
 	timers     placement.Time
 	next       chan struct{}

@@ -116,7 +116,9 @@ func (t *tx) toAdopt(old *placement.Chain, b *PutChain) ([]UnlistedCopy, placeme
 		}
 		if i := slices.IndexFunc(old.Holders, present); i >= 0 {
 			advice := "" // deleting the chain would also delete the other copies that this cluster made
-			if contains(old.Foreign, b.From) {
+			if contains(old.Foreign, b.From) && t.keepsVersions(b.From) {
+				advice = "; to use other data, see: holdfast chain versions " + string(b.Chain)
+			} else if contains(old.Foreign, b.From) {
 				advice = "; delete the chain to adopt other data"
 			}
 			return nil, placement.Refuse(placement.Exists, "from: chain %s has a copy on node %s already%s", b.Chain, old.Holders[i].Node, advice)
@@ -137,9 +139,12 @@ func (t *tx) putSpecs(b *PutChains) Result {
 	return r
 }
 
-// deleteChain deletes a chain and its copies, and leaves a tombstone for copies that come
-// back later (docs/SAFETY.md#s1).
-func (t *tx) deleteChain(b *DeleteChain) Result {
+// deleteChain deletes a chain and the copies that are not kept for an undelete
+// (docs/SAFETY.md#s29). It leaves a tombstone for copies that come back later (docs/SAFETY.md#s1).
+func (t *tx) deleteChain(b *DeleteChain) Result { return t.endChain(b, false) }
+
+// endChain is deleteChain. With purge, no version of the chain stays.
+func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	c := t.chain(b.Chain)
 	if c == nil {
 		return unknownChain(b.Chain)
@@ -153,15 +158,22 @@ func (t *tx) deleteChain(b *DeleteChain) Result {
 	if b.IfEmpty && t.level >= 2 && (c.Content != nil || slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.SizeBytes > 0 })) {
 		return refuse(placement.StaleContent, "chain %s is not empty", b.Chain)
 	}
+	p, kept := t.keepDeleted(c, purge || b.IfEmpty)
 	t.removeChain(c)
 	t.dequeue(func(f placement.Forced) bool { return f.Chain == c.ID })
-	t.addTombstone(Tombstone{c.ID, placement.Epoch(t.rev), t.now.Add(t.config.TombstoneTTL)})
+	t.addTombstone(Tombstone{c.ID, placement.Epoch(t.rev), t.now.Add(max(t.config.TombstoneTTL, 2*t.config.DeleteGrace))})
 	t.forgetAdoption(c)
 	for _, h := range c.Holders {
 		t.dropUnlisted(h.Node, c.ID, h.Epoch, false)
-		t.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: h.SHA256, SizeBytes: h.SizeBytes, Verdict: CopyDiscard})
+		if i := kept.on(h.Node); i < 0 || kept.Copies[i].Epoch != h.Epoch {
+			t.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: h.SHA256, SizeBytes: h.SizeBytes, Verdict: CopyDiscard})
+		}
 		t.endDrain(h.Node)
 	}
+	if purge {
+		t.releaseAll(p)
+	}
+	t.past.set(p) // nodes learn of it with the change of the chain
 	return Result{Chain: c}
 }
 

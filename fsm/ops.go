@@ -264,7 +264,8 @@ type UnlistedCopy struct {
 	SHA256    string
 	SizeBytes int64
 	Verdict   CopyVerdict
-	Foreign   bool // not made by this cluster
+	Foreign   bool  // not made by this cluster
+	Order     Order // level 6
 }
 
 // Tombstone records a deleted chain.
@@ -291,5 +292,6 @@ const (
 	ChangeNode     ChangeKind = "node"
 	ChangeConfig   ChangeKind = "config"
 	ChangeDecision ChangeKind = "decision"
-	ChangeLoad     ChangeKind = "load" // a chain's measured load; the chain keeps its revision
+	ChangeLoad     ChangeKind = "load"     // a chain's measured load; the chain keeps its revision
+	ChangeVersions ChangeKind = "versions" // the kept versions of a chain, which keeps its revision, too
 )

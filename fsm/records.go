@@ -151,6 +151,7 @@ type configRecord struct {
 	LeaseTTL           time.Duration      `cbor:"31,keyasint,omitempty"` // this and the following: level 4
 	HandoverTimeout    time.Duration      `cbor:"32,keyasint,omitempty"`
 	OwnerCooldown      time.Duration      `cbor:"33,keyasint,omitempty"`
+	DeleteGrace        time.Duration      `cbor:"34,keyasint,omitempty"` // level 6
 }
 
 type reportRecord struct {
@@ -177,6 +178,7 @@ type reportItemRecord struct {
 	Foreign    bool                  `cbor:"9,keyasint,omitempty"`  // level 2
 	Staged     bool                  `cbor:"11,keyasint,omitempty"` // level 2
 	Successor  placement.NodeID      `cbor:"10,keyasint,omitempty"`
+	Version    placement.Revision    `cbor:"12,keyasint,omitempty"` // level 6
 }
 
 // MarshalCBOR implements cbor.Marshaler.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -25,9 +26,9 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 		}
 	}
 	if len(last) > 0 && !b.AllowDataLoss {
-		return refuse(placement.LastCopy, "node %s has the only remaining copy of chain %s; bring it back, or remove it with --allow-data-loss and a reason", b.Node, last[0])
+		return t.lastCopies(b.Node, last)
 	}
-	recorded := make(map[placement.ChainID]bool, len(last))
+	recorded, survey := make(map[placement.ChainID]bool, len(last)), t.past.Survey
 	t.eachOn(b.Node, t.putChain, func(c *placement.Chain, _ *placement.Holder) bool {
 		t.forgetHolder(c, b.Node, placement.ReasonNodeRemoved)
 		if _, found := slices.BinarySearch(last, c.ID); found {
@@ -44,6 +45,7 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 		}
 	}
 	t.forgetUnlistedOn(b.Node)
+	t.forgetVersionsOn(b.Node)
 	t.nodes.Delete(b.Node)
 	if t.guard != nil {
 		t.dropFromGuard(b.Node)
@@ -51,22 +53,44 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	}
 	t.changed(Change{t.nextRevision(), ChangeNode, string(b.Node), true})
 	t.entry.node(b.Node, n, nil, t.rev)
+	if t.past.Survey > survey {
+		t.touchConfig() // every node learns that it must list its copies
+	}
 	t.endPause()
 	return Result{}
 }
 
-// recordDataLoss records that the last copy of c was removed with its node. If no other
-// holder has bytes, the pulling ones have no source, so the chain counts again as one that
-// never had a copy (docs/SAFETY.md#s1).
+// lastCopies returns the refusal to remove a node that has the last copy of some chains.
+func (t *tx) lastCopies(node placement.NodeID, last []placement.ChainID) Result {
+	if t.level < VersionsLevel { // remembered answers are part of the state
+		return refuse(placement.LastCopy, "node %s has the only remaining copy of chain %s; bring it back, or remove it with --allow-data-loss and a reason", node, last[0])
+	}
+	what, then := "chain "+string(last[0]), "the data is given up"
+	if len(last) > 1 {
+		what += fmt.Sprintf(" and %d more", len(last)-1)
+	}
+	if t.keepsVersions(node) {
+		then = "a chain goes back to its newest version on another disk, or begins empty if there is none"
+	}
+	return refuse(placement.LastCopy, "node %s has the only remaining copy of %s, as last written; start it again, or its disk in another machine. Only if the disk is lost for good, add --allow-data-loss and a reason: %s", node, what, then)
+}
+
+// recordDataLoss records that the last copy of c was removed with its node, and searches for an
+// older version. Where that is impossible and no other holder has bytes, the chain begins empty.
 func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 	t.record(c, placement.Decision{
 		Kind: placement.KindDrop, Cause: placement.CauseForced, Chain: c.ID, From: node,
 		ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore,
 		Reason: placement.Reason{Name: placement.ReasonAllowDataLoss, Detail: t.op.Reason},
 	}, placement.Accepted)
-	if slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
-		return
+	if !t.beginSearch(c, node) && !slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
+		t.forgetContent(c)
 	}
+}
+
+// forgetContent makes c count again as a chain that never had a copy (docs/SAFETY.md#s1). Its
+// pulling holders have no source.
+func (t *tx) forgetContent(c *placement.Chain) {
 	for len(c.Moves) > 0 {
 		t.callOff(c, &c.Moves[0], placement.ReasonAllowDataLoss, "no copy is left to pull from")
 	}

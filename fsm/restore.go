@@ -164,6 +164,8 @@ func (s *loader) load(kind recordKind, body []byte) error {
 		})
 	case recLoads:
 		return decodeInto(body, s.loadLoads)
+	case recPast:
+		return decodeInto(body, s.loadPast)
 	default:
 		return fmt.Errorf("%w: it has a record of unknown kind %d; upgrade this node", errSnapshot, kind)
 	}
@@ -267,7 +269,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.rev, s.index, s.term, s.now = h.Revision, h.Index, h.Term, h.Now
 	s.config, s.configGen = placement.Config(h.Config), h.ConfigGen
 	s.freezing, s.pause = (*placement.Freeze)(h.Freeze), (*placement.RepairPause)(h.Pause)
-	s.guard = h.Guard
+	s.guard, s.past.recoveries = h.Guard, h.Recovered
 	s.heartbeat = h.Heartbeat.heartbeat()
 	s.owners.ttlMax, s.loads.unit = h.LeaseMax, h.LoadUnit
 	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
@@ -285,7 +287,8 @@ func (s *loader) complete() error {
 		return true
 	})
 	got := [5]int{s.nodes.Len(), s.chains.Len(), s.tombstones.Len(), s.unlisted.byNode.Len(), s.requests.Len()}
-	if got != s.head.Counts || s.decisions.len() != s.head.History || s.acts.len() != s.head.Acts || s.owners.all.Len() != s.head.Owners || s.loads.chains.Len() != s.head.Loads {
+	if got != s.head.Counts || s.decisions.len() != s.head.History || s.acts.len() != s.head.Acts ||
+		s.owners.all.Len() != s.head.Owners || s.loads.chains.Len() != s.head.Loads || s.past.byChain.Len() != s.head.Pasts {
 		return fmt.Errorf("%w: it has fewer records than its header says", errSnapshot)
 	}
 	return nil

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/tidwall/btree"
 
@@ -18,13 +19,20 @@ func ReadSnapshot(in io.Reader) (*View, error) {
 	return s.immutableView(), nil
 }
 
-// Rewrite reads a saved snapshot and writes one that can be restored over the present state
-// (docs/SAFETY.md#s5). The result has a new lineage, the identity and nodes of the present
-// cluster, its owners, and the larger of both counters and clocks. All cooldowns restart, no copy is
-// confirmed, and there are no open moves or remembered requests. A guard holds until every
-// node has reported what it has. Restoring may break the invariants acked-is-kept and
-// exactly-once.
+// Rewrite is [RewriteAt] without a clock.
 func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) error {
+	return RewriteAt(saved, present, lineage, time.Time{}, out)
+}
+
+// RewriteAt reads a saved snapshot and writes one that can be restored over the present state
+// (docs/SAFETY.md#s5). The result has a new lineage, the identity and nodes of the present
+// cluster, its owners and contents, and the larger of both counters and clocks. All cooldowns
+// restart, no copy is confirmed, and there are no open moves or remembered requests. A guard holds
+// until every node has reported what it has. Restoring may break the invariants acked-is-kept and
+// exactly-once. now is the time of day, which keeps tokens growing (docs/OWNERS.md#o10).
+//
+// To recover from the loss of a majority, present is the saved state with a new cluster id.
+func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, out io.Writer) error {
 	s, err := readSnapshot(saved)
 	if err != nil {
 		return err
@@ -35,16 +43,33 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 	if s.level > present.FeatureLevel {
 		return fmt.Errorf("%w: it has feature level %d, but the cluster has %d; upgrade every server first", errSnapshot, s.level, present.FeatureLevel)
 	}
+	from := originOf(s.clusterID, s.lineage, present)
 	s.clusterID, s.name, s.lineage = present.ClusterID, present.ClusterName, lineage
-	s.level = present.FeatureLevel
+	s.config, s.level = raisedConfig(s.config, s.level, present.FeatureLevel), present.FeatureLevel
 	if s.rev = max(s.rev, present.Revision); s.level >= 4 {
-		s.rev = skipTokens(s.rev)
+		s.rev = skipToClock(s.rev, now)
 	}
 	s.now = max(s.now, present.Now)
+	s.keepHistory(present, from)
+	s.keepPast(present, from)
+	s.forgetUnlisted(present)
+	s.keepContents(present, from)
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
 	s.freezing, s.pause, s.forced = nil, nil, nil
-	s.acts = present.acts // what people did does not become undone
+	s.requests = new(btree.Map[string, *request])
+	s.keepNodes(present)
+	s.rewriteChains()
+	if s.level >= 4 {
+		s.keepOwners(present)
+	}
+	s.configGen = placement.Generation(s.nextRevision())
+	_, err = s.immutableView().WriteTo(out)
+	return err
+}
+
+// keepNodes replaces the nodes with the present ones, and makes the guard wait for them.
+func (s *state) keepNodes(present *View) {
 	s.guard = nil
 	s.nodes = new(btree.Map[placement.NodeID, *placement.Node])
 	present.Nodes.Ascend("", func(id placement.NodeID, old *placement.Node) bool {
@@ -59,22 +84,13 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 		}
 		return true
 	})
-	s.requests = new(btree.Map[string, *request])
-	s.forgetUnlisted()
-	s.rewriteChains()
-	if s.level >= 4 {
-		s.keepOwners(present)
-	}
-	s.configGen = placement.Generation(s.nextRevision())
-	_, err = s.immutableView().WriteTo(out)
-	return err
 }
 
 // forgetUnlisted keeps only the copies that chains were adopting on present members. The
 // nodes report the others again.
-func (s *state) forgetUnlisted() {
+func (s *state) forgetUnlisted(present *View) {
 	for _, x := range s.unlisted.all() {
-		if x.Verdict != CopyAdopt || s.node(x.Node) == nil {
+		if x.Verdict != CopyAdopt || present.Node(x.Node) == nil {
 			s.unlisted.delete(x)
 		}
 	}
@@ -111,8 +127,17 @@ const (
 	revisionMax   = 1<<53 - 1
 )
 
-// skipTokens advances the counter far enough that no process of an earlier history, which may
-// still run elsewhere, has a larger token.
+// skipToClock advances the counter far enough that no process of an earlier history, which may
+// still run elsewhere, has a larger token. The clock in microseconds runs faster than any counter,
+// so it is also ahead of histories that began with the same snapshot.
+func skipToClock(rev placement.Revision, now time.Time) placement.Revision {
+	if clock := placement.Revision(max(now.UnixMicro(), 0)); clock > rev && clock < revisionMax/2 { //nolint:gosec // not below zero
+		return clock
+	}
+	return skipTokens(rev)
+}
+
+// skipTokens is skipToClock without a plausible clock.
 func skipTokens(rev placement.Revision) placement.Revision {
 	if rev > revisionMax-2*tokensSkipped {
 		return rev
@@ -123,7 +148,6 @@ func skipTokens(rev placement.Revision) placement.Revision {
 // keepOwners keeps the present owners: their processes go on. Those that the restored chains
 // do not need, or that have no copy in them, are asked to yield.
 func (s *state) keepOwners(present *View) {
-	s.config = s.config.WithOwnership() // the snapshot may be of an older feature level
 	s.owners = ownersOf(&present.View)
 	v := s.live()
 	s.owners.ttlMax = max(s.owners.ttlMax, v.LeaseTTL())

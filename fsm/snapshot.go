@@ -40,6 +40,7 @@ const (
 	recOwner // level 4
 	recLease // level 4
 	recLoads // level 4
+	recPast  // level 6
 )
 
 type headerRecord struct {
@@ -65,6 +66,8 @@ type headerRecord struct {
 	LeaseMax  time.Duration        `cbor:"20,keyasint,omitempty"`
 	Loads     int                  `cbor:"21,keyasint,omitempty"`
 	LoadUnit  int64                `cbor:"22,keyasint,omitempty"`
+	Pasts     int                  `cbor:"23,keyasint,omitempty"`
+	Recovered recoveries           `cbor:"24,keyasint,omitzero"`
 }
 
 func (v *View) header() headerRecord {
@@ -84,6 +87,7 @@ func (v *View) header() headerRecord {
 		Counts:  [5]int{v.Nodes.Len(), v.Chains.Len(), v.tombstones.Len(), v.unlisted.byNode.Len(), v.requests.Len()},
 		History: v.decisions.len(), Heartbeat: recordHeartbeat(v.Heartbeat), Acts: v.acts.len(),
 		Owners: owners, LeaseMax: v.LeaseMax, Loads: loads, LoadUnit: v.Loads.Unit,
+		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries,
 	}
 }
 
@@ -159,6 +163,7 @@ func (v *View) WriteTo(out io.Writer) (int64, error) {
 		})
 	}
 	w.loads(&v.Loads)
+	v.past.byChain.Scan(func(_ placement.ChainID, p *past) bool { return w.record(recPast, pastToRecord(p)) })
 	w.bytes([]byte{byte(recEnd)})
 	sum := w.sum.Sum(nil)
 	w.bytes(sum)

@@ -48,6 +48,7 @@ type state struct {
 	requests   *btree.Map[string, *request]
 	owners     ownerTable // level 4
 	loads      loadTable  // level 4
+	past       pastTable  // level 6
 
 	// Derived fields are never encoded, but rebuilt on restore.
 	on                nodeIndex
@@ -63,7 +64,7 @@ type state struct {
 
 func newState() *state {
 	return &state{
-		level: 1, config: placement.DefaultConfig().WithoutOwnership(),
+		level: 1, config: placement.DefaultConfig().AtLevel(1),
 		chains:            new(btree.Map[placement.ChainID, *placement.Chain]),
 		nodes:             new(btree.Map[placement.NodeID, *placement.Node]),
 		unlisted:          newUnlistedCopies(),
@@ -71,6 +72,7 @@ func newState() *state {
 		requests:          new(btree.Map[string, *request]),
 		owners:            newOwnerTable(),
 		loads:             newLoadTable(),
+		past:              newPastTable(),
 		on:                nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
 		expiries:          new(btree.Map[string, string]),
 		tombstoneExpiries: new(btree.Map[string, placement.ChainID]),
@@ -82,7 +84,7 @@ func (s *state) immutableView() *View {
 	v := &View{
 		View:      s.live(),
 		decisions: s.decisions, acts: s.acts, changes: s.changes, unlisted: s.unlisted.copy(),
-		tombstones: s.tombstones.Copy(), requests: s.requests.Copy(),
+		tombstones: s.tombstones.Copy(), requests: s.requests.Copy(), past: s.past.copy(),
 		changesCut: s.changesCut, timers: s.timers, next: make(chan struct{}),
 	}
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()
@@ -132,7 +134,7 @@ func (s *state) putChain(c *placement.Chain) {
 // setChain stores c without a new revision, for changes that no reader waits for: progress,
 // and the link to the last decision.
 func (s *state) setChain(c *placement.Chain) {
-	slices.SortFunc(c.Holders, func(a, b placement.Holder) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(c.Holders, byNode)
 	if len(c.Moves) == 0 {
 		c.Moves = nil // an emptied slice would keep its memory
 	}
@@ -141,6 +143,8 @@ func (s *state) setChain(c *placement.Chain) {
 	s.account(old, c)
 	s.loads.follow(old, c, s.owners.of(c.ID))
 }
+
+func byNode(a, b placement.Holder) int { return cmp.Compare(a.Node, b.Node) }
 
 func (s *state) removeChain(c *placement.Chain) {
 	s.account(c, nil)
@@ -160,10 +164,15 @@ func (s *state) putNode(n *placement.Node) {
 
 // addTombstone adds a tombstone, replacing an older one of the same chain.
 func (s *state) addTombstone(tomb Tombstone) {
-	if old, was := s.tombstones.Set(tomb.Chain, tomb); was {
-		s.tombstoneExpiries.Delete(expiryKey(old.Expires, string(old.Chain)))
-	}
+	s.forgetTombstone(tomb.Chain)
+	s.tombstones.Set(tomb.Chain, tomb)
 	s.tombstoneExpiries.Set(expiryKey(tomb.Expires, string(tomb.Chain)), tomb.Chain)
+}
+
+func (s *state) forgetTombstone(id placement.ChainID) {
+	if old, was := s.tombstones.Delete(id); was {
+		s.tombstoneExpiries.Delete(expiryKey(old.Expires, string(id)))
+	}
 }
 
 // changed records which object a revision changed.

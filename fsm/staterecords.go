@@ -143,6 +143,7 @@ type nodeRecord struct {
 	Listed            placement.Revision    `cbor:"26,keyasint,omitempty"`
 	Absence           *absenceRecord        `cbor:"27,keyasint,omitempty"` // level 3
 	Drain             *drainRecord          `cbor:"28,keyasint,omitempty"` // level 3
+	Surveyed          placement.Revision    `cbor:"29,keyasint,omitempty"` // level 6
 }
 
 type drainRecord struct {
@@ -177,7 +178,7 @@ func nodeToRecord(n *placement.Node) nodeRecord {
 		n.ID, n.Instance, n.Incarnation, n.Process, n.Inventoried, n.Revision, n.Role, n.State, n.Since, n.Unreachable,
 		n.Eligibility, n.DrainDeadline, n.Zone, labelsToRecords(n.Labels), addressesRecord(n.Addresses),
 		n.CapacityBytes, n.Weight, n.NoSpace, n.Version, n.FeatureLevel, numbers, texts, n.OperatorChangedAt, n.Falls, n.FailedPulls, n.Listed,
-		(*absenceRecord)(n.Absence), drainToRecord(n.Drain),
+		(*absenceRecord)(n.Absence), drainToRecord(n.Drain), n.Surveyed,
 	}
 }
 
@@ -189,7 +190,7 @@ func (r *nodeRecord) node() *placement.Node {
 		Addresses: placement.Addresses(r.Addresses), CapacityBytes: r.CapacityBytes, Weight: r.Weight,
 		NoSpace: r.NoSpace, Version: r.Version, FeatureLevel: r.FeatureLevel,
 		Capabilities: capabilitiesFromRecords(r.Numbers, r.Texts), OperatorChangedAt: r.OperatorChangedAt, Falls: r.Falls, FailedPulls: r.FailedPulls, Listed: r.Listed,
-		Absence: (*placement.Absence)(r.Absence), Drain: r.Drain.drain(),
+		Absence: (*placement.Absence)(r.Absence), Drain: r.Drain.drain(), Surveyed: r.Surveyed,
 	}
 }
 
@@ -258,6 +259,7 @@ type unlistedRecord struct {
 	SizeBytes int64             `cbor:"5,keyasint,omitempty"`
 	Verdict   CopyVerdict       `cbor:"6,keyasint"`
 	Foreign   bool              `cbor:"7,keyasint,omitempty"`
+	Order     Order             `cbor:"8,keyasint,omitempty"` // level 6
 }
 
 type tombstoneRecord struct {

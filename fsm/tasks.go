@@ -12,6 +12,9 @@ func (v *View) Tasks(node placement.NodeID) placement.Tasks {
 		}
 		return true
 	})
+	for _, id := range v.past.chainsOn(node) {
+		tasks.Keep = v.past.keptOn(tasks.Keep, node, id)
+	}
 	return tasks
 }
 
@@ -20,6 +23,7 @@ func (v *View) TasksFor(node placement.NodeID, chains []placement.ChainID) place
 	tasks := v.tasksWithoutList(node)
 	tasks.Partial = true
 	for _, id := range chains {
+		tasks.Keep = v.past.keptOn(tasks.Keep, node, id)
 		c := v.Chain(id)
 		if c != nil {
 			if h := c.Holder(node); h != nil && v.hasTask(&tasks, c, h) {
@@ -58,6 +62,9 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	tasks.Incarnation, tasks.EmptyReady = n.Incarnation, v.FeatureLevel >= 2 && n.EmptyReady()
 	u := v.Usage(node)
 	tasks.WantInventory = !n.Inventoried || n.State == placement.NodeAlive && u.Lost+u.Unconfirmed > 0
+	if n.EmptyReady() && n.Surveyed < v.past.Survey {
+		tasks.WantInventory, tasks.InventoryFrom = true, v.past.Survey
+	}
 	// A discard order covers all versions under an epoch. So it is sent only if each of
 	// them is superfluous, and requires a proof if one of them does.
 	var x placement.Discard

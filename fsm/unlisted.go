@@ -133,6 +133,9 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem) []
 			Node: b.Node, Chain: item.Chain, Epoch: item.Epoch, SHA256: item.SHA256, SizeBytes: item.SizeBytes,
 			Foreign: item.Foreign || item.Epoch == 0,
 		}
+		if t.keepsVersions(b.Node) {
+			s.Order = orderOf(item)
+		}
 		k, _ := known.has(s)
 		old := CopyVerdict("")
 		if k.Foreign == s.Foreign {

@@ -25,7 +25,7 @@ func judge(v *placement.View, deleted tombstones, c *placement.Chain, s Unlisted
 	switch {
 	case old == CopyDiscard && (c == nil || s.Foreign): // an operator purged it
 		return CopyDiscard
-	case v.RestoreGuard != nil && (c != nil || wasDeleted) && old != CopyAdopt: // see docs/SAFETY.md#s5
+	case v.RestoreGuard != nil && (c != nil || wasDeleted) && old != CopyAdopt && !s.onlyCurrent(v, c, deleted): // see docs/SAFETY.md#s5
 		return CopyWait
 	case s.deletedWith(deleted):
 		return CopyDiscard
@@ -60,6 +60,13 @@ func judgeBeside(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdic
 		return CopyWait
 	}
 	return ""
+}
+
+// onlyCurrent reports whether the copy has the current content of c, of which no copy is live. Not
+// even a restore guard keeps such a chain unavailable.
+func (s UnlistedCopy) onlyCurrent(v *placement.View, c *placement.Chain, deleted tombstones) bool {
+	return v.FeatureLevel >= VersionsLevel && v.Node(s.Node).EmptyReady() && c != nil &&
+		s.SHA256 != "" && s.SHA256 == c.SHA256() && !s.deletedWith(deleted) && v.LiveCount(c) == 0
 }
 
 // onlyData reports whether the copy has content while its chain has none, so that nothing

@@ -15,8 +15,9 @@ import (
 type chain struct {
 	id       placement.ChainID
 	task     *placement.Task // nil = none
-	since    uint64          // index of the view in which the task last changed
+	since    uint64          // index of the view in which the task or the copies to keep last changed
 	discards []placement.Discard
+	keep     []placement.Kept
 	copies   []Copy                 // as last listed, sorted
 	listed   stamp                  // of the listing that returned copies
 	job      *job                   // at work; nil = none
@@ -127,7 +128,7 @@ func (r *run) updateTask(c *chain, task placement.Task, d *placement.Tasks, now 
 // removeTask forgets a task that the state no longer has.
 func (r *run) removeTask(c *chain, now time.Time) {
 	c.task = nil
-	if len(c.copies) > 0 {
+	if len(unkept(c.copies, c.keep)) > 0 {
 		// The chain was deleted. Report its copy soon, in one inventory with those of
 		// other chains deleted at the same time.
 		r.listing.left = true
@@ -137,6 +138,31 @@ func (r *run) removeTask(c *chain, now time.Time) {
 		c.retry = nil
 	}
 	r.markChanged(c)
+}
+
+// updateKept stores the copies to keep, for all chains that d is about.
+func (r *run) updateKept(d *placement.Tasks) {
+	keep := keptByChain(d.Keep)
+	set := func(c *chain) {
+		if c != nil && !slices.Equal(c.keep, keep[c.id]) {
+			c.keep, c.since = keep[c.id], d.Index
+			r.markChanged(c)
+		}
+	}
+	for id := range keep {
+		set(r.chain(id))
+	}
+	if !d.Partial {
+		for _, c := range r.chains {
+			set(c)
+		}
+	}
+	for _, id := range d.Gone {
+		set(r.chains[id])
+	}
+	for i := range d.List {
+		set(r.chains[d.List[i].Chain])
+	}
 }
 
 // updateDiscards stores the current discards, which are sorted by chain.
@@ -184,11 +210,11 @@ func earlier(t, u time.Time) time.Time {
 func (r *run) examine(c *chain, now time.Time) {
 	c.dequeue()
 	c.plan = Plan{}
-	c.plan.compare(c.task, c.discards, c.copies, now)
+	c.plan.compare(c.task, c.discards, c.keep, c.copies, now)
 	c.plan.sort()
 	r.stopObsolete(c)
 	older := r.listing.running && r.listing.started.number < c.listed.number // it may still list a copy that is gone
-	if c.task == nil && len(c.discards) == 0 && len(c.copies) == 0 && c.job == nil && !older {
+	if c.task == nil && len(c.discards)+len(c.keep)+len(c.copies) == 0 && c.job == nil && !older {
 		delete(r.chains, c.id)
 		delete(r.toList, c.id)
 		return

@@ -33,7 +33,8 @@ type Proof struct {
 //   - It is superseded, and its chain's task is ready, settled and held in the current
 //     version.
 //
-// Every other copy is kept. A copy without a task waits until the state adopts or discards
+// None of them applies to a copy that the tasks say to keep (docs/SAFETY.md#s29).
+// Every other copy is kept, too. A copy without a task waits until the state adopts or discards
 // it. A foreign copy is removed only by a discard. If at most one other copy is left, Diff
 // returns a proof or a "kept" report instead of the drop.
 func Diff(d placement.Tasks, held []Copy, now time.Time) Plan {
@@ -45,12 +46,16 @@ func Diff(d placement.Tasks, held []Copy, now time.Time) Plan {
 	for _, x := range d.Discard {
 		discards[x.Chain] = append(discards[x.Chain], x)
 	}
+	keep := keptByChain(d.Keep)
 	var p Plan
 	for _, id := range slices.Sorted(maps.Keys(tasks)) {
-		p.compare(tasks[id], nil, copiesOf(held, id), now)
+		p.task(*tasks[id], keep[id], copiesOf(held, id), now)
 	}
 	for _, id := range slices.Sorted(maps.Keys(discards)) {
-		p.discards(tasks[id], discards[id], copiesOf(held, id))
+		p.discards(tasks[id], discards[id], unkept(copiesOf(held, id), keep[id]))
+	}
+	for _, id := range slices.Sorted(maps.Keys(keep)) {
+		p.keeps(keep[id], copiesOf(held, id))
 	}
 	p.sort()
 	return p
@@ -58,18 +63,53 @@ func Diff(d placement.Tasks, held []Copy, now time.Time) Plan {
 
 // compare adds the work and the reports of one chain. A nil task means that the node has
 // none; copies are sorted.
-func (p *Plan) compare(task *placement.Task, discards []placement.Discard, copies []Copy, now time.Time) {
+func (p *Plan) compare(task *placement.Task, discards []placement.Discard, keep []placement.Kept, copies []Copy, now time.Time) {
 	if task != nil {
-		switch task.Phase {
-		case placement.Pulling:
-			p.pulling(*task, copies)
-		case placement.Ready:
-			p.ready(*task, copies)
-		case placement.Dropping:
-			p.dropping(*task, copies, now)
+		p.task(*task, keep, copies, now)
+	}
+	p.discards(task, discards, unkept(copies, keep))
+	p.keeps(keep, copies)
+}
+
+func (p *Plan) task(task placement.Task, keep []placement.Kept, copies []Copy, now time.Time) {
+	switch task.Phase {
+	case placement.Pulling:
+		p.pulling(task, copies)
+	case placement.Ready:
+		p.ready(task, keep, copies)
+	case placement.Dropping:
+		p.dropping(task, unkept(copies, keep), now)
+	}
+}
+
+// keeps reports the copies that are to be kept, but are gone.
+func (p *Plan) keeps(keep []placement.Kept, copies []Copy) {
+	for _, k := range keep {
+		if !slices.ContainsFunc(copies, func(c Copy) bool { return c.kept(keep) && c.Epoch == k.Epoch && c.SHA256 == k.SHA256 }) {
+			p.report(Copy{Chain: k.Chain, Epoch: k.Epoch, SHA256: k.SHA256}, placement.ReportLost)
 		}
 	}
-	p.discards(task, discards, copies)
+}
+
+// kept reports whether c is one of the copies to keep.
+func (c Copy) kept(keep []placement.Kept) bool {
+	return !c.foreign() && slices.Contains(keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
+}
+
+// unkept returns the copies that need not be kept.
+func unkept(copies []Copy, keep []placement.Kept) []Copy {
+	if len(keep) == 0 {
+		return copies
+	}
+	return slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.kept(keep) })
+}
+
+func keptByChain(all []placement.Kept) map[placement.ChainID][]placement.Kept {
+	byChain := map[placement.ChainID][]placement.Kept{}
+	for _, k := range all {
+		byChain[k.Chain] = append(byChain[k.Chain], k)
+	}
+	return byChain
 }
 
 // sort orders the plan and removes duplicates.
@@ -94,7 +134,7 @@ func (p *Plan) pulling(task placement.Task, copies []Copy) {
 	}
 }
 
-func (p *Plan) ready(task placement.Task, copies []Copy) {
+func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) {
 	now := current(task, copies)
 	if now == nil {
 		p.report(Copy{Chain: task.Chain, Epoch: task.Epoch, SHA256: task.SHA256()}, placement.ReportLost)
@@ -105,7 +145,7 @@ func (p *Plan) ready(task placement.Task, copies []Copy) {
 		p.Pulls = append(p.Pulls, task)
 	}
 	for _, c := range copies {
-		if task.Settled && superseded(task, c) {
+		if task.Settled && superseded(task, c) && !c.kept(keep) {
 			p.Drops = append(p.Drops, c)
 		}
 	}
@@ -177,6 +217,15 @@ func (p *Plan) report(c Copy, phase placement.ReportPhase) {
 
 func itemOf(c Copy, phase placement.ReportPhase) placement.ReportItem {
 	return placement.ReportItem{Chain: c.Chain, Epoch: c.Epoch, Phase: phase, SHA256: c.SHA256, SizeBytes: c.SizeBytes, Foreign: c.foreign(), Staged: c.Staged}
+}
+
+// Item returns c as an item of an inventory.
+func (c Copy) Item() placement.ReportItem {
+	item := itemOf(c, placement.ReportReady)
+	if item.Version = c.Version; c.Staged {
+		item.Version = c.Base
+	}
+	return item
 }
 
 // current returns the copy with the epoch and content of the task, or nil.

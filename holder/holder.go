@@ -91,6 +91,9 @@ type Copy struct {
 	// moved past Base (docs/SAFETY.md#s3).
 	Staged bool
 	Base   placement.Revision // 0 = to be the chain's first content
+	// Version is the content version that a pull has copied, for a recovery to tell the newest copy
+	// by (docs/SAFETY.md#s30). 0 = not known.
+	Version placement.Revision
 	// Foreign marks a copy that this cluster did not make. It is dropped only when a
 	// discard names it, never because it is superseded (docs/SAFETY.md#s1). A copy with
 	// epoch 0 is foreign, too.

@@ -198,7 +198,7 @@ func (r *run) finishProof(c *chain, j *job, err error, now time.Time) {
 	}
 	r.clearJob(c)
 	var plan Plan
-	plan.compare(c.task, c.discards, c.copies, now)
+	plan.compare(c.task, c.discards, c.keep, c.copies, now)
 	if r.listing.known && slices.Contains(plan.Proofs, *j.proof) {
 		c.dequeue()
 		c.job, r.working[c.id] = r.startDrop(c, []Copy{j.proof.Copy}), c

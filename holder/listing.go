@@ -128,7 +128,7 @@ func (r *run) hasOrphan() bool {
 	// such a chain has no task either.
 	wanted := func(x Copy) bool { return !r.tasks.EmptyReady || x.foreign() || x.SHA256 != "" && !x.Staged }
 	for _, c := range r.chains {
-		if c.task == nil && slices.ContainsFunc(c.copies, wanted) {
+		if c.task == nil && slices.ContainsFunc(unkept(c.copies, c.keep), wanted) {
 			return true
 		}
 	}

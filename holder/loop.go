@@ -258,12 +258,13 @@ func (r *run) updateTasks(d placement.Tasks, now time.Time) {
 		r.cfg.Logger.Warn("ignored an outdated view of the tasks", "index", d.Index, "have", r.tasks.Index)
 		return
 	}
-	asked := d.WantInventory && !r.tasks.WantInventory
+	asked := d.WantInventory && !r.tasks.WantInventory || d.InventoryFrom > r.tasks.InventoryFrom
 	if asked || d.Incarnation != r.tasks.Incarnation || d.Lineage != r.tasks.Lineage {
 		r.out.inventoryDue = true
 		r.listing.wanted = true
 		r.forgetAcks()
 	}
+	r.updateKept(&d)
 	if !d.Partial {
 		listed := make(map[placement.ChainID]bool, len(d.List))
 		for i := range d.List {
@@ -284,7 +285,7 @@ func (r *run) updateTasks(d placement.Tasks, now time.Time) {
 		r.updateTask(r.chain(task.Chain), task, &d, now)
 	}
 	r.updateDiscards(d.Discard)
-	d.List, d.Gone, d.Discard = nil, nil, nil
+	d.List, d.Gone, d.Discard, d.Keep = nil, nil, nil, nil
 	r.tasks = d
 	r.lineage.Store(d.Lineage)
 }

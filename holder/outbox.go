@@ -38,12 +38,12 @@ func (r *run) send(wake *wakeup) {
 		if len(report.Items) == 0 && r.short == o.reportedShort {
 			return
 		}
-	case !r.listing.last.view.sameRun(r.view()):
-		return // wait for a listing of this lineage and incarnation
+	case !r.listing.last.view.sameRun(r.view()) || report.Revision < r.tasks.InventoryFrom:
+		return // wait for a listing of this lineage and incarnation, and one that is new enough
 	default:
 		report.Inventory = true
 		for _, c := range r.held() {
-			report.Items = append(report.Items, itemOf(c, placement.ReportReady))
+			report.Items = append(report.Items, c.Item())
 		}
 	}
 	o.busy = true
@@ -147,7 +147,7 @@ func (r *run) finishReport(report placement.Report, err error, now time.Time) {
 	}
 	o.failures, o.next, o.reportedShort = 0, time.Time{}, report.NoSpace
 	if report.Inventory {
-		if report.Lineage == r.tasks.Lineage && report.Incarnation == r.tasks.Incarnation {
+		if report.Lineage == r.tasks.Lineage && report.Incarnation == r.tasks.Incarnation && report.Revision >= r.tasks.InventoryFrom {
 			o.inventoryDue = false
 		}
 		return

@@ -88,6 +88,9 @@ type Config struct {
 	HandoverTimeout time.Duration
 	// OwnerCooldown is how long balance leaves a new owner alone. Default 60 s.
 	OwnerCooldown time.Duration
+	// DeleteGrace is how long the deletion of a chain can be undone, and how long a replaced
+	// version is kept. Default 24 h; 0 = deletions are final.
+	DeleteGrace time.Duration
 }
 
 // DefaultConfig returns the configuration of a new cluster.
@@ -105,6 +108,7 @@ func DefaultConfig() Config {
 		MaxVoters: 5, DeadServerTimeout: 24 * time.Hour,
 		ContentSizeMax: 64 << 30, MoveHorizon: time.Hour,
 		LeaseTTL: 5 * time.Second, HandoverTimeout: 30 * time.Second, OwnerCooldown: time.Minute,
+		DeleteGrace: 24 * time.Hour,
 	}
 }
 
@@ -122,6 +126,18 @@ func (c Config) WithOwnership() Config {
 func (c Config) WithoutOwnership() Config {
 	c.LeaseTTL, c.HandoverTimeout, c.OwnerCooldown = 0, 0, 0
 	return c
+}
+
+// AtLevel returns c as a cluster of that feature level stores it: without the settings that it does
+// not know yet.
+func (c Config) AtLevel(level int) Config {
+	if level < 6 {
+		c.DeleteGrace = 0
+	}
+	if level < 4 {
+		return c.WithoutOwnership()
+	}
+	return c.WithOwnership()
 }
 
 // Validate returns an error that starts with the name of the first field that is out of
@@ -154,6 +170,7 @@ func (c Config) Validate() error {
 		{"drop_grace", c.DropGrace, 0, time.Hour},
 		{"request_ttl", c.RequestTTL, 10 * time.Second, time.Hour},
 		{"tombstone_ttl", c.TombstoneTTL, time.Hour, DurationMax},
+		{"delete_grace", c.DeleteGrace, 0, DurationMax},
 		{"forced_ttl", c.ForcedTTL, time.Second, DurationMax},
 		{"dead_server_timeout", c.DeadServerTimeout, time.Minute, DurationMax},
 		{"lease_ttl", owners.LeaseTTL, time.Second, 5 * time.Minute},

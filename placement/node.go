@@ -68,7 +68,10 @@ type Node struct {
 	FailedPulls []ChainID
 	// Listed is the lowest revision of inventories that count for unlisted copies. Older
 	// ones may lack new copies or contain dropped ones.
-	Listed        Revision
+	Listed Revision
+	// Surveyed is the revision at which the node began its last complete inventory. It is kept only
+	// for the built-in store, from feature level 6 on.
+	Surveyed      Revision
 	Zone          string
 	Labels        Labels
 	Addresses     Addresses

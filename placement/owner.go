@@ -70,6 +70,7 @@ const (
 	YieldBalance  YieldCause = "balance"    // the node owns more than its share
 	YieldUnowned  YieldCause = "not-owned"  // the chain's spec no longer has owned
 	YieldDeleted  YieldCause = "chain-gone" // the chain was deleted
+	YieldReverted YieldCause = "reverted"   // the chain's content was replaced by another version
 )
 
 // Lease is what the state knows of a process that owns chains. The leader extends leases in

@@ -55,4 +55,7 @@ type ReportItem struct {
 	// Successor is, for ReportKept, the node whose copy has other bytes. "" = no other copy
 	// is live.
 	Successor NodeID
+	// Version is the content version of the copy or, if it is Staged, the one that it was meant to
+	// follow. 0 = none, or unknown. Builds below feature level 6 refuse the field.
+	Version Revision `json:",omitempty"`
 }

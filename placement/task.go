@@ -13,6 +13,8 @@ type Tasks struct {
 	// WantInventory asks for a complete list of the node's copies. The node sends one each
 	// time this becomes true.
 	WantInventory bool
+	// InventoryFrom, if it is not 0, asks for a list that the node began at or after that revision.
+	InventoryFrom Revision
 	DropGrace     time.Duration // how long a dropping copy is still served
 	MoveDeadline  time.Duration // the node reports progress at most every tenth of this
 	// EmptyReady says that List omits ready copies without content, for which the node has
@@ -24,6 +26,15 @@ type Tasks struct {
 	List    []Task // at most one per chain, in chain order
 	Gone    []ChainID
 	Discard []Discard // always complete, sorted by chain
+	Keep    []Kept    // if Partial, only of the chains in List and Gone
+}
+
+// Kept is a copy that a node must not delete, although it may be superseded or have the epoch of a
+// copy that it must delete (docs/SAFETY.md#s29).
+type Kept struct {
+	Chain  ChainID
+	Epoch  Epoch
+	SHA256 string
 }
 
 // Task says what a node must do for one chain. Phase says whether to make, keep or drop a

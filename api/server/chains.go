@@ -64,6 +64,7 @@ func (s *Server) addChainRoutes() {
 	handle(s, route{method: http.MethodDelete, path: "/v1/chains/{id}", id: "delete-chain", summary: "Delete a chain", kind: write, body: api.ChainRemoval{}}, s.deleteChain)
 	handle(s, route{method: http.MethodPost, path: "/v1/chains/{id}/move", id: "move-chain", summary: "Queue a forced move", kind: write, body: api.MoveRequest{}}, s.moveChain)
 	s.addControlRoutes()
+	s.addVersionRoutes()
 	s.addOwnerRoutes()
 	handle(s, route{method: http.MethodPost, path: "/v1/chains:batch", id: "batch-chains", summary: "Create or replace many chains, item by item", kind: write, body: api.BatchPut{}, bodyMax: api.BatchBodyBytesMax}, s.batchChains)
 	handle(s, route{method: http.MethodPost, path: "/v1/chains:adopt", id: "adopt-chains", summary: "Create chains for existing copies", kind: write, body: api.AdoptRequest{}}, s.adoptChains)
@@ -140,6 +141,12 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err := s.mayCreate(id); err != nil {
 		return nil, err
 	}
+	return s.changeChain(ctx, id, reason, op)
+}
+
+// changeChain commits an operation, and returns its chain.
+func (s *Server) changeChain(ctx context.Context, id placement.ChainID, reason string, op fsm.Body) (*api.Chain, error) {
+	x := exchangeOf(ctx)
 	r, err := s.propose(ctx, reason, op)
 	if err != nil {
 		return nil, err
@@ -209,7 +216,11 @@ func (s *Server) deleteChain(ctx context.Context, in *chainWrite) (*api.Done, er
 			return nil, err
 		}
 	}
-	return s.commit(ctx, reason, &fsm.DeleteChain{Chain: id, IfGeneration: placement.Generation(generation), IfEmpty: body.IfEmpty})
+	op := &fsm.DeleteChain{Chain: id, IfGeneration: placement.Generation(generation), IfEmpty: body.IfEmpty}
+	if body.Purge && s.cfg.State.View().FeatureLevel >= fsm.VersionsLevel { // before, every deletion is final
+		return s.commit(ctx, reason, (*fsm.PurgeChain)(op))
+	}
+	return s.commit(ctx, reason, op)
 }
 
 func (s *Server) moveChain(ctx context.Context, in *chainWrite) (*api.Done, error) {

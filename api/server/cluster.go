@@ -74,6 +74,7 @@ func (s *Server) status(v *fsm.View) *api.ClusterStatus {
 		Revision: uint64(v.Revision), ClusterTime: api.ClusterTime(v.Now), LeaderTime: s.leaderTime(), Nodes: countNodes(v),
 		Voters: texts(status.Voters), Chains: s.health.counts(v), Owned: s.countOwned(v), MovesOpen: v.OpenMoves.Total, Orphans: v.OrphanCount(),
 	}
+	out.Recovery = recoveryOf(v)
 	out.SpentBudgets, out.StuckMoves, out.Unplaceable = spentBudgets(v), s.stuckMoves(v), s.whyUnplaceable(v, out.Chains.Unplaceable)
 	out.Replicas = s.replicas()
 	if l := status.Leader; l != nil {

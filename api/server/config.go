@@ -135,10 +135,17 @@ func (s *Server) writeConfig(ctx context.Context, req fsm.Request, cfg placement
 	if err != nil {
 		return err
 	}
-	if level := s.cfg.State.View().FeatureLevel; level < ownersLevel {
+	level := s.cfg.State.View().FeatureLevel
+	if level < ownersLevel {
 		if cfg, err = withoutOwnership(cfg, level); err != nil {
 			return err
 		}
+	}
+	if level < fsm.VersionsLevel { // older builds do not know the key
+		if cfg.DeleteGrace != 0 && cfg.DeleteGrace != placement.DefaultConfig().DeleteGrace {
+			return s.requireLevel(fsm.VersionsLevel, "delete_grace")
+		}
+		cfg.DeleteGrace = 0
 	}
 	op := fsm.NewPutConfig(cfg)
 	op.IfGeneration = at

@@ -26,7 +26,7 @@ func (s *Server) addContentRoutes() {
 	s.plain(route{method: http.MethodGet, path: path, id: "get-content", summary: "The bytes of a chain", long: true},
 		[]string{"consistency", "timeout", "revision", "wait"}, s.getContent)
 	s.plain(route{method: http.MethodPut, path: path, id: "put-content", summary: "Store the bytes of a chain", long: true},
-		[]string{"timeout", "reason"}, s.putContent)
+		[]string{"timeout", "reason", "keep"}, s.putContent)
 	handle(s, route{method: http.MethodPost, path: commitPath, id: "commit-content", summary: "Make stored bytes the current content: for nodes only", kind: write, nodes: true, body: api.ContentCommit{}}, s.commitContent)
 }
 
@@ -87,6 +87,9 @@ func (s *Server) contentWrite(x *exchange, r *http.Request) (ContentWrite, error
 		return out, err
 	}
 	out.Token = token
+	if out.Keep, err = s.keepsReplaced(r); err != nil {
+		return out, err
+	}
 	out.First, err = x.createOnly()
 	if err == nil && out.First && out.IfMatch != "" {
 		err = api.InvalidField("If-None-Match", "If-None-Match: * and an If-Match contradict each other")
@@ -138,7 +141,11 @@ func (s *Server) commitStored(ctx context.Context, id placement.ChainID, reason 
 		}
 		op.Holders = append(op.Holders, fsm.StoredCopy{Node: node, Incarnation: placement.Incarnation(h.Incarnation), Epoch: placement.Epoch(h.Epoch)})
 	}
-	r, err := s.propose(ctx, reason, op)
+	var commit fsm.Body = op
+	if body.Keep { // the node that has received the content has checked the feature level
+		commit = (*fsm.ReplaceContent)(op)
+	}
+	r, err := s.propose(ctx, reason, commit)
 	if err != nil {
 		return nil, err
 	}

@@ -56,7 +56,11 @@ func newest[T any](s *Server, v *fsm.View, w fsm.Walk, all records[T], visit fun
 		return true
 	}
 	w.Gap = func(g fsm.Gap) bool {
-		if g.LineageChanged || w.Below != 0 && g.Base >= w.Below {
+		imported := g.Base < v.Imported() && g.Revision >= v.Imported()
+		switch {
+		case imported: // all that is older happened in another cluster, or has been renumbered
+			g.Base, g.Began = 0, time.Time{}
+		case g.LineageChanged || w.Below != 0 && g.Base >= w.Below:
 			return true
 		}
 		gap := api.Gap{Until: g.Ended}
@@ -72,7 +76,7 @@ func newest[T any](s *Server, v *fsm.View, w fsm.Walk, all records[T], visit fun
 			goesOn = visit(r)
 			return goesOn
 		})
-		return goesOn
+		return goesOn && !imported
 	}
 	s.cfg.History.Walk(w)
 	return gaps

@@ -200,6 +200,7 @@ func renderConfig(c *placement.Config) *api.Config {
 		WriteCopies: c.WriteCopies, ContentSizeMax: c.ContentSizeMax,
 		MoveBandwidth: c.MoveBandwidth, MoveHorizon: api.Duration(c.MoveHorizon),
 		LeaseTTL: api.Duration(c.LeaseTTL), HandoverTimeout: api.Duration(c.HandoverTimeout), OwnerCooldown: api.Duration(c.OwnerCooldown),
+		DeleteGrace: api.Duration(c.DeleteGrace),
 	}
 }
 
@@ -219,5 +220,6 @@ func readConfig(c *api.Config) placement.Config {
 		WriteCopies: c.WriteCopies, ContentSizeMax: c.ContentSizeMax,
 		MoveBandwidth: c.MoveBandwidth, MoveHorizon: time.Duration(c.MoveHorizon),
 		LeaseTTL: time.Duration(c.LeaseTTL), HandoverTimeout: time.Duration(c.HandoverTimeout), OwnerCooldown: time.Duration(c.OwnerCooldown),
+		DeleteGrace: time.Duration(c.DeleteGrace),
 	}
 }

@@ -111,6 +111,7 @@ type ContentWrite struct {
 	IfMatch string          // required SHA-256 of the current content; "": any
 	First   bool            // fail if there is a content
 	Token   placement.Token // of the chain's owner; 0: it has none
+	Keep    bool            // keep the replaced content for delete_grace
 	Key     string          // idempotency key of the commit, never empty
 	Actor   string
 	Reason  string

@@ -77,7 +77,7 @@ func TestNullElements(t *testing.T) {
 // every key of a spec.
 func TestNullIsTheDefault(t *testing.T) {
 	b := newBackend(t)
-	b.must(&fsm.RaiseLevel{Level: ownersLevel})
+	b.must(&fsm.RaiseLevel{Level: fsm.Level})
 	_, s := b.serve("n1")
 	def := into[map[string]any](t, ask(t, s, http.MethodGet, "/v1/config", ""), http.StatusOK)
 	durations := 0

@@ -165,7 +165,7 @@ func (r *Runtime) restore(current *raft.Raft, one restoreRequest) error {
 		return fmt.Errorf("restore: %w", err)
 	}
 	lineage := uuid.NewString()
-	if err := fsm.Rewrite(one.saved, r.View(), lineage, file); err != nil {
+	if err := fsm.RewriteAt(one.saved, r.View(), lineage, time.Now(), file); err != nil {
 		return &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}
 	}
 	size, err := file.Seek(0, io.SeekCurrent)

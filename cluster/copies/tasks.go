@@ -78,10 +78,10 @@ func (d *Service) changes(old, now *fsm.View) (chains []placement.ChainID, self,
 	all := false
 	known = now.ChangedSince(old.Revision, func(c fsm.Change) bool {
 		switch c.Kind {
-		case fsm.ChangeChain:
+		case fsm.ChangeChain, fsm.ChangeVersions:
 			switch id := placement.ChainID(c.ID); {
 			case found[id]:
-			case now.Holds(d.node, id) || old.Holds(d.node, id):
+			case now.Holds(d.node, id) || old.Holds(d.node, id) || now.Keeps(d.node, id) || old.Keeps(d.node, id):
 				found[id] = true
 				chains = append(chains, id)
 			default: // an unlisted copy may have become superfluous
@@ -109,10 +109,11 @@ func sameSource(a, b *placement.Node) bool {
 // report.
 func (d *Service) Report(ctx context.Context, r placement.Report) error {
 	r.Node = d.node
-	if d.consensus.View().FeatureLevel < 2 { // builds of level 1 reject these fields
+	if level := d.consensus.View().FeatureLevel; level < fsm.VersionsLevel { // older builds reject newer fields
 		r.Items = slices.Clone(r.Items)
 		for i := range r.Items {
-			r.Items[i].Foreign, r.Items[i].Staged = false, false
+			item := &r.Items[i]
+			item.Foreign, item.Staged, item.Version = item.Foreign && level >= 2, item.Staged && level >= 2, 0
 		}
 	}
 	_, err := sendInParts(r, func(part placement.Report) (fsm.Result, error) { return d.report(ctx, part) })

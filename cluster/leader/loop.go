@@ -224,15 +224,16 @@ func (t *leadership) tickDue(view *fsm.View, now placement.Time) bool {
 	if view.Revision != t.revision {
 		t.revision, t.changed = view.Revision, now
 	}
+	versionsKept, versionsDue := view.VersionsExpire(now)
 	switch age, doubled := now.Sub(t.ticked), t.ticked.Sub(t.changed); {
-	case hasDeadline(view):
+	case hasDeadline(view) || versionsDue:
 		return age >= tickEvery
 	case timerRunning(view, now) && doubled < tickDoubles: // the leader may not live for longer
 		return age >= tickEvery
 	case timerRunning(view, now):
 		return age >= doubled
 	default:
-		return view.TombstoneCount() > 0 && age >= max(slowTickEvery, doubled)
+		return (versionsKept || view.TombstoneCount() > 0) && age >= max(slowTickEvery, doubled)
 	}
 }
 

@@ -196,7 +196,7 @@ func (o *Offline) Recover() (string, error) {
 		return "", err
 	}
 	view.ClusterID = uuid.NewString()
-	if err := fsm.Rewrite(&state, &view, uuid.NewString(), &renewed); err != nil {
+	if err := fsm.RewriteAt(&state, &view, uuid.NewString(), time.Now(), &renewed); err != nil {
 		return "", err
 	}
 	// Replace the id first: with a new id and the old configuration, the node can reach

@@ -19,6 +19,7 @@ func chainCommand(a *access) *cobra.Command {
 	cmd.AddCommand(
 		chainListCommand(a), chainShowCommand(a), chainExplainCommand(a),
 		chainCreateCommand(a), chainAdoptCommand(a), chainUpdateCommand(a), chainDeleteCommand(a),
+		chainDeletedCommand(a), chainUndeleteCommand(a), chainVersionsCommand(a), chainRevertCommand(a),
 		chainHandoverCommand(a), chainMoveCommand(a), chainCancelMoveCommand(a), chainRetryCommand(a), chainPinCommand(a), chainUnpinCommand(a),
 	)
 	return cmd
@@ -187,20 +188,6 @@ func (s *session) updateSpec(cmd *cobra.Command, id, why string, change func(*ap
 		return err
 	}
 	return s.showChain(cmd.Context(), c)
-}
-
-func chainDeleteCommand(a *access) *cobra.Command {
-	return a.act(&cobra.Command{
-		Use:     "delete CHAIN",
-		Short:   "Delete a chain and all its copies",
-		Example: "  holdfast chain delete web --reason \"tenant left\"",
-	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
-		if why == "" {
-			return "", usage("--reason is missing: it is required, as this deletes all copies of the chain")
-		}
-		_, err := s.DeleteChain(ctx, args[0], why)
-		return "deleted chain " + args[0], err
-	})
 }
 
 func chainMoveCommand(a *access) *cobra.Command {

@@ -98,6 +98,7 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 		} else {
 			fmt.Fprintf(w, "content\t%s, sha256 %s\n", formatBytes(c.Content.Size), c.Content.SHA256)
 		}
+		s.writeOtherVersions(ctx, w, c)
 		s.writeOwner(ctx, w, c.Owner, c.Vacant)
 		fmt.Fprintf(w, "last move\t%s\n", s.lastMove(ctx, c))
 		var now api.ClusterTime

@@ -269,7 +269,11 @@ func nodeRemoveCommand(a *access) *cobra.Command {
 		Use:   "remove NODE",
 		Short: "Remove a node that is dead or has left",
 		Long: `Removes from the cluster a node that is dead or has left. This is refused while the node has the
-last copy of a chain, even a lost one. --allow-data-loss gives up such copies for good.`,
+last copy of a chain's current content, even a lost one. If its disk can still be read, start the
+node again, also on another machine.
+
+--allow-data-loss gives up such copies. Each of these chains goes back to its newest version on
+another disk, or begins empty if there is none. "holdfast audit" says which did what.`,
 		Example: "  holdfast node remove n2 --reason \"machine scrapped\"",
 	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
 		if lossy && why == "" {

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -132,12 +134,15 @@ func snapshotRestoreCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the state of the cluster by a snapshot",
-		Long: `Replaces the state of the cluster by a snapshot. Everything written since the snapshot is lost, and
-a retried request may be applied twice. The nodes of the cluster stay. Nothing is moved, repaired or
-deleted until every node has reported its copies.
+		Long: `Replaces the chains and the configuration of the cluster by those of a snapshot. Changes to them
+since the snapshot are lost, and a retried request may be applied twice. The nodes of the cluster
+stay. Nothing is moved, repaired or deleted until every node has reported its copies.
+
+A snapshot has no contents: each chain keeps the newest content that the nodes have. To undo a
+deletion, "holdfast chain undelete" is gentler. To bring back contents, see "holdfast backup".
 
 Without --confirm it only says what it would do.`,
-		Example: "  holdfast snapshot restore monday.snap\n  holdfast snapshot restore monday.snap --confirm ID --reason \"a script deleted all chains\"",
+		Example: "  holdfast snapshot restore monday.snap\n  holdfast snapshot restore monday.snap --confirm ID --reason \"a script changed all chains\"",
 	}
 	why := reason(cmd)
 	confirm := cmd.Flags().String("confirm", "", "`ID` of the cluster whose state is replaced")
@@ -153,7 +158,13 @@ Without --confirm it only says what it would do.`,
 			return err
 		}
 		if *confirm == "" {
-			s.hint("%s", restorePlan(args[0], saved, now))
+			present, err := s.presentState(cmd.Context())
+			if err != nil {
+				return err
+			}
+			for line := range strings.Lines(restorePlan(args[0], saved, now) + contentPlan(fsm.PlanRestore(saved, present))) {
+				s.hint("%s", strings.Join(fold(strings.TrimSpace(line), cmp.Or(columns(s.p.stderr), widthPiped)), "\n"))
+			}
 			return usage("to restore, add --confirm %s", now.Cluster.ID)
 		}
 		if *confirm != now.Cluster.ID {
@@ -190,6 +201,32 @@ func restorePlan(name string, saved *fsm.View, now *api.ClusterStatus) string {
 		text += fmt.Sprintf("\nIt is of feature level %d, the cluster is at %d: upgrade every server first.", saved.FeatureLevel, now.Cluster.FeatureLevel)
 	}
 	return text + "\nEvery node would then have to say what it holds before anything is moved, repaired or deleted."
+}
+
+// presentState returns the state of the cluster.
+func (s *session) presentState(ctx context.Context) (*fsm.View, error) {
+	state, err := s.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer state.Close()
+	return fsm.ReadSnapshot(state)
+}
+
+// contentPlan says what a restore would do to the contents of chains.
+func contentPlan(p fsm.RestorePlan) string {
+	text := ""
+	for _, c := range []count{
+		{p.Written, "written since the snapshot would keep the content that the holders have now"},
+		{p.Undeleted, "deleted since the snapshot would come back with the last content"},
+		{p.Missing, "would be unavailable until the content is uploaded, or a node that has it joins"},
+		{p.Forgotten, `that the snapshot lacks would be forgotten; the copies stay for "holdfast chain adopt"`},
+	} {
+		if c.n > 0 {
+			text += fmt.Sprintf("\n%s %s.", plural(c.n, "chain"), c.name)
+		}
+	}
+	return text
 }
 
 func snapshotReleaseCommand(a *access) *cobra.Command {

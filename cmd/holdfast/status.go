@@ -182,6 +182,7 @@ func writeWaiting(w io.Writer, s *api.ClusterStatus) {
 
 // writeExceptions writes what may need attention, and what to do about it.
 func writeExceptions(w io.Writer, s *api.ClusterStatus) {
+	writeRecovery(w, s.Recovery)
 	if s.Orphans > 0 {
 		fmt.Fprintf(w, "orphans\t%s that no chain uses\n", copies(&s.Orphans))
 		fmt.Fprintln(w, "\tto create chains for them: holdfast chain adopt --dry-run")

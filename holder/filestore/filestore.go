@@ -46,8 +46,12 @@ type Config struct {
 	// ShareSmall reports whether new copies of up to [SmallBytes] go into the shared file. It
 	// must be false while the node may return to a build that does not read it. nil = never.
 	ShareSmall func() bool
-	// Lost is called after damaged copies have been removed, and must not block. nil = not needed.
+	// Lost is called after damaged or expendable copies have been removed, and must not block.
+	// nil = not needed.
 	Lost func()
+	// Expendable calls visit for the copies that may be deleted when their space is needed, until
+	// visit returns false. nil = there are none.
+	Expendable func(visit func(placement.Kept) bool)
 	// Reserve is how many bytes of the volume content must leave free. 0 = DefaultReserve.
 	Reserve int64
 	// Volume measures the content volume. Default: ask the operating system.
@@ -124,6 +128,7 @@ type Store struct {
 	chainsSync    sharedSync
 	failedRepair  atomic.Pointer[failure] // the last one of small
 	proofs        chan struct{}           // one slot per proof that is running
+	givingWay     chan struct{}           // one slot, for MakeRoom
 
 	mu      sync.Mutex // never held across I/O
 	records map[placement.ChainID][]record
@@ -167,7 +172,7 @@ func Open(dir string, cfg Config) (*Store, error) {
 		pulling: map[blobName]bool{},
 
 		throttle: newThrottle(), scrubRequests: make(chan blobName, scrubRequestsMax),
-		proofs: make(chan struct{}, proofsMax), challenges: map[key]*challenge{},
+		proofs: make(chan struct{}, proofsMax), challenges: map[key]*challenge{}, givingWay: make(chan struct{}, 1),
 	}
 	s.handler, s.pullThrottle = s.routes(), s.throttle.background()
 	for i := range s.stripes {

@@ -67,7 +67,7 @@ func TestStoreAgainstModel(t *testing.T) {
 							delete(model, other) // adopted
 						}
 					}
-					model[k] = holder.Copy{Chain: "x", Epoch: epoch, SHA256: k.sha, SizeBytes: v.content.Size}
+					model[k] = holder.Copy{Chain: "x", Epoch: epoch, SHA256: k.sha, SizeBytes: v.content.Size, Version: v.content.Version}
 				}
 			case "upload":
 				base := placement.Revision(rapid.IntRange(0, 3).Draw(t, "base"))

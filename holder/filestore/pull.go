@@ -26,7 +26,7 @@ func (s *Store) Pull(ctx context.Context, a holder.Assignment) error {
 		if err := checkSHA(a.Content.SHA256); err != nil {
 			return fmt.Errorf("content of chain %s: %w", a.Chain, err)
 		}
-		want.Size = a.Content.Size
+		want.Size, want.Base = a.Content.Size, a.Content.Version
 	}
 	if err := s.refresh(ctx); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (s *Store) pullBytes(ctx context.Context, a holder.Assignment, r record) er
 		return err
 	}
 	defer p.out.close()
-	claim, err := s.claimSpace(r.Size - p.have)
+	claim, err := s.claimRoom(ctx, r.Size-p.have)
 	if err != nil {
 		return fmt.Errorf("pull chain %s: %w", a.Chain, err)
 	}

@@ -49,7 +49,7 @@ func (s *Store) Receive(ctx context.Context, u Upload, body io.Reader) (_ Stored
 	if err != nil {
 		return Stored{}, err
 	}
-	claim, err := s.claimSpace(u.Size)
+	claim, err := s.claimRoom(ctx, u.Size)
 	if err != nil {
 		return Stored{}, fmt.Errorf("store content of chain %s: %w", u.Chain, err)
 	}

@@ -16,12 +16,14 @@ import (
 // record is what is stored about one copy: a line of JSON, and a line with its hash, which
 // reveals damage.
 type record struct {
-	Chain  placement.ChainID  `json:"chain"`
-	Epoch  placement.Epoch    `json:"epoch"`
-	SHA256 string             `json:"sha256"`
-	Size   int64              `json:"size"`
-	Staged bool               `json:"staged"`
-	Base   placement.Revision `json:"base"`
+	Chain  placement.ChainID `json:"chain"`
+	Epoch  placement.Epoch   `json:"epoch"`
+	SHA256 string            `json:"sha256"`
+	Size   int64             `json:"size"`
+	Staged bool              `json:"staged"`
+	// Base is the content version that an upload was meant to follow, or that a pull has copied.
+	// Older builds, which refuse unknown fields, ignore it unless the record is staged.
+	Base placement.Revision `json:"base"`
 
 	foreign bool // stored in the origin file
 	small   bool // the record and its content are in the shared file
@@ -39,7 +41,13 @@ func (r record) key() key { return key{r.Chain, r.Epoch, r.SHA256} }
 func (r record) blob() blobName { return blobName{r.Chain, r.SHA256} }
 
 func (r record) copy() holder.Copy {
-	return holder.Copy{Chain: r.Chain, Epoch: r.Epoch, SHA256: r.SHA256, SizeBytes: r.Size, Staged: r.Staged, Base: r.Base, Foreign: r.foreign}
+	c := holder.Copy{Chain: r.Chain, Epoch: r.Epoch, SHA256: r.SHA256, SizeBytes: r.Size, Staged: r.Staged, Foreign: r.foreign}
+	if r.Staged {
+		c.Base = r.Base
+	} else {
+		c.Version = r.Base
+	}
+	return c
 }
 
 func (r record) encode() ([]byte, error) {

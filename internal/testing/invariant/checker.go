@@ -114,6 +114,9 @@ func (k *Checker) one(term uint64, batch fsm.Batch) error {
 		return nil
 	}
 	s := step{k: k, before: before, after: after, term: term, batch: &batch, op: batch.Ops[0], result: results[0], epochs: k.epochs}
+	if b, ok := s.op.Body.(*fsm.ReplaceContent); ok {
+		s.op.Body = (*fsm.CommitContent)(b) // the same rules apply
+	}
 	return s.check()
 }
 

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+func chainVersionsCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "versions CHAIN",
+		Short: "List or erase the other contents of a chain that nodes still have",
+		Long: `Lists the contents of a chain that nodes have besides the current one, the probably newest first.
+"holdfast chain revert" makes one of them current.
+
+  deleted      the chain was deleted
+  replaced     a revert, a recovery or a restored backup has taken its place
+  uncommitted  an upload that was refused, or never committed
+  found        a recovery has found it; it may be newer than what the chain serves
+  older        its node has not copied the current content yet
+  foreign      another cluster made it
+
+The first three are erased after delete_grace, or when their room is needed. Found ones stay until
+you revert to a version, or erase them with --purge.`,
+		Example: "  holdfast chain versions web\n  holdfast chain versions web --purge --reason \"checked, not needed\"",
+	}
+	why := reason(cmd)
+	purge := cmd.Flags().Bool("purge", false, "erase the deleted, replaced, uncommitted and found versions; needs --reason")
+	at := level(cmd)
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		if *purge {
+			if *why == "" {
+				return usage("--purge needs --reason")
+			}
+			if _, err := s.PurgeVersions(cmd.Context(), args[0], *why); err != nil {
+				return err
+			}
+			return s.say("the kept versions of chain %s are erased", args[0])
+		}
+		l, err := s.Versions(cmd.Context(), args[0], at())
+		if err != nil {
+			return err
+		}
+		return s.print(func(w io.Writer) { writeVersions(w, l, s.wide) })
+	})
+	return cmd
+}
+
+func writeVersions(w io.Writer, l *api.VersionList, wide bool) {
+	short := func(sum string) string {
+		if wide {
+			return dash(sum)
+		}
+		return dash(sum[:min(len(sum), 12)])
+	}
+	switch {
+	case !l.Exists:
+		fmt.Fprintf(w, "chain\t%s, deleted; to bring it back: holdfast chain undelete %[1]s\n", l.Chain)
+	case l.Content == nil:
+		fmt.Fprintf(w, "chain\t%s\ncontent\tnone\n", l.Chain)
+	default:
+		fmt.Fprintf(w, "chain\t%s\ncontent\t%s, %s\n", l.Chain, short(l.Content.SHA256), formatBytes(l.Content.Size))
+	}
+	writeLost(w, l)
+	if len(l.Versions) == 0 {
+		fmt.Fprintln(w, "versions\tno others")
+		return
+	}
+	if l.Exists && !l.Lost {
+		fmt.Fprintf(w, "to use one\tholdfast chain revert %s --to VERSION\n", l.Chain)
+	}
+	fmt.Fprintln(w, "\nVERSION\tSIZE\tSTATE\tSINCE\tERASED\tNODES")
+	for i := range l.Versions {
+		v := &l.Versions[i]
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", short(string(v.SHA256)), keptSize(v), v.State, keptSince(v), erased(v, l.ClusterTime), list(v.Nodes))
+	}
+}
+
+// writeLost says what a chain that has lost its content waits for.
+func writeLost(w io.Writer, l *api.VersionList) {
+	switch {
+	case !l.Lost:
+	case len(l.Awaited) > 0:
+		fmt.Fprintf(w, "lost\tthe chain takes its newest other version once these nodes have listed their copies: %s. Start them, or remove those that are lost for good.\n", list(l.Awaited))
+	default:
+		fmt.Fprintln(w, "lost\tno version is known to be the newest that was committed, so you must choose:")
+		fmt.Fprintf(w, "\tholdfast chain revert %s --to VERSION\n", l.Chain)
+	}
+}
+
+// writeOtherVersions points to the versions of a chain, if nodes have any.
+func (s *session) writeOtherVersions(ctx context.Context, w io.Writer, c *api.Chain) {
+	l, err := s.Versions(ctx, c.ID)
+	if err != nil { // an older server knows none
+		return
+	}
+	writeLost(w, l)
+	if c.Health != "unavailable" {
+		l.Versions = slices.DeleteFunc(l.Versions, func(v api.Version) bool { return v.State == "older" || v.State == "foreign" })
+	}
+	if n := len(l.Versions); n > 0 {
+		fmt.Fprintf(w, "versions\t%d more on disk; to list them: holdfast chain versions %s\n", n, c.ID)
+	}
+}
+
+// writeRecovery writes the lines of the status about chains whose versions need attention.
+func writeRecovery(w io.Writer, r *api.Recovery) {
+	if r == nil {
+		return
+	}
+	title := "recovery"
+	if r.Lost > 0 {
+		fmt.Fprintf(w, "%s\t%s without the last content, and no other version chosen yet\n", title, plural(r.Lost, "chain"))
+		title = ""
+	}
+	if r.Found > 0 {
+		fmt.Fprintf(w, "%s\t%s with a version on disk that may be newer than what is served\n", title, plural(r.Found, "chain"))
+	}
+	fmt.Fprintf(w, "\tto see one of them: holdfast chain versions %s\n", r.Examples[0])
+}
+
+func keptSize(v *api.Version) string {
+	switch {
+	case v.SHA256 == "":
+		return "none"
+	case len(v.Nodes) == 0:
+		return "gone"
+	}
+	return formatBytes(v.Size)
+}
+
+func keptSince(v *api.Version) string {
+	if v.Since == nil {
+		return "-"
+	}
+	return formatAgo(*v.Since)
+}
+
+// erased says when a version is erased.
+func erased(v *api.Version, now api.ClusterTime) string {
+	switch {
+	case v.Expires != 0:
+		return formatUntil(v.Expires, now)
+	case v.State == "older":
+		return "when repaired"
+	}
+	return "never"
+}
+
+func chainRevertCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "revert CHAIN --to VERSION",
+		Short: "Make another version the content of a chain",
+		Long: `Makes one of the versions that "holdfast chain versions" lists the content of a chain. The replaced
+content is kept for delete_grace, so that you can revert again. The chain's owner must yield, and
+what it has not saved is lost; the next owner reads the new content.`,
+		Example: "  holdfast chain revert web --to 3f9a1c27b0d4 --reason \"the newer save is complete\"",
+		Args:    arguments("revert CHAIN"),
+	}
+	why := reason(cmd)
+	to := cmd.Flags().String("to", "", "the `VERSION`: its SHA-256, or at least the first 6 digits")
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		if *to == "" {
+			return usage("--to is missing; to list the versions: holdfast chain versions %s", args[0])
+		}
+		c, err := s.RevertChain(cmd.Context(), args[0], *to, *why)
+		if err != nil {
+			return err
+		}
+		return s.say("chain %s has version %.12s, %s", c.ID, c.Content.SHA256, formatBytes(c.Content.Size))
+	})
+	return cmd
+}

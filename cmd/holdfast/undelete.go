@@ -1,0 +1,207 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+)
+
+func chainDeleteCommand(a *access) *cobra.Command {
+	purge := false
+	cmd := a.act(&cobra.Command{
+		Use:   "delete CHAIN",
+		Short: "Delete a chain and all its copies",
+		Long: `Deletes a chain. "holdfast chain undelete" brings it back for delete_grace (24 h by default). Its
+content stays on disk for that time, unless the room is needed. A runner of your own is told to
+discard its copies at once.
+
+--purge erases the content at once, also that of a chain which is deleted already.`,
+		Example: "  holdfast chain delete web --reason \"tenant left\"\n  holdfast chain delete web --purge --reason \"request to erase\"",
+	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
+		if why == "" {
+			return "", usage("--reason is missing: it is required, as this deletes all copies of the chain")
+		}
+		if purge {
+			_, err := s.PurgeChain(ctx, args[0], why)
+			return "deleted chain " + args[0] + " for good; nodes that are away erase their copies when they return", err
+		}
+		_, err := s.DeleteChain(ctx, args[0], why)
+		if err == nil && !s.json {
+			defer s.hintUndelete(ctx, args[0])
+		}
+		return "deleted chain " + args[0], err
+	})
+	cmd.Flags().BoolVar(&purge, "purge", false, "erase the content at once: the deletion cannot be undone")
+	return cmd
+}
+
+// hintUndelete says how to undo a deletion, if that is possible.
+func (s *session) hintUndelete(ctx context.Context, id string) {
+	if cfg, err := s.Config(ctx); err == nil && cfg.DeleteGrace > 0 {
+		s.hint("To undo this within %s: holdfast chain undelete %s", formatSpan(time.Duration(cfg.DeleteGrace)), id)
+	}
+}
+
+func chainDeletedCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "deleted",
+		Short:   "List the deleted chains that can be brought back",
+		Example: "  holdfast chain deleted --prefix tenant-",
+	}
+	var page paging
+	page.flags(cmd, api.LimitMax)
+	prefix := cmd.Flags().String("prefix", "", "only chains whose id begins with this `TEXT`")
+	at := level(cmd)
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
+		l, err := s.DeletedChains(cmd.Context(), client.Page{Prefix: *prefix, After: page.after, Limit: page.limit}, at())
+		if err != nil {
+			return err
+		}
+		defer s.more(l.Next)
+		return s.print(func(w io.Writer) {
+			fmt.Fprintln(w, "CHAIN\tDELETED\tBY\tCONTENT\tERASED\tREASON")
+			for i := range l.Chains {
+				v := &l.Chains[i].Version
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Chains[i].ID, keptSince(v), dash(v.Actor), keptSize(v), erased(v, l.ClusterTime), dash(v.Reason))
+			}
+		})
+	})
+	return cmd
+}
+
+func chainUndeleteCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "undelete {CHAIN | --prefix TEXT}",
+		Short: "Bring back deleted chains with their content",
+		Long: `Brings back a deleted chain with its settings and its content, within delete_grace (24 h by default)
+of the deletion. "holdfast chain deleted" lists such chains. With a runner of your own, only the
+settings come back.
+
+With --prefix it brings back all that it can, names the others, and exits with code 3 if there are
+any. It can be repeated.`,
+		Example: "  holdfast chain undelete web\n  holdfast chain undelete --prefix tenant- --since 1h --reason \"a script deleted them\"",
+	}
+	why := reason(cmd)
+	prefix := cmd.Flags().String("prefix", "", "all deleted chains whose id begins with this `TEXT`")
+	since := cmd.Flags().Duration("since", 0, "with --prefix: only those deleted within this `TIME`, such as 1h")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch many := cmd.Flags().Changed("prefix"); {
+		case *since < 0:
+			return usage("--since: %v is negative", *since)
+		case many:
+			return arguments("undelete")(cmd, args)
+		case *since > 0:
+			return usage("--since: only with --prefix")
+		}
+		return arguments("undelete CHAIN")(cmd, args)
+	}
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return s.undeleteMany(cmd.Context(), *prefix, *since, *why)
+		}
+		c, err := s.UndeleteChain(cmd.Context(), args[0], *why)
+		if err != nil {
+			return err
+		}
+		if c.Content == nil {
+			return s.say("brought back chain %s, without content", c.ID)
+		}
+		return s.say("brought back chain %s with %s of content", c.ID, formatBytes(c.Content.Size))
+	})
+	return cmd
+}
+
+// undeletion is the outcome of undeleting many chains, as -o json prints it.
+type undeletion struct {
+	mu             sync.Mutex
+	Undeleted      int               `json:"undeleted"`
+	WithoutContent int               `json:"without_content"` // of those
+	Bytes          int64             `json:"bytes"`
+	Refused        []refusedUndelete `json:"refused"`
+	failed         error             // the first error that is no refusal
+}
+
+type refusedUndelete struct {
+	Chain  string   `json:"chain"`
+	Code   api.Code `json:"code"`
+	Detail string   `json:"detail"`
+}
+
+// undeletesAtOnce is how many requests are under way, so that they share log entries.
+const undeletesAtOnce = 32
+
+func (s *session) undeleteMany(ctx context.Context, prefix string, since time.Duration, why string) error {
+	u := &undeletion{Refused: []refusedUndelete{}}
+	began, shown := time.Now(), s.p.progress()
+	for page := (client.Page{Prefix: prefix, Limit: undeletesAtOnce}); u.failed == nil; {
+		l, err := s.DeletedChains(ctx, page)
+		if err != nil {
+			u.failed = err
+			break
+		}
+		var all sync.WaitGroup
+		for _, c := range l.Chains {
+			if at := c.Version.Since; since == 0 || at != nil && began.Sub(*at) <= since {
+				all.Go(func() { u.undelete(ctx, s, c.ID, why) })
+			}
+		}
+		all.Wait()
+		shown.show(fmt.Sprintf("brought back %s", plural(u.Undeleted, "chain")))
+		if page.After = string(l.Next); l.Next == "" {
+			break
+		}
+	}
+	shown.clear()
+	if u.Undeleted+len(u.Refused) == 0 {
+		return cmp.Or(u.failed, error(api.NewProblem(api.UnknownChain, "no deleted chain that begins with %q can be brought back; to list those that can: holdfast chain deleted", prefix)))
+	}
+	if err := u.print(s); err != nil || u.failed != nil || len(u.Refused) == 0 {
+		return cmp.Or(u.failed, err)
+	}
+	return api.NewProblem(u.Refused[0].Code, "%s could not be brought back", plural(len(u.Refused), "chain"))
+}
+
+func (u *undeletion) undelete(ctx context.Context, s *session, id, why string) {
+	c, err := s.UndeleteChain(ctx, id, why)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	switch p, ok := errors.AsType[*api.Problem](err); {
+	case ok && (p.Code == api.Exists || p.Code == api.LastCopy || p.Code == api.UnknownChain):
+		u.Refused = append(u.Refused, refusedUndelete{id, p.Code, p.Detail})
+	case err != nil:
+		u.failed = cmp.Or(u.failed, err)
+	case c.Content == nil:
+		u.Undeleted++
+		u.WithoutContent++
+	default:
+		u.Undeleted++
+		u.Bytes += c.Content.Size
+	}
+}
+
+func (u *undeletion) print(s *session) error {
+	const refusedShown = 10
+	if s.json {
+		return json.NewEncoder(s.p.stdout).Encode(u)
+	}
+	return s.print(func(w io.Writer) {
+		fmt.Fprintf(w, "brought back %s with %s of content", plural(u.Undeleted, "chain"), formatBytes(u.Bytes))
+		if u.WithoutContent > 0 {
+			fmt.Fprintf(w, "; %d of them without any", u.WithoutContent)
+		}
+		fmt.Fprintln(w)
+		for _, r := range u.Refused[:min(len(u.Refused), refusedShown)] {
+			fmt.Fprintln(w, r.Detail)
+		}
+	})
+}

@@ -1,0 +1,184 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// A snapshot has no contents, so a restore cannot take the disks back. This file carries over what
+// the present state knows of them, and of what has happened (docs/SAFETY.md#s5).
+
+// origin says where a restored state comes from.
+type origin int
+
+const (
+	ownSnapshot  origin = iota // the present state knows all that happened since
+	ownLog                     // the log of one survivor, whose end may be missing
+	otherCluster               // nothing is known of what happened since
+)
+
+func originOf(clusterID, lineage string, present *View) origin {
+	switch {
+	case clusterID == present.ClusterID:
+		return ownSnapshot
+	case lineage == present.Lineage:
+		return ownLog
+	}
+	return otherCluster
+}
+
+// keepHistory keeps what people did, which does not become undone. The history of another cluster
+// is followed by that of the present one, under new revisions.
+func (s *state) keepHistory(present *View, from origin) {
+	if from != otherCluster {
+		s.acts = present.acts
+		return
+	}
+	for i := range present.acts.len() {
+		a := present.acts.at(i).value
+		a.Revision = s.nextRevision()
+		s.addAct(a)
+	}
+	for i := range present.decisions.len() {
+		r := present.decisions.at(i).value
+		r.Revision = s.nextRevision()
+		if s.decisions.push(r.Revision, r); s.decisions.len() > HistoryMax {
+			s.decisions.pop()
+		}
+	}
+}
+
+// keepPast replaces the kept versions with the present ones, and records whether disks may have
+// versions that neither state knows.
+func (s *state) keepPast(present *View, from origin) {
+	s.past = newPastTable()
+	if s.level < VersionsLevel {
+		return
+	}
+	present.past.byChain.Scan(func(id placement.ChainID, _ *past) bool {
+		p := present.past.edit(id)
+		if s.chain(id) == nil {
+			p.search = 0
+		}
+		for i := range p.versions {
+			if v := &p.versions[i]; v.Expires != placement.Never {
+				v.Expires += s.now - present.Now // the clock has jumped, but no time has passed
+			}
+		}
+		s.past.set(p)
+		return true
+	})
+	s.past.recoveries = present.past.recoveries
+	if from != ownSnapshot {
+		s.past.Lost = s.nextRevision()
+	}
+	if from == otherCluster {
+		s.past.Imported = s.past.Lost
+	}
+}
+
+// keepContents gives each chain the content that the disks have now.
+func (s *state) keepContents(present *View, from origin) {
+	for _, old := range s.chains.Values() {
+		c, is := old.Clone(), present.Chain(old.ID)
+		switch deleted := deletedSince(old, present, from); {
+		case deleted >= 0:
+			p := s.past.edit(c.ID)
+			v := p.take(deleted)
+			if is != nil && is.SHA256() != v.SHA256 { // created again: that is another chain's content
+				if other := presentVersion(is, s.rev, s.now.Add(s.config.DeleteGrace)); len(other.Copies) > 0 {
+					s.keep(p, other)
+				}
+			}
+			p.search = 0
+			s.past.set(p)
+			c.Content = &placement.Content{Version: s.nextRevision(), SHA256: v.SHA256, Size: v.SizeBytes}
+			c.Holders = convert(v.Copies, func(at VersionCopy) placement.Holder {
+				return placement.Holder{Node: at.Node, Epoch: at.Epoch, Phase: placement.Ready, SHA256: v.SHA256, SizeBytes: v.SizeBytes}
+			})
+			slices.SortFunc(c.Holders, byNode)
+		case writtenSince(old, is):
+			c.Content, c.Holders = is.Content, slices.Clone(is.Holders)
+		case old.Content == nil && from == otherCluster && s.emptyElsewhere(old, present):
+			c.EverReady = false
+			s.chains.Set(c.ID, c)
+			continue
+		default:
+			continue
+		}
+		c.EverReady = true
+		s.endSavedAdoption(c.ID)
+		s.chains.Set(c.ID, c)
+	}
+}
+
+// presentVersion returns the content of a chain that a restore replaces.
+func presentVersion(c *placement.Chain, at placement.Revision, expires placement.Time) Version {
+	v := Version{State: VersionReplaced, SHA256: c.SHA256(), SizeBytes: c.SizeBytes(), Kept: at, Expires: expires}
+	for _, h := range c.Holders {
+		if h.Phase == placement.Ready && h.SHA256 == v.SHA256 && v.SHA256 != "" {
+			v.Copies = append(v.Copies, VersionCopy{h.Node, h.Epoch, committed(c.Content.Version)})
+		}
+	}
+	return v
+}
+
+func (s *state) endSavedAdoption(id placement.ChainID) {
+	for _, x := range s.unlisted.of(id) {
+		s.unlisted.delete(x)
+	}
+}
+
+// emptyElsewhere reports whether a saved chain without content had its copies only in built-in
+// stores, which proves that they were empty, on nodes that are no members now.
+func (s *state) emptyElsewhere(c *placement.Chain, present *View) bool {
+	return len(c.Holders) > 0 && !slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
+		return !s.node(h.Node).EmptyReady() || h.Phase != placement.Pulling && present.Node(h.Node) != nil
+	})
+}
+
+// writtenSince reports whether the present chain, which may be nil, has other content than the saved one.
+func writtenSince(saved, present *placement.Chain) bool {
+	return present != nil && present.SHA256() != "" && present.SHA256() != saved.SHA256()
+}
+
+// deletedSince returns the index of the present version that the deletion of a saved chain has
+// left on disk, or -1.
+func deletedSince(saved *placement.Chain, present *View, from origin) int {
+	return slices.IndexFunc(present.past.of(saved.ID).versions, func(v Version) bool {
+		return from == ownSnapshot && v.State == VersionDeleted && v.Kept >= saved.Revision && len(v.Copies) > 0
+	})
+}
+
+// RestorePlan counts what a restore would do to the contents of chains.
+type RestorePlan struct {
+	Written   int // written since the snapshot: they keep their present content
+	Undeleted int // deleted since: they come back with their last content
+	Missing   int // no member is known to have their content: they are unavailable unless a node reports it
+	Forgotten int // created since: their copies become orphans
+}
+
+// PlanRestore returns what restoring saved over present would do.
+func PlanRestore(saved, present *View) RestorePlan {
+	var plan RestorePlan
+	from := originOf(saved.ClusterID, saved.Lineage, present)
+	saved.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
+		switch is := present.Chain(id); {
+		case deletedSince(c, present, from) >= 0:
+			plan.Undeleted++
+		case writtenSince(c, is):
+			plan.Written++
+		case c.Content != nil && (is == nil || is.Content == nil) && len(present.unlisted.ofUse(id, present.tombstones)) == 0:
+			plan.Missing++
+		}
+		return true
+	})
+	present.Chains.Ascend("", func(id placement.ChainID, _ *placement.Chain) bool {
+		if saved.Chain(id) == nil {
+			plan.Forgotten++
+		}
+		return true
+	})
+	return plan
+}

@@ -1,0 +1,375 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// A content that was deleted or replaced on purpose stays on its disks for Config.DeleteGrace,
+// so that the step can be undone (docs/SAFETY.md#s29). Only the built-in store keeps versions.
+
+// UndeleteChain brings back a deleted chain with its spec and content. Level 6.
+type UndeleteChain struct {
+	Chain placement.ChainID `cbor:"1,keyasint"`
+}
+
+// RevertChain makes one of [View.Versions] the current content of a chain, and keeps the
+// replaced one. The chain's owner must yield, and may no longer write. Level 6.
+type RevertChain struct {
+	Chain  placement.ChainID `cbor:"1,keyasint"`
+	SHA256 string            `cbor:"2,keyasint"`
+}
+
+// PurgeVersions erases the kept versions of a chain, which may be deleted. Level 6.
+type PurgeVersions struct {
+	Chain placement.ChainID `cbor:"1,keyasint"`
+}
+
+// PurgeChain is a [DeleteChain] that cannot be undone. It also erases the kept versions of the
+// chain, which may be deleted already. Level 6.
+type PurgeChain DeleteChain
+
+// ReplaceContent is a [CommitContent] that keeps the replaced content. Level 6.
+type ReplaceContent CommitContent
+
+func (*PurgeChain) kind() opKind     { return opPurgeChain }
+func (*ReplaceContent) kind() opKind { return opReplaceContent }
+func (*UndeleteChain) kind() opKind  { return opUndeleteChain }
+func (*RevertChain) kind() opKind    { return opRevertChain }
+func (*PurgeVersions) kind() opKind  { return opPurgeVersions }
+
+// keepsVersions reports whether a node has the built-in store.
+func (s *state) keepsVersions(node placement.NodeID) bool {
+	return s.level >= VersionsLevel && s.node(node).EmptyReady()
+}
+
+// contentAsVersion returns the current content of c as a version that expires, with the copies that
+// can be kept. It has no hash if there are none.
+func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
+	v := Version{State: why, Kept: s.rev, Expires: s.now.Add(s.config.DeleteGrace)}
+	if c.SHA256() == "" {
+		return v
+	}
+	add := func(node placement.NodeID, epoch placement.Epoch) {
+		if s.keepsVersions(node) && v.on(node) < 0 {
+			v.SHA256, v.SizeBytes = c.Content.SHA256, c.Content.Size
+			v.Copies = append(v.Copies, VersionCopy{node, epoch, committed(c.Content.Version)})
+		}
+	}
+	for _, h := range c.Holders {
+		if h.Phase != placement.Pulling && h.SHA256 == c.SHA256() {
+			add(h.Node, h.Epoch)
+		}
+	}
+	for _, x := range s.unlisted.of(c.ID) { // such as those of a chain that has just been undeleted
+		if x.SHA256 == c.SHA256() && !x.Foreign && x.Verdict != CopyDiscard {
+			add(x.Node, x.Epoch)
+		}
+	}
+	return v
+}
+
+// keepContent keeps the current content of c, which is about to be deleted or replaced.
+func (t *tx) keepContent(p *past, c *placement.Chain, why VersionState) Version {
+	v := t.contentAsVersion(c, why)
+	v.Wall, v.Actor, v.Reason = t.batch.Wall, t.op.Actor, t.op.Reason
+	if why == VersionDeleted {
+		v.Spec = c.Spec
+	}
+	if why == VersionDeleted || v.SHA256 != "" {
+		t.keep(p, v)
+	}
+	return v
+}
+
+// keep adds a version to p. It replaces one with the same hash.
+func (s *state) keep(p *past, v Version) {
+	if i := p.index(v.SHA256); i >= 0 {
+		for _, c := range p.take(i).Copies {
+			if v.on(c.Node) < 0 {
+				v.Copies = append(v.Copies, c)
+			}
+		}
+	}
+	for _, c := range v.Copies { // it is no longer for the verdicts to decide
+		s.unlisted.delete(v.unlisted(p.chain, c))
+	}
+	p.versions = append(p.versions, v)
+	if i := slices.IndexFunc(p.versions, func(x Version) bool { return x.Expires != placement.Never }); len(p.versions) > versionsMax && i >= 0 {
+		s.release(p.chain, p.take(i))
+	}
+}
+
+// unlisted returns a copy of v as one that the state has no verdict on yet.
+func (v *Version) unlisted(id placement.ChainID, c VersionCopy) UnlistedCopy {
+	return UnlistedCopy{
+		Node: c.Node, Chain: id, Epoch: c.Epoch, SHA256: v.SHA256, SizeBytes: v.SizeBytes, Verdict: CopyWait,
+		Foreign: v.State == VersionForeign, Order: c.Order,
+	}
+}
+
+// release lets the nodes delete the copies of a version that is no longer kept. A node with a
+// task for the chain needs no order: it deletes superseded versions by itself.
+func (s *state) release(id placement.ChainID, v Version) {
+	c := s.chain(id)
+	for _, at := range v.Copies {
+		if c == nil || c.Holder(at.Node) == nil || c.Content == nil {
+			x := v.unlisted(id, at)
+			x.Verdict = CopyDiscard
+			s.unlisted.set(x)
+		}
+	}
+}
+
+// releaseAll gives up all versions in p.
+func (s *state) releaseAll(p *past) {
+	for _, v := range p.versions {
+		s.release(p.chain, v)
+	}
+	p.versions = nil
+}
+
+// keepDeleted updates the past of a chain that is about to be deleted. It returns what is kept of
+// the chain's content.
+func (t *tx) keepDeleted(c *placement.Chain, final bool) (p *past, kept Version) {
+	p = t.past.edit(c.ID)
+	t.settleVersions(p)
+	p.refused, p.gaps, p.search, p.chosen, p.fenced = nil, nil, 0, 0, 0
+	if !final && t.config.DeleteGrace > 0 {
+		kept = t.keepContent(p, c, VersionDeleted)
+	}
+	return p, kept
+}
+
+func (t *tx) purgeChain(b *PurgeChain) Result {
+	switch {
+	case t.level < VersionsLevel:
+		return t.tooEarly("purge")
+	case t.chain(b.Chain) == nil && b.IfGeneration == 0 && len(t.past.of(b.Chain).versions) > 0:
+		return t.purgeVersions(&PurgeVersions{b.Chain})
+	}
+	return t.endChain((*DeleteChain)(b), true)
+}
+
+func (t *tx) replaceContent(b *ReplaceContent) Result {
+	if t.level < VersionsLevel {
+		return t.tooEarly("keep")
+	}
+	return t.commitOrRefuse((*CommitContent)(b), true)
+}
+
+func (t *tx) undeleteChain(b *UndeleteChain) Result {
+	if t.level < VersionsLevel {
+		return t.tooEarly("undelete")
+	}
+	p := t.past.edit(b.Chain)
+	i := p.lastDeleted()
+	switch {
+	case t.chain(b.Chain) != nil && i >= 0 && len(p.versions[i].Copies) > 0:
+		return refuse(placement.Exists, "chain %s has been created again; to give it the deleted content: holdfast chain revert %[1]s --to %.12s", b.Chain, p.versions[i].SHA256)
+	case t.chain(b.Chain) != nil:
+		return refuse(placement.Exists, "chain %s exists", b.Chain)
+	case i < 0:
+		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, was purged, or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
+	case p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0:
+		return refuse(placement.LastCopy, "no copy of the deleted chain %s is left: they gave way to other data, or their nodes were removed", b.Chain)
+	}
+	v := p.take(i)
+	c := &placement.Chain{ID: b.Chain, Spec: v.Spec, Generation: placement.Generation(t.nextRevision())}
+	if v.SHA256 != "" {
+		t.adoptVersion(c, v)
+		t.forgetTombstone(c.ID)
+	}
+	c.Foreign = t.unlisted.foreign(c.ID)
+	t.putPast(p)
+	t.putChain(c)
+	return Result{Created: true, Chain: c}
+}
+
+func (t *tx) revertChain(b *RevertChain) Result {
+	if t.level < VersionsLevel {
+		return t.tooEarly("revert")
+	}
+	old := t.chain(b.Chain)
+	switch {
+	case old == nil:
+		return unknownChain(b.Chain)
+	case !isSHA256(b.SHA256):
+		return refuse(placement.Invalid, "sha256: %.80q is not a lower-case hexadecimal SHA-256", b.SHA256)
+	case b.SHA256 == old.SHA256() && t.past.of(b.Chain).search == 0:
+		return Result{Chain: old}
+	}
+	p := t.past.edit(b.Chain)
+	all := versionsOf(p, old, t.unlisted)
+	i := slices.IndexFunc(all, func(v Version) bool { return v.SHA256 == b.SHA256 && len(v.Copies) > 0 })
+	if i < 0 {
+		return refuse(placement.NotHolder, "no node is known to have version %.12s of chain %s; to list the versions: holdfast chain versions %[2]s", b.SHA256, b.Chain)
+	}
+	c := old.Clone()
+	t.contentReplaced(p, old)
+	t.settleVersions(p)
+	t.switchTo(p, c, all[i])
+	t.putPast(p)
+	t.putChain(c)
+	return Result{Chain: c}
+}
+
+// switchTo makes v the content of c, a writable clone, and keeps the replaced one. The owner has
+// read the replaced content, so it must not write over the new one.
+func (t *tx) switchTo(p *past, c *placement.Chain, v Version) {
+	if i := p.index(v.SHA256); i >= 0 {
+		p.take(i)
+	}
+	if v.SHA256 != c.SHA256() {
+		t.keepContent(p, c, VersionReplaced)
+	}
+	t.adoptVersion(c, v)
+	c.Foreign, c.AwaitsContent = t.unlisted.foreign(c.ID), false
+	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // they concern another content
+	t.fenceOwner(p)
+}
+
+// fenceOwner asks the owner of a chain to yield, and refuses its further uploads.
+func (t *tx) fenceOwner(p *past) {
+	if o := t.owners.of(p.chain); !o.Vacant() {
+		p.fenced = o.Token
+		t.yield(o, "", placement.YieldReverted)
+	}
+}
+
+// adoptVersion makes the nodes that have v holders of it.
+func (t *tx) adoptVersion(c *placement.Chain, v Version) {
+	copies := convert(v.Copies, func(at VersionCopy) UnlistedCopy { return v.unlisted(c.ID, at) })
+	for _, x := range copies {
+		t.unlisted.set(x)
+	}
+	t.adoptCopies(c, copies)
+}
+
+func (t *tx) purgeVersions(b *PurgeVersions) Result {
+	if t.level < VersionsLevel {
+		return t.tooEarly("purge")
+	}
+	p := t.past.edit(b.Chain)
+	switch {
+	case t.op.Reason == "":
+		return refuse(placement.Invalid, "reason: erasing versions needs one")
+	case p.search != 0:
+		return refuse(placement.LastCopy, "chain %s has nothing but these versions; choose one with holdfast chain revert, or delete the chain", b.Chain)
+	case len(p.versions) == 0:
+		return refuse(placement.UnknownChain, "no versions of a chain %s are kept", b.Chain)
+	}
+	t.releaseAll(p)
+	t.putPast(p)
+	return Result{}
+}
+
+func (t *tx) tooEarly(what string) Result {
+	return refuse(placement.Unsupported, "%s: every server must first be upgraded; the cluster is at feature level %d", what, t.level)
+}
+
+// forgetVersionsOn forgets the kept copies on a node that is removed.
+func (s *state) forgetVersionsOn(node placement.NodeID) {
+	for _, id := range s.past.chainsOn(node) {
+		p := s.past.edit(id)
+		p.forget(func(_ *Version, c VersionCopy) bool { return c.Node == node })
+		s.putPast(p)
+	}
+}
+
+// forget removes the copies that are gone, and reports whether there were any. A version without
+// copies is removed, too, unless it says that a deleted chain had content.
+func (p *past) forget(gone func(*Version, VersionCopy) bool) bool {
+	changed := false
+	for i := range p.versions {
+		v := &p.versions[i]
+		before := len(v.Copies)
+		v.Copies = slices.DeleteFunc(v.Copies, func(c VersionCopy) bool { return gone(v, c) })
+		changed = changed || len(v.Copies) < before
+	}
+	p.versions = slices.DeleteFunc(p.versions, func(v Version) bool { return len(v.Copies) == 0 && v.State != VersionDeleted })
+	return changed
+}
+
+// lostVersion records that a kept copy is gone: it has given way, or was damaged.
+func (t *tx) lostVersion(b *placement.Report, item *placement.ReportItem) {
+	if _, ok := t.past.byChain.Get(item.Chain); !ok {
+		return
+	}
+	p := t.past.edit(item.Chain)
+	if p.forget(func(v *Version, c VersionCopy) bool {
+		return c.Node == b.Node && c.Epoch == item.Epoch && v.SHA256 == item.SHA256 && v.Kept <= b.Revision
+	}) {
+		t.putPast(p)
+	}
+}
+
+// expireVersions gives up the versions whose time is over, and the copies that do not fit the
+// capacity of their node any more.
+func (s *state) expireVersions() {
+	for {
+		_, id, ok := s.past.expiries.Min()
+		if p := s.past.of(id); !ok || s.now < p.expires() {
+			break
+		}
+		p := s.past.edit(id)
+		for i, v := range slices.Backward(slices.Clone(p.versions)) {
+			if v.Expires != placement.Never && s.now >= v.Expires {
+				s.release(id, p.take(i))
+			}
+		}
+		s.putPast(p)
+	}
+	for _, node := range s.past.bytes.Keys() {
+		s.makeRoom(node)
+	}
+}
+
+// makeRoom gives up kept copies on node until the rest fits its capacity.
+func (s *state) makeRoom(node placement.NodeID) {
+	live := s.live()
+	if s.past.excess(&live, node) <= 0 {
+		return
+	}
+	for _, id := range s.past.expiries.Values() {
+		excess, p := s.past.excess(&live, node), s.past.edit(id)
+		if excess <= 0 {
+			return
+		}
+		if p.forget(func(v *Version, c VersionCopy) bool {
+			if c.Node != node || v.Expires == placement.Never || excess <= 0 {
+				return false
+			}
+			excess -= v.SizeBytes
+			s.release(id, Version{SHA256: v.SHA256, SizeBytes: v.SizeBytes, Copies: []VersionCopy{c}})
+			return true
+		}) {
+			s.putPast(p)
+		}
+	}
+}
+
+// excess returns how many bytes of kept copies must give way on node.
+func (t pastTable) excess(v *placement.View, node placement.NodeID) int64 {
+	kept, _ := t.bytes.Get(node)
+	n, u := v.Node(node), v.Usage(node)
+	if n == nil || n.CapacityBytes == 0 {
+		return 0
+	}
+	return min(kept, u.UsedBytes+u.ReservedBytes+kept-n.CapacityBytes)
+}
+
+// VersionsExpire reports whether any kept version will expire, and whether a log entry at that
+// cluster time would give one up.
+func (v *View) VersionsExpire(now placement.Time) (later, due bool) {
+	_, id, later := v.past.expiries.Min()
+	if p := v.past.of(id); !later || now >= p.expires() {
+		return later, later
+	}
+	v.past.bytes.Scan(func(node placement.NodeID, _ int64) bool {
+		due = v.past.excess(&v.View, node) > 0
+		return !due
+	})
+	return true, due
+}

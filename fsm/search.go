@@ -1,0 +1,191 @@
+package fsm
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// When an operator gives up the last copy of a chain's current content, all nodes list their
+// copies, and the chain goes back to the newest version among them (docs/SAFETY.md#s30).
+
+// beginSearch starts that for c. It reports false if no other node keeps versions.
+func (t *tx) beginSearch(c *placement.Chain, removed placement.NodeID) bool {
+	possible := false
+	t.nodes.Scan(func(id placement.NodeID, _ *placement.Node) bool {
+		possible = id != removed && t.keepsVersions(id)
+		return !possible
+	})
+	if !possible || c.SHA256() == "" {
+		return false
+	}
+	if p := t.past.edit(c.ID); p.search == 0 {
+		p.search = t.rev + 1
+		t.putPast(p)
+		t.past.Survey = p.search
+	}
+	return true
+}
+
+// finishSearches ends the searches that have nothing left to wait for.
+func (t *tx) finishSearches() {
+	if t.past.undecided.Len() == 0 || !mayEndSearch(t.op.Body) {
+		return
+	}
+	v := t.live()
+	if len(awaitedByAll(&v, t.past.Survey)) > 0 {
+		return
+	}
+	for _, id := range t.past.undecided.Keys() {
+		if c := t.chain(id); c != nil && t.past.of(id).search != 0 {
+			t.finishSearch(t.past.edit(id), c)
+		}
+	}
+}
+
+func mayEndSearch(op Body) bool {
+	switch b := op.(type) {
+	case *Report:
+		return b.Inventory
+	case *RemoveNode, *ReleaseGuard, *Observe, *Leave:
+		return true
+	}
+	return false
+}
+
+// awaitedByAll returns the nodes that every search waits for: those of the restore guard, and those
+// that may be running and have not listed their copies yet.
+func awaitedByAll(v *placement.View, since placement.Revision) []placement.NodeID {
+	var nodes []placement.NodeID
+	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		if contains(v.RestoreGuard, id) || n.EmptyReady() && reachable(n.State) && n.Surveyed < since {
+			nodes = append(nodes, id)
+		}
+		return true
+	})
+	return nodes
+}
+
+// awaitedFor returns the unreachable nodes that a search waits for, because they had some version of c.
+func awaitedFor(v *placement.View, p *past, c *placement.Chain, unlisted unlistedCopies) []placement.NodeID {
+	var nodes []placement.NodeID
+	for _, x := range versionsOf(p, c, unlisted) {
+		for _, at := range x.Copies {
+			if n := v.Node(at.Node); (x.State == VersionOlder || x.State == VersionFound) && n.EmptyReady() && n.Surveyed < p.search {
+				nodes = append(nodes, at.Node)
+			}
+		}
+	}
+	return nodes
+}
+
+// Search reports whether a chain has lost its current content and has taken no other version yet.
+// It then waits for the inventories of the returned nodes or, if there are none, for an operator to
+// choose among [View.Versions].
+func (v *View) Search(id placement.ChainID) (awaited []placement.NodeID, searching bool) {
+	p, c := v.past.of(id), v.Chain(id)
+	if p.search == 0 || c == nil {
+		return nil, false
+	}
+	awaited = append(awaitedByAll(&v.View, v.past.Survey), awaitedFor(&v.View, &p, c, v.unlisted)...)
+	slices.Sort(awaited)
+	return slices.Compact(awaited), true
+}
+
+func (t *tx) finishSearch(p *past, c *placement.Chain) {
+	v := t.live()
+	inState := func(states ...VersionState) []Version {
+		return slices.DeleteFunc(slices.Clone(p.versions), func(x Version) bool { return !slices.Contains(states, x.State) })
+	}
+	found, current := inState(VersionFound, VersionReplaced), p.index(c.SHA256())
+	switch best := newest(found); {
+	case v.LiveCount(c) > 0 || current >= 0 && len(p.versions[current].Copies) > 0: // it was not the last copy after all
+		t.endSearch(p, VersionCopy{Order: committed(c.Content.Version), Epoch: placement.Epoch(c.Content.Version)})
+		if v.LiveCount(c) == 0 {
+			next := c.Clone()
+			t.switchTo(p, next, p.versions[current])
+			t.putChain(next)
+		} else if current >= 0 && p.versions[current].State != VersionDeleted {
+			p.take(current)
+		}
+	case len(awaitedFor(&v, p, c, t.unlisted)) > 0:
+		return
+	case best >= 0:
+		t.endSearch(p, found[best].latest())
+		t.recoverTo(p, c, found[best], "go-back", "the last copy of its content was removed, so it went back to the newest version that is left")
+	case len(inState(VersionFound, VersionReplaced, VersionUncommitted)) > 0:
+		return // an operator must choose
+	default:
+		t.endSearch(p, VersionCopy{})
+		t.beginEmpty(p, c)
+	}
+	t.putPast(p)
+}
+
+// endSearch ends the search of a chain that goes on from a version, or from nothing.
+func (t *tx) endSearch(p *past, from VersionCopy) {
+	t.settleVersions(p)
+	p.addGap(gapAfter(from, p.search))
+	p.search = 0
+}
+
+// settleVersions lets all versions of a chain expire, because it has been decided what it goes on with.
+func (t *tx) settleVersions(p *past) {
+	for i := range p.versions {
+		t.settle(&p.versions[i])
+	}
+}
+
+func (t *tx) settle(v *Version) {
+	if v.State == VersionFound {
+		v.State = VersionReplaced
+	}
+	if v.Expires == placement.Never {
+		v.Expires = t.now.Add(t.config.DeleteGrace)
+	}
+}
+
+// recoverTo makes v the content of a chain without an operator's order, and says so in the audit.
+func (t *tx) recoverTo(p *past, old *placement.Chain, v Version, act, why string) {
+	c := old.Clone()
+	t.switchTo(p, c, v)
+	p.chosen = c.Content.Version
+	t.putChain(c)
+	t.recordRecovery(act, why, old, c)
+}
+
+// beginEmpty lets a chain of which no disk has any version start again.
+func (t *tx) beginEmpty(p *past, old *placement.Chain) {
+	c := old.Clone()
+	t.forgetContent(c)
+	t.fenceOwner(p)
+	p.chosen = t.rev
+	t.putChain(c)
+	t.recordRecovery("begin-empty", "the last copy of its content was removed, and no other node has a version", old, c)
+}
+
+// recordRecovery adds an act of the cluster itself to the audit.
+func (t *tx) recordRecovery(act, why string, old, c *placement.Chain) {
+	var d difference
+	d.contents(old, c)
+	t.noteAct(Act{
+		Revision: t.nextRevision(), Actor: "recovery", Reason: why, Act: act, Target: string(c.ID),
+		Before: d.before.String(), After: d.after.String(), At: t.now, Wall: t.batch.Wall,
+	})
+}
+
+// contents adds the contents of two states of a chain. The beginning of a hash is enough to name a
+// version.
+func (d *difference) contents(before, after *placement.Chain) {
+	add := func(f *fields, c *placement.Chain) {
+		if c.Content == nil {
+			f.add("content", "null")
+			return
+		}
+		f.add("content", jsonText(c.Content.SHA256[:min(12, len(c.Content.SHA256))]))
+		f.add("bytes", strconv.FormatInt(c.Content.Size, 10))
+	}
+	add(&d.before, before)
+	add(&d.after, after)
+}

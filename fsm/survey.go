@@ -1,0 +1,314 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// After a recovery, disks may have versions that the state has never heard of, or has forgotten.
+// This file finds them in inventories, before any verdict can discard them (docs/SAFETY.md#s30).
+
+// recoveries is what the state remembers of restores and recoveries.
+type recoveries struct {
+	// Lost is the first revision after the last recovery or restore that may have lost log entries.
+	Lost placement.Revision `cbor:"1,keyasint,omitempty"`
+	// Imported is the first revision after the last restore of another cluster's snapshot.
+	Imported placement.Revision `cbor:"2,keyasint,omitempty"`
+	// Survey is the revision from which on each built-in store must have listed its copies once.
+	Survey placement.Revision `cbor:"3,keyasint,omitempty"`
+}
+
+// gap is a part of a chain's history that the state has lost: the versions after one, that were
+// made before a revision. A node that has not listed its copies since may have one of them.
+type gap struct {
+	Order  Order              `cbor:"1,keyasint,omitempty"`
+	Epoch  placement.Epoch    `cbor:"2,keyasint,omitempty"`
+	Before placement.Revision `cbor:"3,keyasint"`
+}
+
+// gapsMax is how many gaps a chain remembers.
+const gapsMax = 8
+
+func gapAfter(c VersionCopy, before placement.Revision) gap { return gap{c.Order, c.Epoch, before} }
+
+// has reports whether a copy that n lists belongs to the gap.
+func (g gap) has(n *placement.Node, c VersionCopy) bool {
+	return n.Surveyed < g.Before && placement.Revision(c.Epoch) < g.Before && c.Order.version() < g.Before &&
+		c.newerThan(VersionCopy{Order: g.Order, Epoch: g.Epoch})
+}
+
+func (p *past) addGap(g gap) {
+	p.gaps = append(p.gaps[max(0, len(p.gaps)+1-gapsMax):], g)
+}
+
+// lostAfter returns the gap behind the current content of c if that is from before the last loss
+// of log entries.
+func (s *state) lostAfter(c *placement.Chain) (gap, bool) {
+	if c.Content == nil {
+		return gap{Before: s.past.Lost}, placement.Revision(c.Generation) < s.past.Lost
+	}
+	v := c.Content.Version
+	return gap{committed(v), placement.Epoch(v), s.past.Lost}, v < s.past.Lost
+}
+
+// openGap returns the gap behind the current content of c, if nobody has written since: a version
+// from that gap should then be the current one.
+func (s *state) openGap(p *past, c *placement.Chain) (gap, bool) {
+	g, lost := s.lostAfter(c)
+	if n := len(p.gaps); n > 0 && p.chosen != 0 && (c.Content == nil || c.Content.Version == p.chosen) {
+		return gap{p.gaps[n-1].Order, p.gaps[n-1].Epoch, max(p.gaps[n-1].Before, s.past.Lost)}, true
+	}
+	return g, lost
+}
+
+// refusedUpload is an upload whose commit was refused after disks had stored it. They are told to
+// delete it, but may miss that.
+type refusedUpload struct {
+	Base   placement.Revision `cbor:"1,keyasint,omitempty"`
+	SHA256 string             `cbor:"2,keyasint"`
+}
+
+// refusedMax is how many refused uploads a chain remembers.
+const refusedMax = 16
+
+// noteRefused remembers an upload that no recovery may make current. No reader waits for that.
+func (t *tx) noteRefused(b *CommitContent) {
+	c, x := t.chain(b.Chain), refusedUpload{b.Base, b.SHA256}
+	stored := slices.ContainsFunc(b.Holders, func(h StoredCopy) bool { return t.keepsVersions(h.Node) })
+	if !stored || c == nil || !isSHA256(b.SHA256) || b.SHA256 == c.SHA256() {
+		return
+	}
+	if p := t.past.edit(b.Chain); !slices.Contains(p.refused, x) {
+		p.refused = append(p.refused[max(0, len(p.refused)+1-refusedMax):], x)
+		t.past.set(p)
+	}
+}
+
+// noteCommit updates the past of a chain whose content a client replaces.
+func (t *tx) noteCommit(old *placement.Chain, b *CommitContent, keep bool) {
+	_, known := t.past.byChain.Get(old.ID)
+	if _, lost := t.lostAfter(old); t.level < VersionsLevel || !known && !lost && !keep {
+		return
+	}
+	p, live := t.past.edit(old.ID), t.live()
+	settled := old.Content != nil && live.LiveCount(old) >= old.Spec.Desired // so the holders have deleted what is superseded
+	p.refused = slices.DeleteFunc(p.refused, func(x refusedUpload) bool {
+		return x == refusedUpload{b.Base, b.SHA256} || settled && x.Base < old.Content.Version
+	})
+	visible := p.search != 0 || keep
+	t.contentReplaced(p, old)
+	if p.fenced = 0; keep {
+		t.keepContent(p, old, VersionReplaced)
+	}
+	if visible {
+		t.putPast(p)
+	} else {
+		t.past.set(p)
+	}
+}
+
+// contentReplaced records that the content of old is replaced on purpose. Versions that are found
+// later are listed, but no longer take its place.
+func (t *tx) contentReplaced(p *past, old *placement.Chain) {
+	if g, lost := t.lostAfter(old); lost {
+		p.addGap(g)
+	}
+	if p.search != 0 {
+		t.endSearch(p, VersionCopy{})
+	}
+	p.chosen = 0
+}
+
+// survey processes the copies in an inventory that are kept versions, or must become ones. It
+// returns the others.
+func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placement.ReportItem {
+	n := t.node(b.Node)
+	if !t.keepsVersions(b.Node) || t.past.byChain.Len() == 0 && n.Surveyed >= t.past.Lost {
+		return held
+	}
+	var chains []placement.ChainID
+	byChain := map[placement.ChainID][]placement.ReportItem{}
+	for _, item := range held {
+		chains = append(chains, item.Chain)
+		byChain[item.Chain] = append(byChain[item.Chain], item)
+	}
+	chains = append(chains, slices.DeleteFunc(t.past.chainsOn(b.Node), func(id placement.ChainID) bool { return !b.Covers(id) })...)
+	slices.Sort(chains)
+	var rest []placement.ReportItem
+	for _, id := range slices.Compact(chains) {
+		rest = append(rest, t.surveyChain(b, n, id, byChain[id])...)
+	}
+	return rest
+}
+
+// surveyChain is survey for the copies of one chain.
+func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.ChainID, items []placement.ReportItem) []placement.ReportItem {
+	p, c := t.past.edit(id), t.chain(id)
+	changed := p.forget(func(v *Version, at VersionCopy) bool {
+		return at.Node == n.ID && v.Kept <= b.Revision &&
+			!slices.ContainsFunc(items, func(x placement.ReportItem) bool { return !x.Foreign && x.Epoch == at.Epoch && x.SHA256 == v.SHA256 })
+	})
+	var foreign []Version
+	for i := range items {
+		item := &items[i]
+		at := VersionCopy{n.ID, item.Epoch, orderOf(item)}
+		switch k := p.index(item.SHA256); {
+		case item.SHA256 == "" || item.Epoch == 0:
+		case item.Foreign:
+			foreign = append(foreign, Version{State: VersionForeign, SHA256: item.SHA256, SizeBytes: item.SizeBytes, Copies: []VersionCopy{at}})
+		case k >= 0 && p.versions[k].on(n.ID) >= 0:
+			if known := &p.versions[k].Copies[p.versions[k].on(n.ID)]; p.search != 0 && at.newerThan(*known) {
+				*known, changed = at, true // the same bytes were stored again
+			}
+		case c != nil && t.isNews(p, c, n, item):
+			t.keepFound(p, c, item, at, items)
+			changed = true
+		case k >= 0 && placement.Revision(item.Epoch) <= p.versions[k].Kept && !t.hasVerdict(n.ID, item, CopyDiscard):
+			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
+		}
+	}
+	if c != nil && p.search == 0 {
+		changed = t.goForward(p, c, n, foreign) || changed
+	}
+	if changed {
+		t.putPast(p)
+	}
+	kept, current := t.past.keptOn(nil, n.ID, id), t.chain(id)
+	return slices.DeleteFunc(items, func(x placement.ReportItem) bool {
+		return !x.Foreign && slices.Contains(kept, placement.Kept{Chain: id, Epoch: x.Epoch, SHA256: x.SHA256}) &&
+			(current == nil || x.SHA256 != current.SHA256())
+	})
+}
+
+// hasVerdict reports whether the state has that verdict on a reported copy.
+func (t *tx) hasVerdict(node placement.NodeID, item *placement.ReportItem, verdict CopyVerdict) bool {
+	s, ok := t.unlisted.has(UnlistedCopy{Node: node, Chain: item.Chain, Epoch: item.Epoch, SHA256: item.SHA256})
+	return ok && s.Verdict == verdict
+}
+
+// isNews reports whether a copy is a version that c may need: any during a search, otherwise one
+// from a gap.
+func (t *tx) isNews(p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem) bool {
+	if (UnlistedCopy{Chain: c.ID, Epoch: item.Epoch}).deletedWith(t.tombstones) {
+		return false
+	}
+	if p.search != 0 {
+		return true
+	}
+	at := VersionCopy{n.ID, item.Epoch, orderOf(item)}
+	g, open := t.openGap(p, c)
+	return item.SHA256 != c.SHA256() && (open && g.has(n, at) || slices.ContainsFunc(p.gaps, func(g gap) bool { return g.has(n, at) }))
+}
+
+// keepFound keeps a copy that a recovery has found. all are the copies of c on its node.
+func (t *tx) keepFound(p *past, c *placement.Chain, item *placement.ReportItem, at VersionCopy, all []placement.ReportItem) {
+	uncommitted := t.uncommitted(p, c, item, at, all)
+	i := p.index(item.SHA256)
+	if i < 0 {
+		i = len(p.versions)
+		p.versions = append(p.versions, Version{State: VersionUncommitted, SHA256: item.SHA256, SizeBytes: item.SizeBytes, Wall: t.batch.Wall})
+	}
+	v := &p.versions[i]
+	sameUpload := slices.ContainsFunc(v.Copies, func(x VersionCopy) bool { return x.Order == at.Order })
+	switch {
+	case v.State == VersionDeleted && p.search == 0:
+	case uncommitted && sameUpload, v.State == VersionUncommitted && (uncommitted || sameUpload):
+		if v.State, v.Expires = VersionUncommitted, placement.Never; p.search == 0 {
+			t.settle(v)
+		}
+	case !uncommitted:
+		v.State, v.Spec, v.Expires = VersionFound, nil, placement.Never
+	}
+	v.Copies, v.Kept = append(v.Copies, at), t.rev
+}
+
+// uncommitted reports whether the log shows that a copy is an upload that never became the content
+// of c: its commit was refused, or the log is complete and has none.
+func (t *tx) uncommitted(p *past, c *placement.Chain, item *placement.ReportItem, at VersionCopy, all []placement.ReportItem) bool {
+	h := c.Holder(at.Node)
+	_, lost := t.lostAfter(c)
+	switch {
+	case !item.Staged || item.SHA256 == c.SHA256() || slices.ContainsFunc(c.Holders, func(x placement.Holder) bool { return x.SHA256 == item.SHA256 }):
+		return false
+	case slices.Contains(p.refused, refusedUpload{item.Version, item.SHA256}):
+		return true
+	case p.search == 0 || lost:
+		return false
+	case item.Version >= c.Content.Version:
+		return true
+	}
+	// A commit confirms the copy on each disk that has stored it.
+	return h != nil && slices.ContainsFunc(all, func(x placement.ReportItem) bool {
+		return x.SHA256 == h.SHA256 && at.newerThan(VersionCopy{at.Node, x.Epoch, orderOf(&x)})
+	})
+}
+
+// goForward makes the newest found version the content of a chain that nobody has written since
+// the state lost track of it. It reports whether it did. foreign are the copies on n that another
+// cluster made: they count while the snapshot of such a cluster is being restored.
+func (t *tx) goForward(p *past, old *placement.Chain, n *placement.Node, foreign []Version) bool {
+	g, open := t.openGap(p, old)
+	if !open {
+		return false
+	}
+	intact := slices.ContainsFunc(old.Holders, func(h placement.Holder) bool { return h.Phase == placement.Ready && h.SHA256 == old.SHA256() })
+	if t.past.Imported != t.past.Lost || t.guard == nil && intact {
+		foreign = nil
+	}
+	found := slices.DeleteFunc(slices.Concat(p.versions, foreign), func(v Version) bool {
+		return v.State != VersionFound && v.State != VersionForeign || v.SHA256 == old.SHA256() ||
+			slices.ContainsFunc(v.Copies, func(c VersionCopy) bool {
+				return c.Order.staged() && slices.Contains(p.refused, refusedUpload{c.Order.version(), v.SHA256})
+			}) ||
+			!slices.ContainsFunc(v.Copies, func(c VersionCopy) bool { return g.has(n, c) })
+	})
+	i := newest(found)
+	if i < 0 {
+		return false
+	}
+	for k, v := range p.versions {
+		if v.State == VersionFound && found[i].newerThan(&v) {
+			t.settle(&p.versions[k])
+		}
+	}
+	p.addGap(gapAfter(found[i].latest(), g.Before))
+	t.recoverTo(p, old, found[i], "go-forward", "node "+string(n.ID)+" has a newer version than the recovered state knew")
+	return true
+}
+
+// latest returns the newest copy of v.
+func (v *Version) latest() VersionCopy {
+	last := v.Copies[0]
+	for _, c := range v.Copies {
+		if c.newerThan(last) {
+			last = c
+		}
+	}
+	return last
+}
+
+// surveyed records that a node has listed all copies that it had at a revision.
+func (t *tx) surveyed(b *placement.Report) {
+	old := t.node(b.Node)
+	if !t.keepsVersions(b.Node) || b.Revision <= old.Surveyed {
+		return
+	}
+	n := *old
+	if n.Surveyed = min(b.Revision, t.rev); old.Surveyed < t.past.Survey {
+		t.putNode(&n) // it is no longer asked for an inventory
+	} else {
+		t.nodes.Set(n.ID, &n)
+	}
+}
+
+// Imported returns the first revision after the last restore of another cluster's snapshot, or 0.
+// Older decisions and acts exist only in the state.
+func (v *View) Imported() placement.Revision { return v.past.Imported }
+
+// Surveyed reports whether node has listed its copies since log entries were last lost. Until then
+// it must store no upload, which could be taken for one whose commit was lost.
+func (v *View) Surveyed(node placement.NodeID) bool {
+	n := v.Node(node)
+	return n != nil && n.Surveyed >= v.past.Lost
+}

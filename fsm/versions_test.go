@@ -1,0 +1,361 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// disks is a cluster of built-in stores a to d. Chain x has three copies, on a, b and c, and
+// write 1 on all of them. The test says what else is on the disks.
+type disks struct {
+	*rig
+	held map[placement.NodeID][]placement.ReportItem
+}
+
+func newDisks(t *testing.T, level int) *disks {
+	d := &disks{newRigAt(t, level, "a", "b", "c", "d"), map[placement.NodeID][]placement.ReportItem{}}
+	d.chain("x", spec(3), "a", "b", "c")
+	d.emptyReady("a", "b", "c", "d")
+	d.do(d.upload(1, "a", "b", "c"))
+	return d
+}
+
+// upload stores a write of x on some disks, and returns its commit.
+func (d *disks) upload(write int, nodes ...placement.NodeID) *CommitContent {
+	b := d.stored("x", write, nodes...)
+	for _, h := range b.Holders {
+		d.held[h.Node] = append(d.held[h.Node], placement.ReportItem{
+			Chain: "x", Epoch: h.Epoch, Phase: placement.ReportReady, SHA256: b.SHA256, SizeBytes: b.Size, Staged: true, Version: b.Base,
+		})
+	}
+	return b
+}
+
+// pull copies the current content to a node, which does not get to report it.
+func (d *disks) pull(n placement.NodeID) {
+	c := d.is("x").Content
+	d.held[n] = append(d.held[n], placement.ReportItem{
+		Chain: "x", Epoch: d.holder("x", n).Epoch, Phase: placement.ReportReady, SHA256: c.SHA256, SizeBytes: c.Size, Version: c.Version,
+	})
+}
+
+func (d *disks) list(nodes ...placement.NodeID) {
+	for _, n := range nodes {
+		d.report(n, true, d.held[n]...)
+	}
+}
+
+// burn removes nodes with their copies.
+func (d *disks) burn(nodes ...placement.NodeID) {
+	for _, n := range nodes {
+		d.observe(n, placement.NodeDead)
+		d.do(&RemoveNode{Node: n, AllowDataLoss: true})
+	}
+}
+
+// recoverFrom makes a saved state that of a recovered cluster, as if the later entries were lost.
+func (d *disks) recoverFrom(saved []byte) {
+	v, err := ReadSnapshot(bytes.NewReader(saved))
+	if err != nil {
+		d.Fatal(err)
+	}
+	var out bytes.Buffer
+	v.ClusterID += "-recovered"
+	if err := Rewrite(bytes.NewReader(saved), v, v.Lineage+"-recovered", &out); err != nil {
+		d.Fatal(err)
+	}
+	if err := d.m.Restore(&out); err != nil {
+		d.Fatal(err)
+	}
+}
+
+// wantVersions checks the content of x and its kept versions: "2 1:replaced".
+func (d *disks) wantVersions(want string) {
+	d.Helper()
+	v, words := d.m.View(), []string{"none"}
+	if c := d.is("x"); c != nil && c.Content != nil {
+		words[0] = strings.TrimLeft(c.SHA256(), "0")
+	}
+	if awaited, lost := v.Search("x"); lost {
+		words[0] = fmt.Sprint("lost", awaited)
+	}
+	for _, x := range v.Versions("x") {
+		if x.State != VersionOlder {
+			words = append(words, strings.TrimLeft(x.SHA256, "0")+":"+string(x.State))
+		}
+	}
+	if got := strings.Join(words, " "); got != want {
+		d.Fatalf("chain x has\n got %s\nwant %s", got, want)
+	}
+	back := New()
+	if err := back.Restore(bytes.NewReader(d.bytes())); err != nil || !bytes.Equal(viewBytes(d, back.View()), d.bytes()) {
+		d.Fatalf("the state is another after a snapshot: %v", err)
+	}
+}
+
+func (d *disks) lastAct() (last Act) {
+	d.m.View().Acts(0, func(a *Act) bool { last = *a; return false })
+	return last
+}
+
+// S30: c has copied write 2 without reporting it, when both disks with write 3 are removed. Naive:
+// the chain begins empty, or takes write 1, which the state lists for c.
+func TestS30GoesBack(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(d.upload(2, "a", "b"))
+	d.pull("c")
+	d.do(d.upload(3, "a", "b"))
+	d.burn("a", "b")
+	d.wantVersions("lost[c d]")
+	if tasks := d.m.View().Tasks("d"); !tasks.WantInventory || tasks.InventoryFrom == 0 {
+		t.Errorf("node d is not asked for a new inventory: %+v", tasks)
+	}
+	d.list("c")
+	d.wantVersions("lost[d] 2:found 1:found")
+	d.list("d")
+	d.wantVersions("2 1:replaced")
+	if a := d.lastAct(); a.Act != "go-back" || a.Target != "x" || !strings.Contains(a.Before, "103") || !strings.Contains(a.After, "102") {
+		t.Errorf("the audit ends with %+v", a)
+	}
+	d.ready("x", "c")
+	d.wants("x", "c:ready")
+}
+
+// S30: the newest bytes on c are an upload that did not become the content.
+func TestS30NeverARefusedUpload(t *testing.T) {
+	for name, fail := range map[string]func(d *disks){
+		"refused": func(d *disks) {
+			late := d.upload(9, "b", "c")
+			d.do(d.upload(2, "a", "b"))
+			d.refuses(placement.StaleContent, late)
+			d.report("c", false, placement.ReportItem{Chain: "x", Epoch: d.holder("x", "c").Epoch, Phase: placement.ReportFailed})
+		},
+		"never committed": func(d *disks) {
+			d.upload(9, "c")
+			d.do(d.upload(2, "a", "b"))
+		},
+		"meant to follow the lost content": func(d *disks) {
+			d.do(d.upload(2, "a", "b"))
+			d.upload(9, "c")
+			d.report("c", false, placement.ReportItem{Chain: "x", Epoch: d.holder("x", "c").Epoch, Phase: placement.ReportFailed})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisks(t, Level)
+			fail(d)
+			d.burn("a", "b")
+			d.list("c", "d")
+			d.wantVersions("1 9:uncommitted")
+		})
+	}
+}
+
+// S30: two uploads were meant to follow the same version, and the log that knew which one did is
+// lost. Nothing expires until an operator has chosen.
+func TestS30OperatorChooses(t *testing.T) {
+	d := newDisks(t, Level)
+	d.upload(8, "c")
+	d.do(d.upload(2, "a", "c"))
+	d.do(d.upload(3, "a", "b"))
+	d.recoverFrom(d.bytes())
+	d.list("c", "d")
+	d.burn("a", "b")
+	d.list("c", "d")
+	d.pass(30 * 24 * time.Hour)
+	d.wantVersions("lost[] 8:found 2:found 1:found")
+	d.refuses(placement.LastCopy, &PurgeVersions{"x"})
+	d.refuses(placement.NotHolder, &RevertChain{"x", sha(3)})
+	d.do(&RevertChain{"x", sha(2)})
+	d.wantVersions("2 8:replaced 1:replaced")
+	d.pass(24 * time.Hour)
+	d.wantVersions("2")
+}
+
+// S30: copies that an older build has pulled do not say which version they are. Their epochs do.
+func TestS30CopiesOfOlderBuilds(t *testing.T) {
+	d := newDisks(t, Level)
+	for write := 2; write <= 3; write++ {
+		d.do(d.upload(write, "a", "b"))
+		d.pull("c")
+		d.held["c"][write-1].Version = 0
+	}
+	d.do(d.upload(4, "a", "b"))
+	d.burn("a", "b")
+	d.list("c", "d")
+	d.wantVersions("3 1:replaced 2:replaced")
+}
+
+// S30: the only node with an older version is down. Naive: the chain begins empty.
+func TestS30WaitsForAKnownVersion(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(d.upload(2, "a", "b"))
+	d.observe("c", placement.NodeDead)
+	d.burn("a", "b")
+	d.list("d")
+	d.wantVersions("lost[c]")
+	d.burn("c")
+	d.wantVersions("none")
+	if a := d.lastAct(); a.Act != "begin-empty" || d.is("x").EverReady {
+		t.Errorf("the audit ends with %+v, and the chain is %+v", a, d.is("x"))
+	}
+}
+
+// S30: the survivor has the current content, but the state lists it as still copying. Naive: the
+// chain is unavailable for as long as the guard holds, and the operator takes it for lost.
+func TestS30IntactUnderGuard(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(d.upload(2, "a", "b"))
+	d.pull("c")
+	d.recoverFrom(d.bytes())
+	d.list("c")
+	d.ready("x", "c")
+	if v := d.m.View(); v.RestoreGuard == nil || v.LiveCount(d.is("x")) != 1 {
+		t.Errorf("guard %v, chain %s", v.RestoreGuard, d.picture("x"))
+	}
+}
+
+// S30: the survivor's disk is ahead of its log. The chain goes forward, but not to an upload that
+// the log has refused, and not to one that is under way after the recovery.
+func TestS30GoesForward(t *testing.T) {
+	d := newDisks(t, Level)
+	d.refuses(placement.TooFewHolders, d.upload(9, "c"))
+	saved := d.bytes()
+	d.do(d.upload(2, "a", "b"))
+	d.recoverFrom(saved)
+	d.list("c")
+	d.wantVersions("1 9:uncommitted")
+	d.upload(7, "c")
+	d.list("c")
+	d.wantVersions("1 9:uncommitted")
+	d.list("b")
+	d.wantVersions("2 9:uncommitted 1:replaced")
+	if a := d.lastAct(); a.Act != "go-forward" {
+		t.Errorf("the audit ends with %+v", a)
+	}
+}
+
+// S30: a chain that the state has forgotten is created from its copies. Naive: they differ, or the
+// last one by hash is taken for the newest, and the others are deleted.
+func TestS30AdoptsTheNewestOrphan(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(d.upload(5, "a", "b"))
+	d.do(d.upload(2, "a", "b"))
+	empty := newRig(t, "a", "b", "c", "d")
+	empty.emptyReady("a", "b", "c", "d")
+	d.recoverFrom(empty.bytes())
+	d.list("a", "b", "c", "d")
+	d.do(NewPutChain("x", spec(3)))
+	d.wantVersions("2")
+}
+
+// S29: only the built-in store keeps a deleted content, and only from level 6 on, with a grace.
+func TestS29WhoKeeps(t *testing.T) {
+	for name, c := range map[string]struct {
+		level           int
+		prepare         func(*disks)
+		discards, keeps int
+		undelete        placement.Code
+	}{
+		"built-in store": {Level, func(*disks) {}, 0, 1, placement.Accepted},
+		"other runner":   {Level, func(d *disks) { d.capable("a", nil) }, 1, 0, placement.Accepted},
+		"no grace":       {Level, func(d *disks) { d.configure(func(c *placement.Config) { c.DeleteGrace = 0 }) }, 1, 0, placement.UnknownChain},
+		"level 5":        {5, func(*disks) {}, 1, 0, placement.Unsupported},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisks(t, c.level)
+			c.prepare(d)
+			d.do(&DeleteChain{Chain: "x"})
+			d.list("a")
+			if tasks := d.m.View().Tasks("a"); len(tasks.Discard) != c.discards || len(tasks.Keep) != c.keeps {
+				t.Errorf("node a must discard %v and keep %v", tasks.Discard, tasks.Keep)
+			}
+			d.refuses(c.undelete, &UndeleteChain{"x"})
+		})
+	}
+}
+
+// S29: a chain is deleted again before its nodes have taken their copies back.
+func TestS29DeletedTwice(t *testing.T) {
+	d := newDisks(t, Level)
+	for range 2 {
+		d.do(&DeleteChain{Chain: "x"})
+		d.list("a", "b", "c")
+		d.wantVersions("none 1:deleted")
+		d.do(&UndeleteChain{"x"})
+		d.wantVersions("1")
+	}
+}
+
+// S29: replaced contents do not pile up without a limit.
+func TestS29VersionsAreLimited(t *testing.T) {
+	d := newDisks(t, Level)
+	for write := 2; write < 2*versionsMax; write++ {
+		d.do((*ReplaceContent)(d.upload(write, "a", "b", "c")))
+	}
+	if all := d.m.View().Versions("x"); len(all) != versionsMax || all[0].SHA256 != sha(2*versionsMax-2) {
+		t.Errorf("%d versions are kept, the newest is %s", len(all), all[0].SHA256)
+	}
+}
+
+// S5: the dry run of a restore counts what happens to contents, and the restore does that.
+func TestS5RestoreKeepsContents(t *testing.T) {
+	d := newDisks(t, Level)
+	for _, id := range []placement.ChainID{"deleted", "purged"} {
+		d.do(NewPutChain(id, spec(1)))
+		d.do(d.assign(id, "d"))
+		d.do(d.stored(id, 4, "d"))
+	}
+	saved, bytes := d.m.View(), d.bytes()
+	d.do(d.upload(2, "a", "b"))
+	d.do(d.stored("deleted", 5, "d"))
+	d.do(&DeleteChain{Chain: "deleted"})
+	d.do(&PurgeChain{Chain: "purged"})
+	d.do(NewPutChain("new", spec(1)))
+	if got, want := PlanRestore(saved, d.m.View()), (RestorePlan{Written: 1, Undeleted: 1, Missing: 1, Forgotten: 1}); got != want {
+		t.Errorf("the plan is %+v, want %+v", got, want)
+	}
+	d.restoreFrom(bytes)
+	d.wantVersions("2")
+	if c := d.is("deleted"); c.SHA256() != sha(5) || c.Holder("d") == nil {
+		t.Errorf("the deleted chain is back as %+v", c)
+	}
+}
+
+// O10: one snapshot is restored into two new clusters, one after the other. Naive: both hand out
+// the same tokens.
+func TestO10SameSnapshotTwice(t *testing.T) {
+	saved, last := newRig(t, "a").bytes(), placement.Revision(0)
+	for hour := range 2 {
+		var out bytes.Buffer
+		if err := RewriteAt(bytes.NewReader(saved), newRig(t, "b").m.View(), "new", time.Date(2030, 1, 1, hour, 0, 0, 0, time.UTC), &out); err != nil {
+			t.Fatal(err)
+		}
+		v, err := ReadSnapshot(&out)
+		if err != nil || v.Revision < last+3600*100_000 {
+			t.Fatalf("revision %d follows %d, which a busy cluster has passed within the hour: %v", v.Revision, last, err)
+		}
+		last = v.Revision
+	}
+}
+
+// A snapshot with every kind of kept version must remain readable.
+func TestGoldenSnapshotWithVersions(t *testing.T) {
+	d := newDisks(t, VersionsLevel)
+	d.chain("gone", spec(1))
+	d.do(&DeleteChain{Chain: "gone"})
+	d.refuses(placement.TooFewHolders, d.upload(9, "c"))
+	saved := d.bytes()
+	d.do(d.upload(2, "a", "b"))
+	d.recoverFrom(saved)
+	d.list("c", "b")
+	d.burn("b")
+	if err := d.m.Restore(bytes.NewReader(golden(t, "snapshot-6", d.bytes()))); err != nil {
+		t.Fatal(err)
+	}
+	d.wantVersions("lost[a c d] 9:uncommitted 1:replaced")
+}

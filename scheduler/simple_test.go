@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -138,7 +139,7 @@ func TestSimpleDecides(t *testing.T) {
 		{"unknown nodes rank first", ranking(0.1, rated{"gone", 1}, rated{"", 1}, rated{"c", 0.8}), 1, "c 0.8"},
 		{"insists on the holder", answering{low, func([]scheduler.NodeID) scheduler.NodeID { return "a" }}, 1, ""},
 		{"insists on a dead node", answering{low, func([]scheduler.NodeID) scheduler.NodeID { return "dead" }}, 1, ""},
-		{"invents nodes forever", answering{low, func(e []scheduler.NodeID) scheduler.NodeID { return scheduler.NodeID(fmt.Sprint(len(e))) }}, 1, ""},
+		{"invents nodes forever", answering{low, func(e []scheduler.NodeID) scheduler.NodeID { return scheduler.NodeID(strconv.Itoa(len(e))) }}, 1, ""},
 		{"overwrites its argument", answering{low, func(e []scheduler.NodeID) scheduler.NodeID { e[0] = "c"; return "c" }}, 1, "c 0.9"},
 		{"repair takes the alternative", ranking(0.9, rated{"dead", 1}, rated{"c", 0.3}), 2, "c 0.3"},
 		{"repair needs no alternative", ranking(0.9, rated{"gone", 1}), 2, "b -"},

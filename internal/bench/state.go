@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -133,7 +134,7 @@ func (w *world) timeEntries(ctx context.Context, more func(done int) bool) (appl
 		for k := range ops {
 			i := (int(w.Index)*stallBatch + k) * 7919 % w.chains // a prime spreads them over the state
 			spec := specOf(i)
-			spec.Labels = placement.Labels{{Key: "entry", Value: fmt.Sprint(w.Index)}}
+			spec.Labels = placement.Labels{{Key: "entry", Value: strconv.FormatUint(w.Index, 10)}}
 			ops[k] = op(fsm.NewPutChain(chainName(i), spec))
 		}
 		data, err := fsm.EncodeBatch(fsm.Batch{Now: w.Clock, Ops: ops})

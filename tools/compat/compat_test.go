@@ -25,7 +25,7 @@ func TestCompatible(t *testing.T) {
 		}
 	})
 	t.Run("every documented metric is compared", func(t *testing.T) {
-		page, err := os.ReadFile(filepath.Join(dir, "docs/METRICS.md"))
+		page, err := os.ReadFile(filepath.Join(dir, "docs", "METRICS.md"))
 		rows := regexp.MustCompile("(?m)^\\| `(holdfast_\\w+)`").FindAllSubmatch(page, -1)
 		if len(rows) == 0 {
 			t.Fatalf("no metric is documented: %v", err)
@@ -68,7 +68,7 @@ func findsBreaks(t *testing.T, released *surface) {
 		{"internal/simulator/scenario.go", `json:"zones"`, `json:"-"`, "json scenario .zones: gone"},
 		{"internal/simulator/result.go", `json:"stddev"`, `json:"-"`, "output of simCommand .samples[].stddev: gone"},
 		{"cmd/holdfast/version.go", `json:"arch"`, `json:"harmless"`, "output of versionCommand .arch: gone"},
-		{"internal/bench/plan.go", `"cold_seconds"`, `"harmless"`, `output of bench "cold_seconds": gone`},
+		{"internal/bench/plan.go", `"one_change_seconds"`, `"harmless"`, `output of bench "one_change_seconds": gone`},
 		{"agent/metrics.go", `"raft_term"`, `"harmless"`, "metric holdfast_raft_term: gone"},
 		{"agent/metrics.go", `"cause", "verdict"`, `"cause", "result"`, "metric holdfast_decisions_total labels: changed"},
 		{"api/server/metrics.go", "prometheus.GaugeValue", "prometheus.CounterValue", "metric holdfast_open_moves: changed"},

@@ -56,7 +56,7 @@ func writePeers(w io.Writer, state *api.RaftState, wide bool) {
 		if p.LastContact != nil {
 			answered = formatSpan(time.Duration(*p.LastContact)) + " ago"
 		}
-		row := fmt.Sprintf("%s\t%s\t%s\t%s\t%s", dash(p.Node), raftRole(p.Leader, p.Voter), p.Address, match, answered)
+		row := fmt.Sprintf("%s\t%s\t%s\t%s\t%s", dash(p.Node), raftRole(p.Leader, p.Voter), dash(p.Address), match, answered)
 		if wide {
 			row += "\t" + p.Instance
 		}

@@ -78,7 +78,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -137,6 +137,9 @@ linear: build ## check linearizability: RUNS of DURATION under each NEMESIS
 
 tenants: build ## run examples/tenants with random faults for DURATION
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_TENANTS=$(DURATION) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsExample$$' ./e2e
+
+disaster: build ## restart examples/tenants at shuffled addresses ten times, then wipe and restore it
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e
 
 bench: build ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only these
 	@for what in $(WHAT); do echo "== holdfast bench $$what"; ./$(BINARY) bench $$what || exit 1; done

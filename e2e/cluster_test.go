@@ -48,6 +48,7 @@ type machines struct {
 	tls     *security      // nil = no TLS and no tokens
 	zones   []string       // of the nodes, in order; nil = none
 	network *network       // nil = the nodes share the loopback interface
+	places  []int          // see place; nil = in order
 }
 
 func binary(t *testing.T) string {
@@ -134,12 +135,20 @@ func (m *machines) startAll() {
 	}
 }
 
+// place returns which of the addresses on the loopback interface node i has.
+func (m *machines) place(i int) int {
+	if i < 1 || i > len(m.places) {
+		return i - 1
+	}
+	return m.places[i-1]
+}
+
 // node returns the address of node i for other nodes.
 func (m *machines) node(i int) string {
 	if m.network != nil {
 		return m.network.host(i) + ":7400"
 	}
-	return fmt.Sprintf("127.0.0.1:%d", m.base+2*(i-1))
+	return fmt.Sprintf("127.0.0.1:%d", m.base+2*m.place(i))
 }
 
 // http returns the address of node i's API.
@@ -147,7 +156,7 @@ func (m *machines) http(i int) string {
 	if m.network != nil {
 		return m.network.host(i) + ":7401"
 	}
-	return fmt.Sprintf("127.0.0.1:%d", m.base+2*(i-1)+1)
+	return fmt.Sprintf("127.0.0.1:%d", m.base+2*m.place(i)+1)
 }
 
 func (m *machines) data(i int) string { return filepath.Join(m.dir, fmt.Sprintf("n%d", i)) }

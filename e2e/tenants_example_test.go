@@ -108,7 +108,7 @@ func (s *tenantsService) address(i int) string {
 	if s.network != nil {
 		return s.network.host(i) + ":8001"
 	}
-	return fmt.Sprintf("127.0.0.1:%d", s.port+i-1)
+	return fmt.Sprintf("127.0.0.1:%d", s.port+s.place(i))
 }
 
 // launch starts the process of node i.

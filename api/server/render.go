@@ -32,7 +32,7 @@ func renderChain(v *fsm.View, c *placement.Chain) api.Chain {
 func renderChainAs(v *fsm.View, c *placement.Chain, health placement.Health) api.Chain {
 	out := api.Chain{
 		ID: string(c.ID), Generation: uint64(c.Generation), Revision: uint64(c.Revision),
-		Health: string(health), Spec: renderSpec(c.Spec),
+		Health: string(health), Spec: api.SpecOf(c.Spec),
 		Holders:       list(c.Holders, func(h placement.Holder) api.Holder { return renderHolder(v, c, &h) }),
 		Moves:         list(c.Moves, func(m placement.Move) api.Move { return renderMove(c.ID, &m) }),
 		LastRebalance: api.ClusterTime(c.LastRebalance),

@@ -135,7 +135,7 @@ func renderTasks(v *fsm.View, id placement.NodeID) *api.Assignments {
 			return api.Assignment{
 				Chain: string(a.Chain), Epoch: uint64(a.Epoch), Phase: a.Phase.String(), Content: renderContent(a.Content),
 				Sources: list(a.Sources, renderSource),
-				Spec:    renderSpec(&a.Spec), Deadline: api.ClusterTime(a.Deadline), First: a.First, Adopt: a.Adopt,
+				Spec:    api.SpecOf(&a.Spec), Deadline: api.ClusterTime(a.Deadline), First: a.First, Adopt: a.Adopt,
 				Successors: list(a.Successors, renderSource),
 			}
 		}),

@@ -67,22 +67,3 @@ func readSpecNumbers(out *placement.Spec, in *api.Spec) error {
 	}
 	return nil
 }
-
-// renderSpec converts a spec to the API's type.
-func renderSpec(s *placement.Spec) api.Spec {
-	out := api.Spec{
-		Desired: new(s.Desired), SizeBytes: new(s.SizeBytes), Weight: new(placement.Score(s.Weight).Float()),
-		Labels: s.Labels.Map(), Policy: api.NullString(s.Policy), Floor: s.Floor, Gap: s.Gap,
-		Cooldown: (*api.Duration)(s.Cooldown), RepairDelay: (*api.Duration)(s.RepairDelay),
-		Require: texts(s.Require), Prefer: texts(s.Prefer),
-		Spread: api.NullString(s.Spread), AntiAffinity: texts(s.AntiAffinity), Colocate: texts(s.Colocate), Near: texts(s.Near),
-		Owned: new(s.Owned),
-	}
-	if s.MinReady != 0 {
-		out.MinReady = new(s.MinReady)
-	}
-	if s.MaxPerZone != 0 {
-		out.MaxPerZone = new(s.MaxPerZone)
-	}
-	return out
-}

@@ -42,9 +42,9 @@ func TestSpecFields(t *testing.T) {
 			t.Errorf("readSpec in api/server/spec.go ignores %s (%v)", field.Name, err)
 			continue
 		}
-		got := reflect.ValueOf(renderSpec(&spec)).FieldByName(field.Name)
+		got := reflect.ValueOf(api.SpecOf(&spec)).FieldByName(field.Name)
 		if diff := cmp.Diff(want.Interface(), got.Interface()); diff != "" {
-			t.Errorf("renderSpec in api/server/spec.go ignores %s (-sent +answered):\n%s", field.Name, diff)
+			t.Errorf("SpecOf in api/spec.go ignores %s (-sent +answered):\n%s", field.Name, diff)
 		}
 	}
 }

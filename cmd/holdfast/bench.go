@@ -36,6 +36,7 @@ happens on loopback and in a temporary directory. A missed limit does not change
 			"  holdfast bench repair --chains 25000\n  holdfast bench repair --chains 250 --size 100MiB", 4<<10, bench.Repair),
 		p.benchOwners(),
 		p.benchIdle(),
+		p.benchBackup(),
 	)
 	return cmd
 }
@@ -62,6 +63,23 @@ a second. With --runs 0 it measures only this. For more nodes than this machine 
 	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of owned chains")
 	f.IntVar(&cfg.Callers, "callers", 0, "`NUMBER` of synthetic callers that renew leases, besides the nodes")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Owners)
+}
+
+func (p *program) benchBackup() *cobra.Command {
+	cfg := bench.DefaultBackup()
+	cmd := &cobra.Command{
+		Use:   "backup",
+		Short: "Time to save and restore a backup, compared with cp -r",
+		Long: `Fills a cluster of three nodes with small and large contents, saves a backup, saves again with
+nothing changed, and restores it into a new cluster. The baseline is cp -r of the same files,
+followed by sync. A restore writes each content to three nodes, which all use this machine's disk.`,
+		Example: "  holdfast bench backup --dir /var/tmp\n  holdfast bench backup --small 1000 --large 2 --size 1GiB",
+	}
+	f := cmd.Flags()
+	f.IntVar(&cfg.Small, "small", cfg.Small, "`NUMBER` of contents of 4 KiB")
+	f.IntVar(&cfg.Large, "large", cfg.Large, "`NUMBER` of large contents")
+	f.Var((*bytesValue)(&cfg.Size), "size", "`SIZE` of a large content")
+	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Backup)
 }
 
 func (p *program) benchIdle() *cobra.Command {

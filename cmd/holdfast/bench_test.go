@@ -37,6 +37,20 @@ func TestBench(t *testing.T) {
 	fits(t, r.out)
 }
 
+// The benchmark of backups must run all its steps.
+func TestBenchBackup(t *testing.T) {
+	r := execute(t, nil, "", "bench", "backup", "--small", "5", "--large", "1", "--size", "2MiB", "--dir", t.TempDir(), "-o", "json")
+	var flat map[string]float64
+	if err := json.Unmarshal([]byte(r.out), &flat); r.code != exitDone || err != nil {
+		t.Fatalf("exit %d, %s, %v\n%s", r.code, r.err, err, r.out)
+	}
+	for _, step := range strings.Fields("save save_again save_quick verify restore restore_healthy cp cp_sync") {
+		if flat[step+"_seconds"] <= 0 {
+			t.Errorf("no time for %s in %s", step, r.out)
+		}
+	}
+}
+
 // A benchmark with an invalid size must be refused before anything is started, and one
 // that is interrupted must say so.
 func TestBenchRefuses(t *testing.T) {
@@ -53,6 +67,7 @@ func TestBenchRefuses(t *testing.T) {
 		"failover --load -1s":       "--load: -1s is not within",
 		"failover -o xml":           "--output: \"xml\" is neither table nor json",
 
+		"backup --small 0":    "--small: 0 is not within 1..",
 		"idle --streams -1":   "--streams: -1 is not within 0..",
 		"owners --callers -1": "--callers: -1 is not within 0..",
 

@@ -59,6 +59,7 @@ func House() Rules {
 			{Path: "api", Imports: []string{"placement"}},
 			{Path: "api/client", Imports: []string{"api"}, Goroutines: true},
 			{Path: "internal/top", Imports: []string{"api", "api/client"}},
+			{Path: "internal/backup", Imports: []string{"placement", "fsm", "api", "api/client"}, Goroutines: true},
 			{Path: "route", Imports: []string{"placement", "api", "api/client"}, Goroutines: true},
 			{Path: "api/ui"},
 			{
@@ -70,8 +71,8 @@ func House() Rules {
 			{Path: "content", Imports: slices.Concat(core, []string{"transport", "holder/filestore", "api", "api/server"}), Goroutines: true},
 			{Path: "internal/testhook", Imports: []string{"placement", "transport", "cluster"}},
 			{Path: "agent", Imports: slices.Concat(shell, []string{"content", "internal/secure", "internal/testhook"}), External: anything, Goroutines: true},
-			{Path: "internal/bench", Imports: slices.Concat(shell, []string{"agent", "internal/simcluster", "route"}), External: anything, Goroutines: true},
-			{Path: "cmd/holdfast", Imports: slices.Concat(shell, []string{"agent", "internal/bench", "internal/secure", "internal/simulator", "internal/top"}), External: anything, Goroutines: true},
+			{Path: "internal/bench", Imports: slices.Concat(shell, []string{"agent", "internal/backup", "internal/simcluster", "route"}), External: anything, Goroutines: true},
+			{Path: "cmd/holdfast", Imports: slices.Concat(shell, []string{"agent", "internal/backup", "internal/bench", "internal/secure", "internal/simulator", "internal/top"}), External: anything, Goroutines: true},
 			{
 				Path:     "testcluster",
 				Imports:  slices.Concat(shell, []string{"agent", "internal/testhook", "internal/testing/invariant", "internal/testing/simnet"}),

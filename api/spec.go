@@ -1,0 +1,25 @@
+package api
+
+import "github.com/holdfast-cluster/holdfast/placement"
+
+// SpecOf converts a spec of the state, such as that of a chain in a snapshot.
+func SpecOf(s *placement.Spec) Spec {
+	out := Spec{
+		Desired: new(s.Desired), SizeBytes: new(s.SizeBytes), Weight: new(placement.Score(s.Weight).Float()),
+		Labels: s.Labels.Map(), Policy: NullString(s.Policy), Floor: s.Floor, Gap: s.Gap,
+		Cooldown: (*Duration)(s.Cooldown), RepairDelay: (*Duration)(s.RepairDelay),
+		Require: copyOf(s.Require), Prefer: copyOf(s.Prefer),
+		Spread: NullString(s.Spread), AntiAffinity: copyOf(s.AntiAffinity), Colocate: copyOf(s.Colocate), Near: copyOf(s.Near),
+		Owned: new(s.Owned),
+	}
+	if s.MinReady != 0 {
+		out.MinReady = new(s.MinReady)
+	}
+	if s.MaxPerZone != 0 {
+		out.MaxPerZone = new(s.MaxPerZone)
+	}
+	return out
+}
+
+// copyOf returns a copy that is not nil, so that JSON has [] for an empty list.
+func copyOf(list []string) []string { return append([]string{}, list...) }

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The commands that need no cluster must read a backup of format 1, and refuse bad arguments. The
+// others are tested with real clusters in package e2e.
+func TestBackupCommands(t *testing.T) {
+	const old = "../../internal/backup/testdata/format1"
+	for _, c := range []struct {
+		args  []string
+		code  int
+		words string
+	}{
+		{[]string{"list", old}, exitDone, "complete"},
+		{[]string{"verify", old, "--backup", "1"}, exitDone, "correct"},
+		{[]string{"verify", old, "--backup", "7"}, exitFailed, `has no backup "7"`},
+		{[]string{"verify", t.TempDir()}, exitFailed, "has no backup"},
+		{[]string{"verify", filepath.Join(t.TempDir(), "missing")}, exitFailed, "no such file"},
+		{[]string{"prune", t.TempDir(), "--keep", "1"}, exitFailed, "has no backup"},
+		{[]string{"prune", t.TempDir()}, exitUsage, "--keep"},
+		{[]string{"save", ""}, exitUsage, "DIR is empty"},
+		{[]string{"save", t.TempDir(), "--wait", "-1s"}, exitUsage, "--wait"},
+		{[]string{"restore", old, "--chain", "", "--confirm", "x"}, exitUsage, "--chain is empty"},
+	} {
+		if r := execute(t, nil, "", append([]string{"backup"}, c.args...)...); r.code != c.code || !strings.Contains(r.out+r.err, c.words) {
+			t.Errorf("backup %q: exit %d, want %d with %q:\n%s%s", c.args, r.code, c.code, c.words, r.out, r.err)
+		}
+	}
+	var out struct{ Backups []struct{ Chains int } }
+	if r := execute(t, nil, "", "backup", "verify", old, "-o", "json"); json.Unmarshal([]byte(r.out), &out) != nil || r.err != "" || len(out.Backups) != 1 || out.Backups[0].Chains != 3 {
+		t.Errorf("as JSON: %s%s", r.out, r.err)
+	}
+}

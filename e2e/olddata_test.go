@@ -85,7 +85,7 @@ func openOldData(t *testing.T, level int) {
 
 	m.set(map[string]any{"cooldown": "1m"})
 	m.must("chain", "update", files[0].id, "--label", "team=b")
-	m.must("snapshot", "restore", saved, "--confirm", m.clusterID(), "--reason", "test")
+	m.restoreFile(saved)
 	chains.volatile = append(chains.volatile, "last_rebalance") // every cooldown begins anew
 	m.answers(chains, config)
 	m.served(files)
@@ -109,7 +109,7 @@ func (m *machines) fill() (files []file, beforeDeletion time.Time) {
 	write("early")
 	first := filepath.Join(m.t.TempDir(), "first.snap")
 	m.must("snapshot", "save", first)
-	m.must("snapshot", "restore", first, "--confirm", m.clusterID(), "--reason", "raft writes a snapshot")
+	m.restoreFile(first) // raft writes a snapshot
 	m.eventually(time.Minute, "the restore guard ends", func() error {
 		s, err := m.any().Status(m.t.Context(), client.At(api.FromLeader))
 		if err == nil && s.RestoreGuard != nil {
@@ -131,6 +131,19 @@ func (m *machines) fill() (files []file, beforeDeletion time.Time) {
 		m.t.Fatal(err)
 	}
 	return files, beforeDeletion
+}
+
+// restoreFile restores a snapshot. If the leader changes meanwhile, the command cannot tell whether
+// the new lineage is its own, and fails; then it runs again.
+func (m *machines) restoreFile(path string) {
+	m.t.Helper()
+	m.eventually(time.Minute, "the snapshot is restored", func() error {
+		_, err := m.holdfast("snapshot", "restore", path, "--confirm", m.clusterID(), "--reason", "test")
+		if err != nil && !strings.Contains(err.Error(), string(api.StaleGeneration)) {
+			m.t.Fatal(err)
+		}
+		return err
+	})
 }
 
 // An answer is the JSON that a node returned for a path.

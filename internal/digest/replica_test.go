@@ -67,7 +67,7 @@ func TestKeptViewExpires(t *testing.T) {
 
 // Over a day, digests of a second must take at most 1% of the time, and next to none without writes.
 func TestShareOfTheProcessor(t *testing.T) {
-	for writes, want := range map[bool][2]time.Duration{true: {800, 864}, false: {2, 9}} {
+	for writes, want := range map[bool][2]float64{true: {800, 864}, false: {2, 9}} {
 		synctest.Test(t, func(t *testing.T) {
 			r, apply := slowReplica(t)
 			var spent time.Duration
@@ -79,8 +79,8 @@ func TestShareOfTheProcessor(t *testing.T) {
 				spent += a.Took
 				time.Sleep(pauseAfter(a.Took))
 			}
-			if spent < want[0]*time.Second || spent > want[1]*time.Second {
-				t.Errorf("with writes %t: digests took %v, want %d to %d s", writes, spent, want[0], want[1])
+			if spent.Seconds() < want[0] || spent.Seconds() > want[1] {
+				t.Errorf("with writes %t: digests took %v, want %v to %v s", writes, spent, want[0], want[1])
 			}
 		})
 	}

@@ -8,7 +8,8 @@ import (
 )
 
 // requireWhole refuses an upload whose headers say that the body is not the content itself, but a
-// part, an encoding or an envelope of it. Storing that body would replace the content.
+// part or an envelope of it. Storing that body would replace the content. A body with a
+// Content-Encoding is whole, and is stored as it is sent.
 func requireWhole(h http.Header) error {
 	// Content-Range is the standard (RFC 9110, 14.5); clients that resume uploads send the others.
 	for _, name := range []string{"Content-Range", "Range", "X-Update-Range", "Upload-Offset"} {
@@ -18,12 +19,6 @@ func requireWhole(h http.Header) error {
 	}
 	if h.Get("Upload-Complete") == "?0" {
 		return api.InvalidField("Upload-Complete", "Upload-Complete: a part of a content cannot be stored: send all of it at once")
-	}
-	for coding := range strings.SplitSeq(strings.Join(h.Values("Content-Encoding"), ","), ",") {
-		if coding = strings.TrimSpace(coding); coding != "" && !strings.EqualFold(coding, "identity") {
-			return api.InvalidField("Content-Encoding",
-				"Content-Encoding: %.40q is not decoded: send the content itself, or omit this header to store the encoded bytes", coding)
-		}
 	}
 	kind, _, _ := strings.Cut(strings.ToLower(h.Get("Content-Type")), ";")
 	if kind = strings.TrimSpace(kind); kind == "multipart/form-data" || kind == "multipart/byteranges" {

@@ -26,8 +26,6 @@ func TestOnlyWholeContentIsStored(t *testing.T) {
 		{"X-Update-Range", "append"},
 		{"Upload-Offset", "3"},
 		{"Upload-Complete", "?0"},
-		{"Content-Encoding", "gzip"},
-		{"Content-Encoding", "identity, aws-chunked"},
 		{"Content-Type", "Multipart/Form-Data; boundary=x"},
 		{"Content-Type", "multipart/byteranges; boundary=x"},
 	} {
@@ -37,7 +35,7 @@ func TestOnlyWholeContentIsStored(t *testing.T) {
 		}
 	}
 	for _, h := range [][2]string{
-		{"Content-Encoding", "Identity"},
+		{"Content-Encoding", "gzip"},
 		{"Upload-Complete", "?1"},
 		{"Content-Type", "application/gzip"},
 		{"Content-Type", "application/x-www-form-urlencoded"},

@@ -292,7 +292,7 @@ func TestRestoreIntoEmptiedCluster(t *testing.T) {
 func TestRestoreLargeContents(t *testing.T) {
 	t.Parallel()
 	dir, text := t.TempDir(), strings.Repeat("x", 1<<20+1)
-	ids := strings.Fields("a b c d e f g h")
+	ids := strings.Fields("a b c d e f g h i j")
 	run(t, dir, testcluster.Options{Replicated: func(cfg *placement.Config) { cfg.RepairMovesInMax = 2 }}, func(w *world) {
 		for _, id := range ids {
 			w.create(id, text, api.Spec{})
@@ -309,7 +309,12 @@ func TestRestoreLargeContents(t *testing.T) {
 		}
 		_, err := backup.Restore(ctx, w.api, dir, opts)
 		wantError(w.t, err, "repeat the command")
-		w.restore()
+		opts.Progress = atStart("restoring", func() { // the scheduler then sees all uploads at once
+			_, err := w.api.Freeze(w.t.Context(), 2*time.Second, "test")
+			must(w.t, err)
+		})
+		_, err = backup.Restore(w.t.Context(), w.api, dir, opts)
+		must(w.t, err)
 		for _, id := range ids {
 			w.want(id, text)
 		}

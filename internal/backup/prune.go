@@ -27,13 +27,16 @@ func Prune(ctx context.Context, path string, keep int, dryRun bool) (*Pruned, er
 	if _, err := d.backups(); err != nil { // before a lock file is created in a wrong directory
 		return nil, err
 	}
-	for _, lock := range []func() (func(), error){d.lockForWriting, d.lockOutReaders} {
-		unlock, err := lock()
-		if err != nil {
-			return nil, err
-		}
-		defer unlock()
+	unlock, err := d.lockForWriting()
+	if err != nil {
+		return nil, err
 	}
+	defer unlock()
+	letReadersIn, err := d.lockOutReaders()
+	if err != nil {
+		return nil, err
+	}
+	defer letReadersIn()
 	out, needed, err := d.planPrune(keep)
 	if err != nil {
 		return nil, err
@@ -108,15 +111,17 @@ func (d dir) contentsExcept(needed map[string]bool, out *Pruned) (paths []string
 			return nil, err
 		}
 		for _, e := range all {
-			if sum := e.Name(); isSHA256(sum) && sum[:2] == prefix && !needed[sum] {
-				info, err := e.Info()
-				if err != nil {
-					return nil, err
-				}
-				paths = append(paths, d.content(sum))
-				out.Contents++
-				out.Bytes += info.Size()
+			sum := e.Name()
+			if !isSHA256(sum) || sum[:2] != prefix || needed[sum] {
+				continue
 			}
+			info, err := e.Info()
+			if err != nil {
+				return nil, err
+			}
+			paths = append(paths, d.content(sum))
+			out.Contents++
+			out.Bytes += info.Size()
 		}
 	}
 	return paths, nil

@@ -190,7 +190,7 @@ func (n *nemesis) expendable(i int) bool {
 			return false
 		}
 	}
-	if len(voters) < 3 {
+	if len(voters) < 3 || slices.Contains(voters, "") { // a removed node loses its vote a moment later
 		return false
 	}
 	safe := true

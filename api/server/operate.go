@@ -131,7 +131,7 @@ func (s *Server) restoration(x *exchange, r *http.Request) (Restoration, error) 
 	case r.ContentLength > api.SnapshotBytesMax:
 		return Restoration{}, api.NewProblem(api.TooLarge, "the snapshot has %d bytes, at most %d are allowed", r.ContentLength, int64(api.SnapshotBytesMax))
 	case x.lineage != "" && x.lineage != v.Lineage:
-		return Restoration{}, api.NewProblem(api.StaleGeneration, "the cluster has lineage %s, not %s: another snapshot was restored meanwhile", v.Lineage, x.lineage)
+		return Restoration{}, api.NewProblem(api.StaleGeneration, "the cluster has lineage %s, not %s: a snapshot was restored meanwhile, perhaps by an earlier attempt of this request", v.Lineage, x.lineage)
 	}
 	return Restoration{By: s.signature(r.Context(), reason), Foreign: foreign == "1"}, nil
 }

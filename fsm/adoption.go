@@ -44,6 +44,7 @@ func (t *tx) adoptReported(id placement.ChainID) {
 	if copies, verdict := choose(all, id, ""); verdict.OK() && len(copies) > 0 {
 		c := old.Clone()
 		t.adoptCopies(c, copies)
+		t.noteAdopted(c, copies[0], false)
 		t.putChain(c)
 	}
 }

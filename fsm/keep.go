@@ -206,6 +206,12 @@ func (t *tx) revertChain(b *RevertChain) Result {
 	if i < 0 {
 		return refuse(placement.NotHolder, "no node is known to have version %.12s of chain %s; to list the versions: holdfast chain versions %[2]s", b.SHA256, b.Chain)
 	}
+	if node := all[i].Copies[0].Node; !t.keepsVersions(node) {
+		return refuse(placement.Unsupported, "node %s has a runner of its own, which could not keep the replaced content; if chain %s has lost all copies: holdfast chain update %[2]s --from %[1]s", node, b.Chain)
+	}
+	if !slices.ContainsFunc(all[i].Copies, func(at VersionCopy) bool { return t.node(at.Node).State == placement.NodeAlive }) {
+		return refuse(placement.NoSource, "no node with version %.12s of chain %s is alive; start node %s first", b.SHA256, b.Chain, all[i].Copies[0].Node)
+	}
 	c := old.Clone()
 	t.contentReplaced(p, old)
 	t.settleVersions(p)
@@ -224,7 +230,18 @@ func (t *tx) switchTo(p *past, c *placement.Chain, v Version) {
 	if v.SHA256 != c.SHA256() {
 		t.keepContent(p, c, VersionReplaced)
 	}
+	replaced := c.SHA256()
+	if m := c.Rebalance(); m != nil && m.MayCallOff() { // its victim may have the only copy of v
+		t.callOff(c, m, placement.ReasonSuperseded, "the chain takes another version")
+	} else if m != nil {
+		removeMove(c, m.ID)
+	}
 	t.adoptVersion(c, v)
+	for i := range c.Holders {
+		if h := &c.Holders[i]; h.Phase == placement.Pulling && h.SHA256 == replaced {
+			h.SHA256 = "" // p says whether the node still has it
+		}
+	}
 	c.Foreign, c.AwaitsContent = t.unlisted.foreign(c.ID), false
 	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // they concern another content
 	t.fenceOwner(p)

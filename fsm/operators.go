@@ -90,6 +90,7 @@ func (t *tx) putSpec(b *PutChain) Result {
 	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // a new spec clears earlier failures
 	if len(existing) > 0 {
 		t.adoptCopies(c, existing)
+		t.noteAdopted(c, existing[0], b.From != "")
 	}
 	if t.level >= 2 {
 		c.Foreign = t.unlisted.foreign(c.ID)

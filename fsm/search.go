@@ -70,14 +70,24 @@ func awaitedByAll(v *placement.View, since placement.Revision) []placement.NodeI
 // awaitedFor returns the unreachable nodes that a search waits for, because they had some version of c.
 func awaitedFor(v *placement.View, p *past, c *placement.Chain, unlisted unlistedCopies) []placement.NodeID {
 	var nodes []placement.NodeID
-	for _, x := range versionsOf(p, c, unlisted) {
+	for _, h := range c.Holders {
+		if h.Phase != placement.Pulling || h.SHA256 != "" {
+			nodes = append(nodes, h.Node)
+		}
+	}
+	for _, x := range unlisted.of(c.ID) {
+		if x.SHA256 != "" && !x.Foreign {
+			nodes = append(nodes, x.Node)
+		}
+	}
+	for _, x := range p.versions {
 		for _, at := range x.Copies {
-			if n := v.Node(at.Node); (x.State == VersionOlder || x.State == VersionFound) && n.EmptyReady() && n.Surveyed < p.search {
+			if x.State == VersionFound || x.State == VersionReplaced {
 				nodes = append(nodes, at.Node)
 			}
 		}
 	}
-	return nodes
+	return slices.DeleteFunc(nodes, func(id placement.NodeID) bool { return !v.Node(id).EmptyReady() || v.Node(id).Surveyed >= p.search })
 }
 
 // Search reports whether a chain has lost its current content and has taken no other version yet.

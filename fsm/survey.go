@@ -120,6 +120,28 @@ func (t *tx) contentReplaced(p *past, old *placement.Chain) {
 	p.chosen = 0
 }
 
+// noteAdopted records that a chain which a restore had forgotten goes on with one of its versions, and
+// keeps the others for a while. Unless an operator has chosen, a node that is away may have a newer one.
+func (t *tx) noteAdopted(c *placement.Chain, adopted UnlistedCopy, byOperator bool) {
+	if adopted.Order == 0 || adopted.Foreign || c.Content == nil {
+		return
+	}
+	p := t.past.edit(c.ID)
+	for _, s := range t.unlisted.ofUse(c.ID, t.tombstones) {
+		if s.SHA256 != "" && s.SHA256 != adopted.SHA256 && !s.Foreign && t.keepsVersions(s.Node) {
+			t.keep(p, Version{
+				State: VersionReplaced, SHA256: s.SHA256, SizeBytes: s.SizeBytes, Copies: []VersionCopy{s.at()},
+				Kept: t.rev, Expires: t.now.Add(t.config.DeleteGrace), Wall: t.batch.Wall,
+			})
+		}
+	}
+	if !byOperator {
+		p.addGap(gapAfter(adopted.at(), c.Content.Version))
+		p.chosen = c.Content.Version
+	}
+	t.past.set(p) // nodes learn of it with the change of the chain
+}
+
 // survey processes the copies in an inventory that are kept versions, or must become ones. It
 // returns the others.
 func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placement.ReportItem {

@@ -250,7 +250,7 @@ func TestS30AdoptsTheNewestOrphan(t *testing.T) {
 	d.recoverFrom(empty.bytes())
 	d.list("a", "b", "c", "d")
 	d.do(NewPutChain("x", spec(3)))
-	d.wantVersions("2")
+	d.wantVersions("2 5:replaced 1:replaced")
 }
 
 // S29: only the built-in store keeps a deleted content, and only from level 6 on, with a grace.

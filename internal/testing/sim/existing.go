@@ -59,6 +59,10 @@ func (w *World) giveUp(op fsm.Op) {
 	switch b := op.Body.(type) {
 	case *fsm.DeleteChain:
 		w.givenUp[b.Chain] = true
+	case *fsm.PurgeChain:
+		w.givenUp[b.Chain] = true
+	case *fsm.RevertChain:
+		w.givenUp[b.Chain] = true
 	case *fsm.CommitContent:
 		w.givenUp[b.Chain] = true
 	case *fsm.PurgeOrphan:
@@ -103,7 +107,7 @@ func (w *World) choose() error {
 func (w *World) admit() error {
 	for _, n := range w.nodes {
 		m := w.Machine.View().Node(n.id)
-		if m == nil || !n.up || m.Instance == n.instanceName() || m.State != placement.NodeDead {
+		if m == nil || !n.up || m.Instance == n.instanceName() || m.State != placement.NodeDead && m.State != placement.NodeLeft {
 			continue
 		}
 		if err := w.apply(fsm.Op{Actor: "operator", Reason: "its disk was replaced", Body: &fsm.RemoveNode{Node: n.id, AllowDataLoss: true}}); err != nil {

@@ -180,7 +180,8 @@ func (w *World) stage(c *placement.Chain) fsm.Op {
 	for _, h := range c.Holders {
 		n := w.node(h.Node)
 		m := v.Node(h.Node)
-		if len(body.Holders) == v.Config.WriteCopiesFor(c.Spec) || !n.reachable() || h.Phase == placement.Dropping || m == nil || m.Process != n.name() || n.view.Lineage != v.Lineage {
+		if len(body.Holders) == v.Config.WriteCopiesFor(c.Spec) || !n.reachable() || h.Phase == placement.Dropping || m == nil || m.Process != n.name() || n.view.Lineage != v.Lineage ||
+			m.EmptyReady() && !n.view.Surveyed(n.id) {
 			continue
 		}
 		n.store(holder.Copy{Chain: c.ID, Epoch: h.Epoch, SHA256: body.SHA256, SizeBytes: body.Size, Staged: true, Base: body.Base})

@@ -80,7 +80,7 @@ func (n *node) wipe() {
 	n.w.note("wipe %s", n.id)
 	for _, c := range n.disk {
 		chain := n.w.Machine.View().Chain(c.Chain)
-		if chain == nil || c.SizeBytes >= existingMin || !n.w.elsewhere(chain, n) {
+		if chain == nil || c.SizeBytes >= existingMin || !n.w.elsewhere(chain, n) || n.w.undoing.rng != nil && c.SHA256 != chain.SHA256() {
 			n.w.lostDisks[c.Chain] = true // one that is created later may count on what was reported
 		}
 		n.w.givenUp[c.Chain] = n.w.givenUp[c.Chain] || c.SizeBytes >= existingMin
@@ -196,6 +196,9 @@ func (n *node) drop(drops []holder.Copy) error {
 			continue
 		}
 		if err := w.keepsExisting(n, c); err != nil {
+			return err
+		}
+		if err := w.keepsNewest(n, c); err != nil {
 			return err
 		}
 		v := w.Machine.View()

@@ -207,11 +207,14 @@ func (w *World) save() error {
 }
 
 // restore makes the saved snapshot the state, as a new lineage.
-func (w *World) restore() error {
+func (w *World) restore() error { return w.restoreOver(w.Machine.View()) }
+
+// restoreOver is restore with the given present state.
+func (w *World) restoreOver(present *fsm.View) error {
 	w.lineages++
 	w.note("snapshot restored as lineage %d", w.lineages)
 	var out bytes.Buffer
-	if err := fsm.Rewrite(bytes.NewReader(w.saved), w.Machine.View(), fmt.Sprint("r", w.lineages), &out); err != nil {
+	if err := fsm.Rewrite(bytes.NewReader(w.saved), present, fmt.Sprint("r", w.lineages), &out); err != nil {
 		return err
 	}
 	w.saved, w.base, w.tail = nil, nil, nil

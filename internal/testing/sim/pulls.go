@@ -134,6 +134,9 @@ func (n *node) transfer(a *placement.Task) bool {
 		n.disk = slices.DeleteFunc(n.disk, func(x holder.Copy) bool { return x == *from })
 	}
 	made := holder.Copy{Chain: a.Chain, Epoch: a.Epoch, SHA256: sha, SizeBytes: size}
+	if a.Content != nil {
+		made.Version = a.Content.Version
+	}
 	n.store(made)
 	if sha != "" && !here && n.view.FeatureLevel >= 2 && w.allTrue(a.Chain) && w.chance("false ready", 40) {
 		n.wrong[made] = true

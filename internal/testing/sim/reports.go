@@ -20,7 +20,7 @@ type delivery struct {
 func (n *node) listing() []placement.ReportItem {
 	var items []placement.ReportItem
 	for _, c := range n.disk {
-		items = append(items, placement.ReportItem{Chain: c.Chain, Epoch: c.Epoch, Phase: placement.ReportReady, SHA256: c.SHA256, SizeBytes: c.SizeBytes, Foreign: c.Foreign, Staged: c.Staged})
+		items = append(items, c.Item())
 	}
 	return items
 }
@@ -32,6 +32,9 @@ func (n *node) send(d placement.Tasks, inventory bool, items []placement.ReportI
 	body := placement.Report{Node: n.id, Lineage: d.Lineage, Incarnation: d.Incarnation, Inventory: inventory, Revision: d.Revision}
 	for _, x := range items {
 		x.Foreign, x.Staged = x.Foreign && n.view.FeatureLevel >= 2, x.Staged && n.view.FeatureLevel >= 2
+		if n.view.FeatureLevel < fsm.VersionsLevel {
+			x.Version = 0
+		}
 		body.Items = append(body.Items, x)
 	}
 	at, again := w.now, placement.Never

@@ -93,6 +93,7 @@ var kinds = []string{
 	"hand-over", "lease ended", "lease expired", "owners late", "release lost", "release late", "service gave up",
 	"owner's view stale", "renewal not confirmed", "renewal lost", "end of a process not proven", "put without the owner's token",
 	"existing data", "existing data found late", "false ready", "wrong successor", "copy chosen", "put without a live copy",
+	"chain undeleted", "chain reverted", "versions purged", "grace changed", "last copies lost", "end of the log lost",
 }
 
 // summary is what many worlds have lived through.

@@ -63,6 +63,8 @@ type World struct {
 	givenUp          map[placement.ChainID]bool // whose existing data may be deleted
 	stopping         *node                      // an operator stops it after the present command
 
+	undoing undoing
+
 	leases leases                                // of the present leader
 	tokens map[placement.ChainID]placement.Token // the largest that a process has used
 
@@ -84,8 +86,8 @@ func New(o Options) *World {
 		Options: o, Cluster: simcluster.New(), leader: simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New()},
 		rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), check: invariant.New(),
 		rates: map[string]int{}, Faults: map[string]int{}, lostDisks: map[placement.ChainID]bool{}, givenUp: map[placement.ChainID]bool{},
-		tokens: map[placement.ChainID]placement.Token{},
-		start:  time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
+		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o),
+		start: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
 	w.beginLeases()
 	w.OnEntry = func(index, term uint64, data []byte) error {
@@ -113,6 +115,7 @@ func (w *World) Run() error {
 	}
 	for i := 0; i < w.Steps && err == nil; i++ {
 		w.inject()
+		w.undo()
 		if err = w.failed; err == nil {
 			err = w.step(w.Pace)
 		}
@@ -191,6 +194,7 @@ func (w *World) commit(b fsm.Batch) error {
 			w.note("refused %s: %s", r.Code, r.Detail)
 		} else {
 			w.giveUp(b.Ops[i])
+			w.noteVersions(b.Ops[i])
 		}
 	}
 	w.tell()

@@ -211,7 +211,16 @@ func (t *tx) forgetAdoption(c *placement.Chain) {
 // adopting reports whether node has yet to move its existing copy of c to the holder's
 // epoch.
 func (t *tx) adopting(c *placement.Chain, node placement.NodeID) bool {
-	return slices.ContainsFunc(t.unlisted.on(node, c.ID), func(s UnlistedCopy) bool { return s.Verdict == CopyAdopt })
+	return t.unlisted.adopted(node, c.ID)
+}
+
+// Adopts reports whether node is taking over a copy of a chain that it has already.
+func (v *View) Adopts(node placement.NodeID, chain placement.ChainID) bool {
+	return v.unlisted.adopted(node, chain)
+}
+
+func (u unlistedCopies) adopted(node placement.NodeID, chain placement.ChainID) bool {
+	return slices.ContainsFunc(u.on(node, chain), func(s UnlistedCopy) bool { return s.Verdict == CopyAdopt })
 }
 
 // forgetSuperseded forgets the unlisted copies of a chain on a node that now has a ready

@@ -139,6 +139,8 @@ func TestUndelete(t *testing.T) {
 				b.t.Errorf("chain %s is back with the spec %+v", id, c.Spec)
 			}
 		}
+		data, sum := content(2, 100)
+		wantContent(b.t, b.Cluster, "small", data, sum) // at once
 		b.Advance(binGrace)
 		b.want("large", 1, binLarge)
 		b.want("small", 2, 100)

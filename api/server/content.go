@@ -233,7 +233,8 @@ func (s *Server) awaitLiveCopy(ctx context.Context, v *fsm.View, id placement.Ch
 }
 
 // expectsLiveCopy reports whether c has no live copy, although a running node holds its content.
-// That is so after a restart, until the node has reported its copies (docs/SAFETY.md#s2).
+// That is so after a restart, until the node has reported its copies (docs/SAFETY.md#s2), and while
+// it adopts a copy, as after an undelete.
 func (s *Server) expectsLiveCopy(v *fsm.View, c *placement.Chain) bool {
 	if c == nil || c.Content == nil || v.LiveCount(c) > 0 {
 		return false
@@ -242,7 +243,7 @@ func (s *Server) expectsLiveCopy(v *fsm.View, c *placement.Chain) bool {
 	return slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
 		n := v.Node(h.Node)
 		runs := h.Node == self || n != nil && n.State == placement.NodeAlive
-		return runs && h.Phase == placement.Ready && h.SHA256 == c.SHA256()
+		return runs && (h.Phase == placement.Ready && h.SHA256 == c.SHA256() || h.Phase == placement.Pulling && v.Adopts(h.Node, c.ID))
 	})
 }
 

@@ -158,11 +158,7 @@ Without --confirm it only says what it would do.`,
 			return err
 		}
 		if *confirm == "" {
-			present, err := s.presentState(cmd.Context())
-			if err != nil {
-				return err
-			}
-			for line := range strings.Lines(restorePlan(args[0], saved, now) + contentPlan(fsm.PlanRestore(saved, present))) {
+			for line := range strings.Lines(restorePlan(args[0], saved, now) + s.contentPlan(cmd.Context(), saved)) {
 				s.hint("%s", strings.Join(fold(strings.TrimSpace(line), cmp.Or(columns(s.p.stderr), widthPiped)), "\n"))
 			}
 			return usage("to restore, add --confirm %s", now.Cluster.ID)
@@ -214,8 +210,12 @@ func (s *session) presentState(ctx context.Context) (*fsm.View, error) {
 }
 
 // contentPlan says what a restore would do to the contents of chains.
-func contentPlan(p fsm.RestorePlan) string {
-	text := ""
+func (s *session) contentPlan(ctx context.Context, saved *fsm.View) string {
+	present, err := s.presentState(ctx)
+	if err != nil { // such as without the role admin
+		return fmt.Sprintf("\nThe chains written since the snapshot cannot be counted: %v.", err)
+	}
+	p, text := fsm.PlanRestore(saved, present), ""
 	for _, c := range []count{
 		{p.Written, "written since the snapshot would keep the content that the holders have now"},
 		{p.Undeleted, "deleted since the snapshot would come back with the last content"},

@@ -8,8 +8,7 @@ import (
 )
 
 // requireWhole refuses an upload whose headers say that the body is not the content itself, but a
-// part or an envelope of it. Storing that body would replace the content. A body with a
-// Content-Encoding is whole, and is stored as it is sent.
+// part or an envelope of it. Storing that body would replace the content.
 func requireWhole(h http.Header) error {
 	// Content-Range is the standard (RFC 9110, 14.5); clients that resume uploads send the others.
 	for _, name := range []string{"Content-Range", "Range", "X-Update-Range", "Upload-Offset"} {

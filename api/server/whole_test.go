@@ -26,6 +26,7 @@ func TestOnlyWholeContentIsStored(t *testing.T) {
 		{"X-Update-Range", "append"},
 		{"Upload-Offset", "3"},
 		{"Upload-Complete", "?0"},
+		{"Content-Encoding", "gzip"},
 		{"Content-Type", "Multipart/Form-Data; boundary=x"},
 		{"Content-Type", "multipart/byteranges; boundary=x"},
 	} {
@@ -35,7 +36,7 @@ func TestOnlyWholeContentIsStored(t *testing.T) {
 		}
 	}
 	for _, h := range [][2]string{
-		{"Content-Encoding", "gzip"},
+		{"Content-Encoding", "Identity"},
 		{"Upload-Complete", "?1"},
 		{"Content-Type", "application/gzip"},
 		{"Content-Type", "application/x-www-form-urlencoded"},

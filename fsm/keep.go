@@ -135,11 +135,13 @@ func (s *state) releaseAll(p *past) {
 func (t *tx) keepDeleted(c *placement.Chain, final bool) (p *past, kept Version) {
 	p = t.past.edit(c.ID)
 	t.settleVersions(p)
-	p.refused, p.gaps, p.search, p.chosen, p.fenced = nil, nil, 0, 0, 0
-	if !final && t.config.DeleteGrace > 0 {
-		kept = t.keepContent(p, c, VersionDeleted)
+	t.contentReplaced(p, c) // a node that is away may have a newer version, which an undelete needs
+	p.refused, p.fenced = nil, 0
+	if final || t.config.DeleteGrace == 0 {
+		p.gaps = nil
+		return p, kept
 	}
-	return p, kept
+	return p, t.keepContent(p, c, VersionDeleted)
 }
 
 func (t *tx) purgeChain(b *PurgeChain) Result {
@@ -170,20 +172,29 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		return refuse(placement.Exists, "chain %s has been created again; to give it the deleted content: holdfast chain revert %[1]s --to %.12s", b.Chain, p.versions[i].SHA256)
 	case t.chain(b.Chain) != nil:
 		return refuse(placement.Exists, "chain %s exists", b.Chain)
+	case i < 0 && len(t.unlisted.ofUse(b.Chain, t.tombstones)) > 0:
+		return refuse(placement.UnknownChain, "chain %s was not deleted, but nodes have copies of it; to create it from them: holdfast chain adopt --dry-run", b.Chain)
 	case i < 0:
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, was purged, or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
 	case p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0:
 		return refuse(placement.LastCopy, "no copy of the deleted chain %s is left: they gave way to other data, or their nodes were removed", b.Chain)
 	}
 	v := p.take(i)
+	for k := range p.versions {
+		if p.versions[k].State == VersionFound {
+			p.versions[k].Expires = placement.Never
+		}
+	}
 	c := &placement.Chain{ID: b.Chain, Spec: v.Spec, Generation: placement.Generation(t.nextRevision())}
 	if v.SHA256 != "" {
 		t.adoptVersion(c, v)
+	}
+	if v.SHA256 != "" || len(p.gaps) > 0 { // nodes that return have copies of this chain, not of a deleted one
 		t.forgetTombstone(c.ID)
 	}
 	c.Foreign = t.unlisted.foreign(c.ID)
-	t.putPast(p)
 	t.putChain(c)
+	t.putPast(p)
 	return Result{Created: true, Chain: c}
 }
 

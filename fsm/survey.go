@@ -38,6 +38,10 @@ func (g gap) has(n *placement.Node, c VersionCopy) bool {
 		c.newerThan(VersionCopy{Order: g.Order, Epoch: g.Epoch})
 }
 
+func (p *past) inGap(n *placement.Node, c VersionCopy) bool {
+	return slices.ContainsFunc(p.gaps, func(g gap) bool { return g.has(n, c) })
+}
+
 func (p *past) addGap(g gap) {
 	p.gaps = append(p.gaps[max(0, len(p.gaps)+1-gapsMax):], g)
 }
@@ -167,10 +171,10 @@ func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placemen
 // surveyChain is survey for the copies of one chain.
 func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.ChainID, items []placement.ReportItem) []placement.ReportItem {
 	p, c := t.past.edit(id), t.chain(id)
-	changed := p.forget(func(v *Version, at VersionCopy) bool {
-		return at.Node == n.ID && v.Kept <= b.Revision &&
-			!slices.ContainsFunc(items, func(x placement.ReportItem) bool { return !x.Foreign && x.Epoch == at.Epoch && x.SHA256 == v.SHA256 })
-	})
+	missing := func(v *Version, at VersionCopy) bool {
+		return at.Node == n.ID && !slices.ContainsFunc(items, func(x placement.ReportItem) bool { return !x.Foreign && x.Epoch == at.Epoch && x.SHA256 == v.SHA256 })
+	}
+	changed := p.forget(func(v *Version, at VersionCopy) bool { return v.Kept <= b.Revision && missing(v, at) })
 	var foreign []Version
 	for i := range items {
 		item := &items[i]
@@ -186,12 +190,18 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 		case c != nil && t.isNews(p, c, n, item):
 			t.keepFound(p, c, item, at, items)
 			changed = true
+		case c == nil && p.lastDeleted() >= 0 && k < 0 && p.inGap(n, at): // it goes with the deleted chain
+			p.versions, changed = append(p.versions, Version{
+				State: VersionFound, SHA256: item.SHA256, SizeBytes: item.SizeBytes, Copies: []VersionCopy{at},
+				Kept: t.rev, Expires: p.versions[p.lastDeleted()].Expires, Wall: t.batch.Wall,
+			}), true
 		case k >= 0 && placement.Revision(item.Epoch) <= p.versions[k].Kept && !t.hasVerdict(n.ID, item, CopyDiscard):
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
 		}
 	}
-	if c != nil && p.search == 0 {
-		changed = t.goForward(p, c, n, foreign) || changed
+	if c != nil && p.search == 0 && t.goForward(p, c, n, foreign) {
+		p.forget(func(v *Version, at VersionCopy) bool { return v.SHA256 == c.SHA256() && missing(v, at) }) // the node may have deleted what is replaced
+		changed = true
 	}
 	if changed {
 		t.putPast(p)
@@ -220,7 +230,7 @@ func (t *tx) isNews(p *past, c *placement.Chain, n *placement.Node, item *placem
 	}
 	at := VersionCopy{n.ID, item.Epoch, orderOf(item)}
 	g, open := t.openGap(p, c)
-	return item.SHA256 != c.SHA256() && (open && g.has(n, at) || slices.ContainsFunc(p.gaps, func(g gap) bool { return g.has(n, at) }))
+	return item.SHA256 != c.SHA256() && (open && g.has(n, at) || p.inGap(n, at))
 }
 
 // keepFound keeps a copy that a recovery has found. all are the copies of c on its node.

@@ -223,6 +223,9 @@ func (t pastTable) keptOn(list []placement.Kept, node placement.NodeID, id place
 
 // putPast stores p, and notifies the nodes that keep its versions.
 func (s *state) putPast(p *past) {
+	if len(p.versions) == 0 && s.chain(p.chain) == nil {
+		p.gaps = nil // nothing is left that they could continue
+	}
 	s.past.set(p)
 	s.changed(Change{s.nextRevision(), ChangeVersions, string(p.chain), false})
 }

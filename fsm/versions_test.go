@@ -239,6 +239,39 @@ func TestS30GoesForward(t *testing.T) {
 	}
 }
 
+// S30: what a chain leaves behind when it goes forward is listed only where it still is.
+func TestS30ListsNoDeletedVersion(t *testing.T) {
+	d := newDisks(t, Level)
+	saved := d.bytes()
+	d.do(d.upload(2, "a", "b"))
+	d.held["b"] = d.held["b"][1:]
+	d.recoverFrom(saved)
+	d.list("b")
+	if v := d.m.View(); d.is("x").SHA256() != sha(2) || v.Keeps("b", "x") {
+		t.Errorf("chain x has the content %s, and the versions %+v", d.is("x").SHA256(), v.Versions("x"))
+	}
+}
+
+// S30: a chain is deleted while the node with its newest version is away, which returns before or
+// after the undelete. Naive: that version is discarded as a copy of a deleted chain.
+func TestS30NewerVersionOfDeletedChain(t *testing.T) {
+	for _, before := range []bool{true, false} {
+		d := newDisks(t, Level)
+		saved := d.bytes()
+		d.do(d.upload(2, "a", "b"))
+		d.recoverFrom(saved)
+		d.list("c")
+		d.do(&DeleteChain{Chain: "x"})
+		if before {
+			d.list("b")
+		}
+		d.do(&UndeleteChain{"x"})
+		d.list("b")
+		d.pass(48 * time.Hour)
+		d.wantVersions("1 2:found")
+	}
+}
+
 // S30: a chain that the state has forgotten is created from its copies. Naive: they differ, or the
 // last one by hash is taken for the newest, and the others are deleted.
 func TestS30AdoptsTheNewestOrphan(t *testing.T) {

@@ -62,7 +62,7 @@ func (s *session) missing(gaps []api.Gap) {
 
 func writeActs(w io.Writer, acts []api.ActRecord, wide bool) {
 	if len(acts) == 0 {
-		fmt.Fprintln(w, "Nobody has changed anything.")
+		fmt.Fprintln(w, "No such change is recorded.")
 		return
 	}
 	if wide {

@@ -144,6 +144,8 @@ func keptSince(v *api.Version) string {
 // erased says when a version is erased.
 func erased(v *api.Version, now api.ClusterTime) string {
 	switch {
+	case keptSize(v) == "gone":
+		return "early"
 	case v.Expires != 0:
 		return formatUntil(v.Expires, now)
 	case v.State == "older":

@@ -79,7 +79,7 @@ func (p *program) recover(ctx context.Context, v *recoverFlags) (err error) {
 		for _, s := range running {
 			fmt.Fprintf(p.stdout, "A program answers at %s, the address of node %s: stop it first.\n", s.Address, dash(string(s.Node)))
 		}
-		fmt.Fprintln(p.stdout, "Writes that only other nodes have would be lost. If a majority of the voters can come back, start them instead.")
+		fmt.Fprintln(p.stdout, "Writes that only other nodes have would be lost.\nIf a majority of the voters can come back, start them instead.")
 		fmt.Fprintf(p.stdout, "To make node %s the only server, with a new cluster id and lineage, add:\n  --confirm %s\n", found.Node, found.ClusterID)
 		return nil
 	}

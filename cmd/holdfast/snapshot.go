@@ -216,6 +216,9 @@ func (s *session) contentPlan(ctx context.Context, saved *fsm.View) string {
 		return fmt.Sprintf("\nThe chains written since the snapshot cannot be counted: %v.", err)
 	}
 	p, text := fsm.PlanRestore(saved, present), ""
+	if saved.ClusterID != present.ClusterID {
+		text = "\nA chain of which a node has a newer content than the snapshot knows would get that."
+	}
 	for _, c := range []count{
 		{p.Written, "written since the snapshot would keep the content that the holders have now"},
 		{p.Undeleted, "deleted since the snapshot would come back with the last content"},

@@ -200,7 +200,7 @@ func writeExceptions(w io.Writer, s *api.ClusterStatus) {
 			list(r.Nodes), formatUntil(r.Until, s.ClusterTime))
 	}
 	if g := s.RestoreGuard; g != nil {
-		fmt.Fprintf(w, "restore guard\tnothing is moved or deleted until these nodes have reported what they hold: %s. Start them. Only if they are lost for good: holdfast snapshot release\n", list(g.Missing))
+		fmt.Fprintf(w, "restore guard\tnothing is moved or deleted until these nodes have reported what they hold: %s. Start them, or remove those that are lost for good. To go on without them: holdfast snapshot release\n", list(g.Missing))
 	}
 }
 

@@ -17,8 +17,7 @@ import (
 )
 
 func chainDeleteCommand(a *access) *cobra.Command {
-	purge := false
-	cmd := a.act(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "delete CHAIN",
 		Short: "Delete a chain and all its copies",
 		Long: `Deletes a chain. "holdfast chain undelete" brings it back for delete_grace (24 h by default). Its
@@ -27,21 +26,27 @@ discard its copies at once.
 
 --purge erases the content at once, also that of a chain which is deleted already.`,
 		Example: "  holdfast chain delete web --reason \"tenant left\"\n  holdfast chain delete web --purge --reason \"request to erase\"",
-	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
-		if why == "" {
-			return "", usage("--reason is missing: it is required, as this deletes all copies of the chain")
+	}
+	why := reason(cmd)
+	purge := cmd.Flags().Bool("purge", false, "erase the content at once: the deletion cannot be undone")
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		if *why == "" {
+			return usage("--reason is missing: it is required to delete a chain")
 		}
-		if purge {
-			_, err := s.PurgeChain(ctx, args[0], why)
-			return "deleted chain " + args[0] + " for good; nodes that are away erase their copies when they return", err
+		if *purge {
+			if _, err := s.PurgeChain(cmd.Context(), args[0], *why); err != nil {
+				return err
+			}
+			return s.say("deleted chain %s for good; nodes that are away erase their copies when they return", args[0])
 		}
-		_, err := s.DeleteChain(ctx, args[0], why)
-		if err == nil && !s.json {
-			defer s.hintUndelete(ctx, args[0])
+		if _, err := s.DeleteChain(cmd.Context(), args[0], *why); err != nil {
+			return err
 		}
-		return "deleted chain " + args[0], err
+		if !s.json {
+			defer s.hintUndelete(cmd.Context(), args[0])
+		}
+		return s.say("deleted chain %s", args[0])
 	})
-	cmd.Flags().BoolVar(&purge, "purge", false, "erase the content at once: the deletion cannot be undone")
 	return cmd
 }
 

@@ -141,7 +141,7 @@ func (r *restorer) verify(ctx context.Context) error {
 	}
 	r.damaged = map[string]string{}
 	for _, p := range damaged {
-		r.damaged[p.Chain] = p.Why + "; take the chain from another backup with --chain, or delete it"
+		r.damaged[p.Chain] = p.Why + "; repeat the restore with an intact copy of the directory, or use --chain with another backup"
 	}
 	return ctx.Err()
 }

@@ -11,5 +11,9 @@
 // pulls are slow or fail, and operators change things and restore snapshots. In the
 // liveness phase nothing fails any more: the cluster must converge, and moves must stop.
 //
+// In a quarter of the seeds, operators also undelete and revert chains, the last copies of a
+// content are lost, and so is the end of the log. The newest acknowledged version on any disk must
+// then be served or listed.
+//
 // The files of testdata/scenarios are scripted histories without random events.
 package sim

@@ -1,0 +1,115 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// A kept version ends without an operator's order when its copies are gone, its time is over, or its
+// room is needed (docs/SAFETY.md#s29).
+
+// forgetVersionsOn forgets the kept copies on a node that is removed.
+func (s *state) forgetVersionsOn(node placement.NodeID) {
+	for _, id := range s.past.chainsOn(node) {
+		p := s.past.edit(id)
+		p.forget(func(_ *Version, c VersionCopy) bool { return c.Node == node })
+		s.putPast(p)
+	}
+}
+
+// forget removes the copies that are gone, and reports whether there were any. A version without
+// copies is removed, too, unless it says that a deleted chain had content.
+func (p *past) forget(gone func(*Version, VersionCopy) bool) bool {
+	changed := false
+	for i := range p.versions {
+		v := &p.versions[i]
+		before := len(v.Copies)
+		v.Copies = slices.DeleteFunc(v.Copies, func(c VersionCopy) bool { return gone(v, c) })
+		changed = changed || len(v.Copies) < before
+	}
+	p.versions = slices.DeleteFunc(p.versions, func(v Version) bool { return len(v.Copies) == 0 && v.State != VersionDeleted })
+	return changed
+}
+
+// lostVersion records that a kept copy is gone: it has given way, or was damaged.
+func (t *tx) lostVersion(b *placement.Report, item *placement.ReportItem) {
+	if _, ok := t.past.byChain.Get(item.Chain); !ok {
+		return
+	}
+	p := t.past.edit(item.Chain)
+	if p.forget(func(v *Version, c VersionCopy) bool {
+		return c.Node == b.Node && c.Epoch == item.Epoch && v.SHA256 == item.SHA256 && v.Kept <= b.Revision
+	}) {
+		t.putPast(p)
+	}
+}
+
+// expireVersions gives up the versions whose time is over, and the copies that do not fit the
+// capacity of their node any more.
+func (s *state) expireVersions() {
+	for {
+		_, id, ok := s.past.expiries.Min()
+		if p := s.past.of(id); !ok || s.now < p.expires() {
+			break
+		}
+		p := s.past.edit(id)
+		for i, v := range slices.Backward(slices.Clone(p.versions)) {
+			if v.Expires != placement.Never && s.now >= v.Expires {
+				s.release(id, p.take(i))
+			}
+		}
+		s.putPast(p)
+	}
+	for _, node := range s.past.bytes.Keys() {
+		s.makeRoom(node)
+	}
+}
+
+// makeRoom gives up kept copies on node until the rest fits its capacity.
+func (s *state) makeRoom(node placement.NodeID) {
+	live := s.live()
+	if s.past.excess(&live, node) <= 0 {
+		return
+	}
+	for _, id := range s.past.expiries.Values() {
+		excess, p := s.past.excess(&live, node), s.past.edit(id)
+		if excess <= 0 {
+			return
+		}
+		if p.forget(func(v *Version, c VersionCopy) bool {
+			if c.Node != node || v.Expires == placement.Never || excess <= 0 {
+				return false
+			}
+			excess -= v.SizeBytes
+			s.release(id, Version{SHA256: v.SHA256, SizeBytes: v.SizeBytes, Copies: []VersionCopy{c}})
+			return true
+		}) {
+			s.putPast(p)
+		}
+	}
+}
+
+// excess returns how many bytes of kept copies must give way on node.
+func (t pastTable) excess(v *placement.View, node placement.NodeID) int64 {
+	kept, _ := t.bytes.Get(node)
+	n, u := v.Node(node), v.Usage(node)
+	if n == nil || n.CapacityBytes == 0 {
+		return 0
+	}
+	return min(kept, u.UsedBytes+u.ReservedBytes+kept-n.CapacityBytes)
+}
+
+// VersionsExpire reports whether any kept version will expire, and whether a log entry at that
+// cluster time would give one up.
+func (v *View) VersionsExpire(now placement.Time) (later, due bool) {
+	_, id, later := v.past.expiries.Min()
+	if p := v.past.of(id); !later || now >= p.expires() {
+		return later, later
+	}
+	v.past.bytes.Scan(func(node placement.NodeID, _ int64) bool {
+		due = v.past.excess(&v.View, node) > 0
+		return !due
+	})
+	return true, due
+}

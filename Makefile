@@ -101,14 +101,10 @@ test: ## run the tests, without the long ones (make sweep has all)
 	@$(if $(filter $(PROP_PKGS),$(ALL_PKGS)),$(QUICK) $(GO) test -tags $(TAGS) -p 4 -timeout 10m $(filter $(PROP_PKGS),$(ALL_PKGS)) -rapid.seed=$(PROP_SEED))
 	$(QUICK) $(GO) test -tags $(TAGS),nextlevel -run NextLevel ./fsm
 
-# The race detector does not watch the memory accesses of raft itself. When a server's address changes,
-# v1.7.3 writes the server's unchanged id while updateLastAppended reads it without the lock.
-RACE := -race -gcflags=github.com/hashicorp/raft=-race=false
-
 # With -short, tests skip long parts that have no goroutines.
 race: ## run the tests of everything concurrent under the race detector
-	@$(if $(filter-out $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) $(RACE) -short -p=2 -timeout 15m $(filter-out $(PROP_PKGS),$(RACE_PKGS)))
-	@$(if $(filter $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) $(RACE) -short -p=2 -timeout 15m $(filter $(PROP_PKGS),$(RACE_PKGS)) -rapid.seed=$(PROP_SEED))
+	@$(if $(filter-out $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 15m $(filter-out $(PROP_PKGS),$(RACE_PKGS)))
+	@$(if $(filter $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 15m $(filter $(PROP_PKGS),$(RACE_PKGS)) -rapid.seed=$(PROP_SEED))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
 	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -43,6 +44,7 @@ func (w *world) numberedFollower() (*member, int) {
 
 // Two of five voters must elect no leader, even if one has the old address of a third.
 func TestReusedAddressMakesNoMajority(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(5, 5)
 		w.settle(5)
@@ -200,6 +202,7 @@ func get(ctx context.Context, by http.RoundTripper, address string) error {
 // A node that has the old address of a peer must not take itself for that peer. It would prove to
 // itself that the peer has a copy, and drop its own.
 func TestNodeDoesNotAnswerItself(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
 		w.settle(3)
@@ -222,6 +225,7 @@ func TestNodeDoesNotAnswerItself(t *testing.T) {
 // An empty node that takes the address of a dead voter must be admitted without removing that
 // voter, which must be able to come back elsewhere.
 func TestAddressRemovesNoServer(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
 		leader := w.settle(3)
@@ -264,6 +268,7 @@ func TestAddressOfRunningServerIsRefused(t *testing.T) {
 // Older releases do not say whom they dial. A node at the old address of another server must
 // refuse their raft and content streams until the leader has admitted it.
 func TestOlderReleaseAtReusedAddress(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
 		w.settle(3)
@@ -299,6 +304,7 @@ func TestOlderReleaseAtReusedAddress(t *testing.T) {
 // A process on a copy of a data directory must not attract the streams of the original, even at an
 // address that the others dial all the time.
 func TestCopyAtReusedAddress(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(5, 5)
 		w.settle(5)
@@ -326,6 +332,7 @@ func TestCopyAtReusedAddress(t *testing.T) {
 // If the machine of a voter vanishes without closing its streams, and its data directory turns up
 // at another address, it must get entries again at once, not after the timeouts of those streams.
 func TestMovedFromSilentMachine(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
 		w.settle(3)

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 )
 
 // 1, 3 or 5 empty nodes that are started together must bootstrap one cluster, in which
@@ -37,6 +39,7 @@ func TestBootstrap(t *testing.T) {
 
 // Servers that rotate their addresses at any moment of the founding must still form one cluster.
 func TestBootstrapWithRotatedAddresses(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	for _, members := range []int{0, 1, 2} {
 		t.Run(strconv.Itoa(members)+" members", func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {

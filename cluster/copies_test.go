@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -87,6 +88,7 @@ func TestCopiedDirectory(t *testing.T) {
 // A node that crashed must be able to restart at once at another address with its data
 // directory, even if the old address does not respond at all.
 func TestRestartAtAnotherAddress(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	for _, silent := range []bool{false, true} {
 		t.Run(fmt.Sprintf("silent=%v", silent), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -211,11 +212,7 @@ func TestRemovedNodeLeavesRaft(t *testing.T) {
 // no leader can announce the address: electing one needs its vote. Then the raft
 // configuration must be updated.
 func TestAddressChange(t *testing.T) {
-	if raceEnabled {
-		// A leader of hashicorp/raft v1.7.3 writes a server's new address while its
-		// replication reads the id in the same struct, which does not change.
-		t.Skip("changing an address is a data race inside hashicorp/raft, on a value that stays the same")
-	}
+	sweep.ChangesAddresses(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
 		leader := w.settle(3)

@@ -18,6 +18,9 @@ func (c *Cluster) Address(i int) int {
 //
 // The nodes keep their --join lists, which have the addresses 1 to Len. So they find each other as
 // long as one of them has such an address, or one that they remember. Clients follow the node.
+//
+// With -race, a change of address may be reported as a data race inside hashicorp/raft v1.7.3, on a
+// value that stays the same.
 func (c *Cluster) RestartAt(i, address int) {
 	c.t.Helper()
 	m := c.member(i)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
@@ -18,6 +19,7 @@ import (
 // Nodes that restart at other addresses are alive within seconds, with all their addresses in the
 // state, and stay so. They keep their votes, and content can be read and written through each.
 func TestNodesChangeAddresses(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	for name, moves := range map[string]map[int]int{
 		"two exchange":            {1: 2, 2: 1},
 		"two exchange, all start": {1: 2, 2: 1, 3: 3},

@@ -120,6 +120,7 @@ func (n *nemesis) checkNoQuorum(running []int) {
 // Restarts at reused, exchanged and unused addresses break no invariant and lose no write. It takes
 // the flags of TestNemesis, which mixes these faults with all others.
 func TestNemesisOfAddresses(t *testing.T) {
+	sweep.ChangesAddresses(t)
 	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(2, 6)); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()

@@ -78,6 +78,9 @@ func (n *nemesis) swarm() {
 			n.kinds = append(n.kinds, kind)
 		}
 	}
+	if sweep.Race { // see sweep.ChangesAddresses
+		n.kinds = slices.DeleteFunc(n.kinds, func(kind string) bool { return kind == "move" || kind == "exchange" || kind == "outage" })
+	}
 	if len(n.kinds) == 0 {
 		n.kinds = []string{"kill"}
 	}

@@ -25,3 +25,13 @@ func Long(t testing.TB) {
 		t.Skip("long: run by make sweep and make race")
 	}
 }
+
+// ChangesAddresses leaves a test in which a server gets another address to the runs without the race
+// detector. A leader of hashicorp/raft v1.7.3 writes the new address while its replication reads the
+// id in the same struct, which does not change.
+func ChangesAddresses(t testing.TB) {
+	t.Helper()
+	if Race {
+		t.Skip("changing an address is a data race inside hashicorp/raft, on a value that stays the same")
+	}
+}

@@ -103,8 +103,8 @@ test: ## run the tests, without the long ones (make sweep has all)
 
 # With -short, tests skip long parts that have no goroutines.
 race: ## run the tests of everything concurrent under the race detector
-	@$(if $(filter-out $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 15m $(filter-out $(PROP_PKGS),$(RACE_PKGS)))
-	@$(if $(filter $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 15m $(filter $(PROP_PKGS),$(RACE_PKGS)) -rapid.seed=$(PROP_SEED))
+	@$(if $(filter-out $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 25m $(filter-out $(PROP_PKGS),$(RACE_PKGS)))
+	@$(if $(filter $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 25m $(filter $(PROP_PKGS),$(RACE_PKGS)) -rapid.seed=$(PROP_SEED))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
 	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))

@@ -4,7 +4,7 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 30m # CI runs it at a low priority
   modules-download-mode: readonly
   build-tags:
     - hashicorpmetrics

@@ -54,6 +54,9 @@ type Spec struct {
 	Near         []string // label expressions: holders should have a short round trip to nodes that satisfy them
 
 	Owned bool // one of the holders owns the chain; level 4
+
+	Uses    Resources // what one copy takes of the nodes' named resources; level 7
+	Isolate Isolation // a copy stays missing rather than share this; "" = none; level 7
 }
 
 // Spread says how the copies of a chain should spread over the zones.
@@ -94,6 +97,8 @@ func (s Spec) Normalize() (Spec, error) {
 		return s, fmt.Errorf("spread: %q is none of even, none", s.Spread)
 	case s.MaxPerZone < 0 || s.MaxPerZone > DesiredMax:
 		return s, fmt.Errorf("max_per_zone: %d is not within 1..%d", s.MaxPerZone, DesiredMax)
+	case s.Isolate != "" && s.Isolate != IsolateZone && s.Isolate != IsolateRack:
+		return s, fmt.Errorf("isolate: %q is none of zone, rack", s.Isolate)
 	case s.Policy != PolicyEager && s.Policy != PolicyLazy && s.Policy != PolicyPinned:
 		return s, fmt.Errorf("policy: %q is none of eager, lazy, pinned", s.Policy)
 	}
@@ -112,6 +117,9 @@ func (s Spec) Normalize() (Spec, error) {
 	if err := s.Labels.Check(); err != nil {
 		return s, fmt.Errorf("labels: %w", err)
 	}
+	if err := s.Uses.Check(); err != nil {
+		return s, fmt.Errorf("uses: %w", err)
+	}
 	return s, checkExpressions(s)
 }
 
@@ -119,6 +127,7 @@ func (s Spec) Normalize() (Spec, error) {
 func (s *Spec) Equal(t *Spec) bool {
 	return s == t || s.Desired == t.Desired && s.MinReady == t.MinReady && s.SizeBytes == t.SizeBytes && s.Weight == t.Weight &&
 		s.Policy == t.Policy && s.Spread == t.Spread && s.MaxPerZone == t.MaxPerZone && s.Owned == t.Owned &&
+		s.Isolate == t.Isolate && slices.Equal(s.Uses, t.Uses) &&
 		sameFloat(s.Floor, t.Floor) && sameFloat(s.Gap, t.Gap) &&
 		sameValue(s.Cooldown, t.Cooldown) && sameValue(s.RepairDelay, t.RepairDelay) &&
 		slices.Equal(s.Labels, t.Labels) && slices.Equal(s.Require, t.Require) && slices.Equal(s.Prefer, t.Prefer) &&
@@ -358,7 +367,7 @@ func (c *Chain) SHA256() string {
 }
 
 // SizeBytes returns the expected size of one copy: that of the content, or of the spec if
-// there is no content.
+// there is no content. [View.SizeOf] also knows of copies that have grown.
 func (c *Chain) SizeBytes() int64 {
 	if c.Content != nil {
 		return c.Content.Size

@@ -91,6 +91,12 @@ type Config struct {
 	// DeleteGrace is how long the deletion of a chain can be undone, and how long a replaced
 	// version is kept. Default 24 h; 0 = deletions are final.
 	DeleteGrace time.Duration
+	// BalanceResources lists the resources that balance levels, joined by commas: load, bytes,
+	// copies, named ones, or * for all named ones. "" (default) means "load,bytes,*".
+	BalanceResources string
+	// DiskFull is the share of a node's capacity beyond which its disk counts as full: copies
+	// leave it, and only those come that need its zone or rack. 0.1..1; 0 (default) means 0.95.
+	DiskFull float64
 }
 
 // DefaultConfig returns the configuration of a new cluster.
@@ -131,6 +137,9 @@ func (c Config) WithoutOwnership() Config {
 // AtLevel returns c as a cluster of that feature level stores it: without the settings that it does
 // not know yet.
 func (c Config) AtLevel(level int) Config {
+	if level < GoalsLevel {
+		c.BalanceResources, c.DiskFull = "", 0
+	}
 	if level < 6 {
 		c.DeleteGrace = 0
 	}
@@ -183,6 +192,9 @@ func (c Config) Validate() error {
 	}
 	if c.SwapMode != PlaceFirst && c.SwapMode != EvictFirst {
 		return fmt.Errorf("swap_mode: %q is neither place-first nor evict-first", c.SwapMode)
+	}
+	if err := c.validateGoals(); err != nil {
+		return err
 	}
 	return c.validateCounts()
 }

@@ -72,6 +72,14 @@ func TestConfigValidate(t *testing.T) {
 			[]change{func(c *Config) { c.MoveBandwidth = 0 }, func(c *Config) { c.MoveBandwidth = SizeBytesMax }},
 			[]change{func(c *Config) { c.MoveBandwidth = -1 }, func(c *Config) { c.MoveBandwidth = SizeBytesMax + 1 }},
 		},
+		"disk_full": {
+			[]change{func(c *Config) { c.DiskFull = 0.1 }, func(c *Config) { c.DiskFull = 1 }},
+			[]change{func(c *Config) { c.DiskFull = 0.09 }, func(c *Config) { c.DiskFull = 95 }, func(c *Config) { c.DiskFull = math.NaN() }},
+		},
+		"balance_resources": {
+			[]change{func(c *Config) { c.BalanceResources = "load,copies,*" }, func(c *Config) { c.BalanceResources = "cpu" }},
+			[]change{func(c *Config) { c.BalanceResources = "load,,bytes" }, func(c *Config) { c.BalanceResources = "load,load" }},
+		},
 		"content_size_max": {
 			[]change{func(c *Config) { c.ContentSizeMax = 1 }, func(c *Config) { c.ContentSizeMax = SizeBytesMax }},
 			[]change{func(c *Config) { c.ContentSizeMax = 0 }, func(c *Config) { c.ContentSizeMax = SizeBytesMax + 1 }},
@@ -150,6 +158,8 @@ func TestSpecNormalize(t *testing.T) {
 		"anti_affinity": {func(s *Spec) { s.AntiAffinity = []string{"team"} }, func(s *Spec) { s.AntiAffinity = many }},
 		"colocate":      {func(s *Spec) { s.Colocate = []string{"a=b", "chain=../x"} }, func(s *Spec) { s.Colocate = many }},
 		"near":          {func(s *Spec) { s.Near = []string{"rtt<soon"} }, func(s *Spec) { s.Near = many }},
+		"uses":          {func(s *Spec) { s.Uses = Resources{{"load", 1}} }, func(s *Spec) { s.Uses = Resources{{"cpu", -1}} }},
+		"isolate":       {func(s *Spec) { s.Isolate = "room" }},
 		"owned":         nil, // every value is valid
 	}
 	if got, want := len(fields), reflect.TypeFor[Spec]().NumField(); got != want {

@@ -125,7 +125,11 @@ func (n *Node) lookup(key string) (Capability, bool) {
 	if text, ok := n.Labels.Get(key); ok {
 		return Capability{Text: text}, true
 	}
-	return n.Capabilities.Get(key)
+	c, ok := n.Capabilities.Get(key)
+	if !ok && key == "rack" && n.Rack != "" { // a label of that name is older, and keeps its meaning
+		return Capability{Text: n.Rack}, true
+	}
+	return c, ok
 }
 
 // CheckPeer returns an error unless expr names other chains, as in [Spec.AntiAffinity] and

@@ -53,11 +53,20 @@ func (v *View) Hopeless(c *Chain) bool {
 		if n.State == NodeAlive && n.Eligibility == Eligible && !n.Absent() {
 			able++
 		}
-		code := v.blocker(c, id, n).code
+		code := v.repairBlocker(c, id, n).code
 		found = code == Accepted || code == Cooling
 		return !found
 	})
 	return !found && able >= c.Spec.Desired
+}
+
+// repairBlocker returns why node may not get a copy that c lacks.
+func (v *View) repairBlocker(c *Chain, node NodeID, n *Node) blocker {
+	b := v.blocker(c, node, n)
+	if b.code == Accepted || b.code == Cooling || b.code == OverCapacity { // these may pass
+		return cmp.Or(v.isolation(c, "", n), b)
+	}
+	return b
 }
 
 // Obstacle is one reason why nodes may not get a copy of a chain.
@@ -80,7 +89,7 @@ func (v *View) WhyUnplaceable(c *Chain) []Obstacle {
 	var kinds []blocker // few, regardless of the number of nodes
 	var list []Obstacle
 	v.Nodes.Ascend("", func(id NodeID, n *Node) bool {
-		h := v.blocker(c, id, n)
+		h := v.repairBlocker(c, id, n)
 		if h.code == Accepted || h.code == AlreadyHolder {
 			return true
 		}

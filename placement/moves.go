@@ -74,7 +74,10 @@ func (v *View) MayAssign(c *Chain, d *Decision) Verdict {
 	if v.Missing(c) <= 0 { // if a copy is missing, HasRoom is true
 		return Refuse(OverReplicated, "chain %s lacks no copy", c.ID)
 	}
-	if verdict := v.EligibleTarget(c, d.To); !verdict.OK() || recorded {
+	if verdict := v.EligibleTarget(c, d.To); !verdict.OK() {
+		return verdict
+	}
+	if verdict := v.MayIsolate(c, "", d.To); !verdict.OK() || recorded {
 		return verdict // the recorded target is already in the budgets
 	}
 	return v.RepairBudget(c, d.To)

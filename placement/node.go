@@ -81,6 +81,11 @@ type Node struct {
 	NoSpace       bool         // its disk reserve is reached, so it gets no copies
 	Version       string
 	FeatureLevel  int // highest feature level that its build supports (docs/SAFETY.md#s19)
+
+	// These are known from feature level 7 on.
+	Rack         string    // a failure domain inside the zone; "" = unknown
+	Resources    Resources // capacities of named resources; it has none of the others
+	LoadCapacity Amount    // how much load it can take, relative to other nodes; 0 = unknown
 }
 
 // Drain is what a node had when its drain began. The progress of a drain is relative to it.

@@ -170,12 +170,13 @@ func (v *View) MayOwn(c *Chain, node NodeID) Verdict {
 }
 
 // MayReplace refuses a move of an owned chain from a node that can own it to one that cannot:
-// the owner could not hand over, and the move would never end.
+// the owner could not hand over, and the move would never end. It also refuses what
+// [View.MayIsolate] does.
 func (v *View) MayReplace(c *Chain, from, to NodeID) Verdict {
 	if c.Spec.Owned && v.Node(from).CanOwn() && !v.Node(to).CanOwn() {
 		return Refuse(IneligibleTarget, "node %s runs no service that can own chain %s", to, c.ID)
 	}
-	return Verdict{}
+	return v.MayIsolate(c, from, to)
 }
 
 // NextOwner returns the best node to own c besides the present owner, or nil. It prefers a

@@ -139,14 +139,19 @@ func (n *Node) unmetRequirement(c *Chain) string {
 
 // EligibleTarget checks whether node may get a copy of c. The node must be alive, eligible
 // and have room (docs/SAFETY.md#s10), satisfy the chain's requirements, not hold the chain
-// in any phase, and not be backed off.
+// in any phase, and not be backed off. Isolation depends on which copy leaves, so
+// [View.MayIsolate] checks it.
 func (v *View) EligibleTarget(c *Chain, node NodeID) Verdict {
-	switch o := v.blocker(c, node, v.Node(node)); o.code {
-	case Accepted:
+	n := v.Node(node)
+	switch o := v.blocker(c, node, n); {
+	case o.code == Accepted:
 		return Verdict{}
-	case OverCapacity:
+	case o.code == OverCapacity && o.value != "":
+		return Refuse(OverCapacity, "node %s has %v of %v %s in use, the copy takes %v",
+			node, v.Used(node).Get(o.value), n.Resources.Get(o.value), o.value, c.Spec.Uses.Get(o.value))
+	case o.code == OverCapacity:
 		u := v.Usage(node)
-		return Refuse(OverCapacity, "node %s has %d of %d bytes used or reserved, the copy takes %d", node, u.UsedBytes+u.ReservedBytes, v.Node(node).CapacityBytes, c.SizeBytes())
+		return Refuse(OverCapacity, "node %s has %d of %d bytes used or reserved, the copy takes %d", node, u.UsedBytes+u.ReservedBytes, n.CapacityBytes, v.SizeOf(c))
 	default:
 		return Refuse(o.code, "node %s %s", node, o)
 	}
@@ -192,8 +197,13 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 	if expr := n.unmetRequirement(c); expr != "" {
 		return blocker{IneligibleTarget, "does not satisfy %q", expr}
 	}
-	if u := v.Usage(node); n.CapacityBytes > 0 && u.UsedBytes+u.ReservedBytes+c.SizeBytes() > n.CapacityBytes {
+	if u := v.Usage(node); n.CapacityBytes > 0 && u.UsedBytes+u.ReservedBytes+v.SizeOf(c) > n.CapacityBytes {
 		return blocker{OverCapacity, "has no room for one more copy of the chain", ""}
+	}
+	if name := v.lacks(c, n); name != "" && n.Resources.Get(name) == 0 {
+		return blocker{IneligibleTarget, "has no resource %s", name}
+	} else if name != "" {
+		return blocker{OverCapacity, "has too little %s left for one more copy of the chain", name}
 	}
 	return blocker{}
 }

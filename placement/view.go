@@ -74,6 +74,8 @@ type View struct {
 	LeaseMax time.Duration // the longest lease that may still run: LeaseTTL, or longer after it was shortened
 
 	Loads Loads // measured loads
+
+	Uses Table[NodeID, Resources] // totals of Spec.Uses over each node's holders; nil = none
 }
 
 // Node returns the node, or nil if it is not a member.

@@ -1,0 +1,72 @@
+package placement
+
+import "cmp"
+
+// Isolation names the failure domain that the copies of a chain must never share.
+type Isolation string
+
+// Isolations. Without one, copies share a zone or a rack if there is no other way.
+const (
+	IsolateZone Isolation = "zone" // at most one copy in a zone, or Spec.MaxPerZone if that is set
+	IsolateRack Isolation = "rack" // at most one copy in a rack
+)
+
+// SharesRack reports whether two nodes are in the same rack. Racks of different zones differ, even
+// if their names do not. Nodes of one zone that name no rack may be in the same one.
+func (n *Node) SharesRack(other *Node) bool { return n.Zone == other.Zone && n.Rack == other.Rack }
+
+// Stays reports whether h is a copy that c keeps: it is not lost, not dropping, and not the victim
+// of an open move. A copy that is being made counts.
+func (c *Chain) Stays(h *Holder) bool {
+	if h.Lost || h.Phase == Dropping {
+		return false
+	}
+	m := c.Rebalance()
+	return m == nil || m.From != h.Node
+}
+
+// MayIsolate checks whether a new copy of c on the node to keeps the chain's isolation, once the
+// copy on from ("" = none) is gone.
+func (v *View) MayIsolate(c *Chain, from, to NodeID) Verdict {
+	if b := v.isolation(c, from, v.Node(to)); b.code != Accepted {
+		return Refuse(b.code, "node %s %s", to, b)
+	}
+	return Verdict{}
+}
+
+// Isolated reports whether [View.MayIsolate] accepts. It does not allocate.
+func (v *View) Isolated(c *Chain, from NodeID, to *Node) bool {
+	return v.isolation(c, from, to).code == Accepted
+}
+
+// isolation returns why the isolation of c forbids a copy on n, which may be nil. Nodes without a
+// zone count as one zone, since nothing says that they fail separately.
+func (v *View) isolation(c *Chain, from NodeID, n *Node) blocker {
+	if c.Spec.Isolate == "" || n == nil {
+		return blocker{}
+	}
+	byRack, left := c.Spec.Isolate == IsolateRack, 1
+	if !byRack {
+		left = cmp.Or(c.Spec.MaxPerZone, 1)
+	}
+	for i := range c.Holders {
+		h := &c.Holders[i]
+		if h.Node == from || h.Node == n.ID || !c.Stays(h) {
+			continue
+		}
+		if o := v.Node(h.Node); o != nil && o.Zone == n.Zone && (!byRack || o.Rack == n.Rack) {
+			left--
+		}
+	}
+	switch {
+	case left > 0:
+		return blocker{}
+	case byRack && n.Rack == "":
+		return blocker{IneligibleTarget, "names no rack, like a node with a copy, and the chain isolates racks", ""}
+	case byRack:
+		return blocker{IneligibleTarget, "is in rack %s, which has a copy, and the chain isolates racks", n.Rack}
+	case n.Zone == "":
+		return blocker{IneligibleTarget, "names no zone, like a node with a copy, and the chain isolates zones", ""}
+	}
+	return blocker{IneligibleTarget, "is in zone %s, which has its share of the copies, and the chain isolates zones", n.Zone}
+}

@@ -193,7 +193,7 @@ func TestNamesInActsStay(t *testing.T) {
 		}
 		seen[x] = true
 		for f := range x.Fields() {
-			if !slices.Contains(objects, x) || !internalField(f.Name) {
+			if !slices.Contains(objects, x) || !internalField(x, f.Name) {
 				names = append(names, fieldName(x.Name())+"."+fieldName(f.Name))
 				add(f.Type)
 			}

@@ -102,6 +102,7 @@ func (t *tx) addHolder(c *placement.Chain, d placement.Decision) placement.Epoch
 	c.Holders = append(c.Holders, placement.Holder{
 		Node: d.To, Phase: placement.Pulling, Epoch: epoch, Since: t.now, Source: d.Source,
 	})
+	t.reserveGrowth(c)
 	return epoch
 }
 
@@ -118,7 +119,8 @@ func (t *tx) addMove(c *placement.Chain, d placement.Decision, m placement.Move)
 	m.ID, m.From, m.To = placement.MoveID(t.nextRevision()), d.From, d.To
 	m.ScoreFrom, m.ScoreTo = d.ScoreFrom, d.ScoreTo
 	m.Opened, m.Deadline = t.now, t.now.Add(t.config.MoveDeadline)
-	m.BytesTotal = c.SizeBytes()
+	v := t.live()
+	m.BytesTotal = v.SizeOf(c)
 	if m.Phase == "" {
 		m.Phase = placement.MovePulling
 	}

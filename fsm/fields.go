@@ -42,7 +42,7 @@ func (d *difference) compare(before, after reflect.Value, created, removed bool)
 	for i := range before.NumField() {
 		name := before.Type().Field(i).Name
 		x, y := before.Field(i), after.Field(i)
-		if internalField(name) || reflect.DeepEqual(x.Interface(), y.Interface()) {
+		if internalField(before.Type(), name) || reflect.DeepEqual(x.Interface(), y.Interface()) {
 			continue
 		}
 		if name == "Config" || name == "Spec" {
@@ -86,8 +86,10 @@ func differ[T any](d *difference, before, after *T) {
 
 // internalField reports whether a field of a chain, a node or a view says nothing about what
 // an operator did: it is derived, a counter, an identity, or reported by nodes.
-func internalField(name string) bool {
+func internalField(of reflect.Type, name string) bool {
 	switch name {
+	case "Uses":
+		return of == reflect.TypeFor[placement.View]() // that of a spec is the operator's
 	case "ID", "Revision", "Generation", "Index", "Term", "Now", "ConfigGeneration", "OpenMoves", "Forced",
 		"Chains", "Nodes", "Usages", "Held", "Owners", "OwnedBy", "Leases", "LeaseMax", "Loads",
 		"Holders", "Moves", "LastRebalance", "LastConstraint", "ReturnBans", "LastDecision", "EverReady", "Failures",
@@ -129,6 +131,14 @@ func fieldValue(name string, v reflect.Value) string {
 		var all fields
 		for _, l := range x {
 			all.add(l.Key, jsonText(l.Value))
+		}
+		return all.String()
+	case placement.Amount:
+		return x.String()
+	case placement.Resources:
+		var all fields
+		for _, r := range x {
+			all.add(r.Name, r.Amount.String())
 		}
 		return all.String()
 	}

@@ -28,18 +28,20 @@ func samples() []Body {
 		Policy: placement.PolicyLazy, Floor: &floor, Gap: &gap, Cooldown: &cooldown, RepairDelay: &delay,
 		Require: []string{"ssd"}, Prefer: []string{"zone=a"},
 		Spread: placement.SpreadEven, MaxPerZone: 2, AntiAffinity: []string{"team=red"}, Colocate: []string{"chain=c2"}, Near: []string{"zone=b"},
-		Owned: true,
+		Owned: true, Uses: placement.Resources{{Name: "cpu", Amount: 1500}}, Isolate: placement.IsolateRack,
 	}
-	put := PutChain{Chain: "c1", Spec: specToRecord(spec), IfGeneration: 5, CreateOnly: true, From: "n1", KeepOwned: true}
+	put := PutChain{Chain: "c1", Spec: specToRecord(spec), IfGeneration: 5, CreateOnly: true, From: "n1", KeepOwned: true, KeepUses: true, KeepIsolate: true}
 	announce := &Announce{
 		Node: "n1", Instance: "i1", Process: "p1", Role: placement.RoleServer, Zone: "a", CapacityBytes: 6,
-		Version: "v1.0.0", FeatureLevel: 1, Ended: 6,
+		Version: "v1.0.0", FeatureLevel: 1, Ended: 6, Rack: "r1", LoadCapacity: 2500,
 	}
+	announce.SetResources(placement.Resources{{Name: "cpu", Amount: 8000}})
 	announce.SetLabels(placement.Labels{{Key: "ssd", Value: "yes"}})
 	announce.SetCapabilities(placement.Capabilities{{Key: "cores", Number: 8, IsNumber: true}, {Key: "gpu", Text: "a100"}})
 	announce.SetAddresses(placement.Addresses{Node: "n1:7400", HTTP: "n1:7401", Service: "n1:80"})
 	config := placement.DefaultConfig()
 	config.WriteCopies, config.MoveBandwidth = 2, 1<<20
+	config.BalanceResources, config.DiskFull = "load,cpu", 0.9
 	return []Body{
 		&Genesis{"cluster", "name", "lineage"}, announce,
 		&Observe{"n1", 7, placement.NodeSuspect}, &MarkCopiesLost{"n1", 7}, &Leave{"n1", "i1", 7}, &RemoveNode{"n1", true},
@@ -145,6 +147,7 @@ func TestGoldenOps(t *testing.T) {
 // without them at level 1, because servers of that build read them.
 func TestGoldenLevel1Ops(t *testing.T) {
 	for _, body := range samples() {
+		atLevel6(body)
 		switch b := body.(type) {
 		case *PutChain:
 			b.From, b.KeepOwned, b.Spec.Owned = "", false, false
@@ -193,6 +196,37 @@ func TestGoldenLevel5Ops(t *testing.T) {
 			t.Fatal(err)
 		}
 		golden(t, "level5-"+kindName(body), data)
+	}
+}
+
+// atLevel6 clears the fields that level 7 has added, and reports whether body has any.
+func atLevel6(body Body) bool {
+	switch b := body.(type) {
+	case *PutChain:
+		b.KeepUses, b.KeepIsolate, b.Spec.Uses, b.Spec.Isolate = false, false, nil, ""
+	case *PutChains:
+		atLevel6(&b.Items[0])
+	case *Announce:
+		*b = *b.AtLevel(6)
+	case *PutConfig:
+		b.Config = configRecord(placement.Config(b.Config).AtLevel(6))
+	default:
+		return false
+	}
+	return true
+}
+
+// The same for the fields that level 7 has added.
+func TestGoldenLevel6Ops(t *testing.T) {
+	for _, body := range samples() {
+		if !atLevel6(body) {
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level6-"+kindName(body), data)
 	}
 }
 

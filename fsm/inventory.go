@@ -74,6 +74,10 @@ func (t *tx) confirmListed(b *placement.Report, old *placement.Chain, held []*pl
 		if !h.Unconfirmed && !h.Lost && h.SizeBytes == same.SizeBytes {
 			return
 		}
+		if !h.Unconfirmed && !h.Lost && t.resizes(c, h, same) {
+			t.resize(c, h, same.SizeBytes)
+			return
+		}
 		t.confirm(c, h, same.SizeBytes)
 	case h.Phase == placement.Ready && t.adopting(old, node) && len(held) > 0:
 		t.pullAgain(c, h) // it went away before it had adopted the copy

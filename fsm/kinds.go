@@ -168,14 +168,3 @@ func NewPutChain(id placement.ChainID, s placement.Spec) *PutChain {
 
 // NewPutConfig returns the operation that sets a configuration.
 func NewPutConfig(c placement.Config) *PutConfig { return &PutConfig{Config: configRecord(c)} }
-
-// SetAddresses sets the node's addresses.
-func (a *Announce) SetAddresses(addr placement.Addresses) { a.Addresses = addressesRecord(addr) }
-
-// SetLabels sets the node's labels.
-func (a *Announce) SetLabels(labels placement.Labels) { a.Labels = labelsToRecords(labels) }
-
-// SetCapabilities sets the node's capabilities.
-func (a *Announce) SetCapabilities(list placement.Capabilities) {
-	a.Numbers, a.Texts = capabilitiesToRecords(list)
-}

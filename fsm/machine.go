@@ -77,7 +77,7 @@ func (v *View) ChangedSince(since placement.Revision, visit func(Change) bool) b
 func (v *View) Touched(since placement.Revision, chain func(placement.ChainID), node func(placement.NodeID)) bool {
 	return v.ChangedSince(since, func(c Change) bool {
 		switch c.Kind {
-		case ChangeChain, ChangeLoad:
+		case ChangeChain, ChangeLoad, ChangeSize:
 			chain(placement.ChainID(c.ID))
 		case ChangeNode:
 			node(placement.NodeID(c.ID))

@@ -20,6 +20,7 @@ type nodeEntry struct {
 	age    uint64
 	own    bool // chains is not shared with a view
 	usage  placement.Usage
+	uses   placement.Resources // total of the chains' Spec.Uses
 	chains *btree.Map[placement.ChainID, struct{}]
 }
 
@@ -37,7 +38,7 @@ func (s *nodeIndex) writable(node placement.NodeID) *nodeEntry {
 	}
 	n := &nodeEntry{age: s.age}
 	if ok {
-		n.usage, n.chains = old.usage, old.chains
+		n.usage, n.uses, n.chains = old.usage, old.uses, old.chains
 	} else {
 		n.own, n.chains = true, new(btree.Map[placement.ChainID, struct{}])
 	}
@@ -48,6 +49,14 @@ func (s *nodeIndex) writable(node placement.NodeID) *nodeEntry {
 // add adds u to a node's totals.
 func (s *nodeIndex) add(node placement.NodeID, u placement.Usage) {
 	s.update(node, s.writable(node), u)
+}
+
+// use adds (sign +1) or subtracts (-1) the named resources of a copy.
+func (s *nodeIndex) use(node placement.NodeID, uses placement.Resources, sign int64) {
+	if len(uses) > 0 {
+		n := s.writable(node)
+		n.uses = n.uses.Add(uses, sign)
+	}
 }
 
 // update adds u to an entry, and deletes the entry if the node holds nothing.
@@ -88,14 +97,20 @@ func (s *state) account(was, is *placement.Chain) {
 	for len(old) > 0 || len(now) > 0 { // both are in node order
 		switch {
 		case len(now) == 0 || len(old) > 0 && old[0].Node < now[0].Node:
+			s.on.use(old[0].Node, was.Spec.Uses, -1)
 			s.on.list(old[0].Node, was.ID, false, holderUsage(was, &old[0]).Neg())
 			old = old[1:]
 		case len(old) == 0 || now[0].Node < old[0].Node:
+			s.on.use(now[0].Node, is.Spec.Uses, +1)
 			s.on.list(now[0].Node, is.ID, true, holderUsage(is, &now[0]))
 			now = now[1:]
 		default:
 			if more := holderUsage(is, &now[0]).Add(holderUsage(was, &old[0]).Neg()); more != (placement.Usage{}) {
 				s.on.add(now[0].Node, more)
+			}
+			if was.Spec != is.Spec && !slices.Equal(was.Spec.Uses, is.Spec.Uses) {
+				s.on.use(now[0].Node, was.Spec.Uses, -1)
+				s.on.use(now[0].Node, is.Spec.Uses, +1)
 			}
 			old, now = old[1:], now[1:]
 		}
@@ -164,6 +179,25 @@ func (t usageTable) Len() int { return t.nodes.Len() }
 
 func (t usageTable) Ascend(pivot placement.NodeID, visit func(placement.NodeID, placement.Usage) bool) {
 	t.nodes.Ascend(pivot, func(node placement.NodeID, n *nodeEntry) bool { return visit(node, n.usage) })
+}
+
+// usesTable implements placement.Table for the totals of named resources.
+type usesTable struct {
+	nodes *btree.Map[placement.NodeID, *nodeEntry] // the only field, so that an interface holds it without allocating
+}
+
+func (t usesTable) Get(node placement.NodeID) (placement.Resources, bool) {
+	n, ok := t.nodes.Get(node)
+	if !ok {
+		return nil, false
+	}
+	return n.uses, true
+}
+
+func (t usesTable) Len() int { return t.nodes.Len() }
+
+func (t usesTable) Ascend(pivot placement.NodeID, visit func(placement.NodeID, placement.Resources) bool) {
+	t.nodes.Ascend(pivot, func(node placement.NodeID, n *nodeEntry) bool { return visit(node, n.uses) })
 }
 
 // heldTable implements placement.Table for the lists of chains.

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
@@ -36,9 +35,7 @@ func (t *tx) announce(b *Announce) Result {
 	if old != nil {
 		n = *old
 	}
-	n.Instance, n.Role, n.Zone, n.Labels = b.Instance, b.Role, b.Zone, labelsFromRecords(b.Labels)
-	n.Addresses, n.CapacityBytes = placement.Addresses(b.Addresses), b.CapacityBytes
-	n.Version, n.FeatureLevel, n.Capabilities = b.Version, b.FeatureLevel, capabilitiesFromRecords(b.Numbers, b.Texts)
+	b.AtLevel(t.level).describe(&n)
 	if old == nil || old.Process != b.Process || old.Instance != b.Instance {
 		t.beginIncarnation(&n, b.Process)
 	}
@@ -48,33 +45,6 @@ func (t *tx) announce(b *Announce) Result {
 	t.superseded(&n, b.Ended)
 	t.endPause()
 	return Result{Incarnation: n.Incarnation}
-}
-
-// check returns an error that names the invalid field.
-func (a *Announce) check() error {
-	if a.CapacityBytes < 0 || a.CapacityBytes > 1<<62 {
-		return fmt.Errorf("capacity: %d is not within 0..%d", a.CapacityBytes, int64(1<<62))
-	}
-	if err := labelsFromRecords(a.Labels).Check(); err != nil {
-		return fmt.Errorf("labels: %w", err)
-	}
-	if err := capabilitiesFromRecords(a.Numbers, a.Texts).Check(); err != nil {
-		return fmt.Errorf("capabilities: %w", err)
-	}
-	for _, f := range []struct{ name, text string }{
-		{"instance", a.Instance},
-		{"process", a.Process},
-		{"zone", a.Zone},
-		{"version", a.Version},
-		{"address", a.Addresses.Node},
-		{"HTTP address", a.Addresses.HTTP},
-		{"service address", a.Addresses.Service},
-	} {
-		if err := placement.CheckText(f.name, f.text); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // beginIncarnation starts a new run of the node. The node counts as alive, and all its
@@ -158,6 +128,7 @@ func sameNode(x, y *placement.Node) bool {
 	return x.Incarnation == y.Incarnation && x.Instance == y.Instance && x.Role == y.Role && x.State == y.State &&
 		x.Zone == y.Zone && x.Addresses == y.Addresses && x.CapacityBytes == y.CapacityBytes &&
 		x.Version == y.Version && x.FeatureLevel == y.FeatureLevel &&
+		x.Rack == y.Rack && x.LoadCapacity == y.LoadCapacity && slices.Equal(x.Resources, y.Resources) &&
 		slices.Equal(x.Labels, y.Labels) && slices.Equal(x.Capabilities, y.Capabilities)
 }
 

@@ -63,10 +63,12 @@ func (t *tx) putSpec(b *PutChain) Result {
 		return refuse(placement.Invalid, "%v", err)
 	}
 	old := t.chain(b.Chain)
-	if b.KeepOwned && old != nil {
-		spec.Owned = old.Spec.Owned
+	if old != nil {
+		b.keep(&spec, old.Spec)
 	}
 	switch {
+	case (len(spec.Uses) > 0 || spec.Isolate != "") && t.level < placement.GoalsLevel:
+		return refuse(placement.Unsupported, "uses, isolate: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	case spec.Owned && t.level < 4:
 		return refuse(placement.Unsupported, "owned: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	case old != nil && b.CreateOnly:
@@ -97,6 +99,19 @@ func (t *tx) putSpec(b *PutChain) Result {
 	}
 	t.putChain(c)
 	return Result{Created: old == nil, Chain: c}
+}
+
+// keep copies the fields that the operation leaves as they were from old to spec.
+func (b *PutChain) keep(spec, old *placement.Spec) {
+	if b.KeepOwned {
+		spec.Owned = old.Owned
+	}
+	if b.KeepUses {
+		spec.Uses = old.Uses
+	}
+	if b.KeepIsolate {
+		spec.Isolate = old.Isolate
+	}
 }
 
 // toAdopt returns the copies that a chain adopts with its new spec (docs/SAFETY.md#s1). A

@@ -64,6 +64,11 @@ type Announce struct {
 	// Ended is an earlier process of the node that is known to have ended. What it owned is
 	// free at once. 0 = none. Level 4.
 	Ended placement.Incarnation `cbor:"13,keyasint,omitempty"`
+
+	// These are known from level 7 on; see [Announce.AtLevel].
+	Rack         string           `cbor:"14,keyasint,omitempty"`
+	Resources    []resourceRecord `cbor:"15,keyasint,omitempty"`
+	LoadCapacity placement.Amount `cbor:"16,keyasint,omitempty"`
 }
 
 // Observe records a node's liveness as the leader observed it: alive, suspect, sick or
@@ -122,6 +127,10 @@ type PutChain struct {
 	// KeepOwned ignores Spec.Owned if the chain exists: whether it has an owner does not
 	// change. Level 4.
 	KeepOwned bool `cbor:"6,keyasint,omitempty"`
+	// KeepUses and KeepIsolate do the same for Spec.Uses and Spec.Isolate, so that a client that
+	// does not know these fields cannot clear them. Level 7.
+	KeepUses    bool `cbor:"7,keyasint,omitempty"`
+	KeepIsolate bool `cbor:"8,keyasint,omitempty"`
 }
 
 // PutChains creates or updates up to [ItemsMax] chains, with one result code per item.
@@ -294,4 +303,5 @@ const (
 	ChangeDecision ChangeKind = "decision"
 	ChangeLoad     ChangeKind = "load"     // a chain's measured load; the chain keeps its revision
 	ChangeVersions ChangeKind = "versions" // the kept versions of a chain, which keeps its revision, too
+	ChangeSize     ChangeKind = "size"     // the size of a copy; its chain keeps its revision, too
 )

@@ -24,6 +24,19 @@ func labelsFromRecords(l []labelRecord) placement.Labels {
 	return convert(l, func(x labelRecord) placement.Label { return placement.Label(x) })
 }
 
+type resourceRecord struct {
+	Name   string           `cbor:"1,keyasint"`
+	Amount placement.Amount `cbor:"2,keyasint"`
+}
+
+func resourcesToRecords(l placement.Resources) []resourceRecord {
+	return convert(l, func(x placement.Resource) resourceRecord { return resourceRecord(x) })
+}
+
+func resourcesFromRecords(l []resourceRecord) placement.Resources {
+	return convert(l, func(x resourceRecord) placement.Resource { return placement.Resource(x) })
+}
+
 type numberRecord struct {
 	Key    string  `cbor:"1,keyasint"`
 	Number float64 `cbor:"2,keyasint"`
@@ -95,6 +108,9 @@ type specRecord struct {
 	Colocate     []string         `cbor:"16,keyasint,omitempty"`
 	Near         []string         `cbor:"17,keyasint,omitempty"`
 	Owned        bool             `cbor:"18,keyasint,omitempty"` // level 4
+
+	Uses    []resourceRecord    `cbor:"19,keyasint,omitempty"` // level 7
+	Isolate placement.Isolation `cbor:"20,keyasint,omitempty"` // level 7
 }
 
 func specToRecord(s placement.Spec) specRecord {
@@ -102,6 +118,7 @@ func specToRecord(s placement.Spec) specRecord {
 		s.Desired, s.MinReady, s.SizeBytes, s.Weight, labelsToRecords(s.Labels), s.Policy,
 		s.Floor, s.Gap, s.Cooldown, s.RepairDelay, s.Require, s.Prefer,
 		s.Spread, s.MaxPerZone, s.AntiAffinity, s.Colocate, s.Near, s.Owned,
+		resourcesToRecords(s.Uses), s.Isolate,
 	}
 }
 
@@ -113,7 +130,7 @@ func (r specRecord) spec() placement.Spec {
 		Require: convert(r.Require, identity[string]), Prefer: convert(r.Prefer, identity[string]),
 		Spread: r.Spread, MaxPerZone: r.MaxPerZone, AntiAffinity: convert(r.AntiAffinity, identity[string]),
 		Colocate: convert(r.Colocate, identity[string]), Near: convert(r.Near, identity[string]),
-		Owned: r.Owned,
+		Owned: r.Owned, Uses: resourcesFromRecords(r.Uses), Isolate: r.Isolate,
 	}
 }
 
@@ -152,6 +169,8 @@ type configRecord struct {
 	HandoverTimeout    time.Duration      `cbor:"32,keyasint,omitempty"`
 	OwnerCooldown      time.Duration      `cbor:"33,keyasint,omitempty"`
 	DeleteGrace        time.Duration      `cbor:"34,keyasint,omitempty"` // level 6
+	BalanceResources   string             `cbor:"35,keyasint,omitempty"` // level 7
+	DiskFull           float64            `cbor:"36,keyasint,omitempty"` // level 7
 }
 
 type reportRecord struct {

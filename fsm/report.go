@@ -91,6 +91,9 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 		return
 	case item.Phase == placement.ReportReady && h.Phase == placement.Pulling && item.SHA256 == c.SHA256():
 		t.copyReady(c, node, item.SizeBytes)
+	case item.Phase == placement.ReportReady && t.resizes(c, h, item):
+		t.resize(c, h, item.SizeBytes)
+		return
 	case item.Phase == placement.ReportFailed && h.Phase == placement.Pulling:
 		t.pullFailed(c, node, item)
 	case item.Phase == placement.ReportDropped && h.Phase == placement.Dropping,

@@ -223,7 +223,7 @@ func (s *loader) add(c *placement.Chain) {
 			s.at[h.Node] = n
 		}
 		n.chains.Load(c.ID, struct{}{})
-		n.usage = n.usage.Add(holderUsage(c, h))
+		n.usage, n.uses = n.usage.Add(holderUsage(c, h)), n.uses.Add(c.Spec.Uses, +1)
 	}
 	s.countMoves(c, +1)
 	s.timers = max(s.timers, timersOf(c, &s.config))

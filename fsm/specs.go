@@ -38,6 +38,11 @@ func specHash(s *placement.Spec) uint64 {
 			text(expr)
 		}
 	}
+	for _, r := range s.Uses {
+		text(r.Name)
+		mix(uint64(r.Amount)) //nolint:gosec // any bits will do
+	}
 	text(string(s.Policy))
+	text(string(s.Isolate))
 	return h ^ h>>32
 }

@@ -23,6 +23,9 @@ func filled(t *testing.T, field reflect.Type) (one, other reflect.Value) {
 	case field.Kind() == reflect.Slice && field.Elem().Kind() == reflect.String:
 		one.Set(reflect.ValueOf([]string{"a"}))
 		other.Set(reflect.ValueOf([]string{"b"}))
+	case field == reflect.TypeFor[placement.Resources]():
+		one.Set(reflect.ValueOf(placement.Resources{{Name: "cpu", Amount: 1}}))
+		other.Set(reflect.ValueOf(placement.Resources{{Name: "cpu", Amount: 2}}))
 	case field.Kind() == reflect.Slice:
 		one.Set(reflect.ValueOf(placement.Labels{{Key: "k", Value: "a"}}))
 		other.Set(reflect.ValueOf(placement.Labels{{Key: "k", Value: "b"}}))

@@ -89,7 +89,7 @@ func (s *state) immutableView() *View {
 	}
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()
 	on := s.on.snapshot()
-	v.Usages, v.Held = usageTable{on}, heldTable{on}
+	v.Usages, v.Held, v.Uses = usageTable{on}, heldTable{on}, usesTable{on.nodes}
 	s.owners.show(&v.View)
 	s.loads.show(&v.View)
 	return v
@@ -103,7 +103,7 @@ func (s *state) live() placement.View {
 		Revision: s.rev, Index: s.index, Term: s.term, Now: s.now,
 		Config: s.config, ConfigGeneration: s.configGen, Heartbeat: s.heartbeat, Freeze: s.freezing, RepairPause: s.pause,
 		RestoreGuard: s.guard, Forced: s.forced, OpenMoves: s.openMoves,
-		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.on}, Held: heldTable{s.on},
+		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.on}, Held: heldTable{s.on}, Uses: usesTable{s.on.nodes},
 		Owners: s.owners.all, LeaseMax: s.owners.ttlMax,
 	}
 }

@@ -144,6 +144,9 @@ type nodeRecord struct {
 	Absence           *absenceRecord        `cbor:"27,keyasint,omitempty"` // level 3
 	Drain             *drainRecord          `cbor:"28,keyasint,omitempty"` // level 3
 	Surveyed          placement.Revision    `cbor:"29,keyasint,omitempty"` // level 6
+	Rack              string                `cbor:"30,keyasint,omitempty"` // this and the following: level 7
+	Resources         []resourceRecord      `cbor:"31,keyasint,omitempty"`
+	LoadCapacity      placement.Amount      `cbor:"32,keyasint,omitempty"`
 }
 
 type drainRecord struct {
@@ -179,6 +182,7 @@ func nodeToRecord(n *placement.Node) nodeRecord {
 		n.Eligibility, n.DrainDeadline, n.Zone, labelsToRecords(n.Labels), addressesRecord(n.Addresses),
 		n.CapacityBytes, n.Weight, n.NoSpace, n.Version, n.FeatureLevel, numbers, texts, n.OperatorChangedAt, n.Falls, n.FailedPulls, n.Listed,
 		(*absenceRecord)(n.Absence), drainToRecord(n.Drain), n.Surveyed,
+		n.Rack, resourcesToRecords(n.Resources), n.LoadCapacity,
 	}
 }
 
@@ -191,6 +195,7 @@ func (r *nodeRecord) node() *placement.Node {
 		NoSpace: r.NoSpace, Version: r.Version, FeatureLevel: r.FeatureLevel,
 		Capabilities: capabilitiesFromRecords(r.Numbers, r.Texts), OperatorChangedAt: r.OperatorChangedAt, Falls: r.Falls, FailedPulls: r.FailedPulls, Listed: r.Listed,
 		Absence: (*placement.Absence)(r.Absence), Drain: r.Drain.drain(), Surveyed: r.Surveyed,
+		Rack: r.Rack, Resources: resourcesFromRecords(r.Resources), LoadCapacity: r.LoadCapacity,
 	}
 }
 

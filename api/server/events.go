@@ -215,7 +215,7 @@ func (t *eventText) change(v *fsm.View, c fsm.Change) {
 			t.move(v, r)
 			t.write(api.EventDecision, c.Revision, renderDecision(r))
 		}
-	case fsm.ChangeLoad, fsm.ChangeVersions: // nobody waits for them
+	case fsm.ChangeLoad, fsm.ChangeVersions, fsm.ChangeSize: // nobody waits for them
 	}
 }
 

@@ -120,7 +120,7 @@ func (c *Cluster) Work() error {
 		v.ChainsOn(id, func(c *placement.Chain, h *placement.Holder) bool {
 			switch h.Phase {
 			case placement.Pulling:
-				items = append(items, placement.ReportItem{Chain: c.ID, Epoch: h.Epoch, Phase: placement.ReportReady, SHA256: c.SHA256(), SizeBytes: c.SizeBytes()})
+				items = append(items, placement.ReportItem{Chain: c.ID, Epoch: h.Epoch, Phase: placement.ReportReady, SHA256: c.SHA256(), SizeBytes: v.SizeOf(c)})
 			case placement.Dropping:
 				items = append(items, placement.ReportItem{Chain: c.ID, Epoch: h.Epoch, Phase: placement.ReportDropped})
 			default:

@@ -19,7 +19,7 @@ func Field(target any, key string) reflect.Value {
 }
 
 // Set stores a value of JSON, or its text, in a field, and reports whether it fits. A
-// list gets one more item; a label and a capability are written as key=value.
+// list gets one more item; a label, a capability and a resource are written as key=value.
 func Set(f reflect.Value, value any) bool {
 	if !f.IsValid() {
 		return false
@@ -50,6 +50,12 @@ func Set(f reflect.Value, value any) bool {
 		number, isNumber = ParseAmount(amount)
 		f.Set(reflect.Append(f, reflect.ValueOf(placement.Capability{Key: key, Number: number, IsNumber: isNumber})))
 		return isNumber
+	case reflect.TypeFor[placement.Amount]():
+		amount, err := placement.AmountOf(number)
+		f.SetInt(int64(amount))
+		return isNumber && err == nil
+	case reflect.TypeFor[placement.Resources]():
+		return addResource(f, text)
 	}
 	switch f.Kind() {
 	case reflect.Pointer:
@@ -70,6 +76,16 @@ func Set(f reflect.Value, value any) bool {
 	default:
 		return false
 	}
+}
+
+// addResource adds name=amount to a field of the type placement.Resources.
+func addResource(f reflect.Value, text string) bool {
+	name, amount, _ := strings.Cut(text, "=")
+	number, isNumber := ParseAmount(amount)
+	more, err := placement.ResourcesOf(map[string]float64{name: number})
+	list, _ := reflect.TypeAssert[placement.Resources](f)
+	f.Set(reflect.ValueOf(list.Add(more, 1)))
+	return isNumber && err == nil
 }
 
 // ParseAmount reads a number, or a size with a unit: 4096, 100MB, 1.5GiB.

@@ -1,0 +1,96 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// NewAnnounce returns the operation with which the process of n describes its node.
+func NewAnnounce(n *placement.Node) *Announce {
+	a := &Announce{
+		Node: n.ID, Instance: n.Instance, Process: n.Process, Role: n.Role, Zone: n.Zone, Rack: n.Rack,
+		CapacityBytes: n.CapacityBytes, LoadCapacity: n.LoadCapacity, Version: n.Version, FeatureLevel: n.FeatureLevel,
+	}
+	a.SetAddresses(n.Addresses)
+	a.SetLabels(n.Labels)
+	a.SetCapabilities(n.Capabilities)
+	a.SetResources(n.Resources)
+	return a
+}
+
+// SetAddresses sets the node's addresses.
+func (a *Announce) SetAddresses(addr placement.Addresses) { a.Addresses = addressesRecord(addr) }
+
+// SetLabels sets the node's labels.
+func (a *Announce) SetLabels(labels placement.Labels) { a.Labels = labelsToRecords(labels) }
+
+// SetCapabilities sets the node's capabilities.
+func (a *Announce) SetCapabilities(list placement.Capabilities) {
+	a.Numbers, a.Texts = capabilitiesToRecords(list)
+}
+
+// SetResources sets the capacities of the node's named resources.
+func (a *Announce) SetResources(list placement.Resources) { a.Resources = resourcesToRecords(list) }
+
+// AtLevel returns the announcement without the fields that the builds of a cluster at that feature
+// level may not know. The node announces itself again when the level has risen.
+func (a *Announce) AtLevel(level int) *Announce {
+	known := *a
+	if level < placement.GoalsLevel {
+		known.Rack, known.Resources, known.LoadCapacity = "", nil, 0
+	}
+	if level < 4 {
+		known.Ended = 0
+	}
+	return &known
+}
+
+// Describes reports whether announcing a would leave the description of n as it is.
+func (a *Announce) Describes(n *placement.Node) bool {
+	described := *n
+	a.describe(&described)
+	return sameNode(n, &described)
+}
+
+// describe sets the fields of n that its process announces.
+func (a *Announce) describe(n *placement.Node) {
+	n.Instance, n.Role, n.Zone, n.Labels = a.Instance, a.Role, a.Zone, labelsFromRecords(a.Labels)
+	n.Addresses, n.CapacityBytes = placement.Addresses(a.Addresses), a.CapacityBytes
+	n.Version, n.FeatureLevel, n.Capabilities = a.Version, a.FeatureLevel, capabilitiesFromRecords(a.Numbers, a.Texts)
+	n.Rack, n.Resources, n.LoadCapacity = a.Rack, resourcesFromRecords(a.Resources), a.LoadCapacity
+}
+
+// check returns an error that names the invalid field.
+func (a *Announce) check() error {
+	if a.CapacityBytes < 0 || a.CapacityBytes > 1<<62 {
+		return fmt.Errorf("capacity: %d is not within 0..%d", a.CapacityBytes, int64(1<<62))
+	}
+	if err := labelsFromRecords(a.Labels).Check(); err != nil {
+		return fmt.Errorf("labels: %w", err)
+	}
+	if err := capabilitiesFromRecords(a.Numbers, a.Texts).Check(); err != nil {
+		return fmt.Errorf("capabilities: %w", err)
+	}
+	if err := resourcesFromRecords(a.Resources).Check(); err != nil {
+		return fmt.Errorf("resources: %w", err)
+	}
+	if a.LoadCapacity < 0 || a.LoadCapacity > placement.AmountMax {
+		return fmt.Errorf("load capacity: %v is not within 0..%v", a.LoadCapacity, placement.AmountMax)
+	}
+	for _, f := range []struct{ name, text string }{
+		{"instance", a.Instance},
+		{"process", a.Process},
+		{"zone", a.Zone},
+		{"rack", a.Rack},
+		{"version", a.Version},
+		{"address", a.Addresses.Node},
+		{"HTTP address", a.Addresses.HTTP},
+		{"service address", a.Addresses.Service},
+	} {
+		if err := placement.CheckText(f.name, f.text); err != nil {
+			return err
+		}
+	}
+	return nil
+}

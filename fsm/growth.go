@@ -1,0 +1,44 @@
+package fsm
+
+import "github.com/holdfast-cluster/holdfast/placement"
+
+// A chain without content is written by the user's service, so its copies grow and shrink in
+// place. From level 7 on they count with the size that their nodes last reported
+// (docs/SAFETY.md#s10).
+
+// resizes reports whether a ready item of the holder's epoch gives h a new size. A size of 0 does
+// not: a runner that knows no sizes leaves the field out.
+func (t *tx) resizes(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
+	return t.level >= placement.GoalsLevel && isEmpty(c, h) && item.SHA256 == "" &&
+		item.SizeBytes > 0 && item.SizeBytes != h.SizeBytes
+}
+
+// resize stores the new size of a ready copy. The chain keeps its revision, so that a chain that
+// grows all the time neither makes decisions stale nor wakes those who watch it.
+func (t *tx) resize(c *placement.Chain, h *placement.Holder, size int64) {
+	h.SizeBytes = size
+	t.reserveGrowth(c)
+	t.setChain(c)
+	t.changed(Change{t.nextRevision(), ChangeSize, string(c.ID), false})
+}
+
+// reserveGrowth makes the copies of c that are being made reserve as much as the largest ready one
+// has, if that is more than the spec says.
+func (t *tx) reserveGrowth(c *placement.Chain) {
+	if c.Content != nil {
+		return
+	}
+	v := t.live()
+	size := v.SizeOf(c)
+	if size == c.SizeBytes() {
+		return
+	}
+	for i := range c.Holders {
+		if h := &c.Holders[i]; h.Phase == placement.Pulling {
+			h.SizeBytes = max(h.SizeBytes, size)
+			if m := moveTo(c, h.Node, h.Epoch); m != nil {
+				m.BytesTotal = max(m.BytesTotal, size)
+			}
+		}
+	}
+}

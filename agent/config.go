@@ -94,6 +94,14 @@ type Config struct {
 
 	// Zone is the machine's failure domain. Copies of a chain are spread over zones.
 	Zone string
+	// Rack is a failure domain inside the zone. Copies in one zone are spread over its racks.
+	Rack string
+	// Resources are the node's capacities of resources that you name, such as cpu. The copies
+	// that it gets never use more. It has none of a resource that is not listed.
+	Resources map[string]float64
+	// LoadCapacity is how much load the node can take, relative to other nodes. Only balance
+	// uses it. Default: in proportion to CapacityBytes.
+	LoadCapacity float64
 	// Labels and Capabilities are properties of the node that chains can require or
 	// prefer. A capability is a number or a string. The agent measures cores,
 	// memory_bytes and disk_bytes; values given here take precedence.
@@ -237,7 +245,7 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 		BootstrapExpect: c.BootstrapExpect, Join: c.Join,
 		Listen: c.Listen, Advertise: c.Advertise, HTTP: a.ports.announced(http), Service: c.ServiceAddr,
 		Wrap: a.ports.wrap(), GossipKeys: a.ports.keys, Insecure: c.Insecure,
-		Zone: c.Zone, CapacityBytes: c.CapacityBytes, Version: c.Version, Profile: c.Profile, HistoryBytes: c.HistoryBytes,
+		Zone: c.Zone, Rack: c.Rack, CapacityBytes: c.CapacityBytes, Version: c.Version, Profile: c.Profile, HistoryBytes: c.HistoryBytes,
 		Runner: c.Runner, MaxPulls: c.MaxPulls, Registry: &a.scorer, Logger: hclogOver(c.Logger),
 		Network: hooks.Network, Gate: hooks.Gate, Snapshots: hooks.Snapshots, OnApply: hooks.OnApply,
 		Elapsed: hooks.Elapsed, Wall: hooks.Wall, Awake: a.awake,
@@ -253,6 +261,12 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	var err error
 	if n.Labels, err = placement.LabelsOf(c.Labels); err != nil {
 		return n, invalid("label", "%w", err)
+	}
+	if n.Resources, err = placement.ResourcesOf(c.Resources); err != nil {
+		return n, invalid("resource", "%w", err)
+	}
+	if n.LoadCapacity, err = placement.AmountOf(c.LoadCapacity); err != nil {
+		return n, invalid("load-capacity", "%w", err)
 	}
 	measured := hooks.Capabilities().Map()
 	if c.filestore() {

@@ -23,7 +23,15 @@ type Spec struct {
 	Near         []string   `json:"near" required:"false"` // expressions over nodes
 
 	Owned *bool `json:"owned,omitempty" required:"false"` // one of the holders owns the chain; null: as it was
+
+	// In a request, these two stay as they were if they are null or absent, so that a client that
+	// does not know them cannot clear them. Answers have them if the chain does.
+	Uses    map[string]float64 `json:"uses,omitzero" required:"false"`     // what one copy takes of named resources; {}: nothing
+	Isolate NullString         `json:"isolate,omitempty" required:"false"` // zone, rack, none: what copies must never share
 }
+
+// IsolateNone is the value of [Spec].Isolate that ends a chain's isolation.
+const IsolateNone = "none"
 
 // Chain is a chain with its state.
 type Chain struct {
@@ -44,6 +52,10 @@ type Chain struct {
 	Quarantine        *Quarantine `json:"quarantine"`
 	Unplaceable       []Obstacle  `json:"unplaceable"` // reasons, most frequent first; null unless health is unplaceable
 	Unadopted         []string    `json:"unadopted"`   // nodes with data of this chain that the cluster has not adopted
+
+	// Shortfall says why the nodes cannot give the chain all its copies, because of its uses or its
+	// isolation. Only an answer about one chain has it.
+	Shortfall string `json:"shortfall,omitempty" required:"false"`
 }
 
 // Owner is the node that may act alone for a chain.

@@ -1,5 +1,12 @@
 package api
 
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+)
+
 // Config is the replicated configuration. PATCH /v1/config changes only the given keys;
 // there, null means the default.
 type Config struct {
@@ -37,4 +44,39 @@ type Config struct {
 	HandoverTimeout    Duration `json:"handover_timeout" required:"false"`
 	OwnerCooldown      Duration `json:"owner_cooldown" required:"false"`
 	DeleteGrace        Duration `json:"delete_grace" required:"false"` // 0s: deletions are final
+
+	// BalanceResources are the resources that balance levels: load, bytes, copies, named ones, or *
+	// for all named ones.
+	BalanceResources Names   `json:"balance_resources,omitempty" required:"false"`
+	DiskFull         float64 `json:"disk_full,omitempty" required:"false"` // share of a node's capacity, 0.1..1
+}
+
+// Names is a list of names joined by commas, such as "load,bytes". In JSON it is a list of strings.
+// Unlike a slice, it leaves [Config] comparable.
+type Names string
+
+// MarshalJSON writes the list, or null if it is empty.
+func (n Names) MarshalJSON() ([]byte, error) {
+	if n == "" {
+		return []byte("null"), nil
+	}
+	return json.Marshal(strings.Split(string(n), ","))
+}
+
+// UnmarshalJSON reads a list of at least one name, or null as "".
+func (n *Names) UnmarshalJSON(data []byte) error {
+	var list []string
+	if err := json.Unmarshal(data, &list); err != nil {
+		return fmt.Errorf(`%.40s is not a list of names, such as ["load","bytes"]`, data)
+	}
+	if list != nil && len(list) == 0 {
+		return errors.New("the list is empty: give at least one name, or null for the default")
+	}
+	for _, name := range list {
+		if name == "" || strings.Contains(name, ",") {
+			return fmt.Errorf("%.40q is not a name", name)
+		}
+	}
+	*n = Names(strings.Join(list, ","))
+	return nil
 }

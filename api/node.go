@@ -25,6 +25,11 @@ type Node struct {
 	Confirmed     bool              `json:"confirmed"`   // its process is alive and has confirmed all its copies
 	Version       string            `json:"version"`
 
+	Rack          string             `json:"rack"`           // a failure domain inside the zone
+	Resources     map[string]float64 `json:"resources"`      // capacities of named resources
+	UsedResources map[string]float64 `json:"used_resources"` // what its copies take of them, in any phase
+	LoadCapacity  float64            `json:"load_capacity"`  // relative to other nodes; 0: not given
+
 	Drain *Drain `json:"drain"` // null: the node is not draining, drained or drain-failed
 	// Capabilities that it announced at its start: numbers (float64) and strings.
 	Capabilities map[string]any `json:"capabilities"`

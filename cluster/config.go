@@ -102,6 +102,11 @@ type Config struct {
 	Labels        placement.Labels
 	Capabilities  placement.Capabilities
 	CapacityBytes int64
+	// Rack, Resources and LoadCapacity are announced, too, once the cluster is at feature
+	// level 7. See [placement.Node].
+	Rack         string
+	Resources    placement.Resources
+	LoadCapacity placement.Amount
 	// Version is the announced version of the build. Default "devel".
 	Version string
 
@@ -241,14 +246,8 @@ func (c Config) Validate() error {
 	if _, ok := c.Profile.heartbeat(); !ok {
 		return fmt.Errorf("profile: %q is not auto, local, lan or wan", c.Profile)
 	}
-	if err := c.Capabilities.Check(); err != nil {
-		return fmt.Errorf("capability: %w", err)
-	}
-	if c.CapacityBytes < 0 {
-		return fmt.Errorf("capacity: %d is negative", c.CapacityBytes)
-	}
-	if _, err := placement.ParseNodeID(c.Zone); c.Zone != "" && err != nil {
-		return fmt.Errorf("zone: %q is not a valid name: use 1 to %d characters out of A-Z a-z 0-9 . _ -, starting with a letter or digit", c.Zone, placement.NodeIDMax)
+	if err := c.validateMachine(); err != nil {
+		return err
 	}
 	if c.MaxPulls < 1 {
 		return fmt.Errorf("max-pulls: %d is less than 1", c.MaxPulls)
@@ -257,6 +256,28 @@ func (c Config) Validate() error {
 		return fmt.Errorf("history-size: %d is less than %d bytes", c.HistoryBytes, historyBytesMin)
 	}
 	return c.validateExposure()
+}
+
+// validateMachine checks what the node announces about its machine.
+func (c Config) validateMachine() error {
+	if err := c.Capabilities.Check(); err != nil {
+		return fmt.Errorf("capability: %w", err)
+	}
+	if err := c.Resources.Check(); err != nil {
+		return fmt.Errorf("resource: %w", err)
+	}
+	if c.CapacityBytes < 0 {
+		return fmt.Errorf("capacity: %d is negative", c.CapacityBytes)
+	}
+	if c.LoadCapacity < 0 || c.LoadCapacity > placement.AmountMax {
+		return fmt.Errorf("load-capacity: %v is not within 0..%v", c.LoadCapacity, placement.AmountMax)
+	}
+	for _, f := range []struct{ name, value string }{{"zone", c.Zone}, {"rack", c.Rack}} {
+		if _, err := placement.ParseNodeID(f.value); f.value != "" && err != nil {
+			return fmt.Errorf("%s: %q is not a valid name: use 1 to %d characters out of A-Z a-z 0-9 . _ -, starting with a letter or digit", f.name, f.value, placement.NodeIDMax)
+		}
+	}
+	return nil
 }
 
 // historyBytesMin is the least useful size of the history.

@@ -114,14 +114,13 @@ func (n *Node) newConsensus() error {
 			return raftLogger{n.log.Named(name), n.repeated.allows, func() bool { return n.member.Forming() }}
 		},
 	})
-	announce := fsm.Announce{
-		Node: n.cfg.Node, Role: placement.RoleServer, Zone: n.cfg.Zone,
-		CapacityBytes: n.cfg.CapacityBytes, Version: n.cfg.Version, FeatureLevel: fsm.Level,
-	}
-	announce.SetLabels(n.cfg.Labels)
-	announce.SetCapabilities(n.cfg.Capabilities)
+	announce := fsm.NewAnnounce(&placement.Node{
+		ID: n.cfg.Node, Role: placement.RoleServer, Zone: n.cfg.Zone, Rack: n.cfg.Rack,
+		Labels: n.cfg.Labels, Capabilities: n.cfg.Capabilities, Version: n.cfg.Version, FeatureLevel: fsm.Level,
+		CapacityBytes: n.cfg.CapacityBytes, Resources: n.cfg.Resources, LoadCapacity: n.cfg.LoadCapacity,
+	})
 	n.member = membership.New(membership.Config{
-		Announce: announce, HTTP: n.cfg.HTTP, Service: n.cfg.Service,
+		Announce: *announce, HTTP: n.cfg.HTTP, Service: n.cfg.Service,
 		Cluster: n.cfg.Cluster, Founders: n.cfg.BootstrapExpect, Seeds: n.cfg.Join,
 		Network: n.cfg.Network, Port: n.port, Consensus: n.consensus, Gossiped: n.gossip.Members,
 		Ended: func() placement.Incarnation { return n.ended }, Admitted: n.storeOwner,

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -46,11 +47,10 @@ func (a *Announce) AtLevel(level int) *Announce {
 	return &known
 }
 
-// Describes reports whether announcing a would leave the description of n as it is.
-func (a *Announce) Describes(n *placement.Node) bool {
-	described := *n
-	a.describe(&described)
-	return sameNode(n, &described)
+// RecordedIn reports whether n has the announced rack, resources and load capacity. It lacks them if it
+// was announced below [placement.GoalsLevel].
+func (a *Announce) RecordedIn(n *placement.Node) bool {
+	return n.Rack == a.Rack && n.LoadCapacity == a.LoadCapacity && slices.Equal(n.Resources, resourcesFromRecords(a.Resources))
 }
 
 // describe sets the fields of n that its process announces.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -117,6 +118,12 @@ func fieldName(name string) string {
 
 // fieldValue returns a field's value in JSON, as the API shows it.
 func fieldValue(name string, v reflect.Value) string {
+	switch name { // for these, zero means the default
+	case "DiskFull":
+		return fmt.Sprint(cmp.Or(v.Float(), placement.DiskFullDefault))
+	case "BalanceResources":
+		return fieldValue("", reflect.ValueOf(strings.Split(cmp.Or(v.String(), placement.BalanceResourcesDefault), ",")))
+	}
 	switch x := v.Interface().(type) {
 	case time.Duration:
 		return strconv.Quote(x.String())

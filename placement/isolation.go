@@ -15,6 +15,19 @@ const (
 // if their names do not. Nodes of one zone that name no rack may be in the same one.
 func (n *Node) SharesRack(other *Node) bool { return n.Zone == other.Zone && n.Rack == other.Rack }
 
+// sameDomain reports whether two nodes are in the same one of the failure domains that s isolates.
+func (s *Spec) sameDomain(a, b *Node) bool {
+	return a.Zone == b.Zone && (s.Isolate != IsolateRack || a.Rack == b.Rack)
+}
+
+// perDomain returns how many copies one of the failure domains that s isolates may have.
+func (s *Spec) perDomain() int {
+	if s.Isolate == IsolateRack {
+		return 1
+	}
+	return cmp.Or(s.MaxPerZone, 1)
+}
+
 // Stays reports whether h is a copy that c keeps: it is not lost, not dropping, and not the victim
 // of an open move. A copy that is being made counts.
 func (c *Chain) Stays(h *Holder) bool {
@@ -45,16 +58,13 @@ func (v *View) isolation(c *Chain, from NodeID, n *Node) blocker {
 	if c.Spec.Isolate == "" || n == nil {
 		return blocker{}
 	}
-	byRack, left := c.Spec.Isolate == IsolateRack, 1
-	if !byRack {
-		left = cmp.Or(c.Spec.MaxPerZone, 1)
-	}
+	byRack, left := c.Spec.Isolate == IsolateRack, c.Spec.perDomain()
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		if h.Node == from || h.Node == n.ID || !c.Stays(h) {
 			continue
 		}
-		if o := v.Node(h.Node); o != nil && o.Zone == n.Zone && (!byRack || o.Rack == n.Rack) {
+		if o := v.Node(h.Node); o != nil && c.Spec.sameDomain(o, n) {
 			left--
 		}
 	}

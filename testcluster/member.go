@@ -3,6 +3,7 @@ package testcluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -24,6 +25,7 @@ type member struct {
 	client string // host of its clients
 	dir    string
 	zone   string
+	rack   string
 	expect int // number of servers that found the cluster, including this one; 0 = it joins
 
 	address atomic.Int32 // see Cluster.Address
@@ -61,6 +63,9 @@ func (c *Cluster) newMember() *member {
 	if len(c.opts.Zones) > 0 {
 		m.zone = c.opts.Zones[(i-1)%len(c.opts.Zones)]
 	}
+	if len(c.opts.Racks) > 0 {
+		m.rack = c.opts.Racks[(i-1)/max(len(c.opts.Zones), 1)%len(c.opts.Racks)]
+	}
 	if n := expect(c.opts.Nodes); i <= n {
 		m.expect = n
 	}
@@ -81,7 +86,7 @@ func (c *Cluster) config(m *member) agent.Config {
 		Node: m.name, DataDir: m.dir, Cluster: "test", BootstrapExpect: m.expect,
 		Listen: m.ip() + nodePort, HTTP: m.ip() + httpPort,
 		Insecure: true, // nobody else is on this network
-		Zone:     m.zone, Logger: c.logs.logger(m.name),
+		Zone:     m.zone, Rack: m.rack, Resources: maps.Clone(c.opts.Resources), Logger: c.logs.logger(m.name),
 		Testing: testhook.Hooks{
 			Network: c.net.Host(m.name, m.ip()),
 			Volume:  func() (freeBytes, totalBytes int64, err error) { return volumeBytes, volumeBytes, nil },

@@ -12,6 +12,10 @@ type Options struct {
 	Nodes int
 	// Zones are assigned to the nodes in turn. Empty = nodes without a zone.
 	Zones []string
+	// Racks are assigned in turn to the nodes of each zone. Empty = nodes without a rack.
+	Racks []string
+	// Resources are the capacities of every node's named resources, such as cpu.
+	Resources map[string]float64
 	// Seed determines the delays between nodes, and which packets are lost if Loss is used.
 	Seed int64
 	// Config changes the configuration of node i before each start.

@@ -56,8 +56,7 @@ func readItem(item *api.BatchItem) (*fsm.PutChain, int, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	op := fsm.NewPutChain(id, spec)
-	op.KeepOwned = item.Spec.Owned == nil
+	op := newPutChain(id, spec, &item.Spec)
 	if item.From != "" {
 		if op.From, err = nodeID("from", string(item.From)); err != nil {
 			return nil, 0, err
@@ -78,10 +77,9 @@ func (s *Server) putEntries(ctx context.Context, reason string, req fsm.Request,
 		if req.Key != "" {
 			part.Key = entryKey(req.Key, i)
 		}
-		if s.cfg.State.View().FeatureLevel < 4 { // older builds do not know the field
-			for j := range entry.items {
-				entry.items[j].KeepOwned = false
-			}
+		level := s.cfg.State.View().FeatureLevel
+		for j := range entry.items {
+			keepAtLevel(&entry.items[j], level)
 		}
 		r, err := s.submit(ctx, reason, part, &fsm.PutChains{Items: entry.items})
 		if err == nil {

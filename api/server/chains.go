@@ -106,6 +106,7 @@ func (s *Server) getPastChain(ctx context.Context, in *chainAtRead) (*api.Chain,
 func showChain(x *exchange, v *fsm.View, c *placement.Chain) *api.Chain {
 	x.w.Header().Set("ETag", quote(uint64(c.Generation)))
 	out := renderChain(v, c)
+	out.Shortfall = v.Shortfall(c)
 	return &out
 }
 
@@ -127,11 +128,11 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := s.mayOwn(ctx, spec.Owned); err != nil {
+	if err := s.mayStore(ctx, &body.Spec); err != nil {
 		return nil, err
 	}
-	op := fsm.NewPutChain(id, spec)
-	op.KeepOwned = s.keepsOwned(&body.Spec)
+	op := newPutChain(id, spec, &body.Spec)
+	keepAtLevel(op, s.cfg.State.View().FeatureLevel)
 	if op.From, err = s.adoptedFrom(body.From); err != nil {
 		return nil, err
 	}
@@ -351,9 +352,9 @@ func (s *Server) batchChains(ctx context.Context, _ *WriteParams) (*api.BatchRes
 		if err := s.mayCreate(placement.ChainID(body.Chains[i].ID)); err != nil {
 			return nil, err
 		}
-	}
-	if err := s.mayOwn(ctx, slices.ContainsFunc(body.Chains, func(item api.BatchItem) bool { return item.Spec.Owned != nil && *item.Spec.Owned })); err != nil {
-		return nil, err
+		if err := s.mayStore(ctx, &body.Chains[i].Spec); err != nil {
+			return nil, err
+		}
 	}
 	out := &api.BatchResults{Results: make([]api.BatchResult, len(body.Chains))}
 	createOnly, err := x.createOnly()
@@ -366,10 +367,4 @@ func (s *Server) batchChains(ctx context.Context, _ *WriteParams) (*api.BatchRes
 		}
 	}
 	return out, s.putEntries(ctx, reason, x.request, splitBatch(body.Chains, createOnly, out.Results), out.Results)
-}
-
-// keepsOwned reports whether a request leaves it open whether the chain has an owner. Builds
-// below feature level 4 know no owners.
-func (s *Server) keepsOwned(in *api.Spec) bool {
-	return in.Owned == nil && s.cfg.State.View().FeatureLevel >= 4
 }

@@ -122,6 +122,9 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 	if err := decodeStrict(reset, out, false, new(fieldTable)); err != nil {
 		return base, err
 	}
+	if out.DiskFull == 0 { // which means the default in the state
+		return base, api.InvalidField("disk_full", "disk_full: 0 is not within 0.1..1")
+	}
 	cfg := readConfig(out)
 	if err := cfg.Validate(); err != nil {
 		field, _, _ := strings.Cut(err.Error(), ":")
@@ -134,6 +137,11 @@ func (s *Server) writeConfig(ctx context.Context, req fsm.Request, cfg placement
 	reason, err := exchangeOf(ctx).reasonOf("")
 	if err != nil {
 		return err
+	}
+	if cfg.BalanceResources != "" || cfg.DiskFull != 0 {
+		if err := s.awaitLevel(ctx, placement.GoalsLevel, "setting balance_resources or disk_full"); err != nil {
+			return err
+		}
 	}
 	level := s.cfg.State.View().FeatureLevel
 	if level < ownersLevel {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -143,26 +142,4 @@ func withoutOwnership(cfg placement.Config, level int) (placement.Config, error)
 		return cfg, api.NewProblem(api.Unsupported, "lease_ttl, handover_timeout and owner_cooldown need feature level %d, but the cluster is at %d: upgrade every server", ownersLevel, level)
 	}
 	return plain, nil
-}
-
-// ownersWait is how long a request with an owned chain waits for feature level 4. A new cluster
-// reaches it as soon as its servers have joined.
-const ownersWait = 5 * time.Second
-
-// mayOwn refuses a chain that needs an owner while a server may have an older build, which would
-// stop when it reads the log.
-func (s *Server) mayOwn(ctx context.Context, owned bool) error {
-	if !owned {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, ownersWait)
-	defer cancel()
-	for v := s.cfg.State.View(); v.FeatureLevel < ownersLevel; v = s.cfg.State.View() {
-		select {
-		case <-v.Next():
-		case <-ctx.Done():
-			return api.NewProblem(api.Unsupported, "owned: every server must first be upgraded; the cluster is at feature level %d", v.FeatureLevel)
-		}
-	}
-	return nil
 }

@@ -140,6 +140,7 @@ func (s *Server) renderNode(v *fsm.View, n *placement.Node, status *Status, fact
 		Holders: api.HolderCounts{Pulling: u.Pulling, Ready: u.Ready, Dropping: u.Dropping}, Owners: v.OwnedOn(n.ID).Len(),
 		NoSpace: n.NoSpace, DrainDeadline: api.ClusterTime(n.DrainDeadline), Version: n.Version,
 		Capabilities: n.Capabilities.Map(), Drain: s.drainOf(v, n),
+		Rack: n.Rack, Resources: renderResources(n.Resources), UsedResources: renderResources(v.Used(n.ID)), LoadCapacity: n.LoadCapacity.Float(),
 	}
 	if heard != nil {
 		out.Heard = new(heard[n.ID])
@@ -154,6 +155,14 @@ func (s *Server) renderNode(v *fsm.View, n *placement.Node, status *Status, fact
 		out.Voter = out.Voter || voter == n.ID
 	}
 	return out
+}
+
+// renderResources returns a map that is not nil, so that JSON has {} for none.
+func renderResources(l placement.Resources) map[string]float64 {
+	if len(l) == 0 {
+		return map[string]float64{}
+	}
+	return l.Map()
 }
 
 // renderSample adds a node's telemetry. Unknown values stay null.
@@ -200,7 +209,8 @@ func renderConfig(c *placement.Config) *api.Config {
 		WriteCopies: c.WriteCopies, ContentSizeMax: c.ContentSizeMax,
 		MoveBandwidth: c.MoveBandwidth, MoveHorizon: api.Duration(c.MoveHorizon),
 		LeaseTTL: api.Duration(c.LeaseTTL), HandoverTimeout: api.Duration(c.HandoverTimeout), OwnerCooldown: api.Duration(c.OwnerCooldown),
-		DeleteGrace: api.Duration(c.DeleteGrace),
+		DeleteGrace:      api.Duration(c.DeleteGrace),
+		BalanceResources: api.Names(cmp.Or(c.BalanceResources, placement.BalanceResourcesDefault)), DiskFull: c.FullAt(),
 	}
 }
 
@@ -220,6 +230,16 @@ func readConfig(c *api.Config) placement.Config {
 		WriteCopies: c.WriteCopies, ContentSizeMax: c.ContentSizeMax,
 		MoveBandwidth: c.MoveBandwidth, MoveHorizon: time.Duration(c.MoveHorizon),
 		LeaseTTL: time.Duration(c.LeaseTTL), HandoverTimeout: time.Duration(c.HandoverTimeout), OwnerCooldown: time.Duration(c.OwnerCooldown),
-		DeleteGrace: time.Duration(c.DeleteGrace),
+		DeleteGrace:      time.Duration(c.DeleteGrace),
+		BalanceResources: unlessDefault(string(c.BalanceResources), placement.BalanceResourcesDefault),
+		DiskFull:         unlessDefault(c.DiskFull, placement.DiskFullDefault),
 	}
+}
+
+// unlessDefault returns value, or zero for the default: every feature level can store that.
+func unlessDefault[T comparable](value, standard T) (stored T) {
+	if value != standard {
+		stored = value
+	}
+	return stored
 }

@@ -50,6 +50,7 @@ func newAPI(mux *http.ServeMux, version string) huma.API {
 	reg.RegisterTypeAlias(reflect.TypeFor[api.Seconds](), reflect.TypeFor[float64]())
 	reg.RegisterTypeAlias(reflect.TypeFor[api.Duration](), reflect.TypeFor[string]())
 	reg.RegisterTypeAlias(reflect.TypeFor[api.NullString](), reflect.TypeFor[*string]())
+	reg.RegisterTypeAlias(reflect.TypeFor[api.Names](), reflect.TypeFor[[]string]())
 	return humago.New(mux, cfg)
 }
 

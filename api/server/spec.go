@@ -1,12 +1,14 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -18,6 +20,9 @@ func readSpec(prefix string, in *api.Spec) (placement.Spec, error) {
 		Require: in.Require, Prefer: in.Prefer,
 		Spread: placement.Spread(in.Spread), AntiAffinity: in.AntiAffinity, Colocate: in.Colocate, Near: in.Near,
 		Owned: in.Owned != nil && *in.Owned,
+	}
+	if in.Isolate != api.IsolateNone {
+		out.Isolate = placement.Isolation(in.Isolate)
 	}
 	err := readSpecNumbers(&out, in)
 	if err == nil {
@@ -58,12 +63,49 @@ func readSpecNumbers(out *placement.Spec, in *api.Spec) error {
 	if in.SizeBytes != nil {
 		out.SizeBytes = *in.SizeBytes
 	}
+	var err error
+	if out.Uses, err = placement.ResourcesOf(in.Uses); err != nil {
+		return fmt.Errorf("uses: %w", err)
+	}
 	if in.Weight != nil {
 		w := *in.Weight
 		if w*float64(placement.ScoreOne) < 1 || w > placement.WeightMax {
 			return fmt.Errorf("weight: %v is not within 0.000001..%d", w, placement.WeightMax)
 		}
 		out.Weight = int64(math.Round(w * float64(placement.ScoreOne)))
+	}
+	return nil
+}
+
+// newPutChain returns the operation that gives a chain the spec of a request, which readSpec has
+// converted. Before it is proposed, it must pass keepAtLevel.
+func newPutChain(id placement.ChainID, spec placement.Spec, in *api.Spec) *fsm.PutChain {
+	op := fsm.NewPutChain(id, spec)
+	op.KeepOwned, op.KeepUses, op.KeepIsolate = in.Owned == nil, in.Uses == nil, in.Isolate == ""
+	return op
+}
+
+// keepAtLevel clears the flags that the builds of a cluster at that feature level may not know. Its
+// chains have nothing that they would keep.
+func keepAtLevel(op *fsm.PutChain, level int) {
+	if level < ownersLevel {
+		op.KeepOwned = false
+	}
+	if level < placement.GoalsLevel {
+		op.KeepUses, op.KeepIsolate = false, false
+	}
+}
+
+// mayStore refuses a spec while a server may have an older build, which would stop when it reads
+// the spec in the log.
+func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
+	switch {
+	case in.Isolate != "" && in.Isolate != api.IsolateNone:
+		return s.awaitLevel(ctx, placement.GoalsLevel, "isolate")
+	case len(in.Uses) > 0:
+		return s.awaitLevel(ctx, placement.GoalsLevel, "uses")
+	case in.Owned != nil && *in.Owned && s.awaitLevel(ctx, ownersLevel, "owned") != nil:
+		return api.NewProblem(api.Unsupported, "owned: every server must first be upgraded; the cluster is at feature level %d", s.cfg.State.View().FeatureLevel)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func TestSpecFields(t *testing.T) {
 		Policy: "lazy", Floor: new(0.25), Gap: new(0.125), Cooldown: new(api.Duration(time.Minute)), RepairDelay: new(api.Duration(time.Hour)),
 		Require: []string{"ssd"}, Prefer: []string{"gpu"}, Spread: "none", MaxPerZone: new(4),
 		AntiAffinity: []string{"chain=x"}, Colocate: []string{"chain=y"}, Near: []string{"zone=a"},
-		Owned: new(true),
+		Owned: new(true), Uses: map[string]float64{"cpu": 0.5}, Isolate: "rack",
 	}
 	standard, err := readSpec("", new(api.Spec))
 	if err != nil {

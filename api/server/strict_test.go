@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -92,7 +93,7 @@ func TestNullIsTheDefault(t *testing.T) {
 			}
 		}
 		got := into[map[string]any](t, ask(t, s, http.MethodPatch, "/v1/config", fmt.Sprintf(`{%q:null}`, key)), http.StatusOK)
-		if got[key] != def[key] {
+		if !reflect.DeepEqual(got[key], def[key]) {
 			t.Errorf("%s: %v, want the default %v", key, got[key], def[key])
 		}
 		into[map[string]any](t, ask(t, s, http.MethodPut, "/v1/config", fmt.Sprintf(`{%q:null}`, key)), http.StatusOK)

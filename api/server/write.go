@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"strconv"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -73,6 +74,23 @@ func (s *Server) requireLevel(level int, what string) error {
 		return api.NewProblem(api.Unsupported, "%s requires feature level %d, but the cluster is at %d: upgrade every server", what, level, now)
 	}
 	return nil
+}
+
+// levelWait is how long a request waits for the feature level that it needs. A new cluster reaches
+// it as soon as its servers have joined.
+const levelWait = 5 * time.Second
+
+// awaitLevel is requireLevel for what users set up first in a new cluster.
+func (s *Server) awaitLevel(ctx context.Context, level int, what string) error {
+	ctx, cancel := context.WithTimeout(ctx, levelWait)
+	defer cancel()
+	for v := s.cfg.State.View(); v.FeatureLevel < level && ctx.Err() == nil; v = s.cfg.State.View() {
+		select {
+		case <-v.Next():
+		case <-ctx.Done():
+		}
+	}
+	return s.requireLevel(level, what)
 }
 
 // commit is propose for a write that returns only its revision.

@@ -63,8 +63,9 @@ func (m *Member) announcement() rpc.JoinRequest {
 	return rpc.JoinRequest{Announce: a}
 }
 
-// isEnrolled reports whether the state lists this process with its current addresses. A
-// view older than the leader's answer cannot tell, so it counts as listed.
+// isEnrolled reports whether the state lists this process with its current addresses, and with
+// all of its description that the feature level allows. A view older than the leader's answer
+// cannot tell, so it counts as listed.
 func (m *Member) isEnrolled(view *fsm.View) bool {
 	own := m.enrolled.get()
 	if own.incarnation == 0 {
@@ -74,7 +75,8 @@ func (m *Member) isEnrolled(view *fsm.View) bool {
 		return true
 	}
 	self := view.Node(m.cfg.Announce.Node)
-	return self != nil && self.Instance == m.Instance() && self.Incarnation == own.incarnation && self.Addresses == m.addresses()
+	return self != nil && self.Instance == m.Instance() && self.Incarnation == own.incarnation && self.Addresses == m.addresses() &&
+		(view.FeatureLevel < placement.GoalsLevel || m.cfg.Announce.RecordedIn(self))
 }
 
 // Enrol announces this process to the cluster until ctx ends: at the start, and whenever

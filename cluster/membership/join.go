@@ -32,7 +32,7 @@ func (m *Member) acceptJoin(ctx context.Context, req rpc.JoinRequest) (rpc.JoinA
 	if term == nil {
 		return rpc.JoinAnswer{}, state.NotLeader()
 	}
-	a := req.Announce
+	a := *req.Announce.AtLevel(state.View().FeatureLevel)
 	if err := m.refuseCopy(ctx, consensus.NodesByInstance(state.View())[a.Instance], a.Process); err != nil {
 		return rpc.JoinAnswer{}, err
 	}
@@ -59,9 +59,6 @@ func (m *Member) acceptJoin(ctx context.Context, req rpc.JoinRequest) (rpc.JoinA
 	}
 	if err := m.freeAddress(ctx, term, a); err != nil {
 		return rpc.JoinAnswer{}, err
-	}
-	if state.View().FeatureLevel < 4 {
-		a.Ended = 0 // older builds do not know the field
 	}
 	decided := m.cfg.Supersede(a.Node)
 	result, err := enter(ctx, term, a)

@@ -25,6 +25,9 @@ type agentFlags struct {
 	serviceAddr, service, cluster          string
 	expect                                 int
 	join, labels, capabilities             []string
+	rack                                   string
+	resources                              []string
+	loadCapacity                           float64
 	zone, contentDir, replaceContentDir    string
 	capacity, reserve, history             int64
 	maxPulls                               int
@@ -52,6 +55,9 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.IntVar(&v.expect, "bootstrap-expect", 0, "`NUMBER` of nodes that found a new cluster together: 1, 3 or 5; 0 to join an existing one")
 	f.StringSliceVar(&v.join, "join", nil, "`HOST:PORT` of the node port of another node; retried until it answers (repeatable)")
 	f.StringVar(&v.zone, "zone", "", "`NAME` of the failure domain of this machine; the copies of a chain are spread over zones")
+	f.StringVar(&v.rack, "rack", "", "`NAME` of a failure domain inside the zone; the copies in one zone are spread over its racks")
+	f.StringSliceVar(&v.resources, "resource", nil, "how much of a resource the copies on this node may use together: `NAME=AMOUNT`, such as cpu=32 or memory=64GiB; see --use of chain create (repeatable)")
+	f.Float64Var(&v.loadCapacity, "load-capacity", 0, "`NUMBER`: how much load the node can take compared with other nodes, such as its cores (default: in proportion to --capacity)")
 	f.StringSliceVar(&v.labels, "label", nil, "`KEY=VALUE` that chains may require or prefer (repeatable)")
 	f.StringSliceVar(&v.capabilities, "capability", nil, "`KEY=VALUE` that chains may require or prefer, where VALUE may be a number or a size. It replaces what the node measures: cores, memory_bytes, disk_bytes (repeatable)")
 	f.Var((*bytesValue)(&v.capacity), "capacity", "`BYTES` that content may use, such as 500GiB (default: the volume minus --disk-reserve)")
@@ -107,7 +113,7 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 		GossipKeyFile: v.gossipKeyFile, AuthFile: v.authFile, Insecure: v.insecure,
 		ExternalRunner: v.runner == "external", MaxPulls: v.maxPulls, ContentDir: v.contentDir, ReplaceContentDir: v.replaceContentDir,
 		CapacityBytes: v.capacity, DiskReserve: v.reserve, HistoryBytes: v.history,
-		Zone: v.zone, Profile: cluster.Profile(v.profile), Version: buildVersion(),
+		Zone: v.zone, Rack: v.rack, LoadCapacity: v.loadCapacity, Profile: cluster.Profile(v.profile), Version: buildVersion(),
 	}
 	err := v.fill(&cfg)
 	return cfg, err
@@ -124,6 +130,9 @@ func (v *agentFlags) fill(cfg *agent.Config) error {
 	}
 	if cfg.Capabilities, err = parseCapabilities(v.capabilities); err != nil {
 		return usage("--capability: %w", err)
+	}
+	if cfg.Resources, err = parseResources(v.resources); err != nil {
+		return usage("--resource: %w", err)
 	}
 	if v.writeDelay < 0 {
 		return usage("--%s: %v is negative", testWriteDelay, v.writeDelay)

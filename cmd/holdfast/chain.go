@@ -112,6 +112,7 @@ func chainCreateCommand(a *access) *cobra.Command {
 		Long:  bulkHelp,
 		Example: "  holdfast chain create web\n  holdfast chain create tenant-7 --desired 2 --size 20GiB --require 'memory_bytes>=16GiB'\n" +
 			"  holdfast chain create db-a --label db=orders --anti-affinity db=orders --max-per-zone 1\n" +
+			"  holdfast chain create worker-1 --use cpu=2 --use memory=4GiB --isolate rack\n" +
 			"  holdfast chain create --file chains.jsonl --desired 2\n  seq -f tenant-%.0f 100000 | holdfast chain create --file -\n" +
 			"  holdfast chain create shop --from n1",
 	}
@@ -142,6 +143,9 @@ func chainCreateCommand(a *access) *cobra.Command {
 		}
 		if err != nil {
 			return err
+		}
+		if c.Shortfall != "" {
+			defer s.hint("It will lack copies: %s", c.Shortfall)
 		}
 		return s.say("created chain %s, which should have %s; to see them: holdfast chain show %s", c.ID, copies(c.Spec.Desired), c.ID)
 	})

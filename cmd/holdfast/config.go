@@ -40,7 +40,7 @@ func configSetCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "set KEY=VALUE…",
 		Short:   "Change the configuration",
-		Example: "  holdfast config set cooldown=10m balance_moves_max=8 --reason \"fewer moves at night\"",
+		Example: "  holdfast config set cooldown=10m balance_moves_max=8 --reason \"fewer moves at night\"\n  holdfast config set balance_resources=load,bytes,copies disk_full=0.9",
 	}
 	why := reason(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
@@ -79,8 +79,12 @@ func isBytes(key string) bool {
 	return strings.HasSuffix(key, "_size_max") || strings.HasSuffix(key, "_bandwidth")
 }
 
-// configValue returns a number if the text is one, and a string otherwise.
+// configValue returns a list for a key that takes one, a number if the text is one, and a string
+// otherwise.
 func configValue(key, text string) any {
+	if key == "balance_resources" {
+		return strings.Split(text, ",")
+	}
 	if n, err := parseBytes(text); err == nil && isBytes(key) {
 		return n
 	}
@@ -105,8 +109,8 @@ func (s *session) printConfig(c *api.Config, wanted func(key string) bool) error
 	return s.print(func(w io.Writer) {
 		fields := reflect.ValueOf(c).Elem()
 		for i := range fields.NumField() {
-			key, _, _ := strings.Cut(fields.Type().Field(i).Tag.Get("json"), ",")
-			if !wanted(key) {
+			key, _, optional := strings.Cut(fields.Type().Field(i).Tag.Get("json"), ",")
+			if !wanted(key) || optional && fields.Field(i).IsZero() { // an older server does not know it
 				continue
 			}
 			text := fmt.Sprint(fields.Field(i).Interface())

@@ -59,22 +59,40 @@ func nodeListCommand(a *access, use string) *cobra.Command {
 // writeNodes writes a table of nodes. now is the cluster time, 0 if it is not known.
 func writeNodes(w io.Writer, nodes []api.Node, now api.ClusterTime, wide bool) {
 	owners := slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Owners > 0 })
-	head := "NODE\tSTATE\tROLE\tZONE\tCOPIES"
+	racks := slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Rack != "" })
+	named := slices.ContainsFunc(nodes, func(n api.Node) bool { return len(n.Resources) > 0 })
+	head := "NODE\tSTATE\tROLE\tZONE"
+	if racks {
+		head += "\tRACK"
+	}
+	head += "\tCOPIES"
 	if owners {
 		head += "\tOWNS"
 	}
-	head += "\tUSED\tCAPACITY\tWEIGHT\tAPI"
+	head += "\tUSED\tCAPACITY"
+	if named {
+		head += "\tFULLEST"
+	}
+	head += "\tWEIGHT\tAPI"
 	if wide {
 		head += "\tNODE PORT\tPULLING\tDROPPING\tVERSION"
 	}
 	fmt.Fprintln(w, head)
 	for i := range nodes {
 		n := &nodes[i]
-		row := fmt.Sprintf("%s\t%s\t%s\t%s\t%d", n.ID, nodeState(n)+timeLeft(n, now), raftRole(n.Leader, n.Voter), dash(n.Zone), n.Holders.Ready)
+		row := fmt.Sprintf("%s\t%s\t%s\t%s", n.ID, nodeState(n)+timeLeft(n, now), raftRole(n.Leader, n.Voter), dash(n.Zone))
+		if racks {
+			row += "\t" + dash(n.Rack)
+		}
+		row += "\t" + strconv.Itoa(n.Holders.Ready)
 		if owners {
 			row += "\t" + strconv.Itoa(n.Owners)
 		}
-		row += fmt.Sprintf("\t%s\t%s\t%g\t%s", formatBytes(n.UsedBytes), capacity(n), n.Weight, dash(n.Addresses.HTTP))
+		row += fmt.Sprintf("\t%s\t%s", formatBytes(n.UsedBytes), capacity(n))
+		if named {
+			row += "\t" + fullestResource(n)
+		}
+		row += fmt.Sprintf("\t%g\t%s", n.Weight, dash(n.Addresses.HTTP))
 		if wide {
 			row += fmt.Sprintf("\t%s\t%d\t%d\t%s", dash(n.Addresses.Node), n.Holders.Pulling, n.Holders.Dropping, dash(n.Version))
 		}
@@ -158,6 +176,9 @@ func writeNode(w io.Writer, n *api.Node) {
 	fmt.Fprintf(w, "node\t%s, %s\n", n.ID, nodeState(n))
 	fmt.Fprintf(w, "role\t%s\n", raftRole(n.Leader, n.Voter))
 	fmt.Fprintf(w, "zone\t%s\n", dash(n.Zone))
+	if n.Rack != "" {
+		fmt.Fprintf(w, "rack\t%s\n", n.Rack)
+	}
 	fmt.Fprintf(w, "labels\t%s\n", labels(n.Labels))
 	fmt.Fprintf(w, "addresses\tAPI %s, node port %s, service %s\n", dash(n.Addresses.HTTP), dash(n.Addresses.Node), dash(n.Addresses.Service))
 	fmt.Fprintf(w, "copies\t%d ready, %d pulling, %d dropping\n", n.Holders.Ready, n.Holders.Pulling, n.Holders.Dropping)
@@ -165,6 +186,7 @@ func writeNode(w io.Writer, n *api.Node) {
 		fmt.Fprintf(w, "owns\t%s; to list them: holdfast chain list --owner %s\n", plural(n.Owners, "chain"), n.ID)
 	}
 	fmt.Fprintf(w, "used\t%s of %s\n", formatBytes(n.UsedBytes), capacity(n))
+	writeResources(w, n)
 	fmt.Fprintf(w, "weight\t%g\n", n.Weight)
 	writeCapabilities(w, n.Capabilities)
 	fmt.Fprintf(w, "now\t%s\n", strings.Join(nowWords(n), ", "))

@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +17,7 @@ import (
 // specValues holds the flags for a chain's spec. Only fields whose flag is given are valid.
 type specValues struct {
 	api.Spec
-	labels []string
+	labels, uses []string
 }
 
 func specFlags(cmd *cobra.Command) *specValues {
@@ -39,6 +41,8 @@ func specFlags(cmd *cobra.Command) *specValues {
 	f.StringArrayVar(&v.AntiAffinity, "anti-affinity", nil, "chains that should be on other nodes: `KEY=VALUE` of their labels, or chain=ID (repeatable)")
 	f.StringArrayVar(&v.Colocate, "colocate", nil, "chains that should be on the same nodes: `KEY=VALUE` of their labels, or chain=ID (repeatable)")
 	f.StringArrayVar(&v.Near, "near", nil, "`CONDITION` of nodes that copies should be near to, by round-trip time (repeatable)")
+	f.StringVar((*string)(&v.Isolate), "isolate", api.IsolateNone, "`DOMAIN` that two copies must never share, even if one then stays missing: zone, rack or none")
+	f.StringSliceVar(&v.uses, "use", nil, "how much of a node's --resource one copy takes: `NAME=AMOUNT`, such as cpu=2 or memory=4GiB (repeatable)")
 	v.Owned = new(bool)
 	f.BoolVar(v.Owned, "owned", false, "one of the nodes with a copy owns the chain and may act alone for it")
 	return v
@@ -63,6 +67,12 @@ func (v *specValues) change(cmd *cobra.Command, spec *api.Spec) error {
 		}
 		v.Labels = labels
 	}
+	if given("use") {
+		var err error
+		if v.Uses, err = parseResources(v.uses); err != nil {
+			return usage("--use: %w", err)
+		}
+	}
 	from, to := reflect.ValueOf(v.Spec), reflect.ValueOf(spec).Elem()
 	for i := range to.NumField() {
 		if _, name := specKey(i); given(name) {
@@ -85,6 +95,8 @@ func flagOf(key string) string {
 		return "size"
 	case "labels":
 		return "label"
+	case "uses":
+		return "use"
 	}
 	return strings.ReplaceAll(key, "_", "-")
 }
@@ -98,8 +110,13 @@ func resetSpec(spec *api.Spec, keys []string) error {
 			if key, flag := specKey(i); name == flag || strings.ReplaceAll(name, "-", "_") == key {
 				fields.Field(i).SetZero()
 				found = true
-				if key == "owned" {
-					spec.Owned = new(bool) // null would leave it unchanged
+				switch key { // null would leave these unchanged
+				case "owned":
+					spec.Owned = new(bool)
+				case "uses":
+					spec.Uses = map[string]float64{}
+				case "isolate":
+					spec.Isolate = api.IsolateNone
 				}
 			}
 		}
@@ -126,6 +143,9 @@ func specWords(s *api.Spec) []string {
 	if s.Weight != nil && *s.Weight != 1 {
 		add("weight %g", *s.Weight)
 	}
+	for _, name := range slices.Sorted(maps.Keys(s.Uses)) {
+		add("uses %s=%s", name, formatAmount(s.Uses[name]))
+	}
 	if s.Floor != nil {
 		add("floor %g", *s.Floor)
 	}
@@ -149,6 +169,9 @@ func specWords(s *api.Spec) []string {
 	}
 	if s.MaxPerZone != nil {
 		add("at most %d per zone", *s.MaxPerZone)
+	}
+	if s.Isolate != "" {
+		add("isolates %ss", s.Isolate)
 	}
 	for _, e := range s.AntiAffinity {
 		add("apart from %s", e)

@@ -13,7 +13,7 @@ import (
 func TestSpecFields(t *testing.T) {
 	values := map[string]string{
 		"size": "5GiB", "label": "team=a", "policy": "lazy", "spread": "none",
-		"cooldown": "1m", "repair-delay": "1m", "owned": "true",
+		"cooldown": "1m", "repair-delay": "1m", "owned": "true", "use": "cpu=2", "isolate": "zone",
 	}
 	for i := range reflect.TypeFor[api.Spec]().NumField() {
 		_, name := specKey(i)

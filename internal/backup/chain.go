@@ -163,10 +163,23 @@ func (r *chainRestorer) restore(ctx context.Context, old *placement.Chain, spec 
 	if err != nil && !r.isStored(ctx) {
 		return fmt.Errorf("%v; %s", err, r.undo(ctx, old, unowned.Generation)) //nolint:errorlint // as above
 	}
-	if _, err := r.cluster.PutChain(ctx, id, api.SpecOf(spec), client.IfGeneration(unowned.Generation), r.why); err != nil {
+	if _, err := r.cluster.PutChain(ctx, id, replacing(&meanwhile, spec), client.IfGeneration(unowned.Generation), r.why); err != nil {
 		return fmt.Errorf("chain %s has the content of the backup, but not its spec, and may have no owner: %v; repeat the command", id, err) //nolint:errorlint // as above
 	}
 	return nil
+}
+
+// replacing returns the request that replaces the spec old with spec. It names what must end, because
+// absent fields would stay, and nothing else, because older servers do not know these.
+func replacing(old *api.Spec, spec *placement.Spec) api.Spec {
+	out := api.SpecOf(spec)
+	if old.Uses != nil && out.Uses == nil {
+		out.Uses = map[string]float64{}
+	}
+	if old.Isolate != "" && out.Isolate == "" {
+		out.Isolate = api.IsolateNone
+	}
+	return out
 }
 
 func (r *chainRestorer) chain(ctx context.Context) (*api.Chain, error) {

@@ -143,7 +143,9 @@ func whyNowhere(v *fsm.View, cfg *placement.Config, spec *placement.Spec) string
 	have, need := len(targets(v, &placement.Chain{Spec: spec})), cfg.WriteCopiesFor(spec)
 	switch {
 	case have >= need:
-		return ""
+		empty, first := v.View, *spec
+		empty.Uses, first.Desired = nil, need // an earlier attempt may already have placed the chain
+		return empty.Shortfall(&placement.Chain{Spec: &first})
 	case len(spec.Require) > 0:
 		return fmt.Sprintf("it requires %s, which holds for %d of the %d nodes that must store it: label nodes, or use holdfast chain update", strings.Join(spec.Require, " and "), have, need)
 	}

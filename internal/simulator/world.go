@@ -55,6 +55,9 @@ func run(ctx context.Context, s *Scenario, log func(index, term uint64, data []b
 	}
 	w.Clock = placement.Time(time.Second)
 	w.OnEntry = func(index, term uint64, data []byte) error {
+		if w.gauge.moving > 0 {
+			w.measured.moving = w.Clock
+		}
 		w.follow()
 		w.measureDecisions()
 		if log == nil {

@@ -1,0 +1,35 @@
+package simulator
+
+import (
+	"fmt"
+	"testing"
+)
+
+// A run goes on while moves are open, and one that its duration cuts off is not quiet: provoked by
+// copies and drops that take longer than three cooldowns.
+func TestNotQuietWithOpenMoves(t *testing.T) {
+	for _, c := range []struct {
+		name, more string
+		quiet      bool
+	}{
+		{"slow copies", "duration: 12h\nbandwidth: 1MB", true},
+		{"slow drops", "duration: 12h\nconfig: {drop_grace: 1h}", true},
+		{"slow copies, cut off", "duration: 30m\nbandwidth: 1MB", false},
+		{"slow drops, cut off", "duration: 30m\nconfig: {drop_grace: 1h}", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := play(t, fmt.Sprintf(`
+name: slow
+placement: on-first-1
+nodes: [{count: 2}]
+chains: [{count: 4, desired: 1, size: {fixed: 2GB}}]
+%s`, c.more))
+			if r.Quiet != c.quiet || (r.RestSeconds != nil) != c.quiet {
+				t.Errorf("quiet: %v after %v s, want %v", r.Quiet, r.SimulatedSeconds, c.quiet)
+			}
+			if u := r.end.Usage("n1"); c.quiet && (u.Ready != 2 || u.Dropping != 0) {
+				t.Errorf("the first node ends with %+v, want two ready copies and no others", u)
+			}
+		})
+	}
+}

@@ -1,38 +1,49 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/simulator"
 )
 
 func (p *program) simCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "sim --scenario FILE",
+		Use:   "sim [--scenario FILE] [--snapshot FILE]",
 		Args:  arguments("sim"),
 		Short: "Simulate how a cluster would balance and repair itself",
 		Long: `Simulates a scenario (nodes, chains and events, as YAML) with the real scheduler and state machine,
-but in virtual time. It shows how evenly the nodes are loaded, how many copies move and how long
-that takes. No cluster is needed. The same scenario and seed give the same result.`,
-		Example: `  holdfast sim --scenario examples/scenarios/join-one.yaml
+but in virtual time. It shows how many copies move, how long that takes, and what each node holds in
+the end. No cluster is needed. The same scenario and seed give the same result.
+
+With --snapshot it starts from a real cluster, as "holdfast snapshot save" has saved it. A scenario
+may then add events, config and a duration. docs/SIMULATOR.md describes scenarios and results.`,
+		Example: `  holdfast sim --scenario examples/scenarios/racks.yaml
   holdfast sim --scenario join-one.yaml --seed 7 -o svg > join-one.svg
-  holdfast sim --scenario join-one.yaml -o json | jq .moves`,
+  holdfast sim --scenario join-one.yaml -o json | jq .moves
+  holdfast sim --snapshot monday.snap
+  echo 'events: [{at: 1m, lose: {zone: a}}]' | holdfast sim --snapshot monday.snap --scenario -`,
 	}
 	f := cmd.Flags()
 	path := f.String("scenario", "", "`FILE` with the scenario; - is standard input")
+	snapshot := f.String("snapshot", "", "`FILE` with the state of a cluster to start from")
+	allNodes := f.Bool("all-nodes", false, fmt.Sprintf("list every node, even if there are more than %d", simNodesMax))
 	seed := f.Uint64("seed", 0, "`NUMBER` that all random numbers depend on (default: the scenario's)")
 	output := f.StringP("output", "o", "table", "output `FORMAT`: table, json or svg (curves over time)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *output != "table" && *output != "json" && *output != "svg" {
 			return usage("--output: %q is not table, json or svg", *output)
 		}
-		s, err := p.readScenario(*path)
+		s, err := p.readScenario(*path, *snapshot)
 		if err != nil {
 			return err
 		}
@@ -42,7 +53,7 @@ that takes. No cluster is needed. The same scenario and seed give the same resul
 		began := time.Now()
 		r, err := simulator.Run(cmd.Context(), s)
 		if err != nil {
-			return fmt.Errorf("%s: %w", *path, err)
+			return fmt.Errorf("%s: %w", cmp.Or(*path, *snapshot), err)
 		}
 		switch *output {
 		case "json":
@@ -52,36 +63,70 @@ that takes. No cluster is needed. The same scenario and seed give the same resul
 			return err
 		}
 		took := time.Since(began)
-		return p.print(func(w io.Writer) { writeSim(w, r, took) }, false)
+		return p.print(func(w io.Writer) {
+			writeSim(w, r, took)
+			writeSimNodes(w, r.PerNode, *allNodes)
+		}, false)
 	}
 	return cmd
 }
 
-func (p *program) readScenario(path string) (*simulator.Scenario, error) {
+// readScenario reads a scenario, a snapshot, or both.
+func (p *program) readScenario(path, snapshot string) (*simulator.Scenario, error) {
 	var data []byte
 	var err error
-	switch path {
-	case "":
-		return nil, usage("--scenario is missing; there are examples in examples/scenarios of the source")
-	case "-":
+	switch {
+	case path == "-":
 		data, err = io.ReadAll(p.stdin)
-	default:
+	case path != "":
 		data, err = os.ReadFile(path)
+	case snapshot == "":
+		return nil, usage("--scenario is missing; there are examples in examples/scenarios of the source, or give --snapshot")
 	}
 	if err != nil {
 		return nil, usage("--scenario: %w", err)
 	}
-	s, err := simulator.Parse(data)
+	if bytes.HasPrefix(data, []byte("HOLDFAST-STATE")) {
+		return nil, usage("--scenario: %s is a snapshot; give it with --snapshot", path)
+	}
+	parse := simulator.Parse
+	if snapshot != "" {
+		saved, err := readSimSnapshot(snapshot)
+		if err != nil {
+			return nil, usage("--snapshot: %w", err)
+		}
+		parse = func(data []byte) (*simulator.Scenario, error) { return simulator.ParseFrom(saved, data) }
+	}
+	s, err := parse(data)
 	if err != nil {
-		return nil, usage("--scenario: %s: %w", path, err)
+		return nil, usage("--scenario: %s: %w", cmp.Or(path, snapshot), err)
 	}
 	return s, nil
+}
+
+func readSimSnapshot(name string) (*fsm.View, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err == nil && info.IsDir() {
+		return nil, fmt.Errorf(`%s is a directory; give a file of "holdfast snapshot save"`, name)
+	}
+	saved, err := fsm.ReadSnapshot(f)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return saved, nil
 }
 
 // writeSim writes the summary.
 func writeSim(w io.Writer, r *simulator.Result, took time.Duration) {
 	last := r.Samples[len(r.Samples)-1]
 	fmt.Fprintf(w, "scenario\t%s, seed %d\n", r.Name, r.Seed)
+	for _, note := range r.Notes {
+		fmt.Fprintf(w, "note\t%s\n", note)
+	}
 	fmt.Fprintf(w, "cluster\t%s, %s, %d copies\n", plural(r.Nodes, "node"), plural(r.Chains, "chain"), r.Copies)
 	fmt.Fprintf(w, "simulated\t%s in %s (%.3g s per simulated hour)\n", formatSpan(seconds64(r.SimulatedSeconds)), formatSpan(took), took.Seconds()/r.SimulatedSeconds*3600)
 	for _, e := range r.Events {
@@ -93,6 +138,16 @@ func writeSim(w io.Writer, r *simulator.Result, took time.Duration) {
 	fmt.Fprintf(w, "moves\t%d: %s; %s\n", r.Moves.Total, causeCounts(r.Moves), formatBytes(r.Bytes))
 	fmt.Fprintf(w, "cancelled\t%d: %s\n", r.CalledOff.Total, causeCounts(r.CalledOff))
 	fmt.Fprintf(w, "at worst\t%d below desired, %d unavailable, %s open\n", r.Peak.Under, r.Peak.Unavailable, plural(r.Peak.Open, "move"))
+	has := func(is func(n simulator.NodeResult) bool) bool { return slices.ContainsFunc(r.PerNode, is) }
+	if r.Vacant > 0 || has(func(n simulator.NodeResult) bool { return n.Owned > 0 }) {
+		fmt.Fprintf(w, "owners\t%s; %s without an owner in the end\n", plural(r.HandOvers, "hand-over"), plural(r.Vacant, "chain"))
+	}
+	if has(func(n simulator.NodeResult) bool { return n.Zone != "" }) {
+		fmt.Fprintf(w, "sharing a zone\t%s with two or more copies in one\n", plural(r.Sharing.Zone, "chain"))
+	}
+	if has(func(n simulator.NodeResult) bool { return n.Rack != "" }) {
+		fmt.Fprintf(w, "sharing a rack\t%s with two or more copies in one\n", plural(r.Sharing.Rack, "chain"))
+	}
 }
 
 func seconds64(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }

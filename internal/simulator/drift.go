@@ -1,6 +1,7 @@
 package simulator
 
 import (
+	"maps"
 	"math"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -12,11 +13,12 @@ type drifting struct {
 	*Drift
 	until   placement.Time
 	chains  []placement.ChainID
-	weights map[placement.ChainID]int64 // when the drift began
+	weights map[placement.ChainID]int64   // when the drift began
+	loads   map[placement.ChainID]float64 // the measured ones then
 }
 
 func (w *world) beginDrift(d *Drift) error {
-	x := &drifting{Drift: d, until: w.Clock.Add(d.For.Duration), weights: map[placement.ChainID]int64{}}
+	x := &drifting{Drift: d, until: w.Clock.Add(d.For.Duration), weights: map[placement.ChainID]int64{}, loads: maps.Clone(w.loads.values)}
 	w.Machine.View().Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
 		x.chains, x.weights[id] = append(x.chains, id), c.Spec.Weight
 		return true
@@ -36,7 +38,9 @@ func (w *world) drift(x *drifting) error {
 	var specs []fsm.PutChain
 	for _, id := range x.chains[:int(math.Round(x.Share*float64(len(x.chains))))] {
 		factor := x.Factor[0] * math.Pow(x.Factor[1]/x.Factor[0], w.rng.Float64())
-		if c := w.Machine.View().Chain(id); c != nil { // it may be deleted
+		if load, ok := x.loads[id]; ok {
+			w.setLoad(id, factor*load)
+		} else if c := w.Machine.View().Chain(id); c != nil { // it may be deleted
 			spec := *c.Spec
 			spec.Weight = max(int64(factor*float64(x.weights[id])), 1)
 			specs = append(specs, *fsm.NewPutChain(id, spec))

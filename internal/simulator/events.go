@@ -25,6 +25,7 @@ const (
 // happen does an event of the scenario.
 func (w *world) happen(e *Event) error {
 	w.sample()
+	w.endMark()
 	if err := w.change(e); err != nil {
 		return fmt.Errorf("the event %q: %w", e.Name, err)
 	}
@@ -37,7 +38,7 @@ func (w *world) happen(e *Event) error {
 func (w *world) change(e *Event) error {
 	switch {
 	case e.Add != nil:
-		err := w.addNodes(w.scenario.nodeGroup(e.Add.Like), e.Add.Count)
+		err := w.addNodes(e.Add.group, e.Add.Count)
 		w.measureLoad()
 		return err
 	case e.Lose != nil:
@@ -70,6 +71,10 @@ func (w *world) change(e *Event) error {
 		return w.deleteChains(e.Delete)
 	case e.Drift != nil:
 		return w.beginDrift(e.Drift)
+	case e.Load != nil:
+		return w.changeLoads(e.Load)
+	case e.Grow != nil:
+		return w.beginGrowth(e.Grow)
 	}
 	return w.order(&fsm.ResumeRepair{})
 }
@@ -109,13 +114,14 @@ func (w *world) pick(p *Pick, up bool) []*node {
 }
 
 func (p *Pick) matches(n *node) bool {
-	return (p.Group == "" || p.Group == n.group.Name) && (p.Zone == "" || p.Zone == n.zone) &&
-		(len(p.Nodes) == 0 || slices.Contains(p.Nodes, string(n.id)))
+	return (p.Group == "" || p.Group == n.group.Name) && (p.Zone == "" || p.Zone == n.self.Zone) &&
+		(p.Rack == "" || p.Rack == n.self.Rack) && (len(p.Nodes) == 0 || slices.Contains(p.Nodes, string(n.id)))
 }
 
 // lose lets a node crash. The leader's probes notice it.
 func (w *world) lose(n *node) error {
 	n.crash()
+	w.expireLater(n.incarnation)
 	w.later(n, w.Clock.Add(deadAfter), func() error { return w.observe(n, placement.NodeDead) })
 	w.later(n, w.Clock.Add(w.Machine.View().Config.RepairDelay), func() error { return w.markLost(n) })
 	return w.observe(n, placement.NodeSuspect)
@@ -147,12 +153,12 @@ func (w *world) markLost(n *node) error {
 
 // deleteChains deletes chains of a group, and their copies.
 func (w *world) deleteChains(d *DeleteChains) error {
-	count := w.created["chain "+d.Group]
+	count := w.groups[d.Group]
 	if d.Count > 0 {
 		count = min(count, d.Count)
 	}
 	for i := range count {
-		c := w.Machine.View().Chain(placement.ChainID(fmt.Sprintf("%s%d", d.Group, i+1)))
+		c := w.Machine.View().Chain(chainID(d.Group, i))
 		if c == nil {
 			continue
 		}
@@ -230,7 +236,7 @@ func (w *world) endDrain(n *node, then string) error {
 		return w.order(eligibility(n, placement.Eligible))
 	case thenRemove:
 		n.crash()
-		return w.order(&fsm.Leave{Node: n.id, Instance: string(n.id)}, &fsm.RemoveNode{Node: n.id})
+		return w.order(&fsm.Leave{Node: n.id, Instance: n.self.Instance}, &fsm.RemoveNode{Node: n.id})
 	}
 	return nil
 }

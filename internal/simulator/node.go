@@ -11,8 +11,8 @@ import (
 // node is a simulated machine: a disk, a link, and slots to pull with.
 type node struct {
 	id          placement.NodeID
+	self        *placement.Node // what it announces
 	group       *NodeGroup
-	zone        string
 	bandwidth   float64 // bytes per second of one pull
 	disk        map[placement.ChainID]placement.Epoch
 	up          bool
@@ -59,15 +59,8 @@ func (w *world) later(n *node, at placement.Time, do func() error) {
 func (w *world) boot(n *node) error {
 	n.up = true
 	n.life++
-	body := &fsm.Announce{
-		Node: n.id, Instance: string(n.id), Process: fmt.Sprintf("%s-%d", n.id, n.life), Role: placement.RoleServer, FeatureLevel: fsm.Level,
-		Zone: n.zone, CapacityBytes: int64(n.group.CapacityBytes),
-	}
-	labels, err := placement.LabelsOf(n.group.Labels)
-	if err != nil {
-		return err
-	}
-	body.SetLabels(labels)
+	body := fsm.NewAnnounce(n.self)
+	body.Process, body.Role, body.FeatureLevel = fmt.Sprintf("%s-%d", n.id, n.life), placement.RoleServer, fsm.Level
 	results, err := w.Do(fsm.Op{Actor: string(n.id), Reason: "start", Body: body})
 	if err != nil {
 		return err
@@ -87,7 +80,7 @@ func (n *node) crash() {
 func (w *world) inventory(n *node) error {
 	var items []placement.ReportItem
 	for _, id := range sortedKeys(n.disk) {
-		items = append(items, placement.ReportItem{Chain: id, Epoch: n.disk[id], Phase: placement.ReportReady, SizeBytes: w.sizeOf(id)})
+		items = append(items, w.ready(id, n.disk[id]))
 	}
 	results, err := w.Do(w.Report(n.id, true, items)...)
 	for _, r := range results {
@@ -111,11 +104,13 @@ func (w *world) judged(n *node, copies []fsm.CopyAnswer) {
 	}
 }
 
-func (w *world) sizeOf(id placement.ChainID) int64 {
+// ready returns the report of a copy that is on a disk.
+func (w *world) ready(id placement.ChainID, epoch placement.Epoch) placement.ReportItem {
+	item := placement.ReportItem{Chain: id, Epoch: epoch, Phase: placement.ReportReady}
 	if c := w.Machine.View().Chain(id); c != nil {
-		return c.SizeBytes()
+		item.SHA256, item.SizeBytes = c.SHA256(), w.sizeOf(c)
 	}
-	return 0
+	return item
 }
 
 // say reports something with the leader's next pass.
@@ -160,7 +155,7 @@ func (w *world) instruct(n *node, id placement.ChainID, c *placement.Chain, h *p
 // beginPull makes a copy as soon as there is a slot. One that is on the disk
 // already is reported at once.
 func (w *world) beginPull(n *node, c *placement.Chain, epoch placement.Epoch) {
-	p := &pull{chain: c.ID, epoch: epoch, size: c.SizeBytes()}
+	p := &pull{chain: c.ID, epoch: epoch, size: w.sizeOf(c)}
 	n.pulls[c.ID] = p
 	if _, present := n.disk[c.ID]; present {
 		w.pulled(n, p)
@@ -225,7 +220,7 @@ func (w *world) hasSource(n *node, id placement.ChainID) bool {
 // pulled puts the copy on the disk and reports it.
 func (w *world) pulled(n *node, p *pull) {
 	n.disk[p.chain] = p.epoch
-	w.say(n, placement.ReportItem{Chain: p.chain, Epoch: p.epoch, Phase: placement.ReportReady, SizeBytes: p.size})
+	w.say(n, w.ready(p.chain, p.epoch))
 	w.endPull(n, p)
 }
 

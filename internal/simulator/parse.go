@@ -22,33 +22,54 @@ import (
 const (
 	nodesMax  = 20_000
 	chainsMax = 5_000_000
+	loadMax   = placement.LoadMax / 1000
 )
+
+// loadUsual is the run queue per core of a node, unless the scenario gives one.
+const loadUsual = 0.5
 
 // Parse reads a scenario and fills in its defaults. An error begins with the key
 // that is wrong.
 func Parse(data []byte) (*Scenario, error) {
+	s, err := decode(data)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.check(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func decode(data []byte) (*Scenario, error) {
 	asJSON, err := yaml.YAMLToJSONStrict(data)
 	if err != nil {
 		return nil, fmt.Errorf("invalid YAML: %s", strings.Join(strings.Fields(err.Error()), " "))
 	}
 	s := &Scenario{
 		Seed: 1, Duration: Duration{4 * time.Hour}, Tick: Duration{500 * time.Millisecond},
-		Telemetry: Duration{5 * time.Second}, Bandwidth: 100e6, Pulls: 2, Placement: "even",
+		Telemetry: Duration{5 * time.Second}, Bandwidth: 100e6, Pulls: 2,
 	}
 	dec := json.NewDecoder(bytes.NewReader(asJSON))
 	dec.DisallowUnknownFields()
 	err = dec.Decode(s)
 	if t, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return nil, fmt.Errorf("%s: want %s, got %s", t.Field, kindName(t.Type), t.Value)
+		return nil, typeError(t)
 	}
 	if err != nil {
 		return nil, errors.New(strings.TrimPrefix(err.Error(), "json: "))
 	}
 	s.Sample.Duration = cmp.Or(s.Sample.Duration, max(s.Duration.Duration/400, s.Tick.Duration))
-	if err := s.check(); err != nil {
-		return nil, err
-	}
 	return s, nil
+}
+
+func typeError(t *json.UnmarshalTypeError) error {
+	key := strings.NewReplacer(".PickChains", "", ".Pick", "").Replace(t.Field) // the file has no such keys
+	hint := ""
+	if t.Type.Kind() == reflect.String && (t.Value == "number" || t.Value == "bool") {
+		hint = "; put it in quotes" // YAML also reads n, y, no and on as bool
+	}
+	return fmt.Errorf("%s: want %s, got %s%s", cmp.Or(key, "the scenario"), kindName(t.Type), t.Value, hint)
 }
 
 func kindName(t reflect.Type) string {
@@ -96,6 +117,7 @@ func outside(key string, value, low, high float64) problem {
 }
 
 func (s *Scenario) check() error {
+	s.Placement = cmp.Or(s.Placement, "even")
 	if k, ok := strings.CutPrefix(s.Placement, "on-first-"); ok {
 		s.onFirst, _ = strconv.Atoi(k)
 	}
@@ -107,8 +129,8 @@ func (s *Scenario) check() error {
 		problem{s.Telemetry.Duration < s.Tick.Duration, "telemetry: must be at least tick"},
 		problem{s.Bandwidth < 1, "bandwidth: must be at least 1 byte per second"},
 		problem{s.Pulls < 1, "pulls: must be at least 1"},
-		problem{len(s.Nodes) == 0, "nodes: give at least one group"},
-		problem{len(s.Chains) == 0, "chains: give at least one group"},
+		problem{len(s.Nodes) == 0 && s.snapshot == nil, "nodes: give at least one group"},
+		problem{len(s.Chains) == 0 && s.snapshot == nil, "chains: give at least one group"},
 		problem{
 			!slices.Contains([]string{"even", "random", "scheduled"}, s.Placement) && s.onFirst < 1,
 			fmt.Sprintf("placement: %q is none of even, random, scheduled, on-first-K", s.Placement),
@@ -116,7 +138,7 @@ func (s *Scenario) check() error {
 	); err != nil {
 		return err
 	}
-	if _, err := override(placement.DefaultConfig(), s.Config); err != nil {
+	if _, err := override(s.baseConfig(), s.Config); err != nil {
 		return fmt.Errorf("config.%w", err)
 	}
 	nodes, chains, names := 0, 0, map[string]bool{}
@@ -128,7 +150,7 @@ func (s *Scenario) check() error {
 	}
 	names = map[string]bool{}
 	for i := range s.Chains {
-		if err := s.Chains[i].check(names); err != nil {
+		if err := cmp.Or(s.Chains[i].check(names), s.checkStart(&s.Chains[i])); err != nil {
 			return fmt.Errorf("chains[%d].%w", i, err)
 		}
 		chains += s.Chains[i].Count
@@ -151,7 +173,7 @@ func (s *Scenario) check() error {
 }
 
 func (g *NodeGroup) check(names map[string]bool) error {
-	g.Name, g.Load = cmp.Or(g.Name, "n"), cmp.Or(g.Load, 0.5)
+	g.Name, g.Load = cmp.Or(g.Name, "n"), cmp.Or(g.Load, loadUsual)
 	if g.Weight == nil {
 		g.Weight = new(float64)
 		*g.Weight = 1
@@ -159,8 +181,8 @@ func (g *NodeGroup) check(names map[string]bool) error {
 	if _, err := placement.ParseNodeID(g.Name); err != nil {
 		return fmt.Errorf("name: %w", err)
 	}
-	if _, err := placement.LabelsOf(g.Labels); err != nil {
-		return fmt.Errorf("labels: %w", err)
+	if err := g.describe(); err != nil {
+		return err
 	}
 	twice := names[g.Name]
 	names[g.Name] = true
@@ -170,7 +192,35 @@ func (g *NodeGroup) check(names map[string]bool) error {
 		outside("weight", *g.Weight, 0, 1),
 		outside("noise", g.Noise, 0, 1),
 		problem{g.Load < 0, "load: it is negative"},
+		problem{g.Rack != "" && g.Racks != nil, "racks: give rack or racks, not both"},
 	)
+}
+
+// describe sets what the nodes of the group have in common. All run a service that can own chains.
+func (g *NodeGroup) describe() (err error) {
+	g.like = placement.Node{
+		Zone: g.Zone, Rack: g.Rack, CapacityBytes: int64(g.CapacityBytes),
+		Capabilities: placement.Capabilities{{Key: placement.CapabilityOwner, Text: "yes"}},
+	}
+	g.like.Weight, _ = placement.ScoreOf(*g.Weight) // check reports what is wrong
+	if g.like.Labels, err = placement.LabelsOf(g.Labels); err != nil {
+		return fmt.Errorf("labels: %w", err)
+	}
+	if g.like.Resources, err = resourcesOf(g.Resources); err != nil {
+		return fmt.Errorf("resources: %w", err)
+	}
+	if g.like.LoadCapacity, err = placement.AmountOf(float64(g.LoadCapacity)); err != nil {
+		return fmt.Errorf("load_capacity: %w", err)
+	}
+	return nil
+}
+
+func resourcesOf(amounts map[string]Amount) (placement.Resources, error) {
+	numbers := make(map[string]float64, len(amounts))
+	for _, name := range sortedKeys(amounts) {
+		numbers[name] = float64(amounts[name])
+	}
+	return placement.ResourcesOf(numbers)
 }
 
 func (g *ChainGroup) check(names map[string]bool) error {
@@ -185,8 +235,12 @@ func (g *ChainGroup) check(names map[string]bool) error {
 		outside("count", float64(g.Count), 1, chainsMax),
 		g.Size.check("size", 1<<30),
 		g.Weight.check("weight", 1),
+		g.Load.checkLoad("load"),
 	); err != nil {
 		return err
+	}
+	if _, err := resourcesOf(g.Spec.Uses); err != nil {
+		return fmt.Errorf("spec.uses: %w", err)
 	}
 	if _, err := g.spec(0, 1).Normalize(); err != nil {
 		return fmt.Errorf("spec.%w", err)
@@ -214,16 +268,34 @@ func (d *Distribution) check(key string, standard Amount) problem {
 	return problem{}
 }
 
+// checkLoad checks a distribution of measured loads, which may be nil.
+func (d *Distribution) checkLoad(key string) problem {
+	if d == nil {
+		return problem{}
+	}
+	if p := d.check(key, 1); p.found {
+		return p
+	}
+	switch {
+	case d.Zipf != nil:
+		return outside(key, float64(d.Zipf.Max), 0, loadMax)
+	case d.Uniform != nil:
+		return outside(key, float64(d.Uniform[1]), 0, loadMax)
+	}
+	return outside(key, float64(*d.Fixed), 0, loadMax)
+}
+
 // spec returns the spec of a chain of the group with that size and weight.
 func (g *ChainGroup) spec(size, weight float64) placement.Spec {
 	w := &g.Spec
 	labels, _ := placement.LabelsOf(w.Labels) // Normalize reports what is wrong
+	uses, _ := resourcesOf(w.Uses)            // check does
 	s := placement.Spec{
 		Desired: g.Desired, MinReady: w.MinReady, SizeBytes: int64(size),
 		Weight: max(int64(weight*float64(placement.ScoreOne)), 1),
 		Labels: labels, Policy: placement.Policy(w.Policy), Floor: w.Floor, Gap: w.Gap,
 		Require: w.Require, Prefer: w.Prefer, Spread: placement.Spread(w.Spread), MaxPerZone: w.MaxPerZone,
-		AntiAffinity: w.AntiAffinity, Colocate: w.Colocate,
+		AntiAffinity: w.AntiAffinity, Colocate: w.Colocate, Owned: w.Owned, Uses: uses, Isolate: placement.Isolation(w.Isolate),
 	}
 	if w.Cooldown != nil {
 		s.Cooldown = &w.Cooldown.Duration
@@ -232,103 +304,6 @@ func (g *ChainGroup) spec(size, weight float64) placement.Spec {
 		s.RepairDelay = &w.RepairDelay.Duration
 	}
 	return s
-}
-
-func (s *Scenario) checkEvent(e *Event) error {
-	kind := ""
-	for _, c := range []struct {
-		key   string
-		given bool
-		check func() error
-	}{
-		{"add", e.Add != nil, func() error { return s.checkAdd(e.Add) }},
-		{"lose", e.Lose != nil, func() error { return s.checkPick(e.Lose) }},
-		{"return", e.Return != nil, func() error { return s.checkPick(e.Return) }},
-		{"drain", e.Drain != nil, func() error { return s.checkDrain(e.Drain) }},
-		{"uncordon", e.Uncordon != nil, func() error { return s.checkPick(e.Uncordon) }},
-		{"weight", e.Weight != nil, func() error {
-			return cmp.Or(first(outside("weight", e.Weight.Weight, 0, 1)), s.checkPick(&e.Weight.Pick))
-		}},
-		{"config", e.Config != nil, func() error { _, err := override(placement.DefaultConfig(), e.Config); return err }},
-		{"noise", e.Noise != nil, func() error { return nil }},
-		{"put", e.Put != nil, func() error { return e.Put.check(map[string]bool{}) }},
-		{"delete", e.Delete != nil, func() error { return s.checkDelete(e.Delete) }},
-		{"drift", e.Drift != nil, func() error { return s.checkDrift(e.Drift) }},
-		{"resume_repair", e.ResumeRepair, func() error { return nil }},
-	} {
-		if !c.given {
-			continue
-		}
-		if kind != "" {
-			return fmt.Errorf("%s: an event does one thing, and %s is given already", c.key, kind)
-		}
-		kind = c.key
-		if err := c.check(); err != nil {
-			return fmt.Errorf("%s.%w", c.key, err)
-		}
-	}
-	e.Name = cmp.Or(e.Name, strings.ReplaceAll(kind, "_", " "))
-	if e.Noise != nil {
-		if err := first(outside("noise", *e.Noise, 0, 1)); err != nil {
-			return err
-		}
-	}
-	return first(
-		problem{e.At.Duration > s.Duration.Duration, fmt.Sprintf("at: it is after the end of the run (duration %v)", s.Duration.Duration)},
-		problem{kind == "", "at: nothing happens then; give add, lose, return, drain, uncordon, weight, config, noise, put, delete, drift or resume_repair"},
-	)
-}
-
-func (s *Scenario) nodeGroup(name string) *NodeGroup {
-	if i := slices.IndexFunc(s.Nodes, func(g NodeGroup) bool { return g.Name == name }); i >= 0 {
-		return &s.Nodes[i]
-	}
-	return nil
-}
-
-func (s *Scenario) checkAdd(a *AddNodes) error {
-	a.Like = cmp.Or(a.Like, s.Nodes[0].Name)
-	return first(
-		problem{s.nodeGroup(a.Like) == nil, fmt.Sprintf("like: there is no group of nodes %q", a.Like)},
-		outside("count", float64(a.Count), 1, nodesMax),
-	)
-}
-
-func (s *Scenario) checkPick(p *Pick) error {
-	zoned := slices.Contains(s.Zones, p.Zone) || slices.ContainsFunc(s.Nodes, func(g NodeGroup) bool { return g.Zone == p.Zone })
-	return first(
-		problem{!p.All && len(p.Nodes) == 0 && p.Group == "" && p.Zone == "" && p.Count == 0, "all: say which nodes: all, nodes, group, zone or count"},
-		problem{p.Group != "" && s.nodeGroup(p.Group) == nil, fmt.Sprintf("group: there is no group of nodes %q", p.Group)},
-		problem{p.Zone != "" && !zoned, fmt.Sprintf("zone: no node is in zone %q", p.Zone)},
-		problem{p.Count < 0, "count: it is negative"},
-	)
-}
-
-func (s *Scenario) checkDrain(d *Drain) error {
-	d.Then = cmp.Or(d.Then, thenStay)
-	return cmp.Or(first(
-		problem{!slices.Contains([]string{thenStay, thenUncordon, thenRemove}, d.Then), fmt.Sprintf("then: %q is none of stay, uncordon, remove", d.Then)},
-		problem{d.AtOnce < 0, "at_once: it is negative"},
-	), s.checkPick(&d.Pick))
-}
-
-func (s *Scenario) checkDelete(d *DeleteChains) error {
-	known := slices.ContainsFunc(s.Chains, func(g ChainGroup) bool { return g.Name == d.Group }) ||
-		slices.ContainsFunc(s.Events, func(e Event) bool { return e.Put != nil && e.Put.Name == d.Group })
-	return first(
-		problem{!known, fmt.Sprintf("group: there is no group of chains %q", d.Group)},
-		problem{d.Count < 0, "count: it is negative"},
-	)
-}
-
-func (s *Scenario) checkDrift(d *Drift) error {
-	d.Every.Duration = cmp.Or(d.Every.Duration, time.Minute)
-	d.For.Duration = cmp.Or(d.For.Duration, s.Duration.Duration)
-	return first(
-		outside("share", d.Share, 0, 1),
-		problem{len(d.Factor) != 2 || !(d.Factor[0] > 0 && d.Factor[0] <= d.Factor[1] && d.Factor[1] <= 1000), "factor: give the smallest and the largest, above 0 and at most 1000"},
-		problem{d.Every.Duration < time.Second, "every: must be at least 1s"},
-	)
 }
 
 // Duration is a span of time, written as in Go: "90s", "1h30m".
@@ -368,9 +343,31 @@ func override(cfg placement.Config, keys map[string]any) (placement.Config, erro
 		if !f.IsValid() {
 			return cfg, fmt.Errorf("%s: no such key of the configuration", key)
 		}
-		if !simcluster.Set(f, keys[key]) {
+		if key == "balance_resources" {
+			names, ok := joined(keys[key])
+			if !ok {
+				return cfg, fmt.Errorf("%s: %v is not a list of names such as [load, bytes]", key, keys[key])
+			}
+			cfg.BalanceResources = names
+		} else if !simcluster.Set(f, keys[key]) {
 			return cfg, fmt.Errorf("%s: %v is not %s", key, keys[key], kindName(f.Type()))
 		}
 	}
 	return cfg, cfg.Validate()
+}
+
+// joined returns a list of names joined by commas. Text is taken as it is.
+func joined(value any) (names string, ok bool) {
+	list, ok := value.([]any)
+	if !ok {
+		names, ok = value.(string)
+		return names, ok
+	}
+	texts := make([]string, len(list))
+	for i, item := range list {
+		if texts[i], _ = item.(string); texts[i] == "" {
+			return "", false
+		}
+	}
+	return strings.Join(texts, ","), true
 }

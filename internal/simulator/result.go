@@ -23,9 +23,42 @@ type Result struct {
 	Bytes     int64  `json:"bytes_moved"`
 	Refused   int    `json:"refused"` // decisions that the state machine refused
 	Peak      Peak   `json:"peak"`
+	HandOvers int    `json:"hand_overs"` // owners that were asked to give a chain back
+
+	Sharing Sharing      `json:"sharing"`         // at the end
+	Vacant  int          `json:"vacant"`          // chains that lack an owner at the end
+	PerNode []NodeResult `json:"per_node"`        // the members at the end, in the order of their creation
+	Notes   []string     `json:"notes,omitempty"` // how the start differs from the snapshot
 
 	Events  []Mark   `json:"events"`
 	Samples []Sample `json:"samples"`
+}
+
+// Sharing counts the chains with two or more live copies in one zone, and in one rack. A node
+// that names none shares none.
+type Sharing struct {
+	Zone int `json:"zone"`
+	Rack int `json:"rack"`
+}
+
+// NodeResult is a node at the end of a run. A capacity of 0 is unknown.
+type NodeResult struct {
+	ID          placement.NodeID      `json:"id"`
+	Zone        string                `json:"zone"`
+	Rack        string                `json:"rack"`
+	State       placement.NodeState   `json:"state"`
+	Eligibility placement.Eligibility `json:"eligibility"`
+
+	Copies        int                `json:"copies"`           // ready ones, even if the node is down
+	Groups        map[string]int     `json:"groups,omitempty"` // the same, by group of chains
+	Owned         int                `json:"owned"`
+	Bytes         int64              `json:"bytes"`
+	CapacityBytes int64              `json:"capacity_bytes"`
+	Load          float64            `json:"load"`          // the weights of its copies; measured loads are converted
+	MeasuredLoad  float64            `json:"measured_load"` // of the measured ones, in the service's unit
+	LoadCapacity  float64            `json:"load_capacity"`
+	Uses          map[string]float64 `json:"uses,omitempty"`
+	Resources     map[string]float64 `json:"resources,omitempty"`
 }
 
 // Counts is a number of moves, by cause.

@@ -35,8 +35,12 @@ type world struct {
 
 	nodes    []*node // in the order of their creation
 	byID     map[placement.NodeID]*node
-	reports  []*node // nodes with reports that are not committed yet
-	created  map[string]int
+	reports  []*node                     // nodes with reports that are not committed yet
+	created  map[string]int              // how many nodes each group has made
+	groups   map[string]int              // how many chains
+	sizes    map[placement.ChainID]int64 // real sizes that differ from the spec's
+	loads    loads
+	yielding []placement.ChainID // their owners may have been asked to give them back
 	drains   []*drain
 	followed *fsm.View // what the nodes have acted on
 	gauge    gauge
@@ -48,10 +52,23 @@ type world struct {
 func Run(ctx context.Context, s *Scenario) (*Result, error) { return run(ctx, s, nil) }
 
 func run(ctx context.Context, s *Scenario, log func(index, term uint64, data []byte) error) (*Result, error) {
+	w, err := begin(ctx, s, log)
+	if err != nil {
+		return nil, err
+	}
+	if err := w.runUntil(ctx, w.quiet); err != nil {
+		return nil, err
+	}
+	return w.finish(), nil
+}
+
+// begin returns the world at the start of a scenario. log gets every entry; it may be nil.
+func begin(ctx context.Context, s *Scenario, log func(index, term uint64, data []byte) error) (*world, error) {
 	w := &world{
 		Cluster: simcluster.New(), scenario: s, rng: rand.New(rand.NewPCG(s.Seed, 0x5851f42d4c957f2d)),
 		leader: simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New()},
-		byID:   map[placement.NodeID]*node{}, created: map[string]int{}, nextPass: endOfTime,
+		byID:   map[placement.NodeID]*node{}, created: map[string]int{}, groups: map[string]int{}, nextPass: endOfTime,
+		sizes: map[placement.ChainID]int64{}, loads: loads{values: map[placement.ChainID]float64{}},
 	}
 	w.Clock = placement.Time(time.Second)
 	w.OnEntry = func(index, term uint64, data []byte) error {
@@ -78,15 +95,20 @@ func run(ctx context.Context, s *Scenario, log func(index, term uint64, data []b
 	w.queue.add(w.Clock.Add(s.Sample.Duration), w.sampleRegularly)
 	w.measureNoise()
 	w.planBy(w.Clock)
-	for end := w.start.Add(s.Duration.Duration); w.Clock < end && !w.quiet(); {
+	return w, nil
+}
+
+// runUntil goes on until done returns true, or the scenario's duration is over.
+func (w *world) runUntil(ctx context.Context, done func() bool) error {
+	for end := w.start.Add(w.scenario.Duration.Duration); w.Clock < end && !done(); {
 		if err := ctx.Err(); err != nil {
-			return nil, fmt.Errorf("the simulation was ended at %v: %w", w.Clock.Sub(w.start), err)
+			return fmt.Errorf("the simulation was ended at %v: %w", w.Clock.Sub(w.start), err)
 		}
 		if err := w.step(); err != nil {
-			return nil, fmt.Errorf("at %v: %w", w.Clock.Sub(w.start), err)
+			return fmt.Errorf("at %v: %w", w.Clock.Sub(w.start), err)
 		}
 	}
-	return w.finish(), nil
+	return nil
 }
 
 // step goes on to the next thing that happens, a pass of the leader last.
@@ -119,15 +141,22 @@ func (w *world) planBy(t placement.Time) {
 	w.nextPass = min(w.nextPass, t)
 }
 
+// planAt schedules a pass at the first tick at or after t, even if there are others before it.
+func (w *world) planAt(t placement.Time) {
+	w.queue.add(max(t, w.Clock), func() error {
+		w.planBy(w.Clock)
+		return nil
+	})
+}
+
 // pass does what a leader does: it commits the reports and what the planner
 // decides on them.
 func (w *world) pass() error {
 	w.lastPass, w.nextPass = w.Clock, endOfTime
-	if err := w.commitReports(); err != nil {
-		return err
-	}
-	if err := w.continueDrains(); err != nil {
-		return err
+	for _, do := range []func() error{w.commitReports, w.continueDrains, w.commitLoads, w.manageOwners} {
+		if err := do(); err != nil {
+			return err
+		}
 	}
 	v := w.Machine.View()
 	plan := w.leader.Plan(w.leader.Input(v), v.Touched)
@@ -198,6 +227,7 @@ func (w *world) follow() {
 			w.followChain(old.Chain(id), now)
 		}
 		w.followChain(now, now)
+		w.followOwner(v.Owner(id))
 	}
 }
 

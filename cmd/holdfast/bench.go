@@ -20,7 +20,8 @@ baseline that is measured in the same run. No running cluster is needed or touch
 happens on loopback and in a temporary directory. A missed limit does not change the exit code.`
 	cmd.AddCommand(
 		p.benchOf("plan", "Time that the scheduler needs for a large cluster",
-			"holdfast bench plan --chains 100000 --nodes 100", bench.Plan, "chains", "nodes"),
+			"holdfast bench plan --chains 100000 --nodes 100\n  holdfast bench plan --racks --resources --anti-affinity --join",
+			bench.Plan, "chains", "nodes", "racks", "resources", "anti-affinity", "join"),
 		p.benchOf("state", "Memory of a large state, and the time to write and restore a snapshot",
 			"holdfast bench state --chains 100000 --nodes 100", bench.State, "chains", "nodes"),
 		p.benchOf("apply", "Decisions committed per second, compared with raft alone",
@@ -155,6 +156,10 @@ func (p *program) benchOf(
 	all := pflag.NewFlagSet("", pflag.ContinueOnError)
 	all.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of chains, with three copies each")
 	all.IntVar(&cfg.Nodes, "nodes", cfg.Nodes, "`NUMBER` of nodes")
+	all.BoolVar(&cfg.Goals.Racks, "racks", false, "put the nodes in racks")
+	all.BoolVar(&cfg.Goals.Resources, "resources", false, "let every chain use three named resources")
+	all.BoolVar(&cfg.Goals.AntiAffinity, "anti-affinity", false, "let every chain keep away from the others of its group")
+	all.BoolVar(&cfg.Join, "join", false, "also measure the plan after an empty node has joined")
 	all.IntVar(&cfg.Clients, "clients", cfg.Clients, "`NUMBER` of clients that write at the same time")
 	all.Var((*bytesValue)(&cfg.Size), "size", "`BYTES` of content")
 	for _, flag := range flags {

@@ -36,6 +36,8 @@ type Config struct {
 
 	Chains  int           // in the state that Plan and State build
 	Nodes   int           // in the same state, at least 4
+	Goals   Goals         // of the same state
+	Join    bool          // Plan also measures the plan after a node has joined
 	Clients int           // of Write
 	Size    int64         // bytes that Copy copies
 	Length  time.Duration // of each measurement without a fixed amount of work

@@ -65,7 +65,7 @@ func Plan(ctx context.Context, cfg Config) (*Report, error) {
 	p := &planning{w, simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New(), Facts: w.facts()}}
 	r := new(Report)
 	r.add(Figure{Key: "chains", What: "chains", Value: float64(cfg.Chains)}, Figure{Key: "nodes", What: "nodes", Value: float64(cfg.Nodes)})
-	for _, measure := range []func(context.Context, Config, *Report) error{p.cold, p.idle, p.memory, p.oneChange, p.nodeLoss, p.naive} {
+	for _, measure := range []func(context.Context, Config, *Report) error{p.cold, p.idle, p.memory, p.oneChange, p.join, p.nodeLoss, p.naive} {
 		if err := context.Cause(ctx); err != nil {
 			return nil, err
 		}
@@ -74,7 +74,8 @@ func Plan(ctx context.Context, cfg Config) (*Report, error) {
 		}
 	}
 	r.note("All plans are made on one core. The state: %d copies a chain, all ready, %d zones, %d specs; every node has room and says that it is healthy.",
-		copies, zones, min(tenants, cfg.Chains))
+		copies, zones, w.specCount())
+	w.noteGoals(r)
 	return r, nil
 }
 
@@ -157,7 +158,7 @@ func (p *planning) oneChange(ctx context.Context, cfg Config, r *Report) error {
 		all = repeat(ctx, cfg.Length, changeRuns, func() float64 {
 			i := next * 7919 % cfg.Chains // spread over the id range
 			next++
-			if err := p.apply(fsm.NewPutChain(chainName(i), relabelled(i, next))); err != nil {
+			if err := p.apply(fsm.NewPutChain(chainName(i), p.relabelled(i, next))); err != nil {
 				failed = err
 			}
 			s, _ := p.seconds()
@@ -168,11 +169,44 @@ func (p *planning) oneChange(ctx context.Context, cfg Config, r *Report) error {
 	return failed
 }
 
-// relabelled returns the spec of the i-th chain with a new label.
-func relabelled(i, to int) placement.Spec {
-	s := specOf(i)
-	s.Labels = placement.Labels{{Key: "tenant", Value: fmt.Sprintf("moved-%02d", to%tenants)}}
+// relabelled returns the spec of the i-th chain with a new label. It stays in its group, if it has one.
+func (p *planning) relabelled(i, to int) placement.Spec {
+	s, value := p.tenantSpec(p.tenantOf(i)), fmt.Sprintf("moved-%02d", to%tenants)
+	if p.goals.grouped() {
+		s.Labels = append(s.Labels, placement.Label{Key: "version", Value: value})
+	} else {
+		s.Labels = placement.Labels{{Key: "tenant", Value: value}}
+	}
 	return s
+}
+
+// join plans after an empty node has joined, if cfg asks for that. Then it removes the node.
+func (p *planning) join(_ context.Context, cfg Config, r *Report) error {
+	if !cfg.Join {
+		return nil
+	}
+	cfg.progress("a node joins")
+	n := p.node(len(p.nodes))
+	if err := p.apply(fsm.NewAnnounce(n)); err != nil {
+		return err
+	}
+	if _, err := p.Do(p.Report(n.ID, true, nil)...); err != nil {
+		return err
+	}
+	p.Facts = p.facts()
+	var took float64
+	var plan scheduler.Plan
+	onOneCore(func() { took, plan = p.seconds() })
+	r.add(
+		Figure{Key: "join_seconds", What: "plan after an empty node has joined", Value: took, Unit: Seconds, Goal: AtMost, Limit: lossLimit},
+		Figure{Key: "join_decisions", What: "decisions of that plan", Value: float64(len(plan.Decisions))},
+	)
+	if err := p.apply(&fsm.Leave{Node: n.ID, Instance: n.Instance}, &fsm.RemoveNode{Node: n.ID}); err != nil {
+		return err
+	}
+	p.Facts = p.facts()
+	p.plan() // the next figure does not pay for this change
+	return nil
 }
 
 // nodeLoss kills one node, and plans when it is seen as dead and when its copies are marked

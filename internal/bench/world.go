@@ -30,6 +30,7 @@ type world struct {
 	simcluster.Cluster
 	nodes  []placement.NodeID
 	chains int
+	goals  Goals
 }
 
 func chainName(i int) placement.ChainID {
@@ -45,7 +46,7 @@ func nodeName(i int) placement.NodeID {
 // would take minutes.
 func newWorld(ctx context.Context, cfg Config) (*world, error) {
 	cfg.progress("building a state of %d chains on %d nodes", cfg.Chains, cfg.Nodes)
-	w := &world{Cluster: simcluster.New(), chains: cfg.Chains}
+	w := &world{Cluster: simcluster.New(), chains: cfg.Chains, goals: cfg.Goals}
 	w.Clock = founded.Add(time.Hour) // every cooldown is over
 	for i := range cfg.Nodes {
 		w.nodes = append(w.nodes, nodeName(i))
@@ -76,6 +77,9 @@ func (w *world) outline() *fsm.View {
 	v := *fsm.New().View()
 	v.ClusterID, v.ClusterName, v.Lineage = "bench", "bench", lineage
 	v.ConfigGeneration, v.Index, v.Term, v.Now = 1, 1, 1, w.Clock
+	if w.goals != (Goals{}) {
+		v.FeatureLevel, v.Config = fsm.Level, placement.DefaultConfig()
+	}
 	v.Revision = placement.Revision(1 + len(w.nodes) + perChain*w.chains)
 	nodes := make(map[placement.NodeID]*placement.Node, len(w.nodes))
 	for i, id := range w.nodes {
@@ -86,27 +90,23 @@ func (w *world) outline() *fsm.View {
 	return &v
 }
 
+// node returns the i-th node, which may be one that joins later.
 func (w *world) node(i int) *placement.Node {
-	a := w.announcement(i)
-	return &placement.Node{
-		ID: a.Node, Instance: a.Instance, Process: a.Process, Role: a.Role, FeatureLevel: a.FeatureLevel,
+	id, room := nodeName(i), headroom*copies*(w.chains/len(w.nodes)+1)
+	n := &placement.Node{
+		ID: id, Instance: "disk-" + string(id), Process: "run-1", Role: placement.RoleServer, FeatureLevel: fsm.Level,
 		Incarnation: placement.Incarnation(2 + i), Inventoried: true, Revision: placement.Revision(2 + i),
 		State: placement.NodeAlive, Since: founded, Unreachable: placement.Never,
 		Eligibility: placement.Eligible, Weight: placement.ScoreOne,
-		Zone: a.Zone, Addresses: addresses(a.Node), CapacityBytes: a.CapacityBytes,
+		Zone: fmt.Sprintf("zone-%d", i%zones), Addresses: addresses(id), CapacityBytes: int64(room) * copyBytes,
 	}
-}
-
-// announcement returns how the i-th node describes itself.
-func (w *world) announcement(i int) *fsm.Announce {
-	id := w.nodes[i]
-	a := &fsm.Announce{
-		Node: id, Instance: "disk-" + string(id), Process: "run-1", Role: placement.RoleServer, FeatureLevel: fsm.Level,
-		Zone:          fmt.Sprintf("zone-%d", i%zones),
-		CapacityBytes: int64(headroom*copies*(w.chains/len(w.nodes)+1)) * copyBytes,
+	if w.goals.Racks {
+		n.Rack = fmt.Sprintf("rack-%d", i/zones%w.racksPerZone())
 	}
-	a.SetAddresses(addresses(id))
-	return a
+	if w.goals.Resources {
+		n.Resources = placement.Resources(nil).Add(usualUses(), int64(room))
+	}
+	return n
 }
 
 func addresses(id placement.NodeID) placement.Addresses {
@@ -121,8 +121,8 @@ type generated struct {
 
 func (w *world) generated() generated {
 	g := generated{world: w}
-	for i := range min(tenants, w.chains) {
-		s := specOf(i)
+	for i := range w.specCount() {
+		s := w.tenantSpec(i)
 		g.specs = append(g.specs, &s)
 	}
 	return g
@@ -156,7 +156,7 @@ func (g generated) from(id placement.ChainID) int {
 func (g generated) chain(i int) *placement.Chain {
 	revision := placement.Revision(2 + len(g.nodes) + perChain*i)
 	c := &placement.Chain{
-		ID: chainName(i), Generation: placement.Generation(revision), Revision: revision, Spec: g.specs[i%len(g.specs)], EverReady: true,
+		ID: chainName(i), Generation: placement.Generation(revision), Revision: revision, Spec: g.specs[g.tenantOf(i)], EverReady: true,
 	}
 	for k, n := range g.holders(i) {
 		c.Holders = append(c.Holders, placement.Holder{
@@ -173,7 +173,11 @@ func (w *world) holders(i int) []int {
 	list := make([]int, zones)
 	for z := range zones {
 		size := (len(w.nodes) - z + zones - 1) / zones // number of nodes in the zone
-		list[z] = z + zones*((i+z*(i/size))%size)
+		turn := i + z*(i/size)
+		if w.goals.grouped() {
+			turn = w.turnInGroup(i, z)
+		}
+		list[z] = z + zones*(turn%size)
 	}
 	slices.Sort(list)
 	return list
@@ -219,10 +223,10 @@ func (w *world) lose(id placement.NodeID, between func() error) (dead, lost time
 // facts returns the telemetry of healthy nodes.
 func (w *world) facts() placement.Facts {
 	samples := make(map[placement.NodeID]placement.Sample, len(w.nodes))
-	for _, id := range w.nodes {
-		n := w.Machine.View().Node(id)
+	w.Machine.View().Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		samples[id] = placement.Sample{Load: healthyRun, FreeBytes: n.CapacityBytes, MemoryFreeBytes: -1}
-	}
+		return true
+	})
 	return placement.Facts{Samples: placement.TableOf(samples)}
 }
 

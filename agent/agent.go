@@ -112,6 +112,16 @@ func (a *Agent) ReportLoad(chain placement.ChainID, load float64) {
 	}
 }
 
+// ReportSize reports how many bytes this node's copy of a chain has now, if your service writes it
+// in place (docs/SERVICE.md#copies-that-grow). Call it as often as you like: changes of more than 2 %
+// are committed, at most every five seconds. It replaces the size that the Runner lists for the copy.
+// Chains with uploaded content and sizes below 1 are ignored.
+func (a *Agent) ReportSize(chain placement.ChainID, bytes int64) {
+	if n := a.node.Load(); n != nil {
+		n.ReportSize(chain, bytes)
+	}
+}
+
 // Addr returns the advertised node address, or "" before the port is bound.
 func (a *Agent) Addr() string {
 	if n := a.node.Load(); n != nil {

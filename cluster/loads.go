@@ -29,6 +29,10 @@ func (n *Node) ReportLoad(chain placement.ChainID, load float64) error {
 	return n.loads.Report(chain, load)
 }
 
+// ReportSize reports how many bytes this node's copy of a chain without content has now. Other chains
+// and sizes below 1 are ignored.
+func (n *Node) ReportSize(chain placement.ChainID, bytes int64) { n.copies.ReportSize(chain, bytes) }
+
 // answerLoads stores the loads of another node. Only the leader can do this.
 func (n *Node) answerLoads(ctx context.Context, peer transport.Identity, asked rpc.LoadRequest) (rpc.LoadAnswer, error) {
 	if err := n.member.Authorize(peer, asked.Node); err != nil {

@@ -53,6 +53,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	parts.run("gossip", n.runGossip)
 	parts.run("telemetry", n.telemetry.Run)
 	parts.run("announcements", n.member.Enrol)
+	parts.run("sizes", n.copies.SendSizes)
 	if n.holder != nil {
 		parts.run("holder loop", n.holder.Run)
 	}

@@ -85,7 +85,7 @@ type Copy struct {
 	Chain     placement.ChainID
 	Epoch     placement.Epoch
 	SHA256    string // lower-case hex, "" = no content
-	SizeBytes int64
+	SizeBytes int64  // without content it may change: the cluster follows each regular listing
 	// Staged marks bytes that a client's PUT stored here. They may still be committed as
 	// the successor of content version Base, so they are not superseded until the chain has
 	// moved past Base (docs/SAFETY.md#s3).

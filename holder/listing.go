@@ -101,7 +101,7 @@ func (r *run) finishListing(held []Copy, err error, regular bool, now time.Time)
 		s.regular = now.Add(r.cfg.InventoryEvery)
 		r.forgetAcks()
 		r.out.inventoryDue = r.out.inventoryDue || r.tasks.WantInventory || s.left || r.hasOrphan()
-		s.left = false
+		s.left, r.out.sizesDue = false, true
 	}
 }
 

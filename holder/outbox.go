@@ -16,6 +16,7 @@ const reportItemsMax = 1000
 type outbox struct {
 	busy          bool // a report is being sent
 	inventoryDue  bool
+	sizesDue      bool // a regular listing has ended
 	reportedShort bool
 	next          time.Time // send none before, after failures
 	failures      int
@@ -36,12 +37,13 @@ func (r *run) send(wake *wakeup) {
 	case !o.inventoryDue:
 		report.Items, report.Revision = r.changedItems(wake)
 		if len(report.Items) == 0 && r.short == o.reportedShort {
+			r.sendSizes(report)
 			return
 		}
 	case !r.listing.last.view.sameRun(r.view()) || report.Revision < r.tasks.InventoryFrom:
 		return // wait for a listing of this lineage and incarnation, and one that is new enough
 	default:
-		report.Inventory = true
+		report.Inventory, o.sizesDue = true, false
 		for _, c := range r.held() {
 			report.Items = append(report.Items, c.Item())
 		}
@@ -50,6 +52,35 @@ func (r *run) send(wake *wakeup) {
 	r.spawn(func() {
 		err := r.cfg.Reports.Report(r.ctx, report)
 		r.post(func() { r.finishReport(report, err, time.Now()) })
+	})
+}
+
+// sendSizes reports the ready copies without content again, because they may have grown in place. A
+// failure is made up for after the next regular listing.
+func (r *run) sendSizes(report placement.Report) {
+	o := &r.out
+	if !o.sizesDue {
+		return
+	}
+	o.sizesDue = false
+	for _, c := range r.chains {
+		if c.task == nil || c.task.Phase != placement.Ready || c.task.Content != nil {
+			continue
+		}
+		if x := current(*c.task, c.copies); x != nil && x.SizeBytes > 0 && !x.foreign() {
+			report.Items = append(report.Items, itemOf(*x, placement.ReportReady))
+		}
+	}
+	if len(report.Items) == 0 {
+		return
+	}
+	slices.SortFunc(report.Items, func(a, b placement.ReportItem) int { return cmp.Compare(a.Chain, b.Chain) })
+	o.busy = true
+	r.spawn(func() {
+		if err := r.cfg.Reports.Report(r.ctx, report); err != nil {
+			r.cfg.Logger.Debug("sizes not reported", "error", err)
+		}
+		r.post(func() { o.busy = false })
 	})
 }
 

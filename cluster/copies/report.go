@@ -78,6 +78,11 @@ func (d *Service) report(ctx context.Context, part placement.Report) (fsm.Result
 // outcome is sent again, which is safe because of the epochs.
 func (d *Service) Relay(ctx context.Context, report placement.Report, timeout time.Duration) (fsm.Result, error) {
 	report.Node = d.node
+	view := d.consensus.View()
+	report, needless := d.sizes.damp(view, report)
+	if needless {
+		return fsm.Result{Revision: view.Revision}, nil
+	}
 	if report.Inventory {
 		report.Items = slices.SortedStableFunc(slices.Values(report.Items), func(x, y placement.ReportItem) int { return cmp.Compare(x.Chain, y.Chain) })
 	}

@@ -109,6 +109,10 @@ func sameSource(a, b *placement.Node) bool {
 // report.
 func (d *Service) Report(ctx context.Context, r placement.Report) error {
 	r.Node = d.node
+	r, needless := d.sizes.damp(d.consensus.View(), r)
+	if needless {
+		return nil
+	}
 	if level := d.consensus.View().FeatureLevel; level < fsm.VersionsLevel { // older builds reject newer fields
 		r.Items = slices.Clone(r.Items)
 		for i := range r.Items {

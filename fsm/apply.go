@@ -278,6 +278,9 @@ func (t *tx) force(b *Force) Result {
 		if verdict := v.EligibleTarget(c, b.To); !verdict.OK() {
 			return refused(verdict)
 		}
+		if verdict := mayIsolateForced(&v, c, b); !verdict.OK() {
+			return refused(verdict)
+		}
 	}
 	for i := range t.forced {
 		if t.forced[i].Chain == b.Chain {
@@ -292,4 +295,15 @@ func (t *tx) force(b *Force) Result {
 		Actor: t.op.Actor, Reason: t.op.Reason, Expires: t.now.Add(t.config.ForcedTTL),
 	})
 	return Result{Chain: c}
+}
+
+// mayIsolateForced checks that a forced move to a named node can keep the chain's isolation. If it
+// names no victim, any copy may make way.
+func mayIsolateForced(v *placement.View, c *placement.Chain, b *Force) placement.Verdict {
+	for i := 0; b.From == "" && i < len(c.Holders); i++ {
+		if v.Isolated(c, c.Holders[i].Node, v.Node(b.To)) {
+			return placement.Verdict{}
+		}
+	}
+	return v.MayIsolate(c, b.From, b.To)
 }

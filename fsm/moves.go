@@ -157,7 +157,7 @@ func (t *tx) forgetHolder(c *placement.Chain, node placement.NodeID, name placem
 
 // copyMissing adjusts the open rebalance after the copy on node is gone. If that was the
 // victim, or copies are missing during a balance move, the move continues as a repair
-// without a victim.
+// without a victim, unless victim and target must not both stay (docs/SAFETY.md#s32).
 func (t *tx) copyMissing(c *placement.Chain, node placement.NodeID) {
 	m := c.Rebalance()
 	if m == nil || m.Mode == placement.EvictFirst || m.Phase == placement.MoveDropping {
@@ -171,10 +171,23 @@ func (t *tx) copyMissing(c *placement.Chain, node placement.NodeID) {
 	if m.From != node && (m.Cause != placement.CauseBalance || v.Missing(c) <= 0) {
 		return
 	}
+	if m.From != node && !mayBothStay(&v, c, m) {
+		if m.Phase == placement.MovePulling { // a finished copy waits for the repair instead
+			t.callOff(c, m, placement.ReasonBelowDesired, "the victim stays, and the chain's isolation forbids both copies")
+		}
+		return
+	}
 	if m.Phase == placement.MoveWaiting {
 		t.record(c, end(placement.KindCallOff, c, m, placement.ReasonBelowDesired, "the finished copy is kept as a repair, the victim stays"), placement.Accepted)
 		removeMove(c, m.ID)
 		return
 	}
 	m.From, m.FromEpoch, m.Cause = "", 0, placement.CauseRepair
+}
+
+// mayBothStay reports whether the isolation of c lets the target of m stay beside its victim.
+func mayBothStay(v *placement.View, c *placement.Chain, m *placement.Move) bool {
+	settled := *c
+	settled.Moves = nil
+	return v.Isolated(&settled, "", v.Node(m.To))
 }

@@ -49,6 +49,10 @@ func (h history) duration() time.Duration {
 
 func (h history) spec() placement.Spec {
 	s := placement.Spec{Desired: pick(h, "desired", 1, 2, 3, 2, 3, 0, -1, 99)}
+	if h.v.FeatureLevel >= placement.GoalsLevel {
+		s.Isolate = pick(h, "isolate", "", "", placement.IsolateZone, placement.IsolateRack, placement.IsolateRack, "room")
+		s.Uses = h.resources()
+	}
 	if rapid.IntRange(0, 3).Draw(h.T, "plain") > 0 {
 		return s
 	}
@@ -59,6 +63,14 @@ func (h history) spec() placement.Spec {
 	s.Require = pick(h, "require", nil, []string{}, []string{"zone=east"}, []string{"!"}, []string{""})
 	s.Labels = pick(h, "labels", nil, placement.Labels{}, placement.Labels{{Key: "b"}, {Key: "a"}})
 	return s
+}
+
+func cpu(amount placement.Amount) placement.Resources {
+	return placement.Resources{{Name: "cpu", Amount: amount}}
+}
+
+func (h history) resources() placement.Resources {
+	return pick(h, "resources", nil, cpu(1000), cpu(1000), cpu(2500), append(cpu(500), placement.Resource{Name: "gpu", Amount: 1}), cpu(placement.AmountMax), cpu(-1))
 }
 
 func (h history) config() placement.Config {
@@ -120,6 +132,10 @@ func (h history) announce(n placement.NodeID) fsm.Body {
 		if m := h.v.Node(n); m != nil && rapid.Bool().Draw(h.T, "ended") {
 			a.Ended = m.Incarnation
 		}
+	}
+	if h.v.FeatureLevel >= placement.GoalsLevel {
+		a.Rack, a.LoadCapacity = pick(h, "rack", "", "r1", "r2"), pick[placement.Amount](h, "load capacity", 0, 0, 0, 2000, -1)
+		a.SetResources(h.resources())
 	}
 	if rapid.IntRange(0, 9).Draw(h.T, "new disk") == 0 {
 		a.Instance = pick(h, "disk", "", "disk-a", "disk-x")
@@ -219,6 +235,8 @@ func (h history) sensible() fsm.Body {
 			switch {
 			case x.Phase == placement.Dropping && sort == 1:
 				r.Items = append(r.Items, placement.ReportItem{Chain: c.ID, Epoch: x.Epoch, Phase: placement.ReportDropped})
+			case x.Phase == placement.Ready && sort == 1 && x.SizeBytes == 10 && c.Content == nil && m.Inventoried && h.v.FeatureLevel >= placement.GoalsLevel:
+				r.Items = append(r.Items, placement.ReportItem{Chain: c.ID, Epoch: x.Epoch, Phase: placement.ReportReady, SizeBytes: 90}) // it has grown
 			case x.Phase == placement.Pulling && sort == 0, !m.Inventoried:
 				r.Items = append(r.Items, placement.ReportItem{Chain: c.ID, Epoch: x.Epoch, Phase: placement.ReportReady, SHA256: c.SHA256(), SizeBytes: 10})
 			}
@@ -357,7 +375,26 @@ func began(level int) fsm.Batch {
 	if level > 1 {
 		b.Ops = append(b.Ops, fsm.Op{Body: &fsm.RaiseLevel{Level: level}})
 	}
+	if level >= placement.GoalsLevel {
+		b.Ops = append(b.Ops, racked(b.Ops)...)
+	}
 	return b
+}
+
+// racked returns operations that put the announced nodes into three racks with little cpu, and make
+// two of the chains need them.
+func racked(first []fsm.Op) (ops []fsm.Op) {
+	for _, op := range first {
+		if a, ok := op.Body.(*fsm.Announce); ok {
+			again := *a
+			again.Rack = fmt.Sprint("r", len(ops)/2)
+			again.SetResources(cpu(2500))
+			ops = append(ops, fsm.Op{Body: &again})
+		}
+	}
+	return append(ops,
+		fsm.Op{Body: fsm.NewPutChain("c1", placement.Spec{Desired: 2, Uses: cpu(1000), Isolate: placement.IsolateRack})},
+		fsm.Op{Body: fsm.NewPutChain("c2", placement.Spec{Desired: 2, Uses: cpu(2000)})})
 }
 
 func apply(t *rapid.T, m *fsm.Machine, index, term uint64, b fsm.Batch) []fsm.Result {

@@ -122,6 +122,9 @@ func (t *tx) copyReady(c *placement.Chain, node placement.NodeID, size int64) {
 	h := c.Holder(node)
 	t.confirm(c, h, size)
 	h.Phase, h.Since = placement.Ready, t.now
+	if size > c.SizeBytes() {
+		t.reserveGrowth(c)
+	}
 	c.Failures, c.Quarantine = 0, nil
 	c.Backoffs = withoutBackoff(c.Backoffs, node)
 	if !t.adopting(c, node) && !t.hasNoTask(c, node) {

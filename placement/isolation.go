@@ -35,7 +35,7 @@ func (c *Chain) Stays(h *Holder) bool {
 		return false
 	}
 	m := c.Rebalance()
-	return m == nil || m.From != h.Node
+	return m == nil || m.Mode == EvictFirst || m.From != h.Node // an evicted copy is dropping or gone
 }
 
 // MayIsolate checks whether a new copy of c on the node to keeps the chain's isolation, once the

@@ -105,8 +105,15 @@ func (x *drainExam) seek(c *placement.Chain) StuckCopy {
 	}
 	found, objection := false, ""
 	replaces, unable := c.Rebalance() == nil, false // see View.MayReplace
+	if replaces && c.Spec.Isolate != "" {           // the copy that leaves keeps no other out of its zone
+		c = c.Clone()
+		c.Moves = append(c.Moves, placement.Move{Cause: placement.CauseDrain, Mode: placement.PlaceFirst, From: x.node.ID})
+	}
 	x.view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		x.checks++
+		if !x.view.Isolated(c, "", n) {
+			return true
+		}
 		if replaces && c.Spec.Owned && x.node.CanOwn() && !n.CanOwn() {
 			unable = unable || x.view.TargetCode(c, id) == placement.Accepted
 			return true
@@ -166,28 +173,31 @@ func (x *drainExam) describe(c *placement.Chain, objection string) StuckCopy {
 
 // help returns what would let a node take a copy of c.
 func (x *drainExam) help(c *placement.Chain) string {
-	var uncordon, start, full []string
+	var uncordon, start, full, short []string
 	x.view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		_, suits := mayHold(x.view, x.refuse, c, id)
 		switch {
-		case c.Holder(id) != nil || !suits:
+		case c.Holder(id) != nil || !suits || !x.view.Isolated(c, "", n) || firstLacking(c, n.Resources) != "":
 		case n.State != placement.NodeAlive:
 			start = append(start, string(id))
 		case n.Eligibility == placement.Cordoned, n.Eligibility == placement.NodeQuarantined:
 			uncordon = append(uncordon, string(id))
-		case n.NoSpace || x.view.TargetCode(c, id) == placement.OverCapacity:
+		case n.NoSpace:
 			full = append(full, string(id))
+		case x.view.TargetCode(c, id) == placement.OverCapacity:
+			if name := firstLacking(c, n.Resources.Add(x.view.Used(id), -1)); name != "" {
+				short = append(short, name+" on "+string(id))
+			} else {
+				full = append(full, string(id))
+			}
 		}
 		return true
 	})
-	ways := []string{"add a node"}
-	if len(c.Spec.Require) > 0 {
-		ways[0] += " that satisfies " + strings.Join(c.Spec.Require, ", ")
-	}
+	ways := []string{nodeToAdd(c.Spec)}
 	for _, w := range []struct {
 		form  string
 		nodes []string
-	}{{"start %s again", start}, {"free space on %s", full}, {"run: holdfast node uncordon %s", uncordon}} {
+	}{{"start %s again", start}, {"free space on %s", full}, {"free %s", short}, {"run: holdfast node uncordon %s", uncordon}} {
 		if len(w.nodes) > 0 {
 			ways = append(ways, fmt.Sprintf(w.form, w.nodes[0]))
 		}
@@ -196,4 +206,33 @@ func (x *drainExam) help(c *placement.Chain) string {
 		ways = append(ways, fmt.Sprintf("ask for fewer copies: holdfast chain update CHAIN --desired %d", c.Spec.Desired-1))
 	}
 	return strings.Join(ways, ", or ")
+}
+
+// firstLacking returns the first named resource of which a copy of c uses more than there is, or "".
+func firstLacking(c *placement.Chain, available placement.Resources) string {
+	for _, r := range c.Spec.Uses {
+		if r.Amount > available.Get(r.Name) {
+			return r.Name
+		}
+	}
+	return ""
+}
+
+// nodeToAdd returns the advice to add a node that could take a copy with that spec.
+func nodeToAdd(s *placement.Spec) string {
+	text := "add a node"
+	if len(s.Uses) > 0 {
+		var amounts []string
+		for _, r := range s.Uses {
+			amounts = append(amounts, r.Name+"="+r.Amount.String())
+		}
+		text += " with " + strings.Join(amounts, ", ")
+	}
+	if len(s.Require) > 0 {
+		text += " that satisfies " + strings.Join(s.Require, ", ")
+	}
+	if s.Isolate != "" {
+		text += " in a " + string(s.Isolate) + " without another copy"
+	}
+	return text
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -180,7 +181,10 @@ func (h *healthCounter) groupOf(v *fsm.View, c *placement.Chain) *chainGroup {
 		return g
 	}
 	key := strconv.Itoa(c.Spec.Desired) + "\x00" + strings.Join(c.Spec.Require, "\x00")
-	g, size := h.group(key, ""), c.SizeBytes()
+	if len(c.Spec.Uses) > 0 || c.Spec.Isolate != "" {
+		key += fmt.Sprint("\x01", c.Spec.Uses, c.Spec.Isolate)
+	}
+	g, size := h.group(key, ""), v.SizeOf(c)
 	if g.chains == nil {
 		g.chains, g.sizeMin = map[placement.ChainID]struct{}{}, size
 	}
@@ -233,14 +237,14 @@ func (h *healthCounter) count(v *fsm.View) {
 // unplaceable returns how many chains of a group that lacks copies are unplaceable. Its chains have the same
 // number of copies and requirements, and differ only in size and holders. If the largest chain fits on more
 // nodes than any of them has holders, each one has a target. If the smallest one fits nowhere, the same is true
-// of all. Otherwise each chain is checked.
+// of all. Otherwise, and with isolation, each chain is checked.
 func (g *chainGroup) unplaceable(v *fsm.View) int {
 	var one *placement.Chain
 	for id := range g.chains {
 		one = v.Chain(id)
 		break
 	}
-	if len(targets(v, one.Spec, g.sizeMax, g.holdersMax+1)) > g.holdersMax {
+	if one.Spec.Isolate == "" && len(targets(v, one.Spec, g.sizeMax, g.holdersMax+1)) > g.holdersMax {
 		return 0
 	}
 	n, stuck := 0, placement.Health("") // of a chain that fits on no node
@@ -251,7 +255,9 @@ func (g *chainGroup) unplaceable(v *fsm.View) int {
 		switch {
 		case len(c.Backoffs) > 0: // nodes in backoff count as targets, too
 			health = v.HealthOf(c)
-		case !slices.ContainsFunc(open, func(node placement.NodeID) bool { return v.TargetCode(c, node) == placement.Accepted }):
+		case !slices.ContainsFunc(open, func(node placement.NodeID) bool {
+			return v.TargetCode(c, node) == placement.Accepted && v.Isolated(c, "", v.Node(node))
+		}):
 			if stuck == "" {
 				stuck = v.HealthOf(c)
 			}

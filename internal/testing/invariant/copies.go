@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -69,7 +70,7 @@ func (s *step) chain(id placement.ChainID) error {
 	if a == nil {
 		return nil
 	}
-	if err := s.oneRebalance(a); err != nil {
+	if err := cmp.Or(s.oneRebalance(a), s.repairIsolated(b, a)); err != nil {
 		return err
 	}
 	maps.DeleteFunc(s.k.departures[id], func(n placement.NodeID, _ map[placement.NodeID]placement.Time) bool {

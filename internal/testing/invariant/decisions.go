@@ -22,7 +22,7 @@ func (s *step) decision(r *placement.Record) error {
 	if _, decides := s.op.Body.(*fsm.Decide); decides && d.ChainRevision != s.before.Chain(d.Chain).Revision {
 		return fmt.Errorf("stale-batch: a decision made at revision %d of chain %s was accepted at %d", d.ChainRevision, d.Chain, s.before.Chain(d.Chain).Revision)
 	}
-	for _, check := range []func(placement.Decision) error{s.budgets, s.mayBegin, s.target} {
+	for _, check := range []func(placement.Decision) error{s.budgets, s.mayBegin, s.target, s.resources, s.isolated} {
 		if err := check(d); err != nil {
 			return err
 		}
@@ -229,7 +229,7 @@ func (s *step) budgets(d placement.Decision) error {
 
 // Accounting compares the totals in the state with those computed from its chains and owners.
 func Accounting(v *fsm.View) error {
-	if err := cmp.Or(measured(v), owners(v)); err != nil {
+	if err := cmp.Or(measured(v), owners(v), uses(v)); err != nil {
 		return err
 	}
 	want := map[placement.NodeID]placement.Usage{}

@@ -228,7 +228,8 @@ func (n *node) wall() time.Time { return n.w.start.Add(n.w.Elapsed() + n.skew) }
 
 // announce commits the process's start until the state knows it.
 func (n *node) announce() error {
-	if m := n.w.Machine.View().Node(n.id); m != nil && m.Process == n.name() {
+	v := n.w.Machine.View()
+	if m := v.Node(n.id); m != nil && m.Process == n.name() && (!n.w.hasGoals() || m.State == placement.NodeLeft || n.announcement().RecordedIn(m)) {
 		return nil
 	}
 	return n.w.apply(fsm.Op{Actor: string(n.id), Reason: "start", Body: n.announcement()})

@@ -116,7 +116,7 @@ func (w *World) refilled() error {
 func (w *World) suitable(c *placement.Chain) int {
 	v, count := w.Machine.View(), 0
 	for _, n := range w.nodes {
-		if _, ok := v.EligibleHolder(c, n.id); ok && !slices.Contains(c.Foreign, n.id) {
+		if _, ok := v.EligibleHolder(c, n.id); ok && !slices.Contains(c.Foreign, n.id) && (c.Holder(n.id) != nil || mayGet(v, c, v.Node(n.id))) {
 			count++
 		}
 	}

@@ -87,6 +87,7 @@ var kinds = []string{
 	"pull slow", "pull stalled", "pull failed", "put", "put lost", "put late",
 	"no scorer", "random scorer", "scorer that refuses",
 	"command repeated", "configuration changed", "freeze", "forced move", "node drained or cordoned", "node weight changed",
+	"chain uses a resource", "chain isolated", "copy grown",
 	"maintenance", "maintenance ended", "planned stop",
 	"node removed", "data loss allowed", "chain created", "chain changed", "chain deleted", "chain created again", "orphan purged",
 	"restored replica leads", "snapshot restored", "founded at level 1", "level raised",

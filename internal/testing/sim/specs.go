@@ -44,6 +44,7 @@ func (w *World) spec(nth int) placement.Spec {
 	spec.Near = w.pick(8, "zone=z2", "node=n1", "disk", "zone=nowhere")
 	w.company(nth, &spec)
 	spec.Owned = w.serves && w.Machine.View().FeatureLevel >= 4 && w.rng.IntN(3) > 0
+	w.demand(&spec)
 	return spec
 }
 
@@ -79,6 +80,9 @@ type hardware struct {
 	labels       placement.Labels
 	capabilities placement.Capabilities
 	capacity     int64
+	rack         string
+	resources    placement.Resources
+	loadCapacity placement.Amount
 }
 
 func (w *World) hardware() hardware {
@@ -101,6 +105,7 @@ func (w *World) hardware() hardware {
 	if w.rng.IntN(3) == 0 {
 		o.labels = append(o.labels, placement.Label{Key: "disk", Value: "ssd"})
 	}
+	w.equip(&o)
 	return o
 }
 
@@ -134,13 +139,12 @@ func (n *node) announcement() *fsm.Announce {
 	a := &fsm.Announce{
 		Node: n.id, Instance: n.instanceName(), Process: n.name(),
 		Role: placement.RoleServer, FeatureLevel: fsm.Level, CapacityBytes: n.hardware.capacity, Zone: n.zone,
+		Rack: n.hardware.rack, LoadCapacity: n.hardware.loadCapacity, Ended: n.ended,
 	}
-	if n.w.Machine.View().FeatureLevel >= 4 {
-		a.Ended = n.ended
-	}
+	a.SetResources(n.hardware.resources)
 	a.SetLabels(n.hardware.labels)
 	a.SetCapabilities(n.capabilities())
-	return a
+	return a.AtLevel(n.w.Machine.View().FeatureLevel)
 }
 
 // gossip renews the telemetry. Most nodes have little load, some have much, and some send

@@ -64,6 +64,7 @@ type World struct {
 	stopping         *node                      // an operator stops it after the present command
 
 	undoing undoing
+	goals   *rand.Rand // see newGoals
 
 	leases leases                                // of the present leader
 	tokens map[placement.ChainID]placement.Token // the largest that a process has used
@@ -86,7 +87,7 @@ func New(o Options) *World {
 		Options: o, Cluster: simcluster.New(), leader: simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New()},
 		rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), check: invariant.New(),
 		rates: map[string]int{}, Faults: map[string]int{}, lostDisks: map[placement.ChainID]bool{}, givenUp: map[placement.ChainID]bool{},
-		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o),
+		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o), goals: newGoals(o),
 		start: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
 	w.beginLeases()
@@ -116,6 +117,7 @@ func (w *World) Run() error {
 	for i := 0; i < w.Steps && err == nil; i++ {
 		w.inject()
 		w.undo()
+		w.grow()
 		if err = w.failed; err == nil {
 			err = w.step(w.Pace)
 		}

@@ -56,6 +56,10 @@ type Chain struct {
 	// Shortfall says why the nodes cannot give the chain all its copies, because of its uses or its
 	// isolation. Only an answer about one chain has it.
 	Shortfall string `json:"shortfall,omitempty" required:"false"`
+
+	// Exposure is left out if the copies are spread well. It depends on all nodes, so only the present
+	// state of a single chain and a list that is filtered by risk have it.
+	Exposure *Exposure `json:"exposure,omitempty"`
 }
 
 // Owner is the node that may act alone for a chain.

@@ -33,6 +33,12 @@ type ClusterStatus struct {
 	SpentBudgets []string     `json:"spent_budgets"` // limits that make moves wait, in words
 	StuckMoves   []StuckMove  `json:"stuck_moves"`   // open moves without progress, the oldest first
 	Unplaceable  []WhyNowhere `json:"unplaceable"`   // why chains are unplaceable, the most frequent reason first
+
+	// Unplaced says why no node can take the first copy of new chains, which count as unavailable.
+	Unplaced []WhyNowhere `json:"unplaced"`
+	// Exposure counts the chains with too many copies in one zone or rack, whatever their health. The
+	// worst kind is first, and kinds that no chain has are left out.
+	Exposure []ExposedChains `json:"exposure"`
 }
 
 // Gossip says which members the answering node hears by gossip.
@@ -49,7 +55,7 @@ type StuckMove struct {
 
 // WhyNowhere is the most frequent reason why no node can take a copy of some chains.
 type WhyNowhere struct {
-	Chains  int    `json:"chains"` // of the first 100 unplaceable ones
+	Chains  int    `json:"chains"` // of the first 100 such chains
 	Example string `json:"example"`
 	Why     string `json:"why"` // starts with "the node"
 }

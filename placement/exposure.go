@@ -75,7 +75,7 @@ func (d *Domains) Update(v *View) (changed bool) {
 func (d *Domains) of(s *Spec) *domainCounts {
 	key := ""
 	for _, expr := range s.Require {
-		if k, _, _ := splitExpression(expr); k == "zone" || k == "rack" || k == "node" {
+		if namesPlace(expr) {
 			key += expr + "\x00"
 		}
 	}
@@ -83,6 +83,12 @@ func (d *Domains) of(s *Spec) *domainCounts {
 		d.counts[key] = d.count(key)
 	}
 	return d.counts[key]
+}
+
+// namesPlace reports whether an expression is about a node's zone, rack or id.
+func namesPlace(expr string) bool {
+	key, _, _ := splitExpression(expr)
+	return key == "zone" || key == "rack" || key == "node"
 }
 
 func (d *Domains) count(key string) *domainCounts {
@@ -142,7 +148,7 @@ func (d *Domains) ExposureOf(v *View, c *Chain) Exposure {
 	}
 	var buffer [DesiredMax + 1]*Node
 	nodes := v.copyNodes(c, buffer[:0])
-	if len(nodes) == 0 {
+	if len(nodes) == 0 || len(nodes) < s.Desired && v.PullingCount(c) == len(nodes) { // nothing to lose yet
 		return Exposure{}
 	}
 	zone, rack := has.fullest(s, nodes, IsolateZone), has.fullest(s, nodes, IsolateRack)

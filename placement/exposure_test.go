@@ -44,6 +44,7 @@ func TestExposureOf(t *testing.T) {
 		{"one copy is wanted", Spec{Desired: 1}, "a-1:ready b-1", ""},
 		{"one copy is left", Spec{Desired: 2}, "a-1:ready b-1:ready+lost", "exposed zone a 1/1"},
 		{"no copy", Spec{}, "a-1:ready+lost b-1", ""},
+		{"the first copy is being made", Spec{}, "a-1:pulling b-1", ""},
 		{"a zone is silent", Spec{Desired: 2}, "a-1:ready b-1:ready+suspect", ""},
 		{"a copy is being made", Spec{Desired: 2}, "a-1:ready b-1:pulling", ""},
 		{"a copy is being dropped", Spec{}, inA + "b-1:dropping", "exposed zone a 3/2"},
@@ -117,6 +118,35 @@ func TestExposureWithClosedZone(t *testing.T) {
 			if changed, got := d.Update(v), describe(d.ExposureOf(v, x)); !changed || got != want {
 				t.Errorf("%s, %s: changed %v, got %q, want %q", picture, name, changed, got, want)
 			}
+		}
+	}
+}
+
+// Only nodes that would spread the chain better count as targets.
+func TestWhyExposed(t *testing.T) {
+	for _, c := range []struct {
+		spec          Spec
+		picture, want string
+	}{
+		{Spec{}, "a-1:ready a-2:ready b-1:ready b-2 c-1", "waiting"},
+		{Spec{}, "a-1:ready a-2:ready b-1:ready b-2 c-1:ready+lost+suspect", "down: node c-1 is suspect"},
+		{Spec{}, "a-1:ready a-2:ready a-3:ready b-1:dropping", "no-target: node b-1 is still giving up its old copy"},
+		{Spec{}, "a-1:ready a-2:ready b-1", "incomplete"},
+		{Spec{Desired: 4}, "a-1:ready a-2:ready a-3:ready a-4 b-1:ready", "too-few-nodes: node b-1 has a copy already"},
+		{Spec{MaxPerZone: 1}, "a-1:ready a-2:ready b-1:ready b-2", "too-few-domains"},
+		{Spec{Require: []string{"zone!=c"}}, "a-1:ready a-2:ready a-3:ready b-1:dropping c-1", "no-target: node b-1 is still giving up its old copy"},
+		{Spec{}, "ar1:ready ar2:ready as1:dropping br1:ready br2", "no-target: node as1 is still giving up its old copy"},
+		{Spec{}, "ar1:ready ar2:ready as1:dropping br1:ready bs1", "waiting"},
+	} {
+		v, x := spread(t, c.spec, c.picture)
+		d := v.Domains()
+		h := d.WhyExposed(v, x, d.ExposureOf(v, x))
+		got := h.Code
+		if _, node, ok := strings.Cut(h.Why, ": "); ok {
+			got += ": " + node
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", c.picture, got, c.want)
 		}
 	}
 }

@@ -35,12 +35,13 @@ type Page struct {
 	Vacant bool   // only chains that need an owner and have none
 	After  string // Next of the previous page
 	Limit  int
+	Risk   string // only chains that are "exposed" or "crowded"; "" = any
 }
 
 // Chains returns one page of the chains, sorted by id.
 func (c *Client) Chains(ctx context.Context, p Page, opts ...CallOption) (*api.ChainList, error) {
 	k := newCall(http.MethodGet, "/v1/chains", opts).
-		set("prefix", p.Prefix, "health", p.Health, "owner", p.Owner, "after", p.After, "limit", limit(p.Limit))
+		set("prefix", p.Prefix, "health", p.Health, "risk", p.Risk, "owner", p.Owner, "after", p.After, "limit", limit(p.Limit))
 	if p.Vacant {
 		k.set("vacant", "true")
 	}

@@ -68,7 +68,7 @@ func (b *backend) announce(id placement.NodeID, zone string) {
 	b.t.Helper()
 	a := &fsm.Announce{
 		Node: id, Instance: "instance-" + string(id), Process: "process-" + string(id), Role: placement.RoleServer,
-		Zone: zone, CapacityBytes: 1 << 30, Version: "1.0.0", FeatureLevel: 1,
+		Zone: zone, CapacityBytes: 1 << 30, Version: "1.0.0", FeatureLevel: max(b.m.View().FeatureLevel, 1),
 	}
 	a.SetAddresses(placement.Addresses{Node: string(id) + ":7400", HTTP: string(id) + ":7401"})
 	labels, err := placement.LabelsOf(map[string]string{"disk": "ssd"})

@@ -27,6 +27,7 @@ type (
 		PageParams
 		Prefix string `query:"prefix" doc:"only chains whose id has this prefix"`
 		Health string `query:"health" doc:"only chains with this health; not with since"`
+		Risk   string `query:"risk" doc:"exposed: only chains that would not survive the loss of a zone or rack; crowded: only others with too many copies in one; not with since"`
 		Owner  string `query:"owner" doc:"only chains that this node owns; not with since"`
 		Vacant string `query:"vacant" doc:"true: only chains that need an owner and have none; not with since"`
 		Since  string `query:"since" doc:"only chains changed after this revision; the default consistency is then stale"`
@@ -55,6 +56,7 @@ type putBody struct {
 	Quarantine        any `json:"quarantine"`
 	Unplaceable       any `json:"unplaceable"`
 	Unadopted         any `json:"unadopted"`
+	Exposure          any `json:"exposure"`
 }
 
 func (s *Server) addChainRoutes() {
@@ -80,6 +82,7 @@ func (s *Server) getChain(ctx context.Context, in *chainAtRead) (*api.Chain, err
 	}
 	x := exchangeOf(ctx)
 	out := showChain(x, v, c)
+	out.Exposure = renderExposure(v, v.Domains(), c)
 	if x.r.Header.Get("If-None-Match") == quote(out.Generation) {
 		x.status = http.StatusNotModified // the ETag covers only the spec, not holders and moves
 	}
@@ -258,6 +261,9 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 	if err != nil {
 		return nil, err
 	}
+	if err := checkRisk(in); err != nil {
+		return nil, err
+	}
 	if in.At != "" {
 		return s.chainsAt(ctx, in, limit)
 	}
@@ -282,6 +288,15 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 	if err != nil {
 		return nil, err
 	}
+	return listChains(v, in, limit, by, owned), nil
+}
+
+// listChains returns a page of the chains that pass the filters. by and owned are the result of ownedOnly.
+func listChains(v *fsm.View, in *chainsRead, limit int, by placement.NodeID, owned bool) *api.ChainList {
+	var domains *placement.Domains
+	if in.Risk != "" {
+		domains = v.Domains()
+	}
 	out, listed, last := emptyList(v), 0, placement.ChainID("")
 	if in.Fields == api.FieldsOwners && in.After == "" {
 		v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
@@ -293,13 +308,17 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 		switch {
 		case !strings.HasPrefix(string(id), in.Prefix):
 			return false
-		case in.Health != "" && in.Health != string(v.HealthOf(c)):
+		case in.Health != "" && in.Health != string(v.HealthOf(c)),
+			in.Risk != "" && in.Risk != string(domains.ExposureOf(&v.View, c).Risk):
 			return true
 		case listed == limit:
 			out.Next = api.NullString(last)
 			return false
 		}
 		addChain(out, v, c, in.Fields)
+		if in.Risk != "" && in.Fields == "" {
+			out.Chains[listed].Exposure = renderExposure(v, domains, c)
+		}
 		listed, last = listed+1, id
 		return true
 	}
@@ -308,7 +327,7 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 	} else {
 		v.Chains.Ascend(first, visit)
 	}
-	return out, nil
+	return out
 }
 
 func checkHealth(in *chainsRead) error {

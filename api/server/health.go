@@ -1,13 +1,14 @@
 package server
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/tidwall/btree"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -17,7 +18,8 @@ import (
 // healthCounter counts the chains by health and lists those with open moves. Its cost depends on what has
 // changed since the last call: it stores only the chains that are not healthy, and checks again those that
 // changed, that have a copy on a node that failed or returned, or whose quarantine has ended. Chains that
-// lack copies are checked in groups, because any change of a node may affect them.
+// lack copies are checked in groups, because any change of a node may affect them. All chains are checked
+// for exposure again only if the number of zones or racks changes in a way that can matter.
 //
 // The zero value is ready to use; its first call checks every chain. It may be used by several goroutines.
 // An older view than the last one gets the same answer as that one. It keeps no view, which would keep old
@@ -32,9 +34,24 @@ type healthCounter struct {
 	chains        map[placement.ChainID]*chainGroup // those that are not healthy
 	most          int                               // maximum length of chains
 	withMoves     map[placement.ChainID]struct{}
-	alive         map[placement.NodeID]bool
+	nodes         map[placement.NodeID]nodeFacts
+	empty         btree.Set[placement.ChainID] // chains that have never had a holder
+	exposure      exposureIndex
 	quarantineEnd placement.Time // no quarantine ends before
 	result        api.ChainCounts
+}
+
+// nodeFacts is what the health and exposure of a chain depend on, of a node with a copy.
+type nodeFacts struct {
+	alive      bool
+	zone, rack string
+}
+
+func factsOf(n *placement.Node) nodeFacts {
+	if n == nil {
+		return nodeFacts{}
+	}
+	return nodeFacts{n.State == placement.NodeAlive, n.Zone, n.Rack}
 }
 
 // chainGroup is a group of chains with the same health, or that lack copies and have the same needs.
@@ -81,15 +98,26 @@ func (h *healthCounter) lacking(v *fsm.View) []placement.ChainID {
 	return ids
 }
 
+// unplaced returns the first explainedMax chains that wait for their first holder.
+func (h *healthCounter) unplaced(v *fsm.View) []placement.ChainID {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.advance(v)
+	return firstOf(&h.empty)
+}
+
 // advance processes the changes since the last view.
 func (h *healthCounter) advance(v *fsm.View) {
 	if v.Lineage == h.lineage && v.Index <= h.index && h.chains != nil {
 		return
 	}
-	touched := map[placement.ChainID]struct{}{}
+	touched, nodesChanged := map[placement.ChainID]struct{}{}, false
 	known := h.chains != nil && v.Lineage == h.lineage && v.Touched(h.revision,
 		func(id placement.ChainID) { touched[id] = struct{}{} },
-		func(id placement.NodeID) { h.node(v, id, touched) })
+		func(id placement.NodeID) {
+			nodesChanged = true
+			h.node(v, id, touched)
+		})
 	if !known {
 		h.restart(v)
 	}
@@ -97,8 +125,14 @@ func (h *healthCounter) advance(v *fsm.View) {
 		h.quarantineEnd = math.MaxInt64
 		maps.Copy(touched, q.chains)
 	}
+	if !known || nodesChanged && h.exposure.domains.Update(&v.View) {
+		h.exposure.rebuild(v)
+	}
+	h.exposure.result = nil
 	for id := range touched {
-		h.update(v, id, v.Chain(id))
+		c := v.Chain(id)
+		h.update(v, id, c)
+		h.exposure.update(v, id, c)
 	}
 	if len(h.chains) < h.most/8 {
 		h.chains = maps.Collect(maps.All(h.chains)) // because maps do not shrink
@@ -111,10 +145,11 @@ func (h *healthCounter) advance(v *fsm.View) {
 // restart checks all chains, because the changes are not known.
 func (h *healthCounter) restart(v *fsm.View) {
 	h.groups, h.chains, h.most = map[string]*chainGroup{}, map[placement.ChainID]*chainGroup{}, 0
-	h.withMoves, h.alive = map[placement.ChainID]struct{}{}, map[placement.NodeID]bool{}
+	h.withMoves, h.nodes = map[placement.ChainID]struct{}{}, map[placement.NodeID]nodeFacts{}
+	h.empty.Clear()
 	h.quarantineEnd = math.MaxInt64
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		h.alive[id] = n.State == placement.NodeAlive
+		h.nodes[id] = factsOf(n)
 		return true
 	})
 	v.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
@@ -123,14 +158,14 @@ func (h *healthCounter) restart(v *fsm.View) {
 	})
 }
 
-// node adds the chains with a copy on a node to touched, if the node is newly alive or no longer alive.
+// node adds the chains with a copy on a node to touched, if the facts about the node have changed.
 func (h *healthCounter) node(v *fsm.View, id placement.NodeID, touched map[placement.ChainID]struct{}) {
-	n := v.Node(id)
-	alive := n != nil && n.State == placement.NodeAlive
-	if alive == h.alive[id] {
+	facts := factsOf(v.Node(id))
+	if facts == h.nodes[id] {
 		return
 	}
-	h.alive[id] = alive
+	h.nodes[id] = facts
+	maps.Copy(touched, h.withMoves) // a copy counts at the source of its move even if it has gone
 	v.ChainsOn(id, func(c *placement.Chain, _ *placement.Holder) bool {
 		touched[c.ID] = struct{}{}
 		return true
@@ -148,6 +183,11 @@ func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.C
 		}
 	}
 	delete(h.withMoves, id)
+	if c != nil && len(c.Holders) == 0 && !c.EverReady {
+		h.empty.Insert(id)
+	} else {
+		h.empty.Delete(id)
+	}
 	if c == nil {
 		return
 	}
@@ -180,17 +220,34 @@ func (h *healthCounter) groupOf(v *fsm.View, c *placement.Chain) *chainGroup {
 		}
 		return g
 	}
-	key := strconv.Itoa(c.Spec.Desired) + "\x00" + strings.Join(c.Spec.Require, "\x00")
-	if len(c.Spec.Uses) > 0 || c.Spec.Isolate != "" {
-		key += fmt.Sprint("\x01", c.Spec.Uses, c.Spec.Isolate)
-	}
-	g, size := h.group(key, ""), v.SizeOf(c)
+	g, size := h.group(needsOf(v, c), ""), v.SizeOf(c)
 	if g.chains == nil {
 		g.chains, g.sizeMin = map[placement.ChainID]struct{}{}, size
 	}
 	g.sizeMin, g.sizeMax = min(g.sizeMin, size), max(g.sizeMax, size)
-	g.holdersMax = max(g.holdersMax, len(c.Holders))
+	g.holdersMax = max(g.holdersMax, len(c.Holders)+len(c.Foreign))
 	return g
+}
+
+// needsOf returns a text that is the same for chains that can use the same nodes, apart from their
+// sizes, holders, racks and the nodes on which they are backed off.
+func needsOf(v *fsm.View, c *placement.Chain) string {
+	s := c.Spec
+	key := strconv.Itoa(s.Desired) + strconv.FormatBool(len(c.Backoffs) > 0) + string(s.Isolate) + "\x00" + strings.Join(s.Require, "\x00")
+	for _, r := range s.Uses {
+		key += "\x01" + r.Name + "=" + r.Amount.String()
+	}
+	if s.Isolate != placement.IsolateZone {
+		return key
+	}
+	var zones []string
+	for i := range c.Holders {
+		if h := &c.Holders[i]; c.Stays(h) && v.Node(h.Node) != nil {
+			zones = append(zones, v.Node(h.Node).Zone)
+		}
+	}
+	slices.Sort(zones)
+	return key + "\x02" + strconv.Itoa(s.MaxPerZone) + "\x02" + strings.Join(zones, "\x02")
 }
 
 func (h *healthCounter) group(key string, health placement.Health) *chainGroup {
@@ -235,29 +292,32 @@ func (h *healthCounter) count(v *fsm.View) {
 }
 
 // unplaceable returns how many chains of a group that lacks copies are unplaceable. Its chains have the same
-// number of copies and requirements, and differ only in size and holders. If the largest chain fits on more
-// nodes than any of them has holders, each one has a target. If the smallest one fits nowhere, the same is true
-// of all. Otherwise, and with isolation, each chain is checked.
+// needs. If the largest chain fits in more places than any of them has holders, each one has a target. If the
+// smallest one fits nowhere, the same is true of all. Otherwise each chain is checked.
 func (g *chainGroup) unplaceable(v *fsm.View) int {
 	var one *placement.Chain
 	for id := range g.chains {
 		one = v.Chain(id)
 		break
 	}
-	if one.Spec.Isolate == "" && len(targets(v, one.Spec, g.sizeMax, g.holdersMax+1)) > g.holdersMax {
+	if len(places(v, one, g.sizeMax, g.holdersMax+1)) > g.holdersMax {
 		return 0
 	}
 	n, stuck := 0, placement.Health("") // of a chain that fits on no node
-	open := targets(v, one.Spec, g.sizeMin, math.MaxInt)
+	open := places(v, one, g.sizeMin, math.MaxInt)
+	if len(open) == 0 && len(one.Backoffs) == 0 {
+		if v.HealthOf(one) == placement.HealthUnplaceable {
+			return g.n
+		}
+		return 0
+	}
 	for id := range g.chains {
 		c := v.Chain(id)
 		health := placement.HealthUnder
 		switch {
 		case len(c.Backoffs) > 0: // nodes in backoff count as targets, too
 			health = v.HealthOf(c)
-		case !slices.ContainsFunc(open, func(node placement.NodeID) bool {
-			return v.TargetCode(c, node) == placement.Accepted && v.Isolated(c, "", v.Node(node))
-		}):
+		case !slices.ContainsFunc(open, func(place []*placement.Node) bool { return fits(v, c, place) }):
 			if stuck == "" {
 				stuck = v.HealthOf(c)
 			}
@@ -270,14 +330,34 @@ func (g *chainGroup) unplaceable(v *fsm.View) int {
 	return n
 }
 
-// targets returns up to limit nodes that can take a copy of the given size, ignoring present holders.
-func targets(v *fsm.View, spec *placement.Spec, size int64, limit int) []placement.NodeID {
-	bare := placement.Chain{Spec: spec, Content: &placement.Content{Size: size}}
-	var list []placement.NodeID
-	v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
-		if v.TargetCode(&bare, id) == placement.Accepted {
-			list = append(list, id)
+// fits reports whether one of the nodes of a place can take a copy that c lacks.
+func fits(v *fsm.View, c *placement.Chain, place []*placement.Node) bool {
+	return isolatedAt(v, c, place[0]) &&
+		slices.ContainsFunc(place, func(n *placement.Node) bool { return v.TargetCode(c, n.ID) == placement.Accepted })
+}
+
+// isolatedAt reports whether the isolation of c allows one more copy in the zone and rack of n.
+func isolatedAt(v *fsm.View, c *placement.Chain, n *placement.Node) bool {
+	return c.Spec.Isolate == "" || v.Isolated(c, "", &placement.Node{Zone: n.Zone, Rack: n.Rack})
+}
+
+// places returns up to limit places that can take a copy of the given size, of a chain with the needs of like.
+// A place is what one holder rules out: the nodes of a rack if the chain isolates racks, else a single node.
+func places(v *fsm.View, like *placement.Chain, size int64, limit int) [][]*placement.Node {
+	bare := placement.Chain{Spec: like.Spec, Content: &placement.Content{Size: size}}
+	var list [][]*placement.Node
+	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		if v.TargetCode(&bare, id) != placement.Accepted || like.Spec.Isolate == placement.IsolateZone && !isolatedAt(v, like, n) {
+			return true
 		}
+		i := -1
+		if like.Spec.Isolate == placement.IsolateRack {
+			i = slices.IndexFunc(list, func(place []*placement.Node) bool { return place[0].SharesRack(n) })
+		}
+		if i < 0 {
+			i, list = len(list), append(list, nil)
+		}
+		list[i] = append(list[i], n)
 		return len(list) < limit
 	})
 	return list

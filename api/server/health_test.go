@@ -31,6 +31,37 @@ func countChains(v *fsm.View) (out api.ChainCounts, moving []placement.ChainID) 
 	return out, moving
 }
 
+// countExposure returns the number of chains by risk and domain, by examining every chain.
+func countExposure(v *fsm.View) map[string]int {
+	counts, domains := map[string]int{}, v.Domains()
+	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
+		if e := domains.ExposureOf(&v.View, c); e.Risk != "" {
+			counts[string(e.Risk)+" "+string(e.Domain)]++
+		}
+		return true
+	})
+	return counts
+}
+
+// checkExposure compares the counter with countExposure, and adds the result to seen.
+func (p past) checkExposure(h *healthCounter, v *fsm.View, seen map[string]int) {
+	got := map[string]int{}
+	for _, k := range h.exposed(v) {
+		got[k.Risk+" "+k.Domain] = k.Chains
+		seen[k.Risk] += k.Chains
+		explained := 0
+		for _, r := range k.Reasons {
+			explained += r.Chains
+		}
+		if explained != k.Chains {
+			p.Fatalf("not every chain has a reason: %+v", k)
+		}
+	}
+	if diff := cmp.Diff(countExposure(v), got); diff != "" {
+		p.Fatalf("-counted +healthCounter\n%s", diff)
+	}
+}
+
 // past draws log entries that lead to chains of every health.
 type past struct {
 	*rapid.T
@@ -46,13 +77,21 @@ func (p past) node() placement.NodeID {
 // step applies one entry, or a pass of the scheduler. Refused operations are allowed.
 func (p past) step() {
 	do := func(body fsm.Body) { p.b.apply(fsm.Batch{Ops: []fsm.Op{{Actor: "test", Reason: "test", Body: body}}}) }
-	switch id := placement.ChainID(draw(p, "chain", "c1", "c2", "c3", "c4", "c5", "c6")); draw(p, "step", "put", "put", "delete", "pass", "pass", "pass", "fail", "observe", "announce", "lose", "cordon", "weight", "wait", "content") {
+	switch id := placement.ChainID(draw(p, "chain", "c1", "c2", "c3", "c4", "c5", "c6")); draw(p, "step", "put", "put", "delete", "pass", "pass", "pass", "fail", "observe", "announce", "lose", "cordon", "weight", "wait", "content", "relocate", "move") {
 	case "put":
 		do(fsm.NewPutChain(id, placement.Spec{
 			Desired: draw(p, "desired", 1, 2, 3, 4), SizeBytes: draw[int64](p, "size", 0, 100<<20, 600<<20, 2<<30),
 			Require: draw(p, "require", nil, nil, []string{"disk=ssd"}, []string{"zone=a"}, []string{"zone=d"}),
 			Weight:  int64(placement.ScoreOne), Policy: placement.PolicyEager, Spread: placement.SpreadEven,
+			Isolate: draw(p, "isolate", "", "", placement.IsolateZone, placement.IsolateRack), MaxPerZone: draw(p, "per zone", 0, 0, 0, 2),
+			Uses: draw(p, "uses", nil, nil, placement.Resources{{Name: "cpu", Amount: 1}}, placement.Resources{{Name: "cpu", Amount: 10}}),
 		}))
+	case "relocate":
+		if id := p.node(); p.b.m.View().Node(id) != nil {
+			p.relocate(id)
+		}
+	case "move":
+		do(&fsm.Force{Chain: id})
 	case "delete":
 		do(&fsm.DeleteChain{Chain: id})
 	case "pass":
@@ -88,6 +127,14 @@ func (p past) step() {
 	case "content":
 		p.commit(id)
 	}
+}
+
+// relocate restarts a node in another zone and rack, with other resources.
+func (p past) relocate(id placement.NodeID) {
+	p.b.restartAs(id, func(n *placement.Node) {
+		n.Zone, n.Rack = draw(p, "zone", "a", "a", "b", "c", ""), draw(p, "rack", "r", "r", "s", "")
+		n.Resources = draw(p, "resources", nil, placement.Resources{{Name: "cpu", Amount: 9}})
+	})
 }
 
 // work makes every node report something for each of its copies, and maybe that its disk is full.
@@ -136,8 +183,8 @@ func (p past) commit(id placement.ChainID) {
 	p.b.apply(fsm.Batch{Ops: []fsm.Op{{Actor: "test", Body: op}}})
 }
 
-// The healthCounter returns the same as counting all chains, in random histories with failing, full and cordoned
-// nodes, calls at random times, older views and a restore.
+// The healthCounter returns the same as counting all chains, in random histories with failing, full, cordoned
+// and relocated nodes, calls at random times, older views and a restore.
 func TestHealthCounter(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
@@ -145,6 +192,12 @@ func TestHealthCounter(t *testing.T) {
 		config := placement.DefaultConfig()
 		config.QuarantineAfter, config.BackoffMin = draw(p, "quarantine after", 1, 1, 3), draw(p, "backoff", time.Second, time.Minute)
 		p.b.must(fsm.NewPutConfig(config))
+		if draw(p, "newest level", true, true, true, false) {
+			p.b.must(&fsm.RaiseLevel{Level: fsm.Level})
+			for _, id := range []placement.NodeID{"n1", "n2", "n3"} {
+				p.relocate(id)
+			}
+		}
 		for _, id := range []placement.ChainID{"c1", "c2", "c3"} {
 			p.b.must(fsm.NewPutChain(id, placement.Spec{Desired: 2, Weight: 1, Policy: placement.PolicyEager, Spread: placement.SpreadEven}))
 		}
@@ -166,6 +219,7 @@ func TestHealthCounter(t *testing.T) {
 					rt.Fatalf("moves of %v, want %v", got.moving(v), moving)
 				}
 				note(seen, &want, moving)
+				p.checkExposure(&got, v, seen)
 				if old.Lineage == v.Lineage && got.counts(old) != want {
 					rt.Fatalf("an older view returned %+v, want %+v", got.counts(old), want)
 				}
@@ -174,7 +228,7 @@ func TestHealthCounter(t *testing.T) {
 		}
 	})
 	t.Log(seen)
-	for _, health := range []string{"healthy", "under", "over", "unavailable", "unplaceable", "moving"} {
+	for _, health := range []string{"healthy", "under", "over", "unavailable", "unplaceable", "moving", "exposed", "crowded"} {
 		if seen[health] == 0 {
 			t.Errorf("no chain was ever %s: the histories show nothing about it", health)
 		}

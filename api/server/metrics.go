@@ -61,20 +61,23 @@ func (m *metrics) begin(rt *route, method string) func(status int) {
 	}
 }
 
-// stateCollector exports what this node's state has: chains by health, nodes by state, and open
-// moves by cause.
+// stateCollector exports what this node's state has: chains by health and exposure, nodes by state,
+// and open moves by cause.
 type stateCollector struct {
 	chains, nodes, moves *prometheus.Desc
+	exposed, crowded     *prometheus.Desc
 	state                State
 	counter              *healthCounter
 }
 
 func newStateCollector(state State, counter *healthCounter) *stateCollector {
 	return &stateCollector{
-		chains: prometheus.NewDesc("holdfast_chains_by_health", "Chains by health, according to this node's state.", []string{"health"}, nil),
-		nodes:  prometheus.NewDesc("holdfast_nodes_by_state", "Nodes by state, according to this node's state. A node that is away for maintenance counts as maintenance.", []string{"state"}, nil),
-		moves:  prometheus.NewDesc("holdfast_open_moves", "Open moves by cause, according to this node's state.", []string{"cause"}, nil),
-		state:  state, counter: counter,
+		chains:  prometheus.NewDesc("holdfast_chains_by_health", "Chains by health, according to this node's state.", []string{"health"}, nil),
+		nodes:   prometheus.NewDesc("holdfast_nodes_by_state", "Nodes by state, according to this node's state. A node that is away for maintenance counts as maintenance.", []string{"state"}, nil),
+		moves:   prometheus.NewDesc("holdfast_open_moves", "Open moves by cause, according to this node's state.", []string{"cause"}, nil),
+		exposed: prometheus.NewDesc("holdfast_exposed_chains", "Chains that want several copies and would not survive the loss of one zone, or else of one rack.", []string{"domain"}, nil),
+		crowded: prometheus.NewDesc("holdfast_crowded_chains", "Chains that are not exposed, but have more copies in one zone, or else in one rack, than they should.", []string{"domain"}, nil),
+		state:   state, counter: counter,
 	}
 }
 
@@ -83,6 +86,8 @@ func (c *stateCollector) Describe(out chan<- *prometheus.Desc) {
 	out <- c.chains
 	out <- c.nodes
 	out <- c.moves
+	out <- c.exposed
+	out <- c.crowded
 }
 
 // Collect implements prometheus.Collector.
@@ -95,6 +100,13 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 	})
 	gauges(out, c.nodes, nodesByState(v))
 	gauges(out, c.moves, c.counter.movesByCause(v))
+	for _, k := range c.counter.exposureCounts(v) {
+		desc := c.crowded
+		if k.Risk == string(placement.RiskExposed) {
+			desc = c.exposed
+		}
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(k.Chains), k.Domain)
+	}
 }
 
 // gauges exports a count for each value of a label.

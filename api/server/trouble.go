@@ -66,22 +66,32 @@ func lastProgress(v *fsm.View, c *placement.Chain, m *placement.Move) placement.
 	return since
 }
 
-// explainedMax is how many unplaceable chains the status examines.
+// explainedMax is how many chains with one kind of problem the status examines.
 const explainedMax = 100
 
 // whyUnplaceable returns the most common obstacles of unplaceable chains. all is their
 // number.
 func (s *Server) whyUnplaceable(v *fsm.View, all int) []api.WhyNowhere {
-	reasons := []api.WhyNowhere{}
 	if all == 0 {
-		return reasons
+		return []api.WhyNowhere{}
 	}
-	for _, id := range s.health.lacking(v) {
+	return whyNowhere(v, s.health.lacking(v), func(c *placement.Chain) bool { return v.HealthOf(c) == placement.HealthUnplaceable })
+}
+
+// whyUnplaced returns the most common obstacles of new chains whose first copy no node can take.
+func (s *Server) whyUnplaced(v *fsm.View) []api.WhyNowhere {
+	return whyNowhere(v, s.health.unplaced(v), v.Hopeless)
+}
+
+// whyNowhere groups the first explainedMax of the chains that are stuck by their most common obstacle.
+func whyNowhere(v *fsm.View, ids []placement.ChainID, stuck func(*placement.Chain) bool) []api.WhyNowhere {
+	reasons, left := []api.WhyNowhere{}, explainedMax
+	for _, id := range ids {
 		c := v.Chain(id)
-		if all == 0 || c == nil || v.HealthOf(c) != placement.HealthUnplaceable {
+		if left == 0 || c == nil || !stuck(c) {
 			continue
 		}
-		all--
+		left--
 		why := "no other node exists"
 		if obstacles := v.WhyUnplaceable(c); len(obstacles) > 0 {
 			why = obstacles[0].Why

@@ -53,17 +53,18 @@ func chainListCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the chains",
-		Example: "  holdfast chain list --prefix tenant- --limit 20\n  holdfast chain list --health unavailable\n  holdfast chain list --vacant",
+		Example: "  holdfast chain list --prefix tenant- --limit 20\n  holdfast chain list --health unavailable\n  holdfast chain list --risk exposed\n  holdfast chain list --vacant",
 	}
 	var page paging
 	page.flags(cmd, api.LimitMax)
 	prefix := cmd.Flags().String("prefix", "", "only chains whose id begins with this `TEXT`")
 	health := cmd.Flags().String("health", "", "only chains with this `HEALTH`: healthy, under, over, unavailable, unplaceable or quarantined")
+	risk := cmd.Flags().String("risk", "", "only chains with this `RISK`, and why: exposed (all copies in one zone or rack) or crowded (too many in one)")
 	owner := cmd.Flags().String("owner", "", "only chains that this `NODE` owns")
 	vacant := cmd.Flags().Bool("vacant", false, "only chains that need an owner and have none, and why")
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
-		l, err := s.Chains(cmd.Context(), client.Page{Prefix: *prefix, Health: *health, Owner: *owner, Vacant: *vacant, After: page.after, Limit: page.limit}, at())
+		l, err := s.Chains(cmd.Context(), client.Page{Prefix: *prefix, Health: *health, Risk: *risk, Owner: *owner, Vacant: *vacant, After: page.after, Limit: page.limit}, at())
 		if err != nil {
 			return err
 		}
@@ -71,6 +72,9 @@ func chainListCommand(a *access) *cobra.Command {
 		if *vacant && !s.json {
 			now := s.now(cmd.Context())
 			return s.print(func(w io.Writer) { writeVacant(w, l.Chains, now) })
+		}
+		if *risk != "" {
+			return s.print(func(w io.Writer) { writeRisks(w, l.Chains, *risk) })
 		}
 		if i := slices.IndexFunc(l.Chains, stuck); i >= 0 {
 			defer s.hint("To see why %s is %s: holdfast chain show %[1]s", l.Chains[i].ID, l.Chains[i].Health)

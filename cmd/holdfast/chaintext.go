@@ -113,6 +113,7 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 		}
 		s.writeUnreachable(ctx, w, c)
 		s.writeMissing(ctx, w, c)
+		writeExposure(w, c.Exposure)
 		writeTroubles(w, c)
 		if s.wide {
 			fmt.Fprintf(w, "generation\t%d, revision %d\n", c.Generation, c.Revision)

@@ -81,6 +81,8 @@ func drainingNode(eligibility string) api.Node {
 
 func exampleAnswers() map[string]any {
 	standby := api.Node{ID: "n2", Role: "server", State: "dead", Eligibility: "draining", Weight: 0.5, NoSpace: true, DrainDeadline: seconds(5), Drain: exampleDrain()}
+	full := api.Hindrance{Code: "no-room", Why: "no zone with fewer copies can take one: node n4 has no room for one more copy of the chain", Advice: "add space or a node in zone b"}
+	cooling := api.Hindrance{Code: "cooldown", Why: "the chain has moved lately, and waits for its cooldown"}
 	status := api.ClusterStatus{
 		Cluster: api.Cluster{ID: "c-1", Name: "holdfast"}, Node: "n2", Version: "v1", Leader: &api.Leader{Node: "n1", HTTP: "10.0.0.1:7401"},
 		Term: 3, Revision: 57, ClusterTime: seconds(3725), Nodes: api.NodeCounts{Alive: 2, Dead: 1, Full: 1}, Voters: []string{"n1", "n2", "n3"},
@@ -90,7 +92,13 @@ func exampleAnswers() map[string]any {
 		Quorum:       true, SpentBudgets: []string{"64 moves are open, moves_max is 64"},
 		StuckMoves:  []api.StuckMove{{Move: exampleMove(), Since: seconds(3605)}},
 		Unplaceable: []api.WhyNowhere{{Chains: 3, Example: "picky", Why: `the node does not satisfy "ssd"`}, {Chains: 1, Example: "large", Why: "the node has no room for one more copy of the chain"}},
-		Heartbeat:   &api.Heartbeat{Timeout: api.Duration(600 * time.Millisecond), Reason: "n2: its slowest synced writes took 52ms"},
+		Unplaced:    []api.WhyNowhere{{Chains: 1, Example: "train", Why: "the node has no resource gpu"}},
+		Exposure: []api.ExposedChains{
+			{Risk: "exposed", Domain: "zone", Chains: 250, Reasons: []api.ExposureReason{{Chains: 99, Example: "logs", Hindrance: full}, {Chains: 1, Example: "web", Hindrance: cooling}}},
+			{Risk: "exposed", Domain: "rack", Chains: 1, Reasons: []api.ExposureReason{{Chains: 1, Example: "mail", Hindrance: cooling}}},
+			{Risk: "crowded", Domain: "zone", Chains: 2, Reasons: []api.ExposureReason{{Chains: 2, Example: "db", Hindrance: full}}},
+		},
+		Heartbeat: &api.Heartbeat{Timeout: api.Duration(600 * time.Millisecond), Reason: "n2: its slowest synced writes took 52ms"},
 	}
 	decision := api.Decision{
 		Revision: 54, Chain: "web", Kind: "open-move", Cause: "balance", From: "n3", To: "n4", Reason: "load: 0.31 is below 0.5", Verdict: "accepted",
@@ -115,6 +123,7 @@ func exampleAnswers() map[string]any {
 			Desired: ptr(3), Require: []string{"ssd", "cores>=64"}, Prefer: []string{"zone=a"}, Spread: "none", MaxPerZone: ptr(2),
 			AntiAffinity: []string{"db=orders"}, Colocate: []string{"chain=web"}, Near: []string{"zone=b"},
 		},
+		Exposure:  &api.Exposure{Risk: "exposed", Domain: "zone", Zone: "a", Copies: 1, Allowed: 2, Hindrance: full},
 		Unadopted: []string{"n7", "n8"}, Holders: []api.Holder{{Node: "n5", Phase: "ready"}},
 		Unplaceable: []api.Obstacle{
 			{Nodes: 12, Code: "ineligible-target", Why: `the node does not satisfy "ssd"`, Examples: []string{"n1", "n2", "n3"}},
@@ -134,7 +143,7 @@ func exampleAnswers() map[string]any {
 		"GET /v1/nodes":              api.NodeList{Nodes: []api.Node{exampleNode(), standby}},
 		"GET /v1/nodes/n1":           exampleNode(),
 		"GET /v1/nodes/n1/orphans":   api.OrphanList{Orphans: []api.Orphan{{Chain: "old", Epoch: 3, SizeBytes: 2048, SHA256: api.NullString(sumOf(nil))}, {Chain: "web", SizeBytes: 10, Foreign: true, ChainExists: true}}},
-		"GET /v1/chains":             api.ChainList{Chains: []api.Chain{chain, {ID: "x", Health: "healthy"}, nowhere}, Next: "x"},
+		"GET /v1/chains":             api.ChainList{Chains: []api.Chain{chain, {ID: "x", Health: "healthy", Exposure: picky.Exposure}, nowhere}, Next: "x"},
 		"GET /v1/chains/web":         chain,
 		"GET /v1/chains/web/explain": explanation,
 		"GET /v1/nodes/n1/explain": api.NodeExplanation{
@@ -200,6 +209,7 @@ func TestCommands(t *testing.T) {
 		"status", "nodes", "node list", "node show n1", "node show n2", "node orphans n1",
 		"node cordon n1 --reason why", "node uncordon n1", "node weight n1 0.5 --reason why",
 		"node remove n1 --allow-data-loss --reason why", "node drain n1 --deadline 2h --reason why", "node drain n1 --cancel --reason why", "node orphans n1 --purge x --reason why",
+		"chain list --risk exposed",
 		"chain list --prefix w --health under --limit 2", "chain show web --consistency stale", "chain explain web", "chain explain web -o wide", "chain explain web --node n3", "node explain n1", "node explain n2", "chain show nowhere",
 		"chain create new --desired 2 --size 1GiB --label a=b,c --require disk=ssd --cooldown 1m --reason why",
 		"chain show picky",

@@ -85,15 +85,17 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 		{c.Unplaceable, "unplaceable"},
 		{c.Quarantined, "quarantined"},
 	}))
-	if len(s.Unplaceable) > 0 {
-		u := &s.Unplaceable[0]
-		fmt.Fprintf(w, "\tno node can take a copy of %s, mostly because %s\n", u.Example, u.Why)
+	for _, reasons := range [][]api.WhyNowhere{s.Unplaced, s.Unplaceable} {
+		for _, u := range reasons[:min(len(reasons), reasonsShown)] {
+			fmt.Fprintf(w, "\tno node can take a copy of %s, mostly because %s\n", u.Example, u.Why)
+		}
 	}
 	for _, h := range []count{{c.Unavailable, "unavailable"}, {c.Unplaceable, "unplaceable"}} {
 		if h.n > 0 {
 			fmt.Fprintf(w, "\tto see which are %s: holdfast chain list --health %[1]s\n", h.name)
 		}
 	}
+	writeExposed(w, s.Exposure)
 	writeOwned(w, s)
 	fmt.Fprintf(w, "moves\t%d open\n", s.MovesOpen)
 	writeWaiting(w, s)

@@ -51,6 +51,23 @@ groups:
           summary: "{{ $value }} chains have had too few copies for an hour."
           description: '"holdfast status" says what keeps the cluster from replacing them.'
 
+      - alert: HoldfastChainsExposed
+        expr: holdfast_exposed_chains * on (job, instance) group_left () holdfast_leader > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} chains would not survive the loss of a {{ $labels.domain }}."
+          description: '"holdfast status" says why, and what would help. "holdfast chain list --risk exposed" lists them.'
+
+      # After a zone or rack is added, many chains are crowded until their copies have moved.
+      - alert: HoldfastChainsCrowded
+        expr: holdfast_crowded_chains * on (job, instance) group_left () holdfast_leader > 0
+        for: 6h
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $value }} chains have too many copies in one {{ $labels.domain }}."
+          description: '"holdfast status" says why, and what would help. "holdfast chain list --risk crowded" lists them.'
+
       - alert: HoldfastNodesDown
         expr: sum by (job, instance) (holdfast_nodes_by_state{state=~"dead|sick"}) * on (job, instance) holdfast_leader > 0
         for: 5m

@@ -29,6 +29,33 @@ tests:
               summary: 2 nodes are dead or sick.
               description: '"holdfast nodes" lists them. Start them, or remove those that are lost: "holdfast node remove NODE".'
 
+  # Chains stay in one zone, and are in one rack for ten minutes. Others stay crowded.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_leader{job="h", instance="n1"}', values: 1x370}
+      - {series: 'holdfast_leader{job="h", instance="n2"}', values: 0x370}
+      - {series: 'holdfast_exposed_chains{job="h", instance="n1", domain="zone"}', values: 8x40}
+      - {series: 'holdfast_exposed_chains{job="h", instance="n1", domain="rack"}', values: 0x25 2x9 0x5}
+      - {series: 'holdfast_exposed_chains{job="h", instance="n2", domain="zone"}', values: 9x40}
+      - {series: 'holdfast_crowded_chains{job="h", instance="n1", domain="rack"}', values: 30x370}
+    alert_rule_test:
+      - {alertname: HoldfastChainsExposed, eval_time: 29m}
+      - alertname: HoldfastChainsExposed
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: h, instance: n1, domain: zone}
+            exp_annotations:
+              summary: 8 chains would not survive the loss of a zone.
+              description: '"holdfast status" says why, and what would help. "holdfast chain list --risk exposed" lists them.'
+      - {alertname: HoldfastChainsCrowded, eval_time: 5h}
+      - alertname: HoldfastChainsCrowded
+        eval_time: 6h1m
+        exp_alerts:
+          - exp_labels: {severity: info, job: h, instance: n1, domain: rack}
+            exp_annotations:
+              summary: 30 chains have too many copies in one rack.
+              description: '"holdfast status" says why, and what would help. "holdfast chain list --risk crowded" lists them.'
+
   # No node leads.
   - interval: 1m
     input_series:

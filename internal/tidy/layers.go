@@ -65,7 +65,7 @@ func House() Rules {
 			{
 				Path:       "api/server",
 				Imports:    []string{"api", "api/ui", "placement", "scheduler", "fsm", "transport", "internal/whatif"},
-				External:   []string{huma, prometheus, hclog},
+				External:   []string{huma, prometheus, hclog, btree},
 				Goroutines: true,
 			},
 			{Path: "content", Imports: slices.Concat(core, []string{"transport", "holder/filestore", "api", "api/server"}), Goroutines: true},

@@ -353,3 +353,17 @@ func TestHeadlineNamesAReplicaThatDiffers(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// All is not well while chains have too many copies in one zone or rack.
+func TestHeadlineNamesExposedChains(t *testing.T) {
+	for risk, want := range map[string]string{
+		"exposed": "2 chains would not survive the loss of a rack.",
+		"crowded": "2 chains have too many copies in one rack.",
+	} {
+		s := wellState(3)
+		s.Overview.Status.Exposure = []api.ExposedChains{{Risk: risk, Domain: "rack", Chains: 2}}
+		if got := newWorld(s, noon()).headline().title; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -131,6 +131,8 @@ func (w *world) headline() says {
 	case w.Overview.Status.Owned.Vacant > 0:
 		n := w.Overview.Status.Owned.Vacant
 		return says{short, plural(n, "chain has", "chains have") + " no owner.", "To see why: holdfast chain list --vacant"}
+	case w.exposure() != nil:
+		return exposed(w.exposure())
 	case w.total == 0:
 		return says{bold, plural(len(w.nodes), "node", "nodes") + ", and nothing to hold yet.", "Give it a file, and watch where its copies go: holdfast content put web /etc/hosts"}
 	}
@@ -139,6 +141,25 @@ func (w *world) headline() says {
 		more += " " + plural(w.coming, "copy is", "copies are") + " on the way."
 	}
 	return says{bold, "All is well.", more}
+}
+
+// exposure returns the worst kind of chains with too many copies in one zone or rack, or nil. Chains
+// that lack copies are named as such instead.
+func (w *world) exposure() *api.ExposedChains {
+	s := &w.Overview.Status
+	if w.past || len(s.Exposure) == 0 || s.Chains.Under+s.Chains.Unplaceable > 0 {
+		return nil
+	}
+	return &s.Exposure[0]
+}
+
+// exposed says how many chains have too many copies in one zone or rack.
+func exposed(k *api.ExposedChains) says {
+	const more = "To see why: holdfast status"
+	if k.Risk == "crowded" {
+		return says{short, plural(k.Chains, "chain has", "chains have") + " too many copies in one " + k.Domain + ".", more}
+	}
+	return says{short, plural(k.Chains, "chain", "chains") + " would not survive the loss of a " + k.Domain + ".", more}
 }
 
 // differing says which servers have different states.
@@ -233,7 +254,11 @@ func (w *world) repairHeld() string {
 
 // answers answers three questions.
 func (w *world) answers() [3]says {
-	return [3]says{w.safe(), w.stop(), w.doing()}
+	safe := w.safe()
+	if k := w.exposure(); k != nil && k.Risk == "exposed" && safe.tone == bold && w.leader != "" {
+		safe = says{short, "Not if a " + k.Domain + " is lost.", plural(k.Chains, "chain has", "chains have") + " all copies in one " + k.Domain + "."}
+	}
+	return [3]says{safe, w.stop(), w.doing()}
 }
 
 func (w *world) safe() says {
@@ -357,6 +382,9 @@ func (w *world) doing() says {
 		return says{bold, "Waiting for " + machines(w.down) + ".", ""}
 	case w.short > 0:
 		return says{short, "Waiting for a node that can take a copy.", ""}
+	}
+	if w.exposure() != nil {
+		return says{bold, "Nothing.", "Some chains could be spread better, but cannot move now."}
 	}
 	return says{bold, "Nothing.", "Nothing could be held better elsewhere."}
 }

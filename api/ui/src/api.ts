@@ -20,6 +20,10 @@ export interface Status {
     total: number; healthy: number; under: number; over: number;
     unavailable: number; unplaceable: number; quarantined: number;
   };
+  exposure?: {
+    risk: 'exposed' | 'crowded'; domain: string; chains: number;
+    reasons: { example: string; why: string; advice: string | null }[];
+  }[];
   owned: { total: number };
   moves_open: number;
   gossip: { alive: string[]; silent: string[] } | null;

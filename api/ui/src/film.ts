@@ -97,6 +97,8 @@ export interface Film {
   until: number;
   freeze: Status['freeze'];
   replicas?: Status['replicas'];
+  /** The worst kind of chains with too many copies in one zone or rack. */
+  exposure?: NonNullable<Status['exposure']>[number];
   repairPaused: boolean;
   leader: string | null;
   term: number;
@@ -144,3 +146,6 @@ export const isUp = (state: string) => state === 'alive';
 
 /** opens reports whether a decision begins a copy. */
 export const opens = (d: Decision) => d.kind === 'assign' || d.kind === 'open-move';
+
+/** exposureOf returns the worst exposure. Chains that lack copies are named as such instead. */
+export const exposureOf = (s: Status) => (s.chains.under + s.chains.unplaceable ? undefined : s.exposure?.[0]);

@@ -2,6 +2,7 @@
 import {
   APIAct, APIChain, APIDecision, Activity, ChainList, Config, NodeBrief, Overview, parseDuration,
 } from './api';
+import { exposureOf } from './film';
 import { Act, Chain, Copy, Decision, Film, Settings, link } from './model';
 
 /** More chains than this are shown by node, not one by one. */
@@ -264,6 +265,7 @@ export class Live {
     const film: Film = {
       from: this.small || !this.activity ? begin : Date.parse(this.activity.from), until: now,
       freeze: o.status.freeze, replicas: o.status.replicas, repairPaused: !!o.status.repair_pause,
+      exposure: exposureOf(o.status),
       now, leader: o.status.leader?.node ?? null, term: o.status.term, voters: o.status.voters,
       members: o.nodes.map((n) => ({
         id: n.id, zone: n.zone, http: n.http, voter: n.voter, eligibility: n.eligibility, weight: n.weight,

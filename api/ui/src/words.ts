@@ -1,5 +1,6 @@
 // What the page says, in whole sentences.
 import { Overview, Status } from './api';
+import { exposureOf } from './film';
 import { Via } from './live';
 import { Chain, Counts, Film, Node, World } from './model';
 
@@ -75,9 +76,20 @@ export function disconnected(via: Via): Head {
 export function headline(f: Film, w: World): Head {
   const head = health(f, w);
   if (!w.past && w.leader && f.replicas?.advice) return differing(f.replicas);
+  if (!w.past && w.leader && f.exposure && head.tone === 'well' && !f.freeze) return exposed(f.exposure);
   if (w.past || !f.freeze || !w.leader) return head;
   const more = `Nothing is moved or repaired while the cluster is frozen, by ${f.freeze.actor}${f.freeze.reason && `: “${f.freeze.reason}”`}.`;
   return head.tone === 'well' ? { tone: 'short', title: 'The cluster is frozen.', more: more.replace('the cluster', 'it') } : { ...head, more };
+}
+
+type Exposure = NonNullable<Film['exposure']>;
+
+/** exposed says how many chains have too many copies in one zone or rack, and why. */
+function exposed(e: Exposure): Head {
+  const title = e.risk === 'exposed' ? `${plural(e.chains, 'chain')} would not survive the loss of a ${e.domain}.`
+    : `${plural(e.chains, 'chain has', 'chains have')} too many copies in one ${e.domain}.`;
+  const r = e.reasons[0];
+  return { tone: 'short', title, more: r ? `${e.chains > 1 ? 'For example ' : ''}${r.example}: ${r.why}. ${sentence(r.advice ?? '')}` : '' };
 }
 
 /** differing says which servers have different states. */
@@ -210,6 +222,18 @@ export interface Answer {
 
 /** answers answers the three questions. */
 export function answers(f: Film, w: World): Answer[] {
+  const all = byCopies(f, w), e = f.exposure;
+  if (!e || w.past || !w.leader) return all;
+  if (e.risk === 'exposed' && !all[0].tone) {
+    const more = `${plural(e.chains, 'chain has', 'chains have')} all copies in one ${e.domain}. To list them: holdfast chain list --risk exposed`;
+    Object.assign(all[0], { tone: 'short', answer: `Not if a ${e.domain} is lost.`, more });
+  }
+  if (all[2].answer === 'Nothing.') all[2].more = 'Some chains could be spread better, but cannot move now.';
+  return all;
+}
+
+/** byCopies answers the three questions without regard to zones and racks. */
+function byCopies(f: Film, w: World): Answer[] {
   if (!f.counts) return [safe(w), stop(f, w), doing(f, w)];
   if (w.past) return [];
   if (w.leader) return inNumbers(f, f.counts, w);
@@ -329,6 +353,8 @@ export function first(o: Overview): Head {
     return { tone: 'short', title: `${plural(s.chains.under + s.chains.unplaceable, 'chain waits', 'chains wait')} for a copy.`, more: '' };
   }
   if (s.freeze) return { tone: 'short', title: 'The cluster is frozen.', more: '' };
+  const exposure = exposureOf(s);
+  if (exposure) return exposed(exposure);
   if (!s.chains.total) return { tone: 'well', title: `${plural(o.nodes.length, 'node')}, and nothing to hold yet.`, more: '' };
   return { tone: 'well', title: 'All is well.', more: `${plural(s.chains.total, 'chain')} on ${plural(o.nodes.length, 'node')}, each with all its copies.` };
 }

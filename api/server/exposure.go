@@ -1,0 +1,154 @@
+package server
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// exposureKind is a risk in a kind of domain, with the chains that have it.
+type exposureKind struct {
+	risk   placement.Risk
+	domain placement.Isolation
+	chains btree.Set[placement.ChainID]
+}
+
+// exposureIndex is the part of a [healthCounter] that knows the exposed and crowded chains.
+type exposureIndex struct {
+	domains *placement.Domains
+	kinds   []exposureKind      // worst first
+	result  []api.ExposedChains // nil until it is asked for; immutable
+}
+
+// rebuild checks all chains.
+func (x *exposureIndex) rebuild(v *fsm.View) {
+	x.domains = v.Domains()
+	x.kinds = []exposureKind{
+		{risk: placement.RiskExposed, domain: placement.IsolateZone},
+		{risk: placement.RiskExposed, domain: placement.IsolateRack},
+		{risk: placement.RiskCrowded, domain: placement.IsolateZone},
+		{risk: placement.RiskCrowded, domain: placement.IsolateRack},
+	}
+	v.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
+		e := x.domains.ExposureOf(&v.View, c)
+		for i := range x.kinds {
+			if k := &x.kinds[i]; k.risk == e.Risk && k.domain == e.Domain {
+				k.chains.Load(id)
+			}
+		}
+		return true
+	})
+}
+
+// update stores the present exposure of a chain; c is nil if it was deleted.
+func (x *exposureIndex) update(v *fsm.View, id placement.ChainID, c *placement.Chain) {
+	var e placement.Exposure
+	if c != nil {
+		e = x.domains.ExposureOf(&v.View, c)
+	}
+	for i := range x.kinds {
+		if k := &x.kinds[i]; k.risk == e.Risk && k.domain == e.Domain {
+			k.chains.Insert(id)
+		} else {
+			k.chains.Delete(id)
+		}
+	}
+}
+
+// exposureCounts returns the number of chains of every kind, without reasons.
+func (h *healthCounter) exposureCounts(v *fsm.View) []api.ExposedChains {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.advance(v)
+	out := make([]api.ExposedChains, len(h.exposure.kinds))
+	for i := range out {
+		k := &h.exposure.kinds[i]
+		out[i] = api.ExposedChains{Risk: string(k.risk), Domain: string(k.domain), Chains: k.chains.Len()}
+	}
+	return out
+}
+
+// exposed returns the kinds of exposure that chains have, with the reasons of the first explainedMax
+// chains of each. The caller must not change the result.
+func (h *healthCounter) exposed(v *fsm.View) []api.ExposedChains {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.advance(v)
+	x := &h.exposure
+	if x.result != nil {
+		return x.result
+	}
+	out := []api.ExposedChains{}
+	for i := range x.kinds {
+		if k := &x.kinds[i]; k.chains.Len() > 0 {
+			out = append(out, api.ExposedChains{
+				Risk: string(k.risk), Domain: string(k.domain), Chains: k.chains.Len(), Reasons: exposureReasons(v, firstOf(&k.chains)),
+			})
+		}
+	}
+	if v.Index == h.index { // else the reasons are those of an older view
+		x.result = out
+	}
+	return out
+}
+
+// firstOf returns the first explainedMax chains of a set.
+func firstOf(set *btree.Set[placement.ChainID]) []placement.ChainID {
+	var ids []placement.ChainID
+	set.Scan(func(id placement.ChainID) bool {
+		ids = append(ids, id)
+		return len(ids) < explainedMax
+	})
+	return ids
+}
+
+// exposureReasons groups chains by their hindrance, the most common first.
+func exposureReasons(v *fsm.View, ids []placement.ChainID) []api.ExposureReason {
+	reasons, domains := []api.ExposureReason{}, v.Domains()
+	for _, id := range ids {
+		e := renderExposure(v, domains, v.Chain(id))
+		if e == nil {
+			continue // changed in a later view
+		}
+		if i := slices.IndexFunc(reasons, func(r api.ExposureReason) bool { return r.Code == e.Code }); i >= 0 {
+			reasons[i].Chains++
+		} else {
+			reasons = append(reasons, api.ExposureReason{Chains: 1, Example: string(id), Hindrance: e.Hindrance})
+		}
+	}
+	slices.SortStableFunc(reasons, func(a, b api.ExposureReason) int { return cmp.Compare(b.Chains, a.Chains) })
+	return reasons
+}
+
+// renderExposure returns the exposure of c, or nil if it has none or is nil.
+func renderExposure(v *fsm.View, domains *placement.Domains, c *placement.Chain) *api.Exposure {
+	if c == nil {
+		return nil
+	}
+	e := domains.ExposureOf(&v.View, c)
+	if e.Risk == "" {
+		return nil
+	}
+	h := domains.WhyExposed(&v.View, c, e)
+	return &api.Exposure{
+		Risk: string(e.Risk), Domain: string(e.Domain), Zone: api.NullString(e.Zone), Rack: api.NullString(e.Rack),
+		Copies: e.Copies, Allowed: e.Allowed,
+		Hindrance: api.Hindrance{Code: h.Code, Why: h.Why, Advice: api.NullString(h.Advice)},
+	}
+}
+
+func checkRisk(in *chainsRead) error {
+	switch risk := placement.Risk(in.Risk); {
+	case risk == "":
+	case risk != placement.RiskExposed && risk != placement.RiskCrowded:
+		return api.InvalidField("risk", "risk: %.40q is unknown: use exposed or crowded", in.Risk)
+	case in.Since+in.At != "":
+		return api.InvalidField("risk", "risk: cannot be combined with since or at")
+	}
+	return nil
+}

@@ -117,7 +117,7 @@ func (w *world) scrapeOne() string {
 	w.t.Helper()
 	dir := filepath.Join(w.root, "tls")
 	of := keyed(w.t, dir, 300, "n1")
-	n := w.start(1, of("n1"), func(c *Config) { c.BootstrapExpect, c.Join = 1, nil })
+	n := w.start(1, of("n1"), func(c *Config) { c.BootstrapExpect, c.Join, c.Resources = 1, nil, map[string]float64{"cpu": 4} })
 	<-n.Ready()
 	w.web.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 	w.web.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(readFile(w.t, filepath.Join(dir, secure.CAFile))))
@@ -141,7 +141,7 @@ func (w *world) scrapeOne() string {
 			w.t.Fatal(err)
 		}
 		text = string(body)
-		return strings.Contains(text, "\nholdfast_decisions_total{")
+		return strings.Contains(text, "\nholdfast_decisions_total{") && strings.Contains(text, `holdfast_node_resource_capacity{resource="cpu"} 4`)
 	})
 	return text
 }

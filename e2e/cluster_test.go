@@ -42,6 +42,7 @@ type machines struct {
 	count int
 	procs map[int]*exec.Cmd
 	extra []string
+	newer []string // flags for the nodes that run this build
 	// founder is a node that starts a new cluster without looking for one; 0 = none.
 	founder int
 	bins    map[int]string // binaries of nodes that run another build
@@ -193,6 +194,9 @@ func (m *machines) command(i int) *exec.Cmd {
 	}
 	if m.zones != nil {
 		args = append(args, "--zone", m.zones[i-1])
+	}
+	if m.bins[i] == "" {
+		args = append(args, m.newer...)
 	}
 	args = append(args, m.tls.flags(i)...)
 	log, err := os.OpenFile(m.log(i), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)

@@ -74,6 +74,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	old := olderBinary(t, releasedLevel)
 	m := prepare(t, t.TempDir(), 3)
 	m.bins = map[int]string{1: old, 2: old, 3: old}
+	m.newer = []string{"--rack", "r1", "--resource", "cpu=4", "--load-capacity", "2"}
 	m.startAll()
 	m.reaches(releasedLevel)
 	m.set(map[string]any{"drop_grace": "100ms"})
@@ -102,6 +103,13 @@ func TestUpgradeFromRelease(t *testing.T) {
 	m.replace(2, "")
 	m.replace(3, "")
 	m.reaches(fsm.Level)
+	m.eventually(time.Minute, "the state has what the nodes were started with", func() error {
+		nodes, err := m.any().Nodes(t.Context())
+		if slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Rack != "r1" || n.Resources["cpu"] != 4 || n.LoadCapacity != 2 }) {
+			err = fmt.Errorf("%+v", nodes)
+		}
+		return err
+	})
 	clients.equalStates()
 	clients.end()
 	m.terminate(1)
@@ -109,7 +117,12 @@ func TestUpgradeFromRelease(t *testing.T) {
 	m.served(files)
 	m.equalStates()
 
+	m.must("chain", "create", "strict", "--desired", "1", "--use", "cpu=1", "--isolate", "rack")
 	m.bin = old
+	m.must("chain", "update", "strict", "--weight", "2")
+	if c, err := m.any().Chain(t.Context(), "strict"); err != nil || c.Spec.Uses["cpu"] != 1 || c.Spec.Isolate != "rack" {
+		t.Errorf("after an update by the released program: %+v, %v", c, err)
+	}
 	for _, command := range []string{
 		"status", "nodes", "chain list", "chain create new", "chain explain new", "chain delete new --reason test",
 		"config set cooldown=7m", "decisions", "audit",

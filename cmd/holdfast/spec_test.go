@@ -2,6 +2,7 @@ package main
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -39,6 +40,21 @@ func TestSpecFields(t *testing.T) {
 		}
 		if reflect.DeepEqual(specWords(&spec), specWords(new(api.Spec))) {
 			t.Errorf("specWords in cmd/holdfast/spec.go forgets --%s", name)
+		}
+	}
+}
+
+// Resetting uses and isolate must ask for their end, and bad amounts must name their cause.
+func TestResourceFlags(t *testing.T) {
+	spec := api.Spec{Uses: map[string]float64{"cpu": 1}, Isolate: "zone"}
+	if err := resetSpec(&spec, []string{"use", "isolate"}); err != nil || spec.Uses == nil || len(spec.Uses) > 0 || spec.Isolate != api.IsolateNone {
+		t.Errorf("after a reset: %v, %q, %v", spec.Uses, spec.Isolate, err)
+	}
+	for words, want := range map[string]string{
+		"cpu": "not NAME=AMOUNT", "cpu=many": "not a number", "cpu=-1": "not within", "cpu=1,cpu=2": "twice", "load=1": "reserved",
+	} {
+		if _, err := parseResources(strings.Split(words, ",")); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", words, err, want)
 		}
 	}
 }

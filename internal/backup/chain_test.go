@@ -83,6 +83,35 @@ func TestRestoreChain(t *testing.T) {
 	})
 }
 
+// A restored chain has the named resources and the isolation of the backup, also if that has none.
+// The history knows those that it had before.
+func TestRestoreChainGoals(t *testing.T) {
+	t.Parallel()
+	run(t, t.TempDir(), testcluster.Options{Zones: []string{"a", "b", "c"}, Resources: map[string]float64{"cpu": 4}}, func(w *world) {
+		strict := api.Spec{Uses: map[string]float64{"cpu": 1}, Isolate: "zone"}
+		w.create("plain", "x", api.Spec{})
+		w.create("strict", "x", strict)
+		w.save()
+		w.spec("plain", strict)
+		w.spec("strict", api.Spec{Uses: map[string]float64{}, Isolate: api.IsolateNone})
+		w.Advance(time.Second)
+		then := time.Now()
+		w.Advance(time.Second)
+		w.restoreChain("plain")
+		w.restoreChain("strict")
+		past, err := w.api.ChainAt(w.t.Context(), "plain", then.Format(time.RFC3339Nano))
+		must(w.t, err)
+		for name, spec := range map[string]api.Spec{"strict": w.chain("strict").Spec, "plain before": past.Spec} {
+			if spec.Uses["cpu"] != 1 || spec.Isolate != "zone" {
+				w.t.Errorf("%s has %v and %q", name, spec.Uses, spec.Isolate)
+			}
+		}
+		if spec := w.chain("plain").Spec; spec.Uses != nil || spec.Isolate != "" {
+			w.t.Errorf("plain has %v and %q", spec.Uses, spec.Isolate)
+		}
+	})
+}
+
 func (w *world) setOnYield(do func(holder.Ownership)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

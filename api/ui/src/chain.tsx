@@ -6,6 +6,7 @@ import { useAnswer } from './ask';
 import { Live } from './live';
 import { Folds, lifeOf, short } from './loom';
 import { Chain, Decision, Film, World, opens, terms } from './model';
+import { ChainNeeds } from './needs';
 import { isPhone, pageWidth } from './overview';
 import { Rich, Says } from './parts';
 import { link, visit } from './state';
@@ -25,6 +26,7 @@ export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; l
   return (
     <main class="chain">
       <Says head={where(f, w, c)} w={w} />
+      <ChainNeeds f={f} w={w} id={id} live={live} />
       <section><h2>Where it was</h2><Past f={f} w={w} c={c} log={log} /></section>
       <div class="two">
         <div>

@@ -4,6 +4,7 @@ import { Acts } from './acts';
 import { useCanStop } from './ask';
 import { Live } from './live';
 import { Chain, Film, World } from './model';
+import { NodeHas } from './needs';
 import { Says, Story, To } from './parts';
 import { Head, list, num, plural, sentence, span } from './words';
 
@@ -20,6 +21,7 @@ export function NodePage({ f, w, id, live }: { f: Film; w: World; id: string; li
   return (
     <main class="nodepage">
       <Says head={mayStop(f, w, id, mine, mustAsk ? asked : null)} w={w} />
+      <NodeHas f={f} w={w} id={id} live={live} />
       <div class="two">
         {w.past ? <section><h2>Act on it</h2><p class="muted">That moment is over.</p></section> : <Acts live={live} w={w} node={n} />}
         <section>

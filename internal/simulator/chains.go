@@ -132,7 +132,7 @@ func (w *world) grow(g *Grow, chains []placement.ChainID, until placement.Time) 
 		}
 		w.sizes[id] = int64(min(float64(w.sizeOf(c))*g.Factor+float64(g.By), placement.SizeBytesMax))
 		for _, h := range c.Holders {
-			if n := w.byID[h.Node]; n.up && n.disk[id] == h.Epoch && h.Phase != placement.Dropping {
+			if n := w.byID[h.Node]; n != nil && n.up && n.disk[id] == h.Epoch && h.Phase != placement.Dropping {
 				w.say(n, w.ready(id, h.Epoch))
 			}
 		}

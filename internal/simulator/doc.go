@@ -2,10 +2,13 @@
 // thousands of chains in virtual time, and measures how the cluster balances and
 // repairs itself. It is what `holdfast sim` runs.
 //
-// The decisions are real: scheduler.Planner, the production scorer and fsm.Apply,
+// The decisions are real: scheduler.Planner and Owners, the production scorer and fsm.Apply,
 // with the operations that a cluster commits. The machines and the time are
 // simulated: pulls take time by size and bandwidth, load is measured with noise,
 // nodes crash. Time jumps from one event to the next.
+//
+// A run starts from the nodes and chains of a scenario ([Parse]), or from the snapshot of a real
+// cluster ([ParseFrom]). docs/SIMULATOR.md describes both, and the results.
 //
 // No report is lost or late here, and there is one leader: package
 // internal/testing/sim looks for safety bugs. Raft, gossip and two pulls that share

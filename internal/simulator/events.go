@@ -136,6 +136,7 @@ func (w *world) observe(n *node, state placement.NodeState) error {
 // markLost marks the copies of a dead node lost whose repair delay is over, and
 // returns for the others.
 func (w *world) markLost(n *node) error {
+	w.measured.moving = w.Clock
 	w.planBy(w.Clock)
 	if _, err := w.Do(fsm.Op{Actor: "leader", Reason: "unreachable", Body: &fsm.MarkCopiesLost{Node: n.id, Incarnation: n.incarnation}}); err != nil {
 		return err

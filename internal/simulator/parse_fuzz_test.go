@@ -36,6 +36,7 @@ func FuzzParse(f *testing.F) {
 		"events: [{at: 1s, add: {count: 20000}}, {at: 2s, add: {count: 20000}}]",
 		"events: [{at: 1s, put: {name: d, count: 5000000}}]",
 		"placement: random\nevents: [{at: 1s, drift: {share: 0.5, factor: [0.5, 2], every: 1s, for: 3s}}]",
+		"events: [{at: 1s, load: {all: true, to: {fixed: 3}}}, {at: 2s, grow: {count: 1, factor: 2, every: 1s}}]",
 		"seed: &a [1]\nzones: [*a, *a]",
 	} {
 		f.Add([]byte(short + more))

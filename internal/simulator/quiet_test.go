@@ -33,3 +33,20 @@ chains: [{count: 4, desired: 1, size: {fixed: 2GB}}]
 		})
 	}
 }
+
+// A run waits for a repair that a long delay or a pause holds back, but not for a node that is back.
+func TestNotQuietBeforeARepair(t *testing.T) {
+	for _, c := range []struct {
+		more    string
+		repairs int
+	}{
+		{"config: {repair_delay: 1h}\nevents: [{at: 1m, lose: {nodes: [n1]}}]", 4},
+		{"events: [{at: 1m, lose: {zone: a}}]", 8},
+		{"config: {repair_delay: 100h}\nevents: [{at: 1m, lose: {nodes: [n1]}}, {at: 2m, return: {all: true}}]", 0},
+	} {
+		r := play(t, "name: x\nzones: [a, b]\nnodes: [{count: 4}]\nchains: [{count: 8, desired: 2}]\n"+c.more)
+		if !r.Quiet || !r.Refilled || r.Moves.Repair != c.repairs {
+			t.Errorf("%s\n  quiet: %v, all there: %v, %d repairs, want %d", c.more, r.Quiet, r.Refilled, r.Moves.Repair, c.repairs)
+		}
+	}
+}

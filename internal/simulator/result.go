@@ -12,7 +12,7 @@ type Result struct {
 	Copies           int     `json:"copies"` // desired
 	SimulatedSeconds float64 `json:"simulated_seconds"`
 
-	Quiet         bool     `json:"quiet"`          // no decision in the last three cooldowns, no open move, no event left
+	Quiet         bool     `json:"quiet"`          // no decision in the last three cooldowns, no open move, no event or repair left
 	RestSeconds   *float64 `json:"rest_seconds"`   // from the last event to the last decision; null if not quiet
 	Refilled      bool     `json:"refilled"`       // no chain lacks a copy at the end
 	RefillSeconds *float64 `json:"refill_seconds"` // from the last event until that held for good

@@ -16,6 +16,7 @@ const fewNodes = "name: x\nnodes: [{count: 3}]\nchains: [{count: 2}]\n"
 // A scenario that cannot be meant is refused with the key that is wrong:
 // provoked by one mistake each.
 func TestParseNamesTheKey(t *testing.T) {
+	const oneGroup = "name: x\nnodes: [{count: 3}]\nchains: [{count: 2, "
 	for _, c := range []struct{ yaml, want string }{
 		{"nodes: [{count: 3}]\nchains: [{count: 2}]", "name: give one"},
 		{"name: x\nchains: [{count: 2}]", "nodes: give at least one group"},
@@ -51,6 +52,27 @@ func TestParseNamesTheKey(t *testing.T) {
 		{fewNodes + "events: [{at: 1m, drift: {share: 0.1, factor: [2, 1]}}]", "events[0].drift.factor: give the smallest and the largest"},
 		{fewNodes + "events: [{at: 1m, drift: {share: 0.1, factor: [1, 2], every: 10ms}}]", "events[0].drift.every: must be at least 1s"},
 		{fewNodes + "events: [{at: 1m, delete: {group: d}}]", `events[0].delete.group: there is no group of chains "d"`},
+		{"name: x\nnodes: [{count: 3, rack: 7}]\nchains: [{count: 2}]", "nodes.rack: want text, got number; put it in quotes"},
+		{"name: x\nnodes: [{count: 3, rack: a, racks: [b]}]\nchains: [{count: 2}]", "nodes[0].racks: give rack or racks"},
+		{"name: x\nnodes: [{count: 3, resources: {load: 1}}]\nchains: [{count: 2}]", `nodes[0].resources: resource name "load" is reserved`},
+		{"name: x\nnodes: [{count: 3, load_capacity: 9PB}]\nchains: [{count: 2}]", "nodes[0].load_capacity: 9e+15 is not within"},
+		{oneGroup + "spec: {uses: {bytes: 1}}}]", `chains[0].spec.uses: resource name "bytes" is reserved`},
+		{oneGroup + "spec: {isolate: room}}]", `chains[0].spec.isolate: "room" is none of zone, rack`},
+		{oneGroup + "load: {fixed: 2TB}}]", "chains[0].load: 2e+12 is not within"},
+		{oneGroup + "start: {}}]", "chains[0].start: give holders, owners, or a set of nodes"},
+		{oneGroup + "start: {nodes: n1}}]", "chains.start.nodes: want a list"},
+		{oneGroup + "start: {holders: [[n1, n1]]}}]", "chains[0].start.holders[0]: a node is given twice"},
+		{oneGroup + "start: {holders: [[n1], [n2], [n3]]}}]", "chains[0].start.holders: 3 lists for 2 chains"},
+		{oneGroup + "start: {holders: [[n1]], count: 2}}]", "chains[0].start.holders: give them or a set of nodes"},
+		{oneGroup + "start: {owners: [n1]}}]", "chains[0].start.owners: the chains need no owner"},
+		{fewNodes + "config: {balance_resources: [load, 3]}", "config.balance_resources: [load 3] is not a list of names"},
+		{fewNodes + "config: {disk_full: 95}", "config.disk_full: 95 is not within"},
+		{fewNodes + "events: [{at: 1m, lose: {rack: r}}]", `events[0].lose.rack: no node is in rack "r"`},
+		{fewNodes + "events: [{at: 1m, put: {count: 1, start: {count: 1}}}]", "events[0].put.start: the scheduler places"},
+		{fewNodes + "events: [{at: 1m, load: {factor: 2}}]", "events[0].load.all: say which chains"},
+		{fewNodes + "events: [{at: 1m, load: {all: true}}]", "events[0].load.to: give one of to, factor"},
+		{fewNodes + "events: [{at: 1m, grow: {all: true}}]", "events[0].grow.by: give by, or a factor"},
+		{fewNodes + "events: [{at: 1m, grow: {all: true, by: 1, for: 1h}}]", "events[0].grow.for: give every"},
 	} {
 		_, err := Parse([]byte(c.yaml))
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
@@ -69,8 +91,8 @@ func TestConfigKeysAreTheAPIs(t *testing.T) {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
-	cfg, err := override(placement.DefaultConfig(), map[string]any{"cooldown": "7m", "moves_max": 9.0, "balance_moves_max": 3.0, "drain_moves_max": 3.0, "swap_mode": "evict-first", "move_bandwidth": "10MB", "score_floor": 0.4})
-	if err != nil || cfg.Cooldown.Minutes() != 7 || cfg.MovesMax != 9 || cfg.SwapMode != placement.EvictFirst || cfg.MoveBandwidth != 10_000_000 || cfg.ScoreFloor != 0.4 {
+	cfg, err := override(placement.DefaultConfig(), map[string]any{"cooldown": "7m", "moves_max": 9.0, "balance_moves_max": 3.0, "drain_moves_max": 3.0, "swap_mode": "evict-first", "move_bandwidth": "10MB", "score_floor": 0.4, "balance_resources": []any{"load", "*"}})
+	if err != nil || cfg.Cooldown.Minutes() != 7 || cfg.MovesMax != 9 || cfg.SwapMode != placement.EvictFirst || cfg.MoveBandwidth != 10_000_000 || cfg.ScoreFloor != 0.4 || cfg.BalanceResources != "load,*" {
 		t.Errorf("%+v, %v", cfg, err)
 	}
 }

@@ -115,8 +115,8 @@ func (w *world) resume(cfg placement.Config) error {
 func (w *world) resumeChain(v *fsm.View, c *placement.Chain) {
 	size := int64(-1)
 	for _, h := range c.Holders {
-		if h.Phase != placement.Pulling {
-			w.byID[h.Node].disk[c.ID], size = h.Epoch, max(size, h.SizeBytes)
+		if n := w.byID[h.Node]; n != nil && h.Phase != placement.Pulling {
+			n.disk[c.ID], size = h.Epoch, max(size, h.SizeBytes)
 		}
 	}
 	if c.Content == nil && size >= 0 && size != c.SizeBytes() {

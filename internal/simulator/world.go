@@ -72,7 +72,7 @@ func begin(ctx context.Context, s *Scenario, log func(index, term uint64, data [
 	}
 	w.Clock = placement.Time(time.Second)
 	w.OnEntry = func(index, term uint64, data []byte) error {
-		if w.gauge.moving > 0 {
+		if w.gauge.moving > 0 || w.followed != nil && w.followed.RepairPause != nil {
 			w.measured.moving = w.Clock
 		}
 		w.follow()

@@ -16,7 +16,8 @@ import (
 func (w *world) pickChains(p *PickChains) ([]placement.ChainID, error) {
 	v, named := w.Machine.View(), map[placement.ChainID]bool{}
 	for _, id := range p.Chains {
-		if named[placement.ChainID(id)] = true; v.Chain(placement.ChainID(id)) == nil {
+		named[placement.ChainID(id)] = true
+		if v.Chain(placement.ChainID(id)) == nil {
 			return nil, fmt.Errorf("chains: there is no chain %q", id)
 		}
 	}

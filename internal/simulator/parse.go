@@ -202,6 +202,14 @@ func (g *NodeGroup) describe() (err error) {
 		Zone: g.Zone, Rack: g.Rack, CapacityBytes: int64(g.CapacityBytes),
 		Capabilities: placement.Capabilities{{Key: placement.CapabilityOwner, Text: "yes"}},
 	}
+	if err := cmp.Or(placement.CheckText("zone", g.Zone), placement.CheckText("rack", g.Rack)); err != nil {
+		return err
+	}
+	for _, rack := range g.Racks {
+		if err := placement.CheckText("racks", rack); err != nil {
+			return err
+		}
+	}
 	g.like.Weight, _ = placement.ScoreOf(*g.Weight) // check reports what is wrong
 	if g.like.Labels, err = placement.LabelsOf(g.Labels); err != nil {
 		return fmt.Errorf("labels: %w", err)

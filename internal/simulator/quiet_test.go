@@ -44,7 +44,7 @@ func TestNotQuietBeforeARepair(t *testing.T) {
 		{"events: [{at: 1m, lose: {zone: a}}]", 8},
 		{"config: {repair_delay: 100h}\nevents: [{at: 1m, lose: {nodes: [n1]}}, {at: 2m, return: {all: true}}]", 0},
 	} {
-		r := play(t, "name: x\nzones: [a, b]\nnodes: [{count: 4}]\nchains: [{count: 8, desired: 2}]\n"+c.more)
+		r := play(t, "name: x\nzones: [a, b, c]\nnodes: [{count: 6}]\nchains: [{count: 8}]\n"+c.more)
 		if !r.Quiet || !r.Refilled || r.Moves.Repair != c.repairs {
 			t.Errorf("%s\n  quiet: %v, all there: %v, %d repairs, want %d", c.more, r.Quiet, r.Refilled, r.Moves.Repair, c.repairs)
 		}

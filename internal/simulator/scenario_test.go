@@ -56,6 +56,7 @@ func TestParseNamesTheKey(t *testing.T) {
 		{"name: x\nnodes: [{count: 3, rack: a, racks: [b]}]\nchains: [{count: 2}]", "nodes[0].racks: give rack or racks"},
 		{"name: x\nnodes: [{count: 3, resources: {load: 1}}]\nchains: [{count: 2}]", `nodes[0].resources: resource name "load" is reserved`},
 		{"name: x\nnodes: [{count: 3, load_capacity: 9PB}]\nchains: [{count: 2}]", "nodes[0].load_capacity: 9e+15 is not within"},
+		{"name: x\nnodes: [{count: 3, racks: [\"a\\tb\"]}]\nchains: [{count: 2}]", "nodes[0].racks: it must have"},
 		{oneGroup + "spec: {uses: {bytes: 1}}}]", `chains[0].spec.uses: resource name "bytes" is reserved`},
 		{oneGroup + "spec: {isolate: room}}]", `chains[0].spec.isolate: "room" is none of zone, rack`},
 		{oneGroup + "load: {fixed: 2TB}}]", "chains[0].load: 2e+12 is not within"},

@@ -269,7 +269,8 @@ func (p *placer) placeEvenly(chains []*placement.Chain, nodes []*node) {
 	for _, c := range chains {
 		holders := slices.Clone(p.given[c.ID])
 		for _, z := range zones {
-			if z.copies = 0; slices.ContainsFunc(holders, func(h *node) bool { return h.self.Zone == z.name }) {
+			z.copies = 0
+			if slices.ContainsFunc(holders, func(h *node) bool { return h.self.Zone == z.name }) {
 				z.copies = 1 // the owner's
 			}
 		}

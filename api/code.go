@@ -22,7 +22,6 @@ const (
 	Internal           Code = "internal" // a defect of the server
 	NoLeader           Code = "no-leader"
 	OutcomeUnknown     Code = "outcome-unknown"
-	StalePlan          Code = "stale-plan"
 	StaleProcess       Code = "stale-process" // another process of the program asks what it owns
 
 	// Refusals of the replicated state and of the scheduler.
@@ -43,6 +42,7 @@ const (
 	StaleTerm           = Code(placement.StaleTerm)
 	StaleConfig         = Code(placement.StaleConfig)
 	StaleEpoch          = Code(placement.StaleEpoch)
+	StalePlan           = Code(placement.StalePlan)
 	NotHolder           = Code(placement.NotHolder)
 	AlreadyHolder       = Code(placement.AlreadyHolder)
 	MoveOpen            = Code(placement.MoveOpen)

@@ -49,10 +49,13 @@ type subject struct {
 
 // fromClient reports whether a client of the API sent the operation. Nodes, the leader and
 // the scheduler send no key. Uploads are left out: a busy program would soon replace all
-// other acts.
+// other acts. So is a plan, whose parts are acts.
 func (op *Op) fromClient() bool {
-	_, upload := op.Body.(*CommitContent)
-	return op.Request.Key != "" && !upload
+	switch op.Body.(type) {
+	case *CommitContent, *ApplyPlan:
+		return false
+	}
+	return op.Request.Key != ""
 }
 
 // named returns the field of an operation with that name, or "".

@@ -71,6 +71,7 @@ func samples() []Body {
 		&SetLoads{[]placement.ChainID{"c1"}, []int64{1500}},
 		&UndeleteChain{"c1"}, &RevertChain{"c1", sha(3)}, &PurgeVersions{"c1"}, &PurgeChain{"c1", 5, true},
 		&ReplaceContent{"c1", 19, sha(2), 20, []StoredCopy{{"n1", 7, 9}}, "lineage", 26},
+		&ApplyPlan{Basis{29, 30}, []placement.NodeID{"n1"}, []SetWeight{{"n2", 500_000}}, new(configRecord(config))},
 	}
 }
 

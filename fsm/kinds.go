@@ -47,6 +47,7 @@ const (
 	opPurgeVersions
 	opPurgeChain
 	opReplaceContent
+	opApplyPlan
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -138,6 +139,7 @@ var operations = [...]operation{
 	opPurgeVersions:    applied((*tx).purgeVersions),
 	opPurgeChain:       applied((*tx).purgeChain),
 	opReplaceContent:   applied((*tx).replaceContent),
+	opApplyPlan:        applied((*tx).applyPlan),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

@@ -115,6 +115,7 @@ const (
 	StaleTerm           Code = "stale-term"
 	StaleConfig         Code = "stale-config"
 	StaleEpoch          Code = "stale-epoch"
+	StalePlan           Code = "stale-plan"
 	NotHolder           Code = "not-holder"
 	AlreadyHolder       Code = "already-holder"
 	MoveOpen            Code = "move-open"

@@ -158,15 +158,21 @@ func (s *step) check() error {
 
 // operatorChanges records which node an operator has changed.
 func (s *step) operatorChanges() {
-	var id placement.NodeID
-	switch b := s.op.Body.(type) {
-	case *fsm.SetWeight:
-		id = b.Node
-	case *fsm.SetEligibility:
-		id = b.Node
+	bodies := []fsm.Body{s.op.Body}
+	if plan, ok := s.op.Body.(*fsm.ApplyPlan); ok {
+		bodies = plan.Parts(&s.before.View)
 	}
-	if b, a := s.before.Node(id), s.after.Node(id); a != nil && b != nil && a.Revision != b.Revision {
-		s.k.operatorChanged[id] = s.after.Now
+	for _, body := range bodies {
+		var id placement.NodeID
+		switch b := body.(type) {
+		case *fsm.SetWeight:
+			id = b.Node
+		case *fsm.SetEligibility:
+			id = b.Node
+		}
+		if b, a := s.before.Node(id), s.after.Node(id); a != nil && b != nil && a.Revision != b.Revision {
+			s.k.operatorChanged[id] = s.after.Now
+		}
 	}
 }
 

@@ -47,7 +47,7 @@ func House() Rules {
 				External: []string{"sigs.k8s.io/yaml"},
 				Pure:     true,
 			},
-			{Path: "internal/whatif", Imports: []string{"placement", "scheduler", "fsm"}, Pure: true},
+			{Path: "internal/whatif", Imports: []string{"placement", "scheduler", "fsm", "internal/simcluster"}, Pure: true},
 			{Path: "holder", Imports: []string{"placement"}, External: anything, PureFiles: []string{"diff.go"}, Goroutines: true},
 			{Path: "internal/boltcheck"},
 			{Path: "internal/diskerr"},

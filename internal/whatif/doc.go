@@ -1,6 +1,7 @@
 // Package whatif applies a change to a copy of the replicated state, and returns what the
 // scheduler would do next. It uses the real state machine and scheduler, so the result is
-// what the cluster itself would decide. The cluster is not affected.
+// what the cluster itself would decide. The cluster is not affected. [Trial.Next] returns the
+// decisions of this instant; [Run] lets nodes work and time pass until the cluster is at rest.
 //
 // The package has no clock and starts no goroutines. A [Trial] must be used by one
 // goroutine. It keeps the view from which it was created, and its own changes, in memory.

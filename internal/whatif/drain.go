@@ -20,8 +20,5 @@ func Drain(v *fsm.View, in scheduler.Input, node placement.NodeID, most int) (pr
 		return progress, false, err
 	}
 	more = t.Next(most).More
-	after := t.fork.View()
-	in = t.in
-	in.View, in.Config = &after.View, after.Config
-	return scheduler.ExamineDrain(in, node), more, nil
+	return scheduler.ExamineDrain(t.input(), node), more, nil
 }

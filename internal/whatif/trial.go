@@ -2,6 +2,8 @@ package whatif
 
 import (
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -15,15 +17,20 @@ const (
 
 // Trial is a copy of the replicated state to which changes can be applied.
 type Trial struct {
-	fork *fsm.Fork
-	in   scheduler.Input // the scheduler's input, except for the view
+	fork    *fsm.Fork
+	in      scheduler.Input // the scheduler's input, except for the view and the configuration
+	planner *scheduler.Planner
+}
+
+func newTrial(v *fsm.View, in scheduler.Input) *Trial {
+	return &Trial{fork: v.Fork(), in: in, planner: scheduler.NewPlanner()}
 }
 
 // New returns a trial that starts with the view's state, but without limits on the number
 // of moves, a freeze or a repair pause: these only delay decisions. in is the current input
 // of the cluster's scheduler.
 func New(v *fsm.View, in scheduler.Input) (*Trial, error) {
-	t := &Trial{fork: v.Fork(), in: in}
+	t := newTrial(v, in)
 	c := v.Config
 	c.MovesMax, c.BalanceMovesMax, c.DrainMovesMax = budgetMax, budgetMax, budgetMax
 	c.NodeMovesInMax, c.NodeMovesOutMax, c.RepairMovesInMax = budgetMax, budgetMax, budgetMax
@@ -31,6 +38,13 @@ func New(v *fsm.View, in scheduler.Input) (*Trial, error) {
 		return nil, err
 	}
 	return t, nil
+}
+
+// input returns the scheduler's input for the present state.
+func (t *Trial) input() scheduler.Input {
+	v, in := t.fork.View(), t.in
+	in.View, in.Config = &v.View, v.Config
+	return in
 }
 
 // Apply applies operations. It returns an error if one is refused, but ignores refused
@@ -52,34 +66,56 @@ func (t *Trial) Apply(bodies ...fsm.Body) error {
 // ready.
 func (t *Trial) FinishPulls(chains []placement.ChainID) error {
 	v := t.fork.View()
-	var reports []fsm.Body
-	byNode := map[placement.NodeID]*fsm.Report{}
+	var all reports
 	for _, id := range chains {
 		c := v.Chain(id)
 		if c == nil {
 			continue
 		}
 		for i := range c.Holders {
-			h := &c.Holders[i]
-			n := v.Node(h.Node)
-			if h.Phase != placement.Pulling || n == nil || n.State != placement.NodeAlive {
-				continue
+			if h := &c.Holders[i]; h.Phase == placement.Pulling && alive(v.Node(h.Node)) {
+				all.add(v, h.Node, readyItem(c, h))
 			}
-			r := byNode[h.Node]
-			if r == nil {
-				r = &fsm.Report{Node: h.Node, Lineage: v.Lineage, Incarnation: n.Incarnation, NoSpace: n.NoSpace}
-				byNode[h.Node], reports = r, append(reports, r)
-			}
-			r.Items = append(r.Items, placement.ReportItem{Chain: id, Epoch: h.Epoch, Phase: placement.ReportReady, SHA256: c.SHA256(), SizeBytes: sizeOf(c)})
 		}
 	}
-	return t.Apply(reports...)
+	return t.Apply(all.bodies...)
 }
 
-// Outlook is what the scheduler would do next.
+func alive(n *placement.Node) bool { return n != nil && n.State == placement.NodeAlive }
+
+// reports collects one report for each node.
+type reports struct {
+	bodies []fsm.Body
+	byNode map[placement.NodeID]*fsm.Report
+}
+
+func (r *reports) add(v *fsm.View, node placement.NodeID, item placement.ReportItem) {
+	if r.byNode == nil {
+		r.byNode = map[placement.NodeID]*fsm.Report{}
+	}
+	if r.byNode[node] == nil {
+		r.byNode[node] = reportOf(v, v.Node(node))
+		r.bodies = append(r.bodies, r.byNode[node])
+	}
+	r.byNode[node].Items = append(r.byNode[node].Items, item)
+}
+
+// reportOf returns an empty report of a node.
+func reportOf(v *fsm.View, n *placement.Node) *fsm.Report {
+	return &fsm.Report{Node: n.ID, Lineage: v.Lineage, Incarnation: n.Incarnation, Revision: v.Revision, NoSpace: n.NoSpace}
+}
+
+func readyItem(c *placement.Chain, h *placement.Holder) placement.ReportItem {
+	return placement.ReportItem{Chain: c.ID, Epoch: h.Epoch, Phase: placement.ReportReady, SHA256: c.SHA256(), SizeBytes: sizeOf(c)}
+}
+
+// Outlook is what the scheduler would do.
 type Outlook struct {
-	Groups []Group // in the scheduler's order
+	Groups []Group // in the order of their first decisions
+	Moves  int     // of all groups
 	More   bool    // there are more decisions
+
+	examples int // limit per group
 }
 
 // Group has the decisions with one cause.
@@ -88,71 +124,80 @@ type Group struct {
 	Moves    int
 	Bytes    int64 // bytes to be copied
 	Examples []placement.Decision
+	Done     time.Duration // until the last of the moves has ended; only in a [Forecast]
 }
-
-const examplesMax = 3 // per group
 
 // Next runs the scheduler until it has nothing more to do, or has opened at least most
 // moves. No move ends, and no time passes.
 func (t *Trial) Next(most int) Outlook {
-	var out Outlook
-	planner, opened := scheduler.NewPlanner(), 0
+	out := Outlook{examples: 3}
 	for {
-		v := t.fork.View()
-		in := t.in
-		in.View, in.Config = &v.View, v.Config
-		plan := planner.Plan(in, v.Touched)
-		batch := fsm.Batch{Now: in.Now, Term: v.Term, ConfigAt: v.ConfigGeneration}
-		for _, d := range plan.Decisions {
-			batch.Ops = append(batch.Ops, fsm.Op{Actor: actor, Body: fsm.NewDecide(d)})
-		}
-		if len(batch.Ops) == 0 {
+		plan, accepted := t.pass(&out)
+		if len(plan.Decisions) == 0 {
 			return out
 		}
-		accepted := false
-		for i, r := range t.fork.Apply(batch) {
-			if !r.OK() {
-				continue
-			}
-			accepted = true
-			switch d := &plan.Decisions[i]; d.Kind {
-			case placement.KindAssign, placement.KindOpenMove, placement.KindDrop:
-				out.add(d, sizeOf(v.Chain(d.Chain)))
-				opened++
-			default: // the end of an earlier move, or a change of owner
-			}
-		}
-		if !accepted || opened >= most {
+		if !accepted || out.Moves >= most {
 			out.More = true
 			return out
 		}
-		t.in.Cursor = plan.Next
 	}
+}
+
+// pass makes one pass of the scheduler, applies its decisions, and adds the new moves to out. It
+// reports whether any decision was accepted.
+func (t *Trial) pass(out *Outlook) (plan scheduler.Plan, accepted bool) {
+	v := t.fork.View()
+	plan = t.planner.Plan(t.input(), v.Touched)
+	t.in.Cursor = plan.Next
+	if len(plan.Decisions) == 0 {
+		return plan, false
+	}
+	batch := fsm.Batch{Now: t.in.Now, Term: v.Term, ConfigAt: v.ConfigGeneration}
+	for _, d := range plan.Decisions {
+		batch.Ops = append(batch.Ops, fsm.Op{Actor: actor, Body: fsm.NewDecide(d)})
+	}
+	for i, r := range t.fork.Apply(batch) {
+		if !r.OK() {
+			continue
+		}
+		accepted = true
+		d := &plan.Decisions[i]
+		refill := d.Kind == placement.KindAssign && d.Move != 0 // the second half of a move
+		if d.Kind == placement.KindOpenMove || d.Kind == placement.KindDrop || d.Kind == placement.KindAssign && !refill {
+			out.add(d, sizeOf(v.Chain(d.Chain)))
+		}
+	}
+	return plan, accepted
 }
 
 // sizeOf returns the size of a new copy of c in bytes.
 func sizeOf(c *placement.Chain) int64 {
 	size := c.SizeBytes()
-	for i := range c.Holders {
+	for i := 0; i < len(c.Holders) && c.Content == nil; i++ {
 		size = max(size, c.Holders[i].SizeBytes)
 	}
 	return size
 }
 
-func (o *Outlook) add(d *placement.Decision, size int64) {
-	i := 0
-	for i < len(o.Groups) && o.Groups[i].Cause != d.Cause {
-		i++
+// group returns the group of a cause, or nil.
+func (o *Outlook) group(cause placement.Cause) *Group {
+	if i := slices.IndexFunc(o.Groups, func(g Group) bool { return g.Cause == cause }); i >= 0 {
+		return &o.Groups[i]
 	}
-	if i == len(o.Groups) {
+	return nil
+}
+
+func (o *Outlook) add(d *placement.Decision, size int64) {
+	if o.group(d.Cause) == nil {
 		o.Groups = append(o.Groups, Group{Cause: d.Cause})
 	}
-	g := &o.Groups[i]
+	g := o.group(d.Cause)
+	o.Moves++
 	g.Moves++
 	if d.To != "" {
 		g.Bytes += size
 	}
-	if len(g.Examples) < examplesMax {
+	if len(g.Examples) < o.examples {
 		g.Examples = append(g.Examples, *d)
 	}
 }

@@ -1,0 +1,182 @@
+package whatif
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// step is the least time that a node needs for a task and its report.
+const step = 100 * time.Millisecond
+
+// task is a copy that a node makes or drops or, with a token, a chain that it gives back.
+type task struct {
+	chain placement.ChainID
+	node  placement.NodeID
+	epoch placement.Epoch
+	phase placement.Phase
+	token placement.Token
+}
+
+type timedTask struct {
+	task
+	done placement.Time
+}
+
+// nodes plays the nodes that are alive. Each receives one copy after the other, and sends so, too.
+type nodes struct {
+	bandwidth          int64
+	seen               placement.Revision // 0 = none
+	tasks              []timedTask
+	known              map[task]bool
+	receiving, sending map[placement.NodeID]placement.Time // until when
+}
+
+func newNodes(bandwidth int64) *nodes {
+	return &nodes{
+		bandwidth: bandwidth, known: map[task]bool{},
+		receiving: map[placement.NodeID]placement.Time{}, sending: map[placement.NodeID]placement.Time{},
+	}
+}
+
+// follow begins the tasks that are new in v.
+func (w *nodes) follow(v *fsm.View, now placement.Time) {
+	changed := func(id placement.ChainID) { w.begin(v, id, now) }
+	if w.seen == 0 || !v.Touched(w.seen, changed, func(placement.NodeID) {}) {
+		v.Chains.Ascend("", func(id placement.ChainID, _ *placement.Chain) bool {
+			changed(id)
+			return true
+		})
+	}
+	w.seen = v.Revision
+}
+
+// begin begins the new tasks about one chain.
+func (w *nodes) begin(v *fsm.View, id placement.ChainID, now placement.Time) {
+	add := func(t task, takes func() time.Duration) {
+		if !w.known[t] && alive(v.Node(t.node)) {
+			w.known[t], w.tasks = true, append(w.tasks, timedTask{t, rounded(now, takes())})
+		}
+	}
+	if o := v.Owner(id); !o.Vacant() && o.Yielding != "" {
+		add(task{chain: id, node: o.Node, token: o.Token}, func() time.Duration { return 0 })
+	}
+	c := v.Chain(id)
+	for i := 0; c != nil && i < len(c.Holders); i++ {
+		h := &c.Holders[i]
+		switch t := (task{chain: id, node: h.Node, epoch: h.Epoch, phase: h.Phase}); h.Phase {
+		case placement.Pulling:
+			add(t, func() time.Duration { return w.transfer(v, c, h, now) })
+		case placement.Dropping:
+			add(t, func() time.Duration { return h.Since.Add(v.Config.DropGrace).Sub(now) })
+		default:
+		}
+	}
+}
+
+// transfer queues a pull at its target and its source, and returns how long it takes from now.
+func (w *nodes) transfer(v *fsm.View, c *placement.Chain, h *placement.Holder, now placement.Time) time.Duration {
+	if needsNoSource(v, c, h) {
+		return 0
+	}
+	left := sizeOf(c)
+	if m := moveTo(c, h); m != nil {
+		left = max(left-m.BytesDone, 0)
+	}
+	takes := time.Duration(min(float64(left)/float64(w.bandwidth), horizon.Seconds()) * float64(time.Second))
+	queue := func(busy map[placement.NodeID]placement.Time, node placement.NodeID) placement.Time {
+		busy[node] = min(max(busy[node], now).Add(takes), now.Add(2*horizon))
+		return busy[node]
+	}
+	return max(queue(w.receiving, h.Node), queue(w.sending, cmp.Or(h.Source, h.Node))).Sub(now)
+}
+
+// needsNoSource reports whether h is the first copy of c, is being uploaded, or is being adopted.
+func needsNoSource(v *fsm.View, c *placement.Chain, h *placement.Holder) bool {
+	return h.Source == "" && (!c.EverReady || c.AwaitsContent || v.HasUnlisted(h.Node, c.ID))
+}
+
+// rounded returns when a task ends that takes d, give or take an eighth. Tasks of similar length
+// end together, and need only one pass.
+func rounded(now placement.Time, d time.Duration) placement.Time {
+	d = max(d, step)
+	grid := step
+	for grid*8 <= d {
+		grid *= 2
+	}
+	return placement.Time(time.Duration(now.Add(d)).Round(grid))
+}
+
+func moveTo(c *placement.Chain, h *placement.Holder) *placement.Move {
+	if i := slices.IndexFunc(c.Moves, func(m placement.Move) bool { return m.To == h.Node && m.ToEpoch == h.Epoch }); i >= 0 {
+		return &c.Moves[i]
+	}
+	return nil
+}
+
+// next returns when the first task ends, or Never.
+func (w *nodes) next() placement.Time {
+	next := placement.Never
+	for i := range w.tasks {
+		next = earlier(next, w.tasks[i].done)
+	}
+	return next
+}
+
+// finish returns what the nodes report now, and a cause for each task that has ended.
+func (w *nodes) finish(v *fsm.View, now placement.Time) (bodies []fsm.Body, ended []placement.Cause) {
+	var all reports
+	var released []fsm.Release
+	w.tasks = slices.DeleteFunc(w.tasks, func(t timedTask) bool {
+		if t.token != 0 {
+			if t.done > now {
+				return false
+			}
+			released, ended = append(released, fsm.Release{Chain: t.chain, Token: t.token}), append(ended, placement.CauseOwner)
+		} else if item, cause, wanted := t.report(v, now); wanted {
+			if item.Phase != "" {
+				all.add(v, t.node, item)
+			}
+			if t.done > now {
+				return false
+			}
+			ended = append(ended, cause)
+		}
+		delete(w.known, t.task)
+		return true
+	})
+	for part := range slices.Chunk(released, fsm.ItemsMax) {
+		all.bodies = append(all.bodies, &fsm.ReleaseOwners{Items: part})
+	}
+	return all.bodies, ended
+}
+
+// report returns what the node says about its copy now, if anything, and the cause of its move.
+// wanted is false if the task was called off, or cannot be done.
+func (t *timedTask) report(v *fsm.View, now placement.Time) (item placement.ReportItem, cause placement.Cause, wanted bool) {
+	c := v.Chain(t.chain)
+	h := c.Holder(t.node)
+	if h == nil || h.Epoch != t.epoch || h.Phase != t.phase {
+		return item, "", false
+	}
+	m := moveTo(c, h)
+	if r := c.Rebalance(); r != nil && r.From == t.node {
+		m = r
+	}
+	if m != nil {
+		cause = m.Cause
+	}
+	switch {
+	case t.done > now:
+		if t.phase == placement.Pulling && m != nil && m.Deadline != placement.Never && m.Deadline <= now {
+			item = placement.ReportItem{Chain: c.ID, Epoch: h.Epoch, Phase: placement.ReportPulling, BytesDone: m.BytesDone + 1}
+		}
+		return item, cause, true
+	case t.phase == placement.Dropping:
+		return placement.ReportItem{Chain: c.ID, Epoch: h.Epoch, Phase: placement.ReportDropped}, cmp.Or(cause, placement.CauseExcess), true
+	}
+	return readyItem(c, h), cause, needsNoSource(v, c, h) || v.LiveCount(c) > 0
+}

@@ -1,0 +1,237 @@
+package whatif
+
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/simcluster"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+)
+
+const (
+	horizon = 10 * placement.DurationMax
+
+	// idleShare limits how late a timer of the scheduler is noticed: by 1/idleShare of the time since
+	// the last change. Thousands of cooldowns that lead to no move then cost few passes.
+	idleShare = 8
+)
+
+// run plays the leader. Its clock, in.Now, jumps from one event to the next.
+type run struct {
+	*Trial
+	opts  Options
+	out   *Forecast
+	nodes *nodes
+
+	began  placement.Time
+	active placement.Time // of the last change
+	wake   placement.Time // the scheduler's next timer; Never = none
+	loss   placement.Time // when copies may be due to be marked lost; Never = there are no more
+	owned  placement.Time // of the last change of an owner
+}
+
+func newRun(t *Trial, opts Options) *run {
+	now := max(t.in.Now, t.fork.View().Now)
+	t.in.Now = now
+	return &run{
+		Trial: t, opts: opts, out: &Forecast{Outlook: Outlook{examples: MovesListed}}, nodes: newNodes(opts.Bandwidth),
+		began: now, active: now, loss: now, owned: now,
+	}
+}
+
+// untilRest handles events until none is left, or a limit is reached.
+func (r *run) untilRest() error {
+	for {
+		if err := r.instant(); err != nil || r.out.Stopped != "" {
+			return err
+		}
+		next := r.next()
+		switch {
+		case next == placement.Never:
+			return nil
+		case next.Sub(r.began) > horizon:
+			r.out.Stopped = LimitHorizon
+			return nil
+		}
+		r.in.Now = next
+	}
+}
+
+// instant does everything that is due now.
+func (r *run) instant() error {
+	v, now := r.fork.View(), r.in.Now
+	if p := v.RepairPause; p != nil {
+		r.out.Paused = p.Until.Sub(r.began)
+	}
+	due, ended := r.nodes.finish(v, now)
+	for _, cause := range ended {
+		r.touch(cause)
+	}
+	// The entry is also the tick that ends pauses, deadlines and maintenance.
+	if err := r.Apply(append(append(due, r.losses(v)...), r.expiries(v)...)...); err != nil {
+		return err
+	}
+	r.plan()
+	r.nodes.follow(r.fork.View(), now)
+	return nil
+}
+
+// touch records that something has changed now, for a move with that cause if there is one.
+func (r *run) touch(cause placement.Cause) {
+	r.active = r.in.Now
+	switch g := r.out.group(cause); {
+	case g != nil:
+		g.Done = r.active.Sub(r.began)
+	case cause == placement.CauseOwner:
+		r.out.OwnerChanges++
+		r.owned = r.active
+	}
+}
+
+// plan makes passes, as the leader does, until they have covered all chains without a decision.
+func (r *run) plan() {
+	r.planOwners()
+	r.wake = placement.Never
+	for idle := 1; !r.limited(); idle++ {
+		plan, accepted := r.pass(&r.out.Outlook)
+		if accepted {
+			for i := range plan.Decisions {
+				r.touch(plan.Decisions[i].Cause)
+			}
+			r.wake, idle = placement.Never, 0
+			r.planOwners()
+			continue
+		}
+		r.wake = earlier(r.wake, plan.Wake)
+		if len(plan.Decisions) > 0 { // all were refused: the leader tries again
+			r.wake = earlier(r.wake, r.in.Now.Add(r.fork.View().Config.TickInterval))
+		}
+		if !plan.More || idle >= plan.Passes {
+			return
+		}
+	}
+}
+
+// limited reports whether a limit has been reached, and records which.
+func (r *run) limited() bool {
+	switch {
+	case r.out.Moves >= r.opts.MovesMax:
+		r.out.Stopped = LimitMoves
+	case r.opts.Expired():
+		r.out.Stopped = LimitTime
+	}
+	return r.out.Stopped != ""
+}
+
+// planOwners grants vacant chains, and then asks for hand-overs.
+func (r *run) planOwners() {
+	for v := r.fork.View(); v.Owners != nil && !r.limited(); v = r.fork.View() {
+		plan := scheduler.Owners(scheduler.OwnerInput{View: &v.View, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true})
+		ops := simcluster.OwnerOps(plan)
+		if len(ops) == 0 {
+			return
+		}
+		r.fork.Apply(fsm.Batch{Now: r.in.Now, Ops: ops}) // the leader ignores refusals, too
+		if r.fork.View().Revision == v.Revision {
+			return
+		}
+		if r.active, r.owned = r.in.Now, r.in.Now; len(plan.Grants) == 0 {
+			return
+		}
+	}
+}
+
+// losses returns the operations that mark copies lost after their repair delay.
+func (r *run) losses(v *fsm.View) []fsm.Body {
+	if r.loss == placement.Never || r.in.Now < r.loss {
+		return nil
+	}
+	r.loss = placement.Never
+	later := v.View
+	later.Now = r.in.Now
+	var bodies []fsm.Body
+	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		if alive(n) {
+			return true
+		}
+		due := false
+		v.ChainsOn(id, func(c *placement.Chain, h *placement.Holder) bool {
+			if fsm.Due(&later, n, c, h) {
+				due = true
+			} else if !h.Lost {
+				r.loss = earlier(r.loss, n.Unreachable.Add(v.Config.RepairDelayFor(c.Spec)))
+			}
+			return true
+		})
+		if due {
+			bodies, r.active = append(bodies, &fsm.MarkCopiesLost{Node: id, Incarnation: n.Incarnation}), r.in.Now
+		}
+		return true
+	})
+	return bodies
+}
+
+// leasesEnd returns when the leases of processes that were gone at the beginning have expired.
+func (r *run) leasesEnd(v *fsm.View) placement.Time { return r.began.Add(v.LeaseTTL()) }
+
+// expiries returns the operations that end the leases of processes that are gone.
+func (r *run) expiries(v *fsm.View) []fsm.Body {
+	if v.Leases == nil || r.in.Now < r.leasesEnd(v) {
+		return nil
+	}
+	var bodies []fsm.Body
+	v.Leases.Ascend(0, func(process placement.Incarnation, l placement.Lease) bool {
+		if n := v.Node(l.Node); !alive(n) || n.Incarnation != process {
+			bodies = append(bodies, &fsm.ExpireLease{Incarnation: process})
+			r.out.OwnerChanges += l.Chains
+			r.active, r.owned = r.in.Now, r.in.Now
+		}
+		return true
+	})
+	return bodies
+}
+
+// next returns the time of the next event, or Never if the cluster is at rest.
+func (r *run) next() placement.Time {
+	v, now := r.fork.View(), r.in.Now
+	next := r.nodes.next()
+	at := func(t placement.Time) {
+		if t > now {
+			next = earlier(next, t)
+		}
+	}
+	// No timer is longer than DurationMax. After that, the scheduler only polls for something that
+	// does not change in a forecast, such as a service that is down.
+	if idle := now.Sub(r.active); r.wake != placement.Never && idle <= placement.DurationMax {
+		at(max(r.wake, now.Add(max(idle/idleShare, step))))
+	}
+	at(r.loss)
+	if v.RepairPause != nil {
+		at(v.RepairPause.Until)
+	}
+	if v.Owners != nil { // the planner of owners names no timers
+		at(r.leasesEnd(v))
+		at(r.owned.Add(v.Config.OwnerCooldown))
+		at(v.TimersUntil())
+	}
+	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
+		at(n.DrainDeadline.Add(time.Second)) // the state machine looks once a second
+		if n.Eligibility == placement.NodeQuarantined && alive(n) {
+			at(now.Add(time.Minute)) // it is released after some minutes
+		}
+		if n.Absent() {
+			at(n.Absence.Until.Add(time.Second))
+		}
+		return true
+	})
+	return next
+}
+
+// earlier returns the earlier of two times. Never is the latest.
+func earlier(a, b placement.Time) placement.Time {
+	if a == placement.Never || b != placement.Never && b < a {
+		return b
+	}
+	return a
+}

@@ -239,9 +239,7 @@ func renderForecast(o *whatif.Outlook) *api.Forecast {
 	out := &api.Forecast{More: o.More}
 	out.Causes = list(o.Groups, func(g whatif.Group) api.ForecastCause {
 		out.Moves, out.Bytes = out.Moves+g.Moves, out.Bytes+g.Bytes
-		return api.ForecastCause{Cause: string(g.Cause), Moves: g.Moves, Bytes: g.Bytes, Examples: list(g.Examples, func(d placement.Decision) api.ForecastMove {
-			return api.ForecastMove{Chain: string(d.Chain), From: api.NullString(d.From), To: api.NullString(d.To)}
-		})}
+		return api.ForecastCause{Cause: string(g.Cause), Moves: g.Moves, Bytes: g.Bytes, Examples: list(g.Examples, renderForecastMove)}
 	})
 	return out
 }

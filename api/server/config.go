@@ -138,22 +138,8 @@ func (s *Server) writeConfig(ctx context.Context, req fsm.Request, cfg placement
 	if err != nil {
 		return err
 	}
-	if cfg.BalanceResources != "" || cfg.DiskFull != 0 {
-		if err := s.awaitLevel(ctx, placement.GoalsLevel, "setting balance_resources or disk_full"); err != nil {
-			return err
-		}
-	}
-	level := s.cfg.State.View().FeatureLevel
-	if level < ownersLevel {
-		if cfg, err = withoutOwnership(cfg, level); err != nil {
-			return err
-		}
-	}
-	if level < fsm.VersionsLevel { // older builds do not know the key
-		if cfg.DeleteGrace != 0 && cfg.DeleteGrace != placement.DefaultConfig().DeleteGrace {
-			return s.requireLevel(fsm.VersionsLevel, "delete_grace")
-		}
-		cfg.DeleteGrace = 0
+	if cfg, err = s.configAtLevel(ctx, cfg); err != nil {
+		return err
 	}
 	op := fsm.NewPutConfig(cfg)
 	op.IfGeneration = at
@@ -162,4 +148,28 @@ func (s *Server) writeConfig(ctx context.Context, req fsm.Request, cfg placement
 		return err
 	}
 	return refused(r)
+}
+
+// configAtLevel returns cfg as the cluster's feature level stores it. It refuses settings that need a
+// higher one.
+func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (placement.Config, error) {
+	if cfg.BalanceResources != "" || cfg.DiskFull != 0 {
+		if err := s.awaitLevel(ctx, placement.GoalsLevel, "setting balance_resources or disk_full"); err != nil {
+			return cfg, err
+		}
+	}
+	level := s.cfg.State.View().FeatureLevel
+	if level < ownersLevel {
+		var err error
+		if cfg, err = withoutOwnership(cfg, level); err != nil {
+			return cfg, err
+		}
+	}
+	if level < fsm.VersionsLevel { // older builds do not know the key
+		if cfg.DeleteGrace != 0 && cfg.DeleteGrace != placement.DefaultConfig().DeleteGrace {
+			return cfg, s.requireLevel(fsm.VersionsLevel, "delete_grace")
+		}
+		cfg.DeleteGrace = 0
+	}
+	return cfg, nil
 }

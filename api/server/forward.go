@@ -235,6 +235,8 @@ func (s *Server) outgoing(ctx context.Context, x *exchange, leader Leader, self 
 	}
 	if x.route.kind == write {
 		out.Header.Set(api.HeaderIdempotencyKey, x.request.Key)
+	}
+	if len(x.body) > 0 || x.route.kind == write {
 		out.Body, out.ContentLength = io.NopCloser(bytes.NewReader(x.body)), int64(len(x.body))
 	}
 	return out

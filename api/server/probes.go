@@ -15,6 +15,7 @@ func (s *Server) addRoutes() {
 	s.addClusterRoutes()
 	s.addNodeRoutes()
 	s.addDrainRoutes()
+	s.addPlanRoutes()
 	s.addRunnerRoutes()
 	s.addOwnershipRoute()
 	s.addChainRoutes()
@@ -27,7 +28,6 @@ func (s *Server) addRoutes() {
 	s.addOperatorRoutes()
 	s.plain(route{method: http.MethodGet, path: "/v1/events", id: "events", summary: "What happens, as server-sent events", long: true}, []string{"prefix"}, s.getEvents)
 	s.addProbes()
-	s.addUnsupported()
 	s.addProfiles()
 }
 
@@ -62,18 +62,6 @@ func text(w http.ResponseWriter, s string) error {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	_, err := fmt.Fprint(w, s)
 	return err //nolint:wrapcheck // the client is gone
-}
-
-// addUnsupported adds the documented routes that are not implemented yet.
-func (s *Server) addUnsupported() {
-	for _, rt := range []route{
-		{method: http.MethodPost, path: "/v1/plan", id: "plan", summary: "What would happen (not yet)"},
-		{method: http.MethodPost, path: "/v1/plan/apply", id: "apply-plan", summary: "Make the moves of a plan (not yet)"},
-	} {
-		s.plain(rt, []string{"consistency", "timeout", "reason", "revision", "wait"}, func(http.ResponseWriter, *http.Request) error {
-			return api.NewProblem(api.Unsupported, "%s %s does not exist in this version", rt.method, rt.path)
-		})
-	}
 }
 
 // addProfiles adds the pages of net/http/pprof and the OpenAPI documents, which are served by huma.

@@ -32,7 +32,7 @@ func (x *exchange) readQuery() *api.Problem {
 	if x.timeout, err = duration(q.Get("timeout"), timeoutDefault, timeoutMax); err != nil {
 		return api.InvalidField("timeout", "timeout: %v", err)
 	}
-	if x.wait, err = duration(q.Get("wait"), 0, waitMax); err != nil {
+	if x.wait, err = duration(q.Get("wait"), x.route.wait, waitMax); err != nil {
 		return api.InvalidField("wait", "wait: %v", err)
 	}
 	if text := q.Get("revision"); text != "" {

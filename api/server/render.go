@@ -55,11 +55,13 @@ func renderChainAs(v *fsm.View, c *placement.Chain, health placement.Health) api
 		}
 	}
 	if health == placement.HealthUnplaceable {
-		out.Unplaceable = list(v.WhyUnplaceable(c), func(o placement.Obstacle) api.Obstacle {
-			return api.Obstacle{Nodes: o.Nodes, Code: string(o.Code), Why: o.Why, Examples: texts(o.Examples)}
-		})
+		out.Unplaceable = list(v.WhyUnplaceable(c), renderObstacle)
 	}
 	return out
+}
+
+func renderObstacle(o placement.Obstacle) api.Obstacle {
+	return api.Obstacle{Nodes: o.Nodes, Code: string(o.Code), Why: o.Why, Examples: texts(o.Examples)}
 }
 
 func renderHolder(v *fsm.View, c *placement.Chain, h *placement.Holder) api.Holder {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -34,6 +35,7 @@ type route struct {
 	long    bool // without a time limit
 	body    any  // a value of the type of the JSON body; nil: none
 	bodyMax int64
+	wait    time.Duration   // default of ?wait=
 	query   map[string]bool // known parameters; nil: not checked
 }
 

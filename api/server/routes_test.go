@@ -118,8 +118,6 @@ func TestRefusals(t *testing.T) {
 		{"POST", "/v1/freeze", `{"for":"-1s"}`, api.Invalid, "for", ""},
 		{"POST", "/v1/freeze", `{"until":"1s"}`, api.Invalid, "until", ""},
 		{"POST", "/v1/thaw", `{"x":1}`, api.Invalid, "x", ""},
-		{"POST", "/v1/plan", `{}`, api.Unsupported, "", ""},
-		{"POST", "/v1/plan/apply", `{}`, api.Unsupported, "", ""},
 		{"GET", "/readyz?leader=yes", ``, api.Invalid, "leader", ""},
 		{"GET", "/v1/events", ``, api.Invalid, "Last-Event-ID", "Last-Event-ID: 7"},
 	} {

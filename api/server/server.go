@@ -194,6 +194,7 @@ type Server struct {
 	peers   *portLimits // of the node port
 
 	forecasts   chan struct{} // size 1: one forecast at a time
+	plans       chan struct{} // has an element for each plan that is being computed
 	streams     atomic.Int64  // open event streams
 	copyWaiters atomic.Int64  // reads that wait for a live copy
 	pacer       pacer
@@ -216,7 +217,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("api server: %w", err)
 	}
 	s := &Server{cfg: cfg, mux: http.NewServeMux(), routes: map[string]*route{}, metrics: m, limits: cfg.Limits.withDefaults(), forecasts: make(chan struct{}, 1), page: ui.New()}
-	s.pacer.turn = make(chan struct{}, 1)
+	s.pacer.turn, s.plans = make(chan struct{}, 1), make(chan struct{}, plansMax())
 	s.clients, s.peers = newPortLimits(s.limits, m, "http"), newPortLimits(s.limits, m, "node")
 	if err := cfg.Metrics.Register(newStateCollector(cfg.State, &s.health)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)

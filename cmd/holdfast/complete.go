@@ -29,7 +29,7 @@ func (p *program) completeNames(cmd *cobra.Command) {
 			return p.names(cmd, args[len(before)], start)
 		}
 	}
-	for _, flag := range []string{"from", "to", "node", "owner"} {
+	for _, flag := range []string{"from", "to", "node", "owner", "drain", "lose", "like"} {
 		if cmd.Flags().Lookup(flag) != nil {
 			_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, start string) ([]string, cobra.ShellCompDirective) {
 				return p.names(cmd, "NODE", start)

@@ -49,7 +49,8 @@ do next.`,
 		}},
 		{"Manage chains and configuration", true, []*cobra.Command{chainCommand(a), contentCommand(a), configCommand(a)}},
 		{"Operate a cluster", true, []*cobra.Command{
-			nodeCommand(a), freezeCommand(a), thawCommand(a), repairCommand(a), backupCommand(a), snapshotCommand(a), raftCommand(a),
+			nodeCommand(a), planCommand(a), freezeCommand(a), thawCommand(a), repairCommand(a),
+			backupCommand(a), snapshotCommand(a), raftCommand(a),
 		}},
 		{"Simulate and measure", false, []*cobra.Command{p.simCommand(), p.benchCommand()}},
 	} {

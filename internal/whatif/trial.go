@@ -161,13 +161,23 @@ func (t *Trial) pass(out *Outlook) (plan scheduler.Plan, accepted bool) {
 			continue
 		}
 		accepted = true
-		d := &plan.Decisions[i]
-		refill := d.Kind == placement.KindAssign && d.Move != 0 // the second half of a move
-		if d.Kind == placement.KindOpenMove || d.Kind == placement.KindDrop || d.Kind == placement.KindAssign && !refill {
+		if d := &plan.Decisions[i]; isMove(v.Chain(d.Chain), d) {
 			out.add(d, sizeOf(v.Chain(d.Chain)))
 		}
 	}
 	return plan, accepted
+}
+
+// isMove reports whether a decision about c begins to make, move or delete a copy.
+func isMove(c *placement.Chain, d *placement.Decision) bool {
+	switch d.Kind {
+	case placement.KindAssign:
+		return d.Move == 0 // else it is the second half of a move
+	case placement.KindDrop:
+		return !c.Holder(d.From).Lost // else it only ends a repair
+	default:
+		return d.Kind == placement.KindOpenMove
+	}
 }
 
 // sizeOf returns the size of a new copy of c in bytes.

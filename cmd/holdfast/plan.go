@@ -1,0 +1,184 @@
+package main
+
+import (
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+)
+
+func planCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "plan",
+		Short: "Show what a change would move, before you make it",
+		Long: `Runs the scheduler on a copy of the cluster's state until nothing more would move, and shows the
+moves, their bytes and time, the nodes before and after, and what could not be placed. It changes
+nothing. Flags can be repeated and combined. Without any, it shows what the scheduler would do now
+or, during a freeze, after "holdfast thaw".
+
+Budgets, delays and cooldowns apply as in the cluster. The forecast assumes that no copy fails, that
+loads stay as they are, and that nodes that are out of reach stay so unless they are in maintenance.`,
+		Example: `  holdfast plan --drain n3
+  holdfast plan --lose-zone a
+  holdfast plan --add 2 --like n1 --add 2 --like n2
+  holdfast plan --weight n2=0.2 --set balance_moves_max=4`,
+		Args: unknownCommand,
+	}
+	var flags changeFlags
+	flags.addTo(cmd.Flags())
+	var bandwidth bytesValue
+	cmd.Flags().Var(&bandwidth, "bandwidth", "`BYTES` per second that a node can receive, and send (default: move_bandwidth if it is set, else 100MiB)")
+	wait := cmd.Flags().Duration("wait", api.PlanWaitDefault, "`TIME` after which the forecast stops and shows how far it got")
+	at := level(cmd)
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
+		change, err := flags.change()
+		switch {
+		case err != nil:
+			return err
+		case *wait <= 0:
+			return usage("--wait: %v is not above 0", *wait)
+		case bandwidth == 0 && cmd.Flags().Changed("bandwidth"):
+			return usage("--bandwidth: it must be above 0")
+		}
+		p, err := s.Plan(cmd.Context(), api.PlanRequest{PlanChange: change, Bandwidth: int64(bandwidth)}, at(), client.ComputeFor(*wait))
+		if err != nil {
+			return err
+		}
+		if err := s.print(func(w io.Writer) { writePlan(w, p, s.wide) }); err != nil || s.json || p.ID == "" {
+			return err
+		}
+		words := append([]string{"holdfast plan apply " + string(p.ID)}, flags.words()...)
+		for _, name := range []string{"addr", "ca"} {
+			if f := cmd.Flag(name); f.Changed {
+				words = append(words, "--"+name+" "+shellWord(f.Value.String()))
+			}
+		}
+		_, err = io.WriteString(s.p.stdout, "\nto make this change:\n"+commandLines(words))
+		return err
+	})
+	cmd.AddCommand(planApplyCommand(a))
+	return cmd
+}
+
+func planApplyCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "apply ID",
+		Short: "Make the change of a plan, if nodes and configuration are unchanged",
+		Long: `Commits the drains, weights and settings for which "holdfast plan" has printed this command: all of
+them, or none. The scheduler then decides the moves, which may differ from the forecast.
+
+If a node has joined, failed or changed since the forecast, or a setting has, nothing is applied and
+the exit code is 3. Moving copies, restarts and a freeze do not count. A freeze stays.`,
+		Example: "  holdfast plan apply 5c1e07a2b94d33f08e61 --drain n3 --reason \"old machine\"",
+	}
+	var flags changeFlags
+	flags.addTo(cmd.Flags())
+	for _, name := range []string{"lose", "lose-zone", "lose-rack", "add", "like"} {
+		cmd.Flags().Lookup(name).Hidden = true // the cluster says why they cannot be applied
+	}
+	why := reason(cmd)
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		change, err := flags.change()
+		if err != nil {
+			return err
+		}
+		if _, err := s.ApplyPlan(cmd.Context(), args[0], change, *why); err != nil {
+			return err
+		}
+		follow := "holdfast moves"
+		if len(change.Drain) > 0 {
+			follow = "holdfast node drain " + change.Drain[0] + " --wait"
+		}
+		return s.say("applied %s\nto follow it: %s", strings.Join(flags.words(), " "), follow)
+	})
+	return cmd
+}
+
+// changeFlags are the flags that describe the change of a plan.
+type changeFlags struct {
+	drain, lose, zones, racks, add, like, weight, set []string
+}
+
+func (c *changeFlags) addTo(f *pflag.FlagSet) {
+	f.StringArrayVar(&c.drain, "drain", nil, "move all copies off this `NODE`")
+	f.StringArrayVar(&c.lose, "lose", nil, "this `NODE` fails and stays away")
+	f.StringArrayVar(&c.zones, "lose-zone", nil, "all nodes of this `ZONE` fail and stay away")
+	f.StringArrayVar(&c.racks, "lose-rack", nil, "all nodes of this `RACK` do; write ZONE/RACK if several zones have that name")
+	f.StringArrayVar(&c.add, "add", nil, "this `NUMBER` of empty nodes joins; each --add needs a --like")
+	f.StringArrayVar(&c.like, "like", nil, "the `NODE` whose zone, rack, labels, capabilities, capacities and resources they have")
+	f.StringArrayVar(&c.weight, "weight", nil, "`NODE=WEIGHT`: give a node this weight, from 0 to 1")
+	f.StringArrayVar(&c.set, "set", nil, "`KEY=VALUE`: change the configuration, like \"holdfast config set\"")
+}
+
+func (c *changeFlags) change() (api.PlanChange, error) {
+	out := api.PlanChange{
+		Drain: c.drain, Lose: c.lose, LoseZone: c.zones, LoseRack: c.racks, Weight: map[string]float64{}, Set: map[string]any{},
+	}
+	if slices.Contains(slices.Concat(c.drain, c.lose), "") {
+		return out, usage("--drain and --lose need the name of a node")
+	}
+	if len(c.add) != len(c.like) {
+		return out, usage("--add and --like go together, once for each kind of node: --add 2 --like n1")
+	}
+	for i, text := range c.add {
+		count, err := strconv.Atoi(text)
+		if err != nil || count < 1 {
+			return out, usage("--add: %q is not a number of nodes", text)
+		}
+		out.Add = append(out.Add, api.PlanAdd{Count: count, Like: c.like[i]})
+	}
+	for _, word := range c.weight {
+		node, text, _ := strings.Cut(word, "=")
+		weight, err := strconv.ParseFloat(text, 64)
+		if err != nil || !(weight >= 0 && weight <= 1) {
+			return out, usage("--weight: %q is not NODE=WEIGHT with a weight from 0 to 1", word)
+		}
+		if _, twice := out.Weight[node]; twice {
+			return out, usage("--weight: node %s is given twice", node)
+		}
+		out.Weight[node] = weight
+	}
+	for _, word := range c.set {
+		key, value, ok := strings.Cut(word, "=")
+		if !ok || key == "" {
+			return out, usage("--set: %q is not KEY=VALUE; holdfast config show lists the keys", word)
+		}
+		if _, twice := out.Set[key]; twice {
+			return out, usage("--set: %s is given twice", key)
+		}
+		out.Set[key] = configValue(key, value)
+	}
+	return out, nil
+}
+
+// words returns the flags that can be applied, each with its value, as a shell reads them.
+func (c *changeFlags) words() []string {
+	var words []string
+	for _, f := range []struct {
+		name   string
+		values []string
+	}{{"--drain ", c.drain}, {"--weight ", c.weight}, {"--set ", c.set}} {
+		for _, value := range f.values {
+			words = append(words, f.name+shellWord(value))
+		}
+	}
+	return words
+}
+
+// commandLines returns an indented command, continued with backslashes where it is too long.
+func commandLines(words []string) string {
+	text, line := "", "  "+words[0]
+	for _, word := range words[1:] {
+		if len(line)+len(word)+len(`  \`) > widthPiped {
+			text, line = text+line+" \\\n", "   "
+		}
+		line += " " + word
+	}
+	return text + line + "\n"
+}

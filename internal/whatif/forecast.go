@@ -64,7 +64,7 @@ func Run(v *fsm.View, in scheduler.Input, change *Change, opts Options) (*Foreca
 	if err := r.untilRest(); err != nil {
 		return nil, err
 	}
-	r.out.More, r.out.Took, r.out.After = r.out.Stopped != "", r.active.Sub(r.began), r.input()
+	r.out.More, r.out.Took, r.out.After = r.out.Stopped != "", max(r.out.Took, r.active.Sub(r.began)), r.input()
 	return r.out, nil
 }
 
@@ -82,7 +82,6 @@ func downNow(v *placement.View, down placement.ServiceDown) placement.ServiceDow
 func (r *run) begin(change *Change) error {
 	v := r.fork.View()
 	bodies := append([]fsm.Body{&fsm.Thaw{}}, change.Plan.Parts(&v.View)...)
-	bodies = append(bodies, r.join(v, change.Like)...)
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		u := v.Usage(id)
 		switch {
@@ -101,7 +100,7 @@ func (r *run) begin(change *Change) error {
 		}
 		return true
 	})
-	if err := r.Apply(bodies...); err != nil {
+	if err := r.Apply(append(bodies, r.join(v, change.Like)...)...); err != nil {
 		return err
 	}
 	return r.Apply(append(inventories(r.fork.View()), &fsm.ReleaseGuard{})...)

@@ -157,6 +157,22 @@ func TestForecastDrain(t *testing.T) {
 	}
 }
 
+// In a large cluster, copies end in waves. A drain must still take as long as its bytes need.
+func TestForecastWaves(t *testing.T) {
+	f := newZones(t, 60, scheduler.WorkUsual+1, func(i int) placement.Spec {
+		return placement.Spec{Desired: 1, SizeBytes: int64(1+i%19) * bandwidth, Policy: placement.PolicyPinned}
+	})
+	held := f.Machine.View().Usage(nodeID(0))
+	needs := time.Duration(held.UsedBytes/bandwidth) * time.Second // the node has the only copies
+	for _, most := range []int{1, 32} {
+		f.configure(func(c *placement.Config) { c.DrainMovesMax = most })
+		g := group(f.forecast(draining(nodeID(0))), placement.CauseDrain)
+		if g.Moves != held.Ready || g.Done < needs*9/10 || g.Done > needs*17/10 {
+			t.Errorf("%d at a time: %d moves in %v, want %d in about %v", most, g.Moves, g.Done, held.Ready, needs)
+		}
+	}
+}
+
 // Lost copies must be replaced after the repair delay or, if a zone is lost, after the repair pause.
 func TestForecastLoss(t *testing.T) {
 	f := newZones(t, 6, 30, copies(3))

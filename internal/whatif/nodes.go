@@ -23,11 +23,16 @@ type task struct {
 
 type timedTask struct {
 	task
-	done placement.Time
+	done placement.Time // when the node reports it
+	ends placement.Time // when it would be done if it were not part of a wave
 }
 
 // nodes plays the nodes that are alive. Each receives one copy after the other, and sends so, too.
+//
+// In a large cluster a pass for each copy would take too long. There, the pulls that begin together
+// are a wave: all end after their mean duration, which uses the budgets for as long.
 type nodes struct {
+	waves              bool
 	bandwidth          int64
 	seen               placement.Revision // 0 = none
 	tasks              []timedTask
@@ -35,15 +40,16 @@ type nodes struct {
 	receiving, sending map[placement.NodeID]placement.Time // until when
 }
 
-func newNodes(bandwidth int64) *nodes {
+func newNodes(bandwidth int64, waves bool) *nodes {
 	return &nodes{
-		bandwidth: bandwidth, known: map[task]bool{},
+		waves: waves, bandwidth: bandwidth, known: map[task]bool{},
 		receiving: map[placement.NodeID]placement.Time{}, sending: map[placement.NodeID]placement.Time{},
 	}
 }
 
 // follow begins the tasks that are new in v.
 func (w *nodes) follow(v *fsm.View, now placement.Time) {
+	old := len(w.tasks)
 	changed := func(id placement.ChainID) { w.begin(v, id, now) }
 	if w.seen == 0 || !v.Touched(w.seen, changed, func(placement.NodeID) {}) {
 		v.Chains.Ascend("", func(id placement.ChainID, _ *placement.Chain) bool {
@@ -52,13 +58,32 @@ func (w *nodes) follow(v *fsm.View, now placement.Time) {
 		})
 	}
 	w.seen = v.Revision
+	if w.waves {
+		makeWave(w.tasks[old:], now)
+	}
+}
+
+// makeWave lets the pulls among the tasks end together.
+func makeWave(tasks []timedTask, now placement.Time) {
+	sum, pulls := 0.0, 0.0
+	for i := range tasks {
+		if tasks[i].phase == placement.Pulling {
+			sum, pulls = sum+float64(tasks[i].ends.Sub(now)), pulls+1
+		}
+	}
+	for i := range tasks {
+		if tasks[i].phase == placement.Pulling {
+			tasks[i].done = rounded(now, time.Duration(sum/pulls))
+		}
+	}
 }
 
 // begin begins the new tasks about one chain.
 func (w *nodes) begin(v *fsm.View, id placement.ChainID, now placement.Time) {
 	add := func(t task, takes func() time.Duration) {
 		if !w.known[t] && alive(v.Node(t.node)) {
-			w.known[t], w.tasks = true, append(w.tasks, timedTask{t, rounded(now, takes())})
+			ends := rounded(now, takes())
+			w.known[t], w.tasks = true, append(w.tasks, timedTask{t, ends, ends})
 		}
 	}
 	if o := v.Owner(id); !o.Vacant() && o.Yielding != "" {
@@ -117,17 +142,26 @@ func moveTo(c *placement.Chain, h *placement.Holder) *placement.Move {
 	return nil
 }
 
-// next returns when the first task ends, or Never.
+// next returns when the next report is due, or Never. Other reports wait for the end of a wave.
 func (w *nodes) next() placement.Time {
-	next := placement.Never
+	next, wave := placement.Never, placement.Never
 	for i := range w.tasks {
-		next = earlier(next, w.tasks[i].done)
+		t := &w.tasks[i]
+		if next = earlier(next, t.done); w.waves && t.phase == placement.Pulling {
+			wave = earlier(wave, t.done)
+		}
 	}
-	return next
+	return cmp.Or(wave, next)
 }
 
-// finish returns what the nodes report now, and a cause for each task that has ended.
-func (w *nodes) finish(v *fsm.View, now placement.Time) (bodies []fsm.Body, ended []placement.Cause) {
+// ending is the end of a task.
+type ending struct {
+	cause placement.Cause // of its move; "" = it has none
+	at    placement.Time
+}
+
+// finish returns what the nodes report now, and the tasks that have ended.
+func (w *nodes) finish(v *fsm.View, now placement.Time) (bodies []fsm.Body, ended []ending) {
 	var all reports
 	var released []fsm.Release
 	w.tasks = slices.DeleteFunc(w.tasks, func(t timedTask) bool {
@@ -135,7 +169,7 @@ func (w *nodes) finish(v *fsm.View, now placement.Time) (bodies []fsm.Body, ende
 			if t.done > now {
 				return false
 			}
-			released, ended = append(released, fsm.Release{Chain: t.chain, Token: t.token}), append(ended, placement.CauseOwner)
+			released, ended = append(released, fsm.Release{Chain: t.chain, Token: t.token}), append(ended, ending{placement.CauseOwner, now})
 		} else if item, cause, wanted := t.report(v, now); wanted {
 			if item.Phase != "" {
 				all.add(v, t.node, item)
@@ -143,7 +177,7 @@ func (w *nodes) finish(v *fsm.View, now placement.Time) (bodies []fsm.Body, ende
 			if t.done > now {
 				return false
 			}
-			ended = append(ended, cause)
+			ended = append(ended, ending{cause, t.ends})
 		}
 		delete(w.known, t.task)
 		return true

@@ -34,8 +34,9 @@ type run struct {
 func newRun(t *Trial, opts Options) *run {
 	now := max(t.in.Now, t.fork.View().Now)
 	t.in.Now = now
+	large := t.fork.View().Chains.Len() > scheduler.WorkUsual
 	return &run{
-		Trial: t, opts: opts, out: &Forecast{Outlook: Outlook{examples: MovesListed}}, nodes: newNodes(opts.Bandwidth),
+		Trial: t, opts: opts, out: &Forecast{Outlook: Outlook{examples: MovesListed}}, nodes: newNodes(opts.Bandwidth, large),
 		began: now, active: now, loss: now, owned: now,
 	}
 }
@@ -65,49 +66,54 @@ func (r *run) instant() error {
 		r.out.Paused = p.Until.Sub(r.began)
 	}
 	due, ended := r.nodes.finish(v, now)
-	for _, cause := range ended {
-		r.touch(cause)
+	for _, e := range ended {
+		r.touch(e.cause, e.at)
 	}
 	// The entry is also the tick that ends pauses, deadlines and maintenance.
 	if err := r.Apply(append(append(due, r.losses(v)...), r.expiries(v)...)...); err != nil {
 		return err
 	}
 	r.plan()
-	r.nodes.follow(r.fork.View(), now)
 	return nil
 }
 
-// touch records that something has changed now, for a move with that cause if there is one.
-func (r *run) touch(cause placement.Cause) {
-	r.active = r.in.Now
+// touch records that something has changed, for a move with that cause if there is one.
+func (r *run) touch(cause placement.Cause, at placement.Time) {
+	r.active, r.out.Took = r.in.Now, max(r.out.Took, at.Sub(r.began))
 	switch g := r.out.group(cause); {
 	case g != nil:
-		g.Done = r.active.Sub(r.began)
+		g.Done = max(g.Done, at.Sub(r.began))
 	case cause == placement.CauseOwner:
 		r.out.OwnerChanges++
 		r.owned = r.active
 	}
 }
 
-// plan makes passes, as the leader does, until they have covered all chains without a decision.
+// plan makes passes, as the leader does, until they have covered all chains without a decision. While
+// a wave is under way, the pass at its end continues instead.
 func (r *run) plan() {
 	r.planOwners()
 	r.wake = placement.Never
 	for idle := 1; !r.limited(); idle++ {
 		plan, accepted := r.pass(&r.out.Outlook)
-		if accepted {
+		switch {
+		case accepted:
 			for i := range plan.Decisions {
-				r.touch(plan.Decisions[i].Cause)
+				r.touch(plan.Decisions[i].Cause, r.in.Now)
 			}
 			r.wake, idle = placement.Never, 0
 			r.planOwners()
-			continue
-		}
-		r.wake = earlier(r.wake, plan.Wake)
-		if len(plan.Decisions) > 0 { // all were refused: the leader tries again
+		case len(plan.Decisions) > 0: // all were refused: the leader tries again
 			r.wake = earlier(r.wake, r.in.Now.Add(r.fork.View().Config.TickInterval))
+		default:
+			r.wake = earlier(r.wake, plan.Wake)
 		}
-		if !plan.More || idle >= plan.Passes {
+		r.nodes.follow(r.fork.View(), r.in.Now)
+		if r.nodes.waves && len(r.nodes.tasks) > 0 && len(plan.Decisions) < scheduler.DecisionsMax/2 {
+			r.wake = placement.Never
+			return
+		}
+		if !accepted && (!plan.More || idle >= plan.Passes) {
 			return
 		}
 	}

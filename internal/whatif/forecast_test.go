@@ -42,7 +42,9 @@ func newZones(t testing.TB, nodes, chains int, spec func(chain int) placement.Sp
 	f.configure(func(c *placement.Config) { c.MovesMax, c.RepairMovesInMax = 1<<20, 1<<20 })
 	leader := simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New()}
 	for busy := true; busy; {
-		busy = f.decide(&leader)
+		for busy = false; f.decide(&leader); {
+			busy = true
+		}
 		if err := f.Work(); err != nil {
 			t.Fatal(err)
 		}

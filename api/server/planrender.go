@@ -80,10 +80,14 @@ func renderFindings(out *api.Plan, v *placement.View, before *whatif.Findings) {
 		if e.Domain == placement.IsolateRack {
 			where = fmt.Sprintf("rack %q of %s", e.Rack, where)
 		}
+		text := fmt.Sprintf("%d copies are in %s, which should have at most %d", e.Copies, where, e.Allowed)
 		if e.Risk == placement.RiskExposed {
-			return "all copies are in " + where
+			text = "all copies are in " + where
 		}
-		return fmt.Sprintf("%d copies are in %s, which should have at most %d", e.Copies, where, e.Allowed)
+		if h := domains.WhyExposed(v, c, e); h.Code != "waiting" { // at rest, no move does
+			text += "; " + h.Why
+		}
+		return text
 	}
 	out.Unavailable = render(before.Unavailable, after.Unavailable, whyUnavailable)
 	out.Misplaced = render(before.Misplaced, after.Misplaced, func(c *placement.Chain) string { return whatif.Misplaced(v, c) })

@@ -20,12 +20,12 @@ type Service struct {
 	consensus *consensus.Runtime
 	member    *membership.Member
 	last      seen // used by Tasks
-	sizes     sizes
+	sizes     *sizes
 }
 
 // New returns the service for a node.
 func New(node placement.NodeID, port *transport.Mux, consensus *consensus.Runtime, member *membership.Member) *Service {
-	return &Service{node: node, port: port, consensus: consensus, member: member, sizes: sizes{told: map[placement.ChainID]placement.ReportItem{}}}
+	return &Service{node: node, port: port, consensus: consensus, member: member, sizes: &sizes{told: map[placement.ChainID]placement.ReportItem{}}}
 }
 
 // propose commits an operation that a node requests. Only the leader can do this.

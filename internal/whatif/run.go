@@ -95,7 +95,7 @@ func (r *run) plan() {
 	r.planOwners()
 	r.wake = placement.Never
 	for idle := 1; !r.limited(); idle++ {
-		plan, accepted := r.pass(&r.out.Outlook)
+		plan, accepted := r.nextPass(idle <= 1)
 		switch {
 		case accepted:
 			for i := range plan.Decisions {
@@ -117,6 +117,21 @@ func (r *run) plan() {
 			return
 		}
 	}
+}
+
+// nextPass makes a pass. After a change in a large cluster, it first tries a short one that begins with
+// the most urgent nodes: it usually fills the budgets, and the rest of a long one would find them spent.
+func (r *run) nextPass(changed bool) (plan scheduler.Plan, accepted bool) {
+	if r.nodes.waves && changed {
+		usual := r.in
+		r.in.Work, r.in.Cursor.BalanceNode, r.in.Cursor.Balance = scheduler.DecisionsMax, "", ""
+		plan, accepted = r.pass(&r.out.Outlook)
+		r.in.Work, r.in.Cursor.BalanceNode, r.in.Cursor.Balance = usual.Work, usual.Cursor.BalanceNode, usual.Cursor.Balance
+		if accepted {
+			return plan, true
+		}
+	}
+	return r.pass(&r.out.Outlook)
 }
 
 // limited reports whether a limit has been reached, and records which.

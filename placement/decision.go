@@ -31,6 +31,9 @@ const (
 	ReasonFirstCopy     ReasonName = "first-copy"      // the chain has never had a copy
 	ReasonRefill        ReasonName = "refill"          // the second stage of an evict-first move
 	ReasonBelowFloor    ReasonName = "below-floor"     // the score is below the floor, and there is a better node
+	ReasonSwap          ReasonName = "swap"            // the first half of an exchange that levels two nodes
+	ReasonOutsized      ReasonName = "outsized"        // the copy alone overloads its node, and a larger one takes it
+	ReasonMakeRoom      ReasonName = "make-room"       // a copy of another chain has no other place
 	ReasonIneligible    ReasonName = "ineligible"      // the holder's node no longer satisfies the chain
 	ReasonScorerObjects ReasonName = "scorer-objects"  // the scorer does not allow the holder's node to keep the copy
 	ReasonDraining      ReasonName = "draining"        // the holder's node is draining

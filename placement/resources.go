@@ -193,12 +193,22 @@ func (v *View) lacks(c *Chain, n *Node) string {
 // SizeOf returns the bytes that a new copy of c needs: the size of its content or, without
 // content, the largest of the spec's size and what its copies have reported.
 func (v *View) SizeOf(c *Chain) int64 {
-	size := c.SizeBytes()
-	if c.Content == nil && v.FeatureLevel >= GoalsLevel {
-		for i := range c.Holders {
-			if h := &c.Holders[i]; h.Phase == Ready && !h.Lost {
-				size = max(size, h.SizeBytes)
-			}
+	if v.FeatureLevel < GoalsLevel {
+		return c.SizeBytes()
+	}
+	return max(c.SizeBytes(), c.StoredBytes())
+}
+
+// StoredBytes returns the real size of a copy of c: that of its content or, without content, the
+// largest that a ready copy has reported.
+func (c *Chain) StoredBytes() int64 {
+	if c.Content != nil {
+		return c.Content.Size
+	}
+	size := int64(0)
+	for i := range c.Holders {
+		if h := &c.Holders[i]; h.Phase == Ready && !h.Lost {
+			size = max(size, h.SizeBytes)
 		}
 	}
 	return size

@@ -18,14 +18,20 @@ type Class struct {
 	Require    string // expressions, joined by newlines
 	Prefer     string
 	Zones      string // zones of the chain's other copies that stay, sorted, joined by newlines; "" if copies need not spread
-	Single     bool   // each copy must be examined, because the chain names other chains, or nodes to be near to
+	Single     bool   // the chain names other chains, or nodes to be near to
+
+	Isolate         placement.Isolation
+	Near            string
+	Racks           string // zone, a tab and rack of the other copies, like Zones; "" unless the copy shares its rack
+	Apart, Colocate bool   // the chain has an anti-affinity, a colocation
 }
 
 // ClassOf returns the class of the copy of c on one of its holders. It depends only on the
-// chain and its holders' zones.
+// chain and its holders' zones and racks.
 func ClassOf(v *placement.View, c *placement.Chain, h *placement.Holder) Class {
 	class := specClass(c.Spec)
-	class.Zones = string(appendZones(nil, c, c.HolderIndex(h.Node), nodesOf(v.Nodes, c, nil)))
+	i, nodes := c.HolderIndex(h.Node), nodesOf(v.Nodes, c, nil)
+	class.Zones, class.Racks = string(appendZones(nil, c, i, nodes)), racksOf(c, i, nodes)
 	return class
 }
 
@@ -42,12 +48,13 @@ func nodesOf(nodes placement.Table[placement.NodeID, *placement.Node], c *placem
 	return list
 }
 
-// specClass returns what the classes of all copies of a chain have in common: all but Zones.
+// specClass returns what the classes of all copies of a chain have in common: all but Zones and Racks.
 func specClass(s *placement.Spec) Class {
 	class := Class{
 		Floor: -1, Gap: -1, Lazy: s.Policy == placement.PolicyLazy, Desired: s.Desired, Spread: s.Spread, MaxPerZone: s.MaxPerZone,
 		Require: strings.Join(s.Require, "\n"), Prefer: strings.Join(s.Prefer, "\n"),
-		Single: len(s.AntiAffinity)+len(s.Colocate)+len(s.Near) > 0,
+		Single:  len(s.AntiAffinity)+len(s.Colocate)+len(s.Near) > 0,
+		Isolate: s.Isolate, Near: strings.Join(s.Near, "\n"), Apart: len(s.AntiAffinity) > 0, Colocate: len(s.Colocate) > 0,
 	}
 	if s.Floor != nil {
 		class.Floor = *s.Floor
@@ -60,7 +67,7 @@ func specClass(s *placement.Spec) Class {
 
 // appendZones appends Class.Zones of the i-th copy of c. nodes are the nodes of its holders.
 func appendZones(text []byte, c *placement.Chain, i int, nodes []*placement.Node) []byte {
-	if c.Spec.Spread == placement.SpreadNone && c.Spec.MaxPerZone <= 0 {
+	if c.Spec.Spread == placement.SpreadNone && c.Spec.MaxPerZone <= 0 && c.Spec.Isolate == "" {
 		return text
 	}
 	var zones [nodesUsual]string
@@ -78,4 +85,30 @@ func appendZones(text []byte, c *placement.Chain, i int, nodes []*placement.Node
 		text = append(text, zone...)
 	}
 	return text
+}
+
+// racksOf returns Class.Racks of the i-th copy of c. Nodes that name no zone or rack share one only
+// for a chain with isolation.
+func racksOf(c *placement.Chain, i int, nodes []*placement.Node) string {
+	own, isolate := nodes[i], c.Spec.Isolate
+	if own == nil || isolate == "" && (own.Rack == "" || c.Spec.Spread == placement.SpreadNone) {
+		return ""
+	}
+	var buffer [nodesUsual]*placement.Node
+	others, shares := buffer[:0], false
+	for k, n := range nodes {
+		if o := &c.Holders[k]; k != i && n != nil && !o.Lost && o.Phase != placement.Dropping {
+			others = append(others, n)
+			shares = shares || n.SharesRack(own) || isolate == placement.IsolateZone && n.Zone == "" && own.Zone == ""
+		}
+	}
+	if !shares {
+		return ""
+	}
+	list := make([]string, len(others))
+	for k, n := range others {
+		list[k] = n.Zone + "\t" + n.Rack
+	}
+	slices.Sort(list)
+	return strings.Join(list, "\n")
 }

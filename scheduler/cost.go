@@ -22,9 +22,9 @@ func (p *pass) costOf(c *placement.Chain) cost {
 	if bandwidth <= 0 || horizon <= 0 {
 		return cost{}
 	}
-	seconds := float64(c.SizeBytes()) / float64(bandwidth)
+	seconds := float64(p.view.SizeOf(c)) / float64(bandwidth)
 	share, _ := placement.ScoreOf(seconds / horizon.Seconds())
-	return cost{bytes: c.SizeBytes(), takes: time.Duration(min(seconds, horizon.Seconds()) * float64(time.Second)), score: share}
+	return cost{bytes: p.view.SizeOf(c), takes: time.Duration(min(seconds, horizon.Seconds()) * float64(time.Second)), score: share}
 }
 
 // text formats the estimate for the reason of a decision. It returns "" if the move is

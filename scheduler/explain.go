@@ -41,6 +41,17 @@ type Explanation struct {
 	Candidates  []NodeRating        // eligible ones first, then by score, then by node
 	WouldChange []string            // what would have to change for the pass to do more
 	Decision    *placement.Decision // nil = none
+	Goal        *DecidingGoal       // nil if the scorer ranks no goals, or no copy is in question
+}
+
+// DecidingGoal says why a node is better or worse for a copy than another one.
+type DecidingGoal struct {
+	Goal  string           // one of the Goal constants
+	Axis  string           // the part of it that differs
+	Node  placement.NodeID // the target of the decision or, without one, the node in question
+	Other placement.NodeID // the victim of a balance move, else the best other node; "" = there is none
+
+	Found, OtherFound string // their numbers in that axis
 }
 
 // Explain runs the stages of Decide for one chain and records what they checked. It
@@ -53,6 +64,7 @@ func Explain(in Input, id placement.ChainID) (e Explanation, ok bool) {
 	}
 	p := newPass(in, indexPending(in.View, refusal(in.Scorer)))
 	e = p.trial(c, "")
+	e.Goal = p.decidingGoal(c, e.Decision, "")
 	e.Holders, e.Candidates = p.holders(c), p.candidates(c)
 	return e, true
 }
@@ -65,7 +77,10 @@ func ExplainPair(in Input, id placement.ChainID, node placement.NodeID) (e Expla
 		return Explanation{}, false
 	}
 	p := newPass(in, indexPending(in.View, refusal(in.Scorer)))
-	return p.pair(c, node), true
+	e = p.pair(c, node)
+	p.trace.node = ""
+	e.Goal = p.decidingGoal(c, e.Decision, node)
+	return e, true
 }
 
 // pair explains what a pass would do with c on node.
@@ -171,6 +186,55 @@ func (e *Explanation) conclude(p *pass, c *placement.Chain) {
 	}
 }
 
+// decidingGoal compares the target of a decision, or else node, or else the worst copy of c, with
+// the best other node.
+func (p *pass) decidingGoal(c *placement.Chain, d *placement.Decision, node placement.NodeID) *DecidingGoal {
+	if p.ranker == nil {
+		return nil
+	}
+	var from, other placement.NodeID
+	switch {
+	case d != nil && (d.Kind == placement.KindAssign || d.Kind == placement.KindOpenMove):
+		if from, node = d.From, d.To; d.Cause == placement.CauseBalance {
+			other = from
+		}
+	case d != nil || c.Rebalance() != nil:
+		return nil
+	case c.Holder(node) != nil:
+		from = node
+	case p.view.Missing(c) > 0:
+		if node == "" {
+			node, _, _ = p.best(c, targetQuery{cause: placement.CauseRepair, booked: true, later: true}, placement.NoScore)
+		}
+	default:
+		from, _ = p.victim(c)
+		if node = cmp.Or(node, from); node != from {
+			from = p.replaced(c, node, from)
+			other = from
+		}
+	}
+	if node == "" {
+		return nil
+	}
+	g := p.ranker.Contrast(c.ID, from, node, other)
+	g.Goal = Axis{Name: g.Axis}.Goal()
+	return &g
+}
+
+// replaced returns the holder whose copy could go to node without sharing more zones or racks: the
+// worst one if it can, else the first that can, else the worst one.
+func (p *pass) replaced(c *placement.Chain, node, worst placement.NodeID) placement.NodeID {
+	if worst == "" || p.ranker.Spreads(c.ID, worst, node) {
+		return worst
+	}
+	for i := range c.Holders {
+		if h := &c.Holders[i]; c.Stays(h) && p.view.Node(h.Node) != nil && p.ranker.Spreads(c.ID, h.Node, node) {
+			return h.Node
+		}
+	}
+	return worst
+}
+
 // holders returns the rating of each holder of c.
 func (p *pass) holders(c *placement.Chain) []NodeRating {
 	var list []NodeRating
@@ -191,7 +255,7 @@ func (p *pass) candidates(c *placement.Chain) []NodeRating {
 	drain, constraint := p.index.mustMove(c)
 	victim := placement.NodeID("")
 	if !drain && !constraint && p.view.Missing(c) <= 0 { // only balance would look for a node
-		victim, _ = p.lowest(c)
+		victim, _ = p.victim(c)
 	}
 	p.view.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
 		if c.Holder(id) == nil {

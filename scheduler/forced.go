@@ -1,6 +1,10 @@
 package scheduler
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"cmp"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // forced opens the moves that operators have queued, in queue order. A move that cannot be
 // opened now stays queued until it expires.
@@ -22,7 +26,7 @@ func (p *pass) forced() {
 func (p *pass) examineForced(c *placement.Chain, f *placement.Forced) {
 	victim := c.Holder(f.From)
 	if f.From == "" {
-		victim = p.worst(c, settled)
+		victim = cmp.Or(p.worst(c, func(h *placement.Holder) bool { return settled(h) && p.view.MayIsolate(c, h.Node, f.To).OK() }), p.worst(c, settled))
 	}
 	ok := victim != nil && settled(victim)
 	if !p.gate(GateVictim, ok, func() gateText { return victimText(f.From, ok) }) {
@@ -56,15 +60,13 @@ func (p *pass) openMove(c *placement.Chain, o moveRequest) {
 	w := targetQuery{cause: o.cause, from: o.victim.Node}
 	to, score, ok := o.to, placement.NoScore, false
 	if to == "" {
-		to, score, ok = p.target(c, w)
-	} else if ok = p.admit(c, w, to).OK(); ok {
+		to, score, ok = p.place(c, w, o.cause != placement.CauseForced)
+	} else if ok = p.gate(GateTarget, p.admit(c, w, to).OK(), func() gateText { return p.targetText(c, w) }); ok {
 		score = p.score(c, to)
-	}
-	if !p.gate(GateTarget, ok, func() gateText { return p.targetText(c, w) }) {
+	} else {
 		p.wakeBackoffs(c)
-		return
 	}
-	if o.cause != placement.CauseForced && !p.stays(c, w, to, score) {
+	if !ok {
 		return
 	}
 	p.decide(c, placement.Decision{

@@ -24,6 +24,7 @@ const (
 	GateFloor              = "floor"
 	GateBudget             = "budget"
 	GateTarget             = "target"
+	GateRoom               = "room"
 	GateGap                = "gap"
 	GateCost               = "cost"
 )

@@ -312,7 +312,7 @@ func (p *pass) scoredText(c *placement.Chain, victim placement.NodeID) gateText 
 	}
 }
 
-func floorText(victim placement.NodeID, score, floor placement.Score) gateText {
+func (p *pass) floorText(c *placement.Chain, victim placement.NodeID, score, floor placement.Score) gateText {
 	w := gateText{
 		text:  fmt.Sprintf("the node scores %s, which is below %v", rounded(score), floor),
 		value: fmt.Sprintf("%v (%s)", score, victim), limit: fmt.Sprintf("below %v", floor),
@@ -320,6 +320,9 @@ func floorText(victim placement.NodeID, score, floor placement.Score) gateText {
 	}
 	if score >= floor {
 		w.text = fmt.Sprintf("all copies are on nodes that suit them: the lowest is node %s with a score of %s, and balance moves copies only from nodes below %v (score_floor)", victim, rounded(score), floor)
+		if text, change := p.shortfall(c, victim); text != "" {
+			w.text, w.change = text, change
+		}
 	}
 	return w
 }
@@ -340,12 +343,8 @@ func (p *pass) gapText(c *placement.Chain, to placement.NodeID, score, from, gap
 		change: fmt.Sprintf("another node is better by more than %v", gap),
 	}
 	if score-from <= gap {
-		why := p.because(c, to)
-		if score != p.score(c, to) { // it would be better for another copy
-			why = p.crowds(c, to)
-		}
 		w.text = fmt.Sprintf("no other node is much better: node %s would score %s instead of %s%s, and a move must gain more than %v (hysteresis_gap)",
-			to, rounded(score), rounded(from), why, gap)
+			to, rounded(score), rounded(from), p.because(c, to), gap)
 	}
 	return w
 }

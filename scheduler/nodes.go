@@ -16,6 +16,9 @@ type nodeIndex struct {
 	open   []placement.NodeID // nodes that may get copies, not considering capacity, budgets and requirements
 	owners []placement.NodeID // those of open that can own chains
 
+	zones     []int // by node: a number for its zone
+	zoneCount int
+
 	emptyReady bool // some node needs no task for an empty copy
 
 	suits map[string][]placement.NodeID // open nodes by required expressions
@@ -23,7 +26,12 @@ type nodeIndex struct {
 
 func indexNodes(v *placement.View) *nodeIndex {
 	r := &nodeIndex{at: make(map[placement.NodeID]int, v.Nodes.Len()), suits: map[string][]placement.NodeID{}}
+	zones := map[string]int{}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		if _, known := zones[n.Zone]; !known {
+			zones[n.Zone], r.zoneCount = r.zoneCount, r.zoneCount+1
+		}
+		r.zones = append(r.zones, zones[n.Zone])
 		r.at[id] = len(r.ids)
 		r.ids, r.nodes = append(r.ids, id), append(r.nodes, n)
 		r.emptyReady = r.emptyReady || n.EmptyReady()
@@ -83,19 +91,39 @@ func (r *nodeIndex) offers(c *placement.Chain) bool {
 	return slices.ContainsFunc(list, func(id placement.NodeID) bool { return c.Holder(id) == nil })
 }
 
-// usages is a table of the nodes' usages.
-type usages struct {
-	*nodeIndex
-	list []placement.Usage
+// sameZones reports whether both indexes have the same nodes, in the same zones, and the same
+// open ones.
+func (r *nodeIndex) sameZones(o *nodeIndex) bool {
+	return r == o || slices.Equal(r.ids, o.ids) && slices.Equal(r.open, o.open) && slices.Equal(r.zones, o.zones)
 }
 
-func (u usages) Get(id placement.NodeID) (placement.Usage, bool) {
+// byNode is a table with a value for each node, which a pass may change.
+type byNode[T any] struct {
+	*nodeIndex
+	list []T
+}
+
+// copyByNode returns the values of a table, which may be nil, for the nodes.
+func copyByNode[T any](nodes *nodeIndex, t placement.Table[placement.NodeID, T]) byNode[T] {
+	u := byNode[T]{nodes, make([]T, nodes.Len())}
+	if t != nil {
+		t.Ascend("", func(id placement.NodeID, x T) bool {
+			if i, known := nodes.at[id]; known {
+				u.list[i] = x
+			}
+			return true
+		})
+	}
+	return u
+}
+
+func (u byNode[T]) Get(id placement.NodeID) (x T, ok bool) {
 	if i, ok := u.at[id]; ok {
 		return u.list[i], true
 	}
-	return placement.Usage{}, false
+	return x, false
 }
 
-func (u usages) Ascend(pivot placement.NodeID, visit func(placement.NodeID, placement.Usage) bool) {
+func (u byNode[T]) Ascend(pivot placement.NodeID, visit func(placement.NodeID, T) bool) {
 	u.nodeIndex.Ascend(pivot, func(id placement.NodeID, _ *placement.Node) bool { return visit(id, u.list[u.at[id]]) })
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,18 +27,32 @@ func (p *pass) because(c *placement.Chain, node placement.NodeID) string {
 	return fmt.Sprintf(" (%s: %s)", limiting, axes[i].Input)
 }
 
-// crowds says that the zone of a node has another copy than the one with the lowest score, in
-// parentheses, or returns "". The axes of a node are for the copy that suits it best.
-func (p *pass) crowds(c *placement.Chain, node placement.NodeID) string {
-	victim, _ := p.lowest(c)
-	n := p.view.Node(node)
-	for i := range c.Holders {
-		h := &c.Holders[i]
-		if o := p.view.Node(h.Node); h.Node != victim && settled(h) && o != nil && o.Zone != "" && o.Zone == n.Zone {
-			return fmt.Sprintf(" (spread: zone %s has the copy on node %s)", n.Zone, h.Node)
-		}
+// shortfall says which goal c misses although no node is better for it, and what would help. It
+// returns "" if c misses none. worst is the node of its worst copy.
+func (p *pass) shortfall(c *placement.Chain, worst placement.NodeID) (text, change string) {
+	if p.ranker == nil {
+		return "", ""
 	}
-	return ""
+	domains := p.view.Domains()
+	if e := domains.ExposureOf(p.view, c); e.Risk != "" {
+		h := domains.WhyExposed(p.view, c, e)
+		return fmt.Sprintf("%s %s has %d of the copies, but %s", e.Domain, cmp.Or(e.Rack, e.Zone), e.Copies, h.Why), h.Advice
+	}
+	axes, _ := p.scores.Axes(c.ID, worst)
+	i := slices.IndexFunc(axes, func(a Axis) bool { return a.Goal() == GoalFitness && a.Value < p.view.Config.FloorFor(c.Spec).Float() })
+	if i < 0 {
+		return "", ""
+	}
+	text = fmt.Sprintf("node %s is not fit for the copy (%s), but ", worst, strings.TrimSuffix(axes[i].Name+": "+axes[i].Input, ": "))
+	w := targetQuery{cause: placement.CauseBalance, from: worst}
+	if to, _, ok := p.best(c, w, placement.NoScore); !ok {
+		none := p.targetText(c, w)
+		return text + none.text, none.change
+	} else if !p.ranker.Spreads(c.ID, worst, to) {
+		return text + "on every other node it would share a zone or rack with another copy", "a fit node in such a zone or rack can take it"
+	}
+	gap := p.view.Config.GapFor(c.Spec)
+	return text + fmt.Sprintf("no node with room is fitter by more than %v (hysteresis_gap)", gap), fmt.Sprintf("another node is better by more than %v", gap)
 }
 
 // reasonsMax is how many reasons for refusing nodes a text lists.
@@ -93,11 +108,10 @@ func (p *pass) targetText(c *placement.Chain, w targetQuery) gateText {
 // refusal; its text may have numbers that only programs read.
 func (p *pass) refused(c *placement.Chain, from, node placement.NodeID, v placement.Verdict) string {
 	i := slices.IndexFunc(c.Backoffs, func(b placement.Backoff) bool { return b.Node == node && p.Now < b.Until })
-	switch n := p.view.Node(node); {
-	case v.Code == placement.OverCapacity:
-		u := p.view.Usage(node)
+	switch n, u := p.view.Node(node), p.view.Usage(node); {
+	case v.Code == placement.OverCapacity && n.CapacityBytes > 0 && u.UsedBytes+u.ReservedBytes+p.view.SizeOf(c) > n.CapacityBytes:
 		return fmt.Sprintf("has no room: %d%% of its capacity is used or reserved, and a copy takes %d%%",
-			percent(u.UsedBytes+u.ReservedBytes, n.CapacityBytes), percent(c.SizeBytes(), n.CapacityBytes))
+			percent(u.UsedBytes+u.ReservedBytes, n.CapacityBytes), percent(p.view.SizeOf(c), n.CapacityBytes))
 	case v.Code == placement.BudgetCluster:
 		return "has to wait: " + v.Detail
 	case v.Code != placement.Cooling:

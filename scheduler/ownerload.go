@@ -47,7 +47,7 @@ type ownerLevels struct {
 // to the mean. That is the band within which copies stay, too. A hand-over must leave the next
 // owner with less than the present one had, by half of the band. So load does not come back,
 // and owners are more even than the copies need.
-const ownerLoadBand = 0.1
+const ownerLoadBand = 0.07
 
 // newOwnerLevels returns the levels of a view in which nodes have that weight. A node with a
 // negative one does not take part.
@@ -67,13 +67,16 @@ func newOwnerLevels(v *placement.View, now placement.Time, weight func(placement
 	return l
 }
 
-// sizes returns the capacities by which loads are compared: those of the nodes, or 1 if any of
-// the open ones is unknown.
+// sizes returns the capacities by which loads are compared, see [LoadCapacities].
 func sizes(v *placement.View, open []placement.NodeID) func(placement.NodeID) float64 {
-	sized := !slices.ContainsFunc(open, func(id placement.NodeID) bool { return v.Node(id).CapacityBytes <= 0 })
+	nodes := make([]*placement.Node, len(open))
+	for i, id := range open {
+		nodes[i] = v.Node(id)
+	}
+	size := LoadCapacities(nodes)
 	return func(id placement.NodeID) float64 {
-		if sized {
-			return float64(max(v.Node(id).CapacityBytes, 1))
+		if n := v.Node(id); n != nil {
+			return size(n)
 		}
 		return 1
 	}
@@ -207,7 +210,7 @@ func (p *ownerPass) level(l *ownerLevels) {
 			p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{x.chain.ID, next, placement.YieldBalance})
 			l.load[node] -= x.weight / l.size(node)
 			l.load[next] += x.weight / l.size(next)
-			if left--; left == 0 || l.load[node] <= (1+near)*l.mean {
+			if left--; left == 0 || l.load[node] <= (1+ownerLoadBand/2)*l.mean {
 				break
 			}
 		}

@@ -13,7 +13,8 @@ type pass struct {
 	view      *placement.View // the state as planned, with the pass's time, configuration and usages
 	index     *workIndex
 	r         *Reservations
-	scores    Scores // nil = no scorer
+	scores    Scores  // nil = no scorer
+	ranker    *ranker // scores, if they rank goals; else nil
 	plan      Plan
 	awaited   int // decisions up to the last one for which a client waits
 	textBytes int // approximate size of the decisions in bytes
@@ -22,6 +23,11 @@ type pass struct {
 	returning placement.ChainID // the first chain of the present donor whose copy could only return; "" = none
 	trace     *trace            // nil unless explaining
 	full      map[string]fullness
+	cooled    bool // balance has left a copy alone that might move after its cooldown
+
+	roomWork  int                                     // spent on making room, see roomWorkMax
+	holding   map[placement.NodeID]bool               // nodes that count a copy which waits for room there
+	residents map[placement.NodeID][]*placement.Chain // copies that might make room
 }
 
 // newPass prepares a pass over an index.
@@ -29,9 +35,11 @@ func newPass(in Input, a *workIndex) *pass {
 	view := a.view
 	view.Now, view.Config = in.Now, in.Config
 	p := &pass{Input: in, view: &view, index: a, touched: map[placement.ChainID]bool{}, full: map[string]fullness{}, plan: Plan{Passes: 1}}
+	p.residents, p.holding = map[placement.NodeID][]*placement.Chain{}, map[placement.NodeID]bool{}
 	p.r = newReservations(&view, a.nodes, &a.pendingChanges)
 	if in.Scorer != nil {
 		p.scores = in.Scorer.Bind(&view, in.Facts, p.r)
+		p.ranker = rankerOf(p.scores)
 	}
 	return p
 }

@@ -86,7 +86,7 @@ func indexAll(v *placement.View, refuse refuseFunc) *workIndex {
 		a.insert(c)
 		return true
 	})
-	a.recount(v.Chains)
+	a.recount(v.Chains, a.nodes)
 	return a
 }
 
@@ -98,7 +98,7 @@ func indexPending(v *placement.View, refuse refuseFunc) *workIndex {
 		a.add(v, c, 1)
 		return true
 	})
-	a.recount(v.Chains)
+	a.recount(v.Chains, a.nodes)
 	return a
 }
 
@@ -151,7 +151,7 @@ func (a *workIndex) follow(v *placement.View, changes Changes) bool {
 			a.insert(c.is)
 		}
 	}
-	a.recount(v.Chains)
+	a.recount(v.Chains, a.nodes)
 	return true
 }
 
@@ -189,5 +189,5 @@ func sameQueues(a, b *placement.Node) bool {
 		return a == b
 	}
 	return (a.State == placement.NodeAlive) == (b.State == placement.NodeAlive) && a.Draining() == b.Draining() &&
-		a.Zone == b.Zone && slices.Equal(a.Labels, b.Labels) && slices.Equal(a.Capabilities, b.Capabilities)
+		a.Zone == b.Zone && a.Rack == b.Rack && slices.Equal(a.Labels, b.Labels) && slices.Equal(a.Capabilities, b.Capabilities)
 }

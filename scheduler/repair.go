@@ -111,12 +111,8 @@ func (p *pass) examineRepair(c *placement.Chain) {
 		return
 	}
 	w := targetQuery{cause: placement.CauseRepair}
-	to, score, ok := p.target(c, w)
-	if !p.gate(GateTarget, ok, func() gateText { return p.targetText(c, w) }) {
-		p.wakeBackoffs(c)
-		return
-	}
-	if p.mayWait(c, live) && !p.stays(c, w, to, score) {
+	to, score, ok := p.place(c, w, p.mayWait(c, live))
+	if !ok {
 		return
 	}
 	p.decide(c, placement.Decision{

@@ -91,7 +91,8 @@ func (p past) step() {
 			p.relocate(id)
 		}
 	case "move":
-		do(&fsm.Force{Chain: id})
+		do(&fsm.Force{Chain: id, From: p.node()})
+		p.b.decide()
 	case "delete":
 		do(&fsm.DeleteChain{Chain: id})
 	case "pass":
@@ -204,6 +205,8 @@ func TestHealthCounter(t *testing.T) {
 		p.b.settle()
 		var got healthCounter
 		old := p.b.m.View()
+		p.b.apply(fsm.Batch{Ops: []fsm.Op{{Actor: "test", Reason: "test", Body: &fsm.Force{Chain: "c1", From: "n1"}}}}) // few histories would open a move by chance
+		p.b.decide()
 		for i := range rapid.IntRange(1, 100).Draw(rt, "steps") {
 			p.step()
 			if draw(p, "restore", false, false, false, false, false, false, false, false, false, false, false, false, false, true) {

@@ -36,7 +36,7 @@ func play(t *testing.T, yaml string) outcome {
 
 // settled fails unless the run ended quiet and with every copy there, after at most
 // so many moves, and the utilisation of the fullest and the emptiest node differs by
-// at most so much of the mean: the band of 0.1 and the heaviest copy.
+// at most so much of the mean: the band of 0.072 and the heaviest copy.
 func settled(t *testing.T, r outcome, moves int, apart float64) {
 	t.Helper()
 	last := r.Samples[len(r.Samples)-1]
@@ -55,7 +55,7 @@ func settled(t *testing.T, r outcome, moves int, apart float64) {
 // A new empty node attracts work until the cluster is even within the band, with
 // the fewest moves, whether it is the fourth node or the 1,001st.
 func TestJoin(t *testing.T) {
-	for _, c := range []struct{ nodes, chains, moves int }{{3, 60, 27}, {10, 200, 33}, {100, 2000, 36}, {1000, 10_000, 18}} {
+	for _, c := range []struct{ nodes, chains, moves int }{{3, 60, 29}, {10, 200, 35}, {100, 2000, 37}, {1000, 10_000, 19}} {
 		t.Run(fmt.Sprintf("%d and one more", c.nodes), func(t *testing.T) {
 			if c.nodes == 1000 && testing.Short() {
 				t.Skip("1,000 nodes take seconds")
@@ -66,7 +66,7 @@ duration: 4h
 nodes: [{count: %d, capacity_bytes: 1TiB}]
 chains: [{count: %d, desired: 2, size: {fixed: 1GiB}}]
 events: [{at: 1m, add: {count: 1}}]`, c.nodes, c.chains))
-			settled(t, r, c.moves, 0.1001+float64(c.nodes+1)/float64(2*c.chains))
+			settled(t, r, c.moves, 0.0721+float64(c.nodes+1)/float64(2*c.chains))
 			added := placement.NodeID(fmt.Sprintf("n%d", c.nodes+1))
 			if got := r.end.Usage(added).Ready; r.Moves.Balance != r.Moves.Total || got != r.Moves.Total {
 				t.Errorf("moves: %+v, want only balance, all to the new node, which has %d copies", r.Moves, got)
@@ -101,7 +101,7 @@ chains: [{count: %d, size: {fixed: 1MB}}]
 events: [{at: 1m, add: {count: 1}}]
 %s`, c.chains, c.more))
 			share := 3 * c.chains / 4
-			settled(t, r, share, 0.1001+1/float64(share))
+			settled(t, r, share, 0.0721+1/float64(share))
 			if got := r.end.Usage("n4").Ready; got == 0 || got != r.Moves.Total {
 				t.Errorf("the new node has %d copies after %d moves", got, r.Moves.Total)
 			}
@@ -122,8 +122,8 @@ duration: 12h
 nodes: [{count: 3}]
 chains: [{count: 40}]
 events: [{at: 1m, add: {count: 1}}, {at: 1m, weight: {nodes: [n1], weight: 0.2}}]`)
-	if got := r.end.Usage("n1").Ready; got != 0 || !r.Quiet || r.Moves.Total > 60 {
-		t.Errorf("node n1 has %d copies after %d moves, want none after at most 60; quiet %v", got, r.Moves.Total, r.Quiet)
+	if got := r.end.Usage("n1").Ready; got != 0 || !r.Quiet || r.Moves.Total > 40 {
+		t.Errorf("node n1 has %d copies after %d moves, want none after at most 40; quiet %v", got, r.Moves.Total, r.Quiet)
 	}
 	r.end.Decisions(0, func(record *placement.Record) bool {
 		if d := &record.Decision; d.Kind == placement.KindOpenMove && d.To == "n1" {
@@ -222,7 +222,7 @@ duration: 4h
 nodes: [{count: 10, capacity_bytes: 1TiB}]
 chains: [{count: 500, desired: 2, size: {fixed: 500MiB}}]
 events: [{at: 1m, drain: {nodes: [n3], then: remove}}]`)
-	settled(t, r, 105, 0.12)
+	settled(t, r, 106, 0.072)
 	if r.Nodes != 9 || r.Moves.Drain != 100 {
 		t.Errorf("%d nodes after %+v, want 9 after 100 drain moves", r.Nodes, r.Moves)
 	}
@@ -343,8 +343,8 @@ events: [{at: 1h, add: {count: 1}}]`, seed))
 		settled(t, r, 25, 0.12)
 		start, join = start+r.Moves.Total-r.Events[0].Moves, join+r.Events[0].Moves
 	}
-	if start > 57 || start+join > 134 {
-		t.Errorf("%d moves to level 8 clusters and %d after a node joined, want at most 57, and 134 in all", start, join)
+	if start > 60 || start+join > 135 {
+		t.Errorf("%d moves to level 8 clusters and %d after a node joined, want at most 60, and 135 in all", start, join)
 	}
 }
 

@@ -52,6 +52,9 @@ func ratingText(s scheduler.NodeRating) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-2s %-9v", s.Node, s.Score)
 	for _, a := range s.Axes {
+		if a.Name == "weight" && a.Value == 1 {
+			continue
+		}
 		fmt.Fprintf(&b, " %s=%.4g (%s)", a.Name, a.Value, a.Input)
 	}
 	if s.Limiting != "" {
@@ -65,7 +68,8 @@ func ratingText(s scheduler.NodeRating) string {
 
 // Each file in testdata/axes shows how scores are computed. "scene" builds a cluster (a
 // line "facts a=2.5" adds telemetry), "scores chain=…" prints each node's score with its
-// axes, holders first, and "decide" what a pass does.
+// axes, holders first, and the goal that decides. "decide" prints what a pass does, and
+// "explain chain=…" why.
 func TestAxes(t *testing.T) {
 	datadriven.Walk(t, "testdata/axes", func(t *testing.T, path string) {
 		var s *scene.Scene
@@ -98,6 +102,14 @@ func TestAxes(t *testing.T) {
 				for _, x := range e.Candidates {
 					fmt.Fprintf(&b, "other  %s\n", ratingText(x))
 				}
+				if g := e.Goal; g != nil {
+					fmt.Fprintf(&b, "goal %s (%s): %s: %s; %s: %s\n", g.Goal, g.Axis, g.Node, g.Found, g.Other, g.OtherFound)
+				}
+			case "explain":
+				var id string
+				d.ScanArgs(t, "chain", &id)
+				e, _ := scheduler.Explain(input(), placement.ChainID(id))
+				fmt.Fprintln(&b, e.Text)
 			case "decide":
 				for _, x := range scheduler.Decide(input()).Decisions {
 					fmt.Fprintf(&b, "%s %s %s from=%s to=%s: %v\n", x.Kind, x.Cause, x.Chain, x.From, x.To, x.Reason)

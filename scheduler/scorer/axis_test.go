@@ -17,14 +17,18 @@ import (
 // curves are the axes as functions of one or more numbers, which are joined by "/" in test
 // data.
 var curves = map[string]func(x []float64) float64{
-	"free":   func(x []float64) float64 { return free(x[0] / 100) },
-	"load":   func(x []float64) float64 { return load(x[0], x[1], x[2]) },
+	"slope":  func(x []float64) float64 { return slopeAt(x[0]) },
+	"score":  func(x []float64) float64 { return scoreOf(x[0]) },
 	"busy":   func(x []float64) float64 { return queueHealth(x[0]) },
 	"memory": func(x []float64) float64 { return memoryHealth(x[0] / 100) },
-	"spread": func(x []float64) float64 { return spread(int(x[0]), int(x[1])) },
-	"apart":  func(x []float64) float64 { return antiAffinity(int(x[0])) },
-	"wished": func(x []float64) float64 { return preferred(int(x[0]), int(x[1])) },
 	"near":   func(x []float64) float64 { return near(time.Duration(x[0] * float64(time.Millisecond))) },
+}
+
+// slopeAt returns the score of a node with that share of the mean load, in per cent, beside one that
+// has the mean.
+func slopeAt(percent float64) float64 {
+	l := levels{resources: []resource{{mean: 100, scale: 1 / (100 * band)}}}
+	return scoreOf(l.slope(&node{gauges: []gauge{{use: int64(percent), per: 1}}}, 0, 0))
 }
 
 // Each case in testdata/curves describes an axis and plots it over some points.
@@ -47,14 +51,12 @@ func TestCurves(t *testing.T) {
 	})
 }
 
-// Every axis must be within 0..1 and must not rise when things get worse: more bytes used,
-// more load, less load elsewhere, a longer run queue, more memory in use, one more copy in
-// the zone, one more copy to keep away from, one more missed preference, a longer round
-// trip. The test draws two values of each.
+// Every curve must be within 0..1 and must not rise when things get worse: more load, a higher
+// price, a longer run queue, more memory in use, a longer round trip. The test draws two values of
+// each.
 func TestAxesFallWithTrouble(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		number := rapid.OneOf(rapid.Float64Range(0, 2), rapid.Float64Range(0, 1e12))
-		count := rapid.IntRange(0, 12)
 		worse := func(what string, f func(x float64) float64, x, y float64) {
 			fx, fy := f(min(x, y)), f(max(x, y))
 			if !(0 <= fy && fy <= fx && fx <= 1) {
@@ -62,19 +64,25 @@ func TestAxesFallWithTrouble(t *testing.T) {
 			}
 		}
 		x, y := number.Draw(t, "x"), number.Draw(t, "y")
-		low, mean := number.Draw(t, "low"), rapid.Float64Range(1e-6, 1e12).Draw(t, "mean")
-		worse("free", free, x, y)
-		worse("load", func(x float64) float64 { return load(x, low, mean) }, x, y)
-		worse("load by the least", func(x float64) float64 { return load(low, -x, mean) }, x, y)
+		worse("slope", slopeAt, 100*x, 100*y)
+		worse("score", scoreOf, x, y)
 		worse("busy", queueHealth, x, y)
 		worse("memory", memoryHealth, x, y)
 		worse("near", func(x float64) float64 { return near(time.Duration(min(x, 1e18))) }, x*1e6, y*1e6)
-		i, j, n := count.Draw(t, "i"), count.Draw(t, "j"), 1+count.Draw(t, "n")
-		worse("spread", func(x float64) float64 { return spread(int(x), n) }, float64(i), float64(j))
-		worse("apart", func(x float64) float64 { return antiAffinity(int(x)) }, float64(i), float64(j))
-		worse("wished", func(x float64) float64 { return preferred(min(int(x), n), n) }, float64(i), float64(j))
-		if more, fewer := allowed(n, 1+min(i, j), 0), allowed(n, 1+max(i, j), 0); fewer > more || fewer < 1 || fewer*(1+max(i, j)) < n {
-			t.Errorf("of %d copies %d may be in one of %d zones, and %d in one of %d", n, more, 1+min(i, j), fewer, 1+max(i, j))
+	})
+}
+
+// The price of a copy must be the change of the potential, however the copy is cut into pieces.
+// Otherwise moves could go round in circles.
+func TestPriceIsAPotential(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		l, use := levels{resources: []resource{{mean: 1000, scale: 1 / (1000 * band)}}}, rapid.Int64Range(0, 1500)
+		rise := func(from, to int64) float64 {
+			return float64(to-from) * l.slope(&node{gauges: []gauge{{use: from, per: 1}}}, 0, float64(to-from))
+		}
+		a, b, c := use.Draw(t, "a"), use.Draw(t, "b"), use.Draw(t, "c")
+		if round := rise(a, b) + rise(b, c) + rise(c, a); math.Abs(round) > 1e-6 {
+			t.Errorf("from %d over %d and %d back, the potential rises by %v", a, b, c, round)
 		}
 	})
 }

@@ -97,14 +97,14 @@ func TestNewNodesInTwoZones(t *testing.T) {
 // nodes cannot be equally loaded. A new node in the small zone takes half of its load, and
 // nothing else moves.
 func TestUnequalZonesAreQuiet(t *testing.T) {
-	s := racks(60, 1, 3, 5)
+	s := racks(90, 1, 3, 5)
 	s.settle(t)
 	s.atMost(t, 0)
 	s.AddNode("z0-new").Zone = "z0"
 	s.settle(t)
 	s.inZone(t)
 	s.neverBack(t)
-	s.atMost(t, 30)
+	s.atMost(t, 45)
 	s.evenIn(t, "z0", 1)
 }
 
@@ -204,7 +204,7 @@ func TestRoomIsMadeWithoutReturns(t *testing.T) {
 // moves in an even cluster.
 func TestNoisyHealthMovesNothing(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	s := racks(60, 3, 3, 3)
+	s := racks(63, 3, 3, 3)
 	for range 40 {
 		samples := map[placement.NodeID]placement.Sample{}
 		for i := range 9 {

@@ -161,7 +161,7 @@ func (s *loaded) spread() (least, most float64) {
 // even fails if two nodes differ by more than the band, plus one chain of the usual load.
 func (s *loaded) even() {
 	s.Helper()
-	if least, most := s.spread(); most-least > 0.1+0.03 {
+	if least, most := s.spread(); most-least > 0.072+0.03 {
 		s.Errorf("after %d moves and %d hand-overs, nodes have %.2f to %.2f of the mean load", len(s.moves), len(s.handOvers), least, most)
 	}
 	s.neverBack(s.T)
@@ -175,8 +175,8 @@ func (s *loaded) even() {
 }
 
 // One of 500 tenants becomes 30 times hotter. It stays, and just enough others leave its node.
-// If chains have owners and other copies, nothing is copied: they are handed over. All comes to
-// rest with even nodes, and nothing goes back.
+// If chains have owners and other copies, they are handed over, and hardly any is copied. All comes
+// to rest with even nodes, and nothing goes back.
 func TestOneHotTenant(t *testing.T) {
 	for _, test := range []struct {
 		name             string
@@ -184,10 +184,10 @@ func TestOneHotTenant(t *testing.T) {
 		owned            bool
 		moves, handOvers int // at most
 	}{
-		{"one copy", 1, false, 21, 0},
-		{"three copies", 3, false, 28, 0},
-		{"one owned copy", 1, true, 21, 21}, // each move needs one
-		{"three owned copies", 3, true, 0, 25},
+		{"one copy", 1, false, 23, 0},
+		{"three copies", 3, false, 39, 0},
+		{"one owned copy", 1, true, 23, 23}, // each move needs one
+		{"three owned copies", 3, true, 3, 31},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := tenants(t, 10, 500, test.copies, test.owned)

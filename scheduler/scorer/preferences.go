@@ -13,7 +13,7 @@ import (
 // expressions. It is constant during a pass, except for the cache rtts.
 type preferences struct {
 	suit     []bool    // by node: it satisfies the required expressions; nil = there are none
-	prefer   []float64 // by node: value of the axis; nil = there are no preferred expressions
+	prefer   []float64 // by node: the share of them that it misses; nil = there are no preferred expressions
 	anchors  []int     // alive nodes that satisfy a near expression
 	anchored bool      // the round trip from some open node to an anchor is known
 	rtts     []float64 // by node: nanoseconds to the nearest anchor; NaN = unknown, negative = not computed
@@ -22,51 +22,23 @@ type preferences struct {
 // preferencesMax is the maximum size of the cache.
 const preferencesMax = 256
 
-// preferencesOf returns the preferences of a spec, or nil if it has none.
-func (b *bound) preferencesOf(s *placement.Spec) *preferences {
-	if len(s.Require)+len(s.Prefer)+len(s.Near) == 0 {
-		return nil
-	}
-	b.key = b.key[:0]
-	for _, list := range [][]string{s.Require, s.Prefer, s.Near} {
-		for i, expr := range list {
-			if i > 0 {
-				b.key = append(b.key, '\n')
-			}
-			b.key = append(b.key, expr...)
-		}
-		b.key = append(b.key, 0)
-	}
-	return b.cached()
+// preferencesOfSpec returns the preferences of a spec, or nil if it has none.
+func (b *bound) preferencesOfSpec(s *placement.Spec) *preferences {
+	return b.preferencesOf(strings.Join(s.Require, "\n"), strings.Join(s.Prefer, "\n"), strings.Join(s.Near, "\n"))
 }
 
-// preferencesOfClass is like preferencesOf for a class of copies, whose expressions are
-// joined by newlines.
-func (b *bound) preferencesOfClass(require, prefer string) *preferences {
-	if require == "" && prefer == "" {
-		return nil
-	}
-	b.key = append(append(append(append(b.key[:0], require...), 0), prefer...), 0, 0)
-	return b.cached()
-}
-
-// cached returns the preferences for b.key, from the cache if possible.
-func (b *bound) cached() *preferences {
-	if w := b.cachedPreferences[string(b.key)]; w != nil {
+// preferencesOf is like preferencesOfSpec, for expressions that are joined by newlines.
+func (b *bound) preferencesOf(require, prefer, near string) *preferences {
+	key := [3]string{require, prefer, near}
+	if w := b.cachedPreferences[key]; w != nil || key == [3]string{} {
 		return w
 	}
 	if b.cachedPreferences == nil || len(b.cachedPreferences) >= preferencesMax {
-		b.cachedPreferences = map[string]*preferences{}
+		b.cachedPreferences = map[[3]string]*preferences{}
 	}
-	var lists [3][]string
-	for k, text := range strings.SplitN(string(b.key), "\x00", 3) {
-		if text = strings.TrimSuffix(text, "\x00"); text != "" {
-			lists[k] = strings.Split(text, "\n")
-		}
-	}
-	w := b.newPreferences(lists[0], lists[1], lists[2])
-	b.cachedPreferences[string(b.key)] = w
-	return w
+	split := func(text string) []string { return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' }) }
+	b.cachedPreferences[key] = b.newPreferences(split(require), split(prefer), split(near))
+	return b.cachedPreferences[key]
 }
 
 func (b *bound) newPreferences(require, prefer, near []string) *preferences {
@@ -78,12 +50,12 @@ func (b *bound) newPreferences(require, prefer, near []string) *preferences {
 		w.prefer = make([]float64, len(b.nodes))
 	}
 	for i := range b.nodes {
-		n := b.nodes[i].node
+		n := b.nodes[i].Node
 		if w.suit != nil {
 			w.suit[i] = missed(n, require) == 0
 		}
 		if w.prefer != nil {
-			w.prefer[i] = preferred(missed(n, prefer), len(prefer))
+			w.prefer[i] = float64(missed(n, prefer)) / float64(len(prefer))
 		}
 		if n.State == placement.NodeAlive && missed(n, near) < len(near) {
 			w.anchors = append(w.anchors, i)
@@ -113,6 +85,14 @@ func missed(n *placement.Node, exprs []string) int {
 // suits reports whether node i satisfies the required expressions.
 func (w *preferences) suits(i int) bool { return w == nil || w.suit == nil || w.suit[i] }
 
+// missed returns the share of the preferred expressions that node i does not satisfy.
+func (w *preferences) missed(i int) float64 {
+	if w == nil || w.prefer == nil {
+		return 0
+	}
+	return w.prefer[i]
+}
+
 // distance returns the round-trip time from node i to the nearest anchor.
 func (b *bound) distance(w *preferences, i int) (rtt time.Duration, known bool) {
 	if w.rtts[i] < 0 {
@@ -127,9 +107,8 @@ func (b *bound) distance(w *preferences, i int) (rtt time.Duration, known bool) 
 // nearest returns the nanoseconds from node i to the nearest anchor, or NaN if unknown.
 func (b *bound) nearest(anchors []int, i int) float64 {
 	least := math.NaN()
-	facts := placement.Facts{Samples: samples{b}}
 	for _, a := range anchors {
-		rtt, known := facts.RTT(b.nodes[i].node.ID, b.nodes[a].node.ID)
+		rtt, known := b.facts.RTT(b.nodes[i].ID, b.nodes[a].ID)
 		if a == i {
 			rtt, known = 0, true // it is there
 		}
@@ -138,25 +117,4 @@ func (b *bound) nearest(anchors []int, i int) float64 {
 		}
 	}
 	return least
-}
-
-// samples is a table of the nodes' coordinates.
-type samples struct{ *bound }
-
-func (s samples) Get(id placement.NodeID) (placement.Sample, bool) {
-	i, known := s.at[id]
-	if !known {
-		return placement.Sample{}, false
-	}
-	return placement.Sample{Coordinate: s.nodes[i].where}, true
-}
-
-func (s samples) Len() int { return len(s.nodes) }
-
-func (s samples) Ascend(pivot placement.NodeID, visit func(placement.NodeID, placement.Sample) bool) {
-	for i := range s.nodes {
-		if n := &s.nodes[i]; n.node.ID >= pivot && !visit(n.node.ID, placement.Sample{Coordinate: n.where}) {
-			return
-		}
-	}
 }

@@ -3,162 +3,77 @@ package scorer
 import (
 	"math"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// prefilters caches the results of Movable for one version of the reservations.
-type prefilters struct {
-	list     []*prefilter // one per class
-	last     int          // index of the one that was used last
-	headroom []headroom
-	stale    []int // nodes whose headroom is outdated
-	spent    bool  // the budgets allow no more balance moves
-	version  int
-}
-
-// headroom is what balance may still do with a node.
-type headroom struct {
-	free    float64 // the free axis
-	filled  float64 // the free axis after adding the largest copy
-	room    bool    // it has space for a copy without bytes
-	roomy   bool    // it has space for any copy
-	in, out bool    // its budgets allow moves in and out
-}
-
-// touch records that node i has changed.
-func (s *prefilters) touch(i int) {
-	if s.headroom != nil {
-		s.stale = append(s.stale, i)
-	}
-}
-
-// prefilter has what decides whether a copy of one class on some node might move.
+// A copy moves only to a node with budget that has a better rank, or the same rank and a price that
+// is lower by enough. The prefilter bounds both without looking at the chain, so it ignores what only
+// excludes targets: holders, bans, backoffs and isolation.
 //
-// The copy on node v scores S = W·min(A, L), a target n would score T = W·min(A, L). W is
-// the relative weight, A the worst axis except load, and L the load axis. Among copies of
-// one class, only the baseline x = u_low (docs/SAFETY.md#s22) differs, because a node may
-// already hold the chain, have failed for it, or lack the space. x is always the load of
-// some possible target, and S and T grow with it. So it is enough to compare S with the
-// highest T for each such load.
-//
-// A and L of a target are computed without the chain's bytes and weight, which can only
-// lower them. A chain's weight also changes the baseline. If the baseline node has the
-// largest capacity, that lowers T−S, so the weight of bound.lightest is the worst case:
-// it is taken off the load of v instead. Otherwise every x above its load is considered.
-type prefilter struct {
+// A difference of prices is a weighted mean of differences of slopes, and slopes rise with use. So
+// it is enough to try the targets that no other one beats in every resource.
+
+// classRules has what a class asks of nodes.
+type classRules struct {
 	class       scheduler.Class
 	preferences *preferences
-	floor, gap  float64 // in millionths, relaxed by the possible rounding error
-	allowed     int     // copies that one zone may have; 0 = ignore the spread axis
-	spread      []float64
-
-	version    int
-	light      float64   // weight of bound.lightest per capacity of the largest node
-	isBaseline []bool    // by node: it may be a baseline
-	low        float64   // the lowest load of a possible baseline; +Inf = there is none
-	high       float64   // upper bound of all copies' baselines; +Inf = unknown
-	roomy      []float64 // loads of the baselines with space for any chain
-	loose      float64   // the lowest load of a baseline with less than the largest capacity
-	sound      []target  // targets that reach the floor if their load allows, without redundant ones
-	poor       []target  // the other targets
+	spread      spread
+	floor, gap  placement.Score
+	trigger     float64 // the excess price at which a copy is below the floor
+	filters     []*filter
 }
 
-// target is a node that may get a copy, or the node of a copy that may move: load per
-// capacity, and W and W·A in millionths.
-type target struct{ u, weight, best float64 }
+// filter has the possible targets for the copies of a class on nodes of one rank.
+type filter struct {
+	*classRules
+	ranks ranks // of the copy's node, without wishes
+	bar   bar
 
-// at returns the score for baseline x.
-func (t target) at(x, mean float64) float64 { return min(t.best, t.weight*load(t.u, x, mean)) }
+	targets  []target           // nodes with budget, whose rank is at least as good
+	zone     int                // that all of them are in, or none
+	relief   scheduler.Crowding // the highest of the nodes that are worse than one of them
+	ideal    target             // as good as the best of them in every respect
+	frontier []target           // those of them that no other one beats in every respect; nil = not found yet
 
-// rounding is the maximum error when comparing two scores, in millionths.
-const rounding = 4
-
-// Movable implements [scheduler.Scores] by means of a prefilter.
-func (b *bound) Movable(class *scheduler.Class, id placement.NodeID) bool {
-	b.refresh()
-	b.refreshHeadroom()
-	v, known := b.at[id]
-	if !known || b.prefilters.spent || !b.prefilters.headroom[v].out || leaves(b.nodes[v].node) || b.nodes[v].node.State != placement.NodeAlive {
-		return false
-	}
-	if class.Single || b.custom != nil {
-		return true
-	}
-	s := b.prefilterFor(class)
-	if !s.preferences.suits(v) {
-		return false
-	}
-	return b.movable(s, v)
+	improves int     // the highest rank that some of them improve, or rankLevel
+	room     amounts // the most room that any of these has
 }
 
-// refreshHeadroom updates the headroom of changed nodes.
-func (b *bound) refreshHeadroom() {
-	s := &b.prefilters
-	if s.headroom == nil {
-		s.headroom = make([]headroom, len(b.nodes))
-		for i := range b.nodes {
-			s.headroom[i] = b.headroomOf(i)
-		}
-		s.version = -1
-	}
-	if s.version == b.version {
-		return
-	}
-	for _, i := range s.stale {
-		s.headroom[i] = b.headroomOf(i)
-	}
-	s.stale, s.version = s.stale[:0], b.version
-	s.spent = !b.view.Budget(placement.CauseBalance, idle, idle).OK()
+// target is a node, and what it adds to every price.
+type target struct {
+	*node
+	surcharge, unpreferred float64
 }
 
-// idle stands for a node without open moves. It is not a valid id.
-const idle placement.NodeID = "*"
+// margin covers the rounding of scores and prices.
+const margin = 1e-5
 
-func (b *bound) headroomOf(i int) headroom {
-	n := b.nodes[i].node
-	u := b.view.Usage(n.ID)
-	s := headroom{free: 1, filled: 1, room: true, roomy: true}
-	if n.CapacityBytes > 0 {
-		largest, _ := b.r.Largest()
-		used, stays := u.UsedBytes+u.ReservedBytes, u.UsedBytes+u.ReservedBytes-b.r.LeavingBytes(n.ID)
-		s.room, s.roomy = used <= n.CapacityBytes, used+largest <= n.CapacityBytes
-		s.free = free(float64(max(stays, 0)) / float64(n.CapacityBytes))
-		s.filled = free(float64(max(stays+largest, 0)) / float64(n.CapacityBytes))
+// filterFor returns the filter for the copies of a class on node v, and that node as a target.
+func (b *bound) filterFor(class *scheduler.Class, v int) (*filter, target) {
+	n := &b.nodes[v]
+	c := b.rulesOf(class)
+	fitness, missed := b.fitness(c.preferences, v, true, 1), c.preferences.missed(v)
+	r, standard := c.spread.on(n), bar{c.floor, c.gap, min(millionths(fitness), c.floor)}
+	r[rankRoom], r[rankFitness] = n.fullness(nil, 0), standard.rank(fitness)
+	k := slices.IndexFunc(c.filters, func(f *filter) bool { return f.ranks == r && f.bar == standard })
+	if k < 0 {
+		k, c.filters = len(c.filters), append(c.filters, b.newFilter(c, r, standard))
 	}
-	s.in = u.MovesIn < b.view.Config.NodeMovesInMax
-	s.out = u.MovesOut < b.view.Config.NodeMovesOutMax
-	return s
+	return c.filters[k], target{n, surcharge(fitness, missed), missed}
 }
 
-// prefilterFor returns the up-to-date prefilter of a class. Callers iterate over nodes, and
-// over classes in each, so it tries the next prefilter first.
-func (b *bound) prefilterFor(class *scheduler.Class) *prefilter {
-	x := &b.prefilters
-	var s *prefilter
-	for range x.list {
-		x.last = (x.last + 1) % len(x.list)
-		if s = x.list[x.last]; s.class == *class {
-			break
-		}
-		s = nil
+// rulesOf returns the rules of a class.
+func (b *bound) rulesOf(class *scheduler.Class) *classRules {
+	if c := b.lastRules; c != nil && c.class == *class {
+		return c
 	}
-	if s == nil {
-		s = b.newPrefilter(class)
-		x.last, x.list = len(x.list), append(x.list, s)
+	if b.lastRules = b.rules[*class]; b.lastRules != nil {
+		return b.lastRules
 	}
-	if s.version != b.version {
-		b.fill(s)
-	}
-	return s
-}
-
-func (b *bound) newPrefilter(class *scheduler.Class) *prefilter {
-	s := &prefilter{class: *class, preferences: b.preferencesOfClass(class.Require, class.Prefer), version: -1, isBaseline: make([]bool, len(b.nodes))}
-	spec := placement.Spec{}
+	spec := placement.Spec{Desired: class.Desired, Spread: class.Spread, MaxPerZone: class.MaxPerZone, Isolate: class.Isolate}
 	if class.Lazy {
 		spec.Policy = placement.PolicyLazy
 	}
@@ -168,211 +83,242 @@ func (b *bound) newPrefilter(class *scheduler.Class) *prefilter {
 	if class.Gap >= 0 {
 		spec.Gap = &class.Gap
 	}
-	s.gap = float64(b.view.Config.GapFor(&spec) - rounding)
-	if floor := b.view.Config.FloorFor(&spec); floor > 0 { // no score is below 0
-		s.floor = float64(floor + rounding)
+	c := &classRules{class: *class, floor: b.view.Config.FloorFor(&spec), gap: b.view.Config.GapFor(&spec)}
+	c.trigger, c.preferences = excessAt(c.floor.Float())-margin, b.preferencesOf(class.Require, class.Prefer, class.Near)
+	if c.spread.set(&b.domains, &spec, b.otherDomains(class)); class.Racks == "" {
+		c.spread.others = nil // they are not known, but the copy shares none
 	}
-	if s.allowed = b.allowed(class.Spread, class.Desired, class.MaxPerZone); s.allowed > 0 {
-		others := strings.Split(class.Zones, "\n")
-		for _, zone := range b.zones {
-			copies := 1
-			for _, o := range others {
-				if o == zone {
-					copies++
-				}
-			}
-			s.spread = append(s.spread, spread(copies, s.allowed))
-		}
-	}
-	return s
+	b.rules[*class], b.lastRules = c, c
+	return c
 }
 
-// rest returns the worst axis except load for a copy of the class on node i: the exact
-// value if held, else an upper bound.
-func (b *bound) rest(s *prefilter, i int, held bool) float64 {
-	n := &b.nodes[i]
-	worst := 1.0
-	take := func(value float64, known bool) {
-		if known {
-			worst = min(worst, value)
-		} else if !held {
-			worst = min(worst, unknown)
-		}
+// otherDomains returns where the other copies of a class are.
+func (b *bound) otherDomains(class *scheduler.Class) (list []domain) {
+	text := class.Racks
+	if text == "" {
+		text = class.Zones
 	}
-	if b.anySize {
-		take(b.prefilters.headroom[i].free, n.node.CapacityBytes > 0)
+	for line := range strings.Lines(text) {
+		zone, rack, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+		list = append(list, b.domainOf(zone, rack))
 	}
-	if b.anyHealth {
-		take(n.health, n.healthy)
-	}
-	if s.allowed > 0 {
-		value := unknown
-		if n.zone != noZone {
-			value = s.spread[n.zone]
-		}
-		take(value, n.zone != noZone)
-	}
-	if s.preferences != nil && s.preferences.prefer != nil {
-		take(s.preferences.prefer[i], true)
-	}
-	return worst
+	return list
 }
 
-// one is a full score in millionths.
-const one = float64(placement.ScoreOne)
-
-// fill updates the baselines and targets of a prefilter.
-func (b *bound) fill(s *prefilter) {
-	s.version, s.low, s.loose, s.sound, s.poor, s.roomy = b.version, math.Inf(1), math.Inf(1), s.sound[:0], s.poor[:0], s.roomy[:0]
-	s.light = float64(b.lightest()) / b.largest
+// newFilter finds the nodes whose ranks are at least as good as limit.
+func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
+	f := &filter{classRules: c, ranks: limit, bar: standard, zone: none, improves: rankLevel, targets: make([]target, 0, len(b.open)/max(b.zones, 1))}
+	f.ideal = target{&node{gauges: slices.Repeat([]gauge{{per: math.Inf(1), use: 1}}, len(b.resources))}, math.Inf(1), 1}
+	f.room = slices.Repeat(amounts{-1}, len(b.resources))
+	nothing := make(amounts, len(b.resources))
 	for _, i := range b.open {
 		n := &b.nodes[i]
-		s.isBaseline[i] = false
-		if !b.prefilters.headroom[i].room || !s.preferences.suits(i) {
+		if f.spread.inZone[n.zone] > limit[rankZone] || n.busy || c.floor == 0 || !f.preferences.suits(i) {
 			continue
 		}
-		t := target{u: n.u + s.preferences.penalty(i, b.mean()), weight: n.weight * one, best: n.weight * b.rest(s, i, false) * one}
-		list := &s.poor
-		if t.best+2*rounding >= s.floor {
-			list = &s.sound
-			s.isBaseline[i] = true
-			s.low = min(s.low, t.u)
-			if n.capacity < b.largest {
-				s.loose = min(s.loose, t.u)
+		r, fitness := f.spread.on(n), b.fitness(f.preferences, i, false, 1)
+		if r[rankRoom], r[rankFitness] = n.fullness(nothing, 0), f.bar.rank(fitness); r.compare(&limit) > 0 {
+			continue
+		}
+		t := target{n, surcharge(fitness, f.preferences.missed(i)), f.preferences.missed(i)}
+		if f.targets = append(f.targets, t); len(f.targets) == 1 {
+			f.zone = n.zone
+		} else if f.zone != n.zone {
+			f.zone = none
+		}
+		f.ideal.surcharge, f.ideal.unpreferred = min(f.ideal.surcharge, t.surcharge), min(f.ideal.unpreferred, t.unpreferred)
+		_, worse := b.r.Crowding(n.ID)
+		f.relief = max(f.relief, worse)
+		k := r.differs(&limit)
+		f.improves = min(f.improves, k)
+		for x, g := range n.gauges {
+			if best := &f.ideal.gauges[x]; g.per > 0 && g.fill() < best.fill() {
+				*best = g
 			}
-			if st := &b.prefilters.headroom[i]; st.roomy && n.weight*st.filled*one >= s.floor+rounding && t.best >= s.floor+rounding {
-				s.roomy = append(s.roomy, t.u)
+			if x == resourceBytes && k == rankRoom && limit[rankRoom] == full && limit[rankFitness] == 0 {
+				g.limit = n.fullAt
+			}
+			if k != rankLevel {
+				f.room[x] = max(f.room[x], g.limit-g.use)
 			}
 		}
-		if b.prefilters.headroom[i].in {
-			*list = withTarget(*list, t)
+	}
+	return f
+}
+
+// unbeaten returns the frontier.
+func (f *filter) unbeaten(l *levels) []target {
+	beats := func(x, y *target) bool {
+		return x.surcharge <= y.surcharge && x.unpreferred <= y.unpreferred && !slices.ContainsFunc(l.balanced, func(k int) bool {
+			g, h := &x.gauges[k], &y.gauges[k]
+			return h.per > 0 && (g.per == 0 || g.per > h.per || g.fill() > h.fill())
+		})
+	}
+	if f.frontier == nil {
+		for _, t := range f.targets {
+			if !slices.ContainsFunc(f.frontier, func(o target) bool { return beats(&o, &t) }) {
+				f.frontier = append(slices.DeleteFunc(f.frontier, func(o target) bool { return beats(&t, &o) }), t)
+			}
 		}
 	}
-	s.high = math.Inf(1)
-	if _, barred := b.r.Largest(); barred >= 0 && len(s.roomy) > barred && math.IsInf(s.loose, 1) {
-		slices.Sort(s.roomy)
-		s.high = s.roomy[barred]
-	}
+	return f.frontier
 }
 
-// withTarget adds t to a list unless another target is at least as good in all respects,
-// and removes targets that are not better than t in any.
-func withTarget(list []target, t target) []target {
-	for _, o := range list {
-		if o.u <= t.u && o.weight >= t.weight && o.best >= t.best {
-			return list
-		}
-	}
-	list = slices.DeleteFunc(list, func(o target) bool {
-		return t.u <= o.u && t.weight >= o.weight && t.best >= o.best
-	})
-	return append(list, t)
-}
-
-// candidate is a copy that may move, with its possible targets.
-type candidate struct {
-	target
-	sound, poor []target
-	mean        float64
-}
-
-// gain returns the copy's score for baseline x, and how much higher the best target could
-// score.
-func (c *candidate) gain(x float64) (from, gain float64) {
-	top := 0.0
-	for _, t := range c.sound {
-		top = max(top, t.at(x, c.mean))
-	}
-	for _, t := range c.poor {
-		top = max(top, t.at(x, c.mean))
-	}
-	from = c.at(x, c.mean)
-	return from, top - from
-}
-
-// movable reports whether a copy of the class on node v might be below its floor while a
-// target scores higher by more than the gap.
-func (b *bound) movable(s *prefilter, v int) bool {
-	n := &b.nodes[v]
-	c := candidate{
-		target: target{u: n.u + s.preferences.penalty(v, b.mean()) - s.light, weight: n.weight * one, best: n.weight * b.rest(s, v, true) * one},
-		sound:  s.sound, poor: s.poor, mean: b.mean(),
-	}
-	if c.mean == 0 || n.capacity == 0 { // the load axis is 1, or ignored
-		c.mean = 1
-		_, gain := c.gain(math.Inf(1))
-		return c.best < s.floor && gain > s.gap
-	}
-	if c.best < s.floor {
-		if _, gain := c.gain(s.high); gain > s.gap {
-			return true
-		}
-	} else if !s.poorHelps(c.weight) {
-		c.poor = nil
-	}
-	from, gain := c.gain(s.low)
-	if from >= s.floor {
+// Movable implements [scheduler.Scores] by means of a prefilter.
+func (b *bound) Movable(class *scheduler.Class, id placement.NodeID) bool {
+	b.refresh()
+	v := b.index(id)
+	if v == none || b.nodes[v].Draining() || b.nodes[v].State != placement.NodeAlive || b.spent {
 		return false
 	}
-	return gain > s.gap || b.movableAtSome(s, &c) || !math.IsInf(s.loose, 1) && s.movableAbove(&c)
+	if b.custom.Score != nil {
+		return true
+	}
+	f, here := b.filterFor(class, v)
+	if len(f.targets) == 0 {
+		return false
+	}
+	if f.improves != rankLevel || class.Colocate || class.Apart && b.crowded(f, here.node) {
+		return true
+	}
+	excess, lead := 0.0, 0.0 // a copy may take nothing that is levelled
+	for _, k := range b.balanced {
+		if f.ideal.gauges[k].per < math.Inf(1) {
+			excess = max(excess, b.slope(here.node, k, 0)-b.slope(f.ideal.node, k, 0))
+			lead = max(lead, b.lead(here.node, f.ideal.node, k, 0))
+		}
+	}
+	return excess+here.surcharge-f.ideal.surcharge > f.trigger && (lead > f.trigger || here.unpreferred > f.ideal.unpreferred)
 }
 
-// poorHelps reports whether a target below the floor might score higher by more than the
-// gap than a copy on a node of that weight, if load is the only reason why the copy is
-// below the floor. Such a target's load axis is at most the copy's own, so its score is
-// limited by its weight and the floor.
-func (s *prefilter) poorHelps(weight float64) bool {
-	return slices.ContainsFunc(s.poor, func(t target) bool { return (1-weight/t.weight)*s.floor > s.gap })
+// crowded reports whether a target may have fewer copies to keep away from than n.
+func (b *bound) crowded(f *filter, n *node) bool {
+	better, _ := b.r.Crowding(n.ID)
+	return min(better, f.relief) >= f.crowding(n)
 }
 
-// triesMax is how many baselines movableAtSome tries before it returns true.
-const triesMax = 32
-
-// movableAtSome tries the loads of the possible baselines.
-func (b *bound) movableAtSome(s *prefilter, c *candidate) bool {
-	if s.preferences != nil && s.preferences.prefer != nil {
-		return true // the order below is that of the loads without penalties
+// crowding returns the crowding from which on a copy on n might find a better node.
+func (f *filter) crowding(n *node) scheduler.Crowding {
+	if f.zone == n.zone {
+		return scheduler.CrowdedInZone
 	}
-	order := b.sorted()
-	// Up to here the copy scores 0, so the highest of these baselines is the worst case.
-	first := sort.Search(len(order), func(k int) bool { return b.nodes[order[k]].u > c.u-2*band*c.mean }) - 1
-	for first > 0 && !s.isBaseline[order[first]] {
-		first--
-	}
-	tries := 0
-	for _, i := range order[max(first, 0):] {
-		if !s.isBaseline[i] {
-			continue
-		}
-		if b.nodes[i].u > s.high {
-			return false
-		}
-		from, gain := c.gain(b.nodes[i].u)
-		if from >= s.floor {
-			return false
-		}
-		if tries++; gain > s.gap || tries > triesMax {
-			return true
-		}
-	}
-	return false
+	return scheduler.CrowdedAcrossZones
 }
 
-// movableAbove tries all baselines from s.loose on. The difference of two scores peaks only
-// where one of them starts or stops changing, so trying those points is enough.
-func (s *prefilter) movableAbove(c *candidate) bool {
-	width := 2 * band * c.mean
-	try := func(x float64) bool {
-		from, gain := c.gain(max(x, s.loose))
-		return from < s.floor && gain > s.gap
+// Urgency returns the highest use of a resource on the node, and more if a higher goal may improve.
+func (b *bound) Urgency(class *scheduler.Class, id placement.NodeID) float64 {
+	b.refresh()
+	f, here := b.filterFor(class, b.at[id])
+	heat, _ := b.heat(here.node)
+	return max(heat, 0) + scheduler.Urgent*float64(rankLevel-f.improves)
+}
+
+// Gain returns by how much the potential falls if a copy like that of c takes the best target, and
+// more if a higher goal may improve. ok is false if no such copy can move.
+func (b *bound) Gain(class *scheduler.Class, id placement.NodeID, c *placement.Chain, equal bool) (gain float64, ok bool) {
+	b.refresh()
+	f, here := b.filterFor(class, b.at[id])
+	slack := scheduler.Similarity
+	if equal {
+		slack = 1
 	}
-	edge := c.u - width*(1-s.floor/max(c.weight, 1)) - width/one // just below the floor
-	for _, list := range [][]target{{c.target}, c.sound, c.poor} {
-		for _, t := range list {
-			if try(min(t.u-width, edge)) || try(min(t.u-width*(1-t.best/max(t.weight, 1)), edge)) {
-				return true
+	gain, ok = b.prospect(f, here, c, slack)
+	return gain, ok || b.custom.Score != nil || b.r.Colocates(id) || class.Apart && b.crowded(f, here.node)
+}
+
+// MayLeave reports whether the copy of c on a node might move.
+func (b *bound) MayLeave(class *scheduler.Class, id placement.NodeID, c *placement.Chain) bool {
+	b.refresh()
+	v := b.at[id]
+	f, here := b.filterFor(class, v)
+	if _, ok := b.prospect(f, here, c, 1); ok || b.custom.Score != nil {
+		return true
+	}
+	b.choose(c)
+	if class.Apart && b.crowded(f, here.node) && slices.ContainsFunc(b.current.apart, func(p scheduler.Peers) bool { return p.Crowding(id) >= f.crowding(here.node) }) {
+		return true
+	}
+	if len(b.current.together) == 0 {
+		return false
+	}
+	s := b.copyOn(v)
+	return s.here.ranks[rankColocate] > 0 || len(s.wishes.followers) > 0 && (s.here.ranks[rankApart] > 0 || b.mayLevel(f, here, &s.demand, 1))
+}
+
+// The copy that lowers the potential most halves the difference between two nodes, and then both need
+// another move. Fewer moves are needed if it is the smallest that brings one of them close to the mean.
+// But on a node with few copies, no others could do the rest.
+const (
+	evensFirst = 1e4
+	fewCopies  = 20
+)
+
+// evens returns how much closer to the mean a move of a brings two nodes, in shares of a node. The
+// last bit of the way counts a tenth.
+func (l *levels) evens(from, to *node, a amounts) (gain float64) {
+	closer := func(r *resource, g *gauge, change int64) float64 {
+		away := func(level float64) float64 { return max(math.Abs(level)-0.35, 0) + math.Abs(level)/10 }
+		was := r.level(g)
+		return (away(was) - away(was+float64(change)*g.per*r.scale)) * r.share / (g.per * r.scale)
+	}
+	for _, k := range l.balanced {
+		if from.gauges[k].per > 0 && to.gauges[k].per > 0 {
+			gain += closer(&l.resources[k], &from.gauges[k], -a[k]) + closer(&l.resources[k], &to.gauges[k], a[k])
+		}
+	}
+	return math.Round(gain*1e9) / 1e9 // so that it is 0 if both stay on the same side
+}
+
+// prospect is Gain without wishes, for copies that take up to slack times more or less than that of c.
+func (b *bound) prospect(f *filter, here target, c *placement.Chain, slack float64) (gain float64, ok bool) {
+	a, d := b.amountsOf(b.scratch, c, b.view.WeightOn(c, here.ID), c.StoredBytes()), &b.scratchDemand
+	b.scratch = a
+	d.set(&b.levels, a, true)
+	improves := f.improves != rankLevel
+	for k := range a {
+		improves = improves && (float64(a[k])/slack <= float64(f.room[k]) || a[k] == 0)
+	}
+	if !improves && !b.mayLevel(f, here, d, slack) {
+		return 0, false
+	}
+	price, to := math.Inf(1), here.node
+	for _, t := range f.unbeaten(&b.levels) {
+		if p := b.price(t.node, d, 1) + t.surcharge; p < price {
+			price, to = p, t.node
+		}
+	}
+	gain = (b.price(here.node, d, -1) + here.surcharge - price) * d.size
+	if evens := b.evens(here.node, to, a); evens > 0 && here.gauges[resourceCopies].use > fewCopies {
+		gain += (evens - d.size/10) * evensFirst
+	}
+	if improves && f.improves == rankRoom { // the fewest moves that make room
+		gain = float64(a[resourceBytes]) * here.gauges[resourceBytes].per
+	}
+	if improves {
+		gain += scheduler.Urgent * float64(rankLevel-f.improves)
+	}
+	return gain, true
+}
+
+// mayLevel reports whether a copy that takes up to slack times more or less than d might be below
+// the floor because of the price.
+func (b *bound) mayLevel(f *filter, here target, d *demand, slack float64) bool {
+	less := slack
+	if d.size/slack < b.light { // a copy that is larger in one resource is scaled up less
+		less *= slack
+	}
+	return slices.ContainsFunc(f.unbeaten(&b.levels), func(t target) bool {
+		rest := here.surcharge - t.surcharge - f.trigger
+		sum, leads := 0.0, here.unpreferred > t.unpreferred
+		for _, x := range d.needs {
+			if t.gauges[x.k].per == 0 {
+				return false
 			}
+			amount := x.amount / less
+			excess := x.weight * (b.slope(here.node, x.k, -amount) - b.slope(t.node, x.k, amount) + rest)
+			sum += max(excess*slack, excess/slack)
+			leads = leads || b.lead(here.node, t.node, x.k, amount) > f.trigger
 		}
-	}
-	return try(s.loose) || try(edge)
+		return leads && (sum > 0 || len(d.needs) == 0 && rest > 0)
+	})
 }

@@ -23,7 +23,7 @@ func TestCopyWaitsForBusyNode(t *testing.T) {
 		{"first copy", "desired=1 ever_ready=false spread=none prefer=zone=b", 0, false, "a2"},
 		{"one live copy of data", "desired=2 : a1", 100, false, "a2"},
 		{"small, another copy", "desired=3 max_per_zone=2 : a1 a2", 100, false, ""},
-		{"large, another copy", "desired=3 max_per_zone=2 : a1 a2", 2 << 20, false, "a3"},
+		{"large, another copy", "desired=3 max_per_zone=2 : a1 a2", 2 << 20, false, ""},
 		{"a client waits", "desired=2 : a1", 0, true, "a2"},
 		{"drain", "desired=1 spread=none prefer=zone=b : d", 2 << 20, false, ""},
 	} {

@@ -75,3 +75,8 @@ func (v healthReadings) health() (value float64, known bool) {
 	}
 	return value, known
 }
+
+// ramp is 1 up to from, 0 from end on, and linear in between.
+func ramp(x, from, end float64) float64 {
+	return min(max((end-x)/(end-from), 0), 1)
+}

@@ -177,6 +177,18 @@ type Explanation struct {
 	WouldChange []string    `json:"would_change"`
 	Owner       *Owner      `json:"owner"`  // null: none
 	Vacant      *Vacancy    `json:"vacant"` // null: it has an owner, or needs none
+
+	Goal *DecidingGoal `json:"goal"` // null: the scorer ranks no goals, or no copy is in question
+}
+
+// DecidingGoal says why a node is better or worse for a copy than another one.
+type DecidingGoal struct {
+	Goal       string     `json:"goal"`        // rules, zones, racks, fitness, wishes, level
+	Axis       string     `json:"axis"`        // the part of it in which the nodes differ
+	Node       string     `json:"node"`        // the target of the next step or, without one, the node in question
+	Found      string     `json:"found"`       // its numbers in that axis
+	Other      NullString `json:"other"`       // the node that balance takes the copy from, else the best other node; null: none
+	OtherFound NullString `json:"other_found"` // its numbers
 }
 
 // Gate is a condition that the scheduler checked, with the value and the limit.
@@ -205,6 +217,7 @@ type Axis struct {
 	Name  string     `json:"name"`
 	Value *float64   `json:"value"` // null: unknown, so not used
 	Input NullString `json:"input"` // what it was computed from
+	Goal  string     `json:"goal"`  // to which it belongs, see DecidingGoal
 }
 
 // Change is the data of an event for a node, chain or move that no longer exists.

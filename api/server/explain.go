@@ -47,7 +47,16 @@ func renderExplanation(e *scheduler.Explanation) *api.Explanation {
 			}
 		}),
 		Holders: list(e.Holders, renderRating), Candidates: list(e.Candidates, renderRating),
-		WouldChange: texts(e.WouldChange),
+		WouldChange: texts(e.WouldChange), Goal: renderGoal(e.Goal),
+	}
+}
+
+func renderGoal(g *scheduler.DecidingGoal) *api.DecidingGoal {
+	if g == nil {
+		return nil
+	}
+	return &api.DecidingGoal{
+		Goal: g.Goal, Axis: g.Axis, Node: string(g.Node), Found: g.Found, Other: api.NullString(g.Other), OtherFound: api.NullString(g.OtherFound),
 	}
 }
 
@@ -56,7 +65,7 @@ func renderRating(st scheduler.NodeRating) api.Candidate {
 		Node: string(st.Node), Eligible: st.Eligible, Code: api.NullString(st.Code), Why: api.NullString(st.Why),
 		Score: renderScore(st.Score), Limiting: api.NullString(st.Limiting),
 		Axes: list(st.Axes, func(a scheduler.Axis) api.Axis {
-			return api.Axis{Name: a.Name, Value: new(a.Value), Input: api.NullString(a.Input)}
+			return api.Axis{Name: a.Name, Value: new(a.Value), Input: api.NullString(a.Input), Goal: a.Goal()}
 		}),
 	}
 }

@@ -17,8 +17,11 @@ func chainExplainCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain CHAIN",
 		Short: "Explain why a chain is where it is, and what would change that",
-		Long: `Shows what the scheduler would do with a chain now, and what it checked, in that order. Nodes have a
-score from 0 to 1. The table shows what lowers it most; "-o wide" shows all axes of the score.
+		Long: `Shows what the scheduler would do with a chain now, and what it checked, in that order.
+
+Goals are ranked: rules, zones, racks, fitness, wishes, level. "goal" names the first in which the
+node in question differs from the best other one. Nodes have a score from 0 to 1. The table shows
+what lowers it; "-o wide" shows all axes of the score.
 
 With --node, it explains why the copy on that node stays or leaves or, if the node has none, why it
 gets one or not.`,
@@ -61,6 +64,7 @@ func writeExplanation(w io.Writer, e *api.Explanation, wide bool) {
 		fmt.Fprintf(w, "%s\t%s\n", title, what)
 		title = ""
 	}
+	writeGoal(w, e.Goal)
 	if len(e.Gates) > 0 {
 		fmt.Fprintln(w, "\nCHECK\tFOR\tRESULT\tFOUND")
 		for i := range e.Gates {
@@ -75,6 +79,20 @@ func writeExplanation(w io.Writer, e *api.Explanation, wide bool) {
 		fmt.Fprintln(w, head)
 		writeCandidates(w, e.Holders, "yes", wide)
 		writeCandidates(w, e.Candidates, "no", wide)
+	}
+}
+
+// writeGoal writes the goal that decides between two nodes, and what they have.
+func writeGoal(w io.Writer, g *api.DecidingGoal) {
+	switch {
+	case g == nil:
+	case g.Other == "":
+		fmt.Fprintf(w, "goal\t%s: node %s: %s\n", g.Goal, g.Node, g.Found)
+	case g.Found == string(g.OtherFound):
+		fmt.Fprintf(w, "goal\tnone decides: node %s is as good as %s, the best other node (%s)\n", g.Node, g.Other, g.Found)
+	default:
+		fmt.Fprintf(w, "goal\t%s (%s) decides between node %s and %s, the best other node\n", g.Goal, g.Axis, g.Node, g.Other)
+		fmt.Fprintf(w, "\t%s: %s\n\t%s: %s\n", g.Node, g.Found, g.Other, g.OtherFound)
 	}
 }
 
@@ -111,7 +129,7 @@ func reasons(c *api.Candidate, wide bool) []string {
 		case wide:
 			why = append(why, x.Name+" "+formatScore(x.Value)+inParentheses(string(x.Input)))
 		case x.Name == string(c.Limiting):
-			why = append(why, x.Name+inParentheses(string(x.Input)))
+			why = append(why, strings.TrimPrefix(x.Goal+": ", ": ")+x.Name+inParentheses(string(x.Input)))
 		}
 	}
 	if why == nil && !c.Eligible {

@@ -123,6 +123,7 @@ export interface Explanation {
   gates: { name: string; pass: boolean; text: string }[];
   holders: Score[];
   candidates: Score[];
+  goal?: { goal: string; node: string; found: string; other: string | null; other_found: string | null } | null;
 }
 
 export interface CanStop {

@@ -158,6 +158,7 @@ function Why({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) 
         </tbody>
       </table>
       <p class="verdict"><b>{e.action === 'none' ? 'Nothing is done.' : `Next: ${e.action}.`}</b> {e.text[0].toUpperCase() + e.text.slice(1)}.</p>
+      {e.goal?.other && <p class="muted">The goal “{e.goal.goal}” decides between {e.goal.node} ({e.goal.found}) and {e.goal.other} ({e.goal.other_found}).</p>}
       <details>
         <summary>{plural(e.gates.length, 'condition')} tried, in order</summary>
         <ul class="gates">{e.gates.map((g) => <li class={g.pass ? '' : 'no'}><span>{g.pass ? '✓' : '✕'}</span>{g.text}</li>)}</ul>

@@ -50,7 +50,7 @@ func (s *subject) setWishes() {
 		}
 	}
 	w.avoid(s.r, c.Chain)
-	for k := 0; k < len(w.followers); k++ { // they may have followers of their own
+	for k := 0; k < len(w.followers); k++ { //nolint:intrange // it grows: they may have followers of their own
 		w.avoid(s.r, w.followers[k])
 		for _, p := range s.r.Together(w.followers[k], nil) {
 			if p.Member {

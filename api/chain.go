@@ -56,6 +56,8 @@ type Chain struct {
 	// Shortfall says why the nodes cannot give the chain all its copies, because of its uses or its
 	// isolation. Only an answer about one chain has it.
 	Shortfall string `json:"shortfall,omitempty" required:"false"`
+	// NeedsRoom is set instead if the nodes are large enough, but other copies have to move first.
+	NeedsRoom string `json:"needs_room,omitempty" required:"false"`
 
 	// Exposure is left out if the copies are spread well. It depends on all nodes, so only the present
 	// state of a single chain and a list that is filtered by risk have it.

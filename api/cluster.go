@@ -39,6 +39,17 @@ type ClusterStatus struct {
 	// Exposure counts the chains with too many copies in one zone or rack, whatever their health. The
 	// worst kind is first, and kinds that no chain has are left out.
 	Exposure []ExposedChains `json:"exposure"`
+	// OverCapacity lists the capacities that are exceeded, by node. Dead nodes are left out.
+	OverCapacity []Excess `json:"over_capacity"`
+}
+
+// Excess says that the copies on a node take more of a resource than it has.
+type Excess struct {
+	Node     string  `json:"node"`
+	Resource string  `json:"resource"` // bytes, or a named resource
+	Used     float64 `json:"used"`     // by the copies that are not dropping
+	Capacity float64 `json:"capacity"`
+	Advice   string  `json:"advice"`
 }
 
 // Gossip says which members the answering node hears by gossip.

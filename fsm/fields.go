@@ -141,11 +141,11 @@ func fieldValue(name string, v reflect.Value) string {
 		}
 		return all.String()
 	case placement.Amount:
-		return x.String()
+		return x.Decimal()
 	case placement.Resources:
 		var all fields
 		for _, r := range x {
-			all.add(r.Name, r.Amount.String())
+			all.add(r.Name, r.Amount.Decimal())
 		}
 		return all.String()
 	}

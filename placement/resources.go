@@ -34,7 +34,7 @@ const (
 // AmountOf returns a number as an amount, rounded up to a thousandth.
 func AmountOf(f float64) (Amount, error) {
 	if !(f >= 0 && f <= AmountMax.Float()) {
-		return 0, fmt.Errorf("%v is not within 0..%v", f, AmountMax)
+		return 0, fmt.Errorf("%v is not within 0..%v", f, AmountMax.Decimal())
 	}
 	whole, fraction := math.Modf(f)
 	a := Amount(whole)*AmountOne + Amount(math.Round(fraction*float64(AmountOne)))
@@ -58,10 +58,28 @@ func (a Amount) Float() float64 {
 	return float64(a/AmountOne) + float64(a%AmountOne)/float64(AmountOne)
 }
 
-// String returns the amount in whole units.
+// String returns the amount for people: as a size, such as 1.5GiB, if that is short and exact, and
+// else as a number. [ParseAmount] reads both.
 func (a Amount) String() string {
+	for _, u := range [...]struct {
+		name       string
+		size, from float64
+	}{{"TiB", 1 << 40, 1 << 40}, {"GiB", 1 << 30, 1 << 30}, {"TB", 1e12, 1e12}, {"GB", 1e9, 1e9}, {"MiB", 1 << 20, 1 << 20}, {"MB", 1e6, 1e8}} {
+		if a.Float() < u.from {
+			continue
+		}
+		text := strconv.FormatFloat(math.Round(a.Float()/u.size*100)/100, 'f', -1, 64) + u.name
+		if back, err := ParseAmount(text); err == nil && back == a {
+			return text
+		}
+	}
+	return a.Decimal()
+}
+
+// Decimal returns the amount as a number of whole units.
+func (a Amount) Decimal() string {
 	if a < 0 {
-		return "-" + (-a).String()
+		return "-" + (-a).Decimal()
 	}
 	text := strconv.FormatInt(int64(a/AmountOne), 10)
 	if rest := a % AmountOne; rest != 0 {
@@ -112,7 +130,7 @@ func (l Resources) Check() error {
 			return fmt.Errorf("resource %q follows %q: resources must be sorted, each name once", r.Name, l[i-1].Name)
 		}
 		if r.Amount <= 0 || r.Amount > AmountMax {
-			return fmt.Errorf("resource %s: %v is not within 0.001..%v", r.Name, r.Amount, AmountMax)
+			return fmt.Errorf("resource %s: %v is not within 0.001..%v", r.Name, r.Amount.Decimal(), AmountMax.Decimal())
 		}
 	}
 	return nil

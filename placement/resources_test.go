@@ -11,7 +11,7 @@ import (
 // Amounts are exact to a thousandth, nothing positive becomes 0, and bad ones are refused.
 func TestAmounts(t *testing.T) {
 	for text, want := range map[string]string{
-		"32": "32", "0.5": "0.5", "0.1": "0.1", "2.007": "2.007", "0.00001": "0.001", "0": "0", "64GiB": "68719476736",
+		"32": "32", "0.5": "0.5", "0.1": "0.1", "2.007": "2.007", "0.00001": "0.001", "0": "0", "64GiB": "64GiB",
 		"-1": "", "1e15": "", "NaN": "", "Inf": "", "two": "", "": "",
 	} {
 		a, err := ParseAmount(text)
@@ -121,7 +121,7 @@ func TestIsolation(t *testing.T) {
 	}
 }
 
-// Before any copy is placed, Shortfall names what is too scarce, and nothing if all copies fit.
+// Before any copy is placed, Shortfall names what no move can help with, and NeedsRoom what one may.
 func TestShortfall(t *testing.T) {
 	v := rackedView("a1", "a1x", "a2", "b1")
 	v.Uses = TableOf(map[NodeID]Resources{"a2": {{"cpu", 3000}}})
@@ -131,16 +131,35 @@ func TestShortfall(t *testing.T) {
 		want string
 	}{
 		{Spec{Desired: 3, Uses: cpu}, ""},
-		{Spec{Desired: 4, Uses: cpu}, "cpu leaves room for 3 of 4"},
+		{Spec{Desired: 4, Uses: cpu}, "too little cpu is free"},
+		{Spec{Desired: 1, Uses: Resources{{"cpu", 4001}}}, "nodes have enough cpu for 0 of 1"},
 		{Spec{Desired: 1, Uses: Resources{{"cpu", 1}, {"gpu", 1}}}, "no node has the resource gpu"},
 		{Spec{Desired: 3, Isolate: IsolateZone}, "isolation leaves room for 2 of 3"},
 		{Spec{Desired: 3, Isolate: IsolateZone, MaxPerZone: 2}, ""},
 		{Spec{Desired: 3, Isolate: IsolateRack}, ""},
-		{Spec{Desired: 3, Isolate: IsolateRack, Uses: cpu}, "isolation leaves room for 2 of 3"},
+		{Spec{Desired: 3, Isolate: IsolateRack, Uses: cpu}, "too little cpu is free"},
 		{Spec{Desired: 2, Isolate: IsolateZone, Require: []string{"zone=a"}}, "isolation leaves room for 1 of 2"},
 	} {
-		if got := v.Shortfall(&Chain{Spec: &c.spec}); !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+		chain := &Chain{Spec: &c.spec}
+		got := v.Shortfall(chain)
+		if got == "" {
+			got = v.NeedsRoom(chain)
+		}
+		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("row %d: %q, want %q", i, got, c.want)
+		}
+	}
+}
+
+// Amounts that were given as sizes are printed as sizes, and every text parses to the same amount.
+func TestAmountText(t *testing.T) {
+	for given, want := range map[string]string{
+		"0": "0", "0.5": "0.5", "4096": "4096", "2000000": "2000000", "17179869184": "16GiB", "1536MiB": "1.5GiB",
+		"1025MiB": "1025MiB", "1.1GiB": "1.1GiB", "2TiB": "2TiB", "4GB": "4GB", "256MB": "256MB", "1073741825": "1073741825",
+	} {
+		a, err := ParseAmount(given)
+		if again, _ := ParseAmount(a.String()); err != nil || a.String() != want || again != a {
+			t.Errorf("%s is printed as %v, want %s (%v)", given, a, want, err)
 		}
 	}
 }

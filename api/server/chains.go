@@ -109,7 +109,9 @@ func (s *Server) getPastChain(ctx context.Context, in *chainAtRead) (*api.Chain,
 func showChain(x *exchange, v *fsm.View, c *placement.Chain) *api.Chain {
 	x.w.Header().Set("ETag", quote(uint64(c.Generation)))
 	out := renderChain(v, c)
-	out.Shortfall = v.Shortfall(c)
+	if out.Shortfall = v.Shortfall(c); out.Shortfall == "" {
+		out.NeedsRoom = v.NeedsRoom(c)
+	}
 	return &out
 }
 

@@ -77,7 +77,7 @@ func (s *Server) status(v *fsm.View) *api.ClusterStatus {
 	out.Recovery = recoveryOf(v)
 	out.SpentBudgets, out.StuckMoves, out.Unplaceable = spentBudgets(v), s.stuckMoves(v), s.whyUnplaceable(v, out.Chains.Unplaceable)
 	out.Unplaced, out.Exposure = s.whyUnplaced(v), s.health.exposed(v)
-	out.Replicas = s.replicas()
+	out.Replicas, out.OverCapacity = s.replicas(), overCapacity(v)
 	if l := status.Leader; l != nil {
 		out.Leader, out.Quorum = &api.Leader{Node: string(l.Node), HTTP: l.HTTP}, true
 	} else {

@@ -235,7 +235,7 @@ func needsOf(v *fsm.View, c *placement.Chain) string {
 	s := c.Spec
 	key := strconv.Itoa(s.Desired) + strconv.FormatBool(len(c.Backoffs) > 0) + string(s.Isolate) + "\x00" + strings.Join(s.Require, "\x00")
 	for _, r := range s.Uses {
-		key += "\x01" + r.Name + "=" + r.Amount.String()
+		key += "\x01" + r.Name + "=" + r.Amount.Decimal()
 	}
 	if s.Isolate != placement.IsolateZone {
 		return key

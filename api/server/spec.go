@@ -21,8 +21,12 @@ func readSpec(prefix string, in *api.Spec) (placement.Spec, error) {
 		Spread: placement.Spread(in.Spread), AntiAffinity: in.AntiAffinity, Colocate: in.Colocate, Near: in.Near,
 		Owned: in.Owned != nil && *in.Owned,
 	}
-	if in.Isolate != api.IsolateNone {
-		out.Isolate = placement.Isolation(in.Isolate)
+	switch isolate := placement.Isolation(in.Isolate); isolate {
+	case "", api.IsolateNone:
+	case placement.IsolateZone, placement.IsolateRack:
+		out.Isolate = isolate
+	default:
+		return out, api.InvalidField(prefix+"isolate", "%sisolate: %.40q is not zone, rack or none", prefix, isolate)
 	}
 	err := readSpecNumbers(&out, in)
 	if err == nil {

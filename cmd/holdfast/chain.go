@@ -151,6 +151,9 @@ func chainCreateCommand(a *access) *cobra.Command {
 		if c.Shortfall != "" {
 			defer s.hint("It will lack copies: %s", c.Shortfall)
 		}
+		if c.NeedsRoom != "" {
+			defer s.hint("It has to wait: %s", c.NeedsRoom)
+		}
 		return s.say("created chain %s, which should have %s; to see them: holdfast chain show %s", c.ID, copies(c.Spec.Desired), c.ID)
 	})
 	return cmd

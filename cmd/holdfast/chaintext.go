@@ -201,6 +201,9 @@ func writeTroubles(w io.Writer, c *api.Chain) {
 	if c.Shortfall != "" {
 		fmt.Fprintf(w, "lacks copies\t%s\n", c.Shortfall)
 	}
+	if c.NeedsRoom != "" {
+		fmt.Fprintf(w, "needs room\t%s\n", c.NeedsRoom)
+	}
 	if len(c.Unadopted) > 0 {
 		fmt.Fprintf(w, "other data\tunused and kept, on %s. Only if nobody needs it, delete it:\n", list(c.Unadopted))
 		fmt.Fprintf(w, "\tholdfast node orphans %s --purge %s --reason TEXT\n", c.Unadopted[0], c.ID)

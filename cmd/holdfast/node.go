@@ -51,7 +51,16 @@ func nodeListCommand(a *access, use string) *cobra.Command {
 		if !s.json && slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Maintenance != nil }) {
 			now = s.now(cmd.Context())
 		}
-		return cmp.Or(s.print(func(w io.Writer) { writeNodes(w, nodes, now, s.wide) }), missing)
+		var table strings.Builder
+		writeNodes(&table, nodes, now, s.wide)
+		text, omitted := table.String(), []string(nil)
+		if !s.wide {
+			text, omitted = narrow(text, cmp.Or(columns(s.p.stdout), widthPiped), "STATE", "API", "ROLE", "CAPACITY", "USED", "OWNS")
+		}
+		if len(omitted) > 0 {
+			defer s.hint("No room for %s; to see all columns: -o wide", list(omitted))
+		}
+		return cmp.Or(s.print(func(w io.Writer) { fmt.Fprint(w, text) }), missing)
 	})
 	return cmd
 }

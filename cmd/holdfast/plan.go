@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"io"
 	"slices"
 	"strconv"
@@ -50,6 +51,7 @@ loads stay as they are, and that nodes that are out of reach stay so unless they
 		if err != nil {
 			return err
 		}
+		defer s.warnOfUnknownResources(cmd.Context(), change.Set)
 		if err := s.print(func(w io.Writer) { writePlan(w, p, s.wide) }); err != nil || s.json || p.ID == "" {
 			return err
 		}
@@ -91,13 +93,25 @@ the exit code is 3. Moving copies, restarts and a freeze do not count. A freeze 
 		if _, err := s.ApplyPlan(cmd.Context(), args[0], change, *why); err != nil {
 			return err
 		}
+		defer s.warnOfUnknownResources(cmd.Context(), change.Set)
 		follow := "holdfast moves"
 		if len(change.Drain) > 0 {
 			follow = "holdfast node drain " + change.Drain[0] + " --wait"
 		}
-		return s.say("applied %s\nto follow it: %s", strings.Join(flags.words(), " "), follow)
+		return s.say("applied %s\n%sto follow it: %s", strings.Join(flags.words(), " "), s.frozenLine(cmd.Context()), follow)
 	})
 	return cmd
+}
+
+// frozenLine returns a line that says that the cluster is frozen, or "" if it is not known to be.
+func (s *session) frozenLine(ctx context.Context) string {
+	if s.json { // it prints the last answer
+		return ""
+	}
+	if status, err := s.newestStatus(ctx); err != nil || status.Freeze == nil {
+		return ""
+	}
+	return "the cluster is frozen, so nothing moves until the freeze ends: holdfast thaw\n"
 }
 
 // changeFlags are the flags that describe the change of a plan.

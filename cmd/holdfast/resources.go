@@ -1,17 +1,21 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
+
+// overCapacityShown is how many exceeded capacities the status names.
+const overCapacityShown = 5
 
 // parseResources parses NAME=AMOUNT words with unique names.
 func parseResources(words []string) (map[string]float64, error) {
@@ -34,12 +38,61 @@ func parseResources(words []string) (map[string]float64, error) {
 	return m, err
 }
 
-// formatAmount returns an amount of a named resource. Whole mebibytes were probably given as a size.
+// formatAmount returns an amount of a named resource, as the server's texts have it.
 func formatAmount(amount float64) string {
-	if amount > 0 && math.Mod(amount, 1<<20) == 0 {
-		return formatBytes(int64(amount))
+	a, err := placement.AmountOf(amount)
+	if err != nil { // a sum can be above the limit
+		return strconv.FormatFloat(amount, 'f', -1, 64)
 	}
-	return strconv.FormatFloat(amount, 'f', -1, 64)
+	return a.String()
+}
+
+// warnOfUnknownResources warns if the configuration keys name a resource to balance that no node has.
+func (s *session) warnOfUnknownResources(ctx context.Context, keys map[string]any) {
+	known := []string{placement.ResourceLoad, placement.ResourceBytes, placement.ResourceCopies}
+	names, _ := keys["balance_resources"].([]string)
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return name == "" || name == placement.BalanceNamed || slices.Contains(known, name)
+	})
+	if len(names) == 0 || s.json {
+		return
+	}
+	nodes, err := s.Nodes(ctx, client.At(api.Stale))
+	if err != nil {
+		return // the command itself has succeeded
+	}
+	named := map[string]float64{}
+	for i := range nodes {
+		if nodes[i].State != "left" {
+			maps.Copy(named, nodes[i].Resources)
+		}
+	}
+	known = append(known, slices.Sorted(maps.Keys(named))...)
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			s.hint("Warning: no node has the resource %s; there are: %s", name, list(known))
+		}
+	}
+}
+
+// writeOverCapacity writes which nodes hold more than they have room for, and what helps.
+func writeOverCapacity(w io.Writer, all []api.Excess) {
+	if len(all) == 0 {
+		return
+	}
+	title := "over capacity"
+	for _, o := range all[:min(len(all), overCapacityShown)] {
+		amounts := fmt.Sprintf("%s of %s %s", formatAmount(o.Used), formatAmount(o.Capacity), o.Resource)
+		if o.Resource == placement.ResourceBytes {
+			amounts = fmt.Sprintf("%s of %s, %s too much", formatBytes(int64(o.Used)), formatBytes(int64(o.Capacity)), formatBytes(int64(o.Used-o.Capacity)))
+		}
+		fmt.Fprintf(w, "%s\t%s holds %s\n", title, o.Node, amounts)
+		title = ""
+	}
+	if more := len(all) - overCapacityShown; more > 0 {
+		fmt.Fprintf(w, "\tand %d more; to see all: holdfast status -o json\n", more)
+	}
+	fmt.Fprintf(w, "\t%s\n\tto see what keeps the copies there: holdfast node explain %s\n", all[0].Advice, all[0].Node)
 }
 
 // resourceNames returns the named resources that a node has, or that its copies use.

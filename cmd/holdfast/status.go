@@ -74,6 +74,7 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 		fmt.Fprintf(w, "\tno space for new copies on %s: only the disk reserve is left\n", plural(n, "node"))
 		fmt.Fprintln(w, "\tfree space there, or add nodes; to see which are full: holdfast node list")
 	}
+	writeOverCapacity(w, s.OverCapacity)
 	fmt.Fprintf(w, "voters\t%s\n", votersText(s.Voters))
 	writeReplicas(w, s)
 	c := s.Chains

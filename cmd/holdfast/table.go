@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -48,6 +49,30 @@ func layout(text string, width int, shorten bool) string {
 		}
 	}
 	return out.String()
+}
+
+// narrow removes the spare columns of a table, in that order, until [layout] fits it into width
+// without shortening the column keep, which is not the last. It returns the titles of those removed.
+func narrow(table string, width int, keep string, spare ...string) (text string, removed []string) {
+	var rows [][]string
+	for line := range strings.Lines(table) {
+		rows = append(rows, strings.Split(strings.TrimSuffix(line, "\n"), "\t"))
+	}
+	tooWide := func(line string) bool { return utf8.RuneCountInString(line) > width }
+	for _, title := range spare {
+		k, column := slices.Index(rows[0], keep), slices.Index(rows[0], title)
+		whole := cellWidths(rows, width, true)[k] == cellWidths(rows, 0, false)[k]
+		if column < 0 || whole && !slices.ContainsFunc(strings.Split(layout(table, width, true), "\n"), tooWide) {
+			continue
+		}
+		lines := make([]string, len(rows))
+		for i := range rows {
+			rows[i] = slices.Delete(rows[i], column, column+1)
+			lines[i] = strings.Join(rows[i], "\t") + "\n"
+		}
+		table, removed = strings.Join(lines, ""), append(removed, title)
+	}
+	return table, removed
 }
 
 // cellWidths returns the width of each column except the last one.

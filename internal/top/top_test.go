@@ -354,6 +354,15 @@ func TestHeadlineNamesAReplicaThatDiffers(t *testing.T) {
 	}
 }
 
+// All is not well while a node holds more than its capacity.
+func TestHeadlineNamesANodeOverCapacity(t *testing.T) {
+	s := wellState(3)
+	s.Overview.Status.OverCapacity = []api.Excess{{Node: "n2", Resource: "cpu", Used: 5, Capacity: 4}}
+	if got, want := newWorld(s, noon()).headline().title, "n2 is over its capacity of cpu."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // All is not well while chains have too many copies in one zone or rack.
 func TestHeadlineNamesExposedChains(t *testing.T) {
 	for risk, want := range map[string]string{

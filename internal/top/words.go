@@ -131,6 +131,9 @@ func (w *world) headline() says {
 	case w.Overview.Status.Owned.Vacant > 0:
 		n := w.Overview.Status.Owned.Vacant
 		return says{short, plural(n, "chain has", "chains have") + " no owner.", "To see why: holdfast chain list --vacant"}
+	case !w.past && len(w.Overview.Status.OverCapacity) > 0:
+		o := &w.Overview.Status.OverCapacity[0]
+		return says{short, o.Node + " is over its capacity of " + o.Resource + ".", "To see the numbers, and what helps: holdfast status"}
 	case w.exposure() != nil:
 		return exposed(w.exposure())
 	case w.total == 0:

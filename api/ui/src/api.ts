@@ -24,6 +24,7 @@ export interface Status {
     risk: 'exposed' | 'crowded'; domain: string; chains: number;
     reasons: { example: string; why: string; advice: string | null }[];
   }[];
+  over_capacity?: { node: string; resource: string }[];
   owned: { total: number };
   moves_open: number;
   gossip: { alive: string[]; silent: string[] } | null;

@@ -99,6 +99,8 @@ export interface Film {
   replicas?: Status['replicas'];
   /** The worst kind of chains with too many copies in one zone or rack. */
   exposure?: NonNullable<Status['exposure']>[number];
+  /** The first capacity of a node that is exceeded. */
+  over?: NonNullable<Status['over_capacity']>[number];
   repairPaused: boolean;
   leader: string | null;
   term: number;

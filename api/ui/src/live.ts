@@ -265,7 +265,7 @@ export class Live {
     const film: Film = {
       from: this.small || !this.activity ? begin : Date.parse(this.activity.from), until: now,
       freeze: o.status.freeze, replicas: o.status.replicas, repairPaused: !!o.status.repair_pause,
-      exposure: exposureOf(o.status),
+      exposure: exposureOf(o.status), over: o.status.over_capacity?.[0],
       now, leader: o.status.leader?.node ?? null, term: o.status.term, voters: o.status.voters,
       members: o.nodes.map((n) => ({
         id: n.id, zone: n.zone, http: n.http, voter: n.voter, eligibility: n.eligibility, weight: n.weight,

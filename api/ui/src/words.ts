@@ -76,10 +76,16 @@ export function disconnected(via: Via): Head {
 export function headline(f: Film, w: World): Head {
   const head = health(f, w);
   if (!w.past && w.leader && f.replicas?.advice) return differing(f.replicas);
+  if (!w.past && w.leader && f.over && head.tone === 'well' && !f.freeze) return overCapacity(f.over);
   if (!w.past && w.leader && f.exposure && head.tone === 'well' && !f.freeze) return exposed(f.exposure);
   if (w.past || !f.freeze || !w.leader) return head;
   const more = `Nothing is moved or repaired while the cluster is frozen, by ${f.freeze.actor}${f.freeze.reason && `: “${f.freeze.reason}”`}.`;
   return head.tone === 'well' ? { tone: 'short', title: 'The cluster is frozen.', more: more.replace('the cluster', 'it') } : { ...head, more };
+}
+
+/** overCapacity names a node that holds more than it has room for. */
+function overCapacity(o: NonNullable<Film['over']>): Head {
+  return { tone: 'short', title: `${o.node} is over its capacity of ${o.resource}.`, more: 'To see the numbers, and what helps: holdfast status' };
 }
 
 type Exposure = NonNullable<Film['exposure']>;
@@ -353,6 +359,7 @@ export function first(o: Overview): Head {
     return { tone: 'short', title: `${plural(s.chains.under + s.chains.unplaceable, 'chain waits', 'chains wait')} for a copy.`, more: '' };
   }
   if (s.freeze) return { tone: 'short', title: 'The cluster is frozen.', more: '' };
+  if (s.over_capacity?.length) return overCapacity(s.over_capacity[0]);
   const exposure = exposureOf(s);
   if (exposure) return exposed(exposure);
   if (!s.chains.total) return { tone: 'well', title: `${plural(o.nodes.length, 'node')}, and nothing to hold yet.`, more: '' };

@@ -13,6 +13,7 @@ const (
 	roomCopiesMax = 16   // copies that leave for it
 	roomLooksMax  = 4096 // copies on a node to choose from
 	roomWorkMax   = 1000
+	roomTryWork   = 5  // what looking for nodes counts
 	roomListWork  = 50 // what listing the copies of a node counts
 )
 
@@ -40,6 +41,29 @@ func (p *pass) makeRoom(c *placement.Chain, w targetQuery, than placement.NodeID
 		}
 	}
 	return false
+}
+
+// sharingScore is the score of a copy that shares a rack, once a better node has room.
+const sharingScore = placement.ScoreOne / 50
+
+// unblock makes room for one copy that shares a zone or rack only because the other nodes are full.
+// Balance then moves it by the ordinary rules.
+func (p *pass) unblock(g *donors) {
+	for _, n := range g.nodes {
+		if n.urgency < Urgent {
+			return
+		}
+		for _, x := range g.blocked(n.id) {
+			if p.roomWork += roomTryWork; p.roomWork >= roomWorkMax {
+				return
+			}
+			c := x.first
+			if !p.touched[c.ID] && p.worthwhile(c, sharingScore) && p.mayBalance(c) &&
+				p.makeRoom(c, targetQuery{cause: placement.CauseBalance, from: n.id, fresh: true}, n.id) {
+				return
+			}
+		}
+	}
 }
 
 // clear reports whether node will have room for a copy of c, if need be after others have left. It

@@ -76,7 +76,7 @@ const (
 // Goal returns the goal to which the axis belongs.
 func (a Axis) Goal() string {
 	switch a.Name {
-	case "gate":
+	case "gate", "capacity":
 		return GoalRules
 	case "spread":
 		return GoalZones

@@ -10,9 +10,9 @@ import (
 // Limits of making room. The work of a pass is counted in searches for a target.
 const (
 	roomNodesMax  = 8    // nodes to try for one copy
-	roomCopiesMax = 16   // copies that leave for it
+	roomCopiesMax = 1000 // copies that leave for it
 	roomLooksMax  = 4096 // copies on a node to choose from
-	roomWorkMax   = 1000
+	roomWorkMax   = 2500
 	roomTryWork   = 5  // what looking for nodes counts
 	roomListWork  = 50 // what listing the copies of a node counts
 )

@@ -3,7 +3,7 @@
 // It takes a copy off its node, and compares all nodes that could hold it, its own included.
 // Goals are ranked, and the first difference decides (docs/SAFETY.md#s23):
 //
-//  1. Rules: the node must be allowed to hold the copy, and have room for it.
+//  1. Rules: the node must be allowed to hold the copy, and have room for it, also after growth.
 //  2. Zones: the fewest other copies of the chain in the zone.
 //  3. Racks: the same for the rack.
 //  4. Fitness: the disk is not full; weight, health, round trip and a custom score reach the floor.

@@ -35,6 +35,9 @@ func (b *bound) Axes(chain placement.ChainID, node placement.NodeID) (axes []sch
 		limiting = s.deciding(&o, best)
 	}
 	for _, p := range s.parts(&o) {
+		if p.rank == rankZone && s.victim != i && s.victim != none && len(b.current.stay) > 1 {
+			p.Input += ", once that on " + string(s.from) + " has left"
+		}
 		if p.Name == limiting {
 			p.Value = min(p.Value, score)
 		}
@@ -73,6 +76,9 @@ func (b *bound) Contrast(chain placement.ChainID, from, node, other placement.No
 // deciding returns the axis because of which o is worse than best.
 func (s *subject) deciding(o, best *offer) string {
 	rank, name, most := o.ranks.differs(&best.ranks), scheduler.LoadAxis, math.Inf(-1)
+	if rank == rankOver {
+		return "capacity"
+	}
 	theirs := s.parts(best)
 	for _, p := range s.parts(o) {
 		if k := slices.IndexFunc(theirs, func(x part) bool { return x.Name == p.Name }); k >= 0 {
@@ -109,7 +115,7 @@ func (s *subject) exclusion(i int) string {
 // parts returns the axes of an offer. Those that are relative to other nodes have the value 1.
 func (s *subject) parts(o *offer) []part {
 	n := &s.nodes[o.node]
-	return slices.Concat(s.spreadParts(o, n), s.fitnessParts(o, n), s.wishParts(o), s.levelParts(o, n))
+	return slices.Concat(s.capacityParts(o, n), s.spreadParts(o, n), s.fitnessParts(o, n), s.wishParts(o), s.levelParts(o, n))
 }
 
 func newPart(name string, rank int, value, cost float64, format string, args ...any) part {
@@ -153,8 +159,8 @@ func (s *subject) fitnessParts(o *offer, n *node) (list []part) {
 	add := func(name string, value float64, format string, args ...any) {
 		list = append(list, newPart(name, rankFitness, value, unfitPrice*(1-value), format, args...))
 	}
-	if room := s.roomText(o, n); room != "" {
-		list = append(list, newPart("free", rankRoom, 1, 0, "%s", room))
+	if n.CapacityBytes > 0 {
+		list = append(list, newPart("free", rankRoom, 1, 0, "disk %.1f%% full, limit %.4g%%", 100*s.fillWith(o, resourceBytes), 100*s.view.Config.FullAt()))
 	}
 	add("weight", n.weight, "%v of %v", n.Weight, s.maxWeight)
 	if readings := n.readings.String(); readings != "" {
@@ -178,19 +184,17 @@ func (s *subject) fitnessParts(o *offer, n *node) (list []part) {
 	return list
 }
 
-// roomText says how full n is with the copy, or returns "" if it has no limit.
-func (s *subject) roomText(o *offer, n *node) string {
+// capacityParts says which capacity the node of o exceeds, if any.
+func (s *subject) capacityParts(o *offer, n *node) []part {
 	for _, r := range s.current.spec.Uses {
-		if g := n.gauges[s.named(r.Name)]; g.limit == 0 {
-			return "no resource " + r.Name
-		} else if g.use > g.limit {
-			return fmt.Sprintf("%v of %v %s in use", placement.Amount(g.use), placement.Amount(g.limit), r.Name)
+		if g := n.gauges[s.named(r.Name)]; g.use > g.limit {
+			return []part{newPart("capacity", rankOver, 1, 0, "%v of %v %s in use", placement.Amount(g.use), placement.Amount(g.limit), r.Name)}
 		}
 	}
-	if n.CapacityBytes <= 0 {
-		return ""
+	if o.ranks[rankOver] > 0 {
+		return []part{newPart("capacity", rankOver, 1, 0, "disk %.1f%% full", 100*s.fillWith(o, resourceBytes))}
 	}
-	return fmt.Sprintf("disk %.1f%% full, limit %.4g%%", 100*s.fillWith(o, resourceBytes), 100*s.view.Config.FullAt())
+	return nil
 }
 
 // fillWith returns the use per capacity of a resource on the node of o, with the copy.

@@ -86,23 +86,21 @@ func (b bar) rank(fitness float64) int32 {
 	return 3
 }
 
-// Ranks of a node's room.
-const (
-	roomy = iota
-	full  // its disk is beyond disk_full
-	over  // copies have grown beyond a capacity
-)
-
-// fullness returns the rank of the room on n, with more bytes. Of the named resources, only those
-// that a takes count, or all if a is nil.
-func (n *node) fullness(a amounts, more int64) int32 {
+// over returns 1 if n has more than a capacity. Of the named resources, only those that a takes
+// count, or all if a is nil.
+func (n *node) over(a amounts) int32 {
 	for k, g := range n.gauges {
 		if g.use > g.limit && (k == resourceBytes || a == nil || a[k] > 0) {
-			return over
+			return 1
 		}
 	}
+	return 0
+}
+
+// full returns 1 if the disk of n is full with that many more bytes.
+func (n *node) full(more int64) int32 {
 	if n.gauges[resourceBytes].use+more > n.fullAt {
-		return full
+		return 1
 	}
-	return roomy
+	return 0
 }

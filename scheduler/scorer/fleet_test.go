@@ -2,6 +2,7 @@ package scorer_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -28,7 +29,8 @@ func (f *fleet) uses(feature string, every int) bool {
 	return f.has[feature] && f.rng.IntN(every) == 0
 }
 
-// newFleet returns the fleet of a seed, with chains at random places that have room for them.
+// newFleet returns the fleet of a seed, with chains at random places that had room for them
+// before some grew.
 func newFleet(seed uint64) *fleet {
 	f := &fleet{Scene: scene.New(), rng: rand.New(rand.NewPCG(seed, 24)), has: map[string]bool{}}
 	f.Config.NodeMovesInMax, f.Config.BalanceMovesMax = pick(f, 1, 2, 8), pick(f, 2, 16)
@@ -49,6 +51,14 @@ func newFleet(seed uint64) *fleet {
 	size := pick(f, 0, 10, 60, 60, 150)
 	for i := range 4 + f.rng.IntN(60) {
 		f.addChain(placement.ChainID(fmt.Sprintf("c%02d", i)), size)
+	}
+	for _, id := range slices.Sorted(maps.Keys(f.Chains)) {
+		if c := f.Chains[id]; f.uses("growth", 6) {
+			c.Spec.SizeBytes *= 3
+			for i := range c.Holders {
+				c.Holders[i].SizeBytes *= 3
+			}
+		}
 	}
 	return f
 }

@@ -103,7 +103,7 @@ func (r *trial) apply(d placement.Decision) {
 		r.moves = append(r.moves, fmt.Sprintf("%s: %v\n", pairOf(d), d.Reason))
 		r.reasons[d.Reason.Name]++
 	}
-	if d.Kind == placement.KindOpenMove && d.Cause == placement.CauseBalance {
+	if d.Kind == placement.KindOpenMove && d.Cause == placement.CauseBalance && !r.overfull(d.From) {
 		before, after := r.misses(c, d.From, d.From), r.misses(c, d.From, d.To)
 		if d.Reason.Name == placement.ReasonMakeRoom { // it serves a higher goal than these
 			clear(before[2:])
@@ -119,12 +119,18 @@ func (r *trial) apply(d placement.Decision) {
 	if err != nil || !results[0].OK() {
 		r.Fatalf("%+v is refused: %v %s", d, err, results[0].Detail)
 	}
-	if n := v.Node(d.To); n != nil {
+	if n := v.Node(d.To); n != nil && (d.Kind == placement.KindOpenMove || d.Kind == placement.KindAssign) {
 		bytes, uses := r.held(d.To, func(*placement.Chain, *placement.Holder) bool { return true })
 		if n.CapacityBytes > 0 && bytes > n.CapacityBytes || slices.ContainsFunc(uses, func(x placement.Resource) bool { return x.Amount > n.Resources.Get(x.Name) }) {
 			r.Errorf("after %s, node %s has %d bytes and %v", pairOf(d), n.ID, bytes, uses)
 		}
 	}
+}
+
+// overfull reports whether the copies that stay on node have outgrown its disk.
+func (r *trial) overfull(node placement.NodeID) bool {
+	bytes, _ := r.held(node, (*placement.Chain).Stays)
+	return r.Nodes[node].CapacityBytes > 0 && bytes > r.Nodes[node].CapacityBytes
 }
 
 // held returns what some of the copies on node take.
@@ -155,6 +161,12 @@ func (r *trial) misses(c *placement.Chain, from, node placement.NodeID) []int {
 		m[0] = r.withoutZone(s)
 	}
 	bytes, _ := r.held(node, func(o *placement.Chain, h *placement.Holder) bool { return o.ID != c.ID && o.Stays(h) })
+	v.Chains.Ascend("", func(_ placement.ChainID, o *placement.Chain) bool {
+		if move := o.Rebalance(); move != nil && move.To == node && move.AwaitsTarget() {
+			bytes += o.Spec.SizeBytes
+		}
+		return true
+	})
 	m[2] = count(n.CapacityBytes > 0 && float64(bytes+s.SizeBytes) > 0.95*float64(n.CapacityBytes))
 	if r.has["telemetry"] || r.has["unknown disks"] || r.has["policies"] || r.Config.SwapMode == placement.EvictFirst {
 		return m[:3]
@@ -257,8 +269,8 @@ func (r *trial) checkRest() {
 			}
 			for _, h := range c.Holders {
 				before, after := r.misses(c, h.Node, h.Node)[:2], r.misses(c, h.Node, to)[:2]
-				if !stays && v.MayIsolate(c, h.Node, to).OK() && slices.Compare(after, before) < 0 {
-					r.Errorf("at rest, %s %s>%s would change what it shares from %v to %v", c.ID, h.Node, to, before, after)
+				if !stays && v.MayIsolate(c, h.Node, to).OK() && (slices.Compare(after, before) < 0 || r.overfull(h.Node)) {
+					r.Errorf("at rest, %s %s>%s would relieve an overfull node, or change what it shares from %v to %v", c.ID, h.Node, to, before, after)
 				}
 			}
 		}

@@ -39,6 +39,7 @@ type filter struct {
 	frontier []target           // those of them that no other one beats in every respect; nil = not found yet
 
 	improves int     // the highest rank that some of them improve, or rankLevel
+	spreads  bool    // a copy would share no more zones or racks on one of them
 	room     amounts // the most room that any of these has
 }
 
@@ -57,7 +58,7 @@ func (b *bound) filterFor(class *scheduler.Class, v int) (*filter, target) {
 	c := b.rulesOf(class)
 	fitness, missed := b.fitness(c.preferences, v, true, 1), c.preferences.missed(v)
 	r, standard := c.spread.on(n), bar{c.floor, c.gap, min(millionths(fitness), c.floor)}
-	r[rankRoom], r[rankFitness] = n.fullness(nil, 0), standard.rank(fitness)
+	r[rankOver], r[rankRoom], r[rankFitness] = n.over(nil), n.full(0), standard.rank(fitness)
 	k := slices.IndexFunc(c.filters, func(f *filter) bool { return f.ranks == r && f.bar == standard })
 	if k < 0 {
 		k, c.filters = len(c.filters), append(c.filters, b.newFilter(c, r, standard))
@@ -110,14 +111,13 @@ func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
 	f := &filter{classRules: c, ranks: limit, bar: standard, zone: none, improves: rankLevel, targets: make([]target, 0, len(b.open)/max(b.zones, 1))}
 	f.ideal = target{&node{gauges: slices.Repeat([]gauge{{per: math.Inf(1), use: 1}}, len(b.resources))}, math.Inf(1), 1}
 	f.room = slices.Repeat(amounts{-1}, len(b.resources))
-	nothing := make(amounts, len(b.resources))
 	for _, i := range b.open {
 		n := &b.nodes[i]
-		if f.spread.inZone[n.zone] > limit[rankZone] || n.busy || c.floor == 0 || !f.preferences.suits(i) {
+		if limit[rankOver] == 0 && f.spread.inZone[n.zone] > limit[rankZone] || n.busy || c.floor == 0 || !f.preferences.suits(i) {
 			continue
 		}
 		r, fitness := f.spread.on(n), b.fitness(f.preferences, i, false, 1)
-		if r[rankRoom], r[rankFitness] = n.fullness(nothing, 0), f.bar.rank(fitness); r.compare(&limit) > 0 {
+		if r[rankRoom], r[rankFitness] = n.full(0), f.bar.rank(fitness); r.compare(&limit) > 0 {
 			continue
 		}
 		t := target{n, surcharge(fitness, f.preferences.missed(i)), f.preferences.missed(i)}
@@ -130,12 +130,12 @@ func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
 		_, worse := b.r.Crowding(n.ID)
 		f.relief = max(f.relief, worse)
 		k := r.differs(&limit)
-		f.improves = min(f.improves, k)
+		f.improves, f.spreads = min(f.improves, k), f.spreads || slices.Compare(r[rankZone:rankRoom], limit[rankZone:rankRoom]) <= 0
 		for x, g := range n.gauges {
 			if best := &f.ideal.gauges[x]; g.per > 0 && g.fill() < best.fill() {
 				*best = g
 			}
-			if x == resourceBytes && k == rankRoom && limit[rankRoom] == full && limit[rankFitness] == 0 {
+			if x == resourceBytes && k == rankRoom && limit[rankFitness] == 0 {
 				g.limit = n.fullAt
 			}
 			if k != rankLevel {
@@ -291,8 +291,13 @@ func (b *bound) prospect(f *filter, here target, c *placement.Chain, slack float
 	if evens := b.evens(here.node, to, a); evens > 0 && here.gauges[resourceCopies].use > fewCopies {
 		gain += (evens - d.size/10) * evensFirst
 	}
-	if improves && f.improves == rankRoom { // the fewest moves that make room
-		gain = float64(a[resourceBytes]) * here.gauges[resourceBytes].per
+	if improves && (f.improves == rankOver || f.improves == rankRoom) { // the fewest moves that make room, and keep the zones
+		gain = float64(number(f.spreads)) * evensFirst
+		for k, g := range here.gauges {
+			if g.use > g.limit || k == resourceBytes && g.use > here.fullAt {
+				gain += float64(a[k]) / float64(g.use)
+			}
+		}
 	}
 	if improves {
 		gain += scheduler.Urgent * float64(rankLevel-f.improves)

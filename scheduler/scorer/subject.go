@@ -165,7 +165,8 @@ func (s *subject) takesCopy(i int) bool {
 
 // The goals above level, the highest first.
 const (
-	rankZone = iota
+	rankOver = iota // copies have grown beyond a capacity of the node
+	rankZone
 	rankRack
 	rankRoom
 	rankFitness
@@ -177,7 +178,7 @@ const (
 // ranks says by how much a node misses each goal above level.
 type ranks [rankLevel]int32
 
-func worstRanks() ranks { return ranks{math.MaxInt32} }
+func worstRanks() ranks { return ranks{math.MaxInt32, math.MaxInt32} }
 
 // differs returns the first rank in which r and o differ, or rankLevel.
 func (r *ranks) differs(o *ranks) int {
@@ -225,7 +226,7 @@ func (s *subject) offer(i int) offer {
 		sign, more = -1, 0
 	}
 	o := offer{node: i, ranks: s.spread.on(n), fitness: s.fitnessOn(i), unpreferred: s.current.preferences.missed(i)}
-	o.ranks[rankRoom], o.ranks[rankFitness] = n.fullness(s.room, more), s.bar.rank(o.fitness)
+	o.ranks[rankOver], o.ranks[rankRoom], o.ranks[rankFitness] = n.over(s.room), n.full(more), s.bar.rank(o.fitness)
 	o.ranks[rankColocate], o.ranks[rankApart] = s.missedColocations(i), s.conflicts(i)
 	o.price = s.price(n, &s.demand, sign) + surcharge(o.fitness, o.unpreferred)
 	return o

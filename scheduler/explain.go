@@ -213,7 +213,7 @@ func (p *pass) decidingGoal(c *placement.Chain, d *placement.Decision, node plac
 			other = from
 		}
 	}
-	if node == "" {
+	if p.view.Node(node) == nil {
 		return nil
 	}
 	g := p.ranker.Contrast(c.ID, from, node, other)

@@ -141,10 +141,14 @@ func (l *ownerLevels) least() float64 {
 	return least
 }
 
-// helps reports whether a hand-over could relieve node, now or when a cooldown ends.
+// high reports whether node has enough load for hand-overs to begin.
+func (l *ownerLevels) high(node placement.NodeID) bool {
+	return l.load[node]-l.least() > ownerLoadBand*l.mean
+}
+
+// helps reports whether a hand-over will relieve node, now or when a cooldown ends.
 func (l *ownerLevels) helps(node placement.NodeID) bool {
-	list := l.ownedBy(node)
-	return slices.ContainsFunc(list, func(x ownedLoad) bool { return l.successor(&x) != "" })
+	return l.high(node) && slices.ContainsFunc(l.ownedBy(node), func(x ownedLoad) bool { return l.successor(&x) != "" })
 }
 
 // balanceLoad plans the hand-overs that level the loads of nodes. Once those of measured chains have
@@ -195,7 +199,7 @@ func (p *ownerPass) level(l *ownerLevels) {
 	nodes := slices.Clone(l.open)
 	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load[b], l.load[a]) })
 	for _, node := range nodes {
-		if l.load[node]-l.least() <= ownerLoadBand*l.mean {
+		if !l.high(node) {
 			continue
 		}
 		left := handOversMax

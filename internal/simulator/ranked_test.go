@@ -117,3 +117,18 @@ events: [{at: 2h, add: {count: 1}}]`, owned)).Events[0].Moves
 		t.Errorf("a join takes %d moves if chains have owners, else %d", with, without)
 	}
 }
+
+// Owners differ in load by too little for a hand-over. That must not keep their nodes from giving up
+// copies that share a zone.
+func TestUnevenOwnersHideNoZone(t *testing.T) {
+	r := play(t, `
+name: uneven owners
+nodes: [{name: a, count: 2, zone: a}, {name: b, count: 2, zone: b}]
+chains:
+- {name: even, count: 4, desired: 4, load: {fixed: 1000}, spec: {owned: true}, start: {holders: [[a1, a2, b1, b2]], owners: [a1, a2, b1, b2]}}
+- {name: more, count: 12, desired: 4, load: {fixed: 12}, spec: {owned: true}, start: {holders: [[a1, a2, b1, b2]], owners: [a1, a2]}}
+- {name: shares, count: 1, desired: 2, load: {fixed: 1}, start: {holders: [[a1, a2]]}}`)
+	if c := r.end.Chain("shares1"); c.Holder("a1") != nil && c.Holder("a2") != nil {
+		t.Errorf("both copies are still in zone a, after %d hand-overs and %+v", r.HandOvers, r.Moves)
+	}
+}

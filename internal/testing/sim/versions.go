@@ -137,7 +137,13 @@ func (w *World) noteVersions(op fsm.Op) {
 func (w *World) keepsNewest(n *node, c holder.Copy) error {
 	written := w.undoing.written[c.Chain]
 	i := slices.Index(written, c.SHA256)
-	if i < 0 || w.undoing.listed[c.SHA256] || !w.emptyReady() {
+	if i < 0 || !w.emptyReady() {
+		return nil
+	}
+	if w.undoing.listed[c.SHA256] {
+		if !slices.ContainsFunc(w.nodes, func(o *node) bool { return o.has(c.Chain, c.SHA256) }) {
+			w.undoing.written[c.Chain] = written[i+1:] // the operator did not want it, nor what it had replaced
+		}
 		return nil
 	}
 	for _, sha := range written[i:] {

@@ -106,8 +106,15 @@ func (n *node) own(a *placement.Task) *holder.Copy {
 
 // setAside removes a copy that turns out to have other bytes when it is read.
 func (n *node) setAside(id placement.ChainID, sha string) {
+	w, before := n.w, len(n.disk)
 	n.disk = slices.DeleteFunc(n.disk, func(c holder.Copy) bool { return c.Chain == id && c.SHA256 == sha && n.wrong[c] })
 	n.seen = nil
+	// A restored chain whose content was gone may have gone back to this copy, which nobody had read.
+	_, restored := w.restoredContents[id]
+	if c := w.Machine.View().Chain(id); restored && len(n.disk) < before && c != nil && c.SHA256() == sha && w.gone(c) &&
+		!slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase == placement.Ready }) {
+		w.lostDisks[id] = true
+	}
 }
 
 // transfer makes the copy, if it can be made.

@@ -18,8 +18,8 @@ const (
 	detailMax = 896       // bytes of a reason
 )
 
-// WorkUsual is a good value for [Input].Work: balance then needs about 10 ms to examine
-// chains that have no better node.
+// WorkUsual is a good value for [Input].Work: balance then needs tens of milliseconds to
+// examine chains that have no better node.
 const WorkUsual = 5_000
 
 // Input is everything that a pass depends on.
@@ -53,7 +53,7 @@ type Cursor struct {
 }
 
 // RepairCursor is a position in the repair queues of one kind, which are sorted by live
-// classCopies, then id.
+// copies, then id.
 type RepairCursor struct {
 	Live  int
 	Chain placement.ChainID

@@ -17,7 +17,7 @@ type PlacementScorer interface {
 // Traits describes a scorer.
 type Traits struct {
 	// Refuse returns why node must not hold chain, or "" if it may. Refused nodes get no
-	// classCopies, and copies on them are moved away with cause constraint. Refuse may depend
+	// copies, and copies on them are moved away with cause constraint. Refuse may depend
 	// only on committed state (docs/SAFETY.md#s9). nil refuses nothing. With a Refuse
 	// function, each pass examines every chain.
 	Refuse refuseFunc

@@ -161,7 +161,7 @@ func TestPlanBeforeUpgrade(t *testing.T) {
 	refusedWith(t, ask(t, s, http.MethodPost, "/v1/plan/apply", fmt.Sprintf(`{"id":%q,"drain":["n1"]}`, id)), api.Unsupported, "")
 }
 
-// slowDecider has a scorer that takes a second for each score.
+// slowDecider has a scorer that takes a second for each score. Use it in a synctest bubble.
 type slowDecider struct{}
 
 func (slowDecider) DecideInput(v *fsm.View) scheduler.Input {

@@ -30,6 +30,9 @@ type Node struct {
 	UsedResources map[string]float64 `json:"used_resources"` // what its copies take of them, in any phase
 	LoadCapacity  float64            `json:"load_capacity"`  // relative to other nodes; 0: not given
 
+	Conditions []Condition `json:"conditions"` // what is wrong with it, and why
+	NonVoter   bool        `json:"non_voter"`  // it was started with --voter=false
+
 	Drain *Drain `json:"drain"` // null: the node is not draining, drained or drain-failed
 	// Capabilities that it announced at its start: numbers (float64) and strings.
 	Capabilities map[string]any `json:"capabilities"`
@@ -37,6 +40,13 @@ type Node struct {
 	Load            *float64 `json:"load"`              // run queue per core, smoothed
 	FreeBytes       *int64   `json:"free_bytes"`        // on the content volume, above the reserve
 	MemoryFreeBytes *int64   `json:"memory_free_bytes"` // available to programs
+}
+
+// Condition is something that is wrong with a node.
+type Condition struct {
+	Kind  string      `json:"kind"` // failing (why it is not alive), slow-disk, slow-link, service, certificate, name
+	Why   string      `json:"why"`
+	Since ClusterTime `json:"since"`
 }
 
 // NodeAlive is the state of a node whose copies can be live.

@@ -59,6 +59,8 @@ type Node struct {
 	external  externalRunner  // of an external runner
 	repeated  throttle
 
+	conditions ownConditions
+
 	ran      atomic.Bool
 	ready    atomic.Bool
 	bound    chan struct{} // closed once the node port is bound

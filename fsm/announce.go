@@ -12,6 +12,7 @@ func NewAnnounce(n *placement.Node) *Announce {
 	a := &Announce{
 		Node: n.ID, Instance: n.Instance, Process: n.Process, Role: n.Role, Zone: n.Zone, Rack: n.Rack,
 		CapacityBytes: n.CapacityBytes, LoadCapacity: n.LoadCapacity, Version: n.Version, FeatureLevel: n.FeatureLevel,
+		NonVoter: n.NonVoter,
 	}
 	a.SetAddresses(n.Addresses)
 	a.SetLabels(n.Labels)
@@ -38,6 +39,9 @@ func (a *Announce) SetResources(list placement.Resources) { a.Resources = resour
 // level may not know. The node announces itself again when the level has risen.
 func (a *Announce) AtLevel(level int) *Announce {
 	known := *a
+	if level < placement.ConditionsLevel {
+		known.NonVoter = false
+	}
 	if level < placement.GoalsLevel {
 		known.Rack, known.Resources, known.LoadCapacity = "", nil, 0
 	}
@@ -59,6 +63,7 @@ func (a *Announce) describe(n *placement.Node) {
 	n.Addresses, n.CapacityBytes = placement.Addresses(a.Addresses), a.CapacityBytes
 	n.Version, n.FeatureLevel, n.Capabilities = a.Version, a.FeatureLevel, capabilitiesFromRecords(a.Numbers, a.Texts)
 	n.Rack, n.Resources, n.LoadCapacity = a.Rack, resourcesFromRecords(a.Resources), a.LoadCapacity
+	n.NonVoter = a.NonVoter
 }
 
 // check returns an error that names the invalid field.

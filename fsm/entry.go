@@ -102,10 +102,15 @@ func (e *Entry) node(id placement.NodeID, was, is *placement.Node, at placement.
 		why.Name = "removed"
 	case was.State != is.State:
 		why = placement.Reason{Name: placement.ReasonName(is.State), Detail: "was " + string(was.State)}
+		if c := is.Condition(placement.ConditionFailing); c != nil {
+			why.Detail += "; " + c.Why
+		}
 	case was.Eligibility != is.Eligibility:
 		why = placement.Reason{Name: placement.ReasonName(is.Eligibility), Detail: "was " + string(was.Eligibility)}
-	case was.Addresses == is.Addresses:
-		return
+	default:
+		if why = conditionChange(was, is); why.Name == "" && was.Addresses == is.Addresses {
+			return
+		}
 	}
 	e.Nodes = append(e.Nodes, Earlier[placement.NodeID, placement.Node]{id, was})
 	if why.Name != "" {

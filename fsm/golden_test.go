@@ -33,7 +33,7 @@ func samples() []Body {
 	put := PutChain{Chain: "c1", Spec: specToRecord(spec), IfGeneration: 5, CreateOnly: true, From: "n1", KeepOwned: true, KeepUses: true, KeepIsolate: true}
 	announce := &Announce{
 		Node: "n1", Instance: "i1", Process: "p1", Role: placement.RoleServer, Zone: "a", CapacityBytes: 6,
-		Version: "v1.0.0", FeatureLevel: 1, Ended: 6, Rack: "r1", LoadCapacity: 2500,
+		Version: "v1.0.0", FeatureLevel: 1, Ended: 6, Rack: "r1", LoadCapacity: 2500, NonVoter: true,
 	}
 	announce.SetResources(placement.Resources{{Name: "cpu", Amount: 8000}})
 	announce.SetLabels(placement.Labels{{Key: "ssd", Value: "yes"}})
@@ -72,6 +72,7 @@ func samples() []Body {
 		&UndeleteChain{"c1"}, &RevertChain{"c1", sha(3)}, &PurgeVersions{"c1"}, &PurgeChain{"c1", 5, true},
 		&ReplaceContent{"c1", 19, sha(2), 20, []StoredCopy{{"n1", 7, 9}}, "lineage", 26},
 		&ApplyPlan{Basis{29, 30}, []placement.NodeID{"n1"}, []SetWeight{{"n2", 500_000}}, new(configRecord(config))},
+		&SetCondition{"n1", 7, placement.ConditionSlowDisk, "why"},
 	}
 }
 
@@ -228,6 +229,19 @@ func TestGoldenLevel6Ops(t *testing.T) {
 			t.Fatal(err)
 		}
 		golden(t, "level6-"+kindName(body), data)
+	}
+}
+
+// The same for the field that level 8 has added.
+func TestGoldenLevel7Ops(t *testing.T) {
+	for _, body := range samples() {
+		if b, ok := body.(*Announce); ok {
+			data, err := EncodeBatch(sampleBatch(b.AtLevel(7)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			golden(t, "level7-announce", data)
+		}
 	}
 }
 

@@ -48,6 +48,7 @@ const (
 	opPurgeChain
 	opReplaceContent
 	opApplyPlan
+	opSetCondition
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -140,6 +141,7 @@ var operations = [...]operation{
 	opPurgeChain:       applied((*tx).purgeChain),
 	opReplaceContent:   applied((*tx).replaceContent),
 	opApplyPlan:        applied((*tx).applyPlan),
+	opSetCondition:     applied((*tx).setCondition),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

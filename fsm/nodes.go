@@ -56,6 +56,7 @@ func (t *tx) beginIncarnation(n *placement.Node, process string) {
 	}
 	n.Process, n.Incarnation, n.Inventoried = process, placement.Incarnation(t.nextRevision()), false
 	n.State, n.Since, n.Unreachable = placement.NodeAlive, t.now, placement.Never
+	endCondition(n, placement.ConditionFailing)
 	t.eachOn(n.ID, t.putChain, func(c *placement.Chain, h *placement.Holder) bool {
 		h.Unconfirmed, h.Since = true, t.now
 		return true
@@ -127,7 +128,7 @@ func reachable(s placement.NodeState) bool {
 func sameNode(x, y *placement.Node) bool {
 	return x.Incarnation == y.Incarnation && x.Instance == y.Instance && x.Role == y.Role && x.State == y.State &&
 		x.Zone == y.Zone && x.Addresses == y.Addresses && x.CapacityBytes == y.CapacityBytes &&
-		x.Version == y.Version && x.FeatureLevel == y.FeatureLevel &&
+		x.Version == y.Version && x.FeatureLevel == y.FeatureLevel && x.NonVoter == y.NonVoter &&
 		x.Rack == y.Rack && x.LoadCapacity == y.LoadCapacity && slices.Equal(x.Resources, y.Resources) &&
 		slices.Equal(x.Labels, y.Labels) && slices.Equal(x.Capabilities, y.Capabilities)
 }
@@ -151,6 +152,7 @@ func (t *tx) observe(b *Observe) Result {
 		// A node that was dead or sick must report its copies before lost ones count again.
 		n.Inventoried = old.Inventoried && old.State == placement.NodeSuspect
 		n.Unreachable = placement.Never
+		endCondition(&n, placement.ConditionFailing)
 	case placement.NodeSuspect, placement.NodeSick, placement.NodeDead:
 		if n.Unreachable == placement.Never {
 			n.Unreachable = t.now

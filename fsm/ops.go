@@ -69,6 +69,8 @@ type Announce struct {
 	Rack         string           `cbor:"14,keyasint,omitempty"`
 	Resources    []resourceRecord `cbor:"15,keyasint,omitempty"`
 	LoadCapacity placement.Amount `cbor:"16,keyasint,omitempty"`
+
+	NonVoter bool `cbor:"17,keyasint,omitempty"` // the node must never vote; level 8
 }
 
 // Observe records a node's liveness as the leader observed it: alive, suspect, sick or

@@ -147,6 +147,8 @@ type nodeRecord struct {
 	Rack              string                `cbor:"30,keyasint,omitempty"` // this and the following: level 7
 	Resources         []resourceRecord      `cbor:"31,keyasint,omitempty"`
 	LoadCapacity      placement.Amount      `cbor:"32,keyasint,omitempty"`
+	Conditions        []conditionRecord     `cbor:"33,keyasint,omitempty"` // level 8
+	NonVoter          bool                  `cbor:"34,keyasint,omitempty"` // level 8
 }
 
 type drainRecord struct {
@@ -182,7 +184,7 @@ func nodeToRecord(n *placement.Node) nodeRecord {
 		n.Eligibility, n.DrainDeadline, n.Zone, labelsToRecords(n.Labels), addressesRecord(n.Addresses),
 		n.CapacityBytes, n.Weight, n.NoSpace, n.Version, n.FeatureLevel, numbers, texts, n.OperatorChangedAt, n.Falls, n.FailedPulls, n.Listed,
 		(*absenceRecord)(n.Absence), drainToRecord(n.Drain), n.Surveyed,
-		n.Rack, resourcesToRecords(n.Resources), n.LoadCapacity,
+		n.Rack, resourcesToRecords(n.Resources), n.LoadCapacity, conditionsToRecords(n.Conditions), n.NonVoter,
 	}
 }
 
@@ -196,6 +198,7 @@ func (r *nodeRecord) node() *placement.Node {
 		Capabilities: capabilitiesFromRecords(r.Numbers, r.Texts), OperatorChangedAt: r.OperatorChangedAt, Falls: r.Falls, FailedPulls: r.FailedPulls, Listed: r.Listed,
 		Absence: (*placement.Absence)(r.Absence), Drain: r.Drain.drain(), Surveyed: r.Surveyed,
 		Rack: r.Rack, Resources: resourcesFromRecords(r.Resources), LoadCapacity: r.LoadCapacity,
+		Conditions: conditionsFromRecords(r.Conditions), NonVoter: r.NonVoter,
 	}
 }
 

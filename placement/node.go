@@ -86,6 +86,10 @@ type Node struct {
 	Rack         string    // a failure domain inside the zone; "" = unknown
 	Resources    Resources // capacities of named resources; it has none of the others
 	LoadCapacity Amount    // how much load it can take, relative to other nodes; 0 = unknown
+
+	// These are known from feature level 8 on.
+	Conditions []Condition // sorted by kind; immutable
+	NonVoter   bool        // it must never vote
 }
 
 // Drain is what a node had when its drain began. The progress of a drain is relative to it.

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// ownConditions is what a node has found wrong with itself. The zero value is empty.
+type ownConditions struct {
+	mu  sync.Mutex
+	why map[placement.ConditionKind]string
+}
+
+// ReportCondition sets what this node has found wrong with itself: [placement.ConditionCertificate] or
+// [placement.ConditionName]. An empty cause ends the condition. The leader commits it after its next
+// probe, and again whenever the text changes, so the text must not contain a time that counts down.
+func (n *Node) ReportCondition(kind placement.ConditionKind, why string) {
+	c := &n.conditions
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.why == nil {
+		c.why = map[placement.ConditionKind]string{}
+	}
+	if c.why[kind] = placement.CleanWhy(why); why == "" {
+		delete(c.why, kind)
+	}
+}
+
+// OwnConditions returns what this node has found wrong with itself, by kind and without times. It also
+// works without a leader.
+func (n *Node) OwnConditions() []placement.Condition {
+	c := &n.conditions
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var list []placement.Condition
+	for _, kind := range slices.Sorted(maps.Keys(c.why)) {
+		list = append(list, placement.Condition{Kind: kind, Why: c.why[kind]})
+	}
+	return list
+}

@@ -166,7 +166,7 @@ func (n *Node) gauges(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(wait.Aligned(gaugesEvery)):
+		case <-time.After(gaugesEvery):
 		case <-leaders:
 		case <-next:
 			wait.Sleep(ctx, gaugesGap)

@@ -63,7 +63,7 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	if err := raw.SetDeadline(time.Now().Add(m.cfg.Timeout)); err != nil {
 		return fail(err)
 	}
-	conn, enableDirect := direct(raw)
+	conn := raw
 	if m.cfg.Wrap.ServerConn != nil {
 		var err error
 		if conn, err = m.cfg.Wrap.ServerConn(conn); err != nil {
@@ -79,9 +79,6 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	slot, refused := m.admit(own, h)
 	if refused != nil {
 		return fail(m.sendRefusal(conn, own, h, refused, refused))
-	}
-	if h.kind == KindRaft {
-		enableDirect()
 	}
 	b, err := reply{from: own, at: m.AdvertiseAddr()}.encode()
 	if err == nil {

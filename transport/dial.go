@@ -103,10 +103,7 @@ func (m *Mux) dial(ctx context.Context, kind Kind, to Target) (*Conn, error) {
 // clientHandshake runs the dialer's side of the handshake.
 func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Identity, error) {
 	fail := func(err error) (net.Conn, Identity, error) { return nil, Identity{}, err }
-	conn, enableDirect := direct(raw)
-	if kind == KindRaft {
-		enableDirect()
-	}
+	conn := raw
 	if m.cfg.Wrap.ClientConn != nil {
 		var err error
 		if conn, err = m.cfg.Wrap.ClientConn(conn, to.Address); err != nil {

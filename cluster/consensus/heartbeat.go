@@ -33,7 +33,7 @@ const (
 func (t *Term) TuneHeartbeat(ctx context.Context) {
 	var rule tuning.Rule
 	r := t.runtime
-	for first := true; ctx.Err() == nil; wait.Sleep(ctx, wait.Aligned(tuneEvery)) {
+	for first := true; ctx.Err() == nil; wait.Sleep(ctx, tuneEvery) {
 		answers, missing := r.askVoters(ctx)
 		if ctx.Err() != nil {
 			return
@@ -159,7 +159,7 @@ func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answ
 func (r *Runtime) WatchElections(ctx context.Context) error {
 	since := r.cfg.Elapsed()
 	standby, last := since, r.Heartbeat() // since when it has not voted, with that heartbeat
-	for wait.Sleep(ctx, wait.Aligned(time.Second)) {
+	for wait.Sleep(ctx, time.Second) {
 		now, votes, running := r.cfg.Elapsed(), r.isVoter(), r.Heartbeat()
 		if votes || running != last {
 			standby, last = now, running

@@ -30,7 +30,7 @@ type lag struct{ worst tuning.RecentMax }
 // WatchTimers measures how late timers fire, until ctx ends.
 func (r *Runtime) WatchTimers(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if late := r.timerDelay(ctx, wait.Aligned(lagEvery)); late < tuning.Stall {
+		if late := r.timerDelay(ctx, lagEvery); late < tuning.Stall {
 			r.lag.worst.Add(time.Now(), late)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 )
 
@@ -52,20 +51,21 @@ type slowLeader struct {
 	held     atomic.Pointer[chan struct{}] // appends to the leader's log wait for it, if it is set
 }
 
-// heartbeatCounter counts the heartbeats to a single follower.
+// heartbeatCounter times the heartbeats to a single follower.
 type heartbeatCounter struct {
 	*serialTransport
-	last         time.Time    // when the last one was answered
-	sent, atOnce atomic.Int64 // all, and those for which raft did not sleep
+	last    time.Time    // when the last one was answered
+	longest atomic.Int64 // time between two answers
 }
 
 func (c *heartbeatCounter) AppendEntries(id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if a.PrevLogEntry == 0 && len(a.Entries) == 0 {
-		if time.Since(c.last) == 0 {
-			c.atOnce.Add(1)
-		}
-		c.sent.Add(1)
-		defer func() { c.last = time.Now() }()
+		defer func() {
+			if !c.last.IsZero() {
+				c.longest.Store(max(c.longest.Load(), int64(time.Since(c.last))))
+			}
+			c.last = time.Now()
+		}()
 	}
 	return c.serialTransport.AppendEntries(id, to, a, resp)
 }
@@ -154,23 +154,19 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 	})
 }
 
-// An idle leader sends its heartbeats without raft's own sleeps. They also continue while raft's
-// main thread waits for the disk.
-func TestHeartbeatsSkipTimers(t *testing.T) {
+// raft's own sleep before a heartbeat must not add to the transport's pause, or the lease would have
+// less room for late timers. Heartbeats also continue while raft's main thread waits for the disk.
+func TestHeartbeatInterval(t *testing.T) {
 	withSlowLeader(t, func(t *testing.T, l *slowLeader) {
 		const length = 40 * time.Second // simulated
-		const want = int64(length/time.Second*tuning.HeartbeatsSent) - 5
 		time.Sleep(length)
-		if n := l.beats.atOnce.Load(); n < want {
-			t.Errorf("raft did not sleep before %d of %d heartbeats", n, l.beats.sent.Load())
-		}
 		hold := make(chan struct{})
 		l.held.Store(&hold)
-		l.beats.sent.Store(0)
 		written := l.AddVoter("b", l.follower.LocalAddr(), 0, 0) // the main thread itself writes configurations
 		time.Sleep(length)
-		if n := l.beats.sent.Load(); n < want {
-			t.Errorf("%d heartbeats during a slow write, want %d", n, want)
+		got, want := time.Duration(l.beats.longest.Load()), time.Second/tuning.HeartbeatsSent
+		if got == 0 || got > want+want/10 || l.State() != raft.Leader {
+			t.Errorf("up to %v between two heartbeats, want %v; the leader is now a %v", got, want, l.State())
 		}
 		l.held.Store(nil)
 		close(hold)
@@ -196,29 +192,6 @@ func TestRefusalOfEndedTerm(t *testing.T) {
 		_, _ = send(term + 1) // stands for another leader
 		if entries, snapshot := send(term); entries != nil || snapshot != nil {
 			t.Errorf("unknown term: entries: %v; snapshot: %v", entries, snapshot)
-		}
-	})
-}
-
-// Periodic work must wake the process at a time at which it sends heartbeats anyway.
-func TestPeriodicWorkMeetsHeartbeats(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const interval = tuning.Shortest / tuning.HeartbeatsSent
-		time.Sleep(11 * time.Millisecond) // a term may begin at any time
-		var trips roundTrips
-		trips.reset()
-		for _, period := range []time.Duration{lagEvery, time.Second, tuneEvery} {
-			aligned := wait.Aligned(period)
-			if aligned < period || aligned >= period+interval {
-				t.Errorf("%v is aligned to %v", period, aligned)
-			}
-			work := time.Now().Add(aligned)
-			for time.Now().Before(work) {
-				time.Sleep(trips.pause("b", interval))
-			}
-			if apart := time.Since(work); apart != 0 {
-				t.Errorf("work after %v is %v before the next heartbeat", period, apart)
-			}
 		}
 	})
 }

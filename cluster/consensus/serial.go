@@ -153,7 +153,6 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		took := time.Since(began)
 		if err == nil {
 			t.trips.add(id, took)
-			t.skipTimers(id)
 			resp.Success = true // only VerifyLeader reads it; see errTermEnded
 		}
 		if _, down := errors.AsType[dialError](err); err == nil || down || took > t.interval {
@@ -161,26 +160,6 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		}
 	}
 	return err
-}
-
-// skipTimers makes raft ask for its next heartbeats at once. Otherwise it first sleeps for a
-// random time per server, although sendHeartbeat waits anyway. Those wake-ups are up to a
-// quarter of an idle leader's cost. VerifyLeader has this effect; its result means nothing here.
-//
-// Unanswered calls of VerifyLeader would fill a queue, which blocks the heartbeats and raft's
-// shutdown. That queue is empty if raft's main thread is waiting for work, which it shows by
-// taking a request at once. It ignores a request of term 0.
-func (t *serialTransport) skipTimers(answered raft.ServerID) {
-	r := t.raft.Load()
-	if r == nil || t.trips.isStandby(answered) { // each call takes time for every server
-		return
-	}
-	ignored := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	select {
-	case t.rpcs <- raft.RPC{Command: ignored, RespChan: make(chan raft.RPCResponse, 1)}:
-		r.VerifyLeader()
-	default:
-	}
 }
 
 // awaitHeartbeat waits until a server answers a heartbeat. It returns false if the term

@@ -61,17 +61,8 @@ func (t *roundTrips) pause(id raft.ServerID, interval time.Duration) time.Durati
 	if a.standby > standbyRounds {
 		interval = tuning.Longest / tuning.HeartbeatsSent
 	}
-	// One wake-up serves the heartbeats to all servers, and the work that uses wait.Aligned.
-	next := a.due.Add(interval)
-	a.due = next.Add(-wait.Offset(next, interval))
+	a.due = a.due.Add(interval)
 	return pause
-}
-
-// isStandby reports whether a server gets the rare heartbeats of a standby.
-func (t *roundTrips) isStandby(id raft.ServerID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.of(id).standby > standbyRounds
 }
 
 // countRound records whether a server votes or is about to. A new voter gets a heartbeat

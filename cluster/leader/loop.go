@@ -178,7 +178,7 @@ func (t *leadership) run(ctx context.Context) {
 // await waits until there may be something to reconcile: a newer state than view, an
 // observation, or a timeout.
 func (t *leadership) await(ctx context.Context, view *fsm.View) {
-	timer := time.NewTimer(wait.Aligned(min(view.Config.TickInterval, clockStepMax/4)))
+	timer := time.NewTimer(min(view.Config.TickInterval, clockStepMax/4))
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():

@@ -45,7 +45,7 @@ func (t *leadership) probe(ctx context.Context) {
 		for _, n := range due {
 			p.start(ctx, n)
 		}
-		wait.Sleep(ctx, wait.Aligned(probeEvery-time.Since(began)))
+		wait.Sleep(ctx, probeEvery-time.Since(began))
 	}
 }
 

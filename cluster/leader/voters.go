@@ -39,7 +39,7 @@ func (t *leadership) keepVoters(ctx context.Context) {
 			t.term.Unlock()
 		}
 		if !again {
-			wait.Sleep(ctx, wait.Aligned(votersEvery))
+			wait.Sleep(ctx, votersEvery)
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -84,7 +83,7 @@ func (s *Store) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(wait.Aligned(readEvery - readEvery/8 + rand.N(readEvery/4))):
+		case <-time.After(readEvery - readEvery/8 + rand.N(readEvery/4)):
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package wait provides ways to wait: a [Notifier] for changes, [Sleep], [Aligned] and
-// [Backoff] for time.
+// Package wait provides ways to wait: a [Notifier] for changes, [Sleep] and [Backoff] for
+// time.
 package wait
 
 import (

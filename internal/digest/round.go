@@ -32,7 +32,7 @@ const (
 // terms, so frequent elections do not prevent rounds.
 func (c *Comparer) Run(ctx context.Context) error {
 	var took time.Duration
-	for wait.Sleep(ctx, wait.Aligned(pauseAfter(took))) {
+	for wait.Sleep(ctx, pauseAfter(took)) {
 		took = max(c.round(ctx), c.Result().Took)
 	}
 	c.replica.keep(placement.Never)

@@ -3,18 +3,25 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
+// checkTimeout is a little less than the leader waits for a probe, so that it learns what hangs.
+const checkTimeout = 900 * time.Millisecond
+
 // probe asks a node, possibly this one, whether it can work.
 func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, err error) {
 	request := rpc.ProbeRequest{Instance: node.Instance, Incarnation: node.Incarnation}
 	if node.Instance == n.member.Instance() {
 		answer, err := n.answerProbe(ctx, n.member.Identity(), request)
-		return answer.Index, err
+		if err != nil { // as another node would get it
+			return 0, &transport.RPCError{Code: transport.RPCCodeFailed, Detail: err.Error()}
+		}
+		return answer.Index, nil
 	}
 	answer, err := rpc.CallTargetOften[rpc.ProbeAnswer](ctx, n.caller, n.consensus.Target(node.Instance), rpc.MethodProbe, request)
 	return answer.Index, err
@@ -28,7 +35,12 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 	if asked.Instance != n.member.Instance() || asked.Incarnation != own {
 		return rpc.ProbeAnswer{}, fmt.Errorf("this is instance %s, incarnation %d", n.member.Instance(), own)
 	}
-	if err := n.checkSelf(ctx); err != nil {
+	checking, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	if err := n.checkSelf(checking); err != nil {
+		if ctx.Err() == nil && n.repeated.allows("own check") {
+			n.log.Warn("this node cannot work", "error", err)
+		}
 		return rpc.ProbeAnswer{}, err
 	}
 	return rpc.ProbeAnswer{Index: n.consensus.Raft().LastIndex()}, nil

@@ -27,7 +27,8 @@ type record struct {
 	index       uint64    // last log index as of the last successful probe
 	answered    time.Time // time of that probe
 	caughtUp    time.Time // since when it has kept up; zero = it has not
-	err         string
+	err         string    // why the last probe failed
+	silent      bool      // the last probe got no answer at all
 }
 
 // conclusive reports whether there are enough failures to consider the node unreachable.
@@ -71,7 +72,8 @@ func (h *health) failed(node placement.NodeID, incarnation placement.Incarnation
 	if r.failures == 0 {
 		r.firstFailed = now
 	}
-	r.failures, r.successes, r.lastFailed, r.seen, r.err = r.failures+1, 0, now, true, err.Error()
+	why, replied := probeFailure(err)
+	r.failures, r.successes, r.lastFailed, r.seen, r.err, r.silent = r.failures+1, 0, now, true, why, !replied
 	r.caughtUp = time.Time{}
 	h.nodes[node] = r
 }
@@ -82,7 +84,7 @@ func (h *health) succeeded(node placement.NodeID, incarnation placement.Incarnat
 	defer h.mu.Unlock()
 	r := h.nodes[node]
 	r = r.renewed(incarnation, clamps)
-	r.failures, r.successes, r.seen, r.err = 0, r.successes+1, true, ""
+	r.failures, r.successes, r.seen, r.err, r.silent = 0, r.successes+1, true, "", false
 	r.index, r.answered = index, at
 	switch {
 	case behind:
@@ -146,13 +148,16 @@ func (t *leadership) observations(view *fsm.View) []fsm.Op {
 		if state := nextState(n, seen, gossiping[n.Instance], view.Config.SickAfter); state != n.State {
 			t.Logger.Info("observation", "member", id, "was", n.State, "is", state, "failures", seen.failures, "gossips", gossiping[n.Instance], "error", seen.err)
 			t.leases.Block(n.Incarnation)
+			if state != placement.NodeAlive {
+				ops = append(ops, t.condition(view, n, placement.ConditionFailing, seen.err)...)
+			}
 			ops = append(ops, t.operation(string(state)+": "+evidence(seen), &fsm.Observe{Node: id, Incarnation: n.Incarnation, State: state}))
-			return len(ops) < fsm.BatchOpsMax
+			return len(ops) < fsm.BatchOpsMax-1 // a node may need two
 		}
 		if search && mayLose(n, view.Usage(id), seen, steady) && copyDue(&later, n) {
 			ops = append(ops, t.operation("unreachable for the repair delay", &fsm.MarkCopiesLost{Node: id, Incarnation: n.Incarnation}))
 		}
-		return len(ops) < fsm.BatchOpsMax
+		return len(ops) < fsm.BatchOpsMax-1
 	})
 	return ops
 }

@@ -240,7 +240,8 @@ func (a *Agent) assemble() (*running, error) {
 	c := server.Config{
 		Version: a.cfg.Version, State: b, Writer: b, Leadership: b, Decider: b, Operator: b, Telemetry: b, Heard: r.node.Heard, History: r.node, Metrics: meter.registry,
 		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,
-		Hosts: a.cfg.hosts(), Limits: server.LimitsFor(connsAllowed()),
+		OwnConditions: r.node.OwnConditions,
+		Hosts:         a.cfg.hosts(), Limits: server.LimitsFor(connsAllowed()),
 		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
 	}
 	if a.tokens != nil {

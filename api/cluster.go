@@ -41,6 +41,9 @@ type ClusterStatus struct {
 	Exposure []ExposedChains `json:"exposure"`
 	// OverCapacity lists the capacities that are exceeded, by node. Dead nodes are left out.
 	OverCapacity []Excess `json:"over_capacity"`
+	// Findings is all that is unusual, the worst first. It is empty if all is well, and nil in the answer
+	// of an older server.
+	Findings []Finding `json:"findings"`
 }
 
 // Excess says that the copies on a node take more of a resource than it has.

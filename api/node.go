@@ -32,6 +32,8 @@ type Node struct {
 
 	Conditions []Condition `json:"conditions"` // what is wrong with it, and why
 	NonVoter   bool        `json:"non_voter"`  // it was started with --voter=false
+	// QuarantineWhy says why the node is quarantined. It is left out if it is not.
+	QuarantineWhy string `json:"quarantine_why,omitempty" required:"false"`
 
 	Drain *Drain `json:"drain"` // null: the node is not draining, drained or drain-failed
 	// Capabilities that it announced at its start: numbers (float64) and strings.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -30,6 +31,18 @@ func (t *tx) recordFlap(n *placement.Node) {
 	if len(n.Falls) == flapsMax && n.Eligibility == placement.Eligible && t.mayQuarantine() {
 		n.Eligibility = placement.NodeQuarantined
 	}
+}
+
+// WhyQuarantined returns why a node is quarantined, or "" if it is not.
+func WhyQuarantined(n *placement.Node) string {
+	switch {
+	case n.Eligibility != placement.NodeQuarantined:
+		return ""
+	case len(n.Falls) == flapsMax:
+		return fmt.Sprintf("it failed or restarted %d times within %.0f minutes", flapsMax, flapWindow.Minutes())
+	}
+	// Failed pulls leave one fall, but so does a node that flapped long ago and has failed again.
+	return fmt.Sprintf("it failed to pull the copies of %d chains in a row, or it keeps failing", failedPullsMax)
 }
 
 // mayQuarantine reports whether one more node may be quarantined: at most a third of the

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -67,6 +68,13 @@ func (s *Server) getStatus(ctx context.Context, _ *ReadParams) (*api.ClusterStat
 
 // status returns the state of the cluster as this node knows it.
 func (s *Server) status(v *fsm.View) *api.ClusterStatus {
+	out := s.bareStatus(v)
+	out.Findings = findings.Of(s.findingsInput(v, out))
+	return out
+}
+
+// bareStatus returns the status without its findings.
+func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 	status := s.cfg.Leadership.Status()
 	out := &api.ClusterStatus{
 		Cluster: api.Cluster{ID: v.ClusterID, Name: v.ClusterName, Lineage: v.Lineage, FeatureLevel: v.FeatureLevel},

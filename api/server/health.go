@@ -36,6 +36,7 @@ type healthCounter struct {
 	withMoves     map[placement.ChainID]struct{}
 	nodes         map[placement.NodeID]nodeFacts
 	empty         btree.Set[placement.ChainID] // chains that have never had a holder
+	examples      exampleIndex
 	exposure      exposureIndex
 	quarantineEnd placement.Time // no quarantine ends before
 	result        api.ChainCounts
@@ -147,6 +148,7 @@ func (h *healthCounter) restart(v *fsm.View) {
 	h.groups, h.chains, h.most = map[string]*chainGroup{}, map[placement.ChainID]*chainGroup{}, 0
 	h.withMoves, h.nodes = map[placement.ChainID]struct{}{}, map[placement.NodeID]nodeFacts{}
 	h.empty.Clear()
+	h.examples = exampleIndex{}
 	h.quarantineEnd = math.MaxInt64
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		h.nodes[id] = factsOf(n)
@@ -175,6 +177,7 @@ func (h *healthCounter) node(v *fsm.View, id placement.NodeID, touched map[place
 // update stores the present health of a chain; c is nil if it was deleted.
 func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.Chain) {
 	if g := h.chains[id]; g != nil {
+		h.examples.remove(id, g)
 		g.n--
 		delete(g.chains, id)
 		delete(h.chains, id)
@@ -195,6 +198,7 @@ func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.C
 		h.withMoves[id] = struct{}{}
 	}
 	if g := h.groupOf(v, c); g != nil {
+		h.examples.add(c, g)
 		g.n++
 		h.chains[id] = g
 		h.most = max(h.most, len(h.chains))

@@ -143,10 +143,7 @@ func (s *Server) renderNode(v *fsm.View, n *placement.Node, status *Status, fact
 		NoSpace: n.NoSpace, DrainDeadline: api.ClusterTime(n.DrainDeadline), Version: n.Version,
 		Capabilities: n.Capabilities.Map(), Drain: s.drainOf(v, n),
 		Rack: n.Rack, Resources: renderResources(n.Resources), UsedResources: renderResources(v.Used(n.ID)), LoadCapacity: n.LoadCapacity.Float(),
-		Conditions: []api.Condition{}, NonVoter: n.NonVoter,
-	}
-	for _, c := range n.Conditions {
-		out.Conditions = append(out.Conditions, api.Condition{Kind: string(c.Kind), Why: c.Why, Since: api.ClusterTime(c.Since)})
+		Conditions: s.conditionsOf(n, status.Node), NonVoter: n.NonVoter, QuarantineWhy: fsm.WhyQuarantined(n),
 	}
 	if heard != nil {
 		out.Heard = new(heard[n.ID])

@@ -147,6 +147,8 @@ type Config struct {
 	ReportLoad func(chain placement.ChainID, load float64) error
 	// Replicas returns what the comparisons of the servers' states have found, or nil. Optional.
 	Replicas func() *api.Replicas
+	// OwnConditions returns what this node has found wrong with itself. Optional.
+	OwnConditions func() []placement.Condition
 	// Heard returns the nodes that gossip reports as alive. nil: unknown.
 	Heard   func() []placement.NodeID
 	Metrics *prometheus.Registry // served at /metrics; the server adds its own

@@ -108,22 +108,6 @@ func (s *session) writeOtherVersions(ctx context.Context, w io.Writer, c *api.Ch
 	}
 }
 
-// writeRecovery writes the lines of the status about chains whose versions need attention.
-func writeRecovery(w io.Writer, r *api.Recovery) {
-	if r == nil {
-		return
-	}
-	title := "recovery"
-	if r.Lost > 0 {
-		fmt.Fprintf(w, "%s\t%s without the last content, and no other version chosen yet\n", title, plural(r.Lost, "chain"))
-		title = ""
-	}
-	if r.Found > 0 {
-		fmt.Fprintf(w, "%s\t%s with a version on disk that may be newer than what is served\n", title, plural(r.Found, "chain"))
-	}
-	fmt.Fprintf(w, "\tto see one of them: holdfast chain versions %s\n", r.Examples[0])
-}
-
 func keptSize(v *api.Version) string {
 	switch {
 	case v.SHA256 == "":

@@ -299,7 +299,7 @@ func TestStatusWithoutLeader(t *testing.T) {
 	r := execute(t, c.environ(), "", "status", "--timeout", "0s")
 	why := "only 1 of 3 voters answer. Start 1 of these: n2, n3."
 	if r.code != exitFailed || !strings.Contains(r.err, "has no leader") || !strings.Contains(r.err, why) || !strings.Contains(r.out, "n1, n2, n3") ||
-		!strings.Contains(r.out, "n2 hears n1\n               no answer from n2, n3") {
+		!strings.Contains(r.out, "n2 hears n1\n         no answer from n2, n3") {
 		t.Errorf("exit %d, %q, %q", r.code, r.out, r.err)
 	}
 	known.Gossip = &api.Gossip{Alive: []string{"n1", "n2"}} // n2 has just died, and gossip does not know it yet

@@ -8,40 +8,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
-// reasonsShown is how many reasons the status names for each kind of problem.
-const reasonsShown = 3
-
-// writeExposed writes how many chains have too many copies in one zone or rack, and why.
-func writeExposed(w io.Writer, kinds []api.ExposedChains) {
-	for i, k := range kinds {
-		what := "would not survive the loss of a " + k.Domain
-		if k.Risk == "crowded" {
-			what = "with too many copies in one " + k.Domain
-		}
-		examined := 0
-		for _, r := range k.Reasons {
-			examined += r.Chains
-		}
-		if 0 < examined && examined < k.Chains {
-			what += fmt.Sprintf("; of the first %d:", examined)
-		}
-		fmt.Fprintf(w, "%s\t%s %s\n", k.Risk, plural(k.Chains, "chain"), what)
-		for _, r := range k.Reasons[:min(len(k.Reasons), reasonsShown)] {
-			who := r.Example
-			if r.Chains > 1 {
-				who += fmt.Sprintf(" and %d more", r.Chains-1)
-			}
-			fmt.Fprintf(w, "\t%s: %s\n", who, r.Why)
-			if r.Advice != "" {
-				fmt.Fprintf(w, "\t  %s\n", r.Advice)
-			}
-		}
-		if i+1 == len(kinds) || kinds[i+1].Risk != k.Risk {
-			fmt.Fprintf(w, "\tto see which are %s: holdfast chain list --risk %[1]s\n", k.Risk)
-		}
-	}
-}
-
 // writeExposure writes where a chain has too many copies, and why. e may be nil.
 func writeExposure(w io.Writer, e *api.Exposure) {
 	if e == nil {

@@ -6,16 +6,13 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
-
-// overCapacityShown is how many exceeded capacities the status names.
-const overCapacityShown = 5
 
 // parseResources parses NAME=AMOUNT words with unique names.
 func parseResources(words []string) (map[string]float64, error) {
@@ -39,13 +36,7 @@ func parseResources(words []string) (map[string]float64, error) {
 }
 
 // formatAmount returns an amount of a named resource, as the server's texts have it.
-func formatAmount(amount float64) string {
-	a, err := placement.AmountOf(amount)
-	if err != nil { // a sum can be above the limit
-		return strconv.FormatFloat(amount, 'f', -1, 64)
-	}
-	return a.String()
-}
+func formatAmount(amount float64) string { return findings.Amount(amount) }
 
 // warnOfUnknownResources warns if the configuration keys name a resource to balance that no node has.
 func (s *session) warnOfUnknownResources(ctx context.Context, keys map[string]any) {
@@ -73,26 +64,6 @@ func (s *session) warnOfUnknownResources(ctx context.Context, keys map[string]an
 			s.hint("Warning: no node has the resource %s; there are: %s", name, list(known))
 		}
 	}
-}
-
-// writeOverCapacity writes which nodes hold more than they have room for, and what helps.
-func writeOverCapacity(w io.Writer, all []api.Excess) {
-	if len(all) == 0 {
-		return
-	}
-	title := "over capacity"
-	for _, o := range all[:min(len(all), overCapacityShown)] {
-		amounts := fmt.Sprintf("%s of %s %s", formatAmount(o.Used), formatAmount(o.Capacity), o.Resource)
-		if o.Resource == placement.ResourceBytes {
-			amounts = fmt.Sprintf("%s of %s, %s too much", formatBytes(int64(o.Used)), formatBytes(int64(o.Capacity)), formatBytes(int64(o.Used-o.Capacity)))
-		}
-		fmt.Fprintf(w, "%s\t%s holds %s\n", title, o.Node, amounts)
-		title = ""
-	}
-	if more := len(all) - overCapacityShown; more > 0 {
-		fmt.Fprintf(w, "\tand %d more; to see all: holdfast status -o json\n", more)
-	}
-	fmt.Fprintf(w, "\t%s\n\tto see what keeps the copies there: holdfast node explain %s\n", all[0].Advice, all[0].Node)
 }
 
 // resourceNames returns the named resources that a node has, or that its copies use.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 )
 
 // parseBytes parses a number of bytes, such as 500GiB, 1.5TB or 4096.
@@ -59,20 +60,7 @@ func unitOf(name string) (float64, bool) {
 }
 
 // formatBytes formats a number of bytes with about three digits.
-func formatBytes(n int64) string {
-	value, unit := float64(n), 0
-	for value >= 1024 && unit < 6 {
-		value, unit = value/1024, unit+1
-	}
-	if unit == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	form := "%.1f %ciB"
-	if value >= 100 {
-		form = "%.0f %ciB"
-	}
-	return fmt.Sprintf(form, value, "KMGTPE"[unit-1])
-}
+func formatBytes(n int64) string { return findings.Bytes(n) }
 
 // formatSpan formats a duration; short ones are more precise.
 func formatSpan(d time.Duration) string {

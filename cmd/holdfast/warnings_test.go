@@ -24,8 +24,8 @@ func TestWarnings(t *testing.T) {
 	const unknown = "no node has the resource cpus; there are: load, bytes, copies, cpu, memory"
 	for _, c := range []struct{ line, want string }{
 		{"status", "n1 holds 17GiB of 16GiB memory"},
-		{"status", "n2 holds 3.0 GiB of 2.0 GiB"},
-		{"status", "add nodes\n"},
+		{"status", "n2 holds 3.0 GiB of 2.0"},
+		{"status", "Add nodes."},
 		{"chain create mid", "It has to wait: too little cpu"},
 		{"config set balance_resources=cpus", unknown},
 		{"plan --set balance_resources=cpu,cpus", unknown},

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// findingsInput gathers what the findings depend on. Its cost does not depend on the number of chains.
+func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings.Input {
+	in := &findings.Input{Status: status, Lease: v.LeaseTTL(), LeaseTTL: v.Config.LeaseTTL, RepairDelay: v.Config.RepairDelay}
+	self := placement.NodeID(status.Node)
+	add := func(id placement.NodeID, n *placement.Node) bool {
+		if n.State != placement.NodeLeft {
+			in.Nodes = append(in.Nodes, findings.Node{
+				ID: string(id), Zone: n.Zone, State: string(n.State), Eligibility: string(n.Eligibility), NoSpace: n.NoSpace,
+				Conditions: s.conditionsOf(n, self), QuarantineWhy: fsm.WhyQuarantined(n), Maintenance: renderMaintenance(n),
+				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n),
+			})
+		}
+		return true
+	}
+	v.Nodes.Ascend("", add)
+	if v.Nodes.Len() == 0 { // its own conditions may be why it has not joined
+		add(self, &placement.Node{ID: self, State: placement.NodeAlive})
+	}
+	if status.Owned.Vacant > 0 {
+		ascendOwned(v, "", "", func(_ placement.ChainID, c *placement.Chain) bool {
+			in.Ownerless = append(in.Ownerless, renderChain(v, c))
+			return len(in.Ownerless) < findings.NamesMax
+		})
+	}
+	s.health.addExamples(v, in)
+	return in
+}
+
+// ownedByDead returns how many chains a node owns, if it is dead.
+func ownedByDead(v *fsm.View, n *placement.Node) int {
+	if n.State != placement.NodeDead {
+		return 0
+	}
+	return v.OwnedOn(n.ID).Len()
+}
+
+// conditionsOf returns the conditions of a node. Those of this node include what it has found itself,
+// because that is not committed without a leader.
+func (s *Server) conditionsOf(n *placement.Node, self placement.NodeID) []api.Condition {
+	out := list(n.Conditions, func(c placement.Condition) api.Condition {
+		return api.Condition{Kind: string(c.Kind), Why: c.Why, Since: api.ClusterTime(c.Since)}
+	})
+	if n.ID != self || s.cfg.OwnConditions == nil {
+		return out
+	}
+	for _, own := range s.cfg.OwnConditions() {
+		i, found := slices.BinarySearchFunc(out, string(own.Kind), func(c api.Condition, kind string) int { return strings.Compare(c.Kind, kind) })
+		if !found {
+			out = slices.Insert(out, i, api.Condition{Kind: string(own.Kind)})
+		}
+		out[i].Why = own.Why
+	}
+	return out
+}
+
+// exampleIndex is the part of a [healthCounter] that keeps the chains that findings name in order.
+type exampleIndex struct {
+	unreadable  btree.Set[placement.ChainID] // unavailable, and not new
+	lacking     btree.Set[placement.ChainID] // under or unplaceable
+	quarantined btree.Set[placement.ChainID]
+}
+
+// of returns the set for the chains of a group, or nil.
+func (x *exampleIndex) of(g *chainGroup) *btree.Set[placement.ChainID] {
+	switch g.health {
+	case placement.HealthUnavailable:
+		return &x.unreadable
+	case placement.HealthUnder, "":
+		return &x.lacking
+	case placement.HealthQuarantined:
+		return &x.quarantined
+	default:
+		return nil
+	}
+}
+
+func (x *exampleIndex) add(c *placement.Chain, g *chainGroup) {
+	if set := x.of(g); set != nil && (c.EverReady || set != &x.unreadable) {
+		set.Insert(c.ID)
+	}
+}
+
+func (x *exampleIndex) remove(id placement.ChainID, g *chainGroup) {
+	if set := x.of(g); set != nil {
+		set.Delete(id)
+	}
+}
+
+// addExamples adds the first chains of each health to the input of the findings.
+func (h *healthCounter) addExamples(v *fsm.View, in *findings.Input) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.advance(v)
+	first := func(set *btree.Set[placement.ChainID], health placement.Health, limit int) (chains []api.Chain) {
+		if limit == 0 {
+			return nil
+		}
+		for _, id := range firstOf(set) {
+			if c := v.Chain(id); c != nil && len(chains) < limit && v.HealthOf(c) == health {
+				chains = append(chains, renderChainAs(v, c, health))
+			}
+		}
+		return chains
+	}
+	x := &h.examples
+	in.New = h.result.Unavailable - x.unreadable.Len()
+	in.Unreadable = first(&x.unreadable, placement.HealthUnavailable, findings.NamesMax)
+	in.Under = first(&x.lacking, placement.HealthUnder, min(h.result.Under, 1))
+	in.Quarantined = first(&x.quarantined, placement.HealthQuarantined, findings.NamesMax)
+}

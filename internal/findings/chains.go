@@ -1,0 +1,250 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// reasonsMax is how many reasons a finding names.
+const reasonsMax = 3
+
+// chains names n chains if they are few and all known, and else counts them.
+func chains(n int, first []api.Chain) string {
+	if n > NamesMax || n > len(first) {
+		return plural(n, "chain", "chains")
+	}
+	var ids []string
+	for i := range first[:n] {
+		ids = append(ids, first[i].ID)
+	}
+	return list(ids, "and")
+}
+
+// holders sorts the nodes whose copies of a chain are not live by the reason.
+type holders struct {
+	away     []string // the node is down
+	checking []string // the node has restarted
+	pulling  []string
+}
+
+func (in *Input) holdersOf(c *api.Chain) (out holders) {
+	for _, h := range c.Holders {
+		switch n := in.node(h.Node); {
+		case h.Phase == "dropping":
+		case h.Phase == "pulling":
+			out.pulling = append(out.pulling, h.Node)
+		case n != nil && n.State != api.NodeAlive:
+			out.away = append(out.away, h.Node)
+		case slices.Contains(h.Marks, "unconfirmed"):
+			out.checking = append(out.checking, h.Node)
+		}
+	}
+	return out
+}
+
+func (r *report) unreadable() {
+	n := r.Status.Chains.Unavailable - r.New
+	if n <= 0 {
+		return
+	}
+	f := r.add(api.SeverityCritical, "chains-unavailable", chains(n, r.Unreadable)+" cannot be read.", "No copy is live.",
+		"To see which: holdfast chain list --health unavailable")
+	if len(r.Unreadable) == 0 {
+		return
+	}
+	c := &r.Unreadable[0]
+	f.Chain = api.NullString(c.ID)
+	if n == 1 {
+		f.Advice = api.NullString("To see more: holdfast chain show " + c.ID)
+	}
+	switch h := r.holdersOf(c); {
+	case len(h.checking) > 0:
+		f.Nodes, f.Cause = h.checking, fmt.Sprintf("%s has restarted, and is still checking its copy of %s.", h.checking[0], c.ID)
+	case len(h.away) > 0:
+		f.Nodes, f.Cause = h.away, fmt.Sprintf("%s is only on %s, which %s down.", c.ID, list(h.away, "and"), pick(len(h.away), "is", "are"))
+		f.Advice = api.NullString("Bring "+list(h.away, "or")+" back. ") + f.Advice
+	default:
+		f.Cause = "No node has an intact copy of " + c.ID + "."
+	}
+}
+
+func (r *report) ownerless() {
+	o := &r.Status.Owned
+	switch {
+	case r.Status.Leader == nil && o.Total > 0:
+		r.add(api.SeverityCritical, "chains-ownerless", "No chain has an owner after "+span(time.Duration(o.LeaseTTL))+" without a leader.",
+			"Only a leader renews leases.", "")
+	case o.Vacant > 0:
+		f := r.add(api.SeverityCritical, "chains-ownerless", chains(o.Vacant, r.Ownerless)+pick(o.Vacant, " has", " have")+" no owner.",
+			"No service has taken over yet.", "To see why: holdfast chain list --vacant")
+		if len(r.Ownerless) > 0 && r.Ownerless[0].Vacant != nil {
+			c := &r.Ownerless[0]
+			f.Chain, f.Cause = api.NullString(c.ID), c.ID+": "+c.Vacant.Why+"."
+		}
+	}
+	r.lostOwners()
+}
+
+// lostOwners finds the chains whose owner is down while its lease still runs.
+func (r *report) lostOwners() {
+	n := 0
+	ids := r.names(func(node *Node) bool { return node.Owners > 0 && node.State == string(placement.NodeDead) })
+	for _, id := range ids {
+		n += r.node(id).Owners
+	}
+	if n > 0 && r.Status.Leader != nil {
+		r.add(api.SeverityCritical, "owner-lost", plural(n, "chain has an owner that does", "chains have an owner that does")+" not answer.",
+			fmt.Sprintf("Others take over when the lease of %s has ended, after %s.", list(ids, "and"), span(time.Duration(r.Status.Owned.LeaseTTL))),
+			"To see which: holdfast chain list --owner "+ids[0]).Nodes = ids
+	}
+}
+
+func (r *report) recovery() {
+	v := r.Status.Recovery
+	if v == nil || len(v.Examples) == 0 {
+		return
+	}
+	add := func(severity, kind, title, cause, chain string) {
+		r.add(severity, kind, title, cause, "To see one of them: holdfast chain versions "+chain).Chain = api.NullString(chain)
+	}
+	if v.Lost > 0 {
+		add(api.SeverityCritical, "content-lost", plural(v.Lost, "chain has lost its", "chains have lost their")+" last content.",
+			"No node has it, and no other version is chosen yet.", v.Examples[0])
+	}
+	if v.Found > 0 {
+		add(api.SeverityWarning, "versions-found", plural(v.Found, "chain", "chains")+" may serve an old version.",
+			"A node has a version on disk that may be newer.", v.Examples[min(v.Lost, len(v.Examples)-1)])
+	}
+}
+
+// unplaceable finds the chains for which no node qualifies, and other new ones.
+func (r *report) unplaceable() {
+	s := r.Status
+	add := func(kind, title, health string, reasons []api.WhyNowhere) {
+		f := r.add(api.SeverityWarning, kind, title, "", "To see which: holdfast chain list --health "+health)
+		for _, u := range reasons[:min(len(reasons), reasonsMax)] {
+			f.Cause = join(f.Cause, fmt.Sprintf("No node can take a copy of %s, mostly because %s.", u.Example, u.Why))
+			f.Chain = cmp.Or(f.Chain, api.NullString(u.Example))
+		}
+		f.Cause = cmp.Or(f.Cause, r.halted(), pick(s.MovesOpen, "A copy is", "Copies are")+" being placed.")
+	}
+	unplaced := 0
+	for _, u := range s.Unplaced {
+		unplaced += u.Chains
+	}
+	if n := max(r.New, unplaced); n > 0 {
+		add("chains-new", plural(n, "new chain waits for its", "new chains wait for their")+" first copy.", "unavailable", s.Unplaced)
+	}
+	if n := s.Chains.Unplaceable; n > 0 {
+		add("chains-unplaceable", plural(n, "chain lacks", "chains lack")+" a copy that fits on no node.", "unplaceable", s.Unplaceable)
+	}
+}
+
+// halted says why no copies are made at all, or returns "".
+func (in *Input) halted() string {
+	switch s := in.Status; {
+	case s.Leader == nil:
+		return "No copies are made without a leader."
+	case s.Freeze != nil:
+		return "No copies are made while the cluster is frozen."
+	case s.RepairPause != nil:
+		return "Repair is paused."
+	}
+	return ""
+}
+
+func (r *report) under() {
+	n := r.Status.Chains.Under
+	if n == 0 {
+		return
+	}
+	f := r.add(api.SeverityWarning, "chains-under", plural(n, "chain has", "chains have")+" fewer copies than wanted.", "",
+		"To see which: holdfast chain list --health under")
+	coming := ""
+	if m := r.Status.MovesOpen; m > 0 {
+		coming = plural(m, "copy is", "copies are") + " on the way."
+	}
+	if len(r.Under) == 0 {
+		f.Cause = cmp.Or(coming, r.halted(), "Copies on nodes that are down do not count.")
+		return
+	}
+	c := &r.Under[0]
+	h := r.holdersOf(c)
+	f.Chain, f.Nodes = api.NullString(c.ID), append(f.Nodes, h.away...)
+	f.Advice = api.NullString("To see more of one of them: holdfast chain explain " + c.ID)
+	switch {
+	case len(h.away) > 0:
+		f.Cause = fmt.Sprintf("%s lacks the %s on %s.", c.ID, pick(len(h.away), "one", "ones"), list(h.away, "and"))
+	case len(h.checking) > 0:
+		f.Cause = h.checking[0] + " has restarted, and is still checking its copies."
+		return
+	}
+	f.Cause = join(f.Cause, cmp.Or(coming, r.halted(), r.repair(c, h.away)))
+	if len(h.away) > 0 && !slices.ContainsFunc(h.away, r.unplanned) && !slices.ContainsFunc(r.Nodes, func(n Node) bool { return r.down(&n) && !n.inMaintenance() }) {
+		f.Severity = api.SeverityNotice
+	}
+}
+
+// repair says when the missing copies of c are made. Those on the nodes away are out of reach.
+func (in *Input) repair(c *api.Chain, away []string) string {
+	i := slices.IndexFunc(away, in.unplanned)
+	if len(away) > 0 && i < 0 {
+		return fmt.Sprintf("No new ones are made while %s %s in maintenance.", list(away, "and"), pick(len(away), "is", "are"))
+	}
+	open := in.names(func(n *Node) bool {
+		return n.State == api.NodeAlive && (n.Eligibility == string(placement.Eligible) || slices.ContainsFunc(c.Holders, func(h api.Holder) bool { return h.Node == n.ID }))
+	})
+	if d := c.Spec.Desired; d != nil && *d > len(open) {
+		return fmt.Sprintf("%s wants %d copies, but only %s alive and eligible.", c.ID, *d, plural(len(open), "node is", "nodes are"))
+	}
+	if i >= 0 {
+		delay := cmp.Or(c.Spec.RepairDelay, new(api.Duration(in.RepairDelay)))
+		if since := in.node(away[i]).Unreachable; since != 0 {
+			if left := in.left(since + api.ClusterTime(*delay)); left > 0 {
+				return fmt.Sprintf("New ones are made within %s, unless %s is back by then.", span(max(left.Round(time.Second), time.Second)), away[i])
+			}
+		}
+	}
+	return "New ones are made as soon as a node can take them."
+}
+
+func (r *report) quarantined() {
+	n := r.Status.Chains.Quarantined
+	if n == 0 {
+		return
+	}
+	f := r.add(api.SeverityWarning, "chains-quarantined", chains(n, r.Quarantined)+pick(n, " is", " are")+" quarantined, and not moved or repaired.",
+		"Several moves have failed.", "To see which: holdfast chain list --health quarantined")
+	if len(r.Quarantined) > 0 && r.Quarantined[0].Quarantine != nil {
+		c := &r.Quarantined[0]
+		q := c.Quarantine
+		f.Chain = api.NullString(c.ID)
+		f.Cause = fmt.Sprintf("%s of %s failed: %s. The next try is within %s.", plural(q.Failures, "move", "moves"), c.ID, cmp.Or(q.Error, "no error is known"), span(r.left(q.Until)))
+	}
+}
+
+func (r *report) exposure() {
+	for _, k := range r.Status.Exposure {
+		title := plural(k.Chains, "chain", "chains") + " would not survive the loss of a " + k.Domain + "."
+		severity := api.SeverityWarning
+		if k.Risk == string(placement.RiskCrowded) {
+			severity, title = api.SeverityNotice, plural(k.Chains, "chain has", "chains have")+" too many copies in one "+k.Domain+"."
+		}
+		f := r.add(severity, "chains-"+k.Risk, title, "", "")
+		advice := ""
+		for _, reason := range k.Reasons[:min(len(k.Reasons), reasonsMax)] {
+			who := reason.Example
+			if reason.Chains > 1 {
+				who += " and others"
+			}
+			f.Cause, f.Chain = join(f.Cause, who+": "+reason.Why+"."), cmp.Or(f.Chain, api.NullString(reason.Example))
+			advice = cmp.Or(advice, sentence(string(reason.Advice)))
+		}
+		f.Advice = api.NullString(join(advice, "To see which: holdfast chain list --risk "+k.Risk))
+	}
+}

@@ -1,0 +1,167 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// quorum returns the voters that are down, and how many more may fail. That is negative if too few
+// are left.
+func (in *Input) quorum() (down []string, spare int) {
+	voters := in.Status.Voters
+	if g := in.Status.Gossip; g != nil {
+		down = slices.Clone(g.Silent)
+	} else {
+		down = in.names(in.down)
+	}
+	down = slices.DeleteFunc(down, func(id string) bool { return !slices.Contains(voters, id) })
+	return down, len(voters) - len(down) - (len(voters)/2 + 1)
+}
+
+// leader never advises a recovery: voters that one node does not hear may well be running.
+func (r *report) leader() {
+	s := r.Status
+	if s.Leader != nil {
+		return
+	}
+	if len(s.Voters) == 0 {
+		r.add(api.SeverityCritical, "not-joined", s.Node+" has not joined a cluster yet.",
+			"It is starting, or it cannot reach the nodes of --join.", "Try again in a moment, see its log, or ask another node.")
+		return
+	}
+	stale := "All else is the last state that " + s.Node + " knows."
+	down, spare := r.quorum()
+	if spare >= 0 {
+		r.add(api.SeverityCritical, "no-leader", "Nobody leads.",
+			fmt.Sprintf("%s knows no leader, although %d of %d voters seem to run. Nothing is written or moved. %s", s.Node, len(s.Voters)-len(down), len(s.Voters), stale),
+			"An election takes seconds at most. If this lasts, see the logs of the voters.")
+		return
+	}
+	who := list(down, "and")
+	if -spare < len(down) {
+		who = fmt.Sprintf("%d of %s", -spare, who)
+	}
+	r.add(api.SeverityCritical, "no-leader", fmt.Sprintf("Nobody leads: %d of %d voters %s not answer.", len(down), len(s.Voters), pick(len(down), "does", "do")),
+		fmt.Sprintf("Nothing is written, moved or deleted until %s %s back. %s", who, pick(-spare, "is", "are"), stale),
+		"Start the voters that are stopped. If they run, check the network, names and certificates.").Nodes = down
+}
+
+func (r *report) voters() {
+	if down, spare := r.quorum(); r.Status.Leader != nil && len(down) > 0 && spare <= 0 {
+		voters := len(r.Status.Voters)
+		severity := api.SeverityNotice
+		if slices.ContainsFunc(down, r.unplanned) {
+			severity = api.SeverityWarning
+		}
+		r.add(severity, "quorum-at-risk", "One more failure of a voter stops the cluster.",
+			fmt.Sprintf("%s %s down, and %d of the %d voters are needed.", list(down, "and"), pick(len(down), "is", "are"), voters/2+1, voters),
+			"Stop no other voter. To see them: holdfast raft peers").Nodes = down
+	}
+}
+
+func (r *report) replicas() {
+	s, c := r.Status, r.Status.Replicas
+	if c == nil || c.Advice == "" {
+		return
+	}
+	title, cause := "The state on "+list(c.Differ, "and")+" differs from the majority's.", "Answers from there may be wrong."
+	if len(c.Undecided) > 0 {
+		var groups []string
+		for _, g := range c.Undecided {
+			groups = append(groups, list(g, "and"))
+		}
+		title, cause = "The servers' states differ.", "There is one on "+strings.Join(groups, ", another on ")+", and no majority tells which is right."
+	}
+	advice := string(c.Advice)
+	if s.Leader != nil && slices.Contains(c.Differ, s.Leader.Node) {
+		if i := slices.IndexFunc(s.Voters, func(v string) bool { return v != "" && !slices.Contains(c.Differ, v) }); i >= 0 {
+			advice = fmt.Sprintf("%s is the leader, so first run `holdfast raft transfer %s`. %s", s.Leader.Node, s.Voters[i], advice)
+		}
+	}
+	f := r.add(api.SeverityCritical, "states-differ", title, cause, advice)
+	f.Nodes = append(append(f.Nodes, c.Differ...), slices.Concat(c.Undecided...)...)
+}
+
+func (r *report) services() {
+	if down := r.Status.Owned.Down; len(down) > 0 {
+		r.add(api.SeverityWarning, "service-down", "The service on "+list(down, "and")+" is not running.",
+			"It has ended, or does not ask its agent what it owns, so it gets no chains.", "See the agent's log there.").Nodes = down
+	}
+	if stuck := r.Status.Owned.Stuck; len(stuck) > 0 {
+		r.add(api.SeverityWarning, "service-stuck", "The service on "+list(stuck, "and")+" is stuck.",
+			"It still works for a chain that it has lost.", "Restart it.").Nodes = stuck
+	}
+}
+
+// halts finds what keeps the whole cluster from moving copies.
+func (r *report) halts() {
+	if g := r.Status.RestoreGuard; g != nil {
+		f := r.add(api.SeverityWarning, "restore-guard", "Nothing is moved or deleted after the restore.",
+			"The restore guard waits until these nodes have reported what they hold: "+strings.Join(g.Missing, ", ")+".",
+			"Start them, or remove those that are lost for good. To go on without them: holdfast snapshot release")
+		f.Nodes = append(f.Nodes, g.Missing...)
+	}
+	if p := r.Status.RepairPause; p != nil {
+		f := r.add(api.SeverityWarning, "repair-paused", "Repair is paused, except for last copies.",
+			fmt.Sprintf("These nodes were lost at once: %s. It goes on when half of them are back, or within %s.", list(p.Nodes, "and"), span(r.left(p.Until))),
+			"To go on now: holdfast repair resume")
+		f.Nodes = append(f.Nodes, p.Nodes...)
+	}
+	if f := r.Status.Freeze; f != nil {
+		cause := fmt.Sprintf("Nothing is moved or repaired, by order of %s: %s.", cmp.Or(f.Actor, "an operator"), quoted(f.Reason))
+		if f.Until != 0 {
+			cause += " That ends within " + span(r.left(f.Until)) + "."
+		}
+		r.add(api.SeverityNotice, "frozen", "The cluster is frozen.", cause, "To end it now: holdfast thaw")
+	}
+}
+
+// lease is silent without owned chains, because nobody has a lease then.
+func (r *report) lease() {
+	s := r.Status
+	ttl := time.Duration(s.Owned.LeaseTTL)
+	if s.Owned.Total == 0 || r.LeaseTTL == 0 || ttl <= r.LeaseTTL {
+		return
+	}
+	title := fmt.Sprintf("The lease is %s, longer than the configured %s.", span(ttl), span(r.LeaseTTL))
+	const effect = "The chains of a lost machine wait that long for a new owner."
+	if r.Lease <= r.LeaseTTL || s.Heartbeat == nil {
+		r.add(api.SeverityNotice, "lease-long", title, "It has been shortened, but leases from before may still run. "+effect, "")
+		return
+	}
+	r.add(api.SeverityWarning, "lease-long", title,
+		fmt.Sprintf("It must outlast an election, and the heartbeat is %s: %s. %s", span(time.Duration(s.Heartbeat.Timeout)), s.Heartbeat.Reason, effect),
+		"It shrinks when the voters are fast again. To see them: holdfast raft peers")
+}
+
+func (r *report) stuckMoves() {
+	moves := r.Status.StuckMoves
+	if len(moves) == 0 {
+		return
+	}
+	var causes []string
+	for i := range moves[:min(len(moves), reasonsMax)] {
+		m := &moves[i]
+		causes = append(causes, fmt.Sprintf("%s to %s has been %s for %s without any.", m.Chain, m.To, m.Phase, span(time.Duration(r.Status.ClusterTime-m.Since))))
+	}
+	f := r.add(api.SeverityWarning, "moves-stuck", plural(len(moves), "move makes", "moves make")+" no progress.", join(causes...),
+		fmt.Sprintf("See the log of %s. To call it off: holdfast chain cancel-move %s", moves[0].To, moves[0].Chain))
+	f.Nodes, f.Chain = []string{moves[0].To}, api.NullString(moves[0].Chain)
+}
+
+func (r *report) leftovers() {
+	s := r.Status
+	if len(s.SpentBudgets) > 0 {
+		r.add(api.SeverityNotice, "moves-limited", "Further moves have to wait.", "A limit is reached: "+strings.Join(s.SpentBudgets, "; ")+".", "")
+	}
+	if s.Orphans > 0 {
+		r.add(api.SeverityNotice, "orphans", plural(s.Orphans, "copy belongs", "copies belong")+" to no chain.",
+			"Nodes keep such orphans until you adopt or delete them.",
+			"To list or delete them, run `holdfast node orphans NODE`. To create chains for them: holdfast chain adopt --dry-run")
+	}
+}

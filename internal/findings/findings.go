@@ -1,0 +1,73 @@
+package findings
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// Input is what is known about a cluster. Only Status is required.
+type Input struct {
+	Status *api.ClusterStatus
+	Nodes  []Node // the members, sorted by id
+
+	// The first few chains of each kind.
+	Unreadable  []api.Chain // unavailable, and not new
+	Ownerless   []api.Chain
+	Under       []api.Chain
+	Quarantined []api.Chain
+	New         int // how many of the unavailable chains have never had a copy
+
+	Lease       time.Duration // of a lease that is renewed now
+	LeaseTTL    time.Duration // as configured; 0: unknown
+	RepairDelay time.Duration
+}
+
+// Of returns the findings, the worst first. The list is empty, but not nil, if all is well.
+func Of(in *Input) []api.Finding {
+	r := &report{Input: in, found: []api.Finding{}}
+	// Within a severity, this is the order: causes come before their effects.
+	r.leader()
+	r.replicas()
+	r.unreadable()
+	r.ownerless()
+	r.recovery()
+	r.nodes()
+	r.voters()
+	r.services()
+	r.halts()
+	r.unplaceable()
+	r.under()
+	r.quarantined()
+	r.stuckMoves()
+	r.overCapacity()
+	r.exposure()
+	r.lease()
+	r.leftovers()
+	order := []string{api.SeverityCritical, api.SeverityWarning, api.SeverityNotice}
+	slices.SortStableFunc(r.found, func(a, b api.Finding) int {
+		return slices.Index(order, a.Severity) - slices.Index(order, b.Severity)
+	})
+	return r.found
+}
+
+// report collects the findings of an input.
+type report struct {
+	*Input
+	found []api.Finding
+}
+
+// add adds a finding. The caller may set its nodes and chain until the next one is added.
+func (r *report) add(severity, kind, title, cause, advice string) *api.Finding {
+	r.found = append(r.found, api.Finding{
+		Kind: kind, Severity: severity, Title: title, Cause: cause, Advice: api.NullString(advice), Nodes: []string{},
+	})
+	return &r.found[len(r.found)-1]
+}
+
+// left returns the time until t. A follower knows only the time of the last entry, so there it is an
+// upper bound.
+func (in *Input) left(t api.ClusterTime) time.Duration {
+	return max(0, time.Duration(t-max(in.Status.ClusterTime, in.Status.LeaderTime)))
+}

@@ -258,6 +258,9 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 			return sample
 		},
 	}
+	if a.ports.http != nil {
+		n.Certificate = a.ports.state
+	}
 	var err error
 	if n.Labels, err = placement.LabelsOf(c.Labels); err != nil {
 		return n, invalid("label", "%w", err)

@@ -4,27 +4,20 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
 	"github.com/holdfast-cluster/holdfast/internal/secure"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// How often certificate and key files are re-read, how long before its end a certificate
-// causes warnings, and how often it does.
-const (
-	secureEvery   = 2 * time.Second
-	expiresSoon   = 14 * 24 * time.Hour
-	expiresRemind = 12 * time.Hour
-)
+// secureEvery is how often certificate and key files are re-read.
+const secureEvery = 2 * time.Second
 
 // secured contains the certificates and keys of an agent's ports. Fields are nil for
 // unencrypted ports.
@@ -151,10 +144,13 @@ func (s secured) follow(ctx context.Context, log *slog.Logger) {
 	ticker := time.NewTicker(secureEvery)
 	defer ticker.Stop()
 	var reminded time.Time
+	var logged []ending
 	for {
-		if time.Since(reminded) >= expiresRemind {
-			reminded = time.Now()
-			s.remind(log)
+		if endings := s.endings(); time.Since(reminded) >= expiresRemind || !slices.Equal(endings, logged) {
+			reminded, logged = time.Now(), endings
+			for _, e := range endings {
+				e.remind(log)
+			}
 		}
 		select {
 		case <-ctx.Done():
@@ -195,18 +191,6 @@ func (s secured) refresh(log *slog.Logger) (changed bool) {
 	return changed
 }
 
-// remind logs a warning for certificates that expire soon.
-func (s secured) remind(log *slog.Logger) {
-	s.certificates(func(port string, c *secure.Certificates) {
-		switch left := time.Until(c.Expires()); {
-		case left <= 0:
-			log.Error("the certificate has expired: replace its file", "port", port, "expired", c.Expires())
-		case left < expiresSoon:
-			log.Warn("the certificate expires soon: replace its file", "port", port, "expires", c.Expires())
-		}
-	})
-}
-
 // certificates calls do once for each certificate.
 func (s secured) certificates(do func(port string, c *secure.Certificates)) {
 	if s.node != nil {
@@ -215,21 +199,6 @@ func (s secured) certificates(do func(port string, c *secure.Certificates)) {
 	if s.http != nil && s.http != s.node {
 		do("http", s.http)
 	}
-}
-
-// expiry registers a metric with the expiry time of each certificate.
-func (m *meter) expiry(s secured) error {
-	var err error
-	s.certificates(func(port string, c *secure.Certificates) {
-		err = m.registry.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Namespace: "holdfast", Name: "tls_certificate_expires_timestamp_seconds", Help: "When the certificate of a port expires, in seconds since 1970.",
-			ConstLabels: prometheus.Labels{"port": port},
-		}, func() float64 { return float64(c.Expires().Unix()) }))
-	})
-	if err != nil {
-		return fmt.Errorf("register metrics: %w", err)
-	}
-	return nil
 }
 
 // httpLog receives the log of net/http. Failed TLS handshakes are logged at debug level,

@@ -85,6 +85,9 @@ type Config struct {
 	Advertise string
 	// Wrap adds TLS to the connections of the node port. Default: none.
 	Wrap transport.Wrap
+	// Certificate returns the state of the certificate that Wrap uses. It is called once a second and
+	// must not block. With it, a node hands over before its certificate expires. Default: none.
+	Certificate func() CertificateState
 	// GossipKeys encrypts gossip; all nodes need the same keys. Default: not encrypted.
 	GossipKeys *gossip.Keys
 	// Insecure allows a node port on a non-loopback address without gossip encryption and

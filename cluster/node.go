@@ -59,7 +59,8 @@ type Node struct {
 	external  externalRunner  // of an external runner
 	repeated  throttle
 
-	conditions ownConditions
+	conditions  ownConditions
+	certificate certificateWatch
 
 	ran      atomic.Bool
 	ready    atomic.Bool

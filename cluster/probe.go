@@ -48,6 +48,9 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 
 // checkSelf checks that this process can work.
 func (n *Node) checkSelf(ctx context.Context) error {
+	if err := n.certificate.check(); err != nil {
+		return err
+	}
 	if n.holder != nil {
 		return n.holder.Probe(ctx)
 	}

@@ -69,6 +69,9 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	parts.run("missing history", n.fillHistory)
 	parts.run("comparison of states", n.digests.Run)
 	parts.run("majority's state", n.digests.Preserve)
+	if n.cfg.Certificate != nil {
+		parts.run("certificate", n.watchCertificate)
+	}
 	parts.run("gauges", n.gauges)
 	return ctx.Err()
 }

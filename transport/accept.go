@@ -29,6 +29,7 @@ func (m *Mux) startHandshake(raw net.Conn) {
 	m.running.Go(func() {
 		remote := raw.RemoteAddr().String()
 		if err := m.receive(raw); err != nil {
+			m.countRejection(err)
 			m.untrack(raw)
 			raw.Close()
 			// Do not report streams that fail because the Mux is shutting down.

@@ -18,6 +18,7 @@ func (m *Mux) DialTarget(ctx context.Context, kind Kind, to Target) (*Conn, erro
 	defer context.AfterFunc(m.done, cancel)()
 	defer m.trackDial(&dialing{to, cancel})()
 	c, err := m.dial(ctx, kind, to)
+	m.countRejection(err)
 	switch {
 	case err == nil:
 		return c, nil

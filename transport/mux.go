@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -137,6 +138,8 @@ type Mux struct {
 	done    context.Context // canceled by Close
 	end     context.CancelFunc
 	running sync.WaitGroup // handshakes
+
+	rejections atomic.Uint64
 
 	mu        sync.Mutex
 	tcp       net.Listener

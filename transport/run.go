@@ -91,7 +91,7 @@ func (m *Mux) shutdown() {
 	for _, l := range listeners {
 		l.Close()
 	}
-	m.closeStreams(func(stream) bool { return true })
+	m.CloseAllStreams()
 }
 
 // CloseStreams closes all open streams of one kind. It must be called before that

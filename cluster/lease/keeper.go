@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Config is what a Keeper needs from its node. All fields but Down are required.
+// Config is what a Keeper needs from its node. All fields but Down and Retiring are required.
 type Config struct {
 	Node        placement.NodeID
 	View        func() *fsm.View
@@ -31,6 +31,8 @@ type Config struct {
 	Own    holder.Own
 	Down   func() bool // reports whether the service is not running; nil = it always runs
 	Logger hclog.Logger
+	// Retiring reports whether other nodes should take over the chains for now. nil = never.
+	Retiring func() bool
 }
 
 // Times of the keeper.

@@ -3,6 +3,7 @@ package lessor
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,6 +51,7 @@ type Renewal struct {
 	Stopping    bool // it must not get more chains
 	Down        bool // its service is not running
 	Stuck       int  // calls of Own that ignore the end of their context
+	Retiring    bool // like Stopping, but only until its next renewal
 }
 
 // Expiry is the end of the lease of a process.
@@ -143,7 +145,7 @@ func (l *Leases) MayGrant(n *placement.Node, now placement.Time, ttl time.Durati
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at, ok := l.answered[n.Incarnation]
-	return ok && now.Sub(at) < ttl/2 && l.blocked[n.Incarnation] == 0 && !l.stopped[n.Incarnation]
+	return ok && now.Sub(at) < ttl/2 && l.blocked[n.Incarnation] == 0 && !l.stopped[n.Incarnation] && !l.last[n.ID].Retiring
 }
 
 // Last returns the last renewal of the present process of a node, or the zero value.
@@ -156,11 +158,17 @@ func (l *Leases) Last(n *placement.Node) Renewal {
 	return Renewal{}
 }
 
-// Stopping returns the processes that are stopping.
+// Stopping returns the processes that are stopping or retiring.
 func (l *Leases) Stopping() map[placement.Incarnation]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return maps.Clone(l.stopped)
+	stopping := maps.Clone(l.stopped)
+	for _, node := range slices.Sorted(maps.Keys(l.last)) {
+		if last := l.last[node]; last.Retiring {
+			stopping[last.Incarnation] = true
+		}
+	}
+	return stopping
 }
 
 // Supersede stops renewals of a process before a newer one of its node is announced. The returned

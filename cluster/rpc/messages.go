@@ -113,6 +113,7 @@ type LeaseRequest struct {
 	Stopping    bool                  `json:"stopping,omitempty"` // it must not get more chains
 	Down        bool                  `json:"down,omitempty"`     // its service is not running
 	Stuck       int                   `json:"stuck,omitempty"`    // calls of Own that ignore the end of their context
+	Retiring    bool                  `json:"retiring,omitempty"` // like Stopping, but only until its next renewal
 }
 
 // LeaseAnswer renews a lease. It counts once the process has acted on the state at Index.

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,8 +17,8 @@ import (
 )
 
 func (p *program) tlsCommand() *cobra.Command {
-	cmd := group("tls", "Create certificates and keys for a cluster", "  holdfast tls init --nodes n1,n2,n3 --host db.example.com,10.0.0.1")
-	cmd.AddCommand(p.tlsInitCommand())
+	cmd := group("tls", "Create and renew certificates and keys for a cluster", "  holdfast tls init --nodes n1,n2,n3 --host db.example.com,10.0.0.1")
+	cmd.AddCommand(p.tlsInitCommand(), p.tlsRenewCommand())
 	return cmd
 }
 
@@ -61,8 +61,13 @@ func checkSet(set secure.Set) error {
 	if _, err := secure.NodeName(set.Cluster); err != nil {
 		return usage("--cluster: %w", err)
 	}
+	return checkCertificates(set.Nodes, set.Hosts, set.Days)
+}
+
+// checkCertificates checks the flags that describe the certificates of nodes.
+func checkCertificates(nodes, hosts []string, days int) error {
 	seen := map[string]bool{"ca": true, "ca-key": true}
-	for _, node := range set.Nodes {
+	for _, node := range nodes {
 		if _, err := placement.ParseNodeID(node); err != nil {
 			return usage("--nodes: %w", err)
 		}
@@ -71,13 +76,13 @@ func checkSet(set secure.Set) error {
 		}
 		seen[node] = true
 	}
-	for _, host := range set.Hosts {
+	for _, host := range hosts {
 		if host == "" || strings.ContainsAny(host, " /:") && !strings.Contains(host, "::") {
 			return usage("--host: %q is neither a host name nor an IP address; leave the port out", host)
 		}
 	}
-	if set.Days < 1 || set.Days > 3650 {
-		return usage("--days: %d is not within 1..3650", set.Days)
+	if days < 1 || days > 3650 {
+		return usage("--days: %d is not within 1..3650", days)
 	}
 	return nil
 }
@@ -107,15 +112,9 @@ func trust(path string) (*tls.Config, error) {
 	if path == "" {
 		return cfg, nil
 	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	cfg.RootCAs = x509.NewCertPool()
-	if !cfg.RootCAs.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s has no PEM certificate", path)
-	}
-	return cfg, nil
+	var err error
+	cfg.RootCAs, err = secure.LoadAuthorities(path)
+	return cfg, err
 }
 
 // adviseTLS returns what to do about a TLS error of a client, or "".
@@ -123,9 +122,16 @@ func adviseTLS(err error) string {
 	var host x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var unknown x509.UnknownAuthorityError
+	link, untimely := secure.Untimely(err)
 	switch {
+	case untimely && link.Check(time.Now()) != nil:
+		whose := "the node cannot be trusted"
+		if link.Role == secure.Authority {
+			whose = "the file of --ca or " + caVariable + " is of no use"
+		}
+		return fmt.Sprintf("%s: %v", whose, link.Check(time.Now()))
 	case errors.As(err, &host):
-		return fmt.Sprintf("the node's certificate is not valid for %s: use another name or address in --addr, or create a certificate with: holdfast tls init --host", host.Host)
+		return fmt.Sprintf("the node's certificate is not valid for %s: use another name or address in --addr, or change its hosts with: holdfast tls renew --host", host.Host)
 	case errors.As(err, &invalid):
 		return fmt.Sprintf("the node's certificate is invalid: %v", invalid)
 	case errors.As(err, &unknown):

@@ -96,4 +96,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
-          description: Issue a new one with "holdfast tls init". Nodes reload it by themselves.
+          description: Issue a new one with "holdfast tls renew". Nodes reload it by themselves.
+      - alert: HoldfastIssuerExpires
+        expr: holdfast_tls_issuer_expires_timestamp_seconds - time() < 60 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.issuer }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
+          description: All certificates below it end with it. Renew an authority with "holdfast tls renew --authority".

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"sync/atomic"
 	"time"
@@ -40,7 +39,7 @@ type Certificates struct {
 // material is the content of the files when they were last valid.
 type material struct {
 	server, client *tls.Config // client is nil for HTTP
-	expires        time.Time
+	chain          Chain
 }
 
 // LoadNode loads the certificate of a node. It refuses one that other nodes would refuse.
@@ -50,18 +49,23 @@ func LoadNode(paths Paths, cluster string) (*Certificates, error) {
 		return nil, err
 	}
 	return load([]string{paths.CA, paths.Cert, paths.Key}, func(texts [][]byte) (*material, error) {
-		roots := x509.NewCertPool()
-		if !roots.AppendCertsFromPEM(texts[0]) {
-			return nil, &fs.PathError{Op: "read", Path: paths.CA, Err: errors.New("no PEM certificate found")}
+		authorities, err := parseCertificates(paths.CA, texts[0])
+		if err != nil {
+			return nil, err
 		}
+		roots := poolOf(authorities)
 		pair, err := parsePair(paths, texts[1], texts[2])
 		if err != nil {
 			return nil, err
 		}
-		if err := checkNode(pair, roots, name); err != nil {
+		verified, err := checkNode(pair, roots, name)
+		if link, ok := Untimely(err); ok && time.Now().After(link.Until) {
+			err = fmt.Errorf("%w; that is %v: %s", err, link, link.Remedy())
+		}
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", paths.Cert, err)
 		}
-		return nodeMaterial(pair, roots, name), nil
+		return nodeMaterial(pair, roots, name, longestLived(verified, paths)), nil
 	})
 }
 
@@ -75,7 +79,11 @@ func LoadHTTP(paths Paths) (*Certificates, error) {
 		if now := time.Now(); now.Before(pair.Leaf.NotBefore) || now.After(pair.Leaf.NotAfter) {
 			return nil, fmt.Errorf("%s: clients would refuse it: it has expired or is not yet valid: it is valid from %v to %v", paths.Cert, pair.Leaf.NotBefore, pair.Leaf.NotAfter)
 		}
-		return &material{server: httpConfig(pair), expires: pair.Leaf.NotAfter}, nil
+		certs, err := parseCertificates(paths.Cert, texts[0])
+		if err != nil {
+			return nil, err
+		}
+		return &material{server: httpConfig(pair), chain: presented(certs, paths.Cert)}, nil
 	})
 }
 
@@ -100,7 +108,20 @@ func (c *Certificates) Refresh() (changed bool, err error) {
 }
 
 // Expires returns the expiry time of the current certificate.
-func (c *Certificates) Expires() time.Time { return c.now.Load().expires }
+func (c *Certificates) Expires() time.Time { return c.Chain()[0].Until }
+
+// Chain returns the current certificate and those on which it depends. That of an HTTP port has no
+// authority, which only its clients know. The caller must not change it.
+func (c *Certificates) Chain() Chain { return c.now.Load().chain }
+
+// Refused returns why the present content of the files is not in use, or nil. Its text stays the same
+// as long as the content does.
+func (c *Certificates) Refused() error {
+	if err := c.files.refused.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
 
 // Accept runs the server side of TLS on the node port and accepts only nodes of the
 // cluster. The connection must have a deadline.
@@ -120,7 +141,7 @@ func handshake(conn *tls.Conn) (net.Conn, error) {
 		if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
 			err = fmt.Errorf("the peer does not use TLS: %w", err)
 		}
-		return nil, err
+		return nil, explain(err)
 	}
 	return conn, nil
 }
@@ -147,9 +168,9 @@ func httpConfig(pair tls.Certificate) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, NextProtos: []string{"http/1.1"}}
 }
 
-func nodeMaterial(pair tls.Certificate, roots *x509.CertPool, name string) *material {
+func nodeMaterial(pair tls.Certificate, roots *x509.CertPool, name string, chain Chain) *material {
 	return &material{
-		expires: pair.Leaf.NotAfter,
+		chain: chain,
 		client: &tls.Config{
 			MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: name,
 		},
@@ -165,33 +186,34 @@ func nodeMaterial(pair tls.Certificate, roots *x509.CertPool, name string) *mate
 }
 
 func parsePair(paths Paths, cert, key []byte) (tls.Certificate, error) {
-	pair, err := tls.X509KeyPair(cert, key)
+	pair, err := tls.X509KeyPair(cleanPEM(cert), cleanPEM(key))
 	if err != nil {
 		return pair, fmt.Errorf("%s with the key %s: %w", paths.Cert, paths.Key, err)
 	}
 	return pair, nil
 }
 
-// checkNode returns an error if other nodes that trust the same authorities would refuse
-// this certificate.
-func checkNode(pair tls.Certificate, roots *x509.CertPool, name string) error {
+// checkNode returns the chains of a certificate, or an error if other nodes that trust the same
+// authorities would refuse it.
+func checkNode(pair tls.Certificate, roots *x509.CertPool, name string) (verified [][]*x509.Certificate, err error) {
 	if err := checkName(pair.Leaf, name); err != nil {
-		return err
+		return nil, err
 	}
 	intermediates := x509.NewCertPool()
 	for _, der := range pair.Certificate[1:] {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		intermediates.AddCert(cert)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
-			return fmt.Errorf("the other nodes would refuse it: %w", err)
+		verified, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}})
+		if err != nil {
+			return nil, fmt.Errorf("the other nodes would refuse it: %w", err)
 		}
 	}
-	return nil
+	return verified, nil
 }
 
 func checkName(cert *x509.Certificate, name string) error {

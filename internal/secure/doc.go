@@ -10,7 +10,7 @@
 //
 // [Certificates] and [Keys] re-read their files when Refresh is called. Invalid files are
 // ignored: the old content remains in use, and the error is returned once. [Init] creates
-// a complete set of files for a test cluster.
+// a complete set of files for a cluster, and [Renew] extends their validity.
 //
 // The package starts no goroutine. All methods are safe for concurrent use.
 package secure

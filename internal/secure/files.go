@@ -6,11 +6,13 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // follower re-reads files and detects changes.
 type follower struct {
-	paths []string
+	paths   []string
+	refused atomic.Pointer[error] // the first error for the present content; nil if it was accepted
 
 	mu       sync.Mutex
 	hash     [sha256.Size]byte // hash of the content or error at the last attempt
@@ -36,6 +38,11 @@ func (f *follower) refresh(apply func(texts [][]byte) error) (changed bool, err 
 	f.hash, f.accepted = found, err == nil
 	if same && err != nil {
 		return false, nil
+	}
+	if err == nil {
+		f.refused.Store(nil)
+	} else {
+		f.refused.Store(new(err))
 	}
 	return f.accepted, err
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
@@ -132,23 +133,33 @@ func (w *writer) authority(cluster string) (*authority, error) {
 			return nil, err
 		}
 	}
-	certPEM, err := os.ReadFile(certPath)
-	if err != nil {
-		return nil, fmt.Errorf("the authority needs both %s and %s: %w", CAFile, CAKeyFile, err)
-	}
-	keyPEM, err := os.ReadFile(keyPath)
-	if err != nil {
-		return nil, fmt.Errorf("the authority needs both %s and %s: %w", CAFile, CAKeyFile, err)
-	}
-	pair, err := parsePair(Paths{Cert: certPath, Key: keyPath}, certPEM, keyPEM)
+	ca, err := loadAuthority(w.dir)
 	if err != nil {
 		return nil, err
 	}
-	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
-	if !ok || !pair.Leaf.IsCA {
-		return nil, fmt.Errorf("%s is not an authority created by this command", certPath)
+	return ca, linkOf(ca.cert, Authority, certPath).Check(time.Now())
+}
+
+// loadAuthority loads the authority of a directory. During a rotation, its file has others, too.
+func loadAuthority(dir string) (*authority, error) {
+	paths := Paths{Cert: filepath.Join(dir, CAFile), Key: filepath.Join(dir, CAKeyFile)}
+	texts, err := readAll([]string{paths.Cert, paths.Key})
+	if err != nil {
+		return nil, fmt.Errorf("the authority needs both %s and %s: %w", CAFile, CAKeyFile, err)
 	}
-	return &authority{pair.Leaf, key}, nil
+	certs, err := parseCertificates(paths.Cert, texts[0])
+	for _, cert := range certs {
+		var pair tls.Certificate
+		if pair, err = parsePair(paths, encode(certificateType, cert.Raw), texts[1]); err != nil {
+			continue
+		}
+		key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
+		if !ok || !cert.IsCA {
+			return nil, fmt.Errorf("%s is not an authority created by this command", paths.Cert)
+		}
+		return &authority{cert, key}, nil
+	}
+	return nil, err
 }
 
 func (w *writer) newAuthority(cluster string) error {
@@ -168,19 +179,24 @@ func (w *writer) node(ca *authority, node, name string, set Set) error {
 	if err != nil {
 		return err
 	}
-	cert := template(node, set.Days)
+	return w.pair(ca, nodeTemplate(node, name, set.Hosts, set.Days), key, node+".pem", node+"-key.pem")
+}
+
+// nodeTemplate describes the certificate of a node. name is the [NodeName] of its cluster.
+func nodeTemplate(node, name string, hosts []string, days int) *x509.Certificate {
+	cert := template(node, days)
 	cert.KeyUsage = x509.KeyUsageDigitalSignature
 	cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	cert.DNSNames = []string{name, "localhost"}
 	cert.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
-	for _, host := range set.Hosts {
+	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			cert.IPAddresses = append(cert.IPAddresses, ip)
 		} else {
 			cert.DNSNames = append(cert.DNSNames, host)
 		}
 	}
-	return w.pair(ca, cert, key, node+".pem", node+"-key.pem")
+	return cert
 }
 
 // pair signs a certificate and writes it with its key.
@@ -193,7 +209,7 @@ func (w *writer) pair(ca *authority, cert *x509.Certificate, key *ecdsa.PrivateK
 	if err != nil {
 		return err
 	}
-	w.write(certFile, encode("CERTIFICATE", signed), 0o644)
+	w.write(certFile, encode(certificateType, signed), 0o644)
 	w.write(keyFile, encode(keyType, private), 0o600)
 	return w.err
 }

@@ -55,7 +55,7 @@ func House() Rules {
 			{Path: "transport", External: anything, Goroutines: true},
 			{Path: "holder/filestore", Imports: []string{"placement", "holder", "transport", "internal/kvfile", "internal/diskerr"}, External: anything, Goroutines: true},
 			{Path: "internal/secure"},
-			{Path: "cluster", Imports: slices.Concat(core, []string{"transport"}, parts), External: anything, Goroutines: true},
+			{Path: "cluster", Imports: slices.Concat(core, []string{"transport", "internal/secure"}, parts), External: anything, Goroutines: true},
 			{Path: "api", Imports: []string{"placement"}},
 			{Path: "api/client", Imports: []string{"api"}, Goroutines: true},
 			{Path: "internal/findings", Imports: []string{"placement", "api"}, Pure: true},

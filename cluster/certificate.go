@@ -1,0 +1,205 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/secure"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// Times of the certificate's watch.
+const (
+	certificateEvery = time.Second
+	// retireBefore is how long before the end of its certificate a node hands over leadership and
+	// chains. It covers the time that a service needs to yield, and clocks that differ.
+	retireBefore = time.Minute
+)
+
+// CertificateState describes the certificate of the node port, together with those on which it depends.
+type CertificateState struct {
+	Until   time.Time // when the first of them expires; zero = there is none
+	Invalid error     // why other nodes must refuse it now, or nil
+	Warning string    // anything else that an operator should know about the node's certificates
+}
+
+// certificateWatch is what watchCertificate has found.
+type certificateWatch struct {
+	unusable atomic.Pointer[error]
+	retiring atomic.Bool
+}
+
+// check returns why the node cannot open streams to the others, or nil.
+func (w *certificateWatch) check() error {
+	if err := w.unusable.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// watchCertificate takes the node out of service while the other nodes do not accept its certificate,
+// and prepares for that shortly before it expires (docs/SAFETY.md#s18). Certificates are checked only
+// when a stream is opened, so old streams would keep a leader in office that nobody can call.
+func (n *Node) watchCertificate(ctx context.Context) error {
+	for rejections := uint64(0); ; {
+		own := n.cfg.Certificate()
+		ending := !own.Until.IsZero() && time.Until(own.Until) < retireBefore
+		var voters []handshake
+		if now := n.port.Rejections(); now != rejections || ending || own.Invalid != nil || n.certificate.check() != nil {
+			rejections, voters = now, n.greetVoters(ctx)
+			own = n.cfg.Certificate()
+		}
+		n.judgeCertificate(ctx, own, voters)
+		pause := certificateEvery
+		if left := time.Until(own.Until); left >= 0 {
+			pause = min(pause, left+time.Millisecond)
+		}
+		if !wait.Sleep(ctx, pause) {
+			return nil
+		}
+	}
+}
+
+// judgeCertificate acts on the state of the certificate. voters is nil if there was no reason to ask them.
+func (n *Node) judgeCertificate(ctx context.Context, own CertificateState, voters []handshake) {
+	w := &n.certificate
+	unusable, why := whyUnusable(own, voters), own.Warning
+	if unusable != nil {
+		why = unusable.Error()
+	}
+	n.ReportCondition(placement.ConditionCertificate, why)
+	switch was := w.check(); {
+	case unusable != nil && len(n.consensus.Servers()) > 1: // a node that is alone opens no streams
+		if was == nil || was.Error() != why {
+			n.log.Error("this node cannot work with the others", "error", unusable)
+		}
+		w.unusable.Store(&unusable)
+		if was == nil {
+			n.handOverTo(ctx, voters, func(h handshake) bool { return !h.untimely() })
+			n.port.CloseAllStreams()
+		}
+		return
+	case was != nil:
+		n.log.Info("the certificate is accepted again")
+		w.unusable.Store(nil)
+	}
+	// If the certificates of all voters end together, no other node is a better place for anything.
+	outlives := func(h handshake) bool { return h.until.Sub(own.Until) > retireBefore }
+	retiring := time.Until(own.Until) < retireBefore && slices.ContainsFunc(voters, outlives)
+	if was := w.retiring.Swap(retiring); retiring && !was {
+		n.log.Warn("the certificate is about to expire: handing over leadership and owned chains", "expires", own.Until)
+	}
+	if retiring {
+		n.handOverTo(ctx, voters, outlives)
+	}
+}
+
+// whyUnusable returns why this node cannot open streams to a majority of the voters because of
+// certificates, or nil.
+func whyUnusable(own CertificateState, voters []handshake) error {
+	var rejected, untimely []string
+	var cause error
+	for _, h := range voters {
+		if h.rejected() {
+			rejected, cause = append(rejected, h.name()), h.err
+		}
+		if h.untimely() {
+			untimely = append(untimely, h.name())
+		}
+	}
+	majority := len(voters)/2 + 1
+	switch {
+	case own.Invalid != nil && len(untimely) > 0 && len(voters)-1-len(untimely) < majority:
+		return fmt.Errorf("%w; those of %s are not valid either, so there is no leader until they are replaced", own.Invalid, strings.Join(untimely, ", "))
+	case own.Invalid != nil:
+		return own.Invalid
+	case cause != nil && len(voters)-len(rejected) < majority:
+		return fmt.Errorf("TLS with %s fails, compare their certificates, authorities and clocks with this node's: %w", strings.Join(rejected, ", "), cause)
+	}
+	return nil
+}
+
+// handshake is the result of opening a stream to a voter. For this node itself, it has neither a time nor
+// an error.
+type handshake struct {
+	consensus.Server
+	until time.Time // when its certificate expires
+	err   error
+}
+
+func (h handshake) rejected() bool { return transport.CertificateRejected(h.err) }
+
+// untimely reports whether the voter's own certificate is not valid now.
+func (h handshake) untimely() bool {
+	_, untimely := secure.Untimely(h.err)
+	return untimely
+}
+
+func (h handshake) name() string {
+	if h.Node == "" {
+		return h.Address
+	}
+	return string(h.Node)
+}
+
+// greetVoters opens a new stream to each voter. It returns the results, ordered by name.
+func (n *Node) greetVoters(ctx context.Context) []handshake {
+	ctx, cancel := context.WithTimeout(ctx, certificateEvery)
+	defer cancel()
+	var voters []handshake
+	for _, s := range n.consensus.Servers() {
+		if s.Voter {
+			voters = append(voters, handshake{Server: s})
+		}
+	}
+	slices.SortFunc(voters, func(a, b handshake) int { return strings.Compare(a.name(), b.name()) })
+	var all sync.WaitGroup
+	for i := range voters {
+		if h := &voters[i]; h.Instance != n.member.Instance() {
+			all.Go(func() { h.until, h.err = n.greet(ctx, h.Instance) })
+		}
+	}
+	all.Wait()
+	return voters
+}
+
+// greet opens a stream to an instance, and returns when its certificate expires, if it has one.
+func (n *Node) greet(ctx context.Context, instance string) (until time.Time, err error) {
+	conn, err := n.port.DialTarget(ctx, transport.KindRPC, n.consensus.Target(instance))
+	if err != nil {
+		return until, err
+	}
+	defer conn.Close()
+	if secured, ok := conn.Conn.(*tls.Conn); ok {
+		until, _ = secure.PeerUntil(secured)
+	}
+	return until, nil
+}
+
+// handOverTo transfers leadership, if this node has it, to the first suitable voter that takes it.
+func (n *Node) handOverTo(ctx context.Context, voters []handshake, suitable func(handshake) bool) {
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	for _, h := range voters {
+		term := n.consensus.Term()
+		if term == nil || h.Instance == n.member.Instance() || !suitable(h) {
+			continue
+		}
+		err := term.TransferLeadership(ctx, &raft.Server{ID: raft.ServerID(h.Instance), Address: raft.ServerAddress(h.Address)})
+		if err == nil {
+			return
+		}
+		n.log.Info("cannot transfer leadership", "to", h.name(), "error", err)
+	}
+}

@@ -1,0 +1,29 @@
+package transport
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+)
+
+// CertificateRejected reports whether a stream failed because one end did not accept the certificate of
+// the other.
+func CertificateRejected(err error) bool {
+	if _, here := errors.AsType[*tls.CertificateVerificationError](err); here {
+		return true
+	}
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error" // an alert of the peer
+}
+
+// Rejections returns how many streams, dialed or accepted, have failed with [CertificateRejected].
+func (m *Mux) Rejections() uint64 { return m.rejections.Load() }
+
+func (m *Mux) countRejection(err error) {
+	if CertificateRejected(err) {
+		m.rejections.Add(1)
+	}
+}
+
+// CloseAllStreams closes the open streams of all kinds, so that the next ones need a handshake.
+func (m *Mux) CloseAllStreams() { m.closeStreams(func(stream) bool { return true }) }

@@ -306,6 +306,7 @@ func (r *running) startStore() (stop func(), err error) {
 	return func() {
 		cancel()
 		<-done
+		r.content.Wait()
 		if err := fs.Close(); err != nil {
 			r.agent.log.Error("close the content directory", "error", err)
 		}

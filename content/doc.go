@@ -6,12 +6,15 @@
 // the leader (docs/SAFETY.md#s3). A GET is served from this node's disk or from a live copy on
 // another node, and always returns exactly the version that the state specifies.
 //
+// Neither waits for a slow node, which may be this one. A transfer that is late gets a rival on
+// another holder, and the first to finish counts. The loser is the last choice for some seconds.
+//
 // The package neither handles client requests nor finds the leader: package api/server
 // does, and passes a [server.Committer] with each PUT. It does not decide which nodes
 // hold a chain.
 //
-// All methods are safe for concurrent use. Each upload has its own goroutines, which end
-// before Put returns.
+// All methods are safe for concurrent use. Each transfer has its own goroutine. One that waits for
+// this node's disk may outlive its request; [Service.Wait] waits for it.
 //
 // The tests of package agent cover it with whole nodes.
 package content

@@ -3,62 +3,56 @@ package content
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// recruit starts uploads until enough nodes have accepted the content. If a node is slow
-// to answer, the next one is asked as well, and the first to accept are used. A new chain
-// may get its holders only in the meantime.
+// recruit starts uploads until want of them are not late, and returns an error if the PUT cannot
+// succeed.
 //
 // Holders with outdated copies are asked in addition. Otherwise, if a chain is always saved again
 // before these copies are complete, they never are, and neither are the moves that wait for them.
-func (p *put) recruit() error {
-	for {
-		view := p.node.View()
-		c := view.Chain(p.write.Chain)
-		if c == nil {
-			return api.NewProblem(api.UnknownChain, "chain %s does not exist", p.write.Chain)
-		}
-		p.removeFailed(view, c)
-		want := view.Config.WriteCopiesFor(c.Spec)
-		accepted, waiting, slow := p.progress()
-		age := time.Since(p.began)
-		more := len(waiting) > 0 && age < acceptTimeout || p.awaitsOutdated(view, c) && age < outdatedTimeout && time.Now().Before(p.deadline)
-		if len(accepted) >= want && !more {
-			p.discard(waiting...)
-			p.use(accepted, want)
-			return nil
-		}
+func (p *put) recruit(view *fsm.View, c *placement.Chain, want int) error {
+	if !p.started() {
 		if err := p.awaitHolders(view, c, want); err != nil {
 			return err
 		}
-		lacking := want + slow
-		for _, u := range p.uploads {
-			if !u.outdated {
-				lacking--
-			}
-		}
-		for i, u := range p.candidates(view, c) {
-			if i < lacking || u.outdated {
-				p.begin(u)
-			}
-		}
-		switch {
-		case p.ctx.Err() != nil:
-			return p.ctx.Err()
-		case errors.Is(p.refusal, holder.ErrNoSpace) && len(p.uploads) < want, len(accepted) < want && !time.Now().Before(p.deadline):
-			return p.tooFew(want)
-		}
-		p.pause(view)
 	}
+	stored := p.count(p.has)
+	streaming := p.window.start > 0 && stored == 0 // an upload that began now would have nothing to read
+	lacking := want - p.count(func(u *upload) bool { return p.has(u) || !u.late && !u.spare })
+	for _, u := range p.candidates(view, c) {
+		if streaming || lacking <= 0 && !u.spare || time.Now().Before(p.refusals[u.node].until) {
+			continue
+		}
+		if p.begin(u); !u.late && !u.spare {
+			lacking--
+		}
+	}
+	accepted := p.count((*upload).accepted)
+	if p.started() && (accepted >= want || streaming) {
+		p.deadline = time.Now().Add(p.write.Timeout)
+	}
+	noSpace, usable := false, 0
+	for _, u := range append(p.candidates(view, c), p.uploads...) {
+		if !u.accepted() && errors.Is(p.refusals[u.node].err, holder.ErrNoSpace) {
+			noSpace = true
+		} else {
+			usable++
+		}
+	}
+	switch {
+	case usable < want && (noSpace || p.started()),
+		streaming && p.count(p.inWindow) == 0,
+		accepted < want && !streaming && !time.Now().Before(p.deadline):
+		return p.tooFew(view, c, want)
+	}
+	return nil
 }
 
 // If a holder copies one version after the other, PUTs also go to it from outdatedAfter to
@@ -68,46 +62,51 @@ const (
 	outdatedUntil = 30 * time.Second
 )
 
-// outdated reports whether a PUT also goes to a holder because that has been copying for long, and
-// now copies the version that the PUT replaces. Nodes in maintenance do not count: they may stop at
-// any moment.
-func outdated(view *fsm.View, c *placement.Chain, h *placement.Holder) bool {
-	return c.Content != nil && h.Phase == placement.Pulling && reachable(view, c, h) && !view.Node(h.Node).Absent() &&
-		slices.ContainsFunc(c.Moves, func(m placement.Move) bool {
-			age := view.Now.Sub(m.Opened) % time.Minute
-			return m.To == h.Node && m.ToEpoch == h.Epoch && age >= outdatedAfter && age < outdatedUntil
-		})
-}
+// How long outdated copies may delay a short PUT. A long one may take twice as long.
+const (
+	spareWait     = time.Second
+	spareWaitMove = 5 * time.Second // if a large copy moves to a node that has accepted, and is not known to be slow
+)
 
-// awaitsOutdated reports whether a holder with an outdated copy has not accepted the upload yet.
-func (p *put) awaitsOutdated(view *fsm.View, c *placement.Chain) bool {
-	return slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
-		accepted := func(u *upload) bool { return u.node == h.Node && u.accepted() }
-		return outdated(view, c, &h) && !slices.ContainsFunc(p.uploads, accepted)
+// outdated returns the move of a holder if a PUT also goes to it, because it has been copying for
+// long, and now copies the version that the PUT replaces. Nodes in maintenance do not count: they
+// may stop at any moment.
+func (p *put) outdated(view *fsm.View, c *placement.Chain, h *placement.Holder) *placement.Move {
+	if c.Content == nil || h.Phase != placement.Pulling || !reachable(view, c, h) || view.Node(h.Node).Absent() {
+		return nil
+	}
+	i := slices.IndexFunc(c.Moves, func(m placement.Move) bool {
+		age := view.Now.Sub(m.Opened) % time.Minute
+		return m.To == h.Node && m.ToEpoch == h.Epoch && age >= outdatedAfter && age < outdatedUntil
 	})
+	if _, skipped := p.speeds.judge(h.Node); i < 0 || skipped {
+		return nil
+	}
+	return &c.Moves[i]
 }
 
-// use selects the accepted uploads that get the content: the want that the PUT needs, and those
-// to outdated copies.
-func (p *put) use(accepted []*upload, want int) {
-	slices.SortStableFunc(accepted, func(a, b *upload) int {
-		switch {
-		case a.outdated == b.outdated:
-			return 0
-		case b.outdated:
-			return -1
+// awaitsOutdated reports whether a PUT that has enough copies still waits for an outdated one.
+func (p *put) awaitsOutdated(view *fsm.View, c *placement.Chain) (waits bool) {
+	if p.enough.IsZero() {
+		p.enough = time.Now()
+	}
+	for i := range c.Holders {
+		h := &c.Holders[i]
+		m := p.outdated(view, c, h)
+		if m == nil || p.count(func(u *upload) bool { return u.node == h.Node && p.has(u) }) > 0 {
+			continue
 		}
-		return 1
-	})
-	p.uploads = accepted[:want:want]
-	for _, u := range accepted[want:] {
-		if u.outdated {
-			u.spare = true
-			p.uploads = append(p.uploads, u)
+		patience := spareWait
+		if !m.Unbudgeted && !p.slow(h.Node) && p.count(func(u *upload) bool { return u.node == h.Node && u.accepted() }) > 0 {
+			patience = spareWaitMove
+		}
+		if !p.refusals[h.Node].final && time.Since(p.enough) < max(patience, p.enough.Sub(p.began)) {
+			waits = true
 		} else {
-			p.discard(u)
+			p.speeds.skip(h.Node)
 		}
 	}
+	return waits
 }
 
 // An upload waits for a new chain to get holders before it asks for them, which avoids a request for
@@ -144,44 +143,6 @@ func (p *put) awaitHolders(view *fsm.View, c *placement.Chain, want int) error {
 	return nil
 }
 
-// removeFailed removes the uploads that have failed, and cancels those whose node may no longer
-// store the content.
-func (p *put) removeFailed(view *fsm.View, c *placement.Chain) {
-	var kept []*upload
-	for _, u := range p.uploads {
-		h := c.Holder(u.node)
-		switch {
-		case u.failed():
-			p.refusal = fmt.Errorf("node %s: %w", u.node, u.err)
-			p.retry = min(p.retry+holderRetryMin, holderRetryMax)
-			p.notUntil[u.node] = time.Now().Add(p.retry)
-		case h == nil || h.Epoch != u.epoch || !reachable(view, c, h):
-			p.refusal = fmt.Errorf("node %s is no longer a reachable holder", u.node)
-			p.discard(u)
-		default:
-			kept = append(kept, u)
-		}
-	}
-	p.uploads = kept
-}
-
-// progress separates accepted uploads from those that wait for an answer, and counts the
-// slow ones among the latter.
-func (p *put) progress() (accepted, waiting []*upload, slow int) {
-	for _, u := range p.uploads {
-		switch {
-		case u.accepted():
-			accepted = append(accepted, u)
-		case time.Since(u.began) >= acceptTimeout:
-			slow++
-			fallthrough
-		default:
-			waiting = append(waiting, u)
-		}
-	}
-	return accepted, waiting, slow
-}
-
 // reachable reports whether content may be sent to a holder. A node in maintenance may stop at
 // any moment, so it takes part only if the chain keeps its floor without it
 // (docs/SAFETY.md#s26).
@@ -193,64 +154,31 @@ func reachable(view *fsm.View, c *placement.Chain, h *placement.Holder) bool {
 	return h.Phase != placement.Dropping && !h.Lost && n != nil && n.State == placement.NodeAlive
 }
 
-// candidates returns uploads to the holders that may be asked now: this node first, then
-// live copies, and nodes in maintenance last.
+// candidates returns uploads to the holders that have none: this node first, then live copies, then
+// slow nodes, and nodes in maintenance last. Those to slow nodes are late from the start.
 func (p *put) candidates(view *fsm.View, c *placement.Chain) []*upload {
-	now := time.Now()
-	rank := func(h *placement.Holder) int {
+	var out []*upload
+	for i := range c.Holders {
+		h := &c.Holders[i]
+		taken := slices.ContainsFunc(p.uploads, func(u *upload) bool { return u.node == h.Node })
+		if !taken && reachable(view, c, h) && !p.refusals[h.Node].final {
+			spare := p.outdated(view, c, h) != nil
+			out = append(out, &upload{node: h.Node, address: view.Node(h.Node).Addresses.Node, epoch: h.Epoch, spare: spare, late: !spare && p.slow(h.Node)})
+		}
+	}
+	rank := func(u *upload) int {
 		switch {
-		case view.Node(h.Node).Absent():
+		case view.Node(u.node).Absent():
+			return 4
+		case u.late:
 			return 3
-		case h.Node == p.self:
+		case u.node == p.self:
 			return 0
-		case view.Live(c, h):
+		case view.Live(c, c.Holder(u.node)):
 			return 1
 		}
 		return 2
 	}
-	var able []*placement.Holder
-	for i := range c.Holders {
-		h := &c.Holders[i]
-		taken := slices.ContainsFunc(p.uploads, func(u *upload) bool { return u.node == h.Node })
-		if reachable(view, c, h) && !taken && !now.Before(p.notUntil[h.Node]) {
-			able = append(able, h)
-		}
-	}
-	slices.SortStableFunc(able, func(a, b *placement.Holder) int { return cmp.Compare(rank(a), rank(b)) })
-	var out []*upload
-	for _, h := range able {
-		out = append(out, &upload{
-			node: h.Node, address: view.Node(h.Node).Addresses.Node, epoch: h.Epoch, began: now, outdated: outdated(view, c, h),
-			chunks: make(chan []byte, chunksAhead), begun: make(chan struct{}), done: make(chan struct{}),
-		})
-	}
+	slices.SortStableFunc(out, func(a, b *upload) int { return cmp.Compare(rank(a), rank(b)) })
 	return out
-}
-
-// pause waits for a new state, for an answer, or until nodes may be asked again.
-func (p *put) pause(view *fsm.View) {
-	timer := time.NewTimer(min(cmp.Or(p.retry, holderRetryMax), max(time.Until(p.deadline), 0)))
-	defer timer.Stop()
-	select {
-	case <-view.Next():
-	case <-p.changed:
-	case <-timer.C:
-	case <-p.ctx.Done():
-	}
-}
-
-// tooFew returns the error for content that not enough nodes have accepted.
-func (p *put) tooFew(want int) error {
-	accepted, waiting, _ := p.progress()
-	code, why := api.TooFewHolders, "no other holder is reachable, and a lost one is replaced only after repair_delay"
-	switch {
-	case errors.Is(p.refusal, holder.ErrNoSpace):
-		code, why = api.NoSpace, p.refusal.Error()
-	case len(waiting) > 0:
-		why = fmt.Sprintf("node %s does not answer", waiting[0].node)
-	case p.refusal != nil:
-		why = p.refusal.Error()
-	}
-	return api.NewProblem(code, "%d of the %d disks that must store the content of chain %s have accepted it: %s; nothing was changed, retry later",
-		len(accepted), want, p.write.Chain, why)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server"
@@ -35,10 +36,12 @@ type Node interface {
 // Service receives the content of chains, stores it on enough holders and commits it. It
 // reads content from this node or others.
 type Service struct {
-	self   placement.NodeID
-	node   Node
-	store  *Store
-	remote filestore.Client
+	self    placement.NodeID
+	node    Node
+	store   *Store
+	remote  filestore.Client
+	speeds  *speeds
+	running *group
 }
 
 var _ server.Content = (*Service)(nil)
@@ -47,14 +50,15 @@ var _ server.Content = (*Service)(nil)
 // nodes' stores.
 func New(self placement.NodeID, node Node, store *Store, peers http.RoundTripper) *Service {
 	return &Service{
-		self: self, node: node, store: store,
+		self: self, node: node, store: store, running: new(group),
+		speeds: &speeds{nodes: map[placement.NodeID]*speed{}},
 		remote: filestore.Client{HTTP: &http.Client{Transport: peers}, Check: true},
 	}
 }
 
-// Put implements server.Content. It streams body to the disks of write_copies holders and of
-// those with outdated copies concurrently, waits until they have synced it, and commits. If it
-// fails before the commit, nothing has changed.
+// Put implements server.Content. It streams body to the disks of several holders concurrently, and
+// commits when write_copies of them have synced it. If it fails before the commit, nothing has
+// changed.
 func (c *Service) Put(ctx context.Context, w server.ContentWrite, leader server.Committer, body io.Reader) (api.ContentPut, error) {
 	// The read must be linearizable: a former leader that was paused might refuse a
 	// condition that holds.
@@ -80,21 +84,44 @@ func (c *Service) Put(ctx context.Context, w server.ContentWrite, leader server.
 		return putStale(ctx, w, leader, now, body)
 	}
 	p := newPut(ctx, c, w, now.Version)
-	defer p.end()
-	if err := p.recruit(); err != nil {
-		p.discard(p.uploads...)
+	if err := p.run(body); err != nil {
+		p.end(false)
 		return api.ContentPut{}, err
 	}
-	sum, err := p.stream(body)
-	if err != nil {
-		p.discard(p.uploads...)
-		return api.ContentPut{}, err
-	}
-	answer, err := leader.Commit(ctx, p.commitment(sum))
-	if isFinal(err) {
-		p.discard(p.uploads...)
-	}
+	answer, err := leader.Commit(ctx, p.commitment())
+	p.end(!isFinal(err))
 	return answer, err
+}
+
+// Wait waits for the transfers that requests have left behind on a slow disk. Call it after the last
+// request has ended, and before the store is closed.
+func (c *Service) Wait() { c.running.Wait() }
+
+// group has the goroutines of all transfers. Unlike a WaitGroup, it may get more while it is waited
+// for: a killed node does not wait for its requests.
+type group struct {
+	mu      sync.Mutex
+	waiting bool
+	all     sync.WaitGroup
+}
+
+// Go calls f in a new goroutine.
+func (g *group) Go(f func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.waiting {
+		go f() // its request is canceled
+		return
+	}
+	g.all.Go(f)
+}
+
+// Wait waits for the goroutines that have been started.
+func (g *group) Wait() {
+	g.mu.Lock()
+	g.waiting = true
+	g.mu.Unlock()
+	g.all.Wait()
 }
 
 // putStale handles a PUT whose condition does not hold: If-Match names other content than

@@ -176,9 +176,9 @@ func (s *Server) limitBody(w http.ResponseWriter, r *http.Request) {
 
 // discardBody sends an error that has been written, and reads on until the sender has seen it and
 // stops. Closing a connection with unread data resets it, and the sender would report that instead.
-// net/http prevents this itself, except after "Expect: 100-continue".
+// net/http prevents this itself, except after "Expect: 100-continue" or "Connection: close".
 func (s *Server) discardBody(w *outcomeWriter, r *http.Request) {
-	if w.status >= http.StatusBadRequest && r.Header.Get("Expect") != "" && http.NewResponseController(w).Flush() == nil {
+	if w.status >= http.StatusBadRequest && (r.Header.Get("Expect") != "" || r.Close && r.ContentLength != 0) && http.NewResponseController(w).Flush() == nil {
 		s.limitBody(w, r)
 		_, _ = io.Copy(io.Discard, r.Body) // fails when the sender stops
 	}

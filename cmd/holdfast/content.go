@@ -33,7 +33,7 @@ func contentPutCommand(a *access) *cobra.Command {
 		Short: "Store a file as the content of a chain",
 		Long: `Stores a file, or standard input ("-"), as the content of a chain. The chain is created if it does
 not exist. When the command returns, a majority of the desired copies is on disk (write_copies
-changes that). The others follow.`,
+changes that). The others follow. In a cluster of one node, a new chain gets one copy by default.`,
 		Example: "  holdfast content put web site.tar\n  tar c site | holdfast content put web - --desired 2",
 	}
 	why := reason(cmd)
@@ -69,6 +69,9 @@ changes that). The others follow.`,
 				s.takeBack(cmd.Context(), created)
 			}
 			return err
+		}
+		if created != nil && *created.Spec.Desired < *desired {
+			s.hint("the cluster has one node, so the chain has only 1 copy; after adding nodes, run:\n  holdfast chain update %s --desired %d", args[0], *desired)
 		}
 		return s.say("stored %s in chain %s, so far on %s; to see all copies: holdfast chain show %s", formatBytes(put.Size), args[0], list(put.Holders), args[0])
 	})
@@ -129,12 +132,25 @@ func (s *session) ensureChain(cmd *cobra.Command, id string, size int64, desired
 	if size > cfg.ContentSizeMax {
 		return nil, api.NewProblem(api.TooLarge, "the content has %d bytes, content_size_max is %d", size, cfg.ContentSizeMax)
 	}
+	if !cmd.Flags().Changed("desired") && s.hasOneNode(cmd.Context()) {
+		desired = 1
+	}
 	from, _ := cmd.Flags().GetString("from")
 	created, err := s.PutChain(cmd.Context(), id, api.Spec{Desired: &desired}, client.CreateOnly(), client.Because(why), client.From(from))
 	if isCode(err, api.Exists) {
 		return nil, nil // created since
 	}
 	return created, err
+}
+
+// hasOneNode reports whether the cluster is known to have a single node. One that is being founded
+// has its voters before it has its nodes.
+func (s *session) hasOneNode(ctx context.Context) bool {
+	if status, err := s.Status(ctx); err != nil || len(status.Voters) > 1 {
+		return false
+	}
+	nodes, err := s.Nodes(ctx)
+	return err == nil && len(nodes) == 1
 }
 
 // takeBackPatience limits the time that a failed or interrupted command cleans up.

@@ -133,3 +133,16 @@ func TestFailedPutLeavesNothing(t *testing.T) {
 		})
 	}
 }
+
+// A cluster of one node must store a content with default flags, and say that there is one copy. If
+// more are asked for, the user must see the refusal, although the node has not read the content.
+func TestPutOnOneNode(t *testing.T) {
+	env := []string{"HOLDFAST_ADDR=" + runNode(t).HTTPAddr()}
+	if r := execute(t, env, "x", "content", "put", "c", "-"); r.code != exitDone || !strings.Contains(r.err, "1 copy") {
+		t.Errorf("exit %d, %s%s", r.code, r.out, r.err)
+	}
+	r := execute(t, env, strings.Repeat("x", 16<<20), "content", "put", "d", "-", "--desired", "3", "--timeout", "50ms")
+	if r.code != exitFailed || !strings.Contains(r.err, "the cluster has only 1 node") {
+		t.Errorf("exit %d, %s", r.code, r.err)
+	}
+}

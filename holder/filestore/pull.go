@@ -8,7 +8,9 @@ import (
 	"hash"
 	"io"
 	"os"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -194,15 +196,24 @@ func (p *part) reset() error {
 	return p.out.reset()
 }
 
-// fill asks the sources one after the other until the part is complete and verified. It
-// stops when the disk is full, since another source would not help.
+// turnAfter is how long a source may send nothing while another one has not been asked yet.
+const turnAfter = 2 * time.Second
+
+// fill asks the sources one after the other until the part is complete and verified. One that is
+// silent for a short time is asked again after the others. It stops when the disk is full, since
+// another source would not help.
 func (p *part) fill(ctx context.Context, sources []placement.Source) error {
 	if p.have == p.a.Content.Size && p.verify() == nil {
 		return nil
 	}
 	var errs []error
-	for _, src := range sources {
-		err := p.fetch(ctx, src)
+	queue := slices.Clone(sources)
+	for i := 0; i < len(queue); i++ {
+		src, patience := queue[i], p.store.cfg.StallAfter
+		if i < len(sources) && len(queue) > i+1 {
+			patience = min(patience, turnAfter)
+		}
+		err := p.fetch(ctx, src, patience)
 		if err == nil {
 			return nil
 		}
@@ -211,6 +222,10 @@ func (p *part) fill(ctx context.Context, sources []placement.Source) error {
 		}
 		if errors.Is(err, holder.ErrNoSpace) {
 			return err
+		}
+		if errors.Is(err, errSilent) && patience < p.store.cfg.StallAfter {
+			queue = append(queue, src)
+			continue
 		}
 		p.store.log.Warn("cannot read content from a source", "chain", p.a.Chain, "source", src.Node, "bytes", p.have, "error", err)
 		errs = append(errs, fmt.Errorf("from %s at %s: %w", src.Node, src.Address, err))
@@ -236,11 +251,11 @@ func (p *part) verify() error {
 
 // fetch continues the part from one source. After an error, the next source continues from
 // there.
-func (p *part) fetch(ctx context.Context, src placement.Source) error {
+func (p *part) fetch(ctx context.Context, src placement.Source, patience time.Duration) error {
 	if p.store.cfg.Fetch == nil {
 		return errors.New("cannot read from other nodes: Config.Fetch is not set")
 	}
-	watched, stall, stop := withStallTimeout(ctx, p.store.cfg.StallAfter)
+	watched, stall, stop := withStallTimeout(ctx, patience)
 	defer stop()
 	body, size, err := p.store.cfg.Fetch.Fetch(watched, src, p.a.Chain, p.a.Content.SHA256, p.have)
 	if err != nil {

@@ -76,6 +76,11 @@ func (s *Store) OpenToServe(chain placement.ChainID, sha string) (io.ReadSeekClo
 	return &verifyingReader{ReadSeekCloser: f, store: s, blob: blobName{chain, sha}, size: size, sum: s.NewHash(), whole: true}, size, nil
 }
 
+// Suspect makes Run check a content soon, because a reader has found its hash wrong.
+func (s *Store) Suspect(chain placement.ChainID, sha256 string) {
+	s.requestScrub(blobName{chain, sha256})
+}
+
 // requestScrub makes Run check a content soon.
 func (s *Store) requestScrub(b blobName) {
 	select {

@@ -224,6 +224,9 @@ func (h aliveReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// errSilent is wrapped by the cause with which a stallTimer cancels its context.
+var errSilent = errors.New("no data received")
+
 // stallTimer cancels a context when another node has been waited for too long.
 type stallTimer struct {
 	timer *time.Timer
@@ -233,7 +236,7 @@ type stallTimer struct {
 // withStallTimeout returns a context and its timer, which runs. The caller calls stop.
 func withStallTimeout(parent context.Context, limit time.Duration) (ctx context.Context, stall stallTimer, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
-	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("no data received for %v", limit)) })
+	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w for %v", errSilent, limit)) })
 	return ctx, stallTimer{timer, limit}, func() {
 		timer.Stop()
 		cancel(nil)

@@ -52,8 +52,10 @@ type Config struct {
 	// Expendable calls visit for the copies that may be deleted when their space is needed, until
 	// visit returns false. nil = there are none.
 	Expendable func(visit func(placement.Kept) bool)
-	// Reserve is how many bytes of the volume content must leave free. 0 = DefaultReserve.
+	// Reserve is how many bytes of the volume content must leave free. 0 = ask ReserveOf.
 	Reserve int64
+	// ReserveOf returns the reserve for the present size of the volume. Default: DefaultReserve.
+	ReserveOf func(totalBytes int64) int64
 	// Volume measures the content volume. Default: ask the operating system.
 	Volume func() (freeBytes, totalBytes int64, err error)
 	// StallAfter is how long a source or an uploading client may send nothing before it is
@@ -84,12 +86,8 @@ func (c Config) withDefaults(dir string) (Config, error) {
 	if c.Reserve < 0 || c.StallAfter < 0 || c.ScrubEvery < 0 || c.ScrubRate < 0 || c.PartKeep < 0 {
 		return c, errors.New("filestore: Reserve, StallAfter, ScrubEvery, ScrubRate and PartKeep must not be negative")
 	}
-	if c.Reserve == 0 {
-		_, total, err := c.Volume()
-		if err != nil {
-			return c, fmt.Errorf("measure the content volume at %s: %w", dir, err)
-		}
-		c.Reserve = DefaultReserve(total)
+	if c.ReserveOf == nil {
+		c.ReserveOf = DefaultReserve
 	}
 	if c.StallAfter == 0 {
 		c.StallAfter = 30 * time.Second
@@ -129,6 +127,7 @@ type Store struct {
 	failedRepair  atomic.Pointer[failure] // the last one of small
 	proofs        chan struct{}           // one slot per proof that is running
 	givingWay     chan struct{}           // one slot, for MakeRoom
+	noHoles       atomic.Bool             // small cannot be trimmed
 
 	mu      sync.Mutex // never held across I/O
 	records map[placement.ChainID][]record

@@ -9,13 +9,18 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// giveWayMax is how many small copies give way at once. They share a transaction.
-const giveWayMax = 256
+// Small copies that give way together share a transaction, which needs room for the pages that it
+// changes.
+const (
+	giveWayMax      = 256
+	giveWayBytesMax = 512 << 10
+)
 
-// MakeRoom deletes copies of Config.Expendable until sizeBytes are free above the reserve, or none
-// is left. It deletes none for a content that would not fit anyway (docs/SAFETY.md#s29).
+// MakeRoom tries to have sizeBytes free above the reserve. It returns the free pages of the shared file
+// to the volume, and then deletes copies of Config.Expendable until that is reached, or none is left.
+// It deletes none for a content that would not fit anyway (docs/SAFETY.md#s29).
 func (s *Store) MakeRoom(ctx context.Context, sizeBytes int64) error {
-	if short, err := s.shortage(sizeBytes); short <= 0 || s.cfg.Expendable == nil {
+	if short, err := s.shortage(sizeBytes); short <= 0 {
 		return err
 	}
 	select {
@@ -24,24 +29,40 @@ func (s *Store) MakeRoom(ctx context.Context, sizeBytes int64) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	_ = s.shrinkSmall(ctx) // large copies may still give way
+	short, err := s.shortage(sizeBytes)
+	if short <= 0 || s.cfg.Expendable == nil {
+		return err
+	}
 	large, small, total := s.expendable()
-	for first := true; len(large)+len(small) > 0; first = false {
-		short, err := s.shortage(sizeBytes)
-		if short <= 0 || first && sizeBytes > 0 && short > total {
-			return err
+	if sizeBytes > 0 && short > total {
+		return nil
+	}
+	for short > 0 && len(large)+len(small) > 0 {
+		var failed error
+		if len(large) > 0 { // they go first, because fewer chains lose a version
+			failed, large = s.giveWay(ctx, large[:1]), large[1:]
+		} else if small, failed = s.giveWaySmall(ctx, small, short); failed == nil {
+			failed = s.shrinkSmall(ctx)
 		}
-		var next []record
-		if len(large) > 0 { // they go first, because their space is free at once
-			next, large = large[:1], large[1:]
-		} else {
-			n := min(len(small), giveWayMax)
-			next, small = small[:n], small[n:]
-		}
-		if err := s.giveWay(ctx, next); err != nil {
-			return fmt.Errorf("delete kept versions to make room: %w", err)
+		before := short
+		if short, err = s.shortage(sizeBytes); failed != nil && short >= before {
+			return fmt.Errorf("delete kept versions to make room: %w", failed)
 		}
 	}
-	return nil
+	return err
+}
+
+// shrinkSmall returns the free pages of the shared file to the volume. If the file system has no holes,
+// that takes a second file, and many free pages.
+func (s *Store) shrinkSmall(ctx context.Context) error {
+	if !s.noHoles.Load() {
+		if err := s.small.Trim(); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+		s.noHoles.Store(true)
+	}
+	return s.small.Compact(ctx)
 }
 
 // claimRoom is claimSpace, after expendable copies have given way if that is necessary.
@@ -62,13 +83,13 @@ func (s *Store) claimRoom(ctx context.Context, sizeBytes int64) (*spaceClaim, er
 
 // shortage returns how many bytes are missing for a content of that size.
 func (s *Store) shortage(sizeBytes int64) (int64, error) {
-	free, err := s.Free()
+	free, reserve, err := s.spaceFor(sizeBytes)
 	if err != nil {
 		return 0, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return sizeBytes + s.claimed - free, nil
+	return sizeBytes + s.claimed + reserve - free, nil
 }
 
 // expendable returns the copies that may give way, and at most how much space they take.
@@ -87,7 +108,22 @@ func (s *Store) expendable() (large, small []record, totalBytes int64) {
 	return large, small, totalBytes
 }
 
-// giveWay deletes copies, either all small or all large, and returns their space to the volume.
+// giveWaySmall deletes the first copies of a list until they add up to wantBytes, and returns the rest.
+func (s *Store) giveWaySmall(ctx context.Context, copies []record, wantBytes int64) (rest []record, err error) {
+	const recordBytes = 256
+	wantBytes = max(wantBytes, SmallBytes) // fewer may not free a page
+	for wantBytes > 0 && len(copies) > 0 && err == nil {
+		n, bytes := 0, int64(0)
+		for ; n < min(len(copies), giveWayMax) && bytes < min(wantBytes, giveWayBytesMax); n++ {
+			bytes += copies[n].Size + recordBytes
+		}
+		err = s.giveWay(ctx, copies[:n])
+		copies, wantBytes = copies[n:], wantBytes-bytes
+	}
+	return copies, err
+}
+
+// giveWay deletes copies.
 func (s *Store) giveWay(ctx context.Context, copies []record) error {
 	defer s.cfg.Lost()
 	s.log.Warn("deleting kept versions early, because their space is needed", "copies", len(copies), "first_chain", copies[0].Chain)
@@ -95,9 +131,5 @@ func (s *Store) giveWay(ctx context.Context, copies []record) error {
 	for i, r := range copies {
 		drops[i] = func() error { return s.Drop(ctx, r.copy()) }
 	}
-	err := inParallel(drops...)
-	if copies[0].small {
-		err = errors.Join(err, s.small.Compact(ctx))
-	}
-	return err
+	return inParallel(drops...)
 }

@@ -60,7 +60,7 @@ func intactEntry(key, value []byte) bool {
 // roomForRewrite lets a rewrite of the shared file use the disk reserve, because a full node needs
 // it to get space back. It leaves as much as it takes, or half of the reserve.
 func (s *Store) roomForRewrite(sizeBytes int64) error {
-	free, reserve, err := s.Space()
+	free, reserve, err := s.volume()
 	if need := sizeBytes + min(sizeBytes, reserve/2); err == nil && free < need {
 		return fmt.Errorf("%w: %d bytes are needed and %d are free; free some on the volume of %s", holder.ErrNoSpace, need, free, s.dir)
 	}

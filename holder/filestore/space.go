@@ -1,11 +1,10 @@
 package filestore
 
 import (
-	"errors"
 	"fmt"
-	"syscall"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 )
 
 // DefaultReserve returns how many bytes content leaves free by default on a volume of that
@@ -20,11 +19,28 @@ func (s *Store) Free() (freeBytes int64, err error) {
 }
 
 // Space returns the free bytes on the content volume and the reserve, as needed for
-// holder.Config.Space.
-func (s *Store) Space() (freeBytes, reserveBytes int64, err error) {
-	free, _, err := s.cfg.Volume()
+// holder.Config.Space. Space that deleted copies have left in the shared file counts as free.
+func (s *Store) Space() (freeBytes, reserveBytes int64, err error) { return s.spaceFor(0) }
+
+// spaceFor is Space for a content of that size. Only small ones can use the free pages of the shared
+// file. These may be too scattered, and then the file grows. So they do not count once the reserve is
+// reached, and MakeRoom returns them to the volume. Where it cannot, they count up to half of it.
+func (s *Store) spaceFor(sizeBytes int64) (freeBytes, reserveBytes int64, err error) {
+	free, reserve, err := s.volume()
+	if err == nil && sizeBytes <= SmallBytes && (free >= reserve || s.noHoles.Load() && free >= reserve/2) {
+		free += s.small.Spare()
+	}
+	return free, reserve, err
+}
+
+// volume returns the free bytes as the volume reports them, and the reserve for its present size.
+func (s *Store) volume() (freeBytes, reserveBytes int64, err error) {
+	free, total, err := s.cfg.Volume()
 	if err != nil {
 		return 0, 0, fmt.Errorf("measure the content volume at %s: %w", s.dir, err)
+	}
+	if s.cfg.Reserve == 0 {
+		return free, s.cfg.ReserveOf(total), nil
 	}
 	return free, s.cfg.Reserve, nil
 }
@@ -40,15 +56,15 @@ type spaceClaim struct {
 // claimSpace claims n bytes above the disk reserve, or returns holder.ErrNoSpace. The
 // caller releases the claim.
 func (s *Store) claimSpace(n int64) (*spaceClaim, error) {
-	free, err := s.Free()
+	free, reserve, err := s.spaceFor(n)
 	if err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if free -= s.claimed; free < n || free < 0 {
+	if free -= reserve + s.claimed; free < n || free < 0 {
 		return nil, fmt.Errorf("%w: %d bytes are needed and %d are free above the reserve of %d; free some on the volume of %s or lower --disk-reserve",
-			holder.ErrNoSpace, n, max(free, 0), s.cfg.Reserve, s.dir)
+			holder.ErrNoSpace, n, max(free, 0), reserve, s.dir)
 	}
 	s.claimed += n
 	return &spaceClaim{s, n}, nil
@@ -67,7 +83,7 @@ func (b *spaceClaim) release() { b.use(b.left) }
 
 // noSpace wraps the system's errors for a full disk with holder.ErrNoSpace.
 func noSpace(err error) error {
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if diskerr.Full(err) {
 		return fmt.Errorf("%w: %w", holder.ErrNoSpace, err)
 	}
 	return err

@@ -194,25 +194,12 @@ func (p *pages) node(id uint64, within bounds) (elements []element, flags uint16
 
 // free marks the pages of the free list as used.
 func (p *pages) free(id uint64) error {
-	page, flags, err := p.read(id)
-	if err != nil {
-		return err
+	free, own, err := p.freeList(id)
+	p.use(id, own)
+	for _, id := range free {
+		p.use(id, 1)
 	}
-	if flags != freePage {
-		return fmt.Errorf("page %d is not the free list", id)
-	}
-	p.use(id, uint64(len(page))/p.meta.pageSize)
-	count, list := uint64(binary.NativeEndian.Uint16(page[10:])), page[pageHead:]
-	if count == 0xFFFF { // larger counts are stored in the list
-		count, list = binary.NativeEndian.Uint64(list), list[8:]
-	}
-	if count > uint64(len(list)/8) {
-		return fmt.Errorf("page %d lists %d free pages", id, count)
-	}
-	for i := range count {
-		p.use(binary.NativeEndian.Uint64(list[8*i:]), 1)
-	}
-	return nil
+	return err
 }
 
 // read returns a page with its overflow pages.

@@ -16,6 +16,10 @@ import (
 // Environmental reports whether err is caused by the environment of a file, which may be intact.
 func Environmental(err error) bool { return denied(err) || remedy(err) != "" }
 
+// Full reports whether err says that a file cannot grow: the volume is full, or a quota or the limit on
+// the size of files is reached.
+func Full(err error) bool { return is(err, syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG) }
+
 // Explain adds what to do to an environmental error that names one of the directories, or a file in
 // it. It returns other errors unchanged.
 func Explain(err error, dirs ...string) error {

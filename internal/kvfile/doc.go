@@ -5,7 +5,7 @@
 //   - [DB.Repair] sets a damaged file aside, and keeps the entries of all intact leaves. If the
 //     list of free pages is damaged, deleted entries may return. If the newer meta page is,
 //     the last transaction is lost.
-//   - [DB.Compact] returns the space of deleted entries to the file system.
+//   - [DB.Compact] and [DB.Trim] return the space of deleted entries to the file system.
 //
 // Damage that appears while the file is open is an error too, with two exceptions that need a new
 // process: a page that refers to itself, and the loss of both meta pages, may crash or block bbolt.

@@ -7,10 +7,11 @@ import (
 	"os"
 	"runtime/debug"
 	"sync"
-	"syscall"
 	"unsafe"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 )
 
 // bucket has a name of eight bytes. With another length, bbolt would copy the values of a tiny
@@ -47,6 +48,7 @@ type DB struct {
 
 	writing sync.Mutex      // held during a commit
 	changed map[string]bool // keys written since Compact began; nil if it is not running
+	trimmed bool            // nothing has been written since Trim
 
 	// reading is held during a read. bbolt reads through a memory map, and a goroutine that waits
 	// for a page blocks its processor. So readers take turns, or a slow disk would stop the process.
@@ -128,6 +130,7 @@ func (db *DB) commit(changes []Change) error {
 			db.changed[string(c.Key)] = true
 		}
 	}
+	db.trimmed = false
 	err := update(db.bolt, changes)
 	db.reading.Lock()
 	defer db.reading.Unlock()
@@ -138,7 +141,7 @@ func (db *DB) commit(changes []Change) error {
 	case err == nil:
 		db.tx++
 		return nil
-	case isFull(err) && tx == db.tx: // otherwise the last sync failed
+	case diskerr.Full(err) && tx == db.tx: // otherwise the last sync failed
 		return err
 	}
 	return db.fail(err)
@@ -153,8 +156,6 @@ func (db *DB) lastTx() (id int, err error) {
 	})
 	return id, err
 }
-
-func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // update commits changes.
 func update(bolt *bbolt.DB, changes []Change) error {

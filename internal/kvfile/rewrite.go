@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/holdfast-cluster/holdfast/internal/boltcheck"
+	"github.com/holdfast-cluster/holdfast/internal/diskerr"
 )
 
 const (
@@ -104,7 +105,7 @@ func (db *DB) checkPages() error {
 func syncMetaPages(file *os.File) error {
 	pages := make([]byte, 2*os.Getpagesize())
 	n, _ := file.ReadAt(pages, 0) // the file may have smaller pages, and end earlier
-	if _, err := file.WriteAt(pages[:n], 0); err != nil && !isFull(err) {
+	if _, err := file.WriteAt(pages[:n], 0); err != nil && !diskerr.Full(err) {
 		return err
 	}
 	return file.Sync()

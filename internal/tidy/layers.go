@@ -51,7 +51,8 @@ func House() Rules {
 			{Path: "holder", Imports: []string{"placement"}, External: anything, PureFiles: []string{"diff.go"}, Goroutines: true},
 			{Path: "internal/boltcheck"},
 			{Path: "internal/diskerr"},
-			{Path: "internal/kvfile", Imports: []string{"internal/boltcheck"}, External: []string{"go.etcd.io/bbolt"}, Goroutines: true},
+			{Path: "internal/cgroup"},
+			{Path: "internal/kvfile", Imports: []string{"internal/boltcheck", "internal/diskerr"}, External: []string{"go.etcd.io/bbolt"}, Goroutines: true},
 			{Path: "transport", External: anything, Goroutines: true},
 			{Path: "holder/filestore", Imports: []string{"placement", "holder", "transport", "internal/kvfile", "internal/diskerr"}, External: anything, Goroutines: true},
 			{Path: "internal/secure"},
@@ -71,7 +72,7 @@ func House() Rules {
 			},
 			{Path: "content", Imports: slices.Concat(core, []string{"transport", "holder/filestore", "api", "api/server"}), Goroutines: true},
 			{Path: "internal/testhook", Imports: []string{"placement", "transport", "cluster"}},
-			{Path: "agent", Imports: slices.Concat(shell, []string{"content", "internal/secure", "internal/testhook"}), External: anything, Goroutines: true},
+			{Path: "agent", Imports: slices.Concat(shell, []string{"content", "internal/cgroup", "internal/secure", "internal/testhook"}), External: anything, Goroutines: true},
 			{Path: "internal/bench", Imports: slices.Concat(shell, []string{"agent", "internal/backup", "internal/simcluster", "route"}), External: anything, Goroutines: true},
 			{Path: "cmd/holdfast", Imports: slices.Concat(shell, []string{"agent", "internal/backup", "internal/bench", "internal/findings", "internal/secure", "internal/simulator", "internal/top"}), External: anything, Goroutines: true},
 			{

@@ -23,6 +23,7 @@ const (
 	snapshotsDir     = "snapshots"
 	damagedDir       = "snapshots-damaged"
 	metaFile         = "meta.json"
+	stateFile        = "state.bin"
 	sumFile          = "meta.crc32c" // ours, because raft only has a checksum for state.bin
 	incompleteSuffix = ".tmp"        // suffix of an incomplete snapshot
 )
@@ -109,6 +110,9 @@ func (s sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint64
 func (s sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	dir := filepath.Join(s.path, id)
 	kept, err := os.ReadFile(filepath.Join(dir, sumFile))
+	if errors.Is(err, os.ErrNotExist) { // there was no room for it; the next start writes it
+		return s.FileSnapshotStore.Open(id)
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the checksum of snapshot %s: %w", id, err)
 	}
@@ -139,7 +143,7 @@ func (s *sealingSink) Close() error {
 		return errors.Join(err, s.Cancel())
 	}
 	if err := s.SnapshotSink.Close(); err != nil {
-		return err
+		return errors.Join(err, s.removeIncomplete())
 	}
 	s.closed = true
 	return sealSnapshot(s.dir)
@@ -148,7 +152,15 @@ func (s *sealingSink) Close() error {
 // Cancel discards the snapshot. After Close, it does nothing.
 func (s *sealingSink) Cancel() error {
 	s.closed = true
-	return s.SnapshotSink.Cancel()
+	return errors.Join(s.SnapshotSink.Cancel(), s.removeIncomplete())
+}
+
+// removeIncomplete frees the space of a snapshot that has failed. If raft cannot write its last
+// bytes, as on a full disk, it neither closes nor removes the file.
+func (s *sealingSink) removeIncomplete() error {
+	dir := s.dir + incompleteSuffix
+	_ = os.Truncate(filepath.Join(dir, stateFile), 0) // it may be gone
+	return os.RemoveAll(dir)
 }
 
 // CheckContinuous checks the snapshots below dir. It fails if there is a gap between the

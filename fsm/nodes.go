@@ -42,6 +42,7 @@ func (t *tx) announce(b *Announce) Result {
 	if old == nil || !sameNode(old, &n) {
 		t.putNode(&n)
 	}
+	t.retryIfRoomier(old, &n)
 	t.superseded(&n, b.Ended)
 	t.endPause()
 	return Result{Incarnation: n.Incarnation}

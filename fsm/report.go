@@ -33,6 +33,7 @@ func (t *tx) report(body *Report) Result {
 		n := *old
 		n.NoSpace = b.NoSpace
 		t.putNode(&n)
+		t.retryIfRoomier(old, &n)
 	}
 	var r Result
 	var held []placement.ReportItem // ready copies of an inventory: other items are no copies yet
@@ -220,12 +221,15 @@ func (t *tx) pullFailed(c *placement.Chain, node placement.NodeID, item *placeme
 }
 
 func (t *tx) failedTarget(c *placement.Chain, node placement.NodeID, text string) {
-	t.pullFailedOn(node, c.ID)
 	failures := 1
 	for _, b := range c.Backoffs {
 		if b.Node == node {
 			failures = b.Failures + 1
 		}
+	}
+	full := t.lackedSpace(text)
+	if full {
+		failures = min(failures, noSpaceFailuresMax)
 	}
 	c.Backoffs = append(withoutBackoff(c.Backoffs, node), placement.Backoff{
 		Node: node, Failures: failures, Until: t.now.Add(t.config.BackoffFor(failures)),
@@ -233,6 +237,10 @@ func (t *tx) failedTarget(c *placement.Chain, node placement.NodeID, text string
 	if len(c.Backoffs) > backoffsMax {
 		c.Backoffs = c.Backoffs[1:] // the oldest
 	}
+	if full {
+		return
+	}
+	t.pullFailedOn(node, c.ID)
 	c.Failures++
 	if over := int(c.Failures) - t.config.QuarantineAfter; over >= 0 {
 		since := t.now

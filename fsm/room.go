@@ -1,0 +1,46 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// noSpaceFailuresMax limits the backoff from a node that had no space to that after so many failures.
+// Space may come back without a report of it, as when another program deletes its files.
+const noSpaceFailuresMax = 2
+
+// lackedSpace reports whether a pull failed with that error because the node's disk is full. That is a
+// fault neither of the chain nor of the node, so neither is quarantined.
+func (t *tx) lackedSpace(text string) bool {
+	return t.level >= placement.ConditionsLevel && strings.Contains(text, string(placement.NoSpace)+": ")
+}
+
+// retryIfRoomier ends the backoffs from a node that has got more room.
+func (t *tx) retryIfRoomier(old, n *placement.Node) {
+	if t.level < placement.ConditionsLevel || old == nil {
+		return
+	}
+	if freed, enlarged := old.NoSpace && !n.NoSpace, n.CapacityBytes > old.CapacityBytes; !freed && !enlarged {
+		return
+	}
+	var waiting []*placement.Chain
+	t.live().Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
+		if slices.ContainsFunc(c.Backoffs, func(b placement.Backoff) bool { return b.Node == n.ID && b.Until > t.now }) {
+			waiting = append(waiting, c)
+		}
+		return true
+	})
+	for _, c := range waiting {
+		c = c.Clone()
+		c.Backoffs = withoutBackoff(c.Backoffs, n.ID)
+		t.putChain(c)
+	}
+}
+
+// SizeRecordedIn reports whether n has the announced capacity and capabilities, which may change while
+// the process runs.
+func (a *Announce) SizeRecordedIn(n *placement.Node) bool {
+	return n.CapacityBytes == a.CapacityBytes && slices.Equal(n.Capabilities, capabilitiesFromRecords(a.Numbers, a.Texts))
+}

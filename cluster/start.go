@@ -62,6 +62,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	}
 	parts.run("loads of chains", n.loads.Run)
 	parts.run("leadership", n.consensus.Run)
+	parts.run("size of the log", n.consensus.BoundLog)
 	parts.run("first snapshot", n.consensus.SnapshotReplayed)
 	parts.run("timers", n.consensus.WatchTimers)
 	parts.run("elections", n.consensus.WatchElections)

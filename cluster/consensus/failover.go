@@ -62,16 +62,16 @@ func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerI
 	if !votes || !wait.Sleep(ctx, time.Until(began.Add(lease))+time.Duration(turn)*s.heartbeat/turnShare) || !silent() {
 		return
 	}
-	usual := s.raft.ReloadableConfig()
-	short := usual
-	short.HeartbeatTimeout, short.ElectionTimeout = lease, lease
+	timeout := func(d time.Duration) error {
+		return s.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = d, d })
+	}
 	r.log.Info("the leader's process has ended: starting an election early", "leader", leader, "after", time.Since(began))
-	if err := s.raft.ReloadConfig(short); err != nil {
+	if err := timeout(lease); err != nil {
 		r.log.Warn("cannot shorten the heartbeat timeout for an election", "error", err)
 		return
 	}
 	r.awaitRound(ctx, s, leader)
-	if err := s.raft.ReloadConfig(usual); err != nil {
+	if err := timeout(s.heartbeat); err != nil {
 		r.log.Warn("cannot reset the heartbeat timeout", "error", err)
 	}
 }

@@ -22,13 +22,14 @@ type machine struct {
 	observe      func(index, term uint64, data []byte) // may be nil
 	sync         func()                                // writes the history; may be nil
 	failed       chan struct{}
+	grown        growth
 
 	mu  sync.Mutex
 	err error
 }
 
 func newMachine(applySeconds metrics.Observer, observe func(index, term uint64, data []byte)) *machine {
-	return &machine{fsm: fsm.New(), applySeconds: applySeconds, observe: observe, failed: make(chan struct{})}
+	return &machine{fsm: fsm.New(), applySeconds: applySeconds, observe: observe, failed: make(chan struct{}), grown: growth{due: make(chan struct{}, 1)}}
 }
 
 // Apply applies one entry and returns its []fsm.Result, or the error that ends the node.
@@ -41,6 +42,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 	if entry.Index <= m.fsm.View().Index {
 		return nil
 	}
+	m.grown.add(entry)
 	if m.observe != nil {
 		m.observe(entry.Index, entry.Term, entry.Data)
 	}

@@ -62,6 +62,9 @@ type Snapshots struct {
 	Entries  uint64        // applied since the last snapshot before the next is written; default 8192
 	Every    time.Duration // interval between checks; default 2 min
 	Trailing uint64        // entries kept behind a snapshot for slow followers; default 10240
+	// LogBytes is the size of all entries at which a snapshot is written, however few they are. A
+	// third of it is kept then. Default 96 MiB.
+	LogBytes int64
 }
 
 func (s Snapshots) set(c *raft.Config) {
@@ -83,6 +86,8 @@ type Runtime struct {
 	calls    callTracker
 	book     atomic.Pointer[addressBook]
 	locator  *locator
+
+	snapshotBytes atomic.Int64 // of the newest snapshot, as BoundLog last saw it
 
 	term           atomic.Pointer[Term] // nil unless this node leads and serves
 	leaderNotifier wait.Notifier        // the leader or the term may have changed

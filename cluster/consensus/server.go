@@ -25,6 +25,7 @@ type server struct {
 	streams    *raftStreams
 	logs       raft.LogStore // the log as raft sees it, with its cache
 	heartbeat  time.Duration
+	reloading  sync.Mutex // held by reload
 }
 
 // startServer starts raft with the given heartbeat. The state machine keeps its state

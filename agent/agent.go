@@ -46,6 +46,9 @@ type Agent struct {
 	ready  chan struct{}
 	killed context.Context // canceled by Kill
 	kill   context.CancelFunc
+
+	sharesVolume   bool  // the content is on the volume of the data directory
+	earlyDataBytes int64 // cluster.Node.DataBytes until there is a node
 }
 
 // New checks the configuration, including the token file. An error names the invalid
@@ -72,7 +75,10 @@ func New(cfg Config) (*Agent, error) {
 	}
 	earlyCfg, err := a.nodeConfig("")
 	if err == nil {
-		_, err = cluster.New(earlyCfg)
+		var early *cluster.Node
+		if early, err = cluster.New(earlyCfg); err == nil {
+			a.sharesVolume, a.earlyDataBytes = a.cfg.sharesVolume(), early.DataBytes()
+		}
 	}
 	if err == nil && cfg.AuthFile != "" {
 		if a.tokens, err = authfile.Open(cfg.AuthFile, a.log); err != nil {
@@ -178,6 +184,7 @@ func (a *Agent) run(ctx context.Context) error {
 		return err
 	}
 	defer stopStore()
+	defer r.startMeasuring()()
 	return r.run(ctx)
 }
 
@@ -210,6 +217,7 @@ func (a *Agent) bind() (net.Listener, error) {
 type running struct {
 	agent     *Agent
 	node      *cluster.Node
+	room      room             // that the node was created with
 	content   *content.Service // nil without the filestore
 	own       *service         // the API port
 	forwarded *service         // the API on the node port
@@ -232,7 +240,7 @@ func (a *Agent) assemble() (*running, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Metrics = meter.cluster()
+	cfg.Metrics, r.room = meter.cluster(), room{cfg.CapacityBytes, cfg.Capabilities}
 	if r.node, err = cluster.New(cfg); err != nil {
 		return nil, err
 	}
@@ -281,36 +289,6 @@ func (r *running) launch(part func() error) {
 			}
 		}
 	})
-}
-
-// startStore opens the content directory and starts its background work. The returned
-// function stops that and closes the directory.
-func (r *running) startStore() (stop func(), err error) {
-	if r.pulls == nil {
-		return func() {}, nil
-	}
-	fs, err := r.openStore()
-	if err != nil {
-		return nil, err
-	}
-	r.agent.store.SetOpen(fs)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	r.launch(func() error {
-		defer close(done)
-		if err := fs.Run(ctx); ctx.Err() == nil {
-			return fmt.Errorf("the content directory: %w", err)
-		}
-		return nil
-	})
-	return func() {
-		cancel()
-		<-done
-		r.content.Wait()
-		if err := fs.Close(); err != nil {
-			r.agent.log.Error("close the content directory", "error", err)
-		}
-	}, nil
 }
 
 // run runs the node and its servers until ctx ends or something fails. Then it stops them

@@ -756,13 +756,14 @@ func TestMachineIsAnnounced(t *testing.T) {
 
 // The values from the operating system must be plausible on any machine.
 func TestThisMachine(t *testing.T) {
-	has := machineCapabilities()
+	machine := Config{}.withDefaults().Testing
+	has := machine.Capabilities()
 	if err := has.Check(); err != nil {
 		t.Error(err)
 	}
 	cores, _ := has.Get(placement.CapabilityCores)
 	memory, known := has.Get(placement.CapabilityMemoryBytes)
-	if s := machineTelemetry(); cores.Number < 1 || s.Load < 0 || known && float64(s.MemoryFreeBytes) > memory.Number {
+	if s := machine.Telemetry(); cores.Number <= 0 || s.Load < 0 || known && float64(s.MemoryFreeBytes) > memory.Number {
 		t.Errorf("%v, %+v", has, s)
 	}
 }

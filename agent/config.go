@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -12,7 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/holder/filestore"
+	"github.com/holdfast-cluster/holdfast/internal/cgroup"
 	"github.com/holdfast-cluster/holdfast/internal/testhook"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -104,7 +103,8 @@ type Config struct {
 	LoadCapacity float64
 	// Labels and Capabilities are properties of the node that chains can require or
 	// prefer. A capability is a number or a string. The agent measures cores,
-	// memory_bytes and disk_bytes; values given here take precedence.
+	// memory_bytes and disk_bytes while it runs, within the limits of its container; values
+	// given here take precedence.
 	Labels       map[string]string
 	Capabilities map[string]any
 	// CapacityBytes is how much content the node can hold. Default: the size of the
@@ -117,7 +117,8 @@ type Config struct {
 	// or another one. It is the id that the refusal names, and has no effect on a later loss.
 	ReplaceContentDir string
 	// DiskReserve is how many bytes of its volume the filestore leaves free. Default: 1
-	// GiB or 5 % of the volume, whichever is larger.
+	// GiB or 5 % of the volume, whichever is larger. On the volume of DataDir, at least what the
+	// log, the snapshots and the history may take: HistoryBytes and 512 MiB.
 	DiskReserve int64
 
 	// HistoryBytes limits the files with the history of the cluster in DataDir: decisions,
@@ -156,11 +157,12 @@ func (c Config) withDefaults() Config {
 	if c.Testing.Volume == nil {
 		c.Testing.Volume = func() (int64, int64, error) { return volumeAt(c.volumeDir()) }
 	}
+	limits := &container{groups: cgroup.New(os.DirFS("/"))}
 	if c.Testing.Capabilities == nil {
-		c.Testing.Capabilities = machineCapabilities
+		c.Testing.Capabilities = limits.capabilities
 	}
 	if c.Testing.Telemetry == nil {
-		c.Testing.Telemetry = machineTelemetry
+		c.Testing.Telemetry = limits.telemetry
 	}
 	return c
 }
@@ -172,8 +174,10 @@ func (c Config) filestore() bool { return c.Runner == nil && !c.ExternalRunner }
 const contentDir = "content"
 
 // volumeDir returns the content directory, or its nearest existing parent.
-func (c Config) volumeDir() string {
-	dir := c.contentPath()
+func (c Config) volumeDir() string { return nearestExisting(c.contentPath()) }
+
+// nearestExisting returns dir, or its nearest existing parent.
+func nearestExisting(dir string) string {
 	for {
 		if _, err := os.Stat(dir); err == nil || dir == filepath.Dir(dir) {
 			return dir
@@ -245,7 +249,7 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 		BootstrapExpect: c.BootstrapExpect, Join: c.Join,
 		Listen: c.Listen, Advertise: c.Advertise, HTTP: a.ports.announced(http), Service: c.ServiceAddr,
 		Wrap: a.ports.wrap(), GossipKeys: a.ports.keys, Insecure: c.Insecure,
-		Zone: c.Zone, Rack: c.Rack, CapacityBytes: c.CapacityBytes, Version: c.Version, Profile: c.Profile, HistoryBytes: c.HistoryBytes,
+		Zone: c.Zone, Rack: c.Rack, Version: c.Version, Profile: c.Profile, HistoryBytes: c.HistoryBytes,
 		Runner: c.Runner, MaxPulls: c.MaxPulls, Registry: &a.scorer, Logger: hclogOver(c.Logger),
 		Network: hooks.Network, Gate: hooks.Gate, Snapshots: hooks.Snapshots, OnApply: hooks.OnApply,
 		Elapsed: hooks.Elapsed, Wall: hooks.Wall, Awake: a.awake,
@@ -271,29 +275,17 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	if n.LoadCapacity, err = placement.AmountOf(c.LoadCapacity); err != nil {
 		return n, invalid("load-capacity", "%w", err)
 	}
-	measured := hooks.Capabilities().Map()
 	if c.filestore() {
 		n.Runner, n.Space, n.CheckContent = a.store, a.store.Space, a.store.Check
-		measured[placement.CapabilityEmptyCopies] = "ready"
-		_, total, err := hooks.Volume()
-		switch {
-		case err == nil:
-			measured[placement.CapabilityDiskBytes] = float64(total)
-			n.CapacityBytes = cmp.Or(c.CapacityBytes, max(total-cmp.Or(c.DiskReserve, filestore.DefaultReserve(total)), 1))
-		case c.CapacityBytes == 0:
-			return n, fmt.Errorf("measure the content volume: %w; set a capacity", err)
-		}
 	}
 	n.Own = c.Own
 	if a.desk != nil {
 		n.Own, n.OwnProgram, n.OwnDown = a.desk.Own, true, a.desk.Down
 	}
-	if n.Own != nil {
-		measured[placement.CapabilityOwner] = "yes"
+	measured, err := a.measureRoom()
+	if err != nil {
+		return n, err
 	}
-	maps.Copy(measured, c.Capabilities)
-	if n.Capabilities, err = placement.CapabilitiesOf(measured); err != nil {
-		return n, invalid("capability", "%w", err)
-	}
+	n.CapacityBytes, n.Capabilities = measured.capacityBytes, measured.capabilities
 	return n, nil
 }

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
@@ -54,7 +56,37 @@ func (r *running) storeConfig(stored []string) filestore.Config {
 		Expendable: func(visit func(placement.Kept) bool) { node.View().Expendable(placement.NodeID(a.cfg.Node), visit) },
 		Fetch:      filestore.Client{HTTP: &http.Client{Transport: node.PullTransport()}},
 		Accept:     r.content.Accept,
-		Reserve:    a.cfg.DiskReserve, Volume: a.cfg.Testing.Volume,
+		Reserve:    a.cfg.DiskReserve, ReserveOf: a.defaultReserve, Volume: a.cfg.Testing.Volume,
 		Logger: a.log.With("logger", "content"),
 	}
+}
+
+// startStore opens the content directory and starts its background work. The returned
+// function stops that and closes the directory.
+func (r *running) startStore() (stop func(), err error) {
+	if r.pulls == nil {
+		return func() {}, nil
+	}
+	fs, err := r.openStore()
+	if err != nil {
+		return nil, err
+	}
+	r.agent.store.SetOpen(fs)
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	r.launch(func() error {
+		defer close(done)
+		if err := fs.Run(ctx); ctx.Err() == nil {
+			return fmt.Errorf("the content directory: %w", err)
+		}
+		return nil
+	})
+	return func() {
+		cancel()
+		<-done
+		r.content.Wait()
+		if err := fs.Close(); err != nil {
+			r.agent.log.Error("close the content directory", "error", err)
+		}
+	}, nil
 }

@@ -5,6 +5,7 @@ package agent
 import (
 	"errors"
 	"math"
+	"os"
 )
 
 // filesMax returns no limit, because it is unknown on this system.
@@ -14,3 +15,6 @@ func filesMax() int { return math.MaxInt }
 func volumeAt(string) (freeBytes, totalBytes int64, err error) {
 	return 0, 0, errors.New("volumes cannot be measured on this system")
 }
+
+// sameVolume assumes that two files are on one volume, because it is unknown on this system.
+func sameVolume(_, _ os.FileInfo) bool { return true }

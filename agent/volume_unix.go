@@ -5,6 +5,7 @@ package agent
 import (
 	"fmt"
 	"math"
+	"os"
 	"syscall"
 )
 
@@ -25,4 +26,11 @@ func volumeAt(dir string) (freeBytes, totalBytes int64, err error) {
 	}
 	block := int64(st.Bsize) //nolint:unconvert // another type on other systems
 	return int64(st.Bavail) * block, int64(st.Blocks) * block, nil
+}
+
+// sameVolume reports whether two files are on one volume.
+func sameVolume(a, b os.FileInfo) bool {
+	x, ok := a.Sys().(*syscall.Stat_t)
+	y, alsoOK := b.Sys().(*syscall.Stat_t)
+	return !ok || !alsoOK || x.Dev == y.Dev
 }

@@ -19,9 +19,10 @@ var errNotOpen = errors.New("the content directory is not open yet")
 // Store wraps the filestore of a node. The node is created and its API answers before the
 // content directory is open; until then, every call fails.
 type Store struct {
-	open atomic.Pointer[filestore.Store]
-	lost chan struct{} // size 1
-	free atomic.Int64  // last measured bytes above the reserve; -1 = unknown
+	open  atomic.Pointer[filestore.Store]
+	lost  chan struct{} // size 1
+	free  atomic.Int64  // last measured bytes above the reserve; -1 = unknown
+	short atomic.Bool   // the reserve was reached then
 }
 
 var (
@@ -113,7 +114,8 @@ func (s *Store) NoteLoss() {
 }
 
 // Space returns the free bytes of the volume, and how many of them content must leave
-// free. If that reserve is reached, kept versions give way first.
+// free. If that reserve is reached, kept versions give way first. If the answer to that has
+// changed since the last call, the holder loop is woken, so that it reports it.
 func (s *Store) Space() (freeBytes, reserveBytes int64, err error) {
 	fs, err := s.Filestore()
 	if err != nil {
@@ -126,6 +128,8 @@ func (s *Store) Space() (freeBytes, reserveBytes int64, err error) {
 	above := max(freeBytes-reserveBytes, 0)
 	if err != nil {
 		above = -1
+	} else if short := freeBytes < reserveBytes; s.short.Swap(short) != short {
+		s.NoteLoss()
 	}
 	s.free.Store(above)
 	return freeBytes, reserveBytes, err

@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -29,6 +30,7 @@ type member struct {
 	expect int // number of servers that found the cluster, including this one; 0 = it joins
 
 	address atomic.Int32 // see Cluster.Address
+	volume  atomic.Int64 // see Cluster.ResizeVolume
 
 	external bool // the test runs its external runner and reports its inventory
 
@@ -89,7 +91,10 @@ func (c *Cluster) config(m *member) agent.Config {
 		Zone:     m.zone, Rack: m.rack, Resources: maps.Clone(c.opts.Resources), Logger: c.logs.logger(m.name),
 		Testing: testhook.Hooks{
 			Network: c.net.Host(m.name, m.ip()),
-			Volume:  func() (freeBytes, totalBytes int64, err error) { return volumeBytes, volumeBytes, nil },
+			Volume: func() (freeBytes, totalBytes int64, err error) {
+				size := cmp.Or(m.volume.Load(), volumeBytes)
+				return size, size, nil
+			},
 			Capabilities: func() placement.Capabilities {
 				return placement.Capabilities{{Key: placement.CapabilityCores, Number: 8, IsNumber: true}}
 			},
@@ -331,3 +336,7 @@ func (c *Cluster) checkEnd(m *member) {
 		c.t.Errorf("node %s has ended by itself: %v", m.name, p.err)
 	}
 }
+
+// ResizeVolume sets the size of the content volume of node i, all of which is free. A volume that is
+// smaller than the disk reserve is full. 0 restores the usual 1 TiB.
+func (c *Cluster) ResizeVolume(i int, totalBytes int64) { c.member(i).volume.Store(totalBytes) }

@@ -58,6 +58,7 @@ var faults = map[string]func(n *nemesis) fault{
 	"hiccup":    (*nemesis).hiccup,
 	"slow":      (*nemesis).slow,
 	"loss":      (*nemesis).loss,
+	"volume":    (*nemesis).resizeVolume,
 	"skew":      (*nemesis).skew,
 	"transfer":  (*nemesis).transfer,
 	"move":      (*nemesis).move,

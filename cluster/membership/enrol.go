@@ -57,7 +57,7 @@ func (m *Member) Enrolled() <-chan struct{} { return m.enrolled.changed.Next() }
 
 // announcement returns the join request of this process.
 func (m *Member) announcement() rpc.JoinRequest {
-	a := m.cfg.Announce
+	a := m.description()
 	a.Instance, a.Process, a.Ended = m.Instance(), m.process, m.cfg.Ended()
 	a.SetAddresses(m.addresses())
 	return rpc.JoinRequest{Announce: a}
@@ -76,6 +76,7 @@ func (m *Member) isEnrolled(view *fsm.View) bool {
 	}
 	self := view.Node(m.cfg.Announce.Node)
 	return self != nil && self.Instance == m.Instance() && self.Incarnation == own.incarnation && self.Addresses == m.addresses() &&
+		m.hasSize(self) &&
 		(view.FeatureLevel < placement.GoalsLevel || m.cfg.Announce.RecordedIn(self))
 }
 
@@ -96,6 +97,7 @@ func (m *Member) Enrol(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
 				return nil
+			case <-m.resized:
 			case <-view.Next():
 				wait.Sleep(ctx, viewGap)
 			}

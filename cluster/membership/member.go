@@ -67,7 +67,9 @@ type Member struct {
 	joined     chan struct{}                   // closed when the cluster id is on disk
 	joinedAt   atomic.Int64                    // by Config.Elapsed; 0 = before this process started
 	enrolled   enrolments
-	left       atomic.Bool // Leave has succeeded
+	size       atomic.Pointer[size] // nil before Resize
+	resized    chan struct{}        // size 1
+	left       atomic.Bool          // Leave has succeeded
 	successors successors
 	expelled   chan error // size 1
 }
@@ -87,7 +89,7 @@ func idsOf(dir *datadir.Dir) *ids {
 func New(cfg Config) *Member {
 	m := &Member{
 		cfg: cfg, log: cfg.Logger, process: rand.Text(),
-		joined: make(chan struct{}), expelled: make(chan error, 1),
+		joined: make(chan struct{}), expelled: make(chan error, 1), resized: make(chan struct{}, 1),
 	}
 	m.id.Store(&ids{})
 	return m

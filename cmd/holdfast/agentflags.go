@@ -63,7 +63,7 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.Var((*bytesValue)(&v.capacity), "capacity", "`BYTES` that content may use, such as 500GiB (default: the volume minus --disk-reserve)")
 	f.StringVar(&v.contentDir, "content-dir", "", "`DIRECTORY` for the content (default: in the data directory)")
 	f.StringVar(&v.replaceContentDir, "replace-content-dir", "", "`ID` of a content directory that is lost for good, as the node names it when it refuses to start; the node goes on with the one that is there")
-	f.Var((*bytesValue)(&v.reserve), "disk-reserve", "`BYTES` of the volume that content never uses (default: 1GiB or 5%, whichever is more)")
+	f.Var((*bytesValue)(&v.reserve), "disk-reserve", "`BYTES` of the volume that content never uses (default: 1GiB or 5%, whichever is more; on the volume of --data-dir at least --history-size plus 512MiB)")
 	f.Var((*bytesValue)(&v.history), "history-size", "`BYTES` that the history of the cluster may use in the data directory (default: 1GiB)")
 	f.IntVar(&v.maxPulls, "max-pulls", 2, "`NUMBER` of copies that the node fetches at the same time")
 	f.StringVar(&v.role, "role", "server", "`ROLE` of the node; this release has only server")

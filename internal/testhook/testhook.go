@@ -33,7 +33,7 @@ type Hooks struct {
 
 	// Volume returns the free and total size of the volume of the content directory.
 	Volume func() (freeBytes, totalBytes int64, err error)
-	// Capabilities returns the machine's capabilities. It is called once, at the start.
+	// Capabilities returns the machine's capabilities. It is called every few seconds.
 	Capabilities func() placement.Capabilities
 	// Telemetry returns the current readings, except the free bytes of the volume. It is
 	// called once a second and must not block.

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/testing/filelimit"
 )
 
 // Trim frees the space of deleted entries without a second file. The other entries stay, whichever
@@ -48,19 +48,15 @@ func TestTrim(t *testing.T) {
 
 // A file that cannot grow is not damaged, although bbolt passes on only the text of that error.
 func TestFileCannotGrow(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "db")
-	db := open(t, path)
-	must(t, db.Write(puts(0, 20, 50_000)...))
-	var usual syscall.Rlimit
-	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &usual))
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: uint64(sizeOf(t, path)), Max: usual.Max}))
-	err := db.Write(puts(20, 80, 50_000)...)
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &usual))
-	if !diskerr.Full(err) || errors.Is(err, ErrDamaged) {
-		t.Fatalf("a write beyond the limit: %v", err)
-	}
-	must(t, db.Write(puts(20, 21, 50_000)...))
-	if got := len(entries(t, db)); got != 21 || len(db.aside) > 0 {
-		t.Errorf("%d entries, set aside: %v", got, db.aside)
-	}
+	filelimit.Run(t, 3<<20, func() {
+		db := open(t, filepath.Join(t.TempDir(), "db"))
+		must(t, db.Write(puts(0, 20, 50_000)...))
+		if err := db.Write(puts(20, 80, 50_000)...); !diskerr.Full(err) || errors.Is(err, ErrDamaged) {
+			t.Fatalf("a write beyond the limit: %v", err)
+		}
+		must(t, db.Write(puts(20, 21, 50_000)...))
+		if got := len(entries(t, db)); got != 21 || len(db.aside) > 0 {
+			t.Errorf("%d entries, set aside: %v", got, db.aside)
+		}
+	})
 }

@@ -239,6 +239,7 @@ func listOr(names []string, empty string) string {
 func testLayers(core []string) []Layer {
 	return []Layer{
 		{Path: "internal/testing/allocated", TestsOnly: true},
+		{Path: "internal/testing/filelimit", External: []string{"github.com/google/go-cmp/cmp"}, TestsOnly: true},
 		{Path: "internal/testing/golden", External: []string{"github.com/google/go-cmp/cmp"}, TestsOnly: true},
 		{Path: "internal/testing/invariant", Imports: []string{"placement", "fsm", "holder"}, TestsOnly: true},
 		{Path: "internal/testing/lincheck", External: []string{"github.com/anishathalye/porcupine"}, TestsOnly: true},

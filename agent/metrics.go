@@ -78,7 +78,7 @@ func (m *meter) cluster() *cluster.Metrics {
 
 		Heartbeat:         m.gauge("heartbeat_seconds", "The heartbeat timeout of raft on this node: a voter that does not hear from the leader for this time starts an election."),
 		WorstWriteSeconds: m.gauge("worst_write_seconds", "The longest synced write of the raft log within the last one to two minutes."),
-		WorstLagSeconds:   m.gauge("worst_lag_seconds", "The longest delay of a timer within the last one to two minutes."),
+		WorstLagSeconds:   m.gauge("worst_lag_seconds", "The longest delay of a timer within the last 15 to 30 seconds."),
 
 		HandOvers:            m.counter("hand_overs_total", "Times this node transferred leadership itself."),
 		Elections:            m.counter("elections_won_total", "Times this node became leader."),

@@ -65,16 +65,16 @@ func (w *world) haveAll(names []placement.ChainID) func() bool {
 	}
 }
 
-// When a voter's disk becomes slow, all voters must switch at once to a heartbeat that it
-// can sustain; the leader comes last, after it has transferred leadership. No write may
-// be lost. Once the disk is fast again, the heartbeat must fall by one step every ten
-// minutes. One disk takes 52 ms per write, then none.
+// When the disks of a majority become slow, all voters must switch at once to a heartbeat that it
+// can sustain; the leader comes last, after it has transferred leadership. No write may be lost.
+// Once the disks are fast again, the heartbeat must fall after ten minutes. Two disks take 52 ms per
+// write, then none.
 func TestHeartbeatFollowsDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk := new(slowDisk)
 		w.start(1, 3)
 		w.start(2, 3, disk.on)
-		w.start(3, 3)
+		w.start(3, 3, disk.on)
 		w.settle(3)
 		w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
 		w.makeLeader(w.members["n1"])
@@ -90,7 +90,7 @@ func TestHeartbeatFollowsDisk(t *testing.T) {
 		})
 		w.until("all run with 600 ms", time.Minute, w.allRun(600*time.Millisecond))
 		names = append(names, w.writes("after")...)
-		if why := w.lead().node.View().Heartbeat.Reason; why != "n2: its slowest synced writes took 52ms" {
+		if why := w.lead().node.View().Heartbeat.Reason; !strings.HasSuffix(why, ": its slowest synced writes took 52ms") {
 			t.Errorf("the reason is %q", why)
 		}
 		if w.leader() == old {
@@ -98,17 +98,33 @@ func TestHeartbeatFollowsDisk(t *testing.T) {
 		}
 		raised := time.Now()
 		disk.set(0)
-		w.until("it falls by one step", time.Hour, w.allRun(300*time.Millisecond))
+		w.until("it falls", time.Hour, w.allRun(tuning.Shortest))
 		if took := time.Since(raised); took < tuning.LowerAfter {
 			t.Errorf("lowered after %v", took)
 		}
-		lowered := time.Now()
-		w.until("it falls by another", time.Hour, w.allRun(tuning.Shortest))
-		if took := time.Since(lowered); took < tuning.LowerAfter-10*time.Second {
-			t.Errorf("lowered again after %v", took)
-		}
 		w.until("every write is everywhere", time.Minute, w.haveAll(names))
 		w.settle(3)
+	})
+}
+
+// A heartbeat that makes leases longer must end within a minute after the disks have recovered, also
+// while a voter is down, and without a failed election. All disks are slow for a few writes.
+func TestLongLeaseEndsSoon(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		disk := new(slowDisk)
+		w.startAll(5, 5, disk.on)
+		w.settle(5)
+		disk.set(300 * time.Millisecond)
+		names := w.writes("slow")
+		w.until("all run with the longest heartbeat", time.Minute, w.allRun(tuning.Longest))
+		disk.set(0)
+		w.follower(w.lead()).kill()
+		term := w.lead().node.Status().Term
+		w.until("all run with the shortest again", time.Minute, w.allRun(tuning.Shortest))
+		if now := w.lead().node.Status().Term; now != term+1 {
+			t.Errorf("term %d, was %d: want one hand-over", now, term)
+		}
+		w.until("every write is everywhere", time.Minute, w.haveAll(names))
 	})
 }
 
@@ -131,14 +147,12 @@ func TestHeartbeatFollowsDistance(t *testing.T) {
 }
 
 // A standby must follow the change to a longer heartbeat like a voter. With its old one,
-// it would lose its leader between two heartbeats. One disk becomes slow, and the test
+// it would lose its leader between two heartbeats. The voters' disks become slow, and the test
 // checks the standby repeatedly.
 func TestStandbyKeepsItsLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk := new(slowDisk)
-		w.start(1, 3, disk.on)
-		w.start(2, 3)
-		w.start(3, 3)
+		w.startAll(3, 3, disk.on)
 		w.settle(3)
 		standby := w.start(4, 0)
 		w.until("the fourth is a standby", time.Minute, func() bool { return len(standby.node.Status().Servers) == 4 && len(w.voters(standby)) == 3 })

@@ -61,7 +61,7 @@ func (n *Node) newPort() (err error) {
 		Contested: func() bool { return n.member.Incarnation() == 0 && n.consensus.AddressContested() },
 	})
 	if err == nil {
-		n.caller = transport.NewCaller(n.port)
+		n.caller, n.echoes = transport.NewCaller(n.port), transport.NewCaller(n.port)
 		n.https, n.pulls = n.port.NodeTransport(transport.KindHTTP, n.instanceOf), n.port.NodeTransport(transport.KindPull, n.instanceOf)
 	}
 	return err
@@ -131,7 +131,7 @@ func (n *Node) newConsensus() error {
 	n.copies = copies.New(n.cfg.Node, n.port, n.consensus, n.member)
 	n.leader = leader.New(leader.Config{
 		Node: n.cfg.Node, Consensus: n.consensus, Gossip: n.gossip, Founders: n.cfg.BootstrapExpect,
-		Genesis: n.genesis, Probe: n.probe, Facts: n.Facts, Registry: n.cfg.Registry,
+		Genesis: n.genesis, Probe: n.probe, Echo: n.echo, Facts: n.Facts, Registry: n.cfg.Registry,
 		Elapsed: n.cfg.Elapsed, Metrics: n.cfg.Metrics, Logger: n.log,
 	})
 	return nil

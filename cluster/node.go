@@ -38,6 +38,7 @@ type Node struct {
 	// Created by New, run by Run.
 	port      *transport.Mux
 	caller    *transport.Caller // for the leader's probes
+	echoes    *transport.Caller // for its measurements of links
 	https     *transport.NodeTransport
 	pulls     *transport.NodeTransport
 	consensus *consensus.Runtime
@@ -61,6 +62,8 @@ type Node struct {
 
 	conditions  ownConditions
 	certificate certificateWatch
+
+	dataTimes, contentTimes checkTimes
 
 	ran      atomic.Bool
 	ready    atomic.Bool

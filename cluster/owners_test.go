@@ -42,6 +42,7 @@ type machine struct {
 	stubborn chan struct{} // while it is open, the service ignores Yield and ctx; nil = it obeys
 	stalled  chan struct{} // while it is open, the node applies no entries
 	hang     chan struct{} // while it is open, writes that confirm leases hang
+	slow     time.Duration // what each write takes
 }
 
 type cut int
@@ -56,7 +57,7 @@ const (
 func (m *machine) able() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.cut == connected && m.frozen.IsZero() && m.stalled == nil && m.hang == nil && m.stubborn == nil
+	return m.cut == connected && m.frozen.IsZero() && m.stalled == nil && m.hang == nil && m.stubborn == nil && m.slow == 0
 }
 
 // awake is a clock that goes on while the machine is paused or suspended, though nobody can read
@@ -195,6 +196,10 @@ func (o *owners) on(c *Config) {
 		if what == "lease" {
 			m.await(&m.hang)
 		}
+		m.mu.Lock()
+		slow := m.slow
+		m.mu.Unlock()
+		advance(slow)
 		return nil
 	}
 }

@@ -66,7 +66,7 @@ func (n *Node) writeDisk(ctx context.Context) error {
 	if dir == nil {
 		return ErrStopped
 	}
-	return n.leaseDisk.Do(ctx, dir.ProbeLease)
+	return n.leaseDisk.Do(ctx, n.dataTimes.timed(dir.ProbeLease))
 }
 
 // CheckDisk writes to and reads from the data directory.
@@ -75,7 +75,7 @@ func (n *Node) CheckDisk(ctx context.Context) error {
 	if dir == nil {
 		return ErrStopped
 	}
-	return dir.Volume().Do(ctx, dir.Probe)
+	return dir.Volume().Do(ctx, n.dataTimes.timed(dir.Probe))
 }
 
 // checkWork checks every volume that the local copies need. A separate content volume has
@@ -84,5 +84,5 @@ func (n *Node) checkWork(ctx context.Context) error {
 	if err := n.CheckDisk(ctx); err != nil || n.cfg.CheckContent == nil {
 		return err
 	}
-	return n.contents.Do(ctx, n.cfg.CheckContent)
+	return n.contents.Do(ctx, n.contentTimes.timed(n.cfg.CheckContent))
 }

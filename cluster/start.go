@@ -150,6 +150,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodReport:    rpc.Handle(n.copies.AnswerReport),
 			rpc.MethodAwait:     rpc.Handle(n.copies.AnswerAwait),
 			rpc.MethodProbe:     rpc.Handle(n.answerProbe),
+			rpc.MethodEcho:      rpc.Handle(n.answerEcho),
 			rpc.MethodTerm:      rpc.Handle(n.consensus.AnswerTerm),
 			rpc.MethodHeartbeat: rpc.Handle(n.consensus.AnswerHeartbeat),
 			rpc.MethodHistory:   rpc.Handle(n.answerHistory),

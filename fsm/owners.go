@@ -151,8 +151,9 @@ func (t *tx) handOver(b *HandOver) Result {
 	if c == nil {
 		return unknownChain(b.Chain)
 	}
-	switch b.Cause {
-	case placement.YieldOperator, placement.YieldLeaving, placement.YieldBalance:
+	switch {
+	case b.Cause == placement.YieldOperator, b.Cause == placement.YieldLeaving, b.Cause == placement.YieldBalance:
+	case b.Cause == placement.YieldImpaired && t.level >= placement.ConditionsLevel:
 	default:
 		return refuse(placement.Invalid, "cause: %q does not begin a hand-over", b.Cause)
 	}

@@ -68,6 +68,7 @@ const (
 	YieldMove     YieldCause = "move"       // the owner's copy moves to another node
 	YieldCopyGone YieldCause = "copy-gone"  // the owner no longer has a copy
 	YieldBalance  YieldCause = "balance"    // the node owns more than its share
+	YieldImpaired YieldCause = "impaired"   // the node is slow, or its service does not answer; level 8
 	YieldUnowned  YieldCause = "not-owned"  // the chain's spec no longer has owned
 	YieldDeleted  YieldCause = "chain-gone" // the chain was deleted
 	YieldReverted YieldCause = "reverted"   // the chain's content was replaced by another version
@@ -180,8 +181,8 @@ func (v *View) MayReplace(c *Chain, from, to NodeID) Verdict {
 }
 
 // NextOwner returns the best node to own c besides the present owner, or nil. It prefers a
-// node that has not given the chain up lately, then one that keeps its copy, then one that
-// takes new chains, and then the one that owns least for its weight. owned returns how much a
+// node that has not given the chain up lately, then one that keeps its copy, then one that is not
+// impaired, then one that takes new chains, and then the one that owns least for its weight. owned returns how much a
 // node would own with c, or -1 if it cannot become an owner now.
 func (v *View) NextOwner(c *Chain, owned func(*Node) int) *Node {
 	o := v.Owner(c.ID)
@@ -223,13 +224,14 @@ func (v *View) Successor(c *Chain, owned func(*Node) int) *Node {
 type ownerRank struct {
 	failures int
 	leaves   bool // the node, or the chain's copy from the node
+	impaired bool
 	closed   bool // the node gets no new chains
 	load     float64
 }
 
 func (v *View) ownerRank(c *Chain, o *Owner, n *Node) ownerRank {
 	m := c.Rebalance()
-	r := ownerRank{leaves: n.Leaving() || m != nil && m.From == n.ID, closed: n.Eligibility != Eligible}
+	r := ownerRank{leaves: n.Leaving() || m != nil && m.From == n.ID, impaired: n.Impaired(), closed: n.Eligibility != Eligible}
 	if b := o.BackedOff(n.ID, v.Now); b != nil {
 		r.failures = b.Failures
 	}
@@ -242,6 +244,8 @@ func (r ownerRank) before(than ownerRank) bool {
 		return r.failures < than.failures
 	case r.leaves != than.leaves:
 		return than.leaves
+	case r.impaired != than.impaired:
+		return than.impaired
 	case r.closed != than.closed:
 		return than.closed
 	}

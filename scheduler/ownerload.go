@@ -54,7 +54,7 @@ const ownerLoadBand = 0.07
 func newOwnerLevels(v *placement.View, now placement.Time, weight func(placement.NodeID) int64) *ownerLevels {
 	l := &ownerLevels{view: v, now: now, load: map[placement.NodeID]float64{}}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		if n.CanOwn() && n.Open() && !n.Leaving() && weight(id) >= 0 {
+		if n.CanOwn() && n.Open() && !n.Leaving() && !n.Impaired() && weight(id) >= 0 {
 			l.open = append(l.open, id)
 		}
 		return true

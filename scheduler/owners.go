@@ -49,7 +49,7 @@ const (
 )
 
 // Owners plans the owners of chains (docs/OWNERS.md). A vacant chain goes to the holder that
-// owns least for its weight. Nodes that are about to stop hand over what they own.
+// owns least for its weight. Nodes that are about to stop, or are impaired, hand over what they own.
 func Owners(in OwnerInput) OwnerPlan {
 	if in.View.Owners == nil {
 		return OwnerPlan{}
@@ -74,6 +74,8 @@ func Owners(in OwnerInput) OwnerPlan {
 	view.Leases.Ascend(0, func(process placement.Incarnation, lease placement.Lease) bool {
 		if n := view.Node(lease.Node); n.Leaving() || in.Stopping[process] {
 			p.handOver(lease.Node, process, placement.YieldLeaving, handOversMax)
+		} else if n.Impaired() {
+			p.handOver(lease.Node, process, placement.YieldImpaired, handOversMax)
 		}
 		return true
 	})
@@ -172,7 +174,7 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 			return true
 		}
 		next := p.view.Successor(c, p.with(c, p.owned))
-		if next == nil || cause == placement.YieldBalance && !p.hasRoom(next) {
+		if next == nil || cause == placement.YieldBalance && !p.hasRoom(next) || cause == placement.YieldImpaired && next.Impaired() {
 			return true
 		}
 		p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{id, next.ID, cause})
@@ -211,7 +213,7 @@ func (p *ownerPass) balance() {
 
 func (p *ownerPass) eachBalanced(visit func(n *placement.Node, owned int)) {
 	p.view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		if owned := p.count(n); owned >= 0 && n.Eligibility == placement.Eligible && !n.Leaving() {
+		if owned := p.count(n); owned >= 0 && n.Eligibility == placement.Eligible && !n.Leaving() && !n.Impaired() {
 			visit(n, owned)
 		}
 		return true
@@ -228,5 +230,5 @@ func (p *ownerPass) share(n *placement.Node) (share, band float64) {
 // hasRoom reports whether balance may hand another chain over to n.
 func (p *ownerPass) hasRoom(n *placement.Node) bool {
 	share, band := p.share(n)
-	return n.Eligibility == placement.Eligible && float64(p.count(n)+1) <= share+band/2
+	return n.Eligibility == placement.Eligible && !n.Impaired() && float64(p.count(n)+1) <= share+band/2
 }

@@ -3,6 +3,7 @@ package testcluster
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,13 +12,16 @@ type disk struct {
 	mu   sync.Mutex
 	hang chan struct{} // closed when the disk works again; nil while it works
 	dead error         // error of hanging writes after their process was killed
+
+	takes atomic.Int64 // nanoseconds per write
 }
 
 // errPowerOff is the error of writes that were interrupted by a kill.
 var errPowerOff = errors.New("the process was killed during the write")
 
-// wait blocks while the disk hangs.
+// wait blocks while the disk hangs, and for the time of a write.
 func (d *disk) wait() error {
+	time.Sleep(time.Duration(d.takes.Load()))
 	d.mu.Lock()
 	hang := d.hang
 	d.mu.Unlock()

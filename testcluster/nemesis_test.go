@@ -52,6 +52,8 @@ var faults = map[string]func(n *nemesis) fault{
 	"wipe":      (*nemesis).wipe,
 	"pause":     (*nemesis).pause,
 	"disk":      (*nemesis).stallDisk,
+	"limp":      (*nemesis).slowDisk,
+	"flaw":      (*nemesis).flawLink,
 	"partition": (*nemesis).partition,
 	"isolate":   (*nemesis).isolate,
 	"one-way":   (*nemesis).oneWay,

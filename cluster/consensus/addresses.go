@@ -174,7 +174,10 @@ func (r *Runtime) NotLeader() error { return &rpc.NotLeaderError{Leader: r.Leade
 
 // IsLeader reports whether this node is the leader and has passed the barrier of its
 // term.
-func (r *Runtime) IsLeader() bool { return r.term.Load() != nil }
+func (r *Runtime) IsLeader() bool {
+	t := r.term.Load()
+	return t != nil && !t.deposed() // on a slow disk, raft reports that much later
+}
 
 // Serving returns the present term if this node leads, or nil. If the node has just been
 // elected, it first waits until the term serves, or ctx ends: a caller that was refused

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,15 +28,35 @@ var (
 // TransferLeadership transfers leadership to a server or, if to is nil, to any other voter that
 // is up to date.
 func (t *Term) TransferLeadership(ctx context.Context, to *raft.Server) error {
-	err := t.tryTransfer(ctx, to)
+	if to == nil {
+		return t.TransferAmong(ctx, nil)
+	}
+	// Check the target first, so that writes are not paused for one that is down.
+	err := t.checkAnswers(ctx, []raft.Server{*to}, 1)
+	if err == nil {
+		err = t.tryTransfer(ctx, []raft.Server{*to})
+	}
+	if err != nil {
+		return fmt.Errorf("transfer leadership: %w", err)
+	}
+	return nil
+}
+
+// TransferAmong transfers leadership to one of the given voters that is up to date. If none is
+// given, it prefers those that are not slow.
+func (t *Term) TransferAmong(ctx context.Context, voters []raft.Server) error {
+	if len(voters) == 0 {
+		voters = t.successors(t.otherVoters())
+	}
+	err := t.tryTransfer(ctx, voters)
 	for range transferTries - 1 {
-		if err == nil || to != nil || errors.Is(err, errOnlyVoter) || !wait.Sleep(ctx, 10*time.Millisecond) {
+		if err == nil || errors.Is(err, errOnlyVoter) || !wait.Sleep(ctx, 10*time.Millisecond) {
 			break
 		}
 		if t.deposed() {
 			return nil
 		}
-		err = t.tryTransfer(ctx, nil)
+		err = t.tryTransfer(ctx, voters)
 	}
 	if err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
@@ -45,15 +66,7 @@ func (t *Term) TransferLeadership(ctx context.Context, to *raft.Server) error {
 
 // tryTransfer makes one attempt to transfer leadership. It first commits cluster time, because
 // the next leader continues from there (docs/SAFETY.md#s13).
-func (t *Term) tryTransfer(ctx context.Context, to *raft.Server) error {
-	candidates := t.otherVoters()
-	if to != nil {
-		candidates = []raft.Server{*to}
-		// Check the target first, so that writes are not paused for one that is down.
-		if err := t.checkAnswers(ctx, candidates, 1); err != nil {
-			return err
-		}
-	}
+func (t *Term) tryTransfer(ctx context.Context, candidates []raft.Server) error {
 	if _, err := t.Propose(ctx, Fence{}); err != nil {
 		return fmt.Errorf("commit cluster time: %w", err)
 	}
@@ -65,19 +78,19 @@ func (t *Term) tryTransfer(ctx context.Context, to *raft.Server) error {
 		return err
 	}
 	defer resume()
-	return t.handOver(ctx, candidates)
+	return t.handOver(ctx, candidates, t.raft.LastIndex())
 }
 
-// handOver tells the first candidate that has the whole log to start an election, and waits until
+// handOver tells the first candidate that has the log up to index to start an election, and waits until
 // this node is deposed. It gives up after two heartbeats, because writes wait meanwhile.
 //
 // raft's LeadershipTransfer has no such limit. If its target stops answering, it can refuse all
 // writes until the target is back, also in later terms.
-func (t *Term) handOver(ctx context.Context, candidates []raft.Server) error {
+func (t *Term) handOver(ctx context.Context, candidates []raft.Server, index uint64) error {
 	server := t.runtime.server.Load()
 	ctx, cancel := context.WithTimeout(ctx, 2*server.heartbeat)
 	defer cancel()
-	ready := server.trans.commits.awaitMatch(ctx, candidates, 1, t.raft.LastIndex())
+	ready := server.trans.commits.awaitMatch(ctx, candidates, 1, index)
 	switch {
 	case t.deposed():
 		return t.runtime.NotLeader()
@@ -169,6 +182,9 @@ func (r *Runtime) Transfer(ctx context.Context, to placement.NodeID, by string) 
 	case voters == 1:
 		return &rpc.RefusedError{Code: placement.Invalid, Detail: "to: there is no other voter"}
 	}
+	if why := whySlow(r.View().Node(to)); why != "" {
+		return &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("to: node %s is slow (%s): choose another voter", to, why)}
+	}
 	r.log.Info("transferring leadership", "to", to, "by", by)
 	if target == nil {
 		err := term.TransferLeadership(ctx, nil)
@@ -186,4 +202,12 @@ func (r *Runtime) Transfer(ctx context.Context, to placement.NodeID, by string) 
 		return &rpc.RefusedError{Code: placement.NotReady, Detail: fmt.Sprintf("node %s did not take over: %v", to, err)}
 	}
 	return err
+}
+
+// whySlow returns why a node counts as slow, or "". n may be nil.
+func whySlow(n *placement.Node) string {
+	if n == nil || !n.Slow() {
+		return ""
+	}
+	return cmp.Or(n.Condition(placement.ConditionSlowDisk), n.Condition(placement.ConditionSlowLink)).Why
 }

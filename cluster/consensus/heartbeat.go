@@ -1,7 +1,10 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,8 +31,8 @@ const (
 	standbyRounds = 10
 )
 
-// TuneHeartbeat keeps all voters on the same heartbeat until ctx ends: the longest that
-// any of them requests (docs/SAFETY.md#s17).
+// TuneHeartbeat keeps all voters on the same heartbeat until ctx ends: the one that the
+// fastest majority needs (docs/SAFETY.md#s17).
 func (t *Term) TuneHeartbeat(ctx context.Context) {
 	var rule tuning.Rule
 	r := t.runtime
@@ -38,17 +41,20 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		votes := append(r.votes(answers, missing), t.ownVotes()...)
 		// A leader whose heartbeat is too short may not last, so raise it at once. Anything
 		// else can wait until the voters are known.
 		early := first
 		first = false
-		if early && tuning.LongestOf(r.votes(r.View(), answers)).Heartbeat <= r.Heartbeat() {
+		if early && tuning.LongestOf(votes).Heartbeat <= r.Heartbeat() {
 			continue
 		}
 		t.spareStandbys()
-		view := r.View()
-		agreed := view.Heartbeat
-		next, why := rule.Next(t.stamp(), agreed.Timeout, r.Heartbeat(), agreed.Since, r.votes(view, answers), missing > 0)
+		agreed := r.View().Heartbeat
+		// One voter that is down must not keep leases long.
+		unsure := missing >= len(answers) || missing > 0 && agreed.Timeout <= tuning.Harmless
+		rule.Patience = time.Duration(r.patience.Load())
+		next, why := rule.Next(t.stamp(), agreed.Timeout, r.Heartbeat(), agreed.Since, votes, unsure)
 		if next != agreed.Timeout {
 			r.log.Info("changing the heartbeat of all voters", "heartbeat", next, "was", agreed.Timeout, "why", why)
 			proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
@@ -60,10 +66,10 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 			if err != nil {
 				continue // retried in the next round
 			}
-			view = r.View()
+			agreed = r.View().Heartbeat
 		}
-		if view.Heartbeat.Timeout > 0 {
-			t.spreadHeartbeat(ctx, view.Heartbeat, answers)
+		if agreed.Timeout > 0 {
+			t.spreadHeartbeat(ctx, agreed, answers)
 		}
 	}
 }
@@ -89,51 +95,32 @@ func (t *Term) prepareVoter(ctx context.Context, s raft.Server) error {
 	return err
 }
 
-// votes returns the answers in the order of the raft configuration.
-func (r *Runtime) votes(view *fsm.View, answers map[string]rpc.HeartbeatAnswer) []tuning.Vote {
-	nodes := NodesByInstance(view)
-	var votes []tuning.Vote
-	for _, s := range r.votingServers() {
-		answer, ok := answers[string(s.ID)]
-		if !ok {
-			continue
-		}
-		vote := tuning.Vote{Node: placement.NodeID(s.Address), Report: answer.Report}
-		if node := nodes[string(s.ID)]; node != nil {
-			vote.Node = node.ID
-		}
-		votes = append(votes, vote)
-	}
-	return votes
-}
-
-// spreadHeartbeat updates the voters that run with another heartbeat, one at a time,
-// waiting for each to confirm. Voters that did not answer are updated once they do. The
-// leader itself comes last, after it has transferred leadership.
+// spreadHeartbeat updates the voters that run with another heartbeat, one at a time, the fastest
+// first. Voters that did not answer are updated once they do. The leader cannot change its own
+// while it leads, so it hands over to a voter that has the new one.
 func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answers map[string]rpc.HeartbeatAnswer) {
 	r := t.runtime
-	others := 0
-	for _, s := range r.votingServers() {
-		answer, ok := answers[string(s.ID)]
-		if string(s.ID) == r.Instance() || !ok {
-			continue
-		}
-		others++
-		if answer.Running == to.Timeout {
-			continue
-		}
-		asking, cancel := context.WithTimeout(ctx, changeTimeout)
-		answer, err := r.askVoter(asking, s, rpc.HeartbeatRequest{Heartbeat: to.Timeout, Why: to.Reason})
-		cancel()
-		if err != nil {
-			if ctx.Err() == nil {
-				r.log.Warn("a voter did not change its heartbeat; will retry", "instance", s.ID, "heartbeat", to.Timeout, "error", err)
-			}
-			return
-		}
-		r.log.Info("a voter changed its heartbeat", "instance", s.ID, "heartbeat", answer.Running)
+	others := slices.DeleteFunc(t.otherVoters(), func(s raft.Server) bool { _, ok := answers[string(s.ID)]; return !ok })
+	slices.SortStableFunc(others, func(a, b raft.Server) int {
+		return cmp.Compare(answers[string(a.ID)].Heartbeat, answers[string(b.ID)].Heartbeat)
+	})
+	running, fit := r.Heartbeat(), t.successors(others)
+	if running > to.Timeout {
+		others = fit // see below
 	}
-	switch running := r.Heartbeat(); {
+	var changed []raft.Server
+	for _, s := range others {
+		if answers[string(s.ID)].Running != to.Timeout && !t.changeVoter(ctx, s, to) {
+			continue
+		}
+		if slices.Contains(fit, s) {
+			changed = append(changed, s)
+		}
+		if running > to.Timeout {
+			break // this node's heartbeats are too rare for it, so it leads now and updates the rest
+		}
+	}
+	switch {
 	case running == to.Timeout:
 	case len(r.votingServers()) == 1:
 		// No other server can lead. The change ends this term, so do not wait for it.
@@ -141,26 +128,43 @@ func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answ
 		case r.changes <- heartbeatChange{to.Timeout, to.Reason, make(chan error, 1)}:
 		case <-ctx.Done():
 		}
-	case others == 0:
-		// No other voter answers, so leadership cannot be transferred yet.
+	case len(changed) == 0:
+		// No other voter has it, so leadership cannot be transferred yet.
 	default:
-		if err := t.TransferLeadership(ctx, nil); err != nil && ctx.Err() == nil {
+		if err := t.TransferAmong(ctx, changed); err != nil && ctx.Err() == nil {
 			r.log.Info("cannot transfer leadership to change the heartbeat; will retry", "error", err)
 		}
 	}
 }
 
-// WatchElections runs until ctx ends. It helps voters that cannot elect a leader because
-// their heartbeat is too short for their disks. Nothing can be committed without a
-// leader, so each voter asks the others and switches to the longest heartbeat that any of
-// them needs or uses; if all use the same, it switches to the next step. The leader does
+// changeVoter makes a voter change its heartbeat, and reports whether it has confirmed that.
+func (t *Term) changeVoter(ctx context.Context, s raft.Server, to placement.Heartbeat) bool {
+	r := t.runtime
+	asking, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	answer, err := r.askVoter(asking, s, rpc.HeartbeatRequest{Heartbeat: to.Timeout, Why: to.Reason})
+	switch {
+	case err == nil:
+		r.log.Info("a voter changed its heartbeat", "instance", s.ID, "heartbeat", answer.Running)
+	case ctx.Err() == nil:
+		r.log.Warn("a voter did not change its heartbeat; will retry", "instance", s.ID, "heartbeat", to.Timeout, "error", err)
+	}
+	return err == nil
+}
+
+// WatchElections runs until ctx ends. It helps voters that cannot elect or keep a leader because
+// their heartbeat is too short for their disks, as when a fast voter dies and a slow one is needed.
+// Nothing can be committed without a leader, so each voter asks the others and switches to the
+// heartbeat that the fastest majority needs; if that does not help, to a longer one. The leader does
 // not update standbys, so a standby adopts the committed heartbeat by itself: with a
 // shorter one, it would lose its leader between two heartbeats.
 func (r *Runtime) WatchElections(ctx context.Context) error {
+	var patience tuning.Patience
 	since := r.cfg.Elapsed()
-	standby, last := since, r.Heartbeat() // since when it has not voted, with that heartbeat
+	began, standby, last := since, since, r.Heartbeat() // since when it has not voted, with that heartbeat
 	for wait.Sleep(ctx, time.Second) {
 		now, votes, running := r.cfg.Elapsed(), r.isVoter(), r.Heartbeat()
+		r.patience.Store(int64(patience.Observe(now-began, r.View().Heartbeat.Timeout)))
 		if votes || running != last {
 			standby, last = now, running
 		}
@@ -169,18 +173,22 @@ func (r *Runtime) WatchElections(ctx context.Context) error {
 				return err
 			}
 		}
-		if r.Leader() != nil || !votes {
+		if r.Leader() != nil && r.View().Term == r.Raft().CurrentTerm() || !votes {
 			since = now
 			continue
 		}
-		if now-since < max(leaderlessMin, leaderlessHeartbeats*running) {
+		if now-since < max(time.Second, 3*running) {
+			continue
+		}
+		stuck := r.Leader() == nil && now-since >= max(leaderlessMin, leaderlessHeartbeats*running)
+		longer := r.longerHeartbeat(ctx, running, stuck)
+		if stuck {
+			since = now
+		}
+		if longer == running || r.IsLeader() {
 			continue
 		}
 		since = now
-		longer := r.longerHeartbeat(ctx, running)
-		if longer == running || r.Leader() != nil {
-			continue
-		}
 		r.log.Warn("no leader elected although a majority answers: trying a longer heartbeat", "heartbeat", longer, "was", running)
 		if err := r.SetHeartbeat(ctx, longer, "no leader was elected with "+running.String()); err != nil && ctx.Err() == nil {
 			return err
@@ -202,20 +210,25 @@ func (r *Runtime) standbyHeartbeat(age time.Duration) (heartbeat time.Duration, 
 	return tuning.Step(agreed.Timeout), agreed.Reason
 }
 
-// longerHeartbeat returns a heartbeat with which the voters may elect a leader, or the
-// running one if no majority answers.
-func (r *Runtime) longerHeartbeat(ctx context.Context, running time.Duration) time.Duration {
+// longerHeartbeat returns a heartbeat with which the voters may elect a leader, or the running one
+// if no majority answers, or if only this node is without one. stuck says that the running one has
+// had its chance.
+func (r *Runtime) longerHeartbeat(ctx context.Context, running time.Duration, stuck bool) time.Duration {
 	answers, missing := r.askVoters(ctx)
-	if len(answers) <= missing {
-		return running // without a majority, no heartbeat would help
+	led := slices.ContainsFunc(slices.Collect(maps.Values(answers)), func(a rpc.HeartbeatAnswer) bool { return a.Leads })
+	if len(answers) <= missing || led {
+		return running
 	}
-	longest := time.Duration(0)
+	// raft must be able to run with it, whatever the answers say
+	longest := max(running, tuning.Step(tuning.LongestOf(r.votes(answers, missing)).Heartbeat))
+	if !stuck {
+		return longest
+	}
 	for _, a := range answers {
-		longest = max(longest, a.Heartbeat, a.Running)
+		longest = max(longest, tuning.Step(a.Running))
 	}
-	longest = tuning.Step(longest) // raft must be able to run with it, whatever the answers say
-	if longest <= running {
-		longest = tuning.Above(running)
+	if longest == running {
+		return tuning.Above(running)
 	}
 	return longest
 }

@@ -76,15 +76,46 @@ func (r *Runtime) minHeartbeat() tuning.Report {
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return r.cfg.Heartbeat
 	}
-	m := tuning.Measurements{Write: r.storage.Load().log.SlowWrite(), Lag: r.lag.worst.Get(time.Now())}
-	if server := r.server.Load(); r.IsLeader() {
-		for _, s := range r.Servers() {
-			if trip := server.trans.trips.to(raft.ServerID(s.Instance)); s.Voter && trip > m.Trip {
-				m.Trip, m.Peer = trip, string(s.Node)
+	return tuning.Measurements{Write: r.storage.Load().log.SlowWrite(), Lag: r.lag.worst.Get(time.Now())}.Report()
+}
+
+// votes returns the answers that count: those of the fastest majority, and the fixed ones.
+func (r *Runtime) votes(answers map[string]rpc.HeartbeatAnswer, missing int) []tuning.Vote {
+	var all, fixed []tuning.Vote
+	for _, s := range r.Servers() {
+		if answer, ok := answers[s.Instance]; ok {
+			all = append(all, tuning.Vote{Node: cmp.Or(s.Node, placement.NodeID(s.Address)), Report: answer.Report})
+			if answer.Fixed {
+				fixed = append(fixed, all[len(all)-1])
 			}
 		}
 	}
-	return m.Report()
+	return append(fixed, tuning.Majority(all, len(answers)+missing)...)
+}
+
+// ownVotes returns what this node needs as the leader, which a slow disk does not change. It must reach a
+// majority in time. Its own timers and the other voters count only as far as that is harmless.
+func (t *Term) ownVotes() []tuning.Vote {
+	r := t.runtime
+	if r.cfg.Heartbeat.Heartbeat > 0 {
+		return nil
+	}
+	vote := func(m tuning.Measurements) tuning.Vote { return tuning.Vote{Node: r.cfg.Node, Report: m.Report()} }
+	most := vote(tuning.Measurements{Lag: r.lag.worst.Get(time.Now())})
+	var trips []tuning.Vote
+	for _, s := range r.Servers() {
+		if !s.Voter {
+			continue
+		}
+		m := tuning.Measurements{Trip: r.server.Load().trans.trips.to(raft.ServerID(s.Instance)), Peer: string(s.Node)}
+		trips = append(trips, vote(m))
+		// Heartbeats wait for the writes of a follower.
+		if n := r.View().Node(s.Node); n != nil && n.Condition(placement.ConditionSlowDisk) == nil {
+			most = tuning.LongestOf([]tuning.Vote{most, vote(m)})
+		}
+	}
+	most.Heartbeat = min(most.Heartbeat, tuning.Harmless)
+	return append(tuning.Majority(trips, len(trips)), most)
 }
 
 // AnswerHeartbeat answers the leader, or a voter that has lost its leader. If the request
@@ -108,7 +139,7 @@ func (r *Runtime) AnswerHeartbeat(ctx context.Context, _ transport.Identity, ask
 			}
 		}
 	}
-	return rpc.HeartbeatAnswer{Report: r.minHeartbeat(), Running: r.Heartbeat()}, nil
+	return rpc.HeartbeatAnswer{Report: r.minHeartbeat(), Running: r.Heartbeat(), Fixed: r.cfg.Heartbeat.Heartbeat > 0, Leads: r.IsLeader()}, nil
 }
 
 // askVoters asks all voters of the raft configuration concurrently and counts those that

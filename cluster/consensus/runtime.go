@@ -99,6 +99,7 @@ type Runtime struct {
 	ended     chan struct{}        // closed when Run accepts no more requests
 	restoring chan struct{}        // size 1: held during a restore
 	lag       lag
+	patience  atomic.Int64 // nanoseconds; see tuning.Patience
 }
 
 // storage is raft's storage on disk.
@@ -118,6 +119,7 @@ func New(cfg Config) *Runtime {
 		cfg: cfg, log: cfg.Logger, machine: m, caller: transport.NewCaller(cfg.Port), locator: newLocator(),
 		admitted: newAdmission(), diverged: make(chan error, 1),
 		restores: make(chan restoreRequest), changes: make(chan heartbeatChange), ended: make(chan struct{}), restoring: make(chan struct{}, 1),
+		lag: lag{tuning.RecentMax{Window: tuning.Brief}},
 	}
 }
 

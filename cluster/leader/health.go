@@ -131,8 +131,9 @@ func worseState(state placement.NodeState, r record, gossips bool, sickAfter tim
 const copiesEvery = time.Second
 
 // observations returns operations for observations that contradict the state: changed
-// node states, and copies that have been unreachable for too long.
-func (t *leadership) observations(view *fsm.View) []fsm.Op {
+// node states, and copies that have been unreachable for too long. cutOff says that no majority
+// of the voters has answered its last probe.
+func (t *leadership) observations(view *fsm.View, cutOff bool) []fsm.Op {
 	now, clamps := t.clock.readClamps()
 	steady := t.clock.steadyFor()
 	gossiping := t.gossiping()
@@ -145,6 +146,9 @@ func (t *leadership) observations(view *fsm.View) []fsm.Op {
 	var ops []fsm.Op
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		seen := t.health.of(id, n.Incarnation, clamps)
+		if cutOff && seen.silent && !seen.conclusive() {
+			return true // this node will hand over before it blames the others
+		}
 		if state := nextState(n, seen, gossiping[n.Instance], view.Config.SickAfter); state != n.State {
 			t.Logger.Info("observation", "member", id, "was", n.State, "is", state, "failures", seen.failures, "gossips", gossiping[n.Instance], "error", seen.err)
 			t.leases.Block(n.Incarnation)

@@ -122,7 +122,7 @@ func TestCopiesAreSearchedRarely(t *testing.T) {
 	v.Held = placement.TableOf(map[placement.NodeID]placement.ChainSet{"a": placement.TableOf(map[placement.ChainID]struct{}{"c": {}})})
 	lost := func() bool {
 		r.health.failed("a", process, r.clock.read(), 0, errors.New("down"))
-		return len(r.observations(v)) > 0
+		return len(r.observations(v, false)) > 0
 	}
 	for range 3 {
 		r.pass(copiesEvery)

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -44,7 +45,7 @@ type Gossip interface {
 	Changed() <-chan struct{}
 }
 
-// Config is what a Loop needs from its node. All fields are required.
+// Config is what a Loop needs from its node. All fields but Echo are required.
 type Config struct {
 	Node      placement.NodeID
 	Consensus Consensus
@@ -56,6 +57,8 @@ type Config struct {
 	Genesis func(ctx context.Context) fsm.Op
 	// Probe asks a node's process whether it can work and returns its last log index.
 	Probe func(ctx context.Context, node *placement.Node) (index uint64, err error)
+	// Echo asks a node, which may be this one, how it fares. nil = nobody is found to be slow.
+	Echo func(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
 	// Facts returns the telemetry of all nodes. While nothing changes, it returns the
 	// same table.
 	Facts    func() placement.Facts
@@ -69,6 +72,7 @@ type Config struct {
 type Loop struct {
 	cfg     Config
 	current atomic.Pointer[leadership] // nil while this node does not lead
+	cutOff  time.Time                  // when it last handed over because it could not probe the voters
 }
 
 // New returns a loop. It starts nothing.
@@ -127,6 +131,10 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	parts.Go(func() { t.probe(ctx) })
 	parts.Go(func() { t.keepVoters(ctx) })
 	parts.Go(func() { term.TuneHeartbeat(ctx) })
+	parts.Go(func() { term.WatchLog(ctx) })
+	if t.Echo != nil {
+		parts.Go(func() { t.examine(ctx, &l.cutOff) })
+	}
 	t.run(ctx)
 }
 
@@ -197,7 +205,7 @@ func (t *leadership) reconcile(ctx context.Context, view *fsm.View) (busy bool) 
 	now := t.clock.read()
 	if interval := view.Config.TickInterval; t.newObservations || now.Sub(t.observed) >= interval {
 		t.newObservations, t.observed = false, now
-		if ops := t.observations(view); len(ops) > 0 {
+		if ops := t.observations(view, t.voterHealth(view).silent > 0); len(ops) > 0 {
 			t.propose(ctx, t.term.Fence(view), ops)
 			return true // the next pass uses the changed state
 		}

@@ -89,18 +89,30 @@ func (s *Store) begin() error {
 	if s.closing {
 		return errors.New("raft log is closed")
 	}
-	s.writers++
+	if s.writers++; s.writers == 1 {
+		s.progress = time.Now()
+	}
 	return nil
 }
 
 func (s *Store) end() {
 	s.mu.Lock()
-	s.writers--
+	s.writers, s.progress = s.writers-1, time.Now()
 	last := s.closing && s.writers == 0
 	s.mu.Unlock()
 	if last {
 		s.disk.Close()
 	}
+}
+
+// Stalled returns for how long a write has been waiting without any write ending, or 0 if none is.
+func (s *Store) Stalled() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.writers == 0 {
+		return 0
+	}
+	return time.Since(s.progress)
 }
 
 // fail records the first failure and returns it.

@@ -64,10 +64,11 @@ type Store struct {
 	concurrent func([]*raft.Log) bool // from ForRaft
 	appending  atomic.Pointer[appending]
 
-	mu      sync.Mutex // guards the fields below
-	err     error
-	writers int  // writes in progress
-	closing bool // the last write in progress closes the disk
+	mu       sync.Mutex // guards the fields below
+	err      error
+	writers  int       // writes in progress
+	progress time.Time // when one last ended, or the first began
+	closing  bool      // the last write in progress closes the disk
 }
 
 var (

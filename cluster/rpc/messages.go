@@ -18,6 +18,7 @@ const (
 	MethodReport    = "report" // a placement.Report of a node's copies
 	MethodAwait     = "await-content"
 	MethodProbe     = "probe"
+	MethodEcho      = "echo" // measures a link, and asks for a node's own findings
 	MethodTerm      = "term" // for linearizable reads
 	MethodHeartbeat = "pace"
 	MethodHistory   = "history" // a block of a node's history
@@ -98,6 +99,29 @@ type ProbeAnswer struct {
 	Index uint64 `json:"index"` // last entry in its log
 }
 
+// EchoPadding is more than fits one packet, so that a link which loses large packets is noticed.
+const EchoPadding = 2000
+
+// EchoRequest asks a node how it fares (docs/SAFETY.md#s33).
+type EchoRequest struct {
+	Padding string `json:"padding,omitempty"` // to be sent back
+	Peer    string `json:"peer,omitempty"`    // if set: only measure the link to this instance
+}
+
+// EchoAnswer is sent at once, whatever the disk does.
+type EchoAnswer struct {
+	Padding    string                             `json:"padding,omitempty"`
+	Disk       DiskTimes                          `json:"disk"`
+	Conditions map[placement.ConditionKind]string `json:"conditions,omitempty"` // what it has found wrong with itself
+	PeerTook   time.Duration                      `json:"peer_took,omitempty"`
+}
+
+// DiskTimes says how long the last few checks of a node's slowest volume took.
+type DiskTimes struct {
+	Least time.Duration `json:"least"`
+	Most  time.Duration `json:"most"`
+}
+
 // TermRequest asks a voter for its current raft term.
 type TermRequest struct {
 	Instance string `json:"instance"`
@@ -171,4 +195,6 @@ type HeartbeatRequest struct {
 type HeartbeatAnswer struct {
 	tuning.Report
 	Running time.Duration `json:"running"`
+	Leads   bool          `json:"leads,omitempty"`
+	Fixed   bool          `json:"fixed,omitempty"` // its operator has chosen the heartbeat, so it counts even in a minority
 }

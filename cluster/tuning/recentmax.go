@@ -1,16 +1,19 @@
 package tuning
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
 
-// recentWindow is the length of one window of a RecentMax.
-const recentWindow = time.Minute
+// Brief is the window of measurements from which the heartbeat follows.
+const Brief = 15 * time.Second
 
-// RecentMax tracks the longest duration measured in the current minute and the one
+// RecentMax tracks the longest duration measured in the current window and the one
 // before. The zero value is ready to use and safe for concurrent use.
 type RecentMax struct {
+	Window time.Duration // 0 = a minute; set it before the first use
+
 	mu       sync.Mutex
 	began    time.Time // start of the current window
 	now, old time.Duration
@@ -33,20 +36,20 @@ func (r *RecentMax) Get(at time.Time) time.Duration {
 }
 
 func (r *RecentMax) advance(at time.Time) {
-	age := at.Sub(r.began)
-	if age < recentWindow {
+	age, window := at.Sub(r.began), cmp.Or(r.Window, time.Minute)
+	if age < window {
 		return
 	}
 	r.old = 0
-	if age < 2*recentWindow {
+	if age < 2*window {
 		r.old = r.now
 	}
 	r.began, r.now = at, 0
 }
 
 // RepeatedMax is like [RecentMax], but tracks the longest duration that was reached twice. A single
-// stall costs at most one election, and so does a change of the heartbeat, which then also makes
-// failovers and leases longer for up to an hour.
+// stall costs at most one election, and so does a change of the heartbeat. The second stall is
+// remembered only for the window [Brief].
 type RepeatedMax struct {
 	mu          sync.Mutex
 	last        time.Time // end of the last measurement
@@ -59,9 +62,14 @@ func (r *RepeatedMax) Add(at time.Time, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	took, r.last = min(took, at.Sub(r.last)), at
+	r.twice.Window = Brief
 	r.twice.Add(at, min(took, r.once.Get(at)))
 	r.once.Add(at, took)
 }
 
 // Get returns the maximum as of the given time.
-func (r *RepeatedMax) Get(at time.Time) time.Duration { return r.twice.Get(at) }
+func (r *RepeatedMax) Get(at time.Time) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.twice.Get(at)
+}

@@ -2,9 +2,9 @@
 // (docs/SAFETY.md#s17).
 //
 // Each voter measures the shortest heartbeat that it can sustain ([Measurements]). The
-// leader commits the longest of these ([Rule]). Each change restarts raft on every voter,
-// so the heartbeat rises at once, but falls only one step at a time, after ten minutes in
-// which no voter needed the current one.
+// leader commits the longest that the fastest majority needs ([Majority], [Rule]). It rises at
+// once. Each change restarts raft on every voter, so it falls only after a quiet time: a short
+// one if it makes leases longer, else ten minutes.
 //
 // The package consists of pure functions: it reads no clock and starts no goroutine.
 package tuning
@@ -33,8 +33,7 @@ const HeartbeatsSent = 4
 // than busy. Measurements during a stall are ignored.
 const Stall = time.Second
 
-// LowerAfter is how long no voter may need the current heartbeat before it is lowered by
-// one step, and the minimum time between two such steps.
+// LowerAfter is how long a heartbeat of at most [Harmless] stays when it is no longer needed.
 const LowerAfter = 10 * time.Minute
 
 // steps returns the possible heartbeats, shortest first.
@@ -132,6 +131,9 @@ func LongestOf(votes []Vote) Vote {
 
 // Rule chooses the heartbeat during one term. The zero value is ready to use.
 type Rule struct {
+	// Patience is how long a heartbeat above Harmless stays when it is no longer needed. 0 = LowerSoonAfter.
+	Patience time.Duration
+
 	called      bool           // Next has been called before
 	excess      bool           // no voter needs the committed heartbeat
 	excessSince placement.Time // valid while excess
@@ -140,8 +142,8 @@ type Rule struct {
 // Next returns the heartbeat to commit, with the reason if it differs from the committed
 // one. committed is 0 before the first commit, and since is when it was committed. running
 // is the heartbeat of the leader's own raft: if it took a longer one to elect the leader,
-// that one is kept. missing says that a voter has not answered; the heartbeat then does
-// not fall.
+// that one is kept. votes are those that count. missing says that some have not arrived; the
+// heartbeat then does not fall.
 func (r *Rule) Next(now placement.Time, committed, running time.Duration, since placement.Time, votes []Vote, missing bool) (next time.Duration, why string) {
 	longest := LongestOf(votes)
 	needed := Step(longest.Heartbeat)
@@ -160,9 +162,13 @@ func (r *Rule) Next(now placement.Time, committed, running time.Duration, since 
 	case !r.excess:
 		r.excess, r.excessSince = true, now
 	}
-	if now.Sub(r.excessSince) < LowerAfter || now.Sub(since) < LowerAfter {
+	quiet := LowerAfter
+	if committed > Harmless {
+		quiet = max(r.Patience, LowerSoonAfter)
+	}
+	if now.Sub(r.excessSince) < quiet || now.Sub(since) < quiet {
 		return committed, ""
 	}
 	r.excess = false
-	return Below(committed), fmt.Sprintf("for %v no voter needed more than %v (%s)", LowerAfter, needed, reason)
+	return needed, fmt.Sprintf("for %v the majority needed no more (%s)", quiet, reason)
 }

@@ -65,8 +65,8 @@ func votes(heartbeats ...time.Duration) []Vote {
 
 func at(d time.Duration) placement.Time { return placement.Time(d) }
 
-// The heartbeat must rise at once to the longest vote. It must fall only after ten
-// minutes in which no voter needed more, one step at a time.
+// The heartbeat must rise at once to the longest vote. It must fall to what is needed after a quiet
+// time: a short one if it makes leases longer, else ten minutes.
 func TestNext(t *testing.T) {
 	var r Rule
 	step := func(now, force, since time.Duration, missing bool, all []Vote, want time.Duration, why string) {
@@ -79,13 +79,13 @@ func TestNext(t *testing.T) {
 	step(time.Second, 150*ms, 0, false, votes(150*ms, 2500*ms, 600*ms), 2500*ms, "n2: why")
 	lower := votes(150*ms, 300*ms, 150*ms)
 	step(time.Minute, 2500*ms, time.Second, false, lower, 2500*ms, "")
-	step(11*time.Minute-1, 2500*ms, time.Second, false, lower, 2500*ms, "")
-	step(11*time.Minute, 2500*ms, time.Second, false, lower, time.Second, "for 10m0s no voter needed more than 300ms (n2: why)")
-	step(12*time.Minute, time.Second, 11*time.Minute, false, lower, time.Second, "")
-	step(15*time.Minute, time.Second, 11*time.Minute, true, votes(150*ms), time.Second, "") // one is missing, so the ten minutes start again
-	step(16*time.Minute, time.Second, 11*time.Minute, false, lower, time.Second, "")
-	step(25*time.Minute, time.Second, 11*time.Minute, false, lower, time.Second, "")
-	step(26*time.Minute, time.Second, 11*time.Minute, false, lower, 600*ms, "for 10m0s no voter needed more than 300ms (n2: why)")
+	step(70*time.Second-1, 2500*ms, time.Second, false, lower, 2500*ms, "")
+	step(70*time.Second, 2500*ms, time.Second, false, lower, 300*ms, "for 10s the majority needed no more (n2: why)")
+	step(12*time.Minute, 600*ms, 11*time.Minute, false, lower, 600*ms, "")
+	step(15*time.Minute, 600*ms, 11*time.Minute, true, votes(150*ms), 600*ms, "") // one is missing, so the ten minutes start again
+	step(16*time.Minute, 600*ms, 11*time.Minute, false, lower, 600*ms, "")
+	step(25*time.Minute, 600*ms, 11*time.Minute, false, lower, 600*ms, "")
+	step(26*time.Minute, 600*ms, 11*time.Minute, false, lower, 300*ms, "for 10m0s the majority needed no more (n2: why)")
 	var first Rule
 	if got, why := first.Next(at(0), 0, time.Second, at(0), votes(150*ms), false); got != time.Second || why != "the leader was elected with it" {
 		t.Errorf("nothing committed, raft runs with 1s: got %v, %s", got, why)
@@ -93,7 +93,7 @@ func TestNext(t *testing.T) {
 }
 
 // For any votes, the heartbeat must be one of the steps, must not be below the longest
-// vote, must not fall by more than one step, and not twice within LowerAfter. The test
+// vote, and must not fall before its quiet time has passed. The test
 // uses random votes at random times.
 func TestNextProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -112,7 +112,7 @@ func TestNextProperties(t *testing.T) {
 			switch {
 			case next != Step(next), next < longest:
 				t.Fatalf("%v with votes up to %v", next, longest)
-			case next < force && (next != Below(force) || now.Sub(since) < LowerAfter):
+			case next < force && (now.Sub(since) < LowerSoonAfter || force <= Harmless && now.Sub(since) < LowerAfter):
 				t.Fatalf("from %v to %v after %v", force, next, now.Sub(since))
 			}
 			if next != force {
@@ -135,6 +135,34 @@ func TestRepeatedMax(t *testing.T) {
 		at := time.Unix(1e9, 0).Add(step.at)
 		if r.Add(at, step.took); r.Get(at) != step.want {
 			t.Errorf("after %v at %v: %v, want %v", step.took, step.at, r.Get(at), step.want)
+		}
+	}
+}
+
+// A slow minority must not count, unless it is needed for a majority.
+func TestMajority(t *testing.T) {
+	all := votes(5000*ms, 150*ms, 300*ms)
+	for voters, want := range map[int]time.Duration{3: 300 * ms, 4: 5000 * ms, 5: 5000 * ms, 7: 5000 * ms} {
+		if got := LongestOf(Majority(all, voters)).Heartbeat; got != want {
+			t.Errorf("three answers of %d voters: %v, want %v", voters, got, want)
+		}
+	}
+}
+
+// Each rise soon after a fall must double the quiet time, and a calm while must reset it.
+func TestPatience(t *testing.T) {
+	var p Patience
+	for i, step := range []struct{ now, committed, want time.Duration }{
+		{time.Minute, Longest, LowerSoonAfter},
+		{2 * time.Minute, Shortest, LowerSoonAfter},
+		{3 * time.Minute, Longest, 2 * LowerSoonAfter},
+		{4 * time.Minute, Harmless, 2 * LowerSoonAfter},
+		{5 * time.Minute, time.Second, 4 * LowerSoonAfter},
+		{6 * time.Minute, Shortest, 4 * LowerSoonAfter},
+		{time.Hour, Longest, LowerSoonAfter},
+	} {
+		if got := p.Observe(step.now, step.committed); got != step.want {
+			t.Errorf("step %d: %v, want %v", i, got, step.want)
 		}
 	}
 }

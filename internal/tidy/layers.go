@@ -127,6 +127,7 @@ func nodeLayers() []Layer {
 			Path: "cluster/leader",
 			Imports: []string{
 				"placement", "scheduler", "fsm", "cluster/wait", "cluster/metrics", "cluster/voters", "cluster/lessor", "cluster/gossip", "cluster/consensus",
+				"cluster/rpc", "transport",
 			},
 			External: []string{"*"}, Goroutines: true,
 		},

@@ -243,3 +243,21 @@ func TestHotNodeIsRelievedOnce(t *testing.T) {
 	s.atMost(t, moved)
 	s.inZone(t)
 }
+
+// A slow node must keep its copies, and get no new ones while another node of its zone can take them.
+// Once it has recovered, it must get its share.
+func TestSlowNodeGetsNoNewCopies(t *testing.T) {
+	s := racks(30, 2, 2, 2)
+	s.Nodes["z0-0"].Conditions = []placement.Condition{{Kind: placement.ConditionSlowDisk, Why: "slow"}}
+	had := s.loads()["z0-0"]
+	for i := range 10 {
+		s.AddChain(placement.ChainID(fmt.Sprint("new", i)), 3)
+	}
+	s.settle(t)
+	if got := s.loads()["z0-0"]; got != had {
+		t.Errorf("the slow node carries %v, and had %v", got, had)
+	}
+	s.Nodes["z0-0"].Conditions = nil
+	s.settle(t)
+	s.evenIn(t, "z0", 1)
+}

@@ -19,7 +19,19 @@ func (b *bound) fitness(w *preferences, i int, held bool, atMost float64) float6
 	if n.doubt != "" && !held {
 		worst = min(worst, unknown)
 	}
+	if n.slow {
+		worst = min(worst, slowness(held))
+	}
 	return n.weight * worst
+}
+
+// slowness is the health of a node whose disk or link is slow. It is below the default floor only for new
+// copies: to read all its copies from such a node would make matters worse, and it may soon recover.
+func slowness(held bool) float64 {
+	if held {
+		return 0.6
+	}
+	return 0.25
 }
 
 // customScore returns the custom score of n for the current chain, or 1 if there is none.

@@ -63,6 +63,7 @@ func (c *conn) send(k chunkKind, data []byte) {
 		return
 	}
 	ch := chunk{kind: k, data: data, at: time.Now().Add(n.delayOf(c.host, p.host)), stalled: n.isCut(c.host, p.host)}
+	ch.at = ch.at.Add(n.flawDelay(c.host, p.host, len(data)))
 	if len(p.in) > 0 {
 		last := p.in[len(p.in)-1]
 		if last.kind != chunkData {

@@ -59,6 +59,7 @@ type host struct {
 	net      *Net
 	name, ip string
 	down     bool
+	flaw     Flaw
 	nextPort int
 	tcp      map[int]*listener
 	udp      map[int]*packetConn

@@ -1,0 +1,253 @@
+package leader
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Times of the examiner.
+const (
+	echoEvery    = time.Second
+	echoesMax    = 100                    // a second, which makes them rarer in a large cluster
+	examineEvery = 250 * time.Millisecond // also between the echoes of a link in doubt
+	echoTimeout  = time.Second
+	confirmAfter = echoEvery + examineEvery // by then, the other nodes have shown whether they are slow, too
+	wellAfter    = 30 * time.Second         // without a slow reading, before a node no longer counts as slow
+)
+
+// examiner measures the disks and links of all nodes, and commits their conditions
+// (docs/SAFETY.md#s33). Its fields belong to the goroutine of examine.
+type examiner struct {
+	*leadership
+	nodes    map[placement.NodeID]*readings
+	between  readings // of the link between two other nodes, while those of the leader are in doubt
+	results  chan func()
+	inFlight sync.WaitGroup
+	yielded  time.Time  // when this leader last tried to hand over
+	cutOff   *time.Time // see Loop
+}
+
+// readings is what the echoes of one process have shown.
+type readings struct {
+	incarnation placement.Incarnation
+	asking      bool
+	asked       time.Time
+	answered    time.Time
+	answer      rpc.EchoAnswer
+	link        trips
+	slowSince   times // of the first of the slow readings in a row
+	wellSince   times // of the first reading after the last slow one
+}
+
+type times map[placement.ConditionKind]time.Time
+
+// confirmed returns why, once the readings have said so for confirmAfter, and else "".
+func (r *readings) confirmed(kind placement.ConditionKind, why string) string {
+	switch since, slow := r.slowSince[kind]; {
+	case why == "":
+		delete(r.slowSince, kind)
+	case !slow:
+		r.slowSince[kind] = time.Now()
+	case time.Since(since) >= confirmAfter:
+		return why
+	}
+	return ""
+}
+
+// examine runs until ctx ends.
+func (t *leadership) examine(ctx context.Context, cutOff *time.Time) {
+	e := &examiner{leadership: t, nodes: map[placement.NodeID]*readings{}, results: make(chan func()), cutOff: cutOff}
+	defer e.inFlight.Wait()
+	tick := time.NewTicker(examineEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case record := <-e.results:
+			record()
+		case <-tick.C:
+			view := t.Consensus.View()
+			e.askDue(ctx, view)
+			e.judge(ctx, view)
+		}
+	}
+}
+
+// askDue starts the echoes that are due.
+func (e *examiner) askDue(ctx context.Context, view *fsm.View) {
+	every := max(echoEvery, time.Duration(view.Nodes.Len())*time.Second/echoesMax) - examineEvery/2
+	var doubted []*placement.Node
+	known := make(map[placement.NodeID]*readings, view.Nodes.Len())
+	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		if n.State == placement.NodeDead || n.State == placement.NodeLeft {
+			return true
+		}
+		r := e.nodes[id]
+		if r == nil || r.incarnation != n.Incarnation {
+			r = &readings{incarnation: n.Incarnation, slowSince: times{}, wellSince: times{}}
+		}
+		known[id] = r
+		slow := r.link.above(linkFloor)
+		if slow > 0 && len(doubted) < 2 {
+			doubted = append(doubted, n)
+		}
+		if id == e.Node || 0 < slow && slow < slowTrips || time.Since(r.asked) >= every {
+			e.ask(ctx, n.Instance, r, rpc.EchoRequest{Padding: strings.Repeat(".", rpc.EchoPadding)})
+		}
+		return true
+	})
+	if e.nodes = known; len(doubted) < 2 {
+		e.between.link = nil
+	} else if len(e.between.link) < slowTrips || time.Since(e.between.asked) >= every {
+		e.ask(ctx, doubted[0].Instance, &e.between, rpc.EchoRequest{Peer: doubted[1].Instance})
+	}
+}
+
+// ask starts an echo, unless one is in progress.
+func (e *examiner) ask(ctx context.Context, instance string, r *readings, request rpc.EchoRequest) {
+	if r.asking {
+		return
+	}
+	r.asking, r.asked = true, time.Now()
+	_, clamps := e.clock.readClamps()
+	e.inFlight.Go(func() {
+		asking, cancel := context.WithTimeout(ctx, echoTimeout)
+		defer cancel()
+		began := time.Now()
+		answer, err := e.Echo(asking, instance, request)
+		took := time.Since(began)
+		_, after := e.clock.readClamps()
+		record := func() {
+			switch r.asking = false; {
+			case after != clamps: // this process was paused
+			case err == nil && request.Peer != "":
+				r.link.add(answer.PeerTook)
+			case err == nil:
+				r.answer, r.answered = answer, time.Now()
+				if instance != e.Consensus.Instance() {
+					r.link.add(took)
+				}
+			case timedOut(err) && request.Peer == "":
+				r.link.add(echoTimeout)
+			}
+		}
+		select {
+		case e.results <- record:
+		case <-ctx.Done():
+		}
+	})
+}
+
+// judge compares the nodes, and commits the conditions that have changed. If this node is the slow
+// one, it first tries to hand over.
+func (e *examiner) judge(ctx context.Context, view *fsm.View) {
+	disks, links := e.usualTimes(view)
+	var ops []fsm.Op
+	ownWhy := ""
+	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		r := e.nodes[id]
+		if r == nil { // it is dead, and that says it all
+			ops = append(ops, e.condition(view, n, placement.ConditionSlowDisk, "")...)
+			ops = append(ops, e.condition(view, n, placement.ConditionSlowLink, "")...)
+			return true
+		}
+		disk, link := whySlowDisk(r.answer.Disk, disks), r.link.whySlow(links, e.inOtherZone(view, n))
+		if id == e.Node {
+			link = e.whyOwnLinkSlow(view)
+		}
+		disk, link = r.confirmed(placement.ConditionSlowDisk, disk), r.confirmed(placement.ConditionSlowLink, link)
+		if id == e.Node {
+			ownWhy = cmp.Or(disk, link)
+		}
+		ops = append(ops, e.slowness(view, n, placement.ConditionSlowDisk, disk)...)
+		ops = append(ops, e.slowness(view, n, placement.ConditionSlowLink, link)...)
+		if !r.answered.IsZero() {
+			for _, kind := range []placement.ConditionKind{placement.ConditionCertificate, placement.ConditionName} {
+				ops = append(ops, e.condition(view, n, kind, r.answer.Conditions[kind])...)
+			}
+		}
+		return true
+	})
+	if e.yield(ctx, view, ownWhy) || len(ops) == 0 {
+		return
+	}
+	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	if _, err := e.term.Propose(proposing, consensus.Fence{}, ops[:min(len(ops), conditionOpsMax)]...); err != nil && ctx.Err() == nil {
+		e.Logger.Warn("cannot commit the conditions of nodes; will retry", "error", err)
+	}
+}
+
+// conditionOpsMax is how many conditions fit one entry, whatever their causes.
+const conditionOpsMax = min(fsm.BatchOpsMax, fsm.BatchBytesMax/(4*placement.WhyMax))
+
+// usualTimes returns the worst recent time of a usual disk and of a usual link.
+func (e *examiner) usualTimes(view *fsm.View) (disk, link time.Duration) {
+	var disks, links []time.Duration
+	_, clamps := e.clock.readClamps()
+	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		r := e.nodes[id]
+		if r == nil {
+			return true
+		}
+		if e.health.of(id, n.Incarnation, clamps).silent {
+			r.link.forgetUnanswered()
+		}
+		if !r.answered.IsZero() {
+			disks = append(disks, r.answer.Disk.Most)
+		}
+		if len(r.link) >= slowTrips {
+			links = append(links, r.link.worst())
+		}
+		return true
+	})
+	return usual(disks), usual(links)
+}
+
+func (e *examiner) inOtherZone(view *fsm.View, n *placement.Node) bool {
+	self := view.Node(e.Node)
+	return self != nil && self.Zone != n.Zone
+}
+
+// whyOwnLinkSlow returns why the leader's link is slow, or "". It is if all its round trips are slow,
+// unlike those between two other nodes.
+func (e *examiner) whyOwnLinkSlow(view *fsm.View) (why string) {
+	if len(e.between.link) < slowTrips {
+		return ""
+	}
+	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		if r := e.nodes[id]; r != nil && id != e.Node && len(r.link) > 0 {
+			why = r.link.whySlow(e.between.link.worst(), e.inOtherZone(view, n))
+			return why != ""
+		}
+		return true
+	})
+	return why
+}
+
+// slowness returns the operation that begins or ends a condition of slowness. why is what the readings
+// say now. The committed cause stays, so that changing figures do not fill the log.
+func (e *examiner) slowness(view *fsm.View, n *placement.Node, kind placement.ConditionKind, why string) []fsm.Op {
+	r, has := e.nodes[n.ID], n.Condition(kind) != nil
+	switch since, well := r.wellSince[kind]; {
+	case why != "":
+		delete(r.wellSince, kind)
+		if !has {
+			return e.condition(view, n, kind, why)
+		}
+	case !well && !r.answered.IsZero():
+		r.wellSince[kind] = time.Now()
+	case well && has && r.answered.Sub(since) >= wellAfter:
+		return e.condition(view, n, kind, "")
+	}
+	return nil
+}

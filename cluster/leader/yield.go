@@ -1,0 +1,89 @@
+package leader
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// When a leader hands over because of its own trouble (docs/SAFETY.md#s33).
+const (
+	yieldFailures = 2               // consecutive failed probes
+	yieldEvery    = 2 * time.Second // between two attempts
+	// cutOffEvery is the time between two hand-overs of one node that cannot probe the voters. The next
+	// leader may fare no better.
+	cutOffEvery = time.Minute
+)
+
+// voterHealth is what the probes say about the voters.
+type voterHealth struct {
+	own record
+	fit []raft.Server // the others that could lead
+	// silent is for how many probes in a row no majority has answered. raft still hears one, or
+	// the term would end, so the fault is probably here.
+	silent int
+}
+
+func (t *leadership) voterHealth(view *fsm.View) (v voterHealth) {
+	nodes := consensus.NodesByInstance(view)
+	_, clamps := t.clock.readClamps()
+	voters, silent, failures := 0, 0, 0
+	for _, s := range t.term.Servers() {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		n := nodes[string(s.ID)]
+		if n == nil {
+			continue
+		}
+		switch seen := t.health.of(n.ID, n.Incarnation, clamps); {
+		case n.ID == t.Node:
+			v.own = seen
+		case seen.silent && seen.failures > 0:
+			if silent++; silent == 1 || seen.failures < failures {
+				failures = seen.failures
+			}
+		case seen.successes > 0 && n.State == placement.NodeAlive && !n.Slow():
+			v.fit = append(v.fit, s)
+		}
+	}
+	if voters-silent <= voters/2 {
+		v.silent = failures
+	}
+	return v
+}
+
+// yield hands leadership over if this node is slow, fails its own check, or cannot probe the voters.
+// slow is why it is slow by the latest readings, or "". It reports whether the node has handed over.
+func (e *examiner) yield(ctx context.Context, view *fsm.View, slow string) bool {
+	if time.Since(e.yielded) < yieldEvery {
+		return false
+	}
+	v, why := e.voterHealth(view), slow
+	switch self := view.Node(e.Node); {
+	case v.silent >= yieldFailures && (e.cutOff.IsZero() || time.Since(*e.cutOff) >= cutOffEvery):
+		why, *e.cutOff = "no majority of the voters answers its probes", time.Now()
+	case len(v.fit) == 0:
+		return false
+	case v.own.failures >= yieldFailures:
+		why = v.own.err
+	case why == "" && self != nil && self.Slow():
+		why = "it was slow a moment ago"
+	case why == "":
+		return false
+	}
+	e.Logger.Warn("this node should not lead: handing over", "why", why)
+	transferring, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	err := e.term.TransferAmong(transferring, v.fit)
+	if e.yielded = time.Now(); err != nil && ctx.Err() == nil {
+		e.Logger.Warn("cannot hand leadership over; will retry", "error", err)
+	}
+	return err == nil || ctx.Err() != nil
+}

@@ -1,0 +1,21 @@
+package testcluster
+
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
+)
+
+// SlowDisk makes each write below the data directory of node i take that long, also after a restart.
+// 0 ends it.
+func (c *Cluster) SlowDisk(i int, takes time.Duration) {
+	c.t.Helper()
+	c.member(i).disk.takes.Store(int64(takes))
+}
+
+// FlawLink makes the streams of node i suffer as on a broken link: with probability loss, what is sent
+// arrives only after a retransmission, and what is longer than mtu bytes does not arrive. Zeros end it.
+func (c *Cluster) FlawLink(i int, loss float64, mtu int) {
+	c.t.Helper()
+	c.net.SetFlaw(c.member(i).name, simnet.Flaw{Loss: loss, MTU: mtu})
+}

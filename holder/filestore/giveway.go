@@ -47,7 +47,7 @@ func (s *Store) MakeRoom(ctx context.Context, sizeBytes int64) error {
 		}
 		before := short
 		if short, err = s.shortage(sizeBytes); failed != nil && short >= before {
-			return fmt.Errorf("delete kept versions to make room: %w", failed)
+			return fmt.Errorf("delete kept versions to make room: %w; if even that finds no space, free 1 MiB on the volume of %s", failed, s.dir)
 		}
 	}
 	return err
@@ -131,5 +131,14 @@ func (s *Store) giveWay(ctx context.Context, copies []record) error {
 	for i, r := range copies {
 		drops[i] = func() error { return s.Drop(ctx, r.copy()) }
 	}
-	return inParallel(drops...)
+	err := inParallel(drops...)
+	if errors.Is(err, holder.ErrNoSpace) { // one at a time needs less room, and each makes some for the next
+		for _, drop := range drops {
+			if drop() == nil {
+				_ = s.shrinkSmall(ctx) // the caller tries again
+			}
+		}
+		err = inParallel(drops...)
+	}
+	return err
 }

@@ -56,6 +56,10 @@ old numbers, so use those of the leader:
 holdfast_chains_by_health * on (job, instance) group_left () (holdfast_leader == 1)
 ` + "```" + `
 
+The alert rules do so, too. They drop the label ` + "`instance`" + `, and use all nodes while there is no
+leader, so that an alert outlasts an election. ` + "`HoldfastAllNodesDown`" + ` fires if no node can be
+scraped. ` + "`holdfast_findings`" + ` counts the [findings](FINDINGS.md) of ` + "`holdfast status`" + `.
+
 The leader compares the servers' states about twice a minute, and tells every node the result
 ([S28](SAFETY.md#s28)). If they differ, ` + "`holdfast_replicas_differing`" + ` is above 0 on every node, and the
 alert ` + "`HoldfastReplicasDiffer`" + ` fires. ` + "`holdfast_state_differs`" + ` is 1 on the nodes that a majority

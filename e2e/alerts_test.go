@@ -58,7 +58,7 @@ func TestAlerts(t *testing.T) {
 	m.eventually(time.Minute, "HoldfastNodesDown fires", func() error {
 		all, err := rules()
 		for _, r := range all {
-			if r.Name == "HoldfastNodesDown" && r.State == "firing" && r.Alerts[0].Labels["instance"] == m.http(m.leader()) {
+			if r.Name == "HoldfastNodesDown" && r.State == "firing" && r.Alerts[0].Labels["instance"] == "" { // or it would end with this leader
 				return nil
 			}
 		}

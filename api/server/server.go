@@ -227,6 +227,9 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.Metrics.Register(newResourceCollector(&s.cfg)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}
+	if err := cfg.Metrics.Register(newFindingsCollector(s)); err != nil {
+		return nil, fmt.Errorf("api server: register metrics: %w", err)
+	}
 	s.api = newAPI(s.mux, cfg.Version)
 	s.addRoutes()
 	return s, nil

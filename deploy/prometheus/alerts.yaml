@@ -1,8 +1,24 @@
-# Alert rules for Prometheus. They use what the leader knows about chains and nodes, because
-# the numbers of a node that is cut off are old. docs/METRICS.md explains the metrics.
+# Alert rules for Prometheus. docs/METRICS.md explains the metrics.
+#
+# The rules about chains and nodes use what the leader knows, because the numbers of a node that is
+# cut off are old. While no leader is scraped they use all nodes, and they drop the label instance,
+# so that a change of leader neither ends an alert nor restarts its "for".
 groups:
   - name: holdfast
     rules:
+      # No node of a job can be scraped, or its targets are gone. A job counts if it had metrics in the
+      # last day, or is named holdfast. The last line is for a Prometheus that knows no such job.
+      - alert: HoldfastAllNodesDown
+        expr: >-
+          ((group by (job) (max_over_time(holdfast_leader[1d])) or group by (job) (up{job="holdfast"}))
+            unless on (job) holdfast_leader)
+          or on () absent(holdfast_leader)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No node of the cluster {{ or $labels.job "holdfast" }} answers Prometheus.
+          description: No other alert can fire meanwhile. Start the nodes or, if "holdfast status" answers, check the targets.
+
       - alert: HoldfastNoLeader
         expr: sum by (job) (holdfast_leader) == 0
         for: 1m
@@ -20,7 +36,9 @@ groups:
           description: Some of them give wrong answers. "holdfast status" names them and says what to do.
 
       - alert: HoldfastChainsUnavailable
-        expr: holdfast_chains_by_health{health="unavailable"} * on (job, instance) group_left () holdfast_leader > 0
+        expr: >-
+          max by (job, health) (holdfast_chains_by_health{health="unavailable"}
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -28,7 +46,9 @@ groups:
           description: Start the nodes that hold them. "holdfast chain list --health unavailable" lists them.
 
       - alert: HoldfastChainsWithoutOwner
-        expr: holdfast_vacant_chains * on (job, instance) group_left () holdfast_leader > 0
+        expr: >-
+          max by (job) (holdfast_vacant_chains
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -36,7 +56,9 @@ groups:
           description: Their service does not run anywhere. "holdfast chain show CHAIN" says why.
 
       - alert: HoldfastChainsUnplaceable
-        expr: holdfast_chains_by_health{health="unplaceable"} * on (job, instance) group_left () holdfast_leader > 0
+        expr: >-
+          max by (job, health) (holdfast_chains_by_health{health="unplaceable"}
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -44,7 +66,9 @@ groups:
           description: Add nodes or space, or relax what the chains require. "holdfast chain explain CHAIN" says what is missing.
 
       - alert: HoldfastChainsUnder
-        expr: holdfast_chains_by_health{health="under"} * on (job, instance) group_left () holdfast_leader > 0
+        expr: >-
+          max by (job, health) (holdfast_chains_by_health{health="under"}
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -52,7 +76,9 @@ groups:
           description: '"holdfast status" says what keeps the cluster from replacing them.'
 
       - alert: HoldfastChainsExposed
-        expr: holdfast_exposed_chains * on (job, instance) group_left () holdfast_leader > 0
+        expr: >-
+          max by (job, domain) (holdfast_exposed_chains
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -61,7 +87,9 @@ groups:
 
       # After a zone or rack is added, many chains are crowded until their copies have moved.
       - alert: HoldfastChainsCrowded
-        expr: holdfast_crowded_chains * on (job, instance) group_left () holdfast_leader > 0
+        expr: >-
+          max by (job, domain) (holdfast_crowded_chains
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 6h
         labels: {severity: info}
         annotations:
@@ -69,12 +97,36 @@ groups:
           description: '"holdfast status" says why, and what would help. "holdfast chain list --risk crowded" lists them.'
 
       - alert: HoldfastNodesDown
-        expr: sum by (job, instance) (holdfast_nodes_by_state{state=~"dead|sick"}) * on (job, instance) holdfast_leader > 0
+        expr: >-
+          max by (job) (sum by (job, instance) (holdfast_nodes_by_state{state=~"dead|sick"})
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} nodes are dead or sick."
-          description: '"holdfast nodes" lists them. Start them, or remove those that are lost: "holdfast node remove NODE".'
+          description: '"holdfast status" says which, and why. Start them, or remove those that are lost: "holdfast node remove NODE".'
+
+      # The condition failing is the cause of a state that HoldfastNodesDown covers.
+      - alert: HoldfastNodeCondition
+        expr: >-
+          max by (job, node, kind) (holdfast_node_condition{kind!="failing"}
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} has the condition {{ $labels.kind }}.
+          description: '"holdfast node show {{ $labels.node }}" gives the cause.'
+
+      # The findings that no other rule covers. The alert has the severity of the finding.
+      - alert: HoldfastFinding
+        expr: >-
+          max by (job, kind, severity) (holdfast_findings{severity!="notice",
+              kind=~"content-lost|quorum-at-risk|lease-long|service-.+|node-quarantined|chains-quarantined|moves-stuck|drain-failed|restore-guard"}
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
+        for: 15m
+        annotations:
+          summary: The cluster {{ $labels.job }} has had the finding {{ $labels.kind }} for 15 minutes.
+          description: '"holdfast status" gives the cause, and says what to do.'
 
       - alert: HoldfastLeaderChanges
         expr: sum by (job) (increase(holdfast_elections_won_total[15m])) > 4

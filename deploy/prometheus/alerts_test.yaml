@@ -17,17 +17,17 @@ tests:
       - alertname: HoldfastChainsUnavailable
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: critical, job: h, instance: n1, health: unavailable}
+          - exp_labels: {severity: critical, job: h, health: unavailable}
             exp_annotations:
               summary: 3 chains have no live copy.
               description: Start the nodes that hold them. "holdfast chain list --health unavailable" lists them.
       - alertname: HoldfastNodesDown
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: warning, job: h, instance: n1}
+          - exp_labels: {severity: warning, job: h}
             exp_annotations:
               summary: 2 nodes are dead or sick.
-              description: '"holdfast nodes" lists them. Start them, or remove those that are lost: "holdfast node remove NODE".'
+              description: '"holdfast status" says which, and why. Start them, or remove those that are lost: "holdfast node remove NODE".'
 
   # Chains stay in one zone, and are in one rack for ten minutes. Others stay crowded.
   - interval: 1m
@@ -43,7 +43,7 @@ tests:
       - alertname: HoldfastChainsExposed
         eval_time: 31m
         exp_alerts:
-          - exp_labels: {severity: warning, job: h, instance: n1, domain: zone}
+          - exp_labels: {severity: warning, job: h, domain: zone}
             exp_annotations:
               summary: 8 chains would not survive the loss of a zone.
               description: '"holdfast status" says why, and what would help. "holdfast chain list --risk exposed" lists them.'
@@ -51,10 +51,80 @@ tests:
       - alertname: HoldfastChainsCrowded
         eval_time: 6h1m
         exp_alerts:
-          - exp_labels: {severity: info, job: h, instance: n1, domain: rack}
+          - exp_labels: {severity: info, job: h, domain: rack}
             exp_annotations:
               summary: 30 chains have too many copies in one rack.
               description: '"holdfast status" says why, and what would help. "holdfast chain list --risk crowded" lists them.'
+
+  # The leader n1 dies in minute 3, nobody leads in minute 4, then n2 does. No alert starts again.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_leader{job="h", instance="n1"}', values: 1x2 stale}
+      - {series: 'holdfast_leader{job="h", instance="n2"}', values: 0x4 1x12}
+      - {series: 'holdfast_leader{job="h", instance="n3"}', values: 0x17}
+      - {series: 'holdfast_nodes_by_state{job="h", instance="n1", state="sick"}', values: 1x2 stale}
+      - {series: 'holdfast_nodes_by_state{job="h", instance="n2", state="sick"}', values: 1x17}
+      - {series: 'holdfast_node_condition{job="h", instance="n1", node="n4", kind="slow-disk"}', values: 1x2 stale}
+      - {series: 'holdfast_node_condition{job="h", instance="n2", node="n4", kind="slow-disk"}', values: 1x17}
+      - {series: 'holdfast_node_condition{job="h", instance="n2", node="n5", kind="failing"}', values: 1x17}
+      - {series: 'holdfast_node_condition{job="h", instance="n3", node="n6", kind="slow-link"}', values: 1x17}
+      - {series: 'holdfast_findings{job="h", instance="n1", kind="lease-long", severity="warning"}', values: 1x2 stale}
+      - {series: 'holdfast_findings{job="h", instance="n2", kind="lease-long", severity="warning"}', values: 1x17}
+      - {series: 'holdfast_findings{job="h", instance="n2", kind="quorum-at-risk", severity="notice"}', values: 1x17}
+    alert_rule_test:
+      - {alertname: HoldfastAllNodesDown, eval_time: 5m}
+      - alertname: HoldfastNodesDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: h}
+            exp_annotations:
+              summary: 1 nodes are dead or sick.
+              description: '"holdfast status" says which, and why. Start them, or remove those that are lost: "holdfast node remove NODE".'
+      - alertname: HoldfastNodeCondition
+        eval_time: 5m
+        exp_alerts: &slow
+          - exp_labels: {severity: warning, job: h, node: n4, kind: slow-disk}
+            exp_annotations:
+              summary: Node n4 has the condition slow-disk.
+              description: '"holdfast node show n4" gives the cause.'
+      - {alertname: HoldfastNodeCondition, eval_time: 15m, exp_alerts: *slow}
+      - alertname: HoldfastFinding
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: h, kind: lease-long}
+            exp_annotations:
+              summary: The cluster h has had the finding lease-long for 15 minutes.
+              description: '"holdfast status" gives the cause, and says what to do.'
+
+  # The targets of h are gone from minute 3 on, and another cluster runs.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_leader{job="h", instance="n1"}', values: 1x2 stale}
+      - {series: 'holdfast_leader{job="other", instance="m1"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: HoldfastAllNodesDown, eval_time: 3m}
+      - alertname: HoldfastAllNodesDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: h}
+            exp_annotations:
+              summary: No node of the cluster h answers Prometheus.
+              description: &down No other alert can fire meanwhile. Start the nodes or, if "holdfast status" answers, check the targets.
+
+  # No node has ever answered; from minute 6 on there is not even a target.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast", instance="n1"}', values: 0x5 stale}
+    alert_rule_test:
+      - alertname: HoldfastAllNodesDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast}
+            exp_annotations: &never {summary: No node of the cluster holdfast answers Prometheus., description: *down}
+      - alertname: HoldfastAllNodesDown
+        eval_time: 9m
+        exp_alerts:
+          - {exp_labels: {severity: critical}, exp_annotations: *never}
 
   # No node leads.
   - interval: 1m

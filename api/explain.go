@@ -8,6 +8,9 @@ type NodeExplanation struct {
 	Text   NullString   `json:"text"`   // why not, or why it gets few
 	Held   []ChainGroup `json:"held"`   // chains with a copy on the node
 	Others []ChainGroup `json:"others"` // chains without one; empty unless open
+
+	// Trouble says what is unusual about the node and why, in sentences.
+	Trouble NullString `json:"trouble"`
 }
 
 // ChainGroup is a number of chains with the same explanation for a node.

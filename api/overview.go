@@ -8,6 +8,7 @@ type Overview struct {
 	Status      ClusterStatus `json:"status"`
 	Nodes       []NodeBrief   `json:"nodes"`       // all members
 	Unavailable []string      `json:"unavailable"` // the first chains without a live copy
+	Summary     *Summary      `json:"summary"`     // nil in the answer of an older server
 }
 
 // NodeBrief is what [Overview] says of a node.
@@ -23,4 +24,5 @@ type NodeBrief struct {
 	Copies      int        `json:"copies"` // ready ones
 	CanStop     bool       `json:"can_stop"`
 	Blocker     NullString `json:"blocker"` // the first reason why it may not be stopped; null: it may
+	Trouble     NullString `json:"trouble"` // what is unusual about it and why, in sentences
 }

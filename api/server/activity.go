@@ -116,7 +116,10 @@ func (a *activity) add(r *placement.Record) {
 	case placement.KindComplete, placement.KindDrop:
 		a.count(r.Wall, d.From, 1)
 	case fsm.KindNode:
-		was, _ := strings.CutPrefix(d.Reason.Detail, "was ")
+		if placement.ConditionKind(d.Reason.Name).Known() || d.Reason.Name == "recovered" {
+			return // a condition is no state
+		}
+		was, _, _ := strings.Cut(strings.TrimPrefix(d.Reason.Detail, "was "), ";") // the cause follows
 		a.states = append(a.states, api.StateChange{Node: string(d.To), State: string(d.Reason.Name), Was: was, At: api.Seconds(r.Wall.Sub(a.from))})
 	default:
 	}

@@ -23,7 +23,9 @@ func TestActivity(t *testing.T) {
 		b.must(fsm.NewPutChain(id, placement.Spec{Desired: 2}))
 	}
 	b.settle()
+	b.condition("n2", placement.ConditionFailing, "timeout")
 	b.see("n2", placement.NodeSuspect)
+	b.condition("n3", placement.ConditionSlowDisk, "it is slow")
 	b.see("n2", placement.NodeAlive)
 	from := time.Unix(1_700_000_000, 0).UTC()
 	period := "since=" + from.Format(time.RFC3339) + "&until=" + from.Add(time.Minute).Format(time.RFC3339)
@@ -50,9 +52,9 @@ func TestActivity(t *testing.T) {
 	}
 	var states []string
 	for _, c := range a.States {
-		states = append(states, c.Node+" "+c.State)
+		states = append(states, c.Node+" "+c.State+" "+c.Was)
 	}
-	want := []string{"n4 joined", "n2 suspect", "n2 alive"}
+	want := []string{"n4 joined ", "n2 suspect alive", "n2 alive suspect"}
 	if !slices.Equal(states[max(0, len(states)-3):], want) {
 		t.Errorf("states: %v, want %v at the end", states, want)
 	}

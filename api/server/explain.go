@@ -81,5 +81,6 @@ func (s *Server) explainNode(ctx context.Context, in *nodeRead) (*api.NodeExplan
 	}
 	return &api.NodeExplanation{
 		Node: string(e.Node), Open: e.Open, Text: api.NullString(e.Text), Held: list(e.Held, group), Others: list(e.Others, group),
+		Trouble: api.NullString(s.findingsInput(v, s.bareStatus(v)).Explain(string(n.ID))),
 	}, nil
 }

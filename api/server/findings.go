@@ -117,7 +117,7 @@ func (h *healthCounter) addExamples(v *fsm.View, in *findings.Input) {
 		return chains
 	}
 	x := &h.examples
-	in.New = h.result.Unavailable - x.unreadable.Len()
+	in.New = max(0, in.Status.Chains.Unavailable-x.unreadable.Len()) // the counter may have seen a later view
 	in.Unreadable = first(&x.unreadable, placement.HealthUnavailable, findings.NamesMax)
 	in.Under = first(&x.lacking, placement.HealthUnder, min(h.result.Under, 1))
 	in.Quarantined = first(&x.quarantined, placement.HealthQuarantined, findings.NamesMax)

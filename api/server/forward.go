@@ -91,7 +91,7 @@ func (s *Server) retry(w http.ResponseWriter, x *exchange, here func(context.Con
 			break
 		}
 	}
-	return noAnswer(unknown, x.timeout)
+	return x.noAnswer(unknown)
 }
 
 // noAnswer returns the error for a request that no leader answered.
@@ -318,7 +318,7 @@ func (s *Server) catchUp(x *exchange) (*fsm.View, error) {
 			return v, err
 		}
 		if !sleep(ctx, backoff) {
-			return nil, noAnswer(false, x.timeout)
+			return nil, x.noAnswer(false)
 		}
 	}
 }

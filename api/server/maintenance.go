@@ -18,12 +18,22 @@ func (s *Server) getCanStop(ctx context.Context, in *nodeRead) (*api.CanStop, er
 	if err != nil {
 		return nil, err
 	}
-	check := v.CanStopService(n.ID, s.cfg.Leadership.Status().Voters, s.serviceDown)
+	check := canStop(v, n.ID, new(s.cfg.Leadership.Status()), s.serviceDown)
 	return &api.CanStop{
 		OK: check.OK(), VotersLeft: check.VotersLeft,
 		Blockers: list(check.Blockers, renderStopBlocker), BlockersTotal: check.Blocked,
 		ReadOnly: list(check.ReadOnly, renderStopBlocker), ReadOnlyTotal: check.ReadOnlys,
 	}, nil
+}
+
+// canStop checks whether a node may be stopped. Without a leader it may not: the state is old then, and
+// may list dead nodes as alive.
+func canStop(v *fsm.View, node placement.NodeID, status *Status, down placement.ServiceDown) placement.StopCheck {
+	if status.Leader == nil {
+		text := "node " + string(status.Node) + " knows no leader, so it cannot tell which nodes and copies would be left"
+		return placement.StopCheck{Blocked: 1, Blockers: []placement.StopBlocker{{Code: placement.NoQuorum, Text: text}}}
+	}
+	return v.CanStopService(node, status.Voters, down)
 }
 
 func renderStopBlocker(b placement.StopBlocker) api.StopBlocker {

@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"encoding/json"
+	"io"
 	"net/http"
 	"slices"
 	"sync"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -20,14 +23,24 @@ const (
 	overviewAgeMax = 5 * time.Second
 	// unavailableMax is the length of the list of unavailable chains.
 	unavailableMax = 100
+	// Up to singlesMax chains, the overview looks at each for whether it has a single copy.
+	singlesMax = 2000
+	// A follower asks the leader about the services every servicesEvery, and waits for servicesWait.
+	servicesEvery = time.Second
+	servicesWait  = 300 * time.Millisecond
 )
 
-// overviewCache has the last overview.
+// overviewCache has the last overview, without its findings.
 type overviewCache struct {
-	mu     sync.Mutex
-	last   *api.Overview
-	until  time.Time // it may be served again
-	leader string
+	mu      sync.Mutex
+	last    *api.Overview
+	input   *findings.Input
+	singles *findings.Singles
+	until   time.Time // it may be served again
+	leader  string
+
+	services      api.OwnedCounts // as that leader has told this follower
+	servicesAsked time.Time
 }
 
 func (s *Server) addOverviewRoute() {
@@ -39,7 +52,47 @@ func (s *Server) getOverview(ctx context.Context, _ *ReadParams) (*api.Overview,
 	if err != nil {
 		return nil, err
 	}
+	if v.Owners != nil && v.Owners.Len() > 0 {
+		s.askAboutServices(ctx)
+	}
 	return s.overview(v), nil
+}
+
+// askAboutServices asks the leader which services are down or stuck. That is not in the log, and without
+// it a follower would say that all is well. If the leader does not answer, its last answer stands.
+func (s *Server) askAboutServices(ctx context.Context) {
+	status, c := s.cfg.Leadership.Status(), &s.overviews
+	if status.Leader == nil || status.IsLeader {
+		return
+	}
+	c.mu.Lock()
+	due := time.Since(c.servicesAsked) >= servicesEvery
+	if due {
+		c.servicesAsked = time.Now()
+	}
+	c.mu.Unlock()
+	if !due {
+		return
+	}
+	short, cancel := context.WithTimeout(ctx, servicesWait)
+	defer cancel()
+	req, err := http.NewRequestWithContext(short, http.MethodGet, "http://"+status.Leader.Address+"/v1/status", http.NoBody)
+	if err != nil {
+		return
+	}
+	s.setCaller(req.Header, exchangeOf(ctx), status.Node)
+	resp, code := s.roundTrip(short, *status.Leader, req, false)
+	if code != "" {
+		return
+	}
+	defer resp.Body.Close()
+	var answer api.ClusterStatus
+	body, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
+	if err == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(body, &answer) == nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.services = answer.Owned
+	}
 }
 
 // overview returns the overview of a view, or the last one if that is young.
@@ -52,30 +105,61 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	c := &s.overviews
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.last != nil && c.leader == leader && (time.Now().Before(c.until) || leader != "" && c.last.Status.Index == v.Index) {
-		out := *c.last
-		out.Time, out.Status.LeaderTime, out.Status.Owned = time.Now().UTC(), s.leaderTime(), s.countOwned(v) // they change without the log
-		out.Status.Replicas = s.replicas()
-		return &out
+	young := c.last != nil && c.leader == leader && (time.Now().Before(c.until) || leader != "" && c.last.Status.Index == v.Index)
+	if !young {
+		began := time.Now()
+		s.renewOverview(v, &status)
+		c.leader = leader
+		c.until = time.Now().Add(min(max(overviewShare*time.Since(began), overviewAgeMin), overviewAgeMax))
 	}
-	began := time.Now()
-	out := &api.Overview{Time: began.UTC(), Status: *s.status(v), Nodes: []api.NodeBrief{}, Unavailable: []string{}}
+	out, in := *c.last, *c.input
+	// These change without the log.
+	owned := s.countOwned(v)
+	if leader != "" && !status.IsLeader && owned.Total > 0 {
+		owned.Down, owned.Stuck = texts(c.services.Down), texts(c.services.Stuck)
+	}
+	out.Time, out.Status.LeaderTime, out.Status.Replicas = time.Now().UTC(), s.leaderTime(), s.replicas()
+	out.Status.Owned.Down, out.Status.Owned.Stuck = owned.Down, owned.Stuck
+	in.Status = &out.Status
+	out.Status.Findings = findings.Of(&in)
+	out.Summary = findings.Summarize(&in, out.Nodes, c.singles)
+	return &out
+}
+
+// renewOverview fills the cache, whose lock the caller holds.
+func (s *Server) renewOverview(v *fsm.View, status *Status) {
+	c := &s.overviews
+	c.last = &api.Overview{Status: *s.bareStatus(v), Nodes: []api.NodeBrief{}, Unavailable: texts(s.health.unavailable(v, unavailableMax))}
+	c.input, c.singles = s.findingsInput(v, &c.last.Status), singlesOf(v)
 	heard := s.heard()
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		if n.State != placement.NodeLeft {
-			out.Nodes = append(out.Nodes, briefOf(v, n, status.Voters, heard))
+			brief := briefOf(v, n, status, heard)
+			brief.Trouble = api.NullString(c.input.Explain(string(id)))
+			c.last.Nodes = append(c.last.Nodes, brief)
 		}
 		return true
 	})
-	out.Unavailable = texts(s.health.unavailable(v, unavailableMax))
-	c.last, c.leader = out, leader
-	c.until = time.Now().Add(min(max(overviewShare*time.Since(began), overviewAgeMin), overviewAgeMax))
+}
+
+// singlesOf returns the chains with a single live copy, or nil if there are too many chains.
+func singlesOf(v *fsm.View) *findings.Singles {
+	if v.Chains.Len() > singlesMax {
+		return nil
+	}
+	out := &findings.Singles{}
+	v.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
+		if v.LiveCount(c) == 1 {
+			out.Add(string(id), c.Spec.Desired)
+		}
+		return true
+	})
 	return out
 }
 
-func briefOf(v *fsm.View, n *placement.Node, voters []placement.NodeID, heard map[placement.NodeID]bool) api.NodeBrief {
+func briefOf(v *fsm.View, n *placement.Node, status *Status, heard map[placement.NodeID]bool) api.NodeBrief {
 	out := api.NodeBrief{
-		ID: string(n.ID), Zone: n.Zone, HTTP: originOf(n.Addresses.HTTP), Voter: slices.Contains(voters, n.ID),
+		ID: string(n.ID), Zone: n.Zone, HTTP: originOf(n.Addresses.HTTP), Voter: slices.Contains(status.Voters, n.ID),
 		State: string(n.State), Eligibility: string(n.Eligibility), Weight: n.Weight.Float(), Copies: v.Usage(n.ID).Ready,
 	}
 	if n.Absent() {
@@ -84,7 +168,7 @@ func briefOf(v *fsm.View, n *placement.Node, voters []placement.NodeID, heard ma
 	if heard != nil {
 		out.Heard = new(heard[n.ID])
 	}
-	check := v.CanStopService(n.ID, voters, nil) // every node must give the same overview
+	check := canStop(v, n.ID, status, nil) // every node must give the same overview
 	if out.CanStop = check.OK(); !out.CanStop && len(check.Blockers) > 0 {
 		out.Blocker = api.NullString(check.Blockers[0].Text)
 	}

@@ -45,6 +45,15 @@ func (s *Server) readAsLeader(ctx context.Context, x *exchange) (*fsm.View, erro
 	return v, err
 }
 
+// noAnswer returns the error for this request if no leader answered it. A read can do without one.
+func (x *exchange) noAnswer(unknown bool) *api.Problem {
+	p := noAnswer(unknown, x.timeout)
+	if x.route.kind != write && x.route.kind != leaderOnly {
+		p.Detail += "; ?consistency=stale reads the last state that this node knows"
+	}
+	return p
+}
+
 // own returns this node's own state. It fails while the state is still empty, because every chain
 // would seem to be missing; only the status is available then.
 func (s *Server) own(x *exchange) (*fsm.View, error) {

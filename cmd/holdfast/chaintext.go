@@ -132,7 +132,7 @@ func (s *session) lastMove(ctx context.Context, c *api.Chain) string {
 		return "never"
 	}
 	text := ""
-	if l, err := s.Decisions(ctx, client.DecisionFilter{Chain: c.ID, Limit: api.LimitDefault}); err == nil {
+	if l, err := s.Decisions(ctx, client.DecisionFilter{Chain: c.ID, Limit: api.LimitDefault}, s.asBefore()...); err == nil {
 		for _, d := range l.Decisions {
 			if d.ClusterTime == c.LastRebalance && d.From != "" && d.To != "" {
 				text = fmt.Sprintf("%s, from %s to %s (%s); ", formatAgo(d.WallTime), d.From, d.To, d.Cause)
@@ -145,15 +145,21 @@ func (s *session) lastMove(ctx context.Context, c *api.Chain) string {
 	return text + "balance may move it again"
 }
 
-// writeUnreachable says when unreachable copies are replaced.
+// writeUnreachable says what is wrong with the nodes of a chain, and when unreachable copies are replaced.
 func (s *session) writeUnreachable(ctx context.Context, w io.Writer, c *api.Chain) {
 	var nodes []string
 	for i := range c.Holders {
+		id := c.Holders[i].Node
+		n, err := s.Node(ctx, id, s.asBefore()...)
+		if err == nil {
+			for _, t := range troubles(n) {
+				fmt.Fprintf(w, "%s\t%s: %s\n", t.State, id, t.Why)
+			}
+		}
 		if copyState(&c.Holders[i]) != unreachable {
 			continue
 		}
-		id := c.Holders[i].Node
-		if n, err := s.Node(ctx, id); err == nil && n.Maintenance != nil {
+		if err == nil && n.Maintenance != nil {
 			fmt.Fprintf(w, "unreachable\t%s; the copy stays until the maintenance of the node ends\n", id)
 		} else {
 			nodes = append(nodes, id)
@@ -164,7 +170,7 @@ func (s *session) writeUnreachable(ctx context.Context, w io.Writer, c *api.Chai
 	}
 	delay := c.Spec.RepairDelay
 	if delay == nil {
-		cfg, err := s.Config(ctx)
+		cfg, err := s.Config(ctx, s.asBefore()...)
 		if err != nil {
 			return
 		}
@@ -177,7 +183,7 @@ func (s *session) writeUnreachable(ctx context.Context, w io.Writer, c *api.Chai
 // chain has the reasons itself, and a copy that is unreachable may return.
 func (s *session) writeMissing(ctx context.Context, w io.Writer, c *api.Chain) {
 	busy := len(c.Moves) > 0 || slices.ContainsFunc(c.Holders, func(h api.Holder) bool { return !h.Live })
-	if busy || c.Health != "under" && c.Health != "unavailable" {
+	if busy || s.answer.leaderless.Load() || c.Health != "under" && c.Health != "unavailable" {
 		return
 	}
 	e, err := s.Explain(ctx, c.ID)

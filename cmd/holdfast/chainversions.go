@@ -95,7 +95,7 @@ func writeLost(w io.Writer, l *api.VersionList) {
 
 // writeOtherVersions points to the versions of a chain, if nodes have any.
 func (s *session) writeOtherVersions(ctx context.Context, w io.Writer, c *api.Chain) {
-	l, err := s.Versions(ctx, c.ID)
+	l, err := s.Versions(ctx, c.ID, s.asBefore()...)
 	if err != nil { // an older server knows none
 		return
 	}

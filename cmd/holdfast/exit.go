@@ -74,7 +74,7 @@ func advise(err error) string {
 	case errors.As(err, &link):
 		return fmt.Sprintf(`no node answered: %v. Name the cluster with --addr or HOLDFAST_ADDR, or start one with "holdfast dev"`, link.Err)
 	}
-	return strings.ReplaceAll(err.Error(), "?timeout=", "--timeout")
+	return strings.NewReplacer("?timeout=", "--timeout", "?consistency=", "--consistency ").Replace(err.Error())
 }
 
 // nameFlag replaces the name of the field in a refusal, such as spec.min_ready, by the flag that

@@ -25,7 +25,8 @@ what lowers it; "-o wide" shows all axes of the score.
 
 With --node, it explains why the copy on that node stays or leaves or, if the node has none, why it
 gets one or not.`,
-		Example: "  holdfast chain explain web\n  holdfast chain explain web --node n4\n  holdfast chain explain web -o wide",
+		Example:     "  holdfast chain explain web\n  holdfast chain explain web --node n4\n  holdfast chain explain web -o wide",
+		Annotations: map[string]string{staleCommand: "holdfast chain show CHAIN"},
 	}
 	node := cmd.Flags().String("node", "", "explain the chain for this `NODE` only")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
@@ -144,7 +145,8 @@ func nodeExplainCommand(a *access) *cobra.Command {
 		Short: "Explain why a node gets copies or not, and keeps those that it has or not",
 		Long: `Explains what the scheduler would do now with the copies on a node, and with chains that have no
 copy there. It examines up to 200 chains of each kind, and counts those with the same reason.`,
-		Example: "  holdfast node explain n2",
+		Example:     "  holdfast node explain n2",
+		Annotations: map[string]string{staleCommand: "holdfast node show NODE"},
 		RunE: a.run(func(s *session, cmd *cobra.Command, args []string) error {
 			e, err := s.ExplainNode(cmd.Context(), args[0])
 			if err != nil {
@@ -163,7 +165,11 @@ func writeNodeExplanation(w io.Writer, e *api.NodeExplanation) {
 	case e.Text != "":
 		copies = "unlikely, because " + string(e.Text)
 	}
-	fmt.Fprintf(w, "node\t%s\nnew copies\t%s\n", e.Node, copies)
+	fmt.Fprintf(w, "node\t%s\n", e.Node)
+	if e.Trouble != "" {
+		fmt.Fprintf(w, "trouble\t%s\n", e.Trouble)
+	}
+	fmt.Fprintf(w, "new copies\t%s\n", copies)
 	writeGroups(w, "\nCOPIES HERE\tTHEY\tFOR EXAMPLE", e.Held, map[string]string{"move": "move away", "drop": "are deleted"}, "stay")
 	writeGroups(w, "\nOTHER CHAINS\tTHEY\tFOR EXAMPLE", e.Others, map[string]string{"move": "come here", "repair": "come here"}, "stay away")
 }

@@ -32,6 +32,9 @@ nobody else stops another one at the same time.`,
 		if err != nil {
 			return err
 		}
+		if check.OK && s.answer.leaderless.Load() { // an older server answers from its last state
+			return api.NewProblem(api.CannotStop, "node %s may not be stopped now: the node that answered knows no leader", args[0])
+		}
 		if err := s.print(func(w io.Writer) { writeCanStop(w, args[0], check) }); err != nil || check.OK {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 func nodeCommand(a *access) *cobra.Command {
@@ -60,7 +61,10 @@ func nodeListCommand(a *access, use string) *cobra.Command {
 		if len(omitted) > 0 {
 			defer s.hint("No room for %s; to see all columns: -o wide", list(omitted))
 		}
-		return cmp.Or(s.print(func(w io.Writer) { fmt.Fprint(w, text) }), missing)
+		return cmp.Or(s.print(func(w io.Writer) {
+			fmt.Fprint(w, text)
+			writeCauses(w, nodes)
+		}), missing)
 	})
 	return cmd
 }
@@ -135,6 +139,11 @@ func nodeState(n *api.Node) string {
 	if n.NoSpace {
 		state += ", disk full"
 	}
+	for _, c := range n.Conditions {
+		if c.Kind != string(placement.ConditionFailing) {
+			state += ", " + c.Kind
+		}
+	}
 	return state
 }
 
@@ -183,6 +192,9 @@ func nodeShowCommand(a *access) *cobra.Command {
 
 func writeNode(w io.Writer, n *api.Node) {
 	fmt.Fprintf(w, "node\t%s, %s\n", n.ID, nodeState(n))
+	for _, t := range troubles(n) {
+		fmt.Fprintf(w, "%s\t%s\n", t.State, t.Why)
+	}
 	fmt.Fprintf(w, "role\t%s\n", raftRole(n.Leader, n.Voter))
 	fmt.Fprintf(w, "zone\t%s\n", dash(n.Zone))
 	if n.Rack != "" {
@@ -328,9 +340,10 @@ missing chains.`,
 	}
 	why := reason(cmd)
 	purge := cmd.Flags().String("purge", "", "delete the unused copy of this `CHAIN`; needs --reason")
+	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		if *purge == "" {
-			return listOrphans(s, cmd, args[0])
+			return listOrphans(s, cmd, args[0], at())
 		}
 		if *why == "" {
 			return usage("--purge needs --reason")
@@ -343,8 +356,8 @@ missing chains.`,
 	return cmd
 }
 
-func listOrphans(s *session, cmd *cobra.Command, node string) error {
-	l, err := s.Orphans(cmd.Context(), node, client.Page{Limit: api.LimitMax})
+func listOrphans(s *session, cmd *cobra.Command, node string, at client.CallOption) error {
+	l, err := s.Orphans(cmd.Context(), node, client.Page{Limit: api.LimitMax}, at)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
@@ -16,72 +19,125 @@ import (
 // probeTime limits the search for voters that do not answer.
 const probeTime = 2 * time.Second
 
+// staleCommand is the annotation of a read that only a leader answers. Its value is a command that shows
+// something similar without one.
+const staleCommand = "stale"
+
 func isNoLeader(err error) bool { return isCode(err, api.NoLeader) }
 
-// hintNoLeader says how to read what one node knows when there is no leader.
+// hintNoLeader says that what follows is what one node knows.
 func (s *session) hintNoLeader() {
+	s.saidStale = true
 	s.hint("The cluster has no leader. Which nodes answer is what one node hears now; all else is the last\nstate that it knows:\n")
 }
 
-// explainNoLeader asks all voters why there is no leader, and returns an error that says
-// what to do. It returns other errors unchanged.
-func (s *session) explainNoLeader(ctx context.Context, err error) error {
+// warnIfStale says that the answer was from a node without a leader, unless the command has said so.
+func (s *session) warnIfStale() {
+	if s.answer.leaderless.Load() && !s.saidStale {
+		fmt.Fprintln(s.p.stderr, "Warning: the node that answered knows no leader. This is the last state that it knows: nodes and\ncopies may have failed since. To see more: holdfast status")
+	}
+}
+
+// asBefore returns the options for a read that adds to an answer. It does not wait for a leader if that
+// answer was given without one.
+func (s *session) asBefore() []client.CallOption {
+	if s.answer.leaderless.Load() {
+		return []client.CallOption{client.At(api.Stale)}
+	}
+	return nil
+}
+
+// explainNoLeader returns an error that says why there is no leader, what to do, and how to read without
+// one. It returns other errors unchanged.
+func (s *session) explainNoLeader(cmd *cobra.Command, err error) error {
 	if !isNoLeader(err) {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
-	defer cancel()
-	status, failed := s.Status(ctx, client.At(api.Stale))
-	if failed != nil || len(status.Voters) == 0 {
-		return err
+	text := s.whyNoLeader(cmd.Context())
+	if text == "" {
+		return err // the server's own text says how to read
 	}
-	nodes, failed := s.Nodes(ctx, client.At(api.Stale))
-	if failed != nil {
-		return err
+	const read = ". To read the last state that one node knows"
+	switch other := cmd.Annotations[staleCommand]; {
+	case s.saidStale:
+	case other != "":
+		text += read + ": " + other + " --consistency stale"
+	case cmd.Flags().Lookup("consistency") != nil:
+		text += read + ", add --consistency stale"
 	}
-	silent := s.silent(ctx, nodes, status)
-	voters, up := len(status.Voters), len(status.Voters)-len(silent)
-	missing := voters/2 + 1 - up
-	if missing <= 0 {
-		return fmt.Errorf("the cluster has no leader, though %d of %d voters answer: try again, and look at their logs if that does not help", up, voters)
-	}
-	return fmt.Errorf("the cluster has no leader, because only %d of %d voters answer. Start %d of these: %s. If their data is lost for good, see: holdfast raft recover --help",
-		up, voters, missing, strings.Join(silent, ", "))
+	return errors.New(text)
 }
 
-// silent returns the voters that do not answer. Without a leader, the state may list addresses that
-// other nodes have taken.
-func (s *session) silent(ctx context.Context, nodes []api.Node, status *api.ClusterStatus) []string {
-	voters := status.Voters
-	silent := slices.Clone(voters)
+// whyNoLeader asks all voters, and says what to do. It returns "" if it cannot find out who they are.
+func (s *session) whyNoLeader(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	status, err := s.Status(ctx, client.At(api.Stale))
+	if err != nil || len(status.Voters) == 0 {
+		return ""
+	}
+	nodes, err := s.Nodes(ctx, client.At(api.Stale))
+	if err != nil {
+		return ""
+	}
+	silent, stopped := s.silent(ctx, nodes, status)
+	voters, majority := len(status.Voters), len(status.Voters)/2+1
+	up := voters - len(silent)
+	if up >= majority {
+		return fmt.Sprintf("the cluster has no leader, though %d of %d voters answer: try again. If that does not help, see their logs, and check the network between them", up, voters)
+	}
+	text := fmt.Sprintf("the cluster has no leader, because only %d of %d voters answer. Start %d of these: %s", up, voters, majority-up, strings.Join(silent, ", "))
+	if voters-stopped >= majority { // a recovery beside a running majority would make two clusters
+		return text + ". If they run, check the network, names and certificates"
+	}
+	return text + ". If their data is lost for good, see: holdfast raft recover --help"
+}
+
+// silent returns the voters that do not answer, and how many of them are known not to run: their machine
+// refuses the connection, and gossip does not hear them. Without a leader, the state may list addresses
+// that other nodes have taken.
+func (s *session) silent(ctx context.Context, nodes []api.Node, status *api.ClusterStatus) (silent []string, stopped int) {
+	silent = slices.Clone(status.Voters)
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range nodes {
 		n := &nodes[i]
-		if !slices.Contains(voters, n.ID) {
+		if !slices.Contains(status.Voters, n.ID) {
 			continue
 		}
 		all.Go(func() {
-			c, err := client.New([]string{n.Addresses.HTTP}, client.WithHTTPClient(s.http), client.WithRetry(0))
-			if err != nil {
-				return
-			}
-			err = c.Ready(ctx, false)
-			var answer *api.Problem
-			if err != nil && !errors.As(err, &answer) {
-				return
-			}
-			who := n.ID
-			if status.Gossip == nil || !slices.Contains(status.Gossip.Alive, who) {
-				if there, err := c.Status(ctx, client.At(api.Stale)); err == nil {
-					who = there.Node
-				}
-			}
+			who, refused := s.probe(ctx, n, status.Gossip != nil && slices.Contains(status.Gossip.Alive, n.ID))
 			mu.Lock()
 			defer mu.Unlock()
-			silent = slices.DeleteFunc(silent, func(id string) bool { return id == who })
+			if who != "" {
+				silent = slices.DeleteFunc(silent, func(id string) bool { return id == who })
+			} else if refused {
+				stopped++
+			}
 		})
 	}
 	all.Wait()
-	return silent
+	return silent, stopped
+}
+
+// probe returns the node that runs at the address of n. If it finds none, stopped reports whether that is
+// certain. heard says whether gossip hears n.
+func (s *session) probe(ctx context.Context, n *api.Node, heard bool) (who string, stopped bool) {
+	c, err := client.New([]string{n.Addresses.HTTP}, client.WithHTTPClient(s.http), client.WithRetry(0))
+	if err != nil {
+		return "", false
+	}
+	var answer *api.Problem
+	switch err := c.Ready(ctx, false); {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "", !heard
+	case heard: // also if its API cannot be reached from here
+		return n.ID, false
+	case err != nil && !errors.As(err, &answer):
+		return "", false
+	}
+	if there, err := c.Status(ctx, client.At(api.Stale)); err == nil {
+		return there.Node, false
+	}
+	return n.ID, false
 }

@@ -49,6 +49,8 @@ type session struct {
 	wide   bool      // all columns, nothing shortened
 	answer *recorder // for -o json
 	addrs  []string
+
+	saidStale bool // the user knows that there is no leader
 }
 
 // dial returns a client for one node, which tries once.
@@ -101,7 +103,10 @@ func (a *access) run(do func(s *session, cmd *cobra.Command, args []string) erro
 			return err
 		}
 		defer s.Close()
-		return s.explainNoLeader(cmd.Context(), nameFlag(cmd, do(s, cmd, args)))
+		if err = do(s, cmd, args); err == nil && cmd.Flags().Lookup("consistency") != nil {
+			s.warnIfStale()
+		}
+		return s.explainNoLeader(cmd, nameFlag(cmd, err))
 	}
 }
 
@@ -155,6 +160,8 @@ func (s *session) hint(format string, args ...any) {
 type recorder struct {
 	next *http.Transport
 	last atomic.Pointer[bytes.Buffer]
+
+	leaderless atomic.Bool // the last successful answer was from a node that knows no leader
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -162,6 +169,9 @@ func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := r.next.RoundTrip(req)
 	if err != nil {
 		return nil, err
+	}
+	if resp.StatusCode < http.StatusBadRequest {
+		r.leaderless.Store(resp.Header.Get(api.HeaderKnownLeader) == "false")
 	}
 	if kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); kind == "application/json" {
 		body := new(bytes.Buffer) // one for each, as requests may be concurrent

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/ui"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 )
 
 const (
@@ -63,6 +64,12 @@ func newMany() *many {
 			}
 		}
 	}
+	in := &findings.Input{Status: &m.overview.Status}
+	for _, n := range m.overview.Nodes {
+		in.Nodes = append(in.Nodes, findings.Node{ID: n.ID, Zone: n.Zone, State: n.State, Eligibility: n.Eligibility})
+	}
+	in.Status.Findings = findings.Of(in)
+	m.overview.Summary = findings.Summarize(in, m.overview.Nodes, nil)
 	for i := range zoneNodes { // the upgrade of zone b
 		id, begin := fmt.Sprintf("b-%03d", i), 20+i/10*11
 		m.activity.States = append(m.activity.States,
@@ -111,7 +118,8 @@ func (m *many) handler() http.Handler {
 func TestThousandNodes(t *testing.T) {
 	t.Parallel()
 	tab := launch(t).open(newMany().serve(t))
-	tab.sees("25 machines of zone c do not answer. All data can be read.")
+	tab.sees("25 machines of zone c do not answer.")
+	tab.sees("All data can be read")
 	tab.sees("250 machines of zone b were restarted, 10 at a time")
 	tab.fits("many")
 	tab.clean("many")

@@ -95,6 +95,7 @@ func TestSaysWhatIsWrong(t *testing.T) {
 	tab.sees("solo has one copy.")
 	c.kill("n5")
 	tab.sees("No new ones are made while n5 is in maintenance.")
+	tab.sees("new kernel")
 	c.kill("n4")
 	tab.sees("solo cannot be read.")
 

@@ -38,7 +38,7 @@ func (in *Input) holdersOf(c *api.Chain) (out holders) {
 		case h.Phase == "dropping":
 		case h.Phase == "pulling":
 			out.pulling = append(out.pulling, h.Node)
-		case n != nil && n.State != api.NodeAlive:
+		case n != nil && (n.State != api.NodeAlive || in.down(n)):
 			out.away = append(out.away, h.Node)
 		case slices.Contains(h.Marks, "unconfirmed"):
 			out.checking = append(out.checking, h.Node)
@@ -47,8 +47,8 @@ func (in *Input) holdersOf(c *api.Chain) (out holders) {
 	return out
 }
 
-func (r *report) unreadable() {
-	n := r.Status.Chains.Unavailable - r.New
+func (r *report) unavailable() {
+	n := r.unreadable()
 	if n <= 0 {
 		return
 	}

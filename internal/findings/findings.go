@@ -30,7 +30,7 @@ func Of(in *Input) []api.Finding {
 	// Within a severity, this is the order: causes come before their effects.
 	r.leader()
 	r.replicas()
-	r.unreadable()
+	r.unavailable()
 	r.ownerless()
 	r.recovery()
 	r.nodes()

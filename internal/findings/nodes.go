@@ -125,7 +125,7 @@ func (n *Node) Troubles() []Trouble {
 			add("service", c.Why, kind, "has a service that fails its health check", "have services that fail their health checks",
 				"Check the service, and that others reach its address: holdfast node show NODE")
 		case placement.ConditionCertificate:
-			add("certificate", c.Why, kind, "has a problem with a certificate", "have problems with certificates", "Renew the certificate: holdfast tls --help")
+			add("certificate", c.Why, kind, "has a problem with a certificate", "have problems with certificates", "To renew it: holdfast tls renew --help")
 		case placement.ConditionName:
 			add("name", c.Why, kind, "has a problem with a host name", "have problems with host names", "Check DNS on that machine, and the addresses in: holdfast node show NODE")
 		default: // of a later version
@@ -162,10 +162,10 @@ func (in *Input) troubles(n *Node) []Trouble {
 	case n.inMaintenance():
 		why := "its copies are not replaced"
 		if m := n.Maintenance; m != nil {
-			why = fmt.Sprintf("%s; %s for up to %s", quoted(string(m.Reason)), why, span(in.left(m.Until)))
+			why = fmt.Sprintf("%s for up to %s (%s)", why, span(in.left(m.Until)), quoted(string(m.Reason)))
 		}
 		if down {
-			why += "; it does not answer"
+			why = "it does not answer, and " + why
 		}
 		return append(all, Trouble{
 			"in maintenance", why, "node-maintenance", api.SeverityNotice, "is in maintenance", "are in maintenance",
@@ -190,6 +190,9 @@ func (in *Input) Explain(id string) string {
 func (t *Trouble) cause() string {
 	if t.State == "dead" || t.State == "suspect" {
 		return sentence("it is " + t.State + ": " + t.Why)
+	}
+	if t.severity == api.SeverityNotice {
+		return sentence(t.Why)
 	}
 	return "Cause: " + strings.TrimSuffix(t.Why, ".") + "."
 }

@@ -43,6 +43,9 @@ func (w *world) where(id string) says {
 			s.more += " The one on " + list(out, "and") + " is out of reach."
 		}
 	}
+	if w.leader == "" && !w.past {
+		return says{short, id + " was last known on " + list(on, "and") + ".", "Only a leader counts which copies are live."}
+	}
 	if len(to) > 0 {
 		s.more += " Another one is on its way to " + list(to, "and") + "."
 	}
@@ -68,6 +71,8 @@ func (w *world) mayStop(n *node) says {
 		}
 	}
 	switch {
+	case n.State == "sick":
+		return says{short, n.ID + " is sick.", "Its copies count again as soon as the cause is gone."}
 	case !n.up:
 		return says{short, n.ID + " does not answer.", "Start it again with its old data directory, and its copies count at once."}
 	case w.past:

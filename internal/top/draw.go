@@ -90,21 +90,30 @@ func (p *Picture) head(w *world, v *View) {
 	p.add(v.Width)
 }
 
-// sentences writes the worst thing that is true, and the answers to three questions.
+// sentences writes the findings, the worst first, and the answers to three questions.
 func (p *Picture) sentences(w *world, v *View) {
-	first := w.headline()
-	if v.Silent && !w.past {
-		first = says{
+	switch {
+	case v.Silent && !w.past:
+		p.say(v, says{
 			short, "No node answers.",
 			fmt.Sprintf("What you see is %s old. The cluster may well be fine: asking all nodes again.", length(v.Now.Sub(w.Asked))),
+		})
+		return
+	case w.past && w.Some:
+		who := "Every machine answers."
+		if len(w.down) > 0 {
+			who = "No answer from " + machines(w.down) + "."
 		}
+		p.say(v, says{bold, who, "The chains are too many to know how each was then."})
+		return
 	}
-	p.say(v, first)
-	if v.Silent && !w.past || w.total == 0 || w.past && w.Some {
+	found, summary := w.verdict()
+	p.findings(w, v, found, saysOf(summary.Headline))
+	if w.total == 0 {
 		return
 	}
 	var beside []*Picture // in a wide terminal
-	for i, a := range w.answers() {
+	for i, a := range []says{saysOf(summary.Safe), saysOf(summary.Stop), saysOf(summary.Doing)} {
 		switch {
 		case w.past && i == 1:
 			continue // the nodes say this only for the present

@@ -76,7 +76,7 @@ func (s *State) skip(next int, t time.Time, state map[string]string, came map[st
 		case d.Kind == "node" && strings.HasPrefix(d.Reason, "joined"):
 			state[string(d.To)] = ""
 		case d.Kind == "node":
-			if _, was, ok := strings.Cut(d.Reason, ": was "); ok && isState(was) {
+			if was, _ := nodeChange(d); isState(was) {
 				state[string(d.To)] = was
 			}
 		case came != nil && (d.Kind == "assign" || d.Kind == "open-move"):

@@ -97,6 +97,10 @@ func (p *Picture) machine(w *world, v *View) {
 		return
 	}
 	p.say(v, w.mayStop(n))
+	if text := w.trouble(n); text != "" {
+		p.wrap(v.Width-1, 1, span{plain, " "}, span{short, text})
+		p.add(v.Width)
+	}
 	a := &w.Answer
 	if a.Ask.Node == n.ID && !w.past {
 		if a.Stop != nil && len(a.Stop.Blockers) > 1 {

@@ -147,9 +147,9 @@ func (s *State) undoNode(d *api.Decision) {
 	}
 	if strings.HasPrefix(d.Reason, "joined") {
 		*nodes = slices.Delete(*nodes, i, i+1)
-	} else if _, was, ok := strings.Cut(d.Reason, ": was "); ok && isState(was) {
+	} else if was, _ := nodeChange(d); isState(was) {
 		(*nodes)[i].State = was
-	} else if ok {
+	} else if was != "" {
 		(*nodes)[i].Eligibility = was
 	}
 }
@@ -205,7 +205,7 @@ func (s *State) leaderAt(t time.Time) string {
 	}
 	for i := range s.Decisions { // the first leader is known from its failure
 		d := &s.Decisions[i]
-		if d.Kind == "node" && strings.HasSuffix(d.Reason, "was alive") && d.WallTime.Sub(next.WallTime).Abs() < 3*time.Second {
+		if fell(d) && d.WallTime.Sub(next.WallTime).Abs() < 3*time.Second {
 			return string(d.To)
 		}
 	}

@@ -129,7 +129,8 @@ func (w *world) changes() []event {
 		if !ok || out[at].at.Sub(d.WallTime) > time.Second {
 			at = len(out)
 			last[what] = at
-			out = append(out, event{text: what})
+			_, why := nodeChange(d)
+			out = append(out, event{text: what, why: why})
 		}
 		out[at].at = d.WallTime
 		out[at].about = append(out[at].about, string(d.To))
@@ -177,7 +178,7 @@ func changeOf(d *api.Decision) string {
 		return "left"
 	case strings.HasPrefix(d.Reason, "joined"):
 		return "joined"
-	case strings.HasSuffix(d.Reason, "was alive"):
+	case fell(d):
 		return stopped
 	case strings.HasPrefix(d.Reason, "alive: was"):
 		return returned

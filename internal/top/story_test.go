@@ -66,13 +66,13 @@ func TestCopiedAgain(t *testing.T) {
 func TestNoFalsePromise(t *testing.T) {
 	s := failedState()
 	s.Overview.Nodes[0].Eligibility = "maintenance"
-	if more := newWorld(s, noon()).headline().more; !strings.HasSuffix(more, "No new ones are made while n1 is in maintenance.") {
-		t.Errorf("in maintenance: %q", more)
+	if got := Draw(s, View{Width: 200, Now: noon()}).Text(); !strings.Contains(got, "No new ones are made while n1 is in maintenance.") {
+		t.Errorf("in maintenance:\n%s", got)
 	}
 	s = manyState()
 	s.Overview.Status.Leader = nil
-	if safe := newWorld(s, noon()).safe().title; safe != "Not known." {
-		t.Errorf("without a leader: %q", safe)
+	if _, summary := newWorld(s, noon()).verdict(); summary.Safe.Title != "Not known." {
+		t.Errorf("without a leader: %+v", summary.Safe)
 	}
 }
 

@@ -64,6 +64,7 @@ func wellState(chains int) *State {
 func decision(at time.Duration, kind, cause, chain, from, to string) api.Decision {
 	return api.Decision{
 		Term: 2, Kind: kind, Cause: cause, Chain: chain, From: api.NullString(from), To: api.NullString(to), Verdict: "accepted", WallTime: noon().Add(at),
+		ClusterTime: api.ClusterTime(time.Hour + at),
 	}
 }
 
@@ -77,14 +78,14 @@ func failedState() *State {
 		s.Overview.Nodes[i].CanStop = false
 	}
 	gone := decision(-3*time.Second, "node", "", "", "", "n1")
-	gone.Reason = "suspect: was alive"
+	gone.Reason = "suspect: was alive; connection refused"
 	s.Decisions = append([]api.Decision{decision(-2700*time.Millisecond, "leader", "", "", "", "n4"), gone}, s.Decisions...)
 	return s
 }
 
 func leaderlessState() *State {
 	s := failedState()
-	s.Overview.Status.Leader = nil
+	s.Overview.Status.Leader, s.Overview.Status.Gossip = nil, &api.Gossip{Silent: []string{"n1", "n2", "n3"}}
 	for i := range 3 {
 		s.Overview.Nodes[i].Heard = new(false)
 	}
@@ -345,34 +346,23 @@ func BenchmarkDraw(b *testing.B) {
 	}
 }
 
-// All is not well while the state of a server differs.
-func TestHeadlineNamesAReplicaThatDiffers(t *testing.T) {
+// The picture must have the findings of the server in their order, and a machine its cause. With an
+// older server, it must not say that all is well either.
+func TestFindings(t *testing.T) {
 	s := wellState(3)
-	s.Overview.Status.Replicas = &api.Replicas{Differ: []string{"n3"}, Advice: "act"}
-	if got, want := newWorld(s, noon()).headline().title, "The state on n3 differs from the majority's."; got != want {
-		t.Errorf("got %q, want %q", got, want)
+	s.Overview.Status.Freeze = &api.Freeze{Actor: "ann"}
+	if got := Draw(s, View{Width: 100, Now: noon()}).Text(); !strings.Contains(got, "The cluster is frozen.") || strings.Contains(got, "All is well") {
+		t.Errorf("with an older server:\n%s", got)
 	}
-}
-
-// All is not well while a node holds more than its capacity.
-func TestHeadlineNamesANodeOverCapacity(t *testing.T) {
-	s := wellState(3)
-	s.Overview.Status.OverCapacity = []api.Excess{{Node: "n2", Resource: "cpu", Used: 5, Capacity: 4}}
-	if got, want := newWorld(s, noon()).headline().title, "n2 is over its capacity of cpu."; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-// All is not well while chains have too many copies in one zone or rack.
-func TestHeadlineNamesExposedChains(t *testing.T) {
-	for risk, want := range map[string]string{
-		"exposed": "2 chains would not survive the loss of a rack.",
-		"crowded": "2 chains have too many copies in one rack.",
+	s.Overview.Status.Findings = []api.Finding{{Title: "First."}, {Title: "Second.", Cause: "Why."}, {Title: "Third.", Cause: "Why."}}
+	s.Overview.Summary, s.Overview.Nodes[1].Trouble = &api.Summary{Headline: api.Statement{Title: "First."}}, "Slow disk: a write takes 2s."
+	for want, v := range map[string]View{
+		" First.\n Second. Why.\n Third. Why.\n":            {Width: 100, Height: 24},
+		" First.\n And 2 more; to see all: holdfast status": {Width: 100, Height: 11},
+		"Slow disk: a write takes 2s.":                      {Width: 100, Height: 24, Page: Opened, Node: "n2"},
 	} {
-		s := wellState(3)
-		s.Overview.Status.Exposure = []api.ExposedChains{{Risk: risk, Domain: "rack", Chains: 2}}
-		if got := newWorld(s, noon()).headline().title; got != want {
-			t.Errorf("got %q, want %q", got, want)
+		if got := Draw(s, v).Text(); !strings.Contains(got, want) {
+			t.Errorf("no %q in\n%s", want, got)
 		}
 	}
 }

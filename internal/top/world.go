@@ -1,8 +1,6 @@
 package top
 
 import (
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -52,11 +50,8 @@ type world struct {
 	byID   map[string]int // in chains
 	total  int            // chains, also if they are too many to know each
 	short  int            // chains with fewer live copies than wanted, but at least one
-	gone   []string
-	dead   int      // chains without a live copy; gone names the first of them
-	coming int      // copies
-	takers []string // nodes that get copies
-	waits  int      // short chains that get no copy now
+	dead   int            // chains without a live copy
+	coming int            // copies
 }
 
 func newWorld(s *State, now time.Time) *world {
@@ -80,22 +75,16 @@ func newWorld(s *State, now time.Time) *world {
 	for i := range s.Chains {
 		w.add(judge(&s.Chains[i], up))
 	}
-	w.dead = len(w.gone)
 	switch {
 	case s.Some && s.past:
-		w.gone, w.dead, w.short, w.coming = nil, 0, 0, 0
+		w.dead, w.short, w.coming = 0, 0, 0
 	case s.Some:
 		n := status.Chains
-		w.short, w.dead, w.gone = n.Under+n.Unplaceable, n.Unavailable, s.Overview.Unavailable
-		w.coming, w.waits = status.MovesOpen, max(0, w.short-status.MovesOpen)
-		for i := range s.Moves {
-			w.takers = append(w.takers, s.Moves[i].To)
-		}
+		w.short, w.dead = n.Under+n.Unplaceable, n.Unavailable
+		w.coming = status.MovesOpen
 	default:
 		w.total = len(s.Chains)
 	}
-	slices.Sort(w.takers)
-	w.takers = slices.Compact(w.takers)
 	return w
 }
 
@@ -127,19 +116,11 @@ func (w *world) add(c chain) {
 	w.byID[c.ID] = len(w.chains)
 	w.chains = append(w.chains, c)
 	w.coming += c.coming
-	for id, s := range c.copies {
-		if s == coming {
-			w.takers = append(w.takers, id)
-		}
-	}
 	if c.isGone() {
-		w.gone = append(w.gone, c.ID)
+		w.dead++
 	}
 	if c.isShort() {
 		w.short++
-		if c.coming == 0 {
-			w.waits++
-		}
 	}
 }
 
@@ -157,18 +138,4 @@ func (w *world) node(id string) *node {
 		return &w.nodes[i]
 	}
 	return nil
-}
-
-// repairIn returns when the missing copies of a node that is down are replaced; 0: at once, or
-// not known.
-func (w *world) repairIn(id string) time.Duration {
-	if n := w.node(id); n == nil || !n.unplanned() || w.Overview.Status.Freeze != nil {
-		return 0
-	}
-	for i := range w.Decisions {
-		if d := &w.Decisions[i]; d.Kind == "node" && string(d.To) == id && strings.HasSuffix(d.Reason, "was alive") {
-			return max(0, d.WallTime.Add(time.Duration(w.Config.RepairDelay)).Sub(w.now))
-		}
-	}
-	return 0
 }

@@ -4,7 +4,20 @@ export interface Overview {
   time: string;
   status: Status;
   nodes: NodeBrief[];
-  unavailable: string[];
+  summary?: Record<'headline' | 'safe' | 'stop' | 'doing', Statement>; // older nodes send none
+}
+
+export interface Statement {
+  severity: string | null;
+  title: string;
+  detail: string;
+}
+
+export interface Finding {
+  severity: string;
+  title: string;
+  cause: string;
+  advice: string | null;
 }
 
 export interface Status {
@@ -20,16 +33,11 @@ export interface Status {
     total: number; healthy: number; under: number; over: number;
     unavailable: number; unplaceable: number; quarantined: number;
   };
-  exposure?: {
-    risk: 'exposed' | 'crowded'; domain: string; chains: number;
-    reasons: { example: string; why: string; advice: string | null }[];
-  }[];
-  over_capacity?: { node: string; resource: string }[];
   owned: { total: number };
   moves_open: number;
   gossip: { alive: string[]; silent: string[] } | null;
   freeze: { reason: string; actor: string } | null;
-  replicas?: { differ: string[]; undecided: string[][]; advice: string | null } | null;
+  findings?: Finding[];
   repair_pause: { nodes: string[] } | null;
 }
 
@@ -45,6 +53,7 @@ export interface NodeBrief {
   copies: number;
   can_stop: boolean;
   blocker: string | null;
+  trouble?: string | null;
 }
 
 export interface Activity {

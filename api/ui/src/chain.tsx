@@ -48,11 +48,12 @@ function where(f: Film, w: World, c: Chain): Head {
     return { tone: 'gone', title: `${c.id} cannot be read.`, more: `${lost.length === 1 ? 'Its only copy is' : 'Its copies are'} on ${list(lost)}, which ${lost.length === 1 ? 'does' : 'do'} not answer.` };
   }
   if (!live.length) return { tone: 'blind', title: `${c.id} has no copy yet.`, more: `It wants ${c.desired}.` };
+  if (!w.leader && !w.past) return { tone: 'blind', title: `${c.id} was last known on ${list(live)}.`, more: 'Only a leader counts which copies are live.' };
   if (c.state !== 'well') {
     return { tone: 'short', title: `${c.id} is on ${list(live)}.`, more: `It wants ${c.desired} copies. ${lost.length ? `The one on ${list(lost)} is out of reach.` : 'Another one is made.'}${owner}` };
   }
   const has = `It wants ${c.desired === 1 ? '1 copy, and has it' : `${c.desired} copies, and has them`}.`;
-  return { tone: 'well', title: `${c.id} is on ${list(live)}.`, more: has + owner + (cool > 0 ? ` Balance leaves it alone for another ${span(cool)}.` : '') };
+  return { tone: c.owned && !c.owner && !w.past ? 'gone' : 'well', title: `${c.id} is on ${list(live)}.`, more: has + owner + (cool > 0 ? ` Balance leaves it alone for another ${span(cool)}.` : '') };
 }
 
 interface Held {

@@ -14,6 +14,8 @@ export interface Decision {
   from: string | null;
   to: string | null;
   reason: string;
+  /** Why a node is no longer alive, if that is known. */
+  why?: string;
   verdict: string;
   scoreTo: number | null;
   /** The node that the copy was read from, if known. */
@@ -95,13 +97,8 @@ export interface Film {
   from: number;
   /** The time of members and chains: now, unless this is an earlier part of the history. */
   until: number;
-  freeze: Status['freeze'];
-  replicas?: Status['replicas'];
-  /** The worst kind of chains with too many copies in one zone or rack. */
-  exposure?: NonNullable<Status['exposure']>[number];
-  /** The first capacity of a node that is exceeded. */
-  over?: NonNullable<Status['over_capacity']>[number];
-  repairPaused: boolean;
+  /** It is frozen, or repair is paused. */
+  halted: boolean;
   leader: string | null;
   term: number;
   voters: string[];
@@ -113,7 +110,6 @@ export interface Film {
   progress: Map<string, Progress>; // by chain and node
   /** How many chains there are, if they are too many to know each; else null. */
   counts: Counts | null;
-  unavailable: string[]; // the first chains without a live copy
   activity: Activity | null;
   /** What May I stop a machine? says, by node; empty: not known yet. */
   stop: Map<string, { ok: boolean; why: string }>;
@@ -130,7 +126,6 @@ export interface World {
   short: Chain[];
   gone: Chain[];
   moving: Chain[];
-  vacant: Chain[];
   down: Node[];
 }
 
@@ -148,6 +143,3 @@ export const isUp = (state: string) => state === 'alive';
 
 /** opens reports whether a decision begins a copy. */
 export const opens = (d: Decision) => d.kind === 'assign' || d.kind === 'open-move';
-
-/** exposureOf returns the worst exposure. Chains that lack copies are named as such instead. */
-export const exposureOf = (s: Status) => (s.chains.under + s.chains.unplaceable ? undefined : s.exposure?.[0]);

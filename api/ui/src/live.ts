@@ -2,7 +2,6 @@
 import {
   APIAct, APIChain, APIDecision, Activity, ChainList, Config, NodeBrief, Overview, parseDuration,
 } from './api';
-import { exposureOf } from './film';
 import { Act, Chain, Copy, Decision, Film, Settings, link } from './model';
 
 /** More chains than this are shown by node, not one by one. */
@@ -264,8 +263,7 @@ export class Live {
     log.push(...this.unheard(o, now));
     const film: Film = {
       from: this.small || !this.activity ? begin : Date.parse(this.activity.from), until: now,
-      freeze: o.status.freeze, replicas: o.status.replicas, repairPaused: !!o.status.repair_pause,
-      exposure: exposureOf(o.status), over: o.status.over_capacity?.[0],
+      halted: !!(o.status.freeze || o.status.repair_pause),
       now, leader: o.status.leader?.node ?? null, term: o.status.term, voters: o.status.voters,
       members: o.nodes.map((n) => ({
         id: n.id, zone: n.zone, http: n.http, voter: n.voter, eligibility: n.eligibility, weight: n.weight,
@@ -273,7 +271,7 @@ export class Live {
         state: n.heard === false && n.state === 'alive' ? 'suspect' : n.state,
       })),
       chains: [...this.chains.values()].map((c) => chainOf(c, wall)).sort((a, b) => (a.id < b.id ? -1 : 1)),
-      counts: this.small ? null : { ...o.status.chains, moving: o.status.moves_open }, unavailable: o.unavailable, activity: this.activity,
+      counts: this.small ? null : { ...o.status.chains, moving: o.status.moves_open }, activity: this.activity,
       log: withStates(log, this.activity), acts: this.acts.map(actOf).reverse(), settings: this.settings, progress: new Map(),
       stop: new Map(o.nodes.map((n: NodeBrief) => [n.id, { ok: n.can_stop, why: n.blocker ?? '' }])),
     };
@@ -331,9 +329,10 @@ export function chainOf(c: APIChain, wall: (clusterTime: number) => number): Cha
 }
 
 function decisionOf(d: APIDecision): Decision {
+  const [, change, why] = (d.kind === 'node' && /^(\S+: was \S+); (.*)/.exec(d.reason)) || [];
   return {
     revision: d.revision, t: Date.parse(d.wall_time), term: d.term, chain: d.chain, kind: d.kind, cause: d.cause,
-    from: d.from, to: d.to, reason: d.reason, verdict: d.verdict, scoreTo: d.score_to, source: d.source, done: null,
+    from: d.from, to: d.to, reason: change ?? d.reason, why, verdict: d.verdict, scoreTo: d.score_to, source: d.source, done: null,
   };
 }
 

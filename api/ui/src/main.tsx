@@ -10,7 +10,7 @@ import { PastBar, Says, Top } from './parts';
 import { Past } from './past';
 import { bind, onKey, view } from './state';
 import { Token } from './token';
-import { disconnected, first, sentence } from './words';
+import { disconnected, headline, sentence } from './words';
 
 const root = document.getElementById('app')!;
 
@@ -39,7 +39,7 @@ function App() {
     return (
       <Fragment>
         <Top w={null} via={live.via} trying={live.trying} />
-        <main>{live.overview && <Says head={first(live.overview)} w={null} />}</main>
+        <main>{live.overview && <Says head={headline(live.overview)} w={null} />}</main>
       </Fragment>
     );
   }

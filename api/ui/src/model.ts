@@ -87,7 +87,7 @@ export class Rewind {
   step() {
     const d = this.film.log[--this.next];
     if (d.kind === 'node' && d.to) {
-      const was = /: was (\S+)/.exec(d.reason)?.[1];
+      const was = /^(?!recovered)\S+: was (\S+)/.exec(d.reason)?.[1]; // recovered: a condition has ended
       if (d.reason.startsWith('joined')) this.states.delete(d.to);
       else if (was && STATES.has(was)) this.states.set(d.to, was);
       else {
@@ -226,7 +226,6 @@ export function worldAt(film: Film, t: number, exact?: Chain[]): World {
     short: chains.filter((c) => c.state === 'short'),
     gone: chains.filter((c) => c.state === 'gone'),
     moving: chains.filter((c) => [...c.copies.values()].some((k) => k.pulling)),
-    vacant: chains.filter((c) => c.owned && !c.owner),
     down: nodes.filter((n) => !n.up && n.state !== 'left'),
   };
 }

@@ -17,10 +17,12 @@ export function NodePage({ f, w, id, live }: { f: Film; w: World; id: string; li
   const mustAsk = n?.up && w.leader && !w.past && live.overview?.status.owned.total;
   const asked = useCanStop(live, mustAsk ? id : null);
   if (!n) return <main><Says head={{ tone: 'blind', title: `There is no node “${id}”.`, more: `${plural(w.nodes.length, 'node')} exist.` }} w={null} /></main>;
+  const trouble = !w.past && live.overview?.nodes.find((m) => m.id === id)?.trouble;
   const mine = w.chains.filter((c) => c.copies.has(id)).sort((a, b) => a.live - b.live);
   return (
     <main class="nodepage">
       <Says head={mayStop(f, w, id, mine, mustAsk ? asked : null)} w={w} />
+      {trouble && <ul class="findings"><li class="short"><b>{trouble}</b></li></ul>}
       <NodeHas f={f} w={w} id={id} live={live} />
       <div class="two">
         {w.past ? <section><h2>Act on it</h2><p class="muted">That moment is over.</p></section> : <Acts live={live} w={w} node={n} />}
@@ -43,6 +45,7 @@ function others(c: Chain, id: string): string {
 
 function mayStop(f: Film, w: World, id: string, mine: Chain[], asked: ReturnType<typeof useCanStop> | null): Head {
   const n = w.nodes.find((m) => m.id === id)!, can = f.stop.get(id), blocker = asked?.data?.blockers[0]?.text;
+  if (n.state === 'sick') return { tone: 'short', title: `${id} is sick.`, more: 'Its copies count again as soon as the cause is gone.' };
   if (!n.up) return { tone: 'short', title: `${id} does not answer.`, more: 'Start it again with its old data directory, and its copies count at once.' };
   if (w.past) return { tone: 'well', title: `${id} held ${plural(n.copies, 'copy', 'copies')}.`, more: n.leads ? 'It led the cluster.' : '' };
   if (!w.leader) return { tone: 'short', title: `Do not stop ${id} now.`, more: 'Wait until there is a leader.' };

@@ -1,5 +1,6 @@
 // The first view: is it well, what holds what, and how it came to be so.
 import { Fragment, h } from 'preact';
+import { Overview as Present } from './api';
 import { Bands, BandsLegend } from './bands';
 import { Bars } from './bars';
 import { Live, NODES_MAX } from './live';
@@ -8,7 +9,7 @@ import { Film, World } from './model';
 import { Rich, Says, Story, Transport } from './parts';
 import { go, set, spanOf, view, visit } from './state';
 import { story } from './story';
-import { answers, disconnected, headline, plural, span } from './words';
+import { Answer, answers, answersThen, disconnected, headline, headlineThen, plural, span, toneOf } from './words';
 
 /** pageWidth returns the width that the page has for drawings. */
 export const pageWidth = () => {
@@ -23,11 +24,12 @@ const STRANDS_MAX = 60;
 
 export function Overview({ f, w, live }: { f: Film; w: World; live: Live }) {
   const some = f.counts ? f.counts.total > 0 : w.chains.length > 0;
-  const lost = live.via.state === 'lost' && !w.past;
+  const lost = live.via.state === 'lost' && !w.past, o = live.overview!;
   return (
     <main>
-      <Says head={lost ? disconnected(live.via) : headline(f, w)} w={w} />
-      {some && <Answers f={f} w={w} lost={lost ? live.via.since : 0} />}
+      <Says head={lost ? disconnected(live.via) : w.past ? headlineThen(f, w) : headline(o)} w={w} />
+      {!w.past && !lost && <Findings o={o} w={w} />}
+      {some && <Answers all={w.past ? answersThen(f, w) : answers(o)} w={w} lost={lost ? live.via.since : 0} />}
       {!some ? !w.past && <First f={f} /> : w.nodes.length <= NODES_MAX || f.until < f.now ? <Loom f={f} w={w} stale={lost} /> : f.activity && <Fragment><Bands f={f} w={w} a={f.activity} /><BandsLegend /></Fragment>}
       {w.moving.length > 0 && <Way f={f} w={w} />}
       {some && <Story f={f} w={w} />}
@@ -35,15 +37,25 @@ export function Overview({ f, w, live }: { f: Film; w: World; live: Live }) {
   );
 }
 
-function Answers({ f, w, lost }: { f: Film; w: World; lost: number }) {
-  const all = answers(f, w);
+/** Findings lists those after the first, which is the headline. */
+function Findings({ o, w }: { o: Present; w: World }) {
+  const rest = o.status.findings?.slice(1) ?? [];
+  if (!rest.length) return null;
+  return (
+    <ul class="findings">
+      {rest.map((x) => <li class={toneOf(x.severity)}><b><Rich text={x.title} w={w} /></b> <Rich text={x.cause} w={w} /> <span class="muted">{x.advice}</span></li>)}
+    </ul>
+  );
+}
+
+function Answers({ all, w, lost }: { all: Answer[]; w: World; lost: number }) {
   if (!all.length) return null;
   return (
     <dl class="answers">
       {all.map((a) => (
-        <div class={a.tone ?? ''}>
+        <div class={a.tone}>
           <dt>{a.question}{lost > 0 && ` As of ${span(Date.now() - lost)} ago:`}</dt>
-          <dd><b><Rich text={a.answer} w={w} /></b> <Rich text={a.more} w={w} /></dd>
+          <dd><b><Rich text={a.title} w={w} /></b> <Rich text={a.more} w={w} /></dd>
         </div>
       ))}
     </dl>

@@ -177,6 +177,8 @@ function failure(f: Film, t: number, ids: string[]): Event {
   const next = ids.map((id) => heir(f, id, t)).find(Boolean), w = worldAt(f, t);
   const led = next && ids.length === 1 ? ', the leader,' : '';
   const e = event(Math.min(t, next?.from ?? t), `${machines(f.members.filter((m) => ids.includes(m.id)))}${led} stopped answering`, f.counts || t < f.from ? '' : loss(w), ids.length > 1 ? `${ids.length} gone` : `${ids[0]} gone`);
+  const why = f.log.find((d) => d.why && d.t === t && d.to === ids[0])?.why;
+  e.why = [e.why, why].filter(Boolean).join('; ');
   e.end = t;
   e.nodes = ids;
   e.tone = w.gone.length ? 'gone' : 'short';

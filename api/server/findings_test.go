@@ -1,0 +1,112 @@
+package server
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// condition gives a node a condition, or ends it.
+func (b *backend) condition(id placement.NodeID, kind placement.ConditionKind, why string) {
+	b.t.Helper()
+	if b.m.View().FeatureLevel < placement.ConditionsLevel {
+		b.must(&fsm.RaiseLevel{Level: placement.ConditionsLevel})
+	}
+	b.must(&fsm.SetCondition{Node: id, Incarnation: b.m.View().Node(id).Incarnation, Kind: kind, Why: why})
+}
+
+func kindsOf(s *api.ClusterStatus) string {
+	return strings.Join(list(s.Findings, func(f api.Finding) string { return f.Kind }), " ")
+}
+
+// The status and the overview must have the same findings as the state changes, and the cause of a sick
+// node must be wherever the node is shown.
+func TestFindingsFollowTheState(t *testing.T) {
+	b := newBackend(t)
+	_, s := b.serve("n1")
+	expect := func(kinds, headline string) api.Overview {
+		t.Helper()
+		s.overviews.last = nil
+		status, o := into[api.ClusterStatus](t, ask(t, s, "GET", "/v1/status", ""), http.StatusOK), into[api.Overview](t, ask(t, s, "GET", "/v1/overview", ""), http.StatusOK)
+		if kindsOf(&status) != kinds || kindsOf(&o.Status) != kinds || status.Findings == nil || o.Summary.Headline.Title != headline {
+			t.Fatalf("status: %+v\noverview: %+v, %+v\nwant %q and %q", status.Findings, o.Status.Findings, o.Summary, kinds, headline)
+		}
+		return o
+	}
+	b.must(fsm.NewPutChain("solo", placement.Spec{Desired: 1, Require: []string{"node=n3"}}))
+	b.must(fsm.NewPutChain("web", placement.Spec{Desired: 3}))
+	expect("chains-new", "2 new chains wait for their first copy.")
+	b.settle()
+	expect("", "All is well.")
+
+	const why = "read-only file system"
+	b.condition("n3", placement.ConditionFailing, why)
+	b.see("n3", placement.NodeSick)
+	o := expect("chains-unavailable node-sick quorum-at-risk chains-under", "solo cannot be read.")
+	if f := o.Status.Findings[1]; !slices.Equal(f.Nodes, []string{"n3"}) || !strings.Contains(f.Cause, why) || !strings.Contains(string(o.Nodes[2].Trouble), why) {
+		t.Errorf("no cause in %+v or %+v", f, o.Nodes[2])
+	}
+	for path, want := range map[string]string{"/v1/nodes/n3/explain": why, "/metrics": `holdfast_findings{kind="node-sick",severity="warning"} 1`} {
+		if got := ask(t, s, "GET", path, "").Body.String(); !strings.Contains(got, want) {
+			t.Errorf("%s has no %q:\n%s", path, want, got)
+		}
+	}
+
+	b.see("n3", placement.NodeAlive)
+	b.condition("n2", placement.ConditionSlowDisk, "a write takes 2s")
+	expect("node-slow-disk", "n2 has a slow disk.")
+	if want := `holdfast_node_condition{kind="slow-disk",node="n2"} 1`; !strings.Contains(ask(t, s, "GET", "/metrics", "").Body.String(), want) {
+		t.Errorf("no metric %s", want)
+	}
+}
+
+// Without a leader, a node must tell what it has found wrong with itself, must allow no stop, and must
+// say how to read without one.
+func TestNoAllClearWithoutLeader(t *testing.T) {
+	b := newBackend(t)
+	_, s := b.serve("n2", func(c *Config) {
+		c.OwnConditions = func() []placement.Condition {
+			return []placement.Condition{{Kind: placement.ConditionCertificate, Why: "it has expired"}}
+		}
+	})
+	b.setLeader("")
+	o := into[api.Overview](t, ask(t, s, "GET", "/v1/overview", ""), http.StatusOK)
+	if kindsOf(&o.Status) != "no-leader node-certificate" || o.Nodes[0].CanStop {
+		t.Errorf("overview: %+v", o)
+	}
+	if c := into[api.CanStop](t, ask(t, s, "GET", "/v1/nodes/n1/can-stop?consistency=stale", ""), http.StatusOK); c.OK {
+		t.Errorf("can-stop: %+v", c)
+	}
+	for path, named := range map[string]bool{"/v1/chains": true, "/v1/nodes/n1/explain": false} {
+		if got := ask(t, s, "GET", path+"?timeout=1ms", "").Body.String(); strings.Contains(got, "consistency=stale") != named {
+			t.Errorf("%s: %s", path, got)
+		}
+	}
+}
+
+// Only the leader knows that a service is down. The overview of a follower must say so all the same.
+func TestFollowerKnowsOfServices(t *testing.T) {
+	b := newOwners(t)
+	_, leader := b.serve("n1", func(c *Config) { c.ServiceHealth = func(n *placement.Node) (bool, int) { return n.ID == "n3", 0 } })
+	port := httptest.NewServer(leader.Peers())
+	defer port.Close()
+	b.addrs["n1"] = port.Listener.Addr().String()
+	into[api.Chain](t, ask(t, leader, "PUT", "/v1/chains/a", `{"spec":{"desired":3,"owned":true}}`), http.StatusCreated)
+	b.settle()
+	b.grant("n1", "a")
+	n, follower := b.serve("n2")
+	n.transport = port.Client().Transport
+	for range 10 { // on a busy machine, the leader may be too late
+		follower.overviews = overviewCache{}
+		if o := into[api.Overview](t, ask(t, follower, "GET", "/v1/overview", ""), http.StatusOK); kindsOf(&o.Status) == "service-down" {
+			return
+		}
+	}
+	t.Error("the follower does not say that the service on n3 is down")
+}

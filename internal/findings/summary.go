@@ -1,0 +1,154 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Singles are the chains with a single live copy.
+type Singles struct {
+	Chains   []string
+	Unwanted bool // one of them wants more copies
+}
+
+// Add adds a chain with a single live copy.
+func (s *Singles) Add(chain string, desired int) {
+	s.Chains, s.Unwanted = append(s.Chains, chain), s.Unwanted || desired > 1
+}
+
+// Summarize returns the headline and the answers to three questions. The status of the input must have
+// its findings. singles is nil if the chains are too many to look at each.
+func Summarize(in *Input, briefs []api.NodeBrief, singles *Singles) *api.Summary {
+	return &api.Summary{Headline: in.headline(), Safe: in.safe(singles), Stop: in.stop(briefs), Doing: in.doing()}
+}
+
+func says(severity, title, detail string) api.Statement {
+	return api.Statement{Severity: api.NullString(severity), Title: title, Detail: detail}
+}
+
+// has reports whether there is a finding of a kind.
+func (in *Input) has(kind string) bool {
+	return slices.ContainsFunc(in.Status.Findings, func(f api.Finding) bool { return f.Kind == kind })
+}
+
+// unreadable returns how many chains have had a live copy, and have none now.
+func (in *Input) unreadable() int { return in.Status.Chains.Unavailable - in.New }
+
+// lacking returns how many chains have some of their copies, but not all.
+func (in *Input) lacking() int { return in.Status.Chains.Under + in.Status.Chains.Unplaceable }
+
+func (in *Input) headline() api.Statement {
+	s, nodes := in.Status, plural(len(in.Nodes), "node", "nodes")
+	switch {
+	case len(s.Findings) > 0:
+		f := &s.Findings[0]
+		return says(f.Severity, f.Title, join(f.Cause, string(f.Advice)))
+	case s.Chains.Total == 0:
+		return says("", nodes+", and nothing to hold yet.", "Give it a file, and watch where its copies go: holdfast content put web /etc/hosts")
+	}
+	return says("", "All is well.", fmt.Sprintf("%s on %s, each with all its copies.", plural(s.Chains.Total, "chain", "chains"), nodes))
+}
+
+func (in *Input) safe(singles *Singles) api.Statement {
+	s := in.Status
+	live := s.Chains.Total - s.Chains.Unavailable
+	exposed := slices.IndexFunc(s.Exposure, func(k api.ExposedChains) bool { return k.Risk == string(placement.RiskExposed) })
+	switch {
+	case s.Leader == nil:
+		return says(api.SeverityWarning, "Not known.", "Only a leader counts which copies are live. Nothing is deleted meanwhile.")
+	case in.has("states-differ"):
+		return says(api.SeverityCritical, "Not known.", "The servers do not agree on where the copies are.")
+	case in.unreadable() > 0 && live == 0:
+		return says(api.SeverityCritical, "No.", "No chain has a live copy.")
+	case in.unreadable() > min(NamesMax, len(in.Unreadable)):
+		return says(api.SeverityCritical, "Not all of it.", plural(in.unreadable(), "chain", "chains")+" cannot be read, and "+num(live)+" can.")
+	case in.unreadable() > 0:
+		return says(api.SeverityCritical, "Not "+chains(in.unreadable(), in.Unreadable)+".", plural(live, "other chain", "other chains")+" can be read.")
+	case in.has("content-lost"):
+		return says(api.SeverityCritical, "Not all of it.", "The last content of "+plural(s.Recovery.Lost, "chain", "chains")+" is lost.")
+	case live == 0:
+		return says("", "There is none yet.", "")
+	case singles != nil && singles.Unwanted:
+		return says(api.SeverityWarning, "Yes, but thinly.", list(singles.Chains, "and")+pick(len(singles.Chains), " has", " have")+" one copy.")
+	case exposed >= 0:
+		k := &s.Exposure[exposed]
+		return says(api.SeverityWarning, "Not if a "+k.Domain+" is lost.", plural(k.Chains, "chain has", "chains have")+" all copies in one "+k.Domain+".")
+	case singles == nil && in.lacking() > 0:
+		return says(api.SeverityWarning, "Yes.", "All data can be read, and "+plural(live-in.lacking(), "chain has all its", "chains have all their")+" copies.")
+	case singles == nil:
+		return says("", "Yes.", "Every chain with data has all its copies.")
+	case len(singles.Chains) > 0:
+		return says("", "Yes.", list(singles.Chains, "and")+pick(len(singles.Chains), " has", " have")+" one copy, as set.")
+	}
+	return says("", "Yes.", "Every chain survives the loss of any one machine.")
+}
+
+func (in *Input) stop(briefs []api.NodeBrief) api.Statement {
+	if in.Status.Leader == nil {
+		return says(api.SeverityWarning, "No.", "Wait until there is a leader.")
+	}
+	if in.has("states-differ") {
+		return says(api.SeverityWarning, "Not known.", "Make the servers agree first.")
+	}
+	var ok []string
+	blocker := ""
+	for i := range briefs {
+		switch n := &briefs[i]; {
+		case n.State != api.NodeAlive:
+		case n.CanStop:
+			ok = append(ok, n.ID)
+		case blocker == "":
+			blocker = "Not " + n.ID + ": " + strings.Replace(string(n.Blocker)+".", " is here.", " is there.", 1)
+		}
+	}
+	why := cmp.Or(blocker, "Each chain would keep a live copy.")
+	if n := in.unreadable(); n > 0 {
+		why = join(chains(n, in.Unreadable)+pick(n, " has", " have")+" no live copy even now.", blocker)
+	}
+	switch {
+	case len(ok) == 0 && in.lacking() > 0:
+		return says(api.SeverityWarning, "Not yet.", plural(in.lacking(), "chain has", "chains have")+" copies missing. Wait until they are complete.")
+	case len(ok) == 0:
+		return says(api.SeverityWarning, "No.", why)
+	case len(ok) == 1:
+		return says("", "Only "+ok[0]+".", why)
+	case blocker == "":
+		return says("", "Any one of them.", why)
+	}
+	return says("", "One of "+list(ok, "or")+".", why)
+}
+
+func (in *Input) doing() api.Statement {
+	s, down := in.Status, in.names(in.down)
+	switch {
+	case in.has("not-joined"):
+		return says("", "Looking for its cluster.", "")
+	case s.Leader == nil:
+		silent, _ := in.quorum()
+		return says("", "Calling for a vote.", fmt.Sprintf("%d of %d voters answer, and it takes %d.", len(s.Voters)-len(silent), len(s.Voters), len(s.Voters)/2+1))
+	case s.MovesOpen > 0 && in.lacking() > 0:
+		return says("", "Making "+plural(s.MovesOpen, "copy", "copies")+".", plural(in.lacking(), "chain lacks", "chains lack")+" some.")
+	case s.MovesOpen > 0:
+		return says("", "Making "+plural(s.MovesOpen, "copy", "copies")+".", "")
+	case s.Freeze != nil:
+		return says(api.SeverityNotice, "Nothing: it is frozen.", "To end that: holdfast thaw")
+	case s.RepairPause != nil:
+		return says(api.SeverityWarning, "Nothing: repair is paused.", "Many machines were lost at once.")
+	case s.RestoreGuard != nil:
+		return says(api.SeverityWarning, "Waiting for "+list(s.RestoreGuard.Missing, "and")+".", "After a restore, every node reports what it holds.")
+	case in.lacking()+in.unreadable() > 0 && len(down) > 0:
+		return says("", "Waiting for "+in.machines(down)+".", "A machine that is back soon saves copying everything.")
+	case in.unreadable() > 0:
+		return says(api.SeverityWarning, "Waiting for a node that has a copy.", "")
+	case in.lacking()+in.New > 0:
+		return says(api.SeverityWarning, "Waiting for a node that can take a copy.", "")
+	case len(down) > 0 && s.Chains.Quarantined == 0:
+		return says("", "Nothing.", "Every chain has all its copies again.")
+	}
+	return says("", "Nothing.", "No copy is being made or moved.")
+}

@@ -62,6 +62,8 @@ type NodeState struct {
 	// With fields=owners, where the node's service can be reached, as in [Owner].
 	Address string     `json:"address,omitempty"`
 	Zone    NullString `json:"zone,omitempty"`
+	// With fields=owners, whether that service fails its health check.
+	ServiceFails bool `json:"service_fails,omitempty"`
 }
 
 // Addresses are the addresses of a node, as host:port. With TLS, HTTP starts with

@@ -59,6 +59,8 @@ type Directory struct {
 	asOf    atomic.Int64 // time of the map, in nanoseconds after opened
 	behind  atomic.Bool  // more changes are waiting than fit one answer of the cluster
 	silent  suspects
+	failing sync.Map // has the addresses of the services that fail their health check
+	signs   sync.Map // address → *sign, while an earlier owner is asked for one
 
 	mu   sync.Mutex
 	next chan struct{} // closed at the next change

@@ -22,8 +22,11 @@
 // # When nodes fail
 //
 // A request waits while its chain has no owner or cannot reach it, and is sent again only if it cannot
-// have had an effect, or is idempotent. A node that does not answer gets few requests until it
-// answers one. The directory leaves a silent node of the cluster within seconds; if none answers,
+// have had an effect, or is idempotent. Any other request to an owner that is gone fails with
+// [ErrOutcomeUnknown] soon after there is a new one. A node that does not answer gets few requests
+// until it answers one.
+//
+// The directory leaves a silent node of the cluster within seconds; if none answers,
 // it keeps its last map, and [Directory.Age] tells how old that is. With an old map, requests whose
 // owner is gone ask the other copies' nodes for the new one.
 //

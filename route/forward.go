@@ -25,6 +25,9 @@ type chainKey struct{}
 // are sent to the owner, as by [Directory.Transport], and so are websockets. A node that gets such
 // a request and does not own the chain either refuses it with [Directory.Refuse], and does not send
 // it on. Forward requires [Options].Owned.
+//
+// If no owner answers, the status is 503 for a request that may be sent again, and 502 for one that
+// ended with [ErrOutcomeUnknown].
 func (d *Directory) Forward(keyOf func(*http.Request) string, local http.Handler) http.Handler {
 	if d.cfg.Owned == nil {
 		panic("route: Forward requires Options.Owned")
@@ -93,6 +96,10 @@ func (d *Directory) answerFailure(w http.ResponseWriter, r *http.Request, err er
 	var p *api.Problem
 	if errors.As(err, &p) && p.Code == api.UnknownChain {
 		http.Error(w, "not found", http.StatusNotFound)
+		return
+	}
+	if errors.Is(err, ErrOutcomeUnknown) {
+		http.Error(w, "the node for this request did not answer, and may have processed it: the outcome is unknown", http.StatusBadGateway)
 		return
 	}
 	http.Error(w, "the node for this request does not answer: try again", http.StatusServiceUnavailable)

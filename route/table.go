@@ -85,6 +85,9 @@ func (d *Directory) target(node string, token uint64) Target {
 func (d *Directory) observe(in *table, nodes []api.NodeState) {
 	changed := map[string]bool{}
 	for _, n := range nodes {
+		if d.failing.Delete(n.Address); n.ServiceFails {
+			d.failing.Store(n.Address, true)
+		}
 		if d.nodes[n.ID] != n {
 			d.nodes[n.ID], changed[n.ID] = n, true
 		}

@@ -6,11 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -21,12 +20,6 @@ const brokenMax = 5
 
 // probeMax is how long a suspect may take to answer a probe. Even an overloaded one should.
 const probeMax = 5 * time.Second
-
-// ownerCheck is how often a request that waits for an answer looks for a newer owner.
-const ownerCheck = 500 * time.Millisecond
-
-// errMoved ends an attempt, because the chain has another owner.
-var errMoved = errors.New("the chain got another owner before the answer")
 
 // transport sends each request to the owner of its chain.
 type transport struct {
@@ -43,6 +36,9 @@ type transport struct {
 // made, if the node has answered that it is not the owner ([api.HeaderOwner]), or if there was no
 // answer to a GET, HEAD, OPTIONS or TRACE, or to a request with an Idempotency-Key header. A body
 // must have GetBody for that, as those of bytes.Reader and strings.Reader do.
+//
+// Any other request that was sent and gets no answer fails with [ErrOutcomeUnknown]. If the chain
+// gets another owner meanwhile, it waits for the earlier one only while that gives signs of life.
 func (d *Directory) Transport(keyOf func(*http.Request) string) http.RoundTripper {
 	return &transport{d, keyOf}
 }
@@ -77,6 +73,9 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // so that the connection can be used again
 			resp.Body.Close()
 		} else if !s.mayRepeat(r, err) {
+			if !repeatable(r) && !unsent(err) {
+				err = &outcomeUnknown{to.Address, err}
+			}
 			return nil, err
 		}
 		s.failed(err)
@@ -94,17 +93,18 @@ func (d *Directory) probe(ctx context.Context, chain string, node Target) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeMax)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodOptions, "http://"+chain, http.NoBody)
-	if err != nil {
-		return err
-	}
-	r.URL.Opaque = "*"
-	resp, err := d.send(r, chain, node)
+	resp, err := d.send(probeRequest(ctx, chain), chain, node)
 	d.judge(ctx, node, err)
 	if err != nil {
 		return fmt.Errorf("%s does not answer: %w", node.Address, err)
 	}
 	return resp.Body.Close()
+}
+
+// probeRequest returns a request that a server answers without doing anything.
+func probeRequest(ctx context.Context, chain string) *http.Request {
+	r := &http.Request{Method: http.MethodOptions, URL: &url.URL{Host: chain, Opaque: "*"}, Header: http.Header{}}
+	return r.WithContext(ctx)
 }
 
 // judge records whether a node has answered. If the attempt was given up, that is not known.
@@ -124,70 +124,22 @@ func (s *search) mayRepeat(r *http.Request, err error) bool {
 	if r.Context().Err() != nil || !rewindable(r) {
 		return false
 	}
-	if dial := new(net.OpError); errors.As(err, &dial) && dial.Op == "dial" {
-		return true // it was not sent
+	if unsent(err) {
+		return true
 	}
 	s.broken++
 	return repeatable(r) && s.broken < brokenMax
 }
 
-// send sends a request to one node. It gives up a repeatable one with errMoved when the chain gets
-// another owner before there is an answer: this node may be hanging.
-func (d *Directory) send(r *http.Request, chain string, to Target) (*http.Response, error) {
-	if !repeatable(r) || r.Header.Get("Upgrade") != "" {
-		return d.cfg.Base.RoundTrip(addressed(r, r.Context(), to))
-	}
-	ctx, cancel := context.WithCancelCause(r.Context())
-	var settled atomic.Bool // there is an answer, or the attempt was given up
-	var check func()
-	before := d.find(chain).owner.Address
-	check = func() {
-		switch now := d.find(chain).owner.Address; {
-		case settled.Load():
-		case now == "" || now == before || now == to.Address:
-			time.AfterFunc(ownerCheck, check)
-		case settled.CompareAndSwap(false, true):
-			cancel(errMoved)
-		}
-	}
-	timer := time.AfterFunc(ownerCheck, check)
-	resp, err := d.cfg.Base.RoundTrip(addressed(r, ctx, to))
-	timer.Stop()
-	switch {
-	case !settled.CompareAndSwap(false, true):
-		if err == nil {
-			resp.Body.Close()
-		}
-		return nil, errMoved
-	case err != nil:
-		cancel(nil)
-		return nil, err
-	}
-	resp.Body = &endingBody{resp.Body, func() { cancel(nil) }}
-	return resp, nil
-}
-
-// endingBody ends the context of its request when it is closed.
-type endingBody struct {
-	io.ReadCloser
-	end func()
-}
-
-// Close implements io.Closer.
-func (b *endingBody) Close() error {
-	defer b.end()
-	return b.ReadCloser.Close()
-}
-
 // addressed returns a copy of a request for one node.
 func addressed(r *http.Request, ctx context.Context, to Target) *http.Request {
-	out, url := r.WithContext(ctx), *r.URL
-	out.Host = cmp.Or(r.Host, url.Host)
-	url.Scheme, url.Host = cmp.Or(url.Scheme, "http"), to.Address
+	out, u := r.WithContext(ctx), *r.URL
+	out.Host = cmp.Or(r.Host, u.Host)
+	u.Scheme, u.Host = cmp.Or(u.Scheme, "http"), to.Address
 	if scheme, host, ok := strings.Cut(to.Address, "://"); ok {
-		url.Scheme, url.Host = scheme, host
+		u.Scheme, u.Host = scheme, host
 	}
-	out.URL = &url
+	out.URL = &u
 	return out
 }
 

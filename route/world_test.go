@@ -116,6 +116,7 @@ type state struct {
 	chains   map[string]*api.Chain // nil = deleted
 	deleted  map[string]uint64
 	dead     map[string]bool // nodes of the service
+	failing  string          // the node whose service fails its health check
 	news     chan struct{}
 	fail     int // status of all answers, unless 0
 }
@@ -207,7 +208,7 @@ func (s *state) onlyOwners(list *api.ChainList) {
 	list.Chains = nil
 	for i, zone := range []api.NullString{"x", "y", "z"} {
 		node := fmt.Sprintf("s%d", i+1)
-		n := api.NodeState{ID: node, State: api.NodeAlive, Address: address(node), Zone: zone}
+		n := api.NodeState{ID: node, State: api.NodeAlive, Address: address(node), Zone: zone, ServiceFails: node == s.failing}
 		if s.dead[node] {
 			n.State = "suspect"
 		}

@@ -136,7 +136,9 @@ func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string)
 func renderNodeState(v *fsm.View, id placement.NodeID, fields string) api.NodeState {
 	out := api.NodeState{ID: string(id), State: api.NullString(stateOf(v, string(id)))}
 	if fields == api.FieldsOwners {
-		out.Address, out.Zone = serviceOn(v.Node(id))
+		n := v.Node(id)
+		out.Address, out.Zone = serviceOn(n)
+		out.ServiceFails = n != nil && n.Condition(placement.ConditionService) != nil
 	}
 	return out
 }

@@ -65,7 +65,7 @@ func New(cfg Config) (*Agent, error) {
 	a.scorer.Install(a.cfg.Scorer)
 	a.killed, a.kill = context.WithCancel(context.Background())
 	if cfg.Service != "" {
-		a.desk = supervise.NewDesk(supervise.DeskConfig{Awake: a.awake, Promise: a.promiseOwned, Load: a.reportLoads})
+		a.desk = supervise.NewDesk(supervise.DeskConfig{Awake: a.awake, Promise: a.promiseOwned, Load: a.reportLoads, Lease: a.leaseTTL})
 	}
 	// Run creates the actual node, because it needs the address of the API. This one only
 	// checks the configuration early.

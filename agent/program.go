@@ -17,6 +17,9 @@ func (a *Agent) promiseOwned(chain placement.ChainID, token placement.Token, lim
 	return a.node.Load().PromiseOwned(chain, token, limit)
 }
 
+// leaseTTL implements [supervise.DeskConfig.Lease].
+func (a *Agent) leaseTTL() time.Duration { return a.node.Load().View().LeaseTTL() }
+
 // reportLoads implements [supervise.DeskConfig.Load].
 func (a *Agent) reportLoads(loads []api.ChainLoad) {
 	for _, l := range loads {

@@ -32,6 +32,9 @@ type DeskConfig struct {
 	Promise func(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration
 	// Load receives the load that the program has measured. nil = it is ignored.
 	Load func([]api.ChainLoad)
+	// Lease returns the length of a lease, of which the desk keeps a part for the program to confirm
+	// that it has stopped. nil = it gets no time for that.
+	Lease func() time.Duration
 }
 
 // Desk tells a program what the node owns. Its methods are safe for concurrent use.
@@ -45,6 +48,7 @@ type Desk struct {
 	replaced []uuid.UUID // processes that must not ask again, oldest first
 	revision uint64      // of the answer
 	changed  wait.Notifier
+	claims   claims
 }
 
 // owned is one call of Own.
@@ -63,7 +67,7 @@ type process struct {
 
 // NewDesk returns a desk without a program. Call Run, and Started for each program.
 func NewDesk(cfg DeskConfig) *Desk {
-	return &Desk{cfg: cfg, chains: map[placement.ChainID]*owned{}, revision: 1}
+	return &Desk{cfg: cfg, chains: map[placement.ChainID]*owned{}, revision: 1, claims: claims{open: map[api.OwnedChain]*claim{}}}
 }
 
 // Own implements [holder.Own]. It returns when no process acts for the chain.
@@ -126,6 +130,7 @@ func (d *Desk) Ask(ctx context.Context, in *api.OwnershipRequest, since uint64, 
 	if err := d.admit(id); err != nil {
 		return nil, err
 	}
+	d.confirm(in.Released, since)
 	for _, r := range in.Released {
 		chain := placement.ChainID(r.Chain)
 		if own := d.chains[chain]; own != nil && own.token == r.Token && own.by == d.asking {
@@ -137,7 +142,7 @@ func (d *Desk) Ask(ctx context.Context, in *api.OwnershipRequest, since uint64, 
 		d.cfg.Load(in.Load)
 	}
 	if since == d.revision { // what the program knows must stay valid while it waits
-		d.await(ctx, since, min(patience, (d.asking.until-d.cfg.Awake())/2))
+		d.await(ctx, since, min(patience, (d.validUntil()-d.cfg.Awake())/2))
 		if err := d.admit(id); err != nil {
 			return nil, err
 		}
@@ -196,17 +201,18 @@ func (d *Desk) await(ctx context.Context, since uint64, patience time.Duration) 
 	}
 }
 
-// answer lists what the process that asks owns.
+// answer lists what the process that asks owns. It is valid for less than the node has promised,
+// because a program that does not stop must be killed in time.
 func (d *Desk) answer() *api.Ownership {
-	now := d.cfg.Awake()
+	now, margin := d.cfg.Awake(), d.margin()
 	until := now + validMax
-	out := &api.Ownership{Revision: d.revision, Owned: []api.Owned{}}
+	out := &api.Ownership{Owned: []api.Owned{}}
 	for chain, own := range d.chains {
 		if own.by != nil && own.by != d.asking {
 			continue
 		}
 		left := d.cfg.Promise(chain, own.token, now+validMax)
-		if left <= now || own.yield && left < now+yieldMin {
+		if left-margin <= now || own.yield && left-margin < now+yieldMin {
 			continue // a short answer would end what the program does for other chains
 		}
 		own.by = d.asking
@@ -215,6 +221,7 @@ func (d *Desk) answer() *api.Ownership {
 	}
 	slices.SortFunc(out.Owned, func(a, b api.Owned) int { return strings.Compare(a.Chain, b.Chain) })
 	d.asking.until = max(d.asking.until, until)
-	out.ValidMS = (until - now).Milliseconds()
+	d.claim(out.Owned, until)
+	out.Revision, out.ValidMS = d.revision, (until - margin - now).Milliseconds()
 	return out
 }

@@ -216,7 +216,7 @@ func TestAskWaits(t *testing.T) {
 		time.AfterFunc(100*time.Millisecond, func() { close(c.yield) })
 		took("the chain must be given back", 100*time.Millisecond)
 		o.lease = 400 * time.Millisecond
-		o.ask(first, 0)
+		known = o.ask(first, 0).Revision
 		o.desk.mu.Lock()
 		o.desk.asking.until = time.Since(o.began) + o.lease
 		o.desk.mu.Unlock()

@@ -15,6 +15,8 @@ func (d *Desk) Started() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.replace(&process{until: d.cfg.Awake() + startTimeout})
+	clear(d.claims.open)
+	d.arm()
 }
 
 // Down reports whether no program asks what it owns: it is starting, has ended, or hangs.
@@ -72,6 +74,7 @@ func (d *Desk) Run(ctx context.Context) {
 // chains again when it does.
 func (d *Desk) check() {
 	now, before := d.cfg.Awake(), len(d.chains)
+	d.claims.tick(now)
 	silent := func(p *process) bool { return p == nil || now >= p.until }
 	if len(d.others) == 0 && !silent(d.asking) {
 		return

@@ -23,6 +23,9 @@ const (
 	steadyAfter = time.Minute // after which a program is restarted almost at once
 )
 
+// statusOverdue is the status of a program that its supervisor has killed at its deadline.
+const statusOverdue = "killed before its lease ended"
+
 // Runner keeps a program running. All fields are required.
 type Runner struct {
 	// Command is the command line of the program, for /bin/sh.
@@ -54,6 +57,7 @@ func (r *Runner) Run(ctx, now context.Context) {
 		pause := wait.Backoff(failures)
 		r.Logger.Warn("the program has ended; starting it again", "status", status, "in", pause.Round(time.Millisecond))
 		if !gone {
+			killLeft(r.DataDir)
 			r.Desk.Lost(ctx)
 		}
 		if !wait.Sleep(ctx, pause) {
@@ -68,6 +72,14 @@ func (r *Runner) once(ctx, now context.Context) (status string, gone bool) {
 	cmd := exec.CommandContext(context.Background(), "/proc/self/exe", append(append([]string(nil), r.Supervisor...), r.DataDir, r.Command)...)
 	cmd.Env, cmd.Stderr = r.Environ, r.Output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C must not reach the program before it has been asked to yield
+	deadline, err := newAlarm()
+	if err != nil {
+		return err.Error(), false
+	}
+	defer deadline.Close()
+	cmd.ExtraFiles = []*os.File{deadline}
+	r.Desk.setAlarm(func(at time.Duration) { setAlarm(deadline, at, r.Desk.cfg.Awake) })
+	defer r.Desk.setAlarm(nil)
 	orders, err := cmd.StdinPipe()
 	if err != nil {
 		return err.Error(), false
@@ -82,8 +94,14 @@ func (r *Runner) once(ctx, now context.Context) (status string, gone bool) {
 	defer context.AfterFunc(ctx, func() { _, _ = io.WriteString(orders, "stop\n") })() // it may have ended
 	defer context.AfterFunc(now, func() { orders.Close() })()
 	status, err = bufio.NewReader(answer).ReadString('\n')
+	why, chains := r.Desk.overdue()
 	if err == nil {
 		r.Desk.Ended() // before the supervisor has written its record
+	} else {
+		killSession(cmd.Process.Pid) // before Wait, after which another process may get that id
+	}
+	if status == statusOverdue+"\n" {
+		r.Logger.Error("killed the program and all its processes before its lease ended", "cause", why, "chains", chains)
 	}
 	waitErr := cmd.Wait()
 	if err != nil {

@@ -3,6 +3,7 @@ package supervise
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,8 @@ const runVariable = "HOLDFAST_RUN"
 
 // Main runs a command line until none of its processes is left. It is the whole work of a
 // process that a [Runner] has started: stdin has its orders, and ends when the agent does;
-// stdout gets one line, once nothing is left; the program writes to stderr.
+// stdout gets one line, once nothing is left; the program writes to stderr. File 3 is a timer, at
+// which the program is killed.
 func Main(dataDir, command string) error {
 	runtime.LockOSThread() // the program is killed when the thread that started it ends
 	// Only the agent ends this process. Caught signals are reset for the program, ignored ones
@@ -41,7 +43,7 @@ func Main(dataDir, command string) error {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("cannot supervise a program: %w", err)
 	}
-	s := supervisor{orders: readOrders(os.Stdin), run: datadir.ProgramRun{Boot: cluster.BootID(), Run: uuid.NewString()}}
+	s := supervisor{orders: readOrders(os.Stdin), overdue: awaitAlarm(alarmFile), run: datadir.ProgramRun{Boot: cluster.BootID(), Run: uuid.NewString()}}
 	lock, err := s.lock(dataDir)
 	if err == nil {
 		defer lock.Close()
@@ -64,8 +66,9 @@ func Main(dataDir, command string) error {
 
 // supervisor runs one program.
 type supervisor struct {
-	orders <-chan struct{} // has an element when the program must stop; closed when the agent has ended
-	run    datadir.ProgramRun
+	orders  <-chan struct{} // has an element when the program must stop; closed when the agent has ended
+	overdue <-chan struct{} // closed when the program must be killed, because its lease is ending
+	run     datadir.ProgramRun
 }
 
 // readOrders returns a channel with an element for each line, which is closed at the end.
@@ -97,17 +100,31 @@ func (s *supervisor) lock(dataDir string) (*datadir.Program, error) {
 	if err != nil {
 		return nil, err
 	}
-	last, err := lock.Last()
-	if err != nil {
+	if err := killLast(lock); err != nil {
 		lock.Close()
 		return nil, err
 	}
-	if last.Boot == s.run.Boot && last.Run != "" && !last.Ended {
+	return lock, nil
+}
+
+// killLast kills what is left of the last program, if its supervisor was killed.
+func killLast(lock *datadir.Program) error {
+	last, err := lock.Last()
+	if err == nil && last.Boot == cluster.BootID() && last.Run != "" && !last.Ended {
 		for killRun(last.Run) {
 			time.Sleep(pollEvery)
 		}
 	}
-	return lock, nil
+	return err
+}
+
+// killLeft is killLast for an agent, which must not wait for the next supervisor. That one reports
+// errors.
+func killLeft(dataDir string) {
+	if lock, err := datadir.LockProgram(dataDir); err == nil {
+		defer lock.Close()
+		_ = killLast(lock)
+	}
 }
 
 // killRun kills the processes of an earlier run, and reports whether there were any. Their
@@ -144,12 +161,15 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 	var late <-chan time.Time
 	for {
 		select {
-		case status := <-ended:
+		case how := <-ended:
 			if late != nil {
 				s.awaitGroup(pid, late)
 			}
 			killRest()
-			return describe(status), nil
+			return cmp.Or(status, describe(how)), nil
+		case <-s.overdue:
+			s.overdue, late, status = nil, nil, statusOverdue
+			killDescendants()
 		case _, open := <-s.orders:
 			if open {
 				_ = syscall.Kill(-pid, syscall.SIGTERM) // it may have ended
@@ -157,10 +177,10 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 				continue
 			}
 			s.orders, late = nil, nil
-			killGroup(pid, pid)
+			killDescendants()
 		case <-late:
 			late = nil
-			killGroup(pid, pid)
+			killDescendants()
 		}
 	}
 }
@@ -176,6 +196,8 @@ func (s *supervisor) awaitGroup(group int, late <-chan time.Time) {
 		case <-s.orders:
 			return
 		case <-late:
+			return
+		case <-s.overdue:
 			return
 		case <-time.After(pollEvery):
 		}
@@ -202,36 +224,9 @@ func killRest() {
 		case pid > 0 || err != nil:
 			continue
 		}
-		files, _ := filepath.Glob("/proc/[0-9]*/stat")
-		for _, file := range files {
-			killIfChild(file)
-		}
+		killDescendants()
 		time.Sleep(pollEvery)
 	}
-}
-
-// killIfChild kills a process and its group if it is a child of this process. See proc_pid_stat(5).
-func killIfChild(file string) {
-	stat, err := os.ReadFile(file)
-	if err != nil {
-		return // it has ended
-	}
-	var state string
-	var parent, group int
-	fields := stat[bytes.LastIndexByte(stat, ')')+1:] // the name may contain anything
-	if _, err := fmt.Sscan(string(fields), &state, &parent, &group); err != nil || parent != os.Getpid() {
-		return
-	}
-	pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-	killGroup(pid, group)
-}
-
-// killGroup kills a process and its process group. A group cannot escape by forking.
-func killGroup(pid, group int) {
-	if group != syscall.Getpgrp() {
-		_ = syscall.Kill(-group, syscall.SIGKILL) // it may have ended
-	}
-	_ = syscall.Kill(pid, syscall.SIGKILL)
 }
 
 func describe(status syscall.WaitStatus) string {

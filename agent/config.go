@@ -70,6 +70,10 @@ type Config struct {
 	// ServiceAddr is the address of your own service on this machine. The API shows it
 	// with each copy.
 	ServiceAddr string
+	// ServiceCheck is a health check that other nodes make at ServiceAddr each second: the path of a
+	// GET request that must succeed, such as "/healthz", or "tcp" to connect only. A node that
+	// fails it hands over its chains. It requires Own or Service. Default: none.
+	ServiceCheck string
 
 	// TLSCA, TLSCert and TLSKey are PEM files: the authority that signs the nodes'
 	// certificates, this node's certificate and its key. They secure the node port and
@@ -278,7 +282,7 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	if c.filestore() {
 		n.Runner, n.Space, n.CheckContent = a.store, a.store.Space, a.store.Check
 	}
-	n.Own = c.Own
+	n.Own, n.ServiceCheck = c.Own, c.ServiceCheck
 	if a.desk != nil {
 		n.Own, n.OwnProgram, n.OwnDown = a.desk.Own, true, a.desk.Down
 	}

@@ -158,6 +158,9 @@ type Config struct {
 
 	// Own runs the node's service for the chains that it owns. nil = it owns none.
 	Own holder.Own
+	// ServiceCheck is the health check that other nodes make at Service: "tcp", or the path of an
+	// HTTP request. "" = none.
+	ServiceCheck string
 	// OwnProgram means that Own only tells another program what it owns, which may outlive
 	// this process. Its supervisor uses [datadir.LockProgram].
 	OwnProgram bool
@@ -250,6 +253,9 @@ func (c Config) Validate() error {
 		return fmt.Errorf("profile: %q is not auto, local, lan or wan", c.Profile)
 	}
 	if err := c.validateMachine(); err != nil {
+		return err
+	}
+	if err := c.validateServiceCheck(); err != nil {
 		return err
 	}
 	if c.MaxPulls < 1 {

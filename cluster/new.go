@@ -131,7 +131,7 @@ func (n *Node) newConsensus() error {
 	n.copies = copies.New(n.cfg.Node, n.port, n.consensus, n.member)
 	n.leader = leader.New(leader.Config{
 		Node: n.cfg.Node, Consensus: n.consensus, Gossip: n.gossip, Founders: n.cfg.BootstrapExpect,
-		Genesis: n.genesis, Probe: n.probe, Echo: n.echo, Facts: n.Facts, Registry: n.cfg.Registry,
+		Genesis: n.genesis, Probe: n.probe, Echo: n.echo, CheckService: n.checkService, Facts: n.Facts, Registry: n.cfg.Registry,
 		Elapsed: n.cfg.Elapsed, Metrics: n.cfg.Metrics, Logger: n.log,
 	})
 	return nil

@@ -29,8 +29,8 @@ func (n *Node) newOwners() error {
 			_, err := rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodRelease, rpc.ReleaseRequest{Node: n.cfg.Node, Items: items}, n.release)
 			return err
 		},
-		Retiring: n.certificate.retiring.Load,
-		Awake:    n.cfg.Awake, Own: n.cfg.Own, Down: n.cfg.OwnDown, Logger: n.log.Named("owners"),
+		Retiring: n.certificate.retiring.Load, ServiceCheck: n.cfg.ServiceCheck,
+		Awake: n.cfg.Awake, Own: n.cfg.Own, Down: n.cfg.OwnDown, Logger: n.log.Named("owners"),
 	})
 	return nil
 }

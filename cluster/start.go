@@ -156,6 +156,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodHistory:   rpc.Handle(n.answerHistory),
 			rpc.MethodLease:     rpc.Handle(n.answerLease),
 			rpc.MethodRelease:   rpc.Handle(n.answerRelease),
+			rpc.MethodCheck:     rpc.Handle(n.answerCheck),
 			rpc.MethodLoad:      rpc.Handle(n.answerLoads),
 			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),
 			digest.MethodSum:    rpc.Handle(n.digests.AnswerSum),

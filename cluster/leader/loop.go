@@ -59,6 +59,9 @@ type Config struct {
 	Probe func(ctx context.Context, node *placement.Node) (index uint64, err error)
 	// Echo asks a node, which may be this one, how it fares. nil = nobody is found to be slow.
 	Echo func(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
+	// CheckService has one node make the health check of another's service. An error means that the
+	// check was not made. nil = services are not checked.
+	CheckService func(ctx context.Context, from, of *placement.Node, check string) (failure string, err error)
 	// Facts returns the telemetry of all nodes. While nothing changes, it returns the
 	// same table.
 	Facts    func() placement.Facts
@@ -129,6 +132,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	}()
 	t.loadsCommitted = t.clock.read() // by then, every node has sent its loads
 	parts.Go(func() { t.probe(ctx) })
+	parts.Go(func() { t.checkServices(ctx) })
 	parts.Go(func() { t.keepVoters(ctx) })
 	parts.Go(func() { term.TuneHeartbeat(ctx) })
 	parts.Go(func() { term.WatchLog(ctx) })

@@ -95,7 +95,7 @@ func (k *Keeper) request() rpc.LeaseRequest {
 	return rpc.LeaseRequest{
 		Node: k.cfg.Node, Incarnation: k.cfg.Incarnation(), Stopping: k.stopping.Load(),
 		Down: k.cfg.Down != nil && k.cfg.Down(), Stuck: k.stuck(endTimeout),
-		Retiring: k.cfg.Retiring != nil && k.cfg.Retiring(),
+		Retiring: k.cfg.Retiring != nil && k.cfg.Retiring(), Check: k.cfg.ServiceCheck,
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Config is what a Keeper needs from its node. All fields but Down and Retiring are required.
+// Config is what a Keeper needs from its node. All fields but Down, Retiring and ServiceCheck are
+// required.
 type Config struct {
 	Node        placement.NodeID
 	View        func() *fsm.View
@@ -33,6 +34,8 @@ type Config struct {
 	Logger hclog.Logger
 	// Retiring reports whether other nodes should take over the chains for now. nil = never.
 	Retiring func() bool
+	// ServiceCheck is the health check of the service, which the leader learns with each renewal.
+	ServiceCheck string
 }
 
 // Times of the keeper.
@@ -72,6 +75,7 @@ type Keeper struct {
 	down     bool                  // the last answer of Config.Down
 	process  placement.Incarnation // for which seen was worked through
 	pending  *renewal              // counts once the local state has reached it
+	hangs    bool                  // the service fails its health check, and a call has not yielded in time since
 	yielding map[*call]bool        // until they return or their deadline has passed
 
 	returned chan *call
@@ -316,7 +320,7 @@ func (k *Keeper) hasReturned(c *call) {
 // to yield, and those that have waited for a lease for half of its length. The leader may have
 // recorded renewals whose answers do not arrive in time, so it would not free them.
 func (k *Keeper) checkTimes() {
-	now, late, expired, unused := k.cfg.Awake(), 0, 0, 0
+	now, expired, unused := k.cfg.Awake(), 0, 0
 	for chain, x := range k.waiting {
 		if now-x.since >= k.seen.LeaseTTL()/2 {
 			k.giveBack(chain, x.token, true)
@@ -329,14 +333,8 @@ func (k *Keeper) checkTimes() {
 			expired += k.giveUp(c)
 		}
 	}
-	for c := range k.yielding {
-		if now >= c.deadline {
-			late += k.giveUp(c)
-			delete(k.yielding, c)
-		}
-	}
 	k.warn("gave up all chains: the lease has ended without a renewal", expired)
-	k.warn("gave up chains: the service did not yield in time", late)
+	k.warn("gave up chains: the service did not yield in time", k.checkYields(now))
 	k.warn("gave back new chains: this process got no lease", unused)
 }
 

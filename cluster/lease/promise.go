@@ -41,3 +41,24 @@ func (k *Keeper) ask(c *call, timeout time.Duration) {
 	close(c.yield)
 	k.yielding[c] = true
 }
+
+// checkYields gives up the chains whose service takes too long to yield, and returns their number. A
+// service that fails its health check has only stopTimeout. Once it has missed that, it has no time for
+// further chains: the leader asks for a few hundred at a time.
+func (k *Keeper) checkYields(now time.Duration) (late int) {
+	n := k.cfg.View().Node(k.cfg.Node)
+	fails := n != nil && n.Condition(placement.ConditionService) != nil
+	for c := range k.yielding {
+		if fails && k.hangs {
+			k.ask(c, 0)
+		} else if fails {
+			k.ask(c, stopTimeout)
+		}
+		if now >= c.deadline {
+			late += k.giveUp(c)
+			delete(k.yielding, c)
+		}
+	}
+	k.hangs = fails && (k.hangs || late > 0)
+	return late
+}

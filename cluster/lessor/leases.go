@@ -48,10 +48,11 @@ type Leases struct {
 type Renewal struct {
 	Node        placement.NodeID
 	Incarnation placement.Incarnation
-	Stopping    bool // it must not get more chains
-	Down        bool // its service is not running
-	Stuck       int  // calls of Own that ignore the end of their context
-	Retiring    bool // like Stopping, but only until its next renewal
+	Stopping    bool   // it must not get more chains
+	Down        bool   // its service is not running
+	Stuck       int    // calls of Own that ignore the end of their context
+	Retiring    bool   // like Stopping, but only until its next renewal
+	Check       string // health check of its service; "" = none
 }
 
 // Expiry is the end of the lease of a process.

@@ -21,10 +21,11 @@ const (
 	MethodEcho      = "echo" // measures a link, and asks for a node's own findings
 	MethodTerm      = "term" // for linearizable reads
 	MethodHeartbeat = "pace"
-	MethodHistory   = "history" // a block of a node's history
-	MethodLease     = "lease"   // renews the lease of an owner
-	MethodRelease   = "release" // gives chains back
-	MethodLoad      = "load"    // the loads of chains on a node
+	MethodHistory   = "history"       // a block of a node's history
+	MethodLease     = "lease"         // renews the lease of an owner
+	MethodRelease   = "release"       // gives chains back
+	MethodCheck     = "check-service" // makes the health check of another node's service
+	MethodLoad      = "load"          // the loads of chains on a node
 )
 
 // Limits for methods that need less than [transport.RPCBodyMax], because a decoded body
@@ -138,6 +139,7 @@ type LeaseRequest struct {
 	Down        bool                  `json:"down,omitempty"`     // its service is not running
 	Stuck       int                   `json:"stuck,omitempty"`    // calls of Own that ignore the end of their context
 	Retiring    bool                  `json:"retiring,omitempty"` // like Stopping, but only until its next renewal
+	Check       string                `json:"check,omitempty"`    // health check of its service
 }
 
 // LeaseAnswer renews a lease. It counts once the process has acted on the state at Index.
@@ -145,6 +147,18 @@ type LeaseAnswer struct {
 	Lineage string        `json:"lineage"`
 	Index   uint64        `json:"index"`
 	TTL     time.Duration `json:"ttl"`
+}
+
+// CheckRequest asks a node to make the health check of the service of a process.
+type CheckRequest struct {
+	Node        placement.NodeID      `json:"node"`
+	Incarnation placement.Incarnation `json:"incarnation"`
+	Check       string                `json:"check"`
+}
+
+// CheckAnswer is the result of a health check.
+type CheckAnswer struct {
+	Failure string `json:"failure,omitempty"` // "" = it has passed
 }
 
 // ReleaseRequest gives chains back.

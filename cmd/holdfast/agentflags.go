@@ -36,6 +36,7 @@ type agentFlags struct {
 	httpTLSCert, httpTLSKey, authFile      string
 	insecure                               bool
 	logLevel, logFormat                    string
+	serviceCheck                           string
 	testService                            string
 	writeDelay                             time.Duration
 }
@@ -51,6 +52,7 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.StringVar(&v.httpAdvertise, "http-advertise", "", "`HOST:PORT` at which others reach the API; required if --http is 0.0.0.0. Without --auth-file, requests for other DNS names are refused, except localhost and the one in --http")
 	f.StringVar(&v.serviceAddr, "service-addr", "", "`HOST:PORT` of your own service on this machine; the API shows it with each copy")
 	f.StringVar(&v.service, "service", "", "`COMMAND` that the agent runs, and restarts when it ends: a program that may act alone for the chains that this node owns. It asks the API what they are. Only on Linux")
+	f.StringVar(&v.serviceCheck, "service-check", "", "`CHECK` of the program's health, which other nodes make at --service-addr: a path such as /healthz, or tcp to connect only. A node that fails it hands over its chains")
 	f.StringVar(&v.cluster, "cluster", "holdfast", "`NAME` of the cluster; nodes of other clusters are refused")
 	f.IntVar(&v.expect, "bootstrap-expect", 0, "`NUMBER` of nodes that found a new cluster together: 1, 3 or 5; 0 to join an existing one")
 	f.StringSliceVar(&v.join, "join", nil, "`HOST:PORT` of the node port of another node; retried until it answers (repeatable)")
@@ -109,7 +111,8 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 	cfg = agent.Config{
 		Node: v.nodeID, DataDir: v.dataDir, Cluster: v.cluster, BootstrapExpect: v.expect, Join: v.join,
 		Listen: v.listen, Advertise: v.advertise, HTTP: v.http, HTTPAdvertise: v.httpAdvertise, ServiceAddr: v.serviceAddr, Service: v.service, Supervisor: []string{superviseName, "--"},
-		TLSCA: v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
+		ServiceCheck: v.serviceCheck,
+		TLSCA:        v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
 		GossipKeyFile: v.gossipKeyFile, AuthFile: v.authFile, Insecure: v.insecure,
 		ExternalRunner: v.runner == "external", MaxPulls: v.maxPulls, ContentDir: v.contentDir, ReplaceContentDir: v.replaceContentDir,
 		CapacityBytes: v.capacity, DiskReserve: v.reserve, HistoryBytes: v.history,

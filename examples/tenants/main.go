@@ -94,7 +94,7 @@ func runNode(ctx context.Context, o options) error {
 	defer s.client.Close()
 	s.node, err = agent.New(agent.Config{
 		Node: o.node, DataDir: filepath.Join(o.data, "holdfast"), BootstrapExpect: o.expect, Join: join,
-		Listen: o.listen, HTTP: o.api, Insecure: o.insecure, ServiceAddr: o.serve, Own: s.own,
+		Listen: o.listen, HTTP: o.api, Insecure: o.insecure, ServiceAddr: o.serve, ServiceCheck: healthPath, Own: s.own,
 	})
 	if err != nil {
 		return err

@@ -50,6 +50,9 @@ func (s *service) start(directory *route.Directory) {
 	s.handler = http.NewCrossOriginProtection().Handler(s.create(directory.Forward(chainOf, local)))
 }
 
+// healthPath is where the other nodes check that this one answers.
+const healthPath = "/healthz"
+
 const chainPrefix = "tenant-"
 
 var tenantPath = regexp.MustCompile(`^/t/([a-z0-9][a-z0-9-]{0,62})(/|$)`)
@@ -62,9 +65,13 @@ func chainOf(r *http.Request) string {
 	return ""
 }
 
-// create creates the chain of a tenant at its first exec.
+// create creates the chain of a tenant at its first exec. It also answers the health check.
 func (s *service) create(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == healthPath {
+			s.tenant("") // it hangs if the lock does that all requests need
+			return
+		}
 		ctx, cancel := context.WithTimeout(r.Context(), requestMax)
 		defer cancel()
 		r = r.WithContext(ctx)

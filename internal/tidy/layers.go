@@ -96,6 +96,7 @@ func nodeLayers() []Layer {
 		{Path: "cluster/lessor", Imports: []string{"placement", "fsm"}, Pure: true},
 		{Path: "cluster/wait", Imports: []string{"cluster/tuning"}},
 		{Path: "cluster/metrics"},
+		{Path: "cluster/servicecheck", Imports: []string{"placement"}},
 		{Path: "cluster/pledge", Imports: []string{"cluster/tuning"}},
 		{Path: "cluster/datadir", Imports: []string{"placement", "internal/diskerr"}, External: []string{"*"}, Goroutines: true},
 		{Path: "cluster/logstore", Imports: []string{"cluster/tuning", "cluster/datadir", "internal/boltcheck", "internal/diskerr"}, External: []string{"*"}, Goroutines: true},
@@ -127,7 +128,7 @@ func nodeLayers() []Layer {
 			Path: "cluster/leader",
 			Imports: []string{
 				"placement", "scheduler", "fsm", "cluster/wait", "cluster/metrics", "cluster/voters", "cluster/lessor", "cluster/gossip", "cluster/consensus",
-				"cluster/rpc", "transport",
+				"cluster/rpc", "cluster/servicecheck", "transport",
 			},
 			External: []string{"*"}, Goroutines: true,
 		},

@@ -1,0 +1,135 @@
+package servicecheck
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// TCP is the check that only connects. Any other check is the path of an HTTP request.
+const TCP = "tcp"
+
+// Timeout is how long a service may take to answer a check. One packet may be lost.
+const Timeout = 1500 * time.Millisecond
+
+// Limits of a check.
+const (
+	pathMax        = 200
+	headerBytesMax = 64 << 10
+)
+
+// Validate returns an error unless check can be made at a service's address.
+func Validate(address, check string) error {
+	_, err := url.ParseRequestURI(check)
+	switch {
+	case check == TCP:
+	case err != nil || check[0] != '/' || strings.ContainsFunc(check, func(r rune) bool { return r <= ' ' || r > '~' || r == '#' }):
+		return fmt.Errorf("%.80q is neither tcp nor the path of a URL, such as /healthz", check)
+	case len(check) > pathMax:
+		return fmt.Errorf("the path has %d bytes, at most %d are allowed", len(check), pathMax)
+	}
+	if address == "" {
+		return errors.New("requires service-addr, the address that is checked")
+	}
+	scheme, hostPort := split(address)
+	host, port, err := net.SplitHostPort(hostPort)
+	if number, _ := strconv.ParseUint(port, 10, 32); err != nil || number == 0 || number > 65535 || scheme != "http" && scheme != "https" {
+		return fmt.Errorf("service-addr %.80q is not host:port", address)
+	}
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		return fmt.Errorf("service-addr %q has no host at which other nodes can reach the service", address)
+	}
+	return nil
+}
+
+// split separates the scheme that the address of a service may have.
+func split(address string) (scheme, hostPort string) {
+	if scheme, hostPort, ok := strings.Cut(address, "://"); ok {
+		return scheme, hostPort
+	}
+	return "http", address
+}
+
+// Dial opens a TCP stream.
+type Dial func(ctx context.Context, address string) (net.Conn, error)
+
+// Run makes a valid check over a new connection. It returns why the service failed, or "". The same
+// failure has the same text each time, and on each node.
+func Run(ctx context.Context, dial Dial, address, check string) (failure string) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	scheme, hostPort := split(address)
+	conn, err := dial(ctx, hostPort)
+	if err != nil {
+		return cause(ctx, err, "no connection")
+	}
+	defer conn.Close()
+	if check == TCP {
+		return ""
+	}
+	status, err := get(ctx, conn, scheme+"://"+hostPort+check)
+	switch {
+	case err != nil:
+		return cause(ctx, err, "no answer")
+	case status/100 == 2:
+		return ""
+	case status/100 == 3:
+		return fmt.Sprintf("status %d, and redirects are not followed", status)
+	}
+	return fmt.Sprintf("status %d", status)
+}
+
+// get returns the status of a GET request over conn.
+func get(ctx context.Context, conn net.Conn, target string) (status int, err error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, target, http.NoBody)
+	if err != nil {
+		return 0, err
+	}
+	r.Header.Set("User-Agent", "holdfast-check")
+	web := http.Transport{
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+		DisableKeepAlives: true, MaxResponseHeaderBytes: headerBytesMax,
+		// Nodes do not know the authority of the service. They send no secret, and read only the status.
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+	}
+	resp, err := web.RoundTrip(r)
+	if err != nil {
+		return 0, err
+	}
+	resp.Body.Close()
+	return resp.StatusCode, nil
+}
+
+// cause returns the text of an error without the addresses in it. late is what is missing after a
+// timeout.
+func cause(ctx context.Context, err error, late string) string {
+	if name, ok := errors.AsType[*net.DNSError](err); ok {
+		return "its name does not resolve: " + name.Err
+	}
+	if timeout, ok := errors.AsType[net.Error](err); ctx.Err() != nil || ok && timeout.Timeout() {
+		return fmt.Sprintf("%s within %v", late, Timeout)
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return "connection closed without an answer"
+	}
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return err.Error()
+}
+
+// Why returns the cause of the condition of a node whose service fails a check.
+func Why(address, check, failure string) string {
+	if check != TCP {
+		check = "GET " + check
+	}
+	return fmt.Sprintf("its service at %s fails the health check (%s): %s", address, check, failure)
+}

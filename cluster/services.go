@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/servicecheck"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// validateServiceCheck returns an error for a health check that cannot be made.
+func (c Config) validateServiceCheck() error {
+	if c.ServiceCheck == "" {
+		return nil
+	}
+	err := servicecheck.Validate(c.Service, c.ServiceCheck)
+	if err == nil && c.Own == nil {
+		err = errors.New("requires a service that can own chains: set service, or Own in Go")
+	}
+	if err != nil {
+		return fmt.Errorf("service-check: %w", err)
+	}
+	return nil
+}
+
+// checkService asks a node, possibly this one, to check the service of another.
+func (n *Node) checkService(ctx context.Context, from, of *placement.Node, check string) (failure string, err error) {
+	request := rpc.CheckRequest{Node: of.ID, Incarnation: of.Incarnation, Check: check}
+	var answer rpc.CheckAnswer
+	if from.Instance == n.member.Instance() {
+		answer, err = n.answerCheck(ctx, n.member.Identity(), request)
+	} else {
+		answer, err = rpc.CallTargetOften[rpc.CheckAnswer](ctx, n.caller, n.consensus.Target(from.Instance), rpc.MethodCheck, request)
+	}
+	return answer.Failure, err
+}
+
+// answerCheck checks the service of a node. The address is the one in this node's state, which callers
+// use too, so a peer cannot make it connect anywhere else.
+func (n *Node) answerCheck(ctx context.Context, _ transport.Identity, asked rpc.CheckRequest) (rpc.CheckAnswer, error) {
+	node := n.View().Node(asked.Node)
+	if node == nil || node.Incarnation != asked.Incarnation {
+		return rpc.CheckAnswer{}, fmt.Errorf("this node does not know process %d of node %s", asked.Incarnation, asked.Node)
+	}
+	if err := servicecheck.Validate(node.Addresses.Service, asked.Check); err != nil {
+		return rpc.CheckAnswer{}, err
+	}
+	failure := servicecheck.Run(ctx, n.cfg.Network.Dial, node.Addresses.Service, asked.Check)
+	return rpc.CheckAnswer{Failure: placement.CleanWhy(failure)}, ctx.Err()
+}

@@ -651,6 +651,8 @@ func TestConfig(t *testing.T) {
 		"runner: ":               func(c *Config) { c.Runner, c.ExternalRunner = content.NewStore(), true },
 		"content-dir":            func(c *Config) { c.ExternalRunner, c.ContentDir = true, "x" },
 		"disk-reserve":           func(c *Config) { c.DiskReserve = -1 },
+		"service-check: \"up\"":  func(c *Config) { c.ServiceCheck = "up" },
+		"can own chains":         func(c *Config) { c.ServiceAddr, c.ServiceCheck = "h:1", "tcp" },
 		"service: requires":      func(c *Config) { c.Service = "x" },
 		"service: Service and":   func(c *Config) { c.Service, c.Own = "x", func(context.Context, holder.Ownership) error { return nil } },
 		"http: \"nowhere\"":      func(c *Config) { c.HTTP = "nowhere" },

@@ -21,7 +21,8 @@ type nemesis struct {
 
 // No combination of faults may give a chain two owners, or leave it without one when they end:
 // nodes killed, stopped, paused, cut off or unheard; states and disks that hang; services that
-// ignore their end; and meanwhile other leaders, hand-overs, new leases and chains created again.
+// ignore their end or their health check; and meanwhile other leaders, hand-overs, new leases and
+// chains created again.
 func TestOwnersNemesis(t *testing.T) {
 	for seed := range sweep.Seeds(2, 20) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -43,7 +44,12 @@ func TestOwnersNemesis(t *testing.T) {
 				o.settle(len(rates))
 				o.owned(40*time.Second, "")
 				advance(10 * time.Second)
-			})
+				for _, m := range o.members {
+					if why := o.blamed(m); why != "" {
+						o.t.Errorf("%s is still blamed: %s", m.name, why)
+					}
+				}
+			}, checked)
 		})
 	}
 }
@@ -57,10 +63,10 @@ func (n *nemesis) step() {
 		end()
 		return
 	}
-	kind := n.rnd.IntN(13)
+	kind := n.rnd.IntN(14)
 	n.t.Logf("%s %s: %s", time.Now().Format("04:05.000"), m.name, []string{
 		"pause", "isolated", "unheard", "kill", "stop", "restart", "applies nothing", "lease writes hang", "service hangs",
-		"another leader", "hand-over", "chain created again", "other leases",
+		"another leader", "hand-over", "chain created again", "other leases", "service does not answer",
 	}[kind])
 	if end := n.fault(kind, m); end != nil {
 		n.ends[m.name] = end
@@ -109,6 +115,8 @@ func (n *nemesis) fault(kind int, m *member) (end func()) {
 		return machine.block(&machine.hang)
 	case 8:
 		return machine.block(&machine.stubborn)
+	case 13:
+		return machine.answer(hangs)
 	}
 	return nil
 }

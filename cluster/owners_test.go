@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -22,6 +23,7 @@ type owners struct {
 	*world
 	services *invariant.Services
 	machines map[string]*machine
+	options  []func(*owners, *Config) // for each process
 	end      chan struct{}
 	watching sync.WaitGroup
 	starting sync.Mutex // held while a node starts, which watch must not see
@@ -43,6 +45,8 @@ type machine struct {
 	stalled  chan struct{} // while it is open, the node applies no entries
 	hang     chan struct{} // while it is open, writes that confirm leases hang
 	slow     time.Duration // what each write takes
+
+	health http.HandlerFunc // answers the health check, see checked; nil = with 200
 }
 
 type cut int
@@ -110,10 +114,10 @@ func (m *machine) block(field *chan struct{}) (end func()) {
 
 // withOwners runs a scenario with a cluster of nodes whose clocks have these rates, and with chains
 // c0, c1 and so on, which all have owners.
-func withOwners(t *testing.T, rates []float64, chains int, scenario func(o *owners)) {
+func withOwners(t *testing.T, rates []float64, chains int, scenario func(o *owners), options ...func(*owners, *Config)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T, w *world) {
-		o := &owners{world: w, machines: map[string]*machine{}, end: make(chan struct{}), entries: invariant.New()}
+		o := &owners{world: w, options: options, machines: map[string]*machine{}, end: make(chan struct{}), entries: invariant.New()}
 		o.services = invariant.NewServices(o.fail)
 		for i, rate := range rates {
 			o.machines[fmt.Sprintf("n%d", i+1)] = &machine{rate: rate}
@@ -191,6 +195,9 @@ func (o *owners) on(c *Config) {
 		if err := o.entries.Entry(index, term, data); err != nil {
 			o.fail(err)
 		}
+	}
+	for _, option := range o.options {
+		option(o, c)
 	}
 	c.Gate = func(what string) error {
 		if what == "lease" {

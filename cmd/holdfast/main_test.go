@@ -349,7 +349,7 @@ func TestAgentConfig(t *testing.T) {
 		"--data-dir", "/d", "--bootstrap-expect", "3", "--join", "a:1,b:2", "--join", "c:3", "--capacity", "1KiB", "--disk-reserve", "2KiB",
 		"--label", "disk=ssd", "--capability", "gpu=a100,ram=4KiB", "--gossip-key", "AAAAAAAAAAAAAAAAAAAAAA==", "--insecure", "--listen", "0.0.0.0:1", "--advertise", "h:1",
 		"--http", ":2", "--http-advertise", "h:2", "--service-addr", "h:3", "--zone", "z", "--content-dir", "/c", "--max-pulls", "5", "--profile", "wan", "--service", "./serve -p 1",
-		"--rack", "r7", "--resource", "cpu=0.5", "--resource", "memory=1KiB", "--load-capacity", "32",
+		"--rack", "r7", "--resource", "cpu=0.5", "--resource", "memory=1KiB", "--load-capacity", "32", "--service-check", "/up",
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -361,7 +361,7 @@ func TestAgentConfig(t *testing.T) {
 	got := []any{
 		c.Node, c.DataDir, c.BootstrapExpect, c.Join, c.CapacityBytes, cfg.DiskReserve, c.Labels, c.Capabilities, len(cfg.GossipKey), c.Insecure, c.Listen, c.Advertise,
 		cfg.HTTP, cfg.HTTPAdvertise, c.ServiceAddr, c.Zone, cfg.ContentDir, c.MaxPulls, c.Profile, c.Cluster, c.Version, cfg.ExternalRunner, c.Service,
-		c.Rack, c.Resources, c.LoadCapacity,
+		c.Rack, c.Resources, c.LoadCapacity, c.ServiceCheck,
 	}
 	want := []any{
 		"host-1", "/d", 3,
@@ -373,7 +373,7 @@ func TestAgentConfig(t *testing.T) {
 		":2", "h:2", "h:3", "z", "/c", 5, cluster.ProfileWAN, "holdfast", "devel", false, "./serve -p 1",
 		"r7",
 		map[string]float64{"cpu": 0.5, "memory": 1024},
-		32.0,
+		32.0, "/up",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

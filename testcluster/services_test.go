@@ -27,7 +27,7 @@ func TestCallersLearnOfFailingService(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		for u, err := range c.Client().Watch(ctx, "", client.Position{}, client.OnlyOwners()) {
+		for u, err := range c.Client().Watch(ctx, "", client.Position{}, client.OnlyOwners(), client.Heartbeat(time.Second)) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -3,6 +3,7 @@ package supervise
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -91,7 +92,7 @@ func TestGoodProgramLives(t *testing.T) {
 		},
 		"uses no revisions": func(w *watched, c *call, _ uint64) {
 			c.end()
-			c.returned()
+			synctest.Wait()
 			w.owns(first)
 			w.owns(first)
 		},

@@ -46,8 +46,11 @@ func (k *Keeper) ask(c *call, timeout time.Duration) {
 // service that fails its health check has only stopTimeout. Once it has missed that, it has no time for
 // further chains: the leader asks for a few hundred at a time.
 func (k *Keeper) checkYields(now time.Duration) (late int) {
-	n := k.cfg.View().Node(k.cfg.Node)
-	fails := n != nil && n.Condition(placement.ConditionService) != nil
+	fails := false
+	if k.seen != nil {
+		n := k.seen.Node(k.cfg.Node)
+		fails = n != nil && n.Condition(placement.ConditionService) != nil
+	}
 	for c := range k.yielding {
 		if fails && k.hangs {
 			k.ask(c, 0)

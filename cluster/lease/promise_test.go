@@ -52,3 +52,38 @@ func TestStopShortensHandOver(t *testing.T) {
 		t.Errorf("the service has %v to yield, want %v", c.deadline, stopTimeout)
 	}
 }
+
+// A service that fails its health check must lose a chain that it does not yield after stopTimeout,
+// and further chains at once.
+func TestFailingServiceYields(t *testing.T) {
+	now := time.Duration(0)
+	k := New(Config{Node: "n1", Awake: func() time.Duration { return now }, Logger: hclog.NewNullLogger()})
+	k.end = time.Hour
+	lasts := func(chain placement.ChainID) time.Duration {
+		c, asked := &call{chain: chain, live: true, yield: make(chan struct{}), end: func() {}}, now
+		k.calls[chain] = c
+		k.ask(c, time.Minute)
+		for k.checkTimes(); c.live; k.checkTimes() {
+			now += checkEvery
+		}
+		return now - asked
+	}
+	with := func(conditions ...placement.Condition) {
+		k.seen = new(fsm.View)
+		k.seen.Nodes = oneNode{Node: &placement.Node{ID: "n1", Conditions: conditions}}
+	}
+	with(placement.Condition{Kind: placement.ConditionService})
+	first, second := lasts("a"), lasts("b")
+	with()
+	if healthy := lasts("c"); first != stopTimeout || second != 0 || healthy != time.Minute {
+		t.Errorf("the service had %v and %v, and %v after it had recovered", first, second, healthy)
+	}
+}
+
+// oneNode is a table with one node.
+type oneNode struct {
+	placement.Table[placement.NodeID, *placement.Node]
+	Node *placement.Node
+}
+
+func (o oneNode) Get(placement.NodeID) (*placement.Node, bool) { return o.Node, true }

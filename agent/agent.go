@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,8 +48,9 @@ type Agent struct {
 	killed context.Context // canceled by Kill
 	kill   context.CancelFunc
 
-	sharesVolume   bool  // the content is on the volume of the data directory
-	earlyDataBytes int64 // cluster.Node.DataBytes until there is a node
+	sharesVolume   bool       // the content is on the volume of the data directory
+	earlyDataBytes int64      // cluster.Node.DataBytes until there is a node
+	stopping       chan error // size 1: the agent has begun to stop, after this failure if any
 }
 
 // New checks the configuration, including the token file. An error names the invalid
@@ -61,7 +63,7 @@ func New(cfg Config) (*Agent, error) {
 	if a.awake == nil {
 		a.awake = cluster.AwakeClock()
 	}
-	a.log = a.cfg.Logger
+	a.log, a.stopping = a.cfg.Logger, make(chan error, 1)
 	a.scorer.Install(a.cfg.Scorer)
 	a.killed, a.kill = context.WithCancel(context.Background())
 	if cfg.Service != "" {
@@ -154,12 +156,13 @@ func (a *Agent) Ready() <-chan struct{} { return a.ready }
 func (a *Agent) Kill() { a.kill() }
 
 // Run starts everything, runs until ctx ends, stops everything and returns nil. If the
-// agent fails earlier, Run returns the cause, and the process should exit.
+// agent fails earlier, Run returns the cause, and the process should exit. It does so within
+// seconds, even if a part cannot be stopped because a disk hangs.
 func (a *Agent) Run(ctx context.Context) error {
 	if !a.ran.CompareAndSwap(false, true) {
 		return errors.New("agent: Run called twice")
 	}
-	return diskerr.Explain(a.run(ctx), a.cfg.DataDir, a.cfg.ContentDir)
+	return diskerr.Explain(a.runBounded(ctx), a.cfg.DataDir, a.cfg.ContentDir)
 }
 
 func (a *Agent) run(ctx context.Context) error {
@@ -179,7 +182,9 @@ func (a *Agent) run(ctx context.Context) error {
 	defer r.own.stop()
 	r.launch(func() error { return r.own.serve(ln, a.ports.listen) })
 	a.log.Info("serving the API; the node is not ready yet", "http", a.HTTPAddr())
+	opened := context.AfterFunc(ctx, func() { a.beginStop(nil) })
 	stopStore, err := r.startStore()
+	opened()
 	if err != nil {
 		return err
 	}
@@ -312,7 +317,7 @@ func (r *running) run(ctx context.Context) error {
 		r.parts.Go(func() { r.agent.ports.follow(nodeCtx, log) })
 	}
 
-	err, ended := error(nil), false
+	var err error
 	select {
 	case <-ctx.Done():
 		r.node.YieldOwned(r.agent.killed) // the service may save its state through this API
@@ -322,38 +327,26 @@ func (r *running) run(ctx context.Context) error {
 	case <-r.agent.killed.Done():
 	case err = <-r.failed:
 		log.Error("stopping: a part failed", "error", err)
+	case <-r.node.Failed().Done():
+		err = fmt.Errorf("node %s: %w", r.agent.cfg.Node, context.Cause(r.node.Failed()))
 	case err = <-nodeEnded:
-		ended = true
+		nodeEnded <- err // for the receive below
 	}
+	r.agent.beginStop(err)
+	r.own.close() // its handlers may wait for a disk, which must not keep the node running
 	service.kill()
+	stop := context.AfterFunc(r.agent.killed, r.node.Kill)
+	log.Info("stopping the node: transferring leadership if it is the leader")
+	endNode()
+	err = cmp.Or(err, <-nodeEnded)
+	stop()
 	r.own.stop()
-	if !ended {
-		stop := context.AfterFunc(r.agent.killed, r.node.Kill)
-		log.Info("stopping the node: transferring leadership if it is the leader")
-		endNode()
-		nodeErr := <-nodeEnded
-		stop()
-		if err == nil {
-			err = nodeErr
-		}
-	}
 	r.forwarded.stop()
 	if r.pulls != nil {
 		r.pulls.stop()
 	}
 	log.Info("node stopped; closing the content directory")
 	return err
-}
-
-// drain waits for the requests of clients, and for other nodes that are storing or
-// reading content here.
-func (r *running) drain() {
-	var both sync.WaitGroup
-	if r.pulls != nil {
-		both.Go(func() { r.pulls.drain(r.agent.killed, drainTimeout) })
-	}
-	r.own.drain(r.agent.killed, drainTimeout)
-	both.Wait()
 }
 
 // announceReady closes a.ready once the node is ready.

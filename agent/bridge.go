@@ -53,7 +53,7 @@ func (b bridge) Status() server.Status {
 	s := b.node.Status()
 	out := server.Status{
 		Node: s.Node, IsLeader: s.IsLeader, Term: s.Term, LastContact: max(s.LastContact, 0),
-		Voters: s.Voters, Ready: s.Ready,
+		Voters: s.Voters, Ready: s.Ready, Behind: s.Behind, Failed: b.node.Failed().Err() != nil,
 	}
 	if s.Leader != nil {
 		l := leader(*s.Leader)

@@ -25,12 +25,13 @@
 //  5. the content directory, because all others use it.
 //
 // If a part fails, Run stops the others and returns the error. It restarts only the program
-// of Config.Service; the rest is the job of a supervisor.
+// of Config.Service; the rest is the job of a supervisor. If the stop does not end, because a disk
+// hangs, Run gives up and returns an error: 5 s after a failure, and otherwise 20 s after step 2.
 //
 // # Concurrency
 //
-// New starts nothing. Run returns when all goroutines have ended. All other methods are
-// safe for concurrent use.
+// New starts nothing. Run returns when all goroutines have ended, unless it gives up; the
+// directories then stay locked until they do. All other methods are safe for concurrent use.
 //
 // # Testing
 //

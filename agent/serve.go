@@ -105,13 +105,18 @@ func (s *service) drain(ctx context.Context, timeout time.Duration) {
 	_ = s.http.Shutdown(ctx) // stop ends the remaining requests
 }
 
-// stop cancels all requests and waits for them. serve must have been called.
-func (s *service) stop() {
+// close closes the port and cancels all requests.
+func (s *service) close() {
 	s.end()
 	_ = s.http.Close() // may already be closed
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
+}
+
+// stop closes the service and waits for its requests. serve must have been called.
+func (s *service) stop() {
+	s.close()
 	s.open.Wait()
 	<-s.done
 }

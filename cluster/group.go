@@ -3,6 +3,9 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -12,7 +15,9 @@ import (
 type group struct {
 	log    hclog.Logger
 	stops  []stopper
-	failed chan error // error of the first part that failed
+	failed chan error      // error of the first part that failed
+	all    context.Context // parent of the contexts of all parts
+	cancel context.CancelFunc
 }
 
 type stopper struct {
@@ -20,7 +25,11 @@ type stopper struct {
 	stop func()
 }
 
-func newGroup(log hclog.Logger) *group { return &group{log: log, failed: make(chan error, 1)} }
+func newGroup(log hclog.Logger) *group {
+	g := &group{log: log, failed: make(chan error, 1)}
+	g.all, g.cancel = context.WithCancel(context.Background())
+	return g
+}
 
 // opened adds an open resource and the function that closes it.
 func (g *group) opened(name string, stop func()) {
@@ -30,7 +39,7 @@ func (g *group) opened(name string, stop func()) {
 // run starts a part, which runs until it is stopped. If it returns an error before that,
 // the node ends.
 func (g *group) run(name string, part func(context.Context) error) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(g.all)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -47,11 +56,29 @@ func (g *group) run(name string, part func(context.Context) error) {
 	})
 }
 
-// stop stops all parts and waits until they have ended.
-func (g *group) stop() {
-	for i := len(g.stops) - 1; i >= 0; i-- {
-		g.log.Debug("stopping", "part", g.stops[i].name)
-		g.stops[i].stop()
-	}
+// stop stops all parts and waits until they have ended, but not longer than limit: a part may wait
+// for a disk that never answers. Then it cancels the remaining parts at once and returns an error.
+// Their resources are still closed in order if that part ever ends, so the data directory stays
+// locked for as long as something may write to it.
+func (g *group) stop(limit time.Duration) error {
+	stops := g.stops
 	g.stops = nil
+	var stopping atomic.Pointer[string]
+	stopping.Store(new("the node"))
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for _, s := range slices.Backward(stops) {
+			g.log.Debug("stopping", "part", s.name)
+			stopping.Store(&s.name)
+			s.stop()
+		}
+	}()
+	defer g.cancel()
+	select {
+	case <-done:
+		return nil
+	case <-time.After(limit):
+		return fmt.Errorf("%q has not stopped after %v: check the disk", *stopping.Load(), limit)
+	}
 }

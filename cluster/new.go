@@ -34,6 +34,7 @@ func New(cfg Config) (*Node, error) {
 		leaseDisk: datadir.NewVolume("the data directory"),
 		bound:     make(chan struct{}), killed: make(chan struct{}),
 	}
+	n.failed, n.fail = context.WithCancelCause(context.Background())
 	// The parts call each other through n, but only once the node runs.
 	for _, part := range []func() error{n.newPort, n.newGossip, n.newConsensus, n.newHolder, n.newOwners} {
 		if err := part(); err != nil {

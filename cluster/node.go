@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,7 +67,9 @@ type Node struct {
 	dataTimes, contentTimes checkTimes
 
 	ran      atomic.Bool
-	ready    atomic.Bool
+	ready    readiness
+	failed   context.Context
+	fail     context.CancelCauseFunc
 	bound    chan struct{} // closed once the node port is bound
 	killed   chan struct{}
 	killOnce sync.Once
@@ -74,7 +77,8 @@ type Node struct {
 
 // Run opens the data directory, starts all parts and runs until ctx ends; then it stops
 // everything and returns nil. A leader first transfers leadership. If the node fails
-// earlier, Run returns the cause, and the process should exit.
+// earlier, Run returns the cause, and the process should exit. Run also returns an error within
+// seconds if a part does not stop, such as on a disk that hangs.
 func (n *Node) Run(ctx context.Context) error {
 	if !n.ran.CompareAndSwap(false, true) {
 		return errors.New("cluster: Run called twice")
@@ -87,16 +91,23 @@ func (n *Node) Run(ctx context.Context) error {
 		n.log.Info("stopping: shut down during startup")
 		err = nil
 	}
+	limit := stopTimeout
 	if err == nil {
 		n.YieldOwned(context.Background())
 		n.handOver()
+	} else if !errors.Is(err, errKilled) {
+		n.fail(err)
+		limit = failedStopTimeout
 	}
 	n.port.CloseStreams(transport.KindHTTP)
 	n.https.CloseIdleConnections()
 	n.pulls.CloseIdleConnections()
-	parts.stop()
 	if errors.Is(err, errKilled) {
-		return nil
+		err = nil
+	}
+	if stuck := parts.stop(limit); stuck != nil {
+		n.log.Error("giving up an orderly stop", "error", stuck)
+		err = cmp.Or(err, stuck)
 	}
 	if err != nil {
 		n.log.Error("node stopped", "error", err)
@@ -105,6 +116,16 @@ func (n *Node) Run(ctx context.Context) error {
 	n.log.Info("node stopped")
 	return nil
 }
+
+// How long a node waits for its parts to stop. Giving up is as safe as a crash.
+const (
+	stopTimeout       = 10 * time.Second
+	failedStopTimeout = 3 * time.Second
+)
+
+// Failed returns a context that ends as soon as the node has failed, before Run has stopped its
+// parts. [context.Cause] returns why.
+func (n *Node) Failed() context.Context { return n.failed }
 
 // wait returns nil when ctx ends, or the error that ends the node earlier.
 func (n *Node) wait(ctx context.Context, parts *group) (err error) {

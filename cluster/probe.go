@@ -15,7 +15,7 @@ const checkTimeout = 900 * time.Millisecond
 
 // probe asks a node, possibly this one, whether it can work.
 func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, err error) {
-	request := rpc.ProbeRequest{Instance: node.Instance, Incarnation: node.Incarnation}
+	request := rpc.ProbeRequest{Instance: node.Instance, Incarnation: node.Incarnation, Committed: n.consensus.Committed()}
 	if node.Instance == n.member.Instance() {
 		answer, err := n.answerProbe(ctx, n.member.Identity(), request)
 		if err != nil { // as another node would get it
@@ -35,6 +35,7 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 	if asked.Instance != n.member.Instance() || asked.Incarnation != own {
 		return rpc.ProbeAnswer{}, fmt.Errorf("this is instance %s, incarnation %d", n.member.Instance(), own)
 	}
+	n.consensus.LearnCommitted(asked.Committed)
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	if err := n.checkSelf(checking); err != nil {

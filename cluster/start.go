@@ -73,6 +73,8 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	if n.cfg.Certificate != nil {
 		parts.run("certificate", n.watchCertificate)
 	}
+	parts.run("readiness", n.watchReadiness)
+	parts.run("slow followers", n.watchFollowers)
 	parts.run("gauges", n.gauges)
 	return ctx.Err()
 }

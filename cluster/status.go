@@ -19,13 +19,17 @@ type Status struct {
 	ClusterID   string // "" until the node is a member
 	Ready       bool   // has applied everything that was committed when it first learned of a leader
 	Incarnation placement.Incarnation
+	// Behind says how far the node is behind the leader, if it is not Ready yet or has fallen
+	// behind again. It is "" while the node keeps up, or knows of nothing that it lacks.
+	Behind string
 }
 
 // Status returns the current status. It never blocks.
 func (n *Node) Status() Status {
+	ready, behind := n.ready.get()
 	return Status{
 		Status: n.consensus.Status(), Node: n.cfg.Node, Instance: n.member.Instance(), ClusterID: n.member.ClusterID(),
-		Ready: n.ready.Load(), Incarnation: n.member.Incarnation(),
+		Ready: ready, Incarnation: n.member.Incarnation(), Behind: behind,
 	}
 }
 
@@ -128,18 +132,11 @@ const (
 	gaugesGap   = 100 * time.Millisecond // minimum between two updates for a changing view
 )
 
-// gauges updates the gauges and the readiness.
+// gauges updates the gauges.
 func (n *Node) gauges(ctx context.Context) error {
 	m := n.cfg.Metrics
-	var known uint64 // commit index when a leader was first known
 	for {
 		view, leaders, raft := n.View(), n.consensus.LeaderChanged(), n.consensus.Status()
-		if known == 0 && raft.Leader != nil {
-			known = raft.CommitIndex
-		}
-		if known > 0 && n.consensus.Raft().AppliedIndex() >= known {
-			n.ready.Store(true)
-		}
 		m.Leader.Set(0)
 		if raft.IsLeader {
 			m.Leader.Set(1)
@@ -160,7 +157,7 @@ func (n *Node) gauges(ctx context.Context) error {
 		m.Owned.Set(float64(owned))
 		m.Vacant.Set(float64(view.OwnedOn("").Len()))
 		next := view.Next()
-		if n.ready.Load() {
+		if ready, _ := n.ready.get(); ready {
 			next = nil
 		}
 		select {

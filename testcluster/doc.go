@@ -34,7 +34,7 @@
 //
 // Runs cannot be repeated from the seed, because raft and gossip have random sources of
 // their own. The timers of a paused node continue. A killed node keeps everything that it
-// wrote, synced or not. Links have unlimited bandwidth.
+// wrote, synced or not. Links have unlimited bandwidth, except with [Cluster.Throttle].
 //
 // # Concurrency
 //

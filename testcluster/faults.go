@@ -105,6 +105,17 @@ func (c *Cluster) Delay(i, j int, d time.Duration) {
 	c.net.Delay(c.member(i).name, c.member(j).name, d)
 }
 
+// Throttle limits the streams between node i and each other node to so many bits per second in each
+// direction. 0 removes the limit.
+func (c *Cluster) Throttle(i, bitsPerSecond int) {
+	c.t.Helper()
+	for _, other := range c.all() {
+		if other != c.member(i) {
+			c.net.Throttle(c.member(i).name, other.name, bitsPerSecond)
+		}
+	}
+}
+
 // Loss sets the probability that a packet between nodes i and j is lost. Only gossip uses
 // packets; streams are not affected.
 func (c *Cluster) Loss(i, j int, chance float64) {

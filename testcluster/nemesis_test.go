@@ -61,6 +61,7 @@ var faults = map[string]func(n *nemesis) fault{
 	"slow":      (*nemesis).slow,
 	"loss":      (*nemesis).loss,
 	"volume":    (*nemesis).resizeVolume,
+	"throttle":  (*nemesis).throttle,
 	"skew":      (*nemesis).skew,
 	"transfer":  (*nemesis).transfer,
 	"move":      (*nemesis).move,
@@ -334,6 +335,18 @@ func (n *nemesis) loss() fault {
 	n.logf("%.0f %% of the packets are lost for %v", 100*chance, d)
 	n.links(func(i, j int) { n.Loss(i, j, chance) })
 	return n.lasting(0, d, func() { n.links(func(i, j int) { n.Loss(i, j, 0) }) })
+}
+
+// throttle limits the bandwidth of a node.
+func (n *nemesis) throttle() fault {
+	i := n.victim()
+	if i == 0 {
+		return fault{}
+	}
+	kbits, d := 200+n.rng.IntN(5000), n.between(time.Second, 60*time.Second)
+	n.logf("the links of %d carry %d kbit/s for %v", i, kbits, d)
+	n.Throttle(i, kbits*1000)
+	return n.lasting(i, d, func() { n.Throttle(i, 0) })
 }
 
 // skew sets a clock wrong permanently.

@@ -220,6 +220,7 @@ type node struct {
 	id           placement.NodeID
 	transport    http.RoundTripper
 	ready        bool
+	failed       bool
 	panics       bool
 	deposed      bool // it is no longer the leader, but does not know it
 	cutOff       bool // it is the leader, but cannot reach a majority
@@ -278,7 +279,7 @@ func (n *node) Report(_ context.Context, report placement.Report, _ time.Duratio
 func (n *node) Status() Status {
 	leader, _ := n.leads()
 	out := Status{
-		Node: n.id, IsLeader: leader == n.id, Term: term, Ready: n.ready,
+		Node: n.id, IsLeader: leader == n.id, Term: term, Ready: n.ready, Failed: n.failed,
 		Voters: []placement.NodeID{"n1", "n2", "n3"},
 	}
 	if leader != "" {

@@ -33,15 +33,26 @@ func (s *Server) addRoutes() {
 
 // addProbes adds the pages for supervisors and monitoring.
 func (s *Server) addProbes() {
-	s.plain(route{method: http.MethodGet, path: "/livez", id: "livez", summary: "The process is running"}, nil, func(w http.ResponseWriter, _ *http.Request) error {
-		return text(w, "ok\n")
-	})
-	s.plain(route{method: http.MethodGet, path: "/readyz", id: "readyz", summary: "The log is replayed; with ?leader=1, a leader is known"}, []string{"leader"}, s.getReady)
+	s.plain(route{method: http.MethodGet, path: "/livez", id: "livez", summary: "The node has not failed"}, nil, s.getLive)
+	s.plain(route{method: http.MethodGet, path: "/readyz", id: "readyz", summary: "The node keeps up with the log; with ?leader=1, a leader is known"}, []string{"leader"}, s.getReady)
 	metrics := promhttp.HandlerFor(s.cfg.Metrics, promhttp.HandlerOpts{})
 	s.plain(route{method: http.MethodGet, path: "/metrics", id: "metrics", summary: "Metrics for Prometheus"}, nil, func(w http.ResponseWriter, r *http.Request) error {
 		metrics.ServeHTTP(w, r)
 		return nil
 	})
+}
+
+// nodeFailed is the answer of a node that has failed. It leaves out the cause, which names files,
+// because the probes need no token.
+func nodeFailed() error {
+	return api.NewProblem(api.NotReady, "the node has failed and is stopping; its log says why")
+}
+
+func (s *Server) getLive(w http.ResponseWriter, _ *http.Request) error {
+	if s.cfg.Leadership.Status().Failed {
+		return nodeFailed()
+	}
+	return text(w, "ok\n")
 }
 
 func (s *Server) getReady(w http.ResponseWriter, r *http.Request) error {
@@ -50,6 +61,10 @@ func (s *Server) getReady(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case leader != "" && leader != "0" && leader != "1":
 		return api.InvalidField("leader", "leader: %.40q is not 0 or 1", leader)
+	case status.Failed:
+		return nodeFailed()
+	case status.Behind != "":
+		return api.NewProblem(api.NotReady, "%s", status.Behind)
 	case !status.Ready:
 		return api.NewProblem(api.NotReady, "the node is still replaying its log")
 	case leader == "1" && status.Leader == nil:

@@ -411,6 +411,8 @@ func TestProbes(t *testing.T) {
 	n.ready = false
 	check("/readyz", 503)
 	check("/livez", 200)
+	n.failed = true
+	check("/livez", 503)
 	check("/debug/pprof/cmdline", 200)
 	check("/v1/status", 200)
 	w := ask(t, s, http.MethodGet, "/metrics", "")

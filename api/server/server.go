@@ -71,7 +71,9 @@ type Status struct {
 	Term        uint64
 	LastContact time.Duration // time since the last contact with the leader; 0 on the leader
 	Voters      []placement.NodeID
-	Ready       bool // the log is replayed
+	Ready       bool   // the log is replayed
+	Behind      string // how far the node is behind the leader; "" = it keeps up
+	Failed      bool   // the node is stopping after a failure
 }
 
 // Leader is the leader with its addresses.

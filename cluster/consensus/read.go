@@ -73,6 +73,28 @@ func (r *Runtime) appliedTo(ctx context.Context, index uint64) (*fsm.View, error
 	}
 }
 
+// LearnCommitted takes an index that a leader has committed.
+func (r *Runtime) LearnCommitted(index uint64) {
+	for old := r.learned.Load(); index > old && !r.learned.CompareAndSwap(old, index); {
+		old = r.learned.Load()
+	}
+}
+
+// Committed returns the highest index that this node knows to be committed. raft's own commit index
+// ends where the local log does. It must not be called before Open.
+func (r *Runtime) Committed() uint64 { return max(r.learned.Load(), r.Raft().CommitIndex()) }
+
+// HasApplied reports whether the local state includes every operation up to a committed index. It
+// must not be called before Open.
+func (r *Runtime) HasApplied(index uint64) bool {
+	applied := r.View().Index
+	if applied < index && r.Raft().AppliedIndex() < index {
+		return false
+	}
+	last, err := r.lastOperation(applied, index)
+	return err == nil && last == applied
+}
+
 // lastOperation returns the last index in (applied, index] that holds an operation,
 // because raft's own entries never reach the state. It returns applied if no such entry exists,
 // or if a snapshot has replaced the entries.

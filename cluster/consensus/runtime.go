@@ -86,6 +86,7 @@ type Runtime struct {
 	calls    callTracker
 	book     atomic.Pointer[addressBook]
 	locator  *locator
+	learned  atomic.Uint64 // the highest commit index that a leader has told
 
 	snapshotBytes atomic.Int64 // of the newest snapshot, as BoundLog last saw it
 

@@ -39,6 +39,10 @@ type serialTransport struct {
 	// diverged checks entries before raft gets them; if it returns true, they are
 	// rejected.
 	diverged func(*raft.AppendEntriesRequest) bool
+	// committed takes the commit index of a leader, which may be beyond this node's log.
+	committed func(index uint64)
+	// stalled closes the stream of a snapshot that has stopped arriving.
+	stalled func()
 	// stored waits until this node's log is on disk up to an index.
 	stored func(index uint64) error
 	once   sync.Once
@@ -63,6 +67,7 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 	t := &serialTransport{NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), interval: heartbeat / tuning.HeartbeatsSent}
 	t.diverged = func(*raft.AppendEntriesRequest) bool { return false }
 	t.stored = func(uint64) error { return nil }
+	t.committed, t.stalled = func(uint64) {}, func() {}
 	t.trips.reset()
 	t.commits.reset()
 	t.commits.send = trans.AppendEntries
@@ -217,14 +222,17 @@ func (t *serialTransport) run() {
 }
 
 func (t *serialTransport) forward(rpc raft.RPC) {
-	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.diverged(a) {
-		rpc.Respond(nil, errDiverged)
-		return
+	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		if t.diverged(a) {
+			rpc.Respond(nil, errDiverged)
+			return
+		}
+		t.committed(a.LeaderCommitIndex)
 	}
 	snapshot, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	answer, answered := rpc.RespChan, make(chan raft.RPCResponse, 1)
 	if ok {
-		rpc.RespChan = answered
+		rpc.RespChan, rpc.Reader = answered, watchedReader{rpc.Reader, t.stalled}
 	}
 	select {
 	case t.rpcs <- rpc:

@@ -38,7 +38,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	s := &server{heartbeat: heartbeat, streams: streams}
 	s.trans = newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streams, ServerAddressProvider: targets(r.Target), Logger: r.cfg.RaftLogger("raft-net"),
-		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: 10 * time.Second, MsgpackUseNewTimeFormat: true,
+		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
 	s.trans.stored = disk.log.Stored
 	disk.log.SetWriteLimit(logstore.WriteLimit(heartbeat))
@@ -68,6 +68,8 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	}
 	s.trans.raft.Store(s.raft)
 	s.trans.diverged = func(a *raft.AppendEntriesRequest) bool { return r.hasDiverged(s.raft, a) }
+	s.trans.committed = r.LearnCommitted
+	s.trans.stalled = func() { r.cfg.Port.CloseStreams(transport.KindRaft) }
 	s.forwarding.Go(s.trans.run)
 	s.forwarding.Go(func() { s.trans.commits.run(s.trans.closed) })
 	r.server.Store(s)

@@ -38,6 +38,8 @@ type raftStreams struct {
 
 	mu   sync.Mutex
 	open map[string]int // open accepted streams, by instance
+
+	transfers transfers
 }
 
 // Close makes Accept and Dial fail.
@@ -134,6 +136,9 @@ func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 	instance, address, _ := strings.Cut(string(target), "@")
 	conn, err := s.port.DialTarget(ctx, transport.KindRaft, transport.Target{Instance: instance, Address: address})
 	if err != nil {
+		if ctx.Err() != nil {
+			s.transfers.expire(instance)
+		}
 		return nil, dialError{err}
 	}
 	select {
@@ -141,6 +146,6 @@ func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 		conn.Close()
 		return nil, net.ErrClosed
 	default:
-		return conn, nil
+		return &pacedStream{Conn: conn, instance: instance, transfers: &s.transfers}, nil
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // portTransport runs raft's transport over the node port of an instance until the test ends. It
 // expects every server at 10.0.0.2.
-func portTransport(t *testing.T, sim *simnet.Net, instance, ip string) *serialTransport {
+func portTransport(t *testing.T, sim *simnet.Net, instance, ip string) (*serialTransport, *transport.Mux) {
 	t.Helper()
 	port, err := transport.New(transport.Config{
 		Network: sim.Host(instance, ip), Listen: ip + ":1", Identity: func() transport.Identity { return transport.Identity{Instance: instance} },
@@ -50,7 +50,7 @@ func portTransport(t *testing.T, sim *simnet.Net, instance, ip string) *serialTr
 		cancel()
 		running.Wait()
 	})
-	return trans
+	return trans, port
 }
 
 // Each request of raft must reach only the server that it is meant for, even while a stream to
@@ -58,7 +58,8 @@ func portTransport(t *testing.T, sim *simnet.Net, instance, ip string) *serialTr
 func TestRaftRequestsReachOnlyTheirServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := simnet.New(1)
-		a, b := portTransport(t, sim, "a", "10.0.0.1"), portTransport(t, sim, "b", "10.0.0.2")
+		a, _ := portTransport(t, sim, "a", "10.0.0.1")
+		b, _ := portTransport(t, sim, "b", "10.0.0.2")
 		go func() {
 			for {
 				select {

@@ -100,7 +100,7 @@ func (s *Store) end() {
 	s.writers, s.progress = s.writers-1, time.Now()
 	last := s.closing && s.writers == 0
 	s.mu.Unlock()
-	if last {
+	if last && !s.panicked.Load() {
 		s.disk.Close()
 	}
 }

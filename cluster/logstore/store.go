@@ -58,6 +58,8 @@ type Store struct {
 	worst  tuning.RecentMax
 	slow   tuning.RepeatedMax
 	failed chan struct{}
+	// panicked is set after a panic of bolt. It may still hold its locks, so closing would hang.
+	panicked atomic.Bool
 	// continuous is the first index after which no entry was missing when the log was
 	// opened.
 	continuous uint64
@@ -187,6 +189,9 @@ func (s *Store) Close() error {
 	s.closing = true
 	writers := s.writers
 	s.mu.Unlock()
+	if s.panicked.Load() {
+		return fmt.Errorf("raft log %s is damaged; the file stays open until the process ends", s.path)
+	}
 	if writers > 0 {
 		return fmt.Errorf("raft log %s: a write still hangs; the file stays open until it ends", s.path)
 	}
@@ -198,7 +203,7 @@ func (s *Store) FirstIndex() (uint64, error) {
 	if err := s.Stored(math.MaxUint64); err != nil {
 		return 0, err
 	}
-	return s.disk.FirstIndex()
+	return s.index(s.disk.FirstIndex)
 }
 
 // LastIndex returns the last index of the log, or 0 if it is empty.
@@ -206,7 +211,15 @@ func (s *Store) LastIndex() (uint64, error) {
 	if err := s.Stored(math.MaxUint64); err != nil {
 		return 0, err
 	}
-	return s.disk.LastIndex()
+	return s.index(s.disk.LastIndex)
+}
+
+// index reads the first or last index. If that fails, the store fails.
+func (s *Store) index(get func() (uint64, error)) (index uint64, err error) {
+	if err := s.read(func() error { index, err = get(); return err }); err != nil {
+		return 0, s.fail("read the range of entries", err)
+	}
+	return index, nil
 }
 
 // GetLog reads one entry. If it exists but cannot be read, the store fails.
@@ -291,6 +304,7 @@ func (s *Store) read(do func() error) (err error) {
 	defer debug.SetPanicOnFault(old)
 	defer func() {
 		if p := recover(); p != nil {
+			s.panicked.Store(true)
 			err = fmt.Errorf("a page is damaged: %v", p)
 		}
 	}()

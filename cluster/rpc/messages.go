@@ -93,6 +93,8 @@ type AwaitRequest struct {
 type ProbeRequest struct {
 	Instance    string                `json:"instance"`
 	Incarnation placement.Incarnation `json:"incarnation"`
+	// Committed is the leader's commit index. It reaches a node also while entries do not.
+	Committed uint64 `json:"committed,omitempty"`
 }
 
 // ProbeAnswer is the answer of a process that can work.

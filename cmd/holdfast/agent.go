@@ -52,6 +52,9 @@ second one stops it at once. If its disk fails, the process exits; let a supervi
 		if err != nil {
 			return usage("%s", inFlags(err, cmd.Flags()))
 		}
+		if p.abortOnPanic != nil {
+			p.abortOnPanic()
+		}
 		cfg.Logger.Info("holdfast "+buildVersion(), effective(cmd.Flags())...)
 		if v.testService == "" {
 			return p.runAgent(cmd.Context(), a)

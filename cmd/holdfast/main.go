@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 )
@@ -17,6 +18,7 @@ func main() {
 	p := &program{
 		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr,
 		environ: os.Environ(), now: now, executable: os.Executable, hostname: os.Hostname,
+		abortOnPanic: func() { debug.SetTraceback("crash") },
 	}
 	code := p.run(ctx, os.Args[1:])
 	stop()
@@ -31,6 +33,9 @@ type program struct {
 	now            <-chan struct{} // closed by the second interrupt: stop at once
 	executable     func() (string, error)
 	hostname       func() (string, error)
+	// abortOnPanic, if set, makes a panic end the process by SIGABRT. Go's own exit code is that of
+	// an invalid setting, after which a supervisor does not restart a node.
+	abortOnPanic func()
 }
 
 // run executes one command line and returns its exit code.

@@ -64,6 +64,7 @@ func (c *conn) send(k chunkKind, data []byte) {
 	}
 	ch := chunk{kind: k, data: data, at: time.Now().Add(n.delayOf(c.host, p.host)), stalled: n.isCut(c.host, p.host)}
 	ch.at = ch.at.Add(n.flawDelay(c.host, p.host, len(data)))
+	ch.at = ch.at.Add(n.limits[link{c.host.name, p.host.name}].reserve(len(data)))
 	if len(p.in) > 0 {
 		last := p.in[len(p.in)-1]
 		if last.kind != chunkData {
@@ -161,9 +162,7 @@ func (c *conn) Write(b []byte) (int, error) {
 		}
 		if room := bufferMax - c.peer.inBytes; room > 0 {
 			k := min(room, len(b)-sent)
-			if k > 0 {
-				c.send(chunkData, slices.Clone(b[sent:sent+k]))
-			}
+			c.sendData(b[sent : sent+k])
 			sent += k
 		}
 		if sent == len(b) {

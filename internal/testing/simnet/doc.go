@@ -27,6 +27,6 @@
 //
 // # What it does not do
 //
-// There are no bandwidth limits, no reordering or duplication of packets, and no IPv6
-// scopes. Only packet loss is random; it depends on the seed and the order of calls.
+// Bandwidth limits apply only to streams. There is no reordering or duplication of packets, and
+// no IPv6 scopes. Only packet loss is random; it depends on the seed and the order of calls.
 package simnet

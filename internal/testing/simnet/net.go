@@ -37,6 +37,7 @@ type Net struct {
 	cut    map[link]bool
 	delay  map[link]time.Duration
 	loss   map[link]float64
+	limits map[link]*bandwidth
 	conns  []*conn // open ends in the order of creation
 	topo   signal  // signals changes of links or hosts
 }
@@ -44,13 +45,14 @@ type Net struct {
 // New returns a network without hosts. The seed determines which packets are lost.
 func New(seed int64) *Net {
 	return &Net{
-		rng:   rand.New(rand.NewPCG(uint64(seed), 0)),
-		hosts: make(map[string]*host),
-		byIP:  make(map[string]*host),
-		names: make(map[string][]string),
-		cut:   make(map[link]bool),
-		delay: make(map[link]time.Duration),
-		loss:  make(map[link]float64),
+		rng:    rand.New(rand.NewPCG(uint64(seed), 0)),
+		hosts:  make(map[string]*host),
+		byIP:   make(map[string]*host),
+		names:  make(map[string][]string),
+		cut:    make(map[link]bool),
+		delay:  make(map[link]time.Duration),
+		loss:   make(map[link]float64),
+		limits: make(map[link]*bandwidth),
 	}
 }
 

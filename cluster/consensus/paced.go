@@ -1,0 +1,101 @@
+package consensus
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Time limits of raft's requests.
+const (
+	requestTimeout = 10 * time.Second // of a small request
+	pieceBytes     = 16 << 10         // a large request gets another second for each piece
+	queuedMax      = 4 << 20          // written bytes that may still be on their way
+	snapshotStall  = 30 * time.Second // a follower gives up a snapshot of which nothing arrives
+)
+
+// pacedStream is a dialed stream whose deadline depends on progress. raft gives 64 entries, which
+// may have 32 MiB, the same time as a heartbeat, and then starts over; on a slow link it would never
+// finish. Here each written piece renews the deadline. A write ends when the kernel has queued the
+// data, so the deadline also allows for sending that queue at 128 kbit/s.
+type pacedStream struct {
+	net.Conn
+	instance  string
+	transfers *transfers
+	written   int // bytes of the current request
+}
+
+// SetDeadline begins a request.
+func (s *pacedStream) SetDeadline(time.Time) error {
+	s.endTransfer()
+	return s.Conn.SetDeadline(time.Now().Add(requestTimeout))
+}
+
+// Write implements net.Conn.
+func (s *pacedStream) Write(b []byte) (sent int, err error) {
+	for piece := range slices.Chunk(b, pieceBytes) {
+		if s.written += len(piece); s.written >= pieceBytes {
+			s.transfers.streams.Store(s, nil)
+			queued := time.Duration(min(s.written, queuedMax)/pieceBytes) * time.Second
+			s.Conn.SetDeadline(time.Now().Add(requestTimeout + queued))
+		}
+		n, err := s.Conn.Write(piece)
+		if sent += n; err != nil {
+			return sent, err
+		}
+	}
+	return sent, nil
+}
+
+// Read implements net.Conn. If a small request such as a heartbeat gets no answer, the server is gone
+// rather than slow, and the large ones need not wait for their longer deadlines.
+func (s *pacedStream) Read(b []byte) (int, error) {
+	n, err := s.Conn.Read(b)
+	if errors.Is(err, os.ErrDeadlineExceeded) && s.written < pieceBytes {
+		s.transfers.expire(s.instance)
+	}
+	s.endTransfer()
+	return n, err
+}
+
+// Close implements net.Conn.
+func (s *pacedStream) Close() error {
+	s.transfers.streams.Delete(s)
+	return s.Conn.Close()
+}
+
+func (s *pacedStream) endTransfer() {
+	if s.written >= pieceBytes {
+		s.transfers.streams.Delete(s)
+	}
+	s.written = 0
+}
+
+// transfers is the set of streams with a large request in progress.
+type transfers struct{ streams sync.Map }
+
+// expire makes the large requests to an instance fail.
+func (t *transfers) expire(instance string) {
+	for key := range t.streams.Range {
+		if s, ok := key.(*pacedStream); ok && s.instance == instance {
+			s.Conn.SetDeadline(time.Now())
+		}
+	}
+}
+
+// watchedReader reads a snapshot from the leader. raft does so on its main thread and without a
+// deadline, so a follower would not vote for as long as the stream of a vanished leader stays open.
+type watchedReader struct {
+	io.Reader
+	stalled func() // must make Read return
+}
+
+// Read implements io.Reader.
+func (r watchedReader) Read(b []byte) (int, error) {
+	defer time.AfterFunc(snapshotStall, r.stalled).Stop()
+	return r.Reader.Read(b)
+}

@@ -1,0 +1,61 @@
+package consensus
+
+import (
+	"bytes"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// A snapshot must get through a link of 150 kbit/s, which takes longer than raft allows. When the
+// link is cut, both sides must give up soon, although the sender's own deadline is minutes away.
+func TestSnapshotOnSlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := simnet.New(1)
+		a, _ := portTransport(t, sim, "a", "10.0.0.1")
+		b, port := portTransport(t, sim, "b", "10.0.0.2")
+		b.stalled = func() { port.CloseStreams(transport.KindRaft) }
+		received := make(chan error, 2)
+		go func() {
+			for range 2 {
+				rpc := <-b.Consumer()
+				_, err := io.Copy(io.Discard, rpc.Reader)
+				rpc.Respond(&raft.InstallSnapshotResponse{Success: err == nil}, err)
+				received <- err
+			}
+		}()
+		const at, size = "10.0.0.2:1", 2 << 20
+		send := func() error {
+			return a.InstallSnapshot("b", at, &raft.InstallSnapshotRequest{Size: size}, new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, size)))
+		}
+		sim.Throttle("a", "b", 150_000)
+		if err := send(); err != nil || <-received != nil {
+			t.Fatalf("on a slow link: %v", err)
+		}
+
+		sent := make(chan error, 1)
+		go func() { sent <- send() }()
+		time.Sleep(time.Second)
+		heartbeat := func() error {
+			return a.NetworkTransport.AppendEntries("b", at, new(raft.AppendEntriesRequest), new(raft.AppendEntriesResponse))
+		}
+		sim.Cut("a", "b")
+		if heartbeat() == nil {
+			t.Fatal("a heartbeat has passed the cut")
+		}
+		synctest.Wait()
+		if len(sent) == 0 || <-sent == nil {
+			t.Error("the leader still sends after a heartbeat has timed out")
+		}
+		time.Sleep(snapshotStall)
+		if len(received) == 0 || <-received == nil {
+			t.Error("the follower still waits for the snapshot")
+		}
+	})
+}

@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+)
+
+// Times of the comparison of a node's log with the leader's. Entries differ too much in size for
+// their number to say how far behind a node is, so time decides.
+const (
+	behindAfter    = 3 * time.Second // a node lacks an entry that has been committed for so long
+	compareEvery   = time.Second
+	compareEarly   = 100 * time.Millisecond // until the node is ready
+	followerWithin = 10 * time.Second       // the leader logs a follower that lacks an entry for so long
+	followerRepeat = time.Minute            // and repeats that
+)
+
+// readiness says whether this node keeps up with the log.
+type readiness struct {
+	mu     sync.Mutex
+	ready  bool
+	behind string
+}
+
+func (r *readiness) get() (ready bool, behind string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ready, r.behind
+}
+
+func (r *readiness) set(ready bool, behind string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ready, r.behind = ready, behind
+}
+
+// backlog lists the commit indexes that a node has not reached yet, oldest first.
+type backlog []pendingIndex
+
+// pendingIndex is a commit index, and since when it has been known.
+type pendingIndex struct {
+	index uint64
+	since time.Time
+}
+
+// backlogMax limits a backlog. An index that does not fit is added later, so it seems younger.
+const backlogMax = 1024
+
+// update adds the present commit index and drops those that the node has reached. It returns for how
+// long the oldest remaining one has been known, or 0.
+func (b *backlog) update(committed uint64, reached func(index uint64) bool) time.Duration {
+	if n := len(*b); n == 0 || n < backlogMax && (*b)[n-1].index < committed {
+		*b = append(*b, pendingIndex{committed, time.Now()})
+	}
+	for len(*b) > 0 && reached((*b)[0].index) {
+		*b = (*b)[1:]
+	}
+	if len(*b) == 0 {
+		return 0
+	}
+	return time.Since((*b)[0].since)
+}
+
+// watchReadiness compares the local state with the leader's commit index until ctx ends.
+func (n *Node) watchReadiness(ctx context.Context) error {
+	var pending backlog
+	var first uint64 // the first commit index that the node has learned
+	var ready, late bool
+	for every := compareEarly; wait.Sleep(ctx, every); {
+		committed, applied := n.consensus.Committed(), n.View().Index
+		if first == 0 {
+			first = committed
+		}
+		age, wasLate := pending.update(committed, n.consensus.HasApplied), late
+		late = age >= behindAfter
+		ready = ready || first > 0 && n.consensus.HasApplied(first)
+		behind := ""
+		if late || !ready && first > 0 {
+			behind = fmt.Sprintf("the node is %v behind the leader: it has applied the log up to index %d of %d", age.Round(time.Second), applied, committed)
+		}
+		n.ready.set(ready, behind)
+		switch {
+		case late && !wasLate:
+			n.log.Warn("this node is behind the leader, and not ready until it has caught up", "applied", applied, "committed", committed)
+		case wasLate && !late:
+			n.log.Info("this node has caught up with the leader", "applied", applied)
+		}
+		if ready {
+			every = compareEvery
+		}
+	}
+	return nil
+}
+
+// followerLag is what the leader knows about a follower that answers its probes.
+type followerLag struct {
+	pending backlog
+	logged  time.Time // when it was last logged as behind; zero while it keeps up
+}
+
+// watchFollowers logs the followers that answer this leader but do not catch up, until ctx ends.
+func (n *Node) watchFollowers(ctx context.Context) error {
+	lags := map[string]followerLag{} // by instance
+	for wait.Sleep(ctx, compareEvery) {
+		before := lags
+		lags = map[string]followerLag{}
+		if !n.consensus.IsLeader() {
+			continue
+		}
+		committed := n.consensus.Committed()
+		for _, p := range n.Peers() {
+			if !p.Known || p.Leader || p.Answered >= followerWithin { // the health checks report a silent one
+				continue
+			}
+			lag := before[p.Instance]
+			// The age is as of the follower's last answer.
+			age := lag.pending.update(committed, func(index uint64) bool { return p.Match >= index }) - p.Answered
+			switch {
+			case age >= followerWithin && time.Since(lag.logged) >= followerRepeat:
+				lag.logged = time.Now()
+				n.log.Warn("a follower does not keep up with the log: check its link and its disk", "follower", p.Node, "behind", age.Round(time.Second), "index", p.Match, "committed", committed)
+			case age < behindAfter && !lag.logged.IsZero():
+				lag.logged = time.Time{}
+				n.log.Info("a follower has caught up", "follower", p.Node, "index", p.Match)
+			}
+			lags[p.Instance] = lag
+		}
+	}
+	return nil
+}

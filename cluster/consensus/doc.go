@@ -16,6 +16,11 @@
 // [Runtime.Run] ends the term and replaces the raft server over the same log and state
 // (docs/SAFETY.md#s17). It also handles restores.
 //
+// # Undocumented behaviour of raft
+//
+// docs/ARCHITECTURE.md#what-raft-does-not-document lists all that this package relies on, and
+// library_test.go tests it. Add to both before you rely on more.
+//
 // # Concurrency
 //
 // [New] opens nothing. [Runtime.Open] starts raft, which stays idle until the node

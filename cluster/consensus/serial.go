@@ -3,7 +3,6 @@ package consensus
 import (
 	"bytes"
 	"errors"
-	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -43,10 +42,8 @@ type serialTransport struct {
 	committed func(index uint64)
 	// stalled closes the stream of a snapshot that has stopped arriving.
 	stalled func()
-	// stored waits until this node's log is on disk up to an index.
-	stored func(index uint64) error
-	once   sync.Once
-	closed chan struct{}
+	once    sync.Once
+	closed  chan struct{}
 }
 
 // errEntriesRejected ends raft's attempt to send entries to a follower that has the
@@ -55,10 +52,6 @@ type serialTransport struct {
 // detect that it has diverged.
 var errEntriesRejected = errors.New("the follower has the preceding log entry but rejected the entries after it")
 
-// errTermEnded replaces a refusal that tells this node nothing new. raft would count it against an
-// open VerifyLeader of the earlier term, and step down even if it has been elected again.
-var errTermEnded = errors.New("the term of the request has ended")
-
 // idleStreams is how many idle streams to a server stay open: one each for heartbeats,
 // entries and news of commits.
 const idleStreams = 3
@@ -66,7 +59,6 @@ const idleStreams = 3
 func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *serialTransport {
 	t := &serialTransport{NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), interval: heartbeat / tuning.HeartbeatsSent}
 	t.diverged = func(*raft.AppendEntriesRequest) bool { return false }
-	t.stored = func(uint64) error { return nil }
 	t.committed, t.stalled = func(uint64) {}, func() {}
 	t.trips.reset()
 	t.commits.reset()
@@ -86,16 +78,7 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 		heard := t.trips.nextAnswer(id)
 		end := t.commits.begin(id, to, args)
 		err := t.NetworkTransport.AppendEntries(id, to, args, resp)
-		if last := len(args.Entries) - 1; err == nil && resp.Success && last >= 0 {
-			if err := t.stored(args.Entries[last].Index); err != nil {
-				end(false)
-				return err
-			}
-		}
 		end(err == nil && resp.Success)
-		if err == nil && t.knownRefusal(args.Term, resp.Term) {
-			return errTermEnded
-		}
 		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term {
 			return errEntriesRejected
 		}
@@ -103,41 +86,6 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 			return err
 		}
 	}
-}
-
-// InstallSnapshot sends a snapshot.
-func (t *serialTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	err := t.NetworkTransport.InstallSnapshot(id, to, args, resp, data)
-	if err == nil && t.knownRefusal(args.Term, resp.Term) {
-		return errTermEnded
-	}
-	return err
-}
-
-// knownRefusal reports whether a request was answered with a later term that this node has
-// already reached.
-func (t *serialTransport) knownRefusal(asked, answered uint64) bool {
-	r := t.raft.Load()
-	return answered > asked && r != nil && r.CurrentTerm() >= answered
-}
-
-// maySendFirst reports whether raft may send new entries to the followers before they are on
-// this node's disk, so that all disks write at the same time. raft then counts this node among
-// those that have the entries. That is harmless if a commit also needs the answer of a
-// follower, because AppendEntries returns it only once the entries are on disk here. A change
-// of the configuration may end that need, so nothing may be outstanding then.
-func (t *serialTransport) maySendFirst(entries []*raft.Log) bool {
-	r := t.raft.Load()
-	if r == nil || r.State() != raft.Leader || slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration }) {
-		return false
-	}
-	voters := 0
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			voters++
-		}
-	}
-	return voters > 1
 }
 
 // sendHeartbeat sends a heartbeat when it is due. If an idle stream has been reset, it
@@ -158,7 +106,6 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		took := time.Since(began)
 		if err == nil {
 			t.trips.add(id, took)
-			resp.Success = true // only VerifyLeader reads it; see errTermEnded
 		}
 		if _, down := errors.AsType[dialError](err); err == nil || down || took > t.interval {
 			return err

@@ -25,7 +25,8 @@ type server struct {
 	streams    *raftStreams
 	logs       raft.LogStore // the log as raft sees it, with its cache
 	heartbeat  time.Duration
-	reloading  sync.Mutex // held by reload
+	reloading  sync.Mutex    // held by reload
+	pending    chan struct{} // size 1: held until raft has decided a change of the configuration
 }
 
 // startServer starts raft with the given heartbeat. The state machine keeps its state
@@ -35,12 +36,11 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		Listener: r.cfg.Port.Accept(transport.KindRaft), port: r.cfg.Port, admitted: &r.admitted,
 		closed: make(chan struct{}), onDisconnect: r.disconnects.Notify, open: map[string]int{},
 	}
-	s := &server{heartbeat: heartbeat, streams: streams}
+	s := &server{heartbeat: heartbeat, streams: streams, pending: make(chan struct{}, 1)}
 	s.trans = newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streams, ServerAddressProvider: targets(r.Target), Logger: r.cfg.RaftLogger("raft-net"),
 		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
-	s.trans.stored = disk.log.Stored
 	disk.log.SetWriteLimit(logstore.WriteLimit(heartbeat))
 	err := disk.log.Guard(func() error {
 		list, err := disk.snapshots.List()
@@ -49,7 +49,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		}
 		config := r.raftConfig(heartbeat)
 		config.NoSnapshotRestoreOnStart = len(list) > 0 && list[0].Index <= r.View().Index
-		logs, stable := disk.log.ForRaft(s.trans.maySendFirst)
+		logs, stable := disk.log.ForRaft(nil)
 		s.logs = logs
 		s.raft, err = raft.NewRaft(config, r.machine, logs, stable, disk.snapshots, s.trans)
 		return err

@@ -34,6 +34,7 @@ type Term struct {
 	verifier *verifier
 	leases   *verifier     // confirms renewals of leases
 	changing chan struct{} // size 1: held during a membership change
+	pending  chan struct{} // of the server
 	ended    <-chan struct{}
 }
 
@@ -116,7 +117,7 @@ func (r *Runtime) startTerm(ctx context.Context, current *raft.Raft) (stop func(
 		defer close(done)
 		r.cfg.Lead(ctx, &Term{
 			Elected: time.Now(), runtime: r, raft: current,
-			changing: make(chan struct{}, 1), ended: ctx.Done(),
+			changing: make(chan struct{}, 1), pending: r.server.Load().pending, ended: ctx.Done(),
 		})
 	}()
 	return func() {
@@ -205,10 +206,25 @@ func (t *Term) Fence(view *fsm.View) Fence { return Fence{t.Number, view.ConfigG
 // CommitIndex returns the index of the last committed entry.
 func (t *Term) CommitIndex() uint64 { return t.raft.CommitIndex() }
 
-// Lock serializes membership changes. The caller must call Unlock afterwards.
+// Lock serializes membership changes. It also waits until raft has decided a change whose caller has
+// given up, so that the holder plans with a configuration that nobody else changes. raft could check
+// that by the index of the configuration, but GetConfiguration always returns the index 0. The caller
+// must call Unlock afterwards.
 func (t *Term) Lock(ctx context.Context) error {
+	if err := t.acquire(ctx, t.changing); err != nil {
+		return err
+	}
+	if err := t.acquire(ctx, t.pending); err != nil {
+		t.Unlock()
+		return err
+	}
+	<-t.pending
+	return nil
+}
+
+func (t *Term) acquire(ctx context.Context, slot chan struct{}) error {
 	select {
-	case t.changing <- struct{}{}:
+	case slot <- struct{}{}:
 		return nil
 	case <-t.ended:
 		return t.runtime.NotLeader()
@@ -227,8 +243,8 @@ func (t *Term) Servers() []raft.Server {
 
 // AddNonvoter adds a server, or updates its address. A voter stays a voter.
 func (t *Term) AddNonvoter(ctx context.Context, id raft.ServerID, address raft.ServerAddress) error {
-	return t.change(ctx, "add server", func(prev uint64) raft.IndexFuture {
-		return t.raft.AddNonvoter(id, address, prev, configTimeout)
+	return t.change(ctx, "add server", func() raft.Future {
+		return t.raft.AddNonvoter(id, address, 0, configTimeout)
 	})
 }
 
@@ -243,34 +259,50 @@ func (t *Term) Promote(ctx context.Context, id raft.ServerID, address raft.Serve
 	if err := t.prepareVoter(ctx, raft.Server{ID: id, Address: address}); err != nil {
 		return fmt.Errorf("set the heartbeat of %s before it votes: %w", address, err)
 	}
-	return t.change(ctx, "promote server", func(prev uint64) raft.IndexFuture {
-		return t.raft.AddVoter(id, address, prev, configTimeout)
+	return t.change(ctx, "promote server", func() raft.Future {
+		return t.raft.AddVoter(id, address, 0, configTimeout)
 	})
 }
 
 // Demote makes a voter a nonvoter.
 func (t *Term) Demote(ctx context.Context, id raft.ServerID) error {
-	return t.change(ctx, "demote server", func(prev uint64) raft.IndexFuture {
-		return t.raft.DemoteVoter(id, prev, configTimeout)
+	return t.change(ctx, "demote server", func() raft.Future {
+		return t.raft.DemoteVoter(id, 0, configTimeout)
 	})
 }
 
 // Remove removes a server from the configuration.
 func (t *Term) Remove(ctx context.Context, id raft.ServerID) error {
-	return t.change(ctx, "remove server", func(prev uint64) raft.IndexFuture {
-		return t.raft.RemoveServer(id, prev, configTimeout)
+	return t.change(ctx, "remove server", func() raft.Future {
+		return t.raft.RemoveServer(id, 0, configTimeout)
 	})
 }
 
 // change applies one change to the current raft configuration and waits until it is
-// committed.
-func (t *Term) change(ctx context.Context, what string, begin func(prev uint64) raft.IndexFuture) error {
+// committed. The caller must hold the lock.
+func (t *Term) change(ctx context.Context, what string, begin func() raft.Future) error {
 	ctx, cancel := context.WithTimeout(ctx, configTimeout)
 	defer cancel()
-	prev := t.raft.GetConfiguration().Index()
-	if err := t.runtime.await(ctx, func() raft.Future { return begin(prev) }); err != nil {
+	if err := t.acquire(ctx, t.pending); err != nil {
+		return err
+	}
+	if t.deposed() { // if it leads again, another leader may have changed the configuration
+		<-t.pending
+		return t.runtime.NotLeader()
+	}
+	err := t.runtime.await(ctx, func() raft.Future {
+		defer func() { <-t.pending }()
+		return decided{begin().Error()}
+	})
+	if err != nil {
 		return fmt.Errorf("%s in the raft configuration: %w", what, err)
 	}
 	t.tellCommitted()
 	return nil
 }
+
+// decided is a future that has its result.
+type decided struct{ err error }
+
+// Error implements raft.Future.
+func (d decided) Error() error { return d.err }

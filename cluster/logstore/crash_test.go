@@ -3,7 +3,6 @@
 package logstore
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -73,10 +72,6 @@ func crashes() powercut.Scenario {
 		func(_ *Store, snapshots raft.SnapshotStore) error { return takeSnapshot(snapshots, 30) },
 		func(s *Store, _ raft.SnapshotStore) error { return s.DeleteRange(11, 30) },
 		func(s *Store, _ raft.SnapshotStore) error { return s.StoreLogs(entries(32, 33)) },
-		func(s *Store, _ raft.SnapshotStore) error { // as a leader, which sends the entries meanwhile
-			s.ForRaft(func([]*raft.Log) bool { return true })
-			return errors.Join(s.StoreLogs(entries(34, 35)), s.Stored(35))
-		},
 	}
 	return powercut.Scenario{
 		Name: "raft log and snapshots", Steps: len(steps), State: stateOf,

@@ -156,10 +156,8 @@ type raftView struct {
 }
 
 // ForRaft returns the stores to pass to raft.NewRaft, which must be called within Guard.
-// They must not be used for anything else. concurrent, which may be nil, reports whether raft
-// may go on before the given entries are on disk.
-func (s *Store) ForRaft(concurrent func([]*raft.Log) bool) (raft.LogStore, raft.StableStore) {
-	s.concurrent = concurrent
+// They must not be used for anything else. The argument is ignored.
+func (s *Store) ForRaft(func([]*raft.Log) bool) (raft.LogStore, raft.StableStore) {
 	cache, err := raft.NewLogCache(cacheEntries, s)
 	if err != nil {
 		panic(err) // impossible: the size is positive

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -63,8 +62,6 @@ type Store struct {
 	// continuous is the first index after which no entry was missing when the log was
 	// opened.
 	continuous uint64
-	concurrent func([]*raft.Log) bool // from ForRaft
-	appending  atomic.Pointer[appending]
 
 	mu       sync.Mutex // guards the fields below
 	err      error
@@ -180,7 +177,6 @@ func (s *Store) Err() error {
 // Close closes the file. If a write hangs, it returns an error, and the file is closed
 // when that write ends.
 func (s *Store) Close() error {
-	_ = s.Stored(math.MaxUint64) // Err keeps the error
 	s.mu.Lock()
 	if s.closing {
 		s.mu.Unlock()
@@ -199,23 +195,16 @@ func (s *Store) Close() error {
 }
 
 // FirstIndex returns the first index of the log, or 0 if it is empty.
-func (s *Store) FirstIndex() (uint64, error) {
-	if err := s.Stored(math.MaxUint64); err != nil {
-		return 0, err
-	}
-	return s.index(s.disk.FirstIndex)
-}
+func (s *Store) FirstIndex() (uint64, error) { return s.index(s.disk.FirstIndex) }
 
 // LastIndex returns the last index of the log, or 0 if it is empty.
-func (s *Store) LastIndex() (uint64, error) {
-	if err := s.Stored(math.MaxUint64); err != nil {
-		return 0, err
-	}
-	return s.index(s.disk.LastIndex)
-}
+func (s *Store) LastIndex() (uint64, error) { return s.index(s.disk.LastIndex) }
 
 // index reads the first or last index. If that fails, the store fails.
 func (s *Store) index(get func() (uint64, error)) (index uint64, err error) {
+	if err := s.Err(); err != nil {
+		return 0, err
+	}
 	if err := s.read(func() error { index, err = get(); return err }); err != nil {
 		return 0, s.fail("read the range of entries", err)
 	}
@@ -224,7 +213,7 @@ func (s *Store) index(get func() (uint64, error)) (index uint64, err error) {
 
 // GetLog reads one entry. If it exists but cannot be read, the store fails.
 func (s *Store) GetLog(index uint64, entry *raft.Log) error {
-	if err := s.Stored(index); err != nil {
+	if err := s.Err(); err != nil {
 		return err
 	}
 	err := s.read(func() error { return s.disk.GetLog(index, entry) })
@@ -243,20 +232,24 @@ func (s *Store) GetLog(index uint64, entry *raft.Log) error {
 // StoreLog appends one entry.
 func (s *Store) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
+// StoreLogs appends entries, and returns when they are on disk.
+func (s *Store) StoreLogs(entries []*raft.Log) error {
+	sealed := sealEntries(entries)
+	return s.write("append entries", func() error { return s.disk.StoreLogs(sealed) })
+}
+
+// Stored returns [Store.Err].
+//
+// Deprecated: Entries are on disk when StoreLogs returns.
+func (s *Store) Stored(uint64) error { return s.Err() }
+
 // DeleteRange deletes the entries from min to max, inclusive.
 func (s *Store) DeleteRange(min, max uint64) error {
-	if err := s.Stored(max); err != nil {
-		return err
-	}
 	return s.write("delete entries", func() error { return s.disk.DeleteRange(min, max) })
 }
 
-// Set stores a stable value. Appended entries are on disk before it: raft sets its term, and then
-// confirms to the leader of that term all entries that it has.
+// Set stores a stable value.
 func (s *Store) Set(key, value []byte) error {
-	if err := s.Stored(math.MaxUint64); err != nil {
-		return err
-	}
 	sealed := seal(value, sumOf(key, value))
 	return s.write("set "+string(key), func() error { return s.disk.Set(key, sealed) })
 }

@@ -1,10 +1,10 @@
 package consensus
 
 import (
+	"context"
 	"errors"
 	"io"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
+	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 )
@@ -88,8 +89,7 @@ func withSlowLeader(t *testing.T, scenario func(t *testing.T, l *slowLeader)) {
 			t.Fatal(err)
 		}
 		trans := newSerialTransport(under, time.Second)
-		trans.stored = store.Stored
-		logs, stable := store.ForRaft(trans.maySendFirst)
+		logs, stable := store.ForRaft(nil)
 		config := raft.DefaultConfig()
 		config.LocalID, config.Logger, config.NoLegacyTelemetry = "a", hclog.NewNullLogger(), true
 		// raft's default is a multiple of the interval, so that its checks would compete with heartbeats.
@@ -126,34 +126,6 @@ func withSlowLeader(t *testing.T, scenario func(t *testing.T, l *slowLeader)) {
 	})
 }
 
-// mustWait checks that a call ends only once the leader's disk has taken all entries.
-func (l *slowLeader) mustWait(t *testing.T, what string, call func() error) {
-	t.Helper()
-	hold := make(chan struct{})
-	l.held.Store(&hold)
-	done := make(chan error, 1)
-	go func() { done <- call() }()
-	time.Sleep(300 * time.Millisecond) // simulated; enough for a call that does not wait
-	if len(done) > 0 {
-		t.Errorf("%s did not wait for the leader's disk", what)
-	}
-	l.held.Store(nil)
-	close(hold)
-	if err := <-done; err != nil {
-		t.Errorf("%s: %v", what, err)
-	}
-}
-
-// raft counts a leader among those that have an entry while its disk still writes it. That must
-// commit nothing, also when the leader becomes the only voter.
-func TestCommitWaitsForLeadersDisk(t *testing.T) {
-	withSlowLeader(t, func(t *testing.T, l *slowLeader) {
-		l.mustWait(t, "a write", func() error { return l.Apply([]byte("x"), 0).Error() })
-		l.mustWait(t, "the removal of the other voter", func() error { return l.RemoveServer("b", 0, 0).Error() })
-		l.mustWait(t, "a write of the only voter", func() error { return l.Apply([]byte("y"), 0).Error() })
-	})
-}
-
 // raft's own sleep before a heartbeat must not add to the transport's pause, or the lease would have
 // less room for late timers. Heartbeats also continue while raft's main thread waits for the disk.
 func TestHeartbeatInterval(t *testing.T) {
@@ -176,43 +148,31 @@ func TestHeartbeatInterval(t *testing.T) {
 	})
 }
 
-// raft must not get the refusal of a request from an earlier term of this leader, because it would
-// step down. It must get a refusal that names a term which it does not know yet.
-func TestRefusalOfEndedTerm(t *testing.T) {
+// The next holder of the lock must not plan while raft may still make a change whose caller has given
+// up, and the term of a deposed leader must change nothing.
+func TestChangesAreSerial(t *testing.T) {
 	withSlowLeader(t, func(t *testing.T, l *slowLeader) {
-		send := func(term uint64) (entries, snapshot error) {
-			to := l.follower.LocalAddr()
-			return l.beats.AppendEntries("b", to, &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 1}, new(raft.AppendEntriesResponse)),
-				l.beats.InstallSnapshot("b", to, &raft.InstallSnapshotRequest{Term: term}, new(raft.InstallSnapshotResponse), strings.NewReader(""))
+		r := New(Config{Metrics: new(metrics.Metrics)})
+		s := &server{raft: l.Raft, trans: l.beats.serialTransport, pending: make(chan struct{}, 1)}
+		r.server.Store(s)
+		term := &Term{Number: l.CurrentTerm(), runtime: r, raft: l.Raft, changing: make(chan struct{}, 1), pending: s.pending}
+		hold := make(chan struct{})
+		l.held.Store(&hold)
+		impatient, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if err := errors.Join(term.Lock(t.Context()), term.Demote(impatient, "b")); !errors.Is(err, ErrOutcomeUnknown) {
+			t.Errorf("a change that raft is still writing: %v", err)
 		}
-		term := l.CurrentTerm()
-		if entries, snapshot := send(term - 1); !errors.Is(entries, errTermEnded) || !errors.Is(snapshot, errTermEnded) {
-			t.Errorf("earlier term: entries: %v; snapshot: %v", entries, snapshot)
+		term.Unlock()
+		time.AfterFunc(time.Second, func() { close(hold) })
+		if err := term.Lock(t.Context()); err != nil || term.Servers()[1].Suffrage != raft.Nonvoter {
+			t.Errorf("the next holder plans with %v: %v", term.Servers(), err)
 		}
-		_, _ = send(term + 1) // stands for another leader
-		if entries, snapshot := send(term); entries != nil || snapshot != nil {
-			t.Errorf("unknown term: entries: %v; snapshot: %v", entries, snapshot)
+		time.Sleep(time.Second)
+		r.server.Store(nil) // the error names no leader
+		term.Number--
+		if err := term.Remove(t.Context(), "b"); err == nil || len(term.Servers()) != 2 {
+			t.Errorf("an earlier term has left %v: %v", term.Servers(), err)
 		}
-	})
-}
-
-// A leader that is deposed while its disk writes an entry must not confirm that entry to its
-// successor before it is on disk.
-func TestDeposedLeaderConfirmsFromDisk(t *testing.T) {
-	withSlowLeader(t, func(t *testing.T, l *slowLeader) {
-		l.mustWait(t, "the answer to the next leader", func() error {
-			go l.Apply([]byte("x"), 0)
-			synctest.Wait()
-			asked := raft.AppendEntriesRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("b"), Addr: []byte(l.follower.LocalAddr())},
-				Term:      l.CurrentTerm() + 1, PrevLogEntry: l.LastIndex(), PrevLogTerm: l.CurrentTerm(),
-			}
-			var answer raft.AppendEntriesResponse
-			err := l.follower.AppendEntries("a", l.address, &asked, &answer)
-			if err == nil && !answer.Success {
-				t.Error("the deposed leader does not have its last entry")
-			}
-			return err
-		})
 	})
 }

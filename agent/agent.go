@@ -147,7 +147,7 @@ func (a *Agent) HTTPAddr() string {
 }
 
 // Ready returns a channel that is closed once the node has applied everything that was
-// committed when it first learned of a leader. It is never closed if Run ends before
+// committed when it announced itself to a leader. It is never closed if Run ends before
 // that.
 func (a *Agent) Ready() <-chan struct{} { return a.ready }
 

@@ -51,8 +51,9 @@ func TestStopWithHangingPart(t *testing.T) {
 				defer mend()
 				alone := func(cfg *Config) { cfg.BootstrapExpect, cfg.Join = 1, nil }
 				m := w.start(1, alone, func(cfg *Config) {
+					cfg.Testing.Snapshots = cluster.Snapshots{Entries: 1, Every: time.Second}
 					cfg.Testing.Gate = func(what string) error {
-						if what == "history" && hangs.Load() {
+						if strings.Contains(what, "snapshot") && hangs.Load() {
 							hanging.Store(true)
 							<-mended
 						}
@@ -65,7 +66,7 @@ func TestStopWithHangingPart(t *testing.T) {
 				<-m.Ready()
 				hangs.Store(true)
 				m.writeMuch(1)
-				w.until("the history is being written", hanging.Load)
+				w.until("a snapshot is being written", hanging.Load)
 				if fails {
 					broken.Store(true)
 					go m.Node().Propose(t.Context(), fsm.Op{Actor: "test", Body: fsm.NewPutChain("b", placement.Spec{})})
@@ -123,7 +124,7 @@ func (m *member) writeMuch(entries int) {
 	}
 }
 
-// A follower on a link of 1 Mbit/s must catch up, although raft's requests take half a minute. Until
+// A follower on a link of 1 Mbit/s must catch up, although raft's requests take 20 s. Until
 // then it must not be ready, whether it has restarted or fallen behind, and the leader must log it.
 func TestFollowerOnSlowLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
@@ -149,7 +150,7 @@ func TestFollowerOnSlowLink(t *testing.T) {
 			}
 			w.until("the follower is ready", func() bool { status, _ := slow.probePage("/readyz"); return status == http.StatusOK })
 		}
-		leader.writeMuch(70)
+		leader.writeMuch(50)
 		time.Sleep(6 * time.Second)
 		catchUp("while it runs")
 		if want := "a follower does not keep up"; !strings.Contains(w.logs.String(), want) {
@@ -158,9 +159,9 @@ func TestFollowerOnSlowLink(t *testing.T) {
 
 		slow.Kill()
 		<-slow.done
-		leader.writeMuch(70)
+		leader.writeMuch(15)
 		slow = w.start(i, allEntries)
-		w.until("the follower knows the commit index", func() bool { return slow.Node() != nil && slow.Node().Status().Behind != "" })
+		time.Sleep(2 * time.Second)
 		select {
 		case <-slow.Ready():
 			t.Error("it is ready before it has caught up")

@@ -68,18 +68,14 @@ func (b *backlog) update(committed uint64, reached func(index uint64) bool) time
 // watchReadiness compares the local state with the leader's commit index until ctx ends.
 func (n *Node) watchReadiness(ctx context.Context) error {
 	var pending backlog
-	var first uint64 // the first commit index that the node has learned
 	var ready, late bool
 	for every := compareEarly; wait.Sleep(ctx, every); {
 		committed, applied := n.consensus.Committed(), n.View().Index
-		if first == 0 {
-			first = committed
-		}
 		age, wasLate := pending.update(committed, n.consensus.HasApplied), late
 		late = age >= behindAfter
-		ready = ready || first > 0 && n.consensus.HasApplied(first)
+		ready = ready || n.hasAppliedOwnStart()
 		behind := ""
-		if late || !ready && first > 0 {
+		if late || !ready && len(pending) > 0 {
 			behind = fmt.Sprintf("the node is %v behind the leader: it has applied the log up to index %d of %d", age.Round(time.Second), applied, committed)
 		}
 		n.ready.set(ready, behind)
@@ -94,6 +90,14 @@ func (n *Node) watchReadiness(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// hasAppliedOwnStart reports whether the local state includes the announcement of this process, and
+// so all that was committed before it started. A commit index cannot show that: the leader's first
+// request may be an old one that it repeats.
+func (n *Node) hasAppliedOwnStart() bool {
+	self, own := n.View().Node(n.cfg.Node), n.member.Incarnation()
+	return own != 0 && self != nil && self.Incarnation == own
 }
 
 // followerLag is what the leader knows about a follower that answers its probes.

@@ -17,7 +17,7 @@ type Status struct {
 	Node        placement.NodeID
 	Instance    string
 	ClusterID   string // "" until the node is a member
-	Ready       bool   // has applied everything that was committed when it first learned of a leader
+	Ready       bool   // has applied everything that was committed when it announced itself
 	Incarnation placement.Incarnation
 	// Behind says how far the node is behind the leader, if it is not Ready yet or has fallen
 	// behind again. It is "" while the node keeps up, or knows of nothing that it lacks.

@@ -73,7 +73,7 @@ func TestStopWithHangingPart(t *testing.T) {
 					<-m.Node().Failed().Done()
 				} else {
 					m.cancel()
-					time.Sleep(drainTimeout)
+					w.pass(drainTimeout)
 				}
 				if status, body := m.probePage("/livez"); status == http.StatusOK {
 					t.Errorf("/livez: %d %s", status, body)
@@ -89,7 +89,7 @@ func TestStopWithHangingPart(t *testing.T) {
 					t.Errorf("a second node on the directory: %v", err)
 				}
 				mend()
-				time.Sleep(5 * time.Second)
+				w.pass(5 * time.Second)
 				<-w.start(1, alone).Ready()
 			})
 		})
@@ -102,7 +102,7 @@ func TestStopWhileStartHangs(t *testing.T) {
 		mended := make(chan struct{})
 		defer close(mended)
 		m := w.start(1, func(cfg *Config) { cfg.Testing.Gate = func(string) error { <-mended; return nil } })
-		time.Sleep(time.Second)
+		w.pass(time.Second)
 		m.cancel()
 		if err := m.endsWithin(stopTimeout + 2*time.Second); err == nil || !strings.Contains(err.Error(), "has not stopped") {
 			t.Errorf("Run returned %v", err)
@@ -139,7 +139,7 @@ func TestFollowerOnSlowLink(t *testing.T) {
 		catchUp := func(when string) {
 			t.Helper()
 			target := leader.Node().View().Index
-			for began := time.Now(); ; time.Sleep(500 * time.Millisecond) {
+			for began := time.Now(); ; w.pass(500 * time.Millisecond) {
 				status, body := slow.probePage("/readyz")
 				if slow.Node().View().Index >= target {
 					break
@@ -151,7 +151,7 @@ func TestFollowerOnSlowLink(t *testing.T) {
 			w.until("the follower is ready", func() bool { status, _ := slow.probePage("/readyz"); return status == http.StatusOK })
 		}
 		leader.writeMuch(50)
-		time.Sleep(6 * time.Second)
+		w.pass(6 * time.Second)
 		catchUp("while it runs")
 		if want := "a follower does not keep up"; !strings.Contains(w.logs.String(), want) {
 			t.Errorf("the log lacks %q", want)
@@ -161,7 +161,7 @@ func TestFollowerOnSlowLink(t *testing.T) {
 		<-slow.done
 		leader.writeMuch(15)
 		slow = w.start(i, allEntries)
-		time.Sleep(2 * time.Second)
+		w.pass(2 * time.Second)
 		select {
 		case <-slow.Ready():
 			t.Error("it is ready before it has caught up")

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
 	"github.com/holdfast-cluster/holdfast/cluster/history"
+	"github.com/holdfast-cluster/holdfast/cluster/hostnames"
 	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
@@ -29,9 +30,12 @@ func New(cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	cfg = cfg.withDefaults()
+	names := hostnames.New(cfg.Network)
+	cfg.Network = names
 	n := &Node{
 		cfg: cfg, log: cfg.Logger.With("node", string(cfg.Node)), contents: datadir.NewVolume("the content volume"),
 		leaseDisk: datadir.NewVolume("the data directory"),
+		names:     names,
 		bound:     make(chan struct{}), killed: make(chan struct{}),
 	}
 	n.failed, n.fail = context.WithCancelCause(context.Background())
@@ -58,6 +62,7 @@ func (n *Node) newPort() (err error) {
 		OnDialRefused: func(r *transport.Refused) { n.member.RefusedBy(r) },
 		OnDialFailed:  func(to transport.Target) { n.consensus.Missed(to) },
 		OnPeer:        func(peer transport.Identity, addr string) { n.consensus.Heard(peer, addr) },
+		OnStream:      n.names.Met,
 		// The leader admits a process only when no other server has its address.
 		Contested: func() bool { return n.member.Incarnation() == 0 && n.consensus.AddressContested() },
 	})
@@ -92,7 +97,7 @@ func (n *Node) newGossip() (err error) {
 	}
 	n.gossip, err = gossip.New(gossip.Config{
 		NodeID: string(n.cfg.Node), Cluster: n.cfg.Cluster, Mux: n.port, Network: n.cfg.Network,
-		Seeds: n.cfg.Join, Known: n.knownAddresses, Piggyback: n.telemetry,
+		Seeds: n.cfg.Join, Known: n.knownAddresses, Own: n.names.Own, Piggyback: n.telemetry,
 		Keys: n.cfg.GossipKeys, Timing: n.cfg.Profile.gossip(), Logger: n.log.Named("gossip"),
 	})
 	return err

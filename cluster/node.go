@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
 	"github.com/holdfast-cluster/holdfast/cluster/history"
+	"github.com/holdfast-cluster/holdfast/cluster/hostnames"
 	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/cluster/lease"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
@@ -37,6 +38,7 @@ type Node struct {
 	log hclog.Logger
 
 	// Created by New, run by Run.
+	names     *hostnames.Network
 	port      *transport.Mux
 	caller    *transport.Caller // for the leader's probes
 	echoes    *transport.Caller // for its measurements of links

@@ -23,6 +23,8 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	if err != nil {
 		return err
 	}
+	n.names.Remember(dir.Names())
+	parts.opened("host names", n.names.Close)
 	n.ended = n.endedOwner(ctx, dir)
 	if err := n.port.Bind(); err != nil {
 		return err
@@ -45,6 +47,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	n.external.count(0)
 	n.dir.Store(dir)
 	parts.run("raft log and state", n.consensus.Watch)
+	parts.run("own name", n.watchNames)
 	parts.run("addresses", n.consensus.Locate)
 	parts.run("membership", n.member.Run)
 	parts.run("rpc", func(ctx context.Context) error {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/maphash"
 	"log/slog"
-	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/resolve"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -31,7 +31,8 @@ type Options struct {
 	// minute, in which the cluster replaces any owner.
 	Wait time.Duration
 	// Base sends the requests to the nodes. It must limit the time to connect. Default: an
-	// [http.Transport] with 3 s for that and 64 idle connections per node.
+	// [http.Transport] with 3 s for that and 64 idle connections per node. While a name does not
+	// resolve, it uses the address that it last had.
 	Base http.RoundTripper
 	// Logger receives a warning when the directory cannot follow the chains. Default:
 	// [slog.Default].
@@ -82,7 +83,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Directory, error) 
 	}
 	if o.Base == nil {
 		o.Base = &http.Transport{
-			DialContext:         (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
+			DialContext:         resolve.Dialer(3 * time.Second),
 			TLSHandshakeTimeout: 3 * time.Second,
 			MaxIdleConnsPerHost: 64,
 			IdleConnTimeout:     90 * time.Second,

@@ -66,6 +66,7 @@ var faults = map[string]func(n *nemesis) fault{
 	"transfer":  (*nemesis).transfer,
 	"move":      (*nemesis).move,
 	"exchange":  (*nemesis).exchange,
+	"dns":       (*nemesis).failDNS,
 	"outage":    (*nemesis).outage,
 }
 
@@ -392,10 +393,12 @@ func runNemesis(t *testing.T, seed int64, steps int, kinds ...string) {
 	if rng.IntN(2) == 0 {
 		opts.Zones = []string{"a", "b", "c"}
 	}
-	n := &nemesis{Cluster: testcluster.Start(t, opts), t: t, rng: rng, began: time.Now(), count: map[string]int{}}
+	n := &nemesis{t: t, rng: rng, count: map[string]int{}}
 	if n.kinds = kinds; kinds == nil {
 		n.swarm()
 	}
+	opts.Config = n.advertiseNames
+	n.Cluster, n.began = testcluster.Start(t, opts), time.Now()
 	n.logf("seed %d: %d nodes, zones %v, faults %v", seed, opts.Nodes, opts.Zones, n.kinds)
 	l := startLoad(t, n.Cluster, seed, 3, 0)
 	for range steps {

@@ -81,6 +81,7 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	if refused != nil {
 		return fail(m.sendRefusal(conn, own, h, refused, refused))
 	}
+	m.cfg.OnStream(Met{Conn: raw, Advertised: h.at, Targeted: h.to != ""})
 	b, err := reply{from: own, at: m.AdvertiseAddr()}.encode()
 	if err == nil {
 		_, err = conn.Write(b)

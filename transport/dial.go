@@ -134,6 +134,7 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Ide
 	if r := check(own, rep.from); r != nil {
 		return fail(r)
 	}
+	m.cfg.OnStream(Met{Conn: raw, Advertised: rep.at})
 	return conn, rep.from, nil
 }
 

@@ -59,6 +59,8 @@ type Config struct {
 	// stream is refused, unless it belongs to another cluster. Older releases advertise none.
 	// Optional.
 	OnPeer func(peer Identity, addr string)
+	// OnStream is called after each handshake with a node of the same cluster. Optional.
+	OnStream func(Met)
 	// Contested reports whether peers may take this node's address for that of another node.
 	// Then raft and pull streams are refused unless they name their target, which those of
 	// older releases do not. Default: never.
@@ -98,6 +100,9 @@ func (c *Config) validate() error {
 	}
 	if c.OnPeer == nil {
 		c.OnPeer = func(Identity, string) {}
+	}
+	if c.OnStream == nil {
+		c.OnStream = func(Met) {}
 	}
 	if c.Contested == nil {
 		c.Contested = func() bool { return false }

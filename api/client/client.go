@@ -5,12 +5,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/resolve"
 )
 
 // DefaultRetry is how long a call is retried without [WithRetry].
@@ -63,7 +64,7 @@ func New(addrs []string, opts ...Option) (*Client, error) {
 	}
 	if c.http == nil {
 		c.http = &http.Client{Transport: &http.Transport{
-			DialContext:         (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
+			DialContext:         resolve.Dialer(3 * time.Second),
 			TLSClientConfig:     c.tls,
 			MaxIdleConnsPerHost: 64,
 			IdleConnTimeout:     90 * time.Second,

@@ -9,6 +9,7 @@
 //	pledge      bootstrap proposal that this node has pledged to (docs/SAFETY.md#s15)
 //	withdrawn   proposals of this instance that will never bootstrap (docs/SAFETY.md#s15)
 //	heartbeat   the cluster's heartbeat (docs/SAFETY.md#s17)
+//	names       last known IP addresses of host names; only hints, so damage is ignored
 //	owner       last process that could own chains
 //	program     last run of the program that the agent supervises, and whether it has ended
 //	content-label  the label of the node's content directory, which has it in its file "label"

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,9 @@ type Config struct {
 	// Known returns the addresses of the cluster's nodes according to the
 	// replicated state. It must not block. May be nil.
 	Known func() []string
+	// Own returns the address to gossip, and a channel that is closed when it changes. Gossip waits
+	// while it is invalid. nil = the advertised address, which must resolve at the start.
+	Own func() (netip.AddrPort, <-chan struct{})
 	// Piggyback sends additional data with the gossip. May be nil.
 	Piggyback Piggyback
 	// Keys encrypts packets and streams. nil = plain text.
@@ -138,21 +142,21 @@ func (g *Gossip) Run(ctx context.Context) error {
 	if again {
 		return errors.New("gossip: Run called twice")
 	}
-	wire, err := newWire(ctx, g.cfg)
-	if err != nil {
-		return err
+	for {
+		own, changed, err := g.ownAddress(ctx)
+		if err == nil && own.IsValid() {
+			err = g.runAt(ctx, own, changed)
+		}
+		if err != nil {
+			return err
+		}
+		select {
+		case <-changed:
+			g.loseAll()
+		case <-ctx.Done():
+			return nil
+		}
 	}
-	list, err := memberlist.Create(g.listConfig(wire))
-	if err != nil {
-		_ = wire.Shutdown() // report the first error
-		return fmt.Errorf("gossip: %w", err)
-	}
-	var joiner sync.WaitGroup
-	joiner.Go(func() { g.rejoin(ctx, list, wire) })
-	g.sendUpdates(ctx, list)
-	wire.closeStreams()
-	joiner.Wait()
-	return list.Shutdown()
 }
 
 // sendUpdates broadcasts changes of this node's metadata until ctx ends.

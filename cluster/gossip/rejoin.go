@@ -103,7 +103,7 @@ func (g *Gossip) missing(ctx context.Context, own string) []string {
 			continue
 		}
 		for _, address := range addresses {
-			if address != own && !living[address] {
+			if address != own && !living[address] && !isOwnAlias(name, address, g.cfg.Mux.AdvertiseAddr()) {
 				missing = append(missing, address)
 			}
 		}

@@ -37,11 +37,7 @@ type wire struct {
 }
 
 // newWire returns a wire that receives until Shutdown is called.
-func newWire(ctx context.Context, cfg Config) (*wire, error) {
-	own, err := ownAddress(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
+func newWire(ctx context.Context, cfg Config, own netip.AddrPort) (*wire, error) {
 	w := &wire{
 		cfg: cfg, own: own, conns: map[net.Conn]bool{},
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
@@ -53,33 +49,14 @@ func newWire(ctx context.Context, cfg Config) (*wire, error) {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	listener := cfg.Mux.Accept(transport.KindGossip)
-	context.AfterFunc(w.ctx, func() {
+	w.running.Go(func() { // Shutdown waits for it, because the next wire uses the same socket
+		<-w.ctx.Done()
 		listener.Close()
 		socket.SetReadDeadline(time.Unix(1, 0)) // unblocks receive; the socket belongs to the Mux
 	})
 	w.running.Go(func() { w.receive(socket) })
 	w.running.Go(func() { w.accept(listener) })
 	return w, nil
-}
-
-// ownAddress resolves the advertised address.
-func ownAddress(ctx context.Context, cfg Config) (netip.AddrPort, error) {
-	advertised := cfg.Mux.AdvertiseAddr()
-	if advertised == "" {
-		return netip.AddrPort{}, errors.New("gossip: the node port is not bound")
-	}
-	all, err := cfg.Network.Resolve(ctx, advertised)
-	if err == nil && len(all) == 0 {
-		err = errors.New("no address found")
-	}
-	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("gossip: the advertised address %s: %w", advertised, err)
-	}
-	own, err := netip.ParseAddrPort(all[0])
-	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("gossip: the advertised address %s: %w", advertised, err)
-	}
-	return own, nil
 }
 
 func (w *wire) receive(socket net.PacketConn) {
@@ -116,6 +93,10 @@ func (w *wire) accept(listener net.Listener) {
 		conn, err := listener.Accept()
 		if err != nil {
 			return // closed
+		}
+		if w.leaksLoopback(conn) {
+			conn.Close()
+			continue
 		}
 		conn = w.track(conn)
 		w.limitAccepted(conn)
@@ -211,6 +192,10 @@ func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	conn, err := w.cfg.Mux.Dial(ctx, transport.KindGossip, addr)
 	if err != nil {
 		return nil, err
+	}
+	if w.leaksLoopback(conn) {
+		conn.Close()
+		return nil, errLoopback
 	}
 	tracked := w.track(conn)
 	if w.ctx.Err() != nil {

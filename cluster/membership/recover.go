@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/resolve"
 )
 
 // Offline is the data directory of a stopped node. Operators use it to recover a cluster
@@ -162,12 +163,17 @@ func (o *Offline) Summary() Summary {
 // any, the quorum may not be lost.
 func (o *Offline) Running(ctx context.Context) []consensus.Server {
 	var running []consensus.Server
-	dialer := net.Dialer{Timeout: dialTimeout}
+	names := resolve.New(net.DefaultResolver.LookupHost) // a name that does not resolve is no sign that its server is down
+	defer names.Close()
+	names.Remember(o.dir.Names())
+	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+		return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
+	}
 	for _, s := range o.Summary().Servers {
 		if s.Instance == o.dir.Instance() {
 			continue
 		}
-		if conn, err := dialer.DialContext(ctx, "tcp", s.Address); err == nil {
+		if conn, err := names.Dial(ctx, s.Address, dial); err == nil {
 			_ = conn.Close() // only connecting matters
 			running = append(running, s)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"mime"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/resolve"
 )
 
 // addrDefault is where `holdfast dev` and a node with default flags listen.
@@ -81,7 +81,7 @@ func (a *access) open(cmd *cobra.Command) (*session, error) {
 	}
 	r := &recorder{next: &http.Transport{
 		TLSClientConfig:   trusted,
-		DialContext:       (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
+		DialContext:       resolve.Dialer(3 * time.Second),
 		DisableKeepAlives: true,
 	}}
 	token, _ := a.p.env("HOLDFAST_TOKEN")

@@ -113,7 +113,7 @@ func (h *host) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	ips, err := h.lookup(name)
+	ips, err := h.lookup(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -159,8 +159,8 @@ func (h *host) connect(to *host, port int) (net.Conn, error) {
 	return mine, nil
 }
 
-// Resolve implements transport.Network. It takes no time, and knows the names of the hosts
-// and those set with Net.DNS.
+// Resolve implements transport.Network. It takes no time outside an outage, and knows the names of the
+// hosts and those set with Net.DNS.
 func (h *host) Resolve(ctx context.Context, addr string) ([]string, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -171,7 +171,7 @@ func (h *host) Resolve(ctx context.Context, addr string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	ips, err := h.lookup(name)
+	ips, err := h.lookup(ctx, name)
 	if err != nil {
 		return nil, err
 	}

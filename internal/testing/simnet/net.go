@@ -1,6 +1,7 @@
 package simnet
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -34,6 +35,7 @@ type Net struct {
 	hosts  map[string]*host // by name
 	byIP   map[string]*host
 	names  map[string][]string // extra DNS names
+	outage Outage
 	cut    map[link]bool
 	delay  map[link]time.Duration
 	loss   map[link]float64
@@ -65,6 +67,7 @@ type host struct {
 	nextPort int
 	tcp      map[int]*listener
 	udp      map[int]*packetConn
+	known    map[string]string // its hosts file
 }
 
 // Host returns the network as seen by a host. The first call with a name creates the host.
@@ -83,7 +86,7 @@ func (n *Net) Host(name, ip string) transport.Network {
 	}
 	h := &host{
 		net: n, name: name, ip: ip, nextPort: portFirst,
-		tcp: make(map[int]*listener), udp: make(map[int]*packetConn),
+		tcp: make(map[int]*listener), udp: make(map[int]*packetConn), known: make(map[string]string),
 	}
 	n.hosts[name], n.byIP[ip] = h, h
 	return h
@@ -237,13 +240,19 @@ func (h *host) bindPort(addr string) (int, error) {
 }
 
 // lookup returns the addresses of a name or IP address, as seen by h.
-func (h *host) lookup(name string) ([]string, error) {
+func (h *host) lookup(ctx context.Context, name string) ([]string, error) {
 	n := h.net
 	if h.isLocal(name) {
 		return []string{h.ip}, nil
 	}
 	if net.ParseIP(name) != nil {
 		return []string{name}, nil
+	}
+	if ip := h.known[name]; ip != "" {
+		return []string{ip}, nil
+	}
+	if err := n.failLookup(ctx, name); err != nil {
+		return nil, err
 	}
 	if ips := n.names[name]; len(ips) > 0 {
 		return slices.Sorted(slices.Values(ips)), nil

@@ -1,0 +1,95 @@
+package gossip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// ownAddress returns the address to gossip, which may be invalid, and a channel that is closed when it changes.
+func (g *Gossip) ownAddress(ctx context.Context) (netip.AddrPort, <-chan struct{}, error) {
+	advertised := g.cfg.Mux.AdvertiseAddr()
+	if advertised == "" {
+		return netip.AddrPort{}, nil, errors.New("gossip: the node port is not bound")
+	}
+	if g.cfg.Own != nil {
+		own, changed := g.cfg.Own()
+		return own, changed, nil
+	}
+	var own netip.AddrPort
+	all, err := g.cfg.Network.Resolve(ctx, advertised)
+	if err == nil && len(all) == 0 {
+		err = errors.New("no address found")
+	}
+	if err == nil {
+		own, err = netip.ParseAddrPort(all[0])
+	}
+	if err != nil {
+		return own, nil, fmt.Errorf("gossip: the advertised address %s: %w", advertised, err)
+	}
+	return own, nil, nil
+}
+
+// runAt gossips under one address until it changes or ctx ends. memberlist cannot change its address, so
+// to the others the next one looks like a restart.
+func (g *Gossip) runAt(ctx context.Context, own netip.AddrPort, changed <-chan struct{}) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wire, err := newWire(ctx, g.cfg, own)
+	if err != nil {
+		return err
+	}
+	list, err := memberlist.Create(g.listConfig(wire))
+	if err != nil {
+		_ = wire.Shutdown() // report the first error
+		return fmt.Errorf("gossip: %w", err)
+	}
+	var parts sync.WaitGroup
+	parts.Go(func() { g.rejoin(ctx, list, wire) })
+	parts.Go(func() { g.sendUpdates(ctx, list) })
+	select {
+	case <-changed:
+	case <-ctx.Done():
+	}
+	cancel()
+	wire.closeStreams()
+	parts.Wait()
+	return list.Shutdown()
+}
+
+// loseAll records that no member is known to be alive, so that the next memberlist contacts them.
+func (g *Gossip) loseAll() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id, m := range g.members {
+		if m.Alive {
+			m.Alive, m.Since = false, time.Now()
+			g.members[id] = m
+		}
+	}
+	delete(g.members, g.cfg.NodeID)
+	g.aliveCount.Store(0)
+}
+
+// errLoopback refuses a stream that would tell another machine a loopback address.
+var errLoopback = errors.New("this node gossips a loopback address, and the other one is on another machine")
+
+// leaksLoopback reports whether a stream would do that.
+func (w *wire) leaksLoopback(conn net.Conn) bool {
+	_, _, elsewhere := transport.Ends(conn)
+	return elsewhere && w.own.Addr().IsLoopback()
+}
+
+// isOwnAlias reports whether an address is where /etc/hosts puts this node's own name.
+func isOwnAlias(name, address, advertised string) bool {
+	addr, err := netip.ParseAddrPort(address)
+	return name == advertised && err == nil && addr.Addr().IsLoopback()
+}

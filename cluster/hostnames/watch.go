@@ -1,0 +1,185 @@
+package hostnames
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/internal/resolve"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// Times of the watch.
+const (
+	watchEvery  = 2 * time.Second
+	saveTimeout = time.Second
+)
+
+// Config is what [Network.Watch] needs from its node. All fields are required.
+type Config struct {
+	Port   *transport.Mux // already bound
+	Listen string         // as configured
+	Dir    *datadir.Dir
+	Peers  func() []string  // returns the node addresses of the other nodes that are alive
+	Report func(why string) // receives what is wrong, or ""
+	Logger hclog.Logger
+}
+
+// watch is one call of Watch.
+type watch struct {
+	Config
+	network  *Network
+	host     string         // advertised
+	bound    netip.AddrPort // its address is invalid if the port listens on all
+	resolved netip.AddrPort // what DNS has last said in this process
+	local    bool           // resolved is an address of this machine
+}
+
+// Watch follows the node's own name and stores the known addresses until ctx ends.
+func (n *Network) Watch(ctx context.Context, cfg Config) error {
+	w := &watch{Config: cfg, network: n, host: hostOf(cfg.Port.AdvertiseAddr())}
+	w.bound, _ = netip.ParseAddrPort(cfg.Port.PacketConn().LocalAddr().String()) // without it, only DNS counts
+	if ip, err := netip.ParseAddr(hostOf(cfg.Listen)); hostOf(cfg.Listen) == "" || err == nil && ip.IsUnspecified() {
+		w.bound = netip.AddrPortFrom(netip.Addr{}, w.bound.Port())
+	}
+	disk := datadir.NewVolume("the data directory") // a disk that hangs must not delay its other users
+	defer disk.Stop(saveTimeout)
+	ticker := time.NewTicker(watchEvery)
+	defer ticker.Stop()
+	for saved, said := cfg.Dir.Names(), ""; ; {
+		own, why := w.ownAddress(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		n.setOwn(own)
+		if why = cmp.Or(why, w.peersProblem()); why != said {
+			w.say(why)
+			said = why
+		}
+		if known := n.cache.Known(); !maps.EqualFunc(known, saved, slices.Equal) {
+			saving, cancel := context.WithTimeout(ctx, saveTimeout)
+			if disk.Do(saving, func() error { return cfg.Dir.SetNames(known) }) == nil { // the probes report a faulty disk
+				saved = known
+			}
+			cancel()
+		}
+		select {
+		case <-ticker.C:
+		case <-n.met:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (w *watch) say(why string) {
+	w.Report(why)
+	if why == "" {
+		w.Logger.Info("host names resolve as they should")
+	} else {
+		w.Logger.Warn("a host name does not resolve as it should", "problem", why)
+	}
+}
+
+func (n *Network) setOwn(own netip.AddrPort) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if own != n.own {
+		n.own = own
+		n.changed.Notify()
+	}
+}
+
+// ownAddress returns the address for gossip, if there is one, and what is wrong with the advertised one.
+func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string) {
+	all, _ := w.network.Resolve(ctx, w.Port.AdvertiseAddr()) // Failures has the cause
+	best, local := w.choose(all)
+	machine := w.machineAddress()
+	if cause, failed := w.network.cache.Failures()[w.host]; failed || !best.IsValid() {
+		w.network.called.Store(false)
+		why = fmt.Sprintf("its name %s does not resolve (%s)", w.host, cmp.Or(cause, "no usable address"))
+		if machine.IsValid() && (!best.IsValid() || best.Addr().IsLoopback() && !machine.Addr().IsLoopback() || !local && best != w.resolved) {
+			best = machine
+		}
+		if !best.IsValid() {
+			return best, why + "; gossip waits for it"
+		}
+		return best, fmt.Sprintf("%s; it goes on with the address %v, and the last known ones of other nodes", why, best.Addr())
+	}
+	if best != w.resolved && w.resolved.IsValid() {
+		w.network.called.Store(false)
+	}
+	w.resolved, w.local = best, local
+	switch {
+	case best.Addr().IsLoopback() && machine.IsValid() && !machine.Addr().IsLoopback():
+		if !resolve.IsName(w.host) {
+			return machine, fmt.Sprintf("it advertises the loopback address %s, which other machines cannot reach: set --advertise", w.host)
+		}
+		return machine, fmt.Sprintf("its name %s resolves to the loopback address %v there, so it gossips %v instead: correct /etc/hosts", w.host, best.Addr(), machine.Addr())
+	case !local && resolve.IsName(w.host) && w.network.outwardIP().IsValid() && !w.network.called.Load(): // behind NAT, the others do call
+		why = fmt.Sprintf("its name %s resolves to %v, which is no address of its machine, and no node has reached it there: correct DNS, or wait for it", w.host, best.Addr())
+	}
+	return best, why
+}
+
+// choose returns the best of the addresses of the node's name: the bound one, another one of this machine,
+// one elsewhere, or else a loopback address.
+func (w *watch) choose(all []string) (best netip.AddrPort, local bool) {
+	rank := 0
+	for _, text := range all {
+		addr, err := netip.ParseAddrPort(text)
+		r := 2
+		switch {
+		case err != nil || addr.Addr().IsUnspecified():
+			continue
+		case addr.Addr() == w.bound.Addr():
+			r = 4
+		case addr.Addr().IsLoopback():
+			r = 1
+		case !resolve.IsName(w.host) || addr == w.resolved && w.local || w.network.isLocal(addr.Addr()):
+			r = 3
+		}
+		if r > rank {
+			best, rank = addr, r
+		}
+	}
+	return best, rank != 0 && rank != 2
+}
+
+// machineAddress returns where the node port is without asking DNS. It is invalid if the port listens on
+// all addresses, and has had no stream with another machine yet.
+func (w *watch) machineAddress() netip.AddrPort {
+	return netip.AddrPortFrom(cmp.Or(w.bound.Addr(), w.network.outwardIP()), w.bound.Port())
+}
+
+// peersProblem says which names of live nodes do not resolve here. The name of a node that is down may
+// well be gone.
+func (w *watch) peersProblem() string {
+	failures := w.network.cache.Failures()
+	if len(failures) == 0 {
+		return ""
+	}
+	var hosts []string
+	for _, addr := range w.Peers() {
+		if _, failed := failures[hostOf(addr)]; failed {
+			hosts = append(hosts, hostOf(addr))
+		}
+	}
+	if len(hosts) == 0 {
+		return ""
+	}
+	const shown = 3
+	slices.Sort(hosts)
+	if hosts = slices.Compact(hosts); len(hosts) > shown {
+		hosts = append(hosts[:shown], "others")
+	}
+	return fmt.Sprintf("it cannot resolve %s (%s), and goes on with the last known addresses", strings.Join(hosts, ", "), failures[hosts[0]])
+}

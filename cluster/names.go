@@ -1,0 +1,28 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/holdfast-cluster/holdfast/cluster/hostnames"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// watchNames follows the node's own name, and reports names that do not resolve as they should.
+func (n *Node) watchNames(ctx context.Context) error {
+	return n.names.Watch(ctx, hostnames.Config{
+		Port: n.port, Listen: n.cfg.Listen, Dir: n.dir.Load(), Peers: n.livePeers, Logger: n.log,
+		Report: func(why string) { n.ReportCondition(placement.ConditionName, why) },
+	})
+}
+
+// livePeers returns the node addresses of the other nodes that are alive.
+func (n *Node) livePeers() []string {
+	var all []string
+	n.View().Nodes.Ascend("", func(id placement.NodeID, node *placement.Node) bool {
+		if id != n.cfg.Node && node.State == placement.NodeAlive {
+			all = append(all, node.Addresses.Node)
+		}
+		return true
+	})
+	return all
+}

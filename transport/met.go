@@ -1,0 +1,21 @@
+package transport
+
+import (
+	"net"
+	"net/netip"
+)
+
+// Met describes a handshake with a node of the same cluster.
+type Met struct {
+	Conn       net.Conn // only for its addresses
+	Advertised string   // by the peer; "" for older releases
+	Targeted   bool     // the peer has dialed this instance, not whichever node answers
+}
+
+// Ends returns the IP addresses of both ends of a stream, and whether they are on different machines.
+func Ends(conn net.Conn) (local, remote netip.Addr, elsewhere bool) {
+	here, _ := netip.ParseAddrPort(conn.LocalAddr().String()) // invalid ones are on no other machine
+	there, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
+	local, remote = here.Addr().Unmap(), there.Addr().Unmap()
+	return local, remote, local.IsValid() && remote.IsValid() && !remote.IsLoopback() && !local.IsLoopback() && local != remote
+}

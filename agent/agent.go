@@ -251,7 +251,7 @@ func (a *Agent) assemble() (*running, error) {
 	}
 	b := bridge{r.node}
 	c := server.Config{
-		Version: a.cfg.Version, State: b, Writer: b, Leadership: b, Decider: b, Operator: b, Telemetry: b, Heard: r.node.Heard, History: r.node, Metrics: meter.registry,
+		Version: a.cfg.Version, State: b, Writer: b, Leadership: b, Decider: b, Operator: b, TakeVote: b.takeVote, Telemetry: b, Heard: r.node.Heard, History: r.node, Metrics: meter.registry,
 		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,
 		OwnConditions: r.node.OwnConditions,
 		Hosts:         a.cfg.hosts(), Limits: server.LimitsFor(connsAllowed()),

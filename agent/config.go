@@ -36,6 +36,9 @@ type Config struct {
 	// Join lists the node addresses of members, or of the other servers that bootstrap
 	// the cluster. DNS names are allowed.
 	Join []string
+	// NonVoter means that the node never gets a vote, for machines that come and go. It cannot bootstrap
+	// a cluster. If it has a vote, it hands it to a standby as soon as there is one.
+	NonVoter bool
 
 	// Runner creates and deletes the copies on this node. Default: the filestore, which
 	// keeps content as files.
@@ -250,7 +253,7 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	c, hooks := a.cfg, a.cfg.Testing
 	n := cluster.Config{
 		Node: placement.NodeID(c.Node), DataDir: c.DataDir, Cluster: c.Cluster,
-		BootstrapExpect: c.BootstrapExpect, Join: c.Join,
+		BootstrapExpect: c.BootstrapExpect, Join: c.Join, NonVoter: c.NonVoter,
 		Listen: c.Listen, Advertise: c.Advertise, HTTP: a.ports.announced(http), Service: c.ServiceAddr,
 		Wrap: a.ports.wrap(), GossipKeys: a.ports.keys, Insecure: c.Insecure,
 		Zone: c.Zone, Rack: c.Rack, Version: c.Version, Profile: c.Profile, HistoryBytes: c.HistoryBytes,

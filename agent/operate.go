@@ -33,3 +33,7 @@ func (b bridge) Transfer(ctx context.Context, to placement.NodeID, by string) er
 func (b bridge) Restore(ctx context.Context, saved io.Reader, wish server.Restoration) error {
 	return toServerError(b.node.Restore(ctx, saved, cluster.RestoreOptions(wish)))
 }
+
+func (b bridge) takeVote(ctx context.Context, of *placement.Node) error {
+	return toServerError(b.node.TakeVote(ctx, of))
+}

@@ -76,6 +76,9 @@ type Config struct {
 	// The node retries them until one answers. At least one is required if
 	// BootstrapExpect is not 1, unless the data directory already belongs to a member.
 	Join []string
+	// NonVoter means that the node never gets a vote. It cannot bootstrap a cluster. If it has a vote,
+	// it hands it to a standby as soon as there is one.
+	NonVoter bool
 
 	// Network opens all connections. Default: the machine's network.
 	Network transport.Network

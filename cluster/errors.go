@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 )
@@ -14,6 +15,10 @@ var (
 	ErrAborted        = consensus.ErrAborted
 	ErrStopped        = consensus.ErrStopped
 )
+
+// ErrRemoved is wrapped by the error of [Node.Run] if an operator has removed the node while it ran. A
+// restart does not help.
+var ErrRemoved = membership.ErrRemoved
 
 // errKilled ends Run after Kill.
 var errKilled = errors.New("killed")

@@ -123,7 +123,7 @@ func (n *Node) newConsensus() error {
 	announce := fsm.NewAnnounce(&placement.Node{
 		ID: n.cfg.Node, Role: placement.RoleServer, Zone: n.cfg.Zone, Rack: n.cfg.Rack,
 		Labels: n.cfg.Labels, Capabilities: n.cfg.Capabilities, Version: n.cfg.Version, FeatureLevel: fsm.Level,
-		CapacityBytes: n.cfg.CapacityBytes, Resources: n.cfg.Resources, LoadCapacity: n.cfg.LoadCapacity,
+		CapacityBytes: n.cfg.CapacityBytes, Resources: n.cfg.Resources, LoadCapacity: n.cfg.LoadCapacity, NonVoter: n.cfg.NonVoter,
 	})
 	n.member = membership.New(membership.Config{
 		Announce: *announce, HTTP: n.cfg.HTTP, Service: n.cfg.Service,

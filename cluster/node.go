@@ -228,6 +228,13 @@ func (n *Node) AwaitContent(ctx context.Context, chain placement.ChainID) error 
 // stop Run. A voter is refused if the others would have no majority without it.
 func (n *Node) Leave(ctx context.Context) error { return n.member.Leave(ctx) }
 
+// TakeVote makes a running node a standby, so that it can be removed. Only the leader can do this, and
+// for itself it only transfers leadership and returns a *NotLeaderError. It refuses if the remaining
+// voters would have no live majority.
+func (n *Node) TakeVote(ctx context.Context, of *placement.Node) error {
+	return n.leader.TakeVote(ctx, of)
+}
+
 // ClusterIDs returns the id of the cluster that the node belongs to, followed by the ids
 // that the cluster had before it was recovered, newest first. It returns none before the
 // node has joined a cluster.

@@ -56,6 +56,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	parts.run("gossip", n.runGossip)
 	parts.run("telemetry", n.telemetry.Run)
 	parts.run("announcements", n.member.Enrol)
+	parts.run("unwanted vote", n.member.WarnOfVote)
 	parts.run("sizes", n.copies.SendSizes)
 	if n.holder != nil {
 		parts.run("holder loop", n.holder.Run)
@@ -149,6 +150,8 @@ func (n *Node) calls() *rpc.Server {
 		Public: map[string]rpc.Handler{
 			rpc.MethodPledge: rpc.Handle(n.member.AnswerPledge),
 			rpc.MethodJoin:   rpc.Handle(n.member.AnswerJoin),
+
+			rpc.MethodJoinNonVoter: rpc.Handle(n.member.AnswerJoinNonVoter),
 		},
 		Members: map[string]rpc.Handler{
 			rpc.MethodLeave:     rpc.Handle(n.member.AnswerLeave),
@@ -157,7 +160,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodProbe:     rpc.Handle(n.answerProbe),
 			rpc.MethodEcho:      rpc.Handle(n.answerEcho),
 			rpc.MethodTerm:      rpc.Handle(n.consensus.AnswerTerm),
-			rpc.MethodHeartbeat: rpc.Handle(n.consensus.AnswerHeartbeat),
+			rpc.MethodHeartbeat: rpc.Handle(n.member.AnswerHeartbeat),
 			rpc.MethodHistory:   rpc.Handle(n.answerHistory),
 			rpc.MethodLease:     rpc.Handle(n.answerLease),
 			rpc.MethodRelease:   rpc.Handle(n.answerRelease),

@@ -51,10 +51,11 @@ func (a *Announce) AtLevel(level int) *Announce {
 	return &known
 }
 
-// RecordedIn reports whether n has the announced rack, resources and load capacity. It lacks them if it
-// was announced below [placement.GoalsLevel].
+// RecordedIn reports whether n has the announced fields that [Announce.AtLevel] may leave out. It lacks
+// them if it was announced at a lower feature level.
 func (a *Announce) RecordedIn(n *placement.Node) bool {
-	return n.Rack == a.Rack && n.LoadCapacity == a.LoadCapacity && slices.Equal(n.Resources, resourcesFromRecords(a.Resources))
+	return n.NonVoter == a.NonVoter && n.Rack == a.Rack && n.LoadCapacity == a.LoadCapacity &&
+		slices.Equal(n.Resources, resourcesFromRecords(a.Resources))
 }
 
 // describe sets the fields of n that its process announces.

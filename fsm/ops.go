@@ -97,7 +97,7 @@ type Leave struct {
 	Incarnation placement.Incarnation `cbor:"3,keyasint,omitempty"` // 0 = any: older builds do not set it
 }
 
-// RemoveNode removes a node that is dead or has left.
+// RemoveNode removes a node that is dead or has left or, from level 8 on, is drained.
 type RemoveNode struct {
 	Node          placement.NodeID `cbor:"1,keyasint"`
 	AllowDataLoss bool             `cbor:"2,keyasint,omitempty"`

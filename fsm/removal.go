@@ -13,8 +13,8 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	if n == nil {
 		return unknownNode(b.Node)
 	}
-	if reachable(n.State) {
-		return refuse(placement.NodeNotEmpty, "node %s is %s; only a node that is dead or has left can be removed", b.Node, n.State)
+	if verdict := mayRemove(new(t.live()), n); !verdict.OK() {
+		return refused(verdict)
 	}
 	if b.AllowDataLoss && t.op.Reason == "" {
 		return refuse(placement.Invalid, "reason: allow_data_loss needs one")
@@ -58,6 +58,24 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	}
 	t.endPause()
 	return Result{}
+}
+
+// RemovableRunning reports whether n may still be running, and can be removed nevertheless.
+func (v *View) RemovableRunning(n *placement.Node) bool {
+	return reachable(n.State) && mayRemove(&v.View, n).OK()
+}
+
+// mayRemove refuses a node that may be running, unless it is drained.
+func mayRemove(v *placement.View, n *placement.Node) placement.Verdict {
+	switch {
+	case !reachable(n.State):
+		return placement.Verdict{}
+	case v.FeatureLevel < placement.ConditionsLevel:
+		return placement.Refuse(placement.NodeNotEmpty, "node %s is %s; only a node that is dead or has left can be removed", n.ID, n.State)
+	case n.Eligibility != placement.Drained:
+		return placement.Refuse(placement.NodeNotEmpty, "node %s is %s; keep it running, and drain it first: holdfast node drain %s --wait", n.ID, n.State, n.ID)
+	}
+	return placement.Verdict{}
 }
 
 // lastCopies returns the refusal to remove a node that has the last copy of some chains.

@@ -46,6 +46,9 @@ func Start(t testing.TB, opts Options) *Cluster {
 	if opts.Nodes < 1 || opts.Nodes > nodesMax {
 		t.Fatalf("testcluster: Nodes: %d is not within 1..%d", opts.Nodes, nodesMax)
 	}
+	if opts.NonVoters < 0 || opts.NonVoters >= opts.Nodes {
+		t.Fatalf("testcluster: NonVoters: %d is not within 0..%d", opts.NonVoters, opts.Nodes-1)
+	}
 	c := &Cluster{
 		t: t, opts: opts, net: simnet.New(opts.Seed), rng: rand.New(rand.NewPCG(uint64(opts.Seed), 1)),
 		root: t.TempDir(), logs: new(logs), end: make(chan struct{}),

@@ -68,7 +68,7 @@ func (c *Cluster) newMember() *member {
 	if len(c.opts.Racks) > 0 {
 		m.rack = c.opts.Racks[(i-1)/max(len(c.opts.Zones), 1)%len(c.opts.Racks)]
 	}
-	if n := expect(c.opts.Nodes); i <= n {
+	if n := expect(c.opts.Nodes - c.opts.NonVoters); i <= n {
 		m.expect = n
 	}
 	m.address.Store(int32(address))
@@ -86,7 +86,8 @@ func (c *Cluster) newMember() *member {
 func (c *Cluster) config(m *member) agent.Config {
 	cfg := agent.Config{
 		Node: m.name, DataDir: m.dir, Cluster: "test", BootstrapExpect: m.expect,
-		Listen: m.ip() + nodePort, HTTP: m.ip() + httpPort,
+		NonVoter: m.number > c.opts.Nodes-c.opts.NonVoters && m.number <= c.opts.Nodes,
+		Listen:   m.ip() + nodePort, HTTP: m.ip() + httpPort,
 		Insecure: true, // nobody else is on this network
 		Zone:     m.zone, Rack: m.rack, Resources: maps.Clone(c.opts.Resources), Logger: c.logs.logger(m.name),
 		Testing: testhook.Hooks{

@@ -141,8 +141,8 @@ func TestRollingRestart(t *testing.T) {
 }
 
 // Every node is replaced by a new one with another name, address and disk: add one, drain
-// one, stop it, remove it. No archived chain ever lacks a live copy, since a drain copies
-// before it drops, and there are always three voters. At the end, the new nodes restart,
+// one, remove it, stopped or running. No archived chain ever lacks a live copy, since a drain
+// copies before it drops, and there are always three voters. At the end, the new nodes restart,
 // although half of their seed addresses no longer exist.
 func TestEveryNodeReplaced(t *testing.T) {
 	sweep.Long(t)
@@ -164,11 +164,16 @@ func TestEveryNodeReplaced(t *testing.T) {
 				leader := c.Leader()
 				return leader != 0 && copiesOn(c, leader, old) == 0
 			})
-			c.Stop(old)
+			if old == 1 {
+				c.Stop(old)
+			}
 			c.WaitFor(name+" is removed", time.Minute, func() bool {
 				_, err := c.Client(alive(c)...).RemoveNode(t.Context(), name, api.NodeRemoval{Reason: "replaced"})
 				return err == nil
 			})
+			if old != 1 {
+				wantRemoved(t, c, old)
+			}
 			c.WaitFor("there are three voters, all running", time.Minute, func() bool { return votersRun(c, 3) })
 		}
 		stop()

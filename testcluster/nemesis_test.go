@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
@@ -34,6 +35,8 @@ type nemesis struct {
 	kinds  []string       // the kinds of fault that this seed uses
 	count  map[string]int // how often each was done
 	active []fault        // faults that have not ended
+
+	nonVoters map[int]bool // nodes that are started with --voter=false
 }
 
 // fault is a fault that lasts for some time.
@@ -68,6 +71,7 @@ var faults = map[string]func(n *nemesis) fault{
 	"exchange":  (*nemesis).exchange,
 	"dns":       (*nemesis).failDNS,
 	"outage":    (*nemesis).outage,
+	"non-voter": (*nemesis).nonVoter,
 }
 
 // logf logs a line of the schedule.
@@ -393,11 +397,14 @@ func runNemesis(t *testing.T, seed int64, steps int, kinds ...string) {
 	if rng.IntN(2) == 0 {
 		opts.Zones = []string{"a", "b", "c"}
 	}
-	n := &nemesis{t: t, rng: rng, count: map[string]int{}}
+	n := &nemesis{t: t, rng: rng, count: map[string]int{}, nonVoters: map[int]bool{}}
 	if n.kinds = kinds; kinds == nil {
 		n.swarm()
 	}
-	opts.Config = n.advertiseNames
+	opts.Config = func(i int, cfg *agent.Config) {
+		n.advertiseNames(i, cfg)
+		cfg.NonVoter = n.nonVoters[i]
+	}
 	n.Cluster, n.began = testcluster.Start(t, opts), time.Now()
 	n.logf("seed %d: %d nodes, zones %v, faults %v", seed, opts.Nodes, opts.Zones, n.kinds)
 	l := startLoad(t, n.Cluster, seed, 3, 0)

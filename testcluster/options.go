@@ -10,6 +10,8 @@ type Options struct {
 	// Nodes is the number of nodes, 1 to 200; default 3. The first 1, 3 or 5 of them (as
 	// many as possible) found the cluster, the others join.
 	Nodes int
+	// NonVoters is how many of these nodes, the last ones, never vote. They found no cluster.
+	NonVoters int
 	// Zones are assigned to the nodes in turn. Empty = nodes without a zone.
 	Zones []string
 	// Racks are assigned in turn to the nodes of each zone. Empty = nodes without a rack.

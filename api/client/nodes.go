@@ -88,7 +88,7 @@ func (c *Client) EndMaintenance(ctx context.Context, id, reason string, opts ...
 	return c.nodeAct(ctx, http.MethodDelete, nodePath(id)+"/maintenance", act(reason), opts)
 }
 
-// RemoveNode removes a node that is dead or has left.
+// RemoveNode removes a node that is drained, is dead or has left. If it is running, it ends.
 func (c *Client) RemoveNode(ctx context.Context, id string, removal api.NodeRemoval, opts ...CallOption) (*api.Done, error) {
 	return get[api.Done](ctx, c, newCall(http.MethodDelete, nodePath(id), opts).with(removal))
 }

@@ -57,7 +57,7 @@ func (s *Server) addNodeRoutes() {
 	handle(s, route{method: http.MethodGet, path: "/v1/nodes/{id}/can-stop", id: "can-stop-node", summary: "Whether a node may be stopped for a while", kind: read}, s.getCanStop)
 	act("maintenance", "maintain-node", "Begin a planned absence, if the node may be stopped", api.MaintenanceRequest{}, s.startMaintenance)
 	handle(s, route{method: http.MethodDelete, path: "/v1/nodes/{id}/maintenance", id: "end-maintenance", summary: "End a planned absence", kind: write, body: api.Act{}}, s.endMaintenance)
-	handle(s, route{method: http.MethodDelete, path: "/v1/nodes/{id}", id: "remove-node", summary: "Remove a node that is dead or has left", kind: write, body: api.NodeRemoval{}}, s.removeNode)
+	handle(s, route{method: http.MethodDelete, path: "/v1/nodes/{id}", id: "remove-node", summary: "Remove a node that is drained, is dead or has left", kind: write, body: api.NodeRemoval{}}, s.removeNode)
 }
 
 func (s *Server) getNodes(ctx context.Context, in *nodesRead) (*api.NodeList, error) {
@@ -185,5 +185,21 @@ func (s *Server) removeNode(ctx context.Context, in *nodeWrite) (*api.Done, erro
 	if err != nil {
 		return nil, err
 	}
+	if err := s.takeVote(ctx, nid); err != nil {
+		return nil, err
+	}
 	return s.commit(ctx, reason, &fsm.RemoveNode{Node: nid, AllowDataLoss: body.AllowDataLoss})
+}
+
+// takeVote takes the vote of a running node that is about to be removed, so that the cluster does not
+// depend on it when it ends.
+func (s *Server) takeVote(ctx context.Context, id placement.NodeID) error {
+	v, err := s.cfg.State.Read(ctx, false)
+	if err != nil || s.cfg.TakeVote == nil || v.Answered(exchangeOf(ctx).request.Key) {
+		return err
+	}
+	if n := v.Node(id); n != nil && v.RemovableRunning(n) {
+		return s.cfg.TakeVote(ctx, n)
+	}
+	return nil
 }

@@ -145,6 +145,9 @@ type Config struct {
 	LeaderTime func() placement.Time
 	// ServiceHealth returns what the leader knows about the service of a node. Optional.
 	ServiceHealth func(*placement.Node) (down bool, stuck int)
+	// TakeVote makes a running node a standby before it is removed, or refuses. It works only on the
+	// leader. nil: the node keeps its vote until it is removed.
+	TakeVote func(context.Context, *placement.Node) error
 	// ReportLoad reports what a chain costs on this node. nil: loads are ignored.
 	ReportLoad func(chain placement.ChainID, load float64) error
 	// Replicas returns what the comparisons of the servers' states have found, or nil. Optional.

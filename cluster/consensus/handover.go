@@ -166,6 +166,9 @@ func (r *Runtime) Transfer(ctx context.Context, to placement.NodeID, by string) 
 	if to == r.cfg.Node {
 		return nil
 	}
+	if n := r.View().Node(to); n != nil && n.WhyNoVote() != "" {
+		return &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("to: node %s should not lead, because %s: choose another voter", to, n.WhyNoVote())}
+	}
 	var target *Server
 	voters := 0
 	for _, s := range r.Servers() {

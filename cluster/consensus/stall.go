@@ -46,7 +46,8 @@ func (t *Term) WatchLog(ctx context.Context) {
 	}
 }
 
-// successors returns the voters that are not slow and not failing, or all if there is none.
+// successors returns the voters that are not slow and not failing, or all if there is none. Of these,
+// it prefers live ones that are not about to hand over their votes.
 func (t *Term) successors(voters []raft.Server) []raft.Server {
 	nodes := NodesByInstance(t.runtime.View())
 	fit := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
@@ -56,5 +57,12 @@ func (t *Term) successors(voters []raft.Server) []raft.Server {
 	if len(fit) == 0 {
 		return voters
 	}
-	return fit
+	staying := slices.DeleteFunc(slices.Clone(fit), func(s raft.Server) bool {
+		n := nodes[string(s.ID)]
+		return n != nil && (n.WhyNoVote() != "" || n.State != placement.NodeAlive)
+	})
+	if len(staying) == 0 {
+		return fit
+	}
+	return staying
 }

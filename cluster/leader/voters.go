@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +19,7 @@ const (
 	votersEvery     = 500 * time.Millisecond
 	stabilization   = 10 * time.Second // how long a voter is dead before it is replaced (docs/SAFETY.md#s16)
 	transferTimeout = 5 * time.Second
+	passOverFor     = 10 * time.Second // after a server has failed to take a vote or leadership
 )
 
 // seenServers records, during one term, which servers were known members and which never
@@ -27,14 +29,25 @@ type seenServers struct {
 	unknown map[string]placement.Time   // servers unknown to the state, by instance, with the time since when
 }
 
+func newSeenServers() seenServers {
+	return seenServers{map[string]placement.NodeID{}, map[string]placement.Time{}}
+}
+
+// voterKeeper is what keepVoters remembers during one term.
+type voterKeeper struct {
+	seenServers
+	floor      int
+	passedOver map[string]placement.Time // by instance: until when
+}
+
 // keepVoters applies the voter plan to the raft configuration, one change at a time,
 // until ctx ends.
 func (t *leadership) keepVoters(ctx context.Context) {
-	seen := seenServers{map[string]placement.NodeID{}, map[string]placement.Time{}}
+	k := &voterKeeper{seenServers: newSeenServers(), passedOver: map[string]placement.Time{}}
 	for ctx.Err() == nil {
 		again := false
 		if t.term.Lock(ctx) == nil {
-			again = t.nextChange(ctx, seen)
+			again = t.nextChange(ctx, k)
 			t.raiseLevel(ctx)
 			t.term.Unlock()
 		}
@@ -45,8 +58,19 @@ func (t *leadership) keepVoters(ctx context.Context) {
 }
 
 // nextChange makes the next change, if one is due, and reports whether it did.
-func (t *leadership) nextChange(ctx context.Context, seen seenServers) bool {
-	input := t.voterInput(t.Consensus.View(), seen)
+func (t *leadership) nextChange(ctx context.Context, k *voterKeeper) bool {
+	view := t.Consensus.View()
+	input := t.voterInput(view, k.seenServers)
+	k.floor = minVoters(k.floor, input.Servers)
+	if k.floor == 1 && t.Founders >= 3 && hasLostServers(view, input.Servers) {
+		k.floor = 3 // it has one voter after a recovery, not by choice
+	}
+	input.Floor = k.floor
+	now := t.clock.read()
+	for i := range input.Servers {
+		s := &input.Servers[i]
+		s.CaughtUp = s.CaughtUp && now >= k.passedOver[s.ID]
+	}
 	change, ok := voters.Plan(input)
 	if !ok {
 		return false
@@ -55,6 +79,9 @@ func (t *leadership) nextChange(ctx context.Context, seen seenServers) bool {
 	if err := t.makeChange(ctx, change); err != nil {
 		if ctx.Err() == nil {
 			t.Logger.Warn("a change of the raft configuration failed", "action", change.Action, "instance", change.ID, "error", err)
+		}
+		if change.Action == voters.Promote || change.Action == voters.Transfer { // so that it does not block other changes
+			k.passedOver[change.ID] = t.clock.read().Add(passOverFor)
 		}
 		return false
 	}
@@ -92,7 +119,7 @@ func (t *leadership) configuredAddress(id raft.ServerID) string {
 	return t.Consensus.AddressOf(string(id))
 }
 
-// voterInput returns the input of the voter plan.
+// voterInput returns the input of the voter plan, without the floor.
 func (t *leadership) voterInput(view *fsm.View, seen seenServers) voters.Input {
 	now, clamps := t.clock.readClamps()
 	in := voters.Input{
@@ -115,13 +142,13 @@ func (t *leadership) voterInput(view *fsm.View, seen seenServers) voters.Input {
 		}
 		in.Servers = append(in.Servers, e)
 	}
-	in.Floor = minVoters(t.Founders, in.Servers)
 	return in
 }
 
 // assess fills in what the state and the probes say about a server.
 func (t *leadership) assess(e *voters.Server, n *placement.Node, now placement.Time, clamps int) {
-	e.Zone = n.Zone
+	e.Zone, e.Unfit, e.Away, e.Slow = n.Zone, n.WhyNoVote(), n.Absent(), n.Slow()
+	e.LastResort = n.Eligibility == placement.Draining || n.Eligibility == placement.NodeQuarantined
 	if n.State == placement.NodeLeft {
 		e.Remove = "it has left the cluster"
 		return
@@ -162,17 +189,28 @@ func (k seenServers) removalReason(instance string, votes bool, now placement.Ti
 }
 
 // minVoters returns the number of voters that the cluster keeps despite failures
-// (docs/SAFETY.md#s16). A node that joined later does not know how the cluster was
-// bootstrapped, and uses the current number of voters.
-func minVoters(founders int, servers []voters.Server) int {
-	if founders > 0 {
-		return min(3, founders)
-	}
+// (docs/SAFETY.md#s16): three, unless it has only one. Two are on the way from one of these numbers,
+// so the last result of this term stays; last is 0 if there is none.
+func minVoters(last int, servers []voters.Server) int {
 	count := 0
 	for _, s := range servers {
 		if s.Voter {
 			count++
 		}
 	}
-	return min(3, count)
+	if count == 1 || count == 2 && last == 1 {
+		return 1
+	}
+	return 3
+}
+
+// hasLostServers reports whether the state lists a node that may vote and is missing from the raft
+// configuration, as after a recovery.
+func hasLostServers(view *fsm.View, servers []voters.Server) (lost bool) {
+	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
+		lost = n.State != placement.NodeLeft && n.WhyNoVote() == "" &&
+			!slices.ContainsFunc(servers, func(s voters.Server) bool { return s.ID == n.Instance })
+		return !lost
+	})
+	return lost
 }

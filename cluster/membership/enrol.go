@@ -60,7 +60,7 @@ func (m *Member) announcement() rpc.JoinRequest {
 	a := m.description()
 	a.Instance, a.Process, a.Ended = m.Instance(), m.process, m.cfg.Ended()
 	a.SetAddresses(m.addresses())
-	return rpc.JoinRequest{Announce: a}
+	return rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage()}
 }
 
 // isEnrolled reports whether the state lists this process with its current addresses, and with
@@ -77,7 +77,7 @@ func (m *Member) isEnrolled(view *fsm.View) bool {
 	self := view.Node(m.cfg.Announce.Node)
 	return self != nil && self.Instance == m.Instance() && self.Incarnation == own.incarnation && self.Addresses == m.addresses() &&
 		m.hasSize(self) &&
-		(view.FeatureLevel < placement.GoalsLevel || m.cfg.Announce.RecordedIn(self))
+		(view.FeatureLevel < placement.GoalsLevel || m.cfg.Announce.AtLevel(view.FeatureLevel).RecordedIn(self))
 }
 
 // Enrol announces this process to the cluster until ctx ends: at the start, and whenever
@@ -94,16 +94,18 @@ func (m *Member) Enrol(ctx context.Context) error {
 		view, leaders := m.cfg.Consensus.View(), m.cfg.Consensus.LeaderChanged()
 		if m.isEnrolled(view) {
 			attempts.failures, failures = 0, 0
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-m.resized:
-			case <-view.Next():
-				wait.Sleep(ctx, viewGap)
+			if m.awaitChange(ctx, view) {
+				continue
 			}
-			continue
+			if ctx.Err() != nil {
+				return nil
+			}
 		}
 		answer, err := m.askToJoin(ctx)
+		if m.endIfRemoved(ctx, err) {
+			<-ctx.Done()
+			return nil
+		}
 		if err == nil {
 			m.log.Info("enrolled", "incarnation", answer.Incarnation)
 			m.cfg.Admitted(answer.Incarnation)
@@ -124,6 +126,29 @@ func (m *Member) Enrol(ctx context.Context) error {
 			failures = 0
 			wait.Sleep(ctx, time.Duration(rand.Int64N(int64(20*time.Millisecond))))
 		}
+	}
+}
+
+// awaitChange waits for a newer view or size. It returns false if ctx ends, or if this node is drained and
+// has no leader, and so must ask whether it is still a member.
+func (m *Member) awaitChange(ctx context.Context, view *fsm.View) bool {
+	var check <-chan time.Time
+	if self := view.Node(m.cfg.Announce.Node); self != nil && self.Process == m.process {
+		m.listedIn.Store(view.Lineage)
+		if self.Eligibility == placement.Drained {
+			check = time.After(askRemovedEvery)
+		}
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-m.resized:
+		return true
+	case <-check:
+		return m.cfg.Consensus.Leader() != nil
+	case <-view.Next():
+		wait.Sleep(ctx, viewGap)
+		return true
 	}
 }
 
@@ -191,12 +216,13 @@ func (m *Member) isSilent(ctx context.Context, addr string) bool {
 
 // joinVia asks the node at addr to admit this node, or the leader that it refers to.
 func (m *Member) joinVia(ctx context.Context, addr string) (rpc.JoinAnswer, error) {
-	answer, err := rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, addr, rpc.MethodJoin, m.announcement())
+	method := m.joinMethod()
+	answer, err := rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, addr, method, m.announcement())
 	if hint := rpc.LeaderHint(err); hint != "" && hint != addr {
-		answer, err = rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, hint, rpc.MethodJoin, m.announcement())
-		return answer, rpc.DecodeLeaderError(err, hint)
+		answer, err = rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, hint, method, m.announcement())
+		return answer, rpc.DecodeLeaderError(explainOlderBuild(method, err), hint)
 	}
-	return answer, rpc.DecodeError(err)
+	return answer, rpc.DecodeError(explainOlderBuild(method, err))
 }
 
 // othersToAsk returns a few random addresses of other members.

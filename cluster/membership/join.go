@@ -32,6 +32,9 @@ func (m *Member) acceptJoin(ctx context.Context, req rpc.JoinRequest) (rpc.JoinA
 	if term == nil {
 		return rpc.JoinAnswer{}, state.NotLeader()
 	}
+	if err := m.refuseRemoved(ctx, term, req); err != nil {
+		return rpc.JoinAnswer{}, err
+	}
 	a := *req.Announce.AtLevel(state.View().FeatureLevel)
 	if err := m.refuseCopy(ctx, consensus.NodesByInstance(state.View())[a.Instance], a.Process); err != nil {
 		return rpc.JoinAnswer{}, err

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -70,6 +71,7 @@ type Member struct {
 	size       atomic.Pointer[size] // nil before Resize
 	resized    chan struct{}        // size 1
 	left       atomic.Bool          // Leave has succeeded
+	listedIn   atomic.Value         // string: see rpc.JoinRequest
 	successors successors
 	expelled   chan error // size 1
 }
@@ -108,6 +110,12 @@ func (m *Member) Bind(dir *datadir.Dir) error {
 	_, pledged, err := dir.Pledge()
 	if err != nil {
 		return err
+	}
+	if err := checkNotRemoved(dir); err != nil {
+		return err
+	}
+	if dir.Fresh() && m.cfg.Announce.NonVoter && (pledged || m.founders(dir) > 0) {
+		return errors.New("voter: the nodes that bootstrap a cluster are its first voters: start a non-voter with a new data directory and join, and without bootstrap-expect")
 	}
 	if dir.Fresh() && !pledged && m.founders(dir) == 0 && len(m.cfg.Seeds) == 0 {
 		return fmt.Errorf("data directory %s is new: set bootstrap-expect to create a cluster, or join to enter an existing one", dir.Path())

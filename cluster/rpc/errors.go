@@ -18,6 +18,8 @@ const (
 	// CodeCopied refuses a process that runs on a copy of a data directory, while the
 	// process that the cluster knows is still running (docs/SAFETY.md#s14).
 	CodeCopied placement.Code = "copied-directory"
+	// CodeRemoved refuses a process whose node an operator has removed while it ran.
+	CodeRemoved placement.Code = "removed"
 )
 
 // Leader identifies the current leader.

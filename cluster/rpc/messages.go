@@ -26,6 +26,10 @@ const (
 	MethodRelease   = "release"       // gives chains back
 	MethodCheck     = "check-service" // makes the health check of another node's service
 	MethodLoad      = "load"          // the loads of chains on a node
+
+	// MethodJoinNonVoter is MethodJoin for a new node that must not vote. A build that would give it a
+	// vote does not know the method.
+	MethodJoinNonVoter = "join-non-voter"
 )
 
 // Limits for methods that need less than [transport.RPCBodyMax], because a decoded body
@@ -64,6 +68,9 @@ type PledgeAnswer struct {
 // JoinRequest announces a process to the cluster at each start.
 type JoinRequest struct {
 	Announce fsm.Announce `json:"announce"`
+	// ListedIn is the lineage of the last state in which the process has seen itself, or "". If that state
+	// no longer lists the node, an operator has removed it.
+	ListedIn string `json:"listed_in,omitempty"`
 }
 
 // JoinAnswer admits the node. It is sent after two changes of the raft configuration are

@@ -2,14 +2,15 @@
 // (docs/SAFETY.md#s16).
 //
 // The target is the largest odd number that exceeds neither MaxVoters nor the number of
-// member servers, healthy or not, but at least the floor, min(3, bootstrap-expect). So
-// failures do not reduce the number of voters.
+// member servers that vote or may vote, healthy or not, but at least the floor. So failures
+// do not reduce the number of voters.
 //
 // A standby that has caught up replaces a dead voter. With an odd number of voters, the
 // dead one is demoted first; with an even number, the standby is promoted first. Either
 // way, a majority never needs more healthy voters than before. A healthy voter that must
-// leave is replaced first. Voters are spread over zones. Every planned change can be
-// committed by the healthy voters and leaves them a majority.
+// leave is replaced first. An unfit voter hands over leadership, and then its vote if a
+// standby can take it. Voters are spread over zones. Every planned change can be committed
+// by the healthy voters and leaves them a majority.
 //
 // The package is pure: the same Input gives the same Change. It neither measures health
 // nor applies changes.

@@ -21,6 +21,13 @@ type Server struct {
 	// newer instance replaces it, or it has left. Empty if it stays. Such a removal may
 	// reduce the number of voters below the floor.
 	Remove string
+	// Unfit is why the server gets no vote. It hands over one that it has if a standby can take it.
+	// Empty if it may vote.
+	Unfit string
+	Away  bool // it may be stopped at any time: it gets neither a vote nor leadership, but keeps its vote
+	Slow  bool // it never gets leadership, and is a last resort
+	// LastResort means that it gets a vote only to replace another, and only if no other standby can.
+	LastResort bool
 }
 
 // Input is everything that a plan depends on.
@@ -28,7 +35,7 @@ type Input struct {
 	Servers           []Server
 	Leader            string        // id of the planning server
 	MaxVoters         int           // the cluster's max_voters
-	Floor             int           // min(3, bootstrap-expect)
+	Floor             int           // 1 or 3: the number of voters that only a removal can undercut
 	StabilizationTime time.Duration // how long a standby must be healthy, or a voter dead, before a change
 	DeadServerTimeout time.Duration // when a dead server without replacement is removed; 0 = never
 }
@@ -56,7 +63,7 @@ type Change struct {
 func Target(in Input) int {
 	members := 0
 	for _, s := range in.Servers {
-		if s.Member && s.Remove == "" {
+		if s.Member && s.Remove == "" && (s.Voter || s.Unfit == "") {
 			members++
 		}
 	}
@@ -74,7 +81,7 @@ func Plan(in Input) (Change, bool) {
 		return Change{}, false
 	}
 	for _, step := range []func() (Change, bool){
-		p.removeLeaving, p.add, p.fill, p.shrink, p.replaceDead, p.expire, p.spread,
+		p.removeLeaving, p.add, p.handOverLead, p.handOverVote, p.shrink, p.fill, p.replaceDead, p.expire, p.spread,
 	} {
 		if change, ok := step(); ok {
 			return change, true
@@ -87,6 +94,7 @@ func Plan(in Input) (Change, bool) {
 type plan struct {
 	in       Input
 	servers  []Server // by id
+	leader   Server
 	target   int
 	voters   int
 	healthy  int            // healthy voters
@@ -100,7 +108,11 @@ func newPlan(in Input) *plan {
 	slices.SortFunc(p.servers, func(a, b Server) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range p.servers {
 		s := &p.servers[i]
-		s.Healthy = s.Healthy || s.ID == in.Leader // the leader is running this plan
+		s.LastResort = s.LastResort || s.Slow
+		if s.ID == in.Leader {
+			s.Healthy = true // it is running this plan
+			p.leader = *s
+		}
 		if !s.Member || !s.Voter {
 			continue
 		}
@@ -112,11 +124,13 @@ func newPlan(in Input) *plan {
 	}
 	for _, s := range p.servers {
 		stable := s.StableFor >= in.StabilizationTime || p.voters < in.Floor
-		if s.Member && !s.Voter && s.Healthy && s.CaughtUp && s.Remove == "" && stable {
+		if s.Member && !s.Voter && s.Healthy && s.CaughtUp && s.Remove == "" && s.Unfit == "" && !s.Away && stable {
 			p.standbys = append(p.standbys, s)
 		}
 	}
-	slices.SortStableFunc(p.standbys, func(a, b Server) int { return cmp.Compare(p.zones[a.Zone], p.zones[b.Zone]) })
+	slices.SortStableFunc(p.standbys, func(a, b Server) int {
+		return cmp.Or(compare(a.LastResort, b.LastResort), cmp.Compare(p.zones[a.Zone], p.zones[b.Zone]))
+	})
 	return p
 }
 
@@ -174,16 +188,6 @@ func rank(s Server) int {
 	return 2
 }
 
-// successor returns the voter to transfer leadership to.
-func (p *plan) successor() (Server, bool) {
-	for _, s := range p.servers {
-		if s.Member && s.Voter && s.Healthy && s.CaughtUp && s.Remove == "" && s.ID != p.in.Leader {
-			return s, true
-		}
-	}
-	return Server{}, false
-}
-
 // add adds a server that asked to join, without a vote.
 func (p *plan) add() (Change, bool) {
 	for _, s := range p.servers {
@@ -202,7 +206,7 @@ func (p *plan) fill() (Change, bool) {
 		return Change{}, false
 	}
 	_, dead := p.dead()
-	if p.voters%2 == 1 && p.voters >= p.in.Floor && (len(p.standbys) < 2 || dead) {
+	if p.voters%2 == 1 && p.voters >= p.in.Floor && (len(p.standbys) < 2 || p.standbys[1].LastResort || dead) {
 		return Change{}, false
 	}
 	reason := fmt.Sprintf("%d of %d voters", p.voters, p.target)
@@ -234,10 +238,14 @@ func (p *plan) replaceDead() (Change, bool) {
 	return Change{Demote, dead.ID, fmt.Sprintf("dead for %v, %s replaces it", dead.DeadFor, p.standbys[0].ID)}, true
 }
 
-// shrink demotes voters while there are too many: dead ones first, then those in the zone
-// with the most voters.
+// shrink demotes voters while there are too many: dead ones first, then unfit ones, then
+// those in the zone with the most voters.
 func (p *plan) shrink() (Change, bool) {
-	if p.voters <= p.target {
+	want := p.target
+	if s, ok := p.unfit(); ok && s.ID != p.in.Leader && p.voters%2 == 0 {
+		want = min(want, max(p.voters-1, p.in.Floor)) // a standby has just taken its vote
+	}
+	if p.voters <= want {
 		return Change{}, false
 	}
 	var spare []Server
@@ -250,17 +258,22 @@ func (p *plan) shrink() (Change, bool) {
 		return Change{}, false
 	}
 	worst := slices.MaxFunc(spare, func(a, b Server) int {
-		return cmp.Or(cmp.Compare(unhealthy(a), unhealthy(b)), cmp.Compare(a.DeadFor, b.DeadFor),
+		return cmp.Or(compare(!a.Healthy, !b.Healthy), cmp.Compare(a.DeadFor, b.DeadFor),
+			compare(a.Unfit != "", b.Unfit != ""), compare(a.Away, b.Away), compare(a.LastResort, b.LastResort),
 			cmp.Compare(p.zones[a.Zone], p.zones[b.Zone]), cmp.Compare(a.ID, b.ID))
 	})
-	return Change{Demote, worst.ID, fmt.Sprintf("%d voters, %d needed", p.voters, p.target)}, true
+	return Change{Demote, worst.ID, cmp.Or(worst.Unfit, fmt.Sprintf("%d voters, %d needed", p.voters, want))}, true
 }
 
-func unhealthy(s Server) int {
-	if s.Healthy {
+// compare orders false before true.
+func compare(a, b bool) int {
+	switch {
+	case a == b:
 		return 0
+	case a:
+		return 1
 	}
-	return 1
+	return -1
 }
 
 // expire removes a server that has been dead for DeadServerTimeout, unless the number of
@@ -288,6 +301,9 @@ func (p *plan) spread() (Change, bool) {
 		return Change{}, false
 	}
 	standby := p.standbys[0]
+	if standby.LastResort {
+		return Change{}, false
+	}
 	for _, s := range p.servers {
 		if s.Member && s.Voter && s.ID != p.in.Leader && s.Remove == "" && p.zones[s.Zone] > p.zones[standby.Zone]+1 {
 			reason := fmt.Sprintf("zone %q has %d voters, zone %q has %d", s.Zone, p.zones[s.Zone], standby.Zone, p.zones[standby.Zone])

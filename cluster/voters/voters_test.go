@@ -28,6 +28,9 @@ func apply(in *Input, c Change) {
 		s.Voter = true
 	case Demote:
 		s.Voter = false
+		if s.ID == in.Leader { // the other voter is elected
+			in.Leader = in.Servers[slices.IndexFunc(in.Servers, func(s Server) bool { return s.Voter })].ID
+		}
 	case Remove:
 		in.Servers = slices.Delete(in.Servers, i, i+1)
 	case Transfer:
@@ -119,6 +122,14 @@ func parse(t *testing.T, d *datadriven.TestData) Input {
 				if key == "dead" {
 					s.Healthy, s.StableFor, s.DeadFor = false, 0, duration
 				}
+			case "drained":
+				s.Unfit = "it is drained"
+			case "slow":
+				s.Slow = true
+			case "away":
+				s.Away = true
+			case "draining":
+				s.LastResort = true
 			case "remove":
 				s.Remove = "ordered by the operator"
 			default:
@@ -152,12 +163,18 @@ func cluster(t *rapid.T) Input {
 		if rapid.IntRange(0, 5).Draw(t, "remove") == 0 {
 			s.Remove = "ordered"
 		}
+		if rapid.IntRange(0, 3).Draw(t, "unfit") == 3 {
+			s.Unfit = "drained"
+		}
+		flaw := rapid.IntRange(0, 8).Draw(t, "flaw")
+		s.Slow, s.Away, s.LastResort = flaw == 6, flaw == 7, flaw == 8
 		in.Servers = append(in.Servers, s)
 	}
 	return in
 }
 
-// From any state, each change must keep the majority of healthy voters and the leader.
+// From any state, each change must keep the majority of healthy voters and the leader. No
+// unfit server may get a vote, and no slow one leadership.
 // Without a majority, there must be no change. The number of voters may fall below the
 // floor only for a removal, or for one step while a dead voter is replaced. The changes
 // must end.
@@ -174,8 +191,12 @@ func TestEveryChangeIsSafe(t *testing.T) {
 				t.Fatalf("%+v without a majority in %+v", c, in)
 			}
 			before := in.Servers[slices.IndexFunc(in.Servers, func(s Server) bool { return s.ID == c.ID })]
-			if c.ID == in.Leader || c.Reason == "" {
+			lastButOne := c.Action == Demote && before.Unfit != "" && voters == 2 && healthy == 2
+			if c.ID == in.Leader && !lastButOne || c.Reason == "" {
 				t.Fatalf("%+v in %+v", c, in)
+			}
+			if c.Action == Promote && (before.Unfit != "" || before.Away) || c.Action == Transfer && (before.Slow || before.Away) {
+				t.Fatalf("%+v chooses %+v", c, before)
 			}
 			apply(&in, c)
 			nowVoters, nowHealthy := count(in)
@@ -246,6 +267,43 @@ func TestFailuresDoNotShrink(t *testing.T) {
 			}
 			if healthy <= now/2 {
 				return
+			}
+		}
+	})
+}
+
+// The servers of a healthy cluster become unfit or die, one after the other. That must not reduce
+// the number of voters, and an unfit server may keep a vote or leadership only if nobody can take it.
+func TestUnfitVotersHandOver(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		in := cluster(t)
+		for i := range in.Servers {
+			s := &in.Servers[i]
+			*s = Server{ID: s.ID, Zone: s.Zone, Member: true, Voter: s.Voter, Healthy: true, CaughtUp: true, StableFor: time.Minute}
+		}
+		settle(t, &in)
+		voters, _ := count(in)
+		for range in.Servers {
+			s := &in.Servers[rapid.IntRange(0, len(in.Servers)-1).Draw(t, "server")]
+			if s.ID != in.Leader && rapid.IntRange(0, 2).Draw(t, "dies") == 0 {
+				s.Healthy, s.StableFor, s.DeadFor = false, 0, time.Hour
+			} else {
+				s.Unfit = "drained"
+			}
+			settle(t, &in)
+			now, healthy := count(in)
+			if now != voters {
+				t.Fatalf("%d voters of %d are left: %+v", now, voters, in.Servers)
+			}
+			if healthy <= now/2 {
+				return
+			}
+			for _, unfit := range in.Servers {
+				for _, fit := range in.Servers {
+					if unfit.Voter && unfit.Unfit != "" && fit.Healthy && fit.Unfit == "" && (!fit.Voter || unfit.ID == in.Leader) {
+						t.Fatalf("%s could take over from %s: %+v", fit.ID, unfit.ID, in)
+					}
+				}
 			}
 		}
 	})

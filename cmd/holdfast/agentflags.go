@@ -34,7 +34,7 @@ type agentFlags struct {
 	role, runner, profile, gossipKey       string
 	gossipKeyFile, tlsCA, tlsCert, tlsKey  string
 	httpTLSCert, httpTLSKey, authFile      string
-	insecure                               bool
+	insecure, voter                        bool
 	logLevel, logFormat                    string
 	serviceCheck                           string
 	testService                            string
@@ -56,6 +56,7 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.StringVar(&v.cluster, "cluster", "holdfast", "`NAME` of the cluster; nodes of other clusters are refused")
 	f.IntVar(&v.expect, "bootstrap-expect", 0, "`NUMBER` of nodes that found a new cluster together: 1, 3 or 5; 0 to join an existing one")
 	f.StringSliceVar(&v.join, "join", nil, "`HOST:PORT` of the node port of another node; retried until it answers (repeatable)")
+	f.BoolVar(&v.voter, "voter", true, "the node may get a vote. Give --voter=false to machines that come and go: the cluster stops if most of its voters are gone")
 	f.StringVar(&v.zone, "zone", "", "`NAME` of the failure domain of this machine; the copies of a chain are spread over zones")
 	f.StringVar(&v.rack, "rack", "", "`NAME` of a failure domain inside the zone; the copies in one zone are spread over its racks")
 	f.StringSliceVar(&v.resources, "resource", nil, "how much of a resource the copies on this node may use together: `NAME=AMOUNT`, such as cpu=32 or memory=64GiB; see --use of chain create (repeatable)")
@@ -109,7 +110,7 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 		return cfg, err
 	}
 	cfg = agent.Config{
-		Node: v.nodeID, DataDir: v.dataDir, Cluster: v.cluster, BootstrapExpect: v.expect, Join: v.join,
+		Node: v.nodeID, DataDir: v.dataDir, Cluster: v.cluster, BootstrapExpect: v.expect, Join: v.join, NonVoter: !v.voter,
 		Listen: v.listen, Advertise: v.advertise, HTTP: v.http, HTTPAdvertise: v.httpAdvertise, ServiceAddr: v.serviceAddr, Service: v.service, Supervisor: []string{superviseName, "--"},
 		ServiceCheck: v.serviceCheck,
 		TLSCA:        v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
@@ -176,7 +177,7 @@ func parseCapabilities(words []string) (map[string]any, error) {
 func (v *agentFlags) checkBuilt() error {
 	switch {
 	case v.role == "client":
-		return usage("--role client: unsupported; leave --role out, as servers that are not voters are standbys")
+		return usage("--role client: unsupported; leave --role out, and give --voter=false to a node that must not vote")
 	case v.role != "server":
 		return usage("--role: %q is neither server nor client", v.role)
 	case v.runner != "filestore" && v.runner != "external":
@@ -203,10 +204,10 @@ func (p *program) identify(v *agentFlags) error {
 	return nil
 }
 
-// checkEntry returns an error for a node that neither founds nor joins a cluster, and is
-// not a member of one.
+// checkEntry returns an error for a node that is not a member of a cluster, and can neither
+// found nor join one.
 func (v *agentFlags) checkEntry() error {
-	if v.expect != 0 || len(v.join) > 0 {
+	if v.expect != 0 && v.voter || v.expect == 0 && len(v.join) > 0 {
 		return nil
 	}
 	entries, err := os.ReadDir(v.dataDir)
@@ -215,6 +216,9 @@ func (v *agentFlags) checkEntry() error {
 	}
 	if err != nil && !os.IsNotExist(err) {
 		return usage("--data-dir: %w", diskerr.Explain(err, v.dataDir))
+	}
+	if v.expect != 0 {
+		return usage("--voter=false and --bootstrap-expect exclude each other, because the nodes that found a cluster are its first voters: give this node only --join")
 	}
 	return usage("node %s has no cluster: found one with --bootstrap-expect, join one with --join, or use the --data-dir of an existing node (%s is empty; is its volume mounted?)", v.nodeID, filepath.Clean(v.dataDir))
 }

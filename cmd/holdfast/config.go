@@ -101,6 +101,7 @@ func (s *session) patchConfig(cmd *cobra.Command, keys map[string]any, why strin
 	if err != nil {
 		return err
 	}
+	defer s.warnOfVoters(cmd.Context(), keys, c)
 	defer s.warnOfUnknownResources(cmd.Context(), keys)
 	return s.printConfig(c, func(key string) bool { _, changed := keys[key]; return changed })
 }

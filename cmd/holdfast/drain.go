@@ -25,7 +25,8 @@ func nodeDrainCommand(a *access) *cobra.Command {
 		Use:   "drain NODE",
 		Short: "Move all copies off a node, to take it out for good",
 		Long: `Moves all copies off a node that will not come back, and gives it no new ones. Each copy is deleted
-only after its replacement is complete. The drain goes on without this command.
+only after its replacement is complete. The drain goes on without this command. A drained node hands
+its vote to a standby, if there is one. Keep it running until you have removed it.
 
 The command first plans the drain. It names the copies that could not leave, and what would help. If
 no copy could leave, it starts nothing, and the exit code is 3.
@@ -61,7 +62,7 @@ it keeps them and gets no new ones. With --wait, the exit code is 0 only if the 
 				return err
 			}
 		}
-		return s.sayDrain(n)
+		return s.sayDrain(cmd.Context(), n)
 	})
 	return cmd
 }
@@ -198,14 +199,10 @@ func drainBar(d *api.Drain) string {
 }
 
 // sayDrain says how a drain has ended and what comes next, or how to follow it.
-func (s *session) sayDrain(n *api.Node) error {
-	next := "holdfast node remove " + n.ID
-	if n.State == api.NodeAlive {
-		next = "stop its agent, then run: " + next
-	}
+func (s *session) sayDrain(ctx context.Context, n *api.Node) error {
 	switch n.Eligibility {
 	case "drained":
-		return s.say("node %s is drained: it has no copies left\nnext: %s", n.ID, next)
+		return s.say("node %s is drained: it has no copies left\nnext: %s", n.ID, s.afterDrain(ctx, n))
 	case "draining":
 		return s.say("draining node %s: %s\nto follow it: holdfast node drain %s --wait", n.ID, drainLine(n.Drain), n.ID)
 	}

@@ -33,7 +33,7 @@ func TestDrainWait(t *testing.T) {
 		code int
 		want string
 	}{
-		{"drained", exitDone, "node n1 is drained: it has no copies left next: stop its agent, then run: holdfast node remove n1"},
+		{"drained", exitDone, "node n1 is drained: it has no copies left next: keep it running"},
 		{"drain-failed", exitFailed, "the drain of node n1 has failed: 13 copies had not left at its deadline"},
 		{"cordoned", exitFailed, "the drain of node n1 has been ended: the node is cordoned"},
 	} {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/cluster"
 )
 
 // Exit codes.
@@ -42,7 +43,7 @@ func (p *program) exit(err error) int {
 	switch {
 	case errors.As(err, &wrong):
 		code = exitUsage
-	case errors.As(err, &problem) && refused(problem):
+	case errors.As(err, &problem) && refused(problem), errors.Is(err, cluster.ErrRemoved):
 		code = exitRefused
 	}
 	text := strings.Join(strings.Fields(advise(err)), " ")
@@ -67,8 +68,8 @@ func advise(err error) string {
 		return "interrupted"
 	case errors.As(err, &problem) && problem.Code == api.OutcomeUnknown:
 		return "no answer was received, and the change may have been made: check before you try again (outcome-unknown)"
-	case isCode(err, api.NodeNotEmpty):
-		return err.Error() + ". Stop its agent, and try again when it is dead, some seconds later"
+	case isCode(err, api.NodeNotEmpty) && !strings.Contains(err.Error(), "holdfast node drain"): // below feature level 8
+		return err.Error() + `. Stop its agent only if "holdfast node can-stop" allows it, and try again when it is dead`
 	case adviseTLS(err) != "":
 		return adviseTLS(err)
 	case errors.As(err, &link):

@@ -172,6 +172,7 @@ func TestUsage(t *testing.T) {
 		{[]string{"agent"}, "--data-dir is missing"},
 		{[]string{"agent", "--data-dir", filepath.Join(full, "new")}, "found one with --bootstrap-expect, join one with --join, or use the --data-dir"},
 		{append(node, "--node-id", "-x"), "--node-id: "},
+		{[]string{"agent", "--data-dir", filepath.Join(full, "new"), "--voter=false", "--bootstrap-expect", "1"}, "--voter=false and --bootstrap-expect exclude each other"},
 		{append(node, "--role", "client"), "--role client: unsupported"},
 		{append(node, "--role", "king"), "neither server nor client"},
 		{append(node, "--auth-file", "/does/not/exist"), "--auth-file: open /does/not/exist"},

@@ -72,7 +72,7 @@ func writeBlockers(w io.Writer, title string, blockers []api.StopBlocker, total 
 func stopHelp(code api.Code) string {
 	switch code {
 	case api.NoQuorum:
-		return `start the other voters first; "holdfast raft peers" lists them`
+		return `start the other voters ("holdfast raft peers" lists them), or add nodes until three vote; to take it out for good, drain and remove it while it runs`
 	case api.OtherZone:
 		return `wait until that node is back, or end its maintenance: "holdfast node maintenance NODE --end"`
 	case api.NoOwner:

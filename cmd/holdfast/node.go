@@ -93,7 +93,7 @@ func writeNodes(w io.Writer, nodes []api.Node, now api.ClusterTime, wide bool) {
 	fmt.Fprintln(w, head)
 	for i := range nodes {
 		n := &nodes[i]
-		row := fmt.Sprintf("%s\t%s\t%s\t%s", n.ID, nodeState(n)+timeLeft(n, now), raftRole(n.Leader, n.Voter), dash(n.Zone))
+		row := fmt.Sprintf("%s\t%s\t%s\t%s", n.ID, nodeState(n)+timeLeft(n, now), nodeRole(n), dash(n.Zone))
 		if racks {
 			row += "\t" + dash(n.Rack)
 		}
@@ -195,7 +195,7 @@ func writeNode(w io.Writer, n *api.Node) {
 	for _, t := range troubles(n) {
 		fmt.Fprintf(w, "%s\t%s\n", t.State, t.Why)
 	}
-	fmt.Fprintf(w, "role\t%s\n", raftRole(n.Leader, n.Voter))
+	fmt.Fprintf(w, "role\t%s%s\n", nodeRole(n), voteNote(n))
 	fmt.Fprintf(w, "zone\t%s\n", dash(n.Zone))
 	if n.Rack != "" {
 		fmt.Fprintf(w, "rack\t%s\n", n.Rack)
@@ -310,10 +310,13 @@ func nodeRemoveCommand(a *access) *cobra.Command {
 	lossy := false
 	cmd := a.act(&cobra.Command{
 		Use:   "remove NODE",
-		Short: "Remove a node that is dead or has left",
-		Long: `Removes from the cluster a node that is dead or has left. This is refused while the node has the
-last copy of a chain's current content, even a lost one. If its disk can still be read, start the
-node again, also on another machine.
+		Short: "Remove a node that is drained, is dead or has left",
+		Long: `Removes a node from the cluster. A running node must be drained first. Do not stop it: it gives up
+leadership and its vote, and then ends by itself. This is refused if the remaining voters would have
+no live majority.
+
+A dead node is refused while it has the last copy of a chain's current content, even a lost one. If
+its disk can still be read, start the node again, also on another machine.
 
 --allow-data-loss gives up such copies. Each of these chains goes back to its newest version on
 another disk, or begins empty if there is none. "holdfast audit" says which did what.`,

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // recoverFlags holds the flags of `raft recover`.
@@ -72,6 +73,12 @@ func (p *program) recover(ctx context.Context, v *recoverFlags) (err error) {
 	}
 	defer func() { err = errors.Join(err, o.Close()) }()
 	found, running := o.Summary(), o.Running(ctx)
+	defer func() {
+		if self := found.View.Node(placement.NodeID(found.Node)); err == nil && self != nil && self.WhyNoVote() != "" {
+			fmt.Fprintf(p.stdout, "Node %s should not vote: %s.\nAs the only server it votes nevertheless, until a node that may vote has joined.\n",
+				found.Node, self.WhyNoVote())
+		}
+	}()
 	if v.confirm == "" {
 		if err := p.print(func(w io.Writer) { writeFound(w, &found) }, false); err != nil {
 			return err

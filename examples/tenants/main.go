@@ -31,7 +31,7 @@ type options struct {
 	port  int
 
 	// The options below are for a single node.
-	supervised, insecure           bool
+	supervised, insecure, voter    bool
 	node, listen, api, serve, join string
 	expect, copies                 int
 }
@@ -48,6 +48,7 @@ func main() {
 	flag.StringVar(&o.api, "http", "127.0.0.1:7401", "`address` of Holdfast's API")
 	flag.IntVar(&o.expect, "expect", 1, "`number` of nodes that found the cluster: 1, 3 or 5; 0 joins one")
 	flag.StringVar(&o.join, "join", "", "`addresses` of other nodes, separated by commas")
+	flag.BoolVar(&o.voter, "voter", true, "the node may vote; false, with -expect 0, for machines that come and go")
 	flag.BoolVar(&o.insecure, "insecure", false, "allow a -listen address that other machines can reach, without encryption")
 	flag.IntVar(&o.copies, "copies", 0, "`number` of copies of each database (default 3, or 1 if -expect is 1)")
 	flag.BoolVar(&o.supervised, "supervised", false, "stop when standard input ends, and not at Ctrl-C")
@@ -93,7 +94,7 @@ func runNode(ctx context.Context, o options) error {
 	}
 	defer s.client.Close()
 	s.node, err = agent.New(agent.Config{
-		Node: o.node, DataDir: filepath.Join(o.data, "holdfast"), BootstrapExpect: o.expect, Join: join,
+		Node: o.node, DataDir: filepath.Join(o.data, "holdfast"), BootstrapExpect: o.expect, Join: join, NonVoter: !o.voter,
 		Listen: o.listen, HTTP: o.api, Insecure: o.insecure, ServiceAddr: o.serve, ServiceCheck: healthPath, Own: s.own,
 	})
 	if err != nil {

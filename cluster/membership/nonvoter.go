@@ -1,0 +1,84 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// warnVoteEvery is longer than a standby needs to take over a vote.
+const warnVoteEvery = 30 * time.Second
+
+// errLevelTooLow is not a refusal: a new cluster reaches its level a moment after it has formed.
+var errLevelTooLow = fmt.Errorf("a node with --voter=false can only join a cluster at feature level %d: upgrade and start every server", placement.ConditionsLevel)
+
+// joinMethod returns the method with which this node asks to be admitted. A member that is restarted as
+// a non-voter is admitted at any level, because the level rises only while all members run.
+func (m *Member) joinMethod() string {
+	if m.cfg.Announce.NonVoter && m.ClusterID() == "" {
+		return rpc.MethodJoinNonVoter
+	}
+	return rpc.MethodJoin
+}
+
+// explainOlderBuild replaces the answer of a build that does not know [rpc.MethodJoinNonVoter].
+func explainOlderBuild(method string, err error) error {
+	if e, ok := errors.AsType[*transport.RPCError](err); ok && e.Code == rpc.CodeNoMember && method == rpc.MethodJoinNonVoter {
+		return errLevelTooLow
+	}
+	return err
+}
+
+// AnswerJoinNonVoter is like AnswerJoin, but admits the node only if the state can record that it must
+// not vote.
+func (m *Member) AnswerJoinNonVoter(ctx context.Context, peer transport.Identity, req rpc.JoinRequest) (rpc.JoinAnswer, error) {
+	state := m.cfg.Consensus
+	if state.Serving(ctx) == nil {
+		return rpc.JoinAnswer{}, state.NotLeader()
+	}
+	if state.View().FeatureLevel < placement.ConditionsLevel {
+		return rpc.JoinAnswer{}, errLevelTooLow
+	}
+	return m.AnswerJoin(ctx, peer, req)
+}
+
+// AnswerHeartbeat is [consensus.Runtime.AnswerHeartbeat], except that a non-voter refuses it. A leader
+// sets the heartbeat of a standby before it promotes it, so this stops one whose state does not show
+// yet that the node must not vote.
+func (m *Member) AnswerHeartbeat(ctx context.Context, peer transport.Identity, req rpc.HeartbeatRequest) (rpc.HeartbeatAnswer, error) {
+	if m.cfg.Announce.NonVoter && !m.votes() {
+		return rpc.HeartbeatAnswer{}, fmt.Errorf("node %s was started with --voter=false", m.cfg.Announce.Node)
+	}
+	return m.cfg.Consensus.AnswerHeartbeat(ctx, peer, req)
+}
+
+func (m *Member) votes() bool {
+	return slices.ContainsFunc(m.cfg.Consensus.Servers(), func(s consensus.Server) bool { return s.Voter && s.Instance == m.Instance() })
+}
+
+// WarnOfVote logs, until ctx ends, why a node that must not vote cannot rely on that yet.
+func (m *Member) WarnOfVote(ctx context.Context) error {
+	for m.cfg.Announce.NonVoter && wait.Sleep(ctx, warnVoteEvery) {
+		text := ""
+		switch {
+		case m.cfg.Consensus.Leader() == nil:
+		case m.cfg.Consensus.View().FeatureLevel < placement.ConditionsLevel:
+			text = "the cluster does not know --voter=false until every server is upgraded: this node refuses a new vote, but keeps one that it has"
+		case m.votes():
+			text = "this node keeps its vote despite --voter=false, because no standby can take it: add a node that may vote"
+		}
+		if text != "" && m.cfg.LogNow(text) {
+			m.log.Warn(text)
+		}
+	}
+	<-ctx.Done()
+	return nil
+}

@@ -1,0 +1,71 @@
+package voters
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Successor returns the server that should lead when the leader is removed: a voter or, if the leader
+// is the only one, a standby, which must be promoted first. It returns false if no server can.
+func Successor(in Input) (Server, bool) {
+	in.StabilizationTime = 0 // an operator waits
+	p := newPlan(in)
+	if to, ok := p.successor(); ok {
+		return to, true
+	}
+	if i := slices.IndexFunc(p.standbys, mayLead); i >= 0 && p.voters == 1 {
+		return p.standbys[i], true
+	}
+	return Server{}, false
+}
+
+// mayLead reports whether leadership may be transferred to s once it votes.
+func mayLead(s Server) bool { return s.Healthy && s.CaughtUp && s.Remove == "" && !s.Slow && !s.Away }
+
+// successor returns the voter to transfer leadership to. It is an unfit one only if no other can lead.
+func (p *plan) successor() (to Server, ok bool) {
+	for _, s := range p.servers {
+		if s.Member && s.Voter && s.ID != p.in.Leader && mayLead(s) && (!ok || to.Unfit != "" && s.Unfit == "") {
+			to, ok = s, true
+		}
+	}
+	return to, ok
+}
+
+// unfit returns a voter that should hand over its vote. It is the leader only if there is no other.
+func (p *plan) unfit() (found Server, ok bool) {
+	for _, s := range p.servers {
+		if s.Member && s.Voter && s.Unfit != "" && s.Remove == "" && (!ok || found.ID == p.in.Leader) {
+			found, ok = s, true
+		}
+	}
+	return found, ok
+}
+
+// handOverLead takes leadership from an unfit leader.
+func (p *plan) handOverLead() (Change, bool) {
+	to, ok := p.successor()
+	if p.leader.Unfit == "" || !ok || to.Unfit != "" {
+		return Change{}, false
+	}
+	reason := fmt.Sprintf("%s takes over from leader %s: %s", to.ID, p.leader.ID, p.leader.Unfit)
+	if p.voters == 2 && p.target == 1 {
+		// The next leader could not tell that there was one voter before, and would keep both.
+		return Change{Demote, p.leader.ID, reason}, true
+	}
+	return Change{Transfer, to.ID, reason}, true
+}
+
+// handOverVote promotes a standby in place of an unfit voter, which shrink then demotes.
+func (p *plan) handOverVote() (Change, bool) {
+	s, ok := p.unfit()
+	if !ok || p.voters%2 == 0 {
+		return Change{}, false
+	}
+	for _, standby := range p.standbys {
+		if s.ID != p.in.Leader || mayLead(standby) { // the leader keeps its vote until it has a successor
+			return Change{Promote, standby.ID, fmt.Sprintf("it replaces %s: %s", s.ID, s.Unfit)}, true
+		}
+	}
+	return Change{}, false
+}

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"context"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// nodeRole returns the role of a node in raft. A standby that will never vote is a non-voter.
+func nodeRole(n *api.Node) string {
+	if n.NonVoter && !n.Voter {
+		return "non-voter"
+	}
+	return raftRole(n.Leader, n.Voter)
+}
+
+// voteNote returns what follows the role of a node that should not vote, or "".
+func voteNote(n *api.Node) string {
+	why := (&placement.Node{NonVoter: n.NonVoter, Eligibility: placement.Eligibility(n.Eligibility)}).WhyNoVote()
+	switch {
+	case why == "":
+		return ""
+	case n.Voter:
+		return ", until a standby can take its vote: " + why
+	}
+	return "; gets no vote: " + why
+}
+
+// afterDrain returns the next step for a drained node. It never advises a stop that would lose the quorum.
+func (s *session) afterDrain(ctx context.Context, n *api.Node) string {
+	remove := "holdfast node remove " + n.ID
+	if s.json || n.State == string(placement.NodeDead) || n.State == string(placement.NodeLeft) {
+		return remove // JSON output is the last answer, so nothing more may be asked
+	}
+	if status, err := s.Status(ctx); err != nil || status.Cluster.FeatureLevel >= placement.ConditionsLevel {
+		return "keep its agent running, and run: " + remove
+	}
+	if n.Voter {
+		if check, err := s.CanStop(ctx, n.ID); err != nil || !check.OK {
+			return "keep it running, as the quorum needs it; upgrade every server, then run: " + remove
+		}
+	}
+	return "stop its agent, then run: " + remove
+}
+
+// warnOfVoters says so if a new max_voters does not lower the number of voters as far as it asks.
+func (s *session) warnOfVoters(ctx context.Context, keys map[string]any, c *api.Config) {
+	if _, changed := keys["max_voters"]; !changed || c.MaxVoters >= 3 || s.json {
+		return
+	}
+	if status, err := s.Status(ctx); err == nil && len(status.Voters) > c.MaxVoters {
+		s.hint("max_voters does not lower the number of voters below three. For fewer, drain and remove nodes.")
+	}
+}

@@ -1,0 +1,13 @@
+package placement
+
+// WhyNoVote returns why the node gets no vote, and hands over one that it has, as in "it is
+// drained". It returns "" if the node may vote (docs/SAFETY.md#s16).
+func (n *Node) WhyNoVote() string {
+	switch {
+	case n.NonVoter:
+		return "it was started with --voter=false"
+	case n.Eligibility == Drained:
+		return "it is drained"
+	}
+	return ""
+}

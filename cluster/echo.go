@@ -85,3 +85,5 @@ func (c *checkTimes) get() rpc.DiskTimes {
 	}
 	return times
 }
+
+func (c *checkTimes) least() time.Duration { return c.get().Least }

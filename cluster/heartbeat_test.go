@@ -128,6 +128,30 @@ func TestLongLeaseEndsSoon(t *testing.T) {
 	})
 }
 
+// A voter whose disk was slow a while ago must not raise the heartbeat when it is needed for a majority.
+func TestPastSlownessRaisesNothing(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		disk := new(slowDisk)
+		w.start(1, 3)
+		w.start(2, 3, disk.on)
+		w.start(3, 3)
+		w.settle(3)
+		w.makeLeader(w.members["n1"])
+		disk.set(300 * time.Millisecond)
+		for range 3 {
+			w.writes(time.Now().Format("c-05"))
+			advance(time.Second)
+		}
+		disk.set(0)
+		advance(8 * time.Second)
+		w.members["n3"].kill()
+		advance(5 * time.Second)
+		if got := w.lead().node.View().Heartbeat; got.Timeout != tuning.Shortest {
+			t.Errorf("the heartbeat is %v", got)
+		}
+	})
+}
+
 // The heartbeat must follow the round trip to the most distant voter, as measured by
 // raft's own heartbeats, whoever leads.
 func TestHeartbeatFollowsDistance(t *testing.T) {
@@ -247,6 +271,10 @@ func TestHeartbeatOfSingle(t *testing.T) {
 		disk.set(200 * time.Millisecond)
 		names = append(names, w.writes("slow")...)
 		w.until("it runs with 2.5 s", time.Minute, w.allRun(2500*time.Millisecond))
+		advance(2 * time.Minute)
+		if !w.allRun(2500 * time.Millisecond)() {
+			t.Error("the heartbeat has fallen, although the disk is only idle")
+		}
 		w.write("after")
 		w.until("every write is there", time.Minute, w.haveAll(names))
 	})

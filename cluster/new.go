@@ -113,7 +113,7 @@ func (n *Node) newConsensus() error {
 		Lead:      func(ctx context.Context, term *consensus.Term) { n.leader.Lead(ctx, term) },
 		Gossip:    n.gossipAddresses,
 		Heartbeat: tuning.Report{Heartbeat: fixed, Why: "its profile is " + string(n.cfg.Profile)},
-		Snapshots: n.cfg.Snapshots, Gate: n.cfg.Gate, CheckDisk: n.writeDisk, OnApply: n.beforeApply,
+		Snapshots: n.cfg.Snapshots, Gate: n.cfg.Gate, CheckDisk: n.writeDisk, CheckTime: n.dataTimes.least, OnApply: n.beforeApply,
 		OnEntry: n.history.Add, SyncEntries: n.history.Sync,
 		Elapsed: n.cfg.Elapsed, Wall: n.cfg.Wall, Metrics: n.cfg.Metrics, Logger: n.log,
 		RaftLogger: func(name string) hclog.Logger {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
@@ -39,6 +40,9 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	if err := n.checkSelf(checking); err != nil {
+		if what, late := strings.CutSuffix(err.Error(), ": "+context.DeadlineExceeded.Error()); late {
+			err = fmt.Errorf("%s within %v", what, checkTimeout)
+		}
 		if ctx.Err() == nil && n.repeated.allows("own check") {
 			n.log.Warn("this node cannot work", "error", err)
 		}

@@ -25,13 +25,14 @@ const (
 )
 
 // lag is how late timers fire under load. Heartbeats and elections depend on timers.
-type lag struct{ worst tuning.RecentMax }
+type lag struct{ worst, fresh tuning.RecentMax }
 
 // WatchTimers measures how late timers fire, until ctx ends.
 func (r *Runtime) WatchTimers(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if late := r.timerDelay(ctx, lagEvery); late < tuning.Stall {
 			r.lag.worst.Add(time.Now(), late)
+			r.lag.fresh.Add(time.Now(), late)
 		}
 	}
 	return nil
@@ -76,7 +77,16 @@ func (r *Runtime) minHeartbeat() tuning.Report {
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return r.cfg.Heartbeat
 	}
-	return tuning.Measurements{Write: r.storage.Load().log.SlowWrite(), Lag: r.lag.worst.Get(time.Now())}.Report()
+	log, now := r.storage.Load().log, time.Now()
+	recent := tuning.Measurements{Write: log.SlowWrite(), Lag: r.lag.worst.Get(now)}
+	if r.cfg.CheckTime != nil { // an idle cluster writes no log
+		recent.Write = max(recent.Write, r.cfg.CheckTime())
+	}
+	keep, raise := recent.Report(), tuning.Measurements{Write: log.FreshWrite(), Lag: r.lag.fresh.Get(now)}.Report()
+	if keep.Heartbeat = min(keep.Heartbeat, r.Heartbeat()); raise.Heartbeat > keep.Heartbeat {
+		return raise
+	}
+	return keep
 }
 
 // votes returns the answers that count: those of the fastest majority, and the fixed ones.

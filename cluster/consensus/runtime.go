@@ -41,6 +41,8 @@ type Config struct {
 	Gate func(what string) error
 	// CheckDisk writes to the data directory, after the call has begun.
 	CheckDisk func(context.Context) error
+	// CheckTime, if set, returns how long such a write takes at present.
+	CheckTime func() time.Duration
 	// OnApply, if set, is called with each entry before it is applied.
 	OnApply func(index, term uint64, data []byte)
 	// OnEntry, if set, is called with what each entry has changed. SyncEntries makes that
@@ -120,7 +122,7 @@ func New(cfg Config) *Runtime {
 		cfg: cfg, log: cfg.Logger, machine: m, caller: transport.NewCaller(cfg.Port), locator: newLocator(),
 		admitted: newAdmission(), diverged: make(chan error, 1),
 		restores: make(chan restoreRequest), changes: make(chan heartbeatChange), ended: make(chan struct{}), restoring: make(chan struct{}, 1),
-		lag: lag{tuning.RecentMax{Window: tuning.Brief}},
+		lag: lag{tuning.RecentMax{Window: tuning.Brief}, tuning.RecentMax{Window: tuning.Fresh}},
 	}
 }
 

@@ -163,6 +163,9 @@ func (s *Store) WorstWrite() time.Duration { return s.worst.Get(time.Now()) }
 // it.
 func (s *Store) SlowWrite() time.Duration { return s.slow.Get(time.Now()) }
 
+// FreshWrite is like SlowWrite, for the last few seconds.
+func (s *Store) FreshWrite() time.Duration { return s.slow.GetFresh(time.Now()) }
+
 // Failed returns a channel that is closed when the store has failed. The node must then
 // stop.
 func (s *Store) Failed() <-chan struct{} { return s.failed }

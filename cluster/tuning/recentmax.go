@@ -6,8 +6,12 @@ import (
 	"time"
 )
 
-// Brief is the window of measurements from which the heartbeat follows.
-const Brief = 15 * time.Second
+// Windows of measurements. The heartbeat rises only for fresh ones: a voter whose disk was slow a while ago
+// may suddenly be needed for a majority.
+const (
+	Fresh = 3 * time.Second
+	Brief = 15 * time.Second // keeps the heartbeat from falling
+)
 
 // RecentMax tracks the longest duration measured in the current window and the one
 // before. The zero value is ready to use and safe for concurrent use.
@@ -51,9 +55,9 @@ func (r *RecentMax) advance(at time.Time) {
 // stall costs at most one election, and so does a change of the heartbeat. The second stall is
 // remembered only for the window [Brief].
 type RepeatedMax struct {
-	mu          sync.Mutex
-	last        time.Time // end of the last measurement
-	once, twice RecentMax
+	mu                 sync.Mutex
+	last               time.Time // end of the last measurement
+	once, twice, fresh RecentMax
 }
 
 // Add records a duration that ended at the given time. What overlaps the one before does not count,
@@ -62,7 +66,8 @@ func (r *RepeatedMax) Add(at time.Time, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	took, r.last = min(took, at.Sub(r.last)), at
-	r.twice.Window = Brief
+	r.twice.Window, r.fresh.Window = Brief, Fresh
+	r.fresh.Add(at, min(took, r.once.Get(at)))
 	r.twice.Add(at, min(took, r.once.Get(at)))
 	r.once.Add(at, took)
 }
@@ -72,4 +77,11 @@ func (r *RepeatedMax) Get(at time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.twice.Get(at)
+}
+
+// GetFresh is like Get, for the window [Fresh].
+func (r *RepeatedMax) GetFresh(at time.Time) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.fresh.Get(at)
 }

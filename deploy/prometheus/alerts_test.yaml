@@ -68,8 +68,8 @@ tests:
       - {series: 'holdfast_node_condition{job="h", instance="n2", node="n4", kind="slow-disk"}', values: 1x17}
       - {series: 'holdfast_node_condition{job="h", instance="n2", node="n5", kind="failing"}', values: 1x17}
       - {series: 'holdfast_node_condition{job="h", instance="n3", node="n6", kind="slow-link"}', values: 1x17}
-      - {series: 'holdfast_findings{job="h", instance="n1", kind="lease-long", severity="warning"}', values: 1x2 stale}
-      - {series: 'holdfast_findings{job="h", instance="n2", kind="lease-long", severity="warning"}', values: 1x17}
+      - {series: 'holdfast_findings{job="h", instance="n1", kind="service-down", severity="warning"}', values: 1x2 stale}
+      - {series: 'holdfast_findings{job="h", instance="n2", kind="service-down", severity="warning"}', values: 1x17}
       - {series: 'holdfast_findings{job="h", instance="n2", kind="quorum-at-risk", severity="notice"}', values: 1x17}
     alert_rule_test:
       - {alertname: HoldfastAllNodesDown, eval_time: 5m}
@@ -91,9 +91,9 @@ tests:
       - alertname: HoldfastFinding
         eval_time: 15m
         exp_alerts:
-          - exp_labels: {severity: warning, job: h, kind: lease-long}
+          - exp_labels: {severity: warning, job: h, kind: service-down}
             exp_annotations:
-              summary: The cluster h has had the finding lease-long for 15 minutes.
+              summary: The cluster h has had the finding service-down for 15 minutes.
               description: '"holdfast status" gives the cause, and says what to do.'
 
   # The targets of h are gone from minute 3 on, and another cluster runs.

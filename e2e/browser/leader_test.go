@@ -22,7 +22,7 @@ var owned = []string{"orders-eu", "orders-us", "payments", "sessions"}
 // fill creates 20 chains, and waits until each has its copies and its owner.
 func (c *cluster) fill() {
 	c.t.Helper()
-	c.send(http.MethodPatch, "/v1/config", `{"repair_delay":"20s"}`)
+	c.send(http.MethodPatch, "/v1/config", `{"repair_delay":"20s","lease_ttl":"15s"}`) // a shorter lease would be a finding
 	var all []string
 	for _, id := range strings.Fields("accounts billing carts catalog checkout events-eu events-us gateway images inventory invoices ledger profiles search shipping users") {
 		all = append(all, fmt.Sprintf(`{"id":%q,"spec":{"desired":3}}`, id))

@@ -117,7 +117,7 @@ func TestOwnerWithoutSuccessor(t *testing.T) {
 	tab := browser.open(c.http["n2"] + "/ui/#/chain/room")
 	tab.sees("n1 owns it.")
 	tab.load("")
-	tab.sees("All is well.")
+	tab.sees("The service on n2, n3, n4 and n5 is not running.") // which only the leader knows
 	tab.do(`(() => {
 		const send = window.fetch, held = new Promise((release) => (window.release = release));
 		window.fetch = (url, init) => (url.includes('/can-stop') ? held.then(() => send(url, init)) : send(url, init));

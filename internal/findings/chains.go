@@ -81,10 +81,10 @@ func (r *report) ownerless() {
 			"Only a leader renews leases.", "")
 	case o.Vacant > 0:
 		f := r.add(api.SeverityCritical, "chains-ownerless", chains(o.Vacant, r.Ownerless)+pick(o.Vacant, " has", " have")+" no owner.",
-			"No service has taken over yet.", "To see why: holdfast chain list --vacant")
+			"No service has taken over yet.", "To see each with its cause: holdfast chain list --vacant")
 		if len(r.Ownerless) > 0 && r.Ownerless[0].Vacant != nil {
 			c := &r.Ownerless[0]
-			f.Chain, f.Cause = api.NullString(c.ID), c.ID+": "+c.Vacant.Why+"."
+			f.Chain, f.Cause = api.NullString(c.ID), pick(o.Vacant, sentence(c.Vacant.Why), "For example "+c.ID+": "+c.Vacant.Why+".")
 		}
 	}
 	r.lostOwners()

@@ -121,7 +121,8 @@ func (r *report) halts() {
 	}
 }
 
-// lease is silent without owned chains, because nobody has a lease then.
+// lease is silent without owned chains, because nobody has a lease then. It is a notice, because a profile
+// may cause it.
 func (r *report) lease() {
 	s := r.Status
 	ttl := time.Duration(s.Owned.LeaseTTL)
@@ -134,9 +135,9 @@ func (r *report) lease() {
 		r.add(api.SeverityNotice, "lease-long", title, "It has been shortened, but leases from before may still run. "+effect, "")
 		return
 	}
-	r.add(api.SeverityWarning, "lease-long", title,
-		fmt.Sprintf("It must outlast an election, and the heartbeat is %s: %s. %s", span(time.Duration(s.Heartbeat.Timeout)), s.Heartbeat.Reason, effect),
-		"It shrinks when the voters are fast again. To see them: holdfast raft peers")
+	r.add(api.SeverityNotice, "lease-long", title,
+		fmt.Sprintf("It must outlast an election, and the heartbeat is %s (%s). %s", span(time.Duration(s.Heartbeat.Timeout)), s.Heartbeat.Reason, effect),
+		"It shrinks with the heartbeat, unless --profile fixes that. To accept it: holdfast config set lease_ttl="+r.Lease.String())
 }
 
 func (r *report) stuckMoves() {

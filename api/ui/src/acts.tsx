@@ -26,7 +26,7 @@ function deedsOf(n: Node): Deed[] {
     });
   }
   if (/^dr/.test(n.eligibility)) all.push({ name: 'Cancel drain', says: 'It keeps what it still has, and stays cordoned.', path: at + 'drain', method: 'DELETE' });
-  else all.push({ name: 'Drain', says: 'Its copies go elsewhere first. Then stop it for good.', path: at + 'drain' });
+  else all.push({ name: 'Drain', says: 'Its copies go elsewhere. Remove it before you stop it.', path: at + 'drain' });
   if (n.eligibility === 'eligible') all.push({ name: 'Cordon', says: 'Keeps what it has, gets nothing new.', path: at + 'cordon' });
   else if (n.eligibility !== 'maintenance') all.push({ name: 'Uncordon', says: 'It gets copies again.', path: at + 'uncordon' });
   all.push({

@@ -4,12 +4,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 func nonVoter(c *Config) { c.NonVoter = true }
 
 // A non-voter must neither bootstrap a cluster nor count towards one. While a founder is missing, the
-// feature level is too low to record the flag, so it must wait.
+// feature level is too low to record the flag, so it must wait. Later, it must refuse a vote.
 func TestNonVoterFoundsNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		m := w.start(4, 3, nonVoter)
@@ -34,6 +36,10 @@ func TestNonVoterFoundsNothing(t *testing.T) {
 		w.start(3, 3)
 		if leader := w.settle(4); !leader.nodeRecord("n4").NonVoter || len(w.voters(leader)) != 3 {
 			t.Errorf("%+v, voters %v", leader.nodeRecord("n4"), w.voters(leader))
+		}
+		err := w.lead().node.consensus.Term().Promote(t.Context(), raft.ServerID(m.node.member.Instance()), raft.ServerAddress(m.node.Address()))
+		if err == nil || !strings.Contains(err.Error(), "--voter=false") {
+			t.Errorf("promotion by a leader that ignores the flag: %v", err)
 		}
 	})
 }

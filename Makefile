@@ -23,6 +23,13 @@ DURATION ?= 60s
 RUNS     ?= 20
 NEMESIS  ?= none kill stop netns mixed
 NODES    ?=
+# For make sick: a regular expression for rows such as 3-leader-hung, how long each fault lasts, how
+# many rows run at once, and other builds of holdfast and of examples/tenants to measure.
+CELLS    ?= .
+FAULT    ?= 18s
+AT_ONCE  ?= 2
+HOLDFAST ?= $(BINARY)
+TENANTS  ?= bin/tenants
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 BINARY   := bin/holdfast
@@ -79,7 +86,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -141,6 +148,11 @@ tenants: build ## run examples/tenants with random faults for DURATION
 
 disaster: build ## restart examples/tenants at shuffled addresses ten times, then wipe and restore it
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e
+
+sick: build ## measure one sick node beside etcd, and print a table; needs root; CELLS=regexp
+	$(BUILD) -C examples/tenants -tags $(TAGS) -trimpath -o $(CURDIR)/bin/tenants .
+	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_SICK=$(FAULT) \
+		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -parallel $(AT_ONCE) -run '^TestSick$$/($(CELLS))'
 
 bench: build ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only these
 	@for what in $(WHAT); do echo "== holdfast bench $$what"; ./$(BINARY) bench $$what || exit 1; done

@@ -4,6 +4,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"flag"
 	"fmt"
@@ -33,6 +35,7 @@ type options struct {
 	// The options below are for a single node.
 	supervised, insecure, voter    bool
 	node, listen, api, serve, join string
+	tls                            string
 	expect, copies                 int
 }
 
@@ -50,6 +53,7 @@ func main() {
 	flag.StringVar(&o.join, "join", "", "`addresses` of other nodes, separated by commas")
 	flag.BoolVar(&o.voter, "voter", true, "the node may vote; false, with -expect 0, for machines that come and go")
 	flag.BoolVar(&o.insecure, "insecure", false, "allow a -listen address that other machines can reach, without encryption")
+	flag.StringVar(&o.tls, "tls", "", "`directory` that \"holdfast tls init\" has filled: encrypt Holdfast's ports")
 	flag.IntVar(&o.copies, "copies", 0, "`number` of copies of each database (default 3, or 1 if -expect is 1)")
 	flag.BoolVar(&o.supervised, "supervised", false, "stop when standard input ends, and not at Ctrl-C")
 	flag.Parse()
@@ -88,16 +92,16 @@ func runNode(ctx context.Context, o options) error {
 	if o.join != "" {
 		join = strings.Split(o.join, ",")
 	}
+	cfg := agent.Config{
+		Node: o.node, DataDir: filepath.Join(o.data, "holdfast"), BootstrapExpect: o.expect, Join: join, NonVoter: !o.voter,
+		Listen: o.listen, HTTP: o.api, Insecure: o.insecure, ServiceAddr: o.serve, ServiceCheck: healthPath, Own: s.own,
+	}
 	var err error
-	if s.client, err = client.New([]string{"http://" + o.api}); err != nil {
+	if s.client, err = newClient(&cfg, o.tls); err != nil {
 		return err
 	}
 	defer s.client.Close()
-	s.node, err = agent.New(agent.Config{
-		Node: o.node, DataDir: filepath.Join(o.data, "holdfast"), BootstrapExpect: o.expect, Join: join, NonVoter: !o.voter,
-		Listen: o.listen, HTTP: o.api, Insecure: o.insecure, ServiceAddr: o.serve, ServiceCheck: healthPath, Own: s.own,
-	})
-	if err != nil {
+	if s.node, err = agent.New(cfg); err != nil {
 		return err
 	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -115,6 +119,22 @@ func runNode(ctx context.Context, o options) error {
 	err = s.listen(ctx, o.serve, ended)
 	stop()
 	return errors.Join(err, <-ended)
+}
+
+// newClient returns a client for the node of cfg. If dir is set, it makes both use the certificates there.
+func newClient(cfg *agent.Config, dir string) (*client.Client, error) {
+	if dir == "" {
+		return client.New([]string{"http://" + cfg.HTTP})
+	}
+	cfg.TLSCA, cfg.GossipKeyFile = filepath.Join(dir, "ca.pem"), filepath.Join(dir, "gossip.keys")
+	cfg.TLSCert, cfg.TLSKey = filepath.Join(dir, cfg.Node+".pem"), filepath.Join(dir, cfg.Node+"-key.pem")
+	authority, err := os.ReadFile(cfg.TLSCA)
+	if err != nil {
+		return nil, fmt.Errorf("-tls: %w", err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(authority) // the agent refuses a file without one
+	return client.New([]string{"https://" + cfg.HTTP}, client.WithTLS(&tls.Config{RootCAs: roots}))
 }
 
 // listen answers requests until ctx ends or something fails.

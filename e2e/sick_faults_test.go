@@ -1,0 +1,110 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// sickFault is something that is wrong with the first machine of a cell, until the test ends.
+type sickFault struct {
+	name, text string
+	prepare    func(*sickCell)           // before the processes start; may be nil
+	begin      func(*sickCell) time.Time // returns when the fault begins
+}
+
+var sickFaults = []sickFault{
+	{"slow", "200 ms more per sync", nil, (*sickCell).slowSyncs},
+	{"hung", "hung disk", (*sickCell).mountVolume, (*sickCell).freezeVolume},
+	{"loss", "loses 20 % of packets", nil, func(c *sickCell) time.Time { return c.drop("numgen random mod 100 < 20") }},
+	{"mtu", "loses large packets", nil, func(c *sickCell) time.Time { return c.drop("ip length > 1300") }},
+	{"cert", "expired certificate", (*sickCell).issueCertificates, (*sickCell).expireCertificate},
+}
+
+func (c *sickCell) slowSyncs() time.Time {
+	began := time.Now()
+	for _, pid := range c.victims {
+		id := strconv.Itoa(pid)
+		c.spawn(1, "strace"+id, "strace", "-f", "-qq", "-o", os.DevNull, "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter=200000", "-p", id)
+		c.until("attach strace", func() error {
+			status, err := os.ReadFile("/proc/" + id + "/status")
+			if strings.Contains(string(status), "TracerPid:\t0\n") {
+				return errors.New("the process is not traced")
+			}
+			return err
+		})
+	}
+	return began
+}
+
+// mountVolume gives the first machine a file system of its own.
+func (c *sickCell) mountVolume() {
+	image := filepath.Join(c.dir, "volume")
+	c.must("truncate", "-s", "4G", image)
+	c.must("mkfs.ext4", "-q", "-m0", "-E", "nodiscard,lazy_journal_init=1", image)
+	c.must("mkdir", c.machineDir(1))
+	c.must("mount", "-o", "loop,noinit_itable", image, c.machineDir(1))
+	c.t.Cleanup(func() { c.must("umount", c.machineDir(1)) })
+}
+
+func (c *sickCell) freezeVolume() time.Time {
+	began := time.Now()
+	c.must("fsfreeze", "--freeze", c.machineDir(1))
+	c.t.Cleanup(func() { c.must("fsfreeze", "--unfreeze", c.machineDir(1)) }) // before the processes are killed
+	return began
+}
+
+// drop loses the packets to and from the first machine that match an expression of nftables.
+func (c *sickCell) drop(match string) time.Time {
+	rules := fmt.Sprintf(`add table ip sick
+add chain ip sick in { type filter hook prerouting priority 0; }
+add chain ip sick out { type filter hook postrouting priority 0; }
+add rule ip sick in iif eth0 %[1]s drop
+add rule ip sick out oif eth0 %[1]s drop`, match)
+	began := time.Now()
+	c.must("ip", "netns", "exec", c.network.namespace(1), "nft", strings.ReplaceAll(rules, "\n", "; "))
+	return began
+}
+
+// tlsFile returns the path of a file that issueCertificates creates.
+func (c *sickCell) tlsFile(name string) string { return filepath.Join(c.dir, "tls", name) }
+
+// secure reports whether the nodes use TLS.
+func (c *sickCell) secure() bool { return c.fault.name == "cert" }
+
+func (c *sickCell) issueCertificates() {
+	c.must(binary(c.t), "tls", "init", "--dir", c.tlsFile(""), "--host", c.list(c.network.host),
+		"--nodes", c.list(func(i int) string { return fmt.Sprintf("n%d", i) }))
+}
+
+// expireCertificate replaces the certificate of the first machine by one that is valid just long
+// enough to be loaded.
+func (c *sickCell) expireCertificate() time.Time {
+	ca, err := tls.LoadX509KeyPair(c.tlsFile("ca.pem"), c.tlsFile("ca-key.pem"))
+	own, err2 := tls.LoadX509KeyPair(c.tlsFile("n1.pem"), c.tlsFile("n1-key.pem"))
+	if err := errors.Join(err, err2); err != nil {
+		c.t.Fatal(err)
+	}
+	own.Leaf.NotAfter = time.Now().Add(4 * time.Second).Truncate(time.Second)
+	der, err := x509.CreateCertificate(rand.Reader, own.Leaf, ca.Leaf, own.Leaf.PublicKey, ca.PrivateKey)
+	if err == nil {
+		err = os.WriteFile(c.tlsFile("new.pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600)
+	}
+	if err == nil {
+		err = os.Rename(c.tlsFile("new.pem"), c.tlsFile("n1.pem"))
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return own.Leaf.NotAfter
+}

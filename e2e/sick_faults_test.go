@@ -64,15 +64,16 @@ func (c *sickCell) freezeVolume() time.Time {
 	return began
 }
 
-// drop loses the packets to and from the first machine that match an expression of nftables.
+// drop loses the packets to and from the first machine that match an expression of nftables. The
+// router does it, since a sender would notice.
 func (c *sickCell) drop(match string) time.Time {
-	rules := fmt.Sprintf(`add table ip sick
-add chain ip sick in { type filter hook prerouting priority 0; }
-add chain ip sick out { type filter hook postrouting priority 0; }
-add rule ip sick in iif eth0 %[1]s drop
-add rule ip sick out oif eth0 %[1]s drop`, match)
 	began := time.Now()
-	c.must("ip", "netns", "exec", c.network.namespace(1), "nft", strings.ReplaceAll(rules, "\n", "; "))
+	c.must("ip", "netns", "exec", c.network.namespace(0), "nft", strings.Join([]string{
+		"add table ip sick",
+		"add chain ip sick lose { type filter hook forward priority 0; }",
+		"add rule ip sick lose iif down1 " + match + " drop",
+		"add rule ip sick lose oif down1 " + match + " drop",
+	}, "; "))
 	return began
 }
 

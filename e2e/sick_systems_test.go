@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -114,8 +116,7 @@ func (c *sickCell) status(what string, ok func(*api.ClusterStatus) bool) {
 	})
 }
 
-// createTenants returns a writer for each tenant, once all have their copies and the first
-// machine owns one.
+// createTenants returns a writer for each tenant, once all have their copies and owners.
 func (c *sickCell) createTenants() (writers []*sickWriter) {
 	c.status("all nodes vote", func(s *api.ClusterStatus) bool { return s.Nodes.Alive == c.nodes && len(s.Voters) == c.nodes })
 	for k := range sickTenants {
@@ -130,18 +131,33 @@ func (c *sickCell) createTenants() (writers []*sickWriter) {
 		writers = append(writers, w)
 	}
 	c.status("all chains are healthy", func(s *api.ClusterStatus) bool { return s.Chains.Healthy == sickTenants })
-	c.until("n1 owns a tenant", func() error {
-		if own, _ := c.byOwner(writers); len(own) > 0 {
-			return nil
-		}
-		for _, w := range writers { // with five nodes, it does not hold them all
-			if _, err := c.holdfast("chain", "handover", "tenant-"+w.name, "--to", "n1"); err == nil {
-				break
-			}
-		}
-		return errors.New("it owns none")
-	})
+	c.spreadOwners(writers)
 	return writers
+}
+
+// spreadOwners hands each tenant to the holder that owns the fewest so far, the first machine first.
+// Otherwise the owners depend on which copies were ready first.
+func (c *sickCell) spreadOwners(tenants []*sickWriter) {
+	owns := map[string]int{}
+	for _, w := range tenants {
+		var to string
+		c.until("hand over "+w.name, func() error {
+			var chain api.Chain
+			out, err := c.holdfast("chain", "show", "tenant-"+w.name, "-o", "json")
+			if err != nil || json.Unmarshal([]byte(out), &chain) != nil || len(chain.Holders) == 0 {
+				return errors.Join(err, errors.New(out))
+			}
+			to = slices.MinFunc(chain.Holders, func(a, b api.Holder) int {
+				return cmp.Or(owns[a.Node]-owns[b.Node], strings.Compare(a.Node, b.Node))
+			}).Node
+			if chain.Owner != nil && chain.Owner.Node == to {
+				return nil
+			}
+			_, err = c.holdfast("chain", "handover", chain.ID, "--to", to)
+			return errors.Join(err, errors.New("another node owns it"))
+		})
+		owns[to]++
+	}
 }
 
 // createKeys returns a writer for each key in etcd. A value is as large as the database of a tenant.

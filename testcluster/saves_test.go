@@ -139,7 +139,7 @@ func TestSaveWithoutOutdatedCopy(t *testing.T) {
 		half := len(data) / 2
 		body := io.MultiReader(bytes.NewReader(data[:half]), pausing{c, old}, bytes.NewReader(data[half:]))
 		put, err := c.Client(through).PutContent(t.Context(), "c0", body, int64(len(data)))
-		if took := time.Since(began); err != nil || len(put.Holders) != 2 || took > 10*time.Second {
+		if took := time.Since(began); err != nil || len(put.Holders) != 2 || took > 3*time.Second {
 			t.Errorf("the save ended after %v: %+v, %v; want it on two disks", took, put, err)
 		}
 		c.Resume(old)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -227,7 +228,11 @@ func (p *part) fill(ctx context.Context, sources []placement.Source) error {
 			queue = append(queue, src)
 			continue
 		}
-		p.store.log.Warn("cannot read content from a source", "chain", p.a.Chain, "source", src.Node, "bytes", p.have, "error", err)
+		level := slog.LevelWarn
+		if errors.Is(err, os.ErrNotExist) { // mostly it has a newer version, of which this node has not heard yet
+			level = slog.LevelDebug
+		}
+		p.store.log.Log(ctx, level, "cannot read content from a source", "chain", p.a.Chain, "source", src.Node, "bytes", p.have, "error", err)
 		errs = append(errs, fmt.Errorf("from %s at %s: %w", src.Node, src.Address, err))
 	}
 	if len(errs) == 0 {

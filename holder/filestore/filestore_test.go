@@ -489,8 +489,12 @@ func TestPullStalls(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "no data received for 30s") {
 			t.Fatalf("pull from a source that stops: %v", err)
 		}
+		began := time.Now()
 		if err := s.Pull(t.Context(), assignment("x", 40, c, "n2", "n2")); err != nil {
 			t.Fatal(err)
+		}
+		if took := time.Since(began); took != turnAfter {
+			t.Errorf("it turned to the second source after %v, want %v", took, turnAfter)
 		}
 		wantBytes(t, s, "x", c, b)
 	})

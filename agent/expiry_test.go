@@ -13,18 +13,22 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/secure"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // startExpiring starts three nodes with certificates that are valid for some days, of which only left
-// remains. Those of the lasting nodes are renewed first. It returns the directory and the end.
-func (w *world) startExpiring(days int, left time.Duration, lasting ...string) (dir string, end time.Time) {
+// remains. It may renew them first, and keep the old one of n3. It returns the directory and the end.
+func (w *world) startExpiring(days int, left time.Duration, renewed bool) (dir string, end time.Time) {
 	w.t.Helper()
 	dir, end = filepath.Join(w.root, "tls"), time.Now().Add(time.Duration(days)*24*time.Hour)
 	of := keyed(w.t, dir, days, "n1", "n2", "n3")
 	w.pass(time.Until(end) - left)
-	if len(lasting) > 0 {
-		w.renew(secure.Renewal{Dir: dir, Nodes: lasting})
+	if renewed {
+		if err := os.Link(filepath.Join(dir, "n3.pem"), filepath.Join(dir, "n3.old")); err != nil {
+			w.t.Fatal(err)
+		}
+		w.renew(secure.Renewal{Dir: dir})
 	}
 	w.startAll(func(c *Config) {
 		of(c.Node)(c)
@@ -105,7 +109,7 @@ func (w *world) well() bool {
 // Afterwards it alone must be named, with the cause, and come back when the file is renewed.
 func TestLeadersCertificateExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		dir, end := w.startExpiring(1, 80*time.Second, "n1", "n2")
+		dir, end := w.startExpiring(1, 20*time.Second, true)
 		chains := []placement.ChainID{"a", "b", "c"}
 		owned := func(names ...string) (count int) {
 			for _, id := range chains {
@@ -119,17 +123,18 @@ func TestLeadersCertificateExpires(t *testing.T) {
 			w.commit(string(id), "n3")
 		}
 		w.until("n3 owns one of three chains", func() bool { return owned("n3") > 0 && owned("n1", "n2", "n3") == 3 })
-		if got := w.own("n3"); !strings.Contains(got, "n3.pem is valid only until "+secure.Stamp(end)) || w.own("n1") != "[]" {
-			t.Errorf("before the end, n3 says %s, and n1 %s", got, w.own("n1"))
-		}
-		w.pass(time.Until(end) - 62*time.Second)
-		if gap := w.longestGap(end.Add(20*time.Second), func() bool {
+		w.pass(time.Until(end) - 8*time.Second)
+		corrupt(t, filepath.Join(dir, "n3.pem"), readFile(t, filepath.Join(dir, "n3.old")))
+		if gap := w.longestGap(end.Add(4*time.Second), func() bool {
 			return w.commit("a", "n1", "n2", "n3") && owned("n1", "n2", "n3") == 3
 		}); gap > time.Second {
 			t.Errorf("no leader or no owner for %v", gap)
 		}
 		if w.leader().name == "n3" || owned("n3") > 0 {
 			t.Errorf("%s leads, and n3 owns %d chains", w.leader().name, owned("n3"))
+		}
+		if got := w.recorded("n3", placement.ConditionCertificate); !strings.Contains(got, "n3.pem is valid only until "+secure.Stamp(end)) {
+			t.Errorf("the warning before the end was %q", got)
 		}
 		want := "expired at " + secure.Stamp(end)
 		if got := w.recorded("n3", placement.ConditionFailing); !strings.Contains(got, want) || !strings.Contains(w.own("n3"), want) {
@@ -160,7 +165,7 @@ func TestLeadersAuthorityIsDropped(t *testing.T) {
 		})
 		w.leadBy("n3")
 		dropOld()
-		if gap := w.longestGap(time.Now().Add(20*time.Second), func() bool { return w.commit("a", "n1", "n2", "n3") }); gap > 3*time.Second {
+		if gap := w.longestGap(time.Now().Add(16*time.Second), func() bool { return w.commit("a", "n1", "n2", "n3") }); gap > 3*time.Second {
 			t.Errorf("no leader for %v", gap)
 		}
 		if got := w.own("n3"); w.leader().name == "n3" || !strings.Contains(got, "TLS with n1, n2 fails") || w.own("n1") != "[]" {
@@ -176,9 +181,10 @@ func TestLeadersAuthorityIsDropped(t *testing.T) {
 // If all certificates or their authority expire together, leadership must not wander, no node may be
 // judged, and each must say what has happened. Renewed files must bring the cluster back.
 func TestAllCertificatesExpire(t *testing.T) {
+	sweep.Long(t)
 	for want, days := range map[string]int{`the certificate "n1"`: 1, "the authority": 3650} {
 		inBubble(t, func(t *testing.T, w *world) {
-			dir, end := w.startExpiring(days, 15*time.Second)
+			dir, end := w.startExpiring(days, 10*time.Second, false)
 			node := w.agents["n1"].Node()
 			term := node.Status().Term
 			w.pass(time.Until(end) + 15*time.Second)

@@ -22,6 +22,7 @@ import (
 // Times of the certificate's watch.
 const (
 	certificateEvery = time.Second
+	greetEvery       = 3 * time.Second // for followers, while a certificate is in doubt
 	// retireBefore is how long before the end of its certificate a node hands over leadership and
 	// chains. It covers the time that a service needs to yield, and clocks that differ.
 	retireBefore = time.Minute
@@ -52,18 +53,24 @@ func (w *certificateWatch) check() error {
 // and prepares for that shortly before it expires (docs/SAFETY.md#s18). Certificates are checked only
 // when a stream is opened, so old streams would keep a leader in office that nobody can call.
 func (n *Node) watchCertificate(ctx context.Context) error {
-	for rejections := uint64(0); ; {
-		own := n.cfg.Certificate()
+	var rejections uint64
+	var greeted time.Time
+	var voters []handshake
+	for last := n.cfg.Certificate(); ; {
+		own, now := n.cfg.Certificate(), n.port.Rejections()
 		ending := !own.Until.IsZero() && time.Until(own.Until) < retireBefore
-		var voters []handshake
-		if now := n.port.Rejections(); now != rejections || ending || own.Invalid != nil || n.certificate.check() != nil {
-			rejections, voters = now, n.greetVoters(ctx)
-			own = n.cfg.Certificate()
+		changed := !own.Until.Equal(last.Until) || (own.Invalid == nil) != (last.Invalid == nil)
+		switch {
+		case now == rejections && !ending && own.Invalid == nil && n.certificate.check() == nil:
+			voters = nil
+		case changed || voters == nil || n.consensus.IsLeader() || time.Since(greeted) >= greetEvery:
+			rejections, greeted, voters = now, time.Now(), n.greetVoters(ctx)
 		}
+		last = own
 		n.judgeCertificate(ctx, own, voters)
 		pause := certificateEvery
-		if left := time.Until(own.Until); left >= 0 {
-			pause = min(pause, left+time.Millisecond)
+		if own.Invalid == nil && !own.Until.IsZero() {
+			pause = max(min(pause, time.Until(own.Until)), 0) + time.Millisecond
 		}
 		if !wait.Sleep(ctx, pause) {
 			return nil

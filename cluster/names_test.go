@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 )
 
 // If /etc/hosts puts a node's own name on loopback, other machines must never hear that address. Alone, the
@@ -30,6 +32,20 @@ func TestLoopbackNameIsNotGossiped(t *testing.T) {
 		})
 		if got := fmt.Sprint(first.node.OwnConditions()); !strings.Contains(got, "resolves to the loopback address 127.0.1.1") {
 			t.Errorf("n1 says %s", got)
+		}
+	})
+}
+
+// A node must reach a service by name during an outage of DNS, even if it has never checked it before.
+func TestServiceNameIsKnownBeforeAnOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.net.DNS("db.test", "10.0.0.1")
+		m := w.start(1, 1, func(c *Config) { c.Service = "db.test:6379" })
+		w.settle(1)
+		advance(3 * time.Second)
+		w.net.FailDNS(simnet.ServerFailure)
+		if got, err := m.node.cfg.Network.Resolve(t.Context(), "db.test:6379"); len(got) != 1 || got[0] != "10.0.0.1:6379" {
+			t.Errorf("got %v, %v", got, err)
 		}
 	})
 }

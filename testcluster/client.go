@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 	"strings"
@@ -42,7 +43,16 @@ func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	host, port, _ := strings.Cut(addr, ":")
 	for _, m := range c.all() {
 		if host == aliasIP(m.number) || host == m.ip() {
-			return c.net.Host(m.client, clientIP(m.number)).Dial(ctx, m.ip()+":"+port)
+			conn, err := c.net.Host(m.client, clientIP(m.number)).Dial(ctx, m.ip()+":"+port)
+			if err != nil || !m.https.Load() {
+				return conn, err
+			}
+			secured := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}) // nobody else is on this network
+			if err := secured.HandshakeContext(ctx); err != nil {
+				conn.Close()
+				return nil, err
+			}
+			return secured, nil
 		}
 	}
 	return nil, &net.AddrError{Err: "no node has that address", Addr: addr}

@@ -30,6 +30,7 @@ type member struct {
 	expect int // number of servers that found the cluster, including this one; 0 = it joins
 
 	address atomic.Int32 // see Cluster.Address
+	https   atomic.Bool  // its API uses TLS
 	volume  atomic.Int64 // see Cluster.ResizeVolume
 
 	external bool // the test runs its external runner and reports its inventory
@@ -112,6 +113,7 @@ func (c *Cluster) config(m *member) agent.Config {
 		c.opts.Config(m.number, &cfg)
 	}
 	m.external = cfg.ExternalRunner
+	m.https.Store(cfg.TLSCert != "" || cfg.HTTPTLSCert != "")
 	m.setHooks(&cfg.Testing)
 	if cfg.Own != nil {
 		cfg.Own = c.services.Watch(placement.NodeID(m.name), cfg.Own)

@@ -34,6 +34,7 @@ type nemesis struct {
 	began  time.Time
 	kinds  []string       // the kinds of fault that this seed uses
 	count  map[string]int // how often each was done
+	tlsDir string         // with the fault "certificate"
 	active []fault        // faults that have not ended
 
 	nonVoters map[int]bool // nodes that are started with --voter=false
@@ -50,28 +51,29 @@ type fault struct {
 // faults are all kinds of fault. A function returns a fault without end if it is not
 // possible now.
 var faults = map[string]func(n *nemesis) fault{
-	"kill":      (*nemesis).kill,
-	"stop":      (*nemesis).stop,
-	"wipe":      (*nemesis).wipe,
-	"pause":     (*nemesis).pause,
-	"disk":      (*nemesis).stallDisk,
-	"limp":      (*nemesis).slowDisk,
-	"flaw":      (*nemesis).flawLink,
-	"partition": (*nemesis).partition,
-	"isolate":   (*nemesis).isolate,
-	"one-way":   (*nemesis).oneWay,
-	"hiccup":    (*nemesis).hiccup,
-	"slow":      (*nemesis).slow,
-	"loss":      (*nemesis).loss,
-	"volume":    (*nemesis).resizeVolume,
-	"throttle":  (*nemesis).throttle,
-	"skew":      (*nemesis).skew,
-	"transfer":  (*nemesis).transfer,
-	"move":      (*nemesis).move,
-	"exchange":  (*nemesis).exchange,
-	"dns":       (*nemesis).failDNS,
-	"outage":    (*nemesis).outage,
-	"non-voter": (*nemesis).nonVoter,
+	"kill":        (*nemesis).kill,
+	"stop":        (*nemesis).stop,
+	"wipe":        (*nemesis).wipe,
+	"pause":       (*nemesis).pause,
+	"disk":        (*nemesis).stallDisk,
+	"limp":        (*nemesis).slowDisk,
+	"flaw":        (*nemesis).flawLink,
+	"partition":   (*nemesis).partition,
+	"isolate":     (*nemesis).isolate,
+	"one-way":     (*nemesis).oneWay,
+	"hiccup":      (*nemesis).hiccup,
+	"slow":        (*nemesis).slow,
+	"loss":        (*nemesis).loss,
+	"volume":      (*nemesis).resizeVolume,
+	"throttle":    (*nemesis).throttle,
+	"skew":        (*nemesis).skew,
+	"transfer":    (*nemesis).transfer,
+	"move":        (*nemesis).move,
+	"exchange":    (*nemesis).exchange,
+	"dns":         (*nemesis).failDNS,
+	"outage":      (*nemesis).outage,
+	"non-voter":   (*nemesis).nonVoter,
+	"certificate": (*nemesis).replaceCertificate,
 }
 
 // logf logs a line of the schedule.
@@ -83,7 +85,7 @@ func (n *nemesis) logf(format string, args ...any) {
 func (n *nemesis) swarm() {
 	keep := 0.3 + 0.6*n.rng.Float64()
 	for _, kind := range slices.Sorted(maps.Keys(faults)) {
-		if n.rng.Float64() < keep {
+		if n.rng.Float64() < keep && kind != "certificate" { // TLS is slow: see TestNemesisOfNames
 			n.kinds = append(n.kinds, kind)
 		}
 	}
@@ -402,7 +404,7 @@ func runNemesis(t *testing.T, seed int64, steps int, kinds ...string) {
 		n.swarm()
 	}
 	opts.Config = func(i int, cfg *agent.Config) {
-		n.advertiseNames(i, cfg)
+		n.configure(i, cfg)
 		cfg.NonVoter = n.nonVoters[i]
 	}
 	n.Cluster, n.began = testcluster.Start(t, opts), time.Now()

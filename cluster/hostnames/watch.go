@@ -25,12 +25,13 @@ const (
 
 // Config is what [Network.Watch] needs from its node. All fields are required.
 type Config struct {
-	Port   *transport.Mux // already bound
-	Listen string         // as configured
-	Dir    *datadir.Dir
-	Peers  func() []string  // returns the node addresses of the other nodes that are alive
-	Report func(why string) // receives what is wrong, or ""
-	Logger hclog.Logger
+	Port     *transport.Mux // already bound
+	Listen   string         // as configured
+	Dir      *datadir.Dir
+	Peers    func() []string  // returns the node addresses of the other nodes that are alive
+	Services func() []string  // returns other addresses that the node may have to dial one day
+	Report   func(why string) // receives what is wrong, or ""
+	Logger   hclog.Logger
 }
 
 // watch is one call of Watch.
@@ -63,6 +64,11 @@ func (n *Network) Watch(ctx context.Context, cfg Config) error {
 		if why = cmp.Or(why, w.peersProblem()); why != said {
 			w.say(why)
 			said = why
+		}
+		for _, addr := range cfg.Services() {
+			if host := hostOf(addr); resolve.IsName(host) {
+				n.cache.Prepare(host)
+			}
 		}
 		if known := n.cache.Known(); !maps.EqualFunc(known, saved, slices.Equal) {
 			saving, cancel := context.WithTimeout(ctx, saveTimeout)

@@ -156,3 +156,17 @@ tests:
               description: Some of them give wrong answers. "holdfast status" names them and says what to do.
       - {alertname: HoldfastReplicasDiffer, eval_time: 6m, exp_alerts: *differ}
       - {alertname: HoldfastReplicasDiffer, eval_time: 8m}
+
+  # The authority ends on day 60, long before the certificate of the node.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_tls_issuer_expires_timestamp_seconds{instance="n1", port="node", issuer="authority"}', values: 5184060x3}
+    alert_rule_test:
+      - {alertname: HoldfastIssuerExpires, eval_time: 0m}
+      - alertname: HoldfastIssuerExpires
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, port: node, issuer: authority}
+            exp_annotations:
+              summary: The authority certificate of n1 expires in 59d 23h 59m 0s.
+              description: All certificates below it end with it. Renew an authority with "holdfast tls renew --authority".

@@ -12,10 +12,11 @@ import (
 
 // Limits of a Cache.
 const (
-	knownWait   = 100 * time.Millisecond // for a lookup, if there are addresses to fall back on
-	unknownWait = 3 * time.Second        // otherwise
-	lookupMax   = 20 * time.Second       // enough for the resolver to try a second name server
-	namesMax    = 4096                   // beyond that, the name that was used longest ago is forgotten
+	knownWait    = 100 * time.Millisecond // for a lookup, if there are addresses to fall back on
+	unknownWait  = 3 * time.Second        // otherwise
+	lookupMax    = 20 * time.Second       // enough for the resolver to try a second name server
+	prepareEvery = 30 * time.Second
+	namesMax     = 4096 // beyond that, the name that was used longest ago is forgotten
 )
 
 // Cache resolves names, and falls back on their last addresses. Create one with [New].
@@ -160,6 +161,18 @@ func (c *Cache) forgetOldest() {
 		}
 	}
 	delete(c.names, oldest)
+}
+
+// Prepare looks a name up in the background if it has no known address, so that its first use may be during an
+// outage. It does so at most once in prepareEvery.
+func (c *Cache) Prepare(host string) {
+	c.mu.Lock()
+	n := c.names[host]
+	due := n == nil && len(c.names) < namesMax || n != nil && len(n.ips) == 0 && time.Since(n.used) >= prepareEvery
+	c.mu.Unlock()
+	if due {
+		c.begin(host)
+	}
 }
 
 // Hint records that the machine with a name has called from an IP address. It is tried after the last known

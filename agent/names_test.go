@@ -71,7 +71,7 @@ func TestDNSOutage(t *testing.T) {
 				t.Errorf("%s: an election, or n1 says %s", outage.cause, got)
 			}
 			w.restartThird(outage.ip)
-			<-w.agents["n3"].Ready()
+			w.until("n3 is ready", func() bool { return w.agents["n3"].Node().Status().Ready })
 			w.gossips()
 			for name := range w.agents {
 				content := []byte(name + outage.cause)

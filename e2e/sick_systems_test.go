@@ -116,7 +116,7 @@ func (c *sickCell) status(what string, ok func(*api.ClusterStatus) bool) {
 	})
 }
 
-// createTenants returns a writer for each tenant, once all have their copies and owners.
+// createTenants returns a writer for each tenant, once all have their copies.
 func (c *sickCell) createTenants() (writers []*sickWriter) {
 	c.status("all nodes vote", func(s *api.ClusterStatus) bool { return s.Nodes.Alive == c.nodes && len(s.Voters) == c.nodes })
 	for k := range sickTenants {
@@ -131,7 +131,6 @@ func (c *sickCell) createTenants() (writers []*sickWriter) {
 		writers = append(writers, w)
 	}
 	c.status("all chains are healthy", func(s *api.ClusterStatus) bool { return s.Chains.Healthy == sickTenants })
-	c.spreadOwners(writers)
 	return writers
 }
 
@@ -218,26 +217,33 @@ func (c *sickCell) byOwner(tenants []*sickWriter) (own, others []*sickWriter) {
 	return own, others
 }
 
-// statusOfVictim returns the beginning of the first entry of holdfast status that says something about
-// the first machine, or else the count of nodes.
+// statusOfVictim returns the beginning of the entry of holdfast status that is about the first
+// machine, or else of one that mentions it, or else the count of nodes.
 func (c *sickCell) statusOfVictim() string {
 	out, err := c.holdfast("status")
 	if err != nil {
 		out += "\nerror n1 is not named: " + strings.Join(strings.Fields(err.Error()), " ")
 	}
 	c.t.Log(out)
-	said := "nothing"
+	said, best := "nothing", 0
 	for entry := range strings.Lines(regexp.MustCompile(`\n +`).ReplaceAllString(out, " ")) {
 		label, text, _ := strings.Cut(strings.Join(strings.Fields(entry), " "), " ")
+		rank := 0
 		switch {
 		case label == "nodes":
-			said = "only: " + text
-		case label != "leader" && label != "voters" && regexp.MustCompile(`\bn1\b`).MatchString(text):
-			if words := strings.Fields(text); len(words) > 24 {
-				text = strings.Join(words[:24], " ") + " …"
-			}
-			return strings.ReplaceAll(text, "|", `\|`)
+			rank, text = 1, "only: "+text
+		case label == "leader" || label == "voters":
+		case strings.HasPrefix(text, "n1"):
+			rank = 3
+		case regexp.MustCompile(`\bn1\b`).MatchString(text):
+			rank = 2
+		}
+		if rank > best {
+			said, best = text, rank
 		}
 	}
-	return said
+	if words := strings.Fields(said); len(words) > 24 {
+		said = strings.Join(words[:24], " ") + " …"
+	}
+	return strings.ReplaceAll(said, "|", `\|`)
 }

@@ -106,6 +106,7 @@ func (c *sickCell) measure(leads bool, length time.Duration) string {
 	}
 	tenants, keys := c.createTenants(), c.createKeys()
 	c.lead(leader)
+	c.spreadOwners(tenants)
 	ctx, stop := context.WithCancel(c.ctx)
 	defer stop()
 	for _, w := range slices.Concat(tenants, keys) {
@@ -115,7 +116,8 @@ func (c *sickCell) measure(leads bool, length time.Duration) string {
 	start := time.Now()
 	c.pass(sickBaseline)
 	calm := time.Now()
-	c.lead(leader) // a busy machine may have changed it
+	c.lead(leader) // both may have changed on a busy machine
+	c.spreadOwners(tenants)
 	own, others := c.byOwner(tenants)
 	began := c.fault.begin(c)
 	c.pass(time.Until(began.Add(length)))

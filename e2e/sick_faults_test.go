@@ -25,7 +25,7 @@ type sickFault struct {
 
 var sickFaults = []sickFault{
 	{"slow", "200 ms more per sync", nil, (*sickCell).slowSyncs},
-	{"hung", "hung disk", (*sickCell).mountVolume, (*sickCell).freezeVolume},
+	{"hung", "hung disk", (*sickCell).mountVolumes, (*sickCell).freezeVolume},
 	{"loss", "loses 20 % of packets", nil, func(c *sickCell) time.Time { return c.drop("numgen random mod 100 < 20") }},
 	{"mtu", "loses large packets", nil, func(c *sickCell) time.Time { return c.drop("ip length > 1300") }},
 	{"cert", "expired certificate", (*sickCell).issueCertificates, (*sickCell).expireCertificate},
@@ -47,14 +47,17 @@ func (c *sickCell) slowSyncs() time.Time {
 	return began
 }
 
-// mountVolume gives the first machine a file system of its own.
-func (c *sickCell) mountVolume() {
-	image := filepath.Join(c.dir, "volume")
-	c.must("truncate", "-s", "4G", image)
-	c.must("mkfs.ext4", "-q", "-m0", "-E", "nodiscard,lazy_journal_init=1", image)
-	c.must("mkdir", c.machineDir(1))
-	c.must("mount", "-o", "loop,noinit_itable", image, c.machineDir(1))
-	c.t.Cleanup(func() { c.must("umount", c.machineDir(1)) })
+// mountVolumes gives each machine a file system of its own. If only the first had one, it would be
+// the smallest, and get no copies.
+func (c *sickCell) mountVolumes() {
+	for i := 1; i <= c.nodes; i++ {
+		dir := c.machineDir(i)
+		c.must("truncate", "-s", "4G", dir+".img")
+		c.must("mkfs.ext4", "-q", "-m0", "-E", "nodiscard,lazy_journal_init=1", dir+".img")
+		c.must("mkdir", dir)
+		c.must("mount", "-o", "loop,noinit_itable", dir+".img", dir)
+		c.t.Cleanup(func() { c.must("umount", dir) })
+	}
 }
 
 func (c *sickCell) freezeVolume() time.Time {

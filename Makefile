@@ -28,6 +28,7 @@ NODES    ?=
 CELLS    ?= .
 FAULT    ?= 18s
 AT_ONCE  ?= 2
+BUSY     ?= 10m
 HOLDFAST ?= $(BINARY)
 TENANTS  ?= bin/tenants
 
@@ -86,7 +87,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick busy bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -153,6 +154,11 @@ sick: build ## measure one sick node beside etcd, and print a table; needs root;
 	$(BUILD) -C examples/tenants -tags $(TAGS) -trimpath -o $(CURDIR)/bin/tenants .
 	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_SICK=$(FAULT) \
 		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -parallel $(AT_ONCE) -run '^TestSick$$/($(CELLS))'
+
+busy: build ## count elections while processors and disk are busy for BUSY; needs root
+	$(BUILD) -C examples/tenants -tags $(TAGS) -trimpath -o $(CURDIR)/bin/tenants .
+	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_BUSY=$(BUSY) \
+		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -run '^TestBusy$$'
 
 bench: build ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only these
 	@for what in $(WHAT); do echo "== holdfast bench $$what"; ./$(BINARY) bench $$what || exit 1; done

@@ -68,7 +68,8 @@ func (c *sickCell) scheme() string {
 	return "http://"
 }
 
-// call sends a request to a port of machine i, and decodes the answer into out unless that is nil.
+// call sends a request to a port of machine i, and decodes the answer into out unless that is nil. A
+// *string gets it as it is.
 func (c *sickCell) call(ctx context.Context, method string, i, port int, path, body string, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -82,9 +83,11 @@ func (c *sickCell) call(ctx context.Context, method string, i, port int, path, b
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	switch {
+	switch plain, isPlain := out.(*string); {
 	case err == nil && resp.StatusCode != http.StatusOK:
 		return fmt.Errorf("%s: %s", resp.Status, text)
+	case isPlain:
+		*plain = string(text)
 	case err == nil && out != nil:
 		return json.Unmarshal(text, out)
 	}

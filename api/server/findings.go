@@ -21,7 +21,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 			in.Nodes = append(in.Nodes, findings.Node{
 				ID: string(id), Zone: n.Zone, State: string(n.State), Eligibility: string(n.Eligibility), NoSpace: n.NoSpace,
 				Conditions: s.conditionsOf(n, self), QuarantineWhy: fsm.WhyQuarantined(n), Maintenance: renderMaintenance(n),
-				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n),
+				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n), NonVoter: n.NonVoter,
 			})
 		}
 		return true

@@ -61,6 +61,13 @@ func (r *report) voters() {
 		r.add(severity, "quorum-at-risk", "One more failure of a voter stops the cluster.",
 			fmt.Sprintf("%s %s down, and %d of the %d voters are needed.", list(down, "and"), pick(len(down), "is", "are"), voters/2+1, voters),
 			"Stop no other voter. To see them: holdfast raft peers").Nodes = down
+	} else if r.Status.Leader != nil && len(r.Status.Voters) == 2 {
+		r.add(api.SeverityNotice, "quorum-at-risk", "One failure of a voter stops the cluster.",
+			"There are two voters, and both are needed.", "Add a third node, or drain and remove one of the two.")
+	}
+	if ids := r.names(func(n *Node) bool { return n.NonVoter && slices.Contains(r.Status.Voters, n.ID) }); len(ids) > 0 {
+		r.add(api.SeverityNotice, "vote-kept", fmt.Sprintf("%s still %s, despite --voter=false.", list(ids, "and"), pick(len(ids), "votes", "vote")),
+			"A vote is only handed to a standby that may vote, and none has taken it yet.", "If this lasts, add a node without that flag.").Nodes = ids
 	}
 }
 
@@ -121,12 +128,13 @@ func (r *report) halts() {
 	}
 }
 
-// lease is silent without owned chains, because nobody has a lease then. It is a notice, because a profile
-// may cause it.
+// lease is a notice, because a profile may cause it. Without owned chains nobody has a lease, so then only
+// a heartbeat that was measured is worth a word.
 func (r *report) lease() {
 	s := r.Status
 	ttl := time.Duration(s.Owned.LeaseTTL)
-	if s.Owned.Total == 0 || r.LeaseTTL == 0 || ttl <= r.LeaseTTL {
+	measured := r.Lease > r.LeaseTTL && s.Heartbeat != nil && !strings.Contains(s.Heartbeat.Reason, "profile") && !strings.Contains(s.Heartbeat.Reason, "elected")
+	if s.Owned.Total == 0 && !measured || r.LeaseTTL == 0 || ttl <= r.LeaseTTL {
 		return
 	}
 	title := fmt.Sprintf("The lease is %s, longer than the configured %s.", span(ttl), span(r.LeaseTTL))

@@ -16,6 +16,7 @@ type Node struct {
 	State         string
 	Eligibility   string
 	NoSpace       bool
+	NonVoter      bool
 	Owners        int
 	Conditions    []api.Condition
 	QuarantineWhy string
@@ -26,7 +27,7 @@ type Node struct {
 // NodeOf returns what findings depend on, of n.
 func NodeOf(n *api.Node) Node {
 	return Node{
-		ID: n.ID, Zone: n.Zone, State: n.State, Eligibility: n.Eligibility, NoSpace: n.NoSpace, Owners: n.Owners,
+		ID: n.ID, Zone: n.Zone, State: n.State, Eligibility: n.Eligibility, NoSpace: n.NoSpace, NonVoter: n.NonVoter, Owners: n.Owners,
 		Conditions: n.Conditions, QuarantineWhy: n.QuarantineWhy, Maintenance: n.Maintenance,
 	}
 }

@@ -92,10 +92,11 @@ type Runtime struct {
 
 	snapshotBytes atomic.Int64 // of the newest snapshot, as BoundLog last saw it
 
-	term           atomic.Pointer[Term] // nil unless this node leads and serves
-	leaderNotifier wait.Notifier        // the leader or the term may have changed
-	disconnects    wait.Notifier        // a peer's last raft stream has ended
-	diverged       chan error           // size 1
+	term           atomic.Pointer[Term]     // nil unless this node leads and serves
+	lostLead       atomic.Pointer[lostLead] // the last term that it served; nil = none
+	leaderNotifier wait.Notifier            // the leader or the term may have changed
+	disconnects    wait.Notifier            // a peer's last raft stream has ended
+	diverged       chan error               // size 1
 
 	restores  chan restoreRequest  // for the goroutine of Run
 	changes   chan heartbeatChange // for the goroutine of Run

@@ -35,6 +35,7 @@ type serialTransport struct {
 	interval       time.Duration // between two heartbeats to a voter; raft would send more
 	trips          roundTrips
 	commits        commitNews
+	holdsBack      atomic.Pointer[func(term uint64) bool] // nil until raft is created
 	// diverged checks entries before raft gets them; if it returns true, they are
 	// rejected.
 	diverged func(*raft.AppendEntriesRequest) bool

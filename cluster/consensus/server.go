@@ -67,6 +67,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		return err
 	}
 	s.trans.raft.Store(s.raft)
+	s.trans.holdsBack.Store(new(func(term uint64) bool { return r.holdsBack(s, term) }))
 	s.trans.diverged = func(a *raft.AppendEntriesRequest) bool { return r.hasDiverged(s.raft, a) }
 	s.trans.committed = r.LearnCommitted
 	s.trans.stalled = func() { r.cfg.Port.CloseStreams(transport.KindRaft) }

@@ -176,6 +176,7 @@ func (t *Term) Serve() (withdraw func()) {
 	t.runtime.leaderNotifier.Notify()
 	return func() {
 		t.runtime.term.Store(nil)
+		t.runtime.lostLead.Store(&lostLead{t.Number, time.Now()})
 		t.runtime.leaderNotifier.Notify()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -38,7 +39,7 @@ func probeFailure(err error) (why string, replied bool) {
 	if timedOut(err) {
 		return fmt.Sprintf("it does not answer the leader within %v", probeTimeout), false
 	}
-	return "the leader cannot reach it: " + err.Error(), false
+	return "the leader cannot reach it: " + strings.TrimPrefix(strings.TrimPrefix(err.Error(), "rpc probe: "), "rpc stream to "), false
 }
 
 // timedOut reports whether a call got no answer in time.

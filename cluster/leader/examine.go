@@ -3,6 +3,8 @@ package leader
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,20 +21,21 @@ const (
 	echoesMax    = 100                    // a second, which makes them rarer in a large cluster
 	examineEvery = 250 * time.Millisecond // also between the echoes of a link in doubt
 	echoTimeout  = time.Second
-	confirmAfter = echoEvery + examineEvery // by then, the other nodes have shown whether they are slow, too
-	wellAfter    = 30 * time.Second         // without a slow reading, before a node no longer counts as slow
+	confirmAfter = 2 * examineEvery // by then, the other nodes have shown whether they are slow, too
+	wellAfter    = 30 * time.Second // without a slow reading, before a node no longer counts as slow
 )
 
 // examiner measures the disks and links of all nodes, and commits their conditions
 // (docs/SAFETY.md#s33). Its fields belong to the goroutine of examine.
 type examiner struct {
 	*leadership
-	nodes    map[placement.NodeID]*readings
-	between  readings // of the link between two other nodes, while those of the leader are in doubt
-	results  chan func()
-	inFlight sync.WaitGroup
-	yielded  time.Time  // when this leader last tried to hand over
-	cutOff   *time.Time // see Loop
+	nodes       map[placement.NodeID]*readings
+	between     readings // of the link between two other nodes, while those of the leader are in doubt
+	results     chan func()
+	inFlight    sync.WaitGroup
+	yielded     time.Time  // when this leader last tried to hand over
+	unconfirmed bool       // a node has begun to look slow, so all are asked more often
+	cutOff      *time.Time // see Loop
 }
 
 // readings is what the echoes of one process have shown.
@@ -85,6 +88,9 @@ func (t *leadership) examine(ctx context.Context, cutOff *time.Time) {
 // askDue starts the echoes that are due.
 func (e *examiner) askDue(ctx context.Context, view *fsm.View) {
 	every := max(echoEvery, time.Duration(view.Nodes.Len())*time.Second/echoesMax) - examineEvery/2
+	if e.unconfirmed {
+		every /= 4
+	}
 	var doubted []*placement.Node
 	known := make(map[placement.NodeID]*readings, view.Nodes.Len())
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
@@ -153,6 +159,7 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 	disks, links := e.usualTimes(view)
 	var ops []fsm.Op
 	ownWhy := ""
+	e.unconfirmed = false
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		r := e.nodes[id]
 		if r == nil { // it is dead, and that says it all
@@ -165,6 +172,7 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 			link = e.whyOwnLinkSlow(view)
 		}
 		disk, link = r.confirmed(placement.ConditionSlowDisk, disk), r.confirmed(placement.ConditionSlowLink, link)
+		e.unconfirmed = e.unconfirmed || len(r.slowSince) > 0 && disk+link == ""
 		if id == e.Node {
 			ownWhy = cmp.Or(disk, link)
 		}
@@ -206,7 +214,7 @@ func (e *examiner) usualTimes(view *fsm.View) (disk, link time.Duration) {
 			disks = append(disks, r.answer.Disk.Most)
 		}
 		if len(r.link) >= slowTrips {
-			links = append(links, r.link.worst())
+			links = append(links, slices.Max(r.link))
 		}
 		return true
 	})
@@ -218,20 +226,25 @@ func (e *examiner) inOtherZone(view *fsm.View, n *placement.Node) bool {
 	return self != nil && self.Zone != n.Zone
 }
 
-// whyOwnLinkSlow returns why the leader's link is slow, or "". It is if all its round trips are slow,
-// unlike those between two other nodes.
-func (e *examiner) whyOwnLinkSlow(view *fsm.View) (why string) {
+// whyOwnLinkSlow returns why the leader's link is slow, or "". It is if its round trips to most nodes are
+// slow, unlike those between two other nodes.
+func (e *examiner) whyOwnLinkSlow(view *fsm.View) string {
 	if len(e.between.link) < slowTrips {
 		return ""
 	}
+	others, links, slow := slices.Max(e.between.link), 0, 0
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		if r := e.nodes[id]; r != nil && id != e.Node && len(r.link) > 0 {
-			why = r.link.whySlow(e.between.link.worst(), e.inOtherZone(view, n))
-			return why != ""
+		if r := e.nodes[id]; r != nil && len(r.link) > 0 {
+			if links++; r.link.above(r.link.limit(others, e.inOtherZone(view, n))) >= ownSlowTrips {
+				slow++
+			}
 		}
 		return true
 	})
-	return why
+	if slow < 2 || 2*slow <= links {
+		return ""
+	}
+	return fmt.Sprintf("its round trips to %d of %d nodes are slow or lost; between the other nodes, %v", slow, links, rounded(others))
 }
 
 // slowness returns the operation that begins or ends a condition of slowness. why is what the readings

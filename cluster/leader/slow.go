@@ -11,11 +11,12 @@ import (
 // When a disk or a link is slow (docs/SAFETY.md#s33). It must exceed both its floor and slowFactor
 // times what is usual in the cluster, so that nobody is blamed for what all have.
 const (
-	slowFactor = 5
-	diskFloor  = 60 * time.Millisecond  // a check has two syncs
-	linkFloor  = 150 * time.Millisecond // TCP repeats a lost packet after 200 ms
-	tripsKept  = 10
-	slowTrips  = 3 // of tripsKept
+	slowFactor   = 5
+	diskFloor    = 60 * time.Millisecond  // a check has two syncs
+	linkFloor    = 150 * time.Millisecond // TCP repeats a lost packet after 200 ms
+	tripsKept    = 10
+	slowTrips    = 3 // of tripsKept
+	ownSlowTrips = 2 // on most of the leader's links
 )
 
 // usual returns the lower median, or 0 if there are no times.
@@ -51,14 +52,6 @@ func (l *trips) forgetUnanswered() {
 	*l = slices.DeleteFunc(*l, func(took time.Duration) bool { return took == echoTimeout })
 }
 
-// worst returns the longest time but one, or 0 if there are too few.
-func (l trips) worst() time.Duration {
-	if len(l) < slowTrips {
-		return 0
-	}
-	return slices.Sorted(slices.Values(l))[len(l)-2]
-}
-
 // above returns how many echoes took longer than limit.
 func (l trips) above(limit time.Duration) (count int) {
 	for _, took := range l {
@@ -69,14 +62,19 @@ func (l trips) above(limit time.Duration) (count int) {
 	return count
 }
 
-// whySlow returns why a link is slow, or "". others is the worst of a usual link. Between zones, a steady
-// delay of up to linkFloor is distance, and does not count.
-func (l trips) whySlow(others time.Duration, otherZone bool) string {
+// limit returns the time above which a round trip is slow. others is the worst of a usual link. Between
+// zones, a steady delay of up to linkFloor is distance, and does not count.
+func (l trips) limit(others time.Duration, otherZone bool) time.Duration {
 	limit := linkFloor
 	if otherZone && len(l) > 0 {
 		limit += min(slices.Min(l), linkFloor)
 	}
-	limit = max(limit, slowFactor*others)
+	return max(limit, slowFactor*others)
+}
+
+// whySlow returns why a link is slow, or "".
+func (l trips) whySlow(others time.Duration, otherZone bool) string {
+	limit := l.limit(others, otherZone)
 	switch slow := l.above(limit); {
 	case slow < slowTrips:
 		return ""

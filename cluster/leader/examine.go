@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -42,6 +41,7 @@ type examiner struct {
 type readings struct {
 	incarnation placement.Incarnation
 	asking      bool
+	silent      bool // its last probe got no answer either, so it may be down
 	asked       time.Time
 	answered    time.Time
 	answer      rpc.EchoAnswer
@@ -154,11 +154,11 @@ func (e *examiner) ask(ctx context.Context, instance string, r *readings, reques
 }
 
 // judge compares the nodes, and commits the conditions that have changed. If this node is the slow
-// one, it first tries to hand over.
+// one, it tries to hand over.
 func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 	disks, links := e.usualTimes(view)
 	var ops []fsm.Op
-	ownWhy := ""
+	ownDisk, ownLink := "", ""
 	e.unconfirmed = false
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		r := e.nodes[id]
@@ -170,11 +170,13 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 		disk, link := whySlowDisk(r.answer.Disk, disks), r.link.whySlow(links, e.inOtherZone(view, n))
 		if id == e.Node {
 			link = e.whyOwnLinkSlow(view)
+		} else if r.silent {
+			link = ""
 		}
 		disk, link = r.confirmed(placement.ConditionSlowDisk, disk), r.confirmed(placement.ConditionSlowLink, link)
 		e.unconfirmed = e.unconfirmed || len(r.slowSince) > 0 && disk+link == ""
 		if id == e.Node {
-			ownWhy = cmp.Or(disk, link)
+			ownDisk, ownLink = disk, link
 		}
 		ops = append(ops, e.slowness(view, n, placement.ConditionSlowDisk, disk)...)
 		ops = append(ops, e.slowness(view, n, placement.ConditionSlowLink, link)...)
@@ -185,7 +187,15 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 		}
 		return true
 	})
-	if e.yield(ctx, view, ownWhy) || len(ops) == 0 {
+	if ownDisk != "" && e.yield(ctx, view, ownDisk) {
+		return // the next leader sees that at once, and commits faster
+	}
+	e.commit(ctx, ops)
+	e.yield(ctx, view, ownLink)
+}
+
+func (e *examiner) commit(ctx context.Context, ops []fsm.Op) {
+	if len(ops) == 0 {
 		return
 	}
 	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
@@ -207,7 +217,8 @@ func (e *examiner) usualTimes(view *fsm.View) (disk, link time.Duration) {
 		if r == nil {
 			return true
 		}
-		if e.health.of(id, n.Incarnation, clamps).silent {
+		seen := e.health.of(id, n.Incarnation, clamps)
+		if r.silent = seen.silent; seen.silent && seen.failures > 1 {
 			r.link.forgetUnanswered()
 		}
 		if !r.answered.IsZero() {

@@ -151,10 +151,10 @@ func FuzzRequests(f *testing.F) {
 	}
 	for i, request := range []any{
 		PledgeRequest{Request: pledge.Request{Kind: pledge.KindStatus, From: pledge.Server{NodeID: "n2", Instance: "i2", Address: "a2"}, Cluster: "blue", Expect: 3}, Known: []pledge.Server{{NodeID: "n3", Instance: "i3", Address: "a3"}}},
-		JoinRequest{announce},
+		JoinRequest{Announce: announce},
 		report,
 		LeaveRequest{"n1", "i1", 2},
-		ProbeRequest{"i1", 2},
+		ProbeRequest{Instance: "i1", Incarnation: 2},
 		TermRequest{"i1", true},
 		HeartbeatRequest{Heartbeat: time.Second, Why: "slow"},
 		PledgeRequest{Request: pledge.Request{Kind: pledge.KindStatus, From: self, Cluster: "blue"}, Known: crowd},
@@ -163,8 +163,8 @@ func FuzzRequests(f *testing.F) {
 	} {
 		add(uint8(i), request)
 	}
-	add(1, JoinRequest{nameless})
-	add(1, JoinRequest{longZone})
+	add(1, JoinRequest{Announce: nameless})
+	add(1, JoinRequest{Announce: longZone})
 	f.Fuzz(func(t *testing.T, method uint8, body []byte) {
 		switch method % 7 {
 		case 0:

@@ -96,8 +96,7 @@ func TestLogHangEndsNode(t *testing.T) {
 	})
 }
 
-// A leader sends entries before they are on its own disk, but must not answer before. Otherwise a
-// write would need one disk less than a majority has.
+// A leader must neither send an entry nor answer before it is on its own disk.
 func TestWriteWaitsForLeadersDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk, hang := new(brokenDisk), make(chan struct{})
@@ -109,8 +108,10 @@ func TestWriteWaitsForLeadersDisk(t *testing.T) {
 		disk.set("append", nil, hang)
 		answered := make(chan error, 1)
 		go func() { answered <- w.writeBy(leader, "a") }()
-		w.until("both followers have the entry", time.Second, func() bool { return has("n2") && has("n3") })
 		advance(time.Second / 2)
+		if has("n2") || has("n3") {
+			t.Error("a follower has the entry")
+		}
 		select {
 		case err := <-answered:
 			t.Fatalf("answered while the entry was not on the leader's disk: %v", err)

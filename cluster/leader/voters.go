@@ -65,6 +65,9 @@ func (t *leadership) nextChange(ctx context.Context, k *voterKeeper) bool {
 	if k.floor == 1 && t.Founders >= 3 && hasLostServers(view, input.Servers) {
 		k.floor = 3 // it has one voter after a recovery, not by choice
 	}
+	if t.Founders == 1 && view.Config.MaxVoters == 1 {
+		k.floor = 1 // the operator asks for what the cluster began with
+	}
 	input.Floor = k.floor
 	now := t.clock.read()
 	for i := range input.Servers {

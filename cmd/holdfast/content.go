@@ -70,7 +70,7 @@ changes that). The others follow. In a cluster of one node, a new chain gets one
 			}
 			return err
 		}
-		if created != nil && *created.Spec.Desired < *desired {
+		if created != nil && created.Spec.Desired != nil && *created.Spec.Desired < *desired {
 			s.hint("the cluster has one node, so the chain has only 1 copy; after adding nodes, run:\n  holdfast chain update %s --desired %d", args[0], *desired)
 		}
 		return s.say("stored %s in chain %s, so far on %s; to see all copies: holdfast chain show %s", formatBytes(put.Size), args[0], list(put.Holders), args[0])

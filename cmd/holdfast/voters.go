@@ -50,6 +50,6 @@ func (s *session) warnOfVoters(ctx context.Context, keys map[string]any, c *api.
 		return
 	}
 	if status, err := s.Status(ctx); err == nil && len(status.Voters) > c.MaxVoters {
-		s.hint("max_voters does not lower the number of voters below three. For fewer, drain and remove nodes.")
+		s.hint("max_voters leaves three voters, unless the leader was started with --bootstrap-expect 1.\nFor fewer, drain and remove nodes.")
 	}
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -71,7 +72,7 @@ func TestContainerLimitsCount(t *testing.T) {
 		c := &container{groups: cgroup.New(root)}
 		for _, cores := range []float64{0.5, 0.25} {
 			memory := int64(cores * 8000)
-			set("cg/memory.max", fmt.Sprint(memory))
+			set("cg/memory.max", strconv.FormatInt(memory, 10))
 			set("cg/cpu.max", fmt.Sprint(cores*1000, " 1000"))
 			var s placement.Sample
 			for second := range 3 { // one thread always wants to run

@@ -87,9 +87,6 @@ func (u *upload) accepted() bool { return closed(u.begun) || u.succeeded() }
 // succeeded reports whether the node has stored the content.
 func (u *upload) succeeded() bool { return closed(u.done) && u.err == nil }
 
-// failed reports whether the upload has ended with an error.
-func (u *upload) failed() bool { return closed(u.done) && u.err != nil }
-
 // overdue reports whether the upload has fallen too far behind.
 func (u *upload) overdue(size int64) bool {
 	allowed := u.limits.latency

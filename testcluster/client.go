@@ -42,18 +42,19 @@ func (c *Cluster) transport() *http.Transport {
 func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	host, port, _ := strings.Cut(addr, ":")
 	for _, m := range c.all() {
-		if host == aliasIP(m.number) || host == m.ip() {
-			conn, err := c.net.Host(m.client, clientIP(m.number)).Dial(ctx, m.ip()+":"+port)
-			if err != nil || !m.https.Load() {
-				return conn, err
-			}
-			secured := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}) // nobody else is on this network
-			if err := secured.HandshakeContext(ctx); err != nil {
-				conn.Close()
-				return nil, err
-			}
-			return secured, nil
+		if host != aliasIP(m.number) && host != m.ip() {
+			continue
 		}
+		conn, err := c.net.Host(m.client, clientIP(m.number)).Dial(ctx, m.ip()+":"+port)
+		if err != nil || !m.https.Load() {
+			return conn, err
+		}
+		secured := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}) // nobody else is on this network
+		if err := secured.HandshakeContext(ctx); err != nil {
+			conn.Close()
+			return nil, err
+		}
+		return secured, nil
 	}
 	return nil, &net.AddrError{Err: "no node has that address", Addr: addr}
 }

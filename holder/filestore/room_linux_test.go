@@ -32,7 +32,8 @@ func filledStore(t *testing.T, kept *[]record) (s *Store, copies []record) {
 	})
 	for i := 0; ; i++ {
 		if err := tryUpload(t, s, fmt.Sprint("c", i), 60_000); errors.Is(err, holder.ErrNoSpace) {
-			return s, s.all()
+			all := s.all()
+			return s, all
 		} else if err != nil {
 			t.Fatal(err)
 		}

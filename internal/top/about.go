@@ -29,25 +29,25 @@ func (w *world) where(id string) says {
 	case c.isGone() && len(out) == 1:
 		return says{gone, id + " cannot be read.", "Its only copy is on " + out[0] + ", which does not answer."}
 	case c.isGone():
-		return says{gone, id + " cannot be read.", "Its copies are on " + list(out, "and") + ", which do not answer."}
+		return says{gone, id + " cannot be read.", "Its copies are on " + list(out) + ", which do not answer."}
 	case c.live == 0:
 		return says{short, id + " has no copy yet.", wants + "."}
 	}
-	s := says{bold, id + " is on " + list(on, "and") + ".", wants + ", and has them."}
+	s := says{bold, id + " is on " + list(on) + ".", wants + ", and has them."}
 	switch {
 	case c.desired == 1 && c.live == 1:
 		s.more = wants + ", and has it."
 	case c.live < c.desired:
 		s.tone, s.more = short, wants+"."
 		if len(out) > 0 {
-			s.more += " The one on " + list(out, "and") + " is out of reach."
+			s.more += " The one on " + list(out) + " is out of reach."
 		}
 	}
 	if w.leader == "" && !w.past {
-		return says{short, id + " was last known on " + list(on, "and") + ".", "Only a leader counts which copies are live."}
+		return says{short, id + " was last known on " + list(on) + ".", "Only a leader counts which copies are live."}
 	}
 	if len(to) > 0 {
-		s.more += " Another one is on its way to " + list(to, "and") + "."
+		s.more += " Another one is on its way to " + list(to) + "."
 	}
 	if c.Owner != nil {
 		s.more += " " + c.Owner.Node + " owns it."
@@ -125,7 +125,7 @@ func (c *chain) others(node string) string {
 	rest := slices.DeleteFunc(slices.Sorted(maps.Keys(c.copies)), func(id string) bool { return id == node })
 	text := "only copy"
 	if len(rest) > 0 {
-		text = "also on " + list(rest, "and")
+		text = "also on " + list(rest)
 	}
 	if c.Owner != nil && c.Owner.Node == node {
 		text = "owned here, " + text

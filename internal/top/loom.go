@@ -290,16 +290,16 @@ func (c *chain) text() string {
 	on, out, to := c.on(live), c.on(lost), c.on(coming)
 	text := fmt.Sprintf("%s: %d of %d", c.ID, c.live, c.desired)
 	if len(on) > 0 {
-		text += ", on " + list(on, "and")
+		text += ", on " + list(on)
 	}
 	switch {
 	case len(out) == 1 && c.isGone():
 		text += ", its only copy is on " + out[0]
 	case len(out) > 0:
-		text += ", out of reach on " + list(out, "and")
+		text += ", out of reach on " + list(out)
 	}
 	if len(to) > 0 {
-		text += ", on its way to " + list(to, "and")
+		text += ", on its way to " + list(to)
 	}
 	if c.Owner != nil {
 		text += ", owned by " + c.Owner.Node

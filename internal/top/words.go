@@ -24,16 +24,16 @@ func plural(n int, one, many string) string {
 }
 
 // list joins names, and counts those after the first few.
-func list(names []string, word string) string {
+func list(names []string) string {
 	const most = 4
 	if len(names) > most {
-		return fmt.Sprintf("%s %s %s more", strings.Join(names[:most-1], ", "), word, num(len(names)-most+1))
+		return fmt.Sprintf("%s and %s more", strings.Join(names[:most-1], ", "), num(len(names)-most+1))
 	}
 	if len(names) < 2 {
 		return strings.Join(names, "")
 	}
 	last := len(names) - 1
-	return fmt.Sprintf("%s %s %s", strings.Join(names[:last], ", "), word, names[last])
+	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
 // clock returns the time of day, or the date if it is another day than that of now.
@@ -69,7 +69,7 @@ func seconds(d time.Duration) string {
 // machines names nodes, or says how many they are and where.
 func machines(nodes []node) string {
 	if len(nodes) <= 4 {
-		return list(ids(nodes), "and")
+		return list(ids(nodes))
 	}
 	for i := range nodes {
 		if nodes[i].Zone == "" || nodes[i].Zone != nodes[0].Zone {

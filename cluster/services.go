@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,10 @@ func (c Config) validateServiceCheck() error {
 	err := servicecheck.Validate(c.Service, c.ServiceCheck)
 	if err == nil && c.Own == nil {
 		err = errors.New("requires a service that can own chains: set service, or Own in Go")
+	}
+	if node := cmp.Or(c.Advertise, c.Listen); err == nil && servicecheck.Loopback(c.Service) && !servicecheck.Loopback(node) {
+		err = fmt.Errorf("service-addr %s is a loopback address and the node's address %s is not, so other machines would check "+
+			"their own service: give an address at which they reach this one", c.Service, node)
 	}
 	if err != nil {
 		return fmt.Errorf("service-check: %w", err)

@@ -178,3 +178,25 @@ func untilAsked(ctx context.Context, o holder.Ownership) error {
 	}
 	return nil
 }
+
+// Other machines cannot check a service at a loopback address.
+func TestServiceCheckOnLoopback(t *testing.T) {
+	for _, c := range []struct {
+		listen, advertise, service, check string
+		ok                                bool
+	}{
+		{"10.0.0.1:7400", "", "127.0.0.1:80", "tcp", false},
+		{"127.0.0.1:7400", "h1:7400", "https://localhost:80", "/up", false},
+		{"10.0.0.1:7400", "", "[::1]:80", "tcp", false},
+		{"10.0.0.1:7400", "", "127.0.0.1:80", "", true},
+		{"10.0.0.1:7400", "", "10.0.0.1:80", "tcp", true},
+		{"localhost:7400", "", "127.0.0.1:80", "tcp", true},
+		{":7400", "127.0.0.2:7400", "127.0.0.1:80", "tcp", true},
+	} {
+		cfg := Config{Listen: c.listen, Advertise: c.advertise, Service: c.service, ServiceCheck: c.check}
+		canOwn(&cfg, untilAsked)
+		if err := cfg.validateServiceCheck(); (err == nil) != c.ok {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

@@ -50,6 +50,13 @@ func Validate(address, check string) error {
 	return nil
 }
 
+// Loopback reports whether an address means, on any machine, that machine itself. It asks no name server.
+func Loopback(address string) bool {
+	_, hostPort := split(address)
+	host, _, err := net.SplitHostPort(hostPort)
+	return err == nil && (net.ParseIP(host).IsLoopback() || strings.HasSuffix("."+strings.ToLower(strings.TrimSuffix(host, ".")), ".localhost"))
+}
+
 // split separates the scheme that the address of a service may have.
 func split(address string) (scheme, hostPort string) {
 	if scheme, hostPort, ok := strings.Cut(address, "://"); ok {

@@ -10,7 +10,7 @@ import (
 // watchNames follows the node's own name, and reports names that do not resolve as they should.
 func (n *Node) watchNames(ctx context.Context) error {
 	return n.names.Watch(ctx, hostnames.Config{
-		Port: n.port, Listen: n.cfg.Listen, Dir: n.dir.Load(), Peers: n.livePeers, Services: n.serviceAddresses, Logger: n.log,
+		Port: n.port, Listen: n.cfg.Listen, Seeds: n.cfg.Join, Dir: n.dir.Load(), Peers: n.livePeers, Services: n.serviceAddresses, Logger: n.log,
 		Report: func(why string) { n.ReportCondition(placement.ConditionName, why) },
 	})
 }

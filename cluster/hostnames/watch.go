@@ -27,6 +27,7 @@ const (
 type Config struct {
 	Port     *transport.Mux // already bound
 	Listen   string         // as configured
+	Seeds    []string       // the addresses to join
 	Dir      *datadir.Dir
 	Peers    func() []string  // returns the node addresses of the other nodes that are alive
 	Services func() []string  // returns other addresses that the node may have to dial one day
@@ -130,10 +131,31 @@ func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string)
 			return machine, fmt.Sprintf("it advertises the loopback address %s, which other machines cannot reach: set --advertise", w.host)
 		}
 		return machine, fmt.Sprintf("its name %s resolves to the loopback address %v there, so it gossips %v instead: correct /etc/hosts", w.host, best.Addr(), machine.Addr())
+	case best.Addr().IsLoopback() && machine.Addr().IsLoopback():
+		why = w.cutOff(ctx, machine.Addr())
 	case !local && resolve.IsName(w.host) && w.network.outwardIP().IsValid() && !w.network.called.Load(): // behind NAT, the others do call
 		why = fmt.Sprintf("its name %s resolves to %v, which is no address of its machine, and no node has reached it there: correct DNS, or wait for it", w.host, best.Addr())
 	}
 	return best, why
+}
+
+// cutOff says what is wrong if the port is bound to a loopback address, and a seed or a peer is on
+// another machine.
+func (w *watch) cutOff(ctx context.Context, bound netip.Addr) string {
+	here := func(text string) bool {
+		addr, err := netip.ParseAddrPort(text)
+		return err != nil || addr.Addr().IsLoopback() || w.network.isLocal(addr.Addr())
+	}
+	for _, other := range slices.Concat(w.Seeds, w.Peers()) {
+		if all, err := w.network.Resolve(ctx, other); err != nil || len(all) == 0 || slices.ContainsFunc(all, here) {
+			continue
+		}
+		if name := hostOf(w.Listen); resolve.IsName(name) && name != "localhost" {
+			return fmt.Sprintf("it listens on the loopback address %v, to which %s resolves there, so %s cannot reach it: correct /etc/hosts or --listen, and restart it", bound, name, other)
+		}
+		return fmt.Sprintf("it listens on the loopback address %v, so %s cannot reach it: correct --listen, and restart it", bound, other)
+	}
+	return ""
 }
 
 // choose returns the best of the addresses of the node's name: the bound one, another one of this machine,

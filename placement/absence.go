@@ -81,21 +81,29 @@ func (v *View) CanStop(node NodeID, voters []NodeID) StopCheck {
 }
 
 // CanStopService is [View.CanStop], and then also requires that another node can take over each
-// chain that the node owns. The state machine does not check this, because it must decide as the
-// first builds of its feature level did.
+// chain that the node owns, with a service that passes its health check if that of the node does. The
+// state machine does not check this, because it must decide as the first builds of its feature level did.
 func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) StopCheck {
 	s := v.CanStop(node, voters)
 	if !s.OK() {
+		if first := &s.Blockers[0]; first.Code == NoQuorum && len(voters) == 1 {
+			first.Text = "it is the only voter, and nothing can be changed without one"
+		}
 		return s
 	}
+	fails := func(id NodeID) bool { return v.Node(id).Condition(ConditionService) != nil }
 	v.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
 		c := v.Chain(id)
 		takesOver := func(h Holder) bool {
 			n := v.Node(h.Node)
 			return h.Node != node && !n.Absent() && v.MayOwn(c, h.Node).OK() && !down.On(n)
 		}
-		if c != nil && c.Spec.Owned && !slices.ContainsFunc(c.Holders, takesOver) {
+		switch {
+		case c == nil || !c.Spec.Owned:
+		case !slices.ContainsFunc(c.Holders, takesOver):
 			s.block(id, Refuse(NoOwner, "chain %s would have no owner: no other node with a live copy runs a service", id))
+		case !fails(node) && !slices.ContainsFunc(c.Holders, func(h Holder) bool { return takesOver(h) && !fails(h.Node) }):
+			s.block(id, Refuse(NoOwner, "chain %s would have no working owner: the other services with a live copy fail their health check", id))
 		}
 		return true
 	})

@@ -21,7 +21,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 			in.Nodes = append(in.Nodes, findings.Node{
 				ID: string(id), Zone: n.Zone, State: string(n.State), Eligibility: string(n.Eligibility), NoSpace: n.NoSpace,
 				Conditions: s.conditionsOf(n, self), QuarantineWhy: fsm.WhyQuarantined(n), Maintenance: renderMaintenance(n),
-				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n), NonVoter: n.NonVoter,
+				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n), NonVoter: n.NonVoter, CanOwn: n.CanOwn(),
 			})
 		}
 		return true
@@ -65,6 +65,20 @@ func (s *Server) conditionsOf(n *placement.Node, self placement.NodeID) []api.Co
 		out[i].Why = own.Why
 	}
 	return out
+}
+
+// comingKey is the key of the group of chains that are under, and for which [allComing] holds.
+const comingKey = "coming"
+
+// allComing reports whether every copy that c lacks is being pulled by a node that is alive, as after a write.
+func allComing(v *fsm.View, c *placement.Chain) bool {
+	copies := v.LiveCount(c)
+	for i := range c.Holders {
+		if h := &c.Holders[i]; h.Phase == placement.Pulling && !h.Lost && factsOf(v.Node(h.Node)).alive {
+			copies++
+		}
+	}
+	return copies >= c.Spec.Desired
 }
 
 // exampleIndex is the part of a [healthCounter] that keeps the chains that findings name in order.
@@ -118,6 +132,8 @@ func (h *healthCounter) addExamples(v *fsm.View, in *findings.Input) {
 	}
 	x := &h.examples
 	in.New = max(0, in.Status.Chains.Unavailable-x.unreadable.Len()) // the counter may have seen a later view
+	g := h.groups[comingKey]
+	in.AllComing = h.result.Under == 0 || g != nil && g.n == h.result.Under
 	in.Unreadable = first(&x.unreadable, placement.HealthUnavailable, findings.NamesMax)
 	in.Under = first(&x.lacking, placement.HealthUnder, min(h.result.Under, 1))
 	in.Quarantined = first(&x.quarantined, placement.HealthQuarantined, findings.NamesMax)

@@ -110,3 +110,57 @@ func TestFollowerKnowsOfServices(t *testing.T) {
 	}
 	t.Error("the follower does not say that the service on n3 is down")
 }
+
+// Copies that are on their way, as after each write, are no fault. One that a lost node should pull is.
+func TestCopiesOnTheirWay(t *testing.T) {
+	b := newBackend(t)
+	_, s := b.serve("n1")
+	b.must(fsm.NewPutChain("web", placement.Spec{Desired: 3}))
+	b.settle()
+	c := b.m.View().Chain("web")
+	commit := &fsm.CommitContent{Chain: "web", SHA256: strings.Repeat("ab", 32), Size: 1}
+	for _, id := range []placement.NodeID{"n1", "n2"} {
+		commit.Holders = append(commit.Holders, fsm.StoredCopy{Node: id, Incarnation: b.m.View().Node(id).Incarnation, Epoch: c.Holder(id).Epoch})
+	}
+	b.must(commit)
+	o := into[api.Overview](t, ask(t, s, "GET", "/v1/overview", ""), http.StatusOK)
+	if f := o.Status.Findings; len(f) != 1 || f[0].Severity != api.SeverityNotice || !strings.Contains(f[0].Cause, "being made") || !strings.HasPrefix(o.Summary.Doing.Title, "Making") {
+		t.Errorf("after a write: %+v, %+v", f, o.Summary)
+	}
+	b.see("n3", placement.NodeSick)
+	f := into[api.ClusterStatus](t, ask(t, s, "GET", "/v1/status", ""), http.StatusOK).Findings
+	if last := f[len(f)-1]; last.Kind != "chains-under" || last.Severity != api.SeverityWarning {
+		t.Errorf("with a sick node: %+v", f)
+	}
+}
+
+// A node whose service fails must not count as a successor, unless the owner's fails too.
+func TestFailingServicesDoNotTakeOver(t *testing.T) {
+	b := newOwners(t)
+	_, s := b.serve("n1")
+	into[api.Chain](t, ask(t, s, "PUT", "/v1/chains/a", `{"spec":{"desired":3,"owned":true}}`), http.StatusCreated)
+	b.settle()
+	b.grant("n1", "a")
+	expect := func(canStop bool, severity string) {
+		t.Helper()
+		s.overviews.last = nil
+		c, o := into[api.CanStop](t, ask(t, s, "GET", "/v1/nodes/n1/can-stop", ""), http.StatusOK), into[api.Overview](t, ask(t, s, "GET", "/v1/overview", ""), http.StatusOK)
+		if f := o.Status.Findings[0]; c.OK != canStop || o.Nodes[0].CanStop != canStop || f.Kind != "node-service" || f.Severity != severity {
+			t.Errorf("%+v, %+v, %+v; want %v and %s", c, o.Nodes[0], f, canStop, severity)
+		}
+	}
+	b.condition("n2", placement.ConditionService, "its service hangs")
+	expect(true, api.SeverityWarning)
+	b.condition("n3", placement.ConditionService, "its service hangs")
+	expect(false, api.SeverityWarning)
+	for _, body := range []string{"", `{"to":"n2"}`} {
+		w := ask(t, s, "POST", "/v1/chains/a/handover", body)
+		if !strings.Contains(w.Body.String(), "its service hangs") {
+			t.Errorf("the refusal has no cause: %s", w.Body)
+		}
+		refusedWith(t, w, api.IneligibleTarget, "")
+	}
+	b.condition("n1", placement.ConditionService, "its service hangs")
+	expect(true, api.SeverityCritical)
+	into[api.Chain](t, ask(t, s, "POST", "/v1/chains/a/handover", `{"to":"n2"}`), http.StatusAccepted)
+}

@@ -215,6 +215,9 @@ func (h *healthCounter) groupOf(v *fsm.View, c *placement.Chain) *chainGroup {
 		if health == placement.HealthHealthy {
 			return nil
 		}
+		if health == placement.HealthUnder && allComing(v, c) {
+			return h.group(comingKey, health)
+		}
 		g := h.group(string(health), health)
 		if health == placement.HealthQuarantined {
 			if g.chains == nil {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strconv"
@@ -54,6 +55,9 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 		} else if v.MayOwn(c, op.To).OK() && s.serviceDown(v.Node(op.To)) { // the state machine checks the rest
 			verdict = placement.Refuse(placement.IneligibleTarget, "node %s cannot own chain %s: its service is not running", op.To, id)
 		}
+		if verdict.OK() {
+			verdict = wouldComeBack(v, c, op.To)
+		}
 		if !verdict.OK() {
 			return nil, refusal(verdict.Code, verdict.Detail)
 		}
@@ -68,6 +72,20 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	}
 	x.status = http.StatusAccepted
 	return showChain(x, v, c), nil
+}
+
+// wouldComeBack refuses a hand-over to an impaired node, which the leader would undo at once. It stays
+// there if the present owner is no better.
+func wouldComeBack(v *fsm.View, c *placement.Chain, to placement.NodeID) placement.Verdict {
+	o, n := v.Owner(c.ID), v.Node(to)
+	if o == nil || o.Vacant() || !v.MayOwn(c, to).OK() || !n.Impaired() {
+		return placement.Verdict{}
+	}
+	if owner := v.Node(o.Node); owner.Leaving() || owner.Impaired() {
+		return placement.Verdict{}
+	}
+	cause := cmp.Or(n.Condition(placement.ConditionService), n.Condition(placement.ConditionSlowDisk), n.Condition(placement.ConditionSlowLink))
+	return placement.Refuse(placement.IneligibleTarget, "node %s would hand chain %s over again at once: %s", to, c.ID, cause.Why)
 }
 
 // serviceDown implements [placement.ServiceDown].

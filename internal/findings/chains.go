@@ -77,7 +77,7 @@ func (r *report) ownerless() {
 	o := &r.Status.Owned
 	switch {
 	case r.Status.Leader == nil && o.Total > 0:
-		r.add(api.SeverityCritical, "chains-ownerless", "No chain has an owner after "+span(time.Duration(o.LeaseTTL))+" without a leader.",
+		r.add(api.SeverityCritical, "chains-ownerless", "Chains lose their owners if nobody leads for "+span(time.Duration(o.LeaseTTL))+".",
 			"Only a leader renews leases.", "")
 	case o.Vacant > 0:
 		f := r.add(api.SeverityCritical, "chains-ownerless", chains(o.Vacant, r.Ownerless)+pick(o.Vacant, " has", " have")+" no owner.",
@@ -158,6 +158,11 @@ func (in *Input) halted() string {
 	return ""
 }
 
+// catchingUp reports whether chains lack copies, and all of these are on their way.
+func (in *Input) catchingUp() bool {
+	return in.AllComing && in.Status.Chains.Under > 0 && in.Status.Leader != nil
+}
+
 func (r *report) under() {
 	n := r.Status.Chains.Under
 	if n == 0 {
@@ -165,6 +170,10 @@ func (r *report) under() {
 	}
 	f := r.add(api.SeverityWarning, "chains-under", plural(n, "chain has", "chains have")+" fewer copies than wanted.", "",
 		"To see which: holdfast chain list --health under")
+	if r.catchingUp() {
+		f.Severity, f.Cause = api.SeverityNotice, "All missing copies are being made."
+		return
+	}
 	coming := ""
 	if m := r.Status.MovesOpen; m > 0 {
 		coming = plural(m, "copy is", "copies are") + " on the way."
@@ -183,6 +192,9 @@ func (r *report) under() {
 	case len(h.checking) > 0:
 		f.Cause = h.checking[0] + " has restarted, and is still checking its copies."
 		return
+	}
+	if coming == "" && len(h.away) == 0 && len(h.pulling) > 0 && r.Status.Leader != nil {
+		coming = fmt.Sprintf("%s is being copied to %s.", c.ID, list(h.pulling, "and"))
 	}
 	f.Cause = join(f.Cause, cmp.Or(coming, r.halted(), r.repair(c, h.away)))
 	if len(h.away) > 0 && !slices.ContainsFunc(h.away, r.unplanned) && !slices.ContainsFunc(r.Nodes, func(n Node) bool { return r.down(&n) && !n.inMaintenance() }) {

@@ -17,7 +17,8 @@ type Input struct {
 	Ownerless   []api.Chain
 	Under       []api.Chain
 	Quarantined []api.Chain
-	New         int // how many of the unavailable chains have never had a copy
+	New         int  // how many of the unavailable chains have never had a copy
+	AllComing   bool // every copy that the chains with the health "under" lack is being pulled by a node that is alive
 
 	Lease       time.Duration // of a lease that is renewed now
 	LeaseTTL    time.Duration // as configured; 0: unknown

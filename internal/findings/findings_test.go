@@ -71,6 +71,10 @@ func nodeExamples() []example {
 			in.fail("sick", "write /data/check: read-only file system", "n7")
 			in.fail("dead", "connection refused", "n8", "n9")
 		}, "node-dead node-dead node-sick node-suspect"},
+		{"just killed", 9, func(in *Input, _ *api.ClusterStatus) {
+			in.fail("sick", "the leader cannot reach it: connection refused", "n8")
+			in.fail("sick", "it does not answer the leader within 1s", "n9")
+		}, "node-sick node-sick"},
 		{"many nodes", 9, func(in *Input, _ *api.ClusterStatus) { in.fail("dead", "timeout", "n5", "n6", "n7", "n8", "n9") }, "node-dead"},
 		{"conditions", 3, func(in *Input, _ *api.ClusterStatus) {
 			for _, kind := range []string{"certificate", "name", "service", "slow-disk", "slow-link", "future"} {

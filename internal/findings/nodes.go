@@ -17,6 +17,7 @@ type Node struct {
 	Eligibility   string
 	NoSpace       bool
 	NonVoter      bool
+	CanOwn        bool // it runs a service
 	Owners        int
 	Conditions    []api.Condition
 	QuarantineWhy string
@@ -108,8 +109,7 @@ func (n *Node) Troubles() []Trouble {
 	case placement.NodeDead:
 		add("dead", cmp.Or(failing, "neither gossip nor the leader's probes reach it"), "node-dead", "does not answer", "do not answer", start)
 	case placement.NodeSick:
-		add("sick", cmp.Or(failing, "it runs, but fails the leader's probes; the leader's log says why"), "node-sick", "is sick", "are sick",
-			"Remove the cause, and it is alive again by itself. See its log, and: holdfast node show NODE")
+		add("sick", cmp.Or(failing, "it runs, but fails the leader's probes; the leader's log says why"), "node-sick", "is sick", "are sick", sickAdvice(failing))
 	case placement.NodeSuspect:
 		add("suspect", cmp.Or(failing, "the leader's last probe of it failed"), "node-suspect", "does not answer", "do not answer",
 			"If it is stopped, start it. To see what happens to its copies: holdfast node explain NODE")
@@ -147,6 +147,14 @@ func (n *Node) Troubles() []Trouble {
 	default:
 	}
 	return all
+}
+
+// sickAdvice returns what to do about a sick node. One that was killed is sick until gossip misses it too.
+func sickAdvice(why string) string {
+	if strings.HasPrefix(why, "the leader cannot reach it") || strings.HasPrefix(why, "it does not answer the leader") {
+		return "If it is stopped, start it. If it runs, check the network, and see its log."
+	}
+	return "Remove the cause, and it is alive again by itself. See its log, and: holdfast node show NODE"
 }
 
 // troubles is [Node.Troubles] with regard to a maintenance and, without a leader, to gossip.
@@ -192,10 +200,19 @@ func (t *Trouble) cause() string {
 	if t.State == "dead" || t.State == "suspect" {
 		return sentence("it is " + t.State + ": " + t.Why)
 	}
-	if t.severity == api.SeverityNotice {
+	first, _, _ := strings.Cut(t.Why, " ")
+	if slices.Contains([]string{"a", "an", "it", "its", "no", "only", "the"}, first) {
 		return sentence(t.Why)
 	}
-	return "Cause: " + strings.TrimSuffix(t.Why, ".") + "."
+	// An error may begin with a name or a system call, which must keep its spelling.
+	return "The reason is: " + strings.TrimSuffix(t.Why, ".") + "."
+}
+
+// allServicesFail reports whether there are services, and none on a node that is up passes its health check.
+func (in *Input) allServicesFail() bool {
+	fails := func(c api.Condition) bool { return c.Kind == string(placement.ConditionService) }
+	return slices.ContainsFunc(in.Nodes, func(n Node) bool { return n.CanOwn }) &&
+		!slices.ContainsFunc(in.Nodes, func(n Node) bool { return n.CanOwn && !in.down(&n) && !slices.ContainsFunc(n.Conditions, fails) })
 }
 
 // nodes adds a finding for each trouble of each node, or one for all nodes if many have the same kind.
@@ -219,8 +236,12 @@ func (r *report) nodes() {
 	for _, kind := range kinds {
 		all := byKind[kind]
 		var ids []string
+		critical := kind == "node-service" && r.allServicesFail()
 		for i := range all {
 			ids = append(ids, all[i].id)
+			if critical {
+				all[i].severity = api.SeverityCritical
+			}
 		}
 		switch t := &all[0]; {
 		case kind == "node-silent":

@@ -78,6 +78,8 @@ func (in *Input) safe(singles *Singles) api.Statement {
 	case exposed >= 0:
 		k := &s.Exposure[exposed]
 		return says(api.SeverityWarning, "Not if a "+k.Domain+" is lost.", plural(k.Chains, "chain has", "chains have")+" all copies in one "+k.Domain+".")
+	case singles == nil && in.catchingUp() && s.Chains.Unplaceable == 0:
+		return says("", "Yes.", "All data can be read, and the missing copies are being made.")
 	case singles == nil && in.lacking() > 0:
 		return says(api.SeverityWarning, "Yes.", "All data can be read, and "+plural(live-in.lacking(), "chain has all its", "chains have all their")+" copies.")
 	case singles == nil:
@@ -135,6 +137,8 @@ func (in *Input) doing() api.Statement {
 		return says("", "Making "+plural(s.MovesOpen, "copy", "copies")+".", plural(in.lacking(), "chain lacks", "chains lack")+" some.")
 	case s.MovesOpen > 0:
 		return says("", "Making "+plural(s.MovesOpen, "copy", "copies")+".", "")
+	case in.catchingUp():
+		return says("", "Making copies.", plural(s.Chains.Under, "chain lacks", "chains lack")+" some.")
 	case s.Freeze != nil:
 		return says(api.SeverityNotice, "Nothing: it is frozen.", "To end that: holdfast thaw")
 	case s.RepairPause != nil:

@@ -251,5 +251,6 @@ const NAMES: Record<string, string> = {
   'target-ready': '', successor: 'the last owner handed over to it', operator: 'as requested', leaving: 'its node stops', move: 'its copy moves',
   'copy-gone': 'it has no copy any more', balance: 'it owned more than its share', 'not-owned': 'the chain needs no owner any more',
   'given-back': 'its node stops', 'gave-up': 'nobody had asked for it', 'lease-expired': '', 'process-ended': 'its process has ended',
+  impaired: 'its node is slow, or its service fails the health check',
 };
 

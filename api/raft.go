@@ -18,6 +18,7 @@ type RaftServer struct {
 	Instance    string     `json:"instance"`
 	Address     string     `json:"address"` // of its node port
 	Voter       bool       `json:"voter"`
+	NonVoter    bool       `json:"non_voter,omitempty"` // it was started with --voter=false
 	Leader      bool       `json:"leader"`
 	Match       *uint64    `json:"match"`        // last entry in its log; null: unknown
 	LastContact *Seconds   `json:"last_contact"` // time since then; null: unknown

@@ -187,6 +187,10 @@ func (s *Server) getRaft(ctx context.Context, _ *ReadParams) (*api.RaftState, er
 	if l := status.Leader; l != nil {
 		out.Leader = &api.Leader{Node: string(l.Node), HTTP: l.HTTP}
 	}
+	for i := range out.Servers {
+		n := s.cfg.State.View().Node(placement.NodeID(out.Servers[i].Node))
+		out.Servers[i].NonVoter = n != nil && n.NonVoter
+	}
 	return out, nil
 }
 

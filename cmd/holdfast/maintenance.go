@@ -35,7 +35,11 @@ nobody else stops another one at the same time.`,
 		if check.OK && s.answer.leaderless.Load() { // an older server answers from its last state
 			return api.NewProblem(api.CannotStop, "node %s may not be stopped now: the node that answered knows no leader", args[0])
 		}
-		if err := s.print(func(w io.Writer) { writeCanStop(w, args[0], check) }); err != nil || check.OK {
+		var status *api.ClusterStatus
+		if !s.json && len(check.Blockers) > 0 && check.Blockers[0].Code == api.NoQuorum {
+			status, _ = s.Status(cmd.Context()) // only for the advice
+		}
+		if err := s.print(func(w io.Writer) { writeCanStop(w, args[0], check, quorumHelp(status, check.VotersLeft)) }); err != nil || check.OK {
 			return err
 		}
 		return api.NewProblem(api.CannotStop, "node %s may not be stopped now", args[0])
@@ -43,14 +47,14 @@ nobody else stops another one at the same time.`,
 	return cmd
 }
 
-func writeCanStop(w io.Writer, node string, check *api.CanStop) {
+func writeCanStop(w io.Writer, node string, check *api.CanStop, forQuorum string) {
 	if check.OK {
 		fmt.Fprintf(w, "yes\tnode %s may be stopped for a while\n", node)
 	}
 	writeBlockers(w, "no", check.Blockers, check.BlockersTotal)
 	title, helped := "to help", map[api.Code]bool{}
 	for _, b := range check.Blockers {
-		if text := stopHelp(b.Code); text != "" && !helped[b.Code] {
+		if text := stopHelp(b.Code, forQuorum); text != "" && !helped[b.Code] {
 			fmt.Fprintf(w, "%s\t%s\n", title, text)
 			title, helped[b.Code] = "", true
 		}
@@ -68,15 +72,28 @@ func writeBlockers(w io.Writer, title string, blockers []api.StopBlocker, total 
 	}
 }
 
+// quorumHelp returns what to do if too few voters would be left. status is nil if it is not known.
+func quorumHelp(status *api.ClusterStatus, left int) string {
+	switch {
+	case status == nil || status.Leader == nil:
+		return `wait until there is a leader; "holdfast status" says what is missing`
+	case left < len(status.Voters)-1:
+		return `first bring back the voters that are down or in maintenance; "holdfast status" names them`
+	case len(status.Voters) == 1:
+		return "add nodes until three vote"
+	}
+	return "add nodes until three vote; to take it out for good, drain and remove it while it runs"
+}
+
 // stopHelp returns what to do about a kind of blocker.
-func stopHelp(code api.Code) string {
+func stopHelp(code api.Code, forQuorum string) string {
 	switch code {
 	case api.NoQuorum:
-		return `start the other voters ("holdfast raft peers" lists them), or add nodes until three vote; to take it out for good, drain and remove it while it runs`
+		return forQuorum
 	case api.OtherZone:
 		return `wait until that node is back, or end its maintenance: "holdfast node maintenance NODE --end"`
 	case api.NoOwner:
-		return `move a copy to a node that runs the service: "holdfast chain move CHAIN"`
+		return `repair the service on another node, or move a copy to a node that runs it: "holdfast chain move CHAIN"`
 	case api.LastCopy:
 		return `wait until its other copies are live; a chain with only one copy needs a second one first: "holdfast chain update CHAIN --desired 2"`
 	case api.BelowMinReady:

@@ -111,3 +111,24 @@ func TestMaintenanceWaits(t *testing.T) {
 		}
 	}
 }
+
+// The advice about the quorum must fit the state of the other voters.
+func TestQuorumHelp(t *testing.T) {
+	led := func(voters ...string) *api.ClusterStatus {
+		return &api.ClusterStatus{Leader: &api.Leader{}, Voters: voters}
+	}
+	for _, c := range []struct {
+		status    *api.ClusterStatus
+		left      int
+		want, not string
+	}{
+		{&api.ClusterStatus{}, 0, "a leader", "drain"},
+		{led("a", "b", "c"), 1, "bring back", "drain"},
+		{led("a", "b"), 1, "drain", "bring back"},
+		{led("a"), 0, "add nodes", "drain"},
+	} {
+		if got := quorumHelp(c.status, c.left); !strings.Contains(got, c.want) || strings.Contains(got, c.not) {
+			t.Errorf("%v: %s", c.status.Voters, got)
+		}
+	}
+}

@@ -89,13 +89,13 @@ func TestReadsWithoutLeader(t *testing.T) {
 // Every command that shows a sick or slow node must give the cause.
 func TestCausesAreShown(t *testing.T) {
 	n := exampleNode()
-	n.State, n.Conditions = "sick", []api.Condition{{Kind: "failing", Why: "read-only file system"}, {Kind: "slow-link", Why: "it loses packets"}}
+	n.State, n.Conditions = "sick", []api.Condition{{Kind: "failing", Why: "read-only file system"}, {Kind: "slow-link", Why: "loses packets"}}
 	answers := exampleAnswers()
 	answers["GET /v1/nodes"], answers["GET /v1/nodes/n1"] = api.NodeList{Nodes: []api.Node{n}}, n
 	c := newCluster(t, answers)
 	for _, line := range []string{"status", "node list", "node show n1", "chain show web"} {
 		r := execute(t, c.environ(), "", strings.Fields(line)...)
-		if !strings.Contains(r.out, "read-only file system") || !strings.Contains(r.out, "it loses packets") {
+		if !strings.Contains(r.out, "read-only file system") || !strings.Contains(r.out, "loses packets") {
 			t.Errorf("holdfast %s:\n%s%s", line, r.out, r.err)
 		}
 		fits(t, r.out)

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,7 +58,7 @@ func writePeers(w io.Writer, state *api.RaftState, wide bool) {
 		if p.LastContact != nil {
 			answered = formatSpan(time.Duration(*p.LastContact)) + " ago"
 		}
-		row := fmt.Sprintf("%s\t%s\t%s\t%s\t%s", dash(p.Node), raftRole(p.Leader, p.Voter), dash(p.Address), match, answered)
+		row := fmt.Sprintf("%s\t%s\t%s\t%s\t%s", dash(p.Node), nodeRole(&api.Node{Leader: p.Leader, Voter: p.Voter, NonVoter: p.NonVoter}), dash(p.Address), match, answered)
 		if wide {
 			row += "\t" + p.Instance
 		}
@@ -78,6 +80,9 @@ func raftTransferCommand(a *access) *cobra.Command {
 			to = args[0]
 		}
 		_, err := s.TransferLeadership(ctx, to, why)
+		if p, ok := errors.AsType[*api.Problem](err); ok && len(args) > 0 && p.Field == "to" { // no flag was given
+			p.Field, p.Detail = "", strings.TrimPrefix(p.Detail, "to: ")
+		}
 		if to != "" {
 			return "node " + to + " is the leader now", err
 		}

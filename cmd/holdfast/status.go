@@ -43,7 +43,11 @@ says which nodes to start, and exits with code 1.`,
 			s.hintNoLeader()
 			err = api.NewProblem(api.NoLeader, "the cluster has no leader")
 		}
-		return cmp.Or(s.print(func(w io.Writer) { writeStatus(w, status, s.wide) }), err)
+		printed := s.print(func(w io.Writer) { writeStatus(w, status, s.wide) })
+		if printed == nil && !s.json && len(status.Findings) > 0 { // sentences are wrapped in wide output too
+			printed = s.p.print(func(w io.Writer) { writeFindings(w, status.Findings) }, false)
+		}
+		return cmp.Or(printed, err)
 	})
 	return cmd
 }
@@ -116,10 +120,12 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 	if wide {
 		writeDetails(w, s)
 	}
-	for i, f := range s.Findings {
-		if i == 0 {
-			fmt.Fprintln(w) // a table of its own, so that the lines above always look the same
-		}
+}
+
+// writeFindings writes a table of its own, so that the lines above always look the same.
+func writeFindings(w io.Writer, all []api.Finding) {
+	fmt.Fprintln(w)
+	for _, f := range all {
 		fmt.Fprintf(w, "%s\t%s %s\n", f.Severity, f.Title, f.Cause)
 		if f.Advice != "" {
 			fmt.Fprintf(w, "\t%s\n", f.Advice)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -23,9 +24,7 @@ func (n *Node) echo(ctx context.Context, instance string, request rpc.EchoReques
 // answerEcho waits for no disk, so that the time of the call is that of the network.
 func (n *Node) answerEcho(ctx context.Context, _ transport.Identity, asked rpc.EchoRequest) (rpc.EchoAnswer, error) {
 	if asked.Peer != "" {
-		began := time.Now()
-		_, err := n.echo(ctx, asked.Peer, rpc.EchoRequest{Padding: strings.Repeat(".", rpc.EchoPadding)})
-		return rpc.EchoAnswer{PeerTook: time.Since(began)}, err
+		return n.echoPeer(ctx, asked.Peer), nil
 	}
 	data, content := n.dataTimes.get(), n.contentTimes.get()
 	answer := rpc.EchoAnswer{
@@ -36,6 +35,22 @@ func (n *Node) answerEcho(ctx context.Context, _ transport.Identity, asked rpc.E
 		answer.Conditions[c.Kind] = c.Why
 	}
 	return answer, nil
+}
+
+// peerTimeout leaves time to tell the leader of a failure.
+const peerTimeout = 700 * time.Millisecond
+
+// echoPeer measures the link to another node for the leader.
+func (n *Node) echoPeer(ctx context.Context, instance string) (answer rpc.EchoAnswer) {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	began := time.Now()
+	_, err := n.echo(ctx, instance, rpc.EchoRequest{Padding: strings.Repeat(".", rpc.EchoPadding)})
+	answer.PeerTook = time.Since(began)
+	if _, replied := errors.AsType[*transport.RPCError](err); err != nil && !replied { // an older build knows no echo
+		answer.PeerTook, answer.PeerFailure = peerTimeout, err.Error()
+	}
+	return answer
 }
 
 const (
@@ -87,3 +102,10 @@ func (c *checkTimes) get() rpc.DiskTimes {
 }
 
 func (c *checkTimes) least() time.Duration { return c.get().Least }
+
+// hangs reports whether a check has been running for at least d.
+func (c *checkTimes) hangs(d time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.running) > 0 && time.Since(c.running[0]) >= d
+}

@@ -40,15 +40,27 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	if err := n.checkSelf(checking); err != nil {
-		if what, late := strings.CutSuffix(err.Error(), ": "+context.DeadlineExceeded.Error()); late {
-			err = fmt.Errorf("%s within %v", what, checkTimeout)
-		}
+		err = n.explainCheck(err)
 		if ctx.Err() == nil && n.repeated.allows("own check") {
 			n.log.Warn("this node cannot work", "error", err)
 		}
 		return rpc.ProbeAnswer{}, err
 	}
 	return rpc.ProbeAnswer{Index: n.consensus.Raft().LastIndex()}, nil
+}
+
+// explainCheck returns the error of this node's own check, for an operator. If a volume hangs, it names that.
+func (n *Node) explainCheck(err error) error {
+	what, late := strings.CutSuffix(err.Error(), ": "+context.DeadlineExceeded.Error())
+	switch {
+	case n.dataTimes.hangs(checkTimeout / 2):
+		what = "a write to the data directory " + n.cfg.DataDir + " does not end"
+	case n.contentTimes.hangs(checkTimeout / 2):
+		what = "a write to the content volume does not end"
+	case !late:
+		return err
+	}
+	return fmt.Errorf("%s within %v", what, checkTimeout)
 }
 
 // checkSelf checks that this process can work.

@@ -3,13 +3,16 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // condition returns the cause of a node's condition as the leader has it, or "".
@@ -203,5 +206,43 @@ func TestDeposedLeaderHoldsBack(t *testing.T) {
 				t.Fatalf("%s leads again", old.name)
 			}
 		}
+	})
+}
+
+// deafListener accepts no streams while deaf is set, as behind a firewall that lets only answers in.
+type deafListener struct {
+	net.Listener
+	deaf *atomic.Bool
+}
+
+func (l deafListener) Accept() (net.Conn, error) {
+	for {
+		conn, err := l.Listener.Accept()
+		if err != nil || !l.deaf.Load() {
+			return conn, err
+		}
+		conn.Close()
+	}
+}
+
+type deafNetwork struct {
+	transport.Network
+	deaf atomic.Bool
+}
+
+func (d *deafNetwork) Listen(addr string) (net.Listener, error) {
+	l, err := d.Network.Listen(addr)
+	return deafListener{l, &d.deaf}, err
+}
+
+// A leader that reaches all others, but that they cannot reach, must hand over and be named.
+func TestUnreachableLeaderHandsOver(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		network := new(deafNetwork)
+		leader := w.leaderOn(new(brokenDisk), func(c *Config) { network.Network, c.Network = c.Network, network })
+		network.deaf.Store(true)
+		leader.node.port.CloseStreams(transport.KindRPC)
+		w.until("another node leads", 3*time.Second, func() bool { return w.lead() != leader })
+		w.until("it is named", 5*time.Second, func() bool { return w.condition("n1", placement.ConditionFailing) != "" })
 	})
 }

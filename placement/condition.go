@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,8 +78,11 @@ func (n *Node) Condition(kind ConditionKind) *Condition {
 }
 
 // Slow reports whether the disk or the link of the node is much slower than those of the others.
-func (n *Node) Slow() bool {
-	return n.Condition(ConditionSlowDisk) != nil || n.Condition(ConditionSlowLink) != nil
+func (n *Node) Slow() bool { return n.Slowness() != nil }
+
+// Slowness returns the condition because of which the node is slow, or nil.
+func (n *Node) Slowness() *Condition {
+	return cmp.Or(n.Condition(ConditionSlowDisk), n.Condition(ConditionSlowLink))
 }
 
 // Impaired reports whether the node should own no chain that another node can own: it is slow, or

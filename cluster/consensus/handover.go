@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -185,8 +184,8 @@ func (r *Runtime) Transfer(ctx context.Context, to placement.NodeID, by string) 
 	case voters == 1:
 		return &rpc.RefusedError{Code: placement.Invalid, Detail: "to: there is no other voter"}
 	}
-	if why := whySlow(r.View().Node(to)); why != "" {
-		return &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("to: node %s is slow (%s): choose another voter", to, why)}
+	if n := r.View().Node(to); n != nil && n.Slow() {
+		return &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("to: node %s is slow (%s): choose another voter", to, n.Slowness().Why)}
 	}
 	r.log.Info("transferring leadership", "to", to, "by", by)
 	if target == nil {
@@ -205,12 +204,4 @@ func (r *Runtime) Transfer(ctx context.Context, to placement.NodeID, by string) 
 		return &rpc.RefusedError{Code: placement.NotReady, Detail: fmt.Sprintf("node %s did not take over: %v", to, err)}
 	}
 	return err
-}
-
-// whySlow returns why a node counts as slow, or "". n may be nil.
-func whySlow(n *placement.Node) string {
-	if n == nil || !n.Slow() {
-		return ""
-	}
-	return cmp.Or(n.Condition(placement.ConditionSlowDisk), n.Condition(placement.ConditionSlowLink)).Why
 }

@@ -1,7 +1,9 @@
 package leader
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,6 +32,7 @@ type examiner struct {
 	*leadership
 	nodes       map[placement.NodeID]*readings
 	between     readings // of the link between two other nodes, while those of the leader are in doubt
+	inbound     inbound
 	results     chan func()
 	inFlight    sync.WaitGroup
 	yielded     time.Time  // when this leader last tried to hand over
@@ -80,6 +83,7 @@ func (t *leadership) examine(ctx context.Context, cutOff *time.Time) {
 		case <-tick.C:
 			view := t.Consensus.View()
 			e.askDue(ctx, view)
+			e.askCallBacks(ctx)
 			e.judge(ctx, view)
 		}
 	}
@@ -124,6 +128,26 @@ func (e *examiner) ask(ctx context.Context, instance string, r *readings, reques
 		return
 	}
 	r.asking, r.asked = true, time.Now()
+	e.echo(ctx, instance, request, func(answer rpc.EchoAnswer, took time.Duration, err error) {
+		switch r.asking = false; {
+		case err == nil && request.Peer != "":
+			r.link.add(answer.PeerTook)
+		case err == nil:
+			r.answer, r.answered = answer, time.Now()
+			if instance != e.Consensus.Instance() {
+				r.link.add(took)
+			}
+		case timedOut(err) && request.Peer == "":
+			r.link.add(echoTimeout)
+		}
+	})
+}
+
+// errPaused replaces the outcome of an echo during which this process was paused.
+var errPaused = errors.New("this process was paused")
+
+// echo starts an echo. The goroutine of examine calls done with the outcome.
+func (e *examiner) echo(ctx context.Context, instance string, request rpc.EchoRequest, done func(rpc.EchoAnswer, time.Duration, error)) {
 	_, clamps := e.clock.readClamps()
 	e.inFlight.Go(func() {
 		asking, cancel := context.WithTimeout(ctx, echoTimeout)
@@ -131,23 +155,11 @@ func (e *examiner) ask(ctx context.Context, instance string, r *readings, reques
 		began := time.Now()
 		answer, err := e.Echo(asking, instance, request)
 		took := time.Since(began)
-		_, after := e.clock.readClamps()
-		record := func() {
-			switch r.asking = false; {
-			case after != clamps: // this process was paused
-			case err == nil && request.Peer != "":
-				r.link.add(answer.PeerTook)
-			case err == nil:
-				r.answer, r.answered = answer, time.Now()
-				if instance != e.Consensus.Instance() {
-					r.link.add(took)
-				}
-			case timedOut(err) && request.Peer == "":
-				r.link.add(echoTimeout)
-			}
+		if _, after := e.clock.readClamps(); after != clamps {
+			err = errPaused
 		}
 		select {
-		case e.results <- record:
+		case e.results <- func() { done(answer, took, err) }:
 		case <-ctx.Done():
 		}
 	})
@@ -191,7 +203,7 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 		return // the next leader sees that at once, and commits faster
 	}
 	e.commit(ctx, ops)
-	e.yield(ctx, view, ownLink)
+	e.yield(ctx, view, cmp.Or(ownLink, e.inbound.whyUnreachable()))
 }
 
 func (e *examiner) commit(ctx context.Context, ops []fsm.Op) {

@@ -270,7 +270,7 @@ func timerRunning(view *fsm.View, now placement.Time) bool {
 	waits := false
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		u := view.Usage(id)
-		waits = n.State != placement.NodeAlive && n.State != placement.NodeLeft || u.Unconfirmed+u.Pulling > 0
+		waits = n.State != placement.NodeAlive && n.State != placement.NodeLeft || u.Unconfirmed+u.Pulling > 0 || n.Slow()
 		return !waits
 	})
 	return waits

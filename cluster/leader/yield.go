@@ -60,7 +60,7 @@ func (t *leadership) voterHealth(view *fsm.View) (v voterHealth) {
 }
 
 // yield hands leadership over if this node is slow, fails its own check, or cannot probe the voters.
-// slow is why it is slow by the latest readings, or "". It reports whether the node has handed over.
+// slow is why it is slow or unreachable by the latest readings, or "". It reports whether the node has handed over.
 func (e *examiner) yield(ctx context.Context, view *fsm.View, slow string) bool {
 	if time.Since(e.yielded) < yieldEvery {
 		return false

@@ -124,6 +124,8 @@ type EchoAnswer struct {
 	Disk       DiskTimes                          `json:"disk"`
 	Conditions map[placement.ConditionKind]string `json:"conditions,omitempty"` // what it has found wrong with itself
 	PeerTook   time.Duration                      `json:"peer_took,omitempty"`
+
+	PeerFailure string `json:"peer_failure,omitempty"` // why the peer has not answered
 }
 
 // DiskTimes says how long the last few checks of a node's slowest volume took.

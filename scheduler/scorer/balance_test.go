@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/testing/scene"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -244,11 +245,11 @@ func TestHotNodeIsRelievedOnce(t *testing.T) {
 	s.inZone(t)
 }
 
-// A slow node must keep its copies, and get no new ones while another node of its zone can take them.
-// Once it has recovered, it must get its share.
+// A slow node must get no new copies while another node of its zone can take them, and lose those that it
+// has only when it has been slow for a minute. Once it has recovered, it must get its share.
 func TestSlowNodeGetsNoNewCopies(t *testing.T) {
 	s := racks(30, 2, 2, 2)
-	s.Nodes["z0-0"].Conditions = []placement.Condition{{Kind: placement.ConditionSlowDisk, Why: "slow"}}
+	s.Nodes["z0-0"].Conditions = []placement.Condition{{Kind: placement.ConditionSlowDisk, Why: "slow", Since: s.Now.Add(1000 * time.Hour)}}
 	had := s.loads()["z0-0"]
 	for i := range 10 {
 		s.AddChain(placement.ChainID(fmt.Sprint("new", i)), 3)
@@ -257,7 +258,13 @@ func TestSlowNodeGetsNoNewCopies(t *testing.T) {
 	if got := s.loads()["z0-0"]; got != had {
 		t.Errorf("the slow node carries %v, and had %v", got, had)
 	}
+	s.Nodes["z0-0"].Conditions[0].Since = s.Now.Add(-time.Minute)
+	s.settle(t)
+	if got := s.loads()["z0-0"]; got != 0 {
+		t.Errorf("after a minute, the slow node still carries %v", got)
+	}
 	s.Nodes["z0-0"].Conditions = nil
+	s.Now = s.Now.Add(time.Hour) // copies may return
 	s.settle(t)
 	s.evenIn(t, "z0", 1)
 }

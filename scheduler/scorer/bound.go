@@ -47,9 +47,9 @@ type node struct {
 
 	weight   float64 // relative to the largest of the open nodes
 	readings healthReadings
-	health   float64 // 0..1; 1 if unknown
-	slow     bool
-	doubt    string // the axis that is unknown for it, unlike for others; "" = none
+	health   float64              // 0..1; 1 if unknown
+	slow     *placement.Condition // nil = it is not slow
+	doubt    string               // the axis that is unknown for it, unlike for others; "" = none
 }
 
 func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservations) *bound {
@@ -59,7 +59,7 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 		nodes: make([]node, 0, count), at: make(map[placement.NodeID]int, count), open: make([]int, 0, count),
 	}
 	view.Nodes.Ascend("", func(id placement.NodeID, p *placement.Node) bool {
-		n := node{Node: p, open: p.Open(), slow: p.Slow(), domain: b.domainOf(p.Zone, p.Rack), readings: noReadings(), fullAt: math.MaxInt64}
+		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), readings: noReadings(), fullAt: math.MaxInt64}
 		if s, known := facts.Sample(id); known {
 			n.readings = readingsOf(p, s)
 		}

@@ -163,8 +163,8 @@ func (s *subject) fitnessParts(o *offer, n *node) (list []part) {
 		list = append(list, newPart("free", rankRoom, 1, 0, "disk %.1f%% full, limit %.4g%%", 100*s.fillWith(o, resourceBytes), 100*s.view.Config.FullAt()))
 	}
 	add("weight", n.weight, "%v of %v", n.Weight, s.maxWeight)
-	if c := cmp.Or(n.Condition(placement.ConditionSlowDisk), n.Condition(placement.ConditionSlowLink)); c != nil {
-		add("health", min(n.health, slowness(held)), "%s: %s", c.Kind, c.Why)
+	if c := n.slow; c != nil {
+		add("health", min(n.health, s.slowness(n, held)), "%s: %s", c.Kind, c.Why)
 	} else if readings := n.readings.String(); readings != "" {
 		add("health", n.health, "%s", readings)
 	}

@@ -19,16 +19,20 @@ func (b *bound) fitness(w *preferences, i int, held bool, atMost float64) float6
 	if n.doubt != "" && !held {
 		worst = min(worst, unknown)
 	}
-	if n.slow {
-		worst = min(worst, slowness(held))
+	if n.slow != nil {
+		worst = min(worst, b.slowness(n, held))
 	}
 	return n.weight * worst
 }
 
-// slowness is the health of a node whose disk or link is slow. It is below the default floor only for new
-// copies: to read all its copies from such a node would make matters worse, and it may soon recover.
-func slowness(held bool) float64 {
-	if held {
+// slowLasts is how long a node is slow before its copies leave. The condition outlasts its cause by half
+// of that, and a hiccup must move no data.
+const slowLasts = time.Minute
+
+// slowness is the health of a node whose disk or link is slow. For the copies that it has, that is above
+// the default floor at first.
+func (b *bound) slowness(n *node, held bool) float64 {
+	if held && b.view.Now.Sub(n.slow.Since) < slowLasts {
 		return 0.6
 	}
 	return 0.25

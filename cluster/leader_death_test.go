@@ -70,7 +70,8 @@ func TestDeadLeaderIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-// refusing is a network on which one address can be made to refuse connections.
+// refusing is a network on which one address can be made to refuse the dials with which followers look
+// for a dead leader. These have only a lease of time. A leader that refused all would hand over.
 type refusing struct {
 	transport.Network
 	address *atomic.Pointer[string]
@@ -78,14 +79,15 @@ type refusing struct {
 
 // Dial implements transport.Network.
 func (r refusing) Dial(ctx context.Context, address string) (net.Conn, error) {
-	if refuses := r.address.Load(); refuses != nil && *refuses == address {
+	deadline, limited := ctx.Deadline()
+	if refuses := r.address.Load(); refuses != nil && *refuses == address && limited && time.Until(deadline) <= tuning.Shortest {
 		return nil, syscall.ECONNREFUSED
 	}
 	return r.Network.Dial(ctx, address)
 }
 
 // A live leader must stay leader although its streams to one follower after another are
-// reset at random times, while its port refuses connections.
+// reset at random times, while its port seems to be closed.
 func TestRefusingLeaderIsKept(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var refuses atomic.Pointer[string]

@@ -58,7 +58,7 @@ TOOL     := $(GO) tool -modfile=tools/go.mod
 
 # These packages cannot have data races: internal/tidy forbids goroutines there.
 SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/testing/sim|internal/simulator|internal/tidy
-RACE_PKGS = $(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$')
+RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$'))
 
 # An empty package list would make `go test` test the root package.
 some = $(or $(strip $(1)),$(error no package has such tests))
@@ -71,8 +71,10 @@ tests_with = $(shell grep -rlF --include='*_test.go' '$(1)' . | xargs -r -n1 dir
 # not change. `make prop` uses new seeds. Commit the failures that it finds, as files in
 # testdata/rapid: every later run tries them first.
 PROP_SEED ?= 1
-ALL_PKGS  = $(shell $(GO) list -tags $(TAGS) $(PKGS))
-PROP_PKGS = $(patsubst ./%,$(MODULE)/%,$(call tests_with,pgregory.net/rapid))
+ALL_PKGS  = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS)))
+# The longest tests start first, so that no processor is idle at the end.
+SLOWEST   = $(MODULE)/testcluster $(MODULE)/cluster
+slow_first = $(foreach pkg,$(SLOWEST),$(filter $(pkg),$(1))) $(filter-out $(SLOWEST),$(1))
 
 # Nodes sync their files often, which is fast in memory, so tests use /dev/shm if it has
 # room and can run programs. A high GOGC saves time, since tests have small heaps.
@@ -106,14 +108,12 @@ dev: build ## build, then run a cluster of three on this machine
 	@./$(BINARY) dev
 
 test: ## run the tests, without the long ones (make sweep has all)
-	@$(if $(filter-out $(PROP_PKGS),$(ALL_PKGS)),$(QUICK) $(GO) test -tags $(TAGS) -p 4 -timeout 10m $(filter-out $(PROP_PKGS),$(ALL_PKGS)))
-	@$(if $(filter $(PROP_PKGS),$(ALL_PKGS)),$(QUICK) $(GO) test -tags $(TAGS) -p 4 -timeout 10m $(filter $(PROP_PKGS),$(ALL_PKGS)) -rapid.seed=$(PROP_SEED))
+	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -tags $(TAGS) -p 4 -timeout 10m $(call some,$(ALL_PKGS))
 	$(QUICK) $(GO) test -tags $(TAGS),nextlevel -run NextLevel ./fsm
 
 # With -short, tests skip long parts that have no goroutines.
 race: ## run the tests of everything concurrent under the race detector
-	@$(if $(filter-out $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 25m $(filter-out $(PROP_PKGS),$(RACE_PKGS)))
-	@$(if $(filter $(PROP_PKGS),$(RACE_PKGS)),HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 25m $(filter $(PROP_PKGS),$(RACE_PKGS)) -rapid.seed=$(PROP_SEED))
+	@RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 25m $(call some,$(RACE_PKGS))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
 	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))

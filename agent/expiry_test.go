@@ -181,7 +181,7 @@ func TestLeadersAuthorityIsDropped(t *testing.T) {
 // If all certificates or their authority expire together, leadership must not wander, no node may be
 // judged, and each must say what has happened. Renewed files must bring the cluster back.
 func TestAllCertificatesExpire(t *testing.T) {
-	sweep.Long(t)
+	sweep.Only(t)
 	for want, days := range map[string]int{`the certificate "n1"`: 1, "the authority": 3650} {
 		inBubble(t, func(t *testing.T, w *world) {
 			dir, end := w.startExpiring(days, 10*time.Second, false)

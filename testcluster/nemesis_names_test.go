@@ -73,7 +73,7 @@ func (n *nemesis) failDNS() fault {
 // Outages of DNS and refused certificates, mixed with restarts, break no invariant and lose no write. It takes
 // the flags of TestNemesis.
 func TestNemesisOfNames(t *testing.T) {
-	sweep.Long(t)
+	sweep.Only(t)
 	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, 1); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()

@@ -13,7 +13,7 @@ import (
 // Benchmarks of real processes must report every figure: writes, failures with fast and slow
 // disks, load without failures, and the loss of a node.
 func TestBenchProcesses(t *testing.T) {
-	sweep.Long(t)
+	sweep.Only(t)
 	for _, c := range []struct {
 		args string
 		keys string

@@ -26,6 +26,14 @@ func Long(t testing.TB) {
 	}
 }
 
+// Only leaves a test to `make sweep`, because it would take a minute under the race detector.
+func Only(t testing.TB) {
+	t.Helper()
+	if !All() {
+		t.Skip("long: run by make sweep")
+	}
+}
+
 // ChangesAddresses leaves a test in which a server gets another address to the runs without the race
 // detector. A leader of hashicorp/raft v1.7.3 writes the new address while its replication reads the
 // id in the same struct, which does not change.

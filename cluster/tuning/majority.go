@@ -25,23 +25,23 @@ const LowerSoonAfter = 10 * time.Second
 // which stall now and then do not make it swing. Every voter keeps one, because a change of the heartbeat
 // also changes the leader. The zero value is ready to use.
 type Patience struct {
-	high     bool          // the last heartbeat seen was above Harmless
-	fell     time.Duration // when it last stopped being so; 0 = never
+	last     time.Duration // the heartbeat
+	fell     time.Duration // when it last fell from above Harmless; 0 = never, or it has risen since
 	relapses int
 }
 
 // Observe takes the committed heartbeat at a positive time of any monotonic clock, and returns how long one
 // above Harmless stays.
 func (p *Patience) Observe(now, committed time.Duration) time.Duration {
-	switch high := committed > Harmless; {
-	case high == p.high:
-	case !high:
+	switch {
+	case committed < p.last && p.last > Harmless:
 		p.fell = now
-	case p.fell > 0 && now-p.fell < LowerAfter:
-		p.relapses = min(p.relapses+1, 10)
+	case committed <= max(p.last, Harmless), p.fell == 0:
+	case now-p.fell < LowerAfter:
+		p.fell, p.relapses = 0, min(p.relapses+1, 10)
 	default:
-		p.relapses = 0
+		p.fell, p.relapses = 0, 0
 	}
-	p.high = committed > Harmless
+	p.last = committed
 	return min(LowerSoonAfter<<p.relapses, LowerAfter)
 }

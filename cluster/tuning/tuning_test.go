@@ -158,7 +158,10 @@ func TestPatience(t *testing.T) {
 		{3 * time.Minute, Longest, 2 * LowerSoonAfter},
 		{4 * time.Minute, Harmless, 2 * LowerSoonAfter},
 		{5 * time.Minute, time.Second, 4 * LowerSoonAfter},
-		{6 * time.Minute, Shortest, 4 * LowerSoonAfter},
+		{6 * time.Minute, Longest, 4 * LowerSoonAfter},
+		{7 * time.Minute, time.Second, 4 * LowerSoonAfter},
+		{8 * time.Minute, Longest, 8 * LowerSoonAfter},
+		{9 * time.Minute, Shortest, 8 * LowerSoonAfter},
 		{time.Hour, Longest, LowerSoonAfter},
 	} {
 		if got := p.Observe(step.now, step.committed); got != step.want {

@@ -18,8 +18,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Profile chooses the heartbeat that a node requests. All voters use the longest that any
-// of them requests (docs/SAFETY.md#s17).
+// Profile chooses the heartbeat that a node requests. All voters use the longest fixed one, or
+// what the fastest majority measures if that is longer (docs/SAFETY.md#s17).
 type Profile string
 
 // Profiles. Auto derives the heartbeat from measured disk, network and processor delays.

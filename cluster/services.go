@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
-	"github.com/holdfast-cluster/holdfast/cluster/servicecheck"
+	"github.com/holdfast-cluster/holdfast/internal/servicecheck"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )

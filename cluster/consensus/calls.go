@@ -2,8 +2,8 @@ package consensus
 
 import "sync"
 
-// callTracker counts the calls that use raft, so that Close can wait for them before it
-// shuts raft down.
+// callTracker counts the calls that use a raft server, so that they can end before it shuts down.
+// After that, raft never answers a call whose entry is committed but not yet applied.
 type callTracker struct {
 	mu     sync.Mutex
 	closed bool

@@ -14,15 +14,16 @@ func (r *Runtime) Compact(ctx context.Context) error {
 	if err := r.await(ctx, func() raft.Future { return r.Raft().Snapshot() }); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
 	}
-	if !r.calls.enter() {
+	s := r.server.Load()
+	if !s.calls.enter() {
 		return ErrStopped
 	}
-	defer r.calls.leave()
+	defer s.calls.leave()
 	list, err := r.storage.Load().snapshots.List()
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	logs := r.server.Load().logs
+	logs := s.logs
 	first, err := logs.FirstIndex()
 	if err != nil || first == 0 || first >= list[0].Index {
 		return err

@@ -85,7 +85,6 @@ type Runtime struct {
 	storage  atomic.Pointer[storage] // nil before Open
 	server   atomic.Pointer[server]  // nil before Open; replaced only by the goroutine of Run
 	admitted admission               // admits raft's streams
-	calls    callTracker
 	book     atomic.Pointer[addressBook]
 	locator  *locator
 	learned  atomic.Uint64 // the highest commit index that a leader has told
@@ -200,7 +199,6 @@ func checkMember(s *storage) error {
 
 // Close stops raft once the calls in progress have ended.
 func (r *Runtime) Close() {
-	r.calls.close()
 	if err := r.stopServer(r.server.Load()); err != nil {
 		r.log.Error("stop raft", "error", err)
 	}
@@ -253,12 +251,13 @@ func (r *Runtime) Instance() string {
 // await starts a raft call and waits for its future or the end of ctx. The call must
 // itself end by then, or when this node loses leadership.
 func (r *Runtime) await(ctx context.Context, begin func() raft.Future) error {
-	if !r.calls.enter() {
+	calls := &r.server.Load().calls
+	if !calls.enter() {
 		return ErrStopped
 	}
 	result := make(chan error, 1)
-	go func() { // Close waits for it before it shuts raft down
-		defer r.calls.leave()
+	go func() { // stopServer waits for it before it shuts raft down
+		defer calls.leave()
 		result <- begin().Error()
 	}()
 	select {

@@ -23,6 +23,7 @@ type server struct {
 	trans      *serialTransport
 	forwarding sync.WaitGroup // waits for the goroutines of trans
 	streams    *raftStreams
+	calls      callTracker
 	logs       raft.LogStore // the log as raft sees it, with its cache
 	heartbeat  time.Duration
 	reloading  sync.Mutex    // held by reload
@@ -86,6 +87,7 @@ func (r *Runtime) Disconnect() {
 
 // stopServer stops raft and waits until it no longer uses log and state.
 func (r *Runtime) stopServer(s *server) error {
+	s.calls.close()
 	down := s.raft.Shutdown()
 	s.trans.Close()
 	r.cfg.Port.CloseStreams(transport.KindRaft)

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/cgroup"
+	"github.com/holdfast-cluster/holdfast/agent/internal/cgroup"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

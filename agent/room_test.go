@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/cgroup"
+	"github.com/holdfast-cluster/holdfast/agent/internal/cgroup"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

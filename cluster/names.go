@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/holdfast-cluster/holdfast/internal/hostnames"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/hostnames"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

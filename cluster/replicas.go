@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"github.com/holdfast-cluster/holdfast/internal/digest"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 )
 
 // Comparison is what the comparisons of the servers' states have found (docs/SAFETY.md#s28).

@@ -19,7 +19,7 @@ func TestStopAfterRestartWithUnappliedEntries(t *testing.T) {
 			c.OnApply = func(_, _ uint64, data []byte) {
 				last.Store(&data)
 				if slow.CompareAndSwap(true, false) {
-					time.Sleep(time.Second)
+					<-time.After(time.Second)
 				}
 			}
 		})

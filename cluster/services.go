@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/holdfast-cluster/holdfast/cluster/internal/servicecheck"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
-	"github.com/holdfast-cluster/holdfast/internal/servicecheck"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )

@@ -7,9 +7,9 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/digest"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 

@@ -22,7 +22,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/internal/testing/lincheck"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/lincheck"
 )
 
 // linearClients is the number of concurrent clients.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/holdfast-cluster/holdfast/internal/testing/scene"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
+	"github.com/holdfast-cluster/holdfast/scheduler/internal/scene"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/holdfast-cluster/holdfast/internal/testing/scene"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
+	"github.com/holdfast-cluster/holdfast/scheduler/internal/scene"
 )
 
 // A load is committed if it is the first one of its chain, or has changed by a quarter and by

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/whatif"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/whatif"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/servicecheck"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/servicecheck"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

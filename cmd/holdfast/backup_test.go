@@ -10,7 +10,7 @@ import (
 // The commands that need no cluster must read a backup of format 1, and refuse bad arguments. The
 // others are tested with real clusters in package e2e.
 func TestBackupCommands(t *testing.T) {
-	const old = "../../internal/backup/testdata/format1"
+	const old = "internal/backup/testdata/format1"
 	for _, c := range []struct {
 		args  []string
 		code  int

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/backup"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
 )
 
 // report prints a result that is not a response of the API. No cell is shortened.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/holdfast-cluster/holdfast/internal/bench"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/bench"
 )
 
 func (p *program) benchCommand() *cobra.Command {

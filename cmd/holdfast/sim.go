@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/simulator"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/simulator"
 )
 
 func (p *program) simCommand() *cobra.Command {

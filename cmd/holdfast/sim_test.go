@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-cluster/holdfast/internal/simulator"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/simulator"
 )
 
 const smallScenario = `
@@ -91,7 +91,7 @@ chains: [{count: 2, desired: 2, spec: {owned: true, uses: {cpu: 1}}, start: {hol
 
 // sim starts from the snapshot of an earlier release, alone or with events, and refuses a damaged one.
 func TestSimFromSnapshot(t *testing.T) {
-	paths, err := filepath.Glob("../../internal/backup/testdata/format1/backups/*.snap")
+	paths, err := filepath.Glob("internal/backup/testdata/format1/backups/*.snap")
 	if err != nil || len(paths) == 0 {
 		t.Fatal(paths, err)
 	}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holdfast-cluster/holdfast/internal/simulator"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/simulator"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/internal/top"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/top"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/kvfile"
+	"github.com/holdfast-cluster/holdfast/holder/filestore/internal/kvfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/kvfile"
+	"github.com/holdfast-cluster/holdfast/holder/filestore/internal/kvfile"
 )
 
 // SmallBytes is the size up to which contents share one file. A directory and files for each

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/testing/scene"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler/internal/scene"
 )
 
 // racks returns a cluster with that many nodes per zone, and n chains with a copy in each

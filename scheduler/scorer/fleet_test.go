@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/holdfast-cluster/holdfast/internal/testing/scene"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler/internal/scene"
 )
 
 // fleet is a random cluster. Each has only some of the features, so that one does not hide another.

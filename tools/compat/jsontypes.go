@@ -23,7 +23,7 @@ func (f facts) addJSONTypes(all []*packages.Package) {
 			}
 		}
 	}
-	if scenario := lookup(all, "internal/simulator.Scenario"); scenario != nil {
+	if scenario := lookup(all, "cmd/holdfast/internal/simulator.Scenario"); scenario != nil {
 		f.addJSON("json scenario ", scenario.Type(), nil)
 	}
 }
@@ -147,14 +147,14 @@ func figureBreaks(released, present []*packages.Package) []string {
 			}
 		}
 	}
-	for _, file := range syntax(released, "internal/bench") {
+	for _, file := range syntax(released, "cmd/holdfast/internal/bench") {
 		for node := range ast.Preorder(file) {
 			if field, ok := node.(*ast.KeyValueExpr); ok && strings.EqualFold(types.ExprString(field.Key), "key") {
 				add(was, field.Value)
 			}
 		}
 	}
-	for _, file := range syntax(present, "internal/bench") {
+	for _, file := range syntax(present, "cmd/holdfast/internal/bench") {
 		add(is, file)
 	}
 	return was.lost(is)

@@ -101,7 +101,7 @@ func TestSnapshotGoesOn(t *testing.T) {
 
 // The snapshots that earlier builds wrote can be simulated, with the settings of this one.
 func TestSnapshotsOfEveryLevel(t *testing.T) {
-	paths, err := filepath.Glob("../../fsm/testdata/golden/snapshot*.hex")
+	paths, err := filepath.Glob("../../../../fsm/testdata/golden/snapshot*.hex")
 	if err != nil || len(paths) < 4 {
 		t.Fatal(paths, err)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-cluster/holdfast/internal/backup"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 

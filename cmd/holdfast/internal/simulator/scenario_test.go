@@ -100,7 +100,7 @@ func TestConfigKeysAreTheAPIs(t *testing.T) {
 
 // The scenarios that are shipped can be read.
 func TestExamplesParse(t *testing.T) {
-	paths, err := filepath.Glob("../../examples/scenarios/*.yaml")
+	paths, err := filepath.Glob("../../../../examples/scenarios/*.yaml")
 	if err != nil || len(paths) == 0 {
 		t.Fatal(paths, err)
 	}

@@ -16,7 +16,7 @@ import (
 // is read stays within the limits with all that is added later. Small and short
 // ones are run, and end.
 func FuzzParse(f *testing.F) {
-	paths, err := filepath.Glob("../../examples/scenarios/*.yaml")
+	paths, err := filepath.Glob("../../../../examples/scenarios/*.yaml")
 	if err != nil || len(paths) == 0 {
 		f.Fatal(paths, err)
 	}

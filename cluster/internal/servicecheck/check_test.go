@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/holdfast-cluster/holdfast/internal/servicecheck"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/servicecheck"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 )
 

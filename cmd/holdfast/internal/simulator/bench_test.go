@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var scenarios = flag.String("scenarios", "../../examples/scenarios", "`directory` with the scenarios of BenchmarkRival")
+var scenarios = flag.String("scenarios", "../../../../examples/scenarios", "`directory` with the scenarios of BenchmarkRival")
 
 // rivalChainsMax bounds the scenarios of BenchmarkRival: a swap is chosen among all copies.
 const rivalChainsMax = 20_000

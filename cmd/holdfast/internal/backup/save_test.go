@@ -13,8 +13,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/backup"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 

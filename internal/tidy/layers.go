@@ -15,6 +15,7 @@ type Layer struct {
 	Pure       bool     // no clock, randomness, I/O, goroutines or dependence on map order
 	PureFiles  []string // single files that are pure
 	Goroutines bool     // may start goroutines, and waits for them
+	Shared     bool     // every package may import it
 	TestsOnly  bool     // imported only by tests and its own subpackages
 }
 
@@ -36,6 +37,7 @@ func House() Rules {
 	return Rules{
 		Module: "github.com/holdfast-cluster/holdfast",
 		Layers: slices.Concat(node, testLayers(core), []Layer{
+			{Path: "internal/textfile", Pure: true, Shared: true},
 			{Path: "placement", Pure: true},
 			{Path: "scheduler", Imports: []string{"placement"}, External: []string{btree}, Pure: true},
 			{Path: "scheduler/scorer", Imports: []string{"placement", "scheduler"}, Pure: true},
@@ -207,7 +209,7 @@ func (c *checker) refuseOwn(p *goPackage, own string) string {
 		return p.dir + " imports " + own + ", which the layer table does not know"
 	case target.TestsOnly && !p.layer.TestsOnly:
 		return p.dir + " imports " + own + ": only tests may"
-	case !slices.Contains(p.layer.Imports, target.Path):
+	case !target.Shared && !slices.Contains(p.layer.Imports, target.Path):
 		return p.dir + " may not import " + own + ": its row allows " + listOr(p.layer.Imports, "none of ours") +
 			"; declare a small interface here instead, and let the caller pass it in"
 	}

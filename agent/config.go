@@ -50,7 +50,7 @@ type Config struct {
 	// chain until it returns or its context ends. Default: the node owns nothing.
 	Own holder.Own
 	// Service is the command line, for /bin/sh, of a program that acts for the chains that
-	// this node owns. The agent starts it, and again when it ends; docs/SERVICE.md says how it
+	// this node owns. The agent starts it, and again when it ends; docs/OWNER-PROTOCOL.md says how it
 	// learns what it owns. Own must be nil. Only on Linux.
 	Service string
 	// Supervisor are the arguments with which this executable calls [supervise.Main] with

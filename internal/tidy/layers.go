@@ -38,6 +38,7 @@ func House() Rules {
 		Module: "github.com/holdfast-cluster/holdfast",
 		Layers: slices.Concat(node, testLayers(core), []Layer{
 			{Path: "internal/textfile", Pure: true, Shared: true},
+			{Path: "internal/units", Pure: true, Shared: true},
 			{Path: "placement", Pure: true},
 			{Path: "scheduler", Imports: []string{"placement"}, External: []string{btree}, Pure: true},
 			{Path: "scheduler/scorer", Imports: []string{"placement", "scheduler"}, Pure: true},

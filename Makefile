@@ -89,7 +89,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick busy bench gobench fuzz browser pictures figures ui alerts release packages golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick busy bench gobench fuzz browser pictures figures ui alerts release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -203,6 +203,9 @@ packages: ## build the Debian package of this machine, and try it on a bare syst
 	@$(call needs,systemd-nspawn)
 	deploy/release.sh 0.0.1 bin/packages linux/$(shell $(GO) env GOARCH)
 	$(QUICK) deploy/deb/try.sh bin/packages/*.deb
+
+reference: ## write docs/reference anew from the code; make test fails if it is outdated
+	$(GO) test -tags $(TAGS) -count=1 -run '^TestReference$$' ./cmd/holdfast -update
 
 golden: ## rewrite the golden files; read the diff before you commit it
 	@set -e; for pkg in $(call tests_with,"update"); do \

@@ -9,67 +9,67 @@ import (
 // Code identifies an error for programs; [Problem] also has a text for people.
 type Code string
 
-// Error codes. [Status] returns their HTTP status.
+// Error codes. [Status] returns their HTTP status. Their comments become docs/reference/errors.md.
 const (
-	Unauthorized       Code = "unauthorized"
-	Forbidden          Code = "forbidden"
-	CrossSite          Code = "cross-site" // a web page of another site may have sent the request
-	NotFound           Code = "not-found"  // no such path
-	WrongNode          Code = "wrong-node" // ask the node in Problem.Node
-	MethodNotAllowed   Code = "method-not-allowed"
-	LengthRequired     Code = "length-required"
-	RangeUnsatisfiable Code = "range-not-satisfiable"
-	Internal           Code = "internal" // a defect of the server
-	NoLeader           Code = "no-leader"
-	OutcomeUnknown     Code = "outcome-unknown"
-	StaleProcess       Code = "stale-process" // another process of the program asks what it owns
+	Unauthorized       Code = "unauthorized"          // the request has no valid token
+	Forbidden          Code = "forbidden"             // the token's role does not allow this
+	CrossSite          Code = "cross-site"            // a web page of another site may have sent the request
+	NotFound           Code = "not-found"             // there is no such path
+	WrongNode          Code = "wrong-node"            // another node must be asked; the answer names it
+	MethodNotAllowed   Code = "method-not-allowed"    // the path does not have this method
+	LengthRequired     Code = "length-required"       // an upload needs a Content-Length
+	RangeUnsatisfiable Code = "range-not-satisfiable" // the range lies outside the content
+	Internal           Code = "internal"              // a defect of the server; see its log
+	NoLeader           Code = "no-leader"             // the node knows no leader
+	OutcomeUnknown     Code = "outcome-unknown"       // no answer came, and the change may have been made
+	StaleProcess       Code = "stale-process"         // another process of the program asks what it owns
 
 	// Refusals of the replicated state and of the scheduler.
-	Invalid             = Code(placement.Invalid)
-	UnknownChain        = Code(placement.UnknownChain)
-	UnknownNode         = Code(placement.UnknownNode)
-	StaleGeneration     = Code(placement.StaleGeneration)
-	StaleContent        = Code(placement.StaleContent)
-	TooLarge            = Code(placement.TooLarge)
-	IdempotencyMismatch = Code(placement.IdempotencyMismatch)
-	Overloaded          = Code(placement.Overloaded)
-	Unsupported         = Code(placement.Unsupported)
-	NotReady            = Code(placement.NotReady)
-	NoLiveCopy          = Code(placement.NoLiveCopy)
-	TooFewHolders       = Code(placement.TooFewHolders)
-	NoSpace             = Code(placement.NoSpace)
-	StaleDecision       = Code(placement.StaleDecision)
-	StaleTerm           = Code(placement.StaleTerm)
-	StaleConfig         = Code(placement.StaleConfig)
-	StaleEpoch          = Code(placement.StaleEpoch)
-	StalePlan           = Code(placement.StalePlan)
-	NotHolder           = Code(placement.NotHolder)
-	AlreadyHolder       = Code(placement.AlreadyHolder)
-	MoveOpen            = Code(placement.MoveOpen)
-	NoMove              = Code(placement.NoMove)
-	Cooling             = Code(placement.Cooling)
-	Frozen              = Code(placement.Frozen)
-	RepairPaused        = Code(placement.RepairPaused)
-	RestoreGuard        = Code(placement.RestoreGuard)
-	Pinned              = Code(placement.PinnedChain)
-	BelowMinReady       = Code(placement.BelowMinReady)
-	LastCopy            = Code(placement.LastCopy)
-	CannotStop          = Code(placement.CannotStop)
-	OtherZone           = Code(placement.OtherZone)
-	NoQuorum            = Code(placement.NoQuorum)
-	CopiesDiffer        = Code(placement.CopiesDiffer)
-	OverReplicated      = Code(placement.OverReplicated)
-	OverCapacity        = Code(placement.OverCapacity)
-	IneligibleTarget    = Code(placement.IneligibleTarget)
-	BudgetCluster       = Code(placement.BudgetCluster)
-	BudgetNode          = Code(placement.BudgetNode)
-	NoSource            = Code(placement.NoSource)
-	Exists              = Code(placement.Exists)
-	NodeNotEmpty        = Code(placement.NodeNotEmpty)
-	NodeIDTaken         = Code(placement.NodeIDTaken)
-	StaleToken          = Code(placement.StaleToken)
-	NoOwner             = Code(placement.NoOwner)
-	OwnedCopy           = Code(placement.OwnedCopy)
+	Invalid             = Code(placement.Invalid)             // a value is wrong; the answer names the field
+	UnknownChain        = Code(placement.UnknownChain)        // there is no such chain
+	UnknownNode         = Code(placement.UnknownNode)         // there is no such node
+	StaleGeneration     = Code(placement.StaleGeneration)     // a precondition failed: the chain or configuration has changed
+	StaleContent        = Code(placement.StaleContent)        // a precondition failed: the content has changed
+	TooLarge            = Code(placement.TooLarge)            // the request exceeds a limit, which the answer names
+	IdempotencyMismatch = Code(placement.IdempotencyMismatch) // the idempotency key was used for another request
+	Overloaded          = Code(placement.Overloaded)          // the node has too many such requests
+	Unsupported         = Code(placement.Unsupported)         // this node, or the cluster's feature level, lacks the feature
+	NotReady            = Code(placement.NotReady)            // the node is starting, or behind its leader
+	NoLiveCopy          = Code(placement.NoLiveCopy)          // the chain has no content, or none that can be read now
+	TooFewHolders       = Code(placement.TooFewHolders)       // too few disks could store the content
+	NoSpace             = Code(placement.NoSpace)             // a disk has no room
+	StaleDecision       = Code(placement.StaleDecision)       // the chain or node has changed since the decision was made
+	StaleTerm           = Code(placement.StaleTerm)           // the decision was made by an earlier leader
+	StaleConfig         = Code(placement.StaleConfig)         // the decision was made with an earlier configuration
+	StaleEpoch          = Code(placement.StaleEpoch)          // the report is about an earlier task or run of the node
+	StalePlan           = Code(placement.StalePlan)           // the cluster has changed since the forecast; make a new one
+	NotHolder           = Code(placement.NotHolder)           // the node has no such copy
+	AlreadyHolder       = Code(placement.AlreadyHolder)       // the node has a copy already
+	MoveOpen            = Code(placement.MoveOpen)            // the chain is being moved already
+	NoMove              = Code(placement.NoMove)              // the chain has no move that can be cancelled
+	Cooling             = Code(placement.Cooling)             // the chain is in its cooldown, or quarantined
+	Frozen              = Code(placement.Frozen)              // the cluster is frozen; see holdfast thaw
+	RepairPaused        = Code(placement.RepairPaused)        // repair is paused, because many nodes vanished at once
+	RestoreGuard        = Code(placement.RestoreGuard)        // after a restore, some nodes have not reported their copies yet
+	Pinned              = Code(placement.PinnedChain)         // the chain is pinned
+	BelowMinReady       = Code(placement.BelowMinReady)       // the chain would have too few live copies
+	LastCopy            = Code(placement.LastCopy)            // the last copy or voter would be lost, or no copy is left
+	CannotStop          = Code(placement.CannotStop)          // the node may not be stopped now; the answer says why
+	OtherZone           = Code(placement.OtherZone)           // a node of another zone is in maintenance
+	NoQuorum            = Code(placement.NoQuorum)            // too few voters would be left
+	CopiesDiffer        = Code(placement.CopiesDiffer)        // the copies to adopt differ; say which is right
+	OverReplicated      = Code(placement.OverReplicated)      // the chain needs no further copy
+	OverCapacity        = Code(placement.OverCapacity)        // the copy does not fit on the node
+	IneligibleTarget    = Code(placement.IneligibleTarget)    // the node may not hold or own the chain
+	BudgetCluster       = Code(placement.BudgetCluster)       // the cluster has as many open moves as it may
+	BudgetNode          = Code(placement.BudgetNode)          // the node has as many open moves as it may
+	NoSource            = Code(placement.NoSource)            // no node that is alive has the data
+	Exists              = Code(placement.Exists)              // what the request would create or overwrite exists
+	NodeNotEmpty        = Code(placement.NodeNotEmpty)        // the node must be drained or stopped before it is removed
+	NodeIDTaken         = Code(placement.NodeIDTaken)         // another node has this id or address
+	StaleToken          = Code(placement.StaleToken)          // the owner's token is missing, or no longer valid
+	NoOwner             = Code(placement.NoOwner)             // the chain has no owner, or would have none
+	OwnedCopy           = Code(placement.OwnedCopy)           // the node must hand the chain over before its copy can go
 )
 
 // Status returns the HTTP status of a code, by default 409: the request conflicts with the

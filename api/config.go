@@ -8,47 +8,46 @@ import (
 )
 
 // Config is the replicated configuration. PATCH /v1/config changes only the given keys;
-// there, null means the default.
+// there, null means the default. The doc tags appear in the help of "holdfast config set", in the
+// OpenAPI document, and in docs/reference/configuration.md.
 type Config struct {
-	ScoreFloor         float64  `json:"score_floor" required:"false"`
-	LazyFloor          float64  `json:"lazy_floor" required:"false"`
-	HysteresisGap      float64  `json:"hysteresis_gap" required:"false"`
-	Cooldown           Duration `json:"cooldown" required:"false"`
-	ConstraintCooldown Duration `json:"constraint_cooldown" required:"false"`
-	TickInterval       Duration `json:"tick_interval" required:"false"`
-	RepairDelay        Duration `json:"repair_delay" required:"false"`
-	RepairPauseMax     Duration `json:"repair_pause_max" required:"false"`
-	SickAfter          Duration `json:"sick_after" required:"false"`
-	SwapMode           string   `json:"swap_mode" required:"false"` // place-first, evict-first
-	MovesMax           int      `json:"moves_max" required:"false"`
-	BalanceMovesMax    int      `json:"balance_moves_max" required:"false"`
-	DrainMovesMax      int      `json:"drain_moves_max" required:"false"`
-	NodeMovesInMax     int      `json:"node_moves_in_max" required:"false"`
-	NodeMovesOutMax    int      `json:"node_moves_out_max" required:"false"`
-	RepairMovesInMax   int      `json:"repair_moves_in_max" required:"false"`
-	MoveDeadline       Duration `json:"move_deadline" required:"false"`
-	QuarantineAfter    int      `json:"quarantine_after" required:"false"`
-	BackoffMin         Duration `json:"backoff_min" required:"false"`
-	BackoffMax         Duration `json:"backoff_max" required:"false"`
-	DropGrace          Duration `json:"drop_grace" required:"false"`
-	RequestTTL         Duration `json:"request_ttl" required:"false"`
-	TombstoneTTL       Duration `json:"tombstone_ttl" required:"false"`
-	ForcedTTL          Duration `json:"forced_ttl" required:"false"`
-	MaxVoters          int      `json:"max_voters" required:"false"`
-	DeadServerTimeout  Duration `json:"dead_server_timeout" required:"false"`
-	WriteCopies        int      `json:"write_copies" required:"false"` // 0: a majority of desired
-	ContentSizeMax     int64    `json:"content_size_max" required:"false"`
-	MoveBandwidth      int64    `json:"move_bandwidth" required:"false"` // bytes/s; 0: the cost of moves is ignored
-	MoveHorizon        Duration `json:"move_horizon" required:"false"`
-	LeaseTTL           Duration `json:"lease_ttl" required:"false"`
-	HandoverTimeout    Duration `json:"handover_timeout" required:"false"`
-	OwnerCooldown      Duration `json:"owner_cooldown" required:"false"`
-	DeleteGrace        Duration `json:"delete_grace" required:"false"` // 0s: deletions are final
+	ScoreFloor         float64  `json:"score_floor" required:"false" doc:"score below which balance may move a copy"`
+	LazyFloor          float64  `json:"lazy_floor" required:"false" doc:"score_floor of chains with the policy lazy"`
+	HysteresisGap      float64  `json:"hysteresis_gap" required:"false" doc:"how much better a node must score before balance moves a copy to it"`
+	Cooldown           Duration `json:"cooldown" required:"false" doc:"how long balance leaves a chain alone after it has moved it"`
+	ConstraintCooldown Duration `json:"constraint_cooldown" required:"false" doc:"least time between two moves that mend a chain's conditions or spread"`
+	TickInterval       Duration `json:"tick_interval" required:"false" doc:"how often the leader plans if nothing changes"`
+	RepairDelay        Duration `json:"repair_delay" required:"false" doc:"how long a copy may be unreachable before it is replaced"`
+	RepairPauseMax     Duration `json:"repair_pause_max" required:"false" doc:"how long repair pauses at most when many nodes vanish at once"`
+	SickAfter          Duration `json:"sick_after" required:"false" doc:"how long a node that still gossips may fail its probes before it is sick"`
+	SwapMode           string   `json:"swap_mode" required:"false" doc:"whether a move copies first (place-first) or deletes first (evict-first)"`
+	MovesMax           int      `json:"moves_max" required:"false" doc:"open moves in the cluster; a quarter is reserved for repairs"`
+	BalanceMovesMax    int      `json:"balance_moves_max" required:"false" doc:"open moves of balance, at most moves_max; 0 turns them off"`
+	DrainMovesMax      int      `json:"drain_moves_max" required:"false" doc:"open moves of drains, at most moves_max"`
+	NodeMovesInMax     int      `json:"node_moves_in_max" required:"false" doc:"open moves to one node, without repairs"`
+	NodeMovesOutMax    int      `json:"node_moves_out_max" required:"false" doc:"open moves away from one node"`
+	RepairMovesInMax   int      `json:"repair_moves_in_max" required:"false" doc:"open repairs to one node"`
+	MoveDeadline       Duration `json:"move_deadline" required:"false" doc:"how long a move may make no progress before it is cancelled"`
+	QuarantineAfter    int      `json:"quarantine_after" required:"false" doc:"failed targets in a row after which a chain is quarantined"`
+	BackoffMin         Duration `json:"backoff_min" required:"false" doc:"first wait after a failed target, at most backoff_max; it doubles"`
+	BackoffMax         Duration `json:"backoff_max" required:"false" doc:"longest wait after a failed target"`
+	DropGrace          Duration `json:"drop_grace" required:"false" doc:"how long a copy is still served after it has been given up"`
+	RequestTTL         Duration `json:"request_ttl" required:"false" doc:"how long the answer to an idempotency key is remembered"`
+	TombstoneTTL       Duration `json:"tombstone_ttl" required:"false" doc:"how long the id of a deleted chain is remembered"`
+	ForcedTTL          Duration `json:"forced_ttl" required:"false" doc:"how long an operator's move may wait before it is dropped"`
+	MaxVoters          int      `json:"max_voters" required:"false" doc:"most servers that vote; an odd number"`
+	DeadServerTimeout  Duration `json:"dead_server_timeout" required:"false" doc:"after how long a dead voter without a replacement is removed"`
+	WriteCopies        int      `json:"write_copies" required:"false" doc:"disks that store an upload before it is confirmed; 0 is a majority"`
+	ContentSizeMax     int64    `json:"content_size_max" required:"false" doc:"largest content of a chain, in bytes"`
+	MoveBandwidth      int64    `json:"move_bandwidth" required:"false" doc:"expected bytes per second of a move; 0 ignores what moves cost"`
+	MoveHorizon        Duration `json:"move_horizon" required:"false" doc:"time in which a move must repay its cost, with move_bandwidth"`
+	LeaseTTL           Duration `json:"lease_ttl" required:"false" doc:"how long an owner may act after it last renewed its lease"`
+	HandoverTimeout    Duration `json:"handover_timeout" required:"false" doc:"how long an owner may take to give a chain back"`
+	OwnerCooldown      Duration `json:"owner_cooldown" required:"false" doc:"how long balance leaves a new owner alone"`
+	DeleteGrace        Duration `json:"delete_grace" required:"false" doc:"how long a deletion can be undone; 0s makes it final"`
 
-	// BalanceResources are the resources that balance levels: load, bytes, copies, named ones, or *
-	// for all named ones.
-	BalanceResources Names   `json:"balance_resources,omitempty" required:"false"`
-	DiskFull         float64 `json:"disk_full,omitempty" required:"false"` // share of a node's capacity, 0.1..1
+	BalanceResources Names   `json:"balance_resources,omitempty" required:"false" doc:"what balance levels: load, bytes, copies, named resources, * for all named"`
+	DiskFull         float64 `json:"disk_full,omitempty" required:"false" doc:"share of a node's capacity from which copies leave it"`
 }
 
 // Names is a list of names joined by commas, such as "load,bytes". In JSON it is a list of strings.

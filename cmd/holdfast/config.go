@@ -40,6 +40,7 @@ func configSetCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "set KEY=VALUE…",
 		Short:   "Change the configuration",
+		Long:    "Change the configuration. \"holdfast config show\" prints the present values.\n\nKeys:\n" + configKeys(),
 		Example: "  holdfast config set cooldown=10m balance_moves_max=8 --reason \"fewer moves at night\"\n  holdfast config set balance_resources=load,bytes,copies disk_full=0.9",
 	}
 	why := reason(cmd)
@@ -48,13 +49,23 @@ func configSetCommand(a *access) *cobra.Command {
 		for _, word := range args {
 			key, value, ok := strings.Cut(word, "=")
 			if !ok || key == "" {
-				return usage("%q is not KEY=VALUE; holdfast config show lists the keys", word)
+				return usage("%q is not KEY=VALUE; holdfast config set --help lists the keys", word)
 			}
 			keys[key] = configValue(key, value)
 		}
 		return s.patchConfig(cmd, keys, *why)
 	})
 	return cmd
+}
+
+// configKeys returns a table of the keys with their meanings.
+func configKeys() string {
+	var table strings.Builder
+	for field := range reflect.TypeFor[api.Config]().Fields() {
+		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		fmt.Fprintf(&table, "  %s\t%s\n", key, field.Tag.Get("doc"))
+	}
+	return strings.TrimSuffix(layout(table.String(), widthPiped, true), "\n")
 }
 
 func configResetCommand(a *access) *cobra.Command {

@@ -24,7 +24,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster"
-	"github.com/holdfast-cluster/holdfast/internal/testing/golden"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -98,7 +97,8 @@ func (c *fakeCluster) serve(w http.ResponseWriter, r *http.Request) {
 
 func (c *fakeCluster) environ() []string { return []string{"HOLDFAST_ADDR=" + c.URL} }
 
-// Every command must have a description and an example, and help like the golden file.
+// Every command must have a description and an example, and help that fits. TestReference has
+// the texts.
 func TestHelp(t *testing.T) {
 	var all strings.Builder
 	var walk func(cmd *cobra.Command)
@@ -122,7 +122,6 @@ func TestHelp(t *testing.T) {
 		t.Errorf("help chain move: exit %d, %s%s", r.code, r.out, r.err)
 	}
 	fits(t, all.String())
-	golden.Compare(t, *update, "help.txt", all.String())
 }
 
 // An invalid command line must end with exit code 2 and one line that names the problem.

@@ -1,5 +1,5 @@
-// Package cluster assembles a node from its parts. [New] creates the parts, [Node.Run]
-// starts them in order and stops them in reverse order.
+// Package cluster is not for new code: it assembles a node from its parts. [New] creates the
+// parts, [Node.Run] starts them in order and stops them in reverse order.
 //
 //	consensus    raft: proposals, linearizable reads, restore, heartbeat
 //	membership   bootstrapping, joining, leaving and recovering a cluster

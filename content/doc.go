@@ -1,5 +1,5 @@
-// Package content receives, replicates, commits and serves the content of chains on nodes
-// that keep content as files (package filestore).
+// Package content is not for new code: it receives, replicates, commits and serves the content of
+// chains on nodes that keep content as files (package filestore).
 //
 // A PUT is streamed through this node to the disks of write_copies holders concurrently, and to
 // those that have been copying one version after the other for long. Only its commit goes through

@@ -1,5 +1,5 @@
-// Package fsm implements the replicated state of a cluster: what log entries mean, what
-// they change, and when they are refused.
+// Package fsm is not for new code; it implements the replicated state of a cluster: what log
+// entries mean, what they change, and when they are refused.
 //
 // [Machine.Apply] takes entries in log order and returns one result per operation. It
 // checks every precondition again, so a decision based on an older state is refused, never

@@ -1,5 +1,5 @@
-// Package authfile reads the file for `--auth-file`, which lists the tokens that the API
-// accepts, with their owners and roles.
+// Package authfile is not for new code: it reads the file for `--auth-file`, which lists the
+// tokens that the API accepts, with their owners and roles.
 //
 // The file is a list in YAML or JSON. Unknown fields are errors:
 //

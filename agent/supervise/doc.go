@@ -1,4 +1,5 @@
-// Package supervise lets a program in any language act for the chains that a node owns.
+// Package supervise is not for new code: it lets a program in any language act for the chains
+// that a node owns.
 //
 // A [Desk] is the node's service ([holder.Own]) and answers the program, which asks over HTTP
 // what it owns. An answer is a promise for a few seconds, which the desk gets from the node.

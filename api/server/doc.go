@@ -1,5 +1,5 @@
-// Package server serves the HTTP API of one node: the routes under /v1, the event stream,
-// and the pages for probes, metrics and profiles.
+// Package server is not for new code; it serves the HTTP API of one node: the routes under /v1,
+// the event stream, and the pages for probes, metrics and profiles.
 //
 // The handlers read views of the replicated state and change it with proposed operations.
 // They get what they need of the node through small interfaces: [State], [Writer],

@@ -1,4 +1,4 @@
-// Package ui has the web page that every node serves at /ui/.
+// Package ui is not for new code: it has the web page that every node serves at /ui/.
 //
 // The sources are in src, in TypeScript; dist has what esbuild makes of them, which is
 // committed, so that building the program needs nothing but Go. After a change, run `make ui`.

@@ -1,7 +1,7 @@
-// Package consensus runs raft on one node: its log, snapshots, transport and heartbeat.
-// The rest of the node uses it through [Runtime.Propose], [Runtime.Read] and
-// [Runtime.Restore]. It knows the addresses of nodes in the state, but nothing about
-// chains and where they belong.
+// Package consensus is not for new code; it runs raft on one node: its log, snapshots, transport
+// and heartbeat. The rest of the node uses it through [Runtime.Propose], [Runtime.Read] and
+// [Runtime.Restore]. It knows the addresses of nodes in the state, but nothing about chains and
+// where they belong.
 //
 // # Terms
 //

@@ -1,5 +1,5 @@
-// Package copies passes a node its tasks from the replicated state, and the node's
-// reports to the leader.
+// Package copies is not for new code: it passes a node its tasks from the replicated state, and
+// the node's reports to the leader.
 package copies
 
 import (

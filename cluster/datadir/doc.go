@@ -1,5 +1,5 @@
-// Package datadir manages the data directory of one node: its identity, and the little
-// state that must survive a crash before raft has a log.
+// Package datadir is not for new code; it manages the data directory of one node: its identity,
+// and the little state that must survive a crash before raft has a log.
 //
 //	format      version of this layout; unknown versions are refused
 //	lock        locked (flock) while a process uses the directory

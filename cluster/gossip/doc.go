@@ -1,5 +1,5 @@
-// Package gossip tracks which other nodes exist, where they are, and whether they are
-// alive. It runs hashicorp/memberlist over the node port.
+// Package gossip is not for new code: it tracks which other nodes exist, where they are, and
+// whether they are alive. It runs hashicorp/memberlist over the node port.
 //
 // Gossip is evidence, not a decision: a member that is not alive here may have failed or
 // left. The package adds two things to memberlist: a loop that contacts missing nodes

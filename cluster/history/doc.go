@@ -1,6 +1,6 @@
-// Package history keeps what the log of the cluster has changed in files of this node, for
-// longer than the replicated state can: decisions, acts of people, changes of nodes, and
-// every earlier placement.
+// Package history is not for new code; it keeps what the log of the cluster has changed in files
+// of this node, for longer than the replicated state can: decisions, acts of people, changes of
+// nodes, and every earlier placement.
 //
 // [Store.Add] takes the entries that the state machine applies. It only appends to a list in
 // memory; [Store.Run] writes blocks of about a thousand changes to files, the oldest of which

@@ -1,6 +1,6 @@
-// Package leader implements what only the leader does: it observes the nodes, runs the
-// scheduler and proposes its decisions. The rules are elsewhere: package scheduler plans,
-// package fsm accepts or refuses, and package voters chooses the voters.
+// Package leader is not for new code; it implements what only the leader does: it observes the
+// nodes, runs the scheduler and proposes its decisions. The rules are elsewhere: package
+// scheduler plans, package fsm accepts or refuses, and package voters chooses the voters.
 //
 // [Loop.Lead] leads one term. After the barrier, it commits a first entry and then
 // reconciles until the term ends: it turns observations that contradict the state into

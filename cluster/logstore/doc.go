@@ -1,6 +1,6 @@
-// Package logstore stores raft's log, its stable values and its snapshots on disk. It is
-// fail-stop: after the first write that fails or exceeds its time limit, every call
-// fails.
+// Package logstore is not for new code: it stores raft's log, its stable values and its snapshots
+// on disk. It is fail-stop: after the first write that fails or exceeds its time limit, every
+// call fails.
 //
 // hashicorp/raft continues after such errors, which is dangerous: a follower whose
 // DeleteRange failed applied entries that were never committed, and a leader whose disk

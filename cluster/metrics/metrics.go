@@ -1,5 +1,5 @@
-// Package metrics declares the metrics of a node. All parts of package cluster share the
-// same [Metrics].
+// Package metrics is not for new code: it declares the metrics of a node. All parts of package
+// cluster share the same [Metrics].
 package metrics
 
 // Gauge is a value that can go up and down. prometheus.Gauge implements it.

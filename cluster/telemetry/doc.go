@@ -1,5 +1,6 @@
-// Package telemetry keeps the latest load, free space and network position of every
-// node. The data is gossiped, not logged, so every server has it, including a new leader.
+// Package telemetry is not for new code: it keeps the latest load, free space and network
+// position of every node. The data is gossiped, not logged, so every server has it, including a
+// new leader.
 //
 // # Sampling
 //

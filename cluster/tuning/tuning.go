@@ -1,4 +1,4 @@
-// Package tuning chooses the heartbeat that all voters of a cluster share
+// Package tuning is not for new code: it chooses the heartbeat that all voters of a cluster share
 // (docs/SAFETY.md#s17).
 //
 // Each voter measures the shortest heartbeat that it can sustain ([Measurements]). The

@@ -1,5 +1,5 @@
-// Package wait provides ways to wait: a [Notifier] for changes, [Sleep] and [Backoff] for
-// time.
+// Package wait is not for new code; it provides ways to wait: a [Notifier] for changes, [Sleep]
+// and [Backoff] for time.
 package wait
 
 import (

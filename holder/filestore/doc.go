@@ -1,6 +1,6 @@
-// Package filestore is the built-in holder.Runner. It keeps the content of each chain on
-// disk, copies content between nodes and verifies it, stores uploads, and regularly checks
-// the files for damage.
+// Package filestore is not for new code: it is the built-in holder.Runner. It keeps the content
+// of each chain on disk, copies content between nodes and verifies it, stores uploads, and
+// regularly checks the files for damage.
 //
 // # On disk
 //

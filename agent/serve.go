@@ -82,7 +82,8 @@ func (s *service) counted(handler http.Handler) http.Handler {
 
 // isBlocking reports whether a request is an event stream or a blocking read.
 func isBlocking(r *http.Request) bool {
-	return r.Method == http.MethodGet && (r.URL.Path == "/v1/events" || r.URL.Query().Has("wait"))
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+	return reads && (r.URL.Path == "/v1/events" || r.URL.Query().Has("wait"))
 }
 
 // serve serves a listener, wrapped by over, until the service or the listener is closed.

@@ -73,7 +73,7 @@ const (
 )
 
 // Status returns the HTTP status of a code, by default 409: the request conflicts with the
-// present state.
+// present state. A PUT that is refused with [Exists] because of If-None-Match has 412.
 func Status(code Code) int {
 	switch code {
 	case Invalid:

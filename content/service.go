@@ -74,14 +74,17 @@ func (c *Service) Put(ctx context.Context, w server.ContentWrite, leader server.
 	if chain.Content != nil {
 		now = *chain.Content
 	}
+	var refusal error
 	if verdict := view.Owner(w.Chain).MayWrite(w.Token); !verdict.OK() {
+		refusal = api.NewProblem(api.Code(verdict.Code), "%s", verdict.Detail)
+	} else if w.IfMatch != "" && w.IfMatch != now.SHA256 || w.First && now.Version != 0 {
+		refusal = api.NewProblem(api.StaleContent, "the content of chain %s has changed; read it again", w.Chain)
+	}
+	if refusal != nil {
 		if view.Answered(w.Key) {
 			return putStale(ctx, w, leader, now, body)
 		}
-		return api.ContentPut{}, api.NewProblem(api.Code(verdict.Code), "%s", verdict.Detail)
-	}
-	if w.IfMatch != "" && w.IfMatch != now.SHA256 || w.First && now.Version != 0 {
-		return putStale(ctx, w, leader, now, body)
+		return api.ContentPut{}, refusal
 	}
 	p := newPut(ctx, c, w, now.Version)
 	if err := p.run(body); err != nil {
@@ -124,11 +127,9 @@ func (g *group) Wait() {
 	g.all.Wait()
 }
 
-// putStale handles a PUT whose condition does not hold: If-Match names other content than
-// the current one, the content must be the first and is not, or the token is not that of the
-// owner. The PUT may be a retry of
-// one that was applied. The request table recognizes that by the key and the hash of the
-// content, and refuses all others.
+// putStale handles a PUT that has a known idempotency key, and whose condition or token does not hold.
+// It may be a retry of one that was applied. The request table recognizes that by the key and the
+// hash of the content, and refuses all others.
 func putStale(ctx context.Context, w server.ContentWrite, leader server.Committer, now placement.Content, body io.Reader) (api.ContentPut, error) {
 	sum := sha256.New()
 	if n, err := io.Copy(sum, io.LimitReader(body, w.Size)); err != nil || n != w.Size {

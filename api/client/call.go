@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -152,7 +153,9 @@ func (m *Meta) fill(resp *http.Response) {
 	m.ETag = unquote(resp.Header.Get("ETag"))
 }
 
+// unquote returns the text of an ETag. A proxy that compresses an answer marks it as weak.
 func unquote(etag string) string {
+	etag = strings.TrimPrefix(etag, "W/")
 	if n := len(etag); n >= 2 && etag[0] == '"' && etag[n-1] == '"' {
 		return etag[1 : n-1]
 	}

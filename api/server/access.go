@@ -65,7 +65,6 @@ func (s *Server) authorize(x *exchange) *api.Problem {
 		return p
 	}
 	if p := s.identify(x); p != nil {
-		x.w.Header().Set("WWW-Authenticate", "Bearer")
 		return p
 	}
 	if p := x.require(role, x.route.pattern()); p != nil {

@@ -81,11 +81,12 @@ func (s *Server) getChain(ctx context.Context, in *chainAtRead) (*api.Chain, err
 		return nil, err
 	}
 	x := exchangeOf(ctx)
+	// Never 304: the ETag covers only the spec, and the answer also has holders and moves.
+	if p := x.conditions.checkMatch(chainResource(c.ID, c)); p != nil {
+		return nil, p
+	}
 	out := showChain(x, v, c)
 	out.Exposure = renderExposure(v, v.Domains(), c)
-	if x.r.Header.Get("If-None-Match") == quote(out.Generation) {
-		x.status = http.StatusNotModified // the ETag covers only the spec, not holders and moves
-	}
 	return out, nil
 }
 
@@ -102,12 +103,16 @@ func (s *Server) getPastChain(ctx context.Context, in *chainAtRead) (*api.Chain,
 	if err != nil {
 		return nil, err
 	}
-	return s.chainAt(v, id, at)
+	out, err := s.chainAt(v, id, at)
+	if err == nil {
+		_, err = exchangeOf(ctx).conditions.checkRead(untagged("an earlier state of a chain"))
+	}
+	return out, err
 }
 
 // showChain renders a chain with its ETag.
 func showChain(x *exchange, v *fsm.View, c *placement.Chain) *api.Chain {
-	x.w.Header().Set("ETag", quote(uint64(c.Generation)))
+	x.w.Header().Set("ETag", chainResource(c.ID, c).etag())
 	out := renderChain(v, c)
 	if out.Shortfall = v.Shortfall(c); out.Shortfall == "" {
 		out.NeedsRoom = v.NeedsRoom(c)
@@ -141,24 +146,47 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if op.From, err = s.adoptedFrom(body.From); err != nil {
 		return nil, err
 	}
-	if err := s.conditions(x, op); err != nil {
-		return nil, err
-	}
 	if err := s.mayCreate(id); err != nil {
 		return nil, err
 	}
-	return s.changeChain(ctx, id, reason, op)
+	r, err := s.writeIf(ctx, guardedWrite{chainIn(id), true, func(req fsm.Request, g guard) (fsm.Result, error) {
+		op := *op
+		op.IfGeneration, op.CreateOnly = g.generation, g.absent
+		return s.submit(ctx, reason, req, &op)
+	}})
+	if err != nil {
+		return nil, err
+	}
+	if r.Code == placement.Exists && x.conditions.noneMatch.star {
+		p := refusal(r.Code, r.Detail)
+		p.Status = http.StatusPreconditionFailed // RFC 9110, 13.1.2; otherwise the code has 409
+		return nil, p
+	}
+	return s.changedChain(x, id, r)
+}
+
+// chainIn returns the target of a write to a chain.
+func chainIn(id placement.ChainID) func(*fsm.View) resource {
+	return func(v *fsm.View) resource { return chainResource(id, v.Chain(id)) }
 }
 
 // changeChain commits an operation, and returns its chain.
 func (s *Server) changeChain(ctx context.Context, id placement.ChainID, reason string, op fsm.Body) (*api.Chain, error) {
-	x := exchangeOf(ctx)
 	r, err := s.propose(ctx, reason, op)
 	if err != nil {
 		return nil, err
 	}
+	return s.changedChain(exchangeOf(ctx), id, r)
+}
+
+// changedChain returns the chain of a result, or its refusal.
+func (s *Server) changedChain(x *exchange, id placement.ChainID, r fsm.Result) (*api.Chain, error) {
+	if err := refused(r); err != nil {
+		return nil, err
+	}
 	if r.Created {
 		x.status = http.StatusCreated
+		x.w.Header().Set("Location", relativeTo(x.r, "/v1/chains/"+string(id)))
 	}
 	v := s.cfg.State.View()
 	if r.Chain == nil { // the answer to a retry may lack the chain
@@ -167,36 +195,6 @@ func (s *Server) changeChain(ctx context.Context, id placement.ChainID, reason s
 		}
 	}
 	return showChain(x, v, r.Chain), nil
-}
-
-// conditions reads If-Match and If-None-Match into an operation.
-func (s *Server) conditions(x *exchange, op *fsm.PutChain) error {
-	generation, anyOf, _, err := x.ifMatch()
-	if err != nil {
-		return err
-	}
-	op.IfGeneration = placement.Generation(generation)
-	if anyOf {
-		c := s.cfg.State.View().Chain(op.Chain)
-		if c == nil {
-			return api.NewProblem(api.StaleGeneration, "chain %s does not exist, but If-Match: * requires it", op.Chain)
-		}
-		op.IfGeneration = c.Generation
-	}
-	op.CreateOnly, err = x.createOnly()
-	return err
-}
-
-// createOnly reads the If-None-Match of a write.
-func (x *exchange) createOnly() (bool, error) {
-	switch none := x.r.Header.Get("If-None-Match"); none {
-	case "":
-		return false, nil
-	case "*":
-		return true, nil
-	default:
-		return false, api.InvalidField("If-None-Match", "If-None-Match: %.40q is not supported, only *", none)
-	}
 }
 
 func (s *Server) deleteChain(ctx context.Context, in *chainWrite) (*api.Done, error) {
@@ -213,20 +211,22 @@ func (s *Server) deleteChain(ctx context.Context, in *chainWrite) (*api.Done, er
 	if err != nil {
 		return nil, err
 	}
-	generation, _, _, err := x.ifMatch()
-	if err != nil {
-		return nil, err
-	}
 	if body.IfEmpty {
 		if err := s.requireLevel(2, "if_empty"); err != nil {
 			return nil, err
 		}
 	}
-	op := &fsm.DeleteChain{Chain: id, IfGeneration: placement.Generation(generation), IfEmpty: body.IfEmpty}
-	if body.Purge && s.cfg.State.View().FeatureLevel >= fsm.VersionsLevel { // before, every deletion is final
-		return s.commit(ctx, reason, (*fsm.PurgeChain)(op))
+	r, err := s.writeIf(ctx, guardedWrite{chainIn(id), false, func(req fsm.Request, g guard) (fsm.Result, error) {
+		op := &fsm.DeleteChain{Chain: id, IfGeneration: g.generation, IfEmpty: body.IfEmpty}
+		if body.Purge && s.cfg.State.View().FeatureLevel >= fsm.VersionsLevel { // before, every deletion is final
+			return s.submit(ctx, reason, req, (*fsm.PurgeChain)(op))
+		}
+		return s.submit(ctx, reason, req, op)
+	}})
+	if err != nil {
+		return nil, err
 	}
-	return s.commit(ctx, reason, op)
+	return &api.Done{Revision: uint64(r.Revision)}, refused(r)
 }
 
 func (s *Server) moveChain(ctx context.Context, in *chainWrite) (*api.Done, error) {

@@ -24,14 +24,52 @@ type committer struct {
 	s     *Server
 	x     *exchange // of the PUT
 	write ContentWrite
+	view  *fsm.View // in which the conditions were evaluated, until Current has returned it
 }
 
 // Current implements Committer.
 func (c *committer) Current(ctx context.Context) (*fsm.View, error) {
+	if v := c.view; v != nil {
+		c.view = nil
+		return v, nil
+	}
 	x := *c.x
 	x.level, x.r = api.Linearizable, c.x.r.WithContext(ctx)
 	return c.s.catchUp(&x)
 }
+
+// applyConditions refuses a PUT whose conditions do not hold, before its body is read. Otherwise it
+// makes the write depend on the content for which they hold.
+func (c *committer) applyConditions(ctx context.Context) error {
+	if !c.x.conditions.given() {
+		return nil
+	}
+	v, err := c.Current(ctx)
+	if err != nil {
+		return err
+	}
+	chain := v.Chain(c.write.Chain)
+	if chain == nil {
+		return unknownChain(c.write.Chain)
+	}
+	now := contentResource(chain)
+	switch failed := c.x.conditions.checkWrite(now); {
+	case failed == nil:
+		c.write.IfMatch, c.write.First = now.tag, !now.exists
+	case v.Answered(c.write.Key) || !v.Owner(chain.ID).MayWrite(c.write.Token).OK():
+		// Only the bytes tell whether a known key is that of a retry (docs/SAFETY.md#s20). And a
+		// former owner must learn that it is one.
+		c.write.IfMatch = noContent
+	default:
+		c.s.stamp(c.x, v)
+		return failed
+	}
+	c.view = v
+	return nil
+}
+
+// noContent is a SHA-256 that no content has.
+const noContent = "0000000000000000000000000000000000000000000000000000000000000000"
 
 // Commit implements Committer. Its errors are of type [*api.Problem].
 func (c *committer) Commit(ctx context.Context, body api.ContentCommit) (api.ContentPut, error) {

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -27,25 +26,35 @@ func (s *Server) getConfig(ctx context.Context, _ *ReadParams) (*api.Config, err
 	if err != nil {
 		return nil, err
 	}
-	return showConfig(exchangeOf(ctx), v), nil
+	x := exchangeOf(ctx)
+	unchanged, err := x.conditions.checkRead(configResource(v))
+	if err != nil {
+		return nil, err
+	}
+	if unchanged {
+		x.status = http.StatusNotModified
+	}
+	return showConfig(x, v), nil
 }
 
 func showConfig(x *exchange, v *fsm.View) *api.Config {
-	x.w.Header().Set("ETag", quote(uint64(v.ConfigGeneration)))
+	x.w.Header().Set("ETag", configResource(v).etag())
 	return renderConfig(&v.Config)
 }
 
 func (s *Server) putConfig(ctx context.Context, _ *WriteParams) (*api.Config, error) {
 	x := exchangeOf(ctx)
-	generation, _, _, err := x.ifMatch()
-	if err != nil {
-		return nil, err
-	}
 	cfg, err := merge(x.body, placement.DefaultConfig())
 	if err != nil {
 		return nil, err
 	}
-	if err := s.writeConfig(ctx, x.request, cfg, placement.Generation(generation)); err != nil {
+	r, err := s.writeIf(ctx, guardedWrite{configResource, false, func(req fsm.Request, g guard) (fsm.Result, error) {
+		return s.writeConfig(ctx, req, cfg, g.generation)
+	}})
+	if err == nil {
+		err = refused(r)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return showConfig(x, s.cfg.State.View()), nil
@@ -56,12 +65,8 @@ func (s *Server) putConfig(ctx context.Context, _ *WriteParams) (*api.Config, er
 // earlier one is remembered.
 func (s *Server) patchConfig(ctx context.Context, _ *WriteParams) (*api.Config, error) {
 	x := exchangeOf(ctx)
-	generation, _, conditional, err := x.ifMatch()
-	if err != nil {
-		return nil, err
-	}
 	for try := 0; ; try++ {
-		v, err := s.cfg.State.Read(ctx, false)
+		v, err := s.readLatest(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -70,14 +75,18 @@ func (s *Server) patchConfig(ctx context.Context, _ *WriteParams) (*api.Config, 
 			return nil, err
 		}
 		at := v.ConfigGeneration
-		if generation != 0 {
-			at = placement.Generation(generation)
-		}
 		req := fsm.Request{Key: x.request.Key + "/" + strconv.Itoa(try), Hash: x.request.Hash}
-		err = s.writeConfig(ctx, req, cfg, at)
-		var p *api.Problem
-		if errors.As(err, &p) && p.Code == api.StaleGeneration && !conditional && try < patchesMax {
+		if failed := x.conditions.checkWrite(configResource(v)); failed != nil {
+			if at = noGeneration; !v.Answered(req.Key) { // else a retry, which gets its first answer
+				return nil, failed
+			}
+		}
+		r, err := s.writeConfig(ctx, req, cfg, at)
+		if err == nil && r.Code == placement.StaleGeneration && try < patchesMax {
 			continue
+		}
+		if err == nil {
+			err = refused(r)
 		}
 		if err != nil {
 			return nil, err
@@ -133,21 +142,17 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 	return cfg, nil
 }
 
-func (s *Server) writeConfig(ctx context.Context, req fsm.Request, cfg placement.Config, at placement.Generation) error {
+func (s *Server) writeConfig(ctx context.Context, req fsm.Request, cfg placement.Config, at placement.Generation) (fsm.Result, error) {
 	reason, err := exchangeOf(ctx).reasonOf("")
 	if err != nil {
-		return err
+		return fsm.Result{}, err
 	}
 	if cfg, err = s.configAtLevel(ctx, cfg); err != nil {
-		return err
+		return fsm.Result{}, err
 	}
 	op := fsm.NewPutConfig(cfg)
 	op.IfGeneration = at
-	r, err := s.submit(ctx, reason, req, op)
-	if err != nil {
-		return err
-	}
-	return refused(r)
+	return s.submit(ctx, reason, req, op)
 }
 
 // configAtLevel returns cfg as the cluster's feature level stores it. It refuses settings that need a

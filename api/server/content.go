@@ -2,11 +2,9 @@ package server
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -45,7 +43,11 @@ func (s *Server) putContent(w http.ResponseWriter, r *http.Request) error {
 	case r.ContentLength > cfg.ContentSizeMax:
 		return api.NewProblem(api.TooLarge, "the content has %d bytes, content_size_max is %d", r.ContentLength, cfg.ContentSizeMax)
 	}
-	out, err := s.cfg.Content.Put(r.Context(), write, &committer{s, x, write}, paced(w, r, s.limits.Stall))
+	leader := &committer{s: s, x: x, write: write}
+	if err := leader.applyConditions(r.Context()); err != nil {
+		return err
+	}
+	out, err := s.cfg.Content.Put(r.Context(), leader.write, leader, paced(w, r, s.limits.Stall))
 	if err != nil {
 		s.limitBody(w, r)
 		return err //nolint:wrapcheck // see problem
@@ -75,25 +77,12 @@ func (s *Server) contentWrite(x *exchange, r *http.Request) (ContentWrite, error
 		return out, p
 	}
 	out.Key = x.request.Key
-	if match := r.Header.Get("If-Match"); match != "" {
-		sum, quoted := unquote(match)
-		if !quoted || !sha256Form.MatchString(sum) {
-			return out, api.InvalidField("If-Match", "If-Match: %.80q is not a quoted SHA-256 in lower-case hexadecimal", match)
-		}
-		out.IfMatch = sum
-	}
 	token, err := number(api.HeaderOwnerToken, r.Header.Get(api.HeaderOwnerToken))
 	if err != nil {
 		return out, err
 	}
 	out.Token = token
-	if out.Keep, err = s.keepsReplaced(r); err != nil {
-		return out, err
-	}
-	out.First, err = x.createOnly()
-	if err == nil && out.First && out.IfMatch != "" {
-		err = api.InvalidField("If-None-Match", "If-None-Match: * and an If-Match contradict each other")
-	}
+	out.Keep, err = s.keepsReplaced(r)
 	return out, err
 }
 
@@ -207,7 +196,7 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 	if len(read.Sources) == 0 {
 		return api.NewProblem(api.NoLiveCopy, "no node with a live copy of chain %s is reachable", id)
 	}
-	return s.sendContent(w, r, read)
+	return s.sendContent(w, r, contentResource(c), read)
 }
 
 // copyWaitersMax limits the reads that wait for a live copy, so that they leave most of
@@ -257,69 +246,4 @@ func (s *Server) passed(x *exchange, v *fsm.View) (*fsm.View, error) {
 		return nil, api.NewProblem(api.NotReady, "node %s has no state newer than revision %d yet: retry, or ask another node", s.cfg.Leadership.Status().Node, x.revision)
 	}
 	return v, nil
-}
-
-func (s *Server) sendContent(w http.ResponseWriter, r *http.Request, read ContentRead) error {
-	etag := `"` + read.Content.SHA256 + `"`
-	h := w.Header()
-	h.Set("ETag", etag)
-	h.Set("Accept-Ranges", "bytes")
-	if none := r.Header.Get("If-None-Match"); none == etag || none == "*" {
-		w.WriteHeader(http.StatusNotModified)
-		return nil
-	}
-	status := http.StatusOK
-	if text := r.Header.Get("Range"); text != "" && (r.Header.Get("If-Range") == "" || r.Header.Get("If-Range") == etag) {
-		offset, length, ok, err := byteRange(text, read.Content.Size)
-		if err != nil {
-			h.Set("Content-Range", "bytes */"+strconv.FormatInt(read.Content.Size, 10))
-			return err
-		}
-		if ok {
-			status, read.Offset, read.Length = http.StatusPartialContent, offset, length
-			h.Set("Content-Range", errorf("bytes %d-%d/%d", offset, offset+length-1, read.Content.Size).Error())
-		}
-	}
-	var body io.ReadCloser = http.NoBody
-	if r.Method != http.MethodHead && read.Length > 0 {
-		var err error
-		if body, err = s.cfg.Content.Open(r.Context(), read); err != nil {
-			return err //nolint:wrapcheck // see problem
-		}
-	}
-	defer body.Close()
-	h.Set("Content-Type", "application/octet-stream")
-	h.Set("Content-Length", strconv.FormatInt(read.Length, 10))
-	w.WriteHeader(status)
-	if r.Method == http.MethodHead {
-		return nil
-	}
-	if n, err := io.Copy(w, body); err != nil || n != read.Length {
-		panic(http.ErrAbortHandler) // the status is sent, so only a closed connection shows that the body is incomplete
-	}
-	return nil
-}
-
-// byteRange parses a Range header with one range. ok is false for several ranges or another unit,
-// which may be ignored (RFC 9110, 14.2).
-func byteRange(text string, size int64) (offset, length int64, ok bool, err error) {
-	spec, isBytes := strings.CutPrefix(text, "bytes=")
-	first, last, dashed := strings.Cut(strings.TrimSpace(spec), "-")
-	if !isBytes || !dashed || strings.Contains(spec, ",") {
-		return 0, 0, false, nil
-	}
-	from, fromErr := strconv.ParseInt(first, 10, 64)
-	to, toErr := strconv.ParseInt(last, 10, 64)
-	switch {
-	case first == "" && toErr == nil && to > 0: // the last bytes
-		from, to = max(size-to, 0), size-1
-	case fromErr != nil || from < 0 || last != "" && (toErr != nil || to < from):
-		return 0, 0, false, nil
-	case last == "" || to >= size:
-		to = size - 1
-	}
-	if from >= size {
-		return 0, 0, false, api.NewProblem(api.RangeUnsatisfiable, "the range %.60q is outside of the %d bytes", text, size)
-	}
-	return from, to - from + 1, true, nil
 }

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -25,14 +27,30 @@ func (s *Server) crossSite(x *exchange) *api.Problem {
 		r = &http.Request{Method: http.MethodPost, Host: r.Host, Header: r.Header, URL: r.URL}
 	}
 	origin := r.Header.Get("Origin")
-	if new(http.CrossOriginProtection).Check(r) == nil || s.isMember(origin) {
+	// Browsers send no Sec-Fetch-Site to an http:// address. Then Origin is compared with Host,
+	// which a proxy may have replaced.
+	_, host, _ := strings.Cut(origin, "://")
+	undecided := host != "" && r.Header.Get("Sec-Fetch-Site") == ""
+	if new(http.CrossOriginProtection).Check(r) == nil || s.isMember(origin) || undecided && s.isAlias(origin) {
 		return nil
 	}
-	if origin == "" {
-		origin = "another site"
+	advice := "use the command line, or open the address directly"
+	if undecided {
+		advice = fmt.Sprintf("if that is your proxy, start the node with --http-host %.200s", host)
 	}
-	return api.NewProblem(api.CrossSite, "the request came from a web page of %.200s; only pages served by a node of the cluster may send requests: use the command line, or open the address directly", origin)
+	return api.NewProblem(api.CrossSite, "the request came from a web page of %.200s; only pages served by a node of the cluster may send requests: %s",
+		cmp.Or(origin, "another site"), advice)
 }
+
+// isAlias reports whether origin has the host and port of one of [Config.Aliases].
+func (s *Server) isAlias(origin string) bool {
+	return slices.ContainsFunc(s.cfg.Aliases, func(alias string) bool {
+		return strings.EqualFold(origin, originOf(alias)) || strings.EqualFold(origin, originOf("https://"+alias))
+	})
+}
+
+// hostName returns the name in "name" or "name:port", without a final dot.
+func hostName(host string) string { return strings.TrimSuffix((&url.URL{Host: host}).Hostname(), ".") }
 
 // checkHost refuses unknown host names if no token is required. Otherwise a web page could make
 // its own host name resolve to this node (DNS rebinding), and its browser would treat the node
@@ -41,14 +59,19 @@ func (s *Server) checkHost(r *http.Request) *api.Problem {
 	if s.cfg.Authenticate != nil {
 		return nil // such a page has no token
 	}
-	host := strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), ".")
+	if r.Host == "" {
+		return nil // a health check in HTTP/1.0; browsers always name the host
+	}
+	host := hostName(r.Host)
 	if _, err := netip.ParseAddr(host); err == nil || strings.EqualFold(host, "localhost") {
 		return nil
 	}
-	if slices.ContainsFunc(s.cfg.Hosts, func(name string) bool { return strings.EqualFold(host, name) }) {
+	named := func(name string) bool { return strings.EqualFold(host, hostName(name)) }
+	if slices.ContainsFunc(s.cfg.Hosts, named) || slices.ContainsFunc(s.cfg.Aliases, named) {
 		return nil
 	}
-	p := api.NewProblem(api.CrossSite, "%.200q is not a known name of this node: use its IP address, set --http-advertise to the name, or allow every name by requiring tokens with --auth-file", host)
+	p := api.NewProblem(api.CrossSite, "%.200q is not a known name of this node: use its IP address, start it with --http-host %.200s, "+
+		"or allow every name by requiring tokens with --auth-file", host, host)
 	p.Field = "Host"
 	return p
 }

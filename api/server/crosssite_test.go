@@ -90,7 +90,7 @@ func TestUnknownHosts(t *testing.T) {
 	guarded := b.guarded(n)
 	for host, known := range map[string]bool{
 		"127.0.0.1:7401": true, "10.1.2.3": true, "[::1]:7401": true, "localhost:7401": true, "LocalHost.": true, "N1.example:80": true,
-		"evil.example": false, "n1.example.evil.example": false, "localhost.evil.example": false, "127.0.0.1.evil.example": false, "": false,
+		"evil.example": false, "n1.example.evil.example": false, "localhost.evil.example": false, "127.0.0.1.evil.example": false, "": true,
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/nodes", http.NoBody)
 		r.Host = host

@@ -56,7 +56,7 @@ func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 	}
 	s.stamp(x, v)
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Accel-Buffering", "no") // else nginx holds events back until its buffer is full
 	w.WriteHeader(http.StatusOK)
 	if r.Method == http.MethodHead {
 		return nil

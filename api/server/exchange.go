@@ -39,6 +39,8 @@ type exchange struct {
 	lineage  string    // from the client; "": not given
 	reason   string    // from the query
 
+	conditions conditions
+
 	body    []byte
 	fields  *fieldTable
 	request fsm.Request // of a write
@@ -62,12 +64,15 @@ func exchangeOf(ctx context.Context) *exchange {
 // ServeHTTP handles one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	out := &outcomeWriter{ResponseWriter: w}
-	defer s.discardBody(out, r) // last, when the request no longer counts against a limit
+	defer s.discardBody(out, r)                 // last, when the request no longer counts against a limit
+	w.Header().Set("Cache-Control", "no-store") // contents and the files of the page replace it
+	r = probeAsGet(r)
 	pattern := ""
 	if isClean(r.URL.EscapedPath()) { // else the mux would answer with a redirect
 		_, pattern = s.mux.Handler(r)
 	}
 	rt := s.routes[pattern]
+	out.upload = rt != nil && rt.long && r.ContentLength != 0 && r.ProtoMajor == 1
 	done := s.metrics.begin(rt, r.Method)
 	defer func() { done(out.code()) }()
 	defer s.recoverPanic(out, r)
@@ -77,6 +82,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if rt == nil { // also for patterns of the mux that are not in routes
 		s.writeProblem(out, s.noRoute(out, r))
+		return
+	}
+	if r.URL.Path+"/" == rt.path { // the mux would redirect to an absolute path
+		redirect(out, r, rt.path)
 		return
 	}
 	x, p := s.open(out, r, rt)
@@ -124,7 +133,7 @@ func (s *Server) noRoute(w http.ResponseWriter, r *http.Request) *api.Problem {
 	if !isClean(r.URL.EscapedPath()) {
 		return api.NewProblem(api.NotFound, "%.200q does not exist: the path contains //, . or ..", r.URL.Path)
 	}
-	for _, m := range []string{http.MethodGet, http.MethodPut, http.MethodPost, http.MethodPatch, http.MethodDelete} {
+	for _, m := range []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodPatch, http.MethodDelete} {
 		q := *r
 		q.Method = m
 		if _, pattern := s.mux.Handler(&q); pattern != "" {
@@ -150,6 +159,9 @@ func (s *Server) open(w http.ResponseWriter, r *http.Request, rt *route) (*excha
 	p := s.authorize(x)
 	if p == nil {
 		p = x.readQuery()
+	}
+	if p == nil {
+		p = x.readConditions()
 	}
 	if p == nil {
 		p = x.acquire()
@@ -245,12 +257,16 @@ func checkText(field, text string, limit int) *api.Problem {
 type outcomeWriter struct {
 	http.ResponseWriter
 	status int
+	upload bool // the request has a body that is streamed, over HTTP/1
 }
 
 // WriteHeader implements http.ResponseWriter.
 func (w *outcomeWriter) WriteHeader(status int) {
 	if w.status == 0 {
 		w.status = status
+	}
+	if w.upload && status >= http.StatusBadRequest {
+		w.Header().Set("Connection", "close") // else net/http waits for more of the body before it answers
 	}
 	w.ResponseWriter.WriteHeader(status)
 }

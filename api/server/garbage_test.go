@@ -124,8 +124,7 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
-// A content PUT with If-None-Match: * must set First. Another value, or an additional condition,
-// must be refused.
+// A content PUT with If-None-Match: * must set First.
 func TestContentIfNoneMatch(t *testing.T) {
 	b := newBackend(t)
 	var got ContentWrite
@@ -136,8 +135,6 @@ func TestContentIfNoneMatch(t *testing.T) {
 	if w := ask(t, s, http.MethodPut, path, "abc", "If-None-Match", "*"); w.Code != http.StatusOK || !got.First {
 		t.Errorf("%d %s: %+v", w.Code, w.Body, got)
 	}
-	refusedWith(t, ask(t, s, http.MethodPut, path, "abc", "If-None-Match", `"x"`), api.Invalid, "If-None-Match")
-	refusedWith(t, ask(t, s, http.MethodPut, path, "abc", "If-None-Match", "*", "If-Match", `"`+got.IfMatch+strings.Repeat("0", 64)+`"`), api.Invalid, "If-None-Match")
 }
 
 // noting is a Content that records what it was asked to store.

@@ -176,9 +176,11 @@ func (s *Server) limitBody(w http.ResponseWriter, r *http.Request) {
 
 // discardBody sends an error that has been written, and reads on until the sender has seen it and
 // stops. Closing a connection with unread data resets it, and the sender would report that instead.
-// net/http prevents this itself, except after "Expect: 100-continue" or "Connection: close".
+// net/http prevents this itself only for short bodies, and not after "Expect: 100-continue" or
+// "Connection: close".
 func (s *Server) discardBody(w *outcomeWriter, r *http.Request) {
-	if w.status >= http.StatusBadRequest && (r.Header.Get("Expect") != "" || r.Close && r.ContentLength != 0) && http.NewResponseController(w).Flush() == nil {
+	closes := w.upload || r.Header.Get("Expect") != "" || r.Close && r.ContentLength != 0
+	if w.status >= http.StatusBadRequest && closes && http.NewResponseController(w).Flush() == nil {
 		s.limitBody(w, r)
 		_, _ = io.Copy(io.Discard, r.Body) // fails when the sender stops
 	}
@@ -187,6 +189,7 @@ func (s *Server) discardBody(w *outcomeWriter, r *http.Request) {
 // pacedBody fails if the sender makes no progress within stall. The time between reads does not count.
 type pacedBody struct {
 	io.ReadCloser
+	w       http.ResponseWriter
 	control *http.ResponseController
 	stall   time.Duration
 	left    time.Duration // time left for the next stallBytes
@@ -194,7 +197,7 @@ type pacedBody struct {
 }
 
 func paced(w http.ResponseWriter, r *http.Request, stall time.Duration) io.ReadCloser {
-	return &pacedBody{ReadCloser: r.Body, control: http.NewResponseController(w), stall: stall, left: stall}
+	return &pacedBody{ReadCloser: r.Body, w: w, control: http.NewResponseController(w), stall: stall, left: stall}
 }
 
 // Read implements io.Reader.
@@ -209,6 +212,9 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, os.ErrDeadlineExceeded):
+		if out, ok := b.w.(*outcomeWriter); ok {
+			out.upload = false // its sender is not waited for
+		}
 		return n, api.InvalidField("body", "body: less than %d bytes received within %v", stallBytes, b.stall)
 	case !errors.Is(err, io.EOF):
 		return n, api.InvalidField("body", "body: incomplete: %v", err)

@@ -82,7 +82,7 @@ func TestOverviewIsShared(t *testing.T) {
 func TestPage(t *testing.T) {
 	b := newBackend(t)
 	_, s := b.serve("n2")
-	if w := getFrom(t, s, "http://10.0.0.1:7401/", ""); w.Code != http.StatusFound || w.Header().Get("Location") != "/ui/" {
+	if w := getFrom(t, s, "http://10.0.0.1:7401/", ""); w.Code != http.StatusFound || w.Header().Get("Location") != "./ui/" {
 		t.Errorf("/ leads to %q with status %d", w.Header().Get("Location"), w.Code)
 	}
 	page := func(s *Server) (string, http.Header) {

@@ -20,7 +20,7 @@ func (s *Server) addPage() {
 		s.routes[rt.pattern()] = rt
 		s.mux.HandleFunc(rt.pattern(), h)
 	}
-	add("/{$}", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/ui/", http.StatusFound) })
+	add("/{$}", func(w http.ResponseWriter, r *http.Request) { redirect(w, r, "/ui/") })
 	add("/ui/", func(w http.ResponseWriter, r *http.Request) {
 		name := strings.TrimPrefix(r.URL.Path, "/ui/")
 		if name == "" {

@@ -81,6 +81,10 @@ func oneLine(text string) string {
 func (s *Server) finish(w http.ResponseWriter, p *api.Problem) {
 	p.Detail, p.Field = oneLine(p.Detail), api.NullString(oneLine(string(p.Field)))
 	w.Header().Set(api.HeaderCode, string(p.Code))
+	w.Header().Set("Cache-Control", "no-store")
+	if p.Status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", "Bearer")
+	}
 	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests {
 		w.Header().Set("Retry-After", "1")
 	}

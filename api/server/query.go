@@ -120,30 +120,3 @@ func nodeID(field, text string) (placement.NodeID, error) {
 	}
 	return id, nil
 }
-
-// ifMatch parses the quoted generation of If-Match. present reports whether the header exists, and
-// anyOf whether it is "*".
-func (x *exchange) ifMatch() (generation uint64, anyOf, present bool, err error) {
-	text := x.r.Header.Get("If-Match")
-	if text == "" {
-		return 0, false, false, nil
-	}
-	if text == "*" {
-		return 0, true, true, nil
-	}
-	bare, quoted := unquote(text)
-	n, perr := strconv.ParseUint(bare, 10, 64)
-	if perr != nil || !quoted || n == 0 {
-		return 0, false, true, api.InvalidField("If-Match", `If-Match: %.40q is not a quoted generation such as "7"`, text)
-	}
-	return n, false, true, nil
-}
-
-func unquote(text string) (string, bool) {
-	if n := len(text); n >= 2 && text[0] == '"' && text[n-1] == '"' {
-		return text[1 : n-1], true
-	}
-	return text, false
-}
-
-func quote(n uint64) string { return `"` + strconv.FormatUint(n, 10) + `"` }

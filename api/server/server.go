@@ -162,7 +162,10 @@ type Config struct {
 	Authenticate func(token string) (Caller, bool)
 	// Hosts are the host names that clients may use for this node if Authenticate is nil, in
 	// addition to localhost and IP addresses.
-	Hosts   []string
+	Hosts []string
+	// Aliases are the addresses of proxies in front of this node, as "name" or "name:port". Their
+	// names count as Hosts, and the page may make changes when it is opened there.
+	Aliases []string
 	Limits  Limits      // zero fields have defaults
 	OnError func(error) // called for panics and other defects; optional
 }
@@ -205,6 +208,7 @@ type Server struct {
 	streams     atomic.Int64  // open event streams
 	copyWaiters atomic.Int64  // reads that wait for a live copy
 	pacer       pacer
+	turns       turns
 	events      eventTexts
 	overviews   overviewCache
 	activities  activityCache
@@ -225,6 +229,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, mux: http.NewServeMux(), routes: map[string]*route{}, metrics: m, limits: cfg.Limits.withDefaults(), forecasts: make(chan struct{}, 1), page: ui.New()}
 	s.pacer.turn, s.plans = make(chan struct{}, 1), make(chan struct{}, plansMax())
+	s.turns = newTurns()
 	s.clients, s.peers = newPortLimits(s.limits, m, "http"), newPortLimits(s.limits, m, "node")
 	if err := cfg.Metrics.Register(newStateCollector(cfg.State, &s.health)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)

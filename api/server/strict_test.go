@@ -160,20 +160,6 @@ func TestOddPaths(t *testing.T) {
 	refusedWith(t, ask(t, s, http.MethodGet, "/v1/chains/", ""), api.NotFound, "")
 }
 
-// A request for a chain whose spec the client already has must be answered without a body.
-func TestChainNotModified(t *testing.T) {
-	b := newBackend(t)
-	_, s := b.serve("n1")
-	b.must(fsm.NewPutChain("c", placement.Spec{Desired: 1}))
-	etag := ask(t, s, http.MethodGet, "/v1/chains/c", "").Header().Get("ETag")
-	w := ask(t, s, http.MethodGet, "/v1/chains/c", "", "If-None-Match", etag)
-	if w.Code != http.StatusNotModified || w.Body.Len() != 0 || w.Header().Get("ETag") != etag || w.Header().Get(api.HeaderRevision) == "" {
-		t.Errorf("%d %q %v, want 304 with its headers", w.Code, w.Body, w.Header())
-	}
-	b.must(fsm.NewPutChain("c", placement.Spec{Desired: 2}))
-	into[api.Chain](t, ask(t, s, http.MethodGet, "/v1/chains/c", "", "If-None-Match", etag), http.StatusOK)
-}
-
 // runner is an external runner that sends its reports without a revision.
 type runner struct {
 	t    *testing.T

@@ -507,7 +507,7 @@ func TestAnswersBeforeReady(t *testing.T) {
 		m := w.start(1)
 		w.until("the port is bound", func() bool { return m.HTTPAddr() != "" })
 		get := func(path string) int {
-			resp, err := (&http.Client{Transport: w.web}).Get("http://" + m.HTTPAddr() + path)
+			resp, err := (&http.Client{Transport: w.checked()}).Get("http://" + m.HTTPAddr() + path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -536,7 +536,7 @@ func TestGracefulStop(t *testing.T) {
 		w.startAll()
 		old := w.leader()
 		next := w.otherThan(old, old)
-		resp, err := (&http.Client{Transport: w.web}).Get("http://" + old.HTTPAddr() + "/v1/events")
+		resp, err := (&http.Client{Transport: w.checked()}).Get("http://" + old.HTTPAddr() + "/v1/events")
 		if err != nil {
 			t.Fatal(err)
 		}

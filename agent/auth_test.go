@@ -18,7 +18,7 @@ import (
 // as returns a client of one node with a token.
 func (w *world) as(token, name string) *client.Client {
 	w.t.Helper()
-	c, err := client.New([]string{"http://" + w.agents[name].HTTPAddr()}, client.WithToken(token), client.WithRetry(0), client.WithHTTPClient(&http.Client{Transport: w.web}))
+	c, err := client.New([]string{"http://" + w.agents[name].HTTPAddr()}, client.WithToken(token), client.WithRetry(0), client.WithHTTPClient(&http.Client{Transport: w.checked()}))
 	if err != nil {
 		w.t.Fatal(err)
 	}

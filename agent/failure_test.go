@@ -18,7 +18,7 @@ import (
 
 // probePage returns the status and body of a page, or 0 if the port does not answer.
 func (m *member) probePage(path string) (status int, body string) {
-	resp, err := (&http.Client{Transport: m.w.web}).Get("http://" + m.HTTPAddr() + path)
+	resp, err := (&http.Client{Transport: m.w.checked()}).Get("http://" + m.HTTPAddr() + path)
 	if err != nil {
 		return 0, err.Error()
 	}

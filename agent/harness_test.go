@@ -14,8 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
@@ -23,8 +21,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // world is a cluster of agents in one bubble, on a simulated network.
 type world struct {
@@ -181,7 +177,7 @@ func (w *world) client(names ...string) *client.Client {
 			addrs = append(addrs, "http://"+addr)
 		}
 	}
-	c, err := client.New(addrs, client.WithHTTPClient(&http.Client{Transport: w.web}))
+	c, err := client.New(addrs, client.WithHTTPClient(&http.Client{Transport: w.checked()}))
 	if err != nil {
 		w.t.Fatal(err)
 	}

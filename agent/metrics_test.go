@@ -125,7 +125,7 @@ func (w *world) scrapeOne() string {
 	<-n.Ready()
 	w.web.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 	w.web.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(readFile(w.t, filepath.Join(dir, secure.CAFile))))
-	web := &http.Client{Transport: w.web}
+	web := &http.Client{Transport: w.checked()}
 	c, err := client.New([]string{"https://" + n.HTTPAddr()}, client.WithHTTPClient(web))
 	if err != nil {
 		w.t.Fatal(err)

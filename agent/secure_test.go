@@ -78,7 +78,7 @@ func TestSecuredPorts(t *testing.T) {
 		if w.leader().name == follower {
 			follower = "n2"
 		}
-		c, err := client.New([]string{"https://" + w.agents[follower].HTTPAddr()}, client.WithHTTPClient(&http.Client{Transport: w.web}))
+		c, err := client.New([]string{"https://" + w.agents[follower].HTTPAddr()}, client.WithHTTPClient(&http.Client{Transport: w.checked()}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -50,8 +50,8 @@ type Chain struct {
 	Load              *float64    `json:"load"`         // measured, as it was last committed; null: not measured
 	PinnedUntil       ClusterTime `json:"pinned_until"` // null: not pinned for a time; see also the spec's policy
 	Quarantine        *Quarantine `json:"quarantine"`
-	Unplaceable       []Obstacle  `json:"unplaceable"` // reasons, most frequent first; null unless health is unplaceable
-	Unadopted         []string    `json:"unadopted"`   // nodes with data of this chain that the cluster has not adopted
+	Unplaceable       []Obstacle  `json:"unplaceable" nullable:"true"` // reasons, most frequent first; null unless health is unplaceable
+	Unadopted         []string    `json:"unadopted"`                   // nodes with data of this chain that the cluster has not adopted
 
 	// Shortfall says why the nodes cannot give the chain all its copies, because of its uses or its
 	// isolation. Only an answer about one chain has it.

@@ -29,7 +29,7 @@ func (b *backend) guarded(n *node) *Server {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return s
+	return checked(b.t, s)
 }
 
 // An event stream ends soon after its token is revoked, and not before.

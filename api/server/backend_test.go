@@ -387,7 +387,7 @@ func (b *backend) serve(id placement.NodeID, change ...func(*Config)) (*node, *S
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return n, s
+	return n, checked(b.t, s)
 }
 
 // listen serves a node on a socket and makes its address known to the other nodes.

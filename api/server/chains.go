@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -36,8 +35,8 @@ type (
 	}
 )
 
-// putBody is an [api.ChainPut] that may be the answer of a GET. The other fields are ignored.
-type putBody struct {
+// chainPut is an [api.ChainPut] that may be the answer of a GET. The other fields are ignored.
+type chainPut struct {
 	api.ChainPut
 
 	ID                any `json:"id"`
@@ -57,19 +56,39 @@ type putBody struct {
 	Unplaceable       any `json:"unplaceable"`
 	Unadopted         any `json:"unadopted"`
 	Exposure          any `json:"exposure"`
+	Shortfall         any `json:"shortfall"`
+	NeedsRoom         any `json:"needs_room"`
 }
 
 func (s *Server) addChainRoutes() {
 	handle(s, route{method: http.MethodGet, path: "/v1/chains", id: "list-chains", summary: "List chains, or what changed", kind: read}, s.getChains)
-	handle(s, route{method: http.MethodGet, path: "/v1/chains/{id}", id: "get-chain", summary: "Show a chain", kind: read}, s.getChain)
-	handle(s, route{method: http.MethodPut, path: "/v1/chains/{id}", id: "put-chain", summary: "Create a chain or replace its spec", kind: write, body: api.ChainPut{}}, s.putChain)
-	handle(s, route{method: http.MethodDelete, path: "/v1/chains/{id}", id: "delete-chain", summary: "Delete a chain", kind: write, body: api.ChainRemoval{}}, s.deleteChain)
-	handle(s, route{method: http.MethodPost, path: "/v1/chains/{id}/move", id: "move-chain", summary: "Queue a forced move", kind: write, body: api.MoveRequest{}}, s.moveChain)
+	handle(s, route{
+		method: http.MethodGet, path: "/v1/chains/{id}", id: "get-chain", summary: "Show a chain",
+		kind: read, doc: chainDoc(http.StatusOK, http.StatusNotModified),
+	}, s.getChain)
+	handle(s, route{
+		method: http.MethodPut, path: "/v1/chains/{id}", id: "put-chain", summary: "Create a chain or replace its spec",
+		kind: write, body: chainPut{}, doc: putChainDoc(),
+	}, s.putChain)
+	handle(s, route{
+		method: http.MethodDelete, path: "/v1/chains/{id}", id: "delete-chain", summary: "Delete a chain",
+		kind: write, body: api.ChainRemoval{}, doc: deleteChainDoc(),
+	}, s.deleteChain)
+	handle(s, route{
+		method: http.MethodPost, path: "/v1/chains/{id}/move", id: "move-chain", summary: "Queue a forced move",
+		kind: write, body: api.MoveRequest{}, doc: routeDoc{needsBody: true, statuses: []int{http.StatusAccepted}},
+	}, s.moveChain)
 	s.addControlRoutes()
 	s.addVersionRoutes()
 	s.addOwnerRoutes()
-	handle(s, route{method: http.MethodPost, path: "/v1/chains:batch", id: "batch-chains", summary: "Create or replace many chains, item by item", kind: write, body: api.BatchPut{}, bodyMax: api.BatchBodyBytesMax}, s.batchChains)
-	handle(s, route{method: http.MethodPost, path: "/v1/chains:adopt", id: "adopt-chains", summary: "Create chains for existing copies", kind: write, body: api.AdoptRequest{}}, s.adoptChains)
+	handle(s, route{
+		method: http.MethodPost, path: "/v1/chains:batch", id: "batch-chains", summary: "Create or replace many chains, item by item",
+		kind: write, body: api.BatchPut{}, bodyMax: api.BatchBodyBytesMax, doc: batchDoc(),
+	}, s.batchChains)
+	handle(s, route{
+		method: http.MethodPost, path: "/v1/chains:adopt", id: "adopt-chains", summary: "Create chains for existing copies",
+		kind: write, body: api.AdoptRequest{}, doc: routeDoc{needsBody: true},
+	}, s.adoptChains)
 }
 
 func (s *Server) getChain(ctx context.Context, in *chainAtRead) (*api.Chain, error) {
@@ -126,7 +145,7 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
-	var body putBody
+	var body chainPut
 	if err := x.decode(&body, false); err != nil {
 		return nil, err
 	}
@@ -256,102 +275,6 @@ func (s *Server) moveChain(ctx context.Context, in *chainWrite) (*api.Done, erro
 	}
 	x.status = http.StatusAccepted // the scheduler opens the move later
 	return s.commit(ctx, reason, op)
-}
-
-func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList, error) {
-	limit, err := pageLimit(in.Limit)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkRisk(in); err != nil {
-		return nil, err
-	}
-	if in.At != "" {
-		return s.chainsAt(ctx, in, limit)
-	}
-	if err := checkHealth(in); err != nil {
-		return nil, err
-	}
-	by, owned, err := ownedOnly(in)
-	if err != nil {
-		return nil, err
-	}
-	if in.Fields != "" && in.Fields != api.FieldsOwners {
-		return nil, api.InvalidField("fields", "fields: %.40q is unknown: use owners, or leave it out", in.Fields)
-	}
-	if in.Since != "" {
-		since, err := number("since", in.Since)
-		if err != nil {
-			return nil, err
-		}
-		return s.changedChains(ctx, in, since, limit)
-	}
-	v, err := s.view(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return listChains(v, in, limit, by, owned), nil
-}
-
-// listChains returns a page of the chains that pass the filters. by and owned are the result of ownedOnly.
-func listChains(v *fsm.View, in *chainsRead, limit int, by placement.NodeID, owned bool) *api.ChainList {
-	var domains *placement.Domains
-	if in.Risk != "" {
-		domains = v.Domains()
-	}
-	out, listed, last := emptyList(v), 0, placement.ChainID("")
-	if in.Fields == api.FieldsOwners && in.After == "" {
-		v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
-			out.Nodes = append(out.Nodes, renderNodeState(v, id, in.Fields))
-			return true
-		})
-	}
-	visit := func(id placement.ChainID, c *placement.Chain) bool {
-		switch {
-		case !strings.HasPrefix(string(id), in.Prefix):
-			return false
-		case in.Health != "" && in.Health != string(v.HealthOf(c)),
-			in.Risk != "" && in.Risk != string(domains.ExposureOf(&v.View, c).Risk):
-			return true
-		case listed == limit:
-			out.Next = api.NullString(last)
-			return false
-		}
-		addChain(out, v, c, in.Fields)
-		if in.Risk != "" && in.Fields == "" {
-			out.Chains[listed].Exposure = renderExposure(v, domains, c)
-		}
-		listed, last = listed+1, id
-		return true
-	}
-	if first := placement.ChainID(firstAfter(in.Prefix, in.After)); owned {
-		ascendOwned(v, by, first, visit)
-	} else {
-		v.Chains.Ascend(first, visit)
-	}
-	return out
-}
-
-func checkHealth(in *chainsRead) error {
-	switch placement.Health(in.Health) {
-	case placement.HealthHealthy, placement.HealthUnder, placement.HealthOver,
-		placement.HealthUnavailable, placement.HealthUnplaceable, placement.HealthQuarantined:
-		if in.Since != "" {
-			return api.InvalidField("health", "health: cannot be combined with since")
-		}
-	case "":
-	default:
-		return api.InvalidField("health", "health: %.40q is unknown: use healthy, under, over, unavailable, unplaceable or quarantined", in.Health)
-	}
-	return nil
-}
-
-// firstAfter returns the smallest key after the cursor that is not before the prefix.
-func firstAfter(prefix, after string) string {
-	if after == "" {
-		return prefix
-	}
-	return max(prefix, after+"\x00")
 }
 
 // batchChains commits the chains as one or more log entries, each with its own idempotency key,

@@ -15,10 +15,22 @@ import (
 // patchesMax is how often a PATCH is repeated because of concurrent changes.
 const patchesMax = 5
 
+// configChange names the body of a change in the OpenAPI document. Unlike an answer, it may lack keys.
+type configChange api.Config
+
 func (s *Server) addConfigRoutes() {
-	handle(s, route{method: http.MethodGet, path: "/v1/config", id: "get-config", summary: "The replicated configuration", kind: read}, s.getConfig)
-	handle(s, route{method: http.MethodPut, path: "/v1/config", id: "put-config", summary: "Replace the configuration; missing keys get their default", kind: write, body: api.Config{}}, s.putConfig)
-	handle(s, route{method: http.MethodPatch, path: "/v1/config", id: "patch-config", summary: "Change some keys; null means the default", kind: write, body: api.Config{}}, s.patchConfig)
+	handle(s, route{
+		method: http.MethodGet, path: "/v1/config", id: "get-config", summary: "The replicated configuration",
+		kind: read, doc: routeDoc{gives: generationTag()},
+	}, s.getConfig)
+	handle(s, route{
+		method: http.MethodPut, path: "/v1/config", id: "put-config", summary: "Replace the configuration; missing keys get their default",
+		kind: write, body: configChange{}, doc: configDoc(),
+	}, s.putConfig)
+	handle(s, route{
+		method: http.MethodPatch, path: "/v1/config", id: "patch-config", summary: "Change some keys; null means the default",
+		kind: write, body: configChange{}, doc: configDoc(),
+	}, s.patchConfig)
 }
 
 func (s *Server) getConfig(ctx context.Context, _ *ReadParams) (*api.Config, error) {

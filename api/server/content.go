@@ -21,10 +21,14 @@ const (
 
 func (s *Server) addContentRoutes() {
 	path := contentPath
-	s.plain(route{method: http.MethodGet, path: path, id: "get-content", summary: "The bytes of a chain", long: true},
-		[]string{"consistency", "timeout", "revision", "wait"}, s.getContent)
-	s.plain(route{method: http.MethodPut, path: path, id: "put-content", summary: "Store the bytes of a chain", long: true},
-		[]string{"timeout", "reason", "keep"}, s.putContent)
+	s.plain(route{
+		method: http.MethodGet, path: path, id: "get-content", summary: "The bytes of a chain",
+		long: true, doc: getContentDoc(),
+	}, []string{"consistency", "timeout", "revision", "wait"}, s.getContent)
+	s.plain(route{
+		method: http.MethodPut, path: path, id: "put-content", summary: "Store the bytes of a chain",
+		long: true, doc: putContentDoc(),
+	}, []string{"timeout", "reason", "keep"}, s.putContent)
 	handle(s, route{method: http.MethodPost, path: commitPath, id: "commit-content", summary: "Make stored bytes the current content: for nodes only", kind: write, nodes: true, body: api.ContentCommit{}}, s.commitContent)
 }
 

@@ -62,7 +62,9 @@ func exchangeOf(ctx context.Context) *exchange {
 }
 
 // ServeHTTP handles one request.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
+
+func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	out := &outcomeWriter{ResponseWriter: w}
 	defer s.discardBody(out, r)                 // last, when the request no longer counts against a limit
 	w.Header().Set("Cache-Control", "no-store") // contents and the files of the page replace it

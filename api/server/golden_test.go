@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -169,23 +168,4 @@ func compare(t *testing.T, file string, got []byte) {
 	if diff := cmp.Diff(string(want), string(got)); diff != "" {
 		t.Errorf("%s has changed; if that is meant, run with -update:\n%s", file, diff)
 	}
-}
-
-// The OpenAPI document has every documented route, and no page loads anything from another host.
-func TestOpenAPI(t *testing.T) {
-	_, s := newBackend(t).serve("n1")
-	doc := into[struct {
-		Paths map[string]map[string]any `json:"paths"`
-	}](t, ask(t, s, http.MethodGet, "/openapi.json", ""), http.StatusOK)
-	var missing []string
-	for _, rt := range s.routes {
-		if rt.id != "" && doc.Paths[rt.path][strings.ToLower(rt.method)] == nil {
-			missing = append(missing, rt.pattern())
-		}
-	}
-	slices.Sort(missing)
-	if missing != nil || len(doc.Paths) < 30 {
-		t.Errorf("%d paths; missing: %v", len(doc.Paths), missing)
-	}
-	refusedWith(t, ask(t, s, http.MethodGet, "/docs", ""), api.NotFound, "")
 }

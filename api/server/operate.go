@@ -49,10 +49,14 @@ type RaftServer struct {
 
 func (s *Server) addOperatorRoutes() {
 	const path = "/v1/snapshot"
-	s.plain(route{method: http.MethodGet, path: path, id: "get-snapshot", summary: "Save the state", long: true},
-		[]string{"consistency", "timeout"}, s.getSnapshot)
-	s.plain(route{method: http.MethodPut, path: path, id: "put-snapshot", summary: "Restore a saved state, under a new lineage", long: true},
-		[]string{"timeout", "reason", "foreign"}, s.putSnapshot)
+	s.plain(route{
+		method: http.MethodGet, path: path, id: "get-snapshot", summary: "Save the state",
+		long: true, doc: getSnapshotDoc(),
+	}, []string{"consistency", "timeout"}, s.getSnapshot)
+	s.plain(route{
+		method: http.MethodPut, path: path, id: "put-snapshot", summary: "Restore a saved state, under a new lineage",
+		long: true, doc: putSnapshotDoc(),
+	}, []string{"timeout", "reason", "foreign"}, s.putSnapshot)
 	handle(s, route{method: http.MethodGet, path: "/v1/raft", id: "get-raft", summary: "The raft configuration", kind: read, stale: true}, s.getRaft)
 	handle(s, route{method: http.MethodPost, path: "/v1/raft/transfer", id: "transfer-leadership", summary: "Transfer leadership to another voter", kind: write, body: api.TransferRequest{}}, s.transfer)
 }

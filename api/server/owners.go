@@ -16,7 +16,10 @@ import (
 const ownersLevel = 4
 
 func (s *Server) addOwnerRoutes() {
-	handle(s, route{method: http.MethodPost, path: "/v1/chains/{id}/handover", id: "hand-over-chain", summary: "Make another node with a live copy the owner", kind: write, body: api.HandoverRequest{}}, s.handOver)
+	handle(s, route{
+		method: http.MethodPost, path: "/v1/chains/{id}/handover", id: "hand-over-chain", summary: "Make another node with a live copy the owner",
+		kind: write, body: api.HandoverRequest{}, doc: chainDoc(http.StatusAccepted),
+	}, s.handOver)
 }
 
 // handOver asks the owner of a chain to give it back to another node. The answer still shows the

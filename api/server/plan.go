@@ -39,7 +39,7 @@ func (s *Server) addPlanRoutes() {
 
 // planParams are the parameters of both routes.
 type planParams struct {
-	Consistency string `query:"consistency" enum:"stale,leader,linearizable" doc:"with stale, the node that is asked computes the forecast; default leader"`
+	Consistency string `query:"consistency" doc:"with stale, the node that is asked computes the forecast; default leader"`
 	Revision    string `query:"revision" doc:"a forecast waits until the state is newer than this revision"`
 	Wait        string `query:"wait" doc:"how long a forecast may take; default 30s"`
 	WriteParams

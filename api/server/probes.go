@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/openapi"
 )
 
 // addRoutes adds all routes.
@@ -26,17 +27,30 @@ func (s *Server) addRoutes() {
 	s.addConfigRoutes()
 	s.addContentRoutes()
 	s.addOperatorRoutes()
-	s.plain(route{method: http.MethodGet, path: "/v1/events", id: "events", summary: "What happens, as server-sent events", long: true}, []string{"prefix"}, s.getEvents)
+	s.plain(route{
+		method: http.MethodGet, path: "/v1/events", id: "events", summary: "What happens, as server-sent events",
+		long: true, doc: eventsDoc(),
+	}, []string{"prefix"}, s.getEvents)
 	s.addProbes()
 	s.addProfiles()
+	s.addDocuments()
 }
 
 // addProbes adds the pages for supervisors and monitoring.
 func (s *Server) addProbes() {
-	s.plain(route{method: http.MethodGet, path: "/livez", id: "livez", summary: "The node has not failed"}, nil, s.getLive)
-	s.plain(route{method: http.MethodGet, path: "/readyz", id: "readyz", summary: "The node keeps up with the log; with ?leader=1, a leader is known"}, []string{"leader"}, s.getReady)
+	s.plain(route{
+		method: http.MethodGet, path: "/livez", id: "livez", summary: "The node has not failed",
+		doc: probeDoc(),
+	}, nil, s.getLive)
+	s.plain(route{
+		method: http.MethodGet, path: "/readyz", id: "readyz", summary: "The node keeps up with the log; with ?leader=1, a leader is known",
+		doc: probeDoc(),
+	}, []string{"leader"}, s.getReady)
 	metrics := promhttp.HandlerFor(s.cfg.Metrics, promhttp.HandlerOpts{})
-	s.plain(route{method: http.MethodGet, path: "/metrics", id: "metrics", summary: "Metrics for Prometheus"}, nil, func(w http.ResponseWriter, r *http.Request) error {
+	s.plain(route{
+		method: http.MethodGet, path: "/metrics", id: "metrics", summary: "Metrics for Prometheus",
+		doc: routeDoc{media: openapi.Text},
+	}, nil, func(w http.ResponseWriter, r *http.Request) error {
 		metrics.ServeHTTP(w, r)
 		return nil
 	})
@@ -79,8 +93,7 @@ func text(w http.ResponseWriter, s string) error {
 	return err //nolint:wrapcheck // the client is gone
 }
 
-// addProfiles adds the pages of net/http/pprof and the OpenAPI documents, which are served by huma.
-// Their parameters are not checked.
+// addProfiles adds the pages of net/http/pprof. Their parameters are not checked.
 func (s *Server) addProfiles() {
 	for path, h := range map[string]http.HandlerFunc{
 		"/debug/pprof/":        pprof.Index,
@@ -92,9 +105,5 @@ func (s *Server) addProfiles() {
 		rt := &route{method: http.MethodGet, path: path, long: true}
 		s.routes[rt.pattern()] = rt
 		s.mux.HandleFunc(rt.pattern(), h)
-	}
-	for _, path := range []string{"/openapi.json", "/openapi.yaml", "/openapi-3.0.json", "/openapi-3.0.yaml"} {
-		rt := &route{method: http.MethodGet, path: path}
-		s.routes[rt.pattern()] = rt
 	}
 }

@@ -20,25 +20,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// problemError is a problem that huma can write.
-type problemError struct{ *api.Problem }
-
-// GetStatus implements huma.StatusError.
-func (p problemError) GetStatus() int { return p.Status }
-
-// ContentType implements huma.ContentTypeFilter.
-func (problemError) ContentType(string) string { return api.ProblemType }
-
 // problem returns the answer for an error. If the error requires another attempt, it marks the
 // exchange, and the answer is discarded.
-func (s *Server) problem(ctx context.Context, err error) problemError {
+func (s *Server) problem(ctx context.Context, err error) *api.Problem {
 	x := exchangeOf(ctx)
 	p := s.describe(ctx, err)
 	if p.Code == api.NoLeader || p.Code == api.OutcomeUnknown {
 		x.again = p.Code
 	}
-	s.finish(x.w, p)
-	return problemError{p}
+	return p
 }
 
 func (s *Server) describe(ctx context.Context, err error) *api.Problem {
@@ -104,7 +94,9 @@ func writeJSON(w http.ResponseWriter, status int, contentType string, body any) 
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(body) // the types of package api always encode
+	if err := enc.Encode(body); err != nil {
+		panic(err) // a defect, such as a NaN; see recoverPanic
+	}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Length", strconv.Itoa(b.Len()))
 	w.WriteHeader(status)

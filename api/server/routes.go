@@ -4,13 +4,9 @@ import (
 	"context"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
-
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
-
-	"github.com/holdfast-cluster/holdfast/api"
 )
 
 // kind says which node answers a route.
@@ -37,109 +33,80 @@ type route struct {
 	bodyMax int64
 	wait    time.Duration   // default of ?wait=
 	query   map[string]bool // known parameters; nil: not checked
+	params  []param         // the same, in order
+	doc     routeDoc
 }
 
 func (r *route) pattern() string { return r.method + " " + r.path }
 
-// newAPI returns an API that uses JSON only and serves /openapi.json, but not huma's HTML page, which
-// loads scripts from another host.
-func newAPI(mux *http.ServeMux, version string) huma.API {
-	cfg := huma.DefaultConfig("Holdfast", version)
-	cfg.DocsPath, cfg.SchemasPath = "", ""
-	cfg.CreateHooks = nil // they would add $schema to every answer
-	reg := cfg.Components.Schemas
-	reg.RegisterTypeAlias(reflect.TypeFor[api.ClusterTime](), reflect.TypeFor[*float64]())
-	reg.RegisterTypeAlias(reflect.TypeFor[api.Seconds](), reflect.TypeFor[float64]())
-	reg.RegisterTypeAlias(reflect.TypeFor[api.Duration](), reflect.TypeFor[string]())
-	reg.RegisterTypeAlias(reflect.TypeFor[api.NullString](), reflect.TypeFor[*string]())
-	reg.RegisterTypeAlias(reflect.TypeFor[api.Names](), reflect.TypeFor[[]string]())
-	return humago.New(mux, cfg)
-}
-
-// answer is the output type of huma handlers.
-type answer[O any] struct {
-	Status int
-	Body   *O
+// param is a query parameter of a route.
+type param struct {
+	name string
+	doc  string // "": as in queryParameter
 }
 
 // handle adds a JSON route. The fields of the input are path and query parameters, as strings. The
 // handlers parse them, so that errors have our texts and name the field.
 func handle[I, O any](s *Server, rt route, h func(context.Context, *I) (*O, error)) {
-	rt.query = queryNames(reflect.TypeFor[I]())
-	s.routes[rt.pattern()] = &rt
-	errorDoc := &huma.Response{
-		Description: "a problem with a code",
-		Content:     map[string]*huma.MediaType{api.ProblemType: {Schema: s.schema(api.Problem{})}},
+	fields := reflect.VisibleFields(reflect.TypeFor[I]())
+	for _, f := range fields {
+		if name := f.Tag.Get("query"); name != "" {
+			rt.params = append(rt.params, param{name, f.Tag.Get("doc")})
+		}
 	}
-	huma.Register(s.api, huma.Operation{
-		OperationID: rt.id, Method: rt.method, Path: rt.path, Summary: rt.summary,
-		SkipValidateParams: true,
-		Responses:          map[string]*huma.Response{"default": errorDoc},
-	}, func(ctx context.Context, in *I) (*answer[O], error) {
-		out, err := h(ctx, in)
+	rt.doc.answer = *new(O)
+	s.plain(rt, nil, func(w http.ResponseWriter, r *http.Request) error {
+		in := new(I)
+		bind(reflect.ValueOf(in).Elem(), fields, r)
+		out, err := h(r.Context(), in)
 		if err != nil {
-			return nil, s.problem(ctx, err)
+			return err
 		}
-		return &answer[O]{exchangeOf(ctx).status, out}, nil
+		if status := exchangeOf(r.Context()).status; status == http.StatusNotModified {
+			w.WriteHeader(status)
+		} else {
+			writeJSON(w, status, "application/json", out)
+		}
+		return nil
 	})
-	s.documentBody(&rt)
 }
 
-// documentBody adds the type of the body to the OpenAPI document. huma does not know it from the
-// input, because ServeHTTP reads the body.
-func (s *Server) documentBody(rt *route) {
-	if rt.body == nil {
-		return
-	}
-	item := s.api.OpenAPI().Paths[rt.path]
-	for _, op := range []*huma.Operation{item.Put, item.Post, item.Patch, item.Delete} {
-		if op != nil && op.Method == rt.method {
-			op.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {Schema: s.schema(rt.body)}}}
+// bind sets the fields of an input to the parameters that their tags name.
+func bind(in reflect.Value, fields []reflect.StructField, r *http.Request) {
+	query := r.URL.Query()
+	for _, f := range fields {
+		if name := f.Tag.Get("path"); name != "" {
+			in.FieldByIndex(f.Index).SetString(r.PathValue(name))
+		} else if name := f.Tag.Get("query"); name != "" {
+			value := query.Get(name)
+			if value == "" && slices.Contains(strings.Split(r.URL.RawQuery, "&"), name) {
+				value = "true" // as in ?vacant
+			}
+			in.FieldByIndex(f.Index).SetString(value)
 		}
 	}
-}
-
-func (s *Server) schema(of any) *huma.Schema {
-	return s.api.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(of), true, "")
 }
 
 // plain adds a route whose handler writes the answer itself.
 func (s *Server) plain(rt route, params []string, h func(http.ResponseWriter, *http.Request) error) {
+	for _, name := range params {
+		rt.params = append(rt.params, param{name: name})
+	}
 	rt.query = map[string]bool{}
-	op := &huma.Operation{
-		OperationID: rt.id, Method: rt.method, Path: rt.path, Summary: rt.summary,
-		Responses: map[string]*huma.Response{"default": {Description: rt.summary}},
-	}
-	for _, p := range params {
-		rt.query[p] = true
-		op.Parameters = append(op.Parameters, &huma.Param{Name: p, In: "query", Schema: &huma.Schema{Type: "string"}})
-	}
-	if strings.Contains(rt.path, "{id}") {
-		op.Parameters = append(op.Parameters, &huma.Param{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}})
+	for _, p := range rt.params {
+		rt.query[p.name] = true
 	}
 	s.routes[rt.pattern()] = &rt
-	s.api.OpenAPI().AddOperation(op)
 	s.mux.HandleFunc(rt.pattern(), func(w http.ResponseWriter, r *http.Request) {
 		if err := h(w, r); err != nil {
-			s.writeProblem(w, s.problem(r.Context(), err).Problem)
+			s.writeProblem(w, s.problem(r.Context(), err))
 		}
 	})
 }
 
-// queryNames returns the query parameters that an input type declares.
-func queryNames(t reflect.Type) map[string]bool {
-	names := map[string]bool{}
-	for _, f := range reflect.VisibleFields(t) {
-		if name := f.Tag.Get("query"); name != "" {
-			names[name] = true
-		}
-	}
-	return names
-}
-
 // ReadParams are the parameters of every read.
 type ReadParams struct {
-	Consistency string `query:"consistency" enum:"stale,leader,linearizable" doc:"consistency of the read; default leader"`
+	Consistency string `query:"consistency" doc:"consistency of the read; default leader"`
 	Revision    string `query:"revision" doc:"wait until the state is newer than this revision"`
 	Wait        string `query:"wait" doc:"how long to wait at most, such as 30s"`
 	Timeout     string `query:"timeout" doc:"how long to wait for a leader; default 5s"`

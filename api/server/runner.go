@@ -30,7 +30,10 @@ func (s *Server) addRunnerRoutes() {
 	handle(s, route{method: http.MethodGet, path: "/v1/nodes/{id}/assignments", id: "get-assignments", summary: "The copies that a node must have and delete", kind: local}, s.getAssignments)
 	handle(s, route{method: http.MethodPost, path: "/v1/nodes/{id}/reports", id: "post-reports", summary: "Report the state of a node's copies", kind: local, body: api.Reports{}, bodyMax: api.ReportsBytesMax}, s.postReports)
 	handle(s, route{method: http.MethodGet, path: "/v1/nodes/{id}/orphans", id: "list-orphans", summary: "Copies kept until an operator adopts or deletes them", kind: read}, s.getOrphans)
-	handle(s, route{method: http.MethodDelete, path: "/v1/nodes/{id}/orphans/{chain}", id: "purge-orphan", summary: "Delete such a copy", kind: write, body: api.Act{}}, s.purgeOrphan)
+	handle(s, route{
+		method: http.MethodDelete, path: "/v1/nodes/{id}/orphans/{chain}", id: "purge-orphan", summary: "Delete such a copy",
+		kind: write, body: api.Act{}, doc: routeDoc{text: needsReason},
+	}, s.purgeOrphan)
 }
 
 // runnerOf returns the id and the runner of this node. It fails if the request is for another node, or

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -194,7 +193,7 @@ func (c *Config) Validate() error {
 type Server struct {
 	cfg     Config
 	mux     *http.ServeMux
-	api     huma.API
+	handler http.Handler      // serve; tests wrap it
 	routes  map[string]*route // by ServeMux pattern
 	metrics *metrics
 	health  healthCounter
@@ -240,7 +239,7 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.Metrics.Register(newFindingsCollector(s)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}
-	s.api = newAPI(s.mux, cfg.Version)
+	s.handler = http.HandlerFunc(s.serve)
 	s.addRoutes()
 	return s, nil
 }

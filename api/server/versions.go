@@ -29,9 +29,18 @@ func (s *Server) addVersionRoutes() {
 	const versions = "/v1/chains/{id}/versions"
 	handle(s, route{method: http.MethodGet, path: "/v1/deleted", id: "list-deleted", summary: "List the chains whose deletion can be undone", kind: read}, s.getDeleted)
 	handle(s, route{method: http.MethodGet, path: versions, id: "list-versions", summary: "List the other contents of a chain that nodes have", kind: read}, s.getVersions)
-	handle(s, route{method: http.MethodDelete, path: versions, id: "purge-versions", summary: "Erase the kept versions of a chain", kind: write, body: api.Act{}}, s.purgeVersions)
-	handle(s, route{method: http.MethodPost, path: "/v1/chains/{id}/undelete", id: "undelete-chain", summary: "Bring back a deleted chain with its content", kind: write, body: api.Act{}}, s.undeleteChain)
-	handle(s, route{method: http.MethodPost, path: "/v1/chains/{id}/revert", id: "revert-chain", summary: "Make another version the content of a chain", kind: write, body: api.Revert{}}, s.revertChain)
+	handle(s, route{
+		method: http.MethodDelete, path: versions, id: "purge-versions", summary: "Erase the kept versions of a chain",
+		kind: write, body: api.Act{}, doc: routeDoc{text: needsReason},
+	}, s.purgeVersions)
+	handle(s, route{
+		method: http.MethodPost, path: "/v1/chains/{id}/undelete", id: "undelete-chain", summary: "Bring back a deleted chain with its content",
+		kind: write, body: api.Act{}, doc: chainDoc(http.StatusCreated),
+	}, s.undeleteChain)
+	handle(s, route{
+		method: http.MethodPost, path: "/v1/chains/{id}/revert", id: "revert-chain", summary: "Make another version the content of a chain",
+		kind: write, body: api.Revert{}, doc: chainDoc(http.StatusOK),
+	}, s.revertChain)
 }
 
 func (s *Server) getDeleted(ctx context.Context, in *deletedRead) (*api.DeletedList, error) {

@@ -24,7 +24,6 @@ type Layer struct {
 func House() Rules {
 	const (
 		hclog      = "github.com/hashicorp/go-hclog"
-		huma       = "github.com/danielgtaylor/huma/v2"
 		prometheus = "github.com/prometheus/client_golang"
 		cbor       = "github.com/fxamacker/cbor/v2"
 		btree      = "github.com/tidwall/btree"
@@ -68,10 +67,11 @@ func House() Rules {
 			{Path: "cmd/holdfast/internal/backup", Imports: []string{"placement", "fsm", "api", "api/client"}, Goroutines: true},
 			{Path: "route", Imports: []string{"placement", "api", "api/client", "internal/resolve"}, Goroutines: true},
 			{Path: "api/ui"},
+			{Path: "api/server/internal/openapi", Imports: []string{"api"}, External: []string{"go.yaml.in/yaml/v3"}},
 			{
 				Path:       "api/server",
-				Imports:    []string{"api", "api/ui", "placement", "scheduler", "fsm", "transport", "internal/findings", "api/server/internal/whatif"},
-				External:   []string{huma, prometheus, hclog, btree},
+				Imports:    []string{"api", "api/ui", "placement", "scheduler", "fsm", "transport", "internal/findings", "api/server/internal/whatif", "api/server/internal/openapi"},
+				External:   []string{prometheus, hclog, btree},
 				Goroutines: true,
 			},
 			{Path: "content", Imports: slices.Concat(core, []string{"transport", "holder/filestore", "api", "api/server"}), Goroutines: true},
@@ -246,6 +246,7 @@ func listOr(names []string, empty string) string {
 func testLayers(core []string) []Layer {
 	return []Layer{
 		{Path: "internal/testing/allocated", TestsOnly: true},
+		{Path: "internal/testing/conform", External: []string{"github.com/santhosh-tekuri/jsonschema/v6"}, TestsOnly: true},
 		{Path: "internal/testing/filelimit", External: []string{"github.com/google/go-cmp/cmp"}, TestsOnly: true},
 		{Path: "internal/testing/golden", External: []string{"github.com/google/go-cmp/cmp"}, TestsOnly: true},
 		{Path: "internal/testing/invariant", Imports: []string{"placement", "fsm", "holder"}, TestsOnly: true},

@@ -1,0 +1,106 @@
+package server
+
+import (
+	"context"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList, error) {
+	limit, err := pageLimit(in.Limit)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkRisk(in); err != nil {
+		return nil, err
+	}
+	if in.At != "" {
+		return s.chainsAt(ctx, in, limit)
+	}
+	if err := checkHealth(in); err != nil {
+		return nil, err
+	}
+	by, owned, err := ownedOnly(in)
+	if err != nil {
+		return nil, err
+	}
+	if in.Fields != "" && in.Fields != api.FieldsOwners {
+		return nil, api.InvalidField("fields", "fields: %.40q is unknown: use owners, or leave it out", in.Fields)
+	}
+	if in.Since != "" {
+		since, err := number("since", in.Since)
+		if err != nil {
+			return nil, err
+		}
+		return s.changedChains(ctx, in, since, limit)
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return listChains(v, in, limit, by, owned), nil
+}
+
+// listChains returns a page of the chains that pass the filters. by and owned are the result of ownedOnly.
+func listChains(v *fsm.View, in *chainsRead, limit int, by placement.NodeID, owned bool) *api.ChainList {
+	var domains *placement.Domains
+	if in.Risk != "" {
+		domains = v.Domains()
+	}
+	out, listed, last := emptyList(v), 0, placement.ChainID("")
+	if in.Fields == api.FieldsOwners && in.After == "" {
+		v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
+			out.Nodes = append(out.Nodes, renderNodeState(v, id, in.Fields))
+			return true
+		})
+	}
+	visit := func(id placement.ChainID, c *placement.Chain) bool {
+		switch {
+		case !strings.HasPrefix(string(id), in.Prefix):
+			return false
+		case in.Health != "" && in.Health != string(v.HealthOf(c)),
+			in.Risk != "" && in.Risk != string(domains.ExposureOf(&v.View, c).Risk):
+			return true
+		case listed == limit:
+			out.Next = api.NullString(last)
+			return false
+		}
+		addChain(out, v, c, in.Fields)
+		if in.Risk != "" && in.Fields == "" {
+			out.Chains[listed].Exposure = renderExposure(v, domains, c)
+		}
+		listed, last = listed+1, id
+		return true
+	}
+	if first := placement.ChainID(firstAfter(in.Prefix, in.After)); owned {
+		ascendOwned(v, by, first, visit)
+	} else {
+		v.Chains.Ascend(first, visit)
+	}
+	return out
+}
+
+func checkHealth(in *chainsRead) error {
+	switch placement.Health(in.Health) {
+	case placement.HealthHealthy, placement.HealthUnder, placement.HealthOver,
+		placement.HealthUnavailable, placement.HealthUnplaceable, placement.HealthQuarantined:
+		if in.Since != "" {
+			return api.InvalidField("health", "health: cannot be combined with since")
+		}
+	case "":
+	default:
+		return api.InvalidField("health", "health: %.40q is unknown: use healthy, under, over, unavailable, unplaceable or quarantined", in.Health)
+	}
+	return nil
+}
+
+// firstAfter returns the smallest key after the cursor that is not before the prefix.
+func firstAfter(prefix, after string) string {
+	if after == "" {
+		return prefix
+	}
+	return max(prefix, after+"\x00")
+}

@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // Limits of the connections of a port.
 const (
-	connsMax   = 8192             // at most half of the files that the process may open
-	writeStall = 30 * time.Second // time limit of one write
-	writeBytes = 64 << 10         // maximum size of one write
+	connsMax   = limits.Connections // at most half of the files that the process may open
+	writeStall = limits.Stall       // time limit of one write
+	writeBytes = 64 << 10           // maximum size of one write
 )
 
 // conns limits the number of connections of a port. When there are too many, it closes

@@ -8,14 +8,16 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // Limits of the HTTP ports, in addition to conns and server.Limits. The duration of a
 // request is not limited, because content may be large and reads may block.
 const (
-	headerTimeout  = 10 * time.Second
+	headerTimeout  = limits.HeaderTimeout
 	idleTimeout    = 2 * time.Minute
-	headerBytesMax = 64 << 10
+	headerBytesMax = limits.HeaderBytes
 )
 
 // service is an http.Server that waits for its running handlers when it stops.

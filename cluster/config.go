@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
@@ -296,7 +297,7 @@ func (c Config) validateMachine() error {
 const historyBytesMin = 1 << 20
 
 // clusterNameMax is the longest name that a gossip label and a handshake can carry.
-const clusterNameMax = 128
+const clusterNameMax = limits.ClusterNameBytes
 
 // validateExposure refuses an unencrypted node port on a non-loopback address, because a
 // malformed packet can crash unencrypted gossip.

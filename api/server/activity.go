@@ -10,13 +10,14 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 const (
 	activityStep    = 20 * time.Second // default length of an interval
 	activityPeriod  = 2 * time.Hour    // default period
-	intervalsMax    = 1000
+	intervalsMax    = limits.ActivityIntervals
 	activityStepMax = 24 * time.Hour
 )
 

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // Limits are the limits of concurrent requests on each port of a node. Further requests are refused with
@@ -39,7 +40,7 @@ func LimitsFor(connections int) Limits {
 
 // withDefaults replaces zero fields, with the limits for 8,192 connections.
 func (l Limits) withDefaults() Limits {
-	def := LimitsFor(8192)
+	def := LimitsFor(limits.Connections)
 	for _, f := range []struct{ field, def *int }{
 		{&l.Requests, &def.Requests}, {&l.Watchers, &def.Watchers}, {&l.Contents, &def.Contents}, {&l.Pages, &def.Pages},
 	} {
@@ -48,20 +49,20 @@ func (l Limits) withDefaults() Limits {
 		}
 	}
 	if l.BodyBytes == 0 {
-		l.BodyBytes = 256 << 20
+		l.BodyBytes = limits.BodiesBytes
 	}
 	if l.BodyTimeout == 0 {
-		l.BodyTimeout = 15 * time.Second
+		l.BodyTimeout = limits.BodyTimeout
 	}
 	if l.Stall == 0 {
-		l.Stall = 30 * time.Second
+		l.Stall = limits.Stall
 	}
 	return l
 }
 
 const (
-	bodyBytesSecond = 256 << 10 // minimum transfer rate of a body
-	stallBytes      = 16 << 10  // minimum progress of a content within Limits.Stall
+	bodyBytesSecond = limits.BodyRate // minimum transfer rate of a body
+	stallBytes      = 16 << 10        // minimum progress of a content within Limits.Stall
 )
 
 // limit is a limit of one kind of requests, or of body bytes.

@@ -9,11 +9,12 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // undoneMax limits the changed chains that one request keeps in memory.
-const undoneMax = 100_000
+const undoneMax = limits.PastChains
 
 // undone has chains and nodes as they were at an earlier time; nil = it did not exist.
 type undone struct {

@@ -14,11 +14,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/whatif"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 const (
-	planMovesMax = 1_000_000
+	planMovesMax = limits.PlanMoves
 	planQueueMax = time.Second // how long a plan waits for its turn
 )
 

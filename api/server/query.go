@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Limits of the waiting times of a request.
 const (
 	timeoutDefault = 5 * time.Second
-	timeoutMax     = 10 * time.Minute
-	waitMax        = 10 * time.Minute
+	timeoutMax     = limits.Wait
+	waitMax        = limits.Wait
 )
 
 // readQuery checks the names of the parameters and reads the common ones.

@@ -15,10 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 const (
-	devNodesMax = 99
+	devNodesMax = limits.DevNodes
 	devNodesCPU = 10               // nodes per processor; with more they miss heartbeats
 	devBasePort = 7400             // that of [addrDefault]
 	devReadyIn  = 60 * time.Second // until all nodes have joined

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // follower re-reads files and detects changes.
@@ -48,7 +50,7 @@ func (f *follower) refresh(apply func(texts [][]byte) error) (changed bool, err 
 }
 
 // fileBytesMax limits the size of a file.
-const fileBytesMax = 1 << 20
+const fileBytesMax = limits.KeyFileBytes
 
 func readAll(paths []string) ([][]byte, error) {
 	var texts [][]byte

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // ParseKey decodes a gossip key: 16, 24 or 32 bytes in base64.
@@ -22,7 +24,7 @@ func ParseKey(text string) ([]byte, error) {
 
 // keysMax limits the keys in a file, because a packet that does not match any key is
 // tried with all of them.
-const keysMax = 16
+const keysMax = limits.GossipKeys
 
 // Keys holds the gossip keys of a file, one per line. The first one encrypts, and all of
 // them can decrypt. Empty lines and lines that start with # are ignored. Create one with

@@ -35,9 +35,7 @@ func House() Rules {
 	shell := slices.Concat(core, []string{"transport", "holder/filestore", "cluster", "api", "api/client", "api/server", "internal/diskerr"}, parts)
 	return Rules{
 		Module: "github.com/holdfast-cluster/holdfast",
-		Layers: slices.Concat(node, testLayers(core), []Layer{
-			{Path: "internal/textfile", Pure: true, Shared: true},
-			{Path: "internal/units", Pure: true, Shared: true},
+		Layers: slices.Concat(sharedLayers(), node, testLayers(core), []Layer{
 			{Path: "placement", Pure: true},
 			{Path: "scheduler", Imports: []string{"placement"}, External: []string{btree}, Pure: true},
 			{Path: "scheduler/scorer", Imports: []string{"placement", "scheduler"}, Pure: true},
@@ -63,6 +61,7 @@ func House() Rules {
 			{Path: "api", Imports: []string{"placement"}},
 			{Path: "api/client", Imports: []string{"api", "internal/resolve"}, Goroutines: true},
 			{Path: "internal/findings", Imports: []string{"placement", "api"}, Pure: true},
+			{Path: "cmd/holdfast/internal/reference", Imports: []string{"placement", "fsm", "api"}},
 			{Path: "cmd/holdfast/internal/top", Imports: []string{"api", "api/client", "internal/findings"}},
 			{Path: "cmd/holdfast/internal/backup", Imports: []string{"placement", "fsm", "api", "api/client"}, Goroutines: true},
 			{Path: "route", Imports: []string{"placement", "api", "api/client", "internal/resolve"}, Goroutines: true},
@@ -256,5 +255,14 @@ func testLayers(core []string) []Layer {
 		{Path: "scheduler/internal/scene", Imports: []string{"placement", "fsm", "internal/simcluster"}, TestsOnly: true},
 		{Path: "internal/testing/sim", Imports: slices.Concat(core, []string{"cluster/lessor", "internal/simcluster", "internal/testing/invariant"}), TestsOnly: true},
 		{Path: "internal/testing/simnet", Imports: []string{"transport"}, External: []string{"*"}, Goroutines: true, TestsOnly: true},
+	}
+}
+
+// sharedLayers returns the packages that every other one may import.
+func sharedLayers() []Layer {
+	return []Layer{
+		{Path: "internal/textfile", Pure: true, Shared: true},
+		{Path: "internal/limits", Pure: true, Shared: true},
+		{Path: "internal/units", Pure: true, Shared: true},
 	}
 }

@@ -1,0 +1,2 @@
+// Package reference has what the generated pages of docs/reference state.
+package reference

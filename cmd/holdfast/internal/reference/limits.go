@@ -1,0 +1,139 @@
+package reference
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Limit is a limit that users can meet. Its texts are Markdown.
+type Limit struct {
+	Group string // heading; the limits of a group follow each other
+	Name  string
+	Value string
+	Past  string // what happens past it
+}
+
+// Limits returns all limits, with the values of the constants that enforce them.
+func Limits() []Limit {
+	return slices.Concat(chainLimits(), nodeLimits(), stateLimits(), bodyLimits(), portLimits(), answerLimits(), fileLimits())
+}
+
+// limitGroup returns the limits of one group from rows of name, value and consequence.
+func limitGroup(group string, rows [][3]string) []Limit {
+	out := make([]Limit, len(rows))
+	for i, r := range rows {
+		out[i] = Limit{group, r[0], r[1], r[2]}
+	}
+	return out
+}
+
+// limitRefusal returns the status and the code of a refusal.
+func limitRefusal(code api.Code) string { return fmt.Sprintf("%d `%s`", api.Status(code), code) }
+
+func limitBytes(n int) string { return units.FormatInt(n) + " bytes" }
+
+func chainLimits() []Limit {
+	invalid, count := limitRefusal(api.Invalid), units.FormatInt
+	return limitGroup("Chains", [][3]string{
+		{"id of a chain", limitBytes(placement.ChainIDMax), invalid},
+		{"copies (`desired`, `max_per_zone`)", count(placement.DesiredMax), invalid},
+		{"labels", count(placement.LabelsMax), invalid},
+		{"key or value of a label", limitBytes(placement.LabelLengthMax), invalid},
+		{"conditions in each list of a spec", count(placement.ExpressionsMax), invalid},
+		{"resources in `uses`", count(placement.ResourcesMax), invalid},
+		{"name of a resource", limitBytes(placement.ResourceNameLengthMax), invalid},
+		{"amount of a resource", count(int(placement.AmountMax / placement.AmountOne)), invalid},
+		{"`weight`", count(placement.WeightMax), invalid},
+		{"`size_bytes`", units.FormatSize(placement.SizeBytesMax), invalid},
+		{"a duration in a spec or the configuration", units.FormatDuration(placement.DurationMax), invalid},
+		{
+			"content (`content_size_max`)", units.FormatSize(placement.DefaultConfig().ContentSizeMax) + " by default",
+			limitRefusal(api.TooLarge),
+		},
+	})
+}
+
+func nodeLimits() []Limit {
+	const refused = "the agent does not start"
+	return limitGroup("Nodes", [][3]string{
+		{"id of a node", limitBytes(placement.NodeIDMax), refused},
+		{"name of the cluster", limitBytes(limits.ClusterNameBytes), refused},
+		{"zone, rack, key or value of a label", limitBytes(placement.LabelLengthMax), refused},
+		{"labels", units.FormatInt(placement.LabelsMax), refused},
+		{"capabilities, with the measured ones", units.FormatInt(placement.CapabilitiesMax), refused},
+		{"resources", units.FormatInt(placement.ResourcesMax), refused},
+		{"nodes of `holdfast dev`", units.FormatInt(limits.DevNodes), "it does not start"},
+	})
+}
+
+func stateLimits() []Limit {
+	overloaded, count := limitRefusal(api.Overloaded), units.FormatInt
+	return limitGroup("The replicated state", [][3]string{
+		{"answers remembered for `request_ttl`", count(fsm.RequestsMax) + " or " + units.FormatSize(fsm.RequestBytesMax), overloaded},
+		{"forced moves in the queue", count(fsm.ForcedMax), overloaded},
+		{"decisions", count(fsm.HistoryMax), "older ones are only in the history on disk"},
+		{"acts", count(fsm.ActsMax) + " or " + units.FormatSize(fsm.ActBytesMax), "older ones are only in the history on disk"},
+		{"changes that a watcher may be behind", count(fsm.ChangesMax), "it is told to list again"},
+		{"file of a snapshot to restore", units.FormatSize(api.SnapshotBytesMax), limitRefusal(api.TooLarge)},
+	})
+}
+
+func bodyLimits() []Limit {
+	invalid, tooLarge, count := limitRefusal(api.Invalid), limitRefusal(api.TooLarge), units.FormatInt
+	return limitGroup("Requests", [][3]string{
+		{"headers", units.FormatSize(limits.HeaderBytes), "431"},
+		{"JSON body", units.FormatSize(api.BodyBytesMax), tooLarge},
+		{"body of a batch", units.FormatSize(api.BatchBodyBytesMax), tooLarge},
+		{"body of reports or an ownership request", units.FormatSize(api.ReportsBytesMax), tooLarge},
+		{"memory of a body when it is decoded", units.FormatSize(limits.DecodedBytes), tooLarge},
+		{"chains in a batch", count(api.BatchChainsMax), invalid},
+		{"entries of a list or object, except in reports", count(limits.JSONEntries), invalid},
+		{"levels of nesting", count(limits.JSONDepth), invalid},
+		{"reason", limitBytes(api.ReasonBytesMax), invalid},
+		{"`Idempotency-Key`", limitBytes(api.KeyBytesMax), invalid},
+		{"`timeout`, `wait`", units.FormatDuration(limits.Wait), invalid},
+		{"nodes that a plan adds, drains or weights", count(api.PlanNodesMax) + " each", invalid},
+	})
+}
+
+func portLimits() []Limit {
+	overloaded, span := limitRefusal(api.Overloaded), units.FormatDuration
+	return limitGroup("Each port of a node", [][3]string{
+		{"connections", units.FormatInt(limits.Connections) + ", or half of `ulimit -n`", "the longest idle one is closed"},
+		{"event streams and blocking reads", "1/2 of the connections", overloaded},
+		{"other requests", "1/8 of the connections", overloaded},
+		{"uploads and downloads", "1/32 of the connections", overloaded},
+		{"metrics, documents and the web page", "1/64 of the connections", overloaded},
+		{"bodies in memory", fmt.Sprintf("%s, or 1/%d of the memory", units.FormatSize(limits.BodiesBytes), limits.BodiesShare), overloaded},
+		{"bodies being processed, on both ports", "twice that, decoded", "they wait for `timeout`, then " + overloaded},
+		{"time for the headers", span(limits.HeaderTimeout), "the connection is closed"},
+		{"time for a JSON body", span(limits.BodyTimeout) + ", plus 1s per " + units.FormatSize(limits.BodyRate), limitRefusal(api.Invalid)},
+		{"pause within an upload or download", span(limits.Stall), "the transfer is ended"},
+	})
+}
+
+func answerLimits() []Limit {
+	invalid, count := limitRefusal(api.Invalid), units.FormatInt
+	return limitGroup("Answers", [][3]string{
+		{"objects on a page (`limit`)", count(api.LimitMax), invalid},
+		{"specs on a page of chains", units.FormatSize(limits.PageSpecBytes), "the page ends early"},
+		{"chains that changed since `at`", count(limits.PastChains), invalid},
+		{"intervals of `/v1/activity`", count(limits.ActivityIntervals), invalid},
+		{"moves of a plan", count(limits.PlanMoves), "the forecast ends there"},
+		{"chains of `chain adopt --dry-run`", count(api.ForecastChainsMax), "no moves are forecast"},
+	})
+}
+
+func fileLimits() []Limit {
+	const refused = "the file is refused"
+	return limitGroup("Files", [][3]string{
+		{"certificate or key file", units.FormatSize(limits.KeyFileBytes), refused},
+		{"gossip keys", units.FormatInt(limits.GossipKeys), refused},
+	})
+}

@@ -1,0 +1,42 @@
+// Package limits has the limits that users can meet and that no public package exports, so that the
+// code that enforces one and the page that states it use the same constant. Limits of the replicated
+// state are in packages placement and fsm, because they change only with a feature level.
+package limits
+
+import "time"
+
+// Limits of connections and requests.
+const (
+	Connections   = 8192 // of a port
+	HeaderBytes   = 64 << 10
+	HeaderTimeout = 10 * time.Second
+	BodyTimeout   = 15 * time.Second
+	BodyRate      = 256 << 10 // bytes of a body for which BodyTimeout grows by a second
+	Stall         = 30 * time.Second
+	Wait          = 10 * time.Minute // of ?timeout= and ?wait=
+)
+
+// Limits of JSON bodies.
+const (
+	BodiesBytes  = 256 << 20 // of all bodies that one port has in memory
+	BodiesShare  = 16        // they also get at most this part of the node's memory
+	JSONDepth    = 32        // a chain, as returned by GET, has six levels
+	JSONEntries  = 10_000    // of one list or object
+	DecodedBytes = 192 << 20 // estimated memory of one decoded body
+)
+
+// Limits of answers.
+const (
+	PageSpecBytes     = 4 << 20 // memory of the specs after which a page of chains ends
+	PastChains        = 100_000 // that have changed since ?at=
+	ActivityIntervals = 1000
+	PlanMoves         = 1_000_000
+)
+
+// Limits of flags and files.
+const (
+	ClusterNameBytes = 128
+	KeyFileBytes     = 1 << 20
+	GossipKeys       = 16
+	DevNodes         = 99
+)

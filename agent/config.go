@@ -132,7 +132,7 @@ type Config struct {
 	// acts and earlier placements. Default 1 GiB.
 	HistoryBytes int64
 
-	// Profile chooses the heartbeat that this node requests. Default auto.
+	// Profile chooses the heartbeat timeout that this node requests. Default auto.
 	Profile cluster.Profile
 	// Scorer rates nodes for chains. Default: the production scorer, scorer.New. To add
 	// your own score to it, use scorer.With. To replace it later, see [Agent.Registry].

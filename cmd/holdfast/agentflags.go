@@ -71,7 +71,7 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.IntVar(&v.maxPulls, "max-pulls", 2, "`NUMBER` of copies that the node fetches at the same time")
 	f.StringVar(&v.role, "role", "server", "`ROLE` of the node; this release has only server")
 	f.StringVar(&v.runner, "runner", "filestore", "`KIND` of runner, which makes the copies: filestore stores content as files; external is your own program, which uses the API. The node is sick if that does not ask for assignments for 30 s")
-	f.StringVar(&v.profile, "profile", "auto", "`PROFILE`: the heartbeat: local (300 ms), lan (1 s), wan (2.5 s), or auto, which measures disk, network and processor. The slowest among the voters applies to all")
+	f.StringVar(&v.profile, "profile", "auto", "`PROFILE`: the heartbeat timeout: local (300 ms), lan (1 s), wan (2.5 s), or auto, which measures disk, network and processor. The slowest among the voters applies to all")
 	f.StringVar(&v.gossipKey, "gossip-key", "", "`KEY` that encrypts gossip, the same on all nodes: 16, 24 or 32 bytes in base64")
 	f.StringVar(&v.gossipKeyFile, "gossip-key-file", "", "`FILE` with such keys, one per line: the first one encrypts, all decrypt. Reloaded when it changes")
 	f.StringVar(&v.tlsCA, "tls-ca", "", "`FILE` (PEM) with the certificate authority of the nodes. With the next two flags both ports use TLS. Reloaded when it changes")

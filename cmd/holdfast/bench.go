@@ -90,7 +90,7 @@ func (p *program) benchIdle() *cobra.Command {
 		Short: "What a cluster and its watchers cost while nothing happens",
 		Long: `Starts a cluster of processes on loopback, and measures their processor time while nothing happens:
 10ms per second is 1 % of a core. Then it opens event streams that receive nothing, and measures how
-much they slow down writes. On a busy machine, the nodes choose a longer heartbeat than 150ms.
+much they slow down writes. On a busy machine, the nodes choose a heartbeat timeout above 150ms.
 
 With --count-entries it also uploads one content, waits 70s for the timers that this starts, and
 then counts new log entries. There should be none.
@@ -215,7 +215,7 @@ are counted: there should be none.`,
 	f := cmd.Flags()
 	f.IntVar(&cfg.Runs, "runs", cfg.Runs, "`NUMBER` of failovers of each kind")
 	f.IntVar(&cfg.Nodes, "nodes", cfg.Nodes, "`NUMBER` of nodes, each a process")
-	f.StringVar(&cfg.Profile, "profile", cfg.Profile, "heartbeat `PROFILE` of the nodes: auto, local, lan or wan")
+	f.StringVar(&cfg.Profile, "profile", cfg.Profile, "`PROFILE` of the nodes' heartbeat timeout: auto, local, lan or wan")
 	f.DurationVar(&cfg.WriteDelay, "write-delay", 0, "`TIME` added to each disk write, to simulate a slow disk")
 	f.DurationVar(&cfg.Load, "load", 0, "`TIME` to keep all processors busy, without failures")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, func(ctx context.Context, cfg bench.FailoverConfig) (*bench.Report, error) {

@@ -142,7 +142,7 @@ func writeDetails(w io.Writer, s *api.ClusterStatus) {
 	}
 	fmt.Fprintf(w, "answered by\t%s, version %s\n", s.Node, s.Version)
 	if h := s.Heartbeat; h != nil {
-		fmt.Fprintf(w, "heartbeat\t%s (%s)\n", h.Timeout, h.Reason)
+		fmt.Fprintf(w, "heartbeat\ttimeout %s (%s)\n", h.Timeout, h.Reason)
 	}
 }
 

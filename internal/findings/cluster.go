@@ -144,8 +144,8 @@ func (r *report) lease() {
 		return
 	}
 	r.add(api.SeverityNotice, "lease-long", title,
-		fmt.Sprintf("It must outlast an election, and the heartbeat is %s (%s). %s", span(time.Duration(s.Heartbeat.Timeout)), s.Heartbeat.Reason, effect),
-		"It shrinks with the heartbeat, unless --profile fixes that. To accept it: holdfast config set lease_ttl="+r.Lease.String())
+		fmt.Sprintf("It must outlast an election, and the heartbeat timeout is %s (%s). %s", span(time.Duration(s.Heartbeat.Timeout)), s.Heartbeat.Reason, effect),
+		"It shrinks with that timeout, unless --profile fixes that. To accept it: holdfast config set lease_ttl="+r.Lease.String())
 }
 
 func (r *report) stuckMoves() {

@@ -119,7 +119,7 @@ func Failover(ctx context.Context, cfg FailoverConfig) (_ *Report, err error) {
 		return nil, err
 	}
 	report.add(
-		Figure{Key: "heartbeat_seconds", What: "heartbeat in force at the end", Value: heartbeat, Unit: Seconds},
+		Figure{Key: "heartbeat_seconds", What: "heartbeat timeout at the end", Value: heartbeat, Unit: Seconds},
 		Figure{Key: "write_delay_seconds", What: "simulated length of a stable write", Value: cfg.WriteDelay.Seconds(), Unit: Seconds},
 		Figure{Key: "runs", What: "runs of each kind", Value: float64(cfg.Runs)},
 	)
@@ -146,7 +146,7 @@ func (p *processes) compareFailover(ctx context.Context, cfg FailoverConfig, hea
 	}
 	slices.Sort(outages)
 	report.add(
-		Figure{Key: "etcd_kill_median_seconds", What: e.version + " with this heartbeat, leader killed, median", Value: at(outages, 0.5), Unit: Seconds},
+		Figure{Key: "etcd_kill_median_seconds", What: e.version + " with this timeout, leader killed, median", Value: at(outages, 0.5), Unit: Seconds},
 		Figure{Key: "etcd_kill_max_seconds", What: "the same, worst", Value: at(outages, 1), Unit: Seconds},
 	)
 	return nil

@@ -81,7 +81,7 @@ func (p *processes) idleProcessors(ctx context.Context, r *Report) error {
 		others.Goal, others.Limit = AtMost, followerIdleLimit
 	}
 	r.add(Figure{Key: "nodes", What: "nodes", Value: float64(len(p.all))}, leader, others)
-	return p.addHeartbeat(ctx, r, "heartbeat_seconds", "heartbeat")
+	return p.addHeartbeat(ctx, r, "heartbeat_seconds", "heartbeat timeout")
 }
 
 // addHeartbeat reports the heartbeat, if the leader has chosen one. A longer one costs less.
@@ -144,7 +144,7 @@ func (p *processes) idleStreams(ctx context.Context, streams int, r *Report) err
 			Value: with, Unit: Seconds, Limit: without, Against: "without them",
 		},
 	)
-	return p.addHeartbeat(ctx, r, "streams_heartbeat_seconds", "heartbeat after that")
+	return p.addHeartbeat(ctx, r, "streams_heartbeat_seconds", "heartbeat timeout after that")
 }
 
 // openStream watches chains that do not exist. The stream stays open until ctx ends.

@@ -75,10 +75,10 @@ func loadReport(cfg FailoverConfig, before, after tally, lag float64, writes, pu
 		Figure{Key: "load_seconds", What: "all processors busy for", Value: cfg.Load.Seconds(), Unit: Seconds},
 		Figure{Key: "false_elections", What: "elections that nobody asked for", Value: max(elections-handed, 0)},
 		Figure{Key: "elections", What: "elections", Value: elections},
-		Figure{Key: "hand_overs", What: "leadership handed over, for a new heartbeat", Value: handed},
+		Figure{Key: "hand_overs", What: "leadership handed over, for a new timeout", Value: handed},
 		Figure{Key: "terms", What: "terms that went by", Value: after.term - before.term},
-		Figure{Key: "heartbeat_before_seconds", What: "heartbeat at the start", Value: before.heartbeat, Unit: Seconds},
-		Figure{Key: "heartbeat_seconds", What: "heartbeat at the end", Value: after.heartbeat, Unit: Seconds},
+		Figure{Key: "heartbeat_before_seconds", What: "heartbeat timeout at the start", Value: before.heartbeat, Unit: Seconds},
+		Figure{Key: "heartbeat_seconds", What: "heartbeat timeout at the end", Value: after.heartbeat, Unit: Seconds},
 		Figure{Key: "worst_lag_seconds", What: "latest that a timer fired", Value: lag, Unit: Seconds},
 		Figure{Key: "worst_write_seconds", What: "longest stable write, lately", Value: after.write, Unit: Seconds},
 		Figure{Key: "writes", What: "writes answered", Value: float64(writes)},
@@ -143,7 +143,7 @@ func (p *processes) watch(ctx context.Context, before tally) (worst float64) {
 			return worst // the metrics are incomplete
 		}
 		worst = max(worst, now.lag)
-		p.cfg.progress("after %v: %v elections, %v of them asked for, heartbeat %v, worst lag %v", time.Since(began).Round(time.Second),
+		p.cfg.progress("after %v: %v elections, %v of them asked for, heartbeat timeout %v, worst lag %v", time.Since(began).Round(time.Second),
 			now.elections-before.elections, now.handed-before.handed, Seconds.format(now.heartbeat), Seconds.format(worst))
 	}
 }

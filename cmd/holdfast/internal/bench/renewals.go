@@ -49,7 +49,7 @@ func (o *owners) renewals(ctx context.Context, cfg OwnersConfig, report *Report)
 		Figure{Key: "calls_owning", What: with, Value: owning.calls, Unit: PerSecond},
 		Figure{Key: "renewals", What: "leases renewed", Value: owning.renewals, Unit: PerSecond},
 	)
-	report.note("Each node renews one lease for all of its chains, every second, or less often if the nodes need a long heartbeat because the machine is busy. For that it calls the leader, which calls the other voters. A call is two messages: a request and its answer.")
+	report.note("Each node renews one lease for all of its chains, every second, or less often if the nodes need a long heartbeat timeout because the machine is busy. For that it calls the leader, which calls the other voters. A call is two messages: a request and its answer.")
 	if cfg.Callers == 0 {
 		return nil
 	}

@@ -65,7 +65,7 @@ The leader compares the servers' states about twice a minute, and tells every no
 alert ` + "`HoldfastReplicasDiffer`" + ` fires. ` + "`holdfast_state_differs`" + ` is 1 on the nodes that a majority
 contradicts. A node whose ` + "`holdfast_state_comparisons_total`" + ` stands still is not being checked.
 
-` + "`make golden`" + ` writes this page from the code.
+<!-- Generated from the code by make golden. Do not edit. -->
 
 | metric | type | labels | meaning |
 |---|---|---|---|

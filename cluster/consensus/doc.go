@@ -18,7 +18,7 @@
 //
 // # Undocumented behaviour of raft
 //
-// docs/ARCHITECTURE.md#what-raft-does-not-document lists all that this package relies on, and
+// CONTRIBUTING.md#what-raft-does-not-document lists all that this package relies on, and
 // library_test.go tests it. Add to both before you rely on more.
 //
 // # Concurrency

@@ -6,6 +6,8 @@ import (
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 // ClusterTime is a time of the replicated clock, in nanoseconds since the cluster was
@@ -61,7 +63,7 @@ func (d Duration) String() string { return time.Duration(d).String() }
 // MarshalJSON writes a Go duration string.
 func (d Duration) MarshalJSON() ([]byte, error) { return json.Marshal(d.String()) }
 
-// UnmarshalJSON reads a Go duration string; null changes nothing.
+// UnmarshalJSON reads a string such as "1m30s", "5 min" or "1d"; null changes nothing.
 func (d *Duration) UnmarshalJSON(data []byte) error {
 	if string(data) == "null" {
 		return nil
@@ -70,9 +72,9 @@ func (d *Duration) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &s); err != nil {
 		return fmt.Errorf("%.40s is not a duration: use a string such as \"90s\" or \"5m\"", data)
 	}
-	v, err := time.ParseDuration(s)
+	v, err := units.ParseDuration(s)
 	if err != nil {
-		return fmt.Errorf("%.40q is not a duration: use a string such as \"90s\" or \"5m\"", s)
+		return err
 	}
 	*d = Duration(v)
 	return nil

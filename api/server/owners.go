@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"strconv"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -131,7 +131,7 @@ func ownedOnly(in *chainsRead) (by placement.NodeID, only bool, err error) {
 		only = true
 	}
 	if in.Vacant != "" {
-		vacant, err := strconv.ParseBool(in.Vacant)
+		vacant, err := units.ParseBool(in.Vacant)
 		switch {
 		case err != nil:
 			return "", false, api.InvalidField("vacant", "vacant: %.40q is neither true nor false", in.Vacant)

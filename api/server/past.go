@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -82,18 +83,15 @@ func newest[T any](s *Server, v *fsm.View, w fsm.Walk, all records[T], visit fun
 	return gaps
 }
 
-// moment parses a time: RFC 3339, or how long ago, such as 2h. An empty text is the zero time.
+// moment parses a time that is not in the future. An empty text is the zero time.
 func moment(field, text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
 	now := time.Now()
-	at, err := time.Parse(time.RFC3339, text)
-	if ago, wrong := time.ParseDuration(text); wrong == nil {
-		at, err = now.Add(-ago), nil
-	}
+	at, err := units.ParseTime(text, now)
 	if err != nil {
-		return at, api.InvalidField(field, "%s: %.40q is neither a time such as 2026-01-31T15:04:05Z nor a duration such as 2h", field, text)
+		return at, api.InvalidField(field, "%s: %v", field, err)
 	}
 	if at.After(now.Add(time.Minute)) { // clocks differ
 		return at, api.InvalidField(field, "%s: %s is in the future", field, at.UTC().Format(time.RFC3339))

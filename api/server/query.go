@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -72,9 +73,9 @@ func duration(text string, def, limit time.Duration) (time.Duration, error) {
 	if text == "" {
 		return def, nil
 	}
-	d, err := time.ParseDuration(text)
+	d, err := units.ParseDuration(text)
 	if err != nil {
-		return 0, errorf("%.40q is not a duration such as 5s", text)
+		return 0, err
 	}
 	if d < 0 || d > limit {
 		return 0, errorf("%v is not within 0s..%v", d, limit)
@@ -87,11 +88,11 @@ func pageLimit(text string) (int, error) {
 	if text == "" {
 		return api.LimitDefault, nil
 	}
-	n, err := strconv.Atoi(text)
+	n, err := units.ParseInt(text)
 	if err != nil || n < 1 || n > api.LimitMax {
 		return 0, api.InvalidField("limit", "limit: %.40q is not within 1..%d", text, api.LimitMax)
 	}
-	return n, nil
+	return int(n), nil
 }
 
 // number parses a revision or id. An empty text is 0.

@@ -7,12 +7,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 func auditCommand(a *access) *cobra.Command {
@@ -44,19 +44,19 @@ and after, and the reason given. Uploads of content are not listed. "-o wide" ad
 
 // period adds the flags that select a part of the history by time.
 func period(cmd *cobra.Command, since, until *string) {
-	cmd.Flags().StringVar(since, "since", "", "only after this `TIME`, such as 2h (ago) or 2026-01-31T15:04:05Z")
-	cmd.Flags().StringVar(until, "until", "", "only up to this `TIME`")
+	cmd.Flags().Var((*timeValue)(since), "since", "only after this `TIME`, such as 2h (ago) or 2026-01-31T15:04 (UTC)")
+	cmd.Flags().Var((*timeValue)(until), "until", "only up to this `TIME`")
 }
 
 // missing says of which periods the answering node lacks a part of the history.
 func (s *session) missing(gaps []api.Gap) {
 	for _, g := range gaps {
 		if g.After == nil {
-			s.hint("The history of this node begins at %s (UTC).", g.Until.UTC().Format(time.DateTime))
+			s.hint("The history of this node begins at %s (UTC).", units.FormatTime(g.Until))
 			continue
 		}
 		s.hint("Entries from %s to %s (UTC) may be missing here.",
-			g.After.UTC().Format(time.DateTime), g.Until.UTC().Format(time.DateTime))
+			units.FormatTime(*g.After), units.FormatTime(g.Until))
 	}
 }
 
@@ -73,7 +73,7 @@ func writeActs(w io.Writer, acts []api.ActRecord, wide bool) {
 	for i := range acts {
 		a := &acts[i]
 		if wide {
-			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", a.WallTime.UTC().Format(time.DateTime), a.Revision, dash(a.Actor), a.Act, dash(a.Target),
+			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", units.FormatTime(a.WallTime), a.Revision, dash(a.Actor), a.Act, dash(a.Target),
 				changes(a.Before, a.After), dash(a.Reason))
 			continue
 		}
@@ -128,7 +128,7 @@ func valueText(v any) string {
 
 // writePastChain prints a chain as it was at an earlier time.
 func writePastChain(w io.Writer, c *api.Chain, when string, wide bool) {
-	if _, err := time.ParseDuration(when); err == nil {
+	if _, relative := units.ParseAgo(when); relative {
 		when += " ago"
 	}
 	fmt.Fprintf(w, "chain\t%s, %s: %d of %s live, as of %s\n", c.ID, c.Health, live(c), copies(c.Spec.Desired), when)

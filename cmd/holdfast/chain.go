@@ -90,7 +90,8 @@ func chainShowCommand(a *access) *cobra.Command {
 		Short:   "Show a chain, its copies and its moves",
 		Example: "  holdfast chain show web\n  holdfast chain show web --at 2h",
 	}
-	when := cmd.Flags().String("at", "", "show the chain as it was at this `TIME`, such as 2h (ago) or 2026-01-31T15:04:05Z")
+	when := new(string)
+	cmd.Flags().Var((*timeValue)(when), "at", "show the chain as it was at this `TIME`, such as 2h (ago) or 2026-01-31T15:04 (UTC)")
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		if *when != "" {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 func configCommand(a *access) *cobra.Command {
@@ -51,7 +52,10 @@ func configSetCommand(a *access) *cobra.Command {
 			if !ok || key == "" {
 				return usage("%q is not KEY=VALUE; holdfast config set --help lists the keys", word)
 			}
-			keys[key] = configValue(key, value)
+			var err error
+			if keys[key], err = configValue(key, value); err != nil {
+				return usage("%s: %w", key, err)
+			}
 		}
 		return s.patchConfig(cmd, keys, *why)
 	})
@@ -90,20 +94,41 @@ func isBytes(key string) bool {
 	return strings.HasSuffix(key, "_size_max") || strings.HasSuffix(key, "_bandwidth")
 }
 
-// configValue returns a list for a key that takes one, a number if the text is one, and a string
-// otherwise.
-func configValue(key, text string) any {
-	if key == "balance_resources" {
-		return strings.Split(text, ",")
-	}
-	if n, err := parseBytes(text); err == nil && isBytes(key) {
-		return n
-	}
+// configValue returns the value of a key in the form that servers of every version read. The server
+// judges ranges, and keys that this build does not know.
+func configValue(key, text string) (any, error) {
+	value, err := typedConfigValue(key, text)
 	var n json.Number
-	if json.Unmarshal([]byte(text), &n) == nil && !strings.HasPrefix(text, `"`) {
-		return n
+	switch {
+	case err == nil && value != nil, units.IsAmbiguous(err):
+		return value, err
+	case json.Unmarshal([]byte(text), &n) == nil && !strings.HasPrefix(text, `"`) && (err == nil || text[0] == '-'):
+		return n, nil
 	}
-	return text
+	return text, err
+}
+
+// typedConfigValue parses text by the type of a key. It returns nil for text and for unknown keys.
+func typedConfigValue(key, text string) (any, error) {
+	for f := range reflect.TypeFor[api.Config]().Fields() {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != key {
+			continue
+		}
+		switch kind := f.Type.Kind(); {
+		case f.Type == reflect.TypeFor[api.Names]():
+			return strings.Fields(strings.ReplaceAll(text, ",", " ")), nil
+		case f.Type == reflect.TypeFor[api.Duration]():
+			d, err := units.ParseDuration(text)
+			return units.FormatDurationExact(d), err
+		case isBytes(key):
+			return units.ParseRate(text)
+		case kind == reflect.Int, kind == reflect.Int64:
+			return units.ParseInt(text)
+		case kind == reflect.Float64:
+			return units.ParseFraction(text)
+		}
+	}
+	return nil, nil
 }
 
 // patchConfig changes keys and shows their new values.

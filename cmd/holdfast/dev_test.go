@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 // The first 1, 3 or 5 nodes must found the cluster, and all others join them. Flags after --
@@ -148,12 +149,12 @@ func TestUnits(t *testing.T) {
 	for text, want := range map[string]int64{
 		"0": 0, "4096": 4096, "1KiB": 1024, "1.5 GiB": 3 << 29, "2kb": 2000, "500G": 500e9, "3B": 3, "1tib": 1 << 40,
 	} {
-		if got, err := parseBytes(text); err != nil || got != want {
+		if got, err := units.ParseSize(text); err != nil || got != want {
 			t.Errorf("%q: got %d, %v; want %d", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "-1", "GiB", "1XB", "1KiX", "nan", "9EiB9", "100EiB"} {
-		if got, err := parseBytes(text); err == nil {
+		if got, err := units.ParseSize(text); err == nil {
 			t.Errorf("%q reads as %d", text, got)
 		}
 	}

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 func movesCommand(a *access) *cobra.Command {
@@ -123,7 +123,7 @@ func writeDecisions(w io.Writer, decisions []api.Decision, wide bool) {
 	for i := range decisions {
 		d := &decisions[i]
 		if wide {
-			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.WallTime.UTC().Format(time.DateTime), d.Revision, dash(d.Chain), d.Kind,
+			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", units.FormatTime(d.WallTime), d.Revision, dash(d.Chain), d.Kind,
 				dash(d.Cause), dash(d.From), dash(d.To), d.Verdict, scores(d.ScoreFrom, d.ScoreTo), d.Reason)
 			continue
 		}

@@ -304,6 +304,7 @@ func TestSettings(t *testing.T) {
 	settle := func(environ []string, args ...string) (*agentFlags, error) {
 		flags := pflag.NewFlagSet("agent", pflag.ContinueOnError)
 		v := newAgentFlags(flags)
+		flags.VisitAll(readFlagWithUnits)
 		if err := flags.Parse(args); err != nil {
 			t.Fatal(err)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -297,7 +298,7 @@ The weight is not a share. Smaller nodes get fewer copies by themselves if all n
 (see "holdfast agent --help").`,
 		Example: "  holdfast node weight n2 0.2 --reason \"slow disk\"",
 	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
-		weight, err := strconv.ParseFloat(args[1], 64)
+		weight, err := units.ParseFraction(args[1])
 		if err != nil || !(weight >= 0 && weight <= 1) {
 			return "", usage("WEIGHT: %q is not a number from 0 to 1", args[1])
 		}

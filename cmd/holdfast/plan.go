@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 func planCommand(a *access) *cobra.Command {
@@ -34,7 +34,7 @@ loads stay as they are, and that nodes that are out of reach stay so unless they
 	var flags changeFlags
 	flags.addTo(cmd.Flags())
 	var bandwidth bytesValue
-	cmd.Flags().Var(&bandwidth, "bandwidth", "`BYTES` per second that a node can receive, and send (default: move_bandwidth if it is set, else 100MiB)")
+	cmd.Flags().Var(rateValue{&bandwidth}, "bandwidth", "`BYTES` per second that a node can receive, and send (default: move_bandwidth if it is set, else 100MiB)")
 	wait := cmd.Flags().Duration("wait", api.PlanWaitDefault, "`TIME` after which the forecast stops and shows how far it got")
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
@@ -141,15 +141,15 @@ func (c *changeFlags) change() (api.PlanChange, error) {
 		return out, usage("--add and --like go together, once for each kind of node: --add 2 --like n1")
 	}
 	for i, text := range c.add {
-		count, err := strconv.Atoi(text)
+		count, err := units.ParseInt(text)
 		if err != nil || count < 1 {
 			return out, usage("--add: %q is not a number of nodes", text)
 		}
-		out.Add = append(out.Add, api.PlanAdd{Count: count, Like: c.like[i]})
+		out.Add = append(out.Add, api.PlanAdd{Count: int(count), Like: c.like[i]})
 	}
 	for _, word := range c.weight {
 		node, text, _ := strings.Cut(word, "=")
-		weight, err := strconv.ParseFloat(text, 64)
+		weight, err := units.ParseFraction(text)
 		if err != nil || !(weight >= 0 && weight <= 1) {
 			return out, usage("--weight: %q is not NODE=WEIGHT with a weight from 0 to 1", word)
 		}
@@ -166,7 +166,10 @@ func (c *changeFlags) change() (api.PlanChange, error) {
 		if _, twice := out.Set[key]; twice {
 			return out, usage("--set: %s is given twice", key)
 		}
-		out.Set[key] = configValue(key, value)
+		var err error
+		if out.Set[key], err = configValue(key, value); err != nil {
+			return out, usage("--set: %s: %w", key, err)
+		}
 	}
 	return out, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -22,7 +23,11 @@ func parseResources(words []string) (map[string]float64, error) {
 		if !ok || name == "" {
 			return nil, fmt.Errorf("%q is not NAME=AMOUNT, such as cpu=2", word)
 		}
-		amount, err := placement.ParseAmount(text)
+		number, err := units.ParseAmount(text)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+		amount, err := placement.AmountOf(number)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}

@@ -68,6 +68,7 @@ do next.`,
 	addCompletion(root)
 	p.completeNames(root)
 	checkArguments(root)
+	readWithUnits(root)
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(p.stdout, cmd) })
 	return root
 }

@@ -62,17 +62,11 @@ func inWords(err error) error {
 	if bad == nil {
 		return err
 	}
-	wanted, ok := map[string]string{
-		"int": "a whole number", "int64": "a whole number", "uint64": "a whole number from 0", "float64": "a number",
-		"bool": "true or false", "duration": "a duration such as 30s",
-	}[bad.GetFlag().Value.Type()]
-	switch {
-	case bad.GetFlag().Value.Type() == "bytes":
+	switch bad.GetFlag().Value.(type) {
+	case unitsValue, *bytesValue, rateValue, *timeValue, *ageValue: // their errors quote the value
 		return bad.Unwrap()
-	case !ok:
-		return fmt.Errorf("%q: %w", bad.GetValue(), bad.Unwrap())
 	}
-	return fmt.Errorf("%q is not %s", bad.GetValue(), wanted)
+	return fmt.Errorf("%q: %w", bad.GetValue(), bad.Unwrap())
 }
 
 // setFlag sets a flag to values from a file.

@@ -98,7 +98,8 @@ any. It can be repeated.`,
 	}
 	why := reason(cmd)
 	prefix := cmd.Flags().String("prefix", "", "all deleted chains whose id begins with this `TEXT`")
-	since := cmd.Flags().Duration("since", 0, "with --prefix: only those deleted within this `TIME`, such as 1h")
+	since := new(time.Duration)
+	cmd.Flags().Var((*ageValue)(since), "since", "with --prefix: only those deleted within this `TIME`, such as 1h")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch many := cmd.Flags().Changed("prefix"); {
 		case *since < 0:

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -13,13 +14,7 @@ import (
 const NamesMax = 4
 
 // num formats a number with a comma after each group of three digits.
-func num(n int) string {
-	s := strconv.Itoa(n)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func num(n int) string { return units.FormatInt(n) }
 
 // pick returns the form of a word that goes with the number n.
 func pick(n int, one, many string) string {
@@ -64,35 +59,10 @@ func join(sentences ...string) string {
 }
 
 // span formats a duration; short ones are more precise.
-func span(d time.Duration) string {
-	switch {
-	case d > 2*time.Minute:
-		d = d.Round(time.Minute)
-	case d >= 10*time.Second:
-		d = d.Round(time.Second)
-	case d >= time.Second:
-		d = d.Round(100 * time.Millisecond)
-	default:
-		d = d.Round(time.Millisecond)
-	}
-	return strings.Replace(strings.Replace(d.String(), "m0s", "m", 1), "h0m", "h", 1)
-}
+func span(d time.Duration) string { return units.FormatDurationRough(d) }
 
 // Bytes formats a number of bytes with about three digits.
-func Bytes(n int64) string {
-	value, unit := float64(n), 0
-	for value >= 1024 && unit < 6 {
-		value, unit = value/1024, unit+1
-	}
-	if unit == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	form := "%.1f %ciB"
-	if value >= 100 {
-		form = "%.0f %ciB"
-	}
-	return fmt.Sprintf(form, value, "KMGTPE"[unit-1])
-}
+func Bytes(n int64) string { return units.FormatSize(n) }
 
 // Amount formats an amount of a named resource.
 func Amount(amount float64) string {

@@ -3,11 +3,10 @@ package simcluster
 import (
 	"math"
 	"reflect"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -31,7 +30,7 @@ func Set(f reflect.Value, value any) bool {
 	}
 	switch f.Type() {
 	case reflect.TypeFor[time.Duration](), reflect.TypeFor[placement.Time]():
-		d, err := time.ParseDuration(text)
+		d, err := units.ParseDuration(text)
 		f.SetInt(int64(d))
 		return err == nil
 	case reflect.TypeFor[placement.Score]():
@@ -88,15 +87,11 @@ func addResource(f reflect.Value, text string) bool {
 	return isNumber && err == nil
 }
 
-// ParseAmount reads a number, or a size with a unit: 4096, 100MB, 1.5GiB.
+// ParseAmount reads a number or a size from 0 to 2^62: 4096, 1,000, 100MB, 1.5GiB.
 func ParseAmount(text string) (float64, bool) {
-	digits := strings.TrimRight(text, "kKMGTPiB")
-	unit, base := strings.TrimSuffix(text[len(digits):], "B"), 1000.0
-	if binary, ok := strings.CutSuffix(unit, "i"); ok {
-		unit, base = binary, 1024
+	n, err := units.ParseAmount(text)
+	if whole, wrong := units.ParseInt(text); wrong == nil {
+		n, err = float64(whole), nil
 	}
-	power := slices.Index([]string{"", "k", "M", "G", "T", "P"}, strings.Replace(unit, "K", "k", 1))
-	n, err := strconv.ParseFloat(digits, 64)
-	n *= math.Pow(base, float64(power))
-	return n, err == nil && power >= 0 && n >= 0 && n <= 1<<62
+	return n, err == nil && n >= 0 && n <= 1<<62
 }

@@ -134,19 +134,20 @@ func FormatDuration(d time.Duration) string {
 	default:
 		d = d.Round(time.Millisecond)
 	}
-	return withoutZeros(d)
+	return FormatDurationExact(d)
 }
 
 // FormatDurationRough is like [FormatDuration], but has only whole minutes above two minutes, and
 // no days.
 func FormatDurationRough(d time.Duration) string {
 	if d > 2*time.Minute {
-		return withoutZeros(d.Round(time.Minute))
+		return FormatDurationExact(d.Round(time.Minute))
 	}
 	return FormatDuration(d)
 }
 
-func withoutZeros(d time.Duration) string {
+// FormatDurationExact is like [time.Duration.String], without the units that are zero: 2h, 1m30s.
+func FormatDurationExact(d time.Duration) string {
 	return strings.Replace(strings.Replace(d.String(), "m0s", "m", 1), "h0m", "h", 1)
 }
 

@@ -14,17 +14,12 @@ import (
 //
 // It refuses 01/02/2026, whose order differs by country, and zones with a name other than UTC.
 func ParseTime(text string, now time.Time) (time.Time, error) {
+	if d, ok := ParseAgo(text); ok {
+		return now.Add(-d), nil
+	}
 	s := strings.Join(strings.Fields(text), " ")
 	if t, ok := calendarTime(strings.ToUpper(s), now.UTC()); ok {
 		return t, nil
-	}
-	if rest, ok := strings.CutPrefix(strings.ToLower(s), "in "); ok {
-		s = "-" + s[len(s)-len(rest):]
-	} else if strings.HasSuffix(strings.ToLower(s), " ago") {
-		s = s[:len(s)-len(" ago")]
-	}
-	if d, err := ParseDuration(s); err == nil {
-		return now.Add(-d), nil
 	}
 	if strings.Count(s, "/") == 2 && strings.IndexByte(s, '/') <= 2 {
 		return time.Time{}, fmt.Errorf("%.40q is ambiguous: write year-month-day, such as 2026-01-31", text)
@@ -32,11 +27,26 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%.40q is neither a time such as 2026-01-31 15:04 (UTC) nor a duration such as 2h", text)
 }
 
+// ParseAgo parses those times of [ParseTime] that are relative to the present, and returns how long
+// ago they are.
+func ParseAgo(text string) (time.Duration, bool) {
+	s := strings.Join(strings.Fields(text), " ")
+	switch last := len(s) - len(" ago"); {
+	case strings.EqualFold(s, "now"):
+		return 0, true
+	case last > 0 && strings.EqualFold(s[last:], " ago"):
+		s = s[:last]
+	case last > 0 && strings.EqualFold(s[:len("in ")], "in "):
+		s = "-" + s[len("in "):]
+	case strings.Contains(s, ":"): // a time of day
+		return 0, false
+	}
+	d, err := ParseDuration(s)
+	return d, err == nil
+}
+
 // calendarTime parses a date, a time of day or both. s is in upper case, and now in UTC.
 func calendarTime(s string, now time.Time) (time.Time, bool) {
-	if s == "NOW" {
-		return now, true
-	}
 	s = strings.NewReplacer(
 		"TODAY", now.Format(time.DateOnly), "YESTERDAY", now.Add(-Day).Format(time.DateOnly),
 		"+0000 UTC", "Z", "(UTC)", "Z", "UTC+", "+", "UTC-", "-", "UTC", "Z", "GMT", "Z", ", ", " ",

@@ -126,7 +126,7 @@ func TestRoundTrip(t *testing.T) {
 		got, err = ParseSize(FormatSizeDecimal(n))
 		near(FormatSizeDecimal(n), got, n, err, 0.34, 1000)
 		d := time.Duration(n)
-		for _, text := range []string{d.String(), FormatDuration(d), FormatDurationRough(d), FormatDurationWords(d), FormatAge(d)} {
+		for _, text := range []string{d.String(), FormatDurationExact(d), FormatDuration(d), FormatDurationRough(d), FormatDurationWords(d), FormatAge(d)} {
 			got, err := ParseDuration(text)
 			near(text, int64(got), n, err, 0.34, 0.5e9)
 		}

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -322,7 +323,7 @@ func (d *Duration) UnmarshalJSON(data []byte) error {
 	var text string
 	err := json.Unmarshal(data, &text)
 	if err == nil {
-		d.Duration, err = time.ParseDuration(text)
+		d.Duration, err = units.ParseDuration(text)
 	}
 	if err != nil || d.Duration < 0 {
 		return &json.UnmarshalTypeError{Value: string(data), Type: reflect.TypeFor[Duration]()}

@@ -75,14 +75,14 @@ func (p *Picture) head(w *world, v *View) {
 		{bold, w.Overview.Status.Cluster.Name},
 		{plain, fmt.Sprintf("   %s, %s", plural(len(w.nodes), "node", "nodes"), plural(w.total, "chain", "chains"))},
 	}
-	right := span{plain, fmt.Sprintf("live from %s  %s", w.Overview.Status.Node, w.now.Format(time.TimeOnly))}
+	right := span{plain, fmt.Sprintf("live from %s  %s", w.Overview.Status.Node, w.now.Format(time.TimeOnly)+zone(w.now))}
 	switch {
 	case w.past:
 		at := "15:04:05.0"
 		if day := clock(w.now, v.Now.In(w.now.Location())); !strings.Contains(day, ":") {
 			at = "Jan 2, " + at
 		}
-		right = span{inverse, " PAST " + w.now.Format(at) + " "}
+		right = span{inverse, " PAST " + w.now.Format(at) + zone(w.now) + " "}
 	case v.Silent:
 		right = span{short, "no answer for " + length(v.Now.Sub(w.Asked))}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 // onTheWay writes how far the largest copies are that are being made.
@@ -25,7 +26,7 @@ func (p *Picture) onTheWay(w *world, v *View) {
 	const chainColumns, nodeColumns, sizeColumns = 18, 14, 18
 	for i := range moves {
 		m := &moves[i]
-		done, size := 0.0, bytes(m.BytesTotal)
+		done, size := 0.0, units.FormatSizeDecimal(m.BytesTotal)
 		if m.BytesTotal > 0 {
 			done = float64(m.BytesDone) / float64(m.BytesTotal)
 			size = fmt.Sprintf("%.0f %% of %s", 100*done, size)
@@ -51,17 +52,4 @@ func (w *world) sourceOf(m *api.Move) string {
 		}
 	}
 	return string(m.From)
-}
-
-// bytes writes a size.
-func bytes(n int64) string {
-	switch {
-	case n >= 1e9:
-		return fmt.Sprintf("%.1f GB", float64(n)/1e9)
-	case n >= 1e6:
-		return fmt.Sprintf("%.0f MB", float64(n)/1e6)
-	case n > 0:
-		return fmt.Sprintf("%d kB", (n+999)/1000)
-	}
-	return "empty"
 }

@@ -2,19 +2,14 @@ package top
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 // num writes a number with a comma after each group of three digits.
-func num(n int) string {
-	s := strconv.Itoa(n)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func num(n int) string { return units.FormatInt(n) }
 
 func plural(n int, one, many string) string {
 	if n == 1 {
@@ -44,19 +39,17 @@ func clock(t, now time.Time) string {
 	return t.Format("Jan 2")
 }
 
-// length says how long a time is.
-func length(d time.Duration) string {
-	s := int(d.Round(time.Second).Seconds())
-	switch {
-	case s < 90:
-		return fmt.Sprintf("%d s", s)
-	case s < 3600:
-		return fmt.Sprintf("%d min", (s+30)/60)
-	case s < 48*3600:
-		return fmt.Sprintf("%d h %d min", s/3600, s%3600/60)
+// zone returns the offset of a time from UTC, after a blank, or nothing for UTC. With it, other
+// commands read a time of the screen rightly.
+func zone(t time.Time) string {
+	if _, offset := t.Zone(); offset == 0 {
+		return ""
 	}
-	return plural((s+12*3600)/(24*3600), "day", "days")
+	return t.Format(" -07:00")
 }
+
+// length says how long a time is.
+func length(d time.Duration) string { return units.FormatDurationWords(d) }
 
 // seconds is length for what is soon over.
 func seconds(d time.Duration) string {

@@ -648,20 +648,22 @@ func TestPortInUse(t *testing.T) {
 // New must refuse contradictory settings with an error that names the field.
 func TestConfig(t *testing.T) {
 	for want, change := range map[string]func(*Config){
-		"runner: ":               func(c *Config) { c.Runner, c.ExternalRunner = content.NewStore(), true },
-		"content-dir":            func(c *Config) { c.ExternalRunner, c.ContentDir = true, "x" },
-		"disk-reserve":           func(c *Config) { c.DiskReserve = -1 },
-		"service-check: \"up\"":  func(c *Config) { c.ServiceCheck = "up" },
-		"can own chains":         func(c *Config) { c.ServiceAddr, c.ServiceCheck = "h:1", "tcp" },
-		"service: requires":      func(c *Config) { c.Service = "x" },
-		"service: Service and":   func(c *Config) { c.Service, c.Own = "x", func(context.Context, holder.Ownership) error { return nil } },
-		"http: \"nowhere\"":      func(c *Config) { c.HTTP = "nowhere" },
-		"http: \"0.0.0.0:1\"":    func(c *Config) { c.HTTP = "0.0.0.0:1" },
-		"http-advertise: \":1\"": func(c *Config) { c.HTTPAdvertise = ":1" },
-		"node id is empty":       func(c *Config) { c.Node = "" },
-		"label: ":                func(c *Config) { c.Labels = map[string]string{"": "x"} },
-		"capability: ":           func(c *Config) { c.Capabilities = map[string]any{"gpu": true} },
-		"measure the content":    func(c *Config) { c.Testing.Volume = func() (int64, int64, error) { return 0, 0, errors.New("broken") } },
+		"runner: ":                func(c *Config) { c.Runner, c.ExternalRunner = content.NewStore(), true },
+		"content-dir":             func(c *Config) { c.ExternalRunner, c.ContentDir = true, "x" },
+		"disk-reserve":            func(c *Config) { c.DiskReserve = -1 },
+		"service-check: \"up\"":   func(c *Config) { c.ServiceCheck = "up" },
+		"can own chains":          func(c *Config) { c.ServiceAddr, c.ServiceCheck = "h:1", "tcp" },
+		"service: requires":       func(c *Config) { c.Service = "x" },
+		"service: Service and":    func(c *Config) { c.Service, c.Own = "x", func(context.Context, holder.Ownership) error { return nil } },
+		"http: \"nowhere\"":       func(c *Config) { c.HTTP = "nowhere" },
+		"http: \"0.0.0.0:1\"":     func(c *Config) { c.HTTP = "0.0.0.0:1" },
+		"http-host: \"http://a\"": func(c *Config) { c.HTTPHosts = []string{"a:80", "[::1]", "http://a"} },
+		"http-host: \"a:65536\"":  func(c *Config) { c.HTTPHosts = []string{"a:65536"} },
+		"http-advertise: \":1\"":  func(c *Config) { c.HTTPAdvertise = ":1" },
+		"node id is empty":        func(c *Config) { c.Node = "" },
+		"label: ":                 func(c *Config) { c.Labels = map[string]string{"": "x"} },
+		"capability: ":            func(c *Config) { c.Capabilities = map[string]any{"gpu": true} },
+		"measure the content":     func(c *Config) { c.Testing.Volume = func() (int64, int64, error) { return 0, 0, errors.New("broken") } },
 	} {
 		cfg := Config{Node: "n1", DataDir: t.TempDir(), BootstrapExpect: 1}
 		if _, err := New(cfg); err != nil {

@@ -70,6 +70,10 @@ type Config struct {
 	// required if HTTP has no specific host (0.0.0.0). Without an AuthFile, requests may
 	// address the node by this host, that of HTTP, localhost, and any IP address.
 	HTTPAdvertise string
+	// HTTPHosts are further addresses under which clients reach the API, such as that of a
+	// proxy: "name", or "name:port" unless the port is 80 or 443. Requests may use these names,
+	// and the web page may make changes when it is opened there.
+	HTTPHosts []string
 	// ServiceAddr is the address of your own service on this machine. The API shows it
 	// with each copy.
 	ServiceAddr string
@@ -223,18 +227,10 @@ func (c Config) Validate() error {
 			return invalid(f.name, "%q cannot be reached by others: set http-advertise to an address that they can reach", f.value)
 		}
 	}
-	return c.validateSecurity()
-}
-
-// hosts returns the hosts at which the API port can be reached.
-func (c Config) hosts() []string {
-	var hosts []string
-	for _, address := range []string{c.HTTP, c.HTTPAdvertise} {
-		if host, _, err := net.SplitHostPort(address); err == nil {
-			hosts = append(hosts, host)
-		}
+	if err := checkHTTPHosts(c.HTTPHosts); err != nil {
+		return err
 	}
-	return hosts
+	return c.validateSecurity()
 }
 
 // invalid returns the error for an invalid field.

@@ -45,8 +45,8 @@ func WithTLS(cfg *tls.Config) Option { return func(c *Client) { c.tls = cfg } }
 // [DefaultRetry].
 func WithRetry(d time.Duration) Option { return func(c *Client) { c.retry = d } }
 
-// New returns a client for the nodes at addrs, such as "http://127.0.0.1:7401". It does not
-// connect yet.
+// New returns a client for the nodes at addrs, such as "http://127.0.0.1:7401" or, behind a proxy,
+// "https://example.com/holdfast". It does not connect yet.
 func New(addrs []string, opts ...Option) (*Client, error) {
 	c := &Client{retry: DefaultRetry}
 	for _, a := range addrs {
@@ -85,10 +85,10 @@ func parseAddr(a string) (*url.URL, error) {
 		s = "http://" + s
 	}
 	u, err := url.Parse(s)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("address %q is not of the form http://host:port", a)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.ContainsAny(s, "?#") {
+		return nil, fmt.Errorf("address %q is not of the form http://host:port or http://host:port/path", a)
 	}
-	u.Path = strings.TrimSuffix(u.Path, "/")
+	u.Path, u.RawPath = strings.TrimRight(u.Path, "/"), strings.TrimRight(u.RawPath, "/")
 	return u, nil
 }
 

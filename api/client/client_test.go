@@ -190,19 +190,24 @@ func TestContentRetry(t *testing.T) {
 	})
 }
 
-// An error answer without a problem document, such as a proxy's, keeps its status.
+// An error answer without a problem document, such as a proxy's, keeps its status. If a proxy does not
+// reach its node, the call is tried again.
 func TestProxyError(t *testing.T) {
-	h := hosts{"a": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "bad gateway", http.StatusBadGateway) }}
-	_, err := h.client(t).Status(t.Context())
-	var p *api.Problem
-	if !errors.As(err, &p) || p.Status != http.StatusBadGateway {
-		t.Errorf("%v, want a problem of status 502", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		for status, retried := range map[int]bool{http.StatusBadGateway: true, http.StatusInternalServerError: false} {
+			calls := 0
+			h := hosts{"a": func(w http.ResponseWriter, _ *http.Request) { calls++; http.Error(w, "proxy", status) }}
+			_, err := h.client(t).Status(t.Context())
+			if p, ok := errors.AsType[*api.Problem](err); !ok || p.Status != status || calls > 1 != retried {
+				t.Errorf("%v after %d calls, want a problem of status %d", err, calls, status)
+			}
+		}
+	})
 }
 
 // New must refuse invalid addresses.
 func TestNewRefuses(t *testing.T) {
-	for _, addrs := range [][]string{nil, {""}, {"ftp://x"}, {"http://"}, {"http://a b"}} {
+	for _, addrs := range [][]string{nil, {""}, {"ftp://x"}, {"http://"}, {"http://a b"}, {"http://a/ui/#/"}} {
 		if c, err := New(addrs); err == nil {
 			t.Errorf("New(%q) = %v, want an error", addrs, c)
 		}

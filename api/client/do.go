@@ -81,6 +81,8 @@ func retryable(err error) bool {
 		return false
 	case errors.As(err, &u):
 		return true
+	case errors.As(err, &p) && p.Code == api.Internal: // a proxy that does not reach its node?
+		return p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout
 	case errors.As(err, &p):
 		return p.Code == api.NoLeader || p.Code == api.NotReady || p.Code == api.OutcomeUnknown || p.Code == api.Overloaded
 	}
@@ -194,6 +196,9 @@ func problemOf(resp *http.Response) error {
 		return p
 	}
 	p = api.NewProblem(api.Internal, "%s answered %s without a problem document", resp.Request.URL.Host, resp.Status)
+	if resp.StatusCode == http.StatusRequestEntityTooLarge {
+		p.Detail += ": a proxy limits the size of requests (client_max_body_size in nginx)"
+	}
 	p.Status = resp.StatusCode
 	return p
 }

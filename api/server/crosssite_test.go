@@ -105,6 +105,29 @@ func TestUnknownHosts(t *testing.T) {
 	}
 }
 
+// A proxy may replace Host or drop its port. A page at its address can then make changes only if that
+// is an alias, and the refusal names the flag. Other ports of its host remain other sites.
+func TestAliases(t *testing.T) {
+	_, s := newBackend(t).serve("n1", func(c *Config) { c.Aliases = []string{"Proxy.example", "lb.example:8080"} })
+	for _, c := range []struct{ host, origin, site, refusal string }{
+		{"10.0.0.1:7401", "http://proxy.example", "", ""},
+		{"10.0.0.1:7401", "https://proxy.example", "", ""},
+		{"lb.example", "http://lb.example:8080", "", ""},
+		{"proxy.example.:81", "http://proxy.example.:81", "", ""},
+		{"10.0.0.1:7401", "http://proxy.example:81", "", "--http-host proxy.example:81"},
+		{"10.0.0.1:7401", "http://lb.example", "", "--http-host lb.example"},
+		{"10.0.0.1:7401", "http://proxy.example", "cross-site", "web page of http://proxy.example"},
+		{"proxy.example", "http://evil.example", "", "web page of http://evil.example"},
+		{"proxy.example", "null", "", "web page of null"},
+		{"a.proxy.example", "", "", "--http-host a.proxy.example"},
+	} {
+		w := fromPage(t.Context(), s, http.MethodPost, "http://"+c.host+"/v1/freeze", c.origin, c.site)
+		if (w.Code == http.StatusOK) != (c.refusal == "") || !strings.Contains(w.Body.String(), c.refusal) {
+			t.Errorf("%+v: %d %s", c, w.Code, w.Body)
+		}
+	}
+}
+
 // The origin of a member must be written like browsers do: without the scheme's default port.
 func TestOriginOf(t *testing.T) {
 	for address, want := range map[string]string{

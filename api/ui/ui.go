@@ -13,8 +13,10 @@ import (
 	"html"
 	"net/http"
 	"path"
+	"regexp"
 	"strings"
 	"sync"
+	"time"
 )
 
 //go:embed dist
@@ -23,7 +25,7 @@ var files embed.FS
 // file is a file as it is sent.
 type file struct {
 	plain, packed []byte // packed: with gzip
-	tag           string // ETag
+	tag           string // of plain, for the ETag
 }
 
 // Page serves the page and its files. Create it with [New].
@@ -40,7 +42,7 @@ func load() map[string]file {
 	for _, e := range entries {
 		plain, _ := files.ReadFile("dist/" + e.Name())
 		sum := sha256.Sum256(plain)
-		all[e.Name()] = file{plain, pack(plain), `"` + hex.EncodeToString(sum[:8]) + `"`}
+		all[e.Name()] = file{plain, pack(plain), hex.EncodeToString(sum[:8])}
 	}
 	return all
 }
@@ -74,15 +76,15 @@ func (p *Page) File(w http.ResponseWriter, r *http.Request, name string) bool {
 		return false
 	}
 	h := w.Header()
-	h.Set("ETag", f.tag)
 	h.Set("Cache-Control", "no-cache") // ask each time whether the file has changed
 	h.Set("X-Content-Type-Options", "nosniff")
-	if r.Header.Get("If-None-Match") == f.tag {
-		w.WriteHeader(http.StatusNotModified)
-		return true
-	}
 	h.Set("Content-Type", kind)
-	write(w, r, f.plain, f.packed)
+	body, tag := f.plain, f.tag
+	if compress(h, r) {
+		body, tag = f.packed, tag+"-gzip"
+	}
+	h.Set("ETag", `"`+tag+`"`)
+	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 	return true
 }
 
@@ -94,18 +96,21 @@ func (p *Page) Index(w http.ResponseWriter, r *http.Request, overview string) {
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
-	write(w, r, page, nil)
+	if compress(h, r) {
+		page = pack(page)
+	}
+	_, _ = w.Write(page) // the client may be gone
 }
 
-// write sends a body, compressed if the browser can read that. packed may be nil.
-func write(w http.ResponseWriter, r *http.Request, plain, packed []byte) {
-	w.Header().Add("Vary", "Accept-Encoding")
-	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
-		if packed == nil {
-			packed = pack(plain)
-		}
-		w.Header().Set("Content-Encoding", "gzip")
-		plain = packed
+// gzipCoding matches gzip in Accept-Encoding, unless its weight is 0.
+var gzipCoding = regexp.MustCompile(`(?i)(^|,)\s*gzip\s*(;\s*q=(1|0\.0*[1-9])|,|$)`)
+
+// compress reports whether the client can read gzip, and sets the headers for that.
+func compress(h http.Header, r *http.Request) bool {
+	h.Add("Vary", "Accept-Encoding")
+	if !gzipCoding.MatchString(strings.Join(r.Header.Values("Accept-Encoding"), ",")) {
+		return false
 	}
-	_, _ = w.Write(plain) // the client may be gone
+	h.Set("Content-Encoding", "gzip")
+	return true
 }

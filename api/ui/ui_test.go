@@ -80,3 +80,21 @@ func TestWeight(t *testing.T) {
 		t.Errorf("the page takes %d bytes, more than 80,000", sum)
 	}
 }
+
+// Each encoding of a file has its own ETag, which gives 304 also in a list and after a proxy has weakened it.
+func TestConditions(t *testing.T) {
+	page := New()
+	get := func(encodings, tags string) *httptest.ResponseRecorder {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/ui/ui.css", nil)
+		r.Header = http.Header{"Accept-Encoding": {encodings}, "If-None-Match": {tags}}
+		w := httptest.NewRecorder()
+		page.File(w, r, "ui.css")
+		return w
+	}
+	tags := `"other", W/` + get("gzip", "").Header().Get("ETag")
+	for encodings, want := range map[string]int{"br, gzip": 304, "gzip;q=0.5, br": 304, "gzip;q=0": 200, "": 200} {
+		if w := get(encodings, tags); w.Code != want || w.Header().Get("Content-Encoding") != "" {
+			t.Errorf("Accept-Encoding: %s: %d with %v, want %d", encodings, w.Code, w.Header(), want)
+		}
+	}
+}

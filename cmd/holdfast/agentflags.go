@@ -26,7 +26,7 @@ type agentFlags struct {
 	expect                                 int
 	join, labels, capabilities             []string
 	rack                                   string
-	resources                              []string
+	resources, httpHosts                   []string
 	loadCapacity                           float64
 	zone, contentDir, replaceContentDir    string
 	capacity, reserve, history             int64
@@ -49,7 +49,8 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.StringVar(&v.listen, "listen", "127.0.0.1:7400", "`HOST:PORT` for the other nodes, TCP and UDP (the node port)")
 	f.StringVar(&v.advertise, "advertise", "", "`HOST:PORT` at which other nodes reach the node port; required if --listen is 0.0.0.0")
 	f.StringVar(&v.http, "http", "127.0.0.1:7401", "`HOST:PORT` of the API")
-	f.StringVar(&v.httpAdvertise, "http-advertise", "", "`HOST:PORT` at which others reach the API; required if --http is 0.0.0.0. Without --auth-file, requests for other DNS names are refused, except localhost and the one in --http")
+	f.StringVar(&v.httpAdvertise, "http-advertise", "", "`HOST:PORT` at which others reach the API; required if --http is 0.0.0.0")
+	f.StringSliceVar(&v.httpHosts, "http-host", nil, "further `NAME` or NAME:PORT under which clients reach the API, such as that of a proxy. Without --auth-file, DNS names are refused, except these, localhost and those in --http and --http-advertise (repeatable)")
 	f.StringVar(&v.serviceAddr, "service-addr", "", "`HOST:PORT` of your own service on this machine; the API shows it with each copy")
 	f.StringVar(&v.service, "service", "", "`COMMAND` that the agent runs, and restarts when it ends: a program that may act alone for the chains that this node owns. It asks the API what they are. Only on Linux")
 	f.StringVar(&v.serviceCheck, "service-check", "", "`CHECK` of the program's health, which other nodes make at --service-addr: a path such as /healthz, or tcp to connect only. A node that fails it hands over its chains")
@@ -112,8 +113,8 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 	cfg = agent.Config{
 		Node: v.nodeID, DataDir: v.dataDir, Cluster: v.cluster, BootstrapExpect: v.expect, Join: v.join, NonVoter: !v.voter,
 		Listen: v.listen, Advertise: v.advertise, HTTP: v.http, HTTPAdvertise: v.httpAdvertise, ServiceAddr: v.serviceAddr, Service: v.service, Supervisor: []string{superviseName, "--"},
-		ServiceCheck: v.serviceCheck,
-		TLSCA:        v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
+		ServiceCheck: v.serviceCheck, HTTPHosts: v.httpHosts,
+		TLSCA: v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
 		GossipKeyFile: v.gossipKeyFile, AuthFile: v.authFile, Insecure: v.insecure,
 		ExternalRunner: v.runner == "external", MaxPulls: v.maxPulls, ContentDir: v.contentDir, ReplaceContentDir: v.replaceContentDir,
 		CapacityBytes: v.capacity, DiskReserve: v.reserve, HistoryBytes: v.history,

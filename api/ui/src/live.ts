@@ -16,6 +16,9 @@ export const PAGE = 1000;
 /** A node that says nothing for so long is given up. */
 const SILENCE = 6000;
 
+/** The API of the node that served the page. A proxy may have put it below a path. */
+const home = (): string => new URL('..', location.href).href.slice(0, -1);
+
 /** How the page is connected. */
 export interface Via {
   node: string;
@@ -35,7 +38,7 @@ export class Live {
   overview: Overview | null = null;
   via: Via = { node: '', state: 'live', since: Date.now() };
   film: Film | null = null;
-  private origins: string[] = [''];
+  private origins: string[] = [home()];
   private names: string[] = [''];
   private current = 0;
   private offset = 0; // of the cluster's clock to this browser's
@@ -75,7 +78,9 @@ export class Live {
       method, headers, signal: AbortSignal.timeout(patience), cache: 'no-store',
       body: body ? JSON.stringify(body) : undefined,
     });
-    const data = await answer.json();
+    const data = await answer.json().catch((e: Error) => {
+      throw answer.ok ? e : new Refused(answer.status, `A proxy answered ${answer.status} ${answer.statusText}`);
+    });
     if (!answer.ok) throw new Refused(answer.status, data.detail ?? data.title ?? answer.statusText);
     return data as T;
   }
@@ -108,7 +113,7 @@ export class Live {
 
   /** The address of this view at a node that answers. */
   get address(): string {
-    return (this.origins[this.current] || location.origin) + location.pathname + location.hash;
+    return this.origins[this.current] + '/ui/' + location.hash;
   }
 
   /** The node that is asked now. */
@@ -122,7 +127,7 @@ export class Live {
     this.via = { node: o.status.node, state: 'live', since: Date.now() };
     if (this.current === 0) { // the page's own address, which surely works from here, comes first
       const others = o.nodes.filter((n) => n.voter && n.http && n.id !== o.status.node);
-      this.origins = ['', ...others.map((n) => n.http)];
+      this.origins = [home(), ...others.map((n) => n.http)];
       this.names = [o.status.node, ...others.map((n) => n.id)];
     }
     if (this.lineage && this.lineage !== o.status.cluster.lineage) this.forget();

@@ -13,8 +13,8 @@ import (
 )
 
 // addJSONTypes adds the JSON form of the exported types that have one, and of the scenarios of
-// `holdfast sim`. apidiff ignores struct tags, and the OpenAPI document lacks the types of
-// events and files.
+// `holdfast sim`. apidiff ignores struct tags, and the OpenAPI document of the release lacks the
+// types of events and files.
 func (f facts) addJSONTypes(all []*packages.Package) {
 	for _, p := range public(all) {
 		for _, name := range p.Scope().Names() {

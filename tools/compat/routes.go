@@ -14,7 +14,10 @@ import (
 // document and the types below are the parts of an OpenAPI document that clients depend on.
 type document struct {
 	Paths      map[string]map[string]operation
-	Components struct{ Schemas map[string]*schema }
+	Components struct {
+		Schemas   map[string]*schema
+		Responses map[string]body
+	}
 }
 
 type operation struct {
@@ -29,6 +32,7 @@ type operation struct {
 }
 
 type body struct {
+	Ref     string `json:"$ref"`
 	Content map[string]struct{ Schema *schema }
 }
 
@@ -36,6 +40,7 @@ type schema struct {
 	Ref                  string `json:"$ref"`
 	Type                 any
 	Enum                 []any
+	AnyOf                []*schema
 	Items                *schema
 	Properties           map[string]*schema
 	AdditionalProperties json.RawMessage // a schema or a boolean
@@ -73,8 +78,11 @@ func (d *document) addOperation(f facts, route string, op operation) {
 	f["route "+route] = op.OperationID
 	var required []string
 	for _, p := range op.Parameters {
-		d.addSchema(f, "parameter "+route+" "+p.In+" "+p.Name, p.Schema, nil)
-		if p.Required {
+		name := "parameter " + route + " " + p.In + " " + p.Name
+		d.addSchema(f, name, p.Schema, nil)
+		f[name] = "" // whatever its type is said to be, it is sent as a text
+		// The release requires Holdfast-Confirm too, but its document lists no headers.
+		if p.Required && p.Name != "Holdfast-Confirm" {
 			required = append(required, p.Name)
 		}
 	}
@@ -84,6 +92,12 @@ func (d *document) addOperation(f facts, route string, op operation) {
 		d.addSchema(f, "json "+route+" request ", c.Schema, nil)
 	}
 	for status, response := range op.Responses {
+		if response.Ref != "" {
+			response = d.Components.Responses[path.Base(response.Ref)]
+		}
+		if strings.HasPrefix(status, "2") {
+			status = "200" // the document of the release knows no other success
+		}
 		for _, c := range response.Content {
 			d.addSchema(f, "json "+route+" response "+status+" ", c.Schema, nil)
 		}
@@ -99,7 +113,15 @@ func (d *document) addSchema(f facts, name string, s *schema, within []string) {
 		d.addSchema(f, name, d.Components.Schemas[path.Base(s.Ref)], append(slices.Clip(within), s.Ref))
 		return
 	}
+	if s.AnyOf != nil { // a reference, or null
+		d.addSchema(f, name, s.AnyOf[0], within)
+		return
+	}
+	// The document of the release is wrong about null, so addJSONTypes compares that.
 	f[name] = fmt.Sprint(s.Type)
+	if types, ok := s.Type.([]any); ok {
+		f[name] = fmt.Sprint(slices.DeleteFunc(slices.Clone(types), func(t any) bool { return t == "null" })...)
+	}
 	for _, value := range s.Enum {
 		f[fmt.Sprintf("%s = %v", name, value)] = ""
 	}

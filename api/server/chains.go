@@ -64,7 +64,7 @@ func (s *Server) addChainRoutes() {
 	handle(s, route{method: http.MethodGet, path: "/v1/chains", id: "list-chains", summary: "List chains, or what changed", kind: read}, s.getChains)
 	handle(s, route{
 		method: http.MethodGet, path: "/v1/chains/{id}", id: "get-chain", summary: "Show a chain",
-		kind: read, doc: chainDoc(http.StatusOK, http.StatusNotModified),
+		kind: read, doc: chainDoc(http.StatusOK),
 	}, s.getChain)
 	handle(s, route{
 		method: http.MethodPut, path: "/v1/chains/{id}", id: "put-chain", summary: "Create a chain or replace its spec",
@@ -72,7 +72,7 @@ func (s *Server) addChainRoutes() {
 	}, s.putChain)
 	handle(s, route{
 		method: http.MethodDelete, path: "/v1/chains/{id}", id: "delete-chain", summary: "Delete a chain",
-		kind: write, body: api.ChainRemoval{}, doc: deleteChainDoc(),
+		kind: write, body: api.ChainRemoval{}, doc: routeDoc{text: needsReason},
 	}, s.deleteChain)
 	handle(s, route{
 		method: http.MethodPost, path: "/v1/chains/{id}/move", id: "move-chain", summary: "Queue a forced move",

@@ -21,7 +21,7 @@ type configChange api.Config
 func (s *Server) addConfigRoutes() {
 	handle(s, route{
 		method: http.MethodGet, path: "/v1/config", id: "get-config", summary: "The replicated configuration",
-		kind: read, doc: routeDoc{gives: generationTag()},
+		kind: read, doc: routeDoc{statuses: []int{http.StatusOK, http.StatusNotModified}, gives: generationTag()},
 	}, s.getConfig)
 	handle(s, route{
 		method: http.MethodPut, path: "/v1/config", id: "put-config", summary: "Replace the configuration; missing keys get their default",

@@ -149,6 +149,9 @@ func (r *route) parameters() []openapi.Value {
 	if r.query["revision"] {
 		out = append(out, header(api.HeaderLineage, "lineage of the given revision; a read does not wait if the cluster has another one"))
 	}
+	if r.tagged() {
+		out = append(out, r.conditionHeaders()...)
+	}
 	return append(out, r.doc.takes...)
 }
 
@@ -172,7 +175,7 @@ func (r *route) problems() []int {
 	if r.kind == local && r.tag() == "nodes" {
 		out = append(out, http.StatusMisdirectedRequest)
 	}
-	if slices.ContainsFunc(r.doc.takes, func(v openapi.Value) bool { return strings.HasPrefix(v.Name, "If-") }) {
+	if r.tagged() {
 		out = append(out, http.StatusPreconditionFailed)
 	}
 	return out

@@ -58,12 +58,16 @@ func generationTag() []openapi.Value {
 	return []openapi.Value{header("ETag", `the generation in quotes, such as "7", for If-Match`)}
 }
 
-func ifGeneration() openapi.Value {
-	return header("If-Match", "fail with 412 unless the generation is one of these ETags; *: unless there is one")
-}
-
-func ifAbsent(what string) openapi.Value {
-	return header("If-None-Match", "*: fail if "+what+" exists")
+// conditionHeaders returns the conditions of a route whose resource has an ETag.
+func (r *route) conditionHeaders() []openapi.Value {
+	out := []openapi.Value{header("If-Match", "fail with 412 unless the resource has one of these ETags; *: unless it exists")}
+	switch {
+	case r.method != http.MethodGet:
+		return append(out, header("If-None-Match", "fail with 412 if the resource has one of these ETags; *: if it exists"))
+	case slices.Contains(r.doc.statuses, http.StatusNotModified):
+		return append(out, header("If-None-Match", "answer 304 if the resource has one of these ETags"))
+	}
+	return out
 }
 
 func contentTag() openapi.Value { return header("ETag", "the SHA-256 of the content, in quotes") }
@@ -128,16 +132,12 @@ func chainDoc(statuses ...int) routeDoc {
 func putChainDoc() routeDoc {
 	d := chainDoc(http.StatusOK, http.StatusCreated)
 	d.text = "The body may be the answer of a GET: its read-only fields are ignored."
-	d.needsBody, d.takes = true, []openapi.Value{ifGeneration(), ifAbsent("the chain")}
+	d.needsBody = true
 	return d
 }
 
 // needsReason is said of the routes that destroy data.
 const needsReason = "A reason is required, in the body or the query."
-
-func deleteChainDoc() routeDoc {
-	return routeDoc{text: needsReason, takes: []openapi.Value{ifGeneration()}}
-}
 
 func batchDoc() routeDoc {
 	return routeDoc{
@@ -150,9 +150,7 @@ func probeDoc() routeDoc {
 	return routeDoc{media: openapi.Text, problems: []int{http.StatusServiceUnavailable}}
 }
 
-func configDoc() routeDoc {
-	return routeDoc{needsBody: true, takes: []openapi.Value{ifGeneration()}, gives: generationTag()}
-}
+func configDoc() routeDoc { return routeDoc{needsBody: true, gives: generationTag()} }
 
 func getContentDoc() routeDoc {
 	return routeDoc{
@@ -162,9 +160,8 @@ func getContentDoc() routeDoc {
 		takes: []openapi.Value{
 			header("Range", "one range, such as bytes=0-99"),
 			header("If-Range", "send the range only if the content has this ETag, and else all of it"),
-			header("If-None-Match", "answer 304 if the content has one of these ETags"),
 		},
-		gives: contentHeaders(),
+		gives: append(contentHeaders(), header("X-Content-Type-Options", "nosniff")),
 	}
 }
 
@@ -175,8 +172,6 @@ func putContentDoc() routeDoc {
 		problems: []int{http.StatusConflict, http.StatusLengthRequired, http.StatusUnprocessableEntity, http.StatusInsufficientStorage},
 		takes: []openapi.Value{
 			idempotencyKey(),
-			header("If-Match", "fail with 412 unless the present content has one of these ETags"),
-			ifAbsent("a content"),
 			{Name: api.HeaderOwnerToken, In: "header", Type: "integer", Description: "the owner's token; required if the chain has an owner"},
 		},
 		gives: []openapi.Value{contentTag()},

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/reference"
 	"github.com/holdfast-cluster/holdfast/internal/testing/golden"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -24,7 +25,7 @@ import (
 // The pages of docs/reference say what the code says. `make reference` writes them anew.
 func TestReference(t *testing.T) {
 	for name, page := range map[string]func(*testing.T) string{
-		"commands": commandsPage, "configuration": configurationPage, "errors": errorsPage,
+		"commands": commandsPage, "configuration": configurationPage, "errors": errorsPage, "limits": limitsPage,
 	} {
 		t.Run(name, func(t *testing.T) {
 			text := "<!-- Generated from the code by `make reference`. Do not edit. -->\n\n" + page(t)
@@ -121,6 +122,25 @@ func readable(key, value string) string {
 		return formatSpan(d)
 	}
 	return value
+}
+
+// limitsPage has a table for each group of limits.
+func limitsPage(*testing.T) string {
+	var page strings.Builder
+	page.WriteString(`# Limits
+
+This page lists every limit, and what happens past it. [Capacity](../CAPACITY.md) says how large a
+cluster can be, and [Error codes](errors.md) explains the refusals.
+`)
+	group := ""
+	for _, l := range reference.Limits() {
+		if l.Group != group {
+			group = l.Group
+			fmt.Fprintf(&page, "\n## %s\n\n| what | at most | past it |\n|---|---|---|\n", group)
+		}
+		fmt.Fprintf(&page, "| %s | %s | %s |\n", l.Name, l.Value, l.Past)
+	}
+	return page.String()
 }
 
 // errorsPage has every code of package api with its comment.

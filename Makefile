@@ -107,16 +107,19 @@ debian: ## install the Debian packages that the tests need; needs root
 dev: build ## build, then run a cluster of three on this machine
 	@./$(BINARY) dev
 
+# make lint runs vet. Here it would analyze all dependencies again.
 test: ## run the tests, without the long ones (make sweep has all)
-	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -tags $(TAGS) -p 4 -timeout 10m $(call some,$(ALL_PKGS))
-	$(QUICK) $(GO) test -tags $(TAGS),nextlevel -run NextLevel ./fsm
+	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -vet=off -tags $(TAGS) -p 4 -timeout 10m $(call some,$(ALL_PKGS))
+	$(QUICK) $(GO) test -vet=off -tags $(TAGS),nextlevel -run NextLevel ./fsm
 
-# With -short, tests skip long parts that have no goroutines.
+# With -short, tests skip long parts that have no goroutines. By default, the race detector
+# waits a second at the end of each package.
 race: ## run the tests of everything concurrent under the race detector
-	@RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 $(QUICK) $(GO) test -tags $(TAGS) -race -short -p=2 -timeout 25m $(call some,$(RACE_PKGS))
+	@RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
+		$(GO) test -vet=off -tags $(TAGS) -race -short -p=2 -timeout 25m $(call some,$(RACE_PKGS))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
-	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
+	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -vet=off -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
 
 sim: ## simulate clusters with faults; SEED=n repeats a run, SEEDS=n tries n new ones
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 12h -v -run 'Sim$$' ./internal/testing/sim

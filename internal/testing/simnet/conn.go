@@ -77,7 +77,7 @@ func (c *conn) send(k chunkKind, data []byte) {
 	p.in = append(p.in, ch)
 	p.inBytes += len(data)
 	if len(p.in) == 1 {
-		p.sig.wake() // otherwise the reader waits for an earlier chunk
+		p.sig.wakeAt(ch.at) // otherwise the reader waits for an earlier chunk
 	}
 }
 
@@ -132,7 +132,11 @@ func (c *conn) take(b []byte, now time.Time) (int, error) {
 		got += k
 		if c.in[0].data = c.in[0].data[k:]; len(c.in[0].data) == 0 {
 			c.in[0] = chunk{}
-			c.in = c.in[1:]
+			if len(c.in) == 1 {
+				c.in = c.in[:0] // keep the memory
+			} else {
+				c.in = c.in[1:]
+			}
 		}
 	}
 	if c.inBytes >= bufferMax {

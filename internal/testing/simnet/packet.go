@@ -125,7 +125,7 @@ func (p *packetConn) arrive(pk packet) {
 	}
 	p.queue = slices.Insert(p.queue, i, pk)
 	if i == 0 {
-		p.sig.wake()
+		p.sig.wakeAt(pk.at)
 	}
 }
 

@@ -3,6 +3,7 @@ package simnet
 import (
 	"net"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -24,41 +25,78 @@ func opError(op, network string, local, remote net.Addr, err error) error {
 	return &net.OpError{Op: op, Net: network, Source: local, Addr: remote, Err: err}
 }
 
-// signal wakes all waiters. Each waiter gets the channel under the lock and selects on it.
-// The first waiter creates the channel, so that it belongs to the waiter's bubble.
-type signal struct{ ch chan struct{} }
+// signal wakes all waiters. It is guarded by Net.mu. Waiters are reused, because every message of
+// a test waits at least once.
+type signal struct{ waiting, idle []*waiter }
 
-func (s *signal) waiting() <-chan struct{} {
-	if s.ch == nil {
-		s.ch = make(chan struct{})
-	}
-	return s.ch
+// waiter is one call of wait. That call creates the channels, so that they belong to its bubble.
+type waiter struct {
+	woken chan struct{} // size 1
+	timer *time.Timer
+	until time.Time // when the timer fires; zero = never
 }
 
+// wake wakes the waiters now.
 func (s *signal) wake() {
-	if s.ch != nil {
-		close(s.ch)
-		s.ch = nil
+	for _, w := range s.waiting {
+		select {
+		case w.woken <- struct{}{}:
+		default:
+		}
 	}
+}
+
+// wakeAt wakes the waiters at the given time, unless they wake earlier. Zero means never.
+func (s *signal) wakeAt(at time.Time) {
+	for _, w := range s.waiting {
+		w.wakeAt(at)
+	}
+}
+
+func (w *waiter) wakeAt(at time.Time) {
+	if at = earlier(w.until, at); !at.Equal(w.until) {
+		w.until = at
+		w.timer.Reset(time.Until(at))
+	}
+}
+
+// add returns a new waiter of s.
+func (s *signal) add() *waiter {
+	var w *waiter
+	if last := len(s.idle) - 1; last >= 0 {
+		w, s.idle = s.idle[last], s.idle[:last]
+	} else {
+		w = &waiter{woken: make(chan struct{}, 1), timer: time.NewTimer(time.Hour)}
+		w.timer.Stop()
+	}
+	s.waiting = append(s.waiting, w)
+	return w
+}
+
+// remove keeps a waiter that has woken for the next call of add.
+func (s *signal) remove(w *waiter) {
+	w.timer.Stop()
+	w.until = time.Time{}
+	if len(w.woken) > 0 {
+		<-w.woken
+	}
+	i := slices.Index(s.waiting, w)
+	s.waiting, s.idle = slices.Delete(s.waiting, i, i+1), append(s.idle, w)
 }
 
 // wait unlocks n.mu until s wakes, until is reached (zero: never), or done closes (nil:
 // never). Then it locks n.mu again.
 func (n *Net) wait(s *signal, until time.Time, done <-chan struct{}) {
-	woken := s.waiting()
+	w := s.add()
+	w.wakeAt(until)
 	n.mu.Unlock()
-	defer n.mu.Lock()
-	var tick <-chan time.Time
-	if !until.IsZero() {
-		t := time.NewTimer(time.Until(until))
-		defer t.Stop()
-		tick = t.C
-	}
 	select {
-	case <-woken:
-	case <-tick:
+	case <-w.woken:
+	case <-w.timer.C:
 	case <-done:
 	}
+	n.mu.Lock()
+	s.remove(w)
 }
 
 // earlier returns the earlier of two times; zero means never.

@@ -22,7 +22,7 @@ import (
 const (
 	snapshotMagic   = "HOLDFAST-STATE\x00\x01"
 	recordBytesMax  = 64 << 20
-	snapshotBufSize = 256 << 10
+	snapshotBufSize = 16 << 10
 )
 
 type recordKind uint8

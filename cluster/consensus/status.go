@@ -45,6 +45,7 @@ func (r *Runtime) Status() Status {
 		s.LastContact = time.Since(heard)
 	}
 	s.Servers = r.Servers()
+	s.Voters = slices.Grow(s.Voters, len(s.Servers))
 	for _, one := range s.Servers {
 		if one.Voter {
 			s.Voters = append(s.Voters, one.Node)
@@ -57,8 +58,9 @@ func (r *Runtime) Status() Status {
 // Servers returns the raft configuration.
 func (r *Runtime) Servers() []Server {
 	nodes := r.addresses().node // cached, because every read calls this
-	var servers []Server
-	for _, s := range r.configuration() {
+	configuration := r.configuration()
+	servers := slices.Grow([]Server(nil), len(configuration))
+	for _, s := range configuration {
 		servers = append(servers, serverOf(s, nodes))
 	}
 	return servers

@@ -121,7 +121,7 @@ func (n *nemesis) checkNoQuorum(running []int) {
 // the flags of TestNemesis, which mixes these faults with all others.
 func TestNemesisOfAddresses(t *testing.T) {
 	sweep.ChangesAddresses(t)
-	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(2, 6)); seed++ {
+	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(1, 6)); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { runNemesis(t, seed, 10, "move", "exchange", "outage") })

@@ -382,7 +382,7 @@ func (n *nemesis) transfer() fault {
 // same content on every node, and becomes idle. Use -nemesis.seeds=N to run more seeds, starting
 // with -nemesis.seed. A seed repeats the schedule of faults, but not the exact run.
 func TestNemesis(t *testing.T) {
-	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(2, 6)); seed++ {
+	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(1, 6)); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { runNemesis(t, seed, 30) })

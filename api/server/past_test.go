@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster/history"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -62,9 +63,10 @@ func TestPlacementOfThePast(t *testing.T) {
 	}
 	settle()
 
+	step := chains / int(sweep.Seeds(2, 8))
 	sample := func(query string) map[string]any {
 		got := map[string]any{}
-		for i := 0; i < chains; i += 125 {
+		for i := 0; i < chains; i += step {
 			id := fmt.Sprintf("c-%04d", i)
 			got[id] = into[map[string]any](t, ask(t, s, http.MethodGet, "/v1/chains/"+id+query, ""), http.StatusOK)
 		}

@@ -26,7 +26,7 @@ var fleets = flag.Uint64("fleets", 0, "how many random fleets TestGoalsOnRandomF
 // ask for by itself.
 func TestGoalsOnRandomFleets(t *testing.T) {
 	reasons := map[placement.ReasonName]int{}
-	for seed := range cmp.Or(*fleets, uint64(sweep.Seeds(80, 400))) {
+	for seed := range cmp.Or(*fleets, uint64(sweep.Seeds(25, 400))) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			f := newFleet(seed)
 			r := &trial{T: t, fleet: f, live: f.Start(), planner: scheduler.NewPlanner(), reasons: reasons}

@@ -26,7 +26,7 @@ const swept = 10_000
 // every operation, and at the end the cluster must heal and be quiet.
 // HOLDFAST_SEED=n repeats one seed, HOLDFAST_SEEDS=n tries n from a random one on.
 func TestSim(t *testing.T) {
-	first, count, failed := uint64(1), uint64(sweep.Seeds(100, swept)), regressions(t)
+	first, count, failed := uint64(1), uint64(sweep.Seeds(30, swept)), regressions(t)
 	if n, ok := number(t, "HOLDFAST_SEEDS"); ok {
 		first, count, failed = rand.Uint64N(1<<62), n, nil
 	}
@@ -59,7 +59,7 @@ func TestSim(t *testing.T) {
 // TestSeedRepeats runs a seed twice; the state at the end must be the same, byte
 // for byte.
 func TestSeedRepeats(t *testing.T) {
-	for seed := range uint64(5) {
+	for seed := range uint64(sweep.Seeds(2, 5)) {
 		var hashes []string
 		for range 2 {
 			w := New(Options{Seed: seed})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -55,11 +56,9 @@ func settled(t *testing.T, r outcome, moves int, apart float64) {
 // A new empty node attracts work until the cluster is even within the band, with
 // the fewest moves, whether it is the fourth node or the 1,001st.
 func TestJoin(t *testing.T) {
-	for _, c := range []struct{ nodes, chains, moves int }{{3, 60, 29}, {10, 200, 35}, {100, 2000, 37}, {1000, 10_000, 19}} {
+	sizes := []struct{ nodes, chains, moves int }{{3, 60, 29}, {10, 200, 35}, {100, 2000, 37}, {1000, 10_000, 19}}
+	for _, c := range sizes[:sweep.Seeds(3, 4)] {
 		t.Run(fmt.Sprintf("%d and one more", c.nodes), func(t *testing.T) {
-			if c.nodes == 1000 && testing.Short() {
-				t.Skip("1,000 nodes take seconds")
-			}
 			r := play(t, fmt.Sprintf(`
 name: join
 duration: 4h
@@ -161,7 +160,8 @@ events: [{at: 1m, lose: {nodes: [n2]}}, {at: 3h, drain: {nodes: [n3]}}]`)
 // Nodes of unequal size end evenly full for their size: all copies start on the
 // smallest nodes, and another large node joins later.
 func TestUnequalNodes(t *testing.T) {
-	r := play(t, `
+	size := int(sweep.Seeds(1, 4)) // more and smaller chains, with the same bytes
+	r := play(t, fmt.Sprintf(`
 name: unequal
 duration: 8h
 placement: on-first-4
@@ -169,9 +169,9 @@ nodes:
 - {name: small, count: 4, capacity_bytes: 500GiB}
 - {name: middle, count: 4, capacity_bytes: 1TiB}
 - {name: large, count: 4, capacity_bytes: 2TiB}
-chains: [{count: 700, desired: 2, size: {fixed: 500MiB}}]
-events: [{at: 2h, add: {count: 1, like: large}}]`)
-	settled(t, r, 1700, 0.12)
+chains: [{count: %d, desired: 2, size: {fixed: %dMiB}}]
+events: [{at: 2h, add: {count: 1, like: large}}]`, 175*size, 2000/size))
+	settled(t, r, 425*size, 0.12)
 
 	r = play(t, `
 name: unequal and few

@@ -36,16 +36,19 @@ func House() Rules {
 	return Rules{
 		Module: "github.com/holdfast-cluster/holdfast",
 		Layers: slices.Concat(sharedLayers(), node, testLayers(core), []Layer{
+		Layers: slices.Concat(node, testLayers(core), []Layer{
+			{Path: "internal/textfile", Pure: true, Shared: true},
+			{Path: "internal/units", Pure: true, Shared: true},
+			{Path: "internal/yamlfile", External: []string{"go.yaml.in/yaml/v3"}, Shared: true},
 			{Path: "placement", Pure: true},
 			{Path: "scheduler", Imports: []string{"placement"}, External: []string{btree}, Pure: true},
 			{Path: "scheduler/scorer", Imports: []string{"placement", "scheduler"}, Pure: true},
 			{Path: "fsm", Imports: []string{"placement"}, External: []string{cbor, btree}, Pure: true},
 			{Path: "internal/simcluster", Imports: []string{"placement", "scheduler", "fsm"}, Pure: true},
 			{
-				Path:     "cmd/holdfast/internal/simulator",
-				Imports:  []string{"placement", "scheduler", "scheduler/scorer", "fsm", "internal/simcluster"},
-				External: []string{"sigs.k8s.io/yaml"},
-				Pure:     true,
+				Path:    "cmd/holdfast/internal/simulator",
+				Imports: []string{"placement", "scheduler", "scheduler/scorer", "fsm", "internal/simcluster"},
+				Pure:    true,
 			},
 			{Path: "api/server/internal/whatif", Imports: []string{"placement", "scheduler", "fsm", "internal/simcluster"}, Pure: true},
 			{Path: "holder", Imports: []string{"placement"}, External: anything, PureFiles: []string{"diff.go"}, Goroutines: true},

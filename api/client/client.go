@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/textfile"
 )
 
 // DefaultRetry is how long a call is retried without [WithRetry].
@@ -31,7 +32,8 @@ type Client struct {
 type Option func(*Client)
 
 // WithToken sends a bearer token with every request.
-func WithToken(token string) Option { return func(c *Client) { c.token = token } }
+// Blanks, line ends and a byte order mark around it are ignored, so it may be the content of a file.
+func WithToken(token string) Option { return func(c *Client) { c.token = textfile.Trim(token) } }
 
 // WithHTTPClient makes the client use h, whose Timeout must be 0: it would interrupt blocking
 // reads and event streams.

@@ -7,11 +7,12 @@ import (
 	"sync/atomic"
 
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/textfile"
 )
 
 // ParseKey decodes a gossip key: 16, 24 or 32 bytes in base64.
 func ParseKey(text string) ([]byte, error) {
-	key, err := base64.StdEncoding.DecodeString(text)
+	key, err := base64.StdEncoding.DecodeString(textfile.Trim(text))
 	if err != nil {
 		return nil, fmt.Errorf("not base64: generate a key with: head -c 32 /dev/urandom | base64")
 	}
@@ -59,11 +60,14 @@ func (k *Keys) Refresh() (changed bool, err error) {
 }
 
 func parseKeys(path, text string) ([][]byte, error) {
+	if decoded, err := textfile.Decode([]byte(text)); err == nil { // comments may have any encoding
+		text = string(decoded)
+	}
 	var keys [][]byte
 	number := 0
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)) {
 		number++
-		line = strings.TrimSpace(line)
+		line = textfile.Trim(line)
 		if line == "" || line[0] == '#' {
 			continue
 		}

@@ -3,14 +3,14 @@ package secure
 import (
 	"bytes"
 	"crypto/x509"
-	"encoding/binary"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
 	"unicode"
-	"unicode/utf16"
+
+	"github.com/holdfast-cluster/holdfast/internal/textfile"
 )
 
 // certificateType is the PEM type of a certificate.
@@ -19,26 +19,15 @@ const certificateType = "CERTIFICATE"
 // cleanPEM undoes what editors and shells do to PEM files, and package pem does not accept: UTF-16,
 // byte order marks, other line ends, indentation, and files joined without a line end.
 func cleanPEM(data []byte) []byte {
-	text := string(data)
-	if strings.HasPrefix(text, "\xff\xfe") {
-		text = fromUTF16(data, binary.LittleEndian)
-	} else if strings.HasPrefix(text, "\xfe\xff") {
-		text = fromUTF16(data, binary.BigEndian)
+	if decoded, err := textfile.Decode(data); err == nil { // text outside the blocks may have any encoding
+		data = decoded
 	}
-	text = strings.ReplaceAll(strings.ReplaceAll(text, "\ufeff", ""), "----------BEGIN", "-----\n-----BEGIN")
+	text := strings.ReplaceAll(strings.ReplaceAll(string(data), "\ufeff", ""), "----------BEGIN", "-----\n-----BEGIN")
 	var clean bytes.Buffer
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\r' || r == '\n' }) {
 		clean.WriteString(strings.TrimFunc(line, unicode.IsSpace) + "\n")
 	}
 	return clean.Bytes()
-}
-
-func fromUTF16(data []byte, order binary.ByteOrder) string {
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	return string(utf16.Decode(units))
 }
 
 // parseCertificates returns the certificates of a PEM file. Like [x509.CertPool], it skips those that

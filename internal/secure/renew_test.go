@@ -101,12 +101,15 @@ func TestIntermediateExpiresFirst(t *testing.T) {
 	})
 }
 
-// PEM files must be read as Windows and editors save them.
+// Files of certificates and keys must be read as Windows and editors save them.
 func TestPEMForms(t *testing.T) {
 	for name, change := range map[string]func(string) string{
 		"byte order mark": func(s string) string { return "\ufeff" + strings.ReplaceAll(s, "\n", "\r\n") },
 		"indented":        func(s string) string { return "  " + strings.ReplaceAll(s, "\n", "\n  ") },
 		"joined":          func(s string) string { return strings.TrimSpace(s) + s },
+		"blanks and CR":   func(s string) string { return strings.ReplaceAll(s, "\n", " \t\r") },
+		"Latin-1 comment": func(s string) string { return "# M\xfcller\n" + s },
+		"UTF-16, no mark": func(s string) string { return "\x00" + strings.Join(strings.Split(s, ""), "\x00") },
 		"UTF-16": func(s string) string {
 			var b []byte
 			for _, unit := range utf16.Encode([]rune("\ufeff" + s)) {
@@ -121,6 +124,10 @@ func TestPEMForms(t *testing.T) {
 		}
 		if _, err := LoadNode(p, "prod"); err != nil {
 			t.Errorf("%s: %v", name, err)
+		}
+		const key = "AAAAAAAAAAAAAAAAAAAAAA==\n"
+		if keys, err := parseKeys("keys", change("# comment\n"+key+"# end\n")); err != nil || len(keys[0]) != 16 {
+			t.Errorf("%s: gossip keys: %v", name, err)
 		}
 	}
 }

@@ -135,10 +135,17 @@ func (n *Node) runGossip(ctx context.Context) error {
 	return n.gossip.Run(ctx)
 }
 
+// gossipHTTPMax is the limit of [gossip.Meta.HTTP].
+const gossipHTTPMax = 200
+
 // gossipMeta returns the metadata that this node announces through gossip.
 func (n *Node) gossipMeta() gossip.Meta {
+	http := n.cfg.HTTP
+	if len(http) > gossipHTTPMax {
+		http = "" // nodes take it from the state
+	}
 	return gossip.Meta{
-		ClusterID: n.member.ClusterID(), Instance: n.member.Instance(), Node: n.Address(), HTTP: n.cfg.HTTP,
+		ClusterID: n.member.ClusterID(), Instance: n.member.Instance(), Node: n.Address(), HTTP: http,
 		Role: gossip.Server, FeatureMin: 1, FeatureMax: fsm.Level,
 	}
 }

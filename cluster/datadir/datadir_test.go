@@ -115,6 +115,17 @@ func TestFactsSurviveReopen(t *testing.T) {
 	}
 }
 
+// A node that was refused because of its cluster name must be able to correct it, until it pledges.
+func TestNameCanBeCorrected(t *testing.T) {
+	d := open(t, t.TempDir())
+	if err := errors.Join(d.BindNode("n1"), d.BindName("bleu"), d.BindName("blue"), d.SetPledge([]byte(`{}`))); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.BindName("red"); err == nil || d.Cluster().Name != "blue" {
+		t.Errorf("after a pledge: %v, with the name %q", err, d.Cluster().Name)
+	}
+}
+
 // A directory must refuse another node id, cluster name or cluster id.
 func TestForeignIsRefused(t *testing.T) {
 	d := open(t, t.TempDir())

@@ -35,14 +35,14 @@ func (d *Dir) BindNode(nodeID string) error {
 }
 
 // BindName binds the directory to a cluster name. It fails if the directory belongs to a
-// cluster with another name.
+// cluster with another name. A node that has never joined or pledged may correct the name.
 func (d *Dir) BindName(name string) error {
 	d.writeMu.Lock()
 	defer d.writeMu.Unlock()
 	if d.cluster.Name == name {
 		return nil
 	}
-	if d.cluster.Name != "" {
+	if _, pledged, err := d.Pledge(); d.cluster.Name != "" && (d.WasMember() || pledged || err != nil) {
 		return fmt.Errorf("data directory %s belongs to cluster %q, not to %q: start it with --cluster %s or choose another directory", d.path, d.cluster.Name, name, d.cluster.Name)
 	}
 	return d.saveCluster(Cluster{Name: name, ID: d.cluster.ID, Former: d.cluster.Former})

@@ -23,7 +23,7 @@ const (
 type Meta struct {
 	ClusterID  string // empty if the node is in no cluster; only its hash is sent
 	Instance   string // instance of the data directory, at most 64 bytes
-	Node       string // advertised address of the node port, at most 200 bytes
+	Node       string // advertised address of the node port, at most 255 bytes
 	HTTP       string // advertised HTTP address, at most 200 bytes
 	Role       Role
 	FeatureMin uint16 // lowest feature level that this build can run (docs/SAFETY.md#s19)
@@ -45,6 +45,7 @@ func HashCluster(id string) ClusterHash {
 const (
 	metaVersion  = 1
 	instanceMax  = 64
+	nodeMax      = 255
 	addressMax   = 200
 	metaFixedLen = 1 + 8 + 1 + 2 + 2
 )
@@ -60,7 +61,7 @@ func (m Meta) encode() ([]byte, error) {
 	for _, field := range []struct {
 		name, text string
 		limit      int
-	}{{"instance", m.Instance, instanceMax}, {"node address", m.Node, addressMax}, {"HTTP address", m.HTTP, addressMax}} {
+	}{{"instance", m.Instance, instanceMax}, {"node address", m.Node, nodeMax}, {"HTTP address", m.HTTP, addressMax}} {
 		if len(field.text) > field.limit {
 			return nil, fmt.Errorf("gossip: %s %q is longer than %d bytes", field.name, field.text, field.limit)
 		}

@@ -287,24 +287,22 @@ func (c Config) validateMachine() error {
 		return fmt.Errorf("load-capacity: %v is not within 0..%v", c.LoadCapacity, placement.AmountMax)
 	}
 	for _, f := range []struct{ name, value string }{{"advertise", c.Advertise}, {"http-advertise", c.HTTP}} {
-		if len(f.value) > addressMax {
+		if len(f.value) > limits.AddressBytes {
 			return fmt.Errorf("%s: %.20q… has %d bytes, at most %d are allowed: use a shorter name or an IP address",
-				f.name, f.value, len(f.value), addressMax)
+				f.name, f.value, len(f.value), limits.AddressBytes)
 		}
 	}
 	for _, f := range []struct{ name, value string }{{"zone", c.Zone}, {"rack", c.Rack}} {
-		if f.value != "" && !domainForm.MatchString(f.value) {
-			return fmt.Errorf("%s: %q is not a valid name: use 1 to 253 characters out of A-Z a-z 0-9 . _ -, starting with a letter or digit", f.name, f.value)
+		if f.value != "" && !domainForm.MatchString(f.value) || len(f.value) > limits.HostNameBytes {
+			return fmt.Errorf("%s: %q is not a valid name: use 1 to %d characters out of A-Z a-z 0-9 . _ -, starting with a letter or digit",
+				f.name, f.value, limits.HostNameBytes)
 		}
 	}
 	return nil
 }
 
 // domainForm is the form of a zone or a rack, which may be the name of a host.
-var domainForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$`)
-
-// addressMax is the longest address that both a handshake and the state can carry, in bytes.
-const addressMax = 255
+var domainForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 // historyBytesMin is the least useful size of the history.
 const historyBytesMin = 1 << 20

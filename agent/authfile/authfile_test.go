@@ -92,6 +92,24 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// Names must stay as they are typed, and the tokens of all documents must count.
+func TestParseAsTyped(t *testing.T) {
+	names := []string{"0123", "83", "no", "1.10", "1e3"}
+	text := "\ufeff"
+	for _, name := range names {
+		text += "---\n" + line(name, "token of "+name, api.RoleRead)
+	}
+	l, err := Parse([]byte(strings.ReplaceAll(text, "\n", " \r\n")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		if got, _ := l.Find("token of " + name); got.Name != name {
+			t.Errorf("the token of %s is that of %q", name, got.Name)
+		}
+	}
+}
+
 // Errors must not contain a token that was pasted into the file, in place of its hash,
 // next to it, or with the whole output of "token new", because errors are logged.
 func TestErrorsKeepTokens(t *testing.T) {
@@ -103,6 +121,8 @@ func TestErrorsKeepTokens(t *testing.T) {
 		"- {name: ci, sha256: " + token + ", role: read}",
 		"- {name: ci, token: " + token + ", role: read}",
 		token,
+		"- " + token,
+		"- " + token + ": admin",
 		"the token of ci, shown this once:\nHOLDFAST_TOKEN=" + token + "\n" + line("ci", token, api.RoleRead),
 		line("ci", token, api.RoleRead) + "the token of ci, shown this once:\nHOLDFAST_TOKEN=" + token + "\n",
 	} {

@@ -7,16 +7,15 @@ import (
 	"encoding/hex"
 	"fmt"
 	"regexp"
-	"strings"
-
-	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
 )
 
 // sizeMax limits the size of the file, in bytes.
-const sizeMax = 1 << 20
+const sizeMax = limits.TokenFileBytes
 
 // Entry is a token in the file.
 type Entry struct {
@@ -37,11 +36,15 @@ var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 // Parse parses the content of a file. An error names the invalid entry.
 func Parse(text []byte) (*List, error) {
 	if len(text) > sizeMax {
-		return nil, fmt.Errorf("the file has more than %d bytes", sizeMax)
+		return nil, fmt.Errorf("the file has more than %d bytes, which is the limit of a token file", sizeMax)
 	}
 	var entries []Entry
-	if err := yaml.UnmarshalStrict(text, &entries); err != nil {
-		return nil, fmt.Errorf("not a list of name, sha256 and role: %s", strings.Join(strings.Fields(err.Error()), " "))
+	file, err := yamlfile.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	if err := file.Decode(&entries); err != nil {
+		return nil, fmt.Errorf("not a list of name, sha256 and role: %w", err)
 	}
 	if len(entries) == 0 {
 		return nil, fmt.Errorf("no tokens: nobody could use the API")
@@ -50,15 +53,16 @@ func Parse(text []byte) (*List, error) {
 	roles := map[string]api.Role{}
 	seen := map[[sha256.Size]byte]bool{sha256.Sum256(nil): true}
 	for i, e := range entries {
+		where := fmt.Sprintf("line %d: entry %d", file.Items[i].Line, i+1)
 		sum, err := e.check()
 		if err != nil {
-			return nil, fmt.Errorf("entry %d: %w", i+1, err)
+			return nil, fmt.Errorf("%s: %w", where, err)
 		}
 		if before, ok := roles[e.Name]; ok && before != e.Role {
-			return nil, fmt.Errorf("entry %d: %s is %s here and %s above: a name has one role", i+1, e.Name, e.Role, before)
+			return nil, fmt.Errorf("%s: %s is %s here and %s above: a name has one role", where, e.Name, e.Role, before)
 		}
 		if seen[sum] {
-			return nil, fmt.Errorf("entry %d: the sha256 of %s is that of the empty token or of an earlier entry", i+1, e.Name)
+			return nil, fmt.Errorf("%s: the sha256 of %s is that of the empty token or of an earlier entry", where, e.Name)
 		}
 		roles[e.Name], seen[sum] = e.Role, true
 		l.callers, l.sums = append(l.callers, server.Caller{Name: e.Name, Role: e.Role}), append(l.sums, sum)

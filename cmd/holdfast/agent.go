@@ -39,6 +39,7 @@ second one stops it at once. If its disk fails, the process exits; let a supervi
 		if err := p.settle(cmd.Flags()); err != nil {
 			return err
 		}
+		kept := p.keepIdentity(cmd.Context(), cmd.Flags(), v)
 		cfg, err := p.agentConfig(v)
 		if err != nil {
 			return err
@@ -56,6 +57,7 @@ second one stops it at once. If its disk fails, the process exits; let a supervi
 			p.abortOnPanic()
 		}
 		cfg.Logger.Info("holdfast "+buildVersion(), effective(cmd.Flags())...)
+		kept.log(cfg.Logger)
 		if v.testService == "" {
 			return p.runAgent(cmd.Context(), a)
 		}

@@ -44,7 +44,7 @@ type agentFlags struct {
 func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	v := new(agentFlags)
 	f.StringVar(&v.config, configFlag, "", "YAML `FILE` whose keys are the names of these flags")
-	f.StringVar(&v.nodeID, "node-id", "", "`NAME` of the node (default: the host name in lower case)")
+	f.StringVar(&v.nodeID, "node-id", "", "`NAME` of the node (default: the host name in lower case); a host name of more than 64 characters is shortened")
 	f.StringVar(&v.dataDir, "data-dir", "", "`DIRECTORY` for the data of the node; required")
 	f.StringVar(&v.listen, "listen", "127.0.0.1:7400", "`HOST:PORT` for the other nodes, TCP and UDP (the node port)")
 	f.StringVar(&v.advertise, "advertise", "", "`HOST:PORT` at which other nodes reach the node port; required if --listen is 0.0.0.0")
@@ -109,6 +109,9 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 	}
 	if err := v.checkExposure(); err != nil {
 		return cfg, err
+	}
+	for i := range v.join {
+		v.join[i] = strings.TrimSpace(v.join[i]) // after a comma
 	}
 	cfg = agent.Config{
 		Node: v.nodeID, DataDir: v.dataDir, Cluster: v.cluster, BootstrapExpect: v.expect, Join: v.join, NonVoter: !v.voter,
@@ -196,6 +199,7 @@ func (p *program) identify(v *agentFlags) error {
 		}
 		v.nodeID = strings.ToLower(host)
 	}
+	v.nodeID = nodeIDOf(v.nodeID)
 	if _, err := placement.ParseNodeID(v.nodeID); err != nil {
 		return usage("--node-id: %w", err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
-	"sigs.k8s.io/yaml"
+	"go.yaml.in/yaml/v3"
 )
 
 // deploy/release.sh keeps the pages of a release this way.
@@ -132,8 +132,8 @@ func TestPackageSettings(t *testing.T) {
 func TestComposeSettings(t *testing.T) {
 	var file struct {
 		Services map[string]struct {
-			Environment map[string]string `json:"environment"`
-		} `json:"services"`
+			Environment map[string]string `yaml:"environment"`
+		} `yaml:"services"`
 	}
 	if err := yaml.Unmarshal([]byte(deployed(t, "compose.yaml")), &file); err != nil {
 		t.Fatal(err)
@@ -159,23 +159,23 @@ func TestComposeSettings(t *testing.T) {
 // the headless service gives them, and run a command that exists before they stop.
 func TestKubernetesSettings(t *testing.T) {
 	var set struct {
-		Metadata struct{ Name string } `json:"metadata"`
+		Metadata struct{ Name string } `yaml:"metadata"`
 		Spec     struct {
-			ServiceName string `json:"serviceName"`
-			Replicas    int    `json:"replicas"`
+			ServiceName string `yaml:"serviceName"`
+			Replicas    int    `yaml:"replicas"`
 			Template    struct {
 				Spec struct {
 					Containers []struct {
-						Env       []struct{ Name, Value string } `json:"env"`
+						Env       []struct{ Name, Value string } `yaml:"env"`
 						Lifecycle struct {
 							PreStop struct {
-								Exec struct{ Command []string } `json:"exec"`
-							} `json:"preStop"`
-						} `json:"lifecycle"`
-					} `json:"containers"`
-				} `json:"spec"`
-			} `json:"template"`
-		} `json:"spec"`
+								Exec struct{ Command []string } `yaml:"exec"`
+							} `yaml:"preStop"`
+						} `yaml:"lifecycle"`
+					} `yaml:"containers"`
+				} `yaml:"spec"`
+			} `yaml:"template"`
+		} `yaml:"spec"`
 	}
 	documents := strings.Split(deployed(t, "kubernetes.yaml"), "\n---\n")
 	if err := yaml.Unmarshal([]byte(documents[len(documents)-1]), &set); err != nil {

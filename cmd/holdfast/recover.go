@@ -52,7 +52,9 @@ comes back, it is refused until you do step 3 for it.`,
 	f.BoolVar(&v.force, "force", false, "recover even if a program answers at the address of another server")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if dir, ok := p.env("HOLDFAST_DATA_DIR"); ok && v.dataDir == "" {
-			v.dataDir = dir
+			if err := f.Set("data-dir", dir); err != nil {
+				return usage("HOLDFAST_DATA_DIR: %w", inWords(err))
+			}
 		}
 		switch {
 		case v.dataDir == "":

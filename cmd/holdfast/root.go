@@ -66,6 +66,7 @@ do next.`,
 	root.AddCommand(p.versionCommand(), superviseCommand())
 	root.SetVersionTemplate("{{.Version}}\n")
 	addCompletion(root)
+	p.expandPaths(root)
 	p.completeNames(root)
 	checkArguments(root)
 	readWithUnits(root)

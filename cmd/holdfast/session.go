@@ -75,6 +75,10 @@ func (a *access) open(cmd *cobra.Command) (*session, error) {
 	if value, ok := a.p.env(caVariable); ok && !cmd.Flags().Changed("ca") {
 		ca = value
 	}
+	ca, err := a.p.expandHome(ca)
+	if err != nil {
+		return nil, usage("%s: %w", caVariable, err)
+	}
 	trusted, err := trust(ca)
 	if err != nil {
 		return nil, usage("--ca: %w", err)
@@ -103,6 +107,9 @@ func (a *access) run(do func(s *session, cmd *cobra.Command, args []string) erro
 			return err
 		}
 		defer s.Close()
+		if err = s.resolveNodes(cmd, args); err != nil {
+			return s.explainNoLeader(cmd, err)
+		}
 		if err = do(s, cmd, args); err == nil && cmd.Flags().Lookup("consistency") != nil {
 			s.warnIfStale()
 		}

@@ -1,17 +1,15 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
+	"encoding/csv"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
-	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
 )
 
 // configFlag is the flag that names the file of settings.
@@ -35,9 +33,9 @@ func (p *program) settle(flags *pflag.FlagSet) error {
 			}
 			return
 		}
-		if values, ok := file.values[f.Name]; ok {
-			if err := setFlag(flags, f, values); err != nil {
-				firstErr = usage("%s: %s: %w", file.path, f.Name, inWords(err))
+		if field, ok := file.fields[f.Name]; ok {
+			if err := setFlag(flags, f, field); err != nil {
+				firstErr = usage("%s: line %d: %s: %w", file.path, field.Line, f.Name, inWords(err))
 			}
 		}
 	})
@@ -69,8 +67,15 @@ func inWords(err error) error {
 	return fmt.Errorf("%q: %w", bad.GetValue(), bad.Unwrap())
 }
 
-// setFlag sets a flag to values from a file.
-func setFlag(flags *pflag.FlagSet, f *pflag.Flag, values []string) error {
+// setFlag sets a flag to a value of a file.
+func setFlag(flags *pflag.FlagSet, f *pflag.Flag, field yamlfile.Field) error {
+	if field.Value.Null() && (field.Value.Text != "~" || !isPath(f)) {
+		return errMissing(field.Value)
+	}
+	values, err := words(f, field.Value)
+	if err != nil {
+		return err
+	}
 	if l, ok := f.Value.(pflag.SliceValue); ok {
 		f.Changed = true
 		return l.Replace(values)
@@ -78,82 +83,131 @@ func setFlag(flags *pflag.FlagSet, f *pflag.Flag, values []string) error {
 	if len(values) != 1 {
 		return errors.New("expected one value, not a list")
 	}
+	if f.Value.Type() != "string" {
+		return flags.Set(f.Name, yamlfile.Decimal(values[0]))
+	}
+	noteMisread(f, field)
 	return flags.Set(f.Name, values[0])
+}
+
+func errMissing(v *yamlfile.Value) error {
+	if v.Empty() {
+		return errors.New("a value is missing")
+	}
+	return fmt.Errorf("a value is missing; if you mean the text, write %q with the quotes", v.Text)
 }
 
 // settings is a file with the values of flags.
 type settings struct {
 	path   string
-	values map[string][]string
+	fields map[string]yamlfile.Field
 }
 
 // readSettings reads the file that --config or HOLDFAST_CONFIG names, if any. Each key must
 // be a flag.
 func (p *program) readSettings(flags *pflag.FlagSet) (settings, error) {
-	path, _ := flags.GetString(configFlag)
 	if value, ok := p.env(variable(configFlag)); ok && !flags.Changed(configFlag) {
-		path = value
+		if err := flags.Set(configFlag, value); err != nil {
+			return settings{}, usage("%s: %w", variable(configFlag), inWords(err))
+		}
 	}
+	path, _ := flags.GetString(configFlag)
 	if path == "" {
 		return settings{}, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := yamlfile.ReadFile(path)
 	if err != nil {
 		return settings{}, usage("--config: %w", err)
 	}
-	data, err := yaml.YAMLToJSONStrict(text)
+	file, err := yamlfile.Parse(text)
 	if err != nil {
 		return settings{}, usage("--config: %s: %w", path, err)
 	}
-	var keys map[string]any
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.UseNumber()
-	if err := dec.Decode(&keys); err != nil {
-		return settings{}, usage("--config: %s is not a mapping of flags to values", path)
+	if file.Kind != yamlfile.Mapping && !file.Null() {
+		return settings{}, usage(`--config: %s is not a mapping of flags to values: write lines such as "zone: a"`, path)
 	}
-	s := settings{path: path, values: map[string][]string{}}
-	for key, value := range keys {
-		if flags.Lookup(key) == nil || key == configFlag || key == "help" {
-			return settings{}, usage("--config: %s: %q is not a flag of this command", path, key)
+	s := settings{path: path, fields: map[string]yamlfile.Field{}}
+	for _, field := range file.Fields {
+		if key := field.Key; flags.Lookup(key) == nil || key == configFlag || key == "help" {
+			return settings{}, usage("--config: %s: line %d: %.80q is not a flag of this command%s",
+				path, field.Line, key, nearFlag(flags, key))
 		}
-		if s.values[key], err = words(value); err != nil {
-			return settings{}, usage("--config: %s: %s: %w", path, key, err)
-		}
+		s.fields[field.Key] = field
 	}
 	return s, nil
 }
 
-// words returns a value of a file as it would be on the command line. A mapping becomes
-// KEY=VALUE words.
-func words(value any) ([]string, error) {
-	switch v := value.(type) {
-	case string:
-		return []string{v}, nil
-	case json.Number:
-		return []string{v.String()}, nil
-	case bool:
-		return []string{strconv.FormatBool(v)}, nil
-	case []any:
-		var all []string
-		for _, item := range v {
-			one, err := words(item)
-			if err != nil || len(one) != 1 {
-				return nil, errors.New("expected a list of simple values")
-			}
-			all = append(all, one...)
-		}
-		return all, nil
-	case map[string]any:
-		var all []string
-		for key, item := range v {
-			one, err := words(item)
-			if err != nil || len(one) != 1 {
-				return nil, fmt.Errorf("%s: expected one value", key)
-			}
-			all = append(all, key+"="+one[0])
-		}
-		slices.Sort(all)
-		return all, nil
+// nearFlag returns a hint if a key is another spelling of a flag, such as Node_ID, --zone or labels.
+func nearFlag(flags *pflag.FlagSet, key string) (hint string) {
+	bare := func(s string) string {
+		return strings.TrimSuffix(strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(s)), "s")
 	}
-	return nil, errors.New("a value is missing")
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Name != key && bare(f.Name) == bare(key) {
+			hint = fmt.Sprintf("; did you mean %q?", f.Name)
+		}
+	})
+	return hint
+}
+
+// words returns a value of a file as the values of a flag. A mapping becomes KEY=VALUE words.
+func words(f *pflag.Flag, v *yamlfile.Value) ([]string, error) {
+	if v.Empty() {
+		return nil, errMissing(v)
+	}
+	if v.Kind == yamlfile.Scalar {
+		return splitList(f, v.Text), nil
+	}
+	var all []string
+	for _, item := range v.Items {
+		if len(item.Items) > 1 {
+			return nil, errors.New("expected a list of simple values")
+		}
+		some, err := words(f, item)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	for _, field := range v.Fields {
+		switch {
+		case field.Value.Kind != yamlfile.Scalar:
+			return nil, fmt.Errorf("%.80q: expected one value", field.Key)
+		case field.Value.Empty():
+			return nil, fmt.Errorf("%.80q: a value is missing; write KEY: VALUE, and put a value with a comma in quotes", field.Key)
+		}
+		all = append(all, field.Key+"="+field.Value.Text)
+	}
+	if v.Kind == yamlfile.Mapping {
+		slices.Sort(all)
+	}
+	return all, nil
+}
+
+// splitList splits text at commas, as a repeatable flag does. In "note=a,b", where no KEY=VALUE
+// follows the comma, it is part of the value.
+func splitList(f *pflag.Flag, text string) []string {
+	if _, repeatable := f.Value.(pflag.SliceValue); !repeatable {
+		return []string{text}
+	}
+	r := csv.NewReader(strings.NewReader(text))
+	r.LazyQuotes, r.FieldsPerRecord = true, -1
+	lines, err := r.ReadAll()
+	if err != nil {
+		return []string{text}
+	}
+	var all []string
+	for _, line := range lines {
+		for len(line) > 0 {
+			end, pair := 1, strings.Contains(line[0], "=")
+			for pair && end < len(line) && !strings.Contains(line[end], "=") {
+				end++
+			}
+			if word := strings.TrimSpace(strings.Join(line[:end], ",")); word != "" {
+				all = append(all, word)
+			}
+			line = line[end:]
+		}
+	}
+	return all
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/simulator"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
 )
 
 func (p *program) simCommand() *cobra.Command {
@@ -77,9 +78,9 @@ func (p *program) readScenario(path, snapshot string) (*simulator.Scenario, erro
 	var err error
 	switch {
 	case path == "-":
-		data, err = io.ReadAll(p.stdin)
+		data, err = yamlfile.ReadAll(p.stdin)
 	case path != "":
-		data, err = os.ReadFile(path)
+		data, err = yamlfile.ReadFile(path)
 	case snapshot == "":
 		return nil, usage("--scenario is missing; there are examples in examples/scenarios of the source, or give --snapshot")
 	}

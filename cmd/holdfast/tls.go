@@ -64,10 +64,13 @@ func checkSet(set secure.Set) error {
 	return checkCertificates(set.Nodes, set.Hosts, set.Days)
 }
 
-// checkCertificates checks the flags that describe the certificates of nodes.
+// checkCertificates checks the flags that describe the certificates of nodes. It replaces host
+// names in nodes by their ids.
 func checkCertificates(nodes, hosts []string, days int) error {
 	seen := map[string]bool{"ca": true, "ca-key": true}
-	for _, node := range nodes {
+	for i := range nodes {
+		nodes[i] = nodeIDOf(nodes[i])
+		node := nodes[i]
 		if _, err := placement.ParseNodeID(node); err != nil {
 			return usage("--nodes: %w", err)
 		}

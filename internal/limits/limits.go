@@ -36,6 +36,9 @@ const (
 // Limits of flags and files.
 const (
 	ClusterNameBytes = 128
+	HostNameBytes    = 253
+	AddressBytes     = 255 // what a handshake can carry
+	TokenFileBytes   = 1 << 20
 	KeyFileBytes     = 1 << 20
 	GossipKeys       = 16
 	DevNodes         = 99

@@ -36,10 +36,6 @@ func House() Rules {
 	return Rules{
 		Module: "github.com/holdfast-cluster/holdfast",
 		Layers: slices.Concat(sharedLayers(), node, testLayers(core), []Layer{
-		Layers: slices.Concat(node, testLayers(core), []Layer{
-			{Path: "internal/textfile", Pure: true, Shared: true},
-			{Path: "internal/units", Pure: true, Shared: true},
-			{Path: "internal/yamlfile", External: []string{"go.yaml.in/yaml/v3"}, Shared: true},
 			{Path: "placement", Pure: true},
 			{Path: "scheduler", Imports: []string{"placement"}, External: []string{btree}, Pure: true},
 			{Path: "scheduler/scorer", Imports: []string{"placement", "scheduler"}, Pure: true},
@@ -267,5 +263,6 @@ func sharedLayers() []Layer {
 		{Path: "internal/textfile", Pure: true, Shared: true},
 		{Path: "internal/limits", Pure: true, Shared: true},
 		{Path: "internal/units", Pure: true, Shared: true},
+		{Path: "internal/yamlfile", External: []string{"go.yaml.in/yaml/v3"}, Shared: true},
 	}
 }

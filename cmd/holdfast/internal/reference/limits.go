@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -62,9 +63,11 @@ func chainLimits() []Limit {
 func nodeLimits() []Limit {
 	const refused = "the agent does not start"
 	return limitGroup("Nodes", [][3]string{
-		{"id of a node", limitBytes(placement.NodeIDMax), refused},
+		{"id of a node", limitBytes(placement.NodeIDMax), "a longer host name is shortened"},
 		{"name of the cluster", limitBytes(limits.ClusterNameBytes), refused},
-		{"zone, rack, key or value of a label", limitBytes(placement.LabelLengthMax), refused},
+		{"zone, rack, host name as the id", limitBytes(limits.HostNameBytes), refused},
+		{"advertised address, with port and any `https://`", limitBytes(limits.AddressBytes), refused},
+		{"key or value of a label", limitBytes(placement.LabelLengthMax), refused},
 		{"labels", units.FormatInt(placement.LabelsMax), refused},
 		{"capabilities, with the measured ones", units.FormatInt(placement.CapabilitiesMax), refused},
 		{"resources", units.FormatInt(placement.ResourcesMax), refused},
@@ -133,6 +136,10 @@ func answerLimits() []Limit {
 func fileLimits() []Limit {
 	const refused = "the file is refused"
 	return limitGroup("Files", [][3]string{
+		{"YAML: settings or scenario, with aliases expanded", units.FormatSize(yamlfile.BytesMax), refused},
+		{"YAML: keys and values, with aliases expanded", units.FormatInt(yamlfile.ValuesMax), refused},
+		{"YAML: levels of nesting", units.FormatInt(yamlfile.DepthMax), refused},
+		{"token file", units.FormatSize(limits.TokenFileBytes), refused},
 		{"certificate or key file", units.FormatSize(limits.KeyFileBytes), refused},
 		{"gossip keys", units.FormatInt(limits.GossipKeys), refused},
 	})

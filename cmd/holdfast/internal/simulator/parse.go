@@ -1,9 +1,7 @@
 package simulator
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -12,10 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"sigs.k8s.io/yaml"
-
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -29,48 +26,33 @@ const (
 // loadUsual is the run queue per core of a node, unless the scenario gives one.
 const loadUsual = 0.5
 
-// Parse reads a scenario and fills in its defaults. An error begins with the key
+// Parse reads a scenario and fills in its defaults. An error names the line and the key
 // that is wrong.
 func Parse(data []byte) (*Scenario, error) {
-	s, err := decode(data)
+	s, file, err := decode(data)
 	if err != nil {
 		return nil, err
 	}
 	if err := s.check(); err != nil {
-		return nil, err
+		return nil, file.Locate(err)
 	}
 	return s, nil
 }
 
-func decode(data []byte) (*Scenario, error) {
-	asJSON, err := yaml.YAMLToJSONStrict(data)
+func decode(data []byte) (*Scenario, *yamlfile.Value, error) {
+	file, err := yamlfile.Parse(data)
 	if err != nil {
-		return nil, fmt.Errorf("invalid YAML: %s", strings.Join(strings.Fields(err.Error()), " "))
+		return nil, nil, err
 	}
 	s := &Scenario{
 		Seed: 1, Duration: Duration{4 * time.Hour}, Tick: Duration{500 * time.Millisecond},
 		Telemetry: Duration{5 * time.Second}, Bandwidth: 100e6, Pulls: 2,
 	}
-	dec := json.NewDecoder(bytes.NewReader(asJSON))
-	dec.DisallowUnknownFields()
-	err = dec.Decode(s)
-	if t, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return nil, typeError(t)
-	}
-	if err != nil {
-		return nil, errors.New(strings.TrimPrefix(err.Error(), "json: "))
+	if err := file.Decode(s); err != nil {
+		return nil, nil, err
 	}
 	s.Sample.Duration = cmp.Or(s.Sample.Duration, max(s.Duration.Duration/400, s.Tick.Duration))
-	return s, nil
-}
-
-func typeError(t *json.UnmarshalTypeError) error {
-	key := strings.NewReplacer(".PickChains", "", ".Pick", "").Replace(t.Field) // the file has no such keys
-	hint := ""
-	if t.Type.Kind() == reflect.String && (t.Value == "number" || t.Value == "bool") {
-		hint = "; put it in quotes" // YAML also reads n, y, no and on as bool
-	}
-	return fmt.Errorf("%s: want %s, got %s%s", cmp.Or(key, "the scenario"), kindName(t.Type), t.Value, hint)
+	return s, file, nil
 }
 
 func kindName(t reflect.Type) string {
@@ -315,30 +297,25 @@ func (g *ChainGroup) spec(size, weight float64) placement.Spec {
 	return s
 }
 
-// Duration is a span of time, written as in Go: "90s", "1h30m".
+// Duration is a span of time: "90s", "1h30m", "2 days".
 type Duration struct{ time.Duration }
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (d *Duration) UnmarshalJSON(data []byte) error {
-	var text string
-	err := json.Unmarshal(data, &text)
-	if err == nil {
-		d.Duration, err = units.ParseDuration(text)
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (d *Duration) UnmarshalText(text []byte) (err error) {
+	if d.Duration, err = units.ParseDuration(string(text)); err == nil && d.Duration < 0 {
+		return fmt.Errorf("%.40q is negative", text)
 	}
-	if err != nil || d.Duration < 0 {
-		return &json.UnmarshalTypeError{Value: string(data), Type: reflect.TypeFor[Duration]()}
-	}
-	return nil
+	return err
 }
 
 // Amount is a number, or a size with a unit: 4096, "100MB", "1.5GiB".
 type Amount float64
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (a *Amount) UnmarshalJSON(data []byte) error {
-	value, ok := simcluster.ParseAmount(strings.Trim(string(data), `"`))
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (a *Amount) UnmarshalText(text []byte) error {
+	value, ok := simcluster.ParseAmount(yamlfile.Decimal(string(text)))
 	if !ok {
-		return &json.UnmarshalTypeError{Value: string(data), Type: reflect.TypeFor[Amount]()}
+		return fmt.Errorf("want %s, got %.40q", kindName(reflect.TypeFor[Amount]()), text)
 	}
 	*a = Amount(value)
 	return nil

@@ -15,7 +15,7 @@ const addedGroup = "new"
 // ParseFrom is [Parse] for a scenario that starts from the state of a real cluster. It may give
 // everything but the nodes, the chains and their placement, and it may be empty.
 func ParseFrom(saved *fsm.View, data []byte) (*Scenario, error) {
-	s, err := decode(data)
+	s, file, err := decode(data)
 	if err != nil {
 		return nil, err
 	}
@@ -24,14 +24,14 @@ func ParseFrom(saved *fsm.View, data []byte) (*Scenario, error) {
 		problem{s.Nodes != nil, "nodes" + given}, problem{s.Chains != nil, "chains" + given},
 		problem{s.Zones != nil, "zones" + given}, problem{s.Placement != "", "placement" + given},
 	); err != nil {
-		return nil, err
+		return nil, file.Locate(err)
 	}
 	s.Name = cmp.Or(s.Name, saved.ClusterName, "snapshot")
 	if s.snapshot, s.notes, err = released(saved); err != nil {
 		return nil, err
 	}
 	if err := s.check(); err != nil {
-		return nil, err
+		return nil, file.Locate(err)
 	}
 	return s, nil
 }

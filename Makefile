@@ -89,7 +89,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick busy bench gobench fuzz browser pictures figures ui alerts release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick busy bench gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -199,6 +199,12 @@ alerts: build ## check the alert rules with promtool, and with a Prometheus that
 		HOLDFAST_ALERTS=1 HOLDFAST_BIN=$(CURDIR)/$(BINARY) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 5m -run '^TestAlerts$$' ./e2e; \
 	else echo "alerts: promtool is not installed; Debian has it in the package prometheus"; fi
 
+client: build ## validate the OpenAPI document, and try a client that is generated from it; needs npm
+	@mkdir -p bin/generator && cp e2e/testdata/generator/package*.json bin/generator
+	cd bin/generator && npm ci --ignore-scripts --no-audit --no-fund --silent
+	HOLDFAST_NODE_MODULES=$(CURDIR)/bin/generator/node_modules HOLDFAST_BIN=$(CURDIR)/$(BINARY) \
+		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 5m -v -run '^TestGeneratedClient$$' ./e2e
+
 release: ## build archives and Debian packages of VERSION in bin/release
 	deploy/release.sh $(VERSION) bin/release
 
@@ -238,7 +244,7 @@ fmt-check: ## list the Go files that are not formatted
 	@bad=$$($(TOOL) gofumpt -modpath $(MODULE) -l .) || exit 1; \
 	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
 
-check: fmt-check lint tidy compat race sweep e2e alerts browser ## what CI runs, except packages, which needs root
+check: fmt-check lint tidy compat race sweep e2e alerts client browser ## what CI runs, except packages, which needs root
 
 clean: ## remove the files that building and testing create
 	rm -rf bin coverage .dev

@@ -142,7 +142,7 @@ type Quarantine struct {
 // ChainPut is the body of PUT /v1/chains/{id}. It may be the answer of a GET: read-only
 // fields are ignored.
 type ChainPut struct {
-	Spec Spec `json:"spec"`
+	Spec Spec `json:"spec" required:"false"`
 	// From is the node whose existing copy becomes the chain's content. It is required if
 	// nodes have reported different copies (code copies-differ).
 	From   NullString `json:"from,omitempty" required:"false"`
@@ -190,7 +190,7 @@ type ChainOwner struct {
 
 // BatchPut is the body of POST /v1/chains:batch.
 type BatchPut struct {
-	Chains []BatchItem `json:"chains"`
+	Chains []BatchItem `json:"chains" required:"false"`
 	Reason NullString  `json:"reason" required:"false"`
 }
 

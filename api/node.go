@@ -173,7 +173,7 @@ type Reports struct {
 	After       string   `json:"after,omitempty" required:"false"`
 	Until       string   `json:"until,omitempty" required:"false"`
 	NoSpace     bool     `json:"no_space" required:"false"`
-	Reports     []Report `json:"reports"`
+	Reports     []Report `json:"reports" required:"false"`
 	// Load is what chains cost on this node now. With no other news, nothing is committed.
 	Load []ChainLoad `json:"load" required:"false"`
 }

@@ -141,8 +141,9 @@ const needsReason = "A reason is required, in the body or the query."
 
 func batchDoc() routeDoc {
 	return routeDoc{
-		text:  "The answer has a result for each item, and is 200 even if some were refused.",
-		takes: []openapi.Value{header("If-None-Match", "*: refuse the items whose chain exists")},
+		text:      "The answer has a result for each item, and is 200 even if some were refused.",
+		needsBody: true,
+		takes:     []openapi.Value{header("If-None-Match", "*: refuse the items whose chain exists")},
 	}
 }
 

@@ -56,10 +56,11 @@ func lookup(all []*packages.Package, name string) types.Object {
 	return nil
 }
 
-// find returns the package in a directory, or nil.
+// find returns the package in a directory, or nil. The release has the internal packages of the program
+// in its root.
 func find(all []*packages.Package, dir string) *packages.Package {
 	for _, p := range all {
-		if p.PkgPath == module+"/"+dir {
+		if p.PkgPath == module+"/"+dir || p.PkgPath == module+"/"+strings.TrimPrefix(dir, "cmd/holdfast/") {
 			return p
 		}
 	}

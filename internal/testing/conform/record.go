@@ -31,6 +31,12 @@ func (r *recording) add(p []byte, failed bool) {
 	r.cut = r.cut || failed
 }
 
+func (r *recording) reset() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.data, r.cut = nil, false
+}
+
 func (r *recording) bytes() (data []byte, whole bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -134,6 +140,13 @@ type transport struct {
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	x, r := begin(t.test, r)
+	if again := r.GetBody; again != nil { // net/http sends the body anew if a connection was closed
+		r.GetBody = func() (io.ReadCloser, error) {
+			body, err := again()
+			x.sent.reset()
+			return &reader{body, x.sent}, err
+		}
+	}
 	resp, err := t.next.RoundTrip(r)
 	if err != nil {
 		return nil, err

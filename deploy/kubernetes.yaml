@@ -75,6 +75,11 @@ spec:
             - {name: node, containerPort: 7400}
             - {name: gossip, containerPort: 7400, protocol: UDP}
             - {name: http, containerPort: 7401}
+          resources:
+            # Without requests, a pod is the first to be starved or evicted, which causes elections.
+            # The quota of the state follows from the memory limit. A CPU limit would pause the node.
+            requests: {cpu: 500m, memory: 1Gi}
+            limits: {memory: 1Gi}
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5

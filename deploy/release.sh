@@ -20,11 +20,12 @@ export SOURCE_DATE_EPOCH
 
 # A test writes the man pages and completions, so that the program need not contain their writer.
 go test -tags hashicorpmetrics -count=1 -run '^TestPages$' ./cmd/holdfast -args -pages "$work/pages" >"$work/log" || { cat "$work/log"; exit 1; }
+deploy/manual.sh "$work/pages"
 
-# package ARCH BINARY builds a Debian package, whose version has to begin with a digit.
+# package ARCH BINARY builds a Debian package.
 package() {
-	local root=$work/deb_$1 deb=${version#v}
-	[[ $deb =~ ^[0-9]+\. ]] || deb=0~$deb
+	local root=$work/deb_$1 deb
+	deb=$(deploy/deb/version.sh "$version")
 	install -D -m 755 "$2" "$root/usr/bin/holdfast"
 	install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/deb/holdfast.service
 	install -D -m 644 -t "$root/etc/holdfast" deploy/deb/holdfast.yaml
@@ -45,7 +46,7 @@ for target; do
 	mkdir "$work/$name"
 	GOOS=${target%/*} GOARCH=${target#*/} CGO_ENABLED=0 go build -tags hashicorpmetrics -trimpath -buildvcs=false \
 		-ldflags "-s -w -X main.version=$version" -o "$work/$name/holdfast" ./cmd/holdfast
-	cp -r LICENSE README.md "$work"/pages/* "$work/$name"
+	cp -r "$work"/pages/* "$work/$name"
 	tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -C "$work" -c "$name" | gzip -9n >"$out/$name.tar.gz"
 	if [[ $target == linux/* ]] && command -v dpkg-deb >/dev/null; then
 		package "${target#*/}" "$work/$name/holdfast"

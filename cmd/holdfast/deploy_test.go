@@ -166,7 +166,8 @@ func TestKubernetesSettings(t *testing.T) {
 			Template    struct {
 				Spec struct {
 					Containers []struct {
-						Env       []struct{ Name, Value string } `yaml:"env"`
+						Env       []struct{ Name, Value string }       `yaml:"env"`
+						Resources struct{ Requests map[string]string } `yaml:"resources"`
 						Lifecycle struct {
 							PreStop struct {
 								Exec struct{ Command []string } `yaml:"exec"`
@@ -182,6 +183,9 @@ func TestKubernetesSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	container := set.Spec.Template.Spec.Containers[0]
+	if requests := container.Resources.Requests; requests["cpu"] == "" || requests["memory"] == "" {
+		t.Errorf("the pods request %v, want cpu and memory", requests)
+	}
 	env, pod := imageSettings(t), set.Metadata.Name+"-0"
 	for _, e := range container.Env {
 		env[e.Name] = strings.ReplaceAll(e.Value, "$(HOLDFAST_NODE_ID)", pod)

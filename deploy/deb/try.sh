@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tries a package on a bare Debian system, which it boots in a container: installs an older version,
-# starts a node, kills it, upgrades it, and removes the package.
+# starts a node, kills it, upgrades it, gives it a content directory and a service, and removes it.
 # usage: deploy/deb/try.sh PACKAGE.deb
 #
 # It needs root, and Debian's packages mmdebstrap and systemd-container. If the machine cannot boot
@@ -43,6 +43,16 @@ try systemctl restart holdfast
 status
 try holdfast node list -o wide
 holdfast content get notes | try cmp - /etc/os-release
+try systemctl stop holdfast
+install -d -o holdfast /srv/holdfast /home/app
+mv /var/lib/holdfast/content /srv/holdfast
+echo 'echo $HOLDFAST_NODE_ID >/home/app/node; exec sleep 1000' >/home/app/serve
+printf '%s\n' 'content-dir: /srv/holdfast/content' 'service: sh /home/app/serve' >>/etc/holdfast/holdfast.yaml
+try systemctl start holdfast
+status
+try holdfast content put more /etc/passwd --desired 1
+holdfast content get notes | try cmp - /etc/os-release
+try timeout 10 sh -c 'until [ -s /home/app/node ]; do sleep 0.1; done'
 try dpkg --remove holdfast
 if systemctl is-active holdfast; then exit 1; fi
 try dpkg --purge holdfast

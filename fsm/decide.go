@@ -86,9 +86,10 @@ func (t *tx) assign(c *placement.Chain, d placement.Decision) placement.Verdict 
 			d.Move = 0
 		}
 		d.Cause, d.From = placement.CauseRepair, ""
-		small, epoch := v.IsSmall(c) && v.TakesSmall(d.To), t.addHolder(c, d)
+		outside := v.OutsideBudgets(c, d.To)
+		epoch := t.addHolder(c, d)
 		if !v.ReadyAtOnce(c, d.To) { // else there is nothing to copy
-			t.addMove(c, d, placement.Move{Cause: placement.CauseRepair, Mode: placement.PlaceFirst, ToEpoch: epoch, Unbudgeted: small})
+			t.addMove(c, d, placement.Move{Cause: placement.CauseRepair, Mode: placement.PlaceFirst, ToEpoch: epoch, Unbudgeted: outside})
 		}
 	}
 	t.record(c, d, placement.Accepted)

@@ -280,7 +280,7 @@ type Move struct {
 	BytesTotal int64
 	ScoreFrom  Score
 	ScoreTo    Score
-	Unbudgeted bool // does not count against the budgets: opened by a content commit (docs/SAFETY.md#s3), or small
+	Unbudgeted bool // does not count against the budgets: opened by or for an upload (docs/SAFETY.md#s3), or small
 }
 
 // Backoff excludes a failed target for a while.

@@ -119,10 +119,19 @@ func (v *View) TakesSmall(node NodeID) bool {
 	return u.Pulling < smallCountMax && u.ReservedBytes < smallBytesMax
 }
 
-// RepairBudget checks whether another copy of c on node fits the budgets. Small copies and
-// those that are ready at once do not need any.
+// OutsideBudgets reports whether another copy of c on node does not count against the budgets of moves:
+// it is small, or an upload cannot begin without it. Otherwise many uploads could each get one holder,
+// and none enough (docs/SAFETY.md#s3).
+func (v *View) OutsideBudgets(c *Chain, node NodeID) bool {
+	return v.IsSmall(c) && v.TakesSmall(node) ||
+		v.FeatureLevel >= QuotaLevel && c.AwaitsContent && c.Content != nil &&
+			v.LiveCount(c) == 0 && v.PullingCount(c) < v.Config.WriteCopiesFor(c.Spec)
+}
+
+// RepairBudget checks whether another copy of c on node fits the budgets. Those that are ready at once
+// do not need any.
 func (v *View) RepairBudget(c *Chain, node NodeID) Verdict {
-	if v.ReadyAtOnce(c, node) || v.IsSmall(c) && v.TakesSmall(node) {
+	if v.ReadyAtOnce(c, node) || v.OutsideBudgets(c, node) {
 		return Verdict{}
 	}
 	return v.Budget(CauseRepair, "", node)

@@ -25,9 +25,9 @@ const (
 
 // uploadAll uploads contents to the chains of v, and returns those that have failed.
 //
-// A node that waits for a large content uses the budget of repairs. If more chains waited than that
-// allows, each could get one node, and none enough. So large contents go few at a time, after those
-// for which nodes are still waiting from an earlier attempt.
+// Below feature level 9, a node that waits for a large content uses the budget of repairs. If more
+// chains waited than that allows, each could get one node, and none enough. So large contents go few
+// at a time, after those for which nodes are still waiting from an earlier attempt.
 func (r *restorer) uploadAll(ctx context.Context, v *fsm.View, todo []*entry) (failed []Problem, err error) {
 	var begun, small, large []*entry
 	for _, e := range todo {

@@ -100,7 +100,7 @@ func (v *Value) decodeMap(to reflect.Value, path string) error {
 	to.Set(reflect.MakeMap(to.Type()))
 	for _, f := range v.Fields {
 		value := reflect.New(to.Type().Elem()).Elem()
-		if err := f.Value.decode(value, path+"."+f.Key); err != nil {
+		if err := f.Value.decode(value, fmt.Sprintf("%s.%.80s", path, f.Key)); err != nil {
 			return err
 		}
 		to.SetMapIndex(reflect.ValueOf(f.Key), value)

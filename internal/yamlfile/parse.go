@@ -28,6 +28,9 @@ func Parse(data []byte) (*Value, error) {
 	if countMarks(text) > ValuesMax {
 		return nil, errValues
 	}
+	if line := findLine(text, 0, isTagDirective); line > 0 { // the parser's time and memory for these have no bound
+		return nil, fmt.Errorf("line %d: %%TAG directives are not supported", line)
+	}
 	text = tidyLines(text)
 	var total size
 	var all *Value
@@ -57,11 +60,14 @@ func Parse(data []byte) (*Value, error) {
 }
 
 // tidyLines removes what the parser refuses although it means nothing: tabs in empty lines and before
-// comments, and the byte order marks of files that were joined.
+// comments, the byte order marks of files that were joined, and the version of YAML.
 func tidyLines(text []byte) []byte {
 	tidy := make([]byte, 0, len(text))
 	for line := range bytes.Lines(text) {
 		line = bytes.TrimPrefix(line, []byte("\ufeff"))
+		if bytes.HasPrefix(line, []byte("%YAML 1.2")) {
+			line = append([]byte("#"), line...)
+		}
 		rest := bytes.TrimLeft(line, " \t")
 		if bytes.HasPrefix(line, []byte("\t")) && (len(bytes.TrimSpace(rest)) == 0 || rest[0] == '#') {
 			line = rest
@@ -209,13 +215,22 @@ func syntaxError(err error, text []byte) error {
 		line = findLine(text, 0, func(l string) bool { return strings.ContainsFunc(l, isControl) })
 	}
 	tab := findLine(text, line, func(l string) bool { return strings.HasPrefix(strings.TrimLeft(l, " -"), "\t") })
+	blank := findLine(text, line-1, func(l string) bool { return strings.Contains(l, "\u00a0") })
 	switch {
+	case blank > 0 && blank <= line+1:
+		return fmt.Errorf("line %d has a no-break space, as in text from a web page: replace it by a space", blank)
+	case findLine(text, line, func(l string) bool { return strings.HasPrefix(l, "```") }) == max(line, 1):
+		return fmt.Errorf("line %d is Markdown, not YAML: remove the lines with ```", max(line, 1))
 	case tab > 0 && (tab == max(line, 1) || strings.Contains(problem, "tab character")):
 		return fmt.Errorf("line %d is indented with a tab: YAML allows only spaces", tab)
 	case inCollection.MatchString(problem):
 		return fmt.Errorf("line %d or below: invalid YAML: %s", line+1, problem)
 	}
 	return fmt.Errorf("line %d: invalid YAML: %s", max(line, 1), problem)
+}
+
+func isTagDirective(line string) bool {
+	return strings.Contains(line, "%TAG ") || strings.Contains(line, "%TAG\t")
 }
 
 func isControl(r rune) bool {

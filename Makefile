@@ -236,6 +236,7 @@ lint: ## run the linters of .golangci.yml
 	$(GO) tool -C tools golangci-lint run ./...
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
 	$(GO) vet -C examples/tenants -tags $(TAGS) .
+	GOOS=darwin $(GO) vet -tags $(TAGS),e2e ./...
 
 fmt: ## format all Go files
 	$(TOOL) gofumpt -modpath $(MODULE) -w .

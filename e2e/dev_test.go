@@ -106,7 +106,7 @@ func TestDev(t *testing.T) {
 		return err
 	})
 	again := exec.Command("sh", "-c", "exec "+restart[1])
-	again.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	again.SysProcAttr = diesWithTest()
 	if err := again.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -23,7 +22,7 @@ func TestEmbedExample(t *testing.T) {
 	}
 	cmd := exec.Command(program, "-listen", m.node(1), "-http", m.http(1))
 	cmd.Dir, cmd.Stdout, cmd.Stderr = m.dir, t.Output(), t.Output()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = diesWithTest()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

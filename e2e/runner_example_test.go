@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -33,7 +32,7 @@ func TestRunnerExample(t *testing.T) {
 		id := fmt.Sprintf("n%d", i)
 		cmd := exec.Command(python, runnerExample, id, "http://"+m.http(i), m.copies(i), service[id])
 		cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		cmd.SysProcAttr = diesWithTest()
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

@@ -103,7 +103,7 @@ func work(file, chain, token string) {
 // awake is a clock that all processes of the machine share.
 func awake() time.Duration {
 	var now unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
+	if err := unix.ClockGettime(bootClock, &now); err != nil {
 		panic(err)
 	}
 	return time.Duration(now.Nano())

@@ -138,7 +138,7 @@ func (s *tenantsService) launch(i int) {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), "HOST_PROC="+s.idle(), "TENANTS_RECORDS="+s.records())
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = diesWithTest()
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}

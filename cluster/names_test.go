@@ -49,3 +49,15 @@ func TestServiceNameIsKnownBeforeAnOutage(t *testing.T) {
 		}
 	})
 }
+
+// Nodes must form a cluster with addresses and zones as long as they may be, in any letter case.
+func TestLongHostNames(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		for i := 1; i <= 2; i++ {
+			name := fmt.Sprintf("Host-%d.%sexample.test", i, strings.Repeat("long-label.", 21))
+			w.net.DNS(name, fmt.Sprintf("10.0.0.%d", i))
+			w.start(i, 2-i, func(c *Config) { c.Advertise, c.HTTP, c.Zone = name+":7400", name+":7401", name+".io" })
+		}
+		w.settle(2)
+	})
+}

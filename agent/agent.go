@@ -254,7 +254,7 @@ func (a *Agent) assemble() (*running, error) {
 		Version: a.cfg.Version, State: b, Writer: b, Leadership: b, Decider: b, Operator: b, TakeVote: b.takeVote, Telemetry: b, Heard: r.node.Heard, History: r.node, Metrics: meter.registry,
 		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,
 		OwnConditions: r.node.OwnConditions,
-		Hosts:         a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: server.LimitsFor(connsAllowed()),
+		Hosts:         a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
 	}
 	if a.tokens != nil {

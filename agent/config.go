@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 
 	"github.com/holdfast-cluster/holdfast/agent/internal/cgroup"
 	"github.com/holdfast-cluster/holdfast/cluster"
@@ -136,6 +137,10 @@ type Config struct {
 	// acts and earlier placements. Default 1 GiB.
 	HistoryBytes int64
 
+	// LimitHeap lets the agent set Go's soft memory limit to 80 % of its container's limit, unless
+	// GOMEMLIMIT is set. That limit applies to the whole process.
+	LimitHeap bool
+
 	// Profile chooses the heartbeat timeout that this node requests. Default auto.
 	Profile cluster.Profile
 	// Scorer rates nodes for chains. Default: the production scorer, scorer.New. To add
@@ -169,6 +174,9 @@ func (c Config) withDefaults() Config {
 		c.Testing.Volume = func() (int64, int64, error) { return volumeAt(c.volumeDir()) }
 	}
 	limits := &container{groups: cgroup.New(os.DirFS("/"))}
+	if c.LimitHeap && os.Getenv("GOMEMLIMIT") == "" {
+		limits.limitHeap = debug.SetMemoryLimit
+	}
 	if c.Testing.Capabilities == nil {
 		c.Testing.Capabilities = limits.capabilities
 	}

@@ -14,7 +14,8 @@ const loadMemory = time.Minute
 
 // container corrects what the machine reports by the limits of the process's control groups.
 type container struct {
-	groups *cgroup.Reader
+	groups    *cgroup.Reader
+	limitHeap func(bytes int64) int64 // follows the limit of the memory; may be nil
 
 	mu   sync.Mutex
 	last cgroup.Processors // at the last reading
@@ -28,6 +29,9 @@ func (c *container) capabilities() placement.Capabilities {
 	list := machineCapabilities()
 	processors, _ := c.groups.Processors()
 	memory, less := c.groups.Memory()
+	if less && c.limitHeap != nil {
+		c.limitHeap(memory.LimitBytes / 100 * heapPercent)
+	}
 	for i := range list {
 		switch x := &list[i]; {
 		case x.Key == placement.CapabilityCores && processors.Cores > 0: // the runtime counts only once

@@ -48,7 +48,9 @@ func (a *Agent) measureRoom() (room, error) {
 	if c.Own != nil || a.desk != nil {
 		measured[placement.CapabilityOwner] = "yes"
 	}
+	memory, _ := measured[placement.CapabilityMemoryBytes].(float64)
 	maps.Copy(measured, c.Capabilities)
+	addMemoryLimit(measured, memory, goMemoryLimit())
 	var err error
 	if r.capabilities, err = placement.CapabilitiesOf(measured); err != nil {
 		return r, invalid("capability", "%w", err)

@@ -25,6 +25,7 @@ type ClusterStatus struct {
 	Heartbeat    *Heartbeat   `json:"heartbeat"`          // null: none yet
 	Replicas     *Replicas    `json:"replicas"`           // null: the answering node knows of no comparison yet
 	Recovery     *Recovery    `json:"recovery,omitempty"` // left out if no chain needs attention
+	State        *StateSize   `json:"state,omitempty"`    // left out by an older server
 
 	// Quorum reports whether the answering node knows a leader. Without one, the other fields
 	// have the last committed state, and Gossip says which nodes answer now.

@@ -69,6 +69,7 @@ const (
 	NodeIDTaken         = Code(placement.NodeIDTaken)         // another node has this id or address
 	StaleToken          = Code(placement.StaleToken)          // the owner's token is missing, or no longer valid
 	NoOwner             = Code(placement.NoOwner)             // the chain has no owner, or would have none
+	QuotaExceeded       = Code(placement.QuotaExceeded)       // the state has no room for a new chain or a larger spec
 	OwnedCopy           = Code(placement.OwnedCopy)           // the node must hand the chain over before its copy can go
 )
 

@@ -48,6 +48,9 @@ type Config struct {
 
 	BalanceResources Names   `json:"balance_resources,omitempty" required:"false" doc:"what balance levels: load, bytes, copies, named resources, * for all named"`
 	DiskFull         float64 `json:"disk_full,omitempty" required:"false" doc:"share of a node's capacity from which copies leave it"`
+
+	// StateQuota stays as it is if a PUT leaves it out.
+	StateQuota Quota `json:"state_quota,omitempty" required:"false" doc:"memory that the state may take: a size, auto, warn (auto without refusals) or off"`
 }
 
 // Names is a list of names joined by commas, such as "load,bytes". In JSON it is a list of strings.

@@ -165,6 +165,7 @@ func (t *tx) putConfig(b *PutConfig) Result {
 	if err := c.Validate(); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
+	c.StateQuota = nextQuota(t.config.StateQuota, c.StateQuota)
 	if c = c.AtLevel(t.level); c != t.config {
 		t.config = c
 		t.timers = max(t.timers, t.now.Add(max(c.Cooldown, c.ConstraintCooldown))) // a timer may be longer now
@@ -216,6 +217,9 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 				t.unlisted.set(s)
 			}
 		}
+	}
+	if t.foundedWithQuota() {
+		t.config.StateQuota = placement.QuotaAuto // unless the new level is too low for it
 	}
 	t.config = raisedConfig(t.config, t.level, b.Level)
 	t.level = b.Level

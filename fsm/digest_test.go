@@ -53,7 +53,7 @@ func TestDigestIgnoresWording(t *testing.T) {
 		"act":     func(s *state) { s.acts.at(0).value.After = `{"other":"words"}` },
 		"chain":   func(s *state) { s.chain("failing").Quarantine.Error = "other words" },
 	} {
-		s, err := readSnapshot(bytes.NewReader(saved))
+		s, err := readSnapshot(bytes.NewReader(saved), 0)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -125,8 +125,8 @@ func fieldValue(name string, v reflect.Value) string {
 		return fieldValue("", reflect.ValueOf(strings.Split(cmp.Or(v.String(), placement.BalanceResourcesDefault), ",")))
 	}
 	switch x := v.Interface().(type) {
-	case time.Duration:
-		return strconv.Quote(x.String())
+	case time.Duration, placement.Quota:
+		return strconv.Quote(fmt.Sprint(x))
 	case placement.Time:
 		if x == placement.Never {
 			return "null"

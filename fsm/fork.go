@@ -39,7 +39,7 @@ func (v *View) Fork() *Fork {
 	s.owners = ownersOf(&v.View)
 	s.loads = loadsOf(&v.View)
 	s.past = v.past.fork()
-	s.openMoves, s.timers = v.OpenMoves, v.timers
+	s.openMoves, s.timers, s.chainMemory = v.OpenMoves, v.timers, v.chainMemory
 	m := &Machine{s: s}
 	m.publish(nil)
 	return &Fork{m}

@@ -41,7 +41,7 @@ func samples() []Body {
 	announce.SetAddresses(placement.Addresses{Node: "n1:7400", HTTP: "n1:7401", Service: "n1:80"})
 	config := placement.DefaultConfig()
 	config.WriteCopies, config.MoveBandwidth = 2, 1<<20
-	config.BalanceResources, config.DiskFull = "load,cpu", 0.9
+	config.BalanceResources, config.DiskFull, config.StateQuota = "load,cpu", 0.9, 1<<30
 	return []Body{
 		&Genesis{"cluster", "name", "lineage"}, announce,
 		&Observe{"n1", 7, placement.NodeSuspect}, &MarkCopiesLost{"n1", 7}, &Leave{"n1", "i1", 7}, &RemoveNode{"n1", true},
@@ -242,6 +242,25 @@ func TestGoldenLevel7Ops(t *testing.T) {
 			}
 			golden(t, "level7-announce", data)
 		}
+	}
+}
+
+// The same for the field that level 9 has added.
+func TestGoldenLevel8Ops(t *testing.T) {
+	for _, body := range samples() {
+		switch b := body.(type) {
+		case *PutConfig:
+			b.Config = configRecord(placement.Config(b.Config).AtLevel(8))
+		case *ApplyPlan:
+			b.SetConfig(placement.Config(*b.Config).AtLevel(8))
+		default:
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level8-"+kindName(body), data)
 	}
 }
 

@@ -44,16 +44,17 @@ func (m *Machine) publish(before *View) {
 type View struct {
 	placement.View
 
-	decisions  ring[placement.Record]
-	acts       ring[Act]
-	changes    ring[Change]
-	unlisted   unlistedCopies
-	tombstones *btree.Map[placement.ChainID, Tombstone]
-	requests   *btree.Map[string, *request]
-	past       pastTable
-	changesCut placement.Revision
-	timers     placement.Time
-	next       chan struct{}
+	decisions   ring[placement.Record]
+	acts        ring[Act]
+	changes     ring[Change]
+	unlisted    unlistedCopies
+	tombstones  *btree.Map[placement.ChainID, Tombstone]
+	requests    *btree.Map[string, *request]
+	past        pastTable
+	changesCut  placement.Revision
+	timers      placement.Time
+	chainMemory int64
+	next        chan struct{}
 }
 
 // Next returns a channel that is closed when there is a newer view.

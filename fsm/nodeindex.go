@@ -93,6 +93,9 @@ func (s *state) account(was, is *placement.Chain) {
 	} else {
 		s.timers = max(s.timers, timersOf(is, &s.config))
 	}
+	if was.Spec != is.Spec {
+		s.chainMemory += memoryOfChain(is.ID, is.Spec) - memoryOfChain(was.ID, was.Spec)
+	}
 	old, now := was.Holders, is.Holders
 	for len(old) > 0 || len(now) > 0 { // both are in node order
 		switch {

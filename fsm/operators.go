@@ -54,7 +54,9 @@ func (t *tx) setWeight(b *SetWeight) Result {
 }
 
 // putSpec creates a chain or replaces its spec.
-func (t *tx) putSpec(b *PutChain) Result {
+func (t *tx) putSpec(b *PutChain) Result { return t.putSpecWithin(t.enforcedQuota(), b) }
+
+func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	if _, err := placement.ParseChainID(string(b.Chain)); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
@@ -79,6 +81,9 @@ func (t *tx) putSpec(b *PutChain) Result {
 		return refuse(placement.StaleGeneration, "chain %s is at generation %d, not %d; read it again", b.Chain, old.Generation, b.IfGeneration)
 	case old != nil && old.Spec.Equal(&spec) && b.From == "":
 		return Result{Chain: old}
+	}
+	if size, ok := t.mayGrow(quota, old, b.Chain, &spec); !ok {
+		return Result{Code: placement.QuotaExceeded, Detail: size.Refusal()}
 	}
 	existing, verdict := t.toAdopt(old, b)
 	if !verdict.OK() {
@@ -148,9 +153,9 @@ func (t *tx) putSpecs(b *PutChains) Result {
 	if len(b.Items) > ItemsMax {
 		return refuse(placement.Invalid, "chains: %d given, at most %d fit one entry", len(b.Items), ItemsMax)
 	}
-	r := Result{Items: make([]placement.Code, len(b.Items))}
+	r, quota := Result{Items: make([]placement.Code, len(b.Items))}, t.enforcedQuota()
 	for i := range b.Items {
-		r.Items[i] = t.putSpec(&b.Items[i]).Code
+		r.Items[i] = t.putSpecWithin(quota, &b.Items[i]).Code
 	}
 	return r
 }

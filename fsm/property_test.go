@@ -499,6 +499,9 @@ func checkHistories(t *testing.T, level int) map[string]int {
 				if !bytes.Equal(state, stateOf(t, restored.View())) {
 					t.Fatalf("same-state: entry %d left another state on the machine that was restored after %d", index, cut)
 				}
+				if got, want := restored.View().Size(), batched.View().Size(); got != want {
+					t.Fatalf("entry %d left the size %+v, but %+v on the restored machine", index, want, got)
+				}
 				if err := invariant.Accounting(restored.View()); err != nil {
 					t.Fatal(err)
 				}

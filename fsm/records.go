@@ -171,6 +171,7 @@ type configRecord struct {
 	DeleteGrace        time.Duration      `cbor:"34,keyasint,omitempty"` // level 6
 	BalanceResources   string             `cbor:"35,keyasint,omitempty"` // level 7
 	DiskFull           float64            `cbor:"36,keyasint,omitempty"` // level 7
+	StateQuota         placement.Quota    `cbor:"37,keyasint,omitempty"` // level 9
 }
 
 type reportRecord struct {

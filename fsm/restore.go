@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -20,7 +21,7 @@ import (
 // format or newer than this build, Restore returns an error that wraps [ErrFatal] and keeps
 // the old state.
 func (m *Machine) Restore(in io.Reader) error {
-	s, err := readSnapshot(in)
+	s, err := readSnapshot(in, 0)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrFatal, err)
 	}
@@ -75,7 +76,8 @@ func (r *hashingReader) next(buf []byte) (recordKind, []byte, error) {
 	return recordKind(kind), buf, r.full(buf)
 }
 
-func readSnapshot(in io.Reader) (*state, error) {
+// readSnapshot reads a state. It gives up as soon as that takes more than bytesMax of memory, unless that is 0.
+func readSnapshot(in io.Reader, bytesMax int64) (*state, error) {
 	r := &hashingReader{r: bufio.NewReaderSize(in, snapshotBufSize), sum: sha256.New()}
 	magic := make([]byte, len(snapshotMagic))
 	if err := r.full(magic); err != nil {
@@ -102,6 +104,10 @@ func readSnapshot(in io.Reader) (*state, error) {
 		}
 		if err := l.load(kind, body); err != nil {
 			return nil, err
+		}
+		if bytesMax > 0 && l.chainMemory+keptMemory(l.tombstones.Len(), l.past) > bytesMax {
+			return nil, fmt.Errorf("%w: its state takes more than %s, the limit for these servers; give them more memory, "+
+				"or first run holdfast config set state_quota=off", errSnapshot, units.FormatSize(bytesMax))
 		}
 	}
 	sum := r.sum.Sum(nil)
@@ -215,6 +221,7 @@ func (s *loader) loadChains(body []byte) error {
 // faster than state.account.
 func (s *loader) add(c *placement.Chain) {
 	s.chains.Load(c.ID, c)
+	s.chainMemory += memoryOfChain(c.ID, c.Spec)
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		n := s.at[h.Node]

@@ -11,8 +11,16 @@ import (
 )
 
 // ReadSnapshot reads and checks a snapshot. The error says what is wrong with it.
-func ReadSnapshot(in io.Reader) (*View, error) {
-	s, err := readSnapshot(in)
+func ReadSnapshot(in io.Reader) (*View, error) { return readView(in, 0) }
+
+// ReadSnapshotFor is [ReadSnapshot] before a restore. It refuses a state that the servers of the present
+// cluster cannot hold, before it has taken the memory (docs/SAFETY.md#s34).
+func ReadSnapshotFor(present *View, in io.Reader) (*View, error) {
+	return readView(in, restoreBytesMax(present))
+}
+
+func readView(in io.Reader, bytesMax int64) (*View, error) {
+	s, err := readSnapshot(in, bytesMax)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +41,7 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 //
 // To recover from the loss of a majority, present is the saved state with a new cluster id.
 func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, out io.Writer) error {
-	s, err := readSnapshot(saved)
+	s, err := readSnapshot(saved, 0)
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,7 @@ type state struct {
 	expiries          *btree.Map[string, string]            // request keys by expiry
 	tombstoneExpiries *btree.Map[string, placement.ChainID] // tombstones by expiry
 	reqBytes          int64
+	chainMemory       int64 // see memoryOfChain
 	openMoves         placement.OpenMoves
 	timers            placement.Time // upper bound of all cooldowns, backoffs and quarantines of chains
 	entry             *Entry         // what the present log entry has changed; nil unless the machine is followed
@@ -85,7 +86,7 @@ func (s *state) immutableView() *View {
 		View:      s.live(),
 		decisions: s.decisions, acts: s.acts, changes: s.changes, unlisted: s.unlisted.copy(),
 		tombstones: s.tombstones.Copy(), requests: s.requests.Copy(), past: s.past.copy(),
-		changesCut: s.changesCut, timers: s.timers, next: make(chan struct{}),
+		changesCut: s.changesCut, timers: s.timers, chainMemory: s.chainMemory, next: make(chan struct{}),
 	}
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()
 	on := s.on.snapshot()

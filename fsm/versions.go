@@ -119,6 +119,7 @@ type pastTable struct {
 	expiries  *btree.Map[string, placement.ChainID]   // by their first expiry
 	undecided *btree.Map[placement.ChainID, struct{}] // see past.undecided
 	bytes     *btree.Map[placement.NodeID, int64]     // of the copies that will expire
+	memory    *int64                                  // total of past.memory
 	recoveries
 }
 
@@ -126,17 +127,17 @@ func newPastTable() pastTable {
 	return pastTable{
 		byChain: new(btree.Map[placement.ChainID, *past]), byNode: new(btree.Map[string, placement.ChainID]),
 		expiries: new(btree.Map[string, placement.ChainID]), undecided: new(btree.Map[placement.ChainID, struct{}]),
-		bytes: new(btree.Map[placement.NodeID, int64]),
+		bytes: new(btree.Map[placement.NodeID, int64]), memory: new(int64),
 	}
 }
 
 func (t pastTable) copy() pastTable {
-	return pastTable{t.byChain.Copy(), t.byNode.Copy(), t.expiries.Copy(), t.undecided.Copy(), t.bytes.Copy(), t.recoveries}
+	return pastTable{t.byChain.Copy(), t.byNode.Copy(), t.expiries.Copy(), t.undecided.Copy(), t.bytes.Copy(), new(*t.memory), t.recoveries}
 }
 
 // fork is copy for a table that other goroutines may read.
 func (t pastTable) fork() pastTable {
-	return pastTable{fork(t.byChain), fork(t.byNode), fork(t.expiries), fork(t.undecided), fork(t.bytes), t.recoveries}
+	return pastTable{fork(t.byChain), fork(t.byNode), fork(t.expiries), fork(t.undecided), fork(t.bytes), new(*t.memory), t.recoveries}
 }
 
 // of returns the past of a chain, which the caller must not change.
@@ -177,6 +178,7 @@ func (t pastTable) account(p *past, sign int64) {
 			m.Delete(key)
 		}
 	}
+	*t.memory += sign * p.memory()
 	if at := p.expires(); at != placement.Never {
 		index(t.expiries, expiryKey(at, string(p.chain)))
 	}

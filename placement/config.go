@@ -97,6 +97,9 @@ type Config struct {
 	// DiskFull is the share of a node's capacity beyond which its disk counts as full: copies
 	// leave it, and only those come that need its zone or rack. 0.1..1; 0 (default) means 0.95.
 	DiskFull float64
+	// StateQuota limits the memory of the state: past it, new chains and larger specs are refused. A new
+	// cluster has QuotaAuto, an upgraded one only warns.
+	StateQuota Quota
 }
 
 // DefaultConfig returns the configuration of a new cluster.
@@ -137,6 +140,9 @@ func (c Config) WithoutOwnership() Config {
 // AtLevel returns c as a cluster of that feature level stores it: without the settings that it does
 // not know yet.
 func (c Config) AtLevel(level int) Config {
+	if level < QuotaLevel {
+		c.StateQuota = QuotaUnset
+	}
 	if level < GoalsLevel {
 		c.BalanceResources, c.DiskFull = "", 0
 	}
@@ -196,7 +202,7 @@ func (c Config) Validate() error {
 	if err := c.validateGoals(); err != nil {
 		return err
 	}
-	return c.validateCounts()
+	return cmp.Or(c.validateCounts(), c.StateQuota.validate())
 }
 
 func (c Config) validateCounts() error {

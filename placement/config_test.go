@@ -72,6 +72,10 @@ func TestConfigValidate(t *testing.T) {
 			[]change{func(c *Config) { c.MoveBandwidth = 0 }, func(c *Config) { c.MoveBandwidth = SizeBytesMax }},
 			[]change{func(c *Config) { c.MoveBandwidth = -1 }, func(c *Config) { c.MoveBandwidth = SizeBytesMax + 1 }},
 		},
+		"state_quota": {
+			[]change{func(c *Config) { c.StateQuota = QuotaWarn }, func(c *Config) { c.StateQuota = QuotaMin }},
+			[]change{func(c *Config) { c.StateQuota = QuotaWarn - 1 }, func(c *Config) { c.StateQuota = QuotaMin - 1 }},
+		},
 		"disk_full": {
 			[]change{func(c *Config) { c.DiskFull = 0.1 }, func(c *Config) { c.DiskFull = 1 }},
 			[]change{func(c *Config) { c.DiskFull = 0.09 }, func(c *Config) { c.DiskFull = 95 }, func(c *Config) { c.DiskFull = math.NaN() }},

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
+	"sync"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -15,6 +17,18 @@ const (
 	entryItemsMax = 4096
 	entryBytesMax = fsm.BatchBytesMax - 4<<10
 )
+
+// itemDetailMax limits the text of an item's refusal, which may quote the request, so that the answer to a
+// batch stays below answerBytesMax.
+const itemDetailMax = 400
+
+// clipped returns at most so many bytes of a text.
+func clipped(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return strings.ToValidUTF8(text[:limit], "") + " …"
+}
 
 // batchEntry is the part of a batch that is committed as one log entry.
 type batchEntry struct {
@@ -29,10 +43,10 @@ type batchEntry struct {
 func splitBatch(items []api.BatchItem, createOnly bool, results []api.BatchResult) []batchEntry {
 	var entries []batchEntry
 	for i := range items {
-		results[i].ID = items[i].ID
+		results[i].ID = clipped(items[i].ID, 2*placement.ChainIDMax)
 		op, size, err := readItem(&items[i])
 		if err != nil {
-			results[i].Code, results[i].Detail = api.NullString(api.Invalid), api.NullString(detailOf(err))
+			results[i].Code, results[i].Detail = api.NullString(api.Invalid), api.NullString(clipped(detailOf(err), itemDetailMax))
 			continue
 		}
 		op.CreateOnly = createOnly
@@ -89,9 +103,13 @@ func (s *Server) putEntries(ctx context.Context, reason string, req fsm.Request,
 			return partly(err, i, len(entries))
 		}
 		v := s.cfg.State.View()
+		full := sync.OnceValue(func() string { return v.Size().Refusal() })
 		for j, code := range r.Items {
 			result := &results[entry.at[j]]
 			result.Code = api.NullString(code)
+			if code == placement.QuotaExceeded {
+				result.Detail = api.NullString(full())
+			}
 			if code == placement.CopiesDiffer || code == placement.NotHolder { // the log has only the code
 				if _, why := v.CopiesToAdopt(entry.items[j].Chain, entry.items[j].From); why.Code == code {
 					result.Detail = api.NullString(why.Detail)

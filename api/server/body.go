@@ -2,244 +2,110 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"reflect"
 	"strings"
-	"sync"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 // decode decodes the JSON body strictly: it refuses unknown fields, wrong types and trailing
-// data, and names them.
+// data, and names them. It first waits until the node has the memory for the result.
 func (x *exchange) decode(into any, emptyAllowed bool) error {
-	return decodeStrict(x.body, into, emptyAllowed, x.fields)
-}
-
-func decodeStrict(body []byte, into any, emptyAllowed bool, fields *fieldTable) error {
-	body = bytes.TrimSpace(body)
-	if len(body) == 0 {
-		if emptyAllowed {
-			return nil
-		}
-		return api.InvalidField("body", "a JSON object is required as the body")
-	}
-	if body[0] != '{' {
-		return api.InvalidField("body", "the body must be a JSON object")
-	}
-	err := unmarshalStrict(body, into)
-	if err == nil {
-		return checkKeys(body, reflect.TypeOf(into), fields)
-	}
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) || errors.Is(err, errTrailing) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return api.InvalidField("body", "the body is not valid JSON: %v", err)
-	}
-	field, err := blame(body, reflect.TypeOf(into).Elem(), "", err)
-	return api.InvalidField(field, "%s: %s", field, errorText(err))
-}
-
-var errTrailing = errors.New("unexpected data after the object")
-
-func unmarshalStrict(data []byte, into any) error {
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(into); err != nil {
-		return err //nolint:wrapcheck // see words
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return errTrailing
-	}
-	return nil
-}
-
-// depthMax limits the nesting of a body. A chain, as returned by GET, has six levels.
-const depthMax = 32
-
-// keyCheck refuses what encoding/json accepts: keys in another letter case, duplicate keys, null
-// in a list or map (it would become an empty string), and very deep nesting.
-type keyCheck struct {
-	dec    *json.Decoder
-	fields *fieldTable
-	path   []any // keys and list indices of the present position
-}
-
-func checkKeys(body []byte, t reflect.Type, fields *fieldTable) error {
-	k := &keyCheck{dec: json.NewDecoder(bytes.NewReader(body)), fields: fields}
-	return k.value(t, false)
-}
-
-// refuse returns an error with the present position.
-func (k *keyCheck) refuse(why string) error {
-	var at strings.Builder
-	for i, step := range k.path {
-		switch name, isKey := step.(string); {
-		case !isKey:
-			fmt.Fprintf(&at, "[%d]", step)
-		case i > 0:
-			fmt.Fprintf(&at, ".%.60s", name)
-		default:
-			fmt.Fprintf(&at, "%.60s", name)
-		}
-	}
-	return api.InvalidField(at.String(), "%s: %s", at.String(), why)
-}
-
-// value checks the next value. t is its type, or nil if any is allowed. element is true in a list
-// or map.
-func (k *keyCheck) value(t reflect.Type, element bool) error {
-	if len(k.path) > depthMax {
-		return k.refuse("nested too deeply")
-	}
-	for t != nil && t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	start, err := k.dec.Token()
+	body, err := checkBody(x.body, into, emptyAllowed, x.fields)
 	if err != nil {
-		return err //nolint:wrapcheck // cannot happen: the JSON is valid
+		return err
 	}
-	if start == nil && element && t != nil && t.Kind() != reflect.Interface {
-		return k.refuse("null is not allowed here: omit it")
+	ctx, cancel := context.WithTimeout(x.r.Context(), x.timeout/3) // a forwarding node waits for half
+	defer cancel()
+	if p := x.reserveDecoded(ctx, body.cost); p != nil {
+		return p
 	}
-	switch start {
-	case json.Delim('['):
-		if t != nil && t.Kind() == reflect.Slice {
-			t = t.Elem()
-		}
-		at := len(k.path)
-		for i := 0; k.dec.More(); i++ {
-			k.path = append(k.path[:at], i)
-			if err := k.value(t, true); err != nil {
-				return err
-			}
-		}
-		k.path = k.path[:at]
-	case json.Delim('{'):
-		if err := k.object(t); err != nil {
-			return err
-		}
-	default:
+	return body.decode(into, x.fields)
+}
+
+// decodeStrict is decode for a body that needs little memory, whatever it contains.
+func decodeStrict(text []byte, into any, emptyAllowed bool, fields *fieldTable) error {
+	body, err := checkBody(text, into, emptyAllowed, fields)
+	if err != nil {
+		return err
+	}
+	return body.decode(into, fields)
+}
+
+// checkedBody is a JSON object that has only known fields and is within the limits.
+type checkedBody struct {
+	text []byte // nil: the request has no body
+	cost int64  // estimated bytes of memory that its handler needs
+}
+
+// checkBody checks a body for the type of into without decoding it. Decoding can take hundreds of
+// times the size of the text: each {} in a list becomes a whole struct.
+func checkBody(text []byte, into any, emptyAllowed bool, fields *fieldTable) (checkedBody, error) {
+	text = bytes.TrimSpace(text)
+	switch {
+	case len(text) == 0 && emptyAllowed:
+		return checkedBody{}, nil
+	case len(text) == 0:
+		return checkedBody{}, api.InvalidField("body", "a JSON object is required as the body")
+	case text[0] != '{':
+		return checkedBody{}, api.InvalidField("body", "the body must be a JSON object")
+	case !json.Valid(text):
+		return checkedBody{}, syntaxProblem(text)
+	}
+	s := newBodyScanner(text, into, fields)
+	if err := s.value(reflect.TypeOf(into), false); err != nil {
+		return checkedBody{}, err
+	}
+	if s.cost > limits.DecodedBytes {
+		return checkedBody{}, api.NewProblem(api.TooLarge, "the body would take %s of memory, at most %s are allowed: split it",
+			units.FormatSize(s.cost), units.FormatSize(limits.DecodedBytes))
+	}
+	return checkedBody{s.rewritten(), s.cost}, nil
+}
+
+// syntaxProblem says why text is not valid JSON.
+func syntaxProblem(text []byte) *api.Problem {
+	why := json.Unmarshal(text, new(struct{})).Error()
+	switch {
+	case strings.HasSuffix(why, "exceeded max depth"):
+		return api.InvalidField("body", "body: %s", tooDeep())
+	case strings.HasSuffix(why, "after top-level value"):
+		why = "unexpected data after the object"
+	}
+	return api.InvalidField("body", "the body is not valid JSON: %s", why)
+}
+
+func tooDeep() string {
+	return fmt.Sprintf("nested too deeply: at most %d levels are allowed", limits.JSONDepth)
+}
+
+// decode decodes the body. Its error names the first value that does not fit its field.
+func (b checkedBody) decode(into any, fields *fieldTable) error {
+	if b.text == nil {
 		return nil
 	}
-	_, err = k.dec.Token()
-	return err //nolint:wrapcheck // as above
-}
-
-// object checks the keys and values of an object.
-func (k *keyCheck) object(t reflect.Type) error {
-	isStruct := t != nil && t.Kind() == reflect.Struct
-	isMap := t != nil && t.Kind() == reflect.Map
-	var fields map[string]reflect.Type
-	if isStruct {
-		fields = k.fields.of(t)
+	err := json.Unmarshal(b.text, into)
+	if err == nil {
+		return nil
 	}
-	seen := map[string]bool{}
-	at := len(k.path)
-	for k.dec.More() {
-		token, err := k.dec.Token()
-		if err != nil {
-			return err //nolint:wrapcheck // as above
-		}
-		name, _ := token.(string)
-		k.path = append(k.path[:at], name)
-		field := fields[name]
-		if isMap {
-			field = t.Elem()
-		}
-		switch {
-		case isStruct && field == nil:
-			return k.refuse("unknown field")
-		case seen[name]:
-			return k.refuse("duplicate field")
-		}
-		seen[name] = true
-		if err := k.value(field, isMap); err != nil {
-			return err
-		}
+	s := newBodyScanner(b.text, into, fields)
+	s.blame = true
+	if named := s.value(reflect.TypeOf(into), false); named != nil {
+		return named
 	}
-	k.path = k.path[:at]
-	return nil
-}
-
-// fieldTable caches the JSON fields of types.
-type fieldTable struct{ known sync.Map } // reflect.Type to map[string]reflect.Type
-
-func (f *fieldTable) of(t reflect.Type) map[string]reflect.Type {
-	known, ok := f.known.Load(t)
-	if !ok {
-		known, _ = f.known.LoadOrStore(t, fieldsOf(t))
-	}
-	return known.(map[string]reflect.Type) //nolint:errcheck,forcetypeassert // it has no other values
-}
-
-// fieldsOf returns the types of a struct's fields by their names in JSON.
-func fieldsOf(t reflect.Type) map[string]reflect.Type {
-	out := map[string]reflect.Type{}
-	for _, f := range reflect.VisibleFields(t) {
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
-			out[name] = f.Type
-		}
-	}
-	return out
-}
-
-// blame returns the path of the field that cannot be decoded, and its error. It tries each field
-// alone.
-func blame(data []byte, t reflect.Type, path string, err error) (string, error) {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	switch t.Kind() {
-	case reflect.Slice:
-		var items []json.RawMessage
-		if json.Unmarshal(data, &items) == nil {
-			for i, item := range items {
-				if e := unmarshalStrict(item, reflect.New(t.Elem()).Interface()); e != nil {
-					return blame(item, t.Elem(), fmt.Sprintf("%s[%d]", path, i), e)
-				}
-			}
-		}
-	case reflect.Struct:
-		return blameField(data, t, path, err)
-	default:
-	}
-	if path == "" {
-		path = "body"
-	}
-	return path, err
-}
-
-func blameField(data []byte, t reflect.Type, path string, err error) (string, error) {
-	var fields map[string]json.RawMessage
-	if json.Unmarshal(data, &fields) != nil {
-		return path, err
-	}
-	for _, name := range sortedNames(fields) {
-		one, _ := json.Marshal(map[string]json.RawMessage{name: fields[name]}) //nolint:errchkjson // it was just decoded
-		e := unmarshalStrict(one, reflect.New(t).Interface())
-		if e == nil {
-			continue
-		}
-		sub := strings.TrimPrefix(path+"."+name, ".")
-		if ft := fieldsOf(t)[name]; ft != nil {
-			return blame(fields[name], ft, sub, e)
-		}
-		return sub, e
-	}
-	return path, err
+	return api.InvalidField("body", "body: %s", errorText(err))
 }
 
 // errorText returns a readable text for an error of encoding/json.
 func errorText(err error) string {
-	var kind *json.UnmarshalTypeError
-	switch {
-	case errors.As(err, &kind):
-		return fmt.Sprintf("expected %[2]s, got a JSON %[1]s", kind.Value, kindName(kind.Type))
-	case strings.HasPrefix(err.Error(), "json: unknown field"):
-		return "unknown field"
+	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Sprintf("expected %s, got a JSON %.60s", kindName(kind.Type), kind.Value)
 	}
 	return strings.TrimPrefix(err.Error(), "json: ")
 }

@@ -50,7 +50,7 @@ func listChains(v *fsm.View, in *chainsRead, limit int, by placement.NodeID, own
 	if in.Risk != "" {
 		domains = v.Domains()
 	}
-	out, listed, last := emptyList(v), 0, placement.ChainID("")
+	out, room, last := emptyList(v), newPageRoom(limit), placement.ChainID("")
 	if in.Fields == api.FieldsOwners && in.After == "" {
 		v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
 			out.Nodes = append(out.Nodes, renderNodeState(v, id, in.Fields))
@@ -64,15 +64,16 @@ func listChains(v *fsm.View, in *chainsRead, limit int, by placement.NodeID, own
 		case in.Health != "" && in.Health != string(v.HealthOf(c)),
 			in.Risk != "" && in.Risk != string(domains.ExposureOf(&v.View, c).Risk):
 			return true
-		case listed == limit:
+		case room.full():
 			out.Next = api.NullString(last)
 			return false
 		}
 		addChain(out, v, c, in.Fields)
 		if in.Risk != "" && in.Fields == "" {
-			out.Chains[listed].Exposure = renderExposure(v, domains, c)
+			out.Chains[len(out.Chains)-1].Exposure = renderExposure(v, domains, c)
 		}
-		listed, last = listed+1, id
+		room.take(c, in.Fields)
+		last = id
 		return true
 	}
 	if first := placement.ChainID(firstAfter(in.Prefix, in.After)); owned {

@@ -285,9 +285,6 @@ func (s *Server) batchChains(ctx context.Context, _ *WriteParams) (*api.BatchRes
 	if err := x.decode(&body, false); err != nil {
 		return nil, err
 	}
-	if len(body.Chains) > api.BatchChainsMax {
-		return nil, api.InvalidField("chains", "chains: %d given, at most %d are allowed", len(body.Chains), api.BatchChainsMax)
-	}
 	reason, err := x.reasonOf(body.Reason)
 	if err != nil {
 		return nil, err

@@ -87,7 +87,7 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, in *chainsRead, s
 		out.Revision = since // this node is behind the client
 		return out
 	}
-	seen, nodes := map[string]bool{}, map[string]bool{}
+	seen, nodes, room := map[string]bool{}, map[string]bool{}, newPageRoom(limit)
 	out.Reset = !v.ChangedSince(placement.Revision(since), func(c fsm.Change) bool {
 		if c.Kind == fsm.ChangeNode && !nodes[c.ID] && recordChanged(v, c.ID, placement.Revision(since)) {
 			nodes[c.ID] = true
@@ -96,12 +96,14 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, in *chainsRead, s
 		if c.Kind != fsm.ChangeChain || !strings.HasPrefix(c.ID, in.Prefix) || seen[c.ID] {
 			return true
 		}
-		if len(seen) == limit {
+		if room.full() {
 			out.Revision = uint64(c.Revision) - 1
 			return false
 		}
 		seen[c.ID] = true
-		if chain := v.Chain(placement.ChainID(c.ID)); chain != nil {
+		chain := v.Chain(placement.ChainID(c.ID))
+		room.take(chain, in.Fields)
+		if chain != nil {
 			addChain(out, v, chain, in.Fields)
 		} else {
 			out.Deleted = append(out.Deleted, c.ID)

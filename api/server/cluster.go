@@ -82,7 +82,7 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 		Revision: uint64(v.Revision), ClusterTime: api.ClusterTime(v.Now), LeaderTime: s.leaderTime(), Nodes: countNodes(v),
 		Voters: texts(status.Voters), Chains: s.health.counts(v), Owned: s.countOwned(v), MovesOpen: v.OpenMoves.Total, Orphans: v.OrphanCount(),
 	}
-	out.Recovery = recoveryOf(v)
+	out.Recovery, out.State = recoveryOf(v), renderSize(v)
 	out.SpentBudgets, out.StuckMoves, out.Unplaceable = spentBudgets(v), s.stuckMoves(v), s.whyUnplaceable(v, out.Chains.Unplaceable)
 	out.Unplaced, out.Exposure = s.whyUnplaced(v), s.health.exposed(v)
 	out.Replicas, out.OverCapacity = s.replicas(), overCapacity(v)

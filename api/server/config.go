@@ -51,7 +51,11 @@ func (s *Server) getConfig(ctx context.Context, _ *ReadParams) (*api.Config, err
 
 func showConfig(x *exchange, v *fsm.View) *api.Config {
 	x.w.Header().Set("ETag", configResource(v).etag())
-	return renderConfig(&v.Config)
+	out := renderConfig(&v.Config)
+	if v.FeatureLevel >= placement.QuotaLevel { // an older leader would refuse the key in a PUT
+		out.StateQuota = api.Quota(v.Config.StateQuota.String())
+	}
+	return out
 }
 
 func (s *Server) putConfig(ctx context.Context, _ *WriteParams) (*api.Config, error) {
@@ -147,6 +151,11 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 		return base, api.InvalidField("disk_full", "disk_full: 0 is not within 0.1..1")
 	}
 	cfg := readConfig(out)
+	if string(keys["state_quota"]) == "null" {
+		cfg.StateQuota = placement.QuotaAuto
+	} else if cfg.StateQuota, err = readQuota(out.StateQuota); err != nil {
+		return base, err
+	}
 	if err := cfg.Validate(); err != nil {
 		field, _, _ := strings.Cut(err.Error(), ":")
 		return cfg, api.InvalidField(field, "%v", err)
@@ -172,6 +181,11 @@ func (s *Server) writeConfig(ctx context.Context, req fsm.Request, cfg placement
 func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (placement.Config, error) {
 	if cfg.BalanceResources != "" || cfg.DiskFull != 0 {
 		if err := s.awaitLevel(ctx, placement.GoalsLevel, "setting balance_resources or disk_full"); err != nil {
+			return cfg, err
+		}
+	}
+	if cfg.StateQuota != placement.QuotaUnset {
+		if err := s.awaitLevel(ctx, placement.QuotaLevel, "setting state_quota"); err != nil {
 			return cfg, err
 		}
 	}

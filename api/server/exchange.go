@@ -13,9 +13,11 @@ import (
 	"runtime/debug"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/textfile"
 )
 
 // exchange is a request being served, with its parsed parameters and the state of the answer. Only
@@ -48,6 +50,7 @@ type exchange struct {
 	slot     *limit // that the request counts in; nil: none
 	bodies   *limit // of the body bytes
 	reserved int64  // body bytes
+	decoded  int64  // bytes of the decodedBudget
 
 	askedIn uint64 // term of an earlier attempt whose answer got lost; 0: none
 
@@ -206,22 +209,40 @@ func (x *exchange) readBody(w http.ResponseWriter) *api.Problem {
 	timeout := x.server.limits.BodyTimeout + time.Duration(size/bodyBytesSecond)*time.Second
 	control := http.NewResponseController(w)
 	bounded := control.SetReadDeadline(time.Now().Add(timeout)) == nil // tests have no connection
-	body, err := io.ReadAll(&countedBody{http.MaxBytesReader(w, x.r.Body, limit), x})
+	body, err := x.receive(http.MaxBytesReader(w, x.r.Body, limit), limit)
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	problem, refused := errors.AsType[*api.Problem](err)
 	switch {
 	case refused:
 		return problem
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return api.InvalidField("body", "the body did not arrive within %v", timeout)
-	case err != nil && int64(len(body)) >= limit:
+	case tooLarge:
 		return api.NewProblem(api.TooLarge, "the body exceeds the limit of %d bytes", limit)
 	case err != nil:
 		return api.InvalidField("body", "read the body: %v", err)
 	case bounded:
 		_ = control.SetReadDeadline(time.Time{}) // for the next request
 	}
+	if x.route.body != nil {
+		if body, err = textfile.Decode(body); err != nil {
+			return api.InvalidField("body", "body: %v", err)
+		}
+	}
 	x.body = body
 	return nil
+}
+
+// receive reads a body. One whose Content-Length exceeds the limit takes no memory. It is still read up to
+// the limit, unless its sender waits, because many clients see no answer until they have sent all.
+func (x *exchange) receive(body io.Reader, limit int64) ([]byte, error) {
+	if x.r.ContentLength <= limit {
+		return io.ReadAll(&countedBody{body, x}) //nolint:wrapcheck // see readBody
+	}
+	if x.r.Header.Get("Expect") == "" {
+		_, _ = io.Copy(io.Discard, body) // it fails at the limit
+	}
+	return nil, &http.MaxBytesError{Limit: limit}
 }
 
 // readKey reads or creates the idempotency key, and hashes the request (docs/SAFETY.md#s20).
@@ -248,6 +269,9 @@ func requestHash(method, at string, body []byte) []byte {
 func checkText(field, text string, limit int) *api.Problem {
 	if len(text) > limit {
 		return api.InvalidField(field, "%s: %d bytes, at most %d are allowed", field, len(text), limit)
+	}
+	if !utf8.ValidString(text) {
+		return api.InvalidField(field, "%s: the text is not UTF-8", field)
 	}
 	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f }) {
 		return api.InvalidField(field, "%s: control characters are not allowed", field)

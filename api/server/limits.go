@@ -22,7 +22,8 @@ type Limits struct {
 	Watchers int // event streams and blocking reads
 	Contents int // transfers of contents and snapshots
 	Pages    int // metrics, documents and the web page, which need no token
-	// BodyBytes limits the total size of the bodies in memory. Default: 256 MiB.
+	// BodyBytes limits the total size of the bodies in memory. Decoded, those that are being processed may
+	// take twice as much; further ones wait. Default: 256 MiB.
 	BodyBytes int64
 	// BodyTimeout limits the time to receive such a body, plus one second for each 256 KiB. It also
 	// applies to a body that no handler reads. Default: 15 s.
@@ -75,8 +76,11 @@ type limit struct {
 }
 
 // acquire adds n, or fails if that exceeds the limit.
-func (l *limit) acquire(n int64) *api.Problem {
-	if l.used.Add(n) > l.max {
+func (l *limit) acquire(n int64) *api.Problem { return l.acquireLeaving(n, 0) }
+
+// acquireLeaving is acquire for a request that must leave a reserve to others.
+func (l *limit) acquireLeaving(n, reserve int64) *api.Problem {
+	if l.used.Add(n) > l.max-reserve {
 		l.used.Add(-n)
 		l.refused.Inc()
 		return api.NewProblem(api.Overloaded, "this node has reached its limit of %d %s: retry in a moment, or ask another node", l.max, l.name)
@@ -149,7 +153,11 @@ func (b *countedBody) Read(p []byte) (int, error) {
 	if b.x.bodies == nil || n == 0 {
 		return n, err
 	}
-	if full := b.x.bodies.acquire(int64(n)); full != nil {
+	var reserve int64
+	if b.x.reserved > api.BodyBytesMax { // large batches must not keep out all other writes
+		reserve = b.x.bodies.max / 8
+	}
+	if full := b.x.bodies.acquireLeaving(int64(n), reserve); full != nil {
 		return n, full
 	}
 	b.x.reserved += int64(n)
@@ -158,6 +166,7 @@ func (b *countedBody) Read(p []byte) (int, error) {
 
 // release ends what acquire and countedBody began.
 func (x *exchange) release() {
+	x.releaseDecoded()
 	if x.slot != nil {
 		x.slot.release(1)
 	}

@@ -54,10 +54,13 @@ func (s *Server) chainsAt(ctx context.Context, in *chainsRead, limit int) (*api.
 	maps.DeleteFunc(then.nodes, func(_ placement.NodeID, n *placement.Node) bool { return n == nil })
 
 	out, past, ids := emptyList(v), s.viewAt(v, then.nodes, at), slices.Sorted(maps.Keys(then.chains))
-	if len(ids) > limit {
-		ids, out.Next = ids[:limit], api.NullString(ids[limit-1])
-	}
-	for _, id := range ids {
+	room := newPageRoom(limit)
+	for i, id := range ids {
+		if room.full() {
+			out.Next = api.NullString(ids[i-1])
+			break
+		}
+		room.take(then.chains[id], "")
 		out.Chains = append(out.Chains, renderPast(past, then.chains[id]))
 	}
 	for _, id := range slices.Sorted(maps.Keys(then.nodes)) {

@@ -212,6 +212,8 @@ type Server struct {
 	overviews   overviewCache
 	activities  activityCache
 	page        *ui.Page
+
+	decoded, decodedOwn decodedBudget // see exchange.decodedBudget
 }
 
 // New returns a Server, which is an [http.Handler]. It starts nothing.
@@ -229,6 +231,7 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, mux: http.NewServeMux(), routes: map[string]*route{}, metrics: m, limits: cfg.Limits.withDefaults(), forecasts: make(chan struct{}, 1), page: ui.New()}
 	s.pacer.turn, s.plans = make(chan struct{}, 1), make(chan struct{}, plansMax())
 	s.turns = newTurns()
+	s.decoded.max, s.decodedOwn.max = 2*s.limits.BodyBytes, s.limits.BodyBytes
 	s.clients, s.peers = newPortLimits(s.limits, m, "http"), newPortLimits(s.limits, m, "node")
 	if err := cfg.Metrics.Register(newStateCollector(cfg.State, &s.health)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
@@ -236,7 +239,7 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.Metrics.Register(newResourceCollector(&s.cfg)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}
-	if err := cfg.Metrics.Register(newFindingsCollector(s)); err != nil {
+	if err := errors.Join(cfg.Metrics.Register(newFindingsCollector(s)), registerQuotaMetrics(&s.cfg)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}
 	s.handler = http.HandlerFunc(s.serve)

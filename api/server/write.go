@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -58,7 +59,7 @@ func (s *Server) submit(ctx context.Context, reason string, req fsm.Request, bod
 // actor returns the name of the caller, truncated if necessary.
 func actor(ctx context.Context) string {
 	name := exchangeOf(ctx).caller.Name
-	return name[:min(len(name), fsm.ActorMax)]
+	return strings.ToValidUTF8(name[:min(len(name), fsm.ActorMax)], "")
 }
 
 // stampWrite sets the headers of a write. Their revision includes it.

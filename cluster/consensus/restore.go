@@ -119,7 +119,7 @@ func (r *Runtime) checkSaved(file *os.File, saved io.Reader, opts RestoreOptions
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	view, err := fsm.ReadSnapshot(file)
+	view, err := fsm.ReadSnapshotFor(r.View(), file)
 	switch {
 	case err != nil:
 		return invalid("%v", err)

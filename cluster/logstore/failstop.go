@@ -11,9 +11,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 )
 
-// cacheEntries is the number of recent entries kept in memory.
-const cacheEntries = 512
-
 // waitSteps is the number of steps into which a write's time limit is divided. If the
 // process is stopped for an hour, that uses up only one step, not the whole limit.
 const waitSteps = 20
@@ -152,31 +149,38 @@ func (s *Store) Guard(f func() error) error {
 // failed, it ends the calling goroutine.
 type raftView struct {
 	*Store
-	cache *raft.LogCache
+	cache entryCache
 }
 
 // ForRaft returns the stores to pass to raft.NewRaft, which must be called within Guard.
 // They must not be used for anything else. The argument is ignored.
 func (s *Store) ForRaft(func([]*raft.Log) bool) (raft.LogStore, raft.StableStore) {
-	cache, err := raft.NewLogCache(cacheEntries, s)
-	if err != nil {
-		panic(err) // impossible: the size is positive
-	}
-	view := &raftView{Store: s, cache: cache}
+	view := &raftView{Store: s}
 	return view, view
 }
 
-func (v *raftView) GetLog(index uint64, entry *raft.Log) error {
-	err := v.cache.GetLog(index, entry)
+func (v *raftView) GetLog(index uint64, entry *raft.Log) (err error) {
+	if !v.cache.get(index, entry) {
+		err = v.Store.GetLog(index, entry)
+	}
 	v.stopIfFailed() // the cache answers even after a failure
 	return err
 }
 
-func (v *raftView) StoreLog(entry *raft.Log) error { return v.cache.StoreLog(entry) }
+func (v *raftView) StoreLog(entry *raft.Log) error { return v.StoreLogs([]*raft.Log{entry}) }
 
-func (v *raftView) StoreLogs(entries []*raft.Log) error { return v.cache.StoreLogs(entries) }
+func (v *raftView) StoreLogs(entries []*raft.Log) error {
+	err := v.Store.StoreLogs(entries)
+	if err == nil {
+		v.cache.add(entries)
+	}
+	return err
+}
 
-func (v *raftView) DeleteRange(min, max uint64) error { return v.cache.DeleteRange(min, max) }
+func (v *raftView) DeleteRange(min, max uint64) error {
+	v.cache.clear()
+	return v.Store.DeleteRange(min, max)
+}
 
 func (v *raftView) SetUint64(key []byte, value uint64) error {
 	err := v.Store.SetUint64(key, value)

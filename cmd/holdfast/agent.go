@@ -49,6 +49,7 @@ second one stops it at once. If its disk fails, the process exits; let a supervi
 		if cfg.Logger, err = v.logger(logs); err != nil {
 			return err
 		}
+		cfg.LimitHeap = true // the process is only this node
 		a, err := agent.New(cfg)
 		if err != nil {
 			return usage("%s", inFlags(err, cmd.Flags()))

@@ -84,6 +84,7 @@ The settings of one node are [the flags of its agent](commands.md#holdfast-agent
 |---|---|---|---|
 `)
 	defaults := placement.DefaultConfig()
+	defaults.StateQuota = placement.QuotaAuto
 	defaults.BalanceResources, defaults.DiskFull = placement.BalanceResourcesDefault, defaults.FullAt()
 	for field := range reflect.TypeFor[api.Config]().Fields() {
 		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
@@ -101,7 +102,7 @@ func rangeOf(key, field string) string {
 	cfg := placement.DefaultConfig()
 	switch v := reflect.ValueOf(&cfg).Elem().FieldByName(field); {
 	case v.CanInt():
-		v.SetInt(-2)
+		v.SetInt(-9)
 	case v.CanFloat():
 		v.SetFloat(-2)
 	}

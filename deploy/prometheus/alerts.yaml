@@ -143,6 +143,14 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left for content."
           description: Add space, or let the cluster move copies away with "holdfast node weight".
 
+      - alert: HoldfastStateNearQuota
+        expr: max by (job) (holdfast_state_bytes / (holdfast_state_quota_bytes > 0)) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The state of the cluster {{ $labels.job }} has {{ $value | humanizePercentage }} of its quota.
+          description: At the quota, new chains are refused. See "State at its quota" in docs/RUNBOOKS.md.
+
       - alert: HoldfastCertificateExpires
         expr: holdfast_tls_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -170,3 +170,20 @@ tests:
             exp_annotations:
               summary: The authority certificate of n1 expires in 59d 23h 59m 0s.
               description: All certificates below it end with it. Renew an authority with "holdfast tls renew --authority".
+
+  # The state of h passes 80 % of its quota in minute 2. That of "off" has no quota.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_state_bytes{job="h", instance="n1"}', values: 70 70 90x8}
+      - {series: 'holdfast_state_quota_bytes{job="h", instance="n1"}', values: 100x10}
+      - {series: 'holdfast_state_bytes{job="off", instance="n2"}', values: 90x10}
+      - {series: 'holdfast_state_quota_bytes{job="off", instance="n2"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: HoldfastStateNearQuota, eval_time: 6m}
+      - alertname: HoldfastStateNearQuota
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: h}
+            exp_annotations:
+              summary: The state of the cluster h has 90% of its quota.
+              description: At the quota, new chains are refused. See "State at its quota" in docs/RUNBOOKS.md.

@@ -38,6 +38,7 @@ func Of(in *Input) []api.Finding {
 	r.voters()
 	r.services()
 	r.halts()
+	r.quota()
 	r.unplaceable()
 	r.under()
 	r.quarantined()

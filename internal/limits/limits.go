@@ -21,7 +21,7 @@ const (
 	BodiesBytes  = 256 << 20 // of all bodies that one port has in memory
 	BodiesShare  = 16        // they also get at most this part of the node's memory
 	JSONDepth    = 32        // a chain, as returned by GET, has six levels
-	JSONEntries  = 10_000    // of one list or object
+	JSONEntries  = 10_000    // of one list or object, such as the chains of a batch
 	DecodedBytes = 192 << 20 // estimated memory of one decoded body
 )
 

@@ -78,6 +78,8 @@ func nodeLimits() []Limit {
 func stateLimits() []Limit {
 	overloaded, count := limitRefusal(api.Overloaded), units.FormatInt
 	return limitGroup("The replicated state", [][3]string{
+		{"[memory](../CAPACITY.md) (`state_quota`)", fmt.Sprintf("1/%d of the smallest server's by default", placement.QuotaShare), limitRefusal(api.QuotaExceeded)},
+		{"memory of a state to restore", "half of the smallest server's, if the quota is enforced", limitRefusal(api.Invalid)},
 		{"answers remembered for `request_ttl`", count(fsm.RequestsMax) + " or " + units.FormatSize(fsm.RequestBytesMax), overloaded},
 		{"forced moves in the queue", count(fsm.ForcedMax), overloaded},
 		{"decisions", count(fsm.HistoryMax), "older ones are only in the history on disk"},
@@ -114,7 +116,7 @@ func portLimits() []Limit {
 		{"uploads and downloads", "1/32 of the connections", overloaded},
 		{"metrics, documents and the web page", "1/64 of the connections", overloaded},
 		{"bodies in memory", fmt.Sprintf("%s, or 1/%d of the memory", units.FormatSize(limits.BodiesBytes), limits.BodiesShare), overloaded},
-		{"bodies being processed, on both ports", "twice that, decoded", "they wait for `timeout`, then " + overloaded},
+		{"bodies being processed, on both ports", "twice that, decoded", "they wait for a third of `timeout`, then " + overloaded},
 		{"time for the headers", span(limits.HeaderTimeout), "the connection is closed"},
 		{"time for a JSON body", span(limits.BodyTimeout) + ", plus 1s per " + units.FormatSize(limits.BodyRate), limitRefusal(api.Invalid)},
 		{"pause within an upload or download", span(limits.Stall), "the transfer is ended"},

@@ -64,7 +64,9 @@ func released(v *fsm.View) (_ *fsm.View, notes []string, err error) {
 // baseConfig returns the configuration that the scenario's keys change.
 func (s *Scenario) baseConfig() placement.Config {
 	if s.snapshot != nil {
-		return s.snapshot.Config
+		cfg := s.snapshot.Config
+		cfg.StateQuota = placement.QuotaOff // the servers' memory is not simulated
+		return cfg
 	}
 	return placement.DefaultConfig()
 }

@@ -1,0 +1,168 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Estimates of the memory, in bytes, that the parts of the state take on a leader, with the indexes of the
+// scheduler and the API. Apply depends on them, so a change needs a feature level (docs/SAFETY.md#s34).
+const (
+	chainMemory     = 400
+	copyMemory      = 160
+	ownerMemory     = 400
+	specMemory      = 320
+	textMemory      = 24 // of a string in a list, without its bytes
+	tombstoneMemory = 256
+	versionMemory   = 512
+)
+
+// keptShare says for which part of the quota deleted chains and kept versions do not count. Otherwise
+// deleting chains would make no room until they expire.
+const keptShare = 4
+
+// SpecMemory returns the estimated memory of a spec in bytes, as if no other chain shared it.
+func SpecMemory(s *placement.Spec) int64 {
+	n := int64(specMemory)
+	for _, l := range s.Labels {
+		n += memoryOfText(l.Key) + memoryOfText(l.Value)
+	}
+	for _, list := range [...][]string{s.Require, s.Prefer, s.AntiAffinity, s.Colocate, s.Near} {
+		for _, text := range list {
+			n += memoryOfText(text)
+		}
+	}
+	for _, r := range s.Uses {
+		n += memoryOfText(r.Name) + 8
+	}
+	return n
+}
+
+// memoryOfText allows for the allocator, which rounds sizes up.
+func memoryOfText(s string) int64 { return int64(textMemory + len(s) + len(s)/16) }
+
+// memoryOfChain returns the estimate for a chain with that spec, or 0 without one. It counts the desired
+// copies, not the present ones, so that only clients change it.
+func memoryOfChain(id placement.ChainID, s *placement.Spec) int64 {
+	if s == nil {
+		return 0
+	}
+	n := chainMemory + int64(len(id)) + int64(s.Desired)*copyMemory + SpecMemory(s)
+	if s.Owned {
+		n += ownerMemory
+	}
+	return n
+}
+
+// memory returns the estimate for the kept versions of a chain.
+func (p *past) memory() (n int64) {
+	for i := range p.versions {
+		v := &p.versions[i]
+		n += int64(versionMemory + len(p.chain) + len(v.Actor) + len(v.Reason) + len(v.Copies)*copyMemory)
+		if v.Spec != nil {
+			n += SpecMemory(v.Spec)
+		}
+	}
+	return n
+}
+
+// Size is the estimated memory of a state, beside its quota.
+type Size struct {
+	Bytes      int64            // what counts towards the quota
+	KeptBytes  int64            // of deleted chains and kept versions; only a part of them counts
+	QuotaBytes int64            // 0 = none: it is off, or no server's memory is known
+	Enforced   bool             // false = it only warns
+	Server     placement.NodeID // whose memory the quota is derived from; "" = it is configured
+}
+
+// Size returns the size of the state. Its cost depends only on the number of nodes.
+func (v *View) Size() Size {
+	return quotaOf(&v.View).with(v.chainMemory, keptMemory(v.tombstones.Len(), v.past))
+}
+
+func keptMemory(tombstones int, past pastTable) int64 {
+	return int64(tombstones)*tombstoneMemory + *past.memory
+}
+
+// quotaOf returns the size of an empty state with the quota of v.
+func quotaOf(v *placement.View) (z Size) {
+	switch q := v.Config.StateQuota; {
+	case q > 0:
+		z.QuotaBytes, z.Enforced = int64(q), true
+	case q != placement.QuotaOff:
+		server, memory := v.SmallestServer()
+		z.Server, z.QuotaBytes, z.Enforced = server, memory/placement.QuotaShare, q == placement.QuotaAuto && memory > 0
+	}
+	return z
+}
+
+func (z Size) with(chains, kept int64) Size {
+	z.Bytes, z.KeptBytes = chains+max(kept-z.QuotaBytes/keptShare, 0), kept
+	return z
+}
+
+// Refusal returns the text of a refusal with the code [placement.QuotaExceeded].
+func (z Size) Refusal() string {
+	advice := "delete chains"
+	if z.KeptBytes > z.QuotaBytes/keptShare {
+		advice += " with --purge"
+	}
+	if z.Server != "" {
+		advice += fmt.Sprintf(", give node %s more memory", z.Server)
+	}
+	return fmt.Sprintf("the state takes %s of its quota of %s, which leaves no room for this chain or spec: %s, "+
+		"or raise the quota with holdfast config set state_quota=SIZE", units.FormatSize(z.Bytes), units.FormatSize(z.QuotaBytes), advice)
+}
+
+// enforcedQuota returns the quota for the specs of one operation. It is zero unless it is enforced, as it never is
+// below [placement.QuotaLevel].
+func (t *tx) enforcedQuota() Size {
+	if t.config.StateQuota == placement.QuotaUnset {
+		return Size{}
+	}
+	v := t.live()
+	return quotaOf(&v)
+}
+
+// mayGrow reports whether the quota allows a chain, which may be nil, to get a spec.
+func (t *tx) mayGrow(quota Size, old *placement.Chain, id placement.ChainID, spec *placement.Spec) (Size, bool) {
+	if !quota.Enforced {
+		return quota, true
+	}
+	more := memoryOfChain(id, spec)
+	if old != nil {
+		more -= memoryOfChain(id, old.Spec)
+	}
+	z := quota.with(t.chainMemory, keptMemory(t.tombstones.Len(), t.past))
+	return z, more <= 0 || z.Bytes+more <= z.QuotaBytes
+}
+
+// nextQuota returns the quota that the state stores when a configuration with the wanted one is put.
+func nextQuota(present, wanted placement.Quota) placement.Quota {
+	switch wanted {
+	case placement.QuotaUnset:
+		return present
+	case placement.QuotaWarn:
+		return placement.QuotaUnset
+	default:
+		return wanted
+	}
+}
+
+// foundedWithQuota reports whether a build that knows the quota has founded the cluster: its lineage is then
+// a UUID of version 8. Genesis has no field for this, because builds of every level must be able to read it.
+func (s *state) foundedWithQuota() bool {
+	return s.level == 1 && len(s.lineage) == 36 && s.lineage[13:15] == "-8"
+}
+
+// restoreBytesMax returns the size of the largest state that may be restored over v, or 0 if there is no limit.
+// It is above the quota, because a restore is a repair. It only keeps the servers from running out of memory.
+func restoreBytesMax(v *View) int64 {
+	z := v.Size()
+	if _, memory := v.SmallestServer(); z.Enforced && memory > 0 {
+		return max(memory/2, z.QuotaBytes+z.QuotaBytes/keptShare)
+	}
+	return 0
+}

@@ -134,6 +134,11 @@ func (c *Checker) checkAnswer(op *operation, x *exchange) error {
 		undeclared.Del(name)
 		errs = append(errs, c.checkValue("the answer's header "+name, h, x.header.Get(name)))
 	}
+	if ok := op.Responses["200"]; ok != nil && x.status >= http.StatusBadRequest {
+		for name := range ok.Headers { // an error may come after they were set
+			undeclared.Del(name)
+		}
+	}
 	for name := range undeclared {
 		if !belongsToHTTP(name) {
 			errs = append(errs, fmt.Errorf("the answer's header %s is not declared", name))

@@ -165,6 +165,9 @@ func (w *writer) component(t reflect.Type) object {
 // field returns the schema of a field of the struct t, by the rules in the package's documentation.
 func (w *writer) field(t reflect.Type, f reflect.StructField) (s object, optional bool) {
 	s = w.schema(f.Type)
+	if f.Type == reflect.TypeFor[api.Quota]() && w.sent[t] { // a request may also give a number of bytes
+		s = object{"anyOf": []object{s, w.schema(reflect.TypeFor[uint64]())}}
+	}
 	for key, value := range map[string]string{"minimum": f.Tag.Get("minimum"), "maximum": f.Tag.Get("maximum")} {
 		if value != "" {
 			s[key] = json.Number(value)
@@ -186,7 +189,9 @@ func (w *writer) field(t reflect.Type, f reflect.StructField) (s object, optiona
 
 // nullable returns a schema that also allows null.
 func (w *writer) nullable(s object) object {
-	switch {
+	switch choices, _ := s["anyOf"].([]object); {
+	case choices != nil:
+		choices[0] = w.nullable(choices[0])
 	case w.version == V30 && s["$ref"] != nil:
 		return object{"type": "object", "allOf": []object{s}, "nullable": true}
 	case w.version == V30 && s["type"] != nil:

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
@@ -88,9 +89,10 @@ func TestHTTPOverSimnet(t *testing.T) {
 			return err
 		}
 		var requests sync.WaitGroup
-		for i := range 100 {
+		count := int(sweep.Seeds(20, 100))
+		for i := range count {
 			requests.Go(func() {
-				if err := post(i * 40_000); err != nil {
+				if err := post(i * 4_000_000 / count); err != nil {
 					t.Error(err)
 				}
 			})
@@ -193,7 +195,7 @@ func leaderOf(t *testing.T, nodes []raftNode, except int) int {
 }
 
 // Raft over Mux over simnet elects a leader, replaces an isolated one, catches it up after
-// healing, survives a killed follower, and is idle for an hour.
+// healing, survives a killed follower, and stays idle, in a sweep for an hour.
 func TestRaftOverSimnet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := simnet.New(1)
@@ -224,7 +226,7 @@ func TestRaftOverSimnet(t *testing.T) {
 		time.Sleep(time.Second) // followers learn of a commit with the next message
 		n.Kill(name((leader + 1) % 3))
 		apply(leader, 10)
-		time.Sleep(time.Hour)
+		time.Sleep(time.Duration(sweep.Seeds(5, 60)) * time.Minute)
 		for i, r := range nodes {
 			want := int64(40)
 			if i == (leader+1)%3 {

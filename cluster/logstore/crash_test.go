@@ -9,9 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
@@ -23,25 +21,6 @@ func TestMain(m *testing.M) {
 	powercut.Enter()
 	powercut.Play(crashes())
 	goleak.VerifyTestMain(m)
-}
-
-func openBoth(dir string) (*Store, raft.SnapshotStore, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, nil, err
-	}
-	s, err := Open(Config{Path: filepath.Join(dir, "log.db"), WriteLimit: time.Minute})
-	if err != nil {
-		return nil, nil, err
-	}
-	snapshots, err := OpenSnapshots(dir, nil, hclog.NewNullLogger())
-	if err == nil {
-		_, err = CheckContinuous(s, snapshots, dir)
-	}
-	if err != nil {
-		s.Close()
-		return nil, nil, err
-	}
-	return s, snapshots, nil
 }
 
 func takeSnapshot(snapshots raft.SnapshotStore, index uint64) error {

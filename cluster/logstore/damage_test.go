@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
 
@@ -407,3 +408,22 @@ func BenchmarkOpen(b *testing.B) {
 
 // metaEnd is the offset in a meta page at which its last field, a checksum of eight bytes, ends.
 const metaEnd = 80
+
+func openBoth(dir string) (*Store, raft.SnapshotStore, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, nil, err
+	}
+	s, err := Open(Config{Path: filepath.Join(dir, "log.db"), WriteLimit: time.Minute})
+	if err != nil {
+		return nil, nil, err
+	}
+	snapshots, err := OpenSnapshots(dir, nil, hclog.NewNullLogger())
+	if err == nil {
+		_, err = CheckContinuous(s, snapshots, dir)
+	}
+	if err != nil {
+		s.Close()
+		return nil, nil, err
+	}
+	return s, snapshots, nil
+}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bufio"
 	"encoding/binary"
 	"fmt"
 	"net/http"
@@ -131,4 +132,23 @@ func TestPagesEndAtTheirBytes(t *testing.T) {
 	if got := [4]int{len(page.Chains), len(rest.Chains), len(changes.Chains), len(later.Chains)}; got != [4]int{fit, 2, fit, 2} {
 		t.Errorf("the pages have %v chains, want %d and 2, twice", got, fit)
 	}
+}
+
+// A client that sends all of its body before it reads gets the refusal, not a closed connection.
+func TestRefusedBodiesAreRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s := newBackend(t).serve("n1", func(cfg *Config) { cfg.Limits.BodyBytes = 1 << 10 })
+		near := pipes(t, s)()
+		if _, err := fmt.Fprintf(near, "PUT /v1/chains/c HTTP/1.1\r\nHost: x\r\nContent-Length: 500000\r\n\r\n%500000s", "{}"); err != nil {
+			t.Fatal(err)
+		}
+		resp, err := http.ReadResponse(bufio.NewReader(near), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusTooManyRequests {
+			t.Errorf("the status is %d", resp.StatusCode)
+		}
+	})
 }

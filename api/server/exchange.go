@@ -233,16 +233,24 @@ func (x *exchange) readBody(w http.ResponseWriter) *api.Problem {
 	return nil
 }
 
-// receive reads a body. One whose Content-Length exceeds the limit takes no memory. It is still read up to
-// the limit, unless its sender waits, because many clients see no answer until they have sent all.
-func (x *exchange) receive(body io.Reader, limit int64) ([]byte, error) {
-	if x.r.ContentLength <= limit {
-		return io.ReadAll(&countedBody{body, x}) //nolint:wrapcheck // see readBody
+// receive reads a body. One whose Content-Length exceeds the limit takes no memory. The rest of a refused one
+// is still read, up to the limit, because many clients see no answer until they have sent all.
+func (x *exchange) receive(body io.Reader, limit int64) (text []byte, err error) {
+	switch {
+	case x.r.ContentLength <= limit:
+		text, err = io.ReadAll(&countedBody{body, x})
+		if _, refused := errors.AsType[*api.Problem](err); !refused {
+			return text, err //nolint:wrapcheck // see readBody
+		}
+		x.bodies.release(x.reserved)
+		x.reserved = 0
+	case x.r.Header.Get("Expect") != "": // its sender waits for the answer
+		return nil, &http.MaxBytesError{Limit: limit}
+	default:
+		err = &http.MaxBytesError{Limit: limit}
 	}
-	if x.r.Header.Get("Expect") == "" {
-		_, _ = io.Copy(io.Discard, body) // it fails at the limit
-	}
-	return nil, &http.MaxBytesError{Limit: limit}
+	_, _ = io.Copy(io.Discard, body) // the refusal stands, however this ends
+	return nil, err
 }
 
 // readKey reads or creates the idempotency key, and hashes the request (docs/SAFETY.md#s20).

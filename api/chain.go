@@ -62,6 +62,9 @@ type Chain struct {
 	// Exposure is left out if the copies are spread well. It depends on all nodes, so only the present
 	// state of a single chain and a list that is filtered by risk have it.
 	Exposure *Exposure `json:"exposure,omitempty"`
+
+	// Warnings name the conditions that match no node, or exclude none. Only the answer to a PUT has them.
+	Warnings []string `json:"warnings,omitempty" required:"false"`
 }
 
 // Owner is the node that may act alone for a chain.
@@ -147,6 +150,8 @@ type ChainPut struct {
 	// nodes have reported different copies (code copies-differ).
 	From   NullString `json:"from,omitempty" required:"false"`
 	Reason NullString `json:"reason" required:"false"`
+	// Verbatim stores the conditions exactly as they are, for a spec that was read from a cluster or a backup.
+	Verbatim bool `json:"verbatim,omitempty" required:"false"`
 }
 
 // ChainRemoval is the body of DELETE /v1/chains/{id}.
@@ -211,6 +216,8 @@ type BatchResult struct {
 	ID     string     `json:"id"`
 	Code   NullString `json:"code"`
 	Detail NullString `json:"detail"` // set if the item or the copies of its chain are at fault
+	// Warning has the warnings of a [Chain], one a line. Only the first 1000 items with warnings get them.
+	Warning string `json:"warning,omitempty" required:"false"`
 }
 
 // MoveRequest is the body of POST /v1/chains/{id}/move. By default, the scheduler moves the

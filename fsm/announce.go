@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -39,6 +40,10 @@ func (a *Announce) SetResources(list placement.Resources) { a.Resources = resour
 // level may not know. The node announces itself again when the level has risen.
 func (a *Announce) AtLevel(level int) *Announce {
 	known := *a
+	if level < placement.QuotaLevel && a.HasPrefixedKeys() {
+		known.SetLabels(slices.DeleteFunc(labelsFromRecords(a.Labels), isPrefixedLabel))
+		known.SetCapabilities(slices.DeleteFunc(capabilitiesFromRecords(a.Numbers, a.Texts), isPrefixedCapability))
+	}
 	if level < placement.ConditionsLevel {
 		known.NonVoter = false
 	}
@@ -55,8 +60,22 @@ func (a *Announce) AtLevel(level int) *Announce {
 // them if it was announced at a lower feature level.
 func (a *Announce) RecordedIn(n *placement.Node) bool {
 	return n.NonVoter == a.NonVoter && n.Rack == a.Rack && n.LoadCapacity == a.LoadCapacity &&
-		slices.Equal(n.Resources, resourcesFromRecords(a.Resources))
+		slices.Equal(n.Resources, resourcesFromRecords(a.Resources)) &&
+		a.HasPrefixedKeys() == hasPrefixedKeys(n.Labels, n.Capabilities)
 }
+
+// HasPrefixedKeys reports whether a label or capability has a key such as example.com/disk, which needs
+// [placement.QuotaLevel].
+func (a *Announce) HasPrefixedKeys() bool {
+	return hasPrefixedKeys(labelsFromRecords(a.Labels), capabilitiesFromRecords(a.Numbers, a.Texts))
+}
+
+func hasPrefixedKeys(labels placement.Labels, capabilities placement.Capabilities) bool {
+	return slices.ContainsFunc(labels, isPrefixedLabel) || slices.ContainsFunc(capabilities, isPrefixedCapability)
+}
+
+func isPrefixedLabel(l placement.Label) bool           { return strings.Contains(l.Key, "/") }
+func isPrefixedCapability(c placement.Capability) bool { return strings.Contains(c.Key, "/") }
 
 // describe sets the fields of n that its process announces.
 func (a *Announce) describe(n *placement.Node) {

@@ -71,6 +71,9 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	switch {
 	case (len(spec.Uses) > 0 || spec.Isolate != "") && t.level < placement.GoalsLevel:
 		return refuse(placement.Unsupported, "uses, isolate: every server must first be upgraded; the cluster is at feature level %d", t.level)
+	case t.level < placement.QuotaLevel && spec.PrefixedKey() != "":
+		return refuse(placement.Unsupported, "key %s has a prefix: every server must first be upgraded; the cluster is at feature level %d",
+			spec.PrefixedKey(), t.level)
 	case spec.Owned && t.level < 4:
 		return refuse(placement.Unsupported, "owned: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	case old != nil && b.CreateOnly:

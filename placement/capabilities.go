@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+
+	"github.com/holdfast-cluster/holdfast/internal/units"
 )
 
 // Capability is a property of a node that rarely changes: a number or a text.
@@ -66,7 +69,7 @@ func (l Capabilities) Check() error {
 		return fmt.Errorf("%d capabilities given: at most %d are allowed", len(l), CapabilitiesMax)
 	}
 	for i, x := range l {
-		if err := checkID("capability key", x.Key, LabelLengthMax); err != nil {
+		if err := checkKey("capability key", x.Key); err != nil {
 			return err
 		}
 		if i > 0 && l[i-1].Key >= x.Key {
@@ -103,14 +106,16 @@ func (l Capabilities) Map() map[string]any {
 }
 
 // ParseCapability parses KEY=VALUE from a command line. A value that looks like a number or
-// a size (8, 1.5, 16GiB) is a number. Any other value, or one in double quotes, is a text.
+// a size (8, 1.5, 16GiB, 24gb, 24 GB, 24G) is a number. Any other value is a text, as is one in
+// quotes, and one whose unit is a single small letter (4k, 10g).
 func ParseCapability(word string) (Capability, error) {
 	key, value, ok := strings.Cut(word, "=")
 	if !ok {
 		return Capability{}, fmt.Errorf("capability %.80q: give KEY=VALUE, such as cores=8, ssd_bytes=2TiB or gpu=a100", word)
 	}
-	c := Capability{Key: key, Text: value}
-	if n, ok := parseNumber(value); ok {
+	value = strings.TrimSpace(value)
+	c := Capability{Key: strings.TrimSpace(key), Text: value}
+	if n, ok := typedNumber(value); ok {
 		c.Number, c.Text, c.IsNumber = n+0, "", true
 	} else if strings.HasPrefix(value, `"`) {
 		text, err := strconv.Unquote(value)
@@ -118,8 +123,24 @@ func ParseCapability(word string) (Capability, error) {
 			return Capability{}, fmt.Errorf("capability %.80q: the text has no closing quote", word)
 		}
 		c.Text = text
+	} else if len(value) >= 2 && value[0] == '\'' && value[len(value)-1] == '\'' {
+		c.Text = value[1 : len(value)-1]
 	}
 	return c, Capabilities{c}.Check()
+}
+
+// typedNumber reads the value of a new capability. Stored values are read by parseNumber.
+func typedNumber(value string) (float64, bool) {
+	if n, ok := parseNumber(value); ok {
+		return n, true
+	}
+	// One letter more often ends a name than a size: 4k, 1080p, 7B.
+	unit := strings.TrimLeft(value, "0123456789. ")
+	if unit == "" || len(unit) == 1 && !strings.Contains("KMGT", unit) || !unicode.IsLetter(rune(unit[0])) {
+		return 0, false
+	}
+	n, err := units.ParseAmount(value)
+	return n, err == nil
 }
 
 // number returns the capability as a number, if it is one or its text can be parsed as one.

@@ -26,7 +26,7 @@ const (
 // "key!=value".
 func CheckExpression(expr string) error {
 	key, rel, value := splitExpression(expr)
-	if err := checkID("label key", key, LabelLengthMax); err != nil {
+	if err := checkKey("label key", key); err != nil {
 		return fmt.Errorf("expression %.80q: %w", expr, err)
 	}
 	if strings.Contains(value, "!=") || rel == equal && value != "" && strings.IndexByte("<>", value[0]) >= 0 {
@@ -72,8 +72,8 @@ func splitExpression(expr string) (key string, rel relation, value string) {
 }
 
 // Matches reports whether the node satisfies an expression (see [CheckExpression]). It does
-// not allocate. Numbers are compared by value, as are labels and texts that can be parsed
-// as numbers.
+// not allocate. A capability that is a number is compared by value. A label or text equals only
+// the same text, but <, <=, > and >= read it as a number.
 func (n *Node) Matches(expr string) bool {
 	key, rel, want := splitExpression(expr)
 	got, ok := n.lookup(key)
@@ -143,7 +143,7 @@ func CheckPeer(expr string) error {
 		_, err := ParseChainID(value)
 		return err
 	}
-	if err := checkID("label key", key, LabelLengthMax); err != nil {
+	if err := checkKey("label key", key); err != nil {
 		return fmt.Errorf("%.80q: %w", expr, err)
 	}
 	return CheckText("label "+key, value)

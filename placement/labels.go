@@ -38,7 +38,7 @@ func (l Labels) Check() error {
 		return fmt.Errorf("%d labels given: at most %d are allowed", len(l), LabelsMax)
 	}
 	for i, x := range l {
-		if err := checkID("label key", x.Key, LabelLengthMax); err != nil {
+		if err := checkKey("label key", x.Key); err != nil {
 			return err
 		}
 		if i > 0 && l[i-1].Key >= x.Key {

@@ -76,6 +76,10 @@ func CreateOnly() CallOption {
 // [Client.PutChain] creates. It is required if nodes have different copies.
 func From(node string) CallOption { return func(c *call) { c.from = node } }
 
+// Verbatim makes [Client.PutChain] store conditions exactly as they are, for a spec that was read from a
+// cluster or a backup. Servers of feature level 8 and below always do that, and refuse the option.
+func Verbatim() CallOption { return func(c *call) { c.verbatim = true } }
+
 // Because sets the reason of a write that has no parameter for it.
 func Because(reason string) CallOption {
 	return func(c *call) {
@@ -98,6 +102,8 @@ type call struct {
 	timeout time.Duration // for one node to answer
 	meta    *Meta
 	from    string // of a PutChain
+
+	verbatim bool // of a PutChain
 
 	answerMax int64 // limit in bytes
 }

@@ -14,7 +14,7 @@ import (
 // PutChain creates a chain or replaces its spec; see Created in [Meta].
 func (c *Client) PutChain(ctx context.Context, id string, spec api.Spec, opts ...CallOption) (*api.Chain, error) {
 	k := newCall(http.MethodPut, chainPath(id), opts)
-	return get[api.Chain](ctx, c, k.with(api.ChainPut{Spec: spec, From: api.NullString(k.from)}))
+	return get[api.Chain](ctx, c, k.with(api.ChainPut{Spec: spec, From: api.NullString(k.from), Verbatim: k.verbatim}))
 }
 
 // Chain returns a chain.

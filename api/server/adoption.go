@@ -176,7 +176,7 @@ func (s *Server) adopt(ctx context.Context, reason string, sel *selection, chain
 		}
 	}
 	results := make([]api.BatchResult, len(items))
-	err := s.putEntries(ctx, reason, fsm.Request{}, splitBatch(items, true, results), results)
+	err := s.putEntries(ctx, reason, fsm.Request{}, splitBatch(s.expressionReader(false), items, true, results), results)
 	for i, r := range results {
 		if c := &chains[at[i]]; r.Code != "" {
 			c.Code, c.Detail, c.Desired = r.Code, r.Detail, 0
@@ -209,7 +209,7 @@ func (s *Server) afterwards(ctx context.Context, v *fsm.View, sel *selection) (*
 	}
 	var ids []placement.ChainID
 	var puts []fsm.Body
-	for _, entry := range splitBatch(items, true, make([]api.BatchResult, len(items))) {
+	for _, entry := range splitBatch(s.expressionReader(false), items, true, make([]api.BatchResult, len(items))) {
 		puts = append(puts, &fsm.PutChains{Items: entry.items})
 		for i := range entry.items {
 			ids = append(ids, entry.items[i].Chain)

@@ -37,14 +37,14 @@ type batchEntry struct {
 	bytes int
 }
 
-// splitBatch splits the items, in order, into entries. The result depends only on the request,
-// so a retry gets the same entries. Invalid items get their result here and are left out. With
+// splitBatch splits the items, in order, into entries. A retry gets the same entries, unless a change
+// of the nodes makes a condition valid or invalid. Invalid items get their result here and are left out. With
 // createOnly, existing chains are refused.
-func splitBatch(items []api.BatchItem, createOnly bool, results []api.BatchResult) []batchEntry {
+func splitBatch(r *expressionReader, items []api.BatchItem, createOnly bool, results []api.BatchResult) []batchEntry {
 	var entries []batchEntry
 	for i := range items {
 		results[i].ID = clipped(items[i].ID, 2*placement.ChainIDMax)
-		op, size, err := readItem(&items[i])
+		op, size, err := readItem(r, &items[i], &results[i])
 		if err != nil {
 			results[i].Code, results[i].Detail = api.NullString(api.Invalid), api.NullString(clipped(detailOf(err), itemDetailMax))
 			continue
@@ -61,15 +61,16 @@ func splitBatch(items []api.BatchItem, createOnly bool, results []api.BatchResul
 	return entries
 }
 
-func readItem(item *api.BatchItem) (*fsm.PutChain, int, error) {
+func readItem(r *expressionReader, item *api.BatchItem, result *api.BatchResult) (*fsm.PutChain, int, error) {
 	id, err := placement.ParseChainID(item.ID)
 	if err != nil {
 		return nil, 0, err //nolint:wrapcheck // complete
 	}
-	spec, err := readSpec("spec.", &item.Spec)
+	spec, err := r.readSpec("spec.", id, &item.Spec)
 	if err != nil {
 		return nil, 0, err
 	}
+	result.Warning = strings.Join(r.warnings(&spec), "\n")
 	op := newPutChain(id, spec, &item.Spec)
 	if item.From != "" {
 		if op.From, err = nodeID("from", string(item.From)); err != nil {
@@ -98,6 +99,9 @@ func (s *Server) putEntries(ctx context.Context, reason string, req fsm.Request,
 		r, err := s.submit(ctx, reason, part, &fsm.PutChains{Items: entry.items})
 		if err == nil {
 			err = refused(r)
+		}
+		if err == nil && len(r.Items) != len(entry.items) { // the first answer to a retry; see splitBatch
+			err = api.NewProblem(api.IdempotencyMismatch, "the nodes have changed since the first attempt: send the batch with a new key")
 		}
 		if err != nil {
 			return partly(err, i, len(entries))

@@ -58,6 +58,7 @@ type chainPut struct {
 	Exposure          any `json:"exposure"`
 	Shortfall         any `json:"shortfall"`
 	NeedsRoom         any `json:"needs_room"`
+	Warnings          any `json:"warnings"`
 }
 
 func (s *Server) addChainRoutes() {
@@ -153,7 +154,8 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
-	spec, err := readSpec("spec.", &body.Spec)
+	reader := s.expressionReader(body.Verbatim)
+	spec, err := reader.readSpec("spec.", id, &body.Spec)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +183,11 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 		p.Status = http.StatusPreconditionFailed // RFC 9110, 13.1.2; otherwise the code has 409
 		return nil, p
 	}
-	return s.changedChain(x, id, r)
+	out, err := s.changedChain(x, id, r)
+	if err == nil {
+		out.Warnings = reader.warnings(&spec)
+	}
+	return out, err
 }
 
 // chainIn returns the target of a write to a chain.
@@ -307,5 +313,5 @@ func (s *Server) batchChains(ctx context.Context, _ *WriteParams) (*api.BatchRes
 			return nil, err
 		}
 	}
-	return out, s.putEntries(ctx, reason, x.request, splitBatch(body.Chains, createOnly, out.Results), out.Results)
+	return out, s.putEntries(ctx, reason, x.request, splitBatch(s.expressionReader(false), body.Chains, createOnly, out.Results), out.Results)
 }

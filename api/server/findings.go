@@ -37,6 +37,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 		})
 	}
 	s.health.addExamples(v, in)
+	in.Suspects = s.health.suspects(v)
 	return in
 }
 

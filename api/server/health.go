@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -38,7 +39,9 @@ type healthCounter struct {
 	empty         btree.Set[placement.ChainID] // chains that have never had a holder
 	examples      exampleIndex
 	exposure      exposureIndex
-	quarantineEnd placement.Time // no quarantine ends before
+	conditions    suspectIndex
+	lastSuspects  []findings.Suspect // immutable
+	quarantineEnd placement.Time     // no quarantine ends before
 	result        api.ChainCounts
 }
 
@@ -149,6 +152,7 @@ func (h *healthCounter) restart(v *fsm.View) {
 	h.withMoves, h.nodes = map[placement.ChainID]struct{}{}, map[placement.NodeID]nodeFacts{}
 	h.empty.Clear()
 	h.examples = exampleIndex{}
+	h.conditions.reset()
 	h.quarantineEnd = math.MaxInt64
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		h.nodes[id] = factsOf(n)
@@ -194,6 +198,7 @@ func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.C
 	if c == nil {
 		return
 	}
+	h.conditions.add(c)
 	if len(c.Moves) > 0 {
 		h.withMoves[id] = struct{}{}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// readSpec converts a spec of a request. Its error names the field, with the prefix.
-func readSpec(prefix string, in *api.Spec) (placement.Spec, error) {
+// readSpec converts the spec that a request has for a chain. Its error names the field, with the prefix.
+func (r *expressionReader) readSpec(prefix string, id placement.ChainID, in *api.Spec) (placement.Spec, error) {
 	out := placement.Spec{
 		Policy: placement.Policy(in.Policy), Floor: in.Floor, Gap: in.Gap,
 		Cooldown: (*time.Duration)(in.Cooldown), RepairDelay: (*time.Duration)(in.RepairDelay),
@@ -35,6 +35,9 @@ func readSpec(prefix string, in *api.Spec) (placement.Spec, error) {
 			err = fmt.Errorf("labels: %w", err)
 		}
 		out.Labels = labels
+	}
+	if err == nil {
+		err = r.read(id, &out)
 	}
 	if err == nil {
 		out, err = out.Normalize()
@@ -104,6 +107,8 @@ func keepAtLevel(op *fsm.PutChain, level int) {
 // the spec in the log.
 func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
 	switch {
+	case s.cfg.State.View().FeatureLevel < placement.QuotaLevel && hasPrefixedKey(in):
+		return s.awaitLevel(ctx, placement.QuotaLevel, "a key with a prefix")
 	case in.Isolate != "" && in.Isolate != api.IsolateNone:
 		return s.awaitLevel(ctx, placement.GoalsLevel, "isolate")
 	case len(in.Uses) > 0:

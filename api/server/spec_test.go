@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -21,7 +22,7 @@ func TestSpecFields(t *testing.T) {
 		AntiAffinity: []string{"chain=x"}, Colocate: []string{"chain=y"}, Near: []string{"zone=a"},
 		Owned: new(true), Uses: map[string]float64{"cpu": 0.5}, Isolate: "rack",
 	}
-	standard, err := readSpec("", new(api.Spec))
+	standard, err := (&expressionReader{view: fsm.New().View()}).readSpec("", "c", new(api.Spec))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +38,7 @@ func TestSpecFields(t *testing.T) {
 		}
 		var in api.Spec
 		reflect.ValueOf(&in).Elem().FieldByName(field.Name).Set(want)
-		spec, err := readSpec("", &in)
+		spec, err := (&expressionReader{view: fsm.New().View()}).readSpec("", "c", &in)
 		if err != nil || spec.Equal(&standard) {
 			t.Errorf("readSpec in api/server/spec.go ignores %s (%v)", field.Name, err)
 			continue

@@ -60,7 +60,11 @@ func (m *Member) announcement() rpc.JoinRequest {
 	a := m.description()
 	a.Instance, a.Process, a.Ended = m.Instance(), m.process, m.cfg.Ended()
 	a.SetAddresses(m.addresses())
-	return rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage()}
+	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage()}
+	if a.HasPrefixedKeys() {
+		req.Announce, req.Whole = *a.AtLevel(placement.QuotaLevel - 1), &a
+	}
+	return req
 }
 
 // isEnrolled reports whether the state lists this process with its current addresses, and with
@@ -76,7 +80,7 @@ func (m *Member) isEnrolled(view *fsm.View) bool {
 	}
 	self := view.Node(m.cfg.Announce.Node)
 	return self != nil && self.Instance == m.Instance() && self.Incarnation == own.incarnation && self.Addresses == m.addresses() &&
-		m.hasSize(self) &&
+		m.hasSize(self, view.FeatureLevel) &&
 		(view.FeatureLevel < placement.GoalsLevel || m.cfg.Announce.AtLevel(view.FeatureLevel).RecordedIn(self))
 }
 
@@ -108,6 +112,9 @@ func (m *Member) Enrol(ctx context.Context) error {
 		}
 		if err == nil {
 			m.log.Info("enrolled", "incarnation", answer.Incarnation)
+			if m.cfg.Announce.HasPrefixedKeys() && m.cfg.Consensus.View().FeatureLevel < placement.QuotaLevel {
+				m.log.Info("keys with a prefix count only from a feature level on", "level", placement.QuotaLevel)
+			}
 			m.cfg.Admitted(answer.Incarnation)
 			m.enrolled.set(enrolment{answer.Incarnation, answer.Index})
 			continue

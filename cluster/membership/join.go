@@ -35,6 +35,9 @@ func (m *Member) acceptJoin(ctx context.Context, req rpc.JoinRequest) (rpc.JoinA
 	if err := m.refuseRemoved(ctx, term, req); err != nil {
 		return rpc.JoinAnswer{}, err
 	}
+	if w := req.Whole; w != nil { // only what it describes: the identity has been checked in Announce
+		req.Announce.Labels, req.Announce.Numbers, req.Announce.Texts = w.Labels, w.Numbers, w.Texts
+	}
 	a := *req.Announce.AtLevel(state.View().FeatureLevel)
 	if err := m.refuseCopy(ctx, consensus.NodesByInstance(state.View())[a.Instance], a.Process); err != nil {
 		return rpc.JoinAnswer{}, err

@@ -32,7 +32,7 @@ func (m *Member) description() fsm.Announce {
 
 // hasSize reports whether the node's record needs no announcement of its size. A node that was removed
 // must not join again by one.
-func (m *Member) hasSize(self *placement.Node) bool {
+func (m *Member) hasSize(self *placement.Node, level int) bool {
 	a := m.description()
-	return self.State == placement.NodeLeft || a.SizeRecordedIn(self)
+	return self.State == placement.NodeLeft || a.AtLevel(level).SizeRecordedIn(self)
 }

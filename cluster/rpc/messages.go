@@ -71,6 +71,9 @@ type JoinRequest struct {
 	// ListedIn is the lineage of the last state in which the process has seen itself, or "". If that state
 	// no longer lists the node, an operator has removed it.
 	ListedIn string `json:"listed_in,omitempty"`
+	// Whole is set if the node has keys with a prefix. Announce then lacks them, because a leader with an
+	// older build would refuse the node.
+	Whole *fsm.Announce `json:"whole,omitempty"`
 }
 
 // JoinAnswer admits the node. It is sent after two changes of the raft configuration are

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -116,14 +116,22 @@ func valueText(v any) string {
 	switch x := v.(type) {
 	case nil:
 		return "-"
-	case string:
-		return x
+	case float64:
+		return strconv.FormatFloat(x, 'f', -1, 64)
+	case []any:
+		items := make([]string, len(x))
+		for i := range x {
+			items[i] = valueText(x[i])
+		}
+		return "[" + strings.Join(items, ",") + "]"
+	case map[string]any:
+		var items []string
+		for _, key := range slices.Sorted(maps.Keys(x)) {
+			items = append(items, key+":"+valueText(x[key]))
+		}
+		return "{" + strings.Join(items, ",") + "}"
 	}
-	text, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Sprint(v)
-	}
-	return strings.ReplaceAll(string(text), `"`, "")
+	return fmt.Sprint(v)
 }
 
 // writePastChain prints a chain as it was at an earlier time.

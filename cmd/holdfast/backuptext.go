@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
 // report prints a result that is not a response of the API. No cell is shortened.
@@ -41,7 +42,7 @@ func (s *session) backupProgress() (show func(backup.Progress), end func()) {
 }
 
 func writeBackup(w io.Writer, b *backup.Info) {
-	fmt.Fprintf(w, "backup\t%s of cluster %s, revision %d\n", b.ID, b.ClusterName, b.Revision)
+	fmt.Fprintf(w, "backup\t%s of cluster %s, revision %d\n", b.ID, plaintext.Line(b.ClusterName), b.Revision)
 	fmt.Fprintf(w, "chains\t%d, of which %d have content: %s\n", b.Chains, b.Contents, formatBytes(b.Bytes))
 	if b.External > 0 {
 		fmt.Fprintf(w, "external\tthe data of %s is in external runners and NOT in the backup: save it there\n", plural(b.External, "chain"))
@@ -80,7 +81,7 @@ func writeBackups(w io.Writer, all []backup.Info) {
 		case b.External > 0:
 			state = fmt.Sprintf("without the data of %s", plural(b.External, "external chain"))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s (%.8s)\t%d\t%s\t%s\n", b.ID, formatCoarse(max(time.Since(b.Time), 0)), b.ClusterName, b.ClusterID, b.Chains, formatBytes(b.Bytes), state)
+		fmt.Fprintf(w, "%s\t%s\t%s (%.8s)\t%d\t%s\t%s\n", b.ID, formatCoarse(max(time.Since(b.Time), 0)), plaintext.Line(b.ClusterName), b.ClusterID, b.Chains, formatBytes(b.Bytes), state)
 	}
 }
 
@@ -130,7 +131,7 @@ func writeRestored(w io.Writer, r *backup.Restored) {
 }
 
 func writeChainRestored(w io.Writer, r *backup.ChainRestored) {
-	fmt.Fprintf(w, "backup\t%s of cluster %s\n", r.Backup.ID, r.Backup.ClusterName)
+	fmt.Fprintf(w, "backup\t%s of cluster %s\n", r.Backup.ID, plaintext.Line(r.Backup.ClusterName))
 	if r.Backup.ClusterID != r.ClusterID {
 		fmt.Fprintf(w, "other cluster\tthe backup is of the cluster with id %s, not of this one\n", r.Backup.ClusterID)
 	}

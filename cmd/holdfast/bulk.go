@@ -57,6 +57,7 @@ type bulkSummary struct {
 	Existing int          `json:"existing"`
 	Refused  []*bulkFault `json:"refused"`
 	Seconds  float64      `json:"seconds"`
+	Warnings []string     `json:"warnings,omitempty"` // the first different ones
 }
 
 // bulkFault describes the chains that were refused for one reason.
@@ -137,6 +138,7 @@ func (b *bulk) take(a bulkAnswer) {
 		switch r := &a.results[i]; api.Code(r.Code) {
 		case "":
 			b.done.Created++
+			b.done.Warnings = addWarnings(b.done.Warnings, r)
 		case api.Exists:
 			b.done.Existing++
 		default:
@@ -165,6 +167,7 @@ func (b *bulk) print() error {
 		d.Refused = append([]*bulkFault{}, d.Refused...)
 		return json.NewEncoder(b.s.p.stdout).Encode(d)
 	}
+	defer b.s.warn(d.Warnings)
 	return b.s.print(func(w io.Writer) {
 		fmt.Fprintf(w, "created\t%d\tin %.1fs, %.0f a second\n", d.Created, d.Seconds, float64(d.Created)/max(d.Seconds, 0.001))
 		if d.Existing > 0 {

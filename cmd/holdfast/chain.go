@@ -149,6 +149,7 @@ func chainCreateCommand(a *access) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		defer s.warn(c.Warnings)
 		if c.Shortfall != "" {
 			defer s.hint("It will lack copies: %s", c.Shortfall)
 		}
@@ -199,6 +200,7 @@ func (s *session) updateSpec(cmd *cobra.Command, id, why string, change func(*ap
 	if err != nil {
 		return err
 	}
+	defer s.warn(c.Warnings)
 	return s.showChain(cmd.Context(), c)
 }
 

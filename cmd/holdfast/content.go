@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
 // nodeTimeoutMax is the longest ?timeout= that a node accepts.
@@ -187,7 +188,7 @@ and correct. Without FILE, or with "-", the content goes to standard output.`,
 		}
 		defer content.Close()
 		if len(args) == 1 || args[1] == "-" {
-			return copyVerified(s.p.stdout, content)
+			return copyVerified(plaintext.Raw(s.p.stdout), content)
 		}
 		err = writeWhole(args[1], 0o666, os.Rename, func(f *os.File) error { return copyVerified(f, content) })
 		if err != nil {

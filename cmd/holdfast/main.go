@@ -8,6 +8,8 @@ import (
 	"runtime/debug"
 	"strings"
 	"syscall"
+
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
 // version is set by the linker; use [buildVersion].
@@ -40,6 +42,8 @@ type program struct {
 
 // run executes one command line and returns its exit code.
 func (p *program) run(ctx context.Context, args []string) int {
+	// Whatever a server or a file says must not control the terminal.
+	p.stdout, p.stderr = plaintext.Writer{Raw: plaintext.Raw(p.stdout)}, plaintext.Writer{Raw: plaintext.Raw(p.stderr)}
 	root := p.rootCommand()
 	root.SetArgs(args)
 	root.SetIn(p.stdin)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
 // progress is a line on a terminal, which counts chains or shows any text. A nil progress prints nothing.
@@ -18,7 +20,7 @@ func (p *program) progress() *progress {
 	if kind, _ := p.env("TERM"); kind == "dumb" || columns(p.stderr) == 0 {
 		return nil
 	}
-	return &progress{to: p.stderr, began: time.Now()}
+	return &progress{to: plaintext.Raw(p.stderr), began: time.Now()}
 }
 
 // add adds to the count and prints it.
@@ -32,7 +34,7 @@ func (g *progress) add(count int) {
 // show replaces the line.
 func (g *progress) show(line string) {
 	if g != nil {
-		fmt.Fprintf(g.to, "\r\x1b[K%s", line)
+		fmt.Fprintf(g.to, "\r\x1b[K%s", plaintext.Line(line))
 	}
 }
 

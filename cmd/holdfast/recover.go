@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -108,7 +109,7 @@ func (p *program) recover(ctx context.Context, v *recoverFlags) (err error) {
 
 func writeFound(w io.Writer, f *membership.Summary) {
 	fmt.Fprintf(w, "node\t%s, instance %s\n", f.Node, f.Instance)
-	fmt.Fprintf(w, "cluster\t%s, id %s, lineage %s\n", f.View.ClusterName, f.ClusterID, f.View.Lineage)
+	fmt.Fprintf(w, "cluster\t%s, id %s, lineage %s\n", plaintext.Line(f.View.ClusterName), f.ClusterID, f.View.Lineage)
 	fmt.Fprintf(w, "last entry\tterm %d, index %d\n", f.Term, f.Index)
 	fmt.Fprintf(w, "state\trevision %d, %d chains, %d nodes\n", f.View.Revision, f.View.Chains.Len(), f.View.Nodes.Len())
 	title := "servers"

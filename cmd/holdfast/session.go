@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 	"github.com/holdfast-cluster/holdfast/internal/resolve"
 )
 
@@ -83,7 +84,7 @@ func (a *access) open(cmd *cobra.Command) (*session, error) {
 	if err != nil {
 		return nil, usage("--ca: %w", err)
 	}
-	r := &recorder{next: &http.Transport{
+	r := &recorder{forTables: a.output != "json", next: &http.Transport{
 		TLSClientConfig:   trusted,
 		DialContext:       resolve.Dialer(3 * time.Second),
 		DisableKeepAlives: true,
@@ -135,7 +136,7 @@ func (p *program) print(table func(w io.Writer), wide bool) error {
 	if width == 0 && !wide {
 		width = widthPiped
 	}
-	_, err := io.WriteString(p.stdout, layout(text.String(), width, !wide))
+	_, err := io.WriteString(p.stdout, layout(plaintext.Escape(text.String()), width, !wide))
 	return err
 }
 
@@ -168,6 +169,8 @@ type recorder struct {
 	next *http.Transport
 	last atomic.Pointer[bytes.Buffer]
 
+	forTables bool // see [plaintext.SingleLines]
+
 	leaderless atomic.Bool // the last successful answer was from a node that knows no leader
 }
 
@@ -180,14 +183,20 @@ func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
 	if resp.StatusCode < http.StatusBadRequest {
 		r.leaderless.Store(resp.Header.Get(api.HeaderKnownLeader) == "false")
 	}
-	if kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); kind == "application/json" {
-		body := new(bytes.Buffer) // one for each, as requests may be concurrent
-		r.last.Store(body)
-		resp.Body = struct {
-			io.Reader
-			io.Closer
-		}{io.TeeReader(resp.Body, body), resp.Body}
+	var body io.Reader = resp.Body
+	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	if kind == "application/json" {
+		kept := new(bytes.Buffer) // one for each, as requests may be concurrent
+		r.last.Store(kept)
+		body = io.TeeReader(body, kept)
 	}
+	if r.forTables && (kind == "application/json" || kind == "text/event-stream") {
+		body = plaintext.SingleLines(body)
+	}
+	resp.Body = struct {
+		io.Reader
+		io.Closer
+	}{body, resp.Body}
 	return resp, nil
 }
 

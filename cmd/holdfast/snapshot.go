@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
 func snapshotCommand(a *access) *cobra.Command {
@@ -104,7 +105,7 @@ type snapshotInfo struct {
 }
 
 func (i *snapshotInfo) write(w io.Writer) {
-	fmt.Fprintf(w, "cluster\t%s, id %s\n", i.Cluster.Name, i.Cluster.ID)
+	fmt.Fprintf(w, "cluster\t%s, id %s\n", plaintext.Line(i.Cluster.Name), i.Cluster.ID)
 	fmt.Fprintf(w, "lineage\t%s\n", i.Cluster.Lineage)
 	fmt.Fprintf(w, "revision\t%d\n", i.Revision)
 	fmt.Fprintf(w, "feature level\t%d\n", i.Cluster.FeatureLevel)
@@ -191,7 +192,7 @@ func restorePlan(name string, saved *fsm.View, now *api.ClusterStatus) string {
 	text := fmt.Sprintf("The state of cluster %s (%d chains, revision %d) would be replaced by that of %s (%d chains, revision %d).",
 		now.Cluster.Name, now.Chains.Total, now.Revision, name, saved.Chains.Len(), saved.Revision)
 	if saved.ClusterID != now.Cluster.ID {
-		text += fmt.Sprintf("\nIt is of another cluster, %s with id %s: that needs --foreign.", saved.ClusterName, saved.ClusterID)
+		text += fmt.Sprintf("\nIt is of another cluster, %s with id %s: that needs --foreign.", plaintext.Line(saved.ClusterName), saved.ClusterID)
 	}
 	if saved.FeatureLevel > now.Cluster.FeatureLevel {
 		text += fmt.Sprintf("\nIt is of feature level %d, the cluster is at %d: upgrade every server first.", saved.FeatureLevel, now.Cluster.FeatureLevel)

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
 // leaderPatience is how long status waits for a leader before it shows what one node knows.
@@ -180,5 +181,5 @@ func quoted(reason string) string {
 	if reason == "" {
 		return "no reason given"
 	}
-	return fmt.Sprintf("%q", reason)
+	return plaintext.Quote(reason)
 }

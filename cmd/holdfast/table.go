@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
 const (
@@ -19,7 +21,7 @@ const (
 
 // columns returns the width of a terminal, or 0 if w is not a terminal.
 func columns(w io.Writer) int {
-	if f, ok := w.(*os.File); ok {
+	if f, ok := plaintext.Raw(w).(*os.File); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
 			return width
 		}

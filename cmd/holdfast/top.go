@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/top"
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
 const (
@@ -71,10 +72,10 @@ no UTF-8, such as LANG=C, the signs are ASCII.`,
 			return fmt.Errorf("prepare the terminal: %w", err)
 		}
 		defer func() {
-			_, _ = io.WriteString(s.p.stdout, screenOff)
+			_, _ = io.WriteString(plaintext.Raw(s.p.stdout), screenOff)
 			_ = term.Restore(int(in.Fd()), old)
 		}()
-		_, _ = io.WriteString(s.p.stdout, screenOn)
+		_, _ = io.WriteString(plaintext.Raw(s.p.stdout), screenOn)
 		t := &topScreen{p: s.p, state: state}
 		return t.run(ctx, feed, in)
 	})
@@ -179,7 +180,7 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 
 // draw writes the picture, if it may have changed.
 func (t *topScreen) draw() error {
-	out, _ := t.p.stdout.(*os.File)
+	out, _ := plaintext.Raw(t.p.stdout).(*os.File)
 	width, height, err := term.GetSize(int(out.Fd()))
 	if err != nil {
 		return fmt.Errorf("ask for the size of the terminal: %w", err)

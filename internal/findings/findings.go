@@ -20,6 +20,8 @@ type Input struct {
 	New         int  // how many of the unavailable chains have never had a copy
 	AllComing   bool // every copy that the chains with the health "under" lack is being pulled by a node that is alive
 
+	Suspects []Suspect
+
 	Lease       time.Duration // of a lease that is renewed now
 	LeaseTTL    time.Duration // as configured; 0: unknown
 	RepairDelay time.Duration
@@ -39,6 +41,7 @@ func Of(in *Input) []api.Finding {
 	r.services()
 	r.halts()
 	r.quota()
+	r.suspects()
 	r.unplaceable()
 	r.under()
 	r.quarantined()

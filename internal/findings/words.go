@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -78,5 +79,5 @@ func quoted(reason string) string {
 	if reason == "" {
 		return "no reason given"
 	}
-	return strconv.Quote(reason)
+	return plaintext.Quote(reason)
 }

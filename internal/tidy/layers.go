@@ -37,6 +37,7 @@ func House() Rules {
 		Module: "github.com/holdfast-cluster/holdfast",
 		Layers: slices.Concat(sharedLayers(), node, testLayers(core), []Layer{
 			{Path: "placement", Pure: true},
+			{Path: "internal/condition", Imports: []string{"placement"}, Pure: true, Shared: true},
 			{Path: "scheduler", Imports: []string{"placement"}, External: []string{btree}, Pure: true},
 			{Path: "scheduler/scorer", Imports: []string{"placement", "scheduler"}, Pure: true},
 			{Path: "fsm", Imports: []string{"placement"}, External: []string{cbor, btree}, Pure: true},
@@ -264,5 +265,6 @@ func sharedLayers() []Layer {
 		{Path: "internal/limits", Pure: true, Shared: true},
 		{Path: "internal/units", Pure: true, Shared: true},
 		{Path: "internal/yamlfile", External: []string{"go.yaml.in/yaml/v3"}, Shared: true},
+		{Path: "internal/plaintext", Pure: true, Shared: true},
 	}
 }

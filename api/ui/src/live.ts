@@ -3,6 +3,7 @@ import {
   APIAct, APIChain, APIDecision, Activity, ChainList, Config, NodeBrief, Overview, parseDuration,
 } from './api';
 import { Act, Chain, Copy, Decision, Film, Settings, link } from './model';
+import { parse } from './text';
 
 /** More chains than this are shown by node, not one by one. */
 export const CHAINS_MAX = 2000;
@@ -78,7 +79,7 @@ export class Live {
       method, headers, signal: AbortSignal.timeout(patience), cache: 'no-store',
       body: body ? JSON.stringify(body) : undefined,
     });
-    const data = await answer.json().catch((e: Error) => {
+    const data = await answer.text().then(parse<{ detail?: string; title?: string }>).catch((e: Error) => {
       throw answer.ok ? e : new Refused(answer.status, `A proxy answered ${answer.status} ${answer.statusText}`);
     });
     if (!answer.ok) throw new Refused(answer.status, data.detail ?? data.title ?? answer.statusText);

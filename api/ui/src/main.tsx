@@ -9,6 +9,7 @@ import { NodePage } from './node';
 import { PastBar, Says, Top } from './parts';
 import { Past } from './past';
 import { bind, onKey, view } from './state';
+import { parse } from './text';
 import { Token } from './token';
 import { disconnected, headline, sentence } from './words';
 
@@ -16,7 +17,7 @@ const root = document.getElementById('app')!;
 
 function present(): Present | null {
   const text = root.dataset.overview;
-  return text ? JSON.parse(text) : null;
+  return text ? parse<Present>(text) : null;
 }
 
 let due = false;

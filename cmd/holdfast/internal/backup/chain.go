@@ -146,7 +146,7 @@ func (r *chainRestorer) restore(ctx context.Context, old *placement.Chain, spec 
 		meanwhile, unchanged = api.SpecOf(old.Spec), client.IfGeneration(uint64(old.Generation))
 	}
 	meanwhile.Owned = new(false)
-	unowned, err := r.cluster.PutChain(ctx, id, meanwhile, unchanged, r.why)
+	unowned, err := r.put(ctx, meanwhile, unchanged, r.why)
 	if isCode(err, api.Exists, api.StaleGeneration) {
 		return fmt.Errorf("nothing was changed, because somebody else has changed the chain meanwhile: %w", err)
 	}
@@ -163,10 +163,19 @@ func (r *chainRestorer) restore(ctx context.Context, old *placement.Chain, spec 
 	if err != nil && !r.isStored(ctx) {
 		return fmt.Errorf("%v; %s", err, r.undo(ctx, old, unowned.Generation)) //nolint:errorlint // as above
 	}
-	if _, err := r.cluster.PutChain(ctx, id, replacing(&meanwhile, spec), client.IfGeneration(unowned.Generation), r.why); err != nil {
+	if _, err := r.put(ctx, replacing(&meanwhile, spec), client.IfGeneration(unowned.Generation), r.why); err != nil {
 		return fmt.Errorf("chain %s has the content of the backup, but not its spec, and may have no owner: %v; repeat the command", id, err) //nolint:errorlint // as above
 	}
 	return nil
+}
+
+// put sets the spec of the chain. Its conditions are not new input, and must keep their meaning.
+func (r *chainRestorer) put(ctx context.Context, spec api.Spec, opts ...client.CallOption) (*api.Chain, error) {
+	c, err := r.cluster.PutChain(ctx, r.entry.ID, spec, append(opts, client.Verbatim())...)
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Field == "verbatim" { // an older server
+		return r.cluster.PutChain(ctx, r.entry.ID, spec, opts...)
+	}
+	return c, err
 }
 
 // replacing returns the request that replaces the spec old with spec. It names what must end, because
@@ -243,7 +252,7 @@ func (r *chainRestorer) undo(ctx context.Context, old *placement.Chain, generati
 		_, err = r.cluster.DeleteEmptyChain(ctx, id, "its restore failed", client.IfGeneration(generation))
 		advice = ", or remove the empty chain with holdfast chain delete " + id
 	} else if old.Spec.Owned {
-		_, err = r.cluster.PutChain(ctx, id, api.SpecOf(old.Spec), client.IfGeneration(generation), client.Because("its restore failed"))
+		_, err = r.put(ctx, api.SpecOf(old.Spec), client.IfGeneration(generation), client.Because("its restore failed"))
 		advice = fmt.Sprintf(", or let it have an owner again with holdfast chain update %s --owned", id)
 	}
 	if err != nil {

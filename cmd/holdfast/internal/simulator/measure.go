@@ -64,7 +64,7 @@ func (g *gauge) add(v *fsm.View, id placement.ChainID, sign int) {
 // beginMeasuring forgets what the setup did.
 func (w *world) beginMeasuring() {
 	w.measured = measurements{
-		result:  Result{Name: w.scenario.Name, Seed: w.scenario.Seed, Events: []Mark{}, Notes: w.scenario.notes},
+		result:  Result{Name: w.scenario.Name, Seed: w.scenario.Seed, Events: []Mark{}, Notes: append(w.scenario.warnings(), w.scenario.notes...)},
 		counted: w.Machine.View().Decided(), event: w.Clock, active: w.Clock, lacking: w.Clock,
 	}
 	w.sample()

@@ -131,9 +131,9 @@ func (s *Scenario) check() error {
 		}
 		nodes += s.Nodes[i].Count
 	}
-	names = map[string]bool{}
+	names, cluster := map[string]bool{}, s.cluster()
 	for i := range s.Chains {
-		if err := cmp.Or(s.Chains[i].check(names), s.checkStart(&s.Chains[i])); err != nil {
+		if err := cmp.Or(s.Chains[i].readConditions(cluster), s.Chains[i].check(names), s.checkStart(&s.Chains[i])); err != nil {
 			return fmt.Errorf("chains[%d].%w", i, err)
 		}
 		chains += s.Chains[i].Count
@@ -285,8 +285,9 @@ func (g *ChainGroup) spec(size, weight float64) placement.Spec {
 		Desired: g.Desired, MinReady: w.MinReady, SizeBytes: int64(size),
 		Weight: max(int64(weight*float64(placement.ScoreOne)), 1),
 		Labels: labels, Policy: placement.Policy(w.Policy), Floor: w.Floor, Gap: w.Gap,
-		Require: w.Require, Prefer: w.Prefer, Spread: placement.Spread(w.Spread), MaxPerZone: w.MaxPerZone,
-		AntiAffinity: w.AntiAffinity, Colocate: w.Colocate, Owned: w.Owned, Uses: uses, Isolate: placement.Isolation(w.Isolate),
+		Require: g.conditions.Require, Prefer: g.conditions.Prefer, Spread: placement.Spread(w.Spread), MaxPerZone: w.MaxPerZone,
+		AntiAffinity: g.conditions.AntiAffinity, Colocate: g.conditions.Colocate,
+		Owned: w.Owned, Uses: uses, Isolate: placement.Isolation(w.Isolate),
 	}
 	if w.Cooldown != nil {
 		s.Cooldown = &w.Cooldown.Duration

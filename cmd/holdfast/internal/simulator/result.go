@@ -28,7 +28,7 @@ type Result struct {
 	Sharing Sharing      `json:"sharing"`         // at the end
 	Vacant  int          `json:"vacant"`          // chains that lack an owner at the end
 	PerNode []NodeResult `json:"per_node"`        // the members at the end, in the order of their creation
-	Notes   []string     `json:"notes,omitempty"` // how the start differs from the snapshot
+	Notes   []string     `json:"notes,omitempty"` // conditions without an effect; how the start differs from the snapshot
 
 	Events  []Mark   `json:"events"`
 	Samples []Sample `json:"samples"`

@@ -64,6 +64,8 @@ type ChainGroup struct {
 	Load    *Distribution `json:"load"`    // as a service measures it; nil = not measured
 	Spec    Spec          `json:"spec"`
 	Start   *Start        `json:"start"` // nil = as the scenario's placement says
+
+	conditions placement.Spec // those of Spec, in the stored grammar
 }
 
 // Start says where the chains of a group are at the start. The lists are used in turn: the first

@@ -64,23 +64,15 @@ func (w *world) addNodes(g *NodeGroup, count int) error {
 
 // nextOf describes the next node of a group.
 func (w *world) nextOf(g *NodeGroup) (*placement.Node, error) {
-	self, turn := g.like, w.created[g.Name]
+	self := w.scenario.nodeOf(g, w.created[g.Name])
 	w.created[g.Name]++
-	self.ID = placement.NodeID(fmt.Sprintf("%s%d", g.Name, turn+1))
-	self.Instance = string(self.ID)
 	switch taken := w.byID[self.ID] != nil; {
 	case taken && w.scenario.snapshot != nil:
 		return w.nextOf(g)
 	case taken:
 		return nil, fmt.Errorf("nodes: two groups make a node %s; give them other names", self.ID)
 	}
-	if zones := w.scenario.Zones; self.Zone == "" && len(zones) > 0 {
-		self.Zone, turn = zones[turn%len(zones)], turn/len(zones)
-	}
-	if len(g.Racks) > 0 {
-		self.Rack = g.Racks[turn%len(g.Racks)]
-	}
-	return &self, nil
+	return self, nil
 }
 
 // newNode adds a machine with an empty disk and no process.

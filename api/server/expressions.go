@@ -1,0 +1,66 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/condition"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// warnedItemsMax is how many items of a batch get a warning.
+const warnedItemsMax = 1000
+
+// expressionReader reads the conditions in the specs of one request.
+type expressionReader struct {
+	view     *fsm.View
+	verbatim bool               // they are in the stored grammar already
+	cluster  *condition.Cluster // nil until a spec has conditions
+	warned   int
+}
+
+func (s *Server) expressionReader(verbatim bool) *expressionReader {
+	return &expressionReader{view: s.cfg.State.View(), verbatim: verbatim}
+}
+
+// read translates the conditions of the new spec of a chain into the stored grammar.
+func (r *expressionReader) read(id placement.ChainID, spec *placement.Spec) error {
+	if !condition.In(spec) {
+		return nil
+	}
+	if r.cluster == nil {
+		r.cluster = condition.Of(&r.view.View)
+	}
+	if r.verbatim {
+		return nil
+	}
+	var old *placement.Spec
+	if c := r.view.Chain(id); c != nil {
+		old = c.Spec
+	}
+	return r.cluster.ReadSpec(spec, old)
+}
+
+// warnings returns the warnings about a spec that has been read.
+func (r *expressionReader) warnings(spec *placement.Spec) []string {
+	if r.cluster == nil || r.warned == warnedItemsMax {
+		return nil
+	}
+	all := r.cluster.Warnings(spec)
+	if len(all) > 0 {
+		r.warned++
+	}
+	return all
+}
+
+// hasPrefixedKey reports whether a spec, as it was typed, has a key such as example.com/disk.
+func hasPrefixedKey(in *api.Spec) bool {
+	for key := range in.Labels {
+		if strings.Contains(key, "/") {
+			return true
+		}
+	}
+	return slices.ContainsFunc(slices.Concat(in.Require, in.Prefer, in.Near, in.AntiAffinity, in.Colocate), condition.HasPrefixedKey)
+}

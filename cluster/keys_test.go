@@ -1,0 +1,26 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// The founders of a cluster join before it has the feature level for keys with a prefix. They must get these
+// keys afterwards.
+func TestFoundersWithPrefixedKeys(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		for i := 1; i <= 3; i++ {
+			w.start(i, 3, func(c *Config) { c.Labels = placement.Labels{{Key: "example.com/tier", Value: "gold"}} })
+		}
+		leader := w.settle(3).node
+		time.Sleep(time.Second)
+		leader.View().Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+			if !n.Matches("example.com/tier=gold") {
+				t.Errorf("node %s has the labels %v", id, n.Labels)
+			}
+			return true
+		})
+	})
+}

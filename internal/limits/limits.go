@@ -25,6 +25,12 @@ const (
 	DecodedBytes = 192 << 20 // estimated memory of one decoded body
 )
 
+// Limits of a scenario of the simulator.
+const (
+	ScenarioNodes  = 20_000
+	ScenarioChains = 5_000_000
+)
+
 // Limits of answers.
 const (
 	PageSpecBytes     = 4 << 20 // memory of the specs after which a page of chains ends

@@ -141,6 +141,8 @@ func fileLimits() []Limit {
 		{"YAML: settings or scenario, with aliases expanded", units.FormatSize(yamlfile.BytesMax), refused},
 		{"YAML: keys and values, with aliases expanded", units.FormatInt(yamlfile.ValuesMax), refused},
 		{"YAML: levels of nesting", units.FormatInt(yamlfile.DepthMax), refused},
+		{"nodes of a scenario", units.FormatInt(limits.ScenarioNodes), refused},
+		{"chains of a scenario", units.FormatInt(limits.ScenarioChains), refused},
 		{"token file", units.FormatSize(limits.TokenFileBytes), refused},
 		{"certificate or key file", units.FormatSize(limits.KeyFileBytes), refused},
 		{"gossip keys", units.FormatInt(limits.GossipKeys), refused},

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
@@ -18,8 +19,8 @@ import (
 
 // Limits of a scenario. They catch a slipped digit before it fills the memory.
 const (
-	nodesMax  = 20_000
-	chainsMax = 5_000_000
+	nodesMax  = limits.ScenarioNodes
+	chainsMax = limits.ScenarioChains
 	loadMax   = placement.LoadMax / 1000
 )
 

@@ -117,29 +117,6 @@ func (m *machines) write(nodes []int, id string) error {
 	return err
 }
 
-// others returns the running nodes except i.
-func (m *machines) others(i int) []int {
-	var list []int
-	for _, j := range m.alive() {
-		if j != i {
-			list = append(list, j)
-		}
-	}
-	return list
-}
-
-// lead makes node i the leader.
-func (m *machines) lead(i int) {
-	m.t.Helper()
-	m.eventually(time.Minute, fmt.Sprintf("n%d leads", i), func() error {
-		if m.leader() == i {
-			return nil
-		}
-		_, err := m.any().TransferLeadership(m.t.Context(), fmt.Sprintf("n%d", i), "test")
-		return errors.Join(err, errors.New("another node leads"))
-	})
-}
-
 // The syncs of the leader's disk hang. Another node accepts writes after the write timeout
 // and an election. The old leader stops and logs the reason. Restarted with a working disk,
 // it has all acknowledged writes.

@@ -158,3 +158,26 @@ func (m *machines) useLevel2(orphans []file) {
 		m.t.Error(err)
 	}
 }
+
+// others returns the running nodes except i.
+func (m *machines) others(i int) []int {
+	var list []int
+	for _, j := range m.alive() {
+		if j != i {
+			list = append(list, j)
+		}
+	}
+	return list
+}
+
+// lead makes node i the leader.
+func (m *machines) lead(i int) {
+	m.t.Helper()
+	m.eventually(time.Minute, fmt.Sprintf("n%d leads", i), func() error {
+		if m.leader() == i {
+			return nil
+		}
+		_, err := m.any().TransferLeadership(m.t.Context(), fmt.Sprintf("n%d", i), "test")
+		return errors.Join(err, errors.New("another node leads"))
+	})
+}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -16,6 +17,7 @@ func TestFoundersWithPrefixedKeys(t *testing.T) {
 		}
 		leader := w.settle(3).node
 		time.Sleep(time.Second)
+		synctest.Wait()
 		leader.View().Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 			if !n.Matches("example.com/tier=gold") {
 				t.Errorf("node %s has the labels %v", id, n.Labels)

@@ -2,86 +2,22 @@ package server
 
 import (
 	"context"
-	"fmt"
-	"math"
 	"strings"
-	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // readSpec converts the spec that a request has for a chain. Its error names the field, with the prefix.
 func (r *expressionReader) readSpec(prefix string, id placement.ChainID, in *api.Spec) (placement.Spec, error) {
-	out := placement.Spec{
-		Policy: placement.Policy(in.Policy), Floor: in.Floor, Gap: in.Gap,
-		Cooldown: (*time.Duration)(in.Cooldown), RepairDelay: (*time.Duration)(in.RepairDelay),
-		Require: in.Require, Prefer: in.Prefer,
-		Spread: placement.Spread(in.Spread), AntiAffinity: in.AntiAffinity, Colocate: in.Colocate, Near: in.Near,
-		Owned: in.Owned != nil && *in.Owned,
-	}
-	switch isolate := placement.Isolation(in.Isolate); isolate {
-	case "", api.IsolateNone:
-	case placement.IsolateZone, placement.IsolateRack:
-		out.Isolate = isolate
-	default:
-		return out, api.InvalidField(prefix+"isolate", "%sisolate: %.40q is not zone, rack or none", prefix, isolate)
-	}
-	err := readSpecNumbers(&out, in)
-	if err == nil {
-		var labels placement.Labels
-		if labels, err = placement.LabelsOf(in.Labels); err != nil {
-			err = fmt.Errorf("labels: %w", err)
-		}
-		out.Labels = labels
-	}
-	if err == nil {
-		err = r.read(id, &out)
-	}
-	if err == nil {
-		out, err = out.Normalize()
-	}
+	out, err := specs.Read(in, func(spec *placement.Spec) error { return r.read(id, spec) })
 	if err == nil {
 		return out, nil
 	}
 	field, _, _ := strings.Cut(err.Error(), ":")
 	return out, api.InvalidField(prefix+field, "%s%v", prefix, err)
-}
-
-// readSpecNumbers converts the fields whose zero value means "not set" in the state. An explicit 0
-// is out of range.
-func readSpecNumbers(out *placement.Spec, in *api.Spec) error {
-	if in.Desired != nil {
-		if out.Desired = *in.Desired; out.Desired == 0 {
-			return fmt.Errorf("desired: 0 is not within %d..%d", placement.DesiredMin, placement.DesiredMax)
-		}
-	}
-	if in.MinReady != nil {
-		if out.MinReady = *in.MinReady; out.MinReady == 0 {
-			return errorf("min_ready: 0 is not within 1..desired")
-		}
-	}
-	if in.MaxPerZone != nil {
-		if out.MaxPerZone = *in.MaxPerZone; out.MaxPerZone == 0 {
-			return fmt.Errorf("max_per_zone: 0 is not within 1..%d", placement.DesiredMax)
-		}
-	}
-	if in.SizeBytes != nil {
-		out.SizeBytes = *in.SizeBytes
-	}
-	var err error
-	if out.Uses, err = placement.ResourcesOf(in.Uses); err != nil {
-		return fmt.Errorf("uses: %w", err)
-	}
-	if in.Weight != nil {
-		w := *in.Weight
-		if w*float64(placement.ScoreOne) < 1 || w > placement.WeightMax {
-			return fmt.Errorf("weight: %v is not within 0.000001..%d", w, placement.WeightMax)
-		}
-		out.Weight = int64(math.Round(w * float64(placement.ScoreOne)))
-	}
-	return nil
 }
 
 // newPutChain returns the operation that gives a chain the spec of a request, which readSpec has

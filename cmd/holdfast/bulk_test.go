@@ -18,8 +18,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
-// batches answers chains:batch like a cluster that has some of the chains. It refuses more
-// than nine copies, and can fail from a given request on.
+// batches answers chains:batch like a cluster that has some of the chains. It refuses ids
+// that begin with x, and can fail from a given request on.
 type batches struct {
 	mu     sync.Mutex
 	has    map[string]bool
@@ -57,14 +57,13 @@ func (b *batches) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	out := api.BatchResults{Results: []api.BatchResult{}}
 	for _, c := range in.Chains {
 		r := api.BatchResult{ID: c.ID}
-		desired, _ := c.Spec["desired"].(float64)
 		switch {
 		case strings.HasPrefix(c.ID, "odd"):
 			r.Code, r.Detail = api.NullString(api.CopiesDiffer), differing
 		case b.has[c.ID]:
 			r.Code = api.NullString(api.Exists)
-		case desired > 9:
-			r.Code, r.Detail = api.NullString(api.Invalid), "spec.desired: not within 1..9"
+		case strings.HasPrefix(c.ID, "x"):
+			r.Code, r.Detail = api.NullString(api.Invalid), "not here"
 		default:
 			b.has[c.ID] = true
 			b.specs[c.ID] = c.Spec
@@ -76,7 +75,7 @@ func (b *batches) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // Each line of a file must become a chain, once, in requests of limited size. Existing and
-// refused chains are counted, and an invalid line ends the command.
+// refused chains are counted, and nothing is sent if a line is invalid.
 func TestBulk(t *testing.T) {
 	ids := func(n int) string {
 		var text strings.Builder
@@ -96,13 +95,12 @@ func TestBulk(t *testing.T) {
 		{"many", ids(2*bulkChains + 1), 0, exitDone, []int{1, bulkChains, bulkChains}, "created  2001 ", ""},
 		{"nothing", "\n# nobody\n", 0, exitDone, nil, "created   0 ", ""},
 		{"again", "old\nc1\n", 0, exitDone, []int{2}, "existing   1   left as they are", ""},
-		{"refused", "a\n{\"id\":\"x1\",\"spec\":{\"desired\":12}}\n{\"id\":\"x2\",\"spec\":{\"desired\":12}}\n{\"id\":\"x3\",\"spec\":{\"desired\":12}}\n{\"id\":\"x4\",\"spec\":{\"desired\":12}}", 0, exitRefused, []int{5}, "refused   4   invalid: x1, x2, x3, … (spec.desired: not within 1..9)", "4 of 5 chains were refused"},
+		{"refused", "a\nx1\nx2\nx3\nx4", 0, exitRefused, []int{5}, "refused   4   invalid: x1, x2, x3, … (not here)", "4 of 5 chains were refused"},
 		{"copies differ", "odd-1\nodd-2\n", 0, exitRefused, []int{2}, `refused 2 copies-differ: odd-1, odd-2 Nodes have different data for them. To see where: holdfast chain adopt --dry-run In the file, say which node is right: {"id":"CHAIN","from":"NODE"}`, "2 of 2 chains were refused"},
-		{"syntax", "a\nb\n{\"id\":\"c\",\"spce\":{}}\nd\n", 0, exitUsage, []int{2}, "created   2 ", `line 3: unknown field "spce"; this line and those after it are not sent`},
-		{"list", "[\n", 0, exitUsage, nil, "created   0 ", "line 1: chain id"},
-		{"two", `{"id":"a"}{"id":"b"}`, 0, exitUsage, nil, "created   0 ", "line 1: something follows the object"},
-		{"null label", "a\n{\"id\":\"b\",\"spec\":{\"labels\":{\"k\":null}}}", 0, exitUsage, []int{1}, "created   1 ", "line 2: spec.labels.k: null is not possible"},
-		{"long", "a\n" + strings.Repeat("b", bulkLineMax+1), 0, exitUsage, []int{1}, "created   1 ", "line 2: longer than"},
+		{"table", "Tenants;\r\nID;Copies\r\na;2,0\r\n", 0, exitDone, []int{1}, "created   1 ", `Warning: line 1: "Tenants" is taken for a title`},
+		{"syntax", ids(bulkChains+1) + `{"id":"c","spce":{}}`, 0, exitUsage, nil, "", `line 1002: unknown field "spce"`},
+		{"range", "id,desired\na,2\nb,12\n", 0, exitUsage, nil, "", "line 3: desired: 12 is not within 1..9; no chain was created"},
+		{"condition", "id,require\na,zone == a\nb,cores>many\n", 0, exitUsage, nil, "", "line 3: require: "},
 		{"unavailable", ids(9 * bulkChains), 1, exitFailed, nil, "created   ", "some chains were not created"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -141,7 +139,7 @@ func TestBulkSpecs(t *testing.T) {
 	b := &batches{has: map[string]bool{}, specs: map[string]map[string]any{}}
 	server := httptest.NewServer(b)
 	defer server.Close()
-	in := "{\"id\":\"a\",\"spec\":{\"desired\":1,\"labels\":{\"team\":\"x\"}}}\nb\n{\"id\":\"c\",\"spec\":{\"require\":[\"zone=c\"],\"desired\":12}}\n"
+	in := "{\"id\":\"a\",\"spec\":{\"desired\":1,\"labels\":{\"team\":\"x\"}}}\nb\n{\"id\":\"x\",\"spec\":{\"require\":[\"zone=c\"]}}\n"
 	got := execute(t, []string{"HOLDFAST_ADDR=" + server.URL}, in, "chain", "create", "--file", "-", "--desired", "2", "--label", "team=y", "--require", "disk=ssd", "-o", "json")
 	want := map[string]map[string]any{
 		"a": {"desired": 1.0, "labels": map[string]any{"team": "x"}, "require": []any{"disk=ssd"}},
@@ -155,7 +153,7 @@ func TestBulkSpecs(t *testing.T) {
 		t.Fatalf("exit %d: %v: %s%s", got.code, err, got.out, got.err)
 	}
 	summary.Seconds = 0
-	if diff := cmp.Diff(bulkSummary{Created: 2, Refused: []*bulkFault{{"invalid", 1, []string{"c"}, "spec.desired: not within 1..9"}}}, summary); diff != "" {
+	if diff := cmp.Diff(bulkSummary{Created: 2, Refused: []*bulkFault{{"invalid", 1, []string{"x"}, "not here"}}}, summary); diff != "" {
 		t.Errorf("-want +got\n%s", diff)
 	}
 }

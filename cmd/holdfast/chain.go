@@ -118,16 +118,20 @@ func chainCreateCommand(a *access) *cobra.Command {
 		Example: "  holdfast chain create web\n  holdfast chain create tenant-7 --desired 2 --size 20GiB --require 'memory_bytes>=16GiB'\n" +
 			"  holdfast chain create db-a --label db=orders --anti-affinity db=orders --max-per-zone 1\n" +
 			"  holdfast chain create worker-1 --use cpu=2 --use memory=4GiB --isolate rack\n" +
-			"  holdfast chain create --file chains.jsonl --desired 2\n  seq -f tenant-%.0f 100000 | holdfast chain create --file -\n" +
+			"  holdfast chain create --file chains.csv --desired 2\n  seq -f tenant-%.0f 100000 | holdfast chain create --file -\n" +
 			"  holdfast chain create shop --from n1",
 	}
 	why := reason(cmd)
 	spec := specFlags(cmd)
 	from := cmd.Flags().String("from", "", "`NODE` whose existing data to use, if nodes have different data for the chain")
-	file := cmd.Flags().String("file", "", "`FILE` with one chain per line; - is standard input")
+	file := cmd.Flags().String("file", "", "`FILE` with a list of chains; - is standard input")
+	ignore := cmd.Flags().StringArray("ignore-column", nil, "`NAME` of a column or JSON key of the file to leave out (repeatable)")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if *file != "" {
 			return arguments("create")(cmd, args)
+		}
+		if len(*ignore) > 0 {
+			return usage("--ignore-column: only with --file")
 		}
 		return arguments("create CHAIN")(cmd, args)
 	}
@@ -136,7 +140,7 @@ func chainCreateCommand(a *access) *cobra.Command {
 			if *from != "" {
 				return usage(`--from: not with --file; use lines such as {"id":"web","from":"n1"}`)
 			}
-			return s.createMany(cmd, *file, *why, spec)
+			return s.createMany(cmd, *file, *why, *ignore, spec)
 		}
 		var wanted api.Spec
 		if err := spec.change(cmd, &wanted); err != nil {

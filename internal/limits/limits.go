@@ -39,6 +39,13 @@ const (
 	PlanMoves         = 1_000_000
 )
 
+// Limits of a list of chains.
+const (
+	ListBytes     = 256 << 20
+	ListChains    = 4_000_000 // and lines
+	ListLineBytes = 1 << 20   // of a row, or of the JSON of one chain
+)
+
 // Limits of flags and files.
 const (
 	ClusterNameBytes = 128

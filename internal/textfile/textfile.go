@@ -25,11 +25,16 @@ func Decode(data []byte) ([]byte, error) {
 	for at := 0; at < len(data); {
 		r, size := utf8.DecodeRune(data[at:])
 		if r == 0 || r == utf8.RuneError && size == 1 {
-			return nil, fmt.Errorf("line %d is not UTF-8 text (byte 0x%02x): save it as UTF-8", 1+bytes.Count(data[:at], []byte("\n")), data[at])
+			return nil, fmt.Errorf("line %d is not UTF-8 text (byte 0x%02x): save it as UTF-8", lineAfter(data[:at]), data[at])
 		}
 		at += size
 	}
 	return data, nil
+}
+
+// lineAfter returns the number of the line in which text ends. Lines end with LF, CRLF or CR.
+func lineAfter(text []byte) int {
+	return 1 + bytes.Count(text, []byte("\n")) + bytes.Count(text, []byte("\r")) - bytes.Count(text, []byte("\r\n"))
 }
 
 // utf16Order returns the byte order of UTF-16 text, or nil for other data. Without a byte order

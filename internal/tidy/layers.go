@@ -35,7 +35,7 @@ func House() Rules {
 	shell := slices.Concat(core, []string{"transport", "holder/filestore", "cluster", "api", "api/client", "api/server", "internal/diskerr"}, parts)
 	return Rules{
 		Module: "github.com/holdfast-cluster/holdfast",
-		Layers: slices.Concat(sharedLayers(), node, testLayers(core), []Layer{
+		Layers: slices.Concat(sharedLayers(), node, testLayers(core), listLayers(), []Layer{
 			{Path: "placement", Pure: true},
 			{Path: "internal/condition", Imports: []string{"placement"}, Pure: true, Shared: true},
 			{Path: "scheduler", Imports: []string{"placement"}, External: []string{btree}, Pure: true},
@@ -69,7 +69,7 @@ func House() Rules {
 			{Path: "api/server/internal/openapi", Imports: []string{"api"}, External: []string{"go.yaml.in/yaml/v3"}},
 			{
 				Path:       "api/server",
-				Imports:    []string{"api", "api/ui", "placement", "scheduler", "fsm", "transport", "internal/findings", "api/server/internal/whatif", "api/server/internal/openapi"},
+				Imports:    []string{"api", "api/ui", "placement", "scheduler", "fsm", "transport", "internal/findings", "internal/specs", "api/server/internal/whatif", "api/server/internal/openapi"},
 				External:   []string{prometheus, hclog, btree},
 				Goroutines: true,
 			},
@@ -77,7 +77,7 @@ func House() Rules {
 			{Path: "internal/testhook", Imports: []string{"placement", "transport", "cluster"}},
 			{Path: "agent", Imports: slices.Concat(shell, []string{"content", "agent/internal/cgroup", "internal/secure", "internal/testhook"}), External: anything, Goroutines: true},
 			{Path: "cmd/holdfast/internal/bench", Imports: slices.Concat(shell, []string{"agent", "cmd/holdfast/internal/backup", "internal/simcluster", "route"}), External: anything, Goroutines: true},
-			{Path: "cmd/holdfast", Imports: slices.Concat(shell, []string{"agent", "cmd/holdfast/internal/backup", "cmd/holdfast/internal/bench", "internal/findings", "internal/resolve", "internal/secure", "cmd/holdfast/internal/simulator", "cmd/holdfast/internal/top"}), External: anything, Goroutines: true},
+			{Path: "cmd/holdfast", Imports: slices.Concat(shell, []string{"agent", "cmd/holdfast/internal/backup", "cmd/holdfast/internal/bench", "cmd/holdfast/internal/chainlist", "internal/specs", "internal/findings", "internal/resolve", "internal/secure", "cmd/holdfast/internal/simulator", "cmd/holdfast/internal/top"}), External: anything, Goroutines: true},
 			{
 				Path:     "testcluster",
 				Imports:  slices.Concat(shell, []string{"agent", "internal/testhook", "internal/testing/invariant", "internal/testing/simnet"}),
@@ -136,6 +136,14 @@ func nodeLayers() []Layer {
 			},
 			External: []string{"*"}, Goroutines: true,
 		},
+	}
+}
+
+// listLayers returns the rows of the packages that read and check a list of chains.
+func listLayers() []Layer {
+	return []Layer{
+		{Path: "internal/specs", Imports: []string{"placement", "api"}, Pure: true},
+		{Path: "cmd/holdfast/internal/chainlist", Imports: []string{"placement", "api"}},
 	}
 }
 

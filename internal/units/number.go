@@ -16,7 +16,7 @@ type Notation int
 // The notations. The functions of this package use Typed.
 const (
 	Typed        Notation = iota // 1.500 is one and a half; 1,500 is valid only as a whole number
-	Unknown                      // both are refused
+	Unknown                      // both are refused, except as a whole number
 	DecimalPoint                 // 1,500 is fifteen hundred
 	DecimalComma                 // 1.500 is fifteen hundred
 )
@@ -69,9 +69,12 @@ func (n Notation) ParseNumber(text string) (float64, error) {
 }
 
 // ParseFraction parses a number, or a percentage as a number: 0.9, 90%.
-func ParseFraction(text string) (float64, error) {
+func ParseFraction(text string) (float64, error) { return Typed.ParseFraction(text) }
+
+// ParseFraction is like the function [ParseFraction].
+func (n Notation) ParseFraction(text string) (float64, error) {
 	digits, percent := strings.CutSuffix(strings.TrimSpace(text), "%")
-	f, err := Typed.float(strings.TrimSpace(digits))
+	f, err := n.float(strings.TrimSpace(digits))
 	if err != nil {
 		return 0, refuse(text, "a number", err)
 	}
@@ -149,11 +152,16 @@ func (n Notation) float(digits string) (float64, error) {
 }
 
 func (n Notation) whole(digits string) (int64, error) {
-	if n == Typed { // the commands print 1,000, and nobody types 1.000 for one
+	switch hasComma := strings.Contains(digits, ","); {
+	case n == Typed && hasComma: // as the commands print it
+		n = DecimalPoint
+	case n == Typed:
 		n = Unknown
-		if strings.Contains(digits, ",") {
-			n = DecimalPoint
-		}
+	case n != Unknown || strings.HasSuffix(digits, "000"):
+	case hasComma: // 4,096 is whole only if the comma separates thousands
+		n = DecimalPoint
+	default:
+		n = DecimalComma
 	}
 	plain, err := n.plain(digits)
 	if err != nil {

@@ -47,6 +47,7 @@ func TestNumbers(t *testing.T) {
 	check(t, ParseFraction, map[string]string{"0.9": "0.9|90%|90 %|0,9", "0.007": "0.7%", "!not a number": "%"})
 	check(t, ParseBool, map[string]string{"true": "TRUE|Yes|1|WAHR", "false": "False|no|0|FAUX", "!neither": "|2|maybe"})
 	check(t, Unknown.ParseNumber, map[string]string{"!ambiguous": "1.500|1,500", "1.5": "1.5|1,5"})
+	check(t, Unknown.ParseInt, map[string]string{"!ambiguous": "2.000|2,000", "4096": "4.096|4,096"})
 	check(t, DecimalComma.ParseNumber, map[string]string{"1500": "1.500", "1.5": "1,500|1.5"})
 	check(t, DecimalPoint.ParseNumber, map[string]string{"1500": "1,500", "1.5": "1.500|1,5"})
 	for text, want := range map[string]Notation{

@@ -144,6 +144,9 @@ func fileLimits() []Limit {
 		{"nodes of a scenario", units.FormatInt(limits.ScenarioNodes), refused},
 		{"chains of a scenario", units.FormatInt(limits.ScenarioChains), refused},
 		{"token file", units.FormatSize(limits.TokenFileBytes), refused},
+		{"list of chains", units.FormatSize(limits.ListBytes), refused},
+		{"lines or chains of a list", units.FormatInt(limits.ListChains), refused},
+		{"row or JSON of one chain in a list", units.FormatSize(limits.ListLineBytes), refused},
 		{"certificate or key file", units.FormatSize(limits.KeyFileBytes), refused},
 		{"gossip keys", units.FormatInt(limits.GossipKeys), refused},
 	})

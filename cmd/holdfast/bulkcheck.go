@@ -1,0 +1,70 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/chainlist"
+	"github.com/holdfast-cluster/holdfast/internal/condition"
+	"github.com/holdfast-cluster/holdfast/internal/specs"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// readList reads and checks a list of chains, and prints its warnings, also with -o json.
+func (s *session) readList(ctx context.Context, file string, opts chainlist.Options) (*chainlist.List, error) {
+	in, name := s.p.stdin, "standard input"
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return nil, usage("--file: %w", err)
+		}
+		defer f.Close()
+		in, name = f, file
+	}
+	opts.Check = s.specCheck(ctx)
+	l, err := chainlist.Read(in, opts)
+	if err != nil {
+		return nil, usage("%s: %w; no chain was created", name, err)
+	}
+	for _, text := range l.Warnings {
+		fmt.Fprintln(s.p.stderr, strings.Join(fold("Warning: "+text, cmp.Or(columns(s.p.stderr), widthPiped)), "\n"))
+	}
+	return l, nil
+}
+
+// specCheck returns a function that judges the spec of a new chain as a server does.
+func (s *session) specCheck(ctx context.Context) func(*api.Spec) error {
+	cluster := sync.OnceValue(func() *condition.Cluster { return condition.OfNodes(s.nodesForConditions(ctx)) })
+	return func(in *api.Spec) error {
+		_, err := specs.Read(in, func(spec *placement.Spec) error {
+			if !condition.In(spec) {
+				return nil
+			}
+			return cluster().ReadSpec(spec, nil)
+		})
+		return err
+	}
+}
+
+// nodesForConditions returns the nodes with what conditions can name. If they cannot be listed, it
+// returns none: conditions are then checked only for their form.
+func (s *session) nodesForConditions(ctx context.Context) []*placement.Node {
+	listed, _ := s.Nodes(ctx, client.At(api.Stale))
+	var nodes []*placement.Node
+	for i := range listed {
+		if n := &listed[i]; n.State != "left" {
+			labels, _ := placement.LabelsOf(n.Labels) // the cluster has checked both
+			capabilities, _ := placement.CapabilitiesOf(n.Capabilities)
+			nodes = append(nodes, &placement.Node{
+				ID: placement.NodeID(n.ID), Zone: n.Zone, Rack: n.Rack, Labels: labels, Capabilities: capabilities,
+			})
+		}
+	}
+	return nodes
+}

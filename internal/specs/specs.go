@@ -1,0 +1,82 @@
+// Package specs converts the spec of a request into that of the state. Servers use it, and so does
+// the command line, to check a whole list of chains before it sends any.
+package specs
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Read returns the normalized spec, or an error that begins with the name of the invalid field and a
+// colon. It calls conditions to translate the conditions into the stored grammar.
+func Read(in *api.Spec, conditions func(*placement.Spec) error) (placement.Spec, error) {
+	out := placement.Spec{
+		Policy: placement.Policy(in.Policy), Floor: in.Floor, Gap: in.Gap,
+		Cooldown: (*time.Duration)(in.Cooldown), RepairDelay: (*time.Duration)(in.RepairDelay),
+		Require: in.Require, Prefer: in.Prefer,
+		Spread: placement.Spread(in.Spread), AntiAffinity: in.AntiAffinity, Colocate: in.Colocate, Near: in.Near,
+		Owned: in.Owned != nil && *in.Owned,
+	}
+	switch isolate := placement.Isolation(in.Isolate); isolate {
+	case "", api.IsolateNone:
+	case placement.IsolateZone, placement.IsolateRack:
+		out.Isolate = isolate
+	default:
+		return out, fmt.Errorf("isolate: %.40q is not zone, rack or none", isolate)
+	}
+	err := readNumbers(&out, in)
+	if err == nil {
+		var labels placement.Labels
+		if labels, err = placement.LabelsOf(in.Labels); err != nil {
+			err = fmt.Errorf("labels: %w", err)
+		}
+		out.Labels = labels
+	}
+	if err == nil {
+		err = conditions(&out)
+	}
+	if err == nil {
+		out, err = out.Normalize()
+	}
+	return out, err
+}
+
+// readNumbers converts the fields whose zero value means "not set" in the state. An explicit 0
+// is out of range.
+func readNumbers(out *placement.Spec, in *api.Spec) error {
+	if in.Desired != nil {
+		if out.Desired = *in.Desired; out.Desired == 0 {
+			return fmt.Errorf("desired: 0 is not within %d..%d", placement.DesiredMin, placement.DesiredMax)
+		}
+	}
+	if in.MinReady != nil {
+		if out.MinReady = *in.MinReady; out.MinReady == 0 {
+			return errors.New("min_ready: 0 is not within 1..desired")
+		}
+	}
+	if in.MaxPerZone != nil {
+		if out.MaxPerZone = *in.MaxPerZone; out.MaxPerZone == 0 {
+			return fmt.Errorf("max_per_zone: 0 is not within 1..%d", placement.DesiredMax)
+		}
+	}
+	if in.SizeBytes != nil {
+		out.SizeBytes = *in.SizeBytes
+	}
+	var err error
+	if out.Uses, err = placement.ResourcesOf(in.Uses); err != nil {
+		return fmt.Errorf("uses: %w", err)
+	}
+	if in.Weight != nil {
+		w := *in.Weight
+		if w*float64(placement.ScoreOne) < 1 || w > placement.WeightMax {
+			return fmt.Errorf("weight: %v is not within 0.000001..%d", w, placement.WeightMax)
+		}
+		out.Weight = int64(math.Round(w * float64(placement.ScoreOne)))
+	}
+	return nil
+}

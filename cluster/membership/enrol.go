@@ -93,11 +93,16 @@ func (m *Member) Enrol(ctx context.Context) error {
 		return nil
 	}
 	var attempts attempts
-	failures := 0 // under the present leader
+	failures := 0                                // under the present leader
+	prefixed := m.cfg.Announce.HasPrefixedKeys() // until that has been logged
 	for {
 		view, leaders := m.cfg.Consensus.View(), m.cfg.Consensus.LeaderChanged()
 		if m.isEnrolled(view) {
 			attempts.failures, failures = 0, 0
+			if prefixed && view.Index >= m.enrolled.get().index && view.FeatureLevel < placement.QuotaLevel {
+				m.log.Info("keys with a prefix wait for a higher feature level", "level", view.FeatureLevel, "needed", placement.QuotaLevel)
+				prefixed = false
+			}
 			if m.awaitChange(ctx, view) {
 				continue
 			}
@@ -112,9 +117,6 @@ func (m *Member) Enrol(ctx context.Context) error {
 		}
 		if err == nil {
 			m.log.Info("enrolled", "incarnation", answer.Incarnation)
-			if m.cfg.Announce.HasPrefixedKeys() && m.cfg.Consensus.View().FeatureLevel < placement.QuotaLevel {
-				m.log.Info("keys with a prefix count only from a feature level on", "level", placement.QuotaLevel)
-			}
 			m.cfg.Admitted(answer.Incarnation)
 			m.enrolled.set(enrolment{answer.Incarnation, answer.Index})
 			continue

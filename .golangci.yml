@@ -1,6 +1,6 @@
-# Linters that find defects, with few false positives. The repository's own rules (imports,
-# purity, sizes, documentation) are a test, internal/tidy. A nolint comment needs the name of
-# the linter and a reason.
+# Linters that find defects, with few false positives, and those that keep the structure. The rules
+# that no linter can check are a test, internal/tidy. A nolint comment needs the name of the linter
+# and a reason.
 version: "2"
 
 run:
@@ -40,9 +40,100 @@ linters:
     - predeclared
     - reassign      # changes of another package's variables
     - nolintlint
+    # Structure.
+    - depguard         # imports point down
+    - funlen
+    - gochecknoglobals # all nodes of a test process would share a package variable
+    - gochecknoinits
+    - interfacebloat
+    - revive           # long files, exported names without a comment, names of packages
     # Tests.
     - usetesting    # t.Context, t.TempDir
   settings:
+    depguard:
+      rules:
+        bottom:
+          files:
+            - "${config-path}/placement/**"
+            - "${config-path}/transport/**"
+            - "!$test"
+          list-mode: strict
+          allow:
+            - $gostd
+        core:
+          files:
+            - "${config-path}/fsm/**"
+            - "${config-path}/scheduler/**"
+            - "!${config-path}/scheduler/internal/scene/**"
+            - "!$test"
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/holdfast-cluster/holdfast/placement
+            - github.com/holdfast-cluster/holdfast/scheduler
+            - github.com/fxamacker/cbor/v2
+            - github.com/tidwall/btree
+        clients: # programs that only talk to a cluster link no other module
+          files:
+            - "${config-path}/api/*.go"
+            - "${config-path}/api/client/**"
+            - "${config-path}/route/**"
+            - "!$test"
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/holdfast-cluster/holdfast/api$
+            - github.com/holdfast-cluster/holdfast/api/client
+            - github.com/holdfast-cluster/holdfast/internal/resolve
+            - github.com/holdfast-cluster/holdfast/internal/textfile
+            - github.com/holdfast-cluster/holdfast/internal/units
+            - github.com/holdfast-cluster/holdfast/placement
+        holder:
+          files:
+            - "${config-path}/holder/**"
+            - "!$test"
+          list-mode: lax
+          deny:
+            - pkg: github.com/holdfast-cluster/holdfast/agent
+            - pkg: github.com/holdfast-cluster/holdfast/api
+            - pkg: github.com/holdfast-cluster/holdfast/cluster
+            - pkg: github.com/holdfast-cluster/holdfast/content
+            - pkg: github.com/holdfast-cluster/holdfast/fsm
+            - pkg: github.com/holdfast-cluster/holdfast/scheduler
+        cluster:
+          files:
+            - "${config-path}/cluster/**"
+            - "!$test"
+          list-mode: lax
+          deny:
+            - pkg: github.com/holdfast-cluster/holdfast/agent
+            - pkg: github.com/holdfast-cluster/holdfast/api
+            - pkg: github.com/holdfast-cluster/holdfast/content
+            - pkg: github.com/holdfast-cluster/holdfast/holder/filestore
+            - pkg: github.com/holdfast-cluster/holdfast/route
+        api: # it sees the node through interfaces
+          files:
+            - "${config-path}/api/**"
+            - "${config-path}/content/**"
+            - "!$test"
+          list-mode: lax
+          deny:
+            - pkg: github.com/holdfast-cluster/holdfast/agent
+            - pkg: github.com/holdfast-cluster/holdfast/cluster
+            - pkg: github.com/hashicorp/memberlist
+            - pkg: github.com/hashicorp/raft
+        product: # no test tool is in the binary
+          files:
+            - "${config-path}/**"
+            - "!${config-path}/internal/testing/**"
+            - "!${config-path}/testcluster/**"
+            - "!${config-path}/e2e/**"
+            - "!$test"
+          list-mode: lax
+          deny:
+            - pkg: github.com/holdfast-cluster/holdfast/internal/testing
+            - pkg: github.com/holdfast-cluster/holdfast/scheduler/internal/scene
+            - pkg: github.com/holdfast-cluster/holdfast/testcluster
     errcheck:
       check-type-assertions: true
       exclude-functions:
@@ -53,6 +144,10 @@ linters:
         - os.RemoveAll
     exhaustive:
       default-signifies-exhaustive: true
+    funlen:
+      lines: 68 # of the body
+      statements: -1
+      ignore-comments: false
     gocritic:
       enabled-tags:
         - diagnostic
@@ -67,6 +162,8 @@ linters:
       disable:
         - fieldalignment # a readable order is worth a few bytes
         - shadow         # err in an inner scope is idiomatic
+    interfacebloat:
+      max: 5
     predeclared:
       ignore: [min, max] # raft's interfaces use these names
     nolintlint:
@@ -77,11 +174,20 @@ linters:
       errorf: false # errors.New for a constant message is a matter of taste
       strconcat: false
       concat-loop: false
+    revive:
+      rules:
+        - name: exported
+          arguments: [disable-stuttering-check]
+        - name: file-length-limit
+          arguments: [{max: 400}]
+        - name: package-comments
+        - name: package-naming
+          arguments: [{skip-collision-with-common-std: true}]
     staticcheck:
       checks:
         - all
-        - -ST1000 # package documentation: internal/tidy
-        - -ST1020 # form of doc comments: internal/tidy only requires that they exist
+        - -ST1000 # package documentation: revive
+        - -ST1020 # form of doc comments: they only have to exist
         - -ST1021
         - -ST1022
         - -QF1001 # applying De Morgan's law is not always clearer
@@ -97,8 +203,17 @@ linters:
     rules:
       - path: _test\.go
         linters:
+          - funlen
+          - gochecknoglobals
+          - gochecknoinits
+          - interfacebloat
           - noctx
+          - revive
           - unparam
+      # A comment may name several things, or begin with an article.
+      - linters:
+          - revive
+        text: should be of the form
       # Fake servers and helpers in tests: if they fail, the test fails.
       - path: _test\.go
         linters:

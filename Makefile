@@ -56,7 +56,7 @@ needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-di
 # The tools have their own module, so that their dependencies are not ours.
 TOOL     := $(GO) tool -modfile=tools/go.mod
 
-# These packages cannot have data races: internal/tidy forbids goroutines there.
+# These packages cannot have data races: they start no goroutines.
 SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/testing/sim|cmd/holdfast/internal/simulator|internal/tidy
 RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$'))
 
@@ -225,7 +225,7 @@ golden: ## rewrite the golden files; read the diff before you commit it
 	done
 	@git --no-pager diff --stat
 
-tidy: ## check the repository's own rules: imports, purity, sizes
+tidy: ## check the rules that no linter can: pure packages, links and names in the docs
 	$(GO) test -tags $(TAGS) -count=1 ./internal/tidy
 
 compat: ## check that no Go name, command, flag, route, JSON field or metric of the release changed

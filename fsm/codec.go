@@ -31,7 +31,7 @@ type codec struct {
 }
 
 // modes is immutable.
-var modes = newCodec()
+var modes = newCodec() //nolint:gochecknoglobals // never changes; every function of the codec needs it
 
 func newCodec() codec {
 	enc, err := cbor.CoreDetEncOptions().UserBufferEncMode()

@@ -98,7 +98,7 @@ func applied[T any, B interface {
 
 // operations has one entry per kind, for all feature levels. newestOperation has the one
 // that only a test build one level ahead knows.
-var operations = [...]operation{
+var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a function would build it for each operation
 	opGenesis:          applied((*tx).genesis),
 	opAnnounce:         applied((*tx).announce),
 	opObserve:          applied((*tx).observe),

@@ -1,8 +1,9 @@
-// Package tidy is a test of the repository's structure: which package may import which, what
-// pure packages must not use, size limits, and documentation. `make tidy` runs it.
+// Package tidy is a test of the repository's rules that no linter of .golangci.yml can check: pure
+// packages are deterministic, nodes are dialed by identity, tests sleep only in bubbles, and the
+// links and names in the docs exist. `make tidy` runs it.
 //
-// It parses the Go source and reports each violation with a reason. Style that a formatter or
-// linter checks is not its concern. Only the rule against map iteration needs type information.
+// It parses the Go source and reports each violation with a reason. Only the rule against map
+// iteration needs type information.
 //
 // testdata has cases for each rule; TestHouse applies the rules to this repository.
 package tidy

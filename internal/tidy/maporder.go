@@ -121,12 +121,12 @@ func newTyper(tr *tree, module string, compiled *compiledTypes) *typer {
 	t := &typer{tree: tr, module: module, compiled: compiled, needed: map[string]bool{}, done: map[string]*types.Package{}}
 	for _, p := range tr.packages {
 		for _, f := range p.files {
-			if f.test || !p.layer.isPure(f) {
+			if !f.pure {
 				continue
 			}
 			for _, spec := range f.ast.Imports {
 				imported := importPath(spec)
-				t.needed[imported] = !isWorldImport(imported) && (isStandard(imported) || allowsModule(p.layer.External, imported))
+				t.needed[imported] = !isWorldImport(imported)
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func isChance(importPath, name string) bool {
 func (c *checker) checkPure(p *goPackage) {
 	var pure []*goFile
 	for _, f := range p.files {
-		if !f.test && p.layer.isPure(f) {
+		if f.pure {
 			pure = append(pure, f)
 		}
 	}

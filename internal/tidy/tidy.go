@@ -7,53 +7,52 @@ import (
 	"slices"
 )
 
-// Names of the rules in a Violation or Exception.
+// Names of the rules in a Violation.
 const (
-	RuleLayer       = "layer"         // a package without a row in the table
-	RuleImports     = "imports"       // an import that the table does not allow
-	RulePure        = "pure"          // a pure package that uses a clock, randomness or I/O
-	RuleMapOrder    = "map-order"     // a pure package that depends on the order of a map
-	RuleGoroutine   = "goroutine"     // a go statement in a package that may not start goroutines
-	RuleInit        = "init"          // an init function
-	RuleGlobal      = "global"        // a package variable that can change
-	RuleFunction    = "function-size" // a long function
-	RuleFile        = "file-size"     // a long file
-	RuleInterface   = "interface-size"
-	RulePackageName = "package-name" // a meaningless name
-	RuleDocs        = "docs"         // an exported name or package without a comment
-	RuleMarker      = "marker"       // unfinished work left in the source
-	RuleHost        = "host"         // a path or address of one machine or registry
-	RuleDial        = "dial"         // a call to whichever node is at an address
-	RuleSkip        = "skip"         // a test skipped without a reason
-	RuleSleep       = "sleep"        // a test that sleeps in real time
-	RuleReference   = "reference"    // a link or name in the docs that leads nowhere
-	RuleException   = "exception"    // an exception that is not needed or has no reason
+	RulePure      = "pure"      // a pure package that uses a clock, randomness or I/O
+	RuleMapOrder  = "map-order" // a pure package that depends on the order of a map
+	RuleMarker    = "marker"    // unfinished work left in the source
+	RuleHost      = "host"      // a path or address of one machine or registry
+	RuleDial      = "dial"      // a call to whichever node is at an address
+	RuleSkip      = "skip"      // a test skipped without a reason
+	RuleSleep     = "sleep"     // a test that sleeps in real time
+	RuleReference = "reference" // a link or name in the docs that leads nowhere
 )
 
 // A Violation is a violation of a rule.
 type Violation struct {
 	Rule string
 	File string // slash path below the root
-	Line int    // starts at 1; 0 means the whole file or package
+	Line int    // starts at 1
 	Name string // function, type, import or package
-	Size int    // for rules with a limit
 	Text string // what is wrong and what to do
 }
 
 // String returns the position and the text on one line.
 func (v Violation) String() string {
-	if v.Line == 0 {
-		return fmt.Sprintf("%s: %s: %s", v.File, v.Rule, v.Text)
-	}
 	return fmt.Sprintf("%s:%d: %s: %s", v.File, v.Line, v.Rule, v.Text)
 }
 
 // Rules are the rules for a source tree.
 type Rules struct {
-	Module     string // import path of the tree's root
-	Layers     []Layer
-	Exceptions []Exception
-	compiled   *compiledTypes
+	Module string // import path of the tree's root
+	// Pure has the directories and files, as slash paths below the root, that may use no clock,
+	// randomness, I/O, goroutine or order of a map. A directory includes those below it.
+	Pure     []string
+	compiled *compiledTypes
+}
+
+// House returns the rules of this repository.
+func House() Rules {
+	return Rules{
+		Module: "github.com/holdfast-cluster/holdfast",
+		Pure: []string{
+			"placement", "scheduler", "fsm", "holder/diff.go", "cluster/lessor", "cluster/tuning", "cluster/voters",
+			"api/server/internal/whatif", "cmd/holdfast/internal/simulator",
+			"internal/findings", "internal/simcluster", "internal/textfile", "internal/units",
+		},
+		compiled: newCompiledTypes(),
+	}
 }
 
 // Check returns the violations in the tree below root, sorted by file and line. It fails if the tree
@@ -65,29 +64,18 @@ func Check(root string, rules Rules) ([]Violation, error) {
 	}
 	c := &checker{rules: rules, tree: t}
 	for _, p := range t.packages {
-		c.checkLayer(p)
 		c.checkPure(p)
-		c.checkPackageName(p)
-		c.checkPackageDocs(p)
 		for _, f := range p.files {
 			c.checkTestHabits(f)
-			if f.test || f.generated {
-				continue
-			}
-			c.checkGoroutines(p, f)
-			c.checkState(f)
-			c.checkSizes(p, f)
-			c.checkDocs(f)
 		}
 	}
 	if err := c.checkText(); err != nil {
 		return nil, err
 	}
-	found := applyExceptions(c.found, rules.Exceptions)
-	slices.SortStableFunc(found, func(a, b Violation) int {
+	slices.SortStableFunc(c.found, func(a, b Violation) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Rule, b.Rule))
 	})
-	return found, nil
+	return c.found, nil
 }
 
 // A checker collects violations while it walks one tree.
@@ -103,18 +91,12 @@ type checker struct {
 
 // report adds a violation at pos.
 func (c *checker) report(rule string, pos token.Pos, name, format string, args ...any) {
-	c.reportSize(rule, pos, name, 0, format, args...)
-}
-
-// reportSize adds a violation of a limit at pos.
-func (c *checker) reportSize(rule string, pos token.Pos, name string, size int, format string, args ...any) {
 	at := c.tree.fset.Position(pos)
 	c.found = append(c.found, Violation{
 		Rule: rule,
 		File: c.tree.relative(at.Filename),
 		Line: at.Line,
 		Name: name,
-		Size: size,
 		Text: fmt.Sprintf(format, args...),
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -32,7 +31,6 @@ func TestRules(t *testing.T) {
 			if d.Cmd != "check" {
 				d.Fatalf(t, "unknown command %q", d.Cmd)
 			}
-			rules.Exceptions = readExceptions(t, d)
 			return render(checkText(t, d.Input, rules))
 		})
 	})
@@ -56,10 +54,7 @@ func TestEveryRuleFails(t *testing.T) {
 		}
 		all.Write(text)
 	}
-	for _, rule := range []string{
-		RuleLayer, RuleImports, RulePure, RuleMapOrder, RuleGoroutine, RuleInit, RuleGlobal, RuleFunction, RuleFile,
-		RuleInterface, RulePackageName, RuleDocs, RuleMarker, RuleHost, RuleDial, RuleSkip, RuleSleep, RuleReference, RuleException,
-	} {
+	for _, rule := range []string{RulePure, RuleMapOrder, RuleMarker, RuleHost, RuleDial, RuleSkip, RuleSleep, RuleReference} {
 		if !strings.Contains(all.String(), ": "+rule+": ") {
 			t.Errorf("no case in testdata shows rule %s failing", rule)
 		}
@@ -80,7 +75,7 @@ func TestUnreadable(t *testing.T) {
 }
 
 // checkText writes the files of a case to a new directory and checks them. "-- path --"
-// starts a file, and "// repeat N" stands for N lines.
+// starts a file.
 func checkText(t *testing.T, input string, rules Rules) []Violation {
 	t.Helper()
 	root := t.TempDir()
@@ -89,23 +84,11 @@ func checkText(t *testing.T, input string, rules Rules) []Violation {
 		if !ok {
 			continue
 		}
-		var out strings.Builder
-		for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
-			times := 1
-			if count, ok := strings.CutPrefix(strings.TrimSpace(line), "// repeat "); ok {
-				n, err := strconv.Atoi(count)
-				if err != nil {
-					t.Fatal(err)
-				}
-				times, line = n, "\t//"
-			}
-			out.WriteString(strings.Repeat(line+"\n", times))
-		}
 		file := filepath.Join(root, filepath.FromSlash(name))
 		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(file, []byte(out.String()), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(text+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -114,27 +97,6 @@ func checkText(t *testing.T, input string, rules Rules) []Violation {
 		t.Fatal(err)
 	}
 	return found
-}
-
-// readExceptions parses except=(rule,file,name,limit,reason).
-func readExceptions(t *testing.T, d *datadriven.TestData) []Exception {
-	t.Helper()
-	var list []Exception
-	for _, arg := range d.CmdArgs {
-		if arg.Key != "except" {
-			continue
-		}
-		limit, err := strconv.Atoi(arg.Vals[3])
-		if err != nil {
-			d.Fatalf(t, "limit: %v", err)
-		}
-		e := Exception{Rule: arg.Vals[0], File: arg.Vals[1], Name: arg.Vals[2], Limit: limit}
-		if len(arg.Vals) > 4 {
-			e.Reason = arg.Vals[4]
-		}
-		list = append(list, e)
-	}
-	return list
 }
 
 // render formats one violation per line.

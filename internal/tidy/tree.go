@@ -1,7 +1,6 @@
 package tidy
 
 import (
-	"bytes"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -26,18 +25,16 @@ type tree struct {
 // A goPackage is the Go files of one directory, tests included.
 type goPackage struct {
 	dir   string // slash path below the root
-	layer *Layer // nil: not in the table
 	files []*goFile
 }
 
 // A goFile is one parsed file.
 type goFile struct {
-	path      string // slash path below the root
-	ast       *ast.File
-	test      bool
-	generated bool
-	lines     int
-	imports   map[string]string // local name to import path
+	path    string // slash path below the root
+	ast     *ast.File
+	test    bool
+	pure    bool
+	imports map[string]string // local name to import path
 }
 
 // readTree parses every Go file of the module below root. It skips ignored directories, nested
@@ -105,21 +102,20 @@ func (t *tree) addFile(byDir map[string]*goPackage, rules Rules, rel string) err
 	if err != nil {
 		return err
 	}
-	parsed, err := parser.ParseFile(t.fset, name, source, parser.ParseComments|parser.SkipObjectResolution)
+	parsed, err := parser.ParseFile(t.fset, name, source, parser.SkipObjectResolution)
 	if err != nil {
 		return err
 	}
-	dir := path.Dir(rel)
+	dir, test := path.Dir(rel), strings.HasSuffix(rel, "_test.go")
 	if byDir[dir] == nil {
-		byDir[dir] = &goPackage{dir: dir, layer: findLayer(rules.Layers, dir)}
+		byDir[dir] = &goPackage{dir: dir}
 	}
 	byDir[dir].files = append(byDir[dir].files, &goFile{
-		path:      rel,
-		ast:       parsed,
-		test:      strings.HasSuffix(rel, "_test.go"),
-		generated: ast.IsGenerated(parsed),
-		lines:     bytes.Count(source, []byte("\n")),
-		imports:   localNames(parsed),
+		path:    rel,
+		ast:     parsed,
+		test:    test,
+		pure:    !test && slices.ContainsFunc(rules.Pure, func(p string) bool { return strings.HasPrefix(rel+"/", p+"/") }),
+		imports: localNames(parsed),
 	})
 	return nil
 }

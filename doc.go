@@ -1,0 +1,32 @@
+// Package holdfast lists the packages of Holdfast by task; it has no code itself.
+//
+// Holdfast decides which machines hold which of your shards, and keeps it that way when machines
+// fail. It calls a shard a chain. The program is [github.com/holdfast-cluster/holdfast/cmd/holdfast].
+//
+// # Run a node inside your program
+//
+//   - [github.com/holdfast-cluster/holdfast/agent] starts the node. Begin here.
+//   - [github.com/holdfast-cluster/holdfast/holder] has what your service implements: a Runner that
+//     makes and drops copies, and a function Own that acts for a chain while the node owns it.
+//   - [github.com/holdfast-cluster/holdfast/placement] has the types that both use: chains, nodes, ids.
+//
+// # Talk to a cluster
+//
+//   - [github.com/holdfast-cluster/holdfast/route] finds the owner of a chain, and sends requests to it.
+//   - [github.com/holdfast-cluster/holdfast/api/client] creates chains, stores content, and does
+//     everything else that the commands do.
+//   - [github.com/holdfast-cluster/holdfast/api] has its requests, answers and error codes.
+//
+// # Rank nodes yourself
+//
+//   - [github.com/holdfast-cluster/holdfast/scheduler] has the interfaces of a scorer; Simple is the
+//     smallest.
+//   - [github.com/holdfast-cluster/holdfast/scheduler/scorer] is the built-in scorer, to extend.
+//
+// # Test a failover
+//
+//   - [github.com/holdfast-cluster/holdfast/testcluster] runs whole clusters inside one test.
+//
+// All other packages are parts of a node, and are not for new code. Programs that import them keep
+// working.
+package holdfast

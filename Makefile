@@ -231,7 +231,8 @@ tidy: ## check the rules that no linter can: pure packages, links and names in t
 compat: ## check that no Go name, command, flag, route, JSON field or metric of the release changed
 	HOLDFAST_RELEASED=$(RELEASED) $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./compat
 
-lint: ## run the linters of .golangci.yml
+lint: ## run the linters of .golangci.yml, and those for Python and TypeScript
+	tools/scripts/check.sh
 	$(TOOL) golangci-lint run ./...
 	$(GO) tool -C tools golangci-lint run ./...
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .

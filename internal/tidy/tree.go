@@ -75,7 +75,7 @@ func readTree(root string, rules Rules) (*tree, error) {
 // isIgnored reports whether git ignores a directory, or it is git's own.
 func isIgnored(rel string) bool {
 	switch rel {
-	case ".git", "bin", ".dev", "coverage", ".idea", ".vscode":
+	case ".git", "bin", "tools/scripts/node_modules", ".dev", "coverage", ".idea", ".vscode":
 		return true
 	}
 	return false

@@ -49,7 +49,7 @@ func House() Rules {
 		Pure: []string{
 			"placement", "scheduler", "fsm", "holder/diff.go", "cluster/lessor", "cluster/tuning", "cluster/voters",
 			"api/server/internal/whatif", "cmd/holdfast/internal/simulator",
-			"internal/findings", "internal/simcluster", "internal/textfile", "internal/units",
+			"internal/findings", "internal/limits", "internal/simcluster", "internal/textfile", "internal/units",
 		},
 		compiled: newCompiledTypes(),
 	}

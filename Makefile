@@ -89,7 +89,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick busy bench gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick busy bench rival gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -166,6 +166,9 @@ busy: build ## count elections while processors and disk are busy for BUSY; need
 bench: build ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only these
 	@for what in $(WHAT); do echo "== holdfast bench $$what"; ./$(BINARY) bench $$what || exit 1; done
 
+rival: build ## measure writes beside etcd, through the Go client of each; needs etcd
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) $(GO) test -C e2e/rival -run '^$$' -bench . -benchtime 5x -count=$(COUNT)
+
 gobench: ## run the Go benchmarks; BENCH=regexp, PKGS=./fsm/...
 	$(GO) test -tags $(TAGS) -run '^$$' -bench '$(BENCH)' -benchmem -count=$(COUNT) -timeout 30m $(PKGS)
 
@@ -235,6 +238,7 @@ lint: ## run the linters of .golangci.yml, and those for Python and TypeScript
 	tools/scripts/check.sh
 	$(TOOL) golangci-lint run ./...
 	$(GO) tool -C tools golangci-lint run ./...
+	cd e2e/rival && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
 	$(GO) vet -C examples/tenants -tags $(TAGS) .
 	GOOS=darwin $(GO) vet -tags $(TAGS),e2e ./...

@@ -1,0 +1,147 @@
+package rival
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	etcd "go.etcd.io/etcd/client/v3"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+)
+
+// write stores a value under a key, and returns when it is committed.
+type write func(ctx context.Context, key, value string) error
+
+// BenchmarkWrite lets goroutines write through one client that they share, to the leader of three
+// servers. Holdfast and etcd take turns, so that both meet the same machine.
+func BenchmarkWrite(b *testing.B) {
+	ours, theirs := startHoldfast(b), startEtcd(b)
+	for _, goroutines := range []int{1, 64, 256} {
+		b.Run(fmt.Sprintf("goroutines=%d", goroutines), func(b *testing.B) {
+			rate(b, ours, goroutines) // creates the keys, and opens the connections
+			rate(b, theirs, goroutines)
+			var ourSum, theirSum float64
+			for b.Loop() {
+				ourSum += rate(b, ours, goroutines)
+				theirSum += rate(b, theirs, goroutines)
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(ourSum/float64(b.N), "holdfast-writes/s")
+			b.ReportMetric(theirSum/float64(b.N), "etcd-writes/s")
+			b.ReportMetric(ourSum/theirSum, "ratio")
+		})
+	}
+}
+
+// rate writes for a second, and returns the writes per second. Each goroutine has eight keys.
+func rate(b *testing.B, put write, goroutines int) float64 {
+	var count atomic.Int64
+	var all sync.WaitGroup
+	began := time.Now()
+	for i := range goroutines {
+		all.Go(func() {
+			for n := 0; time.Since(began) < time.Second; n++ {
+				if err := put(b.Context(), fmt.Sprintf("k%d-%d", i, n%8), strconv.FormatInt(time.Now().UnixNano(), 10)); err != nil {
+					b.Error(err)
+					return
+				}
+				count.Add(1)
+			}
+		})
+	}
+	all.Wait()
+	return float64(count.Load()) / time.Since(began).Seconds()
+}
+
+func startHoldfast(b *testing.B) write {
+	peers, apis := addresses(b), addresses(b)
+	for i := range peers {
+		start(b, os.Getenv("HOLDFAST_BIN"), "agent", "--node-id", fmt.Sprintf("n%d", i), "--data-dir", b.TempDir(),
+			"--listen", peers[i], "--http", apis[i], "--bootstrap-expect", "3", "--join", strings.Join(peers, ","))
+	}
+	connect := func(addrs ...string) *client.Client {
+		c, err := client.New(addrs)
+		if err != nil {
+			b.Fatal(err)
+		}
+		return c
+	}
+	anyNode := connect(apis...)
+	if _, err := anyNode.Freeze(b.Context(), 0, "only writes are measured"); err != nil {
+		b.Fatal(err)
+	}
+	status, err := anyNode.Status(b.Context())
+	if err != nil || status.Leader == nil {
+		b.Fatalf("no leader: %v", err)
+	}
+	leader := connect(status.Leader.HTTP)
+	return func(ctx context.Context, key, value string) error {
+		_, err := leader.PutChain(ctx, key, api.Spec{Desired: new(1), Labels: map[string]string{"n": value}})
+		return err
+	}
+}
+
+func startEtcd(b *testing.B) write {
+	peers, apis := addresses(b), addresses(b)
+	members := fmt.Sprintf("e0=http://%s,e1=http://%s,e2=http://%s", peers[0], peers[1], peers[2])
+	for i := range peers {
+		peer, clients := "http://"+peers[i], "http://"+apis[i]
+		start(b, "etcd", "--name", fmt.Sprintf("e%d", i), "--data-dir", b.TempDir(), "--initial-cluster", members,
+			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+			"--listen-client-urls", clients, "--advertise-client-urls", clients)
+	}
+	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
+	defer cancel()
+	for _, address := range apis {
+		c, err := etcd.New(etcd.Config{Endpoints: []string{address}})
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Cleanup(func() { c.Close() })
+		status, err := c.Status(ctx, address) // a member answers once the cluster has a leader
+		if err != nil {
+			b.Fatal(err)
+		}
+		if status.Leader == status.Header.MemberId {
+			return func(ctx context.Context, key, value string) error {
+				_, err := c.Put(ctx, key, value)
+				return err
+			}
+		}
+	}
+	b.Fatal("etcd has no leader")
+	return nil
+}
+
+// start runs a program until the benchmark ends.
+func start(b *testing.B, program string, args ...string) {
+	cmd := exec.CommandContext(b.Context(), program, args...)
+	if err := cmd.Start(); err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { cmd.Wait() })
+}
+
+// addresses returns three free addresses on loopback.
+func addresses(b *testing.B) []string {
+	var free []string
+	for range 3 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer l.Close()
+		free = append(free, l.Addr().String())
+	}
+	return free
+}

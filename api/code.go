@@ -64,7 +64,7 @@ const (
 	BudgetCluster       = Code(placement.BudgetCluster)       // the cluster has as many open moves as it may
 	BudgetNode          = Code(placement.BudgetNode)          // the node has as many open moves as it may
 	NoSource            = Code(placement.NoSource)            // no node that is alive has the data
-	Exists              = Code(placement.Exists)              // what the request would create exists; 412 after If-None-Match: *
+	Exists              = Code(placement.Exists)              // what the request would create exists
 	NodeNotEmpty        = Code(placement.NodeNotEmpty)        // the node must be drained or stopped before it is removed
 	NodeIDTaken         = Code(placement.NodeIDTaken)         // another node has this id or address
 	StaleToken          = Code(placement.StaleToken)          // the owner's token is missing, or no longer valid
@@ -74,7 +74,7 @@ const (
 )
 
 // Status returns the HTTP status of a code, by default 409: the request conflicts with the
-// present state. A PUT that is refused with [Exists] because of If-None-Match has 412.
+// present state.
 func Status(code Code) int {
 	switch code {
 	case Invalid:

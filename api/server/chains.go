@@ -178,11 +178,6 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
-	if r.Code == placement.Exists && x.conditions.noneMatch.star {
-		p := refusal(r.Code, r.Detail)
-		p.Status = http.StatusPreconditionFailed // RFC 9110, 13.1.2; otherwise the code has 409
-		return nil, p
-	}
 	out, err := s.changedChain(x, id, r)
 	if err == nil {
 		out.Warnings = reader.warnings(&spec)

@@ -27,7 +27,8 @@ func askIf(t *testing.T, h http.Handler, method, target, body, lines string) *ht
 }
 
 // Every form of a condition must mean the same for chains, the configuration and contents, with every
-// method, and a refused write must change nothing. The one exception: a chain is never 304.
+// method, and a refused write must change nothing. Two exceptions: a chain is never 304, and creating
+// one that exists is a conflict.
 func TestConditions(t *testing.T) {
 	b := newBackend(t)
 	_, s := b.serve("n1")
@@ -82,6 +83,9 @@ func TestConditions(t *testing.T) {
 			if want == http.StatusNotModified && r.path == "/v1/chains/d" {
 				want = http.StatusOK
 			}
+			if c.lines == "If-None-Match: *" && r.method == http.MethodPut && r.path == "/v1/chains/d" {
+				want = http.StatusConflict
+			}
 			w := askIf(t, s, r.method, r.path, r.body, strings.ReplaceAll(c.lines, "NOW", before))
 			changed := ask(t, s, http.MethodGet, r.path, "").Header().Get("ETag") != before
 			if w.Code != want || changed != (r.body != "" && want == http.StatusOK) {
@@ -106,7 +110,7 @@ func TestConditionsWithoutTag(t *testing.T) {
 		{"DELETE", "/v1/chains/none?reason=x", "", `If-Match: *`, 404, api.UnknownChain},
 		{"PUT", "/v1/chains/none/content", "x", `If-Match: *`, 404, api.UnknownChain},
 		{"PUT", "/v1/chains/none", `{"spec":{}}`, `If-Match: *`, 412, api.StaleGeneration},
-		{"PUT", "/v1/chains/c", `{"spec":{}}`, `If-None-Match: *`, 412, api.Exists},
+		{"PUT", "/v1/chains/c", `{"spec":{}}`, `If-None-Match: *`, 409, api.Exists},
 		{"PUT", "/v1/chains/c/content", "x", `If-Match: *`, 412, api.StaleContent},
 		{"PUT", "/v1/chains/c/content", "x", `If-None-Match: "1"`, 200, ""},
 		{"PUT", "/v1/chains/new", `{"spec":{}}`, `If-None-Match: "1"`, 201, ""},

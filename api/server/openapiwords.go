@@ -63,7 +63,7 @@ func (r *route) conditionHeaders() []openapi.Value {
 	out := []openapi.Value{header("If-Match", "fail with 412 unless the resource has one of these ETags; *: unless it exists")}
 	switch {
 	case r.method != http.MethodGet:
-		return append(out, header("If-None-Match", "fail with 412 if the resource has one of these ETags; *: if it exists"))
+		return append(out, header("If-None-Match", "fail with 412 if the resource has one of these ETags; *: if it exists, for a chain with 409"))
 	case slices.Contains(r.doc.statuses, http.StatusNotModified):
 		return append(out, header("If-None-Match", "answer 304 if the resource has one of these ETags"))
 	}

@@ -46,8 +46,9 @@ OLD_BINS := $(LEVELS:%=$(BINARY)-%)
 # The release. make compat checks that this tree keeps what it offered.
 RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11
 
-# Like those of a release, the binaries have no C code, so that all share what is compiled.
-BUILD    := CGO_ENABLED=0 $(GO) build
+# Programs, tests and linters are compiled like a release, so that all share the build cache.
+export CGO_ENABLED := 0
+export GOFLAGS     := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
 
 # CI installs what some targets need, when the first of them lacks a program.
 DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql
@@ -98,7 +99,7 @@ help: ## list the targets
 
 build: ## build bin/holdfast
 	@echo building $(BINARY)
-	@$(BUILD) -tags $(TAGS) -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BINARY) ./cmd/holdfast
+	@$(GO) build -tags $(TAGS) -ldflags '-X main.version=$(VERSION)' -o $(BINARY) ./cmd/holdfast
 
 debian: ## install the Debian packages that the tests need; needs root
 	@[ "$$(dpkg-query -W -f '$${db:Status-Status}\n' $(DEBIAN) 2>&1 | sort -u)" = installed ] || { \
@@ -115,7 +116,7 @@ test: ## run the tests, without the long ones (make sweep has all)
 # With -short, tests skip long parts that have no goroutines. By default, the race detector
 # waits a second at the end of each package.
 race: ## run the tests of everything concurrent under the race detector
-	@RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
+	@RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
 		$(GO) test -vet=off -tags $(TAGS) -race -short -p=2 -timeout 25m $(call some,$(RACE_PKGS))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
@@ -135,13 +136,13 @@ e2e: build builds ## test the built binary with real processes, sockets and kill
 	$(GO) test -C examples/tenants -tags $(TAGS) -run '$(RUN)' .
 
 builds: $(OLD_BINS) ## build the programs of all earlier feature levels, and of the next one
-	$(BUILD) -tags $(TAGS),nextlevel -trimpath -o $(BINARY)-next ./cmd/holdfast
+	$(GO) build -tags $(TAGS),nextlevel -o $(BINARY)-next ./cmd/holdfast
 
 $(OLD_BINS): $(BINARY)-%:
 	@git cat-file -e '$*^{commit}' || { echo "the upgrade tests need commit $*; in a shallow clone, run git fetch --unshallow"; exit 1; }
 	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	git archive -o "$$dir/source.tar" $* && tar -xf "$$dir/source.tar" -C "$$dir" && \
-	$(BUILD) -C "$$dir" -tags $(TAGS) -trimpath -buildvcs=false -o $(CURDIR)/$@ ./cmd/holdfast
+	$(GO) build -C "$$dir" -tags $(TAGS) -buildvcs=false -o $(CURDIR)/$@ ./cmd/holdfast
 
 linear: build ## check linearizability: RUNS of DURATION under each NEMESIS
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_LINEAR=$(DURATION) HOLDFAST_LINEAR_RUNS=$(RUNS) HOLDFAST_LINEAR_NEMESIS="$(NEMESIS)" \
@@ -154,12 +155,12 @@ disaster: build ## restart examples/tenants at shuffled addresses ten times, the
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e
 
 sick: build ## measure one sick node beside etcd, and print a table; needs root; CELLS=regexp
-	$(BUILD) -C examples/tenants -tags $(TAGS) -trimpath -o $(CURDIR)/bin/tenants .
+	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
 	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_SICK=$(FAULT) \
 		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -parallel $(AT_ONCE) -run '^TestSick$$/($(CELLS))'
 
 busy: build ## count elections while processors and disk are busy for BUSY; needs root
-	$(BUILD) -C examples/tenants -tags $(TAGS) -trimpath -o $(CURDIR)/bin/tenants .
+	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
 	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_BUSY=$(BUSY) \
 		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -run '^TestBusy$$'
 

@@ -49,7 +49,8 @@ func House() Rules {
 		Pure: []string{
 			"placement", "scheduler", "fsm", "holder/diff.go", "cluster/lessor", "cluster/tuning", "cluster/voters",
 			"api/server/internal/whatif", "cmd/holdfast/internal/simulator",
-			"internal/findings", "internal/limits", "internal/simcluster", "internal/textfile", "internal/units",
+			"internal/condition", "internal/findings", "internal/limits", "internal/plaintext", "internal/simcluster",
+			"internal/specs", "internal/textfile", "internal/units",
 		},
 		compiled: newCompiledTypes(),
 	}

@@ -139,7 +139,7 @@ func (s *Scenario) checkPut(g *ChainGroup) error {
 	if g.Start != nil {
 		return errors.New("start: the scheduler places the chains of an event")
 	}
-	return g.check(map[string]bool{})
+	return g.check(map[string]bool{}, s.cluster())
 }
 
 func (s *Scenario) checkDrain(d *Drain) error {

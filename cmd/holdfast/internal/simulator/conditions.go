@@ -49,9 +49,17 @@ func (g *ChainGroup) readConditions(c *condition.Cluster) error {
 // warnings returns the conditions without an effect.
 func (s *Scenario) warnings() (all []string) {
 	c := s.cluster()
+	warn := func(g *ChainGroup) {
+		for _, text := range c.Warnings(&g.conditions) {
+			all = append(all, fmt.Sprintf("chains %s: %s", g.Name, text))
+		}
+	}
 	for i := range s.Chains {
-		for _, text := range c.Warnings(&s.Chains[i].conditions) {
-			all = append(all, fmt.Sprintf("chains %s: %s", s.Chains[i].Name, text))
+		warn(&s.Chains[i])
+	}
+	for i := range s.Events {
+		if g := s.Events[i].Put; g != nil {
+			warn(g)
 		}
 	}
 	return all

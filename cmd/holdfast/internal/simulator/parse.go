@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/condition"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
@@ -134,7 +135,7 @@ func (s *Scenario) check() error {
 	}
 	names, cluster := map[string]bool{}, s.cluster()
 	for i := range s.Chains {
-		if err := cmp.Or(s.Chains[i].readConditions(cluster), s.Chains[i].check(names), s.checkStart(&s.Chains[i])); err != nil {
+		if err := cmp.Or(s.Chains[i].check(names, cluster), s.checkStart(&s.Chains[i])); err != nil {
 			return fmt.Errorf("chains[%d].%w", i, err)
 		}
 		chains += s.Chains[i].Count
@@ -215,7 +216,7 @@ func resourcesOf(amounts map[string]Amount) (placement.Resources, error) {
 	return placement.ResourcesOf(numbers)
 }
 
-func (g *ChainGroup) check(names map[string]bool) error {
+func (g *ChainGroup) check(names map[string]bool, cluster *condition.Cluster) error {
 	g.Name = cmp.Or(g.Name, "c")
 	if _, err := placement.ParseChainID(g.Name); err != nil {
 		return fmt.Errorf("name: %w", err)
@@ -229,6 +230,9 @@ func (g *ChainGroup) check(names map[string]bool) error {
 		g.Weight.check("weight", 1),
 		g.Load.checkLoad("load"),
 	); err != nil {
+		return err
+	}
+	if err := g.readConditions(cluster); err != nil {
 		return err
 	}
 	if _, err := resourcesOf(g.Spec.Uses); err != nil {

@@ -225,21 +225,14 @@ func TestRealSingle(t *testing.T) {
 	}
 }
 
-// A node whose address is too long for gossip must refuse to start before it can
-// bootstrap or join a cluster.
-func TestAddressTooLongForGossip(t *testing.T) {
-	cfg := Config{
+// A node whose address is too long for a handshake must be refused before it can bootstrap or join
+// a cluster.
+func TestAddressTooLong(t *testing.T) {
+	_, err := New(Config{
 		Node: "n1", DataDir: t.TempDir(), BootstrapExpect: 1, Listen: "127.0.0.1:0",
-		HTTP: strings.Repeat("a", 210) + ":7401", Profile: ProfileLocal, Runner: newMemoryRunner(),
-	}
-	node, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := node.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "address") {
-		t.Errorf("the node ended with: %v", err)
-	}
-	if id := node.Status().ClusterID; id != "" {
-		t.Errorf("the node has bootstrapped cluster %s", id)
+		HTTP: strings.Repeat("a", 251) + ":7401", Profile: ProfileLocal, Runner: newMemoryRunner(),
+	})
+	if err == nil || !strings.Contains(err.Error(), "has 256 bytes, at most 255") {
+		t.Errorf("New: %v", err)
 	}
 }

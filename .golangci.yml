@@ -60,6 +60,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/holdfast-cluster/holdfast/internal/units
         core:
           files:
             - "${config-path}/fsm/**"
@@ -69,6 +70,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/holdfast-cluster/holdfast/internal/units
             - github.com/holdfast-cluster/holdfast/placement
             - github.com/holdfast-cluster/holdfast/scheduler
             - github.com/fxamacker/cbor/v2

@@ -164,7 +164,7 @@ func errorsPage(t *testing.T) string {
 		if refused(api.NewProblem(code, "")) {
 			exit = exitRefused
 		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %d | %d | %s | %s |\n", code, api.Status(code), exit, retry, meaning))
+		rows = append(rows, fmt.Sprintf("| %#q | %d | %d | %s | %s |\n", code, api.Status(code), exit, retry, meaning))
 	}
 	slices.Sort(rows)
 	return fmt.Sprintf(`# Error codes

@@ -92,7 +92,7 @@ func TestErrors(t *testing.T) {
 		"```yaml\nname: a\n```":                    "line 1 is Markdown",
 		"<<: a":                                    "line 1: <<: want a mapping",
 		"parts:\n- name: a\n- count: 1.5":          `line 3: parts[1].count: "1.5" is not a whole number`,
-		"parts:\n- nmae: a":                        `line 2: parts[0]: unknown field "nmae": use name, count`,
+		"parts:\n- nome: a":                        `line 2: parts[0]: unknown field "nome": use name, count`,
 		"on: maybe":                                `line 1: on: "maybe" is neither true nor false`,
 		"share: .nan":                              `line 1: share: ".nan" is not a number`,
 		"zones: a":                                 "line 1: zones: want a list, got a single value",

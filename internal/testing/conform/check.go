@@ -40,7 +40,8 @@ func New(openAPI []byte) (*Checker, error) {
 		compiler: jsonschema.NewCompiler(), compiled: map[string]*jsonschema.Schema{},
 		valid: map[uint64]bool{}, seen: map[string]int{}, violations: map[string]string{},
 	}
-	return c, c.load(openAPI)
+	err := c.load(openAPI)
+	return c, err
 }
 
 // Err returns the violations so far, or nil.

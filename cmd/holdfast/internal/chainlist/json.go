@@ -48,13 +48,14 @@ func (s *source) jsonEntries(c *cursor, yield func(entry) bool) bool {
 		return s.jsonEntry(c, yield)
 	}
 	for c.skipComments() {
-		if !c.take("]") {
+		switch {
+		case !c.take("]"):
 			if !s.jsonEntry(c, yield) {
 				return false
 			}
-		} else if !wrapped || c.take("}") {
+		case !wrapped || c.take("}"):
 			return true
-		} else {
+		default:
 			yield(entry{line: c.line, err: errors.New(`expected } after the list of "chains"`)})
 			return false
 		}

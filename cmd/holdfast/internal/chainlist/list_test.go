@@ -80,10 +80,14 @@ func TestLists(t *testing.T) {
 		{"[\n  {\n    \"Name\":  \"a\",\n    \"Desired\":  \"2\"\n  },\n  {\"Name\": \"b\", \"Desired\": \"\"}\n]\n", two, ""},
 		{`{ "chains": [{"id":"a","spec":{"desired":2}}, {"id":"b"}] }`, two, ""},
 		{"[1001, 1002]", "1001 / 1002", ""},
-		{`{"id":"a","from":"n1","spec":{"labels":{"v":1.10,"e":"","n":"m\u00fc \"]}"},"require":["zone!=a,b"],"prefer":[],"cooldown":"1d"}}`,
-			`a cooldown="24h0m0s" labels={"e":"","n":"mü \"]}","v":"1.10"} prefer=[] require=["zone!=a,b"] from=n1`, ""},
-		{`{"id":"a","size":"24gb","weight":1.500,"require":"zone=a disk=ssd","labels":"@{x=1; y=2}"}`,
-			`a labels={"x":"1","y":"2"} require=["zone=a","disk=ssd"] size_bytes=24000000000 weight=1.5`, ""},
+		{
+			`{"id":"a","from":"n1","spec":{"labels":{"v":1.10,"e":"","n":"m\u00fc \"]}"},"require":["zone!=a,b"],"prefer":[],"cooldown":"1d"}}`,
+			`a cooldown="24h0m0s" labels={"e":"","n":"mü \"]}","v":"1.10"} prefer=[] require=["zone!=a,b"] from=n1`, "",
+		},
+		{
+			`{"id":"a","size":"24gb","weight":1.500,"require":"zone=a disk=ssd","labels":"@{x=1; y=2}"}`,
+			`a labels={"x":"1","y":"2"} require=["zone=a","disk=ssd"] size_bytes=24000000000 weight=1.5`, "",
+		},
 
 		{"id,desired\na,2\nb\n", two, ""},
 		{" Copies \t Chain \n2,0\ta\n\tb\n", two, ""},
@@ -95,15 +99,23 @@ func TestLists(t *testing.T) {
 		{",id,desired\n0,a,2.0\n1,b,\n", two, "first column has no name"},
 		{"Notes,id,desired\n#7,a,2\n\"x,\ny\",b,\n", two, `column "Notes" is left out`},
 		{"id,Owner name,desired\na,Ann,2\nb,Bob,\n", two, ""},
-		{"id;weight;Size (GB);floor\na;1,5;1.500;80 %\nb;1,250;2 TB;\n",
-			"a floor=0.8 size_bytes=1500000000000 weight=1.5 / b size_bytes=2000000000000 weight=1.25", ""},
+		{
+			"id;weight;Size (GB);floor\na;1,5;1.500;80 %\nb;1,250;2 TB;\n",
+			"a floor=0.8 size_bytes=1500000000000 weight=1.5 / b size_bytes=2000000000000 weight=1.25", "",
+		},
 		{"id,size,weight\na,\"1,500 MB\",0.5\n", "a size_bytes=1500000000 weight=0.5", ""},
-		{"id;Min ready;repair-delay;cooldown_min;Owned;Policy\na;1;00:05:00;90;WAHR;Lazy\n",
-			`a cooldown="1h30m0s" min_ready=1 owned=true policy="lazy" repair_delay="5m0s"`, ""},
-		{"id,labels,Label: Team,uses,uses.gpu\na,\"name=Acme, Inc; tier = gold\",N/A,\"cpu=0,5,memory=1Ki\",1\n",
-			`a labels={"Team":"N/A","name":"Acme, Inc","tier":"gold"} uses={"cpu":0.5,"gpu":1,"memory":1024}`, ""},
-		{"id,require,prefer,near\na,\"zone!=a,b; cores >= 8\n!spot\",\"[\"\"x=1\"\"]\",ssd;gpu\n",
-			`a near=["ssd","gpu"] prefer=["x=1"] require=["zone!=a,b","cores >= 8","!spot"]`, ""},
+		{
+			"id;Min ready;repair-delay;cooldown_min;Owned;Policy\na;1;00:05:00;90;WAHR;Lazy\n",
+			`a cooldown="1h30m0s" min_ready=1 owned=true policy="lazy" repair_delay="5m0s"`, "",
+		},
+		{
+			"id,labels,Label: Team,uses,uses.gpu\na,\"name=Acme, Inc; tier = gold\",N/A,\"cpu=0,5,memory=1Ki\",1\n",
+			`a labels={"Team":"N/A","name":"Acme, Inc","tier":"gold"} uses={"cpu":0.5,"gpu":1,"memory":1024}`, "",
+		},
+		{
+			"id,require,prefer,near\na,\"zone!=a,b; cores >= 8\n!spot\",\"[\"\"x=1\"\"]\",ssd;gpu\n",
+			`a near=["ssd","gpu"] prefer=["x=1"] require=["zone!=a,b","cores >= 8","!spot"]`, "",
+		},
 	} {
 		for _, text := range saved(test.text) {
 			got, warnings, err := read(text, Options{Ignore: []string{"owner_name"}})

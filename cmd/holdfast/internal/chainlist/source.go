@@ -39,7 +39,8 @@ func newSource(text string, ignore []string) (*source, error) {
 	for _, name := range ignore {
 		s.ignore = append(s.ignore, squeeze(name))
 	}
-	return s, s.findHeader()
+	err := s.findHeader()
+	return s, err
 }
 
 // warnOnce adds a warning, unless there is one on that topic.

@@ -35,7 +35,7 @@ func limitGroup(group string, rows [][3]string) []Limit {
 }
 
 // limitRefusal returns the status and the code of a refusal.
-func limitRefusal(code api.Code) string { return fmt.Sprintf("%d `%s`", api.Status(code), code) }
+func limitRefusal(code api.Code) string { return fmt.Sprintf("%d %#q", api.Status(code), code) }
 
 func limitBytes(n int) string { return units.FormatInt(n) + " bytes" }
 

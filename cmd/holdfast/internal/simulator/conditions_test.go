@@ -24,7 +24,9 @@ events:
 		}
 		return true
 	})
-	warns := func(note string) bool { return strings.HasPrefix(note, "chains later:") && strings.Contains(note, "dsk") }
+	warns := func(note string) bool {
+		return strings.HasPrefix(note, "chains later:") && strings.Contains(note, "dsk")
+	}
 	if placed != 6 || !slices.ContainsFunc(r.Notes, warns) {
 		t.Errorf("%d of 6 chains are in zone c; notes: %q", placed, r.Notes)
 	}

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/condition"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/internal/yamlfile"

@@ -116,7 +116,7 @@ type Config struct {
 	// Labels and Capabilities are properties of the node that chains can require or
 	// prefer. A capability is a number or a string. The agent measures cores,
 	// memory_bytes and disk_bytes while it runs, within the limits of its container; values
-	// given here take precedence.
+	// given here take precedence. The result of [placement.ParseCapability] is a valid value too.
 	Labels       map[string]string
 	Capabilities map[string]any
 	// CapacityBytes is how much content the node can hold. Default: the size of the

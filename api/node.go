@@ -38,6 +38,8 @@ type Node struct {
 	Drain *Drain `json:"drain"` // null: the node is not draining, drained or drain-failed
 	// Capabilities that it announced at its start: numbers (float64) and strings.
 	Capabilities map[string]any `json:"capabilities"`
+	// Spellings has the capabilities that are numbers and also match as they were typed, such as 10G.
+	Spellings map[string]string `json:"spellings,omitempty" required:"false"`
 	// Recent telemetry as known to the answering server; null: unknown.
 	Load            *float64 `json:"load"`              // run queue per core, smoothed
 	FreeBytes       *int64   `json:"free_bytes"`        // on the content volume, above the reserve

@@ -40,9 +40,10 @@ func (a *Announce) SetResources(list placement.Resources) { a.Resources = resour
 // level may not know. The node announces itself again when the level has risen.
 func (a *Announce) AtLevel(level int) *Announce {
 	known := *a
-	if level < placement.QuotaLevel && a.HasPrefixedKeys() {
+	if level < placement.QuotaLevel && a.NeedsQuotaLevel() {
 		known.SetLabels(slices.DeleteFunc(labelsFromRecords(a.Labels), isPrefixedLabel))
-		known.SetCapabilities(slices.DeleteFunc(capabilitiesFromRecords(a.Numbers, a.Texts), isPrefixedCapability))
+		list := slices.DeleteFunc(capabilitiesFromRecords(a.Numbers, a.Texts), isPrefixedCapability)
+		known.SetCapabilities(convert(list, numberOrText))
 	}
 	if level < placement.ConditionsLevel {
 		known.NonVoter = false
@@ -61,7 +62,31 @@ func (a *Announce) AtLevel(level int) *Announce {
 func (a *Announce) RecordedIn(n *placement.Node) bool {
 	return n.NonVoter == a.NonVoter && n.Rack == a.Rack && n.LoadCapacity == a.LoadCapacity &&
 		slices.Equal(n.Resources, resourcesFromRecords(a.Resources)) &&
-		a.HasPrefixedKeys() == hasPrefixedKeys(n.Labels, n.Capabilities)
+		a.NeedsQuotaLevel() == needQuotaLevel(n.Labels, n.Capabilities)
+}
+
+// NeedsQuotaLevel reports whether the announcement has a key with a prefix, or a number with a spelling.
+func (a *Announce) NeedsQuotaLevel() bool {
+	return needQuotaLevel(labelsFromRecords(a.Labels), capabilitiesFromRecords(a.Numbers, a.Texts))
+}
+
+func needQuotaLevel(labels placement.Labels, capabilities placement.Capabilities) bool {
+	return hasPrefixedKeys(labels, capabilities) || slices.ContainsFunc(capabilities, isSpelled)
+}
+
+func isSpelled(c placement.Capability) bool { return c.IsNumber && c.Text != "" }
+
+// numberOrText returns what builds below [placement.QuotaLevel] make of a spelling: a number of 1.10, but
+// a text of 10G.
+func numberOrText(c placement.Capability) placement.Capability {
+	switch {
+	case !isSpelled(c):
+	case placement.CheckExpression("n>"+c.Text) == nil:
+		c.Text = ""
+	default:
+		c.Number, c.IsNumber = 0, false
+	}
+	return c
 }
 
 // HasPrefixedKeys reports whether a label or capability has a key such as example.com/disk, which needs

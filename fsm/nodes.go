@@ -24,8 +24,9 @@ func (t *tx) announce(b *Announce) Result {
 	if err := b.check(); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
-	if t.level < placement.QuotaLevel && b.HasPrefixedKeys() { // older builds refuse them too
-		return refuse(placement.Invalid, "node %s has a key with a prefix, but the cluster is at feature level %d", b.Node, t.level)
+	if t.level < placement.QuotaLevel && b.NeedsQuotaLevel() { // older builds refuse them too
+		return refuse(placement.Invalid, "node %s has a key with a prefix or a number with a spelling, but the cluster is at feature level %d",
+			b.Node, t.level)
 	}
 	if other := t.nodeOfInstance(b.Instance); other != nil && other.ID != b.Node {
 		return refuse(placement.NodeIDTaken, "the data directory of node %s cannot serve as node %s; start it under its own name", other.ID, b.Node)

@@ -42,13 +42,14 @@ type numberRecord struct {
 	Number float64 `cbor:"2,keyasint"`
 }
 
-// capabilitiesToRecords splits capabilities into numbers and texts, so that no record can
-// be both.
+// capabilitiesToRecords splits capabilities into numbers and texts. A number with a spelling is in
+// both, which needs [placement.QuotaLevel].
 func capabilitiesToRecords(list placement.Capabilities) (numbers []numberRecord, texts []labelRecord) {
 	for _, c := range list {
 		if c.IsNumber {
 			numbers = append(numbers, numberRecord{c.Key, c.Number})
-		} else {
+		}
+		if !c.IsNumber || c.Text != "" {
 			texts = append(texts, labelRecord{c.Key, c.Text})
 		}
 	}
@@ -61,7 +62,13 @@ func capabilitiesFromRecords(numbers []numberRecord, texts []labelRecord) placem
 		list = append(list, placement.Capability{Key: r.Key, Number: r.Number, IsNumber: true})
 	}
 	for _, r := range texts {
-		list = append(list, placement.Capability{Key: r.Key, Text: r.Value})
+		some := numbers[:min(len(numbers), placement.CapabilitiesMax)] // more are refused anyway
+		i := slices.IndexFunc(some, func(n numberRecord) bool { return n.Key == r.Key })
+		if i >= 0 && list[i].Text == "" && r.Value != "" {
+			list[i].Text = r.Value
+		} else {
+			list = append(list, placement.Capability{Key: r.Key, Text: r.Value})
+		}
 	}
 	slices.SortStableFunc(list, func(a, b placement.Capability) int { return cmp.Compare(a.Key, b.Key) })
 	return list

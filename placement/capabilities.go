@@ -16,7 +16,7 @@ import (
 type Capability struct {
 	Key      string
 	Number   float64 // finite; 0 for a text
-	Text     string
+	Text     string  // of a number: its spelling, if that is kept; see [ParseCapability]
 	IsNumber bool
 }
 
@@ -38,12 +38,14 @@ const (
 const CapabilityEmptyCopies = "empty_copies"
 
 // CapabilitiesOf returns the capabilities in m. A value must be a string, float64, int,
-// int64 or uint64.
+// int64 or uint64, or a [Capability], whose key is ignored.
 func CapabilitiesOf(m map[string]any) (Capabilities, error) {
 	var list Capabilities
 	for _, k := range sortedKeys(m) {
 		c := Capability{Key: k, IsNumber: true}
 		switch x := m[k].(type) {
+		case Capability:
+			c.Number, c.Text, c.IsNumber = x.Number, x.Text, x.IsNumber
 		case string:
 			c.Text, c.IsNumber = x, false
 		case float64:
@@ -108,6 +110,9 @@ func (l Capabilities) Map() map[string]any {
 // ParseCapability parses KEY=VALUE from a command line. A value that looks like a number or
 // a size (8, 1.5, 16GiB, 24gb, 24 GB, 24G) is a number. Any other value is a text, as is one in
 // quotes, and one whose unit is a single small letter (4k, 10g).
+//
+// A number keeps its spelling in Text if that may be a name (10G, 4K, 1.10), so that an expression
+// which compares with the name matches it.
 func ParseCapability(word string) (Capability, error) {
 	key, value, ok := strings.Cut(word, "=")
 	if !ok {
@@ -116,7 +121,10 @@ func ParseCapability(word string) (Capability, error) {
 	value = strings.TrimSpace(value)
 	c := Capability{Key: strings.TrimSpace(key), Text: value}
 	if n, ok := typedNumber(value); ok {
-		c.Number, c.Text, c.IsNumber = n+0, "", true
+		c.Number, c.IsNumber = n+0, true
+		if _, usual := parseNumber(value); usual && !losesZeros(value) {
+			c.Text = ""
+		}
 	} else if strings.HasPrefix(value, `"`) {
 		text, err := strconv.Unquote(value)
 		if err != nil {
@@ -127,6 +135,13 @@ func ParseCapability(word string) (Capability, error) {
 		c.Text = value[1 : len(value)-1]
 	}
 	return c, Capabilities{c}.Check()
+}
+
+// losesZeros reports whether a decimal number has zeros that its value does not, as 1.10 and 07.
+func losesZeros(value string) bool {
+	whole, fraction, _ := strings.Cut(value, ".")
+	return strings.Trim(value, "0123456789.") == "" && !strings.ContainsAny(value, "eE") &&
+		(len(whole) > 1 && whole[0] == '0' || strings.HasSuffix(fraction, "0"))
 }
 
 // typedNumber reads the value of a new capability. Stored values are read by parseNumber.

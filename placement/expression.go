@@ -72,8 +72,8 @@ func splitExpression(expr string) (key string, rel relation, value string) {
 }
 
 // Matches reports whether the node satisfies an expression (see [CheckExpression]). It does
-// not allocate. A capability that is a number is compared by value. A label or text equals only
-// the same text, but <, <=, > and >= read it as a number.
+// not allocate. A capability that is a number is compared by value, and also equals its own
+// spelling. A label or text equals only the same text, but <, <=, > and >= read it as a number.
 func (n *Node) Matches(expr string) bool {
 	key, rel, want := splitExpression(expr)
 	got, ok := n.lookup(key)
@@ -111,7 +111,7 @@ func (c *Capability) is(value string) bool {
 		return c.Text == value
 	}
 	n, ok := parseNumber(value)
-	return ok && n == c.Number
+	return ok && n == c.Number || c.Text != "" && c.Text == value
 }
 
 // lookup returns the value of an expression's key.

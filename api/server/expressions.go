@@ -64,3 +64,16 @@ func hasPrefixedKey(in *api.Spec) bool {
 	}
 	return slices.ContainsFunc(slices.Concat(in.Require, in.Prefer, in.Near, in.AntiAffinity, in.Colocate), condition.HasPrefixedKey)
 }
+
+// spellings returns the spellings of the numbers that have one, or nil.
+func spellings(list placement.Capabilities) (m map[string]string) {
+	for _, c := range list {
+		if c.IsNumber && c.Text != "" {
+			if m == nil {
+				m = map[string]string{}
+			}
+			m[c.Key] = c.Text
+		}
+	}
+	return m
+}

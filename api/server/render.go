@@ -141,7 +141,7 @@ func (s *Server) renderNode(v *fsm.View, n *placement.Node, status *Status, fact
 		CapacityBytes: n.CapacityBytes, UsedBytes: u.UsedBytes, Weight: n.Weight.Float(),
 		Holders: api.HolderCounts{Pulling: u.Pulling, Ready: u.Ready, Dropping: u.Dropping}, Owners: v.OwnedOn(n.ID).Len(),
 		NoSpace: n.NoSpace, DrainDeadline: api.ClusterTime(n.DrainDeadline), Version: n.Version,
-		Capabilities: n.Capabilities.Map(), Drain: s.drainOf(v, n),
+		Capabilities: n.Capabilities.Map(), Spellings: spellings(n.Capabilities), Drain: s.drainOf(v, n),
 		Rack: n.Rack, Resources: renderResources(n.Resources), UsedResources: renderResources(v.Used(n.ID)), LoadCapacity: n.LoadCapacity.Float(),
 		Conditions: s.conditionsOf(n, status.Node), NonVoter: n.NonVoter, QuarantineWhy: fsm.WhyQuarantined(n),
 	}

@@ -61,7 +61,7 @@ func (m *Member) announcement() rpc.JoinRequest {
 	a.Instance, a.Process, a.Ended = m.Instance(), m.process, m.cfg.Ended()
 	a.SetAddresses(m.addresses())
 	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage()}
-	if a.HasPrefixedKeys() {
+	if a.NeedsQuotaLevel() {
 		req.Announce, req.Whole = *a.AtLevel(placement.QuotaLevel - 1), &a
 	}
 	return req

@@ -170,8 +170,13 @@ func parseCapabilities(words []string) (map[string]any, error) {
 		if _, twice := all[c.Key]; twice {
 			return nil, fmt.Errorf("%s is given twice", c.Key)
 		}
-		if all[c.Key] = c.Text; c.IsNumber {
+		switch {
+		case !c.IsNumber:
+			all[c.Key] = c.Text
+		case c.Text == "":
 			all[c.Key] = c.Number
+		default:
+			all[c.Key] = c
 		}
 	}
 	return all, nil

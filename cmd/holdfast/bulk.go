@@ -94,7 +94,11 @@ func (s *session) createMany(cmd *cobra.Command, file, why string, ignore []stri
 // gives each an idempotency key, so a retry after a failover does not apply it twice.
 func (b *bulk) run(ctx context.Context, chains *chainlist.List) {
 	answers, open := make(chan bulkAnswer), 0
+	older := b.s.translator(ctx)
 	for items := range chains.Batches(bulkChains, bulkBytesMax) {
+		for i := range items {
+			_ = older.translate(&items[i].Spec, nil) // the check of the list has tried it
+		}
 		if open == bulkParallel {
 			b.take(<-answers)
 			open--

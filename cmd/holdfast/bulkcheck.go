@@ -40,6 +40,7 @@ func (s *session) readList(ctx context.Context, file string, opts chainlist.Opti
 
 // specCheck returns a function that judges the spec of a new chain as a server does.
 func (s *session) specCheck(ctx context.Context) func(*api.Spec) error {
+	older := s.translator(ctx)
 	cluster := sync.OnceValue(func() *condition.Cluster { return condition.OfNodes(s.nodesForConditions(ctx)) })
 	return func(in *api.Spec) error {
 		_, err := specs.Read(in, func(spec *placement.Spec) error {
@@ -48,7 +49,11 @@ func (s *session) specCheck(ctx context.Context) func(*api.Spec) error {
 			}
 			return cluster().ReadSpec(spec, nil)
 		})
-		return err
+		if err != nil {
+			return err
+		}
+		tried := *in
+		return older.translate(&tried, nil)
 	}
 }
 
@@ -61,6 +66,9 @@ func (s *session) nodesForConditions(ctx context.Context) []*placement.Node {
 		if n := &listed[i]; n.State != "left" {
 			labels, _ := placement.LabelsOf(n.Labels) // the cluster has checked both
 			capabilities, _ := placement.CapabilitiesOf(n.Capabilities)
+			for j := range capabilities {
+				capabilities[j].Text = cmp.Or(n.Spellings[capabilities[j].Key], capabilities[j].Text)
+			}
 			nodes = append(nodes, &placement.Node{
 				ID: placement.NodeID(n.ID), Zone: n.Zone, Rack: n.Rack, Labels: labels, Capabilities: capabilities,
 			})

@@ -146,6 +146,9 @@ func chainCreateCommand(a *access) *cobra.Command {
 		if err := spec.change(cmd, &wanted); err != nil {
 			return err
 		}
+		if err := s.translator(cmd.Context()).translate(&wanted, nil); err != nil {
+			return usage("--%w", err)
+		}
 		c, err := s.PutChain(cmd.Context(), args[0], wanted, client.CreateOnly(), client.Because(*why), client.From(*from))
 		if isCode(err, api.Exists) {
 			return fmt.Errorf("%w; to change its settings: holdfast chain update %s", err, args[0])
@@ -196,8 +199,12 @@ func (s *session) updateSpec(cmd *cobra.Command, id, why string, change func(*ap
 		return err
 	}
 	c.Spec.Owned = nil // unchanged; older nodes do not know the field
+	old := conditionsOf(&c.Spec)
 	if err := change(&c.Spec); err != nil {
 		return err
+	}
+	if err := s.translator(cmd.Context()).translate(&c.Spec, old); err != nil {
+		return usage("--%w", err)
 	}
 	opts = append(opts, client.IfGeneration(c.Generation), client.Because(why))
 	c, err = s.PutChain(cmd.Context(), id, c.Spec, opts...)

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"crypto/sha256"
-	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,25 +9,11 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/internal/limits"
-	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/internal/condition"
 )
 
-var hostForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
-
-// nodeIDOf returns the id of a node with a name. A host name that is too long for an id becomes its
-// start and a hash of the whole, in lower case. Data directories have such ids, so the rule must stay.
-func nodeIDOf(name string) string {
-	if len(name) <= placement.NodeIDMax || len(strings.TrimSuffix(name, ".")) > limits.HostNameBytes || !hostForm.MatchString(name) {
-		return name
-	}
-	name = strings.TrimSuffix(strings.ToLower(name), ".")
-	if len(name) <= placement.NodeIDMax {
-		return name
-	}
-	sum := sha256.Sum256([]byte(name))
-	return fmt.Sprintf("%.51s-%x", name, sum[:6])
-}
+// nodeIDOf returns the id of a node with a name.
+func nodeIDOf(name string) string { return condition.NodeID(name) }
 
 // resolveNodes replaces host names by node ids, in the arguments and flags of a command whose usage
 // says NODE. So "$(hostname)" names the node of that host, however it is spelled.

@@ -210,14 +210,14 @@ func writeNode(w io.Writer, n *api.Node) {
 	fmt.Fprintf(w, "used\t%s of %s\n", formatBytes(n.UsedBytes), capacity(n))
 	writeResources(w, n)
 	fmt.Fprintf(w, "weight\t%g\n", n.Weight)
-	writeCapabilities(w, n.Capabilities)
+	writeCapabilities(w, n.Capabilities, n.Spellings)
 	fmt.Fprintf(w, "now\t%s\n", strings.Join(nowWords(n), ", "))
 	fmt.Fprintf(w, "instance\t%s, incarnation %d, version %s\n", dash(n.Instance), n.Incarnation, dash(n.Version))
 }
 
 // writeCapabilities writes one line per capability. Numbers of bytes are also written with
 // a unit.
-func writeCapabilities(w io.Writer, m map[string]any) {
+func writeCapabilities(w io.Writer, m map[string]any, spellings map[string]string) {
 	title := "capabilities"
 	if len(m) == 0 {
 		fmt.Fprintf(w, "%s\t-\n", title)
@@ -226,7 +226,9 @@ func writeCapabilities(w io.Writer, m map[string]any) {
 		value := fmt.Sprint(m[k])
 		if n, ok := m[k].(float64); ok {
 			value = strconv.FormatFloat(n, 'f', -1, 64)
-			if strings.HasSuffix(k, "_bytes") && math.Abs(n) < math.MaxInt64 {
+			if typed, ok := spellings[k]; ok {
+				value = typed + " (" + value + ")"
+			} else if strings.HasSuffix(k, "_bytes") && math.Abs(n) < math.MaxInt64 {
 				value += " (" + formatBytes(int64(n)) + ")"
 			}
 		}

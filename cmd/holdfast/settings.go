@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // configFlag is the flag that names the file of settings.
@@ -163,6 +165,10 @@ func words(f *pflag.Flag, v *yamlfile.Value) ([]string, error) {
 		if len(item.Items) > 1 {
 			return nil, errors.New("expected a list of simple values")
 		}
+		if !item.Plain && strings.Contains(item.Text, ",") { // an item in quotes stays whole
+			all = append(all, item.Text)
+			continue
+		}
 		some, err := words(f, item)
 		if err != nil {
 			return nil, err
@@ -176,12 +182,33 @@ func words(f *pflag.Flag, v *yamlfile.Value) ([]string, error) {
 		case field.Value.Empty():
 			return nil, fmt.Errorf("%.80q: a value is missing; write KEY: VALUE, and put a value with a comma in quotes", field.Key)
 		}
-		all = append(all, field.Key+"="+field.Value.Text)
+		all = append(all, field.Key+"="+mappedValue(f, field.Value))
 	}
 	if v.Kind == yamlfile.Mapping {
 		slices.Sort(all)
 	}
 	return all, nil
+}
+
+// mappedValue returns a value of a mapping as it is written after KEY= on the command line.
+func mappedValue(f *pflag.Flag, v *yamlfile.Value) string {
+	if f.Name != "capability" && f.Name != "resource" {
+		return v.Text
+	}
+	if v.Misread() != v.Text { // perhaps a number that only YAML knows
+		return yamlfile.Decimal(v.Text)
+	}
+	if f.Name == "resource" || v.Plain {
+		return v.Text
+	}
+	// Quotes make a text of what may be a version or a name. Templates also put them around counts and
+	// sizes, as in "8" and "16GiB", which stay numbers.
+	c, err := placement.ParseCapability("k=" + v.Text)
+	if _, notDecimal := strconv.ParseFloat(v.Text, 64); err == nil && c.IsNumber &&
+		(c.Text != "" || notDecimal == nil && strings.Contains(v.Text, ".")) {
+		return strconv.Quote(v.Text)
+	}
+	return v.Text
 }
 
 // splitList splits text at commas, as a repeatable flag does. In "note=a,b", where no KEY=VALUE

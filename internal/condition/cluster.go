@@ -95,7 +95,7 @@ func (c *Cluster) collect(n *placement.Node) {
 		add(l.Key, property{text: l.Value})
 	}
 	for _, x := range n.Capabilities {
-		if x.IsNumber {
+		if x.IsNumber && x.Text == "" {
 			x.Text = strconv.FormatFloat(x.Number, 'f', -1, 64)
 		}
 		add(x.Key, property{x.Text, x.IsNumber})

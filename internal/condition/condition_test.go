@@ -156,3 +156,25 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+// A long host name names its node, also in the advice for a stored condition.
+func TestLongHostName(t *testing.T) {
+	long := strings.Repeat("Machine.", 10) + "example"
+	c, want := OfNodes([]*placement.Node{{ID: placement.NodeID(NodeID(long))}}), "node!="+NodeID(long)
+	if got, err := readOne(c, "require", "node!="+long); err != nil || got[0] != want {
+		t.Errorf("got %q, %v; want %s", got, err, want)
+	}
+	if why := c.Suspect("node!="+long, false); !strings.Contains(why, "write "+want) {
+		t.Errorf("suspect: %q", why)
+	}
+}
+
+// Reading ends with the condition that is one too many: it does not get to the invalid one.
+func TestTooManyEndsReading(t *testing.T) {
+	list := "z!=a" + strings.Repeat(",b", 25)
+	for _, texts := range [][]string{{list, list, "="}, {list + " && " + list + " && ="}, {list + ",c,d,e,f,g,h,i,*"}} {
+		if err := testCluster(t).ReadSpec(&placement.Spec{Require: texts}, nil); err == nil || !strings.Contains(err.Error(), "at most 32") {
+			t.Errorf("%q: %v", texts, err)
+		}
+	}
+}

@@ -87,7 +87,7 @@ func (c *Cluster) explain(t term) (text string, sure bool) {
 
 // misspelled explains a stored condition that would be read differently as new input.
 func (c *Cluster) misspelled(t term) string {
-	if isPlain(t.value) {
+	if isPlain(t.value) && (t.key != "node" || NodeID(t.value) == t.value) {
 		return ""
 	}
 	exprs, err := c.read(t.String(), false)
@@ -138,7 +138,7 @@ func (c *Cluster) missedValue(t term) (why string, sure bool) {
 
 // missedNumber explains a comparison that no node satisfies.
 func (c *Cluster) missedNumber(t term) (why string, sure bool) {
-	if p, ok := c.findValue(t.key, func(p property) bool { return !isStoredNumber(p.text) }); ok {
+	if p, ok := c.findValue(t.key, func(p property) bool { return !p.number && !isStoredNumber(p.text) }); ok {
 		why = fmt.Sprintf("%s is the text %q, not a number", t.key, p.text)
 		if number, err := storedNumber(p.text); err == nil {
 			return why + "; give the node " + t.key + "=" + number, true

@@ -14,6 +14,8 @@ import (
 // textMax is the length from which a text is not examined: the stored grammar refuses it.
 const textMax = 2048
 
+var errTooMany = fmt.Errorf("at most %d conditions are allowed, and each value of a list counts as one", placement.ExpressionsMax)
+
 // List is one of the lists of conditions in a spec.
 type List struct {
 	Field string // its name in the API
@@ -67,7 +69,9 @@ func (c *Cluster) ReadSpec(s, old *placement.Spec) error {
 			if err != nil {
 				return fmt.Errorf("%s: %.80q: %w", l.Field, text, err)
 			}
-			all = append(all, exprs...)
+			if all = append(all, exprs...); len(all) > placement.ExpressionsMax {
+				return fmt.Errorf("%s: %w", l.Field, errTooMany)
+			}
 		}
 		*l.Exprs = all
 	}
@@ -132,7 +136,9 @@ func (c *Cluster) parse(text string, peers bool) (all []term, err error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, terms...)
+		if all = append(all, terms...); len(all) > placement.ExpressionsMax {
+			return nil, errTooMany
+		}
 	}
 	return all, nil
 }
@@ -177,10 +183,16 @@ func (c *Cluster) readTerm(t term) (terms []term, err error) {
 	if t.key == "zone" || t.key == "node" { // their names have no blanks
 		values = splitAtBlanks(values)
 	}
+	if len(values) > placement.ExpressionsMax {
+		return nil, errTooMany
+	}
 	for _, typed := range values {
 		value, quoted, err := readValue(t, typed, len(values))
 		if err != nil {
 			return nil, err
+		}
+		if t.key == "node" {
+			value = NodeID(value)
 		}
 		one := term{t.key, t.op, value}
 		if !quoted {

@@ -156,6 +156,9 @@ func split(text string, separators []string, cuts func(separator, rest string) b
 			continue
 		}
 		for _, separator := range separators {
+			if text[i] != separator[0] { // none begins with a letter
+				continue
+			}
 			if rest, ok := cutWord(text[i:], separator); ok && cuts(separator, rest) {
 				parts = append(parts, strings.TrimSpace(text[start:i]))
 				start = i + len(separator)

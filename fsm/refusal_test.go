@@ -58,7 +58,9 @@ func refusals() []refusal {
 		{placement.Invalid, "capability without a key", announced(func(a *Announce) { a.Numbers = []numberRecord{{"", 1}} })},
 		{placement.Invalid, "capability that is no number", announced(func(a *Announce) { a.Numbers = []numberRecord{{"k", math.NaN()}} })},
 		{placement.Invalid, "capability without end", announced(func(a *Announce) { a.Numbers = []numberRecord{{"k", math.Inf(-1)}} })},
-		{placement.Invalid, "capability in two forms", announced(func(a *Announce) { a.Numbers, a.Texts = []numberRecord{{"k", 1}}, []labelRecord{{"k", "1"}} })},
+		{placement.Invalid, "capability with two spellings", announced(func(a *Announce) {
+			a.Numbers, a.Texts = []numberRecord{{"k", 1}}, []labelRecord{{"k", "01"}, {"k", "1.0"}}
+		})},
 		{placement.Invalid, "too many capabilities", announced(func(a *Announce) { a.Texts = make([]labelRecord, placement.CapabilitiesMax+1) })},
 		{placement.Unsupported, "client", announced(func(a *Announce) { a.Role = placement.RoleClient })},
 		{placement.Unsupported, "old build", announced(func(a *Announce) { a.FeatureLevel = 0 })},

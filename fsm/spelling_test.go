@@ -26,3 +26,16 @@ func TestSpellingsAtLevel(t *testing.T) {
 		}
 	}
 }
+
+// Earlier builds refuse a key that is both a number and a text, so their logs must replay that way.
+func TestSpellingsNeedTheirLevel(t *testing.T) {
+	r := newRigAt(t, placement.QuotaLevel-1, "a")
+	n := *r.m.View().Node("a")
+	n.FeatureLevel, n.Capabilities = Level, placement.Capabilities{{Key: "net", Number: 10e9, Text: "10G", IsNumber: true}}
+	r.refuses(placement.Invalid, NewAnnounce(&n))
+	r.do(&RaiseLevel{placement.QuotaLevel})
+	r.do(NewAnnounce(&n))
+	if got := r.m.View().Node("a").Capabilities; !slices.Equal(got, n.Capabilities) {
+		t.Errorf("at the level, the state has %+v", got)
+	}
+}

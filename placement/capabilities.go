@@ -151,7 +151,7 @@ func typedNumber(value string) (float64, bool) {
 	}
 	// One letter more often ends a name than a size: 4k, 1080p, 7B.
 	unit := strings.TrimLeft(value, "0123456789. ")
-	if unit == "" || len(unit) == 1 && !strings.Contains("KMGT", unit) || !unicode.IsLetter(rune(unit[0])) {
+	if unit == "" || len(unit) == 1 && !strings.ContainsAny(unit, "KMGT") || !unicode.IsLetter(rune(unit[0])) {
 		return 0, false
 	}
 	n, err := units.ParseAmount(value)

@@ -187,7 +187,7 @@ func (c *Cluster) readTerm(t term) (terms []term, err error) {
 		return nil, errTooMany
 	}
 	for _, typed := range values {
-		value, quoted, err := readValue(t, typed, len(values))
+		value, quoted, err := readValue(typed, len(values))
 		if err != nil {
 			return nil, err
 		}
@@ -224,7 +224,7 @@ func readPeers(t term) (terms []term, err error) {
 	}
 	values := items(t.value)
 	for _, typed := range values {
-		value, _, err := readValue(t, typed, len(values))
+		value, _, err := readValue(typed, len(values))
 		if err != nil {
 			return nil, err
 		}
@@ -234,7 +234,7 @@ func readPeers(t term) (terms []term, err error) {
 }
 
 // readValue reads one of the count values of t.
-func readValue(t term, typed string, count int) (value string, quoted bool, err error) {
+func readValue(typed string, count int) (value string, quoted bool, err error) {
 	value, quoted = unquote(typed)
 	why := ""
 	switch {

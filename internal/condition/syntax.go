@@ -71,9 +71,22 @@ func cutKey(text string) (key, rest string) {
 // cutOperator returns the stored spelling of the operator that text begins with, or "", and what follows it.
 func cutOperator(text string) (op, rest string) {
 	for _, s := range [][2]string{
-		{"===", "="}, {"!==", "!="}, {"==", "="}, {"!=", "!="}, {"=!", "!="}, {"<>", "!="}, {"≠", "!="},
-		{">=", ">="}, {"=>", ">="}, {"≥", ">="}, {"<=", "<="}, {"=<", "<="}, {"≤", "<="},
-		{"=", "="}, {">", ">"}, {"<", "<"},
+		{"===", "="},
+		{"!==", "!="},
+		{"==", "="},
+		{"!=", "!="},
+		{"=!", "!="},
+		{"<>", "!="},
+		{"≠", "!="},
+		{">=", ">="},
+		{"=>", ">="},
+		{"≥", ">="},
+		{"<=", "<="},
+		{"=<", "<="},
+		{"≤", "<="},
+		{"=", "="},
+		{">", ">"},
+		{"<", "<"},
 	} {
 		if rest, ok := strings.CutPrefix(text, s[0]); ok {
 			return s[1], strings.TrimSpace(rest)

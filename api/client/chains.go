@@ -3,18 +3,35 @@ package client
 import (
 	"context"
 	"iter"
+	"maps"
 	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
 // PutChain creates a chain or replaces its spec; see Created in [Meta].
 func (c *Client) PutChain(ctx context.Context, id string, spec api.Spec, opts ...CallOption) (*api.Chain, error) {
+	if err := checkEncoding(id, &spec); err != nil {
+		return nil, err
+	}
 	k := newCall(http.MethodPut, chainPath(id), opts)
 	return get[api.Chain](ctx, c, k.with(api.ChainPut{Spec: spec, From: api.NullString(k.from), Verbatim: k.verbatim}))
+}
+
+// checkEncoding refuses a spec with text that is not UTF-8, which JSON would garble.
+func checkEncoding(id string, spec *api.Spec) error {
+	texts := slices.Concat(spec.Require, spec.Prefer, spec.Near, spec.AntiAffinity, spec.Colocate)
+	for _, text := range slices.AppendSeq(texts, maps.Values(spec.Labels)) {
+		if !utf8.ValidString(text) {
+			return api.InvalidField("spec", "chain %s: %.40q is not UTF-8", id, text)
+		}
+	}
+	return nil
 }
 
 // Chain returns a chain.
@@ -88,6 +105,9 @@ func (c *Client) DeleteEmptyChain(ctx context.Context, id, reason string, opts .
 func (c *Client) PutChains(ctx context.Context, items []api.BatchItem, opts ...CallOption) ([]api.BatchResult, error) {
 	body := sparseBatch{Chains: make([]sparseItem, len(items))}
 	for i := range items {
+		if err := checkEncoding(items[i].ID, &items[i].Spec); err != nil {
+			return nil, err
+		}
 		body.Chains[i] = sparseItem{items[i].ID, sparse(&items[i].Spec), string(items[i].From)}
 	}
 	out, err := get[api.BatchResults](ctx, c, newCall(http.MethodPost, "/v1/chains:batch", opts).with(body))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -72,12 +73,12 @@ func writeActs(w io.Writer, acts []api.ActRecord, wide bool) {
 	}
 	for i := range acts {
 		a := &acts[i]
+		text := changes(withTimes(a, a.Before), withTimes(a, a.After))
 		if wide {
 			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", units.FormatTime(a.WallTime), a.Revision, dash(a.Actor), a.Act, dash(a.Target),
-				changes(a.Before, a.After), dash(a.Reason))
+				text, dash(a.Reason))
 			continue
 		}
-		text := changes(a.Before, a.After)
 		switch {
 		case a.Reason == "":
 		case len(a.Before)+len(a.After) == 0:
@@ -87,6 +88,25 @@ func writeActs(w io.Writer, acts []api.ActRecord, wide bool) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", formatAgo(a.WallTime), dash(a.Actor), a.Act, dash(a.Target), text)
 	}
+}
+
+// withTimes returns fields of an act with times of day in place of those of the cluster's clock.
+func withTimes(a *api.ActRecord, fields map[string]any) map[string]any {
+	fields = maps.Clone(fields)
+	for name, value := range fields {
+		switch x := value.(type) {
+		case map[string]any:
+			if name != "uses" && name != "resources" { // people choose the names in these
+				fields[name] = withTimes(a, x)
+			}
+		case float64:
+			if slices.Contains([]string{"since", "until", "deadline", "expires"}, name[strings.LastIndex(name, "_")+1:]) {
+				later := time.Duration(x*float64(time.Second)) - time.Duration(a.ClusterTime)
+				fields[name] = a.WallTime.Add(later.Round(time.Second)).UTC().Format(time.RFC3339)
+			}
+		}
+	}
+	return fields
 }
 
 // changes lists fields with their values before and after: "weight 1 -> 0.25".
@@ -136,7 +156,9 @@ func valueText(v any) string {
 
 // writePastChain prints a chain as it was at an earlier time.
 func writePastChain(w io.Writer, c *api.Chain, when string, wide bool) {
-	if _, relative := units.ParseAgo(when); relative {
+	if ago, relative := units.ParseAgo(when); relative && ago <= 0 {
+		when = "now"
+	} else if relative {
 		when += " ago"
 	}
 	fmt.Fprintf(w, "chain\t%s, %s: %d of %s live, as of %s\n", c.ID, c.Health, live(c), copies(c.Spec.Desired), when)

@@ -27,7 +27,7 @@ func (s *session) readList(ctx context.Context, file string, opts chainlist.Opti
 		defer f.Close()
 		in, name = f, file
 	}
-	opts.Check = s.specCheck(ctx)
+	opts.Name, opts.Check = file, s.specCheck(ctx)
 	l, err := chainlist.Read(in, opts)
 	if err != nil {
 		return nil, usage("%s: %w; no chain was created", name, err)

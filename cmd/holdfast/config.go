@@ -52,6 +52,7 @@ func configSetCommand(a *access) *cobra.Command {
 			if !ok || key == "" {
 				return usage("%q is not KEY=VALUE; holdfast config set --help lists the keys", word)
 			}
+			key = configKey(key)
 			var err error
 			if keys[key], err = configValue(key, value); err != nil {
 				return usage("%s: %w", key, err)
@@ -82,12 +83,15 @@ func configResetCommand(a *access) *cobra.Command {
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		keys := map[string]any{}
 		for _, key := range args {
-			keys[key] = nil
+			keys[configKey(key)] = nil
 		}
 		return s.patchConfig(cmd, keys, *why)
 	})
 	return cmd
 }
+
+// configKey returns the key that a name such as score-floor stands for.
+func configKey(name string) string { return strings.ToLower(strings.ReplaceAll(name, "-", "_")) }
 
 // isBytes reports whether the value of a key is a number of bytes.
 func isBytes(key string) bool {

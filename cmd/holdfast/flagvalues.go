@@ -97,7 +97,8 @@ func (r rateValue) Set(text string) error {
 }
 
 // timeValue is the value of a flag for a time, in a form that servers of every version read: RFC
-// 3339, or a duration ago. A duration stays one, so that the server's clock counts.
+// 3339, or a duration ago. A duration stays one, so that the server's clock counts. -3s is
+// 3s ago, too.
 type timeValue string
 
 // Set implements pflag.Value.
@@ -106,7 +107,7 @@ func (t *timeValue) Set(text string) error {
 		*t = ""
 		return nil
 	}
-	if ago, ok := units.ParseAgo(text); ok {
+	if ago, ok := units.ParseAgo(strings.TrimPrefix(text, "-")); ok {
 		*t = timeValue(units.FormatDurationExact(ago))
 		return nil
 	}
@@ -127,7 +128,7 @@ type ageValue time.Duration
 // Set implements pflag.Value.
 func (a *ageValue) Set(text string) error {
 	now := time.Now()
-	at, err := units.ParseTime(text, now)
+	at, err := units.ParseTime(strings.TrimPrefix(text, "-"), now)
 	*a = ageValue(now.Sub(at))
 	return err
 }

@@ -114,6 +114,10 @@ func (n *identityNotes) keepPaths(flags *pflag.FlagSet, v *agentFlags) {
 			whole, _ := filepath.Abs(path)
 			n.warnings = append(n.warnings, fmt.Sprintf("%s %s is not in the home directory, because an earlier version has "+
 				"created a directory named ~: write %s: '%s'", f.Name, path, f.Name, whole))
+		} else if strings.IndexAny(path, "$%") == 0 && variableInPath.MatchString(path) { // see checkVariables
+			whole, _ := filepath.Abs(path)
+			n.warnings = append(n.warnings, fmt.Sprintf("%s %s is not expanded, and an earlier version has "+
+				"created a directory of that name: write %s: '%s'", f.Name, path, f.Name, whole))
 		}
 	}
 	flags.VisitAll(func(f *pflag.Flag) {

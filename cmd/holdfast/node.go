@@ -259,7 +259,7 @@ func nowWords(n *api.Node) []string {
 func labels(m map[string]string) string {
 	parts := make([]string, 0, len(m))
 	for _, k := range slices.Sorted(maps.Keys(m)) {
-		parts = append(parts, k+"="+m[k])
+		parts = append(parts, labelWord(k, m[k]))
 	}
 	return list(parts)
 }

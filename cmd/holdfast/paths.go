@@ -2,8 +2,10 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -39,6 +41,9 @@ type pathValue struct {
 
 // Set implements pflag.Value.
 func (v pathValue) Set(path string) error {
+	if err := checkVariables(path); err != nil {
+		return err
+	}
 	path, err := v.p.expandHome(path)
 	if err != nil {
 		return err
@@ -61,6 +66,20 @@ func (p *program) expandHome(path string) (string, error) {
 		return "", errors.New("~ is unknown, because HOME is not set: write the whole path")
 	}
 	return filepath.Join(home, rest), nil
+}
+
+// variableInPath matches a variable as shells write it, up to the end of its part of a path.
+var variableInPath = regexp.MustCompile(`(^\$\w+|\$[A-Z_][A-Z0-9_]+|\$\{[^}]+\}|\$\([^)]+\)|%[A-Za-z_]\w{2,}%)[^/\\]*`)
+
+// checkVariables refuses a path with a variable that no shell has replaced. It allows a path that
+// exists, since earlier builds have put data there, and one below a directory of that name.
+func checkVariables(path string) error {
+	for _, at := range variableInPath.FindAllStringSubmatchIndex(path, -1) {
+		if !exists(path) && (at[0] == 0 || !exists(path[:at[1]])) {
+			return fmt.Errorf("%s is not expanded: write the whole path, or ~ for the home directory", path[at[2]:at[3]])
+		}
+	}
+	return nil
 }
 
 func exists(path string) bool {

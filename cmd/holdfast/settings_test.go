@@ -83,6 +83,7 @@ func TestMisreadIdentityIsKept(t *testing.T) {
 		{"---\nnode-id: n1\ncluster: prod", "data", "host-1", "holdfast", "write cluster: 'holdfast'"},
 		{"node-id: HOST-1", "data", "host-1", "holdfast", "write node-id: 'host-1'"},
 		{"data-dir: ~/d\nnode-id: 1.10", "~/d", "1.1", "holdfast", "a directory named ~"},
+		{"data-dir: $HOME/d\nnode-id: n1", "$HOME/d", "n1", "holdfast", "created a directory of that name"},
 		{"data-dir: 010\nnode-id: 010", "8", "8", "holdfast", "write data-dir: '8'"},
 	} {
 		t.Chdir(t.TempDir())

@@ -28,7 +28,7 @@ func specFlags(cmd *cobra.Command) *specValues {
 	optional(f.IntVar, &v.MinReady, "min-ready", 0, "`NUMBER` of live copies that moves must leave (default: as --desired)")
 	f.Var((*bytesValue)(v.SizeBytes), "size", "expected `BYTES` of one copy, such as 20GiB")
 	optional(f.Float64Var, &v.Weight, "weight", 1, "`NUMBER`: load of one copy compared with other chains")
-	f.StringArrayVar(&v.labels, "label", nil, "`KEY=VALUE` of your choice (repeatable)")
+	f.StringArrayVar(&v.labels, "label", nil, "`KEY=VALUE` of your choice, or several with commas; 'k=\"a=1,b=2\"' is one (repeatable)")
 	f.StringVar((*string)(&v.Policy), "policy", "eager", "`POLICY`: whether balance moves the chain: eager, lazy (only from bad nodes) or pinned (never)")
 	optional(f.Float64Var, &v.Floor, "floor", 0, "`SCORE`: balance moves copies from nodes below it (default: the cluster's)")
 	optional(f.Float64Var, &v.Gap, "gap", 0, "`SCORE`: how much better the other node must be (default: the cluster's)")
@@ -61,7 +61,7 @@ func (v *specValues) change(cmd *cobra.Command, spec *api.Spec) error {
 		return usage("--weight, --floor or --gap: give a finite number")
 	}
 	if given("label") {
-		labels, err := parseLabels(v.labels)
+		labels, err := parseLabels(splitLabels(v.labels))
 		if err != nil {
 			return usage("--label: %w", err)
 		}

@@ -26,9 +26,14 @@ func (n Notation) ParseSize(text string) (int64, error) {
 	return size, nil
 }
 
-// ParseRate parses a number of bytes per second: a size, with or without /s.
+// ParseRate parses a number of bytes per second: a size, with or without /s. It refuses what may be
+// bits: 100Mb/s, 100Mbit/s, 100Mbps.
 func ParseRate(text string) (int64, error) {
-	return ParseSize(strings.TrimSuffix(strings.TrimSpace(text), "/s"))
+	size, perSecond := strings.CutSuffix(strings.TrimSpace(text), "/s")
+	if perSecond && strings.HasSuffix(size, "b") || strings.HasSuffix(size, "bps") || strings.Contains(strings.ToLower(size), "bit") {
+		return 0, fmt.Errorf("%.40q looks like bits: write bytes, such as 125MB/s for 1 Gbit/s", text)
+	}
+	return ParseSize(size)
 }
 
 func (n Notation) size(text string) (int64, error) {

@@ -85,6 +85,8 @@ func TestErrors(t *testing.T) {
 		"on: y\nname: a: b":                        "line 2: invalid YAML: mapping values",
 		"on: y\nname: \x1b[0m":                     "line 2: invalid YAML: control characters",
 		"on: y\nname: m\xfcller":                   "line 2 is not UTF-8",
+		"on: y\nzones: [!gpu]":                     `line 2: put text that begins with "!" in quotes`,
+		"a: [{b: ['c', !spot]}]":                   `line 1: put text that begins with "!" in quotes`,
 		"on: y\nzones: [!gpu ]":                    `line 2: unknown tag "!gpu"`,
 		"on: y\nzones: [*all]":                     "line 2: alias without an anchor",
 		"on: y\nname: {{ host }}":                  "line 2: a key is a mapping",

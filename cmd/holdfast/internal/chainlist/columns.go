@@ -26,7 +26,6 @@ type column struct {
 	rank    int    // above 0 if it may have the ids
 	numeric bool   // its cells show how the file writes numbers
 	unit    string // of cells that have none
-	literal bool   // N/A and the like are text
 	ignored bool
 }
 
@@ -52,13 +51,13 @@ func columnOf(name string) column {
 		return col
 	}
 	if key, ok := cutPrefix(name, "labels", "label"); ok {
-		return column{key: "labels." + key, literal: true, set: func(item *api.BatchItem, v value) error { return addLabel(&item.Spec, key, v) }}
+		return column{key: "labels." + key, set: func(item *api.BatchItem, v value) error { return addLabel(&item.Spec, key, v) }}
 	}
 	if key, ok := cutPrefix(name, "uses", "use"); ok {
 		return column{key: "uses." + key, numeric: true, set: func(item *api.BatchItem, v value) error { return addUse(&item.Spec, key, v) }}
 	}
 	if rank := idRank(name); rank > 0 {
-		return column{key: "id", rank: rank, literal: true, set: func(item *api.BatchItem, v value) error { return v.setText(&item.ID) }}
+		return column{key: "id", rank: rank, set: func(item *api.BatchItem, v value) error { return v.setText(&item.ID) }}
 	}
 	return withUnit(name)
 }
@@ -141,7 +140,7 @@ func idRank(name string) int {
 		return rankNoun
 	case key == "ids", key == "names", isCommon(strings.TrimSuffix(key, "s")):
 		return rankPlural
-	case isNoun(noun), key == "key", endsInID(name):
+	case isNoun(noun), isNoun(strings.TrimSuffix(key, "s")), key == "key", endsInID(name):
 		return rankGuess
 	}
 	return 0
@@ -158,7 +157,13 @@ func endsInID(name string) bool {
 
 // read sets the column's setting to a value, unless that stands for nothing.
 func (c *column) read(item *api.BatchItem, v value) error {
-	if !c.literal && v.isNothing() {
+	isLabel := strings.HasPrefix(c.key, "labels.")
+	switch err := v.checkExport(); {
+	case c.rank > 0: // null is an id, and an error is none
+	case err != nil:
+		return err
+	case isLabel && (strings.EqualFold(v.text, "na") || strings.EqualFold(v.text, "nan")): // a region, a name
+	case v.isNothing():
 		return nil
 	}
 	if c.unit != "" && strings.TrimRightFunc(v.text, unicode.IsLetter) == v.text && !strings.Contains(v.text, ":") {

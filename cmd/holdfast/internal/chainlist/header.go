@@ -31,7 +31,7 @@ func (s *source) findHeader() error {
 	var above, titles []cursor
 	onlyTitles := true // no row so far can be a chain of a list of ids
 	for c := s.body; len(above) <= titleRowsMax && c.skipLines(isEmptyOrComment) && !isJSON(c.rest); {
-		h := bestReading(c, seps)
+		h := bestReading(c, seps, s.sheet && len(above) == 0)
 		if h.score > best.score && (len(h.filled()) > 1 || onlyTitles) {
 			best, titles = h, above
 		}
@@ -53,7 +53,7 @@ func (s *source) findHeader() error {
 		if s.table, err = s.newTable(&best); err != nil {
 			return atLine(best.line, err)
 		}
-	} else if s.header = best.cells[0]; !endsInID(s.header) && squeeze(s.header) != "id" {
+	} else if s.header = best.cells[0]; !endsInID(s.header) && squeeze(s.header) != "id" || s.sheet && best.score == rankGuess {
 		s.warnOnce("header", `line %d: %s is taken for a header; if it is a chain, write {"id":%[2]q}`, best.line, s.header)
 	}
 	return s.skipTitles(titles, best.line)
@@ -73,11 +73,20 @@ func (s *source) readSeparator() []string {
 }
 
 func isEmptyOrComment(line string) bool {
-	return line[0] == '#' || strings.Trim(line, separators+`" `) == ""
+	return line[0] == '#' && !isNumberedHeader(line) || strings.Trim(line, separators+`" `) == ""
+}
+
+// isNumberedHeader reports whether a line is a header whose first column, #, counts the rows.
+func isNumberedHeader(line string) bool {
+	if strings.IndexAny(strings.TrimLeft(line[1:], " "), separators) != 0 {
+		return false
+	}
+	return bestReading(cursor{line, 1}, strings.Split(separators, ""), false).score > 0
 }
 
 // bestReading reads a row with each separator, and returns the reading that is most like a header.
-func bestReading(at cursor, seps []string) (best candidate) {
+// If one is expected, a single word such as customer will do.
+func bestReading(at cursor, seps []string, expected bool) (best candidate) {
 	for _, sep := range seps {
 		h := candidate{sep: sep, after: at}
 		var err error
@@ -99,7 +108,7 @@ func bestReading(at cursor, seps []string) (best candidate) {
 		switch {
 		case rank == 0:
 		case sep == aligned && (known == 0 || 2*known < width-1): // words of a title
-		case width == 1 && rank == rankGuess && invalid == nil: // it may as well be a chain
+		case width == 1 && rank == rankGuess && invalid == nil && !expected: // it may as well be a chain
 		default:
 			if h.score = 2*rankBest*known + rank; h.score > best.score {
 				best = h

@@ -29,6 +29,7 @@ var errTooMany = fmt.Errorf("a list may have at most %s lines or chains: split i
 type Options struct {
 	Defaults api.Spec // for the settings that a chain does not have
 	Ignore   []string // columns, or keys of JSON objects, that are left out
+	Name     string   // of the file, if any: a .csv or .tsv is more likely to have a header
 
 	// Check returns why the cluster would refuse a spec. It may be nil.
 	Check func(*api.Spec) error
@@ -53,7 +54,7 @@ func Read(in io.Reader, opts Options) (*List, error) {
 	if strings.Count(text, "\n") > limits.ListChains {
 		return nil, errTooMany
 	}
-	src, err := newSource(text, opts.Ignore)
+	src, err := newSource(text, &opts)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,9 @@ func TestLists(t *testing.T) {
 		{"Order ID\nacme\n", "acme", ""},
 		{"\nName\n----\nacme\n", "acme", "line 2: Name is taken for a header"},
 		{"Tenants\nid\nacme\n", "acme", `line 1: "Tenants" is taken for a title`},
-		{"database\nname\nweb\n", "database / name / web", ""},
+		{"database\nname\nweb\n", "database / name / web", "database is taken for a chain"},
+		{"# a list\nCustomers\nacme\n", "Customers / acme", "line 2: Customers is taken for a chain"},
+		{"#\tnew ones\na\n", "a", ""},
 		{"order_id\nacme\n", "order_id / acme", "order_id is taken for a chain"},
 		{"a\nb\na\n", "a / b", "line 3 repeats chain a of line 1"},
 		{"1.23E11\n", "1.23E11", "a spreadsheet has rounded"},
@@ -96,6 +98,8 @@ func TestLists(t *testing.T) {
 		{";;;\n;Tenants;;\n;;;\n;name;;desired\n;a;;2\n;;;\n;name;;desired\n;b;;\n", two, `line 2: "Tenants" is taken for a title`},
 		{"| id | desired |\n|---|---|\n| a | 2 |\n| b | - |\n", two, ""},
 		{"id desired\n-- -------\na        2\nb        -  \n", two, ""},
+		{"#,id,desired\n1,a,2\n# c\n2,b,\n", two, ""},
+		{"id,label:x\na,N/A\nb,null\nc,NA\nd,#1\n", `a / b / c labels={"x":"NA"} / d labels={"x":"#1"}`, ""},
 		{",id,desired\n0,a,2.0\n1,b,\n", two, "first column has no name"},
 		{"Notes,id,desired\n#7,a,2\n\"x,\ny\",b,\n", two, `column "Notes" is left out`},
 		{"id,Owner name,desired\na,Ann,2\nb,Bob,\n", two, ""},
@@ -109,8 +113,8 @@ func TestLists(t *testing.T) {
 			`a cooldown="1h30m0s" min_ready=1 owned=true policy="lazy" repair_delay="5m0s"`, "",
 		},
 		{
-			"id,labels,Label: Team,uses,uses.gpu\na,\"name=Acme, Inc; tier = gold\",N/A,\"cpu=0,5,memory=1Ki\",1\n",
-			`a labels={"Team":"N/A","name":"Acme, Inc","tier":"gold"} uses={"cpu":0.5,"gpu":1,"memory":1024}`, "",
+			"id,labels,Label: Team,uses,uses.gpu\na,\"name=Acme, Inc; tier = gold\",web,\"cpu=0,5,memory=1Ki\",1\n",
+			`a labels={"Team":"web","name":"Acme, Inc","tier":"gold"} uses={"cpu":0.5,"gpu":1,"memory":1024}`, "",
 		},
 		{
 			"id,require,prefer,near\na,\"zone!=a,b; cores >= 8\n!spot\",\"[\"\"x=1\"\"]\",ssd;gpu\n",
@@ -124,6 +128,14 @@ func TestLists(t *testing.T) {
 				break
 			}
 		}
+	}
+}
+
+// A file that is named as a table may begin with any word for its ids.
+func TestHeaderOfOneColumn(t *testing.T) {
+	got, warnings, err := read("customer\nacme\ndb\n", Options{Name: "new.CSV"})
+	if err != nil || got != "acme / db" || !strings.Contains(warnings, "customer is taken for a header") {
+		t.Errorf("got %s, warnings %q, %v", got, warnings, err)
 	}
 }
 
@@ -147,6 +159,9 @@ func TestRefusals(t *testing.T) {
 		"a;2\n":                           "begin with a header",
 		"1,23E+11\n":                      "line 1: id 1,23E+11 is a number that a spreadsheet has rounded",
 		"id,desired\n1.23E+11,2\n":        "line 2: id 1.23E+11 is a number",
+		"id,label:x\na,#N/A\n":            "line 2: label:x: #N/A is an error of a spreadsheet",
+		"id,require\na,#REF!\n":           "#REF! is an error of a spreadsheet",
+		"id,label:x\na,System.Object[]\n": "PowerShell has written",
 		"id,desird\na,2\n":                `line 1: unknown column "desird"`,
 		"id,name\na,A\n":                  "may both be the id",
 		"id,copies,desired\n":             "the same setting",

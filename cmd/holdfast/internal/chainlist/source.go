@@ -3,6 +3,7 @@ package chainlist
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,15 +29,17 @@ type source struct {
 	table  *table // nil: ids and JSON
 	header string // of a list of ids, if it has one
 	ignore []string
+	sheet  bool // the name of the file is that of a table
 
 	keys     map[string]column // a cache of the keys of JSON objects
 	warnings []string
 	warned   []string // topics
 }
 
-func newSource(text string, ignore []string) (*source, error) {
+func newSource(text string, opts *Options) (*source, error) {
 	s := &source{body: cursor{text, 1}, keys: map[string]column{}}
-	for _, name := range ignore {
+	s.sheet = slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(opts.Name)))
+	for _, name := range opts.Ignore {
 		s.ignore = append(s.ignore, squeeze(name))
 	}
 	err := s.findHeader()
@@ -78,7 +81,8 @@ func (s *source) entries(yield func(entry) bool) {
 			e.item.ID = r.text
 		case len(filled) > 1:
 			e.err = fmt.Errorf("%.40q has several values: give one id a line, or begin with a header such as id,desired", r.text)
-		case s.header == "" && r.line <= s.body.line+titleRowsMax && (endsInID(filled[0]) || strings.EqualFold(filled[0], "id")):
+		case s.header == "" && r.line == s.body.line && idRank(filled[0]) > 0,
+			s.header == "" && r.line <= s.body.line+titleRowsMax && (endsInID(filled[0]) || strings.EqualFold(filled[0], "id")):
 			s.warnOnce("header", "line %d: %s is taken for a chain; a header is the first line, and says id", r.line, filled[0])
 		}
 		if !yield(e) {

@@ -22,7 +22,7 @@ func (s *source) newTable(h *candidate) (*table, error) {
 		col, name := &h.columns[i], h.cells[i]
 		switch twin := slices.IndexFunc(h.columns[:i], func(c column) bool { return c.set != nil && c.key == col.key }); {
 		case name == "":
-		case s.isIgnored(name):
+		case name == "#", s.isIgnored(name):
 			*col = column{ignored: true}
 		case col.set == nil:
 			return nil, unknownColumn("column", name)
@@ -110,7 +110,7 @@ func (t *table) isComment(line string) bool {
 		return false
 	}
 	first, _, isRow := strings.Cut(line, t.sep)
-	isFormulaError := first == "#N/A" || len(first) > 2 && first == strings.ToUpper(first) && strings.ContainsAny(first[len(first)-1:], "!?")
+	isFormulaError := isSheetError(first) || len(first) > 2 && first == strings.ToUpper(first) && strings.ContainsAny(first[len(first)-1:], "!?")
 	return !isFormulaError && (t.id == 0 || !isRow || strings.HasPrefix(line, "# ") || strings.HasPrefix(line, "#TYPE "))
 }
 

@@ -25,6 +25,34 @@ func (v value) isNothing() bool {
 	return len(v.text) <= len("null") && slices.Contains([]string{"", "-", "null", "n/a", "na", "nan", `\n`}, strings.ToLower(v.text))
 }
 
+// isSheetError reports whether text is what a spreadsheet shows for a formula that has failed.
+func isSheetError(text string) bool {
+	if code, ok := strings.CutPrefix(text, "Err:"); ok { // LibreOffice
+		return len(code) == 3 && isDigits(code)
+	}
+	name, ok := strings.CutPrefix(text, "#")
+	return ok && slices.Contains([]string{
+		"N/A", "REF!", "VALUE!", "DIV/0!", "NAME?", "NUM!", "NULL!", "SPILL!", "CALC!", "FIELD!", "ERROR!",
+		"NV", "BEZUG!", "WERT!", "ZAHL!", "VALEUR!", "NOM?", "N/D", "¡REF!", "¡VALOR!", "¡DIV/0!", "¿NOMBRE?",
+	}, name)
+}
+
+// checkExport refuses what a program has written because it could not write the value.
+func (v value) checkExport() error {
+	isType := strings.HasSuffix(v.text, "[]") || strings.HasPrefix(v.text, "System.Collections.")
+	switch {
+	case isSheetError(v.text):
+		return fmt.Errorf("%s is an error of a spreadsheet: correct the formula, or empty the cell", v.text)
+	case isType && strings.HasPrefix(v.text, "System."):
+		return errPowerShell(v.text)
+	}
+	return nil
+}
+
+func errPowerShell(text string) error {
+	return fmt.Errorf("PowerShell has written %.40s instead of the values: use ConvertTo-Json -Depth 5", text)
+}
+
 func (v value) setText(to *string) error {
 	if v.nested {
 		return errors.New("expected one value, not a list or an object")
@@ -105,7 +133,7 @@ func add[V any](m *map[string]V, key string, v V) error {
 // open prepares a value that has several parts: a cell may have JSON, too.
 func (v *value) open() error {
 	if strings.HasPrefix(v.text, "System.") && !strings.Contains(v.text, "=") {
-		return fmt.Errorf("PowerShell has written %.40s instead of the values: use ConvertTo-Json -Depth 5", v.text)
+		return errPowerShell(v.text)
 	}
 	v.nested = v.nested || isJSON(v.text) && checkJSON(v.text) == nil
 	return nil

@@ -98,7 +98,18 @@ func first(list ...problem) error {
 }
 
 func outside(key string, value, low, high float64) problem {
-	return problem{!(value >= low && value <= high), fmt.Sprintf("%s: %v is not within %v..%v", key, value, low, high)}
+	if value >= low && value <= high {
+		return problem{}
+	}
+	return problem{true, fmt.Sprintf("%s: %s is not within %s..%s", key, digits(value), digits(low), digits(high))}
+}
+
+// digits formats a number without an exponent, unless that would be very long.
+func digits(f float64) string {
+	if text := strconv.FormatFloat(f, 'f', -1, 64); len(text) <= 20 {
+		return text
+	}
+	return fmt.Sprint(f)
 }
 
 func (s *Scenario) check() error {
@@ -327,6 +338,19 @@ func (a *Amount) UnmarshalText(text []byte) error {
 	return nil
 }
 
+// Rate is a number of bytes per second: 4096, "100MB", "100 MB/s".
+type Rate float64
+
+// UnmarshalText implements [encoding.TextUnmarshaler].
+func (r *Rate) UnmarshalText(text []byte) error {
+	if err := (*Amount)(r).UnmarshalText(text); err == nil || !strings.HasSuffix(string(text), "s") {
+		return err
+	}
+	n, err := units.ParseRate(string(text))
+	*r = Rate(n)
+	return err
+}
+
 // override returns cfg with some keys of the replicated configuration changed. The
 // keys are the API's: the names of the fields in snake case.
 func override(cfg placement.Config, keys map[string]any) (placement.Config, error) {
@@ -335,7 +359,13 @@ func override(cfg placement.Config, keys map[string]any) (placement.Config, erro
 		if !f.IsValid() {
 			return cfg, fmt.Errorf("%s: no such key of the configuration", key)
 		}
-		if key == "balance_resources" {
+		if text, ok := keys[key].(string); ok && key == "move_bandwidth" {
+			var r Rate
+			if err := r.UnmarshalText([]byte(text)); err != nil {
+				return cfg, fmt.Errorf("%s: %w", key, err)
+			}
+			f.SetInt(int64(r))
+		} else if key == "balance_resources" {
 			names, ok := joined(keys[key])
 			if !ok {
 				return cfg, fmt.Errorf("%s: %v is not a list of names such as [load, bytes]", key, keys[key])

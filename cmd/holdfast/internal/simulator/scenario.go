@@ -18,7 +18,7 @@ type Scenario struct {
 	Telemetry Duration       `json:"telemetry"` // between two measurements of a noisy load, default 5s
 	Config    map[string]any `json:"config"`    // keys of the replicated configuration, as in /v1/config
 	Zones     []string       `json:"zones"`     // for the nodes of groups without a zone, in turn
-	Bandwidth Amount         `json:"bandwidth"` // bytes per second that a node pulls with, default 100MB
+	Bandwidth Rate           `json:"bandwidth"` // bytes per second that a node pulls with, default 100MB
 	Pulls     int            `json:"pulls"`     // concurrent pulls per node, default 2; they share the bandwidth
 	// Placement says which nodes hold the chains at the start: "even" (default: all,
 	// evenly loaded), "on-first-K" (only the first K nodes, evenly loaded), "random" (each
@@ -48,7 +48,7 @@ type NodeGroup struct {
 	Labels        map[string]string `json:"labels"`
 	Load          float64           `json:"load"`      // run queue per core, default 0.5
 	Noise         float64           `json:"noise"`     // largest error of a measured load, as a share of it
-	Bandwidth     Amount            `json:"bandwidth"` // default the scenario's
+	Bandwidth     Rate              `json:"bandwidth"` // default the scenario's
 
 	like placement.Node // what its nodes have in common
 }

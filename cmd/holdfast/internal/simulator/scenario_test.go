@@ -60,7 +60,7 @@ func TestParseNamesTheKey(t *testing.T) {
 		{"name: x\nnodes: [{count: 3, racks: [\"a\\tb\"]}]\nchains: [{count: 2}]", "nodes[0].racks: it must have"},
 		{oneGroup + "spec: {uses: {bytes: 1}}}]", `chains[0].spec.uses: resource name "bytes" is reserved`},
 		{oneGroup + "spec: {isolate: room}}]", `chains[0].spec.isolate: "room" is none of zone, rack`},
-		{oneGroup + "load: {fixed: 2TB}}]", "chains[0].load: 2e+12 is not within"},
+		{oneGroup + "load: {fixed: 2TB}}]", "chains[0].load: 2000000000000 is not within"},
 		{oneGroup + "start: {}}]", "chains[0].start: give holders, owners, or a set of nodes"},
 		{oneGroup + "start: {nodes: n1}}]", "line 3: chains[0].start.nodes: want a list"},
 		{oneGroup + "start: {holders: [[n1, n1]]}}]", "chains[0].start.holders[0]: a node is given twice"},

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -64,9 +65,10 @@ func rate(b *testing.B, put write, goroutines int) float64 {
 }
 
 func startHoldfast(b *testing.B) write {
-	peers, apis := addresses(b), addresses(b)
-	for i := range peers {
-		start(b, os.Getenv("HOLDFAST_BIN"), "agent", "--node-id", fmt.Sprintf("n%d", i), "--data-dir", b.TempDir(),
+	peers, apis := addresses(b)
+	ids := []string{"n1", "n2", "n3"}
+	for i, id := range ids {
+		start(b, os.Getenv("HOLDFAST_BIN"), "agent", "--node-id", id, "--data-dir", b.TempDir(),
 			"--listen", peers[i], "--http", apis[i], "--bootstrap-expect", "3", "--join", strings.Join(peers, ","))
 	}
 	connect := func(addrs ...string) *client.Client {
@@ -84,7 +86,7 @@ func startHoldfast(b *testing.B) write {
 	if err != nil || status.Leader == nil {
 		b.Fatalf("no leader: %v", err)
 	}
-	leader := connect(status.Leader.HTTP)
+	leader := connect(apis[slices.Index(ids, status.Leader.Node)])
 	return func(ctx context.Context, key, value string) error {
 		_, err := leader.PutChain(ctx, key, api.Spec{Desired: new(1), Labels: map[string]string{"n": value}})
 		return err
@@ -92,7 +94,7 @@ func startHoldfast(b *testing.B) write {
 }
 
 func startEtcd(b *testing.B) write {
-	peers, apis := addresses(b), addresses(b)
+	peers, apis := addresses(b)
 	members := fmt.Sprintf("e0=http://%s,e1=http://%s,e2=http://%s", peers[0], peers[1], peers[2])
 	for i := range peers {
 		peer, clients := "http://"+peers[i], "http://"+apis[i]
@@ -132,16 +134,20 @@ func start(b *testing.B, program string, args ...string) {
 	b.Cleanup(func() { cmd.Wait() })
 }
 
-// addresses returns three free addresses on loopback.
-func addresses(b *testing.B) []string {
-	var free []string
-	for range 3 {
+// addresses returns two free addresses on loopback for each of three servers.
+func addresses(b *testing.B) (peers, apis []string) {
+	var held []net.Listener
+	for range 6 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			b.Fatal(err)
 		}
-		defer l.Close()
-		free = append(free, l.Addr().String())
+		held = append(held, l)
 	}
-	return free
+	var free []string
+	for _, l := range held {
+		free = append(free, l.Addr().String())
+		l.Close()
+	}
+	return free[:3], free[3:]
 }

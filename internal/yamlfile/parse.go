@@ -196,7 +196,7 @@ var (
 	parserError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 	// For these problems, the parser counts lines from 0, and names the start of the list or mapping.
 	inCollection = regexp.MustCompile(`^did not find expected (key|node content|'-'|',' or|<document start>)`)
-	hasTag       = regexp.MustCompile(`^[^#"']*(("[^"]*"|'[^']*')[^#"']*)*[\s\[{,]![^!\s]*[\]},]`).MatchString // [!spot]
+	hasTag       = regexp.MustCompile(`^[^#"']*(("[^"]*"|'[^']*')[^#"']*)*[\s\[{,]![^!\s]*[\]},]`) // [!spot]
 	unknownAlias = regexp.MustCompile(`^unknown anchor '(.*)' referenced`)
 )
 
@@ -224,8 +224,8 @@ func syntaxError(err error, text []byte) error {
 		return fmt.Errorf("line %d is Markdown, not YAML: remove the lines with ```", max(line, 1))
 	case tab > 0 && (tab == max(line, 1) || strings.Contains(problem, "tab character")):
 		return fmt.Errorf("line %d is indented with a tab: YAML allows only spaces", tab)
-	case strings.HasPrefix(problem, "did not find expected") && findLine(text, line, hasTag) > 0:
-		return fmt.Errorf(`line %d: put text that begins with "!" in quotes, as in ["!spot"]`, findLine(text, line, hasTag))
+	case strings.HasPrefix(problem, "did not find expected") && findLine(text, line, hasTag.MatchString) > 0:
+		return fmt.Errorf(`line %d: put text that begins with "!" in quotes, as in ["!spot"]`, findLine(text, line, hasTag.MatchString))
 	case inCollection.MatchString(problem):
 		return fmt.Errorf("line %d or below: invalid YAML: %s", line+1, problem)
 	}

@@ -3,22 +3,22 @@ package api
 // Spec is the specification of a chain. In a request, null or absent means the cluster's
 // default. Answers always have desired, size_bytes, weight and policy.
 type Spec struct {
-	Desired     *int              `json:"desired" required:"false"`
-	MinReady    *int              `json:"min_ready" required:"false"`
-	SizeBytes   *int64            `json:"size_bytes" required:"false"`
+	Desired     *int              `json:"desired" required:"false" minimum:"1" maximum:"9"`
+	MinReady    *int              `json:"min_ready" required:"false" minimum:"1" maximum:"9"`
+	SizeBytes   *int64            `json:"size_bytes" required:"false" minimum:"0" maximum:"1125899906842624"`
 	Weight      *float64          `json:"weight" required:"false"`
 	Labels      map[string]string `json:"labels" required:"false"`
 	Policy      NullString        `json:"policy" required:"false"` // eager, lazy, pinned
-	Floor       *float64          `json:"floor" required:"false"`
-	Gap         *float64          `json:"gap" required:"false"`
+	Floor       *float64          `json:"floor" required:"false" minimum:"0" maximum:"1"`
+	Gap         *float64          `json:"gap" required:"false" minimum:"0" maximum:"1"`
 	Cooldown    *Duration         `json:"cooldown" required:"false"`
 	RepairDelay *Duration         `json:"repair_delay" required:"false"`
 	Require     []string          `json:"require" required:"false"`
 	Prefer      []string          `json:"prefer" required:"false"`
 
-	Spread       NullString `json:"spread" required:"false"`        // even, none
-	MaxPerZone   *int       `json:"max_per_zone" required:"false"`  // null: according to spread
-	AntiAffinity []string   `json:"anti_affinity" required:"false"` // "key=value" of other chains' labels, or "chain=id"
+	Spread       NullString `json:"spread" required:"false"`                               // even, none
+	MaxPerZone   *int       `json:"max_per_zone" required:"false" minimum:"1" maximum:"9"` // null: according to spread
+	AntiAffinity []string   `json:"anti_affinity" required:"false"`                        // "key=value" of other chains' labels, or "chain=id"
 	Colocate     []string   `json:"colocate" required:"false"`
 	Near         []string   `json:"near" required:"false"` // expressions over nodes
 

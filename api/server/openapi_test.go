@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -111,6 +112,27 @@ func TestChainPutTakesChain(t *testing.T) {
 	for name := range fieldsOf(reflect.TypeFor[api.Chain]()) {
 		if !slices.Contains(accepted, name) {
 			t.Errorf("chainPut lacks the field %s", name)
+		}
+	}
+}
+
+// The ranges that the document states for a spec are those that the server accepts.
+func TestOpenAPIRangesOfSpec(t *testing.T) {
+	_, s := newBackend(t).serve("n1")
+	for f := range reflect.TypeFor[api.Spec]().Fields() {
+		for tag, beyond := range map[string]int64{"minimum": -1, "maximum": 1} {
+			limit, err := strconv.ParseInt(f.Tag.Get(tag), 10, 64)
+			if err != nil {
+				continue
+			}
+			for value, refused := range map[int64]bool{limit: false, limit + beyond: true} {
+				spec := map[string]int64{"desired": 9}
+				spec[f.Tag.Get("json")] = value
+				body, _ := json.Marshal(map[string]any{"spec": spec})
+				if w := ask(t, s, http.MethodPut, "/v1/chains/c", string(body)); (w.Code == http.StatusBadRequest) != refused {
+					t.Errorf("%s: status %d, %s", body, w.Code, w.Body)
+				}
+			}
 		}
 	}
 }

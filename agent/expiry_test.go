@@ -122,7 +122,13 @@ func TestLeadersCertificateExpires(t *testing.T) {
 		for _, id := range chains {
 			w.commit(string(id), "n3")
 		}
-		w.until("n3 owns one of three chains", func() bool { return owned("n3") > 0 && owned("n1", "n2", "n3") == 3 })
+		w.until("n3 owns one of three chains", func() bool {
+			if owned("n3") == 0 { // the first copies may all be elsewhere, and balance waits a minute
+				handOver := &fsm.HandOver{Chain: "c", To: "n3", Cause: placement.YieldOperator}
+				_, _ = w.agents["n3"].Node().Propose(t.Context(), fsm.Op{Actor: "test", Reason: "test", Body: handOver})
+			}
+			return owned("n3") > 0 && owned("n1", "n2", "n3") == 3
+		})
 		w.pass(time.Until(end) - 8*time.Second)
 		corrupt(t, filepath.Join(dir, "n3.pem"), readFile(t, filepath.Join(dir, "n3.old")))
 		if gap := w.longestGap(end.Add(4*time.Second), func() bool {

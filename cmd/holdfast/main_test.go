@@ -16,6 +16,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
@@ -31,7 +32,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 func TestMain(m *testing.M) {
 	if os.Getenv("HOLD_STILL") != "" { // the child of TestSpawner
 		fmt.Println("here")
-		select {}
+		<-time.After(time.Hour) // without a timer, Go would report a deadlock and exit
 	}
 	if len(os.Args) > 1 && os.Args[1] == "agent" { // a child of TestBenchFailover
 		main()

@@ -158,7 +158,7 @@ func TestLock(t *testing.T) {
 	if path := os.Getenv("HOLD_LOCK"); path != "" {
 		open(t, path)
 		os.Stdout.WriteString("locked\n")
-		select {}
+		<-time.After(time.Hour) // without a timer, Go would report a deadlock and exit
 	}
 	path := t.TempDir()
 	d := open(t, path)

@@ -81,7 +81,8 @@ func (l *Loads) Report(chain placement.ChainID, load float64) error {
 		default:
 		}
 	}
-	c.value += (load - c.value) * weightOf(max(now-c.at, 0), LoadHalfLife)
+	// One reading counts at most half. Otherwise the first one of a returning owner would replace the average.
+	c.value += (load - c.value) * weightOf(min(max(now-c.at, 0), LoadHalfLife), LoadHalfLife)
 	c.at = now
 	return nil
 }

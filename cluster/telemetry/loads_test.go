@@ -84,6 +84,10 @@ func TestLoadsAreSent(t *testing.T) {
 		leader(3, nil)
 		wants("a new leader, and no load has changed", all)
 
+		time.Sleep(5 * LoadHalfLife)
+		report("c", 3)
+		wants("one reading after a long pause counts half", map[placement.ChainID]int64{"c": 2_000})
+
 		for _, load := range []float64{-1, math.NaN(), math.Inf(1), 2e12} {
 			if l.Report("a", load) == nil {
 				t.Errorf("a load of %v was accepted", load)

@@ -28,6 +28,9 @@ type Spec struct {
 	// does not know them cannot clear them. Answers have them if the chain does.
 	Uses    map[string]float64 `json:"uses,omitzero" required:"false"`     // what one copy takes of named resources; {}: nothing
 	Isolate NullString         `json:"isolate,omitempty" required:"false"` // zone, rack, none: what copies must never share
+
+	// Pool makes a worker of this pool the owner; the chain then has no copies. It never changes.
+	Pool NullString `json:"pool,omitempty" required:"false"`
 }
 
 // IsolateNone is the value of [Spec].Isolate that ends a chain's isolation.
@@ -62,6 +65,9 @@ type Chain struct {
 	// Exposure is left out if the copies are spread well. It depends on all nodes, so only the present
 	// state of a single chain and a list that is filtered by risk have it.
 	Exposure *Exposure `json:"exposure,omitempty"`
+
+	// Key is the key for which its pool has created the chain on demand.
+	Key string `json:"key,omitempty" required:"false"`
 
 	// Warnings name the conditions that match no node, or exclude none. Only the answer to a PUT has them.
 	Warnings []string `json:"warnings,omitempty" required:"false"`
@@ -191,6 +197,11 @@ type ChainOwner struct {
 	Token    uint64     `json:"token"`    // of the owner; 0: none
 	Vacant   NullString `json:"vacant"`   // why it has no owner; null: it has one, or needs none
 	Copies   []string   `json:"copies"`   // nodes with a copy that is live if the node is alive
+
+	// Only a chain of a pool has these. Its owner is a worker, which is not among the nodes.
+	Pool    NullString `json:"pool,omitempty" required:"false"`
+	Address NullString `json:"address,omitempty" required:"false"` // of the worker's service
+	Zone    NullString `json:"zone,omitempty" required:"false"`
 }
 
 // BatchPut is the body of POST /v1/chains:batch.

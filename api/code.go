@@ -71,6 +71,10 @@ const (
 	NoOwner             = Code(placement.NoOwner)             // the chain has no owner, or would have none
 	QuotaExceeded       = Code(placement.QuotaExceeded)       // the state has no room for a new chain or a larger spec
 	OwnedCopy           = Code(placement.OwnedCopy)           // the node must hand the chain over before its copy can go
+	UnknownPool         = Code(placement.UnknownPool)         // there is no such pool
+	UnknownSession      = Code(placement.UnknownSession)      // the worker's session has ended; it owns nothing
+	NoWorker            = Code(placement.NoWorker)            // no worker of the pool can take a chain now
+	PoolFull            = Code(placement.PoolFull)            // the pool has as many chains as chains_max allows
 )
 
 // Status returns the HTTP status of a code, by default 409: the request conflicts with the
@@ -83,8 +87,10 @@ func Status(code Code) int {
 		return http.StatusUnauthorized
 	case Forbidden, CrossSite:
 		return http.StatusForbidden
-	case NotFound, UnknownChain, UnknownNode:
+	case NotFound, UnknownChain, UnknownNode, UnknownPool:
 		return http.StatusNotFound
+	case UnknownSession:
+		return http.StatusGone
 	case WrongNode:
 		return http.StatusMisdirectedRequest
 	case MethodNotAllowed:
@@ -105,7 +111,7 @@ func Status(code Code) int {
 		return http.StatusInternalServerError
 	case Unsupported:
 		return http.StatusNotImplemented
-	case NotReady, NoLeader, NoLiveCopy, TooFewHolders, OutcomeUnknown:
+	case NotReady, NoLeader, NoLiveCopy, TooFewHolders, OutcomeUnknown, NoWorker:
 		return http.StatusServiceUnavailable
 	case NoSpace:
 		return http.StatusInsufficientStorage

@@ -12,6 +12,10 @@ const (
 	RoleAdmin   Role = "admin"   // also what can lose data or replaces the state
 )
 
+// RoleWorker may sync, look up and watch in one pool. It includes no other role, and
+// [RoleOperate] includes it.
+const RoleWorker Role = "worker"
+
 // Covers reports whether a role includes another one. An unknown role includes none.
 func (r Role) Covers(needed Role) bool {
 	order := []Role{RoleRead, RoleOperate, RoleAdmin}

@@ -49,6 +49,17 @@ const (
 	opReplaceContent
 	opApplyPlan
 	opSetCondition
+	opPutPool
+	opDeletePool
+	opJoinPool
+	opStopWorker
+	opGrantChains
+	opReleaseChains
+	opRevokeChains
+	opFreeChains
+	opUseKeys
+	opSetBrake
+	opResumePools
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }

@@ -239,7 +239,7 @@ type Result struct {
 	Revision    placement.Revision    // the counter after the operation
 	Created     bool                  // PutChain: the chain did not exist before
 	Chain       *placement.Chain      // the chain after this operation, if it concerns one
-	Incarnation placement.Incarnation // Announce
+	Incarnation placement.Incarnation // Announce, JoinPool
 	Copies      []CopyAnswer          // Report: verdicts on unlisted copies
 	Items       []placement.Code      // PutChains: a code per item
 	Replayed    bool                  // the answer is a remembered one; nothing was applied
@@ -306,4 +306,6 @@ const (
 	ChangeLoad     ChangeKind = "load"     // a chain's measured load; the chain keeps its revision
 	ChangeVersions ChangeKind = "versions" // the kept versions of a chain, which keeps its revision, too
 	ChangeSize     ChangeKind = "size"     // the size of a copy; its chain keeps its revision, too
+	ChangePool     ChangeKind = "pool"     // a pool's settings or brake
+	ChangeWorker   ChangeKind = "worker"   // a session has begun, stops, has ended, or has another list; the id is POOL:ID
 )

@@ -14,6 +14,8 @@ type Ownership struct {
 	Token placement.Token
 	// Yield is closed when the cluster wants the chain back: finish and return.
 	Yield <-chan struct{}
+	// Key is the key for which a pool has created the chain on demand, or "".
+	Key string
 }
 
 // Own runs your service for one chain while this node owns it. Returning gives the chain back.

@@ -57,6 +57,8 @@ type Spec struct {
 
 	Uses    Resources // what one copy takes of the nodes' named resources; level 7
 	Isolate Isolation // a copy stays missing rather than share this; "" = none; level 7
+
+	Pool PoolID // a worker of this pool owns the chain: Owned is set, and Desired is 0; level 10
 }
 
 // Spread says how the copies of a chain should spread over the zones.
@@ -323,6 +325,7 @@ type Chain struct {
 	// order. The copy is kept, and the node gets no other copy of the chain. The slice is
 	// immutable.
 	Foreign []NodeID
+	Key     string // for which a pool has created the chain on demand; level 10
 }
 
 // Holder returns the holder on node, or nil.

@@ -24,6 +24,11 @@ type Owner struct {
 	// Backoffs are the nodes that gave up the chain without having been asked. They get it
 	// again only if no other node can own it.
 	Backoffs []Backoff
+
+	// These are only for the chains of pools; level 10.
+	Pool    PoolID
+	Revoked bool // the worker has not yielded in time, so its list no longer has the chain
+	Moved   bool // a worker has handed the chain over: its cooldown runs from Since
 }
 
 // Vacant reports whether no process owns the chain. o may be nil.

@@ -73,6 +73,14 @@ type View struct {
 	Leases   Table[Incarnation, Lease]
 	LeaseMax time.Duration // the longest lease that may still run: LeaseTTL, or longer after it was shortened
 
+	// These are nil without a pool. The three tables above include workers and the chains of pools.
+	Pools   Table[PoolID, *Pool]
+	Members Table[PoolID, PoolMembers]
+	Workers Table[Incarnation, *Worker]
+	// PoolsHeld says that a restore or a recovery has ended all sessions, and that their leases may
+	// still run. No chain of any pool is granted meanwhile (docs/WORKER-RULES.md#w6).
+	PoolsHeld bool
+
 	Loads Loads // measured loads
 
 	Uses Table[NodeID, Resources] // totals of Spec.Uses over each node's holders; nil = none

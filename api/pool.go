@@ -1,0 +1,76 @@
+package api
+
+// Values of OnSilence.
+const (
+	OnSilenceStop     = "stop"
+	OnSilenceContinue = "continue"
+)
+
+// PoolPut is the body of PUT /v1/pools/{pool}. Only ChainsMax can change later.
+type PoolPut struct {
+	Slots     *int       `json:"slots" required:"false" minimum:"1" maximum:"250000"` // keys are divided among this many chains
+	OnDemand  bool       `json:"on_demand" required:"false"`                          // each key gets a chain at its first use
+	OnSilence NullString `json:"on_silence" required:"false"`                         // stop (default), continue: what workers do when no server answers
+	ChainsMax *int       `json:"chains_max" required:"false" minimum:"1"`             // null: no limit
+	Reason    NullString `json:"reason" required:"false"`
+}
+
+// Pool is one service: its workers and its chains.
+type Pool struct {
+	ID        string `json:"id"`
+	Slots     *int   `json:"slots"`
+	OnDemand  bool   `json:"on_demand"`
+	OnSilence string `json:"on_silence"` // stop, continue
+	ChainsMax *int   `json:"chains_max"`
+	Deleted   bool   `json:"deleted"` // its name is taken until its last chain is freed
+
+	Workers int    `json:"workers"`
+	Chains  int    `json:"chains"`
+	Vacant  int    `json:"vacant"` // chains without an owner
+	Brake   *Brake `json:"brake"`  // null: it is not engaged
+}
+
+// Brake limits what the workers of a pool get, because many others have fallen silent.
+type Brake struct {
+	ChainsMax int      `json:"chains_max"` // for each worker
+	Left      Duration `json:"left"`
+}
+
+// PoolList is a page of pools.
+type PoolList struct {
+	Pools []Pool     `json:"pools"`
+	Next  NullString `json:"next"`
+}
+
+// Worker is the session of a process that owns chains of a pool.
+type Worker struct {
+	Session  uint64            `json:"session"`
+	Node     string            `json:"node"` // POOL:SESSION, its name as an owner
+	Name     NullString        `json:"name"`
+	Address  NullString        `json:"address"`
+	Zone     NullString        `json:"zone"`
+	Labels   map[string]string `json:"labels"`
+	Since    ClusterTime       `json:"since"`
+	Stopping bool              `json:"stopping"`
+	Chains   int               `json:"chains"`
+	Load     *float64          `json:"load"` // of its measured chains; null: none is measured
+}
+
+// WorkerList is a page of workers, oldest first.
+type WorkerList struct {
+	Workers []Worker   `json:"workers"`
+	Next    NullString `json:"next"`
+}
+
+// Lookup is the chain of a key.
+type Lookup struct {
+	Chain string       `json:"chain"`
+	Owner *LookupOwner `json:"owner"` // null: it has none, or has not been created yet
+}
+
+// LookupOwner is the worker that owns a chain.
+type LookupOwner struct {
+	Node    string `json:"node"`
+	Address string `json:"address"` // "": the worker has named none
+	Token   uint64 `json:"token"`
+}

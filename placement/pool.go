@@ -1,0 +1,128 @@
+package placement
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"hash/fnv"
+	"strconv"
+	"time"
+	"unicode/utf8"
+)
+
+// PoolsLevel is the feature level that adds pools and workers (docs/WORKER-RULES.md).
+const PoolsLevel = 10
+
+// Refusals about pools.
+const (
+	UnknownPool    Code = "unknown-pool"
+	UnknownSession Code = "unknown-session"
+	NoWorker       Code = "no-worker"
+	PoolFull       Code = "pool-full"
+)
+
+// PoolID is the name of a pool: like [ChainID], with at most [PoolIDMax] characters.
+type PoolID string
+
+// Limits of a pool.
+const (
+	PoolIDMax   = 40 // so that the name of a worker is no longer than that of a node
+	SlotsMax    = 250_000
+	KeyBytesMax = 512
+)
+
+// ParsePoolID checks and returns the name of a pool.
+func ParsePoolID(s string) (PoolID, error) {
+	if err := checkID("pool name", s, PoolIDMax); err != nil {
+		return "", err
+	}
+	return PoolID(s), nil
+}
+
+// Silence says what the workers of a pool do when no server answers.
+type Silence string
+
+// With SilenceContinue, a worker that is cut off overlaps with its successor.
+const (
+	SilenceStop     Silence = "stop"
+	SilenceContinue Silence = "continue"
+)
+
+// Pool is one service: its workers and its chains. These have no copies, and any worker of the pool
+// may own any of them. A Pool is immutable.
+type Pool struct {
+	ID        PoolID
+	Slots     int  // keys are divided among this many chains; 0 = they are not
+	OnDemand  bool // each key gets a chain at its first use
+	OnSilence Silence
+	ChainsMax int // 0 = no limit
+
+	Generation Generation // last change of the fields above
+	Created    Time
+	Deleted    bool // it only keeps its name taken until its last chain is freed
+	Brake      Brake
+}
+
+// Brake limits what the remaining workers get after many have fallen silent
+// (docs/WORKER-RULES.md#w12).
+type Brake struct {
+	Until     Time // Never = it is not engaged
+	ChainsMax int  // for each worker
+}
+
+// BrakeTime is how long a brake lasts, and within which time workers must fall silent to engage it.
+const BrakeTime = time.Minute
+
+// Engaged reports whether the brake applies at time now.
+func (b Brake) Engaged(now Time) bool { return now < b.Until }
+
+// ChainOf returns the chain of a key (docs/WORKER-RULES.md#w9). On demand, it need not exist.
+func (p *Pool) ChainOf(key string) (ChainID, error) {
+	switch {
+	case p.Slots == 0 && !p.OnDemand:
+		return "", fmt.Errorf("pool %s has neither slots nor chains on demand, so it maps no keys to chains", p.ID)
+	case key == "":
+		return "", fmt.Errorf("key: it is empty; give 1 to %d bytes", KeyBytesMax)
+	case p.Slots > 0:
+		hash := fnv.New64a()
+		_, _ = hash.Write([]byte(key))                          // it never fails
+		return p.Slot(int(hash.Sum64() % uint64(p.Slots))), nil //nolint:gosec // it is below Slots
+	case len(key) > KeyBytesMax:
+		return "", fmt.Errorf("key: it has %d bytes, at most %d are allowed", len(key), KeyBytesMax)
+	case !utf8.ValidString(key):
+		return "", fmt.Errorf("key: %.40q is not UTF-8", key)
+	}
+	sum := sha256.Sum256([]byte(key))
+	return ChainID(string(p.ID) + "-" + hex.EncodeToString(sum[:16])), nil
+}
+
+// Slot returns the chain of slot i.
+func (p *Pool) Slot(i int) ChainID { return ChainID(string(p.ID) + "-" + strconv.Itoa(i)) }
+
+// Pool returns the pool, which may be deleted, or nil.
+func (v *View) Pool(id PoolID) *Pool {
+	if v.Pools == nil {
+		return nil
+	}
+	p, _ := v.Pools.Get(id)
+	return p
+}
+
+// PoolMembers is what belongs to a pool.
+type PoolMembers struct {
+	Chains  ChainSet
+	Workers Table[Incarnation, struct{}]
+}
+
+// MembersOf returns the chains and workers of a pool. Both are empty if there is no such pool.
+func (v *View) MembersOf(id PoolID) PoolMembers {
+	if v.Members != nil {
+		if m, ok := v.Members.Get(id); ok {
+			return m
+		}
+	}
+	return PoolMembers{TableOf(map[ChainID]struct{}(nil)), TableOf(map[Incarnation]struct{}(nil))}
+}
+
+// VacantIn returns the chains of a pool that have no owner. They are not among OwnedOn("").
+func (v *View) VacantIn(id PoolID) ChainSet { return v.OwnedOn(NodeID(id) + ":") }

@@ -1,4 +1,4 @@
-package cluster
+package awake
 
 import (
 	"os"
@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AwakeClock returns a clock that also runs while the machine sleeps.
-func AwakeClock() func() time.Duration {
+// Clock returns a clock that also runs while the machine sleeps.
+func Clock() func() time.Duration {
 	return func() time.Duration {
 		var t unix.Timespec
 		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {

@@ -1,12 +1,12 @@
 //go:build !linux && !darwin
 
-package cluster
+package awake
 
 import "time"
 
-// AwakeClock returns a clock that starts now. It may stop while the machine sleeps:
+// Clock returns a clock that starts now. It may stop while the machine sleeps:
 // only on Linux and macOS is there one that does not.
-func AwakeClock() func() time.Duration {
+func Clock() func() time.Duration {
 	began := time.Now()
 	return func() time.Duration { return time.Since(began) }
 }

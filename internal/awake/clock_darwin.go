@@ -1,4 +1,4 @@
-package cluster
+package awake
 
 import (
 	"time"
@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AwakeClock returns a clock that also runs while the machine sleeps.
-func AwakeClock() func() time.Duration {
+// Clock returns a clock that also runs while the machine sleeps.
+func Clock() func() time.Duration {
 	return func() time.Duration {
 		// This is mach_continuous_time. Go's own clock is mach_absolute_time, which stops during
 		// sleep, and CLOCK_MONOTONIC is derived from the time of day.

@@ -3,7 +3,7 @@ package api
 // Spec is the specification of a chain. In a request, null or absent means the cluster's
 // default. Answers always have desired, size_bytes, weight and policy.
 type Spec struct {
-	Desired     *int              `json:"desired" required:"false" minimum:"1" maximum:"9"`
+	Desired     *int              `json:"desired" required:"false" minimum:"0" maximum:"9"` // 0 only in a pool
 	MinReady    *int              `json:"min_ready" required:"false" minimum:"1" maximum:"9"`
 	SizeBytes   *int64            `json:"size_bytes" required:"false" minimum:"0" maximum:"1125899906842624"`
 	Weight      *float64          `json:"weight" required:"false"`
@@ -29,7 +29,8 @@ type Spec struct {
 	Uses    map[string]float64 `json:"uses,omitzero" required:"false"`     // what one copy takes of named resources; {}: nothing
 	Isolate NullString         `json:"isolate,omitempty" required:"false"` // zone, rack, none: what copies must never share
 
-	// Pool makes a worker of this pool the owner; the chain then has no copies. It never changes.
+	// Pool makes a worker of this pool the owner; the chain then has no copies. It never changes, so
+	// null means: as it was.
 	Pool NullString `json:"pool,omitempty" required:"false"`
 }
 
@@ -81,6 +82,9 @@ type Owner struct {
 	Token   uint64      `json:"token"` // larger than that of every earlier owner
 	Since   ClusterTime `json:"since"`
 	State   string      `json:"state"` // active, yielding
+
+	// Name is what the owner calls itself, if it is a worker. Node is then POOL:SESSION.
+	Name NullString `json:"name,omitempty" required:"false"`
 }
 
 // Vacancy says that a chain needs an owner and has none.
@@ -90,7 +94,7 @@ type Vacancy struct {
 }
 
 // HandoverRequest is the body of POST /v1/chains/{id}/handover. By default, the cluster
-// chooses the next owner.
+// chooses the next owner. For a chain of a pool, To is POOL:SESSION, or a name that one worker has.
 type HandoverRequest struct {
 	To     NullString `json:"to" required:"false"`
 	Reason NullString `json:"reason" required:"false"`

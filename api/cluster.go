@@ -27,6 +27,10 @@ type ClusterStatus struct {
 	Recovery     *Recovery    `json:"recovery,omitempty"` // left out if no chain needs attention
 	State        *StateSize   `json:"state,omitempty"`    // left out by an older server
 
+	// Pools is left out if there is none. Chains and Owned include the chains of pools, which have no
+	// copies and count as healthy.
+	Pools *PoolCounts `json:"pools,omitempty"`
+
 	// Quorum reports whether the answering node knows a leader. Without one, the other fields
 	// have the last committed state, and Gossip says which nodes answer now.
 	Quorum       bool         `json:"quorum"`
@@ -194,6 +198,9 @@ type Explanation struct {
 	Vacant      *Vacancy    `json:"vacant"` // null: it has an owner, or needs none
 
 	Goal *DecidingGoal `json:"goal"` // null: the scorer ranks no goals, or no copy is in question
+
+	// Pool is that of the chain. The explanation is then about its owner, and has no holders or candidates.
+	Pool NullString `json:"pool,omitempty" required:"false"`
 }
 
 // DecidingGoal says why a node is better or worse for a copy than another one.
@@ -235,7 +242,7 @@ type Axis struct {
 	Goal  string     `json:"goal"`  // to which it belongs, see DecidingGoal
 }
 
-// Change is the data of an event for a node, chain or move that no longer exists.
+// Change is the data of an event for a node, chain, move, pool or worker that no longer exists.
 type Change struct {
 	ID       string `json:"id"`
 	Revision uint64 `json:"revision"`
@@ -257,4 +264,6 @@ const (
 	EventNode     = "node"
 	EventConfig   = "config"
 	EventReset    = "reset"
+	EventPool     = "pool"
+	EventWorker   = "worker"
 )

@@ -36,6 +36,17 @@ type Brake struct {
 	Left      Duration `json:"left"`
 }
 
+// PoolCounts adds up all pools.
+type PoolCounts struct {
+	Total   int `json:"total"`
+	Workers int `json:"workers"`
+	Chains  int `json:"chains"`
+	Vacant  int `json:"vacant"` // chains without an owner
+	// Held says that no chain is granted yet, because leases from before a restore may still run.
+	Held bool   `json:"held"`
+	List []Pool `json:"list"` // the first 100 by name
+}
+
 // PoolList is a page of pools.
 type PoolList struct {
 	Pools []Pool     `json:"pools"`

@@ -10,7 +10,7 @@ func SpecOf(s *placement.Spec) Spec {
 		Cooldown: (*Duration)(s.Cooldown), RepairDelay: (*Duration)(s.RepairDelay),
 		Require: copyOf(s.Require), Prefer: copyOf(s.Prefer),
 		Spread: NullString(s.Spread), AntiAffinity: copyOf(s.AntiAffinity), Colocate: copyOf(s.Colocate), Near: copyOf(s.Near),
-		Owned: new(s.Owned), Uses: s.Uses.Map(), Isolate: NullString(s.Isolate),
+		Owned: new(s.Owned), Uses: s.Uses.Map(), Isolate: NullString(s.Isolate), Pool: NullString(s.Pool),
 	}
 	if s.MinReady != 0 {
 		out.MinReady = new(s.MinReady)

@@ -48,17 +48,19 @@ func (c *Client) ChainAt(ctx context.Context, id, at string, opts ...CallOption)
 type Page struct {
 	Prefix string // of chain ids
 	Health string // of chains, such as "unavailable"; "" = any
-	Owner  string // the node that owns the chains; "" = any
+	Owner  string // the node or worker (POOL:SESSION) that owns the chains; "" = any
 	Vacant bool   // only chains that need an owner and have none
 	After  string // Next of the previous page
 	Limit  int
 	Risk   string // only chains that are "exposed" or "crowded"; "" = any
+	Pool   string // only the chains of this pool; "" = any
 }
 
 // Chains returns one page of the chains, sorted by id.
 func (c *Client) Chains(ctx context.Context, p Page, opts ...CallOption) (*api.ChainList, error) {
 	k := newCall(http.MethodGet, "/v1/chains", opts).
-		set("prefix", p.Prefix, "health", p.Health, "risk", p.Risk, "owner", p.Owner, "after", p.After, "limit", limit(p.Limit))
+		set("prefix", p.Prefix, "health", p.Health, "risk", p.Risk, "owner", p.Owner, "pool", p.Pool).
+		set("after", p.After, "limit", limit(p.Limit))
 	if p.Vacant {
 		k.set("vacant", "true")
 	}

@@ -28,11 +28,21 @@ type Event struct {
 // on. It leaves out the chains whose id does not start with prefix. It reconnects automatically and misses no event, unless it yields one of kind reset: then
 // list everything again. It ends with ctx or with a permanent error.
 func (c *Client) Events(ctx context.Context, prefix, after string) iter.Seq2[Event, error] {
+	return c.events(ctx, "prefix", prefix, after)
+}
+
+// PoolEvents is like [Client.Events], but only for a pool, its workers and its chains.
+func (c *Client) PoolEvents(ctx context.Context, pool, after string) iter.Seq2[Event, error] {
+	return c.events(ctx, "pool", pool, after)
+}
+
+// events iterates over the events that one query parameter selects.
+func (c *Client) events(ctx context.Context, filter, value, after string) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		backoff := backoffMin
 		for {
 			before := after
-			err := c.eventStream(ctx, prefix, &after, yield)
+			err := c.eventStream(ctx, newCall(http.MethodGet, "/v1/events", nil).set(filter, value), &after, yield)
 			switch {
 			case err == nil:
 				return // the caller left the loop
@@ -54,8 +64,7 @@ func (c *Client) Events(ctx context.Context, prefix, after string) iter.Seq2[Eve
 
 // eventStream yields the events of one connection and sets after to the last one. It returns nil
 // when the caller leaves the loop.
-func (c *Client) eventStream(ctx context.Context, prefix string, after *string, yield func(Event, error) bool) error {
-	k := newCall(http.MethodGet, "/v1/events", nil).set("prefix", prefix)
+func (c *Client) eventStream(ctx context.Context, k *call, after *string, yield func(Event, error) bool) error {
 	k.header.Set("Accept", "text/event-stream")
 	if *after != "" {
 		k.header.Set(api.HeaderLastEventID, *after)

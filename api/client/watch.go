@@ -53,6 +53,9 @@ func Heartbeat(every time.Duration) WatchOption {
 // those that have changed or, after a reset, all.
 func OnlyOwners() WatchOption { return func(w *watch) { w.fields = api.FieldsOwners } }
 
+// InPool makes a watch yield only the chains of a pool, and no Nodes. The pool need not exist yet.
+func InPool(pool string) WatchOption { return func(w *watch) { w.pool = pool } }
+
 // Watch iterates over changes of the chains whose id has the prefix. From the zero Position it
 // starts with a reset and all chains, else with the changes since then. It works with any node,
 // also without a leader, and continues after restarts. If the changes are no longer known, or
@@ -89,6 +92,7 @@ var errStop = errors.New("the caller has left the loop")
 type watch struct {
 	c      *Client
 	prefix string
+	pool   string // see InPool; "" = any
 	fields string // see OnlyOwners; "" = all
 	at     Position
 	relist bool
@@ -154,7 +158,7 @@ func (w *watch) fillCache(ctx context.Context) error {
 // returned position to get the changes made meanwhile.
 func (w *watch) pages(ctx context.Context, each func(Update) error) (start Position, err error) {
 	w.cache = newChainCache()
-	page := Page{Prefix: w.prefix, Limit: api.LimitMax}
+	page := Page{Prefix: w.prefix, Pool: w.pool, Limit: api.LimitMax}
 	for first := true; ; first = false {
 		var meta Meta
 		list, err := w.c.Chains(ctx, page, At(api.Stale), WithMeta(&meta), func(k *call) { k.set("fields", w.fields) })
@@ -210,7 +214,8 @@ func (w *watch) changes(ctx context.Context) error {
 func (w *watch) since(ctx context.Context, wait time.Duration, max int) (*api.ChainList, error) {
 	var meta Meta
 	k := newCall(http.MethodGet, "/v1/chains", []CallOption{At(api.Stale), WithMeta(&meta)}).
-		set("since", strconv.FormatUint(w.at.Revision, 10), "prefix", w.prefix, "limit", limit(max), "fields", w.fields)
+		set("since", strconv.FormatUint(w.at.Revision, 10), "prefix", w.prefix, "pool", w.pool).
+		set("limit", limit(max), "fields", w.fields)
 	k.setWait(wait)
 	k.timeout = cmp.Or(w.timeout, k.timeout)
 	k.header.Set(api.HeaderLineage, w.at.Lineage)

@@ -48,17 +48,8 @@ func WhyQuarantined(n *placement.Node) string {
 // mayQuarantine reports whether one more node may be quarantined: at most a third of the
 // members, but always at least one.
 func (t *tx) mayQuarantine() bool {
-	members, quarantined := 0, 0
-	t.nodes.Scan(func(_ placement.NodeID, n *placement.Node) bool {
-		if n.State != placement.NodeLeft {
-			members++
-		}
-		if n.Eligibility == placement.NodeQuarantined {
-			quarantined++
-		}
-		return true
-	})
-	return quarantined+1 <= max(members/3, 1)
+	c := t.census()
+	return c.quarantined+1 <= max(c.members/3, 1)
 }
 
 // recoveredNodes returns the quarantined nodes that have been alive for flapWindow.

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"math"
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -28,8 +27,8 @@ func (t *tx) announce(b *Announce) Result {
 		return refuse(placement.Invalid, "node %s has a key with a prefix or a number with a spelling, but the cluster is at feature level %d",
 			b.Node, t.level)
 	}
-	if other := t.nodeOfInstance(b.Instance); other != nil && other.ID != b.Node {
-		return refuse(placement.NodeIDTaken, "the data directory of node %s cannot serve as node %s; start it under its own name", other.ID, b.Node)
+	if other, ok := t.census().byInstance[b.Instance]; ok && other != b.Node {
+		return refuse(placement.NodeIDTaken, "the data directory of node %s cannot serve as node %s; start it under its own name", other, b.Node)
 	}
 	old, v := t.node(b.Node), t.live()
 	if verdict := mayTakeName(&v, t.unlisted, b.Node, b.Instance); !verdict.OK() {
@@ -113,17 +112,6 @@ func mayTakeName(v *placement.View, unlisted unlistedCopies, id placement.NodeID
 	return placement.Verdict{}
 }
 
-func (t *tx) nodeOfInstance(instance string) *placement.Node {
-	var found *placement.Node
-	t.nodes.Scan(func(_ placement.NodeID, n *placement.Node) bool {
-		if n.Instance == instance {
-			found = n
-		}
-		return found == nil
-	})
-	return found
-}
-
 // reachable reports whether a node in that state may still be running.
 func reachable(s placement.NodeState) bool {
 	return s != placement.NodeDead && s != placement.NodeLeft
@@ -177,102 +165,6 @@ func (t *tx) observe(b *Observe) Result {
 		t.beginPause(n.ID)
 	}
 	return Result{}
-}
-
-// pauseWindow is how close together nodes must become unreachable to count as one event
-// (docs/SAFETY.md#s12), in nanoseconds.
-const pauseWindow = 60e9
-
-// beginPause starts a repair pause if too many nodes, including this one, have become
-// unreachable at once. Nodes that follow within the window are added to it
-// (docs/SAFETY.md#s12).
-func (s *state) beginPause(id placement.NodeID) {
-	if s.pause != nil {
-		if s.now.Sub(s.pause.Since) <= pauseWindow && !contains(s.pause.Nodes, id) {
-			p := *s.pause
-			p.Nodes = append(slices.Clone(p.Nodes), id)
-			s.pause = &p
-		}
-		return
-	}
-	if gone := s.recentlyUnreachable(); gone != nil {
-		s.pause = &placement.RepairPause{Since: s.now, Until: s.now.Add(s.config.RepairPauseMax), Nodes: gone}
-		s.touchConfig()
-	}
-}
-
-// endPause ends the repair pause if at least half of its nodes are back.
-func (t *tx) endPause() {
-	if t.pause == nil {
-		return
-	}
-	back := 0
-	for _, id := range t.pause.Nodes {
-		if n := t.node(id); n == nil || n.State == placement.NodeAlive {
-			back++
-		}
-	}
-	if 2*back >= len(t.pause.Nodes) {
-		t.pause = nil
-		t.touchConfig()
-	}
-}
-
-// recentlyUnreachable returns the nodes that became unreachable within the window, if they
-// are at least max(2, 40 %) of the members or include a whole zone of at least two nodes.
-// Otherwise it returns nil. Nodes in maintenance do not count.
-func (s *state) recentlyUnreachable() []placement.NodeID {
-	var gone []placement.NodeID
-	members := 0
-	zones := new(zoneCount)
-	s.nodes.Scan(func(id placement.NodeID, n *placement.Node) bool {
-		if n.State == placement.NodeLeft || n.Absent() {
-			return true
-		}
-		members++
-		recent := n.State != placement.NodeAlive && s.now.Sub(n.Unreachable) <= pauseWindow
-		if recent {
-			gone = append(gone, id)
-		}
-		zones.add(n.Zone, recent)
-		return true
-	})
-	if len(gone) >= max(2, int(math.Ceil(0.4*float64(members)))) || zones.wholeZoneGone() {
-		return gone
-	}
-	return nil
-}
-
-// zoneCount counts the nodes of each named zone, and how many of them are gone.
-type zoneCount struct {
-	names       []string
-	total, gone []int
-}
-
-func (z *zoneCount) add(name string, gone bool) {
-	if name == "" {
-		return
-	}
-	i := 0
-	for i < len(z.names) && z.names[i] != name {
-		i++
-	}
-	if i == len(z.names) {
-		z.names, z.total, z.gone = append(z.names, name), append(z.total, 0), append(z.gone, 0)
-	}
-	z.total[i]++
-	if gone {
-		z.gone[i]++
-	}
-}
-
-func (z *zoneCount) wholeZoneGone() bool {
-	for i := range z.names {
-		if z.total[i] >= 2 && z.gone[i] == z.total[i] {
-			return true
-		}
-	}
-	return false
 }
 
 // markCopiesLost marks copies lost that have been unreachable or unconfirmed for the

@@ -46,7 +46,8 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	}
 	t.forgetUnlistedOn(b.Node)
 	t.forgetVersionsOn(b.Node)
-	t.nodes.Delete(b.Node)
+	removed, _ := t.nodes.Delete(b.Node)
+	t.counted.replace(removed, nil)
 	if t.guard != nil {
 		t.dropFromGuard(b.Node)
 		t.adoptAfterGuard()

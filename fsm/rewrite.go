@@ -78,7 +78,7 @@ func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, ou
 
 // keepNodes replaces the nodes with the present ones, and makes the guard wait for them.
 func (s *state) keepNodes(present *View) {
-	s.guard = nil
+	s.guard, s.counted = nil, nil
 	s.nodes = new(btree.Map[placement.NodeID, *placement.Node])
 	present.Nodes.Ascend("", func(id placement.NodeID, old *placement.Node) bool {
 		n := *old

@@ -52,6 +52,7 @@ type state struct {
 
 	// Derived fields are never encoded, but rebuilt on restore.
 	on                nodeIndex
+	counted           *census // nil until state.census is called
 	specs             specs
 	changes           ring[Change]
 	expiries          *btree.Map[string, string]            // request keys by expiry
@@ -159,6 +160,7 @@ func (s *state) removeChain(c *placement.Chain) {
 func (s *state) putNode(n *placement.Node) {
 	n.Revision = s.nextRevision()
 	old, _ := s.nodes.Set(n.ID, n)
+	s.counted.replace(old, n)
 	s.entry.node(n.ID, old, n, n.Revision)
 	s.changed(Change{n.Revision, ChangeNode, string(n.ID), false})
 }

@@ -2,6 +2,7 @@ package copies
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -56,7 +57,7 @@ func (d *Service) changedTasks(view *fsm.View, own placement.Incarnation, first 
 		return placement.Tasks{Index: view.Index, Revision: view.Revision, Lineage: view.Lineage}, all
 	}
 	if !all {
-		chains, self, known := d.changes(last.view, view)
+		chains, self, known := changes(d.node, last.view, view)
 		if known && !self && len(chains) == 0 {
 			return placement.Tasks{}, false
 		}
@@ -67,37 +68,64 @@ func (d *Service) changedTasks(view *fsm.View, own placement.Incarnation, first 
 	return view.Tasks(d.node), true
 }
 
-// changes returns the chains of this node that have changed between two views, and
-// whether something else that affects this node has changed. known is false if any of its
-// chains may be affected.
-func (d *Service) changes(old, now *fsm.View) (chains []placement.ChainID, self, known bool) {
+// changes returns the chains of a node whose tasks may differ between two views, and whether
+// something else that affects the node has changed. known is false if any of its chains may be
+// affected.
+func changes(node placement.NodeID, old, now *fsm.View) (chains []placement.ChainID, self, known bool) {
 	if now.Revision == old.Revision {
 		return nil, false, true
 	}
-	found := map[placement.ChainID]bool{}
+	found, sources := map[placement.ChainID]bool{}, map[placement.NodeID]bool{}
 	all := false
 	known = now.ChangedSince(old.Revision, func(c fsm.Change) bool {
 		switch c.Kind {
 		case fsm.ChangeChain, fsm.ChangeVersions:
 			switch id := placement.ChainID(c.ID); {
 			case found[id]:
-			case now.Holds(d.node, id) || old.Holds(d.node, id) || now.Keeps(d.node, id) || old.Keeps(d.node, id):
+			case now.Holds(node, id) || old.Holds(node, id) || now.Keeps(node, id) || old.Keeps(node, id):
 				found[id] = true
-				chains = append(chains, id)
 			default: // an unlisted copy may have become superfluous
-				self = self || now.HasUnlisted(d.node, id)
+				self = self || now.HasUnlisted(node, id)
 			}
-		case fsm.ChangeNode: // the node may have become a source, or no longer be one
+		case fsm.ChangeNode:
 			id := placement.NodeID(c.ID)
-			self = self || id == d.node
-			all = !sameSource(old.Node(id), now.Node(id))
+			self = self || id == node
+			if !sources[id] && !sameSource(old.Node(id), now.Node(id)) {
+				sources[id], self = true, true // unlisted copies depend on it, too
+				all = !addShared(found, now, node, id)
+			}
 		case fsm.ChangeConfig:
 			all = true // affects drop grace and write copies
 		default: // decisions and moves also change their chain
 		}
 		return !all
 	})
-	return chains, self, known && !all
+	if !known || all {
+		return nil, self, false
+	}
+	return slices.Sorted(maps.Keys(found)), self, true
+}
+
+// addShared adds the chains that both node and other hold. It reports false once they are more than a
+// quarter of those on node, because then its whole list is cheaper.
+func addShared(found map[placement.ChainID]bool, view *fsm.View, node, other placement.NodeID) bool {
+	own, ok := view.Held.Get(node)
+	theirs, theyHold := view.Held.Get(other)
+	if !ok || !theyHold {
+		return true
+	}
+	few, many := own, theirs
+	if few.Len() > many.Len() {
+		few, many = many, few
+	}
+	few.Ascend("", func(id placement.ChainID, _ struct{}) bool {
+		if _, both := many.Get(id); both {
+			found[id] = true
+			ok = len(found) <= own.Len()/4
+		}
+		return ok
+	})
+	return ok
 }
 
 // sameSource reports whether copies on a node can still be read in the same way.

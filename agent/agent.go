@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/content"
 	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/dispatch"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -224,9 +225,10 @@ type running struct {
 	node      *cluster.Node
 	room      room             // that the node was created with
 	content   *content.Service // nil without the filestore
-	own       *service         // the API port
-	forwarded *service         // the API on the node port
-	pulls     *service         // content on the node port; nil without the filestore
+	workers   *dispatch.Dispatcher
+	own       *service // the API port
+	forwarded *service // the API on the node port
+	pulls     *service // content on the node port; nil without the filestore
 	parts     sync.WaitGroup
 	failed    chan error // error of the first part that failed
 }
@@ -250,11 +252,12 @@ func (a *Agent) assemble() (*running, error) {
 		return nil, err
 	}
 	b := bridge{r.node}
+	r.workers = dispatch.New(r.node)
 	c := server.Config{
 		Version: a.cfg.Version, State: b, Writer: b, Leadership: b, Decider: b, Operator: b, TakeVote: b.takeVote, Telemetry: b, Heard: r.node.Heard, History: r.node, Metrics: meter.registry,
 		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,
-		OwnConditions: r.node.OwnConditions,
-		Hosts:         a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
+		OwnConditions: r.node.OwnConditions, Workers: r.workers,
+		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
 	}
 	if a.tokens != nil {
@@ -304,6 +307,9 @@ func (r *running) run(ctx context.Context) error {
 	defer endNode()
 	nodeEnded := make(chan error, 1)
 	r.parts.Go(func() { nodeEnded <- r.node.Run(nodeCtx) })
+	workersCtx, endWorkers := context.WithCancel(nodeCtx)
+	defer endWorkers()
+	r.launch(func() error { return r.workers.Run(workersCtx) })
 	r.launch(func() error { return r.forwarded.serve(r.node.HTTPListener(), plain) })
 	if r.pulls != nil {
 		r.launch(func() error { return r.pulls.serve(r.node.PullListener(), plain) })
@@ -323,6 +329,7 @@ func (r *running) run(ctx context.Context) error {
 		r.node.YieldOwned(r.agent.killed) // the service may save its state through this API
 		service.stop()
 		log.Info("shutting down: refusing new requests and finishing those in progress")
+		endWorkers()
 		r.drain()
 	case <-r.agent.killed.Done():
 	case err = <-r.failed:

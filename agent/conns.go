@@ -17,6 +17,7 @@ import (
 // Limits of the connections of a port.
 const (
 	connsMax   = limits.Connections // at most half of the files that the process may open
+	filesKept  = 1024               // never used for the connections of workers
 	writeStall = limits.Stall       // time limit of one write
 	writeBytes = 64 << 10           // maximum size of one write
 )
@@ -28,16 +29,18 @@ const (
 // their answers.
 type conns struct {
 	max    int
+	extra  int // connections of workers that do not count towards max
 	stall  time.Duration
 	closed prometheus.Counter // connections closed to make room for others
 
-	mu   sync.Mutex
-	open int
-	idle *list.List // *conn without a running handler, longest idle first
+	mu      sync.Mutex
+	open    int
+	workers int        // those that have carried a worker's request
+	idle    *list.List // *conn without a running handler, longest idle first
 }
 
 func newConns(m *meter, port string) *conns {
-	c := &conns{max: connsAllowed(), stall: writeStall, idle: list.New()}
+	c := &conns{max: connsAllowed(), extra: workersAllowed(), stall: writeStall, idle: list.New()}
 	labels := prometheus.Labels{"port": port}
 	c.closed = prometheus.NewCounter(prometheus.CounterOpts{
 		Namespace: "holdfast", Name: "http_connections_closed_total", ConstLabels: labels,
@@ -55,6 +58,12 @@ func newConns(m *meter, port string) *conns {
 
 func connsAllowed() int { return min(connsMax, filesMax()/2) }
 
+// workersAllowed returns how many connections of workers a port takes in addition.
+func workersAllowed() int {
+	files := filesMax()
+	return min(limits.Workers, max(files-connsAllowed()-max(filesKept, files/16), 0))
+}
+
 // limitedListener is a listener whose connections are limited by conns.
 type limitedListener struct {
 	net.Listener
@@ -67,6 +76,7 @@ type conn struct {
 	of     *conns
 	place  *list.Element // in idle; guarded by of.mu
 	closed bool          // guarded by of.mu
+	worker bool          // guarded by of.mu
 }
 
 // Accept implements net.Listener.
@@ -93,7 +103,7 @@ func (c *conns) admit(in *conn) (victim *conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in.place = c.idle.PushBack(in)
-	if c.open++; c.open <= c.max {
+	if c.open++; c.open <= c.max+min(c.workers, c.extra) {
 		return nil
 	}
 	return c.idle.Front().Value.(*conn) //nolint:errcheck,forcetypeassert // the list has only *conn, at least in
@@ -102,10 +112,7 @@ func (c *conns) admit(in *conn) (victim *conn) {
 // state updates the state of a connection. It is called by http.Server, and by the
 // service after each handler.
 func (c *conns) state(nc net.Conn, state http.ConnState) {
-	if over, ok := nc.(*tls.Conn); ok {
-		nc = over.NetConn()
-	}
-	in, ok := nc.(*conn)
+	in, ok := tracked(nc)
 	if !ok {
 		return
 	}
@@ -117,6 +124,25 @@ func (c *conns) state(nc net.Conn, state http.ConnState) {
 	case state == http.StateIdle && in.place == nil && !in.closed:
 		in.place = c.idle.PushBack(in)
 	default:
+	}
+}
+
+// tracked returns the conn below TLS, if there is one.
+func tracked(nc net.Conn) (in *conn, ok bool) {
+	if over, ok := nc.(*tls.Conn); ok {
+		nc = over.NetConn()
+	}
+	in, ok = nc.(*conn)
+	return in, ok
+}
+
+// ofWorker records that a connection is that of a worker.
+func (c *conns) ofWorker(nc net.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if in, ok := tracked(nc); ok && !in.worker && !in.closed {
+		in.worker = true
+		c.workers++
 	}
 }
 
@@ -167,6 +193,9 @@ func (in *conn) Close() error {
 	if !in.closed {
 		in.closed = true
 		in.of.open--
+		if in.worker {
+			in.of.workers--
+		}
 		in.unlist()
 	}
 	in.of.mu.Unlock()

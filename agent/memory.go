@@ -38,6 +38,7 @@ func addMemoryLimit(capabilities map[string]any, measured float64, limit int64) 
 // requestLimits returns the limits of the API for a node with these capabilities.
 func requestLimits(capabilities placement.Capabilities) server.Limits {
 	l := server.LimitsFor(connsAllowed())
+	l.Workers += workersAllowed()
 	if memory := capabilities.MemoryBytes(); memory > 0 {
 		l.BodyBytes = min(max(memory/limits.BodiesShare, 2*api.BatchBodyBytesMax), limits.BodiesBytes)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -71,6 +72,9 @@ func (s *service) counted(handler http.Handler) http.Handler {
 		defer s.open.Done()
 		if c, ok := r.Context().Value(connKey{}).(net.Conn); ok {
 			defer s.conns.state(c, http.StateIdle)
+			if isSync(r) {
+				s.conns.ofWorker(c)
+			}
 		}
 		if isBlocking(r) {
 			ctx, cancel := context.WithCancel(r.Context())
@@ -80,6 +84,11 @@ func (s *service) counted(handler http.Handler) http.Handler {
 		}
 		handler.ServeHTTP(w, r)
 	})
+}
+
+// isSync reports whether a request is that of a worker.
+func isSync(r *http.Request) bool {
+	return r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/v1/pools/") && strings.HasSuffix(r.URL.Path, "/sync")
 }
 
 // isBlocking reports whether a request is an event stream or a blocking read.

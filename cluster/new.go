@@ -67,7 +67,7 @@ func (n *Node) newPort() (err error) {
 		Contested: func() bool { return n.member.Incarnation() == 0 && n.consensus.AddressContested() },
 	})
 	if err == nil {
-		n.caller, n.echoes = transport.NewCaller(n.port), transport.NewCaller(n.port)
+		n.caller, n.echoes, n.batches = transport.NewCaller(n.port), transport.NewCaller(n.port), transport.NewCaller(n.port)
 		n.https, n.pulls = n.port.NodeTransport(transport.KindHTTP, n.instanceOf), n.port.NodeTransport(transport.KindPull, n.instanceOf)
 	}
 	return err

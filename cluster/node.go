@@ -42,6 +42,7 @@ type Node struct {
 	port      *transport.Mux
 	caller    *transport.Caller // for the leader's probes
 	echoes    *transport.Caller // for its measurements of links
+	batches   *transport.Caller // for the requests of workers
 	https     *transport.NodeTransport
 	pulls     *transport.NodeTransport
 	consensus *consensus.Runtime

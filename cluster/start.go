@@ -173,6 +173,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodRelease:   rpc.Handle(n.answerRelease),
 			rpc.MethodCheck:     rpc.Handle(n.answerCheck),
 			rpc.MethodLoad:      rpc.Handle(n.answerLoads),
+			rpc.MethodSync:      rpc.Handle(n.answerSync),
 			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),
 			digest.MethodSum:    rpc.Handle(n.digests.AnswerSum),
 			digest.MethodTell:   rpc.Handle(n.digests.AnswerTell),

@@ -177,7 +177,7 @@ func (s *Server) open(w http.ResponseWriter, r *http.Request, rt *route) (*excha
 	if p != nil || rt.kind != write && rt.body == nil {
 		return x, p
 	}
-	if p = x.readBody(w); p == nil {
+	if p = x.readBody(w); p == nil && rt.path != syncPath { // a sync is never remembered
 		p = x.readKey()
 	}
 	return x, p

@@ -22,6 +22,7 @@ type Limits struct {
 	Watchers int // event streams and blocking reads
 	Contents int // transfers of contents and snapshots
 	Pages    int // metrics, documents and the web page, which need no token
+	Workers  int // sync requests, of which each worker keeps one open
 	// BodyBytes limits the total size of the bodies in memory. Decoded, those that are being processed may
 	// take twice as much; further ones wait. Default: 256 MiB.
 	BodyBytes int64
@@ -36,7 +37,10 @@ type Limits struct {
 // LimitsFor returns the limits for a port with the given number of connections. They leave more than a
 // quarter of the connections for probes and idle clients.
 func LimitsFor(connections int) Limits {
-	return Limits{Requests: connections / 8, Watchers: connections / 2, Contents: connections / 32, Pages: connections / 64}
+	return Limits{
+		Requests: connections / 8, Watchers: connections / 2, Contents: connections / 32, Pages: connections / 64,
+		Workers: connections / 16,
+	}
 }
 
 // withDefaults replaces zero fields, with the limits for 8,192 connections.
@@ -44,6 +48,7 @@ func (l Limits) withDefaults() Limits {
 	def := LimitsFor(limits.Connections)
 	for _, f := range []struct{ field, def *int }{
 		{&l.Requests, &def.Requests}, {&l.Watchers, &def.Watchers}, {&l.Contents, &def.Contents}, {&l.Pages, &def.Pages},
+		{&l.Workers, &def.Workers},
 	} {
 		if *f.field == 0 {
 			*f.field = *f.def
@@ -95,7 +100,7 @@ func (l *limit) release(n int64) {
 }
 
 // portLimits are the limits of one port.
-type portLimits struct{ requests, watchers, contents, pages, bodies *limit }
+type portLimits struct{ requests, watchers, contents, pages, workers, bodies *limit }
 
 func newPortLimits(l Limits, m *metrics, port string) *portLimits {
 	of := func(name string, max int64) *limit {
@@ -103,7 +108,7 @@ func newPortLimits(l Limits, m *metrics, port string) *portLimits {
 	}
 	return &portLimits{
 		of("requests", int64(l.Requests)), of("watchers", int64(l.Watchers)), of("contents", int64(l.Contents)),
-		of("pages", int64(l.Pages)), of("body bytes", l.BodyBytes),
+		of("pages", int64(l.Pages)), of("workers", int64(l.Workers)), of("body bytes", l.BodyBytes),
 	}
 }
 
@@ -125,7 +130,9 @@ func (x *exchange) acquire() *api.Problem {
 		return nil
 	case open:
 		x.slot = l.pages
-	case x.route.path == "/v1/events":
+	case x.route.path == syncPath:
+		x.slot = l.workers
+	case x.route.path == "/v1/events", x.route.path == lookupPath && x.route.kind == local:
 		x.slot = l.watchers
 	case x.route.long: // also with ?wait=
 		x.slot = l.contents

@@ -100,6 +100,7 @@ func problemDocs() map[int]openapi.Problem {
 		http.StatusForbidden:                    problem("The caller's role is too low, or the request may come from another site."),
 		http.StatusNotFound:                     problem("The chain or node does not exist."),
 		http.StatusConflict:                     problem("The present state does not allow the change."),
+		http.StatusGone:                         problem("The session has ended: the worker owns nothing."),
 		http.StatusLengthRequired:               problem("An upload needs a Content-Length."),
 		http.StatusPreconditionFailed:           problem("A condition of the request does not hold."),
 		http.StatusRequestEntityTooLarge:        problem("The request exceeds a limit."),

@@ -26,6 +26,7 @@ const (
 	MethodRelease   = "release"       // gives chains back
 	MethodCheck     = "check-service" // makes the health check of another node's service
 	MethodLoad      = "load"          // the loads of chains on a node
+	MethodSync      = "sync"          // a batch of requests of workers
 
 	// MethodJoinNonVoter is MethodJoin for a new node that must not vote. A build that would give it a
 	// vote does not know the method.
@@ -46,7 +47,7 @@ func bytesMax(method string) int {
 	switch method {
 	case MethodPledge:
 		return PledgeBytesMax
-	case MethodReport, MethodHistory:
+	case MethodReport, MethodHistory, MethodSync:
 		return transport.RPCBodyMax
 	}
 	return CallBytesMax

@@ -16,6 +16,13 @@ const (
 	Wait          = 10 * time.Minute // of ?timeout= and ?wait=
 )
 
+// Limits of workers at one server.
+const (
+	Workers      = 50_000 // connections, in addition to those of the port
+	WaitingJoins = 1024
+	SyncBytes    = 24 << 20 // of a request: 100,000 releases with the longest ids
+)
+
 // Limits of JSON bodies.
 const (
 	BodiesBytes  = 256 << 20 // of all bodies that one port has in memory

@@ -19,6 +19,9 @@ const RoleWorker Role = "worker"
 // Covers reports whether a role includes another one. An unknown role includes none.
 func (r Role) Covers(needed Role) bool {
 	order := []Role{RoleRead, RoleOperate, RoleAdmin}
+	if needed == RoleWorker {
+		return r == RoleWorker || r.Covers(RoleOperate)
+	}
 	has, needs := slices.Index(order, r), slices.Index(order, needed)
 	return needs >= 0 && has >= needs
 }

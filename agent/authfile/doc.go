@@ -7,6 +7,8 @@
 //     sha256: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
 //     role: operate
 //
+// An entry with the role worker also has a pool.
+//
 // It contains only hashes, so reading it does not give access. A name may have several
 // tokens with the same role, so that a token can be replaced without downtime.
 //

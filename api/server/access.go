@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -13,6 +14,7 @@ import (
 type Caller struct {
 	Name string // actor of the operations
 	Role api.Role
+	Pool placement.PoolID // the only one that [api.RoleWorker] may use
 }
 
 // anonymous is the caller's name if no token is required.
@@ -67,6 +69,9 @@ func (s *Server) authorize(x *exchange) *api.Problem {
 	if p := s.identify(x); p != nil {
 		return p
 	}
+	if x.caller.Role == api.RoleWorker {
+		return x.requireOwnPool()
+	}
 	if p := x.require(role, x.route.pattern()); p != nil {
 		return p
 	}
@@ -79,11 +84,11 @@ func (s *Server) authorize(x *exchange) *api.Problem {
 // identify sets the caller: the one named by a forwarding node, or the owner of the token.
 func (s *Server) identify(x *exchange) *api.Problem {
 	if role := api.Role(x.r.Header.Get(api.HeaderRole)); fromPeer(x.r) && role.Covers(api.RoleRead) {
-		x.caller = Caller{x.r.Header.Get(api.HeaderActor), role}
+		x.caller = Caller{Name: x.r.Header.Get(api.HeaderActor), Role: role}
 		return nil
 	}
 	if s.cfg.Authenticate == nil {
-		x.caller = Caller{anonymous, api.RoleAdmin}
+		x.caller = Caller{Name: anonymous, Role: api.RoleAdmin}
 		return nil
 	}
 	header := x.r.Header.Get("Authorization")
@@ -110,6 +115,52 @@ func (x *exchange) require(role api.Role, what string) *api.Problem {
 	return api.NewProblem(api.Forbidden, "%s requires the role %s; %s has %s", what, role, x.caller.Name, x.caller.Role)
 }
 
+// workerScope says where a route names the pool for which [api.RoleWorker] may use it.
+type workerScope int
+
+const (
+	noWorkers workerScope = iota
+	poolInPath
+	poolInQuery
+)
+
+func (r *route) workerScope() workerScope {
+	switch r.path {
+	case syncPath, lookupPath:
+		return poolInPath
+	case "/v1/pools/{pool}":
+		if r.method == http.MethodGet {
+			return poolInPath
+		}
+	case "/v1/chains", "/v1/events":
+		if r.method == http.MethodGet {
+			return poolInQuery
+		}
+	}
+	return noWorkers
+}
+
+// requireOwnPool refuses all that a worker's token does not need (docs/WORKER-RULES.md#w8).
+func (x *exchange) requireOwnPool() *api.Problem {
+	name, own := x.caller.Name, string(x.caller.Pool)
+	switch x.route.workerScope() {
+	case poolInPath:
+		if pool, _, _ := strings.Cut(strings.TrimPrefix(x.r.URL.EscapedPath(), "/v1/pools/"), "/"); pool == own {
+			return nil
+		}
+		return api.NewProblem(api.Forbidden, "%s has the role worker, only for pool %s", name, own)
+	case poolInQuery:
+		if q := x.r.URL.Query(); own != "" && slices.Equal(q["pool"], []string{own}) && !q.Has("at") {
+			return nil
+		}
+		return api.NewProblem(api.Forbidden, "%s has the role worker, which allows %s only with ?pool=%s, and not for the past",
+			name, x.route.pattern(), own)
+	default:
+		role, _ := x.route.requiredRole()
+		return x.require(role, x.route.pattern())
+	}
+}
+
 // setCaller sets the headers of a forwarded request that name its caller. A node that requires
 // no tokens forwards the client's token instead, for the leader to check.
 func (s *Server) setCaller(h http.Header, x *exchange, self placement.NodeID) {
@@ -125,4 +176,7 @@ func (s *Server) setCaller(h http.Header, x *exchange, self placement.NodeID) {
 	h.Del("Authorization")
 	h.Set(api.HeaderActor, x.caller.Name)
 	h.Set(api.HeaderRole, string(x.caller.Role))
+	if x.caller.Role == api.RoleWorker { // only reads are forwarded, and this node has allowed this one
+		h.Set(api.HeaderRole, string(api.RoleRead))
+	}
 }

@@ -23,7 +23,7 @@ func (b *backend) guarded(n *node) *Server {
 		Version: "1.0.0", State: n, Writer: n, Leadership: n, Decider: n, Operator: n, Telemetry: n, Content: n, Metrics: prometheus.NewRegistry(),
 		Authenticate: func(token string) (Caller, bool) {
 			role := api.Role(token)
-			return Caller{"the-" + token, role}, role.Covers(api.RoleRead)
+			return Caller{Name: "the-" + token, Role: role, Pool: "own"}, role.Covers(api.RoleRead) || role == api.RoleWorker
 		},
 	})
 	if err != nil {
@@ -139,6 +139,8 @@ func TestRoles(t *testing.T) {
 		"DELETE /v1/nodes/{id}":                 api.RoleOperate,
 		"POST /v1/nodes/{id}/reports":           api.RoleOperate,
 		"POST /v1/nodes/{id}/ownership":         api.RoleOperate,
+		"POST /v1/pools/{pool}/sync":            api.RoleOperate,
+		"POST /v1/pools/{pool}/lookup":          api.RoleOperate,
 		"PUT /v1/config":                        api.RoleOperate,
 		"PATCH /v1/config":                      api.RoleOperate,
 		"POST /v1/freeze":                       api.RoleOperate,

@@ -94,6 +94,9 @@ func (r *route) operation() openapi.Operation {
 	}
 	if !open {
 		op.Description = "Requires the role " + string(role) + "."
+		if r.workerScope() != noWorkers {
+			op.Description = "Requires the role " + string(role) + ", or worker for its own pool."
+		}
 		op.Headers = append(op.Headers, stateHeaders()...)
 	}
 	op.Description = strings.TrimSpace(r.doc.text + " " + op.Description)

@@ -55,12 +55,12 @@ func (s *Server) addWorkerRoutes() {
 }
 
 func (s *Server) postSync(w http.ResponseWriter, r *http.Request) error {
-	pool, err := s.servedPool(r.PathValue("pool"))
-	if err != nil {
-		return err
-	}
 	var in api.SyncRequest
 	if err := exchangeOf(r.Context()).decode(&in, false); err != nil {
+		return err
+	}
+	pool, err := s.servedPool(r.PathValue("pool"))
+	if err != nil {
 		return err
 	}
 	out, err := s.cfg.Workers.Sync(r.Context(), pool, &in)

@@ -124,6 +124,15 @@ linters:
             - pkg: github.com/holdfast-cluster/holdfast/cluster
             - pkg: github.com/hashicorp/memberlist
             - pkg: github.com/hashicorp/raft
+        supervisors: # they serve agents and workers alike
+          files:
+            - "${config-path}/agent/supervise/**"
+            - "${config-path}/cmd/holdfast/internal/runner/**"
+            - "!$test"
+          list-mode: lax
+          deny:
+            - pkg: github.com/holdfast-cluster/holdfast/cluster$
+            - pkg: github.com/holdfast-cluster/holdfast/fsm
         product: # no test tool is in the binary
           files:
             - "${config-path}/**"

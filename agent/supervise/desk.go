@@ -24,7 +24,8 @@ const (
 	replacedMax  = 1000                   // remembered processes
 )
 
-// DeskConfig is what a Desk needs from its node.
+// DeskConfig is what a Desk needs from the process that keeps the lease. That is an agent or a worker:
+// both have a method Promise, and call [Desk.Own] for each chain.
 type DeskConfig struct {
 	// Awake is the clock of Promise. It also runs while the machine sleeps.
 	Awake func() time.Duration

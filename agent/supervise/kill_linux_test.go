@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/awake"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -26,9 +26,9 @@ const daemon = `(setsid env -i X=1 /bin/sh -c 'echo $$ >left; exec /bin/sleep 60
 // not run, as in an agent that is paused.
 func (s *shop) runTwice(command string, promised time.Duration, fault func()) string {
 	s.t.Helper()
-	awake := cluster.AwakeClock()
-	desk := NewDesk(DeskConfig{Awake: awake, Promise: func(placement.ChainID, placement.Token, time.Duration) time.Duration {
-		return awake() + promised
+	clock := awake.Clock()
+	desk := NewDesk(DeskConfig{Awake: clock, Promise: func(placement.ChainID, placement.Token, time.Duration) time.Duration {
+		return clock() + promised
 	}})
 	var log bytes.Buffer
 	r := Runner{

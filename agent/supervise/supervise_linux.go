@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -19,10 +18,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"golang.org/x/sys/unix"
 
-	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/internal/awake"
+	"github.com/holdfast-cluster/holdfast/internal/proctree"
 )
 
 // pollEvery is how often the supervisor looks for processes that are left.
@@ -36,14 +35,12 @@ const runVariable = "HOLDFAST_RUN"
 // stdout gets one line, once nothing is left; the program writes to stderr. File 3 is a timer, at
 // which the program is killed.
 func Main(dataDir, command string) error {
-	runtime.LockOSThread() // the program is killed when the thread that started it ends
-	// Only the agent ends this process. Caught signals are reset for the program, ignored ones
-	// would not be.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return fmt.Errorf("cannot supervise a program: %w", err)
+	runtime.LockOSThread()  // the program is killed when the thread that started it ends
+	proctree.CatchSignals() // only the agent ends this process
+	if err := proctree.Adopt(); err != nil {
+		return err
 	}
-	s := supervisor{orders: readOrders(os.Stdin), overdue: awaitAlarm(alarmFile), run: datadir.ProgramRun{Boot: cluster.BootID(), Run: uuid.NewString()}}
+	s := supervisor{orders: readOrders(os.Stdin), overdue: awaitAlarm(alarmFile), run: datadir.ProgramRun{Boot: awake.BootID(), Run: uuid.NewString()}}
 	lock, err := s.lock(dataDir)
 	if err == nil {
 		defer lock.Close()
@@ -110,7 +107,7 @@ func (s *supervisor) lock(dataDir string) (*datadir.Program, error) {
 // killLast kills what is left of the last program, if its supervisor was killed.
 func killLast(lock *datadir.Program) error {
 	last, err := lock.Last()
-	if err == nil && last.Boot == cluster.BootID() && last.Run != "" && !last.Ended {
+	if err == nil && last.Boot == awake.BootID() && last.Run != "" && !last.Ended {
 		for killRun(last.Run) {
 			time.Sleep(pollEvery)
 		}
@@ -157,7 +154,7 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 	}
 	pid := cmd.Process.Pid
 	ended := make(chan syscall.WaitStatus)
-	go func() { ended <- reapUntil(pid) }()
+	go func() { ended <- proctree.ReapUntil(pid, 0) }()
 	var late <-chan time.Time
 	for {
 		select {
@@ -165,11 +162,11 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 			if late != nil {
 				s.awaitGroup(pid, late)
 			}
-			killRest()
-			return cmp.Or(status, describe(how)), nil
+			proctree.KillRest()
+			return cmp.Or(status, proctree.Describe(how)), nil
 		case <-s.overdue:
 			s.overdue, late, status = nil, nil, statusOverdue
-			killDescendants()
+			proctree.KillDescendants()
 		case _, open := <-s.orders:
 			if open {
 				_ = syscall.Kill(-pid, syscall.SIGTERM) // it may have ended
@@ -177,10 +174,10 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 				continue
 			}
 			s.orders, late = nil, nil
-			killDescendants()
+			proctree.KillDescendants()
 		case <-late:
 			late = nil
-			killDescendants()
+			proctree.KillDescendants()
 		}
 	}
 }
@@ -202,36 +199,4 @@ func (s *supervisor) awaitGroup(group int, late <-chan time.Time) {
 		case <-time.After(pollEvery):
 		}
 	}
-}
-
-// reapUntil waits for children of this process, also adopted ones, until the first one has ended.
-func reapUntil(first int) (status syscall.WaitStatus) {
-	for {
-		pid, err := syscall.Wait4(-1, &status, 0, nil)
-		if pid == first || err != nil && !errors.Is(err, syscall.EINTR) {
-			return status
-		}
-	}
-}
-
-// killRest kills all children until none is left. When one dies, this process adopts its children.
-func killRest() {
-	for {
-		pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
-		switch {
-		case errors.Is(err, syscall.ECHILD):
-			return
-		case pid > 0 || err != nil:
-			continue
-		}
-		killDescendants()
-		time.Sleep(pollEvery)
-	}
-}
-
-func describe(status syscall.WaitStatus) string {
-	if status.Signaled() {
-		return "killed by signal " + status.Signal().String()
-	}
-	return fmt.Sprintf("exit status %d", status.ExitStatus())
 }

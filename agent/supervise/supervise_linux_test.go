@@ -14,8 +14,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/internal/awake"
 )
 
 // superviseName makes the test binary a supervisor.
@@ -45,7 +45,7 @@ type shop struct {
 // run runs a program once. now ends as if the agent died.
 func (s *shop) run(ctx, now context.Context, command string) (status string, gone bool) {
 	s.t.Helper()
-	desk := NewDesk(DeskConfig{Awake: cluster.AwakeClock()})
+	desk := NewDesk(DeskConfig{Awake: awake.Clock()})
 	r := Runner{
 		Command: "cd " + s.dir + " && { " + command + "\n}", Supervisor: []string{superviseName}, DataDir: s.dir,
 		Environ: os.Environ(), Output: os.Stderr, Desk: desk, Logger: slog.New(slog.DiscardHandler),
@@ -86,7 +86,7 @@ func (s *shop) recorded(ended bool) {
 		s.t.Fatal(err)
 	}
 	defer lock.Close()
-	if last, err := lock.Last(); err != nil || last.Ended != ended || last.Boot != cluster.BootID() {
+	if last, err := lock.Last(); err != nil || last.Ended != ended || last.Boot != awake.BootID() {
 		s.t.Errorf("recorded %+v, %v; want ended %t", last, err, ended)
 	}
 }

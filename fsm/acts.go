@@ -25,7 +25,7 @@ type Act struct {
 	Actor    string
 	Reason   string
 	Act      string // the operation, such as set-weight
-	Target   string // chain or node; "" = the cluster
+	Target   string // chain, node or pool; "" = the cluster
 	Before   string // JSON object with the changed fields
 	After    string // the same fields after the act
 	At       placement.Time
@@ -43,16 +43,17 @@ type subject struct {
 	revision placement.Revision
 	cluster  placement.View
 	node     *placement.Node
+	pool     *placement.Pool
 	ids      []placement.ChainID
 	chains   []*placement.Chain // one for each id; nil = none
 }
 
 // fromClient reports whether a client of the API sent the operation. Nodes, the leader and
 // the scheduler send no key. Uploads are left out: a busy program would soon replace all
-// other acts. So is a plan, whose parts are acts.
+// other acts. So are a plan, whose parts are acts, and a join, whose process must not be shown.
 func (op *Op) fromClient() bool {
 	switch op.Body.(type) {
-	case *CommitContent, *ApplyPlan:
+	case *CommitContent, *ApplyPlan, *JoinPool:
 		return false
 	}
 	return op.Request.Key != ""
@@ -70,6 +71,7 @@ func named(body reflect.Value, field string) string {
 func (t *tx) subject() subject {
 	body := reflect.ValueOf(t.op.Body).Elem()
 	s := subject{revision: t.rev, cluster: t.live(), node: t.node(placement.NodeID(named(body, "Node")))}
+	s.pool = t.pool(placement.PoolID(named(body, "Pool")))
 	if id := named(body, "Chain"); id != "" {
 		s.ids = []placement.ChainID{placement.ChainID(id)}
 	}
@@ -145,6 +147,13 @@ func (t *tx) describe(a *Act, old *subject, body reflect.Value) {
 	case named(body, "Node") != "":
 		a.Target = named(body, "Node")
 		differ(&d, old.node, t.node(placement.NodeID(a.Target)))
+	case named(body, "Pool") != "":
+		a.Target = named(body, "Pool")
+		p := t.pool(placement.PoolID(a.Target))
+		if p != nil && p.Deleted {
+			p = nil
+		}
+		differ(&d, old.pool, p)
 	default:
 		present := t.live()
 		differ(&d, &old.cluster, &present)

@@ -34,7 +34,7 @@ func (t *tx) drainAgain(id placement.NodeID) {
 // adoptReported lets a chain that has never had a copy adopt the reported ones, unless they
 // differ.
 func (t *tx) adoptReported(id placement.ChainID) {
-	old := t.chain(id)
+	old := t.withCopies(id)
 	if old == nil || old.EverReady || t.guard != nil {
 		return
 	}

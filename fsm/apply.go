@@ -61,6 +61,8 @@ type tx struct {
 	*state
 	batch *Batch
 	op    *Op
+
+	touched []touch // by op; see settleWorkers
 }
 
 // run answers a repeated request from the request table, and applies any other operation.
@@ -88,6 +90,7 @@ func (t *tx) answer() Result {
 		old = t.subject()
 	}
 	r := t.apply()
+	t.settleWorkers()
 	if client && r.OK() {
 		t.recordAct(&old)
 	}
@@ -109,6 +112,11 @@ func (t *tx) apply() Result {
 	op, known := operationOf(t.op.Body.kind())
 	if !known { // DecodeBatch refuses it
 		return refuse(placement.Unsupported, "operation of kind %d has no effect", t.op.Body.kind())
+	}
+	if t.pools.all.Len() > 0 {
+		if verdict := t.needsCopies(); !verdict.OK() {
+			return refused(verdict)
+		}
 	}
 	return op.apply(t, t.op.Body)
 }

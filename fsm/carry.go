@@ -58,7 +58,7 @@ func (s *state) keepPast(present *View, from origin) {
 	}
 	present.past.byChain.Scan(func(id placement.ChainID, _ *past) bool {
 		p := present.past.edit(id)
-		if s.chain(id) == nil {
+		if s.withCopies(id) == nil {
 			p.search = 0
 		}
 		for i := range p.versions {
@@ -81,6 +81,9 @@ func (s *state) keepPast(present *View, from origin) {
 // keepContents gives each chain the content that the disks have now.
 func (s *state) keepContents(present *View, from origin) {
 	for _, old := range s.chains.Values() {
+		if old.Spec.Pool != "" {
+			continue
+		}
 		c, is := old.Clone(), present.Chain(old.ID)
 		switch deleted := deletedSince(old, present, from); {
 		case deleted >= 0:
@@ -165,6 +168,7 @@ func PlanRestore(saved, present *View) RestorePlan {
 	from := originOf(saved.ClusterID, saved.Lineage, present)
 	saved.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
 		switch is := present.Chain(id); {
+		case c.Spec.Pool != "":
 		case deletedSince(c, present, from) >= 0:
 			plan.Undeleted++
 		case writtenSince(c, is):

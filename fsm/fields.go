@@ -97,7 +97,8 @@ func internalField(of reflect.Type, name string) bool {
 		"Content", "Backoffs", "AwaitsContent", "Foreign",
 		"Instance", "Incarnation", "Process", "Inventoried", "Since", "Unreachable", "OperatorChangedAt", "Falls",
 		"FailedPulls", "Listed", "Addresses", "Capabilities", "NoSpace", "Version", "FeatureLevel",
-		"Absence", "Drain", "Surveyed":
+		"Absence", "Drain", "Surveyed",
+		"Pools", "Members", "Workers", "PoolsHeld", "FormerPoolChains", "PoolOwners", "NodeProcesses", "Created":
 		return true
 	}
 	return false

@@ -38,6 +38,7 @@ func (v *View) Fork() *Fork {
 	s.tombstones = fork(v.tombstones)
 	s.owners = ownersOf(&v.View)
 	s.loads = loadsOf(&v.View)
+	s.pools = poolsOf(v)
 	s.past = v.past.fork()
 	s.openMoves, s.timers, s.chainMemory = v.OpenMoves, v.timers, v.chainMemory
 	m := &Machine{s: s}

@@ -34,6 +34,7 @@ type restRecord struct {
 	Quarantine  *quarantineRecord `cbor:"4,keyasint,omitempty"`
 	ReturnBans  []returnBanRecord `cbor:"5,keyasint,omitempty"`
 	PinnedUntil placement.Time    `cbor:"6,keyasint,omitempty"` // level 3
+	Key         string            `cbor:"7,keyasint,omitempty"` // level 10
 }
 
 // Flags of a chain and of a holder in a frame. A holder's flags also contain its phase.
@@ -84,14 +85,14 @@ func (f *frame) add(c *placement.Chain) {
 	if c.AwaitsContent {
 		marks |= markAwaits
 	}
-	if len(c.Moves)+len(c.Backoffs)+len(c.ReturnBans) > 0 || c.Quarantine != nil || c.PinnedUntil != placement.Never {
+	if len(c.Moves)+len(c.Backoffs)+len(c.ReturnBans) > 0 || c.Quarantine != nil || c.PinnedUntil != placement.Never || c.Key != "" {
 		f.Rest = append(f.Rest, restRecord{
 			len(f.IDs),
 			convert(c.Moves, func(m placement.Move) moveRecord { return moveRecord(m) }),
 			convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
 			(*quarantineRecord)(c.Quarantine),
 			convert(c.ReturnBans, func(d placement.ReturnBan) returnBanRecord { return returnBanRecord(d) }),
-			c.PinnedUntil,
+			c.PinnedUntil, c.Key,
 		})
 	}
 	f.IDs = append(f.IDs, c.ID)
@@ -216,7 +217,7 @@ func (f *frameReader) rest(c *placement.Chain) {
 	c.Backoffs = convert(r.Backoffs, func(b backoffRecord) placement.Backoff { return placement.Backoff(b) })
 	c.Quarantine = (*placement.Quarantine)(r.Quarantine)
 	c.ReturnBans = convert(r.ReturnBans, func(d returnBanRecord) placement.ReturnBan { return placement.ReturnBan(d) })
-	c.PinnedUntil = r.PinnedUntil
+	c.PinnedUntil, c.Key = r.PinnedUntil, r.Key
 }
 
 // number returns the next number, or 0 after any error.

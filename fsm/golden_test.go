@@ -28,7 +28,7 @@ func samples() []Body {
 		Policy: placement.PolicyLazy, Floor: &floor, Gap: &gap, Cooldown: &cooldown, RepairDelay: &delay,
 		Require: []string{"ssd"}, Prefer: []string{"zone=a"},
 		Spread: placement.SpreadEven, MaxPerZone: 2, AntiAffinity: []string{"team=red"}, Colocate: []string{"chain=c2"}, Near: []string{"zone=b"},
-		Owned: true, Uses: placement.Resources{{Name: "cpu", Amount: 1500}}, Isolate: placement.IsolateRack,
+		Owned: true, Uses: placement.Resources{{Name: "cpu", Amount: 1500}}, Isolate: placement.IsolateRack, Pool: "p",
 	}
 	put := PutChain{Chain: "c1", Spec: specToRecord(spec), IfGeneration: 5, CreateOnly: true, From: "n1", KeepOwned: true, KeepUses: true, KeepIsolate: true}
 	announce := &Announce{
@@ -73,6 +73,11 @@ func samples() []Body {
 		&ReplaceContent{"c1", 19, sha(2), 20, []StoredCopy{{"n1", 7, 9}}, "lineage", 26},
 		&ApplyPlan{Basis{29, 30}, []placement.NodeID{"n1"}, []SetWeight{{"n2", 500_000}}, new(configRecord(config))},
 		&SetCondition{"n1", 7, placement.ConditionSlowDisk, "why"},
+		&PutPool{"p", 31, true, placement.SilenceContinue, 32, true}, &DeletePool{"p"},
+		&JoinPool{"p", placement.ProcessHash{33}, "pod", "pod:80", "a", []labelRecord{{"team", "blue"}}}, &StopWorker{34},
+		&GrantChains{[]Grant{{"c1", 34}}}, &ReleaseChains{34, []WorkerRelease{{"c1", 27, true, 35}}},
+		&RevokeChains{[]Ownership{{"c1", 27}}}, &FreeChains{[]Ownership{{"c1", 27}}}, &UseKeys{"p", []Use{{"key", 34}}},
+		&SetBrake{"p", time.Minute, 36}, &ResumePools{"lineage"},
 	}
 }
 
@@ -201,11 +206,11 @@ func TestGoldenLevel5Ops(t *testing.T) {
 	}
 }
 
-// atLevel6 clears the fields that level 7 has added, and reports whether body has any.
+// atLevel6 clears the fields that later levels have added, and reports whether body has any.
 func atLevel6(body Body) bool {
 	switch b := body.(type) {
 	case *PutChain:
-		b.KeepUses, b.KeepIsolate, b.Spec.Uses, b.Spec.Isolate = false, false, nil, ""
+		b.KeepUses, b.KeepIsolate, b.Spec.Uses, b.Spec.Isolate, b.Spec.Pool = false, false, nil, "", ""
 	case *PutChains:
 		atLevel6(&b.Items[0])
 	case *Announce:
@@ -261,6 +266,25 @@ func TestGoldenLevel8Ops(t *testing.T) {
 			t.Fatal(err)
 		}
 		golden(t, "level8-"+kindName(body), data)
+	}
+}
+
+// The same for the field that level 10 has added.
+func TestGoldenLevel9Ops(t *testing.T) {
+	for _, body := range samples() {
+		switch b := body.(type) {
+		case *PutChain:
+			b.Spec.Pool = ""
+		case *PutChains:
+			b.Items[0].Spec.Pool = ""
+		default:
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level9-"+kindName(body), data)
 	}
 }
 

@@ -168,7 +168,7 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	p := t.past.edit(b.Chain)
 	i := p.lastDeleted()
 	switch {
-	case t.chain(b.Chain) != nil && i >= 0 && len(p.versions[i].Copies) > 0:
+	case t.withCopies(b.Chain) != nil && i >= 0 && len(p.versions[i].Copies) > 0:
 		return refuse(placement.Exists, "chain %s has been created again; to give it the deleted content: holdfast chain revert %[1]s --to %.12s", b.Chain, p.versions[i].SHA256)
 	case t.chain(b.Chain) != nil:
 		return refuse(placement.Exists, "chain %s exists", b.Chain)
@@ -178,6 +178,9 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, was purged, or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
 	case p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0:
 		return refuse(placement.LastCopy, "no copy of the deleted chain %s is left: they gave way to other data, or their nodes were removed", b.Chain)
+	}
+	if r := t.mayCreate(b.Chain, p.versions[i].Spec); !r.OK() {
+		return r
 	}
 	v := p.take(i)
 	for k := range p.versions {

@@ -153,6 +153,17 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opReplaceContent:   applied((*tx).replaceContent),
 	opApplyPlan:        applied((*tx).applyPlan),
 	opSetCondition:     applied((*tx).setCondition),
+	opPutPool:          applied((*tx).putPool),
+	opDeletePool:       applied((*tx).deletePool),
+	opJoinPool:         applied((*tx).joinPool),
+	opStopWorker:       applied((*tx).stopWorker),
+	opGrantChains:      applied((*tx).grantChains),
+	opReleaseChains:    applied((*tx).releaseChains),
+	opRevokeChains:     applied((*tx).revokeChains),
+	opFreeChains:       applied((*tx).freeChains),
+	opUseKeys:          applied((*tx).useKeys),
+	opSetBrake:         applied((*tx).setBrake),
+	opResumePools:      applied((*tx).resumePools),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/tidwall/btree"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -34,7 +36,9 @@ func (t *tx) setLoads(b *SetLoads) Result {
 			t.changed(Change{rev, ChangeLoad, string(c.ID), false})
 		}
 	}
-	t.loads.tune()
+	if len(b.Chains) == 0 || slices.ContainsFunc(b.Chains, func(id placement.ChainID) bool { return t.chain(id).MayHaveCopies().OK() }) {
+		t.loads.tune() // not for pools alone
+	}
 	return r
 }
 
@@ -45,14 +49,22 @@ type loadTable struct {
 	nodes  *btree.Map[placement.NodeID, placement.LoadTotal] // of the measured copies on each node
 	total  placement.LoadTotal                               // of the measured chains
 	unit   int64                                             // see placement.Loads
+	pooled *btree.Map[placement.ChainID, placement.Load]     // the chains of pools, which are in no total
 }
 
 func newLoadTable() loadTable {
-	return loadTable{chains: new(btree.Map[placement.ChainID, placement.Load]), nodes: new(btree.Map[placement.NodeID, placement.LoadTotal])}
+	return loadTable{
+		chains: new(btree.Map[placement.ChainID, placement.Load]), nodes: new(btree.Map[placement.NodeID, placement.LoadTotal]),
+		pooled: new(btree.Map[placement.ChainID, placement.Load]),
+	}
 }
 
 // set stores the load of c.
 func (t *loadTable) set(c *placement.Chain, value int64, o *placement.Owner) {
+	if c.Spec.Pool != "" {
+		t.pooled.Set(c.ID, placement.Load{Value: value})
+		return
+	}
 	if old, ok := t.chains.Get(c.ID); ok {
 		t.count(c, old, -1)
 	}
@@ -64,6 +76,9 @@ func (t *loadTable) set(c *placement.Chain, value int64, o *placement.Owner) {
 // follow updates the totals for a chain that changed from was to is, or whose owner did. nil
 // means that the chain does not exist.
 func (t *loadTable) follow(was, is *placement.Chain, o *placement.Owner) {
+	if is == nil && was.Spec.Pool != "" {
+		t.pooled.Delete(was.ID)
+	}
 	if t.chains.Len() == 0 || was == nil {
 		return
 	}
@@ -130,12 +145,18 @@ func (t *loadTable) show(v *placement.View) {
 	if t.chains.Len() > 0 {
 		v.Loads.Chains, v.Loads.Nodes = t.chains.Copy(), t.nodes.Copy()
 	}
+	if t.pooled.Len() > 0 {
+		v.Loads.Pooled = t.pooled.Copy()
+	}
 }
 
 // loadsOf returns a writable copy of a view's table.
 func loadsOf(v *placement.View) loadTable {
 	t := newLoadTable()
 	t.total, t.unit = v.Loads.Total, v.Loads.Unit
+	if pooled, ok := v.Loads.Pooled.(*btree.Map[placement.ChainID, placement.Load]); ok {
+		t.pooled = fork(pooled)
+	}
 	if v.Loads.Chains == nil {
 		return t
 	}
@@ -153,13 +174,13 @@ type loadsRecord struct {
 // loadsPerRecord is how many loads one record has.
 const loadsPerRecord = 4096
 
-// loads writes the table.
-func (w *recordWriter) loads(l *placement.Loads) {
-	if l.Chains == nil {
+// loads writes the loads of chains, which may be nil.
+func (w *recordWriter) loads(chains placement.Table[placement.ChainID, placement.Load]) {
+	if chains == nil {
 		return
 	}
 	var r loadsRecord
-	l.Chains.Ascend("", func(id placement.ChainID, load placement.Load) bool {
+	chains.Ascend("", func(id placement.ChainID, load placement.Load) bool {
 		r.Chains, r.Loads = append(r.Chains, id), append(r.Loads, load.Value)
 		if len(r.Chains) == loadsPerRecord {
 			w.record(recLoads, r)

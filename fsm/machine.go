@@ -51,6 +51,7 @@ type View struct {
 	tombstones  *btree.Map[placement.ChainID, Tombstone]
 	requests    *btree.Map[string, *request]
 	past        pastTable
+	pools       *poolTable // nil = it is empty
 	changesCut  placement.Revision
 	timers      placement.Time
 	chainMemory int64

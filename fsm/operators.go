@@ -60,11 +60,14 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	if _, err := placement.ParseChainID(string(b.Chain)); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
-	spec, err := b.Spec.spec().Normalize()
+	old := t.chain(b.Chain)
+	spec, err := b.keepPool(old)
+	if err == nil {
+		spec, err = spec.Normalize()
+	}
 	if err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
-	old := t.chain(b.Chain)
 	if old != nil {
 		b.keep(&spec, old.Spec)
 	}
@@ -76,6 +79,8 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 			spec.PrefixedKey(), t.level)
 	case spec.Owned && t.level < 4:
 		return refuse(placement.Unsupported, "owned: every server must first be upgraded; the cluster is at feature level %d", t.level)
+	case spec.Pool != "" && b.From != "":
+		return refuse(placement.Invalid, "from: a chain of pool %s has no copies to adopt", spec.Pool)
 	case old != nil && b.CreateOnly:
 		return refuse(placement.Exists, "chain %s exists already", b.Chain)
 	case old == nil && b.IfGeneration != 0:
@@ -84,11 +89,20 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 		return refuse(placement.StaleGeneration, "chain %s is at generation %d, not %d; read it again", b.Chain, old.Generation, b.IfGeneration)
 	case old != nil && old.Spec.Equal(&spec) && b.From == "":
 		return Result{Chain: old}
+	case old == nil:
+		if r := t.mayCreate(b.Chain, &spec); !r.OK() {
+			return r
+		}
 	}
+	return t.storeSpec(quota, old, b, spec)
+}
+
+// storeSpec gives the chain old, which is nil for a new one, a spec that has been checked.
+func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec placement.Spec) Result {
 	if size, ok := t.mayGrow(quota, old, b.Chain, &spec); !ok {
 		return Result{Code: placement.QuotaExceeded, Detail: size.Refusal()}
 	}
-	existing, verdict := t.toAdopt(old, b)
+	existing, verdict := t.toAdopt(old, b, &spec)
 	if !verdict.OK() {
 		return refused(verdict)
 	}
@@ -102,7 +116,7 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 		t.adoptCopies(c, existing)
 		t.noteAdopted(c, existing[0], b.From != "")
 	}
-	if t.level >= 2 {
+	if t.level >= 2 && spec.Pool == "" {
 		c.Foreign = t.unlisted.foreign(c.ID)
 	}
 	t.putChain(c)
@@ -125,8 +139,8 @@ func (b *PutChain) keep(spec, old *placement.Spec) {
 // toAdopt returns the copies that a chain adopts with its new spec (docs/SAFETY.md#s1). A
 // new chain adopts existing copies. A chain that has lost all copies adopts the one on the
 // node that the operator names.
-func (t *tx) toAdopt(old *placement.Chain, b *PutChain) ([]UnlistedCopy, placement.Verdict) {
-	if t.level < 2 || b.From == "" && (old != nil || t.guard != nil) {
+func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([]UnlistedCopy, placement.Verdict) {
+	if t.level < 2 || spec.Pool != "" || b.From == "" && (old != nil || t.guard != nil) {
 		return nil, placement.Verdict{} // under a restore guard not all copies are known: see adoptAfterGuard
 	}
 	v := t.live()
@@ -178,6 +192,9 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	}
 	if t.op.Reason == "" {
 		return refuse(placement.Invalid, "reason: deleting a chain needs one")
+	}
+	if c.Spec.Pool != "" {
+		return t.deletePoolChain(c)
 	}
 	if b.IfEmpty && t.level >= 2 && (c.Content != nil || slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.SizeBytes > 0 })) {
 		return refuse(placement.StaleContent, "chain %s is not empty", b.Chain)

@@ -237,7 +237,7 @@ type Result struct {
 	Code        placement.Code // empty = accepted
 	Detail      string
 	Revision    placement.Revision    // the counter after the operation
-	Created     bool                  // PutChain: the chain did not exist before
+	Created     bool                  // PutChain, PutPool, JoinPool: it did not exist before
 	Chain       *placement.Chain      // the chain after this operation, if it concerns one
 	Incarnation placement.Incarnation // Announce, JoinPool
 	Copies      []CopyAnswer          // Report: verdicts on unlisted copies

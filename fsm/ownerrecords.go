@@ -13,12 +13,16 @@ type ownerRecord struct {
 	Yielding    placement.YieldCause  `cbor:"6,keyasint,omitempty"`
 	To          placement.NodeID      `cbor:"7,keyasint,omitempty"`
 	Backoffs    []backoffRecord       `cbor:"8,keyasint,omitempty"`
+	Pool        placement.PoolID      `cbor:"9,keyasint,omitempty"` // this and the following: level 10
+	Revoked     bool                  `cbor:"10,keyasint,omitempty"`
+	Moved       bool                  `cbor:"11,keyasint,omitempty"`
 }
 
 func ownerToRecord(o *placement.Owner) ownerRecord {
 	return ownerRecord{
 		o.Chain, o.Node, o.Incarnation, o.Token, o.Since, o.Yielding, o.To,
 		convert(o.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
+		o.Pool, o.Revoked, o.Moved,
 	}
 }
 
@@ -26,6 +30,7 @@ func (r *ownerRecord) owner() *placement.Owner {
 	return &placement.Owner{
 		Chain: r.Chain, Node: r.Node, Incarnation: r.Incarnation, Token: r.Token, Since: r.Since, Yielding: r.Yielding, To: r.To,
 		Backoffs: convert(r.Backoffs, func(b backoffRecord) placement.Backoff { return placement.Backoff(b) }),
+		Pool:     r.Pool, Revoked: r.Revoked, Moved: r.Moved,
 	}
 }
 

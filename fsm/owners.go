@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -38,7 +39,8 @@ type Release struct {
 	Failed bool `cbor:"3,keyasint,omitempty"`
 }
 
-// ExpireLease frees all chains that a process owns, because its lease has expired.
+// ExpireLease frees all chains that a process owns, because its lease has expired. The session of a
+// worker ends, too.
 type ExpireLease struct {
 	Incarnation placement.Incarnation `cbor:"1,keyasint"`
 }
@@ -77,6 +79,8 @@ func (t *tx) grant(id placement.ChainID, n *placement.Node, why placement.Reason
 	switch {
 	case c == nil || !c.Spec.Owned || old == nil:
 		return placement.Refuse(placement.NoOwner, "chain %s needs no owner", id)
+	case c.Spec.Pool != "":
+		return placement.Refuse(placement.IneligibleTarget, "only a worker of pool %s can own chain %s", c.Spec.Pool, id)
 	case !old.Vacant():
 		return placement.Refuse(placement.StaleDecision, "node %s owns chain %s", old.Node, id)
 	}
@@ -126,7 +130,7 @@ func (t *tx) adjustOwner(id placement.ChainID, c *placement.Chain) {
 	o, needed := t.owners.of(id), c != nil && c.Spec.Owned
 	switch {
 	case needed && o == nil:
-		t.owners.set(id, &placement.Owner{Chain: id, Since: t.now})
+		t.owners.set(id, &placement.Owner{Chain: id, Since: t.now, Pool: c.Spec.Pool})
 	case o.Vacant():
 		if !needed && o != nil {
 			t.owners.set(id, nil)
@@ -157,7 +161,11 @@ func (t *tx) handOver(b *HandOver) Result {
 	default:
 		return refuse(placement.Invalid, "cause: %q does not begin a hand-over", b.Cause)
 	}
-	if verdict := t.requestHandOver(c, b.To, b.Cause); !verdict.OK() {
+	request := t.requestHandOver
+	if c.Spec.Pool != "" {
+		request = t.handOverInPool
+	}
+	if verdict := request(c, b.To, b.Cause); !verdict.OK() {
 		return refused(verdict)
 	}
 	t.ownerChanged(b.Chain)
@@ -179,6 +187,8 @@ func (t *tx) requestHandOver(c *placement.Chain, to placement.NodeID, cause plac
 	switch {
 	case o.Vacant():
 		return placement.Refuse(placement.NoOwner, "chain %s has no owner", c.ID)
+	case o.Pool != "":
+		return placement.Refuse(placement.StaleDecision, "%s is giving back an earlier chain %s", o.Node, c.ID)
 	case to == o.Node:
 		return placement.Refuse(placement.StaleDecision, "node %s owns chain %s already", to, c.ID)
 	case to != "":
@@ -200,8 +210,11 @@ func (t *tx) requestHandOver(c *placement.Chain, to placement.NodeID, cause plac
 // changes, unless the chain is deleted. The caller gives the chain a new revision.
 func (t *tx) yield(o *placement.Owner, to placement.NodeID, cause placement.YieldCause) {
 	next := *o
-	if next.To = ""; to != "" {
+	if next.To = to; to != "" && o.Pool == "" {
 		next.To = t.node(to).ID // the state's copy of the id
+	}
+	if o.Yielding == "" {
+		t.touchWorker(o)
 	}
 	if o.Yielding == "" || cause == placement.YieldDeleted {
 		next.Yielding = cause
@@ -221,7 +234,7 @@ func (t *tx) releaseOwners(b *ReleaseOwners) Result {
 	r := Result{Items: make([]placement.Code, len(b.Items))}
 	for i, x := range b.Items {
 		o := t.owners.of(x.Chain)
-		if o.Vacant() || o.Token != x.Token {
+		if o.Vacant() || o.Token != x.Token || o.Pool != "" {
 			r.Items[i] = placement.StaleToken
 			continue
 		}
@@ -235,6 +248,10 @@ func (t *tx) releaseOwners(b *ReleaseOwners) Result {
 }
 
 func (t *tx) expireLease(b *ExpireLease) Result {
+	if w := t.worker(b.Incarnation); w != nil {
+		t.endSession(w, placement.ReasonLeaseExpired)
+		return Result{}
+	}
 	lease, ok := t.owners.leases.Get(b.Incarnation)
 	if !ok {
 		return Result{}
@@ -253,21 +270,28 @@ func (t *tx) endLease(node placement.NodeID, process placement.Incarnation, why 
 // free ends the present ownership of a chain. If a successor was chosen and can own the
 // chain, it becomes the owner at once.
 func (t *tx) free(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) {
+	vacant, next := t.vacate(o, kind, why, failed), t.node(o.To)
+	if vacant == nil || next == nil || !t.grant(o.Chain, next, placement.Reason{Name: placement.ReasonSuccessor}).OK() {
+		t.ownerChanged(o.Chain)
+	}
+}
+
+// vacate ends the present ownership of a chain. It returns the vacant one that follows, or nil if the
+// chain needs no owner. The caller gives the chain a new revision.
+func (t *tx) vacate(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) *placement.Owner {
 	t.recordOwner(kind, o.Chain, o.Node, "", why)
+	t.touchWorker(o)
 	c := t.chain(o.Chain)
 	if c == nil || !c.Spec.Owned {
 		t.owners.set(o.Chain, nil)
-		t.ownerChanged(o.Chain)
-		return
+		return nil
 	}
-	vacant := &placement.Owner{Chain: o.Chain, Since: t.now, Backoffs: o.Backoffs}
+	vacant := &placement.Owner{Chain: o.Chain, Since: t.now, Backoffs: o.Backoffs, Pool: c.Spec.Pool}
 	if failed {
 		vacant.Backoffs = t.backedOff(o)
 	}
 	t.owners.set(o.Chain, vacant)
-	if next := t.node(o.To); next == nil || !t.grant(o.Chain, next, placement.Reason{Name: placement.ReasonSuccessor}).OK() {
-		t.ownerChanged(o.Chain)
-	}
+	return vacant
 }
 
 // ownerBackoffMax limits how long other nodes are preferred to one that gave a chain up.
@@ -283,7 +307,11 @@ func (t *tx) backedOff(o *placement.Owner) []placement.Backoff {
 		}
 	}
 	wait := min(time.Second<<min(failures-1, 10), ownerBackoffMax)
-	return append(withoutBackoff(o.Backoffs, o.Node), placement.Backoff{Node: o.Node, Failures: failures, Until: t.now.Add(wait)})
+	others := withoutBackoff(o.Backoffs, o.Node)
+	if o.Pool != "" { // workers come and go
+		others = slices.Clone(others[max(len(others)-workerBackoffsMax+1, 0):])
+	}
+	return append(others, placement.Backoff{Node: o.Node, Failures: failures, Until: t.now.Add(wait)})
 }
 
 // leaseChanged records that leases may be longer, or will be shorter, than before.

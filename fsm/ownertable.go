@@ -9,20 +9,32 @@ import (
 )
 
 // ownerTable has the owner of every chain that needs one, and of deleted chains whose owner
-// has not given them back yet. byNode and the number of chains in leases are derived and
-// never encoded.
+// has not given them back yet. Only all, ttlMax and when leases were superseded are encoded.
 type ownerTable struct {
 	all    *btree.Map[placement.ChainID, *placement.Owner]
-	byNode nodeIndex // the vacant ones are listed under ""
+	byNode nodeIndex // see listedUnder
 	leases *btree.Map[placement.Incarnation, placement.Lease]
 	ttlMax time.Duration // see placement.View.LeaseMax
+
+	ofNodes *btree.Map[placement.Incarnation, struct{}] // the keys of leases that are no workers
+	pooled  int                                         // how many of all have a pool
+}
+
+// listedUnder returns the key of an owner in byNode. See [placement.View.OwnedOn] and
+// [placement.View.VacantIn].
+func listedUnder(o *placement.Owner) placement.NodeID {
+	if o.Vacant() && o.Pool != "" {
+		return placement.NodeID(o.Pool) + ":"
+	}
+	return o.Node
 }
 
 func newOwnerTable() ownerTable {
 	return ownerTable{
-		all:    new(btree.Map[placement.ChainID, *placement.Owner]),
-		byNode: nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
-		leases: new(btree.Map[placement.Incarnation, placement.Lease]),
+		all:     new(btree.Map[placement.ChainID, *placement.Owner]),
+		byNode:  nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
+		leases:  new(btree.Map[placement.Incarnation, placement.Lease]),
+		ofNodes: new(btree.Map[placement.Incarnation, struct{}]),
 	}
 }
 
@@ -34,34 +46,41 @@ func (o *ownerTable) of(chain placement.ChainID) *placement.Owner {
 
 // set replaces the owner of a chain. nil removes it.
 func (o *ownerTable) set(chain placement.ChainID, is *placement.Owner) {
-	was := o.of(chain)
+	var was *placement.Owner
 	if is == nil {
-		o.all.Delete(chain)
+		was, _ = o.all.Delete(chain)
 	} else {
-		o.all.Set(chain, is)
+		was, _ = o.all.Set(chain, is)
 	}
-	if was != nil && is != nil && was.Node == is.Node && was.Incarnation == is.Incarnation {
+	if was != nil && is != nil && was.Node == is.Node && was.Incarnation == is.Incarnation && was.Pool == is.Pool {
 		return
 	}
 	if was != nil {
-		o.byNode.list(was.Node, chain, false, placement.Usage{})
+		o.byNode.list(listedUnder(was), chain, false, placement.Usage{})
 		o.count(was, -1)
 	}
 	if is != nil {
-		o.byNode.list(is.Node, chain, true, placement.Usage{})
+		o.byNode.list(listedUnder(is), chain, true, placement.Usage{})
 		o.count(is, +1)
 	}
 }
 
 // count adds n to the number of chains that an owner's process owns.
 func (o *ownerTable) count(owner *placement.Owner, n int) {
+	if owner.Pool != "" {
+		o.pooled += n
+	}
 	if owner.Vacant() {
 		return
 	}
-	lease, _ := o.leases.Get(owner.Incarnation)
+	lease, known := o.leases.Get(owner.Incarnation)
+	if !known && owner.Pool == "" {
+		o.ofNodes.Set(owner.Incarnation, struct{}{})
+	}
 	lease.Node = owner.Node
 	if lease.Chains += n; lease.Chains == 0 {
 		o.leases.Delete(owner.Incarnation)
+		o.ofNodes.Delete(owner.Incarnation)
 		return
 	}
 	o.leases.Set(owner.Incarnation, lease)
@@ -84,8 +103,8 @@ func (o *ownerTable) ownedBy(node placement.NodeID, process placement.Incarnatio
 // processesOf returns the processes of a node that own chains, oldest first.
 func (o *ownerTable) processesOf(node placement.NodeID) []placement.Incarnation {
 	var list []placement.Incarnation
-	o.leases.Scan(func(process placement.Incarnation, lease placement.Lease) bool {
-		if lease.Node == node {
+	o.ofNodes.Scan(func(process placement.Incarnation, _ struct{}) bool {
+		if lease, _ := o.leases.Get(process); lease.Node == node {
 			list = append(list, process)
 		}
 		return true
@@ -110,6 +129,7 @@ func (o *ownerTable) show(v *placement.View) {
 		return
 	}
 	v.Owners, v.OwnedBy, v.Leases = o.all.Copy(), heldTable{o.byNode.snapshot()}, o.leases.Copy()
+	v.NodeProcesses, v.PoolOwners = o.ofNodes.Copy(), o.pooled
 }
 
 // ownersOf returns a writable copy of a view's table.
@@ -122,6 +142,8 @@ func ownersOf(v *placement.View) ownerTable {
 	by := v.OwnedBy.(heldTable).nodeIndex                                    //nolint:errcheck,forcetypeassert // show put it there
 	o.all = fork(v.Owners.(*btree.Map[placement.ChainID, *placement.Owner])) //nolint:errcheck,forcetypeassert // the same
 	o.byNode = nodeIndex{nodes: fork(by.nodes), age: by.age}
-	o.leases = fork(v.Leases.(*btree.Map[placement.Incarnation, placement.Lease])) //nolint:errcheck,forcetypeassert // the same
+	o.leases = fork(v.Leases.(*btree.Map[placement.Incarnation, placement.Lease]))  //nolint:errcheck,forcetypeassert // the same
+	o.ofNodes = fork(v.NodeProcesses.(*btree.Map[placement.Incarnation, struct{}])) //nolint:errcheck,forcetypeassert // the same
+	o.pooled = v.PoolOwners
 	return o
 }

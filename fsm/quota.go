@@ -17,6 +17,8 @@ const (
 	textMemory      = 24 // of a string in a list, without its bytes
 	tombstoneMemory = 256
 	versionMemory   = 512
+	poolMemory      = 2048
+	workerMemory    = 1024
 )
 
 // keptShare says for which part of the quota deleted chains and kept versions do not count. Otherwise
@@ -52,6 +54,15 @@ func memoryOfChain(id placement.ChainID, s *placement.Spec) int64 {
 	n := chainMemory + int64(len(id)) + int64(s.Desired)*copyMemory + SpecMemory(s)
 	if s.Owned {
 		n += ownerMemory
+	}
+	return n
+}
+
+// memoryOfWorker returns the estimate for a session.
+func memoryOfWorker(w *placement.Worker) int64 {
+	n := workerMemory + memoryOfText(w.Name) + memoryOfText(w.Address) + memoryOfText(w.Zone)
+	for _, l := range w.Labels {
+		n += memoryOfText(l.Key) + memoryOfText(l.Value)
 	}
 	return n
 }
@@ -104,7 +115,9 @@ func (z Size) with(chains, kept int64) Size {
 }
 
 // Refusal returns the text of a refusal with the code [placement.QuotaExceeded].
-func (z Size) Refusal() string {
+func (z Size) Refusal() string { return z.refusal("this chain or spec") }
+
+func (z Size) refusal(what string) string {
 	advice := "delete chains"
 	if z.KeptBytes > z.QuotaBytes/keptShare {
 		advice += " with --purge"
@@ -112,8 +125,8 @@ func (z Size) Refusal() string {
 	if z.Server != "" {
 		advice += fmt.Sprintf(", give node %s more memory", z.Server)
 	}
-	return fmt.Sprintf("the state takes %s of its quota of %s, which leaves no room for this chain or spec: %s, "+
-		"or raise the quota with holdfast config set state_quota=SIZE", units.FormatSize(z.Bytes), units.FormatSize(z.QuotaBytes), advice)
+	return fmt.Sprintf("the state takes %s of its quota of %s, which leaves no room for %s: %s, "+
+		"or raise the quota with holdfast config set state_quota=SIZE", units.FormatSize(z.Bytes), units.FormatSize(z.QuotaBytes), what, advice)
 }
 
 // enforcedQuota returns the quota for the specs of one operation. It is zero unless it is enforced, as it never is
@@ -134,6 +147,27 @@ func (t *tx) mayGrow(quota Size, old *placement.Chain, id placement.ChainID, spe
 	more := memoryOfChain(id, spec)
 	if old != nil {
 		more -= memoryOfChain(id, old.Spec)
+	}
+	return t.hasRoom(quota, more)
+}
+
+// workerReserveMin is the least memory in bytes that sessions may take, however full the state is.
+const workerReserveMin = 1 << 20
+
+// mayJoin reports whether the quota allows another session. Sessions may always take a part of it, or a
+// full state would keep the workers of a pool from being replaced.
+func (t *tx) mayJoin(w *placement.Worker) (Size, bool) {
+	quota, more := t.enforcedQuota(), memoryOfWorker(w)
+	if t.pools.workerMemory+more <= max(quota.QuotaBytes/keptShare, workerReserveMin) {
+		return quota, true
+	}
+	return t.hasRoom(quota, more)
+}
+
+// hasRoom reports whether the quota allows the state to grow by that many bytes.
+func (t *tx) hasRoom(quota Size, more int64) (Size, bool) {
+	if !quota.Enforced {
+		return quota, true
 	}
 	z := quota.with(t.chainMemory, keptMemory(t.tombstones.Len(), t.past))
 	return z, more <= 0 || z.Bytes+more <= z.QuotaBytes

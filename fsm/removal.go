@@ -129,7 +129,7 @@ func (t *tx) chainsWithDataOn(node placement.NodeID) []placement.ChainID {
 	})
 	if t.level >= 2 {
 		for _, s := range t.unlisted.on(node, "") {
-			if s.Verdict != CopyDiscard && t.chain(s.Chain) != nil {
+			if s.Verdict != CopyDiscard && t.withCopies(s.Chain) != nil {
 				list = append(list, s.Chain)
 			}
 		}

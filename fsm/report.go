@@ -61,7 +61,7 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 			t.updateForeign(item.Chain)
 		}
 	}
-	old := t.chain(item.Chain)
+	old := t.withCopies(item.Chain)
 	if item.Phase == placement.ReportLost {
 		if t.lostVersion(b, item); old != nil && item.SHA256 != old.SHA256() && t.keepsVersions(node) {
 			return // it may have the epoch of the listed copy, but is another version

@@ -158,7 +158,7 @@ func (s *loader) load(kind recordKind, body []byte) error {
 		return decodeInto(body, func(r *actRecord) { s.addAct(r.act()) })
 	case recOwner:
 		return decodeInto(body, func(r *ownerRecord) {
-			r.Node, r.To = s.intern(r.Node), s.intern(r.To)
+			r.Node, r.To, r.Pool = s.intern(r.Node), s.intern(r.To), s.internPool(r.Pool)
 			s.owners.set(r.Chain, r.owner())
 		})
 	case recLease:
@@ -172,6 +172,12 @@ func (s *loader) load(kind recordKind, body []byte) error {
 		return decodeInto(body, s.loadLoads)
 	case recPast:
 		return decodeInto(body, s.loadPast)
+	case recPool:
+		return s.loadPool(body)
+	case recWorker:
+		return decodeInto(body, s.loadWorker)
+	case recFormer:
+		return decodeInto(body, func(id *placement.ChainID) { s.pools.former.Set(*id, struct{}{}) })
 	default:
 		return fmt.Errorf("%w: it has a record of unknown kind %d; upgrade this node", errSnapshot, kind)
 	}
@@ -181,7 +187,7 @@ func (s *loader) load(kind recordKind, body []byte) error {
 // before.
 func (s *loader) loadUnlisted(x UnlistedCopy) {
 	s.unlisted.set(x)
-	if c := s.chain(x.Chain); c != nil && s.level >= 2 {
+	if c := s.withCopies(x.Chain); c != nil && s.level >= 2 {
 		c.Foreign = s.unlisted.foreign(c.ID) // this state is not shared yet
 	}
 }
@@ -221,6 +227,7 @@ func (s *loader) loadChains(body []byte) error {
 // faster than state.account.
 func (s *loader) add(c *placement.Chain) {
 	s.chains.Load(c.ID, c)
+	s.addMember(c)
 	s.chainMemory += memoryOfChain(c.ID, c.Spec)
 	for i := range c.Holders {
 		h := &c.Holders[i]
@@ -278,7 +285,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.freezing, s.pause = (*placement.Freeze)(h.Freeze), (*placement.RepairPause)(h.Pause)
 	s.guard, s.past.recoveries = h.Guard, h.Recovered
 	s.heartbeat = h.Heartbeat.heartbeat()
-	s.owners.ttlMax, s.loads.unit = h.LeaseMax, h.LoadUnit
+	s.owners.ttlMax, s.loads.unit, s.pools.held = h.LeaseMax, h.LoadUnit, h.Pools.Held
 	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
 	s.changesCut = s.rev // changes before a snapshot are not kept: readers must list again
@@ -295,7 +302,8 @@ func (s *loader) complete() error {
 	})
 	got := [5]int{s.nodes.Len(), s.chains.Len(), s.tombstones.Len(), s.unlisted.byNode.Len(), s.requests.Len()}
 	if got != s.head.Counts || s.decisions.len() != s.head.History || s.acts.len() != s.head.Acts ||
-		s.owners.all.Len() != s.head.Owners || s.loads.chains.Len() != s.head.Loads || s.past.byChain.Len() != s.head.Pasts {
+		s.owners.all.Len() != s.head.Owners || s.loads.chains.Len()+s.loads.pooled.Len() != s.head.Loads ||
+		s.past.byChain.Len() != s.head.Pasts || s.pools.header(s.pools.held) != s.head.Pools || s.pools.members.Len() != s.pools.all.Len() {
 		return fmt.Errorf("%w: it has fewer records than its header says", errSnapshot)
 	}
 	return nil

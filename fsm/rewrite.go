@@ -37,7 +37,7 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 // cluster, its owners and contents, and the larger of both counters and clocks. All cooldowns
 // restart, no copy is confirmed, and there are no open moves or remembered requests. A guard holds
 // until every node has reported what it has. Restoring may break the invariants acked-is-kept and
-// exactly-once. now is the time of day, which keeps tokens growing (docs/OWNERS.md#o10).
+// exactly-once. All sessions of workers end. now is the time of day, which keeps tokens growing (docs/OWNERS.md#o10).
 //
 // To recover from the loss of a majority, present is the saved state with a new cluster id.
 func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, out io.Writer) error {
@@ -68,6 +68,7 @@ func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, ou
 	s.requests = new(btree.Map[string, *request])
 	s.keepNodes(present)
 	s.rewriteChains()
+	s.endSessions(present)
 	if s.level >= 4 {
 		s.keepOwners(present)
 	}
@@ -153,7 +154,7 @@ func skipTokens(rev placement.Revision) placement.Revision {
 	return rev + tokensSkipped
 }
 
-// keepOwners keeps the present owners: their processes go on. Those that the restored chains
+// keepOwners keeps the nodes among the present owners: their processes go on. Those that the restored chains
 // do not need, or that have no copy in them, are asked to yield.
 func (s *state) keepOwners(present *View) {
 	s.owners = ownersOf(&present.View)
@@ -168,17 +169,19 @@ func (s *state) keepOwners(present *View) {
 	})
 	for _, o := range s.owners.list() {
 		switch c := s.chain(o.Chain); {
+		case o.Pool != "":
+			s.owners.set(o.Chain, nil)
 		case !o.Vacant():
 			next := *o
 			next.Yielding = o.MustYield(c)
 			s.owners.set(o.Chain, &next)
-		case c == nil || !c.Spec.Owned:
+		case c == nil || !c.Spec.Owned || c.Spec.Pool != "":
 			s.owners.set(o.Chain, nil)
 		}
 	}
 	s.chains.Scan(func(id placement.ChainID, c *placement.Chain) bool {
 		if c.Spec.Owned && s.owners.of(id) == nil {
-			s.owners.set(id, &placement.Owner{Chain: id, Since: s.now})
+			s.owners.set(id, &placement.Owner{Chain: id, Since: s.now, Pool: c.Spec.Pool})
 		}
 		return true
 	})

@@ -41,6 +41,9 @@ const (
 	recLease // level 4
 	recLoads // level 4
 	recPast  // level 6
+	recPool  // this and the following: level 10
+	recWorker
+	recFormer
 )
 
 type headerRecord struct {
@@ -68,6 +71,7 @@ type headerRecord struct {
 	LoadUnit  int64                `cbor:"22,keyasint,omitempty"`
 	Pasts     int                  `cbor:"23,keyasint,omitempty"`
 	Recovered recoveries           `cbor:"24,keyasint,omitzero"`
+	Pools     poolsRecord          `cbor:"25,keyasint,omitzero"`
 }
 
 func (v *View) header() headerRecord {
@@ -78,6 +82,9 @@ func (v *View) header() headerRecord {
 	if v.Loads.Chains != nil {
 		loads = v.Loads.Chains.Len()
 	}
+	if v.Loads.Pooled != nil {
+		loads += v.Loads.Pooled.Len()
+	}
 	return headerRecord{
 		ClusterID: v.ClusterID, Name: v.ClusterName, Lineage: v.Lineage, Level: v.FeatureLevel,
 		Revision: v.Revision, Index: v.Index, Term: v.Term, Now: v.Now,
@@ -87,7 +94,7 @@ func (v *View) header() headerRecord {
 		Counts:  [5]int{v.Nodes.Len(), v.Chains.Len(), v.tombstones.Len(), v.unlisted.byNode.Len(), v.requests.Len()},
 		History: v.decisions.len(), Heartbeat: recordHeartbeat(v.Heartbeat), Acts: v.acts.len(),
 		Owners: owners, LeaseMax: v.LeaseMax, Loads: loads, LoadUnit: v.Loads.Unit,
-		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries,
+		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
 	}
 }
 
@@ -144,6 +151,7 @@ func (v *View) WriteTo(out io.Writer) (int64, error) {
 	w.bytes([]byte(snapshotMagic))
 	w.record(recHeader, v.header())
 	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool { return w.record(recNode, nodeToRecord(n)) })
+	w.pools(v.pools)
 	w.chains(v.Chains)
 	v.tombstones.Scan(func(_ placement.ChainID, t Tombstone) bool { return w.record(recTombstone, tombstoneRecord(t)) })
 	v.unlisted.byNode.Scan(func(_ string, s UnlistedCopy) bool { return w.record(recUnlisted, unlistedRecord(s)) })
@@ -162,7 +170,8 @@ func (v *View) WriteTo(out io.Writer) (int64, error) {
 			return l.Superseded == placement.Never || w.record(recLease, leaseRecord{process, l.Superseded})
 		})
 	}
-	w.loads(&v.Loads)
+	w.loads(v.Loads.Chains)
+	w.loads(v.Loads.Pooled)
 	v.past.byChain.Scan(func(_ placement.ChainID, p *past) bool { return w.record(recPast, pastToRecord(p)) })
 	w.bytes([]byte{byte(recEnd)})
 	sum := w.sum.Sum(nil)

@@ -44,5 +44,6 @@ func specHash(s *placement.Spec) uint64 {
 	}
 	text(string(s.Policy))
 	text(string(s.Isolate))
+	text(string(s.Pool))
 	return h ^ h>>32
 }

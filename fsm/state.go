@@ -49,6 +49,7 @@ type state struct {
 	owners     ownerTable // level 4
 	loads      loadTable  // level 4
 	past       pastTable  // level 6
+	pools      poolTable  // level 10
 
 	// Derived fields are never encoded, but rebuilt on restore.
 	on                nodeIndex
@@ -58,7 +59,7 @@ type state struct {
 	expiries          *btree.Map[string, string]            // request keys by expiry
 	tombstoneExpiries *btree.Map[string, placement.ChainID] // tombstones by expiry
 	reqBytes          int64
-	chainMemory       int64 // see memoryOfChain
+	chainMemory       int64 // of chains, pools and workers; see memoryOfChain
 	openMoves         placement.OpenMoves
 	timers            placement.Time // upper bound of all cooldowns, backoffs and quarantines of chains
 	entry             *Entry         // what the present log entry has changed; nil unless the machine is followed
@@ -75,6 +76,7 @@ func newState() *state {
 		owners:            newOwnerTable(),
 		loads:             newLoadTable(),
 		past:              newPastTable(),
+		pools:             newPoolTable(),
 		on:                nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
 		expiries:          new(btree.Map[string, string]),
 		tombstoneExpiries: new(btree.Map[string, placement.ChainID]),
@@ -94,6 +96,7 @@ func (s *state) immutableView() *View {
 	v.Usages, v.Held, v.Uses = usageTable{on}, heldTable{on}, usesTable{on.nodes}
 	s.owners.show(&v.View)
 	s.loads.show(&v.View)
+	s.pools.show(v)
 	return v
 }
 
@@ -106,7 +109,8 @@ func (s *state) live() placement.View {
 		Config: s.config, ConfigGeneration: s.configGen, Heartbeat: s.heartbeat, Freeze: s.freezing, RepairPause: s.pause,
 		RestoreGuard: s.guard, Forced: s.forced, OpenMoves: s.openMoves,
 		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.on}, Held: heldTable{s.on}, Uses: usesTable{s.on.nodes},
-		Owners: s.owners.all, LeaseMax: s.owners.ttlMax,
+		Owners: s.owners.all, Leases: s.owners.leases, LeaseMax: s.owners.ttlMax,
+		Pools: s.pools.all, Workers: s.pools.workers, PoolsHeld: s.pools.held, FormerPoolChains: s.pools.former,
 	}
 }
 
@@ -141,6 +145,9 @@ func (s *state) setChain(c *placement.Chain) {
 		c.Moves = nil // an emptied slice would keep its memory
 	}
 	old, _ := s.chains.Set(c.ID, c)
+	if old == nil {
+		s.addMember(c)
+	}
 	s.entry.chain(c.ID, old, c)
 	s.account(old, c)
 	s.loads.follow(old, c, s.owners.of(c.ID))
@@ -152,6 +159,7 @@ func (s *state) removeChain(c *placement.Chain) {
 	s.account(c, nil)
 	s.loads.follow(c, nil, nil)
 	s.chains.Delete(c.ID)
+	s.dropMember(c)
 	s.entry.chain(c.ID, c, nil)
 	s.changed(Change{s.nextRevision(), ChangeChain, string(c.ID), true})
 }

@@ -84,6 +84,7 @@ type chainRecord struct {
 	AwaitsContent  bool                 `cbor:"16,keyasint,omitempty"`
 	Foreign        []placement.NodeID   `cbor:"17,keyasint,omitempty"`
 	PinnedUntil    placement.Time       `cbor:"18,keyasint,omitempty"` // level 3
+	Key            string               `cbor:"19,keyasint,omitempty"` // level 10
 }
 
 func chainToRecord(c *placement.Chain) chainRecord {
@@ -95,7 +96,7 @@ func chainToRecord(c *placement.Chain) chainRecord {
 		convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
 		(*quarantineRecord)(c.Quarantine),
 		convert(c.ReturnBans, func(d placement.ReturnBan) returnBanRecord { return returnBanRecord(d) }),
-		c.AwaitsContent, c.Foreign, c.PinnedUntil,
+		c.AwaitsContent, c.Foreign, c.PinnedUntil, c.Key,
 	}
 }
 
@@ -110,7 +111,7 @@ func (r *chainRecord) chain() *placement.Chain {
 		Backoffs:      convert(r.Backoffs, func(b backoffRecord) placement.Backoff { return placement.Backoff(b) }),
 		Quarantine:    (*placement.Quarantine)(r.Quarantine),
 		ReturnBans:    convert(r.ReturnBans, func(d returnBanRecord) placement.ReturnBan { return placement.ReturnBan(d) }),
-		AwaitsContent: r.AwaitsContent, Foreign: r.Foreign, PinnedUntil: r.PinnedUntil,
+		AwaitsContent: r.AwaitsContent, Foreign: r.Foreign, PinnedUntil: r.PinnedUntil, Key: r.Key,
 	}
 }
 

@@ -170,7 +170,7 @@ func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placemen
 
 // surveyChain is survey for the copies of one chain.
 func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.ChainID, items []placement.ReportItem) []placement.ReportItem {
-	p, c := t.past.edit(id), t.chain(id)
+	p, c := t.past.edit(id), t.withCopies(id)
 	missing := func(v *Version, at VersionCopy) bool {
 		return at.Node == n.ID && !slices.ContainsFunc(items, func(x placement.ReportItem) bool { return !x.Foreign && x.Epoch == at.Epoch && x.SHA256 == v.SHA256 })
 	}
@@ -206,7 +206,7 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 	if changed {
 		t.putPast(p)
 	}
-	kept, current := t.past.keptOn(nil, n.ID, id), t.chain(id)
+	kept, current := t.past.keptOn(nil, n.ID, id), t.withCopies(id)
 	return slices.DeleteFunc(items, func(x placement.ReportItem) bool {
 		return !x.Foreign && slices.Contains(kept, placement.Kept{Chain: id, Epoch: x.Epoch, SHA256: x.SHA256}) &&
 			(current == nil || x.SHA256 != current.SHA256())

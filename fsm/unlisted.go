@@ -200,7 +200,7 @@ func (t *tx) answersFor(copies []UnlistedCopy) []CopyAnswer {
 // updateForeign updates the chain's list of nodes with a copy that this cluster neither
 // made nor adopted.
 func (t *tx) updateForeign(id placement.ChainID) {
-	old := t.chain(id)
+	old := t.withCopies(id)
 	if old == nil || t.level < 2 {
 		return
 	}

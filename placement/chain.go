@@ -74,7 +74,12 @@ const (
 // Normalize returns the spec with its fixed defaults, or an error that starts with the name
 // of the invalid field.
 func (s Spec) Normalize() (Spec, error) {
-	if s.Desired == 0 {
+	if s.Pool != "" {
+		if err := s.checkPooled(); err != nil {
+			return s, err
+		}
+		s.Owned = true
+	} else if s.Desired == 0 {
 		s.Desired = DesiredDefault
 	}
 	if s.Weight == 0 {
@@ -87,7 +92,7 @@ func (s Spec) Normalize() (Spec, error) {
 		s.Spread = SpreadEven
 	}
 	switch {
-	case s.Desired < DesiredMin || s.Desired > DesiredMax:
+	case s.Pool == "" && (s.Desired < DesiredMin || s.Desired > DesiredMax):
 		return s, fmt.Errorf("desired: %d is not within %d..%d", s.Desired, DesiredMin, DesiredMax)
 	case s.MinReady < 0 || s.MinReady > s.Desired:
 		return s, fmt.Errorf("min_ready: %d is not within 1..desired (%d)", s.MinReady, s.Desired)
@@ -129,7 +134,7 @@ func (s Spec) Normalize() (Spec, error) {
 func (s *Spec) Equal(t *Spec) bool {
 	return s == t || s.Desired == t.Desired && s.MinReady == t.MinReady && s.SizeBytes == t.SizeBytes && s.Weight == t.Weight &&
 		s.Policy == t.Policy && s.Spread == t.Spread && s.MaxPerZone == t.MaxPerZone && s.Owned == t.Owned &&
-		s.Isolate == t.Isolate && slices.Equal(s.Uses, t.Uses) &&
+		s.Isolate == t.Isolate && s.Pool == t.Pool && slices.Equal(s.Uses, t.Uses) &&
 		sameFloat(s.Floor, t.Floor) && sameFloat(s.Gap, t.Gap) &&
 		sameValue(s.Cooldown, t.Cooldown) && sameValue(s.RepairDelay, t.RepairDelay) &&
 		slices.Equal(s.Labels, t.Labels) && slices.Equal(s.Require, t.Require) && slices.Equal(s.Prefer, t.Prefer) &&

@@ -28,10 +28,13 @@ func (v *View) HealthOf(c *Chain) Health {
 }
 
 // CopyHealth is like [View.HealthOf], but does not look at other nodes: an unplaceable
-// chain is reported as under.
+// chain is reported as under. A chain of a pool lacks no copy; as for any owned chain, a vacancy is no
+// matter of health.
 func (v *View) CopyHealth(c *Chain) Health {
 	live := v.LiveCount(c)
 	switch {
+	case c.Spec.Pool != "":
+		return HealthHealthy
 	case live == 0:
 		return HealthUnavailable
 	case c.Quarantined(v.Now):

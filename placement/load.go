@@ -41,13 +41,15 @@ func (t LoadTotal) Neg() LoadTotal { return LoadTotal{-t.Load, -t.Weight} }
 
 // Loads are the measured loads of a state. The zero value has none.
 type Loads struct {
-	Chains Table[ChainID, Load]     // nil = no chain is measured
+	Chains Table[ChainID, Load]     // nil = no chain with copies is measured
 	Nodes  Table[NodeID, LoadTotal] // of the measured copies
 	Total  LoadTotal                // of the chains, not their copies
 	// Unit is the load that counts like a declared weight of 1. It follows the mean load per
 	// weight of the measured chains, but only in steps of a quarter: when it changes, the
 	// weight of every measured chain does.
 	Unit int64
+	// Pooled has the measured chains of pools, which count in none of the above. nil = none.
+	Pooled Table[ChainID, Load]
 }
 
 // WeightOf converts a measured load to a weight in millionths.
@@ -57,10 +59,13 @@ func (l *Loads) WeightOf(load int64) int64 {
 
 // Measured returns the committed load of a chain. ok is false if it is not measured.
 func (v *View) Measured(chain ChainID) (l Load, ok bool) {
-	if v.Loads.Chains == nil {
-		return Load{}, false
+	if v.Loads.Chains != nil {
+		l, ok = v.Loads.Chains.Get(chain)
 	}
-	return v.Loads.Chains.Get(chain)
+	if !ok && v.Loads.Pooled != nil {
+		l, ok = v.Loads.Pooled.Get(chain)
+	}
+	return l, ok
 }
 
 // WeightOn returns what a copy of c weighs on node, in millionths: its measured load, or else

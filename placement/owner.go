@@ -26,9 +26,9 @@ type Owner struct {
 	Backoffs []Backoff
 
 	// These are only for the chains of pools; level 10.
-	Pool    PoolID
-	Revoked bool // the worker has not yielded in time, so its list no longer has the chain
-	Moved   bool // a worker has handed the chain over: its cooldown runs from Since
+	Pool    PoolID // of the worker, or of the chain if that is vacant
+	Revoked bool   // the worker has not yielded in time, so its list no longer has the chain
+	Moved   bool   // a worker has handed the chain over: its cooldown runs from Since
 }
 
 // Vacant reports whether no process owns the chain. o may be nil.
@@ -123,8 +123,10 @@ func (o *Owner) MustYield(c *Chain) YieldCause {
 		return ""
 	}
 	switch {
-	case c == nil:
+	case c == nil, o.Pool != "" && o.Pool != c.Spec.Pool:
 		return YieldDeleted
+	case o.Pool != "":
+		return o.Yielding
 	case !c.Spec.Owned:
 		return YieldUnowned
 	}
@@ -159,8 +161,11 @@ func (n *Node) Leaving() bool {
 }
 
 // MayOwn checks whether the present process of a node may become the owner of c: it needs a
-// service, a live node and a live copy.
+// service, a live node and a live copy. For a chain of a pool, node is a worker; see [View.MayGrant].
 func (v *View) MayOwn(c *Chain, node NodeID) Verdict {
+	if c.Spec.Pool != "" {
+		return v.mayOwnInPool(c, node)
+	}
 	n, h := v.Node(node), c.Holder(node)
 	switch {
 	case n == nil:
@@ -171,6 +176,8 @@ func (v *View) MayOwn(c *Chain, node NodeID) Verdict {
 		return Refuse(IneligibleTarget, "node %s is %s", node, n.State)
 	case h == nil || !LiveOn(c, h, n):
 		return Refuse(NotHolder, "node %s has no live copy of chain %s", node, c.ID)
+	case v.formerlyPooled(c.ID):
+		return Refuse(RestoreGuard, whyHeld)
 	}
 	return Verdict{}
 }
@@ -188,8 +195,11 @@ func (v *View) MayReplace(c *Chain, from, to NodeID) Verdict {
 // NextOwner returns the best node to own c besides the present owner, or nil. It prefers a
 // node that has not given the chain up lately, then one that keeps its copy, then one that is not
 // impaired, then one that takes new chains, and then the one that owns least for its weight. owned returns how much a
-// node would own with c, or -1 if it cannot become an owner now.
+// node would own with c, or -1 if it cannot become an owner now. No node owns a chain of a pool.
 func (v *View) NextOwner(c *Chain, owned func(*Node) int) *Node {
+	if v.formerlyPooled(c.ID) {
+		return nil
+	}
 	o := v.Owner(c.ID)
 	var best *Node
 	var least ownerRank
@@ -266,6 +276,12 @@ func (v *View) Owns(chain ChainID, node NodeID) bool {
 
 // WhyVacant returns why c, which needs an owner, has none.
 func (v *View) WhyVacant(c *Chain) string {
+	switch {
+	case c.Spec.Pool != "":
+		return v.whyVacantInPool(c)
+	case v.formerlyPooled(c.ID):
+		return whyHeld
+	}
 	live, able := 0, 0
 	gaveUp := ""
 	for i := range c.Holders {

@@ -80,6 +80,13 @@ type View struct {
 	// PoolsHeld says that a restore or a recovery has ended all sessions, and that their leases may
 	// still run. No chain of any pool is granted meanwhile (docs/WORKER-RULES.md#w6).
 	PoolsHeld bool
+	// FormerPoolChains has the ids of chains that a pool has lost in that restore, or since. No node
+	// gets a chain with such an id while the pools are held. nil = none.
+	FormerPoolChains ChainSet
+
+	// These let the code for nodes skip pools. Use [View.NodesOwn] and [View.EachNodeLease].
+	PoolOwners    int                          // how many of Owners have a Pool
+	NodeProcesses Table[Incarnation, struct{}] // the keys of Leases that are no workers; nil = all
 
 	Loads Loads // measured loads
 

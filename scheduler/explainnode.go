@@ -53,7 +53,7 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 	})
 	examined = 0
 	in.View.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-		if c.Holder(node) == nil && e.Open {
+		if withCopies(c) != nil && c.Holder(node) == nil && e.Open {
 			e.Others = p.group(e.Others, c, node)
 			examined++
 		}

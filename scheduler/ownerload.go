@@ -179,6 +179,9 @@ func idleWeights(v *placement.View) map[placement.NodeID]int64 {
 	}
 	idle := map[placement.NodeID]int64{}
 	v.Owners.Ascend("", func(id placement.ChainID, o *placement.Owner) bool {
+		if o.Pool != "" {
+			return true
+		}
 		c := v.Chain(id)
 		if _, ok := v.Measured(id); ok || c == nil {
 			return true

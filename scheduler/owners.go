@@ -51,7 +51,7 @@ const (
 // Owners plans the owners of chains (docs/OWNERS.md). A vacant chain goes to the holder that
 // owns least for its weight. Nodes that are about to stop, or are impaired, hand over what they own.
 func Owners(in OwnerInput) OwnerPlan {
-	if in.View.Owners == nil {
+	if !in.View.NodesOwn() {
 		return OwnerPlan{}
 	}
 	view := *in.View
@@ -71,7 +71,7 @@ func Owners(in OwnerInput) OwnerPlan {
 		return OwnerPlan{}
 	}
 	p.grantVacant()
-	view.Leases.Ascend(0, func(process placement.Incarnation, lease placement.Lease) bool {
+	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
 		if n := view.Node(lease.Node); n.Leaving() || in.Stopping[process] {
 			p.handOver(lease.Node, process, placement.YieldLeaving, handOversMax)
 		} else if n.Impaired() {

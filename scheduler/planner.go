@@ -83,7 +83,9 @@ func indexAll(v *placement.View, refuse refuseFunc) *workIndex {
 	a := newWorkIndex(v, indexNodes(v))
 	a.refuse = refuse
 	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-		a.insert(c)
+		if withCopies(c) != nil {
+			a.insert(c)
+		}
 		return true
 	})
 	a.recount(v.Chains, a.nodes)
@@ -95,11 +97,21 @@ func indexPending(v *placement.View, refuse refuseFunc) *workIndex {
 	a := newWorkIndex(v, indexNodes(v))
 	a.refuse = refuse
 	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-		a.add(v, c, 1)
+		if withCopies(c) != nil {
+			a.add(v, c, 1)
+		}
 		return true
 	})
 	a.recount(v.Chains, a.nodes)
 	return a
+}
+
+// withCopies returns c, or nil for a chain of a pool: that is no concern of the scheduler. c may be nil.
+func withCopies(c *placement.Chain) *placement.Chain {
+	if c != nil && c.Spec.Pool != "" {
+		return nil
+	}
+	return c
 }
 
 // chainChange is a chain whose queues may change: as it was indexed, and as it is now.
@@ -113,9 +125,12 @@ func (a *workIndex) follow(v *placement.View, changes Changes) bool {
 	var chains []chainChange
 	var changed []placement.NodeID
 	if !changes(a.view.Revision, func(id placement.ChainID) {
-		if !seen[id] {
-			seen[id] = true
-			chains = append(chains, chainChange{a.view.Chain(id), v.Chain(id)})
+		if seen[id] {
+			return
+		}
+		seen[id] = true
+		if c := (chainChange{withCopies(a.view.Chain(id)), withCopies(v.Chain(id))}); c != (chainChange{}) {
+			chains = append(chains, c)
 		}
 	}, func(id placement.NodeID) {
 		if !nodes[id] {

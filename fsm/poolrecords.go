@@ -1,0 +1,123 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// The records of pools, which only the snapshot has.
+
+type poolRecord struct {
+	ID             placement.PoolID     `cbor:"1,keyasint"`
+	Slots          int                  `cbor:"2,keyasint,omitempty"`
+	OnDemand       bool                 `cbor:"3,keyasint,omitempty"`
+	OnSilence      placement.Silence    `cbor:"4,keyasint"`
+	ChainsMax      int                  `cbor:"5,keyasint,omitempty"`
+	Generation     placement.Generation `cbor:"6,keyasint"`
+	Created        placement.Time       `cbor:"7,keyasint"`
+	Deleted        bool                 `cbor:"8,keyasint,omitempty"`
+	BrakeUntil     placement.Time       `cbor:"9,keyasint,omitempty"`
+	BrakeChainsMax int                  `cbor:"10,keyasint,omitempty"`
+}
+
+type workerRecord struct {
+	ID       placement.Incarnation `cbor:"1,keyasint"`
+	Pool     placement.PoolID      `cbor:"2,keyasint"`
+	Process  placement.ProcessHash `cbor:"3,keyasint"`
+	Name     string                `cbor:"4,keyasint,omitempty"`
+	Address  string                `cbor:"5,keyasint,omitempty"`
+	Zone     string                `cbor:"6,keyasint,omitempty"`
+	Labels   []labelRecord         `cbor:"7,keyasint,omitempty"`
+	Since    placement.Time        `cbor:"8,keyasint"`
+	Stopping bool                  `cbor:"9,keyasint,omitempty"`
+	Revision placement.Revision    `cbor:"10,keyasint"`
+}
+
+// poolsRecord is the part of the header about pools.
+type poolsRecord struct {
+	Pools   int  `cbor:"1,keyasint,omitempty"`
+	Workers int  `cbor:"2,keyasint,omitempty"`
+	Former  int  `cbor:"3,keyasint,omitempty"`
+	Held    bool `cbor:"4,keyasint,omitempty"`
+}
+
+// header counts the records of the table, which may be nil.
+func (p *poolTable) header(held bool) poolsRecord {
+	if p == nil {
+		return poolsRecord{Held: held}
+	}
+	return poolsRecord{p.all.Len(), p.workers.Len(), p.former.Len(), held}
+}
+
+// pools writes the table, which may be nil.
+func (w *recordWriter) pools(t *poolTable) {
+	if t == nil {
+		return
+	}
+	t.all.Scan(func(_ placement.PoolID, p *placement.Pool) bool {
+		return w.record(recPool, poolRecord{
+			p.ID, p.Slots, p.OnDemand, p.OnSilence, p.ChainsMax, p.Generation, p.Created, p.Deleted, p.Brake.Until, p.Brake.ChainsMax,
+		})
+	})
+	t.workers.Scan(func(_ placement.Incarnation, x *placement.Worker) bool {
+		return w.record(recWorker, workerRecord{
+			x.ID, x.Pool, x.Process, x.Name, x.Address, x.Zone, labelsToRecords(x.Labels), x.Since, x.Stopping, x.Revision,
+		})
+	})
+	t.former.Scan(func(id placement.ChainID, _ struct{}) bool { return w.record(recFormer, id) })
+}
+
+func (s *loader) loadPool(body []byte) error {
+	var r poolRecord
+	if err := decodeRecord(body, &r); err != nil {
+		return err
+	}
+	p := &placement.Pool{
+		ID: r.ID, Slots: r.Slots, OnDemand: r.OnDemand, OnSilence: r.OnSilence, ChainsMax: r.ChainsMax,
+		Generation: r.Generation, Created: r.Created, Deleted: r.Deleted,
+		Brake: placement.Brake{Until: r.BrakeUntil, ChainsMax: r.BrakeChainsMax},
+	}
+	if err := p.Check(); err != nil {
+		return fmt.Errorf("%w: a pool cannot be read: %w", errSnapshot, err)
+	}
+	s.setPool(p)
+	return nil
+}
+
+func (s *loader) loadWorker(r *workerRecord) {
+	s.addWorker(&placement.Worker{
+		ID: r.ID, Pool: s.internPool(r.Pool), Process: r.Process, Name: r.Name, Address: r.Address, Zone: r.Zone,
+		Labels: labelsFromRecords(r.Labels), Since: r.Since, Stopping: r.Stopping, Revision: r.Revision,
+	})
+}
+
+// internPool returns the shared copy of a pool's name.
+func (s *loader) internPool(id placement.PoolID) placement.PoolID {
+	return placement.PoolID(s.intern(placement.NodeID(id)))
+}
+
+// endSessions prepares the saved pools for a restore. It ends all sessions, and holds back all grants
+// even if no pool is known: the state may have lost one (docs/WORKER-RULES.md#w6).
+func (s *state) endSessions(present *View) {
+	for _, w := range s.pools.workers.Values() {
+		s.dropWorker(w)
+	}
+	for _, old := range s.pools.all.Values() {
+		p := *old
+		p.Brake = placement.Brake{}
+		if s.setPool(&p); p.Deleted {
+			s.dropPool(p.ID)
+		}
+	}
+	s.pools.held, s.pools.former = s.level >= placement.PoolsLevel, poolsOf(present).former
+	if present.Owners == nil {
+		return
+	}
+	present.Owners.Ascend("", func(id placement.ChainID, o *placement.Owner) bool {
+		if c := s.chain(id); o.Pool != "" && (c == nil || c.Spec.Pool == "") {
+			s.pools.former.Set(id, struct{}{})
+		}
+		return true
+	})
+}

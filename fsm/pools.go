@@ -1,0 +1,308 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+func unknownPool(id placement.PoolID) Result {
+	return refuse(placement.UnknownPool, "pool %.80s does not exist; to create it: holdfast pool create %.80[1]s", id)
+}
+
+// openPool returns a pool that may get chains and workers, or else nil and the refusal.
+func (t *tx) openPool(id placement.PoolID) (*placement.Pool, Result) {
+	switch p := t.pool(id); {
+	case t.level < placement.PoolsLevel:
+		return nil, t.tooEarly("pool")
+	case p == nil:
+		return nil, unknownPool(id)
+	case p.Deleted:
+		return nil, refuse(placement.UnknownPool, "pool %s is deleted", id)
+	default:
+		return p, Result{}
+	}
+}
+
+// storePool stores p with a new revision.
+func (t *tx) storePool(p *placement.Pool) {
+	t.setPool(p)
+	t.changed(Change{t.nextRevision(), ChangePool, string(p.ID), false})
+}
+
+func (t *tx) putPool(b *PutPool) Result {
+	if t.level < placement.PoolsLevel {
+		return t.tooEarly("pool")
+	}
+	p := &placement.Pool{
+		ID: b.Pool, Slots: b.Slots, OnDemand: b.OnDemand, OnSilence: cmp.Or(b.OnSilence, placement.SilenceStop),
+		ChainsMax: b.ChainsMax, Created: t.now,
+	}
+	if err := p.Check(); err != nil {
+		return refuse(placement.Invalid, "%v", err)
+	}
+	switch old := t.pool(p.ID); {
+	case old == nil:
+		return t.createPool(p)
+	case old.Deleted:
+		return refuse(placement.Exists, "pool %s is deleted, but its workers still own chains; retry when they have stopped", p.ID)
+	case b.CreateOnly:
+		return refuse(placement.Exists, "pool %s exists already", p.ID)
+	default:
+		return t.updatePool(old, p)
+	}
+}
+
+func (t *tx) updatePool(old, wanted *placement.Pool) Result {
+	const fixed = "%s: pool %s has %v, not %v, and only chains_max can change; create another pool"
+	switch {
+	case wanted.Slots != old.Slots:
+		return refuse(placement.Exists, fixed, "slots", old.ID, old.Slots, wanted.Slots)
+	case wanted.OnDemand != old.OnDemand:
+		return refuse(placement.Exists, fixed, "on_demand", old.ID, old.OnDemand, wanted.OnDemand)
+	case wanted.OnSilence != old.OnSilence:
+		return refuse(placement.Exists, fixed, "on_silence", old.ID, old.OnSilence, wanted.OnSilence)
+	case wanted.ChainsMax != old.ChainsMax:
+		p := *old
+		p.ChainsMax, p.Generation = wanted.ChainsMax, placement.Generation(t.rev+1)
+		t.storePool(&p)
+	}
+	return Result{}
+}
+
+// createPool creates a pool and the chains of its slots, unless one of its ids is taken
+// (docs/WORKER-RULES.md#w9).
+func (t *tx) createPool(p *placement.Pool) Result {
+	prefix, taken := string(p.ID)+"-", placement.ChainID("")
+	t.chains.Ascend(placement.ChainID(prefix), func(id placement.ChainID, _ *placement.Chain) bool {
+		if p.Reserves(id) {
+			taken = id
+		}
+		return taken == "" && strings.HasPrefix(string(id), prefix)
+	})
+	if taken != "" {
+		return refuse(placement.Exists, "pool %s needs the id of chain %s, which exists; choose another name", p.ID, taken)
+	}
+	spec := t.defaultSpec(p)
+	if size, ok := t.hasRoom(t.enforcedQuota(), poolMemory+int64(p.Slots)*memoryOfChain(p.Slot(p.Slots), spec)); !ok {
+		return Result{Code: placement.QuotaExceeded, Detail: size.refusal("this pool")}
+	}
+	p.Generation = placement.Generation(t.rev + 1)
+	t.storePool(p)
+	for i := range p.Slots {
+		t.putChain(&placement.Chain{ID: p.Slot(i), Spec: spec, Generation: p.Generation})
+	}
+	return Result{Created: true}
+}
+
+// defaultSpec returns the spec of the chains that a pool creates itself.
+func (t *tx) defaultSpec(p *placement.Pool) *placement.Spec {
+	spec, err := placement.Spec{Pool: p.ID}.Normalize()
+	if err != nil {
+		panic(err) // the name of the pool has been checked
+	}
+	return t.specs.share(&spec)
+}
+
+// deletePool leaves the pool in the state until its last session has ended, so that no pool of the
+// same name maps keys in another way meanwhile (docs/WORKER-RULES.md#w9).
+func (t *tx) deletePool(b *DeletePool) Result {
+	old := t.pool(b.Pool)
+	switch {
+	case t.level < placement.PoolsLevel:
+		return t.tooEarly("pool")
+	case old == nil:
+		return refuse(placement.UnknownPool, "pool %.80s does not exist", b.Pool)
+	case old.Deleted:
+		return Result{}
+	}
+	p := *old
+	p.Deleted, p.Brake, p.Generation = true, placement.Brake{}, placement.Generation(t.rev+1)
+	t.storePool(&p)
+	m := t.pools.membersOf(p.ID)
+	chains, workers := m.chains.Keys(), m.workers.Keys()
+	for _, id := range chains {
+		t.removeChain(t.chain(id))
+	}
+	for _, id := range workers {
+		t.stop(t.worker(id))
+	}
+	t.finishDeletion(p.ID)
+	return Result{}
+}
+
+// finishDeletion removes a deleted pool if it has no worker left.
+func (t *tx) finishDeletion(id placement.PoolID) {
+	if t.pool(id).Deleted && t.pools.membersOf(id).workers.Len() == 0 {
+		t.dropPool(id)
+		t.changed(Change{t.nextRevision(), ChangePool, string(id), true})
+	}
+}
+
+func (t *tx) setBrake(b *SetBrake) Result {
+	old, refusal := t.openPool(b.Pool)
+	switch {
+	case old == nil:
+		return refusal
+	case b.For < 0 || b.For > placement.DurationMax || b.ChainsMax < 0:
+		return refuse(placement.Invalid, "brake: %v is not within 0s..%v, or %d is below 0", b.For, placement.DurationMax, b.ChainsMax)
+	}
+	p := *old
+	if p.Brake = (placement.Brake{}); b.For > 0 {
+		p.Brake = placement.Brake{Until: t.now.Add(b.For), ChainsMax: b.ChainsMax}
+	}
+	if p.Brake != old.Brake {
+		t.storePool(&p)
+	}
+	return Result{}
+}
+
+func (t *tx) resumePools(b *ResumePools) Result {
+	if b.Lineage != t.lineage {
+		return refuse(placement.StaleEpoch, "the leases were awaited in lineage %.40q, the cluster is in %q", b.Lineage, t.lineage)
+	}
+	if !t.pools.held {
+		return Result{}
+	}
+	t.pools.held = false
+	t.pools.former.Clear()
+	t.nextRevision()
+	for _, p := range t.pools.all.Values() {
+		t.storePool(p)
+	}
+	return Result{}
+}
+
+// keepPool returns the spec of an operation on the chain old, which may be nil, before it is
+// normalized. A client that knows no pools leaves the chain in its pool.
+func (b *PutChain) keepPool(old *placement.Chain) (placement.Spec, error) {
+	spec := b.Spec.spec()
+	switch {
+	case old == nil || spec.Pool == old.Spec.Pool:
+	case old.Spec.Pool == "":
+		return spec, fmt.Errorf("pool: chain %s has copies, and cannot join a pool; delete it, and create it again", old.ID)
+	case spec.Pool != "":
+		return spec, fmt.Errorf("pool: chain %s belongs to pool %s, and that never changes", old.ID, old.Spec.Pool)
+	case !spec.Owned && !b.KeepOwned:
+		return spec, fmt.Errorf("owned: chain %s belongs to pool %s, and so always needs an owner", old.ID, old.Spec.Pool)
+	default:
+		if spec.Pool = old.Spec.Pool; spec.Desired == placement.DesiredDefault { // a server has filled it in
+			spec.Desired = 0
+		}
+	}
+	return spec, nil
+}
+
+// mayCreate checks what pools have to say about a new chain that a client names.
+func (t *tx) mayCreate(id placement.ChainID, spec *placement.Spec) Result {
+	if t.pools.all.Len() > 0 {
+		if p := new(t.live()).ReservedBy(id); p != nil {
+			return refuse(placement.Exists, "chain id %s is reserved: only pool %s creates that chain; choose another id", id, p.ID)
+		}
+	}
+	if spec.Pool == "" {
+		return Result{}
+	}
+	p, refusal := t.openPool(spec.Pool)
+	if p != nil && t.full(p) {
+		return refuse(placement.PoolFull, "pool %s has reached its chains_max of %d; delete chains, or raise it", p.ID, p.ChainsMax)
+	}
+	return refusal
+}
+
+// full reports whether a pool may get no more chains.
+func (t *tx) full(p *placement.Pool) bool {
+	return p.ChainsMax > 0 && t.pools.membersOf(p.ID).chains.Len() >= p.ChainsMax
+}
+
+// deletePoolChain leaves neither a tombstone nor a version, because the chain has no copies.
+func (t *tx) deletePoolChain(c *placement.Chain) Result {
+	if p := t.pool(c.Spec.Pool); p != nil && p.Slots > 0 && p.Reserves(c.ID) {
+		return refuse(placement.Invalid, "chain %s is a slot of pool %s, and its keys need it; to delete all slots: holdfast pool delete %[2]s", c.ID, p.ID)
+	}
+	t.removeChain(c)
+	return Result{Chain: c}
+}
+
+// useKeys is the first use of keys (docs/WORKER-RULES.md#w10).
+func (t *tx) useKeys(b *UseKeys) Result {
+	p, refusal := t.openPool(b.Pool)
+	switch {
+	case p == nil:
+		return refusal
+	case !p.OnDemand:
+		return refuse(placement.Invalid, "pool %s creates no chains on demand", p.ID)
+	}
+	v, spec, quota := t.live(), t.defaultSpec(p), t.enforcedQuota()
+	return eachItem("keys", b.Items, func(x Use) placement.Code {
+		id, err := p.ChainOf(x.Key)
+		switch {
+		case err != nil:
+			return placement.Invalid
+		case t.chain(id) != nil:
+			return placement.Accepted
+		case t.full(p):
+			return placement.PoolFull
+		}
+		if _, ok := t.hasRoom(quota, memoryOfChain(id, spec)+int64(len(x.Key))); !ok {
+			return placement.QuotaExceeded
+		}
+		c, w := &placement.Chain{ID: id, Spec: spec, Key: x.Key}, t.worker(x.To)
+		if !v.MayGrant(c, w).OK() {
+			return placement.NoWorker
+		}
+		if t.owners.of(id).Vacant() { // else the owner of a deleted chain with this id has yet to give it back
+			t.setWorkerOwner(id, w, placement.Reason{Name: placement.ReasonFirstUse}, nil)
+		}
+		c.Generation = placement.Generation(t.nextRevision())
+		t.state.putChain(c)
+		return placement.Accepted
+	})
+}
+
+// eachItem applies the items of an operation, and returns a code for each.
+func eachItem[T any](field string, items []T, apply func(T) placement.Code) Result {
+	if len(items) > ItemsMax {
+		return refuse(placement.Invalid, "%s: %d given, at most %d fit one operation", field, len(items), ItemsMax)
+	}
+	r := Result{Items: make([]placement.Code, len(items))}
+	for i, x := range items {
+		r.Items[i] = apply(x)
+	}
+	return r
+}
+
+// withCopies returns the chain, or nil if it does not exist or belongs to a pool. A copy with the id
+// of a pool's chain is that of another chain.
+func (s *state) withCopies(id placement.ChainID) *placement.Chain {
+	if c := s.chain(id); c != nil && c.Spec.Pool == "" {
+		return c
+	}
+	return nil
+}
+
+// needsCopies refuses an operation on the copies or the content of a pool's chain.
+func (t *tx) needsCopies() placement.Verdict {
+	var id placement.ChainID
+	switch b := t.op.Body.(type) {
+	case *CommitContent:
+		id = b.Chain
+	case *ReplaceContent:
+		id = b.Chain
+	case *AwaitContent:
+		id = b.Chain
+	case *RevertChain:
+		id = b.Chain
+	case *Force:
+		id = b.Chain
+	case *CancelMove:
+		id = b.Chain
+	case *Decide:
+		id = b.Decision.Chain
+	default:
+		return placement.Verdict{}
+	}
+	return t.chain(id).MayHaveCopies()
+}

@@ -1,0 +1,189 @@
+package fsm
+
+import (
+	"github.com/tidwall/btree"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// poolTable has the pools and the sessions of their workers. members, sessions and workerMemory are
+// derived and never encoded.
+type poolTable struct {
+	all     *btree.Map[placement.PoolID, *placement.Pool]
+	workers *btree.Map[placement.Incarnation, *placement.Worker]
+	held    bool                                    // see placement.View.PoolsHeld
+	former  *btree.Map[placement.ChainID, struct{}] // see placement.View.FormerPoolChains
+
+	members      *btree.Map[placement.PoolID, *members]
+	sessions     *btree.Map[string, placement.Incarnation] // by sessionKey
+	workerMemory int64                                     // the part of state.chainMemory that sessions take
+	age          uint64                                    // advances with each view
+}
+
+// members is what belongs to one pool.
+type members struct {
+	age     uint64 // if it is not that of the table, a view shares the entry
+	chains  *btree.Map[placement.ChainID, struct{}]
+	workers *btree.Map[placement.Incarnation, struct{}]
+}
+
+func newPoolTable() poolTable {
+	return poolTable{
+		all: new(btree.Map[placement.PoolID, *placement.Pool]), workers: new(btree.Map[placement.Incarnation, *placement.Worker]),
+		former: new(btree.Map[placement.ChainID, struct{}]), members: new(btree.Map[placement.PoolID, *members]),
+		sessions: new(btree.Map[string, placement.Incarnation]),
+	}
+}
+
+// show adds an immutable copy of the table to a view.
+func (p *poolTable) show(v *View) {
+	v.Pools, v.Members, v.Workers, v.FormerPoolChains = nil, nil, nil, nil // not the live ones
+	if p.all.Len()+p.former.Len() == 0 {
+		return
+	}
+	p.age++
+	shown := *p
+	shown.all, shown.workers, shown.former = p.all.Copy(), p.workers.Copy(), p.former.Copy()
+	shown.members, shown.sessions = p.members.Copy(), p.sessions.Copy()
+	v.pools = &shown
+	if p.all.Len() > 0 {
+		v.Pools, v.Members, v.Workers = shown.all, membersTable{shown.members}, shown.workers
+	}
+	if p.former.Len() > 0 {
+		v.FormerPoolChains = shown.former
+	}
+}
+
+// poolsOf returns a writable copy of a view's table.
+func poolsOf(v *View) poolTable {
+	if v.pools == nil {
+		p := newPoolTable()
+		p.held = v.PoolsHeld
+		return p
+	}
+	p := *v.pools
+	p.all, p.workers, p.former = fork(p.all), fork(p.workers), fork(p.former)
+	p.members, p.sessions = fork(p.members), fork(p.sessions)
+	return p
+}
+
+// membersOf returns the members of a pool, which must exist. Only the result of edit may be changed.
+func (p *poolTable) membersOf(id placement.PoolID) *members {
+	m, _ := p.members.Get(id)
+	return m
+}
+
+// edit returns the members of a pool for writing, and creates the entry if needed.
+func (p *poolTable) edit(id placement.PoolID) *members {
+	m := p.membersOf(id)
+	switch {
+	case m == nil:
+		m = &members{p.age, new(btree.Map[placement.ChainID, struct{}]), new(btree.Map[placement.Incarnation, struct{}])}
+	case m.age != p.age:
+		m = &members{p.age, fork(m.chains), fork(m.workers)}
+	default:
+		return m
+	}
+	p.members.Set(id, m)
+	return m
+}
+
+func sessionKey(pool placement.PoolID, process placement.ProcessHash) string {
+	return string(process[:]) + string(pool)
+}
+
+// SessionOf returns the session of a process in a pool, or nil if it has none.
+func (v *View) SessionOf(pool placement.PoolID, process placement.ProcessHash) *placement.Worker {
+	if v.pools == nil {
+		return nil
+	}
+	id, _ := v.pools.sessions.Get(sessionKey(pool, process))
+	return v.Worker(id)
+}
+
+func (s *state) pool(id placement.PoolID) *placement.Pool {
+	p, _ := s.pools.all.Get(id)
+	return p
+}
+
+func (s *state) worker(id placement.Incarnation) *placement.Worker {
+	w, _ := s.pools.workers.Get(id)
+	return w
+}
+
+// setPool stores a pool without a new revision.
+func (s *state) setPool(p *placement.Pool) {
+	if _, replaced := s.pools.all.Set(p.ID, p); !replaced {
+		s.pools.edit(p.ID)
+		s.chainMemory += poolMemory
+	}
+}
+
+// dropPool removes a pool that has neither chains nor workers.
+func (s *state) dropPool(id placement.PoolID) {
+	s.pools.all.Delete(id)
+	s.pools.members.Delete(id)
+	s.chainMemory -= poolMemory
+}
+
+// addWorker stores a new session.
+func (s *state) addWorker(w *placement.Worker) {
+	s.pools.workers.Set(w.ID, w)
+	s.pools.sessions.Set(sessionKey(w.Pool, w.Process), w.ID)
+	s.pools.edit(w.Pool).workers.Set(w.ID, struct{}{})
+	s.countWorker(memoryOfWorker(w))
+}
+
+// dropWorker removes a session.
+func (s *state) dropWorker(w *placement.Worker) {
+	s.pools.workers.Delete(w.ID)
+	s.pools.sessions.Delete(sessionKey(w.Pool, w.Process))
+	s.pools.edit(w.Pool).workers.Delete(w.ID)
+	s.countWorker(-memoryOfWorker(w))
+}
+
+func (s *state) countWorker(bytes int64) {
+	s.chainMemory += bytes
+	s.pools.workerMemory += bytes
+}
+
+// addMember lists a new chain in its pool, if it has one.
+func (s *state) addMember(c *placement.Chain) {
+	if c.Spec.Pool != "" {
+		s.pools.edit(c.Spec.Pool).chains.Set(c.ID, struct{}{})
+		s.chainMemory += int64(len(c.Key))
+	}
+}
+
+// dropMember reverses addMember for a chain that is deleted.
+func (s *state) dropMember(c *placement.Chain) {
+	if c.Spec.Pool == "" {
+		return
+	}
+	s.pools.edit(c.Spec.Pool).chains.Delete(c.ID)
+	s.chainMemory -= int64(len(c.Key))
+	if s.pools.held {
+		s.pools.former.Set(c.ID, struct{}{})
+	}
+}
+
+// membersTable implements placement.Table for the members of pools.
+type membersTable struct {
+	all *btree.Map[placement.PoolID, *members]
+}
+
+func (t membersTable) Get(id placement.PoolID) (placement.PoolMembers, bool) {
+	m, ok := t.all.Get(id)
+	if !ok {
+		return placement.PoolMembers{}, false
+	}
+	return placement.PoolMembers{Chains: m.chains, Workers: m.workers}, true
+}
+
+func (t membersTable) Len() int { return t.all.Len() }
+
+func (t membersTable) Ascend(pivot placement.PoolID, visit func(placement.PoolID, placement.PoolMembers) bool) {
+	t.all.Ascend(pivot, func(id placement.PoolID, m *members) bool {
+		return visit(id, placement.PoolMembers{Chains: m.chains, Workers: m.workers})
+	})
+}

@@ -164,6 +164,7 @@ func TestSpecNormalize(t *testing.T) {
 		"near":          {func(s *Spec) { s.Near = []string{"rtt<soon"} }, func(s *Spec) { s.Near = many }},
 		"uses":          {func(s *Spec) { s.Uses = Resources{{"load", 1}} }, func(s *Spec) { s.Uses = Resources{{"cpu", -1}} }},
 		"isolate":       {func(s *Spec) { s.Isolate = "room" }},
+		"pool":          {func(s *Spec) { s.Pool = "a:b" }},
 		"owned":         nil, // every value is valid
 	}
 	if got, want := len(fields), reflect.TypeFor[Spec]().NumField(); got != want {

@@ -22,6 +22,7 @@ type Checker struct {
 	constraintMoves map[placement.ChainID]placement.Time  // when a constraint last moved the chain
 	purged          map[fsm.PurgeOrphan]bool              // copies that an operator has purged
 	tokens          map[placement.ChainID]placement.Token // the largest token of each chain, also of deleted ones
+	sessions        placement.Incarnation                 // the newest session of a worker
 
 	// Decisions counts the accepted decisions by cause and kind.
 	Decisions map[string]int
@@ -143,6 +144,8 @@ func (s *step) check() error {
 		switch {
 		case c.Kind == fsm.ChangeDecision:
 			failed = s.decision(s.after.Decision(c.Revision))
+		case c.Kind == fsm.ChangeWorker:
+			failed = s.session(placement.NodeID(c.ID))
 		case c.Kind == fsm.ChangeChain && c.Deleted:
 			failed = s.owner(placement.ChainID(c.ID))
 			delete(s.k.lastMoves, placement.ChainID(c.ID)) // a new chain with this id has not been moved

@@ -229,7 +229,7 @@ func (s *step) budgets(d placement.Decision) error {
 
 // Accounting compares the totals in the state with those computed from its chains and owners.
 func Accounting(v *fsm.View) error {
-	if err := cmp.Or(measured(v), owners(v), uses(v)); err != nil {
+	if err := cmp.Or(measured(v), owners(v), uses(v), pools(v)); err != nil {
 		return err
 	}
 	want := map[placement.NodeID]placement.Usage{}

@@ -19,6 +19,9 @@ func (s *step) owner(id placement.ChainID) error {
 	if is == nil {
 		is = new(placement.Owner)
 	}
+	if err := s.told(was, is); err != nil {
+		return err
+	}
 	if was.Token == is.Token {
 		return s.keepsCopy(id, is)
 	}
@@ -33,6 +36,9 @@ func (s *step) owner(id placement.ChainID) error {
 	}
 	s.k.tokens[id] = is.Token
 	c, n := s.after.Chain(id), s.after.Node(is.Node)
+	if is.Pool != "" {
+		return s.grantInPool(c, is)
+	}
 	if c == nil || n == nil || !c.Spec.Owned || c.Holder(is.Node) == nil || !live(s.after, c, c.Holder(is.Node)) || n.Incarnation != is.Incarnation {
 		return fmt.Errorf("live-at-grant: node %s becomes the owner of chain %s without a live copy: %+v", is.Node, id, c)
 	}
@@ -42,6 +48,9 @@ func (s *step) owner(id placement.ChainID) error {
 // ends reports whether the operation may end an ownership: its own release, the end of its
 // lease, or the proven end of its process.
 func (s *step) ends(o *placement.Owner) bool {
+	if o.Pool != "" {
+		return s.endsInPool(o)
+	}
 	switch b := s.op.Body.(type) {
 	case *fsm.ReleaseOwners:
 		return slices.ContainsFunc(b.Items, func(r fsm.Release) bool { return r.Chain == o.Chain && r.Token == o.Token })
@@ -90,12 +99,19 @@ func owners(v *fsm.View) error {
 		return nil
 	}
 	var err error
+	pooled := 0
 	v.Owners.Ascend("", func(id placement.ChainID, o *placement.Owner) bool {
-		by[o.Node]++
+		under := o.Node
 		if o.Node != "" {
 			leases[o.Incarnation]++
+		} else if o.Pool != "" {
+			under = placement.NodeID(o.Pool) + ":"
 		}
-		if _, ok := v.OwnedOn(o.Node).Get(id); !ok || o.Chain != id || (o.Node == "") != (o.Token == 0) {
+		if by[under]++; o.Pool != "" {
+			pooled++
+		}
+		err = poolOwner(v, o)
+		if _, ok := v.OwnedOn(under).Get(id); !ok || o.Chain != id || (o.Node == "") != (o.Token == 0) {
 			err = fmt.Errorf("accounting: chain %s is not listed with its owner %+v", id, *o)
 		}
 		return err == nil
@@ -112,7 +128,7 @@ func owners(v *fsm.View) error {
 		got[process] = l.Chains
 		return true
 	})
-	if err == nil && (listed != len(by) || !maps.Equal(got, leases)) {
+	if err == nil && (listed != len(by) || pooled != v.PoolOwners || !maps.Equal(got, leases)) {
 		err = fmt.Errorf("accounting: %d nodes are listed as owners of %v, processes with %v chains for %v", listed, by, got, leases)
 	}
 	v.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {

@@ -90,6 +90,21 @@ linters:
             - github.com/holdfast-cluster/holdfast/internal/textfile
             - github.com/holdfast-cluster/holdfast/internal/units
             - github.com/holdfast-cluster/holdfast/placement
+        workers: # the keeper sees its cluster only through a session
+          files:
+            - "${config-path}/worker/**"
+            - "${config-path}/internal/keeper/**"
+            - "!$test"
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/holdfast-cluster/holdfast/api$
+            - github.com/holdfast-cluster/holdfast/holder$
+            - github.com/holdfast-cluster/holdfast/internal/awake
+            - github.com/holdfast-cluster/holdfast/internal/keeper
+            - github.com/holdfast-cluster/holdfast/internal/resolve
+            - github.com/holdfast-cluster/holdfast/internal/textfile
+            - github.com/holdfast-cluster/holdfast/placement
         holder:
           files:
             - "${config-path}/holder/**"

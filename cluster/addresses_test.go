@@ -169,7 +169,7 @@ func TestStreamsReachOnlyTheirInstance(t *testing.T) {
 			m, _ := w.numberedFollower()
 			s, began := w.replaceByStranger(leader), time.Now()
 			ctx, n := t.Context(), m.node
-			_, renewed := rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodLease, rpc.LeaseRequest{}, n.renewLease)
+			_, renewed := n.leases.Renew(ctx, rpc.LeaseRequest{})
 			forwarded := get(transport.ForNode(ctx, leader.name), n.NodeTransport(), leader.cfg.Listen)
 			for what, err := range map[string]error{"lease": renewed, "await": n.AwaitContent(ctx, "c"), "forward": forwarded} {
 				if !errors.Is(err, transport.ErrWrongInstance) {

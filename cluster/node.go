@@ -21,8 +21,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/history"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/hostnames"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/nodesession"
 	"github.com/holdfast-cluster/holdfast/cluster/leader"
-	"github.com/holdfast-cluster/holdfast/cluster/lease"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -51,7 +51,8 @@ type Node struct {
 	leader    *leader.Loop
 	history   *history.Store
 	digests   *digest.Comparer
-	owners    *lease.Keeper         // nil without a service
+	leases    *nodesession.Link
+	owners    *nodesession.Session  // nil without a service
 	ended     placement.Incarnation // an earlier process that has ended; set by Run
 	loads     *telemetry.Loads
 	gossip    *gossip.Gossip

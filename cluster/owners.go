@@ -6,32 +6,21 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
-	"github.com/holdfast-cluster/holdfast/cluster/lease"
-	"github.com/holdfast-cluster/holdfast/cluster/lessor"
-	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/nodesession"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
-	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// newOwners creates the part that runs the node's service for the chains that it owns.
+// newOwners creates the parts that renew leases, and run the node's service for the chains that it owns.
 func (n *Node) newOwners() error {
-	if n.cfg.Own == nil {
-		return nil
+	n.leases = &nodesession.Link{
+		Node: n.cfg.Node, Consensus: n.consensus, Member: n.member, Leader: n.leader, Caller: transport.NewCaller(n.port),
+		Probe: n.checkOwner, Down: n.cfg.OwnDown, Retiring: &n.certificate.retiring, ServiceCheck: n.cfg.ServiceCheck,
 	}
-	n.owners = lease.New(lease.Config{
-		Node: n.cfg.Node, View: n.View, Incarnation: n.member.Incarnation, Check: n.checkOwner,
-		Renew: func(ctx context.Context, asked rpc.LeaseRequest) (rpc.LeaseAnswer, error) {
-			return rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodLease, asked, n.renewLease)
-		},
-		Release: func(ctx context.Context, items []fsm.Release) error {
-			_, err := rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodRelease, rpc.ReleaseRequest{Node: n.cfg.Node, Items: items}, n.release)
-			return err
-		},
-		Retiring: n.certificate.retiring.Load, ServiceCheck: n.cfg.ServiceCheck,
-		Awake: n.cfg.Awake, Own: n.cfg.Own, Down: n.cfg.OwnDown, Logger: n.log.Named("owners"),
-	})
+	if n.cfg.Own != nil {
+		n.owners = nodesession.New(n.leases, n.cfg.Own, n.cfg.Awake, n.log.Named("owners"))
+	}
 	return nil
 }
 
@@ -92,16 +81,17 @@ func (n *Node) Owned(chain placement.ChainID) (token placement.Token, ok bool) {
 	if n.owners == nil {
 		return 0, false
 	}
-	return n.owners.Owned(chain)
+	return n.owners.Keeper.Owned(chain)
 }
 
 // PromiseOwned returns until when this node certainly owns a chain under a token, by
-// Config.Awake, but not later than limit. See [lease.Keeper.Promise].
+// Config.Awake, but not later than limit. It returns 0 if the node does not own it. Until then, no other
+// node owns the chain, unless Own returns.
 func (n *Node) PromiseOwned(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration {
 	if n.owners == nil {
 		return 0
 	}
-	return n.owners.Promise(chain, token, limit)
+	return n.owners.Keeper.Promise(chain, token, limit)
 }
 
 // yieldTimeout limits how long a stopping node waits until others own its chains. Usually it takes
@@ -117,34 +107,5 @@ func (n *Node) YieldOwned(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
-	n.owners.Stop(ctx)
-}
-
-// answerLease renews the lease of another node. Only the leader can do this.
-func (n *Node) answerLease(ctx context.Context, peer transport.Identity, asked rpc.LeaseRequest) (rpc.LeaseAnswer, error) {
-	if err := n.member.Authorize(peer, asked.Node); err != nil {
-		return rpc.LeaseAnswer{}, err
-	}
-	return n.renewLease(ctx, asked)
-}
-
-func (n *Node) renewLease(ctx context.Context, asked rpc.LeaseRequest) (rpc.LeaseAnswer, error) {
-	if n.consensus.Serving(ctx) == nil {
-		return rpc.LeaseAnswer{}, n.consensus.NotLeader()
-	}
-	lease, err := n.leader.Renew(ctx, lessor.Renewal(asked))
-	return rpc.LeaseAnswer(lease), err
-}
-
-// answerRelease gives back chains of another node. Only the leader can do this.
-func (n *Node) answerRelease(ctx context.Context, peer transport.Identity, asked rpc.ReleaseRequest) (struct{}, error) {
-	if err := n.member.Authorize(peer, asked.Node); err != nil {
-		return struct{}{}, err
-	}
-	return n.release(ctx, asked)
-}
-
-func (n *Node) release(ctx context.Context, asked rpc.ReleaseRequest) (struct{}, error) {
-	_, err := n.Propose(ctx, fsm.Op{Actor: fsm.NodeActor(asked.Node), Reason: "given back", Body: &fsm.ReleaseOwners{Items: asked.Items}})
-	return struct{}{}, err
+	n.owners.Keeper.Stop(ctx)
 }

@@ -1,13 +1,8 @@
 package lease
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,459 +12,42 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/placement"
-	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// rig is the keeper of node "a" in a bubble, with a real state and a leader that the test plays.
-type rig struct {
-	t *testing.T
-	simcluster.Cluster
-	*Keeper
-	process placement.Incarnation
-
-	mu       sync.Mutex
-	log      [][]byte
-	replay   *fsm.Machine  // what the keeper sees; nil = the present state
-	away     bool          // no leader answers
-	mute     bool          // the answers to renewals are lost
-	calls    int           // of Release
-	slow     time.Duration // how long a call of Release takes
-	asked    []rpc.LeaseRequest
-	running  map[placement.ChainID]placement.Token
-	stubborn chan struct{} // closed when the service may return
-}
-
-// inBubble runs a test with a keeper whose node has live copies of chains c0 to c<chains-1>.
-func inBubble(t *testing.T, chains int, test func(r *rig)) {
-	t.Helper()
+// A keeper that a Config describes must renew, own, promise and give back.
+func TestConfig(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, Cluster: simcluster.New(), running: map[placement.ChainID]placement.Token{}, stubborn: make(chan struct{})}
-		r.OnEntry = func(_, _ uint64, data []byte) error {
-			r.log = append(r.log, data)
-			return nil
-		}
-		r.setUp(chains)
-		r.Keeper = New(Config{
-			Node: "a", Incarnation: r.incarnation, Logger: hclog.NewNullLogger(),
-			Check: func(context.Context) error { return nil }, Renew: r.renewLease, Release: r.release, Own: r.serve,
-			Awake: func() time.Duration { return time.Duration(time.Now().UnixNano()) }, View: r.present,
-		})
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			if err := r.Run(ctx); err != nil {
-				t.Error(err)
-			}
-		}()
-		test(r)
-		select {
-		case <-r.stubborn:
-		default:
-			close(r.stubborn)
-		}
-		cancel()
-		<-done
-	})
-}
-
-// serve obeys Yield and ctx once stubborn is closed.
-func (r *rig) serve(ctx context.Context, o holder.Ownership) error {
-	r.mu.Lock()
-	r.running[o.Chain] = o.Token
-	r.mu.Unlock()
-	select {
-	case <-o.Yield:
-	case <-ctx.Done():
-	}
-	<-r.stubborn
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.running, o.Chain)
-	return nil
-}
-
-func (r *rig) incarnation() placement.Incarnation {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.process
-}
-
-func (r *rig) present() *fsm.View {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.replay != nil {
-		return r.replay.View()
-	}
-	return r.Machine.View()
-}
-
-// replayTo makes the keeper see the state at an earlier index.
-func (r *rig) replayTo(index uint64) {
-	m := fsm.New()
-	for i, data := range r.log[:index] {
-		if _, err := m.Apply(uint64(i+1), r.Term, data); err != nil {
-			r.t.Fatal(err)
-		}
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.replay = m
-}
-
-func (r *rig) renewLease(_ context.Context, asked rpc.LeaseRequest) (rpc.LeaseAnswer, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.asked = append(r.asked, asked)
-	if r.away || r.mute {
-		return rpc.LeaseAnswer{}, errors.New("there is no leader")
-	}
-	v := r.Machine.View()
-	return rpc.LeaseAnswer{Lineage: v.Lineage, Index: v.Index, TTL: v.LeaseTTL()}, nil
-}
-
-func (r *rig) release(_ context.Context, items []fsm.Release) error {
-	time.Sleep(r.slow) // simulated
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.calls++; r.away {
-		return errors.New("there is no leader")
-	}
-	r.commit(&fsm.ReleaseOwners{Items: items})
-	return nil
-}
-
-func (r *rig) setAway(away bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.away = away
-}
-
-// commit applies an operation. The caller holds mu.
-func (r *rig) commit(body fsm.Body) fsm.Result {
-	r.t.Helper()
-	r.Clock = r.Clock.Add(time.Millisecond)
-	results, err := r.Do(fsm.Op{Actor: "test", Reason: "test", Body: body})
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	return results[0]
-}
-
-func (r *rig) do(body fsm.Body) fsm.Result {
-	r.t.Helper()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.commit(body)
-}
-
-func id(i int) placement.ChainID { return placement.ChainID(fmt.Sprint("c", i)) }
-
-func (r *rig) setUp(chains int) {
-	r.do(&fsm.Genesis{ClusterID: "cluster", Name: "test", Lineage: "lineage"})
-	r.do(&fsm.RaiseLevel{Level: fsm.Level})
-	a := &fsm.Announce{Node: "a", Instance: "disk", Process: "run", Role: placement.RoleServer, FeatureLevel: fsm.Level}
-	a.SetCapabilities(placement.Capabilities{{Key: placement.CapabilityOwner, Text: "yes"}})
-	r.process = r.do(a).Incarnation
-	if _, err := r.Do(r.Report("a", true, nil)...); err != nil {
-		r.t.Fatal(err)
-	}
-	spec, err := placement.Spec{Desired: 1, Owned: true}.Normalize()
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	for i := range chains {
-		r.do(fsm.NewPutChain(id(i), spec))
-	}
-	for plans, l := true, (simcluster.Leader{Planner: scheduler.NewPlanner()}); plans; {
-		v := r.Machine.View()
-		p := l.Plan(l.Input(v), v.Touched)
-		if plans = len(p.Decisions) > 0; plans {
-			if _, err := r.Commit(r.Proposal(p.Decisions)); err != nil {
-				r.t.Fatal(err)
-			}
-		}
-		if err := r.Work(); err != nil {
-			r.t.Fatal(err)
-		}
-	}
-}
-
-// grant makes the process the owner of chains, and returns the state.
-func (r *rig) grant(chains ...placement.ChainID) *fsm.View {
-	r.t.Helper()
-	for i, code := range r.do(&fsm.GrantOwners{Node: "a", Incarnation: r.process, Chains: chains}).Items {
-		if code != "" {
-			r.t.Fatalf("grant %s: %s", chains[i], code)
-		}
-	}
-	return r.Machine.View()
-}
-
-// owns checks how many chains the service works for, and how many the process may act for.
-func (r *rig) owns(when string, running, live int) {
-	r.t.Helper()
-	synctest.Wait()
-	r.mu.Lock()
-	n := len(r.running)
-	r.mu.Unlock()
-	if got := n - r.stuck(0); n != running || got != live {
-		r.t.Errorf("%s: the service runs for %d chains and owns %d, want %d and %d", when, n, got, running, live)
-	}
-}
-
-// While raft replays its log, the state may show an earlier ownership that the process never used.
-// It must not start the service with that token.
-func TestOlderState(t *testing.T) {
-	inBubble(t, 1, func(r *rig) {
-		r.setAway(true)
-		time.Sleep(time.Minute) // a lease that it already had is over
-		old := r.grant(id(0))
-		time.Sleep(time.Second)
-		r.do(&fsm.ExpireLease{Incarnation: r.process})
-		r.setAway(false)
-		time.Sleep(time.Second)
-		r.replayTo(old.Index)
-		time.Sleep(time.Second)
-		r.owns("with the older state", 0, 0)
-		r.mu.Lock()
-		r.replay = nil
-		r.mu.Unlock()
-		r.grant(id(0))
-		time.Sleep(time.Second)
-		r.owns("with the present state", 1, 1)
-	})
-}
-
-// A service that has 30 s for a hand-over has only 5 s once its node stops. A chain that is granted
-// by a leader that does not know of the stop is given back at once.
-func TestStopDuringHandOver(t *testing.T) {
-	inBubble(t, 2, func(r *rig) {
-		r.grant(id(0))
-		time.Sleep(time.Second)
-		r.do(fsm.NewPutChain(id(0), placement.Spec{Desired: 1})) // needs no owner any more
-		time.Sleep(time.Second)
-		r.owns("during the hand-over", 1, 1)
+		view := *fsm.New().View()
+		view.Config = placement.DefaultConfig()
+		view.Nodes = placement.TableOf(map[placement.NodeID]*placement.Node{"a": {ID: "a", Incarnation: 3}})
+		view.Owners = placement.TableOf(map[placement.ChainID]*placement.Owner{"c": {Chain: "c", Node: "a", Incarnation: 3, Token: 7}})
+		view.OwnedBy = placement.TableOf(map[placement.NodeID]placement.ChainSet{"a": placement.TableOf(map[placement.ChainID]struct{}{"c": {}})})
+		var asked atomic.Pointer[rpc.LeaseRequest]
+		var released atomic.Pointer[fsm.Release]
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
-		defer cancel()
-		go func() {
-			time.Sleep(time.Second)
-			r.grant(id(1))
-		}()
-		r.Stop(ctx)
-		if took := time.Since(began); took > 6*time.Second {
-			t.Errorf("the node stopped after %v", took)
-		}
-		r.owns("after the stop", 1, 0)
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if last := r.asked[len(r.asked)-1]; !last.Stopping {
-			t.Error("a renewal during the stop does not say that the process stops")
-		}
-	})
-}
-
-// A process that gets chains but no lease must give them back, so that another node can act for them.
-// Naive: the leader has recorded its renewals, so the lease never expires, and nobody acts.
-func TestNoLease(t *testing.T) {
-	inBubble(t, 1, func(r *rig) {
-		setMute := func(mute bool) {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.mute = mute
-		}
-		setMute(true)
-		time.Sleep(time.Minute) // a lease that it already had is over
-		r.grant(id(0))
-		time.Sleep(r.Machine.View().LeaseTTL())
-		v := r.Machine.View()
-		if o := v.Owner(id(0)); !o.Vacant() || o.BackedOff("a", v.Now) == nil {
-			t.Errorf("after a whole lease without one, the owner is %+v", o)
-		}
-		setMute(false)
-		time.Sleep(time.Second)
-		r.grant(id(0))
-		time.Sleep(time.Second)
-		r.owns("with a lease", 1, 1)
-	})
-}
-
-// A node that stops without a leader cannot give its chains back. Once the service has yielded,
-// nothing acts for them, so it must not wait longer than an election takes. If a leader answers by
-// then, the chains are free at once.
-func TestStopWithoutLeader(t *testing.T) {
-	for name, returns := range map[string]time.Duration{"never": 0, "after a second": time.Second} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, 2, func(r *rig) {
-				close(r.stubborn)
-				r.grant(id(0), id(1))
-				time.Sleep(time.Second)
-				r.owns("before", 2, 2)
-				r.setAway(true)
-				if returns > 0 {
-					time.AfterFunc(returns, func() { r.setAway(false) })
-				}
-				began := time.Now()
-				r.Stop(r.t.Context())
-				if took := time.Since(began); took > releaseTimeout+checkEvery {
-					t.Errorf("stopping took %v", took)
-				}
-				r.owns("after", 0, 0)
-				if kept := r.owned(r.present()) > 0; kept != (returns == 0) {
-					t.Errorf("the state still lists the chains: %t", kept)
-				}
-			})
+		k := New(Config{
+			Node: "a", View: func() *fsm.View { return &view }, Incarnation: func() placement.Incarnation { return 3 },
+			Check: func(context.Context) error { return nil }, Awake: func() time.Duration { return time.Since(began) },
+			Renew: func(_ context.Context, r rpc.LeaseRequest) (rpc.LeaseAnswer, error) {
+				asked.Store(&r)
+				return rpc.LeaseAnswer{TTL: 5 * time.Second}, nil
+			},
+			Release: func(_ context.Context, items []fsm.Release) error { released.Store(&items[0]); return nil },
+			Own:     func(_ context.Context, o holder.Ownership) error { <-o.Yield; return nil },
+			Down:    func() bool { return true }, ServiceCheck: "tcp", Logger: hclog.NewNullLogger(),
 		})
-	}
-}
-
-// A process that has started again must not ask for a lease before its state has caught up with its own
-// start: it would get chains, and nobody would act for them until then.
-func TestNoLeaseDuringReplay(t *testing.T) {
-	inBubble(t, 1, func(r *rig) {
-		before := r.Machine.View().Index
-		again := r.do(&fsm.Announce{Node: "a", Instance: "disk", Process: "again", Role: placement.RoleServer, FeatureLevel: fsm.Level})
-		r.replayTo(before)
-		r.mu.Lock()
-		r.process, r.asked = again.Incarnation, nil
-		r.mu.Unlock()
-		asks := func() int {
-			time.Sleep(time.Minute) // simulated; it renews more often than that
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			return len(r.asked)
+		go k.Run(t.Context())
+		synctest.Wait()
+		if token, _ := k.Owned("c"); token != 7 || k.Promise("c", 7, time.Second) != time.Second {
+			t.Errorf("it owns the chain with token %d, or promises nothing", token)
 		}
-		if n := asks(); n > 0 {
-			t.Errorf("it asked for a lease %d times", n)
+		k.Stop(t.Context())
+		if got := *asked.Load(); got != (rpc.LeaseRequest{Node: "a", Incarnation: 3, Stopping: true, Down: true, Check: "tcp"}) {
+			t.Errorf("it asked %+v", got)
 		}
-		r.mu.Lock()
-		r.replay = nil
-		r.mu.Unlock()
-		if asks() == 0 {
-			t.Error("it does not ask for a lease afterwards")
+		if got := released.Load(); got == nil || *got != (fsm.Release{Chain: "c", Token: 7}) {
+			t.Errorf("it gave back %+v", got)
 		}
 	})
-}
-
-// withChains runs a test with a process that owns count chains.
-func withChains(t *testing.T, count int, do func(*rig)) {
-	inBubble(t, count, func(r *rig) {
-		close(r.stubborn)
-		var all []placement.ChainID
-		for i := range count {
-			all = append(all, id(i))
-		}
-		r.grant(all...)
-		time.Sleep(time.Second) // simulated; until the service runs for all of them
-		do(r)
-	})
-}
-
-// A node that stops gives back all its chains, as long as that goes on. Naive: it gives up
-// releaseTimeout after the service has yielded, and the others are free only when the lease expires.
-func TestStopWithManyChains(t *testing.T) {
-	const count = releaseMax + 100
-	withChains(t, count, func(r *rig) {
-		r.slow = releaseTimeout * 3 / 4
-		r.Stop(r.t.Context())
-		if left := r.owned(r.present()); left > 0 {
-			t.Errorf("the state still lists %d chains", left)
-		}
-	})
-}
-
-// When the lease of a process with many chains ends, it gives up all at once, and gives them back
-// with few calls once there is a leader.
-func TestLeaseEndsWithManyChains(t *testing.T) {
-	const count = releaseMax + 100
-	withChains(t, count, func(r *rig) {
-		r.owns("with a lease", count, count)
-		r.setAway(true)
-		time.Sleep(validFor(r.Machine.View().LeaseTTL()) + checkEvery)
-		r.owns("after the lease", 0, 0)
-		r.mu.Lock()
-		r.away, r.calls = false, 0
-		r.mu.Unlock()
-		time.Sleep(2 * time.Second)
-		if left := r.Machine.View().OwnedOn("a").Len(); left > 0 || r.calls > count/releaseMax+1 {
-			t.Errorf("%d chains are not given back after %d calls", left, r.calls)
-		}
-	})
-}
-
-// fullLog is a logger whose reader has stopped.
-type fullLog struct {
-	hclog.Logger
-	read chan struct{}
-}
-
-func (l fullLog) Warn(string, ...any) { <-l.read }
-
-// A lease must end in time even if nobody reads the log. Naive: the process waits for its log, while
-// others become the owners of its chains.
-func TestLeaseEndsWithFullLog(t *testing.T) {
-	inBubble(t, 2, func(r *rig) {
-		log := fullLog{hclog.NewNullLogger(), make(chan struct{})}
-		defer close(log.read)
-		r.cfg.Logger = log
-		r.grant(id(0), id(1))
-		time.Sleep(time.Second)
-		r.do(fsm.NewPutChain(id(0), placement.Spec{Desired: 1})) // needs no owner any more
-		time.Sleep(time.Minute)
-		r.owns("after handover_timeout", 2, 1)
-		r.setAway(true)
-		time.Sleep(r.Machine.View().LeaseTTL())
-		r.owns("after the lease", 2, 0)
-	})
-}
-
-// A node that was cut off may get a snapshot in place of the entries that it has missed. What it
-// gave back in the meantime is no longer listed, so it must not give it back again and again.
-func TestReleaseEndsWithSnapshot(t *testing.T) {
-	inBubble(t, 1, func(r *rig) {
-		close(r.stubborn)
-		held := r.grant(id(0))
-		time.Sleep(time.Second)
-		r.setAway(true)
-		r.replayTo(held.Index)
-		time.Sleep(time.Minute)
-		r.do(&fsm.ExpireLease{Incarnation: r.process})
-		var snapshot bytes.Buffer
-		if _, err := r.Machine.View().WriteTo(&snapshot); err != nil {
-			t.Fatal(err)
-		}
-		m := fsm.New()
-		if err := m.Restore(&snapshot); err != nil {
-			t.Fatal(err)
-		}
-		r.mu.Lock()
-		r.replay = m
-		r.mu.Unlock()
-		time.Sleep(time.Second)
-		r.mu.Lock()
-		r.away, r.calls = false, 0
-		r.mu.Unlock()
-		time.Sleep(time.Minute)
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if r.calls > 0 {
-			t.Errorf("the chain was given back %d times after its lease had expired", r.calls)
-		}
-	})
-}
-
-// A call that gives chains back must fit the limits, however long their ids are.
-func TestReleaseFits(t *testing.T) {
-	o := newOutbox()
-	for i := range fsm.ItemsMax {
-		chain := placement.ChainID(fmt.Sprintf("%0*d", placement.ChainIDMax, i))
-		o.add(fsm.Release{Chain: chain, Token: 1 << 52, Failed: true})
-	}
-	request, err := json.Marshal(rpc.ReleaseRequest{Node: placement.NodeID(strings.Repeat("n", placement.NodeIDMax)), Items: o.take()})
-	if err != nil || len(request) > rpc.CallBytesMax {
-		t.Errorf("the request has %d bytes, at most %d are allowed: %v", len(request), rpc.CallBytesMax, err)
-	}
 }

@@ -59,6 +59,26 @@ type Leadership interface {
 // AskLeader sends a request to the leader. If the called node is no longer the leader, it
 // follows its hint once. If this node is the leader, it calls local instead.
 func AskLeader[A, Q any](ctx context.Context, port *transport.Mux, leadership Leadership, method string, request Q, local func(context.Context, Q) (A, error)) (A, error) {
+	return askLeader(ctx, leadership, request, local, func(to transport.Target) (A, error) {
+		return CallTarget[A](ctx, port, to, method, request)
+	})
+}
+
+// AskLeaderOften is like AskLeader, but keeps the stream for the next call. The method must be
+// idempotent.
+func AskLeaderOften[A, Q any](
+	ctx context.Context, caller *transport.Caller, leadership Leadership, method string, request Q,
+	local func(context.Context, Q) (A, error),
+) (A, error) {
+	return askLeader(ctx, leadership, request, local, func(to transport.Target) (A, error) {
+		return CallTargetOften[A](ctx, caller, to, method, request)
+	})
+}
+
+func askLeader[A, Q any](
+	ctx context.Context, leadership Leadership, request Q,
+	local func(context.Context, Q) (A, error), remote func(transport.Target) (A, error),
+) (A, error) {
 	var none A
 	if leadership.IsLeader() {
 		return local(ctx, request)
@@ -68,11 +88,11 @@ func AskLeader[A, Q any](ctx context.Context, port *transport.Mux, leadership Le
 		return none, leadership.NotLeader()
 	}
 	to := transport.Target{Instance: leader.Instance, Address: leader.Address}
-	answer, err := CallTarget[A](ctx, port, to, method, request)
+	answer, err := remote(to)
 	if hint := LeaderHint(err); hint != "" && hint != to.Address {
 		if next, ok := hinted(leadership, hint); ok {
 			to = next
-			answer, err = CallTarget[A](ctx, port, to, method, request)
+			answer, err = remote(to)
 		}
 	}
 	return answer, DecodeLeaderError(err, to.Address)

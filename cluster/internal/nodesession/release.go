@@ -1,0 +1,102 @@
+package nodesession
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/keeper"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// releaseMax is how many chains are given back in one call: with the longest ids, they fit.
+const releaseMax = 2048
+
+// Release implements [keeper.Session].
+func (s *Session) Release(r keeper.Release) {
+	s.outbox.add(fsm.Release{Chain: r.Chain, Token: r.Token, Failed: r.Failed})
+}
+
+// send gives chains back until ctx ends. It repeats this until the state shows it.
+func (s *Session) send(ctx context.Context) {
+	retry := time.NewTicker(retryEvery)
+	defer retry.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.outbox.added:
+		case <-retry.C:
+			s.outbox.repeat()
+		}
+		for list := s.outbox.take(s.isListed); len(list) > 0 && ctx.Err() == nil; list = s.outbox.take(s.isListed) {
+			asking, cancel := context.WithTimeout(ctx, askTimeout)
+			err := s.node.Release(asking, list)
+			cancel()
+			if err != nil {
+				s.log.Debug("cannot give chains back yet", "chains", len(list), "error", err)
+				wait.Sleep(ctx, askRetry)
+				s.outbox.repeat()
+			}
+		}
+	}
+}
+
+// isListed reports whether the state still has an ownership that was given back.
+func (s *Session) isListed(r fsm.Release) bool {
+	o := s.seen.Load().Owner(r.Chain)
+	return !o.Vacant() && o.Token == r.Token
+}
+
+// outbox has the chains that were given back, until the state no longer lists them.
+type outbox struct {
+	mu     sync.Mutex
+	items  map[placement.ChainID]fsm.Release
+	unsent map[placement.ChainID]fsm.Release // those of items that are to be sent now
+	added  chan struct{}                     // size 1
+}
+
+func newOutbox() outbox {
+	return outbox{
+		items: map[placement.ChainID]fsm.Release{}, unsent: map[placement.ChainID]fsm.Release{},
+		added: make(chan struct{}, 1),
+	}
+}
+
+func (o *outbox) add(r fsm.Release) {
+	o.mu.Lock()
+	if r.Token > o.items[r.Chain].Token { // an earlier call of Own may return last
+		o.items[r.Chain], o.unsent[r.Chain] = r, r
+	}
+	o.mu.Unlock()
+	select {
+	case o.added <- struct{}{}:
+	default:
+	}
+}
+
+// take returns releases for the next call, and drops those that are no longer listed.
+func (o *outbox) take(listed func(fsm.Release) bool) []fsm.Release {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	var list []fsm.Release
+	for chain, r := range o.unsent {
+		delete(o.unsent, chain)
+		if !listed(r) {
+			delete(o.items, chain)
+		} else if list = append(list, r); len(list) == releaseMax {
+			break
+		}
+	}
+	return list
+}
+
+// repeat makes take return everything again.
+func (o *outbox) repeat() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.Copy(o.unsent, o.items)
+}

@@ -1,0 +1,89 @@
+package nodesession
+
+import (
+	"context"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
+)
+
+// renew renews the lease until ctx ends, while any chain needs a node as its owner.
+func (s *Session) renew(ctx context.Context) {
+	for ctx.Err() == nil {
+		view := s.node.View()
+		if !s.isAnnounced(view) {
+			wait.Sleep(ctx, askRetry)
+			continue
+		}
+		if !view.NodesOwn() {
+			select {
+			case <-ctx.Done():
+			case <-view.Next():
+				wait.Sleep(ctx, askRetry/5) // a busy log must not keep this goroutine busy
+			}
+			continue
+		}
+		every := view.LeaseTTL() / renewParts
+		asked := s.awake()
+		answer, err := s.askLeader(ctx, every)
+		if err != nil {
+			s.log.Debug("the lease was not renewed", "error", err)
+			s.pause(ctx, askRetry)
+			continue
+		}
+		select {
+		case s.renewals <- renewal{answer, asked}:
+		case <-ctx.Done():
+			return
+		}
+		select { // do not ask again before the answer counts: a state that lags must not be overtaken
+		case <-s.counted:
+		case <-ctx.Done():
+			return
+		}
+		s.pause(ctx, every-(s.awake()-asked))
+	}
+}
+
+// pause waits for the next renewal.
+func (s *Session) pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-s.hurry:
+	case <-ctx.Done():
+	}
+}
+
+// renewNow ends the pause.
+func (s *Session) renewNow() {
+	select {
+	case s.hurry <- struct{}{}:
+	default:
+	}
+}
+
+// isAnnounced reports whether the local state has this process. Until then, raft is replaying its log,
+// which may take long. With a lease, the process would get chains for which it cannot act yet.
+func (s *Session) isAnnounced(view *fsm.View) bool {
+	self := s.node.Describe()
+	n := view.Node(self.Node)
+	return n != nil && self.Incarnation != 0 && n.Incarnation >= self.Incarnation
+}
+
+// askLeader checks that this process can work, then asks the leader.
+func (s *Session) askLeader(ctx context.Context, timeout time.Duration) (rpc.LeaseAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, max(timeout, time.Second))
+	defer cancel()
+	if err := s.node.Check(ctx); err != nil {
+		return rpc.LeaseAnswer{}, err
+	}
+	return s.node.Renew(ctx, s.request())
+}
+
+func (s *Session) request() rpc.LeaseRequest {
+	r := s.node.Describe()
+	r.Stopping, r.Stuck = s.stopping.Load(), s.Keeper.Stuck()
+	return r
+}

@@ -1,0 +1,215 @@
+package nodesession
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/awake"
+	"github.com/holdfast-cluster/holdfast/internal/keeper"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Node is what a session needs from its node. [Link] implements it.
+type Node interface {
+	View() *fsm.View
+	// Describe returns what the node says about itself in a renewal. Its Incarnation is 0 until known.
+	Describe() rpc.LeaseRequest
+	// Check checks that the process can work. If not, it must not renew its lease.
+	Check(context.Context) error
+	// Renew and Release ask the leader.
+	Renew(context.Context, rpc.LeaseRequest) (rpc.LeaseAnswer, error)
+	Release(context.Context, []fsm.Release) error
+}
+
+// Times of a session.
+const (
+	checkEvery = 100 * time.Millisecond // how often it looks at what does not announce its changes
+	renewParts = 5                      // renewals per lease
+	askTimeout = 5 * time.Second        // for one call to the leader
+	askRetry   = 100 * time.Millisecond // after a failed call
+	retryEvery = time.Second            // until the state shows that a chain was given back
+	// chooseTimeout is how long a stopping node waits until the leader has chosen other owners.
+	chooseTimeout = 200 * time.Millisecond
+)
+
+// Session implements [keeper.Session] for a node.
+type Session struct {
+	// Keeper runs the service for the session.
+	Keeper *keeper.Keeper
+
+	node     Node
+	awake    func() time.Duration
+	log      hclog.Logger
+	stopping atomic.Bool
+	seen     atomic.Pointer[fsm.View] // the state of the last answer
+	outbox   outbox
+
+	renewals chan renewal
+	counted  chan struct{} // size 1: the last renewal counts, or has been dropped
+	hurry    chan struct{} // size 1: renew at once, because the leader is new or the service has started or ended
+	stops    chan uint64   // size 1: the index at which the leader knew of the stop, or 0
+
+	// These belong to Next.
+	self    rpc.LeaseRequest // for which seen was worked through
+	pending *renewal         // counts once the local state has reached it
+	stopped *uint64          // received from stops
+}
+
+// renewal is an answer of the leader.
+type renewal struct {
+	rpc.LeaseAnswer
+	asked time.Duration // when this process began to ask
+}
+
+// New returns a session with its keeper. clock must also run while the machine sleeps. It starts nothing.
+func New(node Node, own holder.Own, clock func() time.Duration, log hclog.Logger) *Session {
+	s := &Session{
+		node: node, awake: clock, log: log, outbox: newOutbox(), renewals: make(chan renewal),
+		counted: make(chan struct{}, 1), hurry: make(chan struct{}, 1), stops: make(chan uint64, 1),
+	}
+	s.Keeper = keeper.New(keeper.Config{Session: s, Own: own, Clock: awake.NewWatch(clock), Logger: log, Linger: true})
+	return s
+}
+
+// Run renews the lease, gives chains back and runs the keeper until ctx ends.
+func (s *Session) Run(ctx context.Context) error {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	asking.Go(func() { s.renew(ctx) })
+	asking.Go(func() { s.send(ctx) })
+	return s.Keeper.Run(ctx)
+}
+
+// Next implements [keeper.Session].
+func (s *Session) Next(ctx context.Context) (keeper.Answer, error) {
+	for news := false; ; {
+		view, seen, self := s.node.View(), s.seen.Load(), s.node.Describe()
+		if self.Down != s.self.Down {
+			s.self.Down = self.Down
+			s.renewNow()
+		}
+		replays := seen != nil && view.Index < seen.Index // raft is replaying its log
+		if !replays && (news || view != seen || self.Incarnation != s.self.Incarnation) {
+			return s.answer(view, self), nil
+		}
+		select {
+		case <-ctx.Done():
+			return keeper.Answer{}, ctx.Err()
+		case <-view.Next():
+		case <-time.After(checkEvery):
+		case r := <-s.renewals:
+			s.pending, news = &r, true
+		case index := <-s.stops:
+			s.stopped, news = &index, true
+		}
+	}
+}
+
+// answer returns what has changed in a state. It has the pending renewal if the state is as new as the
+// leader's was, so that the process knows what it should have given back by then.
+func (s *Session) answer(view *fsm.View, self rpc.LeaseRequest) keeper.Answer {
+	old, sameProcess := s.seen.Swap(view), self.Incarnation == s.self.Incarnation
+	s.self = self
+	if old != nil && old.Term != view.Term {
+		s.renewNow() // a new leader grants nothing to this process before that
+	}
+	n := view.Node(self.Node)
+	a := keeper.Answer{
+		LeaseWait: view.LeaseTTL() / 2, YieldTimeout: view.Config.HandoverTimeout,
+		Unhealthy: n != nil && n.Condition(placement.ConditionService) != nil,
+		Left:      s.stopped != nil && view.Index >= *s.stopped && owned(view, self.Incarnation) == 0,
+	}
+	if old == nil || !sameProcess || old.Lineage != view.Lineage || !s.addChanges(&a, old, view) {
+		a.Complete = true
+		view.OwnedOn(self.Node).Ascend("", func(chain placement.ChainID, _ struct{}) bool {
+			s.add(&a, view, chain)
+			return true
+		})
+	}
+	if r := s.pending; r != nil && view.Index >= r.Index {
+		if view.Lineage == r.Lineage {
+			a.Until = r.asked + validFor(r.TTL)
+		}
+		s.pending = nil
+		s.counted <- struct{}{}
+	}
+	return a
+}
+
+// addChanges adds the chains that have changed between two states. It reports whether they are still known.
+func (s *Session) addChanges(a *keeper.Answer, old, view *fsm.View) bool {
+	if owned(old, s.self.Incarnation) == 0 && owned(view, s.self.Incarnation) == 0 {
+		return true // the changes concern others, such as pools
+	}
+	return view.ChangedSince(old.Revision, func(c fsm.Change) bool {
+		if c.Kind == fsm.ChangeChain {
+			s.add(a, view, placement.ChainID(c.ID))
+		}
+		return true
+	})
+}
+
+func (s *Session) add(a *keeper.Answer, view *fsm.View, chain placement.ChainID) {
+	if o := view.Owner(chain); !o.Vacant() && o.Node == s.self.Node && o.Incarnation == s.self.Incarnation {
+		a.Owned = append(a.Owned, keeper.Grant{Chain: chain, Token: o.Token, Yield: o.Yielding != ""})
+	} else {
+		a.Gone = append(a.Gone, chain)
+	}
+}
+
+// validFor returns how long a process may act after it began to renew. Its clock may be slow, and after
+// a sleep of the machine it takes 100 ms to notice (docs/OWNERS.md#o3).
+func validFor(ttl time.Duration) time.Duration { return ttl*9/10 - 100*time.Millisecond }
+
+// owned returns how many chains of a process the state lists.
+func owned(view *fsm.View, process placement.Incarnation) int {
+	if view.Leases == nil {
+		return 0
+	}
+	lease, _ := view.Leases.Get(process)
+	return lease.Chains
+}
+
+// Stop implements [keeper.Session].
+func (s *Session) Stop(ctx context.Context) bool {
+	s.stopping.Store(true) // once it knows, the leader does not choose this process
+	if !s.node.View().NodesOwn() {
+		return false
+	}
+	asking, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	answer, err := s.node.Renew(asking, s.request())
+	s.stops <- answer.Index
+	if err != nil {
+		s.log.Info("stopping, but no leader answers: trying to give back the owned chains", "error", err)
+		return true
+	}
+	choosing, cancel := context.WithTimeout(ctx, chooseTimeout)
+	defer cancel()
+	for view := s.node.View(); view.Index < answer.Index || !s.handsOver(view); view = s.node.View() {
+		select {
+		case <-view.Next():
+		case <-choosing.Done():
+			return true
+		}
+	}
+	return true
+}
+
+// handsOver reports whether this process has been asked for everything that it owns.
+func (s *Session) handsOver(view *fsm.View) bool {
+	all, self := true, s.node.Describe()
+	view.OwnedOn(self.Node).Ascend("", func(chain placement.ChainID, _ struct{}) bool {
+		o := view.Owner(chain)
+		all = o.Incarnation != self.Incarnation || o.Yielding != ""
+		return all
+	})
+	return all
+}

@@ -1,0 +1,316 @@
+package keeper
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/awake"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// ErrIdle is what Own returns when nobody uses its chain.
+var ErrIdle = errors.New("the chain is idle")
+
+// Config describes a Keeper. All fields but Grace and Linger are required.
+type Config struct {
+	Session Session
+	Own     holder.Own
+	Clock   *awake.Watch
+	Logger  interface{ Warn(msg string, args ...any) }
+	// Grace is how long a chain waits for a call of Own whose context has ended. Then it is given back,
+	// although the call has not returned.
+	Grace time.Duration
+	// Linger says that callers send requests to the service, and need time to learn that it stops.
+	Linger bool
+}
+
+// Keeper runs the service for what one process owns.
+type Keeper struct {
+	cfg     Config
+	left    chan struct{} // closed when an answer says so
+	stopped chan struct{} // closed when Stop has returned
+	aborted chan struct{} // closed by Abort
+	quiet   chan struct{} // closed when no call of Own runs after Abort
+
+	mu     sync.RWMutex
+	end    time.Duration               // of the lease
+	listed map[placement.ChainID]*pair // by the session, also if they were given back
+	calls  map[placement.ChainID]*pair // for which Own has not returned
+	over   map[*pair]time.Duration     // those of calls whose context has ended, and when
+	waits  map[*pair]struct{}          // those of listed for which Own has yet to be called
+	timed  map[*pair]struct{}          // those with a deadline
+	// forgotten is the largest token that has left the list. Tokens come from one counter, so a new pair
+	// without a larger one may have been used before.
+	forgotten placement.Token
+	timer     *time.Timer
+	alarm     time.Duration // when the timer fires
+	stopping  bool
+	unhealthy bool
+	hangs     bool // the service is unhealthy, and a call has not yielded in time since
+}
+
+// pair is one ownership: a chain and a token.
+type pair struct {
+	Grant
+	cancel   context.CancelFunc // nil until Own is called
+	yield    chan struct{}
+	live     bool // Own runs, and its context has not ended
+	asked    bool // to yield
+	released bool
+	deadline time.Duration // of the wait for a start, for the yield, or for the return of Own
+	promised time.Duration // see Keeper.Promise
+}
+
+// New returns a keeper. It starts nothing.
+func New(cfg Config) *Keeper {
+	return &Keeper{
+		cfg: cfg, alarm: Forever,
+		left: make(chan struct{}), stopped: make(chan struct{}), aborted: make(chan struct{}), quiet: make(chan struct{}),
+		listed: map[placement.ChainID]*pair{}, calls: map[placement.ChainID]*pair{},
+		over: map[*pair]time.Duration{}, waits: map[*pair]struct{}{}, timed: map[*pair]struct{}{},
+	}
+}
+
+// Run acts on the answers of the session until ctx ends or the session fails. Then it ends the contexts
+// of all calls, and waits for them for a moment.
+func (k *Keeper) Run(ctx context.Context) error {
+	defer k.awaitCalls()
+	defer k.Abort()
+	defer k.cfg.Clock.Listen(k.onTimer)()
+	for {
+		answer, err := k.cfg.Session.Next(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		k.apply(&answer)
+	}
+}
+
+// Owned returns the token with which the process owns a chain now. It is fast enough to be called for
+// each request.
+func (k *Keeper) Owned(chain placement.ChainID) (token placement.Token, ok bool) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	if p := k.owned(chain); p != nil {
+		return p.Token, true
+	}
+	return 0, false
+}
+
+// owned reads the clock itself, because the timer is late after a pause of the process.
+func (k *Keeper) owned(chain placement.ChainID) *pair {
+	if p := k.calls[chain]; p != nil && p.live && k.now() < k.end {
+		return p
+	}
+	return nil
+}
+
+// Promise returns until when the process certainly owns a chain under a token, but not later than limit.
+// It returns 0 if the process does not own it. Until then, the keeper does not give the chain back,
+// unless Own returns.
+//
+// A service in another process cannot be told that its context has ended. It gets promises instead, and
+// stops when the last one is over.
+func (k *Keeper) Promise(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p := k.owned(chain)
+	if p == nil || p.Token != token {
+		return 0
+	}
+	until := min(limit, k.end)
+	if p.asked {
+		until = min(until, p.deadline)
+	}
+	p.promised = max(p.promised, until)
+	return until
+}
+
+// Stuck returns how many calls of Own have not returned, although their context ended a second ago.
+func (k *Keeper) Stuck() (calls int) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	now := k.now()
+	for _, ended := range k.over {
+		if now-ended >= endTimeout {
+			calls++
+		}
+	}
+	return calls
+}
+
+func (k *Keeper) now() time.Duration { return k.cfg.Clock.Now() }
+
+// apply does what an answer asks for.
+func (k *Keeper) apply(a *Answer) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if closed(k.aborted) {
+		return
+	}
+	if a.Ended {
+		k.forgetSession()
+	}
+	k.checkLease(k.now()) // a late renewal must not revive what Owned has denied
+	k.end = max(k.end, a.Until)
+	k.setHealth(a.Unhealthy)
+	forgotten := k.forgotten
+	k.forgetGone(a)
+	for _, g := range a.Owned {
+		p := k.listed[g.Chain]
+		if p == nil || p.Token != g.Token {
+			k.forget(p)
+			p = k.list(g, a.LeaseWait)
+		}
+		switch {
+		case p.live && g.Yield:
+			k.ask(p, a.YieldTimeout)
+		case p.cancel == nil && (g.Yield || k.stopping || g.Token <= forgotten):
+			k.release(p, Release{})
+		}
+	}
+	for p := range k.waits {
+		k.tryStart(p)
+	}
+	if a.Left && !closed(k.left) {
+		close(k.left)
+	}
+}
+
+// list adds a new pair, which waits for its start.
+func (k *Keeper) list(g Grant, leaseWait time.Duration) *pair {
+	p, now := &pair{Grant: g}, k.now()
+	if p.deadline = now + leaseWait; now < k.end {
+		p.deadline = now + k.cfg.Grace // for an earlier call
+	}
+	k.listed[g.Chain], k.waits[p] = p, struct{}{}
+	return p
+}
+
+// forgetGone forgets the pairs that an answer no longer lists.
+func (k *Keeper) forgetGone(a *Answer) {
+	for _, chain := range a.Gone {
+		k.forget(k.listed[chain])
+	}
+	if !a.Complete {
+		return
+	}
+	stays := make(map[placement.ChainID]bool, len(a.Owned))
+	for _, g := range a.Owned {
+		stays[g.Chain] = true
+	}
+	for chain, p := range k.listed {
+		if !stays[chain] {
+			k.forget(p)
+		}
+	}
+}
+
+// forget ends a pair that is no longer listed. The cluster may still wait for it (docs/WORKER-RULES.md#w3),
+// so it is given back, but only once Own has returned. p may be nil.
+func (k *Keeper) forget(p *pair) {
+	if p == nil {
+		return
+	}
+	delete(k.listed, p.Chain)
+	k.forgotten = max(k.forgotten, p.Token)
+	if p.live {
+		k.finish(p)
+	} else if p.cancel == nil {
+		k.release(p, Release{})
+	}
+}
+
+// forgetSession ends all pairs. Nobody is left to whom they could be given back.
+func (k *Keeper) forgetSession() {
+	for _, p := range k.calls {
+		p.released = true
+	}
+	for _, p := range k.listed {
+		p.released = true
+		k.forget(p)
+	}
+	k.end, k.forgotten = 0, 0
+}
+
+// tryStart calls Own for a pair that waits, if there is a lease and no earlier call for its chain. If it
+// has waited long enough, another process gets the chance.
+func (k *Keeper) tryStart(p *pair) {
+	switch now := k.now(); {
+	case now < k.end && k.calls[p.Chain] == nil:
+		k.start(p)
+	case now >= p.deadline:
+		k.release(p, Release{Failed: true})
+	default:
+		k.setDeadline(p, p.deadline)
+	}
+}
+
+func (k *Keeper) start(p *pair) {
+	ctx, cancel := context.WithCancel(context.Background())
+	p.cancel, p.yield, p.live = cancel, make(chan struct{}), true
+	k.calls[p.Chain] = p
+	delete(k.waits, p)
+	delete(k.timed, p)
+	k.wakeAt(k.end)
+	go func() {
+		err := k.cfg.Own(ctx, holder.Ownership{Chain: p.Chain, Token: p.Token, Yield: p.yield, Key: p.Key})
+		idle := errors.Is(err, ErrIdle)
+		k.hasReturned(p, idle)
+		if err != nil && !idle && !errors.Is(err, context.Canceled) {
+			k.cfg.Logger.Warn("the service gave up a chain", "chain", p.Chain, "token", p.Token, "error", err)
+		}
+	}()
+}
+
+// hasReturned gives a chain back after Own has returned.
+func (k *Keeper) hasReturned(p *pair, idle bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	failed := p.live && !p.asked
+	if p.live {
+		k.finish(p)
+	}
+	delete(k.calls, p.Chain)
+	delete(k.over, p)
+	if closed(k.aborted) {
+		k.noteQuiet()
+		return
+	}
+	k.release(p, Release{Failed: failed, Idle: idle})
+	if next := k.listed[p.Chain]; next != nil && next.cancel == nil && !next.released {
+		k.tryStart(next)
+	}
+}
+
+// finish ends the context of a call.
+func (k *Keeper) finish(p *pair) {
+	p.live, k.over[p] = false, k.now()
+	delete(k.timed, p)
+	p.cancel()
+}
+
+// release gives a pair back, once.
+func (k *Keeper) release(p *pair, r Release) {
+	delete(k.waits, p)
+	delete(k.timed, p)
+	if !p.released {
+		p.released, r.Chain, r.Token = true, p.Chain, p.Token
+		k.cfg.Session.Release(r)
+	}
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,62 @@
+package keeper
+
+import (
+	"context"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Session is a process's link to its cluster.
+type Session interface {
+	// Next waits for news. The keeper acts on each answer before it asks for the next one. An error
+	// ends the keeper.
+	Next(ctx context.Context) (Answer, error)
+	// Release gives a chain back, and keeps trying until the cluster knows. It must neither wait nor
+	// call the keeper.
+	Release(Release)
+	// Stop tells the cluster that the process stops, and waits about a second at most for it to choose
+	// the next owners. It reports whether the process may have anything to give back. It is called once.
+	Stop(ctx context.Context) bool
+}
+
+// Forever is a time, or a duration, that never ends. Times may be added to it.
+const Forever = time.Duration(1 << 62)
+
+// Answer says what a process owns, and for how long. The two come together, so that a process that
+// does not learn what it should give back also loses its lease (docs/OWNERS.md#o2).
+type Answer struct {
+	// Until is when the lease ends, by the keeper's clock. It never shortens the lease.
+	Until time.Duration
+	// Owned has the chains that are new or may have changed, and Gone those that the process does not
+	// own any more. If Complete is set, everything else is gone, too.
+	Owned    []Grant
+	Gone     []placement.ChainID
+	Complete bool
+
+	LeaseWait    time.Duration // how long a new chain may wait for a lease (docs/OWNERS.md#o6)
+	YieldTimeout time.Duration // how long the service has to yield (docs/OWNERS.md#o8)
+	Unhealthy    bool          // the service fails its health check, and has less time
+
+	// Ended says that the cluster has forgotten the process, with its lease and its chains. Later
+	// answers are those of a new session.
+	Ended bool
+	// Left says that the process has stopped, and that the cluster lists nothing for it.
+	Left bool
+}
+
+// Grant is a chain that the cluster lists for the process.
+type Grant struct {
+	Chain placement.ChainID
+	Token placement.Token
+	Key   string
+	Yield bool
+}
+
+// Release is a chain that the process gives back.
+type Release struct {
+	Chain  placement.ChainID
+	Token  placement.Token
+	Failed bool // the process was not asked to, and should not be the next owner
+	Idle   bool // Own has returned [ErrIdle]
+}

@@ -3,6 +3,11 @@
 // Holdfast decides which machines hold which of your shards, and keeps it that way when machines
 // fail. It calls a shard a chain. The program is [github.com/holdfast-cluster/holdfast/cmd/holdfast].
 //
+// # Own chains in a process without state
+//
+//   - [github.com/holdfast-cluster/holdfast/worker] joins a pool, and calls your function Own for each
+//     chain that the process gets. It links no raft, and needs no data directory.
+//
 // # Run a node inside your program
 //
 //   - [github.com/holdfast-cluster/holdfast/agent] starts the node. Begin here.

@@ -1,15 +1,20 @@
-// Package worker owns chains of a pool, without raft, gossip or a data directory.
 package worker
 
 import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
+	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/awake"
+	"github.com/holdfast-cluster/holdfast/internal/keeper"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -18,7 +23,7 @@ type Ownership = holder.Ownership
 
 // ErrIdle is what Own returns when nobody uses its chain. A chain that was created on demand is then
 // deleted, and the next use of its key creates it again.
-var ErrIdle = errors.New("the chain is idle")
+var ErrIdle = keeper.ErrIdle
 
 // Config describes a worker. Servers, Pool and Own are required.
 type Config struct {
@@ -39,8 +44,40 @@ type Config struct {
 	Awake func() time.Duration
 }
 
+// validate names the first field that is wrong. The servers check the name, the zone and the labels.
+func (c *Config) validate() error {
+	if _, err := placement.ParsePoolID(c.Pool); err != nil {
+		return fmt.Errorf("Pool: %w", err)
+	}
+	host, port, _ := net.SplitHostPort(c.Address)
+	switch {
+	case len(c.Servers) == 0:
+		return errors.New("Servers: name at least one, such as http://127.0.0.1:7401")
+	case c.Own == nil:
+		return errors.New("Own: it is required")
+	case c.Address != "" && (host == "" || port == ""):
+		return fmt.Errorf("Address: %q is not of the form host:port", c.Address)
+	case c.HTTPClient != nil && c.HTTPClient.Timeout != 0:
+		return errors.New("HTTPClient: its Timeout must be 0, because requests wait for changes")
+	}
+	return nil
+}
+
+const (
+	// grace is how long a chain waits for a call of Own whose context has ended.
+	grace = time.Second
+	// stopMax limits a stop. Usually it takes what the service needs, and then a leader.
+	stopMax = 20 * time.Second
+)
+
 // Worker is one process of a pool. Its methods are safe for concurrent use.
-type Worker struct{}
+type Worker struct {
+	session *session
+	keeper  *keeper.Keeper
+	ran     atomic.Bool
+	life    context.Context // ends with Run, or with Abort
+	end     context.CancelFunc
+}
 
 // Run is [New] followed by [Worker.Run].
 func Run(ctx context.Context, cfg Config) error {
@@ -52,25 +89,93 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 // New checks the configuration. It starts nothing.
-func New(Config) (*Worker, error) { return nil, errors.ErrUnsupported }
+func New(cfg Config) (*Worker, error) {
+	if err := cfg.validate(); err != nil {
+		return nil, fmt.Errorf("worker: %w", err)
+	}
+	if cfg.Name == "" {
+		cfg.Name, _ = os.Hostname() // a worker needs no name
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.Default()
+	}
+	cfg.Logger = cfg.Logger.With("pool", cfg.Pool)
+	clock := awake.Machine()
+	if cfg.Awake != nil {
+		clock = awake.NewWatch(cfg.Awake)
+	}
+	servers, err := newServers(&cfg)
+	if err != nil {
+		return nil, fmt.Errorf("worker: Servers: %w", err)
+	}
+	w := &Worker{session: newSession(&cfg, servers, clock)}
+	w.keeper = keeper.New(keeper.Config{
+		Session: w.session, Own: cfg.Own, Clock: clock, Logger: cfg.Logger, Grace: grace, Linger: cfg.Address != "",
+	})
+	w.life, w.end = context.WithCancel(context.Background())
+	return w, nil
+}
 
 // Run joins the pool and calls Own for each chain that the worker gets. When ctx ends, it hands all
-// chains over, and returns nil.
-func (w *Worker) Run(context.Context) error { return errors.ErrUnsupported }
+// chains over, and returns nil. Own has 5 s to yield then. If no server answers, Run returns 2 s after
+// that, and the chains are free when the lease has expired.
+//
+// Run returns an error if the servers refuse its first request for good, as they do with a wrong token.
+// After any other failure it logs, and keeps trying. A worker runs only once.
+func (w *Worker) Run(ctx context.Context) error {
+	if w.ran.Swap(true) {
+		return errors.New("worker: it has run before: create another one")
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	stopped := make(chan struct{})
+	ignore := context.AfterFunc(ctx, func() {
+		defer close(stopped)
+		stopping, cancel := context.WithTimeout(w.life, stopMax)
+		defer cancel()
+		w.keeper.Stop(stopping)
+		w.end()
+	})
+	err := w.keeper.Run(w.life)
+	w.end()
+	if !ignore() {
+		<-stopped
+	}
+	w.session.close()
+	return err
+}
 
 // Abort ends the contexts of all calls of Own and makes Run return, without a word to the servers.
-func (w *Worker) Abort() {}
+func (w *Worker) Abort() {
+	w.end()
+	w.keeper.Abort()
+}
 
 // Owned returns the token with which the worker owns a chain now. Call it for each request.
-func (w *Worker) Owned(placement.ChainID) (token placement.Token, ok bool) { return 0, false }
+func (w *Worker) Owned(chain placement.ChainID) (token placement.Token, ok bool) {
+	return w.keeper.Owned(chain)
+}
 
-// ReportLoad reports what an owned chain costs, in any unit.
-func (w *Worker) ReportLoad(placement.ChainID, float64) error { return errors.ErrUnsupported }
+// ReportLoad reports what an owned chain costs, in any unit. It returns an error if load is not a number
+// from 0 to 10^12. It ignores chains that the worker does not own.
+func (w *Worker) ReportLoad(chain placement.ChainID, load float64) error {
+	if _, ok := placement.LoadOf(load); !ok {
+		return fmt.Errorf("load: %v is not a number from 0 to 10^12", load)
+	}
+	if _, ok := w.Owned(chain); ok {
+		w.session.loads.report(chain, load)
+	}
+	return nil
+}
 
 // Node returns the worker's name as an owner, POOL:SESSION, or "" while it has no session.
-func (w *Worker) Node() placement.NodeID { return "" }
+func (w *Worker) Node() placement.NodeID { return w.session.node() }
 
 // Promise returns until when, by Config.Awake, no other worker owns a chain unless Own returns, but
 // not later than limit. It returns 0 if the worker does not own the chain under that token. It is for
-// a service that cannot be told that its context has ended.
-func (w *Worker) Promise(placement.ChainID, placement.Token, time.Duration) time.Duration { return 0 }
+// a service that cannot be told that its context has ended. In a pool with on_silence continue, the
+// lease does not shorten a promise, and others may own the chain sooner (docs/WORKER-RULES.md#w13).
+func (w *Worker) Promise(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration {
+	return w.keeper.Promise(chain, token, limit)
+}

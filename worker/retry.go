@@ -1,0 +1,165 @@
+package worker
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// Times between requests (docs/WORKER-RULES.md#w14).
+const (
+	overdue     = 500 * time.Millisecond // after which another server is asked
+	overdueMax  = 2 * time.Second        // without a lease, overdue doubles up to this: the servers may just be slow
+	quickJitter = 200 * time.Millisecond // after a failure, while other servers have not been tried
+	jitterMin   = 50 * time.Millisecond  // limits the rate of requests in the last moments of a lease
+	jitterMax   = time.Second
+	earlyPause  = 100 * time.Millisecond // between requests that are answered early, and without news
+	// abandonedMax is how long a request may last beyond its wait.
+	abandonedMax = 15 * time.Second
+)
+
+// retry is what a session knows of the requests since its last answer.
+type retry struct {
+	failures int
+	delay    time.Duration // before the next request
+	logged   api.Code      // the cause of the last warning
+}
+
+func jitter(limit time.Duration) time.Duration { return rand.N(limit) }
+
+// jitterLimit returns the longest wait before another server is asked.
+func (s *session) jitterLimit() time.Duration {
+	if left := s.end - s.clock.Now(); left > 0 {
+		return min(max(left/4, jitterMin), jitterMax)
+	}
+	return jitterMax
+}
+
+// pause waits before the next request, and reports whether ctx is still alive.
+func (s *session) pause(ctx context.Context) bool {
+	if s.retry.delay > 0 {
+		var stopping chan struct{}
+		if s.id.Load() == 0 { // there will be no next request then
+			stopping = s.stopping
+		}
+		select {
+		case <-time.After(s.retry.delay):
+		case <-stopping:
+		case <-ctx.Done():
+		}
+	}
+	s.retry.delay = 0
+	return ctx.Err() == nil
+}
+
+// exchange sends a request and waits for its reply. It returns nil if it has abandoned the request,
+// because there is news or because the answer is overdue. Nobody reads that answer.
+func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
+	to, wait, replies := s.servers.present(), time.Duration(in.WaitMS)*time.Millisecond, make(chan *reply, 1)
+	asking, cancel := context.WithTimeout(ctx, wait+abandonedMax)
+	s.servers.requests.Go(func() {
+		defer cancel()
+		replies <- s.servers.post(asking, to, in)
+	})
+	patience := overdue
+	if s.clock.Now() >= s.end {
+		patience = min(overdue<<min(s.retry.failures, 2), overdueMax)
+	}
+	timer := time.NewTimer(wait + patience)
+	defer timer.Stop()
+	var news chan struct{}
+	if wait > 0 {
+		news = s.news
+	}
+	for late := false; ; late = true {
+		select {
+		case r := <-replies:
+			return r
+		case <-ctx.Done():
+			return nil
+		case <-news:
+			to.abandon(cancel)
+			return nil
+		case <-timer.C:
+		}
+		if late {
+			to.abandon(cancel)
+			s.turnAway(fmt.Errorf("no answer within %v", wait+patience))
+			return nil
+		}
+		s.probe(ctx)
+		news = nil
+		timer.Reset(jitter(s.jitterLimit())) // the answer may still come
+	}
+}
+
+// failed prepares the request after a failed one. It returns an error if the worker can never join.
+func (s *session) failed(ctx context.Context, r *reply) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	lastOne := s.retry.failures+1 >= s.servers.configured
+	if !s.joined.Load() && (isRefusal(r.status) || isTLSMismatch(r.err) && lastOne) {
+		return fmt.Errorf("worker: join pool %s at %s: %w", s.pool, s.servers.present().url, r.err)
+	}
+	s.probe(ctx)
+	limit := s.jitterLimit()
+	if s.retry.failures < s.servers.configured && r.status != http.StatusTooManyRequests {
+		limit = min(limit, quickJitter)
+	}
+	if s.retry.delay = jitter(limit); s.id.Load() == 0 { // a renewal cannot wait
+		s.retry.delay += r.retryAfter
+	}
+	s.pause(ctx) // first, so that the probes have time
+	s.turnAway(r.err)
+	return nil
+}
+
+// isRefusal reports whether a status says that the request or its token is wrong.
+func isRefusal(status int) bool {
+	return status == http.StatusBadRequest || status == http.StatusUnauthorized ||
+		status == http.StatusForbidden || status == http.StatusRequestEntityTooLarge
+}
+
+// isTLSMismatch reports whether a server's certificate was rejected, or the server does not use TLS.
+func isTLSMismatch(err error) bool {
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return untrusted || errors.Is(err, http.ErrSchemeMismatch)
+}
+
+// probe looks for fallbacks if the present server is the last configured one that has not failed.
+func (s *session) probe(ctx context.Context) {
+	if s.retry.failures+1 >= s.servers.configured {
+		s.servers.probe(ctx)
+	}
+}
+
+// turnAway goes to the next server. Once all configured ones have failed it warns, but only of the first
+// failure and of each new kind of refusal. It does not wait for the log.
+func (s *session) turnAway(err error) {
+	cause := api.NoLeader
+	if p, ok := errors.AsType[*api.Problem](err); ok && !p.Code.Retryable() {
+		cause = p.Code
+	}
+	s.retry.failures++
+	isNew := s.retry.logged == "" || cause != api.NoLeader && cause != s.retry.logged
+	if isNew && s.retry.failures >= s.servers.configured {
+		s.retry.logged = cause
+		go s.log.Warn("cannot sync with the servers: trying again", "server", s.servers.present().url, "error", err)
+	}
+	s.servers.advance()
+}
+
+// succeeded ends a series of failures.
+func (s *session) succeeded() {
+	if s.retry.logged != "" {
+		go s.log.Info("the servers answer again", "server", s.servers.present().url)
+	}
+	s.retry = retry{}
+}

@@ -1,0 +1,232 @@
+package worker
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/textfile"
+)
+
+const (
+	dialTimeout     = 3 * time.Second
+	spareTimeout    = 10 * time.Second // after which an unused connection is closed
+	probeTimeout    = time.Second
+	answerBytesMax  = 256 << 20
+	problemBytesMax = 64 << 10
+	fallbacksMax    = 8
+	retryAfterMax   = time.Minute
+)
+
+// servers chooses whom to ask, and speaks HTTP. Only the goroutine of the session calls its methods, but
+// for post.
+type servers struct {
+	http   *http.Client
+	shared bool // the client is the user's
+	path   string
+	token  string
+	secure bool // a configured server has TLS, so no fallback without it is used
+
+	list       []*server // the configured ones, and then the fallbacks; both in random order
+	configured int
+	at         int      // in list: the one to ask
+	named      []string // by the last answer
+	requests   sync.WaitGroup
+}
+
+// server is one URL. A fallback is one that an answer has named. It may be unreachable from here, so it
+// is asked only after it has passed a probe: a request that hangs would cost a good part of the lease.
+type server struct {
+	url       string
+	usable    atomic.Bool
+	probing   atomic.Bool
+	abandoned context.CancelFunc // ends the last request whose answer no longer counts
+}
+
+func newServers(cfg *Config) (*servers, error) {
+	s := &servers{
+		http: cfg.HTTPClient, shared: cfg.HTTPClient != nil, path: "/v1/pools/" + cfg.Pool + "/sync",
+		token: textfile.Trim(cfg.Token), configured: len(cfg.Servers),
+	}
+	for _, i := range rand.Perm(len(cfg.Servers)) { // so the workers of a failed server spread evenly, too
+		u, err := parseURL(cfg.Servers[i])
+		if err != nil {
+			return nil, err
+		}
+		configured := &server{url: u}
+		configured.usable.Store(true)
+		s.list, s.secure = append(s.list, configured), s.secure || hasTLS(u)
+	}
+	if !s.shared {
+		s.http = &http.Client{Transport: &http.Transport{
+			DialContext: resolve.Dialer(dialTimeout), TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: dialTimeout,
+			IdleConnTimeout: spareTimeout, DisableCompression: true, ReadBufferSize: 1 << 10, WriteBufferSize: 1 << 10,
+		}}
+	}
+	return s, nil
+}
+
+func parseURL(address string) (string, error) {
+	s := strings.TrimSpace(address)
+	if !strings.Contains(s, "://") {
+		s = "http://" + s
+	}
+	u, err := url.Parse(s)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.ContainsAny(s, "?#") {
+		return "", fmt.Errorf("address %q is not of the form http://host:port or http://host:port/path", address)
+	}
+	return strings.TrimRight(u.String(), "/"), nil
+}
+
+func hasTLS(url string) bool { return strings.HasPrefix(url, "https:") }
+
+// present returns the server to ask.
+func (s *servers) present() *server { return s.list[s.at] }
+
+// learn replaces the fallbacks by the servers that an answer names. The present one stays.
+func (s *servers) learn(named []string) {
+	if slices.Equal(named, s.named) {
+		return
+	}
+	present := s.present()
+	s.named, s.list = named, s.list[:s.configured]
+	if s.at >= s.configured {
+		s.at, s.list = s.configured, append(s.list, present)
+	}
+	for _, i := range rand.Perm(len(named)) {
+		u, err := parseURL(named[i])
+		known := slices.ContainsFunc(s.list, func(known *server) bool { return known.url == u })
+		if err == nil && !known && (hasTLS(u) || !s.secure) && len(s.list) < s.configured+fallbacksMax {
+			s.list = append(s.list, &server{url: u})
+		}
+	}
+}
+
+// probe finds out in the background which fallbacks can be reached. A probe carries no secret.
+func (s *servers) probe(ctx context.Context) {
+	for _, fallback := range s.list[s.configured:] {
+		if fallback.usable.Load() || fallback.probing.Swap(true) {
+			continue
+		}
+		s.requests.Go(func() {
+			defer fallback.probing.Store(false)
+			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+			defer cancel()
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, fallback.url+"/livez", nil)
+			if err != nil {
+				return
+			}
+			if resp, err := s.http.Do(req); err == nil {
+				_, _ = io.CopyN(io.Discard, resp.Body, problemBytesMax) // so that the connection is kept
+				resp.Body.Close()
+				fallback.usable.Store(resp.StatusCode == http.StatusOK)
+			}
+		})
+	}
+}
+
+// advance makes the next usable server the present one.
+func (s *servers) advance() {
+	if s.at >= s.configured {
+		s.present().usable.Store(false)
+	}
+	for s.at = (s.at + 1) % len(s.list); !s.present().usable.Load(); {
+		s.at = (s.at + 1) % len(s.list)
+	}
+}
+
+// abandon lets a request go on, because ending it would close its connection. To limit their number, it
+// ends the one that was abandoned before.
+func (s *server) abandon(cancel context.CancelFunc) {
+	if s.abandoned != nil {
+		s.abandoned()
+	}
+	s.abandoned = cancel
+}
+
+// close waits for all requests, whose context must have ended.
+func (s *servers) close() {
+	s.requests.Wait()
+	if !s.shared {
+		s.http.CloseIdleConnections()
+	}
+}
+
+// reply is the outcome of a request.
+type reply struct {
+	api.SyncAnswer
+	err        error
+	status     int // 0 = there was no answer
+	retryAfter time.Duration
+}
+
+// post sends one request.
+func (s *servers) post(ctx context.Context, to *server, in *api.SyncRequest) *reply {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return &reply{err: err}
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.url+s.path, bytes.NewReader(body))
+	if err != nil {
+		return &reply{err: err}
+	}
+	req.Header.Set("Content-Type", "application/json")
+	if s.token != "" {
+		req.Header.Set("Authorization", "Bearer "+s.token)
+	}
+	resp, err := s.http.Do(req)
+	if err != nil {
+		if failed, ok := errors.AsType[*url.Error](err); ok {
+			err = failed.Err // the caller names the server
+		}
+		return &reply{err: err}
+	}
+	defer resp.Body.Close()
+	r := &reply{status: resp.StatusCode}
+	if r.status != http.StatusOK {
+		seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 16) // 0 if there is none
+		r.err, r.retryAfter = problemOf(resp), min(time.Duration(seconds)*time.Second, retryAfterMax)
+	} else if body, r.err = io.ReadAll(io.LimitReader(resp.Body, answerBytesMax)); r.err == nil {
+		r.err = decode(body, in, &r.SyncAnswer)
+	}
+	return r
+}
+
+// decode reads an answer, and checks that it fits the request.
+func decode(body []byte, in *api.SyncRequest, a *api.SyncAnswer) error {
+	switch err := json.Unmarshal(body, a); {
+	case err != nil || a.Session == 0:
+		return errors.New("the answer is not that of a Holdfast server")
+	case in.Session == nil:
+		return nil
+	case a.Session != *in.Session || a.Revision < in.Revision || a.Revision > in.Revision && a.Owned == nil:
+		return fmt.Errorf("the answer for session %d at revision %d does not fit the request", a.Session, a.Revision)
+	}
+	return nil
+}
+
+// problemOf reads an error answer.
+func problemOf(resp *http.Response) error {
+	data, _ := io.ReadAll(io.LimitReader(resp.Body, problemBytesMax)) // the status is enough
+	if p := new(api.Problem); json.Unmarshal(data, p) == nil && p.Code != "" {
+		return p
+	}
+	if bytes.Contains(data, []byte("HTTP request to an HTTPS server")) { // the text of net/http
+		return fmt.Errorf("the server requires TLS: use the address https://%s", resp.Request.URL.Host)
+	}
+	return fmt.Errorf("the answer is %s", resp.Status)
+}

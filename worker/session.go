@@ -1,0 +1,250 @@
+package worker
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/awake"
+	"github.com/holdfast-cluster/holdfast/internal/keeper"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+const (
+	// itemsMax is how many releases, and how many loads, a request has: with the longest ids, they fit.
+	itemsMax    = 1024
+	firstWait   = time.Second // until the length of the lease is known
+	stopTimeout = time.Second // for an answer to the first request that says stopping
+)
+
+// session implements [keeper.Session] with the request sync. It outlives the sessions that the servers
+// know: when one has ended, it joins again.
+type session struct {
+	pool    placement.PoolID
+	join    api.SyncRequest // describes the worker
+	servers *servers
+	clock   *awake.Watch
+	log     *slog.Logger
+	loads   loads
+
+	id       atomic.Uint64 // 0 = it has to join
+	joined   atomic.Bool   // it has had a session
+	news     chan struct{} // size 1: there is a release, or the stop
+	stopping chan struct{} // closed by Stop
+	told     chan struct{} // closed when the servers know of the stop, or need not
+
+	mu       sync.Mutex
+	released map[ownership]bool // until a request with it is answered; whether it is idle
+
+	// These belong to Next.
+	process  string
+	revision uint64
+	wait     time.Duration // for a change: a fifth of the lease
+	end      time.Duration // of the lease, also in a pool that ignores it
+	retry    retry
+}
+
+type ownership struct {
+	chain string
+	token placement.Token
+}
+
+func newSession(cfg *Config, servers *servers, clock *awake.Watch) *session {
+	return &session{
+		pool: placement.PoolID(cfg.Pool), servers: servers, clock: clock, log: cfg.Logger,
+		join:  api.SyncRequest{Name: cfg.Name, Address: cfg.Address, Zone: cfg.Zone, Labels: maps.Clone(cfg.Labels)},
+		loads: loads{chains: map[placement.ChainID]*chainLoad{}},
+		news:  make(chan struct{}, 1), stopping: make(chan struct{}), told: make(chan struct{}),
+		released: map[ownership]bool{}, process: newProcess(), wait: firstWait,
+	}
+}
+
+// newProcess returns a random UUID.
+func newProcess() string {
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // it never fails
+	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+func (s *session) node() placement.NodeID {
+	if id := s.id.Load(); id != 0 {
+		return placement.WorkerNode(s.pool, placement.Incarnation(id))
+	}
+	return ""
+}
+
+// close waits for the requests, whose context must have ended.
+func (s *session) close() {
+	s.servers.close()
+	s.id.Store(0)
+}
+
+// Release implements [keeper.Session].
+func (s *session) Release(r keeper.Release) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.released[ownership{string(r.Chain), r.Token}] = r.Idle
+	s.interrupt()
+}
+
+// Stop implements [keeper.Session].
+func (s *session) Stop(ctx context.Context) bool {
+	close(s.stopping)
+	s.interrupt()
+	select {
+	case <-s.told:
+	case <-time.After(stopTimeout):
+	case <-ctx.Done():
+	}
+	return s.joined.Load()
+}
+
+// interrupt makes Next send another request, if the present one waits for a change.
+func (s *session) interrupt() {
+	select {
+	case s.news <- struct{}{}:
+	default:
+	}
+}
+
+// Next implements [keeper.Session].
+func (s *session) Next(ctx context.Context) (keeper.Answer, error) {
+	for s.pause(ctx) {
+		if s.id.Load() == 0 && closed(s.stopping) {
+			return s.leave(ctx)
+		}
+		in := s.request()
+		asked := s.clock.Now()
+		switch r := s.exchange(ctx, in); {
+		case r == nil: // a newer request takes its place
+		case r.status == http.StatusGone:
+			s.forget()
+			return keeper.Answer{Ended: true}, nil
+		case r.err != nil:
+			if err := s.failed(ctx, r); err != nil {
+				return keeper.Answer{}, err
+			}
+		case in.Session == nil:
+			s.succeeded()
+			s.servers.learn(r.Servers)
+			s.joined.Store(true)
+			s.id.Store(r.Session)
+			go s.log.Info("joined the pool", "node", s.node())
+		default:
+			return s.answered(in, asked, &r.SyncAnswer), nil
+		}
+	}
+	return keeper.Answer{}, ctx.Err()
+}
+
+// leave answers for a worker that stops and has no session: once, and then never again.
+func (s *session) leave(ctx context.Context) (keeper.Answer, error) {
+	if s.process == "" {
+		<-ctx.Done()
+		return keeper.Answer{}, ctx.Err()
+	}
+	s.process = ""
+	s.noteTold()
+	return keeper.Answer{Left: true}, nil
+}
+
+func (s *session) noteTold() {
+	if !closed(s.told) {
+		close(s.told)
+	}
+}
+
+// request returns the next request. One that has news, or follows a failure, does not wait for a change.
+// It is not interrupted either, so further releases are collected meanwhile.
+func (s *session) request() *api.SyncRequest {
+	id := s.id.Load()
+	if id == 0 {
+		in := s.join
+		in.Process = s.process
+		return &in
+	}
+	in := &api.SyncRequest{Process: s.process, Session: &id, Revision: s.revision, Load: s.loads.changed(s.clock.Now())}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-s.news:
+	default:
+	}
+	for o, idle := range s.released {
+		if in.Released = append(in.Released, api.Released{Chain: o.chain, Token: o.token, Idle: idle}); len(in.Released) == itemsMax {
+			break
+		}
+	}
+	in.Stopping = closed(s.stopping)
+	if len(in.Released) == 0 && in.Stopping == closed(s.told) && s.retry.failures == 0 {
+		in.WaitMS = s.wait.Milliseconds()
+	}
+	return in
+}
+
+// answered turns the answer to the newest request into one for the keeper.
+func (s *session) answered(in *api.SyncRequest, asked time.Duration, a *api.SyncAnswer) keeper.Answer {
+	s.succeeded()
+	if in.WaitMS > 0 && a.Revision == in.Revision { // a server that does not wait must not be flooded
+		s.retry.delay = min(s.wait, earlyPause) - (s.clock.Now() - asked)
+	}
+	s.mu.Lock()
+	for _, r := range in.Released {
+		delete(s.released, ownership{r.Chain, r.Token})
+	}
+	s.mu.Unlock()
+	if in.Stopping {
+		s.noteTold()
+	}
+	s.loads.answered(in.Load)
+	s.servers.learn(a.Servers)
+	s.revision = a.Revision
+	if valid := time.Duration(a.ValidMS) * time.Millisecond; valid > 0 {
+		s.end, s.wait = max(s.end, asked+valid), (valid+200*time.Millisecond)*2/9 // valid is 90 % of it, less 200 ms
+	}
+	answer := keeper.Answer{Until: s.end, Complete: a.Owned != nil, YieldTimeout: keeper.Forever} // the list has the deadline
+	if a.OnSilence == api.OnSilenceContinue {
+		answer.Until = keeper.Forever
+	}
+	for _, o := range a.Owned {
+		answer.Owned = append(answer.Owned, keeper.Grant{
+			Chain: placement.ChainID(o.Chain), Token: o.Token, Key: string(o.Key), Yield: o.Yield,
+		})
+	}
+	if answer.Complete {
+		s.loads.keep(a.Owned)
+	}
+	return answer
+}
+
+// forget prepares a new session, because the servers have ended this one.
+func (s *session) forget() {
+	s.succeeded()
+	if !closed(s.stopping) {
+		go s.log.Warn("the session has ended: giving up all chains, and joining again", "node", s.node())
+		s.retry.delay = jitter(quickJitter)
+	}
+	s.id.Store(0)
+	s.process, s.revision, s.end = newProcess(), 0, 0
+	s.loads.keep(nil)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.released)
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

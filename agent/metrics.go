@@ -41,7 +41,10 @@ func (m *meter) cluster() *cluster.Metrics {
 	probes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Namespace: "holdfast", Name: "probes_total", Help: "Probes of other nodes, by result.",
 	}, []string{"result"})
-	m.registry.MustRegister(decisions, probes)
+	handOvers := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Namespace: "holdfast", Name: "worker_hand_overs_total", Help: "Chains that workers were asked to yield while this node was the leader, by cause.",
+	}, []string{"cause"})
+	m.registry.MustRegister(decisions, probes, handOvers)
 	good, bad := probes.WithLabelValues("ok"), probes.WithLabelValues("failed")
 	return &cluster.Metrics{
 		Leader:       m.gauge("leader", "1 while this node is the leader, past its barrier."),
@@ -57,6 +60,12 @@ func (m *meter) cluster() *cluster.Metrics {
 		HandoverSeconds: m.durations("owner_handover_seconds", "Time from the request for a hand-over to the next owner; observed by the leader."),
 		LeasesRenewed:   m.counter("leases_renewed_total", "Leases of owners that this node renewed as the leader."),
 		LeasesExpired:   m.counter("leases_expired_total", "Leases of owners that this node let expire as the leader."),
+
+		SessionsRenewed: m.counter("worker_renewals_total", "Leases of workers that this node renewed as the leader."),
+		SessionsExpired: m.counter("worker_sessions_expired_total", "Sessions of workers that this node let expire as the leader."),
+		ChainsRevoked:   m.counter("worker_chains_revoked_total", "Chains that this node revoked as the leader, because a worker did not yield in time."),
+		Brakes:          m.counter("pool_brakes_total", "Times this node engaged the brake of a pool as the leader."),
+		WorkerHandOver:  func(cause string) { handOvers.WithLabelValues(cause).Inc() },
 
 		Calls: m.counter("node_calls_total", "Calls of other nodes that this node answered: probes, reports, renewals of leases and others, but not raft or gossip."),
 

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sessions/steward"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -90,6 +91,8 @@ type leadership struct {
 	leases              *lessor.Leases
 	loads               *loads
 	observationsChanged chan struct{} // size 1: there are new observations
+	steward             *steward.Steward
+	workersChanged      chan struct{} // size 1: another worker can get chains
 
 	// The fields below belong to the loop's goroutine.
 	planning        planning
@@ -115,7 +118,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		Config: &l.cfg, term: term, clock: newClock(l.cfg.Elapsed, l.cfg.Consensus.View().Now), health: newHealth(), loads: newLoads(),
 		observationsChanged: make(chan struct{}, 1), planning: planning{planner: scheduler.NewPlanner()},
 	}
-	t.leases = t.newLeases()
+	t.leases, t.steward, t.workersChanged = t.newLeases(), t.newSteward(), make(chan struct{}, 1)
 	defer term.Start(ctx, t.clock.read)()
 	if !t.commitFirstEntry(ctx) {
 		return
@@ -132,6 +135,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	}()
 	t.loadsCommitted = t.clock.read() // by then, every node has sent its loads
 	parts.Go(func() { t.probe(ctx) })
+	parts.Go(func() { t.runPools(ctx) })
 	parts.Go(func() { t.checkServices(ctx) })
 	parts.Go(func() { t.keepVoters(ctx) })
 	parts.Go(func() { term.TuneHeartbeat(ctx) })
@@ -255,6 +259,15 @@ func hasDeadline(view *fsm.View) bool {
 		return true
 	}
 	ends := false
+	if view.Pools != nil {
+		view.Pools.Ascend("", func(_ placement.PoolID, p *placement.Pool) bool {
+			ends = p.Brake.Engaged(view.Now)
+			return !ends
+		})
+	}
+	if ends {
+		return true
+	}
 	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
 		ends = n.DrainDeadline != placement.Never || n.Eligibility == placement.NodeQuarantined || n.Absent()
 		return !ends

@@ -3,11 +3,180 @@ package leader
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/metrics"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
+	"github.com/holdfast-cluster/holdfast/internal/sessions/steward"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Sync answers a server's batch of requests of workers. After an error, the server sends it again.
-func (l *Loop) Sync(context.Context, sessions.Batch) (sessions.Answer, error) {
-	return sessions.Answer{}, errors.ErrUnsupported
+// newSteward returns the rules for pools of a term that begins.
+func (t *leadership) newSteward() *steward.Steward {
+	return steward.New(steward.Config{
+		Actor: fsm.NodeActor(t.Node),
+		View:  t.Consensus.View,
+		Clock: func() (now, steady placement.Time) { return t.clock.read(), t.clock.steadySince() },
+		Yielding: func(cause placement.YieldCause) {
+			if t.Metrics.WorkerHandOver != nil {
+				t.Metrics.WorkerHandOver(string(cause))
+			}
+		},
+	})
+}
+
+// Sync answers a server's batch of requests of workers. It records their arrival, commits what they change,
+// and then confirms the term once (docs/WORKER-RULES.md#w1). After an error, the server sends the batch again.
+func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
+	t := l.current.Load()
+	if t == nil {
+		return sessions.Answer{}, errors.New("this node does not lead")
+	}
+	round := t.steward.Record(batch)
+	results, err := t.commitRound(ctx, consensus.Fence{}, round) // unfenced, so that batches share entries
+	if t.steward.Settle(round, results); err != nil {
+		return sessions.Answer{}, err
+	}
+	view, err := t.term.ConfirmOnDisk(ctx)
+	if err != nil {
+		return sessions.Answer{}, err
+	}
+	answer, wake := t.steward.Answer(round, view)
+	if wake {
+		select {
+		case t.workersChanged <- struct{}{}:
+		default:
+		}
+	}
+	renewed := 0
+	for _, verdict := range answer.Syncs {
+		if verdict == (sessions.Verdict{}) {
+			renewed++
+		}
+	}
+	count(t.Metrics.SessionsRenewed, renewed)
+	return answer, nil
+}
+
+// commitRound proposes the entries of a round in order. With an error, it returns the results before it.
+func (t *leadership) commitRound(ctx context.Context, f consensus.Fence, round *steward.Round) ([]fsm.Result, error) {
+	var results []fsm.Result
+	for _, ops := range round.Entries() {
+		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
+		part, err := t.term.Propose(proposing, f, ops...)
+		cancel()
+		if err != nil {
+			return results, err
+		}
+		results = append(results, part...)
+	}
+	return results, nil
+}
+
+// runPools makes the passes for pools until ctx ends. It has its own goroutine, so that neither a long plan
+// for nodes delays it, nor it them.
+func (t *leadership) runPools(ctx context.Context) {
+	for ctx.Err() == nil {
+		view := t.Consensus.View()
+		round, more := t.steward.Pass()
+		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number}, round)
+		progress := t.steward.Settle(round, results)
+		t.reportPools(round.Ops, results)
+		if err != nil && ctx.Err() == nil {
+			t.Logger.Warn("cannot commit the decisions about pools; will retry", "operations", len(round.Ops), "error", err)
+		}
+		switch {
+		case err == nil && (progress || more):
+		case len(round.Ops) > 0:
+			wait.Sleep(ctx, proposeRetry)
+		default:
+			t.awaitPools(ctx, view)
+		}
+	}
+}
+
+// awaitPools waits until a pass may find something to do. Without a pool, only a new state can cause that.
+func (t *leadership) awaitPools(ctx context.Context, view *fsm.View) {
+	var due <-chan time.Time
+	if !steward.Idle(view) {
+		wait.Sleep(ctx, passGap)
+		timer := time.NewTimer(steward.PassEvery - passGap)
+		defer timer.Stop()
+		due = timer.C
+	}
+	select {
+	case <-ctx.Done():
+	case <-view.Next():
+	case <-t.workersChanged:
+	case <-due:
+	}
+}
+
+// reportPools logs and counts what a pass has committed. Single chains and sessions are only in the history.
+func (t *leadership) reportPools(ops []fsm.Op, results []fsm.Result) {
+	expired, revoked := 0, 0
+	for i, result := range results {
+		if !result.OK() {
+			continue
+		}
+		switch body := ops[i].Body.(type) {
+		case *fsm.ExpireLease:
+			expired++
+		case *fsm.RevokeChains:
+			revoked += len(body.Items)
+		case *fsm.ResumePools:
+			t.Logger.Info("chains of pools are granted again", "reason", ops[i].Reason)
+		case *fsm.SetBrake:
+			if body.For == 0 {
+				t.Logger.Info("brake released", "pool", body.Pool)
+				continue
+			}
+			t.Logger.Warn("brake engaged", "pool", body.Pool, "reason", ops[i].Reason, "chains_max", body.ChainsMax, "for", body.For)
+			count(t.Metrics.Brakes, 1)
+		}
+	}
+	if expired > 0 {
+		t.Logger.Info("sessions of workers expired", "sessions", expired)
+		count(t.Metrics.SessionsExpired, expired)
+	}
+	if revoked > 0 {
+		t.Logger.Warn("workers have not yielded within handover_timeout; their chains are revoked", "chains", revoked)
+		count(t.Metrics.ChainsRevoked, revoked)
+	}
+}
+
+// count adds to a counter that may be nil.
+func count(c metrics.Counter, n int) {
+	if c != nil {
+		c.Add(float64(n))
+	}
+}
+
+// Workers returns what only the leader knows about workers. On other nodes, it returns the zero value.
+func (l *Loop) Workers() sessions.Status {
+	if t := l.current.Load(); t != nil {
+		return t.steward.Status()
+	}
+	return sessions.Status{}
+}
+
+// WhyPoolChain returns, in one sentence, why a chain of a pool is vacant, or why it stays with its owner. It
+// returns "" for other chains, and if this node does not lead.
+func (l *Loop) WhyPoolChain(chain placement.ChainID) string {
+	if t := l.current.Load(); t != nil {
+		return t.steward.Why(chain)
+	}
+	return ""
+}
+
+// SessionRenewed returns how long ago a worker last renewed its lease. ok is false if this node does not
+// lead, or has not renewed the session in this term.
+func (l *Loop) SessionRenewed(session placement.Incarnation) (ago time.Duration, ok bool) {
+	if t := l.current.Load(); t != nil {
+		return t.steward.Renewed(session)
+	}
+	return 0, false
 }

@@ -29,6 +29,13 @@ type Metrics struct {
 	LeasesRenewed   Counter  // by this node as the leader
 	LeasesExpired   Counter  // the same
 
+	// These count what this node does for pools as the leader. They may be nil.
+	SessionsRenewed Counter
+	SessionsExpired Counter
+	ChainsRevoked   Counter // because a worker did not yield in time
+	Brakes          Counter
+	WorkerHandOver  func(cause string) // a worker was asked to yield a chain
+
 	Calls Counter // answered for other nodes
 
 	// These three may be nil.

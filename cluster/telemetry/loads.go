@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/holdfast-cluster/holdfast/internal/smooth"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -17,7 +18,7 @@ import (
 const (
 	// LoadHalfLife is the time after which a reported load has lost half of its weight. It is
 	// longer than that of a node's own load, because a burst is no reason to move a chain.
-	LoadHalfLife = 30 * time.Second
+	LoadHalfLife = smooth.LoadHalfLife
 	// LoadSendEvery is the time between two messages to the leader.
 	LoadSendEvery = 5 * time.Second
 	loadForget    = 5 * time.Minute // without a report, the leader knows all there is to know
@@ -81,8 +82,7 @@ func (l *Loads) Report(chain placement.ChainID, load float64) error {
 		default:
 		}
 	}
-	// One reading counts at most half. Otherwise the first one of a returning owner would replace the average.
-	c.value += (load - c.value) * weightOf(min(max(now-c.at, 0), LoadHalfLife), LoadHalfLife)
+	c.value += (load - c.value) * smooth.LoadWeight(now-c.at)
 	c.at = now
 	return nil
 }

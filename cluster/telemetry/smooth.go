@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/smooth"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -33,14 +34,9 @@ func (a *average) add(reading float64, now time.Duration) {
 	case !a.known || dt > keep:
 		a.value = reading
 	default:
-		a.value += (reading - a.value) * weightOf(dt, HalfLife)
+		a.value += (reading - a.value) * smooth.Weight(dt, HalfLife)
 	}
 	a.at, a.known = now, true
-}
-
-// weightOf returns the weight of a reading that comes dt after the last one.
-func weightOf(dt, halfLife time.Duration) float64 {
-	return -math.Expm1(-math.Ln2 * dt.Seconds() / halfLife.Seconds())
 }
 
 // get returns the average, or NaN if it is unknown.

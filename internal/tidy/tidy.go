@@ -50,6 +50,7 @@ func House() Rules {
 			"placement", "scheduler", "fsm", "holder/diff.go", "cluster/lessor", "cluster/tuning", "cluster/voters",
 			"api/server/internal/whatif", "cmd/holdfast/internal/simulator",
 			"internal/condition", "internal/findings", "internal/limits", "internal/plaintext", "internal/simcluster",
+			"internal/sessions/assign", "internal/sessions/ranked", "internal/sessions/steward", "internal/smooth",
 			"internal/specs", "internal/textfile", "internal/units",
 		},
 		compiled: newCompiledTypes(),

@@ -41,10 +41,7 @@ func (m *meter) cluster() *cluster.Metrics {
 	probes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Namespace: "holdfast", Name: "probes_total", Help: "Probes of other nodes, by result.",
 	}, []string{"result"})
-	handOvers := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Namespace: "holdfast", Name: "worker_hand_overs_total", Help: "Chains that workers were asked to yield while this node was the leader, by cause.",
-	}, []string{"cause"})
-	m.registry.MustRegister(decisions, probes, handOvers)
+	m.registry.MustRegister(decisions, probes)
 	good, bad := probes.WithLabelValues("ok"), probes.WithLabelValues("failed")
 	return &cluster.Metrics{
 		Leader:       m.gauge("leader", "1 while this node is the leader, past its barrier."),
@@ -65,7 +62,7 @@ func (m *meter) cluster() *cluster.Metrics {
 		SessionsExpired: m.counter("worker_sessions_expired_total", "Sessions of workers that this node let expire as the leader."),
 		ChainsRevoked:   m.counter("worker_chains_revoked_total", "Chains that this node revoked as the leader, because a worker did not yield in time."),
 		Brakes:          m.counter("pool_brakes_total", "Times this node engaged the brake of a pool as the leader."),
-		WorkerHandOver:  func(cause string) { handOvers.WithLabelValues(cause).Inc() },
+		WorkerHandOver:  m.workerHandOvers(),
 
 		Calls: m.counter("node_calls_total", "Calls of other nodes that this node answered: probes, reports, renewals of leases and others, but not raft or gossip."),
 
@@ -102,6 +99,19 @@ func (m *meter) cluster() *cluster.Metrics {
 			}
 		},
 	}
+}
+
+// workerHandOvers returns the function that counts a hand-over in a pool.
+func (m *meter) workerHandOvers() func(cause string) {
+	count := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Namespace: "holdfast", Name: "worker_hand_overs_total",
+		Help: "Chains that workers were asked to yield while this node was the leader, by cause.",
+	}, []string{"cause"})
+	m.registry.MustRegister(count)
+	for _, cause := range []string{"balance", "leaving", "operator", "chain-gone"} {
+		count.WithLabelValues(cause) // a rate needs the zero
+	}
+	return func(cause string) { count.WithLabelValues(cause).Inc() }
 }
 
 func (m *meter) gauge(name, help string) prometheus.Gauge {

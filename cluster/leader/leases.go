@@ -132,7 +132,7 @@ func (t *leadership) manageOwners(ctx context.Context, view *fsm.View, now place
 	t.ownerTimes.observe(view, t.Metrics)
 	expiries := t.expiries()
 	ops := append(t.settled(view), expiries...)
-	if view.Owners != nil && len(ops) == 0 { // the next pass uses the changed state
+	if view.NodesOwn() && len(ops) == 0 { // the next pass uses the changed state
 		ttl, balance := view.LeaseTTL(), now.Sub(t.ownersBalanced) >= view.Config.TickInterval
 		plan := scheduler.Owners(scheduler.OwnerInput{
 			View: &view.View, Now: now, Balance: balance,

@@ -1,13 +1,15 @@
 package leader
 
 import (
+	"cmp"
+
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // ownerTimes observes in the committed state how long chains are without an owner, and how long
-// hand-overs take. It sees what ends during one term.
+// hand-overs take. It sees what ends during one term, and nothing of pools.
 type ownerTimes struct {
 	seen  *fsm.View
 	asked map[placement.ChainID]placement.Time // when the hand-overs that have not ended were requested
@@ -20,10 +22,19 @@ func (o *ownerTimes) observe(view *fsm.View, m *metrics.Metrics) {
 		o.asked = map[placement.ChainID]placement.Time{}
 		return
 	}
+	if !old.NodesOwn() && !view.NodesOwn() {
+		return
+	}
 	lost := map[placement.ChainID]placement.Time{} // since the last call
 	view.ChangedSince(old.Revision, func(c fsm.Change) bool {
+		if c.Kind != fsm.ChangeDecision {
+			return true
+		}
 		r := view.Decision(c.Revision)
-		if c.Kind != fsm.ChangeDecision || r == nil {
+		if r == nil {
+			return true
+		}
+		if _, _, worker := placement.ParseWorkerNode(cmp.Or(r.Decision.From, r.Decision.To)); worker {
 			return true
 		}
 		chain := r.Decision.Chain

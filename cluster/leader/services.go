@@ -73,7 +73,7 @@ func (t *leadership) serviceCases(view *fsm.View, records serviceRecords) (cases
 	if view.FeatureLevel < placement.ConditionsLevel {
 		return nil, nil
 	}
-	unused := view.Owners == nil || view.Owners.Len() == 0
+	unused := !view.NodesOwn()
 	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
 		last, r := t.leases.Last(n), records[n.Incarnation]
 		switch {

@@ -188,11 +188,8 @@ func (l *Leases) Expire(limit int) []Expiry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	view := l.cfg.View() // after the lock: renewals may already have got longer leases
-	if view.Leases == nil {
-		return nil
-	}
 	now, steady := l.cfg.Clock()
-	view.Leases.Ascend(0, func(process placement.Incarnation, lease placement.Lease) bool {
+	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
 		if l.blocked[process] > 0 {
 			return true
 		}

@@ -162,7 +162,7 @@ func (t *tx) genesis(b *Genesis) Result {
 // Decisions made before it become stale (docs/SAFETY.md#s11).
 func (s *state) touchConfig() {
 	s.configGen = placement.Generation(s.nextRevision())
-	s.changed(Change{placement.Revision(s.configGen), ChangeConfig, "", false})
+	s.changed(Change{Revision: placement.Revision(s.configGen), Kind: ChangeConfig})
 }
 
 func (t *tx) putConfig(b *PutConfig) Result {
@@ -268,7 +268,7 @@ func (t *tx) setHeartbeat(b *SetHeartbeat) Result {
 	if b.Timeout != t.heartbeat.Timeout {
 		t.heartbeat = placement.Heartbeat{Timeout: b.Timeout, Reason: t.op.Reason, Since: t.now}
 		t.leaseChanged()
-		t.changed(Change{t.nextRevision(), ChangeConfig, "", false})
+		t.changed(Change{Revision: t.nextRevision(), Kind: ChangeConfig})
 	}
 	return Result{}
 }

@@ -19,7 +19,7 @@ func (t *tx) resize(c *placement.Chain, h *placement.Holder, size int64) {
 	h.SizeBytes = size
 	t.reserveGrowth(c)
 	t.setChain(c)
-	t.changed(Change{t.nextRevision(), ChangeSize, string(c.ID), false})
+	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeSize, ID: string(c.ID)})
 }
 
 // reserveGrowth makes the copies of c that are being made reserve as much as the largest ready one

@@ -21,7 +21,7 @@ func (t *tx) record(c *placement.Chain, d placement.Decision, verdict placement.
 	if c != nil {
 		c.LastDecision = at
 	}
-	t.changed(Change{at, ChangeDecision, string(d.Chain), false})
+	t.changed(Change{Revision: at, Kind: ChangeDecision, ID: string(d.Chain), Pool: d.Pool()})
 }
 
 // recordRefusal records a refusal, unless the chain's last record is the same one: a

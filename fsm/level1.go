@@ -43,7 +43,7 @@ func (t *tx) answerUnlistedLevel1(b *placement.Report, held []placement.ReportIt
 		t.unlisted.set(s)
 	}
 	if !slices.Equal(before, t.unlistedIn(b)) {
-		t.changed(Change{t.nextRevision(), ChangeNode, string(b.Node), false})
+		t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
 	}
 	return answers
 }

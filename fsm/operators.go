@@ -234,6 +234,6 @@ func (t *tx) purgeOrphan(b *PurgeOrphan) Result {
 	if purged == 0 {
 		return refuse(placement.UnknownChain, "node %s holds no orphan of chain %s", b.Node, b.Chain)
 	}
-	t.changed(Change{t.nextRevision(), ChangeNode, string(b.Node), false})
+	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
 	return Result{}
 }

@@ -292,6 +292,9 @@ type Change struct {
 	Kind     ChangeKind
 	ID       string // chain id, node id; "" for the configuration
 	Deleted  bool
+	// Pool is what the chain, decision or worker belongs to, or the pool itself. So a watcher of one pool
+	// can tell whether a deletion concerns it.
+	Pool placement.PoolID
 }
 
 // ChangeKind is the kind of object that changed.

@@ -108,7 +108,7 @@ func (t *tx) ownerChanged(id placement.ChainID) {
 		t.state.putChain(&c)
 		return
 	}
-	t.changed(Change{t.nextRevision(), ChangeChain, string(id), true})
+	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeChain, ID: string(id), Deleted: true})
 }
 
 // putChain stores a chain and adjusts its owner to it. It hides state.putChain, which is for

@@ -29,7 +29,7 @@ func (t *tx) openPool(id placement.PoolID) (*placement.Pool, Result) {
 // storePool stores p with a new revision.
 func (t *tx) storePool(p *placement.Pool) {
 	t.setPool(p)
-	t.changed(Change{t.nextRevision(), ChangePool, string(p.ID), false})
+	t.changed(Change{Revision: t.nextRevision(), Kind: ChangePool, ID: string(p.ID), Pool: p.ID})
 }
 
 func (t *tx) putPool(b *PutPool) Result {
@@ -137,7 +137,7 @@ func (t *tx) deletePool(b *DeletePool) Result {
 func (t *tx) finishDeletion(id placement.PoolID) {
 	if t.pool(id).Deleted && t.pools.membersOf(id).workers.Len() == 0 {
 		t.dropPool(id)
-		t.changed(Change{t.nextRevision(), ChangePool, string(id), true})
+		t.changed(Change{Revision: t.nextRevision(), Kind: ChangePool, ID: string(id), Deleted: true, Pool: id})
 	}
 }
 

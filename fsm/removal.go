@@ -52,7 +52,7 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 		t.dropFromGuard(b.Node)
 		t.adoptAfterGuard()
 	}
-	t.changed(Change{t.nextRevision(), ChangeNode, string(b.Node), true})
+	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node), Deleted: true})
 	t.entry.node(b.Node, n, nil, t.rev)
 	if t.past.Survey > survey {
 		t.touchConfig() // every node learns that it must list its copies

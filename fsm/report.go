@@ -56,7 +56,7 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 	node := b.Node
 	if item.Phase == placement.ReportDropped {
 		if t.dropUnlisted(node, item.Chain, item.Epoch, t.level >= 2 && (item.Foreign || item.Epoch == 0)) {
-			t.changed(Change{t.nextRevision(), ChangeNode, string(node), false})
+			t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(node)})
 			t.listedAt(node, t.rev)
 			t.updateForeign(item.Chain)
 		}

@@ -134,7 +134,7 @@ func (s *state) node(id placement.NodeID) *placement.Node {
 func (s *state) putChain(c *placement.Chain) {
 	c.Revision = s.nextRevision()
 	s.setChain(c)
-	s.changed(Change{c.Revision, ChangeChain, string(c.ID), false})
+	s.changed(Change{Revision: c.Revision, Kind: ChangeChain, ID: string(c.ID), Pool: c.Spec.Pool})
 }
 
 // setChain stores c without a new revision, for changes that no reader waits for: progress,
@@ -161,7 +161,7 @@ func (s *state) removeChain(c *placement.Chain) {
 	s.chains.Delete(c.ID)
 	s.dropMember(c)
 	s.entry.chain(c.ID, c, nil)
-	s.changed(Change{s.nextRevision(), ChangeChain, string(c.ID), true})
+	s.changed(Change{Revision: s.nextRevision(), Kind: ChangeChain, ID: string(c.ID), Deleted: true, Pool: c.Spec.Pool})
 }
 
 // putNode stores n with a new revision.
@@ -170,7 +170,7 @@ func (s *state) putNode(n *placement.Node) {
 	old, _ := s.nodes.Set(n.ID, n)
 	s.counted.replace(old, n)
 	s.entry.node(n.ID, old, n, n.Revision)
-	s.changed(Change{n.Revision, ChangeNode, string(n.ID), false})
+	s.changed(Change{Revision: n.Revision, Kind: ChangeNode, ID: string(n.ID)})
 }
 
 // addTombstone adds a tombstone, replacing an older one of the same chain.

@@ -162,7 +162,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem) []
 	}
 	listed := b.Revision
 	if t.rev != start || !slices.Equal(before, t.unlistedIn(b)) {
-		t.changed(Change{t.nextRevision(), ChangeNode, string(b.Node), false})
+		t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
 		listed = t.rev // the node learns of this change before it lists again
 	}
 	if b.Until == "" { // the last part

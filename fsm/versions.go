@@ -229,7 +229,7 @@ func (s *state) putPast(p *past) {
 		p.gaps = nil // nothing is left that they could continue
 	}
 	s.past.set(p)
-	s.changed(Change{s.nextRevision(), ChangeVersions, string(p.chain), false})
+	s.changed(Change{Revision: s.nextRevision(), Kind: ChangeVersions, ID: string(p.chain)})
 }
 
 // versionsOf returns the versions in p, and those that the state knows nodes to have without

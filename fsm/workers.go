@@ -38,7 +38,7 @@ func (t *tx) joinPool(b *JoinPool) Result {
 	w.Revision = t.nextRevision()
 	w.ID = placement.Incarnation(w.Revision)
 	t.addWorker(w)
-	t.changed(Change{w.Revision, ChangeWorker, string(w.Node()), false})
+	t.changed(Change{Revision: w.Revision, Kind: ChangeWorker, ID: string(w.Node()), Pool: w.Pool})
 	t.entry.worker(w, placement.ReasonJoined, w.Revision)
 	return Result{Incarnation: w.ID, Created: true}
 }
@@ -86,7 +86,7 @@ func (t *tx) endSession(w *placement.Worker, why placement.ReasonName) {
 	node := w.Node()
 	t.endLease(node, w.ID, placement.Reason{Name: why})
 	t.dropWorker(w)
-	t.changed(Change{t.nextRevision(), ChangeWorker, string(node), true})
+	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeWorker, ID: string(node), Deleted: true, Pool: w.Pool})
 	t.entry.worker(w, why, t.rev)
 	t.finishDeletion(w.Pool)
 }
@@ -136,7 +136,7 @@ func (t *tx) settleWorker(old *placement.Worker, listed bool) {
 		if !owns {
 			lease.Node = w.Node()
 		}
-		t.changed(Change{w.Revision, ChangeWorker, string(lease.Node), false})
+		t.changed(Change{Revision: w.Revision, Kind: ChangeWorker, ID: string(lease.Node), Pool: w.Pool})
 	}
 }
 

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"strconv"
 	"strings"
@@ -40,6 +41,12 @@ func ParseWorkerNode(node NodeID) (pool PoolID, session Incarnation, ok bool) {
 	}
 	id, err := strconv.ParseUint(number, 10, 64)
 	return PoolID(name), Incarnation(id), err == nil
+}
+
+// Pool returns the pool of the worker that a decision names, or "" if it names none.
+func (d *Decision) Pool() PoolID {
+	pool, _, _ := ParseWorkerNode(cmp.Or(d.From, d.To))
+	return pool
 }
 
 // Worker returns the session, or nil if it has ended.

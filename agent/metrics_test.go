@@ -133,6 +133,9 @@ func (w *world) scrapeOne() string {
 	if _, err := c.PutChain(w.t.Context(), "a", api.Spec{}); err != nil {
 		w.t.Fatal(err)
 	}
+	if _, err := c.PutPool(w.t.Context(), "p", api.PoolPut{}); err != nil {
+		w.t.Fatal(err)
+	}
 	text := ""
 	w.until("the node has made a decision", func() bool {
 		resp, err := web.Get("https://" + n.HTTPAddr() + "/metrics")

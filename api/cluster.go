@@ -155,14 +155,14 @@ type Guard struct {
 	Missing []string `json:"missing"`
 }
 
-// Decision is one decision of the history, or a change of a node or the leader: then chain is
-// empty and to is the node.
+// Decision is one decision of the history, or a change of a node, a worker or the leader: then chain
+// is empty and to is the node or worker.
 type Decision struct {
 	Revision    uint64      `json:"revision"`
 	Index       uint64      `json:"index"`
 	Term        uint64      `json:"term"`
 	Chain       string      `json:"chain"`
-	Kind        string      `json:"kind"` // assign, open-move, complete, call-off, drop; grant, hand-over, release, expire; node, leader
+	Kind        string      `json:"kind"` // assign, open-move, complete, call-off, drop; grant, hand-over, release, expire; node, leader, worker
 	Cause       string      `json:"cause"`
 	From        NullString  `json:"from"`
 	To          NullString  `json:"to"`

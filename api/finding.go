@@ -17,6 +17,8 @@ type Finding struct {
 	Advice   NullString `json:"advice"` // what to do, mostly a command; null: wait
 	Nodes    []string   `json:"nodes"`  // all that it concerns
 	Chain    NullString `json:"chain"`  // one of the chains that it concerns
+
+	Pool NullString `json:"pool,omitempty" required:"false"` // that it concerns
 }
 
 // Summary is what the page and holdfast top say about the cluster, beside its findings.

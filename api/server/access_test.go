@@ -141,6 +141,8 @@ func TestRoles(t *testing.T) {
 		"POST /v1/nodes/{id}/ownership":         api.RoleOperate,
 		"POST /v1/pools/{pool}/sync":            api.RoleOperate,
 		"POST /v1/pools/{pool}/lookup":          api.RoleOperate,
+		"PUT /v1/pools/{pool}":                  api.RoleOperate,
+		"DELETE /v1/pools/{pool}":               api.RoleOperate,
 		"PUT /v1/config":                        api.RoleOperate,
 		"PATCH /v1/config":                      api.RoleOperate,
 		"POST /v1/freeze":                       api.RoleOperate,

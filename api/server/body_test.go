@@ -125,10 +125,10 @@ func TestPagesEndAtTheirBytes(t *testing.T) {
 	}
 	_, s := b.serve("n1")
 	v := b.m.View()
-	page := listChains(v, &chainsRead{}, api.LimitMax, "", false)
-	rest := listChains(v, &chainsRead{PageParams: PageParams{After: string(page.Next)}}, api.LimitMax, "", false)
-	changes := s.collect(&exchange{}, v, true, &chainsRead{}, uint64(since), api.LimitMax)
-	later := s.collect(&exchange{}, v, true, &chainsRead{}, changes.Revision, api.LimitMax)
+	page := listChains(v, &chainsRead{}, chainFilter{}, api.LimitMax, "", false)
+	rest := listChains(v, &chainsRead{PageParams: PageParams{After: string(page.Next)}}, chainFilter{}, api.LimitMax, "", false)
+	changes := s.collect(&exchange{}, v, true, chainFilter{}, "", uint64(since), api.LimitMax)
+	later := s.collect(&exchange{}, v, true, chainFilter{}, "", changes.Revision, api.LimitMax)
 	if got := [4]int{len(page.Chains), len(rest.Chains), len(changes.Chains), len(later.Chains)}; got != [4]int{fit, 2, fit, 2} {
 		t.Errorf("the pages have %v chains, want %d and 2, twice", got, fit)
 	}

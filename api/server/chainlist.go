@@ -17,8 +17,12 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 	if err := checkRisk(in); err != nil {
 		return nil, err
 	}
+	sel, err := selectChains(in.Prefix, in.Pool)
+	if err != nil {
+		return nil, err
+	}
 	if in.At != "" {
-		return s.chainsAt(ctx, in, limit)
+		return s.chainsAt(ctx, in, sel, limit)
 	}
 	if err := checkHealth(in); err != nil {
 		return nil, err
@@ -35,33 +39,33 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 		if err != nil {
 			return nil, err
 		}
-		return s.changedChains(ctx, in, since, limit)
+		return s.changedChains(ctx, sel, in.Fields, since, limit)
 	}
 	v, err := s.view(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return listChains(v, in, limit, by, owned), nil
+	return listChains(v, in, sel, limit, by, owned), nil
 }
 
 // listChains returns a page of the chains that pass the filters. by and owned are the result of ownedOnly.
-func listChains(v *fsm.View, in *chainsRead, limit int, by placement.NodeID, owned bool) *api.ChainList {
+func listChains(v *fsm.View, in *chainsRead, sel chainFilter, limit int, by placement.NodeID, owned bool) *api.ChainList {
 	var domains *placement.Domains
 	if in.Risk != "" {
 		domains = v.Domains()
 	}
 	out, room, last := emptyList(v), newPageRoom(limit), placement.ChainID("")
-	if in.Fields == api.FieldsOwners && in.After == "" {
+	if in.Fields == api.FieldsOwners && in.After == "" && sel.pool == "" {
 		v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
 			out.Nodes = append(out.Nodes, renderNodeState(v, id, in.Fields))
 			return true
 		})
 	}
-	visit := func(id placement.ChainID, c *placement.Chain) bool {
+	visit := func(c *placement.Chain) bool {
 		switch {
-		case !strings.HasPrefix(string(id), in.Prefix):
+		case !strings.HasPrefix(string(c.ID), sel.prefix):
 			return false
-		case in.Health != "" && in.Health != string(v.HealthOf(c)),
+		case !sel.has(c), in.Health != "" && in.Health != string(v.HealthOf(c)),
 			in.Risk != "" && in.Risk != string(domains.ExposureOf(&v.View, c).Risk):
 			return true
 		case room.full():
@@ -73,13 +77,18 @@ func listChains(v *fsm.View, in *chainsRead, limit int, by placement.NodeID, own
 			out.Chains[len(out.Chains)-1].Exposure = renderExposure(v, domains, c)
 		}
 		room.take(c, in.Fields)
-		last = id
+		last = c.ID
 		return true
 	}
-	if first := placement.ChainID(firstAfter(in.Prefix, in.After)); owned {
-		ascendOwned(v, by, first, visit)
-	} else {
-		v.Chains.Ascend(first, visit)
+	switch first := placement.ChainID(firstAfter(sel.prefix, in.After)); {
+	case owned && by == "":
+		ascendSets(v, vacantSets(v, sel.pool), first, visit)
+	case owned:
+		ascendSets(v, []placement.ChainSet{v.OwnedOn(by)}, first, visit)
+	case sel.pool != "":
+		ascendSets(v, []placement.ChainSet{v.MembersOf(sel.pool).Chains}, first, visit)
+	default:
+		v.Chains.Ascend(first, func(_ placement.ChainID, c *placement.Chain) bool { return visit(c) })
 	}
 	return out
 }

@@ -25,9 +25,10 @@ type (
 		ReadParams
 		PageParams
 		Prefix string `query:"prefix" doc:"only chains whose id has this prefix"`
+		Pool   string `query:"pool"`
 		Health string `query:"health" doc:"only chains with this health; not with since"`
 		Risk   string `query:"risk" doc:"exposed: only chains that would not survive the loss of a zone or rack; crowded: only others with too many copies in one; not with since"`
-		Owner  string `query:"owner" doc:"only chains that this node owns; not with since"`
+		Owner  string `query:"owner" doc:"only chains that this node or worker (POOL:SESSION) owns; not with since"`
 		Vacant string `query:"vacant" doc:"true: only chains that need an owner and have none; not with since"`
 		Since  string `query:"since" doc:"only chains changed after this revision; the default consistency is then stale"`
 		At     string `query:"at" doc:"the chains and node states of an earlier time: RFC 3339, or a duration ago such as 2h"`
@@ -58,6 +59,7 @@ type chainPut struct {
 	Exposure          any `json:"exposure"`
 	Shortfall         any `json:"shortfall"`
 	NeedsRoom         any `json:"needs_room"`
+	Key               any `json:"key"`
 	Warnings          any `json:"warnings"`
 }
 

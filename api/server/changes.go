@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -11,7 +10,7 @@ import (
 
 // changedChains returns the chains and nodes that changed after a revision. With ?wait= it waits
 // for a change.
-func (s *Server) changedChains(ctx context.Context, in *chainsRead, since uint64, limit int) (*api.ChainList, error) {
+func (s *Server) changedChains(ctx context.Context, sel chainFilter, fields string, since uint64, limit int) (*api.ChainList, error) {
 	x := exchangeOf(ctx)
 	v, err := s.readOnce(ctx, x)
 	leads := s.cfg.Leadership.Status().IsLeader
@@ -24,35 +23,45 @@ func (s *Server) changedChains(ctx context.Context, in *chainsRead, since uint64
 		return nil, err
 	}
 	if x.wait > 0 {
-		v = s.await(ctx, x, v, since, changedAfter(placement.Revision(since), in.Prefix))
+		w := watcher{sel: sel, quiet: placement.Revision(since)}
+		v = s.await(ctx, x, v, since, w.hasNews)
+		if sel.pool != "" { // else a busy pool would push the position of a quiet one out of the kept changes
+			since = uint64(w.quiet)
+		}
 	}
 	s.stamp(x, v)
-	return s.collect(x, v, leads, in, since, limit), nil
+	return s.collect(x, v, leads, sel, fields, since, limit), nil
 }
 
-// changedAfter returns a function that is called with successive views. It reports whether a
-// watcher of the prefix needs an update after the revision since. During the wait, a change of a
-// node counts only if it changes the node's state.
-func changedAfter(since placement.Revision, prefix string) func(*fsm.View) bool {
-	var last *fsm.View // nil on the first call
-	return func(v *fsm.View) bool {
-		if since > v.Revision {
-			return false // this node is behind the client
-		}
-		found := false
-		known := v.ChangedSince(since, func(c fsm.Change) bool {
-			switch c.Kind {
-			case fsm.ChangeChain:
-				found = strings.HasPrefix(c.ID, prefix)
-			case fsm.ChangeNode:
-				found = recordChanged(v, c.ID, since) && (last == nil || stateOf(last, c.ID) != stateOf(v, c.ID))
-			default:
-			}
-			return !found
-		})
-		since, last = v.Revision, v
-		return found || !known
+// watcher is a request that waits for a change of some chains.
+type watcher struct {
+	sel   chainFilter
+	quiet placement.Revision // up to which it needs no update
+	last  *fsm.View          // nil before the first one
+}
+
+// hasNews is called with successive views, and reports whether the watcher needs an update. During the
+// wait, a change of a node counts only if it changes the node's state.
+func (w *watcher) hasNews(v *fsm.View) bool {
+	if w.quiet > v.Revision {
+		return false // this node is behind the client
 	}
+	found := false
+	known := v.ChangedSince(w.quiet, func(c fsm.Change) bool {
+		switch c.Kind {
+		case fsm.ChangeChain:
+			found = w.sel.concerns(c)
+		case fsm.ChangeNode:
+			found = w.sel.concerns(c) && recordChanged(v, c.ID, w.quiet) && (w.last == nil || stateOf(w.last, c.ID) != stateOf(v, c.ID))
+		default:
+		}
+		return !found
+	})
+	if found || !known {
+		return true
+	}
+	w.quiet, w.last = v.Revision, v
+	return false
 }
 
 // recordChanged reports whether the record of a node was changed or deleted after since. Changes
@@ -76,7 +85,7 @@ func emptyList(v *fsm.View) *api.ChainList {
 
 // collect returns the chains and nodes that changed after since, in the order of their first
 // change, and the revision to continue from.
-func (s *Server) collect(x *exchange, v *fsm.View, leads bool, in *chainsRead, since uint64, limit int) *api.ChainList {
+func (s *Server) collect(x *exchange, v *fsm.View, leads bool, sel chainFilter, fields string, since uint64, limit int) *api.ChainList {
 	out := emptyList(v)
 	behind := since > uint64(v.Revision) && x.level == api.Stale && !leads
 	switch {
@@ -89,11 +98,14 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, in *chainsRead, s
 	}
 	seen, nodes, room := map[string]bool{}, map[string]bool{}, newPageRoom(limit)
 	out.Reset = !v.ChangedSince(placement.Revision(since), func(c fsm.Change) bool {
+		if !sel.concerns(c) {
+			return true
+		}
 		if c.Kind == fsm.ChangeNode && !nodes[c.ID] && recordChanged(v, c.ID, placement.Revision(since)) {
 			nodes[c.ID] = true
-			out.Nodes = append(out.Nodes, renderNodeState(v, placement.NodeID(c.ID), in.Fields))
+			out.Nodes = append(out.Nodes, renderNodeState(v, placement.NodeID(c.ID), fields))
 		}
-		if c.Kind != fsm.ChangeChain || !strings.HasPrefix(c.ID, in.Prefix) || seen[c.ID] {
+		if c.Kind != fsm.ChangeChain || seen[c.ID] {
 			return true
 		}
 		if room.full() {
@@ -102,9 +114,9 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, in *chainsRead, s
 		}
 		seen[c.ID] = true
 		chain := v.Chain(placement.ChainID(c.ID))
-		room.take(chain, in.Fields)
-		if chain != nil {
-			addChain(out, v, chain, in.Fields)
+		room.take(chain, fields)
+		if sel.has(chain) { // another pool may have reused the id
+			addChain(out, v, chain, fields)
 		} else {
 			out.Deleted = append(out.Deleted, c.ID)
 		}
@@ -119,13 +131,18 @@ func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string)
 		to.Chains = append(to.Chains, renderChain(v, c))
 		return
 	}
-	out := api.ChainOwner{Chain: string(c.ID), Revision: uint64(c.Revision), Copies: make([]string, 0, len(c.Holders))}
+	out := api.ChainOwner{
+		Chain: string(c.ID), Revision: uint64(c.Revision), Copies: make([]string, 0, len(c.Holders)), Pool: api.NullString(c.Spec.Pool),
+	}
 	switch o := v.Owner(c.ID); {
 	case o == nil:
 	case o.Vacant():
 		out.Vacant = api.NullString(v.WhyVacant(c))
 	default:
 		out.Owner, out.Token = api.NullString(o.Node), o.Token
+		if w := v.WorkerAt(o.Node); w != nil {
+			out.Address, out.Zone = api.NullString(w.Address), api.NullString(w.Zone)
+		}
 	}
 	for i := range c.Holders {
 		if h := &c.Holders[i]; h.Phase == placement.Ready && !h.Lost && !h.Unconfirmed {

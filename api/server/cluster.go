@@ -80,9 +80,9 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 		Cluster: api.Cluster{ID: v.ClusterID, Name: v.ClusterName, Lineage: v.Lineage, FeatureLevel: v.FeatureLevel},
 		Node:    string(status.Node), Version: s.cfg.Version, Term: status.Term, Index: v.Index,
 		Revision: uint64(v.Revision), ClusterTime: api.ClusterTime(v.Now), LeaderTime: s.leaderTime(), Nodes: countNodes(v),
-		Voters: texts(status.Voters), Chains: s.health.counts(v), Owned: s.countOwned(v), MovesOpen: v.OpenMoves.Total, Orphans: v.OrphanCount(),
+		Voters: texts(status.Voters), Chains: s.health.counts(v), Pools: s.countPools(v), MovesOpen: v.OpenMoves.Total, Orphans: v.OrphanCount(),
 	}
-	out.Recovery, out.State = recoveryOf(v), renderSize(v)
+	out.Owned, out.Recovery, out.State = s.countOwned(v, out.Pools), recoveryOf(v), renderSize(v)
 	out.SpentBudgets, out.StuckMoves, out.Unplaceable = spentBudgets(v), s.stuckMoves(v), s.whyUnplaceable(v, out.Chains.Unplaceable)
 	out.Unplaced, out.Exposure = s.whyUnplaced(v), s.health.exposed(v)
 	out.Replicas, out.OverCapacity = s.replicas(), overCapacity(v)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"regexp"
@@ -37,6 +38,9 @@ func (s *Server) putContent(w http.ResponseWriter, r *http.Request) error {
 	x := exchangeOf(r.Context())
 	cfg := s.cfg.State.View().Config
 	write, err := s.contentWrite(x, r)
+	if err == nil {
+		err = hasCopies(s.cfg.State.View().Chain(write.Chain))
+	}
 	switch {
 	case err != nil:
 		return err
@@ -194,7 +198,7 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 	case c == nil:
 		return unknownChain(id)
 	case c.Content == nil:
-		return api.NewProblem(api.NoLiveCopy, "chain %s has no content yet", id)
+		return cmp.Or[error](hasCopies(c), api.NewProblem(api.NoLiveCopy, "chain %s has no content yet", id))
 	}
 	read := ContentRead{Chain: id, Content: *c.Content, Sources: v.LiveSources(c, ""), Length: c.Content.Size}
 	if len(read.Sources) == 0 {

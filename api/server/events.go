@@ -32,7 +32,7 @@ type stream struct {
 	s       *Server
 	w       http.ResponseWriter
 	control *http.ResponseController
-	prefix  string // of the chains that the client wants to know about
+	sel     chainFilter
 	lineage string
 	at      placement.Revision // the last revision sent
 	late    bool               // eventsLagMax has passed
@@ -41,14 +41,19 @@ type stream struct {
 
 // getEvents streams the changes of this node's state, from now on or after Last-Event-ID. If that
 // event is no longer known or belongs to another lineage, the stream starts with a reset
-// (docs/SAFETY.md#s21). With ?prefix=, it leaves out the chains whose id begins otherwise.
+// (docs/SAFETY.md#s21). With ?prefix=, it leaves out the chains whose id begins otherwise; with
+// ?pool=, all that is not about that pool.
 func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 	x := exchangeOf(r.Context())
 	v, err := s.own(x)
 	if err != nil {
 		return err
 	}
-	st := &stream{s: s, w: w, control: http.NewResponseController(w), prefix: r.URL.Query().Get("prefix"), lineage: v.Lineage, at: v.Revision, written: true}
+	sel, err := selectChains(r.URL.Query().Get("prefix"), r.URL.Query().Get("pool"))
+	if err != nil {
+		return err
+	}
+	st := &stream{s: s, w: w, control: http.NewResponseController(w), sel: sel, lineage: v.Lineage, at: v.Revision, written: true}
 	last := r.Header.Get(api.HeaderLastEventID)
 	lineage, at, err := readEventID(last)
 	if err != nil {
@@ -122,7 +127,7 @@ func (st *stream) send(v *fsm.View) error {
 	case st.at > v.Revision: // this node is behind the client
 	default:
 		known := v.ChangedSince(st.at, func(c fsm.Change) bool {
-			if c.Kind == fsm.ChangeNode || c.Kind == fsm.ChangeConfig || strings.HasPrefix(c.ID, st.prefix) {
+			if st.sel.concerns(c) {
 				st.write(st.s.events.of(st.s, v, c))
 			}
 			st.at = c.Revision
@@ -197,7 +202,7 @@ func (t *eventText) change(v *fsm.View, c fsm.Change) {
 	gone := api.Change{ID: c.ID, Revision: uint64(c.Revision), Deleted: true}
 	switch c.Kind {
 	case fsm.ChangeChain:
-		if chain := v.Chain(placement.ChainID(c.ID)); chain != nil {
+		if chain := v.Chain(placement.ChainID(c.ID)); chain != nil && chain.Spec.Pool == c.Pool {
 			t.write(api.EventChain, c.Revision, renderChain(v, chain))
 		} else {
 			t.write(api.EventChain, c.Revision, gone)
@@ -207,6 +212,19 @@ func (t *eventText) change(v *fsm.View, c fsm.Change) {
 			t.write(api.EventNode, c.Revision, t.s.node(v, n))
 		} else {
 			t.write(api.EventNode, c.Revision, gone)
+		}
+	case fsm.ChangePool:
+		if p := v.Pool(c.Pool); p != nil {
+			t.write(api.EventPool, c.Revision, t.s.renderPool(v, p))
+		} else {
+			t.write(api.EventPool, c.Revision, gone)
+		}
+	case fsm.ChangeWorker:
+		switch w := v.WorkerAt(placement.NodeID(c.ID)); {
+		case c.Deleted:
+			t.write(api.EventWorker, c.Revision, gone)
+		case w != nil && c.Revision >= w.Revision: // once for all changes of its list, each of which costs as much as the list
+			t.write(api.EventWorker, c.Revision, renderWorker(v, w))
 		}
 	case fsm.ChangeConfig:
 		t.write(api.EventConfig, c.Revision, renderConfig(&v.Config))

@@ -1,9 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
@@ -18,6 +23,9 @@ func (s *Server) explain(ctx context.Context, in *explainRead) (*api.Explanation
 	v, c, err := s.chainOr404(ctx, in.ID)
 	if err != nil {
 		return nil, err
+	}
+	if c.Spec.Pool != "" {
+		return s.explainInPool(v, c, in.Node)
 	}
 	if in.Node == "" {
 		e, _ := scheduler.Explain(s.cfg.Decider.DecideInput(v), c.ID)
@@ -36,6 +44,41 @@ func (s *Server) explain(ctx context.Context, in *explainRead) (*api.Explanation
 	out := renderExplanation(&e)
 	out.Owner, out.Vacant = renderOwner(v, c)
 	return out, nil
+}
+
+// explainInPool says why a chain of a pool has its owner and keeps it, or why it has none.
+func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*api.Explanation, error) {
+	if node != "" {
+		return nil, api.InvalidField("node", "node: chain %s belongs to pool %s, and has no copy on any node", c.ID, c.Spec.Pool)
+	}
+	why := ""
+	if s.cfg.WhyPoolChain != nil {
+		why = s.cfg.WhyPoolChain(c.ID)
+	}
+	e := scheduler.Explanation{Chain: c.ID, Action: scheduler.ActionNone}
+	if o := v.Owner(c.ID); o.Vacant() {
+		e.Text = "it has no owner: " + cmp.Or(why, v.WhyVacant(c))
+	} else {
+		e.Text = strings.TrimSuffix(fmt.Sprintf("worker %s %s; %s", o.Node, whyGranted(v, o), why), "; ")
+	}
+	out := renderExplanation(&e)
+	out.Pool = api.NullString(c.Spec.Pool)
+	out.Owner, out.Vacant = renderOwner(v, c)
+	return out, nil
+}
+
+// whyGranted says how a worker came by a chain, if the state still has that decision. It directly
+// follows the token.
+func whyGranted(v *fsm.View, o *placement.Owner) string {
+	switch r := v.Decision(placement.Revision(o.Token) + 1); {
+	case r == nil || r.Decision.Chain != o.Chain:
+		return "owns it"
+	case r.Decision.Reason.Name == placement.ReasonFirstUse:
+		return "got it at the first use of its key"
+	case r.Decision.Reason.Name == placement.ReasonSuccessor:
+		return "got it from its last owner"
+	}
+	return "got it when it was vacant, as the worker that owned least"
 }
 
 func renderExplanation(e *scheduler.Explanation) *api.Explanation {

@@ -12,7 +12,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// findingsInput gathers what the findings depend on. Its cost does not depend on the number of chains.
+// findingsInput gathers what the findings depend on. Its cost does not depend on the number of chains
+// or workers.
 func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings.Input {
 	in := &findings.Input{Status: status, Lease: v.LeaseTTL(), LeaseTTL: v.Config.LeaseTTL, RepairDelay: v.Config.RepairDelay}
 	self := placement.NodeID(status.Node)
@@ -31,13 +32,13 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 		add(self, &placement.Node{ID: self, State: placement.NodeAlive})
 	}
 	if status.Owned.Vacant > 0 {
-		ascendOwned(v, "", "", func(_ placement.ChainID, c *placement.Chain) bool {
+		ascendSets(v, []placement.ChainSet{v.OwnedOn("")}, "", func(c *placement.Chain) bool {
 			in.Ownerless = append(in.Ownerless, renderChain(v, c))
 			return len(in.Ownerless) < findings.NamesMax
 		})
 	}
 	s.health.addExamples(v, in)
-	in.Suspects = s.health.suspects(v)
+	in.Suspects, in.Pools = s.health.suspects(v), s.poolFindings(v)
 	return in
 }
 

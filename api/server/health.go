@@ -37,6 +37,7 @@ type healthCounter struct {
 	withMoves     map[placement.ChainID]struct{}
 	nodes         map[placement.NodeID]nodeFacts
 	empty         btree.Set[placement.ChainID] // chains that have never had a holder
+	revoked       btree.Set[placement.ChainID] // chains that a worker has not given back in time
 	examples      exampleIndex
 	exposure      exposureIndex
 	conditions    suspectIndex
@@ -151,6 +152,7 @@ func (h *healthCounter) restart(v *fsm.View) {
 	h.groups, h.chains, h.most = map[string]*chainGroup{}, map[placement.ChainID]*chainGroup{}, 0
 	h.withMoves, h.nodes = map[placement.ChainID]struct{}{}, map[placement.NodeID]nodeFacts{}
 	h.empty.Clear()
+	h.revoked.Clear()
 	h.examples = exampleIndex{}
 	h.conditions.reset()
 	h.quarantineEnd = math.MaxInt64
@@ -190,13 +192,17 @@ func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.C
 		}
 	}
 	delete(h.withMoves, id)
-	if c != nil && len(c.Holders) == 0 && !c.EverReady {
+	if c != nil && len(c.Holders) == 0 && !c.EverReady && c.Spec.Pool == "" {
 		h.empty.Insert(id)
 	} else {
 		h.empty.Delete(id)
 	}
+	h.revoked.Delete(id)
 	if c == nil {
 		return
+	}
+	if c.Spec.Pool != "" && isRevoked(v.Owner(id)) {
+		h.revoked.Insert(id)
 	}
 	h.conditions.add(c)
 	if len(c.Moves) > 0 {

@@ -23,7 +23,8 @@ type (
 		PageParams
 		PeriodParams
 		Chain string `query:"chain"`
-		Node  string `query:"node" doc:"source or target, or the node that changed"`
+		Node  string `query:"node" doc:"source or target, or the node that changed; a worker is POOL:SESSION"`
+		Pool  string `query:"pool"`
 		Cause string `query:"cause" doc:"forced, repair, drain, constraint, excess, balance or owner"`
 	}
 )
@@ -80,6 +81,10 @@ func (s *Server) getDecisions(ctx context.Context, in *decisionsRead) (*api.Deci
 	if err := in.check(); err != nil {
 		return nil, err
 	}
+	sel, err := selectChains("", in.Pool)
+	if err != nil {
+		return nil, err
+	}
 	w.Kind = fsm.ChangedRecords
 	for _, word := range []string{in.Chain, in.Node, in.Cause} {
 		if word != "" {
@@ -92,7 +97,7 @@ func (s *Server) getDecisions(ctx context.Context, in *decisionsRead) (*api.Deci
 	}
 	out := &api.DecisionList{Decisions: []api.Decision{}}
 	out.Gaps = newest(s, v, w, decisionsOf(v), func(r *placement.Record) bool {
-		if goesOn, wanted := within(&w, r.Revision, r.Wall); !wanted || !in.matches(&r.Decision) {
+		if goesOn, wanted := within(&w, r.Revision, r.Wall); !wanted || !in.matches(&r.Decision) || !sel.covers(r.Decision.Pool()) {
 			return goesOn
 		}
 		if len(out.Decisions) == limit {
@@ -113,7 +118,7 @@ func (d *decisionsRead) check() error {
 		}
 	}
 	if d.Node != "" {
-		if _, err := nodeID("node", d.Node); err != nil {
+		if _, err := ownerID("node", d.Node); err != nil {
 			return err
 		}
 	}

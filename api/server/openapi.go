@@ -71,6 +71,8 @@ func (s *Server) description() *openapi.API {
 			api.EventChain:    {reflect.TypeFor[api.Chain](), gone},
 			api.EventNode:     {reflect.TypeFor[api.Node](), gone},
 			api.EventMove:     {reflect.TypeFor[api.Move](), gone},
+			api.EventPool:     {reflect.TypeFor[api.Pool](), gone},
+			api.EventWorker:   {reflect.TypeFor[api.Worker](), gone},
 			api.EventDecision: {reflect.TypeFor[api.Decision]()},
 			api.EventConfig:   {reflect.TypeFor[api.Config]()},
 			api.EventReset:    {reflect.TypeFor[api.Reset]()},

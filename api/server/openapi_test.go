@@ -118,7 +118,7 @@ func TestChainPutTakesChain(t *testing.T) {
 
 // The ranges that the document states for a spec are those that the server accepts.
 func TestOpenAPIRangesOfSpec(t *testing.T) {
-	_, s := newBackend(t).serve("n1")
+	_, s := newPools(t).serve("n1")
 	for f := range reflect.TypeFor[api.Spec]().Fields() {
 		for tag, beyond := range map[string]int64{"minimum": -1, "maximum": 1} {
 			limit, err := strconv.ParseInt(f.Tag.Get(tag), 10, 64)
@@ -129,7 +129,11 @@ func TestOpenAPIRangesOfSpec(t *testing.T) {
 				spec := map[string]int64{"desired": 9}
 				spec[f.Tag.Get("json")] = value
 				body, _ := json.Marshal(map[string]any{"spec": spec})
-				if w := ask(t, s, http.MethodPut, "/v1/chains/c", string(body)); (w.Code == http.StatusBadRequest) != refused {
+				path := "/v1/chains/c"
+				if spec["desired"] < 1 {
+					path = "/v1/chains/rooms-0"
+				}
+				if w := ask(t, s, http.MethodPut, path, string(body)); (w.Code == http.StatusBadRequest) != refused {
 					t.Errorf("%s: status %d, %s", body, w.Code, w.Body)
 				}
 			}

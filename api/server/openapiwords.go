@@ -28,6 +28,8 @@ func queryParameter(name string) openapi.Value {
 		v.Description = "reason of the change"
 	case "prefix":
 		v.Description = "only chains whose id has this prefix"
+	case "pool":
+		v.Description = "only what belongs to this pool; -: to none"
 	case "chain":
 		v.Description = "only this chain"
 	case "limit":
@@ -98,7 +100,7 @@ func problemDocs() map[int]openapi.Problem {
 		http.StatusBadRequest:                   problem("The request is invalid; field names the part."),
 		http.StatusUnauthorized:                 problem("The token is missing or unknown.", header("WWW-Authenticate", "Bearer")),
 		http.StatusForbidden:                    problem("The caller's role is too low, or the request may come from another site."),
-		http.StatusNotFound:                     problem("The chain or node does not exist."),
+		http.StatusNotFound:                     problem("The chain, node or pool does not exist."),
 		http.StatusConflict:                     problem("The present state does not allow the change."),
 		http.StatusGone:                         problem("The session has ended: the worker owns nothing."),
 		http.StatusLengthRequired:               problem("An upload needs a Content-Length."),
@@ -197,8 +199,8 @@ func putSnapshotDoc() routeDoc {
 
 func eventsDoc() routeDoc {
 	return routeDoc{
-		text: "The data of an event is JSON, by its kind: chain has a Chain, node a Node and move a Move, or a Change " +
-			"if that no longer exists; decision has a Decision, config a Config and reset a Reset.",
+		text: "The data of an event is JSON, by its kind: chain has a Chain, node a Node, move a Move, pool a Pool " +
+			"and worker a Worker, or a Change if that no longer exists; decision has a Decision, config a Config and reset a Reset.",
 		media: openapi.Events,
 		gives: []openapi.Value{header("X-Accel-Buffering", "no: a proxy must pass each event on at once")},
 		takes: []openapi.Value{header(api.HeaderLastEventID, "continue after this event; if it is no longer known, the stream begins with a reset")},

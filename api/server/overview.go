@@ -40,6 +40,7 @@ type overviewCache struct {
 	leader  string
 
 	services      api.OwnedCounts // as that leader has told this follower
+	leaderTime    api.ClusterTime // and its clock then
 	servicesAsked time.Time
 }
 
@@ -91,7 +92,7 @@ func (s *Server) askAboutServices(ctx context.Context) {
 	if err == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(body, &answer) == nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.services = answer.Owned
+		c.services, c.leaderTime = answer.Owned, answer.LeaderTime
 	}
 }
 
@@ -114,9 +115,12 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	}
 	out, in := *c.last, *c.input
 	// These change without the log.
-	owned := s.countOwned(v)
+	owned := s.countOwned(v, out.Status.Pools)
 	if leader != "" && !status.IsLeader && owned.Total > 0 {
 		owned.Down, owned.Stuck = texts(c.services.Down), texts(c.services.Stuck)
+		if out.Status.Pools != nil { // an idle log does not tell how long their chains have been vacant
+			in.Now = c.leaderTime
+		}
 	}
 	out.Time, out.Status.LeaderTime, out.Status.Replicas = time.Now().UTC(), s.leaderTime(), s.replicas()
 	out.Status.Owned.Down, out.Status.Owned.Stuck = owned.Down, owned.Stuck

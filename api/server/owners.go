@@ -17,7 +17,7 @@ const ownersLevel = 4
 
 func (s *Server) addOwnerRoutes() {
 	handle(s, route{
-		method: http.MethodPost, path: "/v1/chains/{id}/handover", id: "hand-over-chain", summary: "Make another node with a live copy the owner",
+		method: http.MethodPost, path: "/v1/chains/{id}/handover", id: "hand-over-chain", summary: "Make another node with a live copy, or another worker, the owner",
 		kind: write, body: api.HandoverRequest{}, doc: chainDoc(http.StatusAccepted),
 	}, s.handOver)
 }
@@ -38,12 +38,6 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
-	op := &fsm.HandOver{Chain: id, Cause: placement.YieldOperator}
-	if body.To != "" {
-		if op.To, err = nodeID("to", string(body.To)); err != nil {
-			return nil, err
-		}
-	}
 	if err := s.requireLevel(ownersLevel, "a hand-over"); err != nil {
 		return nil, err
 	}
@@ -51,19 +45,16 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
-	if c := v.Chain(id); c != nil && !v.Answered(x.request.Key) {
-		var verdict placement.Verdict
-		if op.To == "" {
-			op.To, verdict = scheduler.NextOwner(&v.View, c, s.serviceDown)
-		} else if v.MayOwn(c, op.To).OK() && s.serviceDown(v.Node(op.To)) { // the state machine checks the rest
-			verdict = placement.Refuse(placement.IneligibleTarget, "node %s cannot own chain %s: its service is not running", op.To, id)
-		}
-		if verdict.OK() {
-			verdict = wouldComeBack(v, c, op.To)
-		}
-		if !verdict.OK() {
-			return nil, refusal(verdict.Code, verdict.Detail)
-		}
+	op := &fsm.HandOver{Chain: id, Cause: placement.YieldOperator}
+	switch c := v.Chain(id); {
+	case c == nil || v.Answered(x.request.Key): // the state machine has the answer
+	case c.Spec.Pool == "":
+		op.To, err = s.nextNode(v, c, string(body.To))
+	case body.To != "": // else the leader chooses at the release, because only it knows who has a lease then
+		op.To, err = findWorker(v, c.Spec.Pool, string(body.To))
+	}
+	if err != nil {
+		return nil, err
 	}
 	if _, err := s.propose(ctx, reason, op); err != nil {
 		return nil, err
@@ -75,6 +66,25 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	}
 	x.status = http.StatusAccepted
 	return showChain(x, v, c), nil
+}
+
+// nextNode returns the node to which c is handed over: the named one, or else the best.
+func (s *Server) nextNode(v *fsm.View, c *placement.Chain, name string) (to placement.NodeID, err error) {
+	var verdict placement.Verdict
+	if name == "" {
+		to, verdict = scheduler.NextOwner(&v.View, c, s.serviceDown)
+	} else if to, err = nodeID("to", name); err != nil {
+		return "", err
+	} else if v.MayOwn(c, to).OK() && s.serviceDown(v.Node(to)) { // the state machine checks the rest
+		verdict = placement.Refuse(placement.IneligibleTarget, "node %s cannot own chain %s: its service is not running", to, c.ID)
+	}
+	if verdict.OK() {
+		verdict = wouldComeBack(v, c, to)
+	}
+	if !verdict.OK() {
+		return "", refusal(verdict.Code, verdict.Detail)
+	}
+	return to, nil
 }
 
 // wouldComeBack refuses a hand-over to an impaired node, which the leader would undo at once. It stays
@@ -99,13 +109,17 @@ func (s *Server) serviceDown(n *placement.Node) (down bool) {
 	return down
 }
 
-func (s *Server) countOwned(v *fsm.View) api.OwnedCounts {
+// countOwned counts the chains that need an owner, including those of the pools, which may be nil.
+func (s *Server) countOwned(v *fsm.View, pools *api.PoolCounts) api.OwnedCounts {
 	out := api.OwnedCounts{Down: []string{}, Stuck: []string{}}
 	if v.Owners == nil {
 		return out
 	}
 	out.Total, out.Vacant, out.LeaseTTL = v.Owners.Len(), v.OwnedOn("").Len(), api.Duration(v.LeaseMax)
-	if s.cfg.ServiceHealth == nil || out.Total == 0 { // without owned chains, no lease is renewed
+	if pools != nil {
+		out.Vacant += pools.Vacant
+	}
+	if s.cfg.ServiceHealth == nil || !v.NodesOwn() { // without owned chains, no node renews a lease
 		return out
 	}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
@@ -125,7 +139,7 @@ func (s *Server) countOwned(v *fsm.View) api.OwnedCounts {
 // "" for chains that need an owner and have none. only is false if all chains are wanted.
 func ownedOnly(in *chainsRead) (by placement.NodeID, only bool, err error) {
 	if in.Owner != "" {
-		if by, err = nodeID("owner", in.Owner); err != nil {
+		if by, err = ownerID("owner", in.Owner); err != nil {
 			return "", false, err
 		}
 		only = true
@@ -144,15 +158,6 @@ func ownedOnly(in *chainsRead) (by placement.NodeID, only bool, err error) {
 		return "", false, api.InvalidField("since", "since: cannot be combined with owner or vacant")
 	}
 	return by, only, nil
-}
-
-// ascendOwned calls visit for each chain from first on that a node owns, in the order of ids, until
-// visit returns false.
-func ascendOwned(v *fsm.View, by placement.NodeID, first placement.ChainID, visit func(placement.ChainID, *placement.Chain) bool) {
-	v.OwnedOn(by).Ascend(first, func(id placement.ChainID, _ struct{}) bool {
-		c := v.Chain(id)
-		return c == nil || visit(id, c) // a deleted chain keeps its owner for a moment
-	})
 }
 
 // withoutOwnership returns cfg for a cluster at a level below ownersLevel, whose older builds do not

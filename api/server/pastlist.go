@@ -24,7 +24,7 @@ type undone struct {
 
 // chainsAt lists the chains of an earlier time, also those that were deleted since, and the states of
 // all nodes then. Each chain is as in [Server.chainAt].
-func (s *Server) chainsAt(ctx context.Context, in *chainsRead, limit int) (*api.ChainList, error) {
+func (s *Server) chainsAt(ctx context.Context, in *chainsRead, sel chainFilter, limit int) (*api.ChainList, error) {
 	at, err := moment("at", in.At)
 	if err != nil {
 		return nil, err
@@ -37,21 +37,20 @@ func (s *Server) chainsAt(ctx context.Context, in *chainsRead, limit int) (*api.
 		return nil, err
 	}
 	first := placement.ChainID(firstAfter(in.Prefix, in.After))
-	wanted := func(id placement.ChainID) bool { return id >= first && strings.HasPrefix(string(id), in.Prefix) }
-	then, err := s.undoAll(ctx, v, at, wanted)
+	then, err := s.undoAll(ctx, v, at, sel, first)
 	if err != nil {
 		return nil, err
 	}
 	unchanged := 0
 	v.Chains.Ascend(first, func(id placement.ChainID, c *placement.Chain) bool {
-		if _, changed := then.chains[id]; !changed && wanted(id) {
+		if _, changed := then.chains[id]; !changed && sel.has(c) {
 			then.chains[id] = c
 			unchanged++
 		}
-		return wanted(id) && unchanged <= limit
+		return strings.HasPrefix(string(id), sel.prefix) && unchanged <= limit
 	})
-	maps.DeleteFunc(then.chains, func(_ placement.ChainID, c *placement.Chain) bool { return c == nil })
-	maps.DeleteFunc(then.nodes, func(_ placement.NodeID, n *placement.Node) bool { return n == nil })
+	maps.DeleteFunc(then.chains, func(_ placement.ChainID, c *placement.Chain) bool { return !sel.has(c) })
+	maps.DeleteFunc(then.nodes, func(_ placement.NodeID, n *placement.Node) bool { return n == nil || sel.pool != "" })
 
 	out, past, ids := emptyList(v), s.viewAt(v, then.nodes, at), slices.Sorted(maps.Keys(then.chains))
 	room := newPageRoom(limit)
@@ -69,8 +68,9 @@ func (s *Server) chainsAt(ctx context.Context, in *chainsRead, limit int) (*api.
 	return out, nil
 }
 
-// undoAll returns all nodes of an earlier time, and the wanted chains that have changed since.
-func (s *Server) undoAll(ctx context.Context, v *fsm.View, at time.Time, wanted func(placement.ChainID) bool) (then undone, err error) {
+// undoAll returns all nodes of an earlier time, and the chains from first on that have changed since,
+// and were selected then or are now.
+func (s *Server) undoAll(ctx context.Context, v *fsm.View, at time.Time, sel chainFilter, first placement.ChainID) (then undone, err error) {
 	if s.cfg.History == nil {
 		return then, noHistory(nil)
 	}
@@ -83,8 +83,10 @@ func (s *Server) undoAll(ctx context.Context, v *fsm.View, at time.Time, wanted 
 		Since: at,
 		Entry: func(e *fsm.Entry) bool {
 			for _, change := range slices.Backward(e.Chains) {
-				if wanted(change.ID) {
+				if change.ID >= first && (sel.has(change.Was) || sel.has(v.Chain(change.ID))) {
 					then.chains[change.ID] = change.Was
+				} else {
+					delete(then.chains, change.ID)
 				}
 			}
 			for _, change := range slices.Backward(e.Nodes) {

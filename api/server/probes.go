@@ -21,6 +21,7 @@ func (s *Server) addRoutes() {
 	s.addOwnershipRoute()
 	s.addWorkerRoutes()
 	s.addChainRoutes()
+	s.addPoolRoutes()
 	s.addHistoryRoutes()
 	s.addOverviewRoute()
 	s.addActivityRoute()
@@ -31,7 +32,7 @@ func (s *Server) addRoutes() {
 	s.plain(route{
 		method: http.MethodGet, path: "/v1/events", id: "events", summary: "What happens, as server-sent events",
 		long: true, doc: eventsDoc(),
-	}, []string{"prefix"}, s.getEvents)
+	}, []string{"prefix", "pool"}, s.getEvents)
 	s.addProbes()
 	s.addProfiles()
 	s.addDocuments()

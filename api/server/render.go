@@ -36,7 +36,7 @@ func renderChainAs(v *fsm.View, c *placement.Chain, health placement.Health) api
 		Holders:       list(c.Holders, func(h placement.Holder) api.Holder { return renderHolder(v, c, &h) }),
 		Moves:         list(c.Moves, func(m placement.Move) api.Move { return renderMove(c.ID, &m) }),
 		LastRebalance: api.ClusterTime(c.LastRebalance),
-		Content:       renderContent(c.Content), Unadopted: texts(c.Foreign),
+		Content:       renderContent(c.Content), Unadopted: texts(c.Foreign), Key: c.Key,
 	}
 	if l, measured := v.Measured(c.ID); measured {
 		out.Load = new(float64(l.Value) / 1000)
@@ -95,14 +95,16 @@ func renderOwner(v *fsm.View, c *placement.Chain) (*api.Owner, *api.Vacancy) {
 	case o.Vacant():
 		return nil, &api.Vacancy{Since: api.ClusterTime(o.Since), Why: v.WhyVacant(c)}
 	}
-	state := "active"
+	out := &api.Owner{Node: string(o.Node), Token: o.Token, Since: api.ClusterTime(o.Since), State: "active"}
 	if o.Yielding != "" {
-		state = "yielding"
+		out.State = "yielding"
 	}
-	address, zone := serviceOn(v.Node(o.Node))
-	return &api.Owner{
-		Node: string(o.Node), Address: address, Zone: zone, Token: o.Token, Since: api.ClusterTime(o.Since), State: state,
-	}, nil
+	if w := v.WorkerAt(o.Node); w != nil {
+		out.Address, out.Zone, out.Name = w.Address, api.NullString(w.Zone), api.NullString(w.Name)
+	} else {
+		out.Address, out.Zone = serviceOn(v.Node(o.Node))
+	}
+	return out, nil
 }
 
 func renderMove(chain placement.ChainID, m *placement.Move) api.Move {

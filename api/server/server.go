@@ -145,6 +145,9 @@ type Config struct {
 	LeaderTime func() placement.Time
 	// ServiceHealth returns what the leader knows about the service of a node. Optional.
 	ServiceHealth func(*placement.Node) (down bool, stuck int)
+	// WhyPoolChain returns the leader's reason why a chain of a pool is vacant, or stays with its
+	// owner. Optional.
+	WhyPoolChain func(placement.ChainID) string
 	// TakeVote makes a running node a standby before it is removed, or refuses. It works only on the
 	// leader. nil: the node keeps its vote until it is removed.
 	TakeVote func(context.Context, *placement.Node) error
@@ -240,7 +243,9 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.Metrics.Register(newResourceCollector(&s.cfg)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}
-	if err := errors.Join(cfg.Metrics.Register(newFindingsCollector(s)), registerQuotaMetrics(&s.cfg)); err != nil {
+	if err := errors.Join(
+		cfg.Metrics.Register(newFindingsCollector(s)), cfg.Metrics.Register(newPoolCollector(s)), registerQuotaMetrics(&s.cfg),
+	); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}
 	s.handler = http.HandlerFunc(s.serve)

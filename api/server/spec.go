@@ -12,12 +12,25 @@ import (
 
 // readSpec converts the spec that a request has for a chain. Its error names the field, with the prefix.
 func (r *expressionReader) readSpec(prefix string, id placement.ChainID, in *api.Spec) (placement.Spec, error) {
+	if c := r.view.Chain(id); c != nil && in.Pool == "" { // for clients that do not know the field
+		in.Pool = api.NullString(c.Spec.Pool)
+	} else if c != nil && in.Pool != api.NullString(c.Spec.Pool) { // the state machine would tell a batch only its code
+		return placement.Spec{}, api.InvalidField(prefix+"pool", "%spool: chain %s is in %s, and that never changes; delete it, and create it again",
+			prefix, id, inPool(c.Spec.Pool))
+	}
 	out, err := specs.Read(in, func(spec *placement.Spec) error { return r.read(id, spec) })
 	if err == nil {
 		return out, nil
 	}
 	field, _, _ := strings.Cut(err.Error(), ":")
 	return out, api.InvalidField(prefix+field, "%s%v", prefix, err)
+}
+
+func inPool(pool placement.PoolID) string {
+	if pool == "" {
+		return "no pool"
+	}
+	return "pool " + string(pool)
 }
 
 // newPutChain returns the operation that gives a chain the spec of a request, which readSpec has
@@ -43,6 +56,8 @@ func keepAtLevel(op *fsm.PutChain, level int) {
 // the spec in the log.
 func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
 	switch {
+	case in.Pool != "":
+		return s.awaitLevel(ctx, placement.PoolsLevel, "a pool")
 	case s.cfg.State.View().FeatureLevel < placement.QuotaLevel && hasPrefixedKey(in):
 		return s.awaitLevel(ctx, placement.QuotaLevel, "a key with a prefix")
 	case in.Isolate != "" && in.Isolate != api.IsolateNone:

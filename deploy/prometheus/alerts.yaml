@@ -55,6 +55,24 @@ groups:
           summary: "{{ $value }} chains need an owner and have none."
           description: Their service does not run anywhere. "holdfast chain show CHAIN" says why.
 
+      - alert: HoldfastPoolChainsWithoutOwner
+        expr: >-
+          max by (job, pool) (holdfast_pool_vacant_chains
+            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} chains of the pool {{ $labels.pool }} have no owner."
+          description: Start workers. "holdfast status" says why the present ones do not take them.
+
+      # The brake lasts only a minute, so a single scrape must be enough.
+      - alert: HoldfastPoolBrake
+        expr: max by (job, pool) (max_over_time(holdfast_pool_brake[5m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Many workers of the pool {{ $labels.pool }} have fallen silent at once.
+          description: Find out why they are gone. "holdfast pool show {{ $labels.pool }}" lists those that are left.
+
       - alert: HoldfastChainsUnplaceable
         expr: >-
           max by (job, health) (holdfast_chains_by_health{health="unplaceable"}
@@ -121,7 +139,7 @@ groups:
       - alert: HoldfastFinding
         expr: >-
           max by (job, kind, severity) (holdfast_findings{severity!="notice",
-              kind=~"content-lost|quorum-at-risk|service-.+|node-quarantined|chains-quarantined|moves-stuck|drain-failed|restore-guard"}
+              kind=~"content-lost|quorum-at-risk|service-.+|node-quarantined|chains-quarantined|moves-stuck|drain-failed|restore-guard|pool-no-workers|pool-full|lease-short"}
             and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 15m
         annotations:

@@ -29,6 +29,35 @@ tests:
               summary: 2 nodes are dead or sick.
               description: '"holdfast status" says which, and why. Start them, or remove those that are lost: "holdfast node remove NODE".'
 
+  # The pool rooms loses most workers and stays short of them. In jobs, a chain is vacant for a moment.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_leader{job="h", instance="n1"}', values: 1x15}
+      - {series: 'holdfast_leader{job="h", instance="n2"}', values: 0x15}
+      - {series: 'holdfast_pool_vacant_chains{job="h", instance="n1", pool="rooms"}', values: 0x3 40x12}
+      - {series: 'holdfast_pool_vacant_chains{job="h", instance="n1", pool="jobs"}', values: 0x6 1 0x8}
+      - {series: 'holdfast_pool_vacant_chains{job="h", instance="n2", pool="jobs"}', values: 9x15}
+      - {series: 'holdfast_pool_brake{job="h", instance="n1", pool="rooms"}', values: 0x3 1 0x11}
+      - {series: 'holdfast_pool_brake{job="h", instance="n1", pool="jobs"}', values: 0x15}
+    alert_rule_test:
+      - {alertname: HoldfastPoolChainsWithoutOwner, eval_time: 5m}
+      - alertname: HoldfastPoolChainsWithoutOwner
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: h, pool: rooms}
+            exp_annotations:
+              summary: 40 chains of the pool rooms have no owner.
+              description: Start workers. "holdfast status" says why the present ones do not take them.
+      - {alertname: HoldfastPoolBrake, eval_time: 3m}
+      - alertname: HoldfastPoolBrake
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: h, pool: rooms}
+            exp_annotations:
+              summary: Many workers of the pool rooms have fallen silent at once.
+              description: Find out why they are gone. "holdfast pool show rooms" lists those that are left.
+      - {alertname: HoldfastPoolBrake, eval_time: 12m}
+
   # Chains stay in one zone, and are in one rack for ten minutes. Others stay crowded.
   - interval: 1m
     input_series:

@@ -74,7 +74,8 @@ func (r *report) unavailable() {
 }
 
 func (r *report) ownerless() {
-	o := &r.Status.Owned
+	o := r.Status.Owned
+	o.Total, o.Vacant = o.Total-r.continuing(), o.Vacant-r.pooled().Vacant // see poolVacant
 	switch {
 	case r.Status.Leader == nil && o.Total > 0:
 		r.add(api.SeverityCritical, "chains-ownerless", "Chains lose their owners if nobody leads for "+span(time.Duration(o.LeaseTTL))+".",

@@ -21,6 +21,9 @@ type Input struct {
 	AllComing   bool // every copy that the chains with the health "under" lack is being pulled by a node that is alive
 
 	Suspects []Suspect
+	Pools    []Pool // all, sorted by name
+
+	Now api.ClusterTime // as the leader has told a follower; 0: unknown
 
 	Lease       time.Duration // of a lease that is renewed now
 	LeaseTTL    time.Duration // as configured; 0: unknown
@@ -35,6 +38,7 @@ func Of(in *Input) []api.Finding {
 	r.replicas()
 	r.unavailable()
 	r.ownerless()
+	r.pools()
 	r.recovery()
 	r.nodes()
 	r.voters()
@@ -74,5 +78,5 @@ func (r *report) add(severity, kind, title, cause, advice string) *api.Finding {
 // left returns the time until t. A follower knows only the time of the last entry, so there it is an
 // upper bound.
 func (in *Input) left(t api.ClusterTime) time.Duration {
-	return max(0, time.Duration(t-max(in.Status.ClusterTime, in.Status.LeaderTime)))
+	return max(0, time.Duration(t-max(in.Status.ClusterTime, in.Status.LeaderTime, in.Now)))
 }

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -170,7 +171,7 @@ func TestOf(t *testing.T) {
 		t.Fatal(err)
 	}
 	var text strings.Builder
-	for _, c := range append(nodeExamples(), chainExamples()...) {
+	for _, c := range slices.Concat(nodeExamples(), chainExamples(), poolExamples()) {
 		in := well(c.nodes)
 		c.change(in, in.Status)
 		fmt.Fprintf(&text, "== %s\n", c.name)

@@ -39,26 +39,40 @@ func (in *Input) has(kind string) bool {
 // unreadable returns how many chains have had a live copy, and have none now.
 func (in *Input) unreadable() int { return in.Status.Chains.Unavailable - in.New }
 
+// copied returns how many chains want copies.
+func (in *Input) copied() int { return in.Status.Chains.Total - in.pooled().Chains }
+
+// onlyPools reports whether the cluster has pools, and no other chains.
+func (in *Input) onlyPools() bool { return in.Status.Pools != nil && in.copied() == 0 }
+
 // lacking returns how many chains have some of their copies, but not all.
 func (in *Input) lacking() int { return in.Status.Chains.Under + in.Status.Chains.Unplaceable }
 
 func (in *Input) headline() api.Statement {
 	s, nodes := in.Status, plural(len(in.Nodes), "node", "nodes")
+	pools := ""
+	if p := s.Pools; p != nil {
+		pools = fmt.Sprintf("%s with %s and %s.", plural(p.Total, "pool", "pools"), plural(p.Workers, "worker", "workers"), plural(p.Chains, "chain", "chains"))
+	}
 	switch {
 	case len(s.Findings) > 0:
 		f := &s.Findings[0]
 		return says(f.Severity, f.Title, join(f.Cause, string(f.Advice)))
+	case in.onlyPools():
+		return says("", "All is well.", strings.TrimSuffix(pools, ".")+", served by "+nodes+".")
 	case s.Chains.Total == 0:
 		return says("", nodes+", and nothing to hold yet.", "Give it a file, and watch where its copies go: holdfast content put web /etc/hosts")
 	}
-	return says("", "All is well.", fmt.Sprintf("%s on %s, each with all its copies.", plural(s.Chains.Total, "chain", "chains"), nodes))
+	return says("", "All is well.", join(fmt.Sprintf("%s on %s, each with all its copies.", plural(in.copied(), "chain", "chains"), nodes), pools))
 }
 
 func (in *Input) safe(singles *Singles) api.Statement {
 	s := in.Status
-	live := s.Chains.Total - s.Chains.Unavailable
+	live := in.copied() - s.Chains.Unavailable
 	exposed := slices.IndexFunc(s.Exposure, func(k api.ExposedChains) bool { return k.Risk == string(placement.RiskExposed) })
 	switch {
+	case in.onlyPools():
+		return says("", "None is kept here.", "The chains of pools have no copies: their workers store the data.")
 	case s.Leader == nil:
 		return says(api.SeverityWarning, "Not known.", "Only a leader counts which copies are live. Nothing is deleted meanwhile.")
 	case in.has("states-differ"):
@@ -109,6 +123,9 @@ func (in *Input) stop(briefs []api.NodeBrief) api.Statement {
 		}
 	}
 	why := cmp.Or(blocker, "Each chain would keep a live copy.")
+	if in.onlyPools() {
+		why = cmp.Or(blocker, "Workers go on with the other servers.")
+	}
 	if n := in.unreadable(); n > 0 {
 		why = join(chains(n, in.Unreadable)+pick(n, " has", " have")+" no live copy even now.", blocker)
 	}
@@ -151,6 +168,12 @@ func (in *Input) doing() api.Statement {
 		return says(api.SeverityWarning, "Waiting for a node that has a copy.", "")
 	case in.lacking()+in.New > 0:
 		return says(api.SeverityWarning, "Waiting for a node that can take a copy.", "")
+	case in.has("pools-held"):
+		return says(api.SeverityWarning, "Waiting for earlier leases to end.", "")
+	case in.pooled().Vacant > 0:
+		return says("", "Looking for workers.", plural(in.pooled().Vacant, "chain needs", "chains need")+" an owner.")
+	case in.onlyPools():
+		return says("", "Renewing leases.", "")
 	case len(down) > 0 && s.Chains.Quarantined == 0:
 		return says("", "Nothing.", "Every chain has all its copies again.")
 	}

@@ -20,7 +20,10 @@ func Read(in *api.Spec, conditions func(*placement.Spec) error) (placement.Spec,
 		Cooldown: (*time.Duration)(in.Cooldown), RepairDelay: (*time.Duration)(in.RepairDelay),
 		Require: in.Require, Prefer: in.Prefer,
 		Spread: placement.Spread(in.Spread), AntiAffinity: in.AntiAffinity, Colocate: in.Colocate, Near: in.Near,
-		Owned: in.Owned != nil && *in.Owned,
+		Owned: in.Owned != nil && *in.Owned, Pool: placement.PoolID(in.Pool),
+	}
+	if in.Pool != "" && in.Owned != nil && !*in.Owned {
+		return out, errors.New("owned: a chain of a pool always has an owner")
 	}
 	switch isolate := placement.Isolation(in.Isolate); isolate {
 	case "", api.IsolateNone:
@@ -50,7 +53,7 @@ func Read(in *api.Spec, conditions func(*placement.Spec) error) (placement.Spec,
 // is out of range.
 func readNumbers(out *placement.Spec, in *api.Spec) error {
 	if in.Desired != nil {
-		if out.Desired = *in.Desired; out.Desired == 0 {
+		if out.Desired = *in.Desired; out.Desired == 0 && in.Pool == "" {
 			return fmt.Errorf("desired: 0 is not within %d..%d", placement.DesiredMin, placement.DesiredMax)
 		}
 	}

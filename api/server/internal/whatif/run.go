@@ -34,7 +34,7 @@ type run struct {
 func newRun(t *Trial, opts Options) *run {
 	now := max(t.in.Now, t.fork.View().Now)
 	t.in.Now = now
-	large := t.fork.View().Chains.Len() > scheduler.WorkUsual
+	large := t.fork.View().Chains.Len()-t.fork.View().PoolOwners > scheduler.WorkUsual
 	return &run{
 		Trial: t, opts: opts, out: &Forecast{Outlook: Outlook{examples: MovesListed}}, nodes: newNodes(opts.Bandwidth, large),
 		began: now, active: now, loss: now, owned: now,
@@ -147,7 +147,7 @@ func (r *run) limited() bool {
 
 // planOwners grants vacant chains, and then asks for hand-overs.
 func (r *run) planOwners() {
-	for v := r.fork.View(); v.Owners != nil && !r.limited(); v = r.fork.View() {
+	for v := r.fork.View(); v.NodesOwn() && !r.limited(); v = r.fork.View() {
 		plan := scheduler.Owners(scheduler.OwnerInput{View: &v.View, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true})
 		ops := simcluster.OwnerOps(plan)
 		if len(ops) == 0 {
@@ -202,7 +202,7 @@ func (r *run) expiries(v *fsm.View) []fsm.Body {
 		return nil
 	}
 	var bodies []fsm.Body
-	v.Leases.Ascend(0, func(process placement.Incarnation, l placement.Lease) bool {
+	v.EachNodeLease(func(process placement.Incarnation, l placement.Lease) bool {
 		if n := v.Node(l.Node); !alive(n) || n.Incarnation != process {
 			bodies = append(bodies, &fsm.ExpireLease{Incarnation: process})
 			r.out.OwnerChanges += l.Chains
@@ -231,7 +231,7 @@ func (r *run) next() placement.Time {
 	if v.RepairPause != nil {
 		at(v.RepairPause.Until)
 	}
-	if v.Owners != nil { // the planner of owners names no timers
+	if v.NodesOwn() { // the planner of owners names no timers
 		at(r.leasesEnd(v))
 		at(r.owned.Add(v.Config.OwnerCooldown))
 		at(v.TimersUntil())

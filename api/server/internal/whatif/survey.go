@@ -32,6 +32,8 @@ func Survey(v *placement.View) Findings {
 	domains := v.Domains()
 	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
 		switch live := v.LiveCount(c); {
+		case c.Spec.Pool != "":
+			return true
 		case live == 0 && c.EverReady:
 			f.Unavailable.add(c)
 			return true

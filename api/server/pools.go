@@ -1,0 +1,286 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/openapi"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Inputs of the routes about pools.
+type (
+	poolsRead struct {
+		ReadParams
+		PageParams
+	}
+	poolRead struct {
+		Pool string `path:"pool"`
+		ReadParams
+	}
+	workersRead struct {
+		poolRead
+		PageParams
+	}
+	poolWrite struct {
+		Pool string `path:"pool"`
+		WriteParams
+	}
+)
+
+// poolPut is an [api.PoolPut] that may be the answer of a GET. The other fields are ignored.
+type poolPut struct {
+	api.PoolPut
+
+	ID      any `json:"id"`
+	Deleted any `json:"deleted"`
+	Workers any `json:"workers"`
+	Chains  any `json:"chains"`
+	Vacant  any `json:"vacant"`
+	Brake   any `json:"brake"`
+}
+
+func (s *Server) addPoolRoutes() {
+	const path = "/v1/pools/{pool}"
+	handle(s, route{method: http.MethodGet, path: "/v1/pools", id: "list-pools", summary: "List pools", kind: read}, s.getPools)
+	handle(s, route{method: http.MethodGet, path: path, id: "get-pool", summary: "Show a pool", kind: read}, s.getPool)
+	handle(s, route{
+		method: http.MethodPut, path: path, id: "put-pool", summary: "Create a pool, or change its chains_max",
+		kind: write, body: poolPut{}, doc: routeDoc{
+			text:     "If the pool exists, all other settings must be as they are. The body may be the answer of a GET.",
+			statuses: []int{http.StatusOK, http.StatusCreated},
+			takes:    []openapi.Value{header("If-None-Match", "*: fail with 409 if the pool exists")},
+			gives:    []openapi.Value{header("Location", "with 201: the new pool, relative to the request")},
+		},
+	}, s.putPool)
+	handle(s, route{
+		method: http.MethodDelete, path: path, id: "delete-pool", summary: "Delete a pool and its chains, and stop its workers",
+		kind: write, body: api.Act{}, doc: routeDoc{text: "Its name is taken until its workers have given back all chains."},
+	}, s.deletePool)
+	handle(s, route{
+		method: http.MethodGet, path: path + "/workers", id: "list-workers", summary: "List the workers of a pool, oldest first",
+		kind: read,
+	}, s.getWorkers)
+}
+
+// parsePool checks the name of a pool in a request.
+func parsePool(text string) (placement.PoolID, error) {
+	id, err := placement.ParsePoolID(text)
+	if err != nil {
+		return "", api.InvalidField("pool", "%v", err)
+	}
+	return id, nil
+}
+
+func noSuchPool(id placement.PoolID) error {
+	return api.NewProblem(api.UnknownPool, "pool %s does not exist", id)
+}
+
+// poolOr404 returns the state and a pool, which may be deleted.
+func (s *Server) poolOr404(ctx context.Context, name string) (*fsm.View, *placement.Pool, error) {
+	id, err := parsePool(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	p := v.Pool(id)
+	if p == nil {
+		return nil, nil, noSuchPool(id)
+	}
+	return v, p, nil
+}
+
+// ascendPools calls visit for each pool from first on, in the order of names, until it returns false.
+func ascendPools(v *fsm.View, first placement.PoolID, visit func(*placement.Pool) bool) {
+	if v.Pools != nil {
+		v.Pools.Ascend(first, func(_ placement.PoolID, p *placement.Pool) bool { return visit(p) })
+	}
+}
+
+func (s *Server) getPools(ctx context.Context, in *poolsRead) (*api.PoolList, error) {
+	limit, err := pageLimit(in.Limit)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.PoolList{Pools: []api.Pool{}}
+	ascendPools(v, placement.PoolID(firstAfter("", in.After)), func(p *placement.Pool) bool {
+		if len(out.Pools) == limit {
+			out.Next = api.NullString(out.Pools[limit-1].ID)
+			return false
+		}
+		out.Pools = append(out.Pools, s.renderPool(v, p))
+		return true
+	})
+	return out, nil
+}
+
+func (s *Server) getPool(ctx context.Context, in *poolRead) (*api.Pool, error) {
+	v, p, err := s.poolOr404(ctx, in.Pool)
+	if err != nil {
+		return nil, err
+	}
+	return new(s.renderPool(v, p)), nil
+}
+
+func (s *Server) putPool(ctx context.Context, in *poolWrite) (*api.Pool, error) {
+	x := exchangeOf(ctx)
+	id, err := parsePool(in.Pool)
+	if err != nil {
+		return nil, err
+	}
+	var body poolPut
+	if err := x.decode(&body, true); err != nil {
+		return nil, err
+	}
+	reason, err := x.reasonOf(body.Reason)
+	if err != nil {
+		return nil, err
+	}
+	op, err := readPool(id, &body.PoolPut)
+	if err != nil {
+		return nil, err
+	}
+	if x.conditions.match.given { // only * gets here, and it could not be checked together with the write
+		return nil, api.InvalidField("If-Match", "If-Match: a pool has no ETag: leave the header out")
+	}
+	op.CreateOnly = x.conditions.noneMatch.star
+	if err := s.awaitLevel(ctx, placement.PoolsLevel, "a pool"); err != nil {
+		return nil, err
+	}
+	r, err := s.submit(ctx, reason, x.request, op)
+	if err != nil {
+		return nil, err
+	}
+	if !r.OK() {
+		p := refusal(r.Code, r.Detail)
+		if m := fieldName.FindStringSubmatch(r.Detail); m != nil && r.Code == placement.Exists {
+			p.Field = api.NullString(m[1]) // the setting that cannot change
+		}
+		return nil, p
+	}
+	v := s.cfg.State.View()
+	p := v.Pool(id)
+	if p == nil { // deleted since
+		return nil, noSuchPool(id)
+	}
+	if r.Created {
+		x.status = http.StatusCreated
+		x.w.Header().Set("Location", relativeTo(x.r, "/v1/pools/"+string(id)))
+	}
+	return new(s.renderPool(v, p)), nil
+}
+
+// readPool converts the settings of a pool. In the state, 0 means "not set", so an explicit 0 is refused.
+func readPool(id placement.PoolID, in *api.PoolPut) (*fsm.PutPool, error) {
+	p := placement.Pool{ID: id, OnDemand: in.OnDemand, OnSilence: cmp.Or(placement.Silence(in.OnSilence), placement.SilenceStop)}
+	if in.Slots != nil {
+		if p.Slots = *in.Slots; p.Slots == 0 {
+			return nil, api.InvalidField("slots", "slots: 0 is not within 1..%d; null means none", placement.SlotsMax)
+		}
+	}
+	if in.ChainsMax != nil {
+		if p.ChainsMax = *in.ChainsMax; p.ChainsMax == 0 {
+			return nil, api.InvalidField("chains_max", "chains_max: 0 is below 1; null means no limit")
+		}
+	}
+	if err := p.Check(); err != nil {
+		return nil, refusal(placement.Invalid, err.Error())
+	}
+	return &fsm.PutPool{Pool: id, Slots: p.Slots, OnDemand: p.OnDemand, OnSilence: p.OnSilence, ChainsMax: p.ChainsMax}, nil
+}
+
+func (s *Server) deletePool(ctx context.Context, in *poolWrite) (*api.Done, error) {
+	id, err := parsePool(in.Pool)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.requireLevel(placement.PoolsLevel, "a pool"); err != nil {
+		return nil, err
+	}
+	return s.act(&fsm.DeletePool{Pool: id})(ctx, &in.WriteParams)
+}
+
+func (s *Server) getWorkers(ctx context.Context, in *workersRead) (*api.WorkerList, error) {
+	limit, err := pageLimit(in.Limit)
+	if err != nil {
+		return nil, err
+	}
+	after, err := number("after", in.After)
+	if err != nil {
+		return nil, err
+	}
+	v, p, err := s.poolOr404(ctx, in.Pool)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.WorkerList{Workers: []api.Worker{}}
+	v.MembersOf(p.ID).Workers.Ascend(placement.Incarnation(after), func(session placement.Incarnation, _ struct{}) bool {
+		switch {
+		case uint64(session) == after:
+		case len(out.Workers) == limit:
+			out.Next = api.NullString(strconv.FormatUint(out.Workers[limit-1].Session, 10))
+			return false
+		default:
+			out.Workers = append(out.Workers, renderWorker(v, v.Worker(session)))
+		}
+		return true
+	})
+	return out, nil
+}
+
+// now returns the cluster time: the present one on the leader, elsewhere that of the last entry.
+func (s *Server) now(v *fsm.View) placement.Time {
+	return max(v.Now, placement.Time(s.leaderTime()))
+}
+
+// renderPool takes no time in proportion to the pool's workers or chains.
+func (s *Server) renderPool(v *fsm.View, p *placement.Pool) api.Pool {
+	members := v.MembersOf(p.ID)
+	out := api.Pool{
+		ID: string(p.ID), OnDemand: p.OnDemand, OnSilence: string(p.OnSilence), Deleted: p.Deleted,
+		Workers: members.Workers.Len(), Chains: members.Chains.Len(), Vacant: v.VacantIn(p.ID).Len(),
+	}
+	if p.Slots > 0 {
+		out.Slots = new(p.Slots)
+	}
+	if p.ChainsMax > 0 {
+		out.ChainsMax = new(p.ChainsMax)
+	}
+	if now := s.now(v); p.Brake.Engaged(now) {
+		out.Brake = &api.Brake{ChainsMax: p.Brake.ChainsMax, Left: api.Duration(p.Brake.Until.Sub(now).Round(time.Millisecond))}
+	}
+	return out
+}
+
+// renderWorker leaves out the hash of the process (docs/WORKER-RULES.md#w8).
+func renderWorker(v *fsm.View, w *placement.Worker) api.Worker {
+	owned := v.OwnedOn(w.Node())
+	out := api.Worker{
+		Session: uint64(w.ID), Node: string(w.Node()), Name: api.NullString(w.Name), Address: api.NullString(w.Address),
+		Zone: api.NullString(w.Zone), Labels: w.Labels.Map(), Since: api.ClusterTime(w.Since), Stopping: w.Stopping,
+		Chains: owned.Len(),
+	}
+	sum, measured := 0.0, false
+	owned.Ascend("", func(id placement.ChainID, _ struct{}) bool {
+		if l, ok := v.Measured(id); ok {
+			sum, measured = sum+float64(l.Value), true
+		}
+		return true
+	})
+	if measured {
+		out.Load = new(sum / 1000)
+	}
+	return out
+}

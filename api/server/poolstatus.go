@@ -1,0 +1,120 @@
+package server
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// What this file tells of a pool takes no time in proportion to its workers or chains.
+
+// poolsListed is how many pools the status lists.
+const poolsListed = 100
+
+// countPools adds up all pools. It returns nil if there is none.
+func (s *Server) countPools(v *fsm.View) *api.PoolCounts {
+	if v.Pools == nil || v.Pools.Len() == 0 {
+		return nil
+	}
+	out := &api.PoolCounts{Total: v.Pools.Len(), Held: v.PoolsHeld}
+	ascendPools(v, "", func(p *placement.Pool) bool {
+		pool := s.renderPool(v, p)
+		out.Workers, out.Chains, out.Vacant = out.Workers+pool.Workers, out.Chains+pool.Chains, out.Vacant+pool.Vacant
+		if len(out.List) < poolsListed {
+			out.List = append(out.List, pool)
+		}
+		return true
+	})
+	return out
+}
+
+// poolFindings returns what the findings need to know of each pool.
+func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
+	revoked := s.health.revokedByPool(v)
+	ascendPools(v, "", func(p *placement.Pool) bool {
+		pool := findings.Pool{Pool: s.renderPool(v, p)}
+		if c := longestVacant(v, p.ID); c != nil {
+			pool.Longest = new(renderChain(v, c))
+		}
+		if c := revoked[p.ID]; c != nil {
+			pool.Revoked = new(renderChain(v, c))
+		}
+		all = append(all, pool)
+		return true
+	})
+	return all
+}
+
+// longestVacant returns which of the first explainedMax vacant chains of a pool has waited longest, or nil.
+func longestVacant(v *fsm.View, pool placement.PoolID) (longest *placement.Chain) {
+	seen := 0
+	ascendSets(v, vacantSets(v, pool), "", func(c *placement.Chain) bool {
+		if longest == nil || v.Owner(c.ID).Since < v.Owner(longest.ID).Since {
+			longest = c
+		}
+		seen++
+		return seen < explainedMax
+	})
+	return longest
+}
+
+func isRevoked(o *placement.Owner) bool { return !o.Vacant() && o.Revoked }
+
+// revokedByPool returns one chain of each pool that a worker has not given back in time. It looks at
+// the first explainedMax of all.
+func (h *healthCounter) revokedByPool(v *fsm.View) map[placement.PoolID]*placement.Chain {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.advance(v)
+	first := map[placement.PoolID]*placement.Chain{}
+	for _, id := range firstOf(&h.revoked) {
+		// The counter may have seen a later view.
+		if c := v.Chain(id); c != nil && isRevoked(v.Owner(id)) && first[c.Spec.Pool] == nil {
+			first[c.Spec.Pool] = c
+		}
+	}
+	return first
+}
+
+// poolCollector exports the pools. No series is about a worker: they are many, and come and go.
+type poolCollector struct {
+	workers, chains, vacant, brake *prometheus.Desc
+	server                         *Server
+}
+
+func newPoolCollector(s *Server) *poolCollector {
+	desc := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, []string{"pool"}, nil) }
+	return &poolCollector{
+		workers: desc("holdfast_pool_workers", "Workers of a pool, according to this node's state."),
+		chains:  desc("holdfast_pool_chains", "Chains of a pool, according to this node's state."),
+		vacant:  desc("holdfast_pool_vacant_chains", "Chains of a pool that have no owner. They are not among holdfast_vacant_chains."),
+		brake:   desc("holdfast_pool_brake", "1 while the brake of a pool is engaged, because many of its workers have fallen silent."),
+		server:  s,
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (c *poolCollector) Describe(out chan<- *prometheus.Desc) {
+	out <- c.workers
+	out <- c.chains
+	out <- c.vacant
+	out <- c.brake
+}
+
+// Collect implements prometheus.Collector.
+func (c *poolCollector) Collect(out chan<- prometheus.Metric) {
+	v := c.server.cfg.State.View()
+	ascendPools(v, "", func(p *placement.Pool) bool {
+		pool, engaged := c.server.renderPool(v, p), 0
+		if pool.Brake != nil {
+			engaged = 1
+		}
+		for desc, n := range map[*prometheus.Desc]int{c.workers: pool.Workers, c.chains: pool.Chains, c.vacant: pool.Vacant, c.brake: engaged} {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(n), pool.ID)
+		}
+		return true
+	})
+}

@@ -1,0 +1,157 @@
+package findings
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+const (
+	// poolsMax is how many pools get a finding of their own, of each kind. The others share one.
+	poolsMax = 10
+	// A worker renews its lease renewalsPerLease times before it would end. Servers are meant to
+	// carry renewalsMax a second (docs/WORKER-RULES.md#w5).
+	renewalsPerLease = 5
+	renewalsMax      = 5000
+)
+
+// Pool is a pool with examples of its chains.
+type Pool struct {
+	api.Pool
+	Longest *api.Chain // among the first vacant chains, the one that has waited longest; nil: none is vacant
+	Revoked *api.Chain // one that its owner has not given back in time; nil: none
+}
+
+// pooled returns the totals of all pools, which are zero if there is none.
+func (in *Input) pooled() api.PoolCounts {
+	if in.Status.Pools == nil {
+		return api.PoolCounts{}
+	}
+	return *in.Status.Pools
+}
+
+// continuing returns how many chains keep their owners while no server answers.
+func (in *Input) continuing() (n int) {
+	for i := range in.Pools {
+		if p := &in.Pools[i]; p.OnSilence == api.OnSilenceContinue {
+			n += p.Chains
+		}
+	}
+	return n
+}
+
+func (r *report) pools() {
+	if r.pooled().Held {
+		r.add(api.SeverityCritical, "pools-held", "No chain of any pool gets an owner yet.",
+			fmt.Sprintf("A restore or a recovery has ended all sessions, but their workers may act until the lease of %s has ended.",
+				span(time.Duration(r.Status.Owned.LeaseTTL))),
+			"Wait: the workers join again by themselves.")
+	}
+	for _, find := range []func(*Pool) *api.Finding{r.poolEmpty, r.poolBrake, r.poolVacant, r.poolRevoked, r.poolFull} {
+		var others []string
+		var last api.Finding
+		for i, found := 0, 0; i < len(r.Pools); i++ {
+			p := &r.Pools[i]
+			f := find(p)
+			if f == nil || p.Deleted {
+				continue
+			}
+			if found++; found > poolsMax {
+				others, last = append(others, p.ID), *f
+				continue
+			}
+			f.Pool, f.Nodes = api.NullString(p.ID), []string{}
+			r.found = append(r.found, *f)
+		}
+		if n := len(others); n > 0 {
+			r.add(last.Severity, last.Kind, plural(n, "more pool has", "more pools have")+" the finding "+last.Kind+".",
+				"That is "+list(others, "and")+".", "To see all: holdfast pool list")
+		}
+	}
+	r.renewals()
+}
+
+func (r *report) poolEmpty(p *Pool) *api.Finding {
+	if p.Workers > 0 || r.pooled().Held {
+		return nil
+	}
+	f := &api.Finding{
+		Kind: "pool-no-workers", Severity: api.SeverityNotice, Title: "Pool " + p.ID + " has no workers.", Cause: "It has no chains, either.",
+		Advice: api.NullString("Start its service, or see why that does not join. For example: holdfast run --pool " + p.ID + " -- COMMAND"),
+	}
+	switch {
+	case p.Vacant > 0:
+		f.Severity, f.Cause = api.SeverityCritical, "So "+plural(p.Vacant, "chain has", "chains have")+" no owner."
+	case p.OnDemand:
+		f.Severity, f.Cause = api.SeverityWarning, "So the first use of a key fails."
+	}
+	return f
+}
+
+func (r *report) poolBrake(p *Pool) *api.Finding {
+	if p.Brake == nil {
+		return nil
+	}
+	return &api.Finding{
+		Kind: "pool-brake", Severity: api.SeverityWarning, Title: "Many workers of pool " + p.ID + " have fallen silent at once.",
+		Cause: "For up to a minute, the brake lets none of the others get more than " + plural(p.Brake.ChainsMax, "chain", "chains") +
+			", so that they are not overloaded.",
+		Advice: "Find out why they are gone, and start new ones.",
+	}
+}
+
+// poolVacant leaves out a chain that is between two owners, and what other findings say.
+func (r *report) poolVacant(p *Pool) *api.Finding {
+	c := p.Longest
+	if c == nil || p.Workers == 0 || r.pooled().Held || r.left(c.Vacant.Since+api.ClusterTime(r.Lease)) > 0 {
+		return nil
+	}
+	return &api.Finding{
+		Kind: "pool-vacant", Severity: api.SeverityCritical, Chain: api.NullString(c.ID),
+		Title:  plural(p.Vacant, "chain", "chains") + " of pool " + p.ID + pick(p.Vacant, " has", " have") + " no owner.",
+		Cause:  pick(p.Vacant, "", "For example ") + c.ID + ": " + c.Vacant.Why + ".",
+		Advice: api.NullString("See the logs of its workers, or start more. To see which chains: holdfast chain list --vacant --pool " + p.ID),
+	}
+}
+
+func (r *report) poolRevoked(p *Pool) *api.Finding {
+	c := p.Revoked
+	if c == nil {
+		return nil
+	}
+	who := c.Owner.Node
+	if c.Owner.Name != "" {
+		who += " (" + quoted(string(c.Owner.Name)) + ")"
+	}
+	return &api.Finding{
+		Kind: "worker-stuck", Severity: api.SeverityWarning, Chain: api.NullString(c.ID),
+		Title:  "Worker " + who + " does not give " + c.ID + " back.",
+		Cause:  "It has not yielded within handover_timeout, so the chain was taken off its list. Nobody acts for it until it is released, or a lease has passed.",
+		Advice: "See the log of that worker. If it needs more time: holdfast config set handover_timeout=DURATION",
+	}
+}
+
+func (r *report) poolFull(p *Pool) *api.Finding {
+	if !p.OnDemand || p.ChainsMax == nil || p.Chains < *p.ChainsMax {
+		return nil
+	}
+	return &api.Finding{
+		Kind: "pool-full", Severity: api.SeverityWarning, Title: "Pool " + p.ID + " is full.",
+		Cause:  fmt.Sprintf("It has %s, and chains_max is %s, so the first use of a key fails.", plural(p.Chains, "chain", "chains"), num(*p.ChainsMax)),
+		Advice: api.NullString("Let its workers release idle chains, or raise the limit: holdfast pool update " + p.ID + " --chains-max N"),
+	}
+}
+
+// renewals names the shortest lease in whole seconds that brings the renewals down to renewalsMax.
+func (r *report) renewals() {
+	perLease := r.pooled().Workers * renewalsPerLease
+	if r.Lease == 0 || float64(perLease) <= renewalsMax*r.Lease.Seconds() {
+		return
+	}
+	needed := time.Duration((perLease+renewalsMax-1)/renewalsMax) * time.Second
+	r.add(api.SeverityWarning, "lease-short", "The lease is too short for "+plural(r.pooled().Workers, "worker", "workers")+".",
+		fmt.Sprintf("With %s, they renew it %s times a second. Above %s, the servers may fall behind, and owners lose their chains.",
+			span(r.Lease), num(int(float64(perLease)/r.Lease.Seconds())), num(renewalsMax)),
+		"A longer lease also makes failovers that much slower. To set it: holdfast config set lease_ttl="+needed.String())
+}

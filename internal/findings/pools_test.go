@@ -1,0 +1,112 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// addPool adds a pool, and counts it as a server does.
+func (in *Input) addPool(p Pool) {
+	s := in.Status
+	all := in.pooled()
+	all.Total, all.Workers, all.Chains, all.Vacant = all.Total+1, all.Workers+p.Workers, all.Chains+p.Chains, all.Vacant+p.Vacant
+	s.Chains.Total, s.Chains.Healthy = s.Chains.Total+p.Chains, s.Chains.Healthy+p.Chains
+	s.Owned.Total, s.Owned.Vacant = s.Owned.Total+p.Chains, s.Owned.Vacant+p.Vacant
+	s.Pools, in.Pools = &all, append(in.Pools, p)
+}
+
+// rooms returns a pool of 64 chains, some of which have been vacant for a while.
+func rooms(workers, vacant int, age time.Duration) Pool {
+	p := Pool{Pool: api.Pool{ID: "rooms", Workers: workers, Chains: 64, Vacant: vacant}}
+	if vacant > 0 {
+		p.Longest = &api.Chain{ID: "rooms-7", Vacant: &api.Vacancy{Since: now - api.ClusterTime(age), Why: "every worker is stopping"}}
+	}
+	return p
+}
+
+func poolExamples() []example {
+	with := func(p Pool) func(*Input, *api.ClusterStatus) {
+		return func(in *Input, _ *api.ClusterStatus) { in.addPool(p) }
+	}
+	braked, stuck, continuing := rooms(2, 40, time.Minute), rooms(4, 0, 0), rooms(4, 0, 0)
+	braked.Brake, continuing.OnSilence = &api.Brake{ChainsMax: 12}, api.OnSilenceContinue
+	stuck.Revoked = &api.Chain{ID: "rooms-7", Owner: &api.Owner{Node: "rooms:31", Name: "pod-7"}}
+	return []example{
+		{"a healthy pool", 3, with(rooms(4, 0, 0)), ""},
+		{"between two owners", 3, with(rooms(4, 16, time.Second)), ""},
+		{"no workers", 3, with(rooms(0, 64, 0)), "pool-no-workers"},
+		{"no workers for first uses", 3, with(Pool{Pool: api.Pool{ID: "chat", OnDemand: true}}), "pool-no-workers"},
+		{"a deleted pool", 3, with(Pool{Pool: api.Pool{ID: "chat", Deleted: true}}), ""},
+		{"the brake", 3, with(braked), "pool-vacant pool-brake"},
+		{"a worker that does not yield", 3, with(stuck), "worker-stuck"},
+		{"a full pool", 3, with(Pool{Pool: api.Pool{ID: "chat", OnDemand: true, Workers: 1, Chains: 5, ChainsMax: new(5)}}), "pool-full"},
+		{"pools after a restore", 3, func(in *Input, s *api.ClusterStatus) {
+			in.addPool(rooms(4, 64, time.Minute))
+			s.Pools.Held = true
+		}, "pools-held"},
+		{"owners that continue", 3, func(in *Input, s *api.ClusterStatus) {
+			s.Owned.Total = 0
+			in.addPool(continuing)
+			in.loseLeader()
+		}, "no-leader"},
+		{"ten thousand workers", 3, with(rooms(10_000, 0, 0)), "lease-short"},
+	}
+}
+
+// W5: above 5,000 renewals a second, the status says which lease_ttl to set. With that one it is
+// silent, and with a second less it is not.
+func TestLeaseForManyWorkers(t *testing.T) {
+	advice := func(workers int, lease time.Duration) string {
+		in := well(3)
+		in.Lease, in.LeaseTTL, in.Status.Owned.LeaseTTL = lease, lease, api.Duration(lease)
+		in.addPool(rooms(workers/2, 0, 0))
+		in.addPool(rooms(workers-workers/2, 0, 0))
+		if found := Of(in); len(found) > 0 {
+			return string(found[0].Advice)
+		}
+		return ""
+	}
+	for workers, want := range map[int]time.Duration{5001: 6 * time.Second, 10_000: 10 * time.Second, 70_500: 71 * time.Second} {
+		if got := advice(workers, want-time.Second); !strings.HasSuffix(got, "holdfast config set lease_ttl="+want.String()) {
+			t.Errorf("%d workers: advice %q, want a lease of %v", workers, got, want)
+		}
+		if got := advice(workers, want); got != "" {
+			t.Errorf("%d workers with a lease of %v: advice %q", workers, want, got)
+		}
+	}
+}
+
+// Hundreds of pools with the same fault must not give hundreds of findings.
+func TestManyPools(t *testing.T) {
+	in := well(3)
+	for i := range 300 {
+		p := rooms(0, 64, 0)
+		p.ID = fmt.Sprintf("p%03d", i)
+		in.addPool(p)
+	}
+	found := Of(in)
+	if len(found) != poolsMax+1 || found[0].Pool != "p000" || !strings.HasPrefix(found[poolsMax].Title, "290 more pools") {
+		t.Errorf("%d findings, the last is %+v", len(found), found[len(found)-1])
+	}
+}
+
+// The summary of a cluster that has only pools must not speak of copies that it keeps.
+func TestSummaryOfPools(t *testing.T) {
+	in := well(3)
+	in.Status.Chains, in.Status.Owned.Total = api.ChainCounts{}, 0
+	in.addPool(rooms(4, 0, 0))
+	got := Summarize(in, []api.NodeBrief{{ID: "n1", State: "alive", CanStop: true}, {ID: "n2", State: "alive", CanStop: true}}, &Singles{})
+	want := api.Summary{
+		Headline: says("", "All is well.", "1 pool with 4 workers and 64 chains, served by 3 nodes."),
+		Safe:     says("", "None is kept here.", "The chains of pools have no copies: their workers store the data."),
+		Stop:     says("", "Any one of them.", "Workers go on with the other servers."),
+		Doing:    says("", "Renewing leases.", ""),
+	}
+	if *got != want {
+		t.Errorf("got %+v\nwant %+v", *got, want)
+	}
+}

@@ -1,6 +1,7 @@
 // The acts that the page offers. Each asks for a reason, and first shows what can-stop says.
 import { Fragment, h } from 'preact';
 import { useState } from 'preact/hooks';
+import { APIChain } from './api';
 import { useCanStop } from './ask';
 import { Live } from './live';
 import { Chain, Node, World } from './model';
@@ -44,9 +45,14 @@ function handover(c: Chain): Deed[] {
   }];
 }
 
+/** The leader chooses the next worker: there may be thousands. */
+function handoverInPool(c: APIChain): Deed[] {
+  return [{ name: 'Hand over', says: `${c.owner?.node} gives it back, and another worker owns it.`, path: `/v1/chains/${encodeURIComponent(c.id)}/handover` }];
+}
+
 /** Acts offers what can be done with a node or a chain. */
-export function Acts({ live, w, node, chain }: { live: Live; w: World; node?: Node; chain?: Chain }) {
-  const [chosen, choose] = useState(''), deeds = node ? deedsOf(node) : handover(chain!), deed = deeds.find((d) => d.name === chosen);
+export function Acts({ live, w, node, chain, pooled }: { live: Live; w: World; node?: Node; chain?: Chain; pooled?: APIChain }) {
+  const [chosen, choose] = useState(''), deeds = node ? deedsOf(node) : pooled ? handoverInPool(pooled) : handover(chain!), deed = deeds.find((d) => d.name === chosen);
   const close = () => {
     document.querySelector<HTMLElement>('.acts [aria-expanded=true]')?.focus();
     choose('');

@@ -34,11 +34,41 @@ export interface Status {
     unavailable: number; unplaceable: number; quarantined: number;
   };
   owned: { total: number };
+  pools?: { total: number; chains: number; list: Pool[] }; // their chains are among those above
   moves_open: number;
   gossip: { alive: string[]; silent: string[] } | null;
   freeze: { reason: string; actor: string } | null;
   findings?: Finding[];
   repair_pause: { nodes: string[] } | null;
+}
+
+export interface Pool {
+  id: string;
+  slots: number | null;
+  on_demand: boolean;
+  on_silence: string;
+  chains_max: number | null;
+  deleted: boolean;
+  workers: number;
+  chains: number;
+  vacant: number;
+  brake: { chains_max: number } | null;
+}
+
+export interface Worker {
+  node: string;
+  name: string | null;
+  address: string | null;
+  zone: string | null;
+  stopping: boolean;
+  chains: number;
+  load: number | null;
+}
+
+export interface ChainOwner {
+  chain: string;
+  owner: string | null;
+  vacant: string | null;
 }
 
 export interface NodeBrief {
@@ -66,13 +96,15 @@ export interface Activity {
 
 export interface APIChain {
   id: string;
-  spec: { desired: number; owned: boolean };
+  revision: number;
+  key?: string;
+  spec: { desired: number; owned: boolean; pool?: string };
   holders: { node: string; phase: string; marks: string[]; source: string | null }[];
   moves: { from: string | null; to: string; bytes_done: number; bytes_total: number }[];
   last_rebalance: number | null;
   cooldown_remaining: number;
   content: { size: number } | null;
-  owner: { node: string } | null;
+  owner: { node: string; name?: string; address: string; token: number; state: string } | null;
   vacant: { why: string } | null;
 }
 

@@ -20,7 +20,7 @@ export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; l
     return <main><Says head={{ tone: 'blind', title: `“${id}” is not shown here.`, more }} w={null} /></main>;
   }
   if (!c) {
-    const head: Head = { tone: 'blind', title: w.past ? `There was no chain “${id}”.` : `There is no chain “${id}”.`, more: `${plural(w.chains.length, 'chain')} ${w.past ? 'existed then' : 'exist'}. It may have been created later, or deleted.` };
+    const head: Head = { tone: 'blind', title: w.past ? `There was no chain “${id}”.` : `There is no chain “${id}”.`, more: `${plural(w.chains.length + (w.past ? 0 : live.pooled), 'chain')} ${w.past ? 'existed then' : 'exist'}. It may have been created later, or deleted.` };
     return <main><Says head={head} w={null} /></main>;
   }
   return (
@@ -186,7 +186,7 @@ function Rated({ s, has, floor, w }: { s: Score; has?: boolean; floor: number; w
   );
 }
 
-function Decisions({ f, w, log }: { f: Film; w: World; log: Decision[] }) {
+export function Decisions({ f, w, log }: { f: Film; w: World; log: Decision[] }) {
   const open = (e: MouseEvent, t: number) => {
     e.preventDefault();
     visit(t);

@@ -1,5 +1,5 @@
 // What the page knows of the cluster, and what it draws.
-import { Activity, Status } from './api';
+import { Activity, Pool, Status } from './api';
 
 export type Counts = Status['chains'] & { moving: number };
 
@@ -103,7 +103,8 @@ export interface Film {
   term: number;
   voters: string[];
   members: Member[];
-  chains: Chain[];
+  chains: Chain[]; // without those of pools
+  pools: Pool[]; // of now
   log: Decision[]; // accepted ones, oldest first
   acts: Act[]; // oldest first
   settings: Settings;
@@ -120,6 +121,7 @@ export interface World {
   past: boolean;
   nodes: Node[];
   chains: Chain[];
+  pools: Pool[]; // none in the past
   leader: string | null;
   term: number;
   voters: string[];

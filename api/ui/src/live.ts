@@ -148,7 +148,17 @@ export class Live {
   }
 
   get small(): boolean {
-    return (this.overview?.status.chains.total ?? 0) <= CHAINS_MAX;
+    return (this.overview?.status.chains.total ?? 0) - this.pooled <= CHAINS_MAX;
+  }
+
+  /** How many chains belong to pools. They have no copies, and are not in the film. */
+  get pooled(): number {
+    return this.overview?.status.pools?.chains ?? 0;
+  }
+
+  /** The parameter that keeps those out of a list. A node without pools may be too old to know it. */
+  get unpooled(): string {
+    return this.overview?.status.pools ? '&pool=-' : '';
   }
 
   private async load() {
@@ -172,8 +182,8 @@ export class Live {
     let after = '', revision = 0;
     do {
       const page = await this.call<ChainList>(
-        `/v1/chains?consistency=stale&limit=${PAGE}&after=${encodeURIComponent(after)}`);
-      for (const c of page.chains) all.set(c.id, c);
+        `/v1/chains?consistency=stale&limit=${PAGE}&after=${encodeURIComponent(after)}${this.unpooled}`);
+      for (const c of page.chains) if (!c.spec.pool) all.set(c.id, c);
       revision ||= page.revision;
       after = page.next ?? '';
     } while (after);
@@ -186,9 +196,9 @@ export class Live {
     if (!this.small) return;
     if (!this.revision) return this.list();
     for (let more = true; more; ) {
-      const page = await this.call<ChainList>(`/v1/chains?consistency=stale&limit=${PAGE}&since=${this.revision}`);
+      const page = await this.call<ChainList>(`/v1/chains?consistency=stale&limit=${PAGE}&since=${this.revision}${this.unpooled}`);
       if (page.reset) return this.list();
-      for (const c of page.chains) this.chains.set(c.id, c);
+      for (const c of page.chains) if (!c.spec.pool) this.chains.set(c.id, c);
       for (const id of page.deleted) this.chains.delete(id);
       this.revision = page.revision;
       more = page.chains.length + page.deleted.length >= PAGE;
@@ -222,7 +232,7 @@ export class Live {
 
   /** Loads what is new in the lists of decisions and acts. */
   private async history() {
-    const max = this.small ? DECISIONS_MAX : PAGE;
+    const max = this.small && this.pooled <= CHAINS_MAX ? DECISIONS_MAX : PAGE;
     const [log, acts] = await Promise.all([
       this.newer<APIDecision>('decisions', this.log[0]?.revision ?? 0, max),
       this.newer<APIAct>('audit', this.acts[0]?.revision ?? 0, ACTS_MAX),
@@ -262,7 +272,7 @@ export class Live {
   /** Makes the film of what is known. */
   private build() {
     const o = this.overview!;
-    const clock = o.status.cluster_time;
+    const clock = o.status.cluster_time, counts = o.status.chains;
     const wall = (clusterTime: number) => this.now() - (clock - clusterTime) * 1000;
     const log = logOf(this.log, this.chains), now = this.now();
     const begin = this.whole ? 0 : Date.parse(this.log.at(-1)!.wall_time) + 1;
@@ -277,7 +287,8 @@ export class Live {
         state: n.heard === false && n.state === 'alive' ? 'suspect' : n.state,
       })),
       chains: [...this.chains.values()].map((c) => chainOf(c, wall)).sort((a, b) => (a.id < b.id ? -1 : 1)),
-      counts: this.small ? null : { ...o.status.chains, moving: o.status.moves_open }, activity: this.activity,
+      counts: this.small ? null : { ...counts, total: counts.total - this.pooled, healthy: counts.healthy - this.pooled, moving: o.status.moves_open },
+      pools: o.status.pools?.list ?? [], activity: this.activity,
       log: withStates(log, this.activity), acts: this.acts.map(actOf).reverse(), settings: this.settings, progress: new Map(),
       stop: new Map(o.nodes.map((n: NodeBrief) => [n.id, { ok: n.can_stop, why: n.blocker ?? '' }])),
     };

@@ -8,6 +8,7 @@ import { worldAt } from './model';
 import { NodePage } from './node';
 import { PastBar, Says, Top } from './parts';
 import { Past } from './past';
+import { PoolChainPage, PoolPage } from './pools';
 import { bind, onKey, view } from './state';
 import { parse } from './text';
 import { Token } from './token';
@@ -52,6 +53,9 @@ function App() {
       {moment && <PastBar t={moment.t} now={now} exact={!!moment.chains} live={live} />}
       {!f || !w || (moment && !w.nodes.length) ? <Unknown why={moment?.error ?? (f ? 'the cluster did not exist yet' : '')} />
         : view.page && !moment && live.via.state === 'lost' ? <main><Says head={disconnected(live.via)} w={null} /></main>
+        : view.page === 'pool' ? <PoolPage key={view.id} f={f} w={w} id={view.id} live={live} />
+        : view.page === 'chain' && live.pooled && !w.chains.some((c) => c.id === view.id)
+          ? <PoolChainPage key={view.id} f={f} w={w} id={view.id} live={live}><ChainPage f={f} w={w} id={view.id} live={live} /></PoolChainPage>
         : view.page === 'chain' ? <ChainPage key={view.id} f={f} w={w} id={view.id} live={live} />
         : view.page === 'node' ? <NodePage key={view.id} f={f} w={w} id={view.id} live={live} />
         : <Overview f={f} w={w} live={live} />}

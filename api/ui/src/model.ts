@@ -222,7 +222,7 @@ export function worldAt(film: Film, t: number, exact?: Chain[]): World {
     }
   }
   return {
-    t, past, nodes, chains, leader, term: past ? (lead?.term ?? 0) : film.term, voters: film.voters,
+    t, past, nodes, chains, pools: past ? [] : film.pools, leader, term: past ? (lead?.term ?? 0) : film.term, voters: film.voters,
     short: chains.filter((c) => c.state === 'short'),
     gone: chains.filter((c) => c.state === 'gone'),
     moving: chains.filter((c) => [...c.copies.values()].some((k) => k.pulling)),

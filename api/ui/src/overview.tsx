@@ -7,6 +7,7 @@ import { Live, NODES_MAX } from './live';
 import { Lanes, Strands, rowsOf } from './loom';
 import { Film, World } from './model';
 import { Rich, Says, Story, Transport } from './parts';
+import { Pools } from './pools';
 import { go, set, spanOf, view, visit } from './state';
 import { story } from './story';
 import { Answer, answers, answersThen, disconnected, headline, headlineThen, plural, span, toneOf } from './words';
@@ -23,13 +24,14 @@ export const isPhone = () => document.documentElement.clientWidth < 700;
 const STRANDS_MAX = 60;
 
 export function Overview({ f, w, live }: { f: Film; w: World; live: Live }) {
-  const some = f.counts ? f.counts.total > 0 : w.chains.length > 0;
+  const some = f.pools.length > 0 || (f.counts ? f.counts.total > 0 : w.chains.length > 0);
   const lost = live.via.state === 'lost' && !w.past, o = live.overview!;
   return (
     <main>
       <Says head={lost ? disconnected(live.via) : w.past ? headlineThen(f, w) : headline(o)} w={w} />
       {!w.past && !lost && <Findings o={o} w={w} />}
       {some && <Answers all={w.past ? answersThen(f, w) : answers(o)} w={w} lost={lost ? live.via.since : 0} />}
+      <Pools w={w} total={o.status.pools?.total ?? 0} />
       {!some ? !w.past && <First f={f} /> : w.nodes.length <= NODES_MAX || f.until < f.now ? <Loom f={f} w={w} stale={lost} /> : f.activity && <Fragment><Bands f={f} w={w} a={f.activity} /><BandsLegend /></Fragment>}
       {w.moving.length > 0 && <Way f={f} w={w} />}
       {some && <Story f={f} w={w} />}
@@ -72,7 +74,7 @@ function Loom({ f, w, stale }: { f: Film; w: World; stale: boolean }) {
       <div>
         {bars ? <Bars w={w} rows={phone ? rowsOf(n, names, row, 44) : rows} width={left} label={label} focus={focus} onFocus={(chain) => set({ chain })} onOpen={go} />
         : <Strands w={w} rows={phone ? rowsOf(n, names, row, 44) : rows} width={left} label={label} focus={focus} onFocus={(chain) => set({ chain })} onOpen={go} />}
-        <Legend owners={w.chains.some((c) => c.owned)} bars={bars} />
+        {(bars || w.chains.length > 0) && <Legend owners={w.chains.some((c) => c.owned)} bars={bars} />}
       </div>
       <div class="right">
         <Lanes

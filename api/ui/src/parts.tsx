@@ -52,6 +52,7 @@ function Find({ w }: { w: World }) {
   const chains = find ? w.chains.filter((c) => c.id.includes(find)).slice(0, HITS_MAX) : [];
   const hits = [
     ...nodes.map((n) => ({ id: n.id, page: 'node/', says: n.up ? plural(n.copies, 'copy', 'copies') : 'no answer' })),
+    ...w.pools.filter((p) => find && p.id.includes(find)).map((p) => ({ id: p.id, page: 'pool/', says: `pool, ${plural(p.workers, 'worker')}` })),
     ...chains.map((c) => ({ id: c.id, page: 'chain/', says: `on ${list([...c.copies.keys()].sort())}` })),
   ].slice(0, HITS_MAX);
   const open = (page: string) => {
@@ -111,7 +112,10 @@ const known = new WeakMap<World, Map<string, string>>();
 function pagesOf(w: World): Map<string, string> {
   let pages = known.get(w);
   if (!pages) {
-    pages = new Map([...w.chains.map((c) => [c.id, 'chain/' + c.id] as const), ...w.nodes.map((n) => [n.id, 'node/' + n.id] as const)]);
+    pages = new Map([
+      ...w.pools.map((p) => [p.id, 'pool/' + p.id] as const), ...w.chains.map((c) => [c.id, 'chain/' + c.id] as const),
+      ...w.nodes.map((n) => [n.id, 'node/' + n.id] as const),
+    ]);
     known.set(w, pages);
   }
   return pages;
@@ -129,7 +133,7 @@ export function Rich({ text, w }: { text: string; w: World | null }) {
 }
 
 /** Words of our sentences, which may be names, too. */
-const PLAIN = new Set(['a', 'chain', 'copy', 'node', 'copies', 'one', 'all', 'is', 'not', 'data', 'log']);
+const PLAIN = new Set(['a', 'chain', 'copy', 'node', 'copies', 'one', 'all', 'is', 'not', 'data', 'log', 'pool', 'worker', 'workers']);
 
 export function Transport() {
   return (

@@ -65,8 +65,8 @@ export class Past {
   private async list(t: number): Promise<ChainList> {
     const chains: APIChain[] = [];
     for (let after = ''; chains.length < CHAINS_MAX; ) {
-      const page = await this.get<ChainList>('chains', `at=${new Date(t).toISOString()}&after=${encodeURIComponent(after)}`);
-      chains.push(...page.chains);
+      const page = await this.get<ChainList>('chains', `at=${new Date(t).toISOString()}&after=${encodeURIComponent(after)}${this.live.unpooled}`);
+      chains.push(...page.chains.filter((c) => !c.spec.pool));
       if (!page.next) return { ...page, chains };
       after = page.next;
     }

@@ -5,7 +5,7 @@ import { Span } from './loom';
 import { fold } from './time';
 
 export interface View {
-  page: string; // '', chain or node
+  page: string; // '', chain, node or pool
   id: string;
   at: number | null; // null: now
   chain: string | null; // pointed at

@@ -108,6 +108,7 @@ export function headlineThen(f: Film, w: World): Head {
   const more = lack ? `${plural(lack, 'chain has', 'chains have')} fewer copies than wanted.` : '';
   if (w.gone.length) return { tone: 'gone', title: `${who}${list(ids(w.gone))} cannot be read.`, more };
   if (who || more) return { tone: 'short', title: who || more, more: who && more };
+  if (!w.chains.length && f.pools.length) return { tone: 'well', title: 'Every machine answers.', more: 'The list below tells what happened in the pools.' };
   return { tone: 'well', title: 'All is well.', more: `${plural(w.chains.length, 'chain')} on ${plural(w.nodes.length, 'node')}, each with all its copies.` };
 }
 
@@ -130,7 +131,7 @@ export function due(f: Film, w: World): Due | null {
 
 /** answersThen answers the three questions for a moment of the past. */
 export function answersThen(f: Film, w: World): Answer[] {
-  if (f.counts) return [];
+  if (f.counts || !w.chains.length) return [];
   const thin = w.chains.filter((c) => c.live === 1), lack = w.short.length + w.gone.length;
   const ok = w.nodes.filter((n) => n.up && !thin.some((c) => c.copies.get(n.id)?.live));
   const coming = w.moving.flatMap((c) => [...c.copies.values()].filter((k) => k.pulling)).length;

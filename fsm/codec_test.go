@@ -253,7 +253,7 @@ func FuzzDecodeBatch(f *testing.F) {
 // snapshot must survive writing, reading and Rewrite. The test corrects the checksum, so
 // that the code behind it is reached.
 func FuzzRestore(f *testing.F) {
-	for _, seed := range [][]byte{readGolden(f, "snapshot"), viewBytes(f, New().View()), []byte(snapshotMagic)} {
+	for _, seed := range [][]byte{readGolden(f, "snapshot"), readGolden(f, "snapshot-10"), viewBytes(f, New().View()), []byte(snapshotMagic)} {
 		f.Add(seed[:max(len(seed)-sha256.Size, 0)])
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

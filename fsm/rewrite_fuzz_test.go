@@ -31,7 +31,7 @@ func present(t testing.TB) *rig {
 // checksum.
 func FuzzRewrite(f *testing.F) {
 	grown := present(f)
-	for _, seed := range [][]byte{readGolden(f, "snapshot"), viewBytes(f, grown.m.View()), viewBytes(f, New().View())} {
+	for _, seed := range [][]byte{readGolden(f, "snapshot"), readGolden(f, "snapshot-10"), viewBytes(f, grown.m.View()), viewBytes(f, New().View())} {
 		f.Add(seed[:len(seed)-sha256.Size])
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

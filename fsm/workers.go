@@ -251,6 +251,9 @@ func (t *tx) freeChains(b *FreeChains) Result {
 // owner at the release. The caller gives the chain a new revision.
 func (t *tx) handOverInPool(c *placement.Chain, to placement.NodeID, cause placement.YieldCause) placement.Verdict {
 	o, v := t.owners.of(c.ID), t.live()
+	if w := v.WorkerAt(to); w != nil {
+		to = w.Node() // in its usual spelling
+	}
 	switch {
 	case cause != placement.YieldOperator && cause != placement.YieldBalance:
 		return placement.Refuse(placement.Invalid, "cause: %q does not begin a hand-over in a pool", cause)
@@ -264,7 +267,6 @@ func (t *tx) handOverInPool(c *placement.Chain, to placement.NodeID, cause place
 		if verdict := v.MayOwn(c, to); !verdict.OK() {
 			return verdict
 		}
-		to = v.WorkerAt(to).Node() // in its usual spelling
 	case !t.hasOtherWorker(o):
 		return placement.Refuse(placement.IneligibleTarget, "pool %s has no other worker that can own chain %s", o.Pool, c.ID)
 	}

@@ -206,6 +206,8 @@ type ChainOwner struct {
 	Pool    NullString `json:"pool,omitempty" required:"false"`
 	Address NullString `json:"address,omitempty" required:"false"` // of the worker's service
 	Zone    NullString `json:"zone,omitempty" required:"false"`
+	// Yielding says that the worker was asked to give the chain back. It may close its port soon.
+	Yielding bool `json:"yielding,omitempty" required:"false"`
 }
 
 // BatchPut is the body of POST /v1/chains:batch.

@@ -41,8 +41,14 @@ const (
 	HeaderCluster = "Holdfast-Cluster"
 	// HeaderIdempotencyKey identifies a write, so that a retry does not apply it again.
 	HeaderIdempotencyKey = "Idempotency-Key"
-	// HeaderOwnerToken is the token of a chain's owner, for content writes.
+	// HeaderOwnerToken is the token of a chain's owner, for content writes. A proxy sends it to the
+	// owner's service, with HeaderChain and HeaderKey.
 	HeaderOwnerToken = "Holdfast-Owner-Token"
+	// HeaderChain is the chain of a request to a service.
+	HeaderChain = "Holdfast-Chain"
+	// HeaderKey is the key of such a request. "%", blanks and all but printable ASCII are
+	// percent-encoded.
+	HeaderKey = "Holdfast-Key"
 	// HeaderLastEventID is the last event that the client received.
 	HeaderLastEventID = "Last-Event-ID"
 )

@@ -54,7 +54,9 @@ func isTimeout(err error) bool {
 // unsent reports whether an attempt failed before any of the request was sent.
 func unsent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial" || errors.Is(err, errMovedUnsent)
+	// net/http does not export this error. The connection had ended before the request got to it.
+	const closedIdle = "http: server closed idle connection"
+	return ok && op.Op == "dial" || errors.Is(err, errMovedUnsent) || err.Error() == closedIdle
 }
 
 // attempt is a request on its way to one node.
@@ -63,6 +65,7 @@ type attempt struct {
 	chain      string
 	to         string // address of the node
 	owner      string // address of the owner when the node was chosen
+	token      uint64 // of that owner
 	repeatable bool
 	cancel     context.CancelCauseFunc
 
@@ -75,7 +78,7 @@ type attempt struct {
 // answer is to be expected or needed from this node.
 func (d *Directory) send(r *http.Request, chain string, to Target) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
-	a := &attempt{d: d, chain: chain, to: to.Address, owner: to.Address, repeatable: repeatable(r), cancel: cancel}
+	a := &attempt{d: d, chain: chain, to: to.Address, owner: to.Address, token: to.Token, repeatable: repeatable(r), cancel: cancel}
 	if to.Token == 0 { // it may be another holder, which is asked for the owner
 		a.owner = d.find(chain).owner.Address
 	}
@@ -115,8 +118,10 @@ func (a *attempt) watch(ctx context.Context) {
 	for moved := false; !a.settled.Load(); {
 		_, fails := a.d.failing.Load(a.to)
 		before, now := moved, a.d.find(a.chain).owner.Address
-		moved = moved || now != "" && now != a.owner && now != a.to
-		if moved && (a.repeatable || before && fails || !a.d.lives(ctx, a.chain, a.to)) {
+		other := now != "" && now != a.owner && now != a.to
+		ended := a.d.cfg.exact() && a.d.ended(a.chain, a.token) // perhaps without a successor
+		moved = moved || other && (ended || !a.d.cfg.exact())   // after a lookup, the map may be behind
+		if moved && (a.repeatable || before && fails) || (moved || ended) && !a.d.lives(ctx, a.chain, a.to) {
 			if !a.settled.Swap(true) {
 				a.cancel(errMoved)
 			}

@@ -37,7 +37,17 @@ type Options struct {
 	// Logger receives a warning when the directory cannot follow the chains. Default:
 	// [slog.Default].
 	Logger *slog.Logger
+	// Pool selects the chains of one pool, in place of Prefix. Requests then name keys, which
+	// belong to chains as the pool says. A token with the role worker is enough.
+	Pool string
+	// Headers adds [api.HeaderChain], [api.HeaderKey] and [api.HeaderOwnerToken] to each request that
+	// is sent, and to the Request of its response.
+	Headers bool
 }
+
+// exact reports whether requests go only to owners that the cluster has named. The owner that a
+// service names in a refusal has no token.
+func (o *Options) exact() bool { return o.Pool != "" || o.Headers }
 
 // Times of a directory.
 const (
@@ -53,6 +63,11 @@ type Directory struct {
 	client *client.Client
 	seed   maphash.Seed // for the order of copies
 
+	keys     atomic.Pointer[mapping]
+	uses     sync.Map      // key → *use, while it is under way
+	revision atomic.Uint64 // up to which chains has all changes
+	endings  endings
+
 	chains  atomic.Pointer[table]
 	listing *table                   // being filled after a reset; belongs to follow
 	nodes   map[string]api.NodeState // belongs to follow
@@ -63,9 +78,10 @@ type Directory struct {
 	failing sync.Map // has the addresses of the services that fail their health check
 	signs   sync.Map // address → *sign, while an earlier owner is asked for one
 
-	mu   sync.Mutex
+	mu   sync.Mutex    // also for changes of keys
 	next chan struct{} // closed at the next change
 
+	life   context.Context // ends with Close
 	cancel context.CancelCauseFunc
 	ready  chan struct{} // closed when the first map is complete
 	done   chan struct{} // closed when follow has returned err
@@ -75,6 +91,9 @@ type Directory struct {
 // Open returns a directory once it knows all chains, or an error if ctx ends before that. Then it
 // follows their changes until [Directory.Close]; ctx has no effect any more.
 func Open(ctx context.Context, c *client.Client, o Options) (*Directory, error) {
+	if o.Pool != "" && o.Prefix != "" {
+		return nil, errors.New("both Pool and Prefix are set: use one of them")
+	}
 	if o.Wait == 0 {
 		o.Wait = defaultWait
 	}
@@ -93,8 +112,10 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Directory, error) 
 	following, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	d := &Directory{
 		cfg: o, client: c, seed: maphash.MakeSeed(), opened: time.Now(), next: make(chan struct{}),
-		cancel: cancel, ready: make(chan struct{}), done: make(chan struct{}),
+		life: following, cancel: cancel, ready: make(chan struct{}), done: make(chan struct{}),
+		endings: endings{byChain: map[string]map[*ending]struct{}{}},
 	}
+	d.keys.Store(new(mapping))
 	d.chains.Store(new(table))
 	go d.follow(following)
 	select {
@@ -118,8 +139,8 @@ func (d *Directory) Close() {
 	}
 }
 
-// Owner returns the node that may act alone for a chain, and false if the chain has no owner now or
-// is unknown. It takes tens of nanoseconds, and no network.
+// Owner returns the node or worker that may act alone for a chain, and false if the chain has no owner
+// with an address now, or is unknown. It takes tens of nanoseconds, and no network.
 func (d *Directory) Owner(chain string) (Target, bool) {
 	owner := d.find(chain).owner
 	return owner, owner.Address != ""
@@ -153,7 +174,11 @@ func (d *Directory) follow(ctx context.Context) {
 }
 
 func (d *Directory) watch(ctx context.Context) error {
-	for u, err := range d.client.Watch(ctx, d.cfg.Prefix, client.Position{}, client.OnlyOwners(), client.Heartbeat(heartbeat)) {
+	opts := []client.WatchOption{client.OnlyOwners(), client.Heartbeat(heartbeat), client.InPool(d.cfg.Pool)}
+	for u, err := range d.client.Watch(ctx, d.cfg.Prefix, client.Position{}, opts...) {
+		if err == nil {
+			err = d.checkPool(ctx, &u)
+		}
 		if err != nil {
 			return err
 		}
@@ -182,19 +207,27 @@ func (d *Directory) apply(u *client.Update) {
 	if !u.Complete {
 		return
 	}
-	if d.listing != nil {
+	reset := d.listing != nil
+	if reset {
+		d.revision.Store(0) // it may be that of another history
 		d.chains.Store(d.listing)
 		d.listing = nil
 	}
+	d.revision.Store(u.Position.Revision)
+	d.callEndings(u, reset)
+	d.silent.sweep()
 	if !u.AsOf.IsZero() {
 		d.asOf.Store(int64(u.AsOf.Sub(d.opened)))
 	}
-	d.behind.Store(len(u.Owners)+len(u.Deleted) >= api.LimitMax)
+	d.behind.Store(isFull(u))
 	if !d.isReady() {
 		close(d.ready)
 	}
 	d.announce()
 }
+
+// isFull reports whether an update has as many changes as fit one answer, so that more may follow.
+func isFull(u *client.Update) bool { return len(u.Owners)+len(u.Deleted) >= api.LimitMax }
 
 func (d *Directory) isReady() bool {
 	select {

@@ -12,6 +12,13 @@
 //
 // [Slots] divides many small keys among a fixed number of chains.
 //
+// # Pools
+//
+// With [Options].Pool, the owners are the workers of one pool, and requests name keys.
+// [Directory.Chain] maps a key to its chain as the pool says, and Transport and Forward create a chain
+// on demand at its first use. A worker's service uses the method Owned of its worker, and may refuse
+// with a plain status 421.
+//
 // # What a service must do
 //
 // Owners change. So each node must check for each request that it owns the chain, with the agent's
@@ -31,6 +38,6 @@
 // owner is gone ask the other copies' nodes for the new one.
 //
 // It does not balance load, limit rates or authenticate callers; services do this themselves.
-// Everything may be used from any goroutine. Each directory has one goroutine, which
-// [Directory.Close] ends.
+// Everything may be used from any goroutine. Each directory has one goroutine, and one for each first
+// use that is under way; [Directory.Close] ends them.
 package route

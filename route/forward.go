@@ -17,14 +17,15 @@ import (
 // bodyMax is how large a request may be that is kept, so that it can be sent again.
 const bodyMax = 1 << 20
 
-// chainKey is the context key of a forwarded request's chain.
-type chainKey struct{}
+// requestKey is the context key of what keyOf has returned for a forwarded request.
+type requestKey struct{}
 
 // Forward returns a handler for the service's own nodes, with which any of them accepts any request.
 // local serves those for chains that this node owns, and those for which keyOf returns "". The others
 // are sent to the owner, as by [Directory.Transport], and so are websockets. A node that gets such
 // a request and does not own the chain either refuses it with [Directory.Refuse], and does not send
-// it on. Forward requires [Options].Owned.
+// it on. Forward requires [Options].Owned. With [Options].Pool, keyOf returns a key, and the status
+// for an invalid one is 400.
 //
 // If no owner answers, the status is 503 for a request that may be sent again, and 502 for one that
 // ended with [ErrOutcomeUnknown].
@@ -34,8 +35,8 @@ func (d *Directory) Forward(keyOf func(*http.Request) string, local http.Handler
 	}
 	proxy := &httputil.ReverseProxy{
 		Transport: d.Transport(func(r *http.Request) string {
-			chain, _ := r.Context().Value(chainKey{}).(string)
-			return chain
+			key, _ := r.Context().Value(requestKey{}).(string)
+			return key
 		}),
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetXForwarded()
@@ -46,15 +47,19 @@ func (d *Directory) Forward(keyOf func(*http.Request) string, local http.Handler
 		ErrorLog:     slog.NewLogLogger(d.cfg.Logger.Handler(), slog.LevelInfo),
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		chain := keyOf(r)
+		key := keyOf(r)
+		chain := key
+		if d.cfg.Pool != "" {
+			chain, _ = d.Chain(key) // the transport reports the error
+		}
 		_, owned := d.cfg.Owned(placement.ChainID(chain))
 		switch {
-		case owned || chain == "":
+		case owned || key == "":
 			local.ServeHTTP(w, r)
 		case r.Header.Get(api.HeaderForwarded) != "":
 			d.Refuse(w, chain)
 		default:
-			r = r.WithContext(context.WithValue(r.Context(), chainKey{}, chain))
+			r = r.WithContext(context.WithValue(r.Context(), requestKey{}, key))
 			if err := keepBody(r); err != nil {
 				http.Error(w, "the request is not complete", http.StatusBadRequest)
 				return
@@ -93,14 +98,14 @@ func (d *Directory) answerFailure(w http.ResponseWriter, r *http.Request, err er
 		return
 	}
 	d.cfg.Logger.Info("cannot forward a request", "method", r.Method, "path", r.URL.Path, "error", err)
-	var p *api.Problem
-	if errors.As(err, &p) && p.Code == api.UnknownChain {
+	switch {
+	case hasCode(err, api.UnknownChain), hasCode(err, api.UnknownPool):
 		http.Error(w, "not found", http.StatusNotFound)
-		return
-	}
-	if errors.Is(err, ErrOutcomeUnknown) {
+	case hasCode(err, api.Invalid) && d.cfg.Pool != "":
+		http.Error(w, "the key of this request is invalid", http.StatusBadRequest)
+	case errors.Is(err, ErrOutcomeUnknown):
 		http.Error(w, "the node for this request did not answer, and may have processed it: the outcome is unknown", http.StatusBadGateway)
-		return
+	default:
+		http.Error(w, "the node for this request does not answer: try again", http.StatusServiceUnavailable)
 	}
-	http.Error(w, "the node for this request does not answer: try again", http.StatusServiceUnavailable)
 }

@@ -22,12 +22,22 @@ const idle = time.Second
 // confirmMax limits how long the cluster is asked about a chain that is not in the map.
 const confirmMax = 5 * time.Second
 
+// yieldWait is how long a request that cannot be repeated stays away from a worker that yields. That one
+// may exit right after its release, and close the connection on which the request is under way.
+const yieldWait = time.Second
+
 // search finds the node for one request, and the next one after each failed attempt.
 type search struct {
 	d        *Directory
-	chain    string
+	key      string
+	chain    string    // of the key
 	deadline time.Time // of all waiting, see Options.Wait
 	once     bool      // the request cannot be sent again, so it must reach the owner at once
+	unsafe   bool      // it must not be processed twice
+
+	using       *use // the lookup that is under way
+	used        *use // the last one that found an owner
+	misdirected bool // a worker has refused the request since the last lookup began
 
 	confirmed bool // the cluster says that the chain has owners
 	attempts  int
@@ -39,21 +49,20 @@ type search struct {
 	resume    time.Time     // when the pause is over
 }
 
-func (d *Directory) search(chain string) *search {
-	return &search{d: d, chain: chain, deadline: time.Now().Add(d.cfg.Wait), pause: pauseMin}
+func (d *Directory) search(key string) *search {
+	return &search{d: d, key: key, chain: key, deadline: time.Now().Add(d.cfg.Wait), pause: pauseMin}
 }
 
 // target returns the node that should get the request now. It waits for one until ctx ends.
 func (s *search) target(ctx context.Context) (Target, error) {
 	for {
 		changed := s.d.changed()
-		e := s.d.find(s.chain)
-		if !e.owned && !s.confirmed {
-			if err := s.confirm(ctx); err != nil {
-				return Target{}, err
-			}
-			s.confirmed = true
-			continue
+		e, err := s.entry(ctx)
+		if err != nil {
+			return Target{}, err
+		}
+		if e.worker && e.owner.Node != "" && e.owner.Address == "" {
+			return Target{}, fmt.Errorf("%s owns chain %s: %w", e.owner.Node, s.chain, ErrNoAddress)
 		}
 		to, wait := s.choose(e)
 		if wait <= 0 {
@@ -70,6 +79,7 @@ func (s *search) target(ctx context.Context) (Target, error) {
 			timer.Stop()
 			return Target{}, s.failure(e, context.Cause(ctx))
 		case <-changed:
+		case <-s.lookedUp():
 		case <-timer.C:
 		}
 		timer.Stop()
@@ -79,12 +89,27 @@ func (s *search) target(ctx context.Context) (Target, error) {
 	}
 }
 
+// entry returns what is known about the request's chain, or an error if waiting is of no use.
+func (s *search) entry(ctx context.Context) (*entry, error) {
+	if s.d.cfg.Pool != "" {
+		return s.inPool(ctx)
+	}
+	if e := s.d.find(s.chain); e.owned || s.confirmed {
+		return e, nil
+	}
+	s.confirmed = true
+	err := s.confirm(ctx)
+	return s.d.find(s.chain), err
+}
+
 // choose returns the node to ask now, or how long to wait before choosing again.
 func (s *search) choose(e *entry) (to Target, wait time.Duration) {
 	rest := time.Until(s.resume)
 	switch to = e.owner; {
 	case to.Address == "":
 		wait = idle
+	case s.unsafe && e.asked > 0 && time.Since(s.d.opened) < e.asked+yieldWait:
+		return to, e.asked + yieldWait - time.Since(s.d.opened)
 	case s.attempts > 0 && to.Token > s.token: // the failures were those of an earlier owner
 		return to, 0
 	case rest > 0 && (to.Address == s.last || s.attempts > 1):
@@ -93,7 +118,7 @@ func (s *search) choose(e *entry) (to Target, wait time.Duration) {
 		wait = s.d.silent.delay(to.Address)
 	}
 	failed := wait > 0 || to.Address == s.last
-	if !failed || rest > 0 || s.d.Age() < staleAfter && (s.once || !s.d.behind.Load()) {
+	if !failed || rest > 0 || s.d.cfg.exact() || s.d.Age() < staleAfter && (s.once || !s.d.behind.Load()) {
 		return to, wait
 	}
 	// There may be a newer owner of which the directory has not heard yet. Other holders know it.
@@ -117,13 +142,16 @@ func (s *search) confirm(ctx context.Context) error {
 	if !strings.HasPrefix(s.chain, s.d.cfg.Prefix) {
 		return fmt.Errorf("chain %q does not begin with %q, as this directory requires", s.chain, s.d.cfg.Prefix)
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmMax)
+	if _, err := s.d.Chain(s.key); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(confirmMax, s.d.cfg.Wait))
 	defer cancel()
 	chain, err := s.d.client.Chain(ctx, s.chain)
 	var p *api.Problem
 	switch {
 	case err == nil && chain.Owner == nil && chain.Vacant == nil:
-		return fmt.Errorf("chain %s has no owners: set owned in its spec", s.chain)
+		return api.NewProblem(api.NoOwner, "chain %s has no owners: set owned in its spec", s.chain)
 	case errors.As(err, &p) && !p.Code.Retryable():
 		return err
 	}

@@ -8,7 +8,10 @@ import (
 // suspects are the nodes whose last request got no answer. Requests for them wait, except for one at
 // a time, in growing intervals, which first asks for a sign of life. With any answer, the suspicion is
 // over. So a dead node swallows no more requests, and a wrong suspicion lasts milliseconds.
-type suspects struct{ byAddress sync.Map } // string → *suspect
+type suspects struct {
+	byAddress sync.Map  // string → *suspect
+	swept     time.Time // belongs to the caller of sweep
+}
 
 type suspect struct {
 	mu    sync.Mutex
@@ -24,11 +27,17 @@ const (
 
 // add records that a request got no answer.
 func (s *suspects) add(address string) {
+	s.byAddress.LoadOrStore(address, &suspect{next: time.Now().Add(trialMin), pause: trialMin})
+}
+
+// sweep forgets the suspects that nobody needs any more, at most once a minute.
+func (s *suspects) sweep() {
 	now := time.Now()
-	if _, known := s.byAddress.LoadOrStore(address, &suspect{next: now.Add(trialMin), pause: trialMin}); known {
+	if now.Sub(s.swept) < time.Minute {
 		return
 	}
-	s.byAddress.Range(func(key, one any) bool { // forget those that nobody needs any more
+	s.swept = now
+	s.byAddress.Range(func(key, one any) bool {
 		if x, ok := one.(*suspect); ok && x.since(now) > time.Minute {
 			s.byAddress.CompareAndDelete(key, one)
 		}

@@ -5,12 +5,13 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync"
+	"time"
 	"unique"
 
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
-// Target is the service on one node.
+// Target is the service on one node or worker.
 type Target struct {
 	Node    string // id; "" if only the address is known, from the answer of another node
 	Address string // host:port of the service, or of the node's API if it has none
@@ -29,6 +30,9 @@ type entry struct {
 	vacant   string   // why the chain has no owner
 	on       []string // nodes with a copy that is live if the node is alive
 	copies   []Target // the live ones
+
+	worker bool          // the chain is of a pool, so its owner is not among the nodes
+	asked  time.Duration // after Directory.opened: since when that owner is known to yield; 0 = it does not
 }
 
 // find returns the entry of a chain, which is empty if the chain is not in the map.
@@ -44,6 +48,15 @@ func (d *Directory) newEntry(c *api.ChainOwner) *entry {
 	e := &entry{
 		revision: c.Revision, owned: c.Owner != "" || c.Vacant != "", vacant: shared(string(c.Vacant)),
 		owner: Target{Node: shared(string(c.Owner)), Token: c.Token}, on: make([]string, len(c.Copies)),
+	}
+	if c.Pool != "" {
+		e.worker, e.owner.Address, e.owner.Zone = true, shared(string(c.Address)), shared(string(c.Zone))
+		if old := d.find(c.Chain); c.Yielding && old.owner.Token == c.Token && old.asked > 0 {
+			e.asked = old.asked
+		} else if c.Yielding {
+			e.asked = max(time.Since(d.opened), 1)
+		}
+		return e
 	}
 	for i, node := range c.Copies {
 		e.on[i] = shared(node)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -29,7 +30,8 @@ type transport struct {
 
 // Transport returns a transport for [http.Client] that sends each request to the owner of the chain
 // that keyOf returns. The host of the URL is only passed on, as the Host header; a service
-// address with https:// sets the scheme.
+// address with https:// sets the scheme. With [Options].Pool, keyOf returns a key, and a chain on
+// demand is created at its first use.
 //
 // A request waits while the chain has no owner, or one that cannot be reached, until its context
 // ends or [Options].Wait is over. It is sent again only if that is safe: if no connection could be
@@ -45,22 +47,26 @@ func (d *Directory) Transport(keyOf func(*http.Request) string) http.RoundTrippe
 
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	chain := t.keyOf(r)
-	if chain == "" {
+	key := t.keyOf(r)
+	if key == "" {
 		closeBody(r)
 		return nil, errors.New("the request belongs to no chain")
 	}
-	s := t.d.search(chain)
-	s.once = !rewindable(r)
+	s := t.d.search(key)
+	s.once, s.unsafe = !rewindable(r), !repeatable(r)
 	for {
 		to, err := s.target(r.Context())
 		if err != nil {
 			closeBody(r)
 			return nil, err
 		}
+		chain := s.chain
 		if err := t.d.probe(r.Context(), chain, to); err != nil {
 			s.failed(err)
 			continue
+		}
+		if t.d.cfg.Headers {
+			r = withHeaders(r, key, chain, to.Token)
 		}
 		resp, err := t.d.send(r, chain, to)
 		t.d.judge(r.Context(), to, err)
@@ -70,6 +76,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 				resp.Request = r // not the one with the node's address
 				return resp, nil
 			}
+			s.misdirected = true
 			_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // so that the connection can be used again
 			resp.Body.Close()
 		} else if !s.mayRepeat(r, err) {
@@ -143,10 +150,34 @@ func addressed(r *http.Request, ctx context.Context, to Target) *http.Request {
 	return out
 }
 
+// withHeaders returns a copy of a request with the headers of [Options].Headers.
+func withHeaders(r *http.Request, key, chain string, token uint64) *http.Request {
+	var escaped []byte
+	for _, b := range []byte(key) {
+		if b <= ' ' || b > '~' || b == '%' {
+			escaped = fmt.Appendf(escaped, "%%%02X", b)
+		} else {
+			escaped = append(escaped, b)
+		}
+	}
+	out := *r
+	out.Header = make(http.Header, len(r.Header)+3)
+	maps.Copy(out.Header, r.Header)
+	out.Header.Set(api.HeaderChain, chain)
+	out.Header.Set(api.HeaderKey, string(escaped))
+	out.Header.Set(api.HeaderOwnerToken, strconv.FormatUint(token, 10))
+	return &out
+}
+
 // refusal returns an error if a node has answered that it does not own the chain, and learns from it
 // who does.
 func (d *Directory) refusal(chain string, node Target, resp *http.Response) error {
-	if resp.StatusCode != http.StatusMisdirectedRequest || resp.Header[api.HeaderOwner] == nil {
+	switch {
+	case resp.StatusCode != http.StatusMisdirectedRequest:
+		return nil
+	case d.cfg.exact():
+		return fmt.Errorf("%s does not own it", node.Address)
+	case resp.Header[api.HeaderOwner] == nil:
 		return nil
 	}
 	owner := resp.Header.Get(api.HeaderOwner)

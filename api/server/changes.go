@@ -142,6 +142,7 @@ func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string)
 		out.Owner, out.Token = api.NullString(o.Node), o.Token
 		if w := v.WorkerAt(o.Node); w != nil {
 			out.Address, out.Zone = api.NullString(w.Address), api.NullString(w.Zone)
+			out.Yielding = o.Yielding != ""
 		}
 	}
 	for i := range c.Holders {

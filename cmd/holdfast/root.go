@@ -45,6 +45,7 @@ do next.`,
 		commands []*cobra.Command
 	}{
 		{"Run nodes", false, []*cobra.Command{p.devCommand(), p.agentCommand(), p.tlsCommand(), p.tokenCommand()}},
+		{"Run a service", true, []*cobra.Command{proxyCommand(a)}},
 		{"Inspect a cluster", true, []*cobra.Command{
 			statusCommand(a), topCommand(a), nodeListCommand(a, "nodes"), movesCommand(a), decisionsCommand(a), auditCommand(a), eventsCommand(a),
 		}},

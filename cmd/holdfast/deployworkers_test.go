@@ -1,0 +1,97 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/proxy"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// workersObject is a Deployment or a Service.
+type workersObject struct {
+	Spec struct {
+		Selector map[string]any
+		Template struct {
+			Metadata struct{ Labels map[string]string }
+			Spec     struct {
+				Grace      int `yaml:"terminationGracePeriodSeconds"`
+				Containers []struct {
+					Args []string
+					Env  []struct {
+						Name, Value string
+						ValueFrom   map[string]map[string]any `yaml:"valueFrom"`
+					}
+					Ports []struct {
+						Port int `yaml:"containerPort"`
+					}
+				}
+			}
+		}
+	}
+}
+
+// The workers and the proxy of the Kubernetes file find the servers of the other file, have their token from
+// a Secret, use flags that exist, and have time to stop. A worker's address is that of its pod.
+func TestKubernetesWorkers(t *testing.T) {
+	var workers, front, service workersObject
+	for i, document := range strings.Split(deployed(t, "workers.yaml"), "\n---\n") {
+		if err := yaml.Unmarshal([]byte(document), []any{&workers, &front, &service}[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	join := regexp.MustCompile(`HOLDFAST_JOIN, value: "(.*)"`).FindStringSubmatch(deployed(t, "kubernetes.yaml"))[1]
+	podIP := ""
+	for _, o := range []workersObject{workers, front} {
+		c, found := o.Spec.Template.Spec.Containers[0], 0
+		for _, e := range c.Env {
+			switch {
+			case e.Name == "HOLDFAST_ADDR" && e.Value == strings.ReplaceAll(join, ":7400", ":7401"),
+				e.Name == "HOLDFAST_TOKEN" && e.ValueFrom["secretKeyRef"] != nil:
+				found++
+			case e.ValueFrom["fieldRef"]["fieldPath"] == "status.podIP":
+				podIP = "$(" + e.Name + ")"
+			}
+		}
+		if found != 2 || !strings.HasSuffix(c.Args[len(c.Args)-1], ":"+strconv.Itoa(c.Ports[0].Port)) {
+			t.Errorf("%q has the wrong servers, token or port: %+v", c.Args, c)
+		}
+	}
+
+	pod := workers.Spec.Template.Spec
+	args := pod.Containers[0].Args
+	if podIP == "" || !strings.Contains(args[len(args)-1], podIP) {
+		t.Errorf("a worker runs with %q, which lacks the address of its pod", args)
+	}
+	for _, arg := range args {
+		if name, ok := strings.CutPrefix(arg, "-"); ok && !strings.Contains(deployed(t, "../examples/rooms/main.go"), `("`+name+`", `) {
+			t.Errorf("examples/rooms has no flag %s", arg)
+		}
+	}
+	if need := placement.DefaultConfig().HandoverTimeout; time.Duration(pod.Grace)*time.Second <= need {
+		t.Errorf("a worker has %d s to stop, but a hand-over may take %v", pod.Grace, need)
+	}
+
+	pod = front.Spec.Template.Spec
+	cmd, rest, err := new(program).rootCommand().Find(pod.Containers[0].Args)
+	if err == nil {
+		err = cmd.ParseFlags(rest)
+	}
+	if err != nil || cmd.Name() != "proxy" {
+		t.Fatalf("the proxy runs %q: %v", pod.Containers[0].Args, err)
+	}
+	wait, _ := time.ParseDuration(cmd.Flag("wait").Value.String())
+	_, err = proxy.ParseKey(cmd.Flag("key").Value.String())
+	if err != nil || !slices.Contains(args, cmd.Flag("pool").Value.String()) || time.Duration(pod.Grace)*time.Second <= wait {
+		t.Errorf("the proxy runs with %q, and has %d s to stop: %v", rest, pod.Grace, err)
+	}
+	if service.Spec.Selector["app"] != front.Spec.Template.Metadata.Labels["app"] {
+		t.Errorf("the Service selects %v, which is not the proxy", service.Spec.Selector)
+	}
+}

@@ -1,0 +1,9 @@
+// Package proxy is the server of `holdfast proxy`. It sends HTTP requests, event streams and websockets
+// to the owner of their key (docs/ROUTING.md).
+//
+// Package route finds the owner, waits for one, and decides what may be sent again. This package adds
+// what a caller without a library needs: keys, kept bodies, statuses, and an end for connections that
+// would else stay with an earlier owner. It has no TLS, and does not authenticate callers.
+//
+// All goroutines end with [Proxy.Run] and [Proxy.Close].
+package proxy

@@ -1,0 +1,107 @@
+# The workers of one pool, here those of examples/rooms, and a proxy in front of them. The servers are
+# those of kubernetes.yaml. Set the images to yours, and create the pool first:
+#
+#   kubectl exec holdfast-0 -- holdfast pool create rooms --on-demand
+#
+# If the servers require tokens, store one with the role worker for this pool; see docs/SECURING.md:
+#
+#   kubectl create secret generic rooms-worker --from-file=token=FILE
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rooms
+spec:
+  replicas: 4
+  minReadySeconds: 2 # a new worker joins the pool before the next old one stops
+  strategy:
+    rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}
+  selector:
+    matchLabels: {app: rooms}
+  template:
+    metadata:
+      labels: {app: rooms}
+    spec:
+      # At SIGTERM a worker hands its chains over, which may take handover_timeout (30 s).
+      terminationGracePeriodSeconds: 45
+      enableServiceLinks: false # they would set variables that begin with HOLDFAST_
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: rooms
+          image: rooms:latest
+          args: [-pool, rooms, -listen, "[$(POD_IP)]:8080"] # the proxy needs this pod, not a Service
+          env:
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: HOLDFAST_ADDR, value: "holdfast-0.holdfast:7401,holdfast-1.holdfast:7401,holdfast-2.holdfast:7401"}
+            - name: HOLDFAST_TOKEN
+              valueFrom: {secretKeyRef: {name: rooms-worker, key: token, optional: true}}
+          ports:
+            - {name: http, containerPort: 8080}
+          resources:
+            requests: {cpu: 100m, memory: 64Mi} # a starved worker loses its lease
+            limits: {memory: 256Mi}
+          readinessProbe:
+            tcpSocket: {port: http}
+            periodSeconds: 2
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rooms-proxy
+spec:
+  replicas: 2
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  selector:
+    matchLabels: {app: rooms-proxy}
+  template:
+    metadata:
+      labels: {app: rooms-proxy}
+    spec:
+      terminationGracePeriodSeconds: 45 # preStop, and then --wait (30 s) for requests under way
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: proxy
+          image: holdfast:latest
+          args: [proxy, --pool, rooms, --key, "path:2", --listen, ":8080"]
+          env:
+            - {name: HOLDFAST_ADDR, value: "holdfast-0.holdfast:7401,holdfast-1.holdfast:7401,holdfast-2.holdfast:7401"}
+            - name: HOLDFAST_TOKEN
+              valueFrom: {secretKeyRef: {name: rooms-worker, key: token, optional: true}}
+          ports:
+            - {name: http, containerPort: 8080}
+          resources:
+            requests: {cpu: 250m, memory: 128Mi}
+            limits: {memory: 512Mi}
+          readinessProbe: # it listens once it knows the owners
+            tcpSocket: {port: http}
+            periodSeconds: 2
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "5"]} # until the Service sends no more connections here
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: rooms
+spec:
+  selector: {app: rooms-proxy}
+  ports:
+    - {name: http, port: 80, targetPort: http}

@@ -23,6 +23,9 @@ DURATION ?= 60s
 RUNS     ?= 20
 NEMESIS  ?= none kill stop netns mixed
 NODES    ?=
+# For make rollout and make outage: the worker processes, with ten chains each, and how long no server runs.
+WORKERS  ?= 200
+OUTAGE   ?= 2m
 # For make sick: a regular expression for rows such as 3-leader-hung, how long each fault lasts, how
 # many rows run at once, and other builds of holdfast and of examples/tenants to measure.
 CELLS    ?= .
@@ -91,7 +94,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster sick busy bench rival gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster rollout outage sick busy bench rival gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -154,6 +157,13 @@ tenants: build ## run examples/tenants with random faults for DURATION
 
 disaster: build ## restart examples/tenants at shuffled addresses ten times, then wipe and restore it
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e
+
+rollout: build ## replace WORKERS workers twice, under requests through holdfast proxy
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestRollout$$' ./e2e
+
+outage: build ## kill all servers for OUTAGE, under requests through holdfast proxy
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) HOLDFAST_OUTAGE=$(OUTAGE) \
+		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestOutage$$' ./e2e
 
 sick: build ## measure one sick node beside etcd, and print a table; needs root; CELLS=regexp
 	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
@@ -243,6 +253,7 @@ lint: ## run the linters of .golangci.yml, and those for Python and TypeScript
 	cd e2e/rival && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
 	$(GO) vet -C examples/tenants -tags $(TAGS) .
+	$(GO) vet -C examples/rooms .
 	GOOS=darwin $(GO) vet -tags $(TAGS),e2e ./...
 
 fmt: ## format all Go files

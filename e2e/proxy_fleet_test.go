@@ -1,0 +1,125 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// proxied is a pool with worker processes behind `holdfast proxy`.
+type proxied struct {
+	*machines
+	pool    string
+	program []string    // of a worker
+	workers []*exec.Cmd // oldest first
+	proxy   *exec.Cmd
+	front   string // address of the proxy
+}
+
+// bootProxied builds the workers' program in a directory, and starts three servers, a pool and its proxy.
+func bootProxied(t *testing.T, source, pool string, put api.PoolPut, args ...string) *proxied {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "worker")
+	if out, err := exec.Command("go", "build", "-C", source, "-o", program, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	p := &proxied{machines: boot(t, 3), pool: pool, program: append([]string{program}, args...)}
+	p.eventually(time.Minute, "the pool is created", func() error {
+		_, err := p.any().PutPool(t.Context(), pool, put)
+		return err
+	})
+	t.Cleanup(func() {
+		for _, name := range []string{"proxy.err", "workers.err"} {
+			if log, _ := os.ReadFile(filepath.Join(p.dir, name)); t.Failed() {
+				t.Logf("--- %s\n%s", name, log[max(0, len(log)-6000):])
+			}
+		}
+	})
+	p.front = fmt.Sprintf("127.0.0.1:%d", ports(1))
+	p.proxy = p.launch("proxy", p.bin, "proxy", "--pool", pool, "--key", "path:2", "--listen", p.front)
+	p.eventually(time.Minute, "the proxy listens", func() error {
+		conn, err := net.Dial("tcp", p.front)
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	})
+	return p
+}
+
+// launch starts a process that knows the servers. It appends its output to NAME.out and NAME.err.
+func (p *proxied) launch(name string, args ...string) *exec.Cmd {
+	p.t.Helper()
+	open := func(suffix string) *os.File {
+		f, err := os.OpenFile(filepath.Join(p.dir, name+suffix), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		return f
+	}
+	out, errs := open(".out"), open(".err")
+	defer out.Close()
+	defer errs.Close()
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, errs, diesWithTest()
+	cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+strings.Join([]string{p.http(1), p.http(2), p.http(3)}, ","))
+	if err := cmd.Start(); err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	return cmd
+}
+
+// addWorkers starts workers, and waits until they have joined.
+func (p *proxied) addWorkers(count int) {
+	p.t.Helper()
+	for range count {
+		p.workers = append(p.workers, p.launch("workers", p.program...))
+	}
+	p.awaitPool("the workers have joined", func(pool *api.Pool) bool { return pool.Workers == len(p.workers) })
+}
+
+// stopWorkers sends SIGTERM to the oldest workers, and waits until they have ended.
+func (p *proxied) stopWorkers(count int) {
+	p.t.Helper()
+	p.terminate(p.workers[:count]...)
+	p.workers = p.workers[count:]
+}
+
+// terminate sends SIGTERM to processes. Each must end with exit code 0.
+func (p *proxied) terminate(all ...*exec.Cmd) {
+	p.t.Helper()
+	for _, cmd := range all {
+		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
+			p.t.Fatal(err)
+		}
+		defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
+	}
+	for _, cmd := range all {
+		if err := cmd.Wait(); err != nil {
+			p.t.Fatalf("%s after SIGTERM: %v", filepath.Base(cmd.Path), err)
+		}
+	}
+}
+
+func (p *proxied) awaitPool(what string, done func(*api.Pool) bool) {
+	p.t.Helper()
+	c := p.any()
+	p.eventually(2*time.Minute, what, func() error {
+		pool, err := c.Pool(p.t.Context(), p.pool)
+		if err == nil && !done(pool) {
+			err = fmt.Errorf("it has %d workers and %d chains, %d of them vacant", pool.Workers, pool.Chains, pool.Vacant)
+		}
+		return err
+	})
+}

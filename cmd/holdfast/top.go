@@ -41,6 +41,7 @@ node when one is lost.
   ← →        go back to what happened before, or forward; "end" returns to the present
   ↑ ↓        choose a machine or, after tab, a chain; enter opens it
   m          may I stop the chosen machine?
+  p          show the pools and their workers
   /          find a machine or chain by its name
   ?          explain the signs and all keys
   q          quit

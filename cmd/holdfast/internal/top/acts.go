@@ -63,6 +63,11 @@ func actText(a *api.ActRecord) string {
 		return "Settings changed"
 	case "delete-chain":
 		return of + " deleted"
+	case "delete-pool":
+		return "Pool " + of + " deleted"
+	case "put-pool":
+		of = "Pool " + of
+		fallthrough
 	case "put-chain", "put-chains":
 		if len(a.Before) > 0 {
 			return of + " changed"

@@ -28,6 +28,10 @@ func Draw(s *State, v View) *Picture {
 		p.help(&v)
 	case v.Page == Find:
 		p.find(s, &v)
+	case v.Page == Pools:
+		p.poolsPage(w, &v)
+	case v.Page == Opened && v.Chains && w.pooled(v.Chain) != nil:
+		p.pooledChain(w, &v)
 	case v.Page == Opened && v.Chains:
 		p.chain(w, &v)
 	case v.Page == Opened:
@@ -42,6 +46,7 @@ func Draw(s *State, v View) *Picture {
 // home draws the first page.
 func (p *Picture) home(w *world, s *State, v *View) {
 	p.sentences(w, v)
+	p.poolsBriefly(w, v)
 	rows := len(w.nodes)
 	if v.Height > 0 {
 		others := 5 // the copies left, a caption, what is not drawn, a blank line and the foot
@@ -70,10 +75,14 @@ func (p *Picture) home(w *world, s *State, v *View) {
 
 // head writes the name of the cluster, its size, and how fresh the picture is.
 func (p *Picture) head(w *world, v *View) {
+	pools := w.pools()
 	left := line{
 		{plain, " "},
 		{bold, w.Overview.Status.Cluster.Name},
-		{plain, fmt.Sprintf("   %s, %s", plural(len(w.nodes), "node", "nodes"), plural(w.total, "chain", "chains"))},
+		{plain, fmt.Sprintf("   %s, %s", plural(len(w.nodes), "node", "nodes"), plural(w.total+pools.Chains, "chain", "chains"))},
+	}
+	if pools.Total > 0 {
+		left = append(left, span{plain, ", " + plural(pools.Workers, "worker", "workers")})
 	}
 	right := span{plain, fmt.Sprintf("live from %s  %s", w.Overview.Status.Node, w.now.Format(time.TimeOnly)+zone(w.now))}
 	switch {
@@ -109,7 +118,7 @@ func (p *Picture) sentences(w *world, v *View) {
 	}
 	found, summary := w.verdict()
 	p.findings(w, v, found, saysOf(summary.Headline))
-	if w.total == 0 {
+	if w.total+w.pools().Chains == 0 {
 		return
 	}
 	var beside []*Picture // in a wide terminal

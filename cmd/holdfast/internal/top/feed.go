@@ -43,6 +43,7 @@ type Answer struct {
 	Stop    *api.CanStop
 	Node    *api.Node
 	Found   []string
+	Workers []api.Worker // those that own most come first
 }
 
 // Feed reads the state of a cluster. It stays with one node until that does not answer, or knows
@@ -216,6 +217,8 @@ func (s *State) answer(ctx context.Context, c *client.Client) (err error) {
 				a.Found = append(a.Found, list.Chains[i].ID)
 			}
 		}
+	case a.Ask.Pool != "":
+		a.Workers, err = readWorkers(ctx, c, a.Ask.Pool)
 	case a.Ask.Node != "":
 		if a.Node, err = c.Node(ctx, a.Ask.Node, client.At(api.Stale)); err == nil {
 			a.Stop, err = c.CanStop(ctx, a.Ask.Node)

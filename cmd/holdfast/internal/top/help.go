@@ -21,6 +21,8 @@ func (v *View) keys() [][2]string {
 	switch {
 	case v.Page == Find:
 		return [][2]string{{"↑↓", "choose"}, {"enter", "open"}, {"esc", "back"}}
+	case v.Page == Pools:
+		return [][2]string{{"esc", "back"}, {"↑↓", "choose a pool"}, {"/", "find"}, {"?", "help"}, {"q", "quit"}}
 	case v.Page == Help:
 		return [][2]string{{"?", "back"}, {"q", "quit"}}
 	case v.Page == Opened:
@@ -60,6 +62,7 @@ func (p *Picture) help(v *View) {
 		"  ↑ ↓        choose a machine or, after tab, a chain",
 		"  enter      why the chain is where it is, or what the machine has",
 		"  m          may I stop the chosen machine?",
+		"  p          the pools and their workers",
 		"  /          find a machine or chain by its name",
 		"  esc        back, or choose none",
 	} {

@@ -26,6 +26,11 @@ func (p *Picture) chain(w *world, v *View) {
 	}
 	p.why(w, v)
 	p.add(v.Width)
+	p.decisions(w, v)
+}
+
+// decisions lists what was decided about the chosen chain.
+func (p *Picture) decisions(w *world, v *View) {
 	for i := range w.Decisions {
 		if d := &w.Decisions[i]; d.Chain == v.Chain && d.Verdict == "accepted" && p.room(v) > 1 {
 			p.event(w, v, event{at: d.WallTime, text: decided(d), why: because(d)}, false)

@@ -66,7 +66,8 @@ func (s *State) before(t time.Time) *State {
 	}
 	status := &out.Overview.Status
 	status.Freeze, status.RepairPause, status.Owned = nil, nil, api.OwnedCounts{}
-	status.Leader = nil
+	status.Chains.Total -= s.pools().Chains
+	status.Leader, status.Pools = nil, nil
 	if id := s.leaderAt(t); id != "" {
 		status.Leader = &api.Leader{Node: id}
 	}

@@ -37,7 +37,7 @@ type burst struct {
 // story returns what happened, the newest first. Decisions that were made together are one event,
 // and follow from the last event before them.
 func (w *world) story() []event {
-	out := append(w.changes(), actEvents(w.Acts)...)
+	out := slices.Concat(w.changes(), actEvents(w.Acts), w.poolEvents())
 	slices.SortStableFunc(out, func(a, b event) int { return b.at.Compare(a.at) })
 	var open []*burst
 	ready := map[string]time.Time{} // when the copies were, by chain and node

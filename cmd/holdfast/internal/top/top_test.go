@@ -207,6 +207,14 @@ func TestDraw(t *testing.T) {
 		{"small", failedState(), View{Width: 40, Height: 12}},
 		{"tiny", failedState(), View{Width: 5, Height: 2}},
 		{"help", wellState(28), View{Width: 80, Height: 24, Page: Help}},
+		{"pools", poolsState(0), View{Width: 100, Height: 30}},
+		{"pools-piped", poolsState(0), View{Width: 100}},
+		{"pools-small", poolsState(0), View{Width: 80, Height: 24}},
+		{"pools-past", poolsState(0), View{Width: 100, Height: 30, At: noon().Add(-30 * time.Second)}},
+		{"workers", poolsState(3), View{Width: 100, Height: 24, Page: Pools, Pool: "rooms"}},
+		{"workers-many", poolsState(10_000), View{Width: 100, Height: 30, Page: Pools, Pool: "rooms"}},
+		{"workers-tiny", poolsState(10_000), View{Width: 5, Height: 2, Page: Pools, Pool: "rooms"}},
+		{"pool-chain", poolsState(0), View{Width: 100, Height: 12, Page: Opened, Chains: true, Chain: "rooms-7"}},
 		{"piped", failedState(), View{Width: 100}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

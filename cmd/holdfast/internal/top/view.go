@@ -21,6 +21,7 @@ const (
 	Opened      // the chosen chain or machine
 	Find
 	Help
+	Pools // with the workers of the chosen one
 )
 
 // View is what the user looks at.
@@ -32,6 +33,7 @@ type View struct {
 	Page          Page
 	Chains        bool   // the arrow keys choose a chain, not a machine
 	Chain, Node   string // chosen; "": none
+	Pool          string // chosen on the page of pools
 	Typed         string // to find a chain or machine
 	Match         int    // the chosen one of those found
 
@@ -45,6 +47,7 @@ type Ask struct {
 	Why   bool   // and why
 	Node  string // whether it may be stopped
 	Find  string // chains that begin with this
+	Pool  string // its workers
 }
 
 // Ask returns what to ask for the view.
@@ -52,6 +55,8 @@ func (v *View) Ask() Ask {
 	switch {
 	case v.Page == Find:
 		return Ask{Find: v.Typed}
+	case v.Page == Pools:
+		return Ask{Pool: v.Pool}
 	case v.Chains:
 		return Ask{Chain: v.Chain, Why: v.Chain != "" && (v.Page == Opened || v.Height >= tall)}
 	case v.Page == Opened:
@@ -68,6 +73,8 @@ func (v *View) Press(sent string, s *State) bool {
 			return false
 		case v.Page == Find:
 			v.find(key, s)
+		case v.Page == Pools && (key == "up" || key == "down"):
+			v.choosePool(s, map[string]int{"up": -1, "down": 1}[key])
 		default:
 			v.press(key, s)
 		}
@@ -101,6 +108,13 @@ func (v *View) press(key string, s *State) {
 		v.Chains = v.Chains && key == "enter"
 		v.choose(s, 0)
 		v.Page = Opened
+	case "p":
+		if v.Page == Pools {
+			v.Page = Home
+			return
+		}
+		v.Page, v.At, v.playing = Pools, time.Time{}, false
+		v.choosePool(s, 0)
 	case "/":
 		v.Page, v.Typed, v.Match = Find, "", 0
 	case "?":
@@ -124,23 +138,38 @@ func (v *View) choose(s *State, by int) {
 	if v.Chains {
 		chosen = &v.Chain
 		for i := range s.Chains {
-			all = append(all, s.Chains[i].ID)
+			if c := &s.Chains[i]; c.Spec.Pool == "" || c.ID == v.Chain { // those of pools are not drawn
+				all = append(all, c.ID)
+			}
 		}
 	} else {
 		for i := range s.Overview.Nodes {
 			all = append(all, s.Overview.Nodes[i].ID)
 		}
 	}
+	*chosen = neighbour(all, *chosen, by)
+}
+
+// choosePool is [View.choose] for pools.
+func (v *View) choosePool(s *State, by int) {
+	var all []string
+	for _, pool := range s.pools().List {
+		all = append(all, pool.ID)
+	}
+	v.Pool = neighbour(all, v.Pool, by)
+}
+
+// neighbour returns the name that is so many after the chosen one, or the first, or "" if there is none.
+func neighbour(all []string, chosen string, by int) string {
 	n := len(all)
 	if n == 0 {
-		*chosen = ""
-		return
+		return ""
 	}
-	at := slices.Index(all, *chosen)
+	at := slices.Index(all, chosen)
 	if at < 0 && by > 0 {
 		by--
 	}
-	*chosen = all[((max(at, 0)+by)%n+n)%n]
+	return all[((max(at, 0)+by)%n+n)%n]
 }
 
 // find handles a key while the user types a name.

@@ -48,7 +48,7 @@ type world struct {
 	down   []node
 	chains []chain
 	byID   map[string]int // in chains
-	total  int            // chains, also if they are too many to know each
+	total  int            // chains with copies, also if they are too many to know each
 	short  int            // chains with fewer live copies than wanted, but at least one
 	dead   int            // chains without a live copy
 	coming int            // copies
@@ -73,8 +73,11 @@ func newWorld(s *State, now time.Time) *world {
 		}
 	}
 	for i := range s.Chains {
-		w.add(judge(&s.Chains[i], up))
+		if c := &s.Chains[i]; c.Spec.Pool == "" {
+			w.add(judge(c, up))
+		}
 	}
+	w.total -= s.pools().Chains
 	switch {
 	case s.Some && s.past:
 		w.dead, w.short, w.coming = 0, 0, 0
@@ -83,7 +86,7 @@ func newWorld(s *State, now time.Time) *world {
 		w.short, w.dead = n.Under+n.Unplaceable, n.Unavailable
 		w.coming = status.MovesOpen
 	default:
-		w.total = len(s.Chains)
+		w.total = len(w.chains)
 	}
 	return w
 }

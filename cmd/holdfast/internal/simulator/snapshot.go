@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -40,15 +41,24 @@ func ParseFrom(saved *fsm.View, data []byte) (*Scenario, error) {
 // scheduler back, and says what that changes.
 func released(v *fsm.View) (_ *fsm.View, notes []string, err error) {
 	batch := fsm.Batch{Now: v.Now}
-	change := func(needed bool, body fsm.Body, note string) {
-		if needed {
+	change := func(note string, bodies ...fsm.Body) {
+		for _, body := range bodies {
 			batch.Ops, notes = append(batch.Ops, fsm.Op{Actor: "scenario", Reason: "scenario", Body: body}), append(notes, note)
 		}
 	}
-	change(v.FeatureLevel < fsm.Level, &fsm.RaiseLevel{Level: fsm.Level},
-		fmt.Sprintf("the snapshot has feature level %d; the simulation raises it to %d", v.FeatureLevel, fsm.Level))
-	change(v.Freeze != nil, &fsm.Thaw{}, "the cluster was frozen; the simulation thaws it")
-	change(v.RestoreGuard != nil, &fsm.ReleaseGuard{}, "the cluster had a restore guard; the simulation releases it")
+	if v.FeatureLevel < fsm.Level {
+		change(fmt.Sprintf("the snapshot has feature level %d; the simulation raises it to %d", v.FeatureLevel, fsm.Level),
+			&fsm.RaiseLevel{Level: fsm.Level})
+	}
+	if v.Freeze != nil {
+		change("the cluster was frozen; the simulation thaws it", &fsm.Thaw{})
+	}
+	if v.RestoreGuard != nil {
+		change("the cluster had a restore guard; the simulation releases it", &fsm.ReleaseGuard{})
+	}
+	if v.Pools != nil {
+		change("the snapshot has pools; the simulation leaves out their chains and workers, which need no node", deletingPools(v)...)
+	}
 	if len(notes) == 0 {
 		return v, nil, nil
 	}
@@ -58,7 +68,22 @@ func released(v *fsm.View) (_ *fsm.View, notes []string, err error) {
 			return nil, nil, fmt.Errorf("%s, but that is refused: %s", notes[i], r.Detail)
 		}
 	}
-	return fork.View(), notes, nil
+	return fork.View(), slices.Compact(notes), nil
+}
+
+// deletingPools returns the operations that end all sessions, and delete all pools.
+func deletingPools(v *fsm.View) (ops []fsm.Body) {
+	v.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool {
+		if !p.Deleted {
+			ops = append(ops, &fsm.DeletePool{Pool: id})
+		}
+		v.MembersOf(id).Workers.Ascend(0, func(session placement.Incarnation, _ struct{}) bool {
+			ops = append(ops, &fsm.ExpireLease{Incarnation: session})
+			return true
+		})
+		return true
+	})
+	return ops
 }
 
 // baseConfig returns the configuration that the scenario's keys change.

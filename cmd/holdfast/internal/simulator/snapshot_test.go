@@ -99,6 +99,26 @@ func TestSnapshotGoesOn(t *testing.T) {
 	}
 }
 
+// Pools are left out with a note, and their workers are not taken for nodes that are down.
+func TestSnapshotWithPools(t *testing.T) {
+	plain := savedAt(t, fleet, time.Second)
+	fork := plain.Fork()
+	apply := func(body fsm.Body) fsm.Result {
+		r := fork.Apply(fsm.Batch{Now: plain.Now, Ops: []fsm.Op{{Body: body}}})[0]
+		if !r.OK() {
+			t.Fatal(r.Detail)
+		}
+		return r
+	}
+	apply(&fsm.PutPool{Pool: "rooms", Slots: 5})
+	session := apply(&fsm.JoinPool{Pool: "rooms"}).Incarnation
+	apply(&fsm.GrantChains{Items: []fsm.Grant{{Chain: "rooms-0", To: session}}})
+	r := playFrom(t, fork.View(), "")
+	if r.Chains != plain.Chains.Len() || r.Vacant != 0 || !r.Quiet || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "pools") {
+		t.Errorf("%d chains, %d vacant, quiet: %v, notes %q", r.Chains, r.Vacant, r.Quiet, r.Notes)
+	}
+}
+
 // The snapshots that earlier builds wrote can be simulated, with the settings of this one.
 func TestSnapshotsOfEveryLevel(t *testing.T) {
 	paths, err := filepath.Glob("../../../../fsm/testdata/golden/snapshot*.hex")
@@ -117,7 +137,14 @@ func TestSnapshotsOfEveryLevel(t *testing.T) {
 			}
 			r := playFrom(t, saved, "config: {disk_full: 0.9, balance_resources: [load, copies]}\nevents: [{at: 1m, return: {all: true}}]")
 			raised := slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "feature level") })
-			if r.Chains != saved.Chains.Len() || len(r.PerNode) != saved.Nodes.Len() || raised != (saved.FeatureLevel < fsm.Level) || !r.Quiet {
+			copied := 0
+			saved.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
+				if c.Spec.Pool == "" {
+					copied++
+				}
+				return true
+			})
+			if r.Chains != copied || len(r.PerNode) != saved.Nodes.Len() || raised != (saved.FeatureLevel < fsm.Level) || !r.Quiet {
 				t.Errorf("%d chains, %d nodes, notes %q, quiet: %v", r.Chains, len(r.PerNode), r.Notes, r.Quiet)
 			}
 		})

@@ -134,8 +134,8 @@ func backupRestoreCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore DIR",
 		Short: "Fill an empty cluster from a backup, or put one chain back",
-		Long: `Verifies the newest backup, and restores it into a cluster without chains, whose nodes may have
-other names. A chain is unavailable until its content is there. If the restore is interrupted,
+		Long: `Verifies the newest backup, and restores it into a cluster without chains or pools, whose nodes may
+have other names. A chain is unavailable until its content is there. If the restore is interrupted,
 repeat the command: it keeps what clients have written since.
 
 With --chain it puts one chain back into a cluster that is in use. The present ownership ends first,

@@ -62,6 +62,9 @@ func writeUnread(w io.Writer, b *backup.Info) {
 
 func writeSaved(w io.Writer, s *backup.Saved) {
 	writeBackup(w, &s.Backup)
+	if p := s.Pools; p.Total > 0 {
+		fmt.Fprintf(w, "pools\t%d, with %d of the chains; what their workers store is NOT in the backup\n", p.Total, p.Chains)
+	}
 	fmt.Fprintf(w, "copied\t%s, %s\n", plural(int(s.Copied), "content"), formatBytes(s.CopiedBytes))
 	if s.Repaired > 0 {
 		fmt.Fprintf(w, "repaired\t%s in the directory; check its disk\n", plural(int(s.Repaired), "damaged file"))
@@ -115,6 +118,9 @@ func writeRestored(w io.Writer, r *backup.Restored) {
 	} else {
 		fmt.Fprintf(w, "%s\tchains, configuration and history into cluster %s\n", tense(r.DryRun, "restore", "restored"), r.ClusterID)
 	}
+	if p := r.Pools; p.Total > 0 {
+		fmt.Fprintf(w, "pools\t%d, with %d of the chains; workers join again, and get them after one lease\n", p.Total, p.Chains)
+	}
 	fmt.Fprintf(w, "%s\t%s, %s\n", tense(r.DryRun, "upload", "uploaded"), plural(r.Uploaded, "content"), formatBytes(r.UploadedBytes))
 	if r.Changed > 0 {
 		fmt.Fprintf(w, "%s\t%s written or deleted since the restore began\n", tense(r.DryRun, "leave", "left"), plural(r.Changed, "chain"))
@@ -144,6 +150,9 @@ func writeChainRestored(w io.Writer, r *backup.ChainRestored) {
 	}
 	if r.SHA256 != "" {
 		what = fmt.Sprintf("%s of content, sha256 %.16s", formatBytes(r.Size), r.SHA256)
+	}
+	if r.Pool != "" {
+		what = "its place in pool " + string(r.Pool)
 	}
 	fmt.Fprintf(w, "%s\tchain %s with its spec and %s\n", label, r.Chain, what)
 	if r.From != "" {

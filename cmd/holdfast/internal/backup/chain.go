@@ -22,6 +22,7 @@ type ChainRestored struct {
 	DryRun    bool   `json:"dry_run"`
 
 	Chain   string         `json:"chain"`
+	Pool    api.NullString `json:"pool"`    // null: it belongs to none
 	Created bool           `json:"created"` // the chain did not exist
 	SHA256  api.NullString `json:"sha256"`  // of the restored content; null: there is none
 	Size    int64          `json:"size"`
@@ -67,6 +68,12 @@ func RestoreChain(ctx context.Context, cluster *client.Client, path, id string, 
 	r.out = ChainRestored{
 		Backup: m.info(), ClusterID: present.ClusterID, DryRun: r.Confirm == "", Chain: id, Created: old == nil,
 		SHA256: api.NullString(r.entry.SHA256), Size: r.entry.Size, From: api.NullString(r.entry.From),
+	}
+	if spec.Pool != "" || old != nil && old.Spec.Pool != "" {
+		if err := r.restorePooled(ctx, present, saved); err != nil {
+			return nil, err
+		}
+		return &r.out, nil
 	}
 	if o := present.Owner(placement.ChainID(id)); !o.Vacant() {
 		r.out.Owner = api.NullString(o.Node)

@@ -58,6 +58,7 @@ type Restored struct {
 	ClusterID string `json:"cluster_id"` // of the cluster that is filled
 	DryRun    bool   `json:"dry_run"`
 	Continued bool   `json:"continued"` // an earlier attempt had restored the state
+	Pools     Pools  `json:"pools"`
 
 	Uploaded      int   `json:"uploaded"` // contents
 	UploadedBytes int64 `json:"uploaded_bytes"`
@@ -101,6 +102,7 @@ func Restore(ctx context.Context, cluster *client.Client, path string, opts Rest
 		return nil, err
 	}
 	r.out = Restored{Backup: r.manifest.info(), ClusterID: present.ClusterID, DryRun: r.Confirm == "", Continued: findMark(present) != nil}
+	r.out.Pools = PoolsOf(r.saved)
 	state := present
 	if !r.out.Continued {
 		if state, err = stateToRestore(r.saved, r.manifest, present); err != nil {
@@ -173,6 +175,11 @@ func (r *restorer) checkCluster(v *fsm.View) error {
 		v.Chains.Ascend("", func(id placement.ChainID, _ *placement.Chain) bool { first = string(id); return false })
 		return api.NewProblem(api.Exists, "cluster %s is not empty: it has chain %q (%d in all). Restore into a new cluster, or put single chains back with --chain",
 			v.ClusterName, first, v.Chains.Len())
+	case k == nil && PoolsOf(v).Total > 0:
+		first := ""
+		v.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool { first = string(id); return p.Deleted })
+		return api.NewProblem(api.Exists, "cluster %s is not empty: it has pool %q, which the restore would replace. "+
+			"Restore into a new cluster, or run holdfast pool delete first", v.ClusterName, first)
 	case r.saved.FeatureLevel > v.FeatureLevel:
 		return api.NewProblem(api.Unsupported, "the backup is of feature level %d, and the cluster is at %d: upgrade every server first", r.saved.FeatureLevel, v.FeatureLevel)
 	case r.manifest.info().Contents > 0 && !hasFileStores(v):

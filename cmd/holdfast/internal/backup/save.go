@@ -39,6 +39,7 @@ type Saved struct {
 	Copied      int64 `json:"copied"` // contents that the directory lacked
 	CopiedBytes int64 `json:"copied_bytes"`
 	Repaired    int64 `json:"repaired"` // those of them that replaced a damaged file
+	Pools       Pools `json:"pools"`
 }
 
 // saver is a save in progress.
@@ -80,7 +81,7 @@ func Save(ctx context.Context, cluster *client.Client, path string, opts SaveOpt
 	if err != nil {
 		return nil, err
 	}
-	saved := &Saved{m.info(), s.copied.Load(), s.copiedBytes.Load(), s.repaired.Load()}
+	saved := &Saved{m.info(), s.copied.Load(), s.copiedBytes.Load(), s.repaired.Load(), PoolsOf(s.state)}
 	if unread := saved.Backup.Unread; len(unread) > 0 {
 		return saved, fmt.Errorf("backup %s is incomplete: cannot read the content of %s. It has all other chains. "+
 			"Bring back the nodes that hold these (holdfast chain show ID), or delete the chains, and save again", m.ID, some(unread, Unread.name))
@@ -156,6 +157,9 @@ func (s *saver) begin(ctx context.Context) (*manifest, error) {
 
 // isExternal reports whether the data of a chain is with runners, from which the API cannot read.
 func isExternal(v *fsm.View, c *placement.Chain) bool {
+	if c.Spec.Pool != "" { // it has no copies
+		return false
+	}
 	if c.Content != nil && c.Content.SHA256 == "" {
 		return true
 	}

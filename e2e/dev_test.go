@@ -5,6 +5,7 @@ package e2e
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"net"
@@ -41,8 +42,8 @@ func (o *output) find(pattern string) ([]string, error) {
 }
 
 // TestDev: `holdfast dev` starts three processes and prints how to use, kill and restart
-// them. The cluster survives the death of the leader, and the printed command restarts the
-// node. Ctrl-C stops everything and leaves no files.
+// them, and how to start a pool and a worker. The cluster survives the death of the leader, and the
+// printed command restarts the node. Ctrl-C stops everything and leaves no files.
 func TestDev(t *testing.T) {
 	base, tmp := ports(4), t.TempDir()
 	m := &machines{t: t, bin: binary(t), base: base, count: 3, procs: map[int]*exec.Cmd{}}
@@ -90,11 +91,7 @@ func TestDev(t *testing.T) {
 	for _, match := range regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(out.text(), -1) {
 		fmt.Fprintln(&pasted, match[1])
 	}
-	shell := exec.Command("sh", "-e")
-	shell.Dir, shell.Stdin = t.TempDir(), strings.NewReader(pasted.String())
-	if text, err := shell.CombinedOutput(); err != nil || !strings.Contains(string(text), "web") {
-		t.Fatalf("pasted into a shell: %v\n%s\nprinted:\n%s", err, pasted.String(), text)
-	}
+	m.paste(pasted.String(), `chain +web`, `jobs-0 is mine`, `jobs-3 is mine`)
 	var restart []string
 	m.eventually(30*time.Second, "dev prints how to restart the dead node", func() (err error) {
 		restart, err = out.find(`(?m)^\s*(\S+ agent --node-id n\d .*)$`)
@@ -134,6 +131,37 @@ func TestDev(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(filepath.Join(tmp, "*")); len(left) > 0 {
 		t.Errorf("dev left %v behind", left)
+	}
+}
+
+// paste runs commands in a shell, in an empty directory, until their output matches all patterns. The
+// last command goes on until Ctrl-C.
+func (m *machines) paste(commands string, patterns ...string) {
+	m.t.Helper()
+	printed := filepath.Join(m.t.TempDir(), "printed")
+	f, err := os.Create(printed)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	defer f.Close()
+	last := strings.LastIndexByte(strings.TrimSpace(commands), '\n') + 1
+	shell := exec.Command("sh", "-ec", commands[:last]+"exec "+commands[last:])
+	shell.Dir, shell.Stdout, shell.Stderr, shell.SysProcAttr = m.t.TempDir(), f, f, diesWithTest()
+	if err := shell.Start(); err != nil {
+		m.t.Fatal(err)
+	}
+	m.t.Cleanup(func() { _ = shell.Process.Kill() })
+	m.eventually(time.Minute, "the pasted commands work", func() error {
+		text, err := os.ReadFile(printed)
+		for _, pattern := range patterns {
+			if err == nil && !regexp.MustCompile(pattern).Match(text) {
+				err = fmt.Errorf("pasted into a shell:\n%s\nprinted nothing like %q:\n%s", commands, pattern, text)
+			}
+		}
+		return err
+	})
+	if err := errors.Join(shell.Process.Signal(syscall.SIGINT), shell.Wait()); err != nil {
+		m.t.Errorf("after Ctrl-C: %v", err)
 	}
 }
 

@@ -178,8 +178,8 @@ func PlanRestore(saved, present *View) RestorePlan {
 		}
 		return true
 	})
-	present.Chains.Ascend("", func(id placement.ChainID, _ *placement.Chain) bool {
-		if saved.Chain(id) == nil {
+	present.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
+		if saved.Chain(id) == nil && c.Spec.Pool == "" {
 			plan.Forgotten++
 		}
 		return true

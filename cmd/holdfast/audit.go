@@ -161,7 +161,11 @@ func writePastChain(w io.Writer, c *api.Chain, when string, wide bool) {
 	} else if relative {
 		when += " ago"
 	}
-	fmt.Fprintf(w, "chain\t%s, %s: %d of %s live, as of %s\n", c.ID, c.Health, live(c), copies(c.Spec.Desired), when)
+	if c.Spec.Pool != "" {
+		fmt.Fprintf(w, "chain\t%s, in pool %s, as of %s\n", c.ID, c.Spec.Pool, when)
+	} else {
+		fmt.Fprintf(w, "chain\t%s, %s: %d of %s live, as of %s\n", c.ID, c.Health, live(c), copies(c.Spec.Desired), when)
+	}
 	fmt.Fprintf(w, "wanted\t%s\n", strings.Join(specWords(&c.Spec), ", "))
 	if c.Content != nil {
 		fmt.Fprintf(w, "content\t%s, sha256 %s\n", formatBytes(c.Content.Size), c.Content.SHA256)

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strings"
+	"slices"
 	"sync"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -32,9 +32,7 @@ func (s *session) readList(ctx context.Context, file string, opts chainlist.Opti
 	if err != nil {
 		return nil, usage("%s: %w; no chain was created", name, err)
 	}
-	for _, text := range l.Warnings {
-		fmt.Fprintln(s.p.stderr, strings.Join(fold("Warning: "+text, cmp.Or(columns(s.p.stderr), widthPiped)), "\n"))
-	}
+	s.warnAlways(l.Warnings...)
 	return l, nil
 }
 
@@ -42,6 +40,7 @@ func (s *session) readList(ctx context.Context, file string, opts chainlist.Opti
 func (s *session) specCheck(ctx context.Context) func(*api.Spec) error {
 	older := s.translator(ctx)
 	cluster := sync.OnceValue(func() *condition.Cluster { return condition.OfNodes(s.nodesForConditions(ctx)) })
+	pools := sync.OnceValues(func() ([]api.Pool, error) { return s.Pools(ctx) })
 	return func(in *api.Spec) error {
 		_, err := specs.Read(in, func(spec *placement.Spec) error {
 			if !condition.In(spec) {
@@ -51,6 +50,12 @@ func (s *session) specCheck(ctx context.Context) func(*api.Spec) error {
 		})
 		if err != nil {
 			return err
+		}
+		if in.Pool != "" {
+			all, err := pools() // if they cannot be listed, the server judges
+			if err == nil && !slices.ContainsFunc(all, func(p api.Pool) bool { return p.ID == string(in.Pool) && !p.Deleted }) {
+				return fmt.Errorf("pool: there is no pool %s: see holdfast pool list", in.Pool)
+			}
 		}
 		tried := *in
 		return older.translate(&tried, nil)

@@ -51,20 +51,24 @@ func (s *session) more(next api.NullString) {
 
 func chainListCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List the chains",
-		Example: "  holdfast chain list --prefix tenant- --limit 20\n  holdfast chain list --health unavailable\n  holdfast chain list --risk exposed\n  holdfast chain list --vacant",
+		Use:   "list",
+		Short: "List the chains",
+		Example: "  holdfast chain list --prefix tenant- --limit 20\n  holdfast chain list --health unavailable\n  holdfast chain list --risk exposed\n  holdfast chain list --vacant\n" +
+			"  holdfast chain list --pool rooms\n  holdfast chain list --owner rooms:57",
 	}
 	var page paging
 	page.flags(cmd, api.LimitMax)
 	prefix := cmd.Flags().String("prefix", "", "only chains whose id begins with this `TEXT`")
 	health := cmd.Flags().String("health", "", "only chains with this `HEALTH`: healthy, under, over, unavailable, unplaceable or quarantined")
 	risk := cmd.Flags().String("risk", "", "only chains with this `RISK`, and why: exposed (all copies in one zone or rack) or crowded (too many in one)")
-	owner := cmd.Flags().String("owner", "", "only chains that this `NODE` owns")
+	owner := cmd.Flags().String("owner", "", "only chains that this `NODE` owns, or this worker: POOL:ID")
+	pool := cmd.Flags().String("pool", "", "only the chains of this `POOL`")
 	vacant := cmd.Flags().Bool("vacant", false, "only chains that need an owner and have none, and why")
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
-		l, err := s.Chains(cmd.Context(), client.Page{Prefix: *prefix, Health: *health, Risk: *risk, Owner: *owner, Vacant: *vacant, After: page.after, Limit: page.limit}, at())
+		l, err := s.Chains(cmd.Context(), client.Page{
+			Prefix: *prefix, Health: *health, Risk: *risk, Owner: *owner, Pool: *pool, Vacant: *vacant, After: page.after, Limit: page.limit,
+		}, at())
 		if err != nil {
 			return err
 		}
@@ -119,7 +123,7 @@ func chainCreateCommand(a *access) *cobra.Command {
 			"  holdfast chain create db-a --label db=orders --anti-affinity db=orders --max-per-zone 1\n" +
 			"  holdfast chain create worker-1 --use cpu=2 --use memory=4GiB --isolate rack\n" +
 			"  holdfast chain create --file chains.csv --desired 2\n  seq -f tenant-%.0f 100000 | holdfast chain create --file -\n" +
-			"  holdfast chain create shop --from n1",
+			"  holdfast chain create shop --from n1\n  holdfast chain create billing --pool jobs",
 	}
 	why := reason(cmd)
 	spec := specFlags(cmd)
@@ -157,6 +161,9 @@ func chainCreateCommand(a *access) *cobra.Command {
 			return err
 		}
 		defer s.warn(c.Warnings)
+		if c.Spec.Pool != "" {
+			return s.say("created chain %s in pool %s; to see its owner: holdfast chain show %[1]s", c.ID, c.Spec.Pool)
+		}
 		if c.Shortfall != "" {
 			defer s.hint("It will lack copies: %s", c.Shortfall)
 		}
@@ -179,6 +186,7 @@ cluster's values. If somebody else changes the chain at the same time, the comma
 	why := reason(cmd)
 	spec := specFlags(cmd)
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.DefValue = "" }) // the default is the present value
+	cmd.Flags().Lookup("pool").Hidden = true                      // the cluster says why it cannot change
 	reset := cmd.Flags().StringSlice("reset", nil, "`FLAGS` to return to the cluster's values, such as cooldown,gap")
 	from := cmd.Flags().String("from", "", "`NODE` whose data becomes the content, if all copies are lost")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {

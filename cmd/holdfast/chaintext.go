@@ -13,7 +13,28 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 )
 
+// writeChains lists chains: first those with copies, and then, in a table of their own, those of pools.
 func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Chain) {
+	var copied, pooled []api.Chain
+	for i := range chains {
+		if chains[i].Spec.Pool == "" {
+			copied = append(copied, chains[i])
+		} else {
+			pooled = append(pooled, chains[i])
+		}
+	}
+	if copied != nil || pooled == nil {
+		s.writeCopied(ctx, w, copied)
+	}
+	if copied != nil && pooled != nil {
+		fmt.Fprintln(w)
+	}
+	if pooled != nil {
+		writePooled(w, pooled, s.now(ctx), s.wide)
+	}
+}
+
+func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Chain) {
 	owned := slices.ContainsFunc(chains, func(c api.Chain) bool { return c.Owner != nil || c.Vacant != nil })
 	head := "CHAIN\tHEALTH\tLIVE COPIES\tSIZE\tOPEN MOVES"
 	var now api.ClusterTime
@@ -87,6 +108,9 @@ func number(n *int) string {
 
 // showChain prints a chain.
 func (s *session) showChain(ctx context.Context, c *api.Chain) error {
+	if c.Spec.Pool != "" {
+		return s.print(func(w io.Writer) { s.writePooledChain(ctx, w, c) })
+	}
 	return s.print(func(w io.Writer) {
 		fmt.Fprintf(w, "chain\t%s, %s: %d of %s live\n", c.ID, c.Health, live(c), copies(c.Spec.Desired))
 		fmt.Fprintf(w, "wanted\t%s\n", strings.Join(specWords(&c.Spec), ", "))

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 )
 
-// completeNames adds shell completion of chain and node names, in arguments and flags, to a
+// completeNames adds shell completion of chain, node and pool names, in arguments and flags, to a
 // command and its subcommands.
 func (p *program) completeNames(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
@@ -21,7 +21,7 @@ func (p *program) completeNames(cmd *cobra.Command) {
 		return // it does not talk to a cluster
 	}
 	args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(cmd.Use))[1:]
-	if slices.Contains(args, "CHAIN") || slices.Contains(args, "NODE") {
+	if slices.Contains(args, "CHAIN") || slices.Contains(args, "NODE") || slices.Contains(args, "POOL") && cmd.Name() != "create" {
 		cmd.ValidArgsFunction = func(cmd *cobra.Command, before []string, start string) ([]string, cobra.ShellCompDirective) {
 			if len(before) >= len(args) {
 				return nil, cobra.ShellCompDirectiveNoFileComp
@@ -29,16 +29,20 @@ func (p *program) completeNames(cmd *cobra.Command) {
 			return p.names(cmd, args[len(before)], start)
 		}
 	}
-	for _, flag := range []string{"from", "to", "node", "owner", "drain", "lose", "like"} {
+	for _, flag := range []string{"from", "to", "node", "owner", "drain", "lose", "like", "pool"} {
+		kind := "NODE"
+		if flag == "pool" {
+			kind = "POOL"
+		}
 		if cmd.Flags().Lookup(flag) != nil {
 			_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, start string) ([]string, cobra.ShellCompDirective) {
-				return p.names(cmd, "NODE", start)
+				return p.names(cmd, kind, start)
 			})
 		}
 	}
 }
 
-// names returns the ids of chains or nodes that begin with start. They may be out of date.
+// names returns the ids of chains, nodes or pools that begin with start. They may be out of date.
 func (p *program) names(cmd *cobra.Command, kind, start string) ([]string, cobra.ShellCompDirective) {
 	a := &access{p: p, output: "table", timeout: time.Second}
 	a.addr, _ = cmd.Flags().GetString("addr")
@@ -50,6 +54,7 @@ func (p *program) names(cmd *cobra.Command, kind, start string) ([]string, cobra
 	defer s.Close()
 	var found []string
 	switch kind {
+	case "KEY":
 	case "CHAIN":
 		list, err := s.Chains(cmd.Context(), client.Page{Prefix: start, Limit: 100}, client.At(api.Stale))
 		if err != nil {
@@ -66,6 +71,16 @@ func (p *program) names(cmd *cobra.Command, kind, start string) ([]string, cobra
 		for _, n := range nodes {
 			if strings.HasPrefix(n.ID, start) {
 				found = append(found, n.ID)
+			}
+		}
+	case "POOL":
+		pools, err := s.Pools(cmd.Context(), client.At(api.Stale))
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveError
+		}
+		for _, p := range pools {
+			if strings.HasPrefix(p.ID, start) {
+				found = append(found, p.ID)
 			}
 		}
 	default:

@@ -24,7 +24,7 @@ node in question differs from the best other one. Nodes have a score from 0 to 1
 what lowers it; "-o wide" shows all axes of the score.
 
 With --node, it explains why the copy on that node stays or leaves or, if the node has none, why it
-gets one or not.`,
+gets one or not. For a chain of a pool, it explains why that has its owner, or none.`,
 		Example:     "  holdfast chain explain web\n  holdfast chain explain web --node n4\n  holdfast chain explain web -o wide",
 		Annotations: map[string]string{staleCommand: "holdfast chain show CHAIN"},
 	}
@@ -42,6 +42,9 @@ gets one or not.`,
 		}
 		return s.print(func(w io.Writer) {
 			fmt.Fprintf(w, "chain\t%s\n", e.Chain)
+			if e.Pool != "" {
+				fmt.Fprintf(w, "pool\t%s\n", e.Pool)
+			}
 			s.writeOwner(cmd.Context(), w, e.Owner, e.Vacant)
 			writeExplanation(w, e, s.wide)
 		})

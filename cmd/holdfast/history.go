@@ -86,7 +86,7 @@ node's state, and of the leader. "-o wide" adds the exact times and the scores.`
 	page.flags(cmd, api.LimitDefault)
 	var f client.DecisionFilter
 	cmd.Flags().StringVar(&f.Chain, "chain", "", "only decisions about this `CHAIN`")
-	cmd.Flags().StringVar(&f.Node, "node", "", "only decisions from or to this `NODE`, and changes of its state")
+	cmd.Flags().StringVar(&f.Node, "node", "", "only decisions from or to this `NODE` or worker (POOL:ID), and changes of its state")
 	cmd.Flags().StringVar(&f.Cause, "cause", "", "only decisions with this `CAUSE`: forced, repair, drain, constraint, excess, balance or owner")
 	period(cmd, &f.Since, &f.Until)
 	at := level(cmd)
@@ -143,15 +143,23 @@ func eventsCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events",
 		Short: "Print events as they happen",
-		Long: `Prints a line for each decision and for each change of a move, chain, node or the configuration,
-until you press Ctrl-C. It continues when nodes restart or the leader changes. After an event
-"reset" some events may be missing.`,
-		Example: "  holdfast events --prefix tenant-\n  holdfast events --after ID -o json",
+		Long: `Prints a line for each decision and for each change of a move, chain, node, pool, worker or the
+configuration, until you press Ctrl-C. It continues when nodes restart or the leader changes. After
+an event "reset" some events may be missing.`,
+		Example: "  holdfast events --prefix tenant-\n  holdfast events --pool rooms\n  holdfast events --after ID -o json",
 	}
 	prefix := cmd.Flags().String("prefix", "", "show only chains whose id starts with `PREFIX`")
+	pool := cmd.Flags().String("pool", "", "show only this `POOL`, its workers and its chains")
 	after := cmd.Flags().String("after", "", "`ID` of the event after which to begin (default: only new events)")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
-		for e, err := range s.Events(cmd.Context(), *prefix, *after) {
+		events := s.Events(cmd.Context(), *prefix, *after)
+		if *pool != "" {
+			if *prefix != "" {
+				return usage("--pool and --prefix exclude each other")
+			}
+			events = s.PoolEvents(cmd.Context(), *pool, *after)
+		}
+		for e, err := range events {
 			if err == nil {
 				err = s.writeEvent(e)
 			}
@@ -200,6 +208,9 @@ func eventText(e client.Event) string {
 		var c api.Chain
 		err = json.Unmarshal(e.Data, &c)
 		text = fmt.Sprintf("%s: %s, %d of %s live, on %s", c.ID, c.Health, live(&c), copies(c.Spec.Desired), holders(&c))
+		if c.Spec.Pool != "" {
+			text = fmt.Sprintf("%s: in pool %s", c.ID, c.Spec.Pool)
+		}
 		if c.Owner != nil {
 			text += "; owner " + c.Owner.Node
 		} else if c.Vacant != nil {
@@ -209,6 +220,14 @@ func eventText(e client.Event) string {
 		var n api.Node
 		err = json.Unmarshal(e.Data, &n)
 		text = fmt.Sprintf("%s: %s", n.ID, nodeState(&n))
+	case api.EventPool:
+		var p api.Pool
+		err = json.Unmarshal(e.Data, &p)
+		text = p.ID + ": " + poolWords(&p)
+	case api.EventWorker:
+		var k api.Worker
+		err = json.Unmarshal(e.Data, &k)
+		text = fmt.Sprintf("%s%s: %s, owns %s", k.Node, inParentheses(string(k.Name)), workerState(&k), plural(k.Chains, "chain"))
 	default:
 		text = string(e.Data)
 	}

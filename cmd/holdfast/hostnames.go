@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -15,20 +16,29 @@ import (
 // nodeIDOf returns the id of a node with a name.
 func nodeIDOf(name string) string { return condition.NodeID(name) }
 
+// resolveNode returns the id of the node with a host name.
+func (s *session) resolveNode(ctx context.Context, name string) (string, error) {
+	id := nodeIDOf(name)
+	if id == strings.ToLower(id) {
+		return id, nil
+	}
+	nodes, err := s.Nodes(ctx, client.At(api.Stale))
+	has := func(id string) bool { return slices.ContainsFunc(nodes, func(n api.Node) bool { return n.ID == id }) }
+	if !has(id) && has(strings.ToLower(id)) {
+		id = strings.ToLower(id)
+	}
+	return id, err
+}
+
 // resolveNodes replaces host names by node ids, in the arguments and flags of a command whose usage
 // says NODE. So "$(hostname)" names the node of that host, however it is spelled.
 func (s *session) resolveNodes(cmd *cobra.Command, args []string) error {
-	var nodes []api.Node
 	var err error
 	resolve := func(word string) string {
 		name, _, _ := strings.Cut(word, "=") // NODE=WEIGHT
-		id := nodeIDOf(name)
-		if id != strings.ToLower(id) && nodes == nil && err == nil {
-			nodes, err = s.Nodes(cmd.Context(), client.At(api.Stale))
-		}
-		has := func(id string) bool { return slices.ContainsFunc(nodes, func(n api.Node) bool { return n.ID == id }) }
-		if !has(id) && has(strings.ToLower(id)) {
-			id = strings.ToLower(id)
+		id := name
+		if err == nil {
+			id, err = s.resolveNode(cmd.Context(), name)
 		}
 		return id + word[len(name):]
 	}

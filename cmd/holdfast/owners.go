@@ -16,18 +16,27 @@ import (
 func chainHandoverCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "handover CHAIN",
-		Short: "Make another node the owner of a chain",
+		Short: "Make another node or worker the owner of a chain",
 		Long: `Asks the owner of a chain to finish its work, and waits until another node owns the chain. No data
 is copied. Without --to, the cluster chooses a node with a live copy. An owner that takes longer
-than handover_timeout (see "holdfast config show") loses the chain.`,
-		Example: "  holdfast chain handover web --reason \"n1 is slow\"\n  holdfast chain handover web --to n2",
+than handover_timeout (see "holdfast config show") loses the chain.
+
+A chain of a pool goes to another worker of that pool. --to names it as POOL:ID, or by its name.`,
+		Example: "  holdfast chain handover web --reason \"n1 is slow\"\n  holdfast chain handover web --to n2\n" +
+			"  holdfast chain handover rooms-7 --to rooms:57",
 	}
 	why := reason(cmd)
-	to := cmd.Flags().String("to", "", "`NODE` that should become the owner")
+	to := cmd.Flags().String("to", "", "`OWNER`: the node or worker that should get the chain")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		before, err := s.Chain(cmd.Context(), args[0])
 		if err != nil {
 			return err
+		}
+		kind := ownerKind(before)
+		if kind == "node" && *to != "" {
+			if *to, err = s.resolveNode(cmd.Context(), *to); err != nil {
+				return err
+			}
 		}
 		began := time.Now()
 		c, err := s.HandOver(cmd.Context(), args[0], *to, *why)
@@ -38,21 +47,34 @@ than handover_timeout (see "holdfast config show") loses the chain.`,
 		if old == nil {
 			old = c.Owner // it has become the owner since
 		}
-		now, err := s.waitOwner(cmd.Context(), c.ID, old)
+		now, err := s.waitOwner(cmd.Context(), c.ID, kind, old)
 		switch {
 		case err != nil:
 			return err
 		case now.Node == old.Node:
-			return fmt.Errorf("node %s owns chain %s again, because no other node could take it; to see why: holdfast chain explain %s", now.Node, c.ID, c.ID)
+			return fmt.Errorf("%s %s owns chain %s again, because no other %[1]s could take it; to see why: holdfast chain explain %[3]s",
+				kind, now.Node, c.ID)
 		}
-		text := fmt.Sprintf("node %s owns chain %s now; node %s gave it up, which took %s", now.Node, c.ID, old.Node, formatSpan(time.Since(began)))
-		if *to != "" && now.Node != *to {
-			text += fmt.Sprintf("\nnode %s could not take it", *to)
+		text := fmt.Sprintf("%s %s owns chain %s now; %[1]s %[4]s gave it up, which took %s",
+			kind, ownerName(now), c.ID, ownerName(old), formatSpan(time.Since(began)))
+		if *to != "" && now.Node != *to && string(now.Name) != *to {
+			text += fmt.Sprintf("\n%s %s could not take it", kind, *to)
 		}
 		return s.say("%s", text)
 	})
 	return cmd
 }
+
+// ownerKind returns what owns a chain: a node or a worker.
+func ownerKind(c *api.Chain) string {
+	if c.Spec.Pool != "" {
+		return "worker"
+	}
+	return "node"
+}
+
+// ownerName returns the id of an owner, and the name of a worker that has one.
+func ownerName(o *api.Owner) string { return o.Node + inParentheses(string(o.Name)) }
 
 // Times of a hand-over.
 const (
@@ -61,12 +83,15 @@ const (
 )
 
 // waitOwner waits until a chain has an owner with another token than old, and returns it.
-func (s *session) waitOwner(ctx context.Context, chain string, old *api.Owner) (*api.Owner, error) {
+func (s *session) waitOwner(ctx context.Context, chain, kind string, old *api.Owner) (*api.Owner, error) {
 	cfg, err := s.Config(ctx)
 	if err != nil {
 		return nil, err
 	}
 	limit := time.Duration(cfg.HandoverTimeout) + ownerSlack
+	if kind == "worker" { // one that does not yield keeps the chain for another lease (docs/WORKER-RULES.md#w3)
+		limit += time.Duration(cfg.LeaseTTL)
+	}
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var now *api.Owner
@@ -84,7 +109,7 @@ func (s *session) waitOwner(ctx context.Context, chain string, old *api.Owner) (
 		if now == nil {
 			return fmt.Sprintf("chain %s has no owner yet", chain), nil
 		}
-		return fmt.Sprintf("node %s is finishing its work; it loses the chain after %s", now.Node, formatSpan(time.Duration(cfg.HandoverTimeout))), nil
+		return fmt.Sprintf("%s %s is finishing its work; it loses the chain after %s", kind, now.Node, formatSpan(time.Duration(cfg.HandoverTimeout))), nil
 	})
 	if errors.Is(waiting.Err(), context.DeadlineExceeded) {
 		return nil, fmt.Errorf("chain %s has no new owner after %s; to see why: holdfast chain explain %s", chain, formatSpan(limit), chain)
@@ -136,9 +161,9 @@ func ownerWords(o *api.Owner, vacant *api.Vacancy, now api.ClusterTime) string {
 	case o == nil:
 		return ""
 	case o.State == "yielding":
-		return fmt.Sprintf("%s%s, token %d; it is giving the chain back", o.Node, span(o.Since), o.Token)
+		return fmt.Sprintf("%s%s, token %d; it is giving the chain back", ownerName(o), span(o.Since), o.Token)
 	}
-	return fmt.Sprintf("%s%s, token %d", o.Node, span(o.Since), o.Token)
+	return fmt.Sprintf("%s%s, token %d", ownerName(o), span(o.Since), o.Token)
 }
 
 // writeOwner writes who owns a chain, if it needs an owner.
@@ -171,13 +196,18 @@ func writeVacant(w io.Writer, chains []api.Chain, now api.ClusterTime) {
 		fmt.Fprintln(w, "Every chain that needs an owner has one.")
 		return
 	}
-	fmt.Fprintln(w, "CHAIN\tLIVE COPIES\tNO OWNER FOR\tWHY")
+	rows := [][]string{{"CHAIN", "POOL", "LIVE COPIES", "NO OWNER FOR", "WHY"}}
 	for i := range chains {
 		c := &chains[i]
 		span, why := "-", "-"
 		if v := c.Vacant; v != nil && now != 0 {
 			span, why = formatCoarse(time.Duration(now-v.Since)), v.Why
 		}
-		fmt.Fprintf(w, "%s\t%d of %s\t%s\t%s\n", c.ID, live(c), number(c.Spec.Desired), span, why)
+		copies := ""
+		if c.Spec.Pool == "" {
+			copies = fmt.Sprintf("%d of %s", live(c), number(c.Spec.Desired))
+		}
+		rows = append(rows, []string{c.ID, string(c.Spec.Pool), copies, span, why})
 	}
+	writeFilledColumns(w, rows)
 }

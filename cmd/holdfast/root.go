@@ -49,7 +49,9 @@ do next.`,
 		{"Inspect a cluster", true, []*cobra.Command{
 			statusCommand(a), topCommand(a), nodeListCommand(a, "nodes"), movesCommand(a), decisionsCommand(a), auditCommand(a), eventsCommand(a),
 		}},
-		{"Manage chains and configuration", true, []*cobra.Command{chainCommand(a), contentCommand(a), configCommand(a)}},
+		{"Manage chains, pools and configuration", true, []*cobra.Command{
+			chainCommand(a), poolCommand(a), contentCommand(a), configCommand(a),
+		}},
 		{"Operate a cluster", true, []*cobra.Command{
 			nodeCommand(a), planCommand(a), freezeCommand(a), thawCommand(a), repairCommand(a),
 			backupCommand(a), snapshotCommand(a), raftCommand(a),

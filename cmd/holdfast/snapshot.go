@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
@@ -28,8 +29,8 @@ func snapshotSaveCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save the state of the cluster to a new file",
-		Long: `Saves chains, nodes, configuration and history, but not the content of chains. FILE must not exist.
-It is created when the snapshot is complete and its checksum correct.`,
+		Long: `Saves chains, pools, nodes, configuration and history, but not the content of chains. FILE must not
+exist. It is created when the snapshot is complete and its checksum correct.`,
 		Example: "  holdfast snapshot save monday.snap",
 	}
 	at := level(cmd)
@@ -85,7 +86,7 @@ func snapshotInspectCommand(a *access) *cobra.Command {
 		info := snapshotInfo{
 			Cluster:  api.Cluster{ID: view.ClusterID, Name: view.ClusterName, Lineage: view.Lineage, FeatureLevel: view.FeatureLevel},
 			Revision: uint64(view.Revision), ClusterTime: api.ClusterTime(view.Now),
-			Chains: view.Chains.Len(), Nodes: view.Nodes.Len(),
+			Chains: view.Chains.Len(), Nodes: view.Nodes.Len(), Pools: backup.PoolsOf(view),
 		}
 		if a.output == "json" {
 			return json.NewEncoder(a.p.stdout).Encode(info)
@@ -102,6 +103,7 @@ type snapshotInfo struct {
 	ClusterTime api.ClusterTime `json:"cluster_time"`
 	Chains      int             `json:"chains"`
 	Nodes       int             `json:"nodes"`
+	Pools       backup.Pools    `json:"pools"`
 }
 
 func (i *snapshotInfo) write(w io.Writer) {
@@ -111,6 +113,9 @@ func (i *snapshotInfo) write(w io.Writer) {
 	fmt.Fprintf(w, "feature level\t%d\n", i.Cluster.FeatureLevel)
 	fmt.Fprintf(w, "chains\t%d\n", i.Chains)
 	fmt.Fprintf(w, "nodes\t%d\n", i.Nodes)
+	if p := i.Pools; p.Total > 0 {
+		fmt.Fprintf(w, "pools\t%d, with %d of the chains and %s\n", p.Total, p.Chains, plural(p.Workers, "worker"))
+	}
 	fmt.Fprintln(w, "checksum\tcorrect")
 }
 
@@ -135,9 +140,10 @@ func snapshotRestoreCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the state of the cluster by a snapshot",
-		Long: `Replaces the chains and the configuration of the cluster by those of a snapshot. Changes to them
+		Long: `Replaces the chains, pools and configuration of the cluster by those of a snapshot. Changes to them
 since the snapshot are lost, and a retried request may be applied twice. The nodes of the cluster
-stay. Nothing is moved, repaired or deleted until every node has reported its copies.
+stay; workers join again. Nothing is moved, repaired or deleted until every node has reported its
+copies.
 
 A snapshot has no contents: each chain keeps the newest content that the nodes have. To undo a
 deletion, "holdfast chain undelete" is gentler. To bring back contents, see "holdfast backup".
@@ -196,6 +202,11 @@ func restorePlan(name string, saved *fsm.View, now *api.ClusterStatus) string {
 	}
 	if saved.FeatureLevel > now.Cluster.FeatureLevel {
 		text += fmt.Sprintf("\nIt is of feature level %d, the cluster is at %d: upgrade every server first.", saved.FeatureLevel, now.Cluster.FeatureLevel)
+	}
+	if pools := backup.PoolsOf(saved).Total; pools > 0 || now.Pools != nil {
+		present := cmp.Or(now.Pools, &api.PoolCounts{})
+		text += fmt.Sprintf("\nIts %s would replace the cluster's %d. The sessions of %s would end, and no chain of a pool would get an owner for one lease.",
+			plural(pools, "pool"), present.Total, plural(present.Workers, "worker"))
 	}
 	return text + "\nEvery node would then have to say what it holds before anything is moved, repaired or deleted."
 }

@@ -45,6 +45,7 @@ func specFlags(cmd *cobra.Command) *specValues {
 	f.StringSliceVar(&v.uses, "use", nil, "how much of a node's --resource one copy takes: `NAME=AMOUNT`, such as cpu=2 or memory=4GiB (repeatable)")
 	v.Owned = new(bool)
 	f.BoolVar(v.Owned, "owned", false, "one of the nodes with a copy owns the chain and may act alone for it")
+	f.StringVar((*string)(&v.Pool), "pool", "", "a worker of this `POOL` owns the chain, which then has no copies; it cannot change later")
 	return v
 }
 
@@ -59,6 +60,9 @@ func (v *specValues) change(cmd *cobra.Command, spec *api.Spec) error {
 	given := cmd.Flags().Changed
 	if sum := *v.Weight + *v.Floor + *v.Gap; math.IsNaN(sum) || math.IsInf(sum, 0) { // not possible in JSON
 		return usage("--weight, --floor or --gap: give a finite number")
+	}
+	if given("pool") && v.Pool == "" { // an unset variable must not make a chain with copies
+		return usage("--pool is empty")
 	}
 	if given("label") {
 		labels, err := parseLabels(splitLabels(v.labels))
@@ -117,6 +121,8 @@ func resetSpec(spec *api.Spec, keys []string) error {
 					spec.Uses = map[string]float64{}
 				case "isolate":
 					spec.Isolate = api.IsolateNone
+				case "pool":
+					return usage("--reset: the pool of a chain cannot change")
 				}
 			}
 		}
@@ -130,6 +136,9 @@ func resetSpec(spec *api.Spec, keys []string) error {
 // specWords describes a spec, without values that are the cluster's.
 func specWords(s *api.Spec) []string {
 	words := []string{copies(s.Desired)}
+	if s.Pool != "" {
+		words[0] = "an owner from pool " + string(s.Pool)
+	}
 	add := func(form string, args ...any) { words = append(words, fmt.Sprintf(form, args...)) }
 	if s.MinReady != nil {
 		add("min_ready %d", *s.MinReady)
@@ -182,7 +191,7 @@ func specWords(s *api.Spec) []string {
 	for _, e := range s.Near {
 		add("near to %s", e)
 	}
-	if s.Owned != nil && *s.Owned {
+	if s.Owned != nil && *s.Owned && s.Pool == "" {
 		add("has an owner")
 	}
 	if len(s.Labels) > 0 {

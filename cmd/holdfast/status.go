@@ -108,15 +108,22 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 	}
 	fmt.Fprintf(w, "nodes\t%s\n", nodes)
 	fmt.Fprintf(w, "voters\t%s\n", votersText(s.Voters))
-	c := s.Chains
+	c, pooled := s.Chains, 0
+	if s.Pools != nil { // these count as healthy, even without an owner
+		pooled = s.Pools.Chains
+	}
 	fmt.Fprintf(w, "chains\t%s\n", counts([]count{
-		{c.Healthy, "healthy"},
+		{c.Healthy - pooled, "healthy"},
 		{c.Under, "under"},
 		{c.Over, "over"},
 		{c.Unavailable, "unavailable"},
 		{c.Unplaceable, "unplaceable"},
 		{c.Quarantined, "quarantined"},
+		{pooled, "in pools"},
 	}))
+	if s.Pools != nil {
+		writePoolCounts(w, s.Pools)
+	}
 	fmt.Fprintf(w, "moves\t%d open\n", s.MovesOpen)
 	if wide {
 		writeDetails(w, s)

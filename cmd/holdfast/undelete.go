@@ -22,7 +22,7 @@ func chainDeleteCommand(a *access) *cobra.Command {
 		Short: "Delete a chain and all its copies",
 		Long: `Deletes a chain. "holdfast chain undelete" brings it back for delete_grace (24 h by default). Its
 content stays on disk for that time, unless the room is needed. A runner of your own is told to
-discard its copies at once.
+discard its copies at once. A chain of a pool cannot be brought back, and a slot cannot be deleted.
 
 --purge erases the content at once, also that of a chain which is deleted already.`,
 		Example: "  holdfast chain delete web --reason \"tenant left\"\n  holdfast chain delete web --purge --reason \"request to erase\"",
@@ -52,9 +52,14 @@ discard its copies at once.
 
 // hintUndelete says how to undo a deletion, if that is possible.
 func (s *session) hintUndelete(ctx context.Context, id string) {
-	if cfg, err := s.Config(ctx); err == nil && cfg.DeleteGrace > 0 {
-		s.hint("To undo this within %s: holdfast chain undelete %s", formatSpan(time.Duration(cfg.DeleteGrace)), id)
+	cfg, err := s.Config(ctx)
+	if err != nil || cfg.DeleteGrace == 0 {
+		return
 	}
+	if l, err := s.DeletedChains(ctx, client.Page{Prefix: id, Limit: 1}); err == nil && (len(l.Chains) == 0 || l.Chains[0].ID != id) {
+		return // such as a chain of a pool, of which nothing is kept
+	}
+	s.hint("To undo this within %s: holdfast chain undelete %s", formatSpan(time.Duration(cfg.DeleteGrace)), id)
 }
 
 func chainDeletedCommand(a *access) *cobra.Command {

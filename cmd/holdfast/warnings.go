@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -13,8 +14,15 @@ const warningsShown = 20
 
 // warn prints the warnings of an answer.
 func (s *session) warn(warnings []string) {
+	if !s.json { // the answer has them
+		s.warnAlways(warnings...)
+	}
+}
+
+// warnAlways prints warnings, also with -o json.
+func (s *session) warnAlways(warnings ...string) {
 	for _, text := range warnings {
-		s.hint("%s", strings.Join(fold("Warning: "+text, cmp.Or(columns(s.p.stderr), widthPiped)), "\n"))
+		fmt.Fprintln(s.p.stderr, strings.Join(fold("Warning: "+text, cmp.Or(columns(s.p.stderr), widthPiped)), "\n"))
 	}
 }
 

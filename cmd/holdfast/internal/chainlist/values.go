@@ -83,7 +83,9 @@ func (v value) setField(spec *api.Spec, field any) (err error) {
 		*f = new(api.Duration(d))
 		return err
 	case *api.NullString:
-		v.text = strings.ToLower(v.text)
+		if f != &spec.Pool { // the others are keywords
+			v.text = strings.ToLower(v.text)
+		}
 		return v.setText((*string)(f))
 	case *[]string:
 		*f, err = v.conditions()

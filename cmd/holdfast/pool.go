@@ -1,0 +1,289 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+func poolCommand(a *access) *cobra.Command {
+	cmd := group("pool", "Create, show and delete pools: services whose workers own chains",
+		"  holdfast pool create rooms --slots 1024\n  holdfast pool show rooms\n  holdfast pool lookup rooms ann@example.org")
+	cmd.SuggestFor = []string{"worker", "workers"}
+	cmd.AddCommand(
+		poolCreateCommand(a), poolListCommand(a), poolShowCommand(a), poolLookupCommand(a), poolUpdateCommand(a), poolDeleteCommand(a),
+	)
+	return cmd
+}
+
+func poolCreateCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "create POOL",
+		Short: "Create a pool",
+		Long: `Creates a pool: one service, whose workers own its chains. These chains have no copies.
+
+With --slots, the pool has that many chains, and each key belongs to one of them. With --on-demand,
+each key gets a chain of its own at its first use. With neither, you create the chains:
+"holdfast chain create CHAIN --pool POOL". Only --chains-max can change later.
+
+With "--on-silence continue", workers go on when no server answers. A worker that is cut off then
+overlaps with its successor, so your storage must check tokens, or work may run twice.`,
+		Example: "  holdfast pool create jobs --slots 64\n  holdfast pool create rooms --on-demand --chains-max 100000\n" +
+			"  holdfast pool create caches --slots 1024 --on-silence continue",
+	}
+	why, f := reason(cmd), cmd.Flags()
+	slots := f.Int("slots", 0, "`NUMBER` of chains among which the keys are divided")
+	onDemand := f.Bool("on-demand", false, "give each key a chain at its first use")
+	silence := f.String("on-silence", api.OnSilenceStop, "`POLICY`: what workers do when no server answers: stop or continue")
+	chainsMax := chainsMaxFlag(cmd)
+	_ = cmd.RegisterFlagCompletionFunc("on-silence", // it fails only for an unknown flag
+		cobra.FixedCompletions([]string{api.OnSilenceStop, api.OnSilenceContinue}, cobra.ShellCompDirectiveNoFileComp))
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		put := api.PoolPut{OnDemand: *onDemand, OnSilence: api.NullString(*silence), ChainsMax: chainsMax.limit, Reason: api.NullString(*why)}
+		switch {
+		case *silence != api.OnSilenceStop && *silence != api.OnSilenceContinue:
+			return usage("--on-silence: %q is neither stop nor continue", *silence)
+		case !f.Changed("slots"):
+		case *onDemand:
+			return usage("--slots and --on-demand exclude each other: keys either share chains, or each has its own")
+		case *slots < 1 || *slots > placement.SlotsMax:
+			return usage("--slots: %d is not within 1..%d", *slots, placement.SlotsMax)
+		default:
+			put.Slots = slots
+		}
+		p, err := s.PutPool(cmd.Context(), args[0], put, client.CreateOnly())
+		if err != nil {
+			return err
+		}
+		if p.OnSilence == api.OnSilenceContinue {
+			defer s.warnAlways(overlapWarning)
+		}
+		return s.print(func(w io.Writer) { writeNewPool(w, p) })
+	})
+	return cmd
+}
+
+// overlapWarning is the price of on_silence continue (docs/WORKER-RULES.md#w13).
+const overlapWarning = "with --on-silence continue, a worker that is cut off overlaps with its successor, without limit. " +
+	"Your storage must check tokens, or work may run twice."
+
+// limitValue is the value of a flag for a positive number, or none.
+type limitValue struct{ limit *int }
+
+func chainsMaxFlag(cmd *cobra.Command) *limitValue {
+	v := new(limitValue)
+	cmd.Flags().Var(v, "chains-max", "`NUMBER` of chains that the pool may have, or none for no limit")
+	return v
+}
+
+// Set implements pflag.Value.
+func (v *limitValue) Set(text string) error {
+	if text == "none" {
+		v.limit = nil
+		return nil
+	}
+	n, err := units.ParseInt(text)
+	if err != nil || n < 1 {
+		return errors.New("give a whole number above 0, or none")
+	}
+	v.limit = new(int(n))
+	return nil
+}
+
+// String implements pflag.Value.
+func (v *limitValue) String() string {
+	if v.limit == nil {
+		return ""
+	}
+	return number(v.limit)
+}
+
+// Type implements pflag.Value.
+func (v *limitValue) Type() string { return "string" }
+
+func poolListCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "List the pools", Example: "  holdfast pool list"}
+	at := level(cmd)
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
+		pools, err := s.Pools(cmd.Context(), at())
+		if err != nil {
+			return err
+		}
+		if s.json { // there may have been several pages
+			return s.report(api.PoolList{Pools: append([]api.Pool{}, pools...)}, nil)
+		}
+		return s.print(func(w io.Writer) { writePools(w, pools) })
+	})
+	return cmd
+}
+
+// workersShown is how many workers pool show lists unless it is asked for all.
+const workersShown = 20
+
+func poolShowCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "show POOL",
+		Short: "Show a pool and its workers",
+		Long: fmt.Sprintf(`Shows the settings of a pool, how evenly its workers own its chains, and the %d workers that own
+most. "-o json" prints the pool, with those workers as worker_list.`, workersShown),
+		Example:    "  holdfast pool show rooms\n  holdfast pool show rooms --all -o wide",
+		SuggestFor: []string{"workers", "status"},
+	}
+	all := cmd.Flags().Bool("all", false, "list all workers")
+	at := level(cmd)
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		p, err := s.Pool(cmd.Context(), args[0], at())
+		if err != nil {
+			return err
+		}
+		workers, err := s.allWorkers(cmd.Context(), p.ID, at())
+		if err != nil {
+			return err
+		}
+		sortBusiestFirst(workers)
+		shown := workers
+		if !*all && len(workers) > workersShown {
+			shown = workers[:workersShown]
+			defer s.hint("These are the %d of %d workers that own most; to list all, add: --all", len(shown), len(workers))
+		}
+		if s.json {
+			return s.report(poolWithWorkers{p, shown}, nil)
+		}
+		return s.print(func(w io.Writer) {
+			writePool(w, p, workers)
+			if len(shown) > 0 {
+				writeWorkers(w, shown, s.now(cmd.Context()), s.wide)
+			}
+		})
+	})
+	return cmd
+}
+
+// poolWithWorkers is what pool show prints with -o json.
+type poolWithWorkers struct {
+	*api.Pool
+	WorkerList []api.Worker `json:"worker_list"`
+}
+
+// allWorkers returns the workers of a pool, oldest first.
+func (s *session) allWorkers(ctx context.Context, pool string, opts ...client.CallOption) ([]api.Worker, error) {
+	all := []api.Worker{}
+	for page := (client.Page{Limit: api.LimitMax}); ; {
+		l, err := s.Workers(ctx, pool, page, opts...)
+		if err != nil {
+			return nil, err
+		}
+		if all, page.After = append(all, l.Workers...), string(l.Next); l.Next == "" {
+			return all, nil
+		}
+	}
+}
+
+func poolLookupCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "lookup POOL KEY",
+		Short: "Show the chain of a key, and the worker that owns it",
+		Long: `Shows to which chain of a pool a key belongs, and which worker owns that chain. It changes nothing,
+unless you add --create.`,
+		Example: "  holdfast pool lookup rooms ann@example.org\n  holdfast pool lookup rooms lobby --create",
+	}
+	create := cmd.Flags().Bool("create", false, "create the chain if the pool has chains on demand, and wait for an owner")
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		pool, key, lookup := args[0], args[1], s.Lookup
+		if key == "" {
+			return usage("KEY is empty: %s", cmd.UseLine())
+		}
+		if *create {
+			lookup = s.Use
+		}
+		found, err := lookup(cmd.Context(), pool, key)
+		if err != nil {
+			return err
+		}
+		return s.print(func(w io.Writer) {
+			fmt.Fprintf(w, "key\t%s\nchain\t%s\nowner\t%s\n", quoted(key), found.Chain, s.ownerOfKey(cmd.Context(), found))
+		})
+	})
+	return cmd
+}
+
+// ownerOfKey says who owns the chain of a key, or why nobody does.
+func (s *session) ownerOfKey(ctx context.Context, found *api.Lookup) string {
+	if o := found.Owner; o != nil {
+		return fmt.Sprintf("%s, token %d\naddress\t%s", o.Node, o.Token, cmp.Or(o.Address, "none: the worker has named none"))
+	}
+	switch c, err := s.Chain(ctx, found.Chain); {
+	case isCode(err, api.UnknownChain):
+		return "none: the chain is created at the first use of its key; to do that now, add --create"
+	case err == nil && c.Vacant != nil:
+		return ownerWords(nil, c.Vacant, s.now(ctx))
+	}
+	return "none"
+}
+
+func poolUpdateCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "update POOL",
+		Short: "Change how many chains a pool may have",
+		Long: `Changes how many chains a pool may have. The other settings cannot change, because callers and
+workers rely on them: create another pool instead.`,
+		Example: "  holdfast pool update rooms --chains-max 200000\n  holdfast pool update rooms --chains-max none",
+	}
+	chainsMax := chainsMaxFlag(cmd)
+	return a.act(cmd, func(ctx context.Context, s *session, args []string, why string) (string, error) {
+		if !cmd.Flags().Changed("chains-max") {
+			return "", usage("--chains-max is missing: it is the only setting of a pool that can change")
+		}
+		p, err := s.Pool(ctx, args[0])
+		if err != nil {
+			return "", err
+		}
+		if p.Deleted { // the request would create it again as soon as its name is free
+			return "", api.NewProblem(api.UnknownPool, "pool %s is deleted", p.ID)
+		}
+		p, err = s.PutPool(ctx, p.ID, api.PoolPut{
+			Slots: p.Slots, OnDemand: p.OnDemand, OnSilence: api.NullString(p.OnSilence), ChainsMax: chainsMax.limit, Reason: api.NullString(why),
+		})
+		switch {
+		case err != nil:
+			return "", err
+		case p.ChainsMax == nil:
+			return fmt.Sprintf("pool %s may have any number of chains; it has %d", p.ID, p.Chains), nil
+		}
+		return fmt.Sprintf("pool %s may have %s; it has %d", p.ID, plural(*p.ChainsMax, "chain"), p.Chains), nil
+	})
+}
+
+func poolDeleteCommand(a *access) *cobra.Command {
+	return a.act(&cobra.Command{
+		Use:   "delete POOL",
+		Short: "Delete a pool and its chains, and stop its workers",
+		Long: `Deletes a pool and all its chains, which cannot be undone. Its workers are asked to finish their
+work, and their sessions end. The name stays taken until the last chain is given back, or the lease
+of its owner has ended. It needs --reason.`,
+		Example: `  holdfast pool delete rooms --reason "the service is retired"`,
+	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
+		if why == "" {
+			return "", usage("--reason is missing: it is required to delete a pool with all its chains")
+		}
+		p, err := s.Pool(ctx, args[0])
+		if err != nil {
+			return "", err
+		}
+		_, err = s.DeletePool(ctx, p.ID, why)
+		done := fmt.Sprintf("deleted pool %s with %s", p.ID, plural(p.Chains, "chain"))
+		if p.Workers > 0 {
+			done += fmt.Sprintf("; %s must stop", plural(p.Workers, "worker"))
+		}
+		return done, err
+	})
+}

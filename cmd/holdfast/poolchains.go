@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// writePooled lists chains of pools, which have owners instead of copies.
+func writePooled(w io.Writer, chains []api.Chain, now api.ClusterTime, wide bool) {
+	keyed := slices.ContainsFunc(chains, func(c api.Chain) bool { return c.Key != "" })
+	rows := [][]string{{"CHAIN", "POOL", "OWNER", "FOR", "TOKEN", "LOAD", "NAME", "ADDRESS", "KEY"}}
+	for i := range chains {
+		c := &chains[i]
+		var pool, load, name, address string
+		if c.Load != nil {
+			load = rounded(*c.Load)
+		}
+		if wide || !keyed { // else there is no room, and the id of a chain with a key names its pool
+			pool = string(c.Spec.Pool)
+			if c.Owner != nil {
+				name, address = string(c.Owner.Name), c.Owner.Address
+			}
+		}
+		rows = append(rows, slices.Concat(
+			[]string{c.ID, pool}, strings.Split(ownerCells(c, now), "\t"), []string{load, name, address, c.Key},
+		))
+	}
+	writeFilledColumns(w, rows)
+}
+
+// writePooledChain writes a chain of a pool.
+func (s *session) writePooledChain(ctx context.Context, w io.Writer, c *api.Chain) {
+	fmt.Fprintf(w, "chain\t%s, in pool %s\n", c.ID, c.Spec.Pool)
+	if c.Key != "" {
+		fmt.Fprintf(w, "key\t%s\n", quoted(c.Key))
+	}
+	fmt.Fprintf(w, "wanted\t%s\n", strings.Join(specWords(&c.Spec), ", "))
+	if c.Load != nil {
+		fmt.Fprintf(w, "load\t%g, as measured\n", *c.Load)
+	}
+	s.writeOwner(ctx, w, c.Owner, c.Vacant)
+	if o := c.Owner; o != nil && o.Address != "" {
+		fmt.Fprintf(w, "address\t%s\n", o.Address)
+	}
+	if c.PinnedUntil != 0 {
+		fmt.Fprintf(w, "pinned\tbalance does not move it; ends %s, or with: holdfast chain unpin %s\n",
+			formatUntil(c.PinnedUntil, s.now(ctx)), c.ID)
+	}
+	if s.wide {
+		fmt.Fprintf(w, "generation\t%d, revision %d\n", c.Generation, c.Revision)
+	}
+}

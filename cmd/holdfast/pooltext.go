@@ -1,0 +1,223 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// writeNewPool says what a new pool has, and what to run next.
+func writeNewPool(w io.Writer, p *api.Pool) {
+	start := fmt.Sprintf("To start a worker, which runs your program once for each chain that it owns:\n  holdfast run --pool %s -- PROGRAM\n", p.ID)
+	switch {
+	case p.Slots != nil:
+		fmt.Fprintf(w, "created pool %s with %s\n%s", p.ID, plural(*p.Slots, "chain"), start)
+	case p.OnDemand:
+		fmt.Fprintf(w, "created pool %s, which gives each key a chain at its first use\n%s", p.ID, start)
+		fmt.Fprintf(w, "Then, to use a key:\n  holdfast pool lookup %s KEY --create\n", p.ID)
+	default:
+		fmt.Fprintf(w, "created pool %s without chains\nTo add one:\n  holdfast chain create CHAIN --pool %[1]s\n%s", p.ID, start)
+	}
+}
+
+func writePools(w io.Writer, pools []api.Pool) {
+	if len(pools) == 0 {
+		fmt.Fprintln(w, "There is no pool. To create one: holdfast pool create POOL --slots 64")
+		return
+	}
+	fmt.Fprintln(w, "POOL\tKEYS\tON SILENCE\tWORKERS\tCHAINS\tVACANT\tSTATE")
+	for i := range pools {
+		p := &pools[i]
+		keys, chains := "-", strconv.Itoa(p.Chains)
+		if p.Slots != nil {
+			keys = "slots"
+		} else if p.OnDemand {
+			keys = "on demand"
+		}
+		if p.ChainsMax != nil {
+			chains += " of " + number(p.ChainsMax)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\n", p.ID, keys, p.OnSilence, p.Workers, chains, p.Vacant, poolState(p))
+	}
+}
+
+// poolState returns the most important fact about a pool in a word or two.
+func poolState(p *api.Pool) string {
+	switch {
+	case p.Deleted:
+		return "deleted"
+	case p.Workers == 0:
+		return "no worker"
+	case p.Brake != nil:
+		return "braking"
+	case p.Vacant > 0:
+		return "vacant chains"
+	case p.OnDemand && p.ChainsMax != nil && p.Chains >= *p.ChainsMax:
+		return "full"
+	}
+	return "ok"
+}
+
+// poolWords says on one line what a pool has.
+func poolWords(p *api.Pool) string {
+	text := plural(p.Workers, "worker") + ", " + plural(p.Chains, "chain")
+	if p.Vacant > 0 {
+		text += fmt.Sprintf(", %d vacant", p.Vacant)
+	}
+	switch {
+	case p.Deleted:
+		text += "; deleted"
+	case p.Brake != nil:
+		text += "; braking"
+	}
+	return text
+}
+
+// poolsInStatus is how many pools have a line of their own in the status.
+const poolsInStatus = 3
+
+// writePoolCounts writes the lines of the status about pools. The findings name those in trouble.
+func writePoolCounts(w io.Writer, all *api.PoolCounts) {
+	if all.Total > poolsInStatus {
+		sum := &api.Pool{Workers: all.Workers, Chains: all.Chains, Vacant: all.Vacant}
+		fmt.Fprintf(w, "pools\t%d with %s; to list them: holdfast pool list\n", all.Total, poolWords(sum))
+		return
+	}
+	title := "pools"
+	for i := range all.List {
+		fmt.Fprintf(w, "%s\t%s: %s\n", title, all.List[i].ID, poolWords(&all.List[i]))
+		title = ""
+	}
+}
+
+// writePool writes the settings and the numbers of a pool, which has these workers.
+func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
+	fmt.Fprintf(w, "pool\t%s, %s\n", p.ID, poolState(p))
+	if p.Deleted {
+		fmt.Fprintln(w, "\tits name stays taken until its last chain is given back, or that lease has ended")
+	}
+	switch {
+	case p.Slots != nil:
+		fmt.Fprintf(w, "keys\tdivided among %s\n", plural(*p.Slots, "slot"))
+	case p.OnDemand:
+		fmt.Fprintln(w, "keys\teach gets a chain at its first use")
+	default:
+		fmt.Fprintf(w, "keys\tnone; to add a chain: holdfast chain create CHAIN --pool %s\n", p.ID)
+	}
+	if p.OnSilence == api.OnSilenceContinue {
+		fmt.Fprintln(w, "on silence\tcontinue: a worker that is cut off overlaps with its successor")
+	} else {
+		fmt.Fprintln(w, "on silence\tstop: a worker that no server answers stops before its lease ends")
+	}
+	chains := strconv.Itoa(p.Chains)
+	if p.ChainsMax != nil {
+		chains += " of at most " + number(p.ChainsMax)
+	}
+	fmt.Fprintf(w, "chains\t%s\n", chains)
+	if p.Vacant > 0 {
+		fmt.Fprintf(w, "vacant\t%d; to see why: holdfast chain list --pool %s --vacant\n", p.Vacant, p.ID)
+	}
+	if b := p.Brake; b != nil {
+		fmt.Fprintf(w, "brake\tmany workers have fallen silent, so none gets more than %s for another %s\n",
+			plural(b.ChainsMax, "chain"), formatCoarse(time.Duration(b.Left)))
+	}
+	if len(workers) == 0 && !p.Deleted {
+		fmt.Fprintf(w, "workers\tnone; to start one: holdfast run --pool %s -- PROGRAM\n", p.ID)
+		return
+	}
+	writeShares(w, workers)
+}
+
+// writeShares counts workers, and says how evenly those that do not stop share chains and load.
+func writeShares(w io.Writer, workers []api.Worker) {
+	var chains, loads []float64
+	for i := range workers {
+		if k := &workers[i]; !k.Stopping {
+			chains = append(chains, float64(k.Chains))
+			if k.Load != nil {
+				loads = append(loads, *k.Load)
+			}
+		}
+	}
+	fmt.Fprintf(w, "workers\t%s\n", counts([]count{{len(chains), "active"}, {len(workers) - len(chains), "stopping"}}))
+	if len(chains) > 1 {
+		fmt.Fprintf(w, "chains each\t%s\n", spread(chains))
+	}
+	if len(loads) > 1 {
+		fmt.Fprintf(w, "load each\t%s\n", spread(loads))
+	}
+}
+
+// spread returns the range and the mean of at least one value.
+func spread(values []float64) string {
+	least, most, sum := slices.Min(values), slices.Max(values), 0.0
+	if least == most {
+		return rounded(most)
+	}
+	for _, x := range values {
+		sum += x
+	}
+	return fmt.Sprintf("%s to %s, mean %s", rounded(least), rounded(most), rounded(sum/float64(len(values))))
+}
+
+// rounded formats a number with three digits, or more if it has more before the point.
+func rounded(x float64) string { return cmp.Or(simNumber(x), "0") }
+
+// sortBusiestFirst sorts workers by their measured load, and then by the number of their chains.
+func sortBusiestFirst(workers []api.Worker) {
+	slices.SortStableFunc(workers, func(a, b api.Worker) int {
+		return cmp.Or(cmp.Compare(*cmp.Or(b.Load, new(0.0)), *cmp.Or(a.Load, new(0.0))), cmp.Compare(b.Chains, a.Chains))
+	})
+}
+
+func workerState(k *api.Worker) string {
+	if k.Stopping {
+		return "stopping"
+	}
+	return "active"
+}
+
+// writeWorkers lists workers, without the columns that are empty for all.
+func writeWorkers(w io.Writer, workers []api.Worker, now api.ClusterTime, wide bool) {
+	rows := [][]string{{"WORKER", "NAME", "ADDRESS", "ZONE", "CHAINS", "LOAD", "JOINED", "STATE", "LABELS"}}
+	for i := range workers {
+		k := &workers[i]
+		load, labelled := "", ""
+		if k.Load != nil {
+			load = rounded(*k.Load)
+		}
+		if wide && len(k.Labels) > 0 {
+			labelled = labels(k.Labels)
+		}
+		rows = append(rows, []string{
+			k.Node, string(k.Name), string(k.Address), string(k.Zone), strconv.Itoa(k.Chains), load,
+			formatUntil(k.Since, now), workerState(k), labelled,
+		})
+	}
+	fmt.Fprintln(w)
+	writeFilledColumns(w, rows)
+}
+
+// writeFilledColumns writes a table whose first row has the titles. It leaves out the columns
+// that are empty in all other rows.
+func writeFilledColumns(w io.Writer, rows [][]string) {
+	var filled []int
+	for i := range rows[0] {
+		if slices.ContainsFunc(rows[1:], func(row []string) bool { return row[i] != "" }) {
+			filled = append(filled, i)
+		}
+	}
+	cells := make([]string, len(filled))
+	for _, row := range rows {
+		for k, i := range filled {
+			cells[k] = dash(row[i])
+		}
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
+	}
+}

@@ -94,7 +94,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim prop e2e linear tenants disaster rollout outage sick busy bench rival gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim sim-pools prop e2e linear tenants disaster rollout outage sick busy bench rival gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -128,6 +128,9 @@ sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a p
 
 sim: ## simulate clusters with faults; SEED=n repeats a run, SEEDS=n tries n new ones
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 12h -v -run 'Sim$$' ./internal/testing/sim
+
+sim-pools: ## simulate pools of workers with faults for DAYS=10 days; SEED=n repeats a run
+	HOLDFAST_SEED=$(SEED) HOLDFAST_DAYS=$(or $(DAYS),10) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimPools ./internal/testing/sim/pools
 
 prop: ## try each property CHECKS times (default 2000), with new seeds
 	$(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(call tests_with,pgregory.net/rapid)) -rapid.checks=$(CHECKS)

@@ -15,5 +15,6 @@
 // content are lost, and so is the end of the log. The newest acknowledged version on any disk must
 // then be served or listed.
 //
-// The files of testdata/scenarios are scripted histories without random events.
+// The files of testdata/scenarios are scripted histories without random events. Package pools
+// simulates workers.
 package sim

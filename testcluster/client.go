@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // Client returns an API client that asks these nodes in this order, or all nodes if none is
@@ -20,13 +21,19 @@ func (c *Cluster) Client(nodes ...int) *client.Client {
 	}
 	addrs := make([]string, len(nodes))
 	for k, i := range nodes {
-		addrs[k] = "http://" + aliasIP(c.member(i).number) + httpPort
+		addrs[k] = c.URL(i)
 	}
 	api, err := client.New(addrs, client.WithHTTPClient(&http.Client{Transport: c.transport()}))
 	if err != nil {
 		c.t.Fatalf("testcluster: Client: %v", err)
 	}
 	return api
+}
+
+// URL returns the address of the API of node i, for the Servers of a worker.
+func (c *Cluster) URL(i int) string {
+	c.t.Helper()
+	return "http://" + aliasIP(c.member(i).number) + httpPort
 }
 
 // transport returns a transport whose idle connections are closed when the cluster ends.
@@ -40,12 +47,17 @@ func (c *Cluster) transport() *http.Transport {
 
 // dial connects to a node from the host of that node's clients.
 func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	return c.dialFrom(ctx, addr, func(m *member) transport.Network { return c.net.Host(m.client, clientIP(m.number)) })
+}
+
+// dialFrom connects to a node from the host that from returns for it.
+func (c *Cluster) dialFrom(ctx context.Context, addr string, from func(*member) transport.Network) (net.Conn, error) {
 	host, port, _ := strings.Cut(addr, ":")
 	for _, m := range c.all() {
 		if host != aliasIP(m.number) && host != m.ip() {
 			continue
 		}
-		conn, err := c.net.Host(m.client, clientIP(m.number)).Dial(ctx, m.ip()+":"+port)
+		conn, err := from(m).Dial(ctx, m.ip()+":"+port)
 		if err != nil || !m.https.Load() {
 			return conn, err
 		}

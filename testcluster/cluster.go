@@ -33,6 +33,7 @@ type Cluster struct {
 
 	mu      sync.Mutex // never held while waiting
 	members []*member
+	workers []*Worker
 	group   map[int]int // by partition; nil = no partition
 	oneWay  [][2]int    // from, to
 	https   []*http.Transport
@@ -99,6 +100,9 @@ func (c *Cluster) close() {
 	state := c.describe()
 	close(c.end)
 	c.parts.Wait()
+	for _, w := range c.Workers() {
+		w.end()
+	}
 	for _, m := range c.all() {
 		c.kill(m)
 	}

@@ -23,6 +23,13 @@
 // node whose service owns a chain. The cluster checks in true time that no chain ever has two
 // owners, that tokens grow, and that a chain does not stay without an owner if it can have one.
 //
+// # Workers
+//
+// [Cluster.CreatePool] creates a pool, and [Cluster.StartWorker] starts a process of your service in it.
+// The test can stop, kill, pause and cut off a [Worker]. [Cluster.WaitWorker] returns the one that owns a
+// chain. The cluster checks that tokens grow, and that no chain has two owners unless its pool has
+// on_silence continue. Settle waits until all chains have one.
+//
 // # Invariants
 //
 // The invariants of the design are checked automatically. An [invariant.Checker] gets every

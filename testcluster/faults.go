@@ -4,7 +4,7 @@ import "time"
 
 // Partition splits the network into groups of nodes that cannot reach each other. Nodes
 // without a group form one of their own, so Partition([]int{1}) isolates node 1. It
-// replaces the previous partition. Clients can reach every node.
+// replaces the previous partition. Clients and workers can reach every node.
 func (c *Cluster) Partition(groups ...[]int) {
 	c.t.Helper()
 	group := map[int]int{}
@@ -30,12 +30,15 @@ func (c *Cluster) CutOneWay(from, to int) {
 	c.cut()
 }
 
-// Heal ends the partition and all one-way cuts. Stalled data arrives. Delays and losses
-// stay.
+// Heal ends the partition and all one-way cuts, also those of workers. Stalled data arrives.
+// Delays and losses stay.
 func (c *Cluster) Heal() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.group, c.oneWay = nil, nil
+	for _, w := range c.workers {
+		clear(w.cuts)
+	}
 	c.cut()
 }
 
@@ -72,6 +75,9 @@ func (c *Cluster) cut() {
 				c.net.Cut(a.name, b.name)
 			}
 		}
+	}
+	for _, w := range c.workers {
+		w.cut()
 	}
 	for _, way := range c.oneWay {
 		c.net.CutOneWay(c.members[way[0]-1].name, c.members[way[1]-1].name)

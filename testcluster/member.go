@@ -324,12 +324,13 @@ func (c *Cluster) Ended(i int) error {
 	return p.err
 }
 
-// checkEnds fails the test if a node has ended by itself.
+// checkEnds fails the test if a node or a worker has ended by itself.
 func (c *Cluster) checkEnds() {
 	c.t.Helper()
 	for _, m := range c.all() {
 		c.checkEnd(m)
 	}
+	c.checkWorkerEnds()
 }
 
 func (c *Cluster) checkEnd(m *member) {

@@ -377,7 +377,8 @@ func (n *nemesis) transfer() fault {
 }
 
 // No combination of faults breaks an invariant: nodes killed, stopped, paused or cut off,
-// disks that hang or are lost, slow and lossy links, wrong clocks, and changing addresses.
+// disks that hang or are lost, slow and lossy links, wrong clocks, and changing addresses; meanwhile
+// workers are replaced, killed, paused and cut off.
 // When the faults end, the cluster recovers automatically, has all acknowledged writes with the
 // same content on every node, and becomes idle. Use -nemesis.seeds=N to run more seeds, starting
 // with -nemesis.seed. A seed repeats the schedule of faults, but not the exact run.
@@ -410,10 +411,13 @@ func runNemesis(t *testing.T, seed int64, steps int, kinds ...string) {
 	n.Cluster, n.began = testcluster.Start(t, opts), time.Now()
 	n.logf("seed %d: %d nodes, zones %v, faults %v", seed, opts.Nodes, opts.Zones, n.kinds)
 	l := startLoad(t, n.Cluster, seed, 3, 0)
+	workers := n.startWorkers(seed)
 	for range steps {
 		n.step()
+		workers.step()
 	}
 	n.endAll()
+	workers.mend()
 	n.WaitFor("the operator readmits the wiped nodes", 20*time.Minute, n.Readmit)
 	n.logf("all faults have ended: %v", n.count)
 	n.Advance(10 * time.Second)
@@ -421,6 +425,7 @@ func runNemesis(t *testing.T, seed int64, steps int, kinds ...string) {
 	n.logf("%v", l)
 	n.Settle()
 	l.check(n.Cluster)
+	workers.stop()
 	n.awaitIdle()
 	n.logf("the cluster is idle")
 }

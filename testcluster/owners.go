@@ -13,10 +13,10 @@ import (
 const ownerMax = 2 * time.Minute
 
 // Owner returns the node whose service owns the chain now: its Own runs, and the context has not
-// ended. It returns 0 if the chain has no owner.
+// ended. It returns 0 if no node owns the chain. For the chains of pools, see [Cluster.WorkerOf].
 func (c *Cluster) Owner(chain string) int {
 	c.t.Helper()
-	if id := c.services.Owner(placement.ChainID(chain)); id != "" {
+	if id := c.services.Owner(placement.ChainID(chain)); id != "" && c.WorkerOf(chain) == nil {
 		return c.Number(id)
 	}
 	return 0

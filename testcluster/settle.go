@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -55,7 +56,8 @@ func (c *Cluster) confirmed(i int) bool {
 // takes longer than 20 minutes of fake time. The conditions are: there is a leader; the
 // state shows correctly which nodes are running; every chain is healthy, or has a copy on
 // every eligible node if there are too few; there are no open moves and no recent
-// decisions; and every node that the leader can reach has the same state.
+// decisions; the workers that can reach the cluster, and no others, have sessions, and own the
+// chains of their pools; and every node that the leader can reach has the same state.
 func (c *Cluster) Settle() {
 	c.t.Helper()
 	began, calmSince, decided := time.Now(), time.Now(), placement.Revision(0)
@@ -98,12 +100,12 @@ func (c *Cluster) unsettled() (leader int, why string) {
 		}
 	}
 	v.Chains.Ascend("", func(_ placement.ChainID, ch *placement.Chain) bool {
-		if why = chainUnsettled(v, ch, able); why == "" {
-			why = c.ownerUnsettled(v, ch)
+		if ch.Spec.Pool == "" {
+			why = cmp.Or(chainUnsettled(v, ch, able), c.ownerUnsettled(v, ch))
 		}
 		return why == ""
 	})
-	return leader, why
+	return leader, cmp.Or(why, c.poolsUnsettled(v, leader))
 }
 
 // nodeUnsettled returns why the state of a node is not correct yet, or "".
@@ -176,6 +178,11 @@ func (c *Cluster) describe() string {
 			fmt.Fprintf(&b, "  %s is not running, applied=%d\n", m.name, m.view().Index)
 		}
 	}
+	for _, w := range c.Workers() {
+		if w.Running() {
+			fmt.Fprintf(&b, "  %s has the session %q\n", w, w.Node())
+		}
+	}
 	v := c.newest()
 	fmt.Fprintf(&b, "  the state at index %d, revision %d, cluster time %.3f s:\n", v.Index, v.Revision, v.Now.Seconds())
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
@@ -185,6 +192,9 @@ func (c *Cluster) describe() string {
 	shown := 0
 	v.Chains.Ascend("", func(id placement.ChainID, ch *placement.Chain) bool {
 		fmt.Fprintf(&b, "    chain %s %s, desired %d\n", id, v.HealthOf(ch), ch.Spec.Desired)
+		if o := v.Owner(id); o != nil {
+			fmt.Fprintf(&b, "      owner %q token=%d yielding=%q\n", o.Node, o.Token, o.Yielding)
+		}
 		for _, h := range ch.Holders {
 			fmt.Fprintf(&b, "      on %s %s epoch=%d lost=%t unconfirmed=%t\n", h.Node, h.Phase, h.Epoch, h.Lost, h.Unconfirmed)
 		}

@@ -210,9 +210,9 @@ func (s *session) answered(in *api.SyncRequest, asked time.Duration, a *api.Sync
 	if valid := time.Duration(a.ValidMS) * time.Millisecond; valid > 0 {
 		s.end, s.wait = max(s.end, asked+valid), (valid+200*time.Millisecond)*2/9 // valid is 90 % of it, less 200 ms
 	}
-	answer := keeper.Answer{Until: s.end, Complete: a.Owned != nil, YieldTimeout: keeper.Forever} // the list has the deadline
-	if a.OnSilence == api.OnSilenceContinue {
-		answer.Until = keeper.Forever
+	answer := keeper.Answer{
+		Until: s.end, Continue: a.OnSilence == api.OnSilenceContinue, Complete: a.Owned != nil,
+		YieldTimeout: keeper.Forever, // the servers take the chain off the list
 	}
 	for _, o := range a.Owned {
 		answer.Owned = append(answer.Owned, keeper.Grant{

@@ -36,7 +36,8 @@ type Keeper struct {
 	quiet   chan struct{} // closed when no call of Own runs after Abort
 
 	mu     sync.RWMutex
-	end    time.Duration               // of the lease
+	lease  time.Duration               // until when calls may begin
+	end    time.Duration               // until when they may go on
 	listed map[placement.ChainID]*pair // by the session, also if they were given back
 	calls  map[placement.ChainID]*pair // for which Own has not returned
 	over   map[*pair]time.Duration     // those of calls whose context has ended, and when
@@ -158,7 +159,10 @@ func (k *Keeper) apply(a *Answer) {
 		k.forgetSession()
 	}
 	k.checkLease(k.now()) // a late renewal must not revive what Owned has denied
-	k.end = max(k.end, a.Until)
+	k.lease = max(k.lease, a.Until)
+	if k.end = max(k.end, k.lease); a.Continue {
+		k.end = Forever
+	}
 	k.setHealth(a.Unhealthy)
 	forgotten := k.forgotten
 	k.forgetGone(a)
@@ -186,7 +190,7 @@ func (k *Keeper) apply(a *Answer) {
 // list adds a new pair, which waits for its start.
 func (k *Keeper) list(g Grant, leaseWait time.Duration) *pair {
 	p, now := &pair{Grant: g}, k.now()
-	if p.deadline = now + leaseWait; now < k.end {
+	if p.deadline = now + leaseWait; now < k.lease {
 		p.deadline = now + k.cfg.Grace // for an earlier call
 	}
 	k.listed[g.Chain], k.waits[p] = p, struct{}{}
@@ -236,14 +240,14 @@ func (k *Keeper) forgetSession() {
 		p.released = true
 		k.forget(p)
 	}
-	k.end, k.forgotten = 0, 0
+	k.lease, k.end, k.forgotten = 0, 0, 0
 }
 
 // tryStart calls Own for a pair that waits, if there is a lease and no earlier call for its chain. If it
 // has waited long enough, another process gets the chance.
 func (k *Keeper) tryStart(p *pair) {
 	switch now := k.now(); {
-	case now < k.end && k.calls[p.Chain] == nil:
+	case now < k.lease && k.calls[p.Chain] == nil:
 		k.start(p)
 	case now >= p.deadline:
 		k.release(p, Release{Failed: true})

@@ -259,7 +259,7 @@ func TestNotStarted(t *testing.T) {
 // call, but only for the grace.
 func TestOneCallAtATime(t *testing.T) {
 	inBubble(t, time.Second, func(r *rig) {
-		r.tell(Forever, grant(1))
+		r.answer(Answer{Until: time.Second, Continue: true, Owned: []Grant{grant(1)}})
 		r.answer(Answer{Ended: true})
 		r.tell(time.Minute, grant(2))
 		time.Sleep(time.Second)

@@ -28,6 +28,9 @@ const Forever = time.Duration(1 << 62)
 type Answer struct {
 	// Until is when the lease ends, by the keeper's clock. It never shortens the lease.
 	Until time.Duration
+	// Continue says that calls of Own outlast the lease (docs/WORKER-RULES.md#w13). None begins without
+	// one: its token may be older than that of a call elsewhere.
+	Continue bool
 	// Owned has the chains that are new or may have changed, and Gone those that the process does not
 	// own any more. If Complete is set, everything else is gone, too.
 	Owned    []Grant

@@ -32,6 +32,8 @@ type service struct {
 	token placement.Token // of the last call
 	calls []*ownCall      // without those that are over
 	ended time.Time       // when the last of them was seen to be over, or could first begin
+	// overlaps says that an owner that is cut off goes on (docs/WORKER-RULES.md#w13).
+	overlaps bool
 }
 
 type ownCall struct {
@@ -92,6 +94,9 @@ func (s *Services) of(chain placement.ChainID) *service {
 
 // oneOwner checks the calls for a chain. The caller holds mu.
 func (s *Services) oneOwner(chain placement.ChainID, is *service) {
+	if is.overlaps {
+		return
+	}
 	var first *ownCall
 	for _, c := range is.calls {
 		if counts, known := s.paused[c.node]; known && (counts.IsZero() || time.Now().Before(counts)) {
@@ -103,6 +108,13 @@ func (s *Services) oneOwner(chain placement.ChainID, is *service) {
 		}
 		first = c
 	}
+}
+
+// MayOverlap says whether a chain is exempt from one-owner, as those of a pool with on_silence continue are.
+func (s *Services) MayOverlap(chain placement.ChainID, may bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.of(chain).overlaps = may
 }
 
 // Pause says that the process of a node does nothing until Resume.

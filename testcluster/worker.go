@@ -1,0 +1,230 @@
+package testcluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+	"github.com/holdfast-cluster/holdfast/worker"
+)
+
+// Worker is one process of a pool, on a machine of its own. It cannot be restarted: start another one.
+// Methods that cause faults must be called by the test's goroutine.
+type Worker struct {
+	c       *Cluster
+	host    string
+	pool    placement.PoolID
+	process *worker.Worker
+	cancel  context.CancelFunc
+	done    chan struct{} // closed when Run has returned err
+	err     error
+	frozen  atomic.Int64 // what its clock shows during a pause; 0 = there is none
+
+	cuts     map[cut]bool // guarded by Cluster.mu
+	expected bool         // the test knows that it has ended
+}
+
+// cut is one direction between a worker and a node.
+type cut struct {
+	node     int
+	toWorker bool
+}
+
+// StartWorker starts a worker, and does not wait until it has joined. cfg needs Pool and Own. By default,
+// Servers has all nodes, and the workers have the names w1, w2 and so on. HTTPClient, TLS and Awake are
+// ignored. The worker ends with the test.
+func (c *Cluster) StartWorker(cfg worker.Config) *Worker {
+	c.t.Helper()
+	return c.startWorker(cfg, func(tr http.RoundTripper) http.RoundTripper { return tr })
+}
+
+func (c *Cluster) startWorker(cfg worker.Config, wrap func(http.RoundTripper) http.RoundTripper) *Worker {
+	c.t.Helper()
+	k := len(c.Workers()) + 1
+	w := &Worker{
+		c: c, host: fmt.Sprintf("w%d", k), pool: placement.PoolID(cfg.Pool), done: make(chan struct{}), cuts: map[cut]bool{},
+	}
+	host, tr := c.net.Host(w.host, fmt.Sprintf("10.1.%d.%d", k/256, k%256)), c.transport()
+	tr.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // as a worker's own client does
+		defer cancel()
+		return c.dialFrom(ctx, addr, func(*member) transport.Network { return host })
+	}
+	if len(cfg.Servers) == 0 {
+		for _, i := range c.Nodes() {
+			cfg.Servers = append(cfg.Servers, c.URL(i))
+		}
+	}
+	if cfg.Own != nil {
+		cfg.Own = w.watch(cfg.Own)
+	}
+	cfg.Name, cfg.Logger = cmp.Or(cfg.Name, w.host), cmp.Or(cfg.Logger, c.logs.logger(w.host))
+	cfg.HTTPClient, cfg.Awake = &http.Client{Transport: wrap(tr)}, w.awake
+	var err error
+	if w.process, err = worker.New(cfg); err != nil {
+		c.t.Fatalf("testcluster: StartWorker: %v", err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	w.cancel = cancel
+	w.change(func() { c.workers = append(c.workers, w) })
+	go func() { // close, Kill or Stop waits for done
+		defer close(w.done)
+		w.err = w.process.Run(ctx)
+		tr.CloseIdleConnections()
+	}()
+	return w
+}
+
+// watch returns a service that does the same as own and is checked.
+func (w *Worker) watch(own holder.Own) holder.Own {
+	own = w.c.services.Watch(placement.NodeID(w.host), own)
+	return func(ctx context.Context, o holder.Ownership) error {
+		pool := w.c.newest().Pool(w.pool)
+		w.c.services.MayOverlap(o.Chain, pool != nil && pool.OnSilence == placement.SilenceContinue)
+		return own(ctx, o)
+	}
+}
+
+func (w *Worker) awake() time.Duration { return cmp.Or(time.Duration(w.frozen.Load()), awake()) }
+
+// String returns the name of the worker's machine, which its log lines have: w1, w2 and so on.
+func (w *Worker) String() string { return w.host }
+
+// Process returns the worker itself, for its methods Owned and ReportLoad.
+func (w *Worker) Process() *worker.Worker { return w.process }
+
+// Node returns the worker's name as an owner, POOL:SESSION, or "" while it has no session.
+func (w *Worker) Node() placement.NodeID { return w.process.Node() }
+
+// Running reports whether the worker is running.
+func (w *Worker) Running() bool {
+	select {
+	case <-w.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// Stop ends the worker gracefully, like SIGTERM, and waits for its end. It hands its chains over first.
+func (w *Worker) Stop() {
+	w.c.t.Helper()
+	w.mustRun("Stop")
+	w.Resume()
+	w.cancel()
+	if err := w.Ended(); err != nil {
+		w.c.t.Errorf("stop worker %s: %v", w, err)
+	}
+}
+
+// Kill ends the worker like kill -9. Its chains are free when its lease has expired.
+func (w *Worker) Kill() {
+	w.c.t.Helper()
+	w.mustRun("Kill")
+	w.end()
+}
+
+func (w *Worker) mustRun(method string) {
+	w.c.t.Helper()
+	if !w.Running() {
+		w.c.t.Fatalf("testcluster: %s: worker %s is not running", method, w)
+	}
+}
+
+// end kills the worker if it is running.
+func (w *Worker) end() {
+	if w.Running() {
+		w.c.net.Kill(w.host)
+		w.process.Abort()
+		_ = w.Ended() // its error would only say that the network is gone
+	}
+	w.cancel()
+}
+
+// Ended waits until the worker ends by itself, and returns the reason. A test fails if a worker ends by
+// itself and Ended is not called.
+func (w *Worker) Ended() error {
+	<-w.done
+	w.expected = true
+	return w.err
+}
+
+// Pause makes the worker appear stopped: it cannot communicate, and does not notice the end of its lease
+// until Resume. Its calls of Own go on meanwhile, like writes that are under way, so they overlap with
+// those of the next owner. The cluster allows that. Use it to test your fencing (docs/FENCING.md).
+func (w *Worker) Pause() {
+	w.c.services.Pause(placement.NodeID(w.host))
+	w.change(func() { w.frozen.CompareAndSwap(0, int64(awake())) })
+}
+
+// Resume ends a pause. The worker's clock has counted it.
+func (w *Worker) Resume() {
+	if w.paused() {
+		w.change(func() { w.frozen.Store(0) })
+		w.c.services.Resume(placement.NodeID(w.host))
+	}
+}
+
+func (w *Worker) paused() bool { return w.frozen.Load() != 0 }
+
+// Partition stops all traffic between the worker and these nodes, or all nodes if none is given, in
+// addition to earlier cuts. [Worker.Heal] and [Cluster.Heal] end it.
+func (w *Worker) Partition(nodes ...int) {
+	w.c.t.Helper()
+	w.CutRequests(nodes...)
+	w.CutAnswers(nodes...)
+}
+
+// CutRequests is like Partition, but only for the direction from the worker to the nodes.
+func (w *Worker) CutRequests(nodes ...int) {
+	w.c.t.Helper()
+	w.addCuts(nodes, false)
+}
+
+// CutAnswers is like Partition, but only for the direction from the nodes to the worker.
+func (w *Worker) CutAnswers(nodes ...int) {
+	w.c.t.Helper()
+	w.addCuts(nodes, true)
+}
+
+// Heal ends all cuts of this worker.
+func (w *Worker) Heal() { w.change(func() { clear(w.cuts) }) }
+
+func (w *Worker) addCuts(nodes []int, toWorker bool) {
+	w.c.t.Helper()
+	if len(nodes) == 0 {
+		nodes = w.c.Nodes()
+	}
+	for _, i := range nodes {
+		way := cut{w.c.member(i).number, toWorker}
+		w.change(func() { w.cuts[way] = true })
+	}
+}
+
+// change changes the faults, and applies them to the network.
+func (w *Worker) change(do func()) {
+	w.c.mu.Lock()
+	defer w.c.mu.Unlock()
+	do()
+	w.c.cut()
+}
+
+// cut applies the worker's faults to the network. The caller must hold Cluster.mu.
+func (w *Worker) cut() {
+	for _, m := range w.c.members {
+		paused := m.paused || w.paused()
+		if paused || w.cuts[cut{m.number, false}] {
+			w.c.net.CutOneWay(w.host, m.name)
+		}
+		if paused || w.cuts[cut{m.number, true}] {
+			w.c.net.CutOneWay(m.name, w.host)
+		}
+	}
+}

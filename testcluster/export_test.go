@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
+	"github.com/holdfast-cluster/holdfast/worker"
 )
 
 // Transport lets a test send any request to a node.
@@ -11,3 +12,8 @@ func (c *Cluster) Transport() http.RoundTripper { return c.transport() }
 
 // FailDNS starts or ends an outage of DNS, in which the nodes' names do not resolve.
 func (c *Cluster) FailDNS(how simnet.Outage) { c.net.FailDNS(how) }
+
+// StartWorkerThrough is like StartWorker, but lets the test see the requests.
+func (c *Cluster) StartWorkerThrough(cfg worker.Config, wrap func(http.RoundTripper) http.RoundTripper) *Worker {
+	return c.startWorker(cfg, wrap)
+}

@@ -9,12 +9,15 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/awake"
 	"github.com/holdfast-cluster/holdfast/internal/keeper"
+	"github.com/holdfast-cluster/holdfast/internal/textfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -57,6 +60,8 @@ func (c *Config) validate() error {
 		return errors.New("Own: it is required")
 	case c.Address != "" && (host == "" || port == ""):
 		return fmt.Errorf("Address: %q is not of the form host:port", c.Address)
+	case strings.ContainsFunc(textfile.Trim(c.Token), unicode.IsControl):
+		return errors.New("Token: it has several lines, or a control character")
 	case c.HTTPClient != nil && c.HTTPClient.Timeout != 0:
 		return errors.New("HTTPClient: its Timeout must be 0, because requests wait for changes")
 	}

@@ -1,0 +1,19 @@
+package worker_test
+
+import (
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// A worker and its callers link nothing of a server.
+func TestLinksNoServer(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", "../route").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "internal/keeper") {
+		t.Fatalf("go list: %v\n%s", err, out)
+	}
+	for _, found := range regexp.MustCompile(`(?m)^.*(raft|memberlist|bbolt|holdfast/fsm|holdfast/cluster).*$`).FindAll(out, -1) {
+		t.Errorf("they link %s", found)
+	}
+}

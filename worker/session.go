@@ -22,6 +22,7 @@ const (
 	itemsMax    = 1024
 	firstWait   = time.Second // until the length of the lease is known
 	stopTimeout = time.Second // for an answer to the first request that says stopping
+	yieldWait   = 10 * time.Millisecond
 )
 
 // session implements [keeper.Session] with the request sync. It outlives the sessions that the servers
@@ -48,6 +49,7 @@ type session struct {
 	revision uint64
 	wait     time.Duration // for a change: a fifth of the lease
 	end      time.Duration // of the lease, also in a pool that ignores it
+	yields   bool          // the last answer has asked for a chain
 	retry    retry
 }
 
@@ -121,6 +123,7 @@ func (s *session) Next(ctx context.Context) (keeper.Answer, error) {
 		if s.id.Load() == 0 && closed(s.stopping) {
 			return s.leave(ctx)
 		}
+		s.awaitYield()
 		in := s.request()
 		asked := s.clock.Now()
 		switch r := s.exchange(ctx, in); {
@@ -159,6 +162,17 @@ func (s *session) leave(ctx context.Context) (keeper.Answer, error) {
 func (s *session) noteTold() {
 	if !closed(s.told) {
 		close(s.told)
+	}
+}
+
+// awaitYield gives a service a moment to yield. Its release then needs no second connection.
+func (s *session) awaitYield() {
+	if s.yields {
+		s.yields = false
+		select {
+		case <-s.news:
+		case <-time.After(yieldWait):
+		}
 	}
 }
 
@@ -215,6 +229,7 @@ func (s *session) answered(in *api.SyncRequest, asked time.Duration, a *api.Sync
 		YieldTimeout: keeper.Forever, // the servers take the chain off the list
 	}
 	for _, o := range a.Owned {
+		s.yields = s.yields || o.Yield
 		answer.Owned = append(answer.Owned, keeper.Grant{
 			Chain: placement.ChainID(o.Chain), Token: o.Token, Key: string(o.Key), Yield: o.Yield,
 		})

@@ -149,12 +149,7 @@ func (r *rig) list(q *request, owned ...api.Assigned) *request {
 		Session: 1, Revision: r.revision, ValidMS: valid.Milliseconds(), Owned: append([]api.Assigned{}, owned...),
 		Servers: []string{"http://plain", "https://far", "https://near"},
 	})
-	synctest.Wait()
-	q = r.next(0)
-	for len(r.requests) > 0 { // it may have replaced that one at once
-		q = r.next(0)
-	}
-	return q
+	return r.next(0)
 }
 
 // join lets the worker join and own the chain c, and returns the request that waits for a change.

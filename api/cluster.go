@@ -126,6 +126,8 @@ type OwnedCounts struct {
 	// that it has lost. Only the leader knows them.
 	Down  []string `json:"down"`
 	Stuck []string `json:"stuck"`
+	// WorkerRenewals is how many leases of workers are renewed a second. Only the leader knows it.
+	WorkerRenewals int `json:"worker_renewals,omitempty" required:"false"`
 }
 
 // Freeze prevents new moves, except forced ones.

@@ -65,6 +65,9 @@ type Worker struct {
 	Stopping bool              `json:"stopping"`
 	Chains   int               `json:"chains"`
 	Load     *float64          `json:"load"` // of its measured chains; null: none is measured
+
+	// RenewedAgo is the time since it last renewed its lease. Only a list from the leader has it.
+	RenewedAgo *Seconds `json:"renewed_ago,omitempty" required:"false"`
 }
 
 // WorkerList is a page of workers, oldest first.

@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
+	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
@@ -28,4 +30,17 @@ func (n *Node) answerSync(ctx context.Context, _ transport.Identity, batch sessi
 		return sessions.Answer{}, n.consensus.NotLeader()
 	}
 	return n.leader.Sync(ctx, batch)
+}
+
+// WhyPoolChain returns why a chain of a pool is vacant, or stays with its owner. Only the leader knows
+// this; other nodes return "".
+func (n *Node) WhyPoolChain(chain placement.ChainID) string { return n.leader.WhyPoolChain(chain) }
+
+// WorkerRenewals returns how many leases of workers this node renews a second, as the leader.
+func (n *Node) WorkerRenewals() float64 { return n.leader.Workers().RenewalsPerSecond }
+
+// WorkerRenewed returns how long ago a worker last renewed its lease. ok is false unless this node
+// leads, and has renewed it in this term.
+func (n *Node) WorkerRenewed(session placement.Incarnation) (ago time.Duration, ok bool) {
+	return n.leader.SessionRenewed(session)
 }

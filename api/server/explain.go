@@ -52,8 +52,8 @@ func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*a
 		return nil, api.InvalidField("node", "node: chain %s belongs to pool %s, and has no copy on any node", c.ID, c.Spec.Pool)
 	}
 	why := ""
-	if s.cfg.WhyPoolChain != nil {
-		why = s.cfg.WhyPoolChain(c.ID)
+	if s.cfg.PoolLeader != nil {
+		why = s.cfg.PoolLeader.WhyPoolChain(c.ID)
 	}
 	e := scheduler.Explanation{Chain: c.ID, Action: scheduler.ActionNone}
 	if o := v.Owner(c.ID); o.Vacant() {

@@ -119,11 +119,11 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	if leader != "" && !status.IsLeader && owned.Total > 0 {
 		owned.Down, owned.Stuck = texts(c.services.Down), texts(c.services.Stuck)
 		if out.Status.Pools != nil { // an idle log does not tell how long their chains have been vacant
-			in.Now = c.leaderTime
+			in.Now, owned.WorkerRenewals = c.leaderTime, c.services.WorkerRenewals
 		}
 	}
 	out.Time, out.Status.LeaderTime, out.Status.Replicas = time.Now().UTC(), s.leaderTime(), s.replicas()
-	out.Status.Owned.Down, out.Status.Owned.Stuck = owned.Down, owned.Stuck
+	out.Status.Owned.Down, out.Status.Owned.Stuck, out.Status.Owned.WorkerRenewals = owned.Down, owned.Stuck, owned.WorkerRenewals
 	in.Status = &out.Status
 	out.Status.Findings = findings.Of(&in)
 	out.Summary = findings.Summarize(&in, out.Nodes, c.singles)

@@ -119,6 +119,9 @@ func (s *Server) countOwned(v *fsm.View, pools *api.PoolCounts) api.OwnedCounts 
 	if pools != nil {
 		out.Vacant += pools.Vacant
 	}
+	if pools != nil && s.cfg.PoolLeader != nil {
+		out.WorkerRenewals = int(s.cfg.PoolLeader.WorkerRenewals())
+	}
 	if s.cfg.ServiceHealth == nil || !v.NodesOwn() { // without owned chains, no node renews a lease
 		return out
 	}

@@ -13,6 +13,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
+// PoolLeader tells what only the leader knows about pools. On other nodes, it returns zero values.
+type PoolLeader interface {
+	// WhyPoolChain returns why a chain of a pool is vacant, or stays with its owner.
+	WhyPoolChain(placement.ChainID) string
+	// WorkerRenewals returns how many leases of workers are renewed a second.
+	WorkerRenewals() float64
+	// WorkerRenewed returns how long ago a worker last renewed its lease, if that is known.
+	WorkerRenewed(session placement.Incarnation) (ago time.Duration, ok bool)
+}
+
 // Inputs of the routes about pools.
 type (
 	poolsRead struct {
@@ -233,11 +243,22 @@ func (s *Server) getWorkers(ctx context.Context, in *workersRead) (*api.WorkerLi
 			out.Next = api.NullString(strconv.FormatUint(out.Workers[limit-1].Session, 10))
 			return false
 		default:
-			out.Workers = append(out.Workers, renderWorker(v, v.Worker(session)))
+			w := renderWorker(v, v.Worker(session))
+			w.RenewedAgo = s.renewedAgo(session)
+			out.Workers = append(out.Workers, w)
 		}
 		return true
 	})
 	return out, nil
+}
+
+func (s *Server) renewedAgo(session placement.Incarnation) *api.Seconds {
+	if s.cfg.PoolLeader != nil {
+		if ago, ok := s.cfg.PoolLeader.WorkerRenewed(session); ok {
+			return new(api.Seconds(ago))
+		}
+	}
+	return nil
 }
 
 // now returns the cluster time: the present one on the leader, elsewhere that of the last entry.

@@ -65,12 +65,10 @@ func TestStatusOfPools(t *testing.T) {
 	}
 }
 
-// The explanation of a pool's chain says how its owner got it, or why it has none, and adds what only
-// the leader knows.
+// The explanation of a pool's chain says how its owner got it, or why it has none.
 func TestExplainInAPool(t *testing.T) {
 	b := newPools(t)
-	why := ""
-	_, s := b.serve("n1", func(c *Config) { c.WhyPoolChain = func(placement.ChainID) string { return why } })
+	_, s := b.serve("n1")
 	says := func(id placement.ChainID, format string, args ...any) {
 		t.Helper()
 		e := fetch[api.Explanation](t, s, "/v1/chains/"+string(id)+"/explain")
@@ -83,8 +81,7 @@ func TestExplainInAPool(t *testing.T) {
 	says("rooms-0", "worker %s got it when it was vacant, as the worker that owned least", first.Node())
 	says(b.firstUse(chat, "ann"), "worker %s got it at the first use of its key", chat.Node())
 	b.mustAll(&fsm.ReleaseChains{Session: first.ID, Items: []fsm.WorkerRelease{{Chain: "rooms-0", Token: b.m.View().Owner("rooms-0").Token, To: next.ID}}})
-	why = "it is pinned"
-	says("rooms-0", "worker %s got it from its last owner; it is pinned", next.Node())
+	says("rooms-0", "worker %s got it from its last owner", next.Node())
 	refusedWith(t, ask(t, s, http.MethodGet, "/v1/chains/rooms-0/explain?node=n1", ""), api.Invalid, "node")
 }
 

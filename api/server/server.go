@@ -145,9 +145,7 @@ type Config struct {
 	LeaderTime func() placement.Time
 	// ServiceHealth returns what the leader knows about the service of a node. Optional.
 	ServiceHealth func(*placement.Node) (down bool, stuck int)
-	// WhyPoolChain returns the leader's reason why a chain of a pool is vacant, or stays with its
-	// owner. Optional.
-	WhyPoolChain func(placement.ChainID) string
+	PoolLeader    PoolLeader // optional
 	// TakeVote makes a running node a standby before it is removed, or refuses. It works only on the
 	// leader. nil: the node keeps its vote until it is removed.
 	TakeVote func(context.Context, *placement.Node) error

@@ -147,6 +147,7 @@ func (r *report) poolFull(p *Pool) *api.Finding {
 func (r *report) renewals() {
 	perLease := r.pooled().Workers * renewalsPerLease
 	if r.Lease == 0 || float64(perLease) <= renewalsMax*r.Lease.Seconds() {
+		r.needlessRenewals()
 		return
 	}
 	needed := time.Duration((perLease+renewalsMax-1)/renewalsMax) * time.Second
@@ -154,4 +155,14 @@ func (r *report) renewals() {
 		fmt.Sprintf("With %s, they renew it %s times a second. Above %s, the servers may fall behind, and owners lose their chains.",
 			span(r.Lease), num(int(float64(perLease)/r.Lease.Seconds())), num(renewalsMax)),
 		"A longer lease also makes failovers that much slower. To set it: holdfast config set lease_ttl="+needed.String())
+}
+
+// needlessRenewals finds workers that ask so often that no lease_ttl helps. The rate is measured, and
+// includes the requests that follow changes, so it may be a fifth above the limit.
+func (r *report) needlessRenewals() {
+	if n := r.Status.Owned.WorkerRenewals; n > renewalsMax+renewalsMax/5 {
+		r.add(api.SeverityWarning, "renewals-many", "Workers renew their leases "+num(n)+" times a second.",
+			fmt.Sprintf("That is more often than a lease_ttl of %s requires. Above %s, the servers may fall behind.", span(r.Lease), num(renewalsMax)),
+			fmt.Sprintf("Unless many chains are changing owners, let the workers send a wait_ms of %d or more.", (r.Lease/renewalsPerLease).Milliseconds()))
+	}
 }

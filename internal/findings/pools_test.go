@@ -54,6 +54,10 @@ func poolExamples() []example {
 			in.loseLeader()
 		}, "no-leader"},
 		{"ten thousand workers", 3, with(rooms(10_000, 0, 0)), "lease-short"},
+		{"workers that do not wait", 3, func(in *Input, s *api.ClusterStatus) {
+			in.addPool(rooms(100, 0, 0))
+			s.Owned.WorkerRenewals = 9000
+		}, "renewals-many"},
 	}
 }
 

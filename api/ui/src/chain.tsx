@@ -227,8 +227,10 @@ function said(d: Decision): string {
     case 'release':
       return `${d.from ?? 'The owner'} has given it back`;
     case 'expire':
+      if (d.reason === 'revoked') return `It is taken from ${d.from}`;
       return `The lease of ${d.from ?? 'the owner'} has ended`;
     case 'hand-over':
+      if (d.reason === 'revoked') return `It is taken off the list of ${d.from}`;
       return `${d.from ?? 'The owner'} is asked to give it back`;
     default:
       return d.kind;
@@ -243,6 +245,7 @@ function because(f: Film, d: Decision): string {
     return `${d.from} scores ${Number(low[1]).toFixed(2)}, below the floor of ${f.settings.floor}; ${d.to} ${(d.scoreTo ?? 0).toFixed(2)}${why}`;
   }
   if (d.reason.startsWith('first-copy')) return 'its first copy';
+  if (d.reason === 'leaving' && d.from?.includes(':')) return 'the worker stops';
   return NAMES[d.reason] ?? d.reason.replace(/^[a-z-]+: /, '').replace('copies are missing', 'copies missing');
 }
 
@@ -251,6 +254,7 @@ const NAMES: Record<string, string> = {
   'target-ready': '', successor: 'the last owner handed over to it', operator: 'as requested', leaving: 'its node stops', move: 'its copy moves',
   'copy-gone': 'it has no copy any more', balance: 'it owned more than its share', 'not-owned': 'the chain needs no owner any more',
   'given-back': 'its node stops', 'gave-up': 'nobody had asked for it', 'lease-expired': '', 'process-ended': 'its process has ended',
+  'first-use': 'at the first use of its key', idle: 'it was idle, and is deleted', revoked: 'it was not given back in time',
   impaired: 'its node is slow, or its service fails the health check',
 };
 

@@ -75,6 +75,7 @@ export interface Node extends Member {
   since: number;
   owns: number;
   leads: boolean;
+  servesOnly: boolean; // the cluster has pools, and no chain with copies
 }
 
 /** Settings that sentences mention, in milliseconds. */

@@ -113,6 +113,7 @@ export function about(m: Node): string {
   if (!m.up) return 'no answer';
   const copies = plural(m.copies, 'copy', 'copies');
   const state = m.eligibility !== 'eligible' ? m.eligibility : m.leads ? 'leads' : m.zone;
+  if (m.servesOnly) return state;
   return state.length > 9 ? `${state} · ${num(m.copies)}` : state ? `${state} · ${copies}` : copies;
 }
 

@@ -193,6 +193,7 @@ export function worldAt(film: Film, t: number, exact?: Chain[]): World {
     if (state === undefined || (state === 'left' && past)) continue;
     nodes.push({
       ...m, state, up: isUp(state), since: downSince(film, m.id, t), copies: film.counts ? m.copies : 0, owns: 0,
+      servesOnly: film.pools.length > 0 && !film.counts && !rewind.chains.size,
       leads: m.id === leader, weight: weightAt(film, m, t), eligibility: rewind.eligibility.get(m.id) ?? eligibilityAt(film, m, t),
     });
   }

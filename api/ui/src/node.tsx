@@ -47,11 +47,12 @@ function mayStop(f: Film, w: World, id: string, mine: Chain[], asked: ReturnType
   const n = w.nodes.find((m) => m.id === id)!, can = f.stop.get(id), blocker = asked?.data?.blockers[0]?.text;
   if (n.state === 'sick') return { tone: 'short', title: `${id} is sick.`, more: 'Its copies count again as soon as the cause is gone.' };
   if (!n.up) return { tone: 'short', title: `${id} does not answer.`, more: 'Start it again with its old data directory, and its copies count at once.' };
-  if (w.past) return { tone: 'well', title: `${id} held ${plural(n.copies, 'copy', 'copies')}.`, more: n.leads ? 'It led the cluster.' : '' };
+  if (w.past) return { tone: 'well', title: n.servesOnly ? `${id} ran.` : `${id} held ${plural(n.copies, 'copy', 'copies')}.`, more: n.leads ? 'It led the cluster.' : '' };
   if (!w.leader) return { tone: 'short', title: `Do not stop ${id} now.`, more: 'Wait until there is a leader.' };
   if (!can?.ok || blocker) return { tone: 'short', title: `Do not stop ${id} yet.`, more: sentence(blocker ?? can?.why ?? '') };
   if (asked && !asked.data) return { tone: 'blind', title: `Asking the leader whether ${id} may stop.`, more: asked.error && sentence(asked.error) };
   const next = n.leads ? '; another node leads within a second' : '';
+  if (n.servesOnly) return { tone: 'well', title: `You may stop ${id}.`, more: `Workers go on with the other servers${next}.` };
   const holds = mine.length || n.copies;
   const kept = holds ? `Its ${plural(holds, 'chain')} can be read elsewhere meanwhile${next}.` : `It holds nothing${next}.`;
   const when = n.eligibility === 'maintenance' ? 'before its maintenance ends' : `within ${span(f.settings.repairDelay)}`;

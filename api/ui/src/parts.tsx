@@ -51,7 +51,7 @@ function Find({ w }: { w: World }) {
   const nodes = find ? w.nodes.filter((n) => n.id.includes(find)).slice(0, HITS_MAX) : [];
   const chains = find ? w.chains.filter((c) => c.id.includes(find)).slice(0, HITS_MAX) : [];
   const hits = [
-    ...nodes.map((n) => ({ id: n.id, page: 'node/', says: n.up ? plural(n.copies, 'copy', 'copies') : 'no answer' })),
+    ...nodes.map((n) => ({ id: n.id, page: 'node/', says: !n.up ? 'no answer' : n.servesOnly ? 'node' : plural(n.copies, 'copy', 'copies') })),
     ...w.pools.filter((p) => find && p.id.includes(find)).map((p) => ({ id: p.id, page: 'pool/', says: `pool, ${plural(p.workers, 'worker')}` })),
     ...chains.map((c) => ({ id: c.id, page: 'chain/', says: `on ${list([...c.copies.keys()].sort())}` })),
   ].slice(0, HITS_MAX);

@@ -26,7 +26,7 @@ const RECENT = 50;
 
 /** story returns the events, newest first. */
 export const story = once((f): Event[] => {
-  const out = [...acts(f), ...nodes(f), ...elections(f)].sort((a, b) => a.t - b.t);
+  const out = [...acts(f), ...nodes(f), ...workers(f), ...elections(f)].sort((a, b) => a.t - b.t);
   const alone: Event[] = [];
   for (const { decisions, parent } of groups(f, out)) {
     const kid = told(f, decisions, parent);
@@ -79,7 +79,7 @@ function acts(f: Film): Event[] {
     }
     made = null;
     const tag = a.reason.split(/[,;.]/)[0];
-    const e = event(a.t, titleOf(a), by(a), tag.length > 22 || !tag ? a.act.replace('put-config', 'settings').replaceAll('-', ' ') : tag);
+    const e = event(a.t, titleOf(a), by(a), tag.length > 22 || !tag ? a.act.replace('put-config', 'settings').replace('put-pool', 'pool').replaceAll('-', ' ') : tag);
     out.push({ ...e, target: a.target });
   }
   return out;
@@ -102,6 +102,10 @@ function titleOf(a: Act): string {
       return 'Settings: ' + Object.entries(a.after).map(([k, v]) => `${k.replaceAll('_', ' ')} ${v}`).join(', ');
     case 'set-freeze':
       return 'The cluster is frozen';
+    case 'put-pool':
+      return `Pool ${of} ${Object.keys(a.before).length ? 'changed' : 'created'}`;
+    case 'delete-pool':
+      return `Pool ${of} deleted`;
     case 'delete-chain':
       return `${of} deleted`;
     default: {
@@ -142,6 +146,27 @@ function nodes(f: Film): Event[] {
   }
   for (const g of gone) out.push(failure(f, g.t, g.ids));
   return out;
+}
+
+/** What the log says of a session, in words. */
+const SESSIONS: Record<string, string> = { joined: 'joined', stopped: 'left', 'pool-deleted': 'left', 'lease-expired': 'fell silent in' };
+
+/** workers tells of the sessions of a pool that began, or ended in the same way, at about the same time. */
+function workers(f: Film): Event[] {
+  const all: (Together & { what: string })[] = [], open = new Map<string, Together & { last: number }>();
+  for (const d of f.log) {
+    if (d.kind !== 'worker' || !d.to) continue;
+    const what = `${SESSIONS[d.reason.split(':')[0]] ?? 'ended in'} pool ${d.to.split(':')[0]}`, group = open.get(what);
+    if (group && d.t - group.last < TOGETHER) {
+      group.ids.push(d.to);
+      group.last = d.t;
+    } else {
+      const first = { what, t: d.t, last: d.t, ids: [d.to] };
+      open.set(what, first);
+      all.push(first);
+    }
+  }
+  return all.map(({ what, t, ids }) => event(t, `${plural(ids.length, 'worker')} ${what}`, list(ids)));
 }
 
 /** A machine that is back within this time, in milliseconds, was restarted. */

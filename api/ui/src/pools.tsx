@@ -21,7 +21,7 @@ interface Props {
 }
 
 /** useFresh asks the node of the page for a path, and again after each change of its state. */
-function useFresh<T>(live: Live, path: string | null) {
+function useFresh<T>(live: Live, path: string | null): { data: T | null; error: string } {
   return useAnswer<T>(live, path && `${path}${path.includes('?') ? '&' : '?'}consistency=stale`, live.overview?.status.revision);
 }
 
@@ -34,7 +34,7 @@ function troubleOf(p: Pool): string {
 }
 
 /** Pools is the table on the first view. */
-export function Pools({ w, total }: { w: World; total: number }) {
+export function Pools({ w, total }: { w: World; total: number }): ComponentChildren {
   if (!w.pools.length) return null;
   return (
     <section class="rows">
@@ -56,7 +56,7 @@ export function Pools({ w, total }: { w: World; total: number }) {
   );
 }
 
-function Plain({ title, more }: { title: string; more: string }) {
+function Plain({ title, more }: { title: string; more: string }): ComponentChildren {
   return <main><Says head={{ tone: 'blind', title, more }} w={null} /></main>;
 }
 
@@ -70,7 +70,7 @@ function headOf(p: Pool): Head {
   return { tone: p.brake || !p.workers ? 'short' : 'well', title: `${has} and ${plural(p.chains, 'chain')}.`, more };
 }
 
-export function PoolPage({ w, id, live }: Props) {
+export function PoolPage({ w, id, live }: Props): ComponentChildren {
   const { data: p, error } = useFresh<Pool>(live, w.past ? null : `/v1/pools/${encodeURIComponent(id)}`);
   const [owner, setOwner] = useState('');
   if (w.past) return <Plain title="The page shows a pool only as it is now." more="The first view tells what happened then." />;
@@ -103,7 +103,7 @@ function usePages<T extends { next: string | null }>(live: Live, path: string, w
   return [data, buttons];
 }
 
-function Workers({ live, pool, chosen, choose }: { live: Live; pool: Pool; chosen: string; choose(node: string): void }) {
+function Workers({ live, pool, chosen, choose }: { live: Live; pool: Pool; chosen: string; choose(node: string): void }): ComponentChildren {
   const [page, buttons] = usePages<{ workers: Worker[]; next: string | null }>(live, `/v1/pools/${pool.id}/workers?`, 'workers');
   const all = page?.workers ?? [], loads = all.some((x) => x.load !== null);
   return (
@@ -129,7 +129,7 @@ function Workers({ live, pool, chosen, choose }: { live: Live; pool: Pool; chose
   );
 }
 
-function Chains({ live, pool, title, filter }: { live: Live; pool: Pool; title: string; filter: string }) {
+function Chains({ live, pool, title, filter }: { live: Live; pool: Pool; title: string; filter: string }): ComponentChildren {
   const path = `/v1/chains?pool=${pool.id}&fields=owners&${filter && filter + '&'}`;
   const [page, buttons] = usePages<{ owners?: ChainOwner[]; next: string | null }>(live, path, 'chains');
   return (
@@ -149,7 +149,7 @@ function Chains({ live, pool, title, filter }: { live: Live; pool: Pool; title: 
 }
 
 /** PoolChainPage shows a chain that the film does not have. If it belongs to no pool, it shows the children. */
-export function PoolChainPage({ f, w, id, live, children }: Props & { children: ComponentChildren }) {
+export function PoolChainPage({ f, w, id, live, children }: Props & { children: ComponentChildren }): ComponentChildren {
   const at = encodeURIComponent(id), { data: c, error } = useFresh<APIChain>(live, `/v1/chains/${at}`), pool = c?.spec.pool;
   const { data: past } = useFresh<{ decisions: APIDecision[] }>(live, pool ? `/v1/decisions?chain=${at}&limit=${ROWS}` : null);
   const asks = pool && !w.past && f.leader, { data: e } = useAnswer<Explanation>(live, asks ? `/v1/chains/${at}/explain` : null, `${c?.revision} ${Math.floor(f.now / 5000)}`);
@@ -165,7 +165,6 @@ export function PoolChainPage({ f, w, id, live, children }: Props & { children: 
             <section>
               <h2>Why</h2>
               <p class="verdict">{sentence(e.text)}</p>
-              <ul class="gates">{e.gates.map((g) => <li class={g.pass ? '' : 'no'}><span>{g.pass ? '✓' : '✕'}</span>{g.text}</li>)}</ul>
             </section>
           )}
           {!w.past && c.owner && <Acts live={live} w={w} pooled={c} />}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/runner"
 	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
 
@@ -16,6 +17,7 @@ import (
 var version string
 
 func main() {
+	runner.Child()
 	ctx, now, stop := interrupts(context.Background())
 	p := &program{
 		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr,

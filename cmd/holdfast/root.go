@@ -52,6 +52,7 @@ do next.`,
 		{"Manage chains, pools and configuration", true, []*cobra.Command{
 			chainCommand(a), poolCommand(a), contentCommand(a), configCommand(a),
 		}},
+		{"Run a service", true, []*cobra.Command{runCommand(a)}},
 		{"Operate a cluster", true, []*cobra.Command{
 			nodeCommand(a), planCommand(a), freezeCommand(a), thawCommand(a), repairCommand(a),
 			backupCommand(a), snapshotCommand(a), raftCommand(a),

@@ -1,0 +1,17 @@
+//go:build !linux
+
+package runner
+
+import (
+	"errors"
+	"os"
+)
+
+// Child returns at once: this package starts no process here.
+func Child() {}
+
+func supported() error {
+	return errors.New("this command needs Linux: no other system lets it find and kill all descendants of a process")
+}
+
+func startGuard(Config, *os.File, *os.File) (func() string, error) { return nil, supported() }

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/runner"
+	"github.com/holdfast-cluster/holdfast/worker"
+)
+
+func runCommand(a *access) *cobra.Command {
+	var cfg worker.Config
+	var labels []string
+	cmd := &cobra.Command{
+		Use:   "run -- COMMAND…",
+		Short: "Join a pool, and run a process for each chain that this worker owns",
+		Long: `Join a pool, and run a process for each chain that this worker owns. It needs Linux.
+
+The process finds HOLDFAST_CHAIN, HOLDFAST_KEY and HOLDFAST_OWNER_TOKEN in its environment, and
+must stay in the foreground. It gets SIGTERM when its chain moves. It is killed with all its
+descendants if it takes longer than handover_timeout, if this command dies, and before the lease
+ends, unless the pool continues on silence.
+
+A process that ends is restarted after 0.1s, then after twice as long, up to 30s. After five
+failures in a row, another worker may try. In a pool with chains on demand, exit status 0 means
+that the chain is idle, and deletes it.
+
+SIGTERM or Ctrl-C hands all chains over, and gives the processes 5s. A second one kills them.`,
+		Example: `  holdfast run --pool jobs -- ./consume --verbose
+  holdfast run --pool jobs -- sh -c 'echo "$HOLDFAST_CHAIN is mine"; exec sleep 86400'`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return usage("COMMAND is missing: holdfast run --pool POOL -- COMMAND")
+			}
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.SetInterspersed(false) // the flags after the command are its own
+	f.StringVar(&cfg.Pool, "pool", "", "`POOL` to join (required)")
+	f.StringVar(&cfg.Address, "address", "", "`HOST:PORT` at which callers reach the service of this worker")
+	f.StringVar(&cfg.Name, "name", "", "`NAME` that operators see (default: the host name)")
+	f.StringVar(&cfg.Zone, "zone", "", "`NAME` of the failure domain of this machine")
+	f.StringSliceVar(&labels, "label", nil, "`KEY=VALUE` that describes this worker (repeatable)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if cfg.Pool == "" {
+			return usage(`--pool is missing; "holdfast pool list" shows the pools`)
+		}
+		s, err := a.open(cmd)
+		if err != nil {
+			return err
+		}
+		defer s.Close()
+		if cfg.Labels, err = parseLabels(labels); err != nil {
+			return usage("--label: %w", err)
+		}
+		cfg.Servers, cfg.TLS = s.addrs, s.answer.next.TLSClientConfig
+		cfg.Token, _ = a.p.env("HOLDFAST_TOKEN")
+		r, err := runner.New(runner.Config{
+			Worker: cfg, Command: args, Environ: a.p.environ, Stdout: os.Stdout, Stderr: os.Stderr, Log: a.p.stderr,
+		})
+		if err != nil {
+			return usage("%s", strings.NewReplacer("Pool: ", "--pool: ", "Address: ", "--address: ").Replace(err.Error()))
+		}
+		return r.Run(cmd.Context(), a.p.now)
+	}
+	return cmd
+}

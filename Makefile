@@ -26,6 +26,8 @@ NODES    ?=
 # For make rollout and make outage: the worker processes, with ten chains each, and how long no server runs.
 WORKERS  ?= 200
 OUTAGE   ?= 2m
+# For make workers.
+FAULTS   ?= 200
 # For make sick: a regular expression for rows such as 3-leader-hung, how long each fault lasts, how
 # many rows run at once, and other builds of holdfast and of examples/tenants to measure.
 CELLS    ?= .
@@ -94,7 +96,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim sim-pools prop e2e linear tenants disaster rollout outage sick busy bench rival gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim sim-pools prop e2e linear tenants workers disaster rollout outage sick busy bench rival gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -157,6 +159,10 @@ linear: build ## check linearizability: RUNS of DURATION under each NEMESIS
 
 tenants: build ## run examples/tenants with random faults for DURATION
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_TENANTS=$(DURATION) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsExample$$' ./e2e
+
+workers: build ## cause FAULTS faults among servers and workers, and count double owners; needs root
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_FAULTS=$(FAULTS) HOLDFAST_SEED=$(SEED) \
+		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestWorkersUnderFaults$$' ./e2e
 
 disaster: build ## restart examples/tenants at shuffled addresses ten times, then wipe and restore it
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e

@@ -38,6 +38,16 @@ type member struct {
 // launch starts count nodes and waits until each is ready and there is a leader.
 func launch(t *testing.T, count int, netns bool) *fleet {
 	t.Helper()
+	var w *network
+	if netns {
+		w = newNetwork(t, count)
+	}
+	return launchIn(t, count, w)
+}
+
+// launchIn is launch in a network, or on the loopback interface if that is nil.
+func launchIn(t *testing.T, count int, w *network) *fleet {
+	t.Helper()
 	f := &fleet{
 		machines: &machines{t: t, bin: binary(t), dir: t.TempDir(), count: count},
 		members:  make([]*member, count+1),
@@ -46,9 +56,7 @@ func launch(t *testing.T, count int, netns bool) *fleet {
 	for i := 1; i <= count; i++ {
 		f.members[i] = new(member)
 	}
-	if netns {
-		f.network = newNetwork(t, count)
-	} else {
+	if f.network = w; w == nil {
 		f.base = ports(count)
 	}
 	t.Cleanup(func() {

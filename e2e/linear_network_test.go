@@ -133,6 +133,23 @@ func (w *network) cut(from, to int) {
 	w.cuts[[2]int{from, to}] = true
 }
 
+// mend ends a cut, if it exists.
+func (w *network) mend(from, to int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mendLocked([2]int{from, to})
+}
+
+func (w *network) mendLocked(cut [2]int) {
+	if !w.cuts[cut] {
+		return
+	}
+	delete(w.cuts, cut)
+	if err := w.ip("-n %s rule del from %s to %s blackhole", w.namespace(0), w.host(cut[0]), w.host(cut[1])); err != nil {
+		w.t.Error(err)
+	}
+}
+
 // unplug takes a node's link down, so that its clients lose it, too.
 func (w *network) unplug(i int) {
 	w.mu.Lock()
@@ -148,15 +165,12 @@ func (w *network) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for cut := range w.cuts {
-		if err := w.ip("-n %s rule del from %s to %s blackhole", w.namespace(0), w.host(cut[0]), w.host(cut[1])); err != nil {
-			w.t.Error(err)
-		}
+		w.mendLocked(cut)
 	}
 	for i := range w.unplugged {
 		if err := w.ip("-n %s link set down%d up", w.namespace(0), i); err != nil {
 			w.t.Error(err)
 		}
 	}
-	clear(w.cuts)
 	clear(w.unplugged)
 }

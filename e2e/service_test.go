@@ -38,6 +38,8 @@ func enterService() {
 		runService(os.Args[2])
 	case len(os.Args) == 5 && os.Args[1] == workerArg:
 		work(os.Args[2], os.Args[3], os.Args[4])
+	case len(os.Args) == 3 && os.Args[1] == recorderArg:
+		runRecorder(os.Args[2])
 	}
 }
 

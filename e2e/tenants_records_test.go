@@ -71,26 +71,29 @@ func (s *tenantsService) build() {
 func (s *tenantsService) records() string { return filepath.Join(s.dir, "records") }
 
 // ownerships reads all records.
-func (s *tenantsService) ownerships() (all []ownership) {
-	s.t.Helper()
-	files, err := os.ReadDir(s.records())
+func (s *tenantsService) ownerships() []ownership { return readOwnerships(s.t, s.records()) }
+
+// readOwnerships reads the records in a directory.
+func readOwnerships(t *testing.T, dir string) (all []ownership) {
+	t.Helper()
+	files, err := os.ReadDir(dir)
 	if err != nil {
-		s.t.Fatal(err)
+		t.Fatal(err)
 	}
 	for _, file := range files {
-		text, err := os.ReadFile(filepath.Join(s.records(), file.Name()))
+		text, err := os.ReadFile(filepath.Join(dir, file.Name()))
 		if err != nil {
-			s.t.Fatal(err)
+			t.Fatal(err)
 		}
 		name := strings.Split(file.Name(), ".")
 		o := ownership{chain: name[0], node: name[2]}
 		if _, err := fmt.Sscan(name[1], &o.token); err != nil {
-			s.t.Fatal(err)
+			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(text)) {
 			var p period
 			if _, err := fmt.Sscan(line, &p.first, &p.last); err != nil {
-				s.t.Fatalf("%s: %q: %v", file.Name(), line, err)
+				t.Fatalf("%s: %q: %v", file.Name(), line, err)
 			}
 			o.periods = append(o.periods, p)
 		}

@@ -45,14 +45,13 @@ do next.`,
 		commands []*cobra.Command
 	}{
 		{"Run nodes", false, []*cobra.Command{p.devCommand(), p.agentCommand(), p.tlsCommand(), p.tokenCommand()}},
-		{"Run a service", true, []*cobra.Command{proxyCommand(a)}},
+		{"Run a service", true, []*cobra.Command{runCommand(a), proxyCommand(a)}},
 		{"Inspect a cluster", true, []*cobra.Command{
 			statusCommand(a), topCommand(a), nodeListCommand(a, "nodes"), movesCommand(a), decisionsCommand(a), auditCommand(a), eventsCommand(a),
 		}},
 		{"Manage chains, pools and configuration", true, []*cobra.Command{
 			chainCommand(a), poolCommand(a), contentCommand(a), configCommand(a),
 		}},
-		{"Run a service", true, []*cobra.Command{runCommand(a)}},
 		{"Operate a cluster", true, []*cobra.Command{
 			nodeCommand(a), planCommand(a), freezeCommand(a), thawCommand(a), repairCommand(a),
 			backupCommand(a), snapshotCommand(a), raftCommand(a),

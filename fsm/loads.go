@@ -33,7 +33,7 @@ func (t *tx) setLoads(b *SetLoads) Result {
 			r.Items[i] = placement.Invalid
 		default:
 			t.loads.set(c, b.Loads[i], t.owners.of(id))
-			t.changed(Change{Revision: rev, Kind: ChangeLoad, ID: string(c.ID)})
+			t.changed(Change{Revision: rev, Kind: ChangeLoad, ID: string(c.ID), Pool: c.Spec.Pool})
 		}
 	}
 	if len(b.Chains) == 0 || slices.ContainsFunc(b.Chains, func(id placement.ChainID) bool { return t.chain(id).MayHaveCopies().OK() }) {

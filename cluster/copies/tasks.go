@@ -81,7 +81,7 @@ func changes(node placement.NodeID, old, now *fsm.View) (chains []placement.Chai
 		switch c.Kind {
 		case fsm.ChangeChain, fsm.ChangeVersions:
 			switch id := placement.ChainID(c.ID); {
-			case found[id]:
+			case found[id] || c.Pool != "": // a chain of a pool has no copies
 			case now.Holds(node, id) || old.Holds(node, id) || now.Keeps(node, id) || old.Keeps(node, id):
 				found[id] = true
 			default: // an unlisted copy may have become superfluous

@@ -79,6 +79,12 @@ func (w *World) serverFaults() []fault {
 		{"leader paused", 2, w.led(func() { w.leader.pause(w.aWhile()) })},
 		{"log stalled", 2, w.led(func() { w.leader.stalled = w.now + w.aWhile() })},
 		{"leader changed", 4, w.led(func() { replace(time.Second) })},
+		{"leader in a minority", 2, w.led(func() { // with one server, which goes on asking it
+			old, d := w.leader, 2*w.aWhile()
+			pick(w, w.servers[:]...).lagging = w.now + d
+			replace(time.Second)
+			old.notices = w.now + d
+		})},
 		{"quorum lost", 1, w.led(func() { replace(30 * time.Second) })},
 	}
 }

@@ -24,6 +24,7 @@ type leader struct {
 	steward *steward.Steward
 	lessor  *lessor.Leases // decides when longer leases have ended
 	last    *fsm.View      // its state when it was deposed; nil = it leads
+	notices time.Duration  // when it learns that it was deposed, and ends
 
 	rate         float64
 	base, steady placement.Time // its clock showed base at the true time since
@@ -67,8 +68,7 @@ func (w *World) depose() {
 	for _, p := range l.pending[:w.rng.IntN(len(l.pending)+1)] {
 		w.commit(p.batch)
 	}
-	w.leader, l.pending = nil, nil
-	l.after(w.aWhile(), func() { l.ended = true })
+	w.leader, l.pending, l.notices = nil, nil, w.now+w.aWhile()
 }
 
 func (l *leader) view() *fsm.View {
@@ -147,6 +147,9 @@ func (l *leader) commitRound(r *steward.Round, term uint64, then func(known bool
 
 // pass is the loop of passes.
 func (l *leader) pass() {
+	if l.ended = l.last != nil && l.w.now >= l.notices; l.ended {
+		return
+	}
 	r, _ := l.steward.Pass()
 	next := steward.PassEvery
 	if len(r.Ops) > 0 {

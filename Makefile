@@ -64,7 +64,7 @@ needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-di
 TOOL     := $(GO) tool -modfile=tools/go.mod
 
 # These packages cannot have data races: they start no goroutines.
-SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/testing/sim|cmd/holdfast/internal/simulator|internal/tidy
+SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/testing/sim|internal/testing/sim/pools|cmd/holdfast/internal/simulator|internal/tidy
 RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$'))
 
 # An empty package list would make `go test` test the root package.

@@ -47,6 +47,9 @@ func New() *Index {
 	}
 }
 
+// Len returns how many pools, chains and unsettled choices the index has.
+func (x *Index) Len() int { return len(x.pools) + len(x.chains) + len(x.chosen) }
+
 // Pool returns the part of the index for a pool, which it adds if necessary.
 func (x *Index) Pool(id placement.PoolID) *Pool {
 	p := x.pools[id]

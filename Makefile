@@ -190,6 +190,9 @@ bench: build ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only
 rival: build ## measure writes beside etcd, through the Go client of each; needs etcd
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) $(GO) test -C e2e/rival -run '^$$' -bench . -benchtime 5x -count=$(COUNT)
 
+handovers: ## count the hand-overs of simulated pools with up to 10,000 workers, and time the leader's rules
+	$(GO) test -tags $(TAGS) ./internal/sessions/steward -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x
+
 gobench: ## run the Go benchmarks; BENCH=regexp, PKGS=./fsm/...
 	$(GO) test -tags $(TAGS) -run '^$$' -bench '$(BENCH)' -benchmem -count=$(COUNT) -timeout 30m $(PKGS)
 

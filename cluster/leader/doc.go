@@ -6,8 +6,8 @@
 // reconciles until the term ends: it turns observations that contradict the state into
 // operations, proposes the scheduler's plan as one batch, and advances cluster time.
 // Concurrently, it probes all nodes, applies the voter plan to the raft configuration and
-// tunes the heartbeat. Wake-ups carry no data; they only mean that something may have
-// changed.
+// tunes the heartbeat. Pools have passes of their own, by the rules of package steward.
+// Wake-ups carry no data; they only mean that something may have changed.
 //
 // This package does not know how nodes join, what a probe checks, or how entries are
 // replicated.

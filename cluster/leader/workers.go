@@ -134,7 +134,7 @@ func (t *leadership) reportPools(ops []fsm.Op, results []fsm.Result) {
 				t.Logger.Info("brake released", "pool", body.Pool)
 				continue
 			}
-			t.Logger.Warn("brake engaged", "pool", body.Pool, "reason", ops[i].Reason, "chains_max", body.ChainsMax, "for", body.For)
+			t.Logger.Warn("brake engaged", "pool", body.Pool, "reason", ops[i].Reason, "chains_max", body.ChainsMax)
 			count(t.Metrics.Brakes, 1)
 		}
 	}

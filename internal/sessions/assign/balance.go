@@ -100,7 +100,8 @@ func (p *Pool) HandOvers(v *placement.View, now placement.Time, n int) []*fsm.Ha
 		}
 		c.state, c.from, c.at = balancing, from, to
 		p.index.choose(c)
-		list = append(list, &fsm.HandOver{Chain: c.id, To: placement.WorkerNode(p.id, to.id), Cause: placement.YieldBalance})
+		node := placement.WorkerNode(p.id, to.id)
+		list = append(list, &fsm.HandOver{Chain: c.id, To: node, Cause: placement.YieldBalance})
 	}
 	return list
 }
@@ -131,7 +132,7 @@ func (p *Pool) whyStays(v *placement.View, o *placement.Owner, now placement.Tim
 	case o.Revoked:
 		return "its owner has not yielded in time; it is free at its release, or one lease after it was revoked"
 	case c.from != nil || c.at == nil:
-		return fmt.Sprintf("its owner was asked to yield (%s), and has up to %v for that", o.Yielding, v.Config.HandoverTimeout)
+		return fmt.Sprintf("its owner must yield it within %[2]v (%[1]s)", o.Yielding, v.Config.HandoverTimeout)
 	case !c.at.takes:
 		return whySilent
 	case c.state == fixed:

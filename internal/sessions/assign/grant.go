@@ -13,7 +13,7 @@ const (
 	whyNoWorker = "the pool has no worker"
 	whyNoLease  = "no worker of the pool has renewed its lease lately, or all are stopping"
 	whyBrake    = "the brake is engaged, and each worker has as many chains as that allows"
-	whyShunned  = "each worker that could own it has given it up, and waits for the end of its backoff"
+	whyShunned  = "workers have given it up, and it waits for the end of a backoff"
 	whyArriving = "the workers of the pool are still arriving, and each is to get its share"
 	whyChoosing = "a new owner is being chosen"
 )
@@ -53,6 +53,9 @@ func (p *Pool) Expects(v *placement.View, now placement.Time) bool {
 // next returns the worker that owns least, besides the present owner. One that has given the chain up is
 // chosen last. If all of them are in their backoff, next returns when the first one ends. o may be nil.
 func (p *Pool) next(o *placement.Owner, now placement.Time) (best *worker, retry placement.Time) {
+	if retry = tooFast(o, now); retry != placement.Never {
+		return nil, retry
+	}
 	for id := range p.weights.Ascend() {
 		switch until := p.backoff(o, id, now); {
 		case !o.Vacant() && o.Incarnation == id:
@@ -67,6 +70,21 @@ func (p *Pool) next(o *placement.Owner, now placement.Time) (best *worker, retry
 		}
 	}
 	return best, retry
+}
+
+// triesMax is how many workers may fail at a chain for the first time within one backoff.
+const triesMax = 3
+
+// tooFast returns when a chain that one worker after the other gives up may be tried again, or Never if it
+// need not wait. In a large pool, it would otherwise fill the log.
+func tooFast(o *placement.Owner, now placement.Time) placement.Time {
+	if o == nil || len(o.Backoffs) < triesMax {
+		return placement.Never
+	}
+	if b := o.Backoffs[len(o.Backoffs)-triesMax]; b.Failures == 1 && now < b.Until { // they are oldest first
+		return b.Until
+	}
+	return placement.Never
 }
 
 // backoff returns the end of a worker's backoff for a chain, or Never if it has not given it up lately.
@@ -142,12 +160,13 @@ func (p *Pool) Grants(v *placement.View, now placement.Time, n int) []fsm.Grant 
 }
 
 // owner returns the worker that should get a vacant chain, or why none should. If the reason concerns only
-// this chain, retry is when it ends.
-func (p *Pool) owner(v *placement.View, id placement.ChainID, now placement.Time) (to *worker, retry placement.Time, why string) {
+// this chain, the time is when it ends.
+func (p *Pool) owner(v *placement.View, id placement.ChainID, now placement.Time) (*worker, placement.Time, string) {
 	if why := p.Closed(v, now); why != "" {
 		return nil, placement.Never, why
 	}
-	switch to, retry = p.next(v.Owner(id), now); {
+	to, retry := p.next(v.Owner(id), now)
+	switch {
 	case to == nil:
 		return nil, retry, whyShunned
 	case p.roster.filling != placement.Never && to.owns.chains >= max(p.all.chains/workersExpected, 1):

@@ -1,7 +1,7 @@
 package assign
 
 import (
-	"time"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -31,7 +31,7 @@ type state int
 
 const (
 	vacant    state = iota
-	shunned         // vacant, and all workers that could own it have given it up lately
+	shunned         // vacant, and it waits for the backoff of a worker that has given it up
 	movable         // balance may move it
 	cooling         // it is movable after its cooldown
 	balancing       // it is being handed over for balance
@@ -167,11 +167,12 @@ func (p *Pool) advance(v *placement.View, now placement.Time) {
 const distrustMax = 4
 
 // GaveUp notes that a worker has given a chain back without having been asked. If the chain had just been
-// handed over to it, the worker gets nothing for balance for a while: one that fails at everything always
-// owns least, and would interrupt one chain after the other.
+// handed over to it, and no other has failed at it, the worker gets nothing for balance for a while: one
+// that fails at everything always owns least, and would interrupt one chain after the other.
 func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, now placement.Time) {
-	w, cooldown := p.workers[o.Incarnation], max(v.Config.OwnerCooldown, time.Second)
-	if w == nil || !o.Moved || now.Sub(o.Since) >= cooldown || p.distrusted.Has(w.id) {
+	w, cooldown := p.workers[o.Incarnation], v.Config.OwnerCooldown
+	othersFailed := slices.ContainsFunc(o.Backoffs, func(b placement.Backoff) bool { return b.Node != o.Node })
+	if w == nil || !o.Moved || othersFailed || now.Sub(o.Since) >= cooldown || p.distrusted.Has(w.id) {
 		return
 	}
 	p.distrusted.Put(w.id, now.Add(cooldown<<min(w.distrusts, distrustMax)))

@@ -35,7 +35,7 @@ type Pool struct {
 	// oldest the highest, so that during a rolling update chains go where they can stay.
 	weights    ranked.Set[placement.Incarnation, float64]        // by what they own
 	trusted    ranked.Set[placement.Incarnation, float64]        // the same without the distrusted ones
-	givers     ranked.Set[placement.Incarnation, float64]        // by the most that the taker of one of their chains may own
+	givers     ranked.Set[placement.Incarnation, float64]        // by what they keep without their lightest chain
 	distrusted ranked.Set[placement.Incarnation, placement.Time] // by the end of their pause; see GaveUp
 	touched    []*worker                                         // their ranks are out of date
 	limit      int                                               // of the brake; 0 = none

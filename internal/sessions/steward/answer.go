@@ -47,7 +47,8 @@ func (r *Round) joinVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.Vi
 		result := r.results[out.op]
 		return sessions.Verdict{Code: result.Code, Detail: result.Detail, Session: result.Incarnation}
 	}
-	if verdict.Code != missing(confirmed, asked.Pool).Code || verdict.Code == "" && confirmed.Worker(verdict.Session) == nil {
+	ended := verdict.Code == "" && confirmed.Worker(verdict.Session) == nil
+	if ended || verdict.Code != missing(confirmed, asked.Pool).Code {
 		return overtaken()
 	}
 	return verdict

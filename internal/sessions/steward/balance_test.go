@@ -49,7 +49,7 @@ func TestRollingUpdate(t *testing.T) {
 	}{
 		{true, workers / 4, 500 * time.Millisecond, 1},
 		{true, workers / 4, 5 * time.Second, 1.2},
-		{true, 1, 500 * time.Millisecond, 1},
+		{true, 1, 500 * time.Millisecond, 1.02},
 		{false, 1, 500 * time.Millisecond, 1.1},
 		{false, workers / 4, 2 * time.Second, 1.45},
 	} {
@@ -159,10 +159,25 @@ func TestGivingUp(t *testing.T) {
 // W7: a worker that gives up all it gets, and so always owns least, must not interrupt one chain after the other.
 func TestBrokenWorker(t *testing.T) {
 	r := started(t, 60, 2)
-	r.start("p", 1)[0].broken = true
+	r.start("p", 1)[0].fails = func(placement.ChainID) bool { return true }
 	if r.run(time.Minute); r.grants-60 > 2*20 {
 		t.Errorf("%d grants in a minute", r.grants-60)
 	}
+}
+
+// W7: a chain that every worker gives up goes round slowly, and does not keep new workers from their share.
+func TestBrokenChain(t *testing.T) {
+	r := started(t, 124, 30)
+	fails := func(id placement.ChainID) bool { return id == "p-0" }
+	for _, w := range r.workers {
+		w.fails, w.Revision = fails, 0
+	}
+	if r.run(10 * time.Second); r.grants-124 > 10*4 {
+		t.Errorf("%d grants in ten seconds", r.grants-124)
+	}
+	w := r.start("p", 1)[0]
+	w.fails = fails
+	r.until("the new worker has its share", 3*time.Second, func() bool { return r.owned(w) >= 3 })
 }
 
 // W7: a freeze stops balance but not grants, and balance leaves pinned chains alone.

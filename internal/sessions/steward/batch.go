@@ -129,7 +129,9 @@ func (s *Steward) release(r *Round, x *session, released []fsm.WorkerRelease) {
 		}
 		items = append(items, item)
 	}
-	addItems(r, "", items, func(part []fsm.WorkerRelease) fsm.Body { return &fsm.ReleaseChains{Session: x.id, Items: part} })
+	addItems(r, "", items, func(part []fsm.WorkerRelease) fsm.Body {
+		return &fsm.ReleaseChains{Session: x.id, Items: part}
+	})
 }
 
 // use creates the chains of the batch's keys (docs/WORKER-RULES.md#w10).

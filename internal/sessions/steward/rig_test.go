@@ -36,9 +36,9 @@ type worker struct {
 	verdict       sessions.Verdict
 
 	silent   bool
-	deaf     bool // it hears no answer
-	stubborn bool // it does not yield
-	broken   bool // it gives back whatever it gets
+	deaf     bool                         // it hears no answer
+	stubborn bool                         // it does not yield
+	fails    func(placement.ChainID) bool // it gives such chains back at once
 	load     func(placement.ChainID) int64
 }
 
@@ -205,7 +205,7 @@ func (w *worker) due(v *fsm.View, now placement.Time) bool {
 		return true
 	}
 	v.OwnedOn(state.Node()).Ascend("", func(id placement.ChainID, _ struct{}) bool {
-		if o := v.Owner(id); w.broken || o.Yielding != "" && !w.stubborn {
+		if o := v.Owner(id); w.fails != nil && w.fails(id) || o.Yielding != "" && !w.stubborn {
 			w.Released = append(w.Released, fsm.WorkerRelease{Chain: id, Token: o.Token})
 		} else if w.load != nil {
 			w.Loads = append(w.Loads, sessions.Load{Chain: id, Value: w.load(id)})

@@ -64,7 +64,7 @@ needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-di
 TOOL     := $(GO) tool -modfile=tools/go.mod
 
 # These packages cannot have data races: they start no goroutines.
-SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/testing/sim|internal/testing/sim/pools|cmd/holdfast/internal/simulator|internal/tidy
+SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/sessions/steward|internal/testing/sim|internal/testing/sim/pools|cmd/holdfast/internal/simulator|internal/tidy
 RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$'))
 
 # An empty package list would make `go test` test the root package.
@@ -96,7 +96,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim sim-pools prop e2e linear tenants workers disaster rollout outage sick busy bench rival gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim sim-pools prop e2e linear tenants workers disaster rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"

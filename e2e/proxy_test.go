@@ -240,7 +240,7 @@ func TestOutage(t *testing.T) {
 	lease := time.Duration(status.Owned.LeaseTTL)
 	down, err := time.ParseDuration(os.Getenv("HOLDFAST_OUTAGE"))
 	if err != nil {
-		down = lease + time.Second
+		down = lease
 	}
 	traffic := p.startTraffic()
 	traffic.await()
@@ -249,7 +249,11 @@ func TestOutage(t *testing.T) {
 	}
 	<-time.After(down)
 	traffic.await()
-	p.startAll()
+	p.start(1)                            // alone, it does not know which entries of its log are committed
+	<-time.After(1500 * time.Millisecond) // the proxy tries each server once a second
+	traffic.await()
+	p.start(2)
+	p.start(3)
 	p.leader()
 	<-time.After(lease + time.Second) // a new leader expires no session before
 	traffic.stop()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -227,13 +228,18 @@ func TestWorkerThatExitsAtOnce(t *testing.T) {
 		w.proxy("path:1", inPool())
 		w.net.Delay("proxy", "w1", 10*time.Millisecond)
 		w.want(w.ask("POST", "/a", "x"), "200 w1")
+		var callers sync.WaitGroup
+		for range 4 { // so that one is always on its way
+			callers.Go(func() {
+				for got := "200 w1"; strings.HasPrefix(got, "200 w1"); {
+					got = w.ask("POST", "/a", "x")
+					w.want(got, "200 w")
+				}
+			})
+			w.pass(25 * time.Millisecond)
+		}
 		go s.stop()
-		w.within(time.Second, func() {
-			for got := "200 w1"; strings.HasPrefix(got, "200 w1"); {
-				got = w.ask("POST", "/a", "x")
-				w.want(got, "200 w")
-			}
-		})
+		w.within(time.Second, callers.Wait)
 	})
 }
 
@@ -264,7 +270,9 @@ func TestForwardInPool(t *testing.T) {
 			ip := fmt.Sprint("10.0.1.", i+1)
 			host := w.net.Host(s.name, ip)
 			tr := w.transport(host)
-			owners, err := route.Open(w.Context(), w.client(tr, workerToken), route.Options{Pool: "p", Owned: s.owned, Base: tr})
+			owners, err := route.Open(w.Context(), w.client(tr, workerToken), route.Options{
+				Pool: "p", Owned: s.owned, Base: tr, Logger: slog.New(slog.DiscardHandler),
+			})
 			w.must(err)
 			w.Cleanup(owners.Close)
 			s.server.Close()

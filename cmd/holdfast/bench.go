@@ -36,6 +36,7 @@ happens on loopback and in a temporary directory. A missed limit does not change
 		p.benchPlace("repair", "Time until the copies of a lost node are replaced",
 			"  holdfast bench repair --chains 25000\n  holdfast bench repair --chains 250 --size 100MiB", 4<<10, bench.Repair),
 		p.benchOwners(),
+		p.benchWorkers(),
 		p.benchIdle(),
 		p.benchBackup(),
 	)
@@ -64,6 +65,36 @@ a second. With --runs 0 it measures only this. For more nodes than this machine 
 	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of owned chains")
 	f.IntVar(&cfg.Callers, "callers", 0, "`NUMBER` of synthetic callers that renew leases, besides the nodes")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Owners)
+}
+
+func (p *program) benchWorkers() *cobra.Command {
+	cfg := bench.DefaultWorkers()
+	cmd := &cobra.Command{
+		Use:   "workers",
+		Short: "What thousands of workers cost, and how fast they are replaced, compared with etcd",
+		Long: `Starts three servers on loopback, and a pool of workers in this process. Each runs package worker
+and has its own connection. All start at once, and the time until every chain is owned is measured.
+No chain may ever have two owners, and no token may go back. Then come these phases:
+
+  idle    log entries, processor time and memory while nothing happens
+  kill    the leader and a follower are killed and restarted in turn; ownerships that are lost
+  stop    one worker stops; time until its chains have other owners
+  vanish  the same for one that ends without a word
+  crash   the same for 30 % of the workers
+  use     first uses of keys per second, in a pool with chains on demand
+  etcd    if it is installed: three members, and clients with one lease and one watch each
+
+Each worker needs up to two open files: see ulimit -n.`,
+		Example: "  holdfast bench workers --workers 1000 --chains 10000\n  holdfast bench workers --phases idle,etcd\n  holdfast bench workers --phases kill --kills 20",
+	}
+	f := cmd.Flags()
+	f.IntVar(&cfg.Workers, "workers", cfg.Workers, "`NUMBER` of workers")
+	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of chains")
+	f.DurationVar(&cfg.Lease, "lease", cfg.Lease, "`TIME` that a lease lasts (lease_ttl), in whole seconds")
+	f.StringSliceVar(&cfg.Phases, "phases", nil, "`NAMES` of the phases to run, with commas (default: all)")
+	f.IntVar(&cfg.Kills, "kills", cfg.Kills, "`NUMBER` of times that a server is killed")
+	f.DurationVar(&cfg.Length, "length", cfg.Length, "`TIME` for which costs are measured; first uses take a quarter")
+	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Workers)
 }
 
 func (p *program) benchBackup() *cobra.Command {

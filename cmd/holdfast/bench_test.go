@@ -71,6 +71,10 @@ func TestBenchRefuses(t *testing.T) {
 		"idle --streams -1":   "--streams: -1 is not within 0..",
 		"owners --callers -1": "--callers: -1 is not within 0..",
 
+		"workers --workers 1":    "--workers: 1 is not within 10..",
+		"workers --phases nap":   `--phases: "nap" is none of idle, kill,`,
+		"workers --lease 1500ms": "--lease: 1.5s is not a whole number",
+
 		"place --chains 0":            "--chains: 0 is not within 1..",
 		"repair --copies 3 --nodes 3": "--copies: 3 copies need more than 3 nodes",
 		"repair --copies 1":           "use at least 2",

@@ -47,3 +47,28 @@ func TestBenchProcesses(t *testing.T) {
 		}
 	}
 }
+
+// The benchmark of workers must run all its phases, and find no chain with two owners.
+func TestBenchWorkers(t *testing.T) {
+	sweep.Only(t)
+	const args = "bench workers --workers 10 --chains 30 --lease 1s --kills 1 --length 300ms -o json"
+	r := execute(t, os.Environ(), "", append(strings.Fields(args), "--dir", t.TempDir())...)
+	var flat map[string]float64
+	if err := json.Unmarshal([]byte(r.out), &flat); r.code != exitDone || r.err != "" || err != nil {
+		t.Fatalf("exit %d, %s, %v\n%s", r.code, r.err, err, r.out)
+	}
+	keys := strings.Fields("owned_seconds resident_bytes kills stop_median_seconds vanish_seconds crash_seconds uses_per_second")
+	if _, err := exec.LookPath("etcd"); err == nil {
+		keys = append(keys, "resident_bytes_ratio")
+	}
+	for _, key := range keys {
+		if flat[key] <= 0 {
+			t.Errorf("%s is %v in %s", key, flat[key], r.out)
+		}
+	}
+	for _, key := range []string{"overlaps", "tokens_back"} {
+		if count, ok := flat[key]; !ok || count != 0 {
+			t.Errorf("%s is not 0 in %s", key, r.out)
+		}
+	}
+}

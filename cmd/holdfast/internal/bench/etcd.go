@@ -1,13 +1,9 @@
 package bench
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -144,37 +140,11 @@ func (m *etcdMember) status(ctx context.Context) (*etcdStatus, error) {
 // writer returns a client that updates a few keys over a dedicated connection. It uses gRPC,
 // like etcd's own clients.
 func (m *etcdMember) writer(prefix string) write {
-	protocols := new(http.Protocols)
-	protocols.SetUnencryptedHTTP2(true)
-	web := &http.Transport{Protocols: protocols}
+	conn := m.connect()
 	return func(ctx context.Context, n int) error {
 		key, value := fmt.Sprintf("%s-%d", prefix, n%ownChains), fmt.Sprintf(`{"desired":1,"labels":{"n":"%d"}}`, n)
-		put := slices.Concat(protobufBytes(1, key), protobufBytes(2, value))
-		body := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(put))), put...) //nolint:gosec // a few bytes
-		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+m.address+"/etcdserverpb.KV/Put", bytes.NewReader(body))
-		if err != nil {
-			return err
-		}
-		req.Header.Set("Content-Type", "application/grpc")
-		req.Header.Set("Te", "trailers")
-		resp, err := web.RoundTrip(req)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		if _, err := io.Copy(io.Discard, resp.Body); err != nil {
-			return err
-		}
-		if status := resp.Trailer.Get("Grpc-Status"); status != "0" {
-			return errors.New("etcd refused a write: " + resp.Status + " " + status + " " + resp.Trailer.Get("Grpc-Message"))
-		}
-		return nil
+		return conn.call(ctx, "KV/Put", slices.Concat(protobufBytes(1, key), protobufBytes(2, value)))
 	}
-}
-
-// protobufBytes encodes a short string field.
-func protobufBytes(field int, s string) []byte {
-	return append([]byte{byte(field<<3 | 2), byte(len(s))}, s...)
 }
 
 // etcdRetry is how long clients wait for a write during a failover. A write that was

@@ -221,15 +221,17 @@ func writersOf(all []*process) []write {
 type metrics string
 
 // scrape returns the metrics of a node, or none if it does not answer.
-func (one *process) scrape(ctx context.Context) metrics {
+func (one *process) scrape(ctx context.Context) metrics { return scrape(ctx, one.web, one.http) }
+
+func scrape(ctx context.Context, web *http.Client, address string) metrics {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+one.http+"/metrics", http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/metrics", http.NoBody)
 	if err != nil {
 		return ""
 	}
 	req.Header.Set("Accept-Encoding", "identity") // compressing would add to the processor time that is measured
-	resp, err := one.web.Do(req)
+	resp, err := web.Do(req)
 	if err != nil {
 		return ""
 	}

@@ -261,3 +261,25 @@ func status(r *bufio.Reader) int {
 	defer resp.Body.Close()
 	return resp.StatusCode
 }
+
+// Connections of workers come on top of the limit of a port, up to one of their own.
+func TestConnectionsOfWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, dial := port(t, func(http.ResponseWriter, *http.Request) {}, func(s *service) { s.conns.max, s.conns.extra = 2, 3 })
+		open := func(request string, count int) int {
+			for range count {
+				fmt.Fprintf(dial(), "%s HTTP/1.1\r\nHost: x\r\n\r\n", request)
+				time.Sleep(time.Second)
+			}
+			s.conns.mu.Lock()
+			defer s.conns.mu.Unlock()
+			return s.conns.open
+		}
+		if got := open("POST /v1/pools/p/sync", 7); got != 5 {
+			t.Errorf("%d connections of workers are open, want 5", got)
+		}
+		if got := open("GET /livez", 20); got > 5 || s.conns.workers != 0 {
+			t.Errorf("%d connections are open, and %d count as those of workers", got, s.conns.workers)
+		}
+	})
+}

@@ -84,6 +84,10 @@ func TestParse(t *testing.T) {
 		{good + line("a", "t1", api.RoleRead), "entry 4: the sha256"},
 		{good + line("a", "", api.RoleRead), "empty token"},
 		{good + line("ci", "t9", api.RoleAdmin), "one role"},
+		{good + line("a", "t9", api.RoleWorker), "entry 4: pool"},
+		{good + line("a", "t9", api.RoleWorker) + "  pool: a:b\n", "entry 4: pool"},
+		{good + line("a", "t9", api.RoleOperate) + "  pool: p\n", "entry 4: pool"},
+		{line("a", "t8", api.RoleWorker) + "  pool: p\n" + line("a", "t9", api.RoleWorker) + "  pool: q\n", "one pool"},
 		{good + strings.Repeat("#", sizeMax), "bytes"},
 	} {
 		if l, err := Parse([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -104,6 +104,7 @@ type call struct {
 	from    string // of a PutChain
 
 	verbatim bool // of a PutChain
+	once     bool // it is not retried
 
 	answerMax int64 // limit in bytes
 }

@@ -36,7 +36,7 @@ func (c *Client) do(ctx context.Context, k *call, out any) error {
 	if k.method != http.MethodGet && k.header.Get(api.HeaderIdempotencyKey) == "" {
 		k.header.Set(api.HeaderIdempotencyKey, NewKey())
 	}
-	return c.tryAll(ctx, func(ctx context.Context, at int) error {
+	try := func(ctx context.Context, at int) error {
 		ctx, cancel := context.WithTimeoutCause(ctx, k.timeout, fmt.Errorf("%s did not answer within %v", c.addrs[at].Host, k.timeout))
 		defer cancel()
 		resp, err := c.send(ctx, at, k, bytes.NewReader(body), int64(len(body)))
@@ -49,7 +49,15 @@ func (c *Client) do(ctx context.Context, k *call, out any) error {
 			return nil
 		}
 		return k.decode(resp.Body, c.addrs[at].Host, out)
-	})
+	}
+	if !k.once {
+		return c.tryAll(ctx, try)
+	}
+	err := try(ctx, int(c.first.Load()))
+	if err != nil && retryable(err) {
+		c.preferNext()
+	}
+	return err
 }
 
 // decode reads an answer of limited size.

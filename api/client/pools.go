@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 )
@@ -41,6 +42,15 @@ func (c *Client) DeletePool(ctx context.Context, id, reason string, opts ...Call
 // Workers returns a page of the workers of a pool.
 func (c *Client) Workers(ctx context.Context, pool string, p Page, opts ...CallOption) (*api.WorkerList, error) {
 	return get[api.WorkerList](ctx, c, newCall(http.MethodGet, poolPath(pool)+"/workers", opts).set("after", p.After, "limit", limit(p.Limit)))
+}
+
+// Sync sends a worker's request once, because its lease counts from when it asked. After a failure, the
+// next call goes to another address. Package worker keeps all duties of a worker for you.
+func (c *Client) Sync(ctx context.Context, pool string, in api.SyncRequest) (*api.SyncAnswer, error) {
+	k := newCall(http.MethodPost, poolPath(pool)+"/sync", nil).with(in)
+	k.once = true
+	k.timeout += time.Duration(min(max(in.WaitMS, 0), time.Hour.Milliseconds())) * time.Millisecond
+	return get[api.SyncAnswer](ctx, c, k)
 }
 
 // Lookup returns the chain of a key, and its owner. It creates nothing.

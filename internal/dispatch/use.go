@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -50,6 +51,9 @@ func (d *Dispatcher) Use(ctx context.Context, pool placement.PoolID, key string)
 			t.use = &sessions.Use{Pool: pool, Key: key}
 		}
 		if err := d.submit(ctx, d.uses, t, true, nil); err != nil {
+			if t.granted.Load() && t.verdict.Code == placement.NotReady && sleep(ctx, batchEvery) {
+				continue // a new leader does not know yet which workers live
+			}
 			return nil, err
 		}
 		if d.node.View().Lineage != t.answer.Lineage {
@@ -61,10 +65,18 @@ func (d *Dispatcher) Use(ctx context.Context, pool placement.PoolID, key string)
 	}
 }
 
-// mustCreate reports whether the chain that a lookup has found can be created now.
+// sleep waits for d, and reports whether ctx is still alive.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// mustCreate reports whether the chain that a lookup has found has yet to be created.
 func mustCreate(view *fsm.View, pool placement.PoolID, found *api.Lookup) bool {
-	chain := placement.ChainID(found.Chain)
-	return view.Pool(pool).OnDemand && view.Chain(chain) == nil && !leaving(view, chain)
+	return view.Pool(pool).OnDemand && view.Chain(placement.ChainID(found.Chain)) == nil
 }
 
 // awaitOwner waits until the chain of a key has an owner. It returns nil if the chain must be created

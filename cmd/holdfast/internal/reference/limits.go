@@ -96,9 +96,10 @@ func bodyLimits() []Limit {
 		{"JSON body", units.FormatSize(api.BodyBytesMax), tooLarge},
 		{"body of a batch", units.FormatSize(api.BatchBodyBytesMax), tooLarge},
 		{"body of reports or an ownership request", units.FormatSize(api.ReportsBytesMax), tooLarge},
+		{"body of a worker's request", units.FormatSize(limits.SyncBytes), tooLarge},
 		{"memory of a body when it is decoded", units.FormatSize(limits.DecodedBytes), tooLarge},
 		{"chains in a batch", count(api.BatchChainsMax), invalid},
-		{"entries of a list or object, except in reports", count(limits.JSONEntries), invalid},
+		{"entries of a list or object, except in reports and a worker's request", count(limits.JSONEntries), invalid},
 		{"levels of nesting", count(limits.JSONDepth), invalid},
 		{"reason", limitBytes(api.ReasonBytesMax), invalid},
 		{"`Idempotency-Key`", limitBytes(api.KeyBytesMax), invalid},
@@ -111,6 +112,9 @@ func portLimits() []Limit {
 	overloaded, span := limitRefusal(api.Overloaded), units.FormatDuration
 	return limitGroup("Each port of a node", [][3]string{
 		{"connections", units.FormatInt(limits.Connections) + ", or half of `ulimit -n`", "the longest idle one is closed"},
+		{"further connections, for workers", units.FormatInt(limits.Workers) + ", or what `ulimit -n` leaves", "as above"},
+		{"requests of workers", "those, and 1/16 of the connections", overloaded},
+		{"workers that wait to join", units.FormatInt(limits.WaitingJoins), overloaded},
 		{"event streams and blocking reads", "1/2 of the connections", overloaded},
 		{"other requests", "1/8 of the connections", overloaded},
 		{"uploads and downloads", "1/32 of the connections", overloaded},

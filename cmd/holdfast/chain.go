@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 func chainCommand(a *access) *cobra.Command {
@@ -71,6 +72,16 @@ func chainListCommand(a *access) *cobra.Command {
 		}, at())
 		if err != nil {
 			return err
+		}
+		if len(l.Chains) == 0 && *pool != "" {
+			answer := s.answer.last.Load() // what -o json prints
+			if _, err := s.Pool(cmd.Context(), *pool, at()); isCode(err, api.UnknownPool) {
+				return err
+			}
+			s.answer.last.Store(answer)
+		}
+		if _, _, worker := placement.ParseWorkerNode(placement.NodeID(*owner)); len(l.Chains) == 0 && !*vacant && (worker || *pool != "") {
+			return s.say("No chain matches.")
 		}
 		defer s.more(l.Next)
 		if *vacant && !s.json {

@@ -109,7 +109,7 @@ Kill the leader, and see which node leads now:
   %[1]s status
 Create a pool, and start a worker, which runs a process for each chain that it owns:
   %[1]s pool create jobs --slots 4
-  %[1]s run --pool jobs -- sh -c 'echo "$HOLDFAST_CHAIN is mine"; sleep 86400'
+  %[1]s run --pool jobs -- sh -c 'echo "$HOLDFAST_CHAIN is mine"; exec sleep 86400'
 
 The logs are %[3]s.
 Ctrl-C stops everything; %[4]s.

@@ -287,3 +287,25 @@ of its owner has ended. It needs --reason.`,
 		return done, err
 	})
 }
+
+// namePools adds the names of the pools to an error about an unknown one, which may be a typo.
+func (s *session) namePools(ctx context.Context, err error) error {
+	const namesMax = 5
+	if !isCode(err, api.UnknownPool) {
+		return err
+	}
+	pools, _ := s.Pools(ctx, client.At(api.Stale)) // without them, the error stays as it is
+	var names []string
+	for i := range pools {
+		if !pools[i].Deleted {
+			names = append(names, pools[i].ID)
+		}
+	}
+	switch {
+	case len(names) == 0:
+		return err
+	case len(names) > namesMax:
+		return fmt.Errorf("%w; to see all pools: holdfast pool list", err)
+	}
+	return fmt.Errorf("%w; the cluster has %s", err, list(names))
+}

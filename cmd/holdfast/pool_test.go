@@ -49,7 +49,7 @@ func poolAnswers() map[string]any {
 		"GET /v1/pools/chat": chat, "PUT /v1/pools/chat": chat, "GET /v1/pools/jobs": jobs, "PUT /v1/pools/jobs": jobs,
 		"GET /v1/pools/jobs/workers": api.WorkerList{},
 		"GET /v1/pools/rooms/workers": api.WorkerList{Workers: []api.Worker{
-			{Node: "rooms:5", Since: seconds(100), Chains: 2, Stopping: true},
+			{Node: "rooms:5", Since: seconds(100), Chains: 2, Stopping: true, RenewedAgo: ptr(api.Seconds(3 * time.Second))},
 			{Node: "rooms:7", Name: "Pod-7", Address: "10.0.0.7:8080", Since: seconds(3600), Chains: 28, Load: ptr(12.5)},
 			{Node: "rooms:8", Name: "Pod-8", Since: seconds(3700), Chains: 30, Load: ptr(1200.0), Labels: map[string]string{"v": "2"}},
 		}},
@@ -194,5 +194,18 @@ func TestStatusOfManyPools(t *testing.T) {
 	writePoolCounts(&out, &api.PoolCounts{Total: 500, Workers: 10_000, Chains: 100_000, Vacant: 3, List: make([]api.Pool, 100)})
 	if want := "pools\t500 with 10000 workers, 100000 chains, 3 vacant; to list them: holdfast pool list\n"; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
+	}
+}
+
+// A misspelled pool must be an error that names the pools, also where it only filters a list.
+func TestUnknownPool(t *testing.T) {
+	for _, line := range []string{"pool show room", "pool delete room --reason why", "chain list --pool room --vacant"} {
+		c := newCluster(t, poolAnswers())
+		c.answers["GET /v1/pools/room"] = api.NewProblem(api.UnknownPool, "pool room does not exist")
+		c.answers["GET /v1/chains"] = api.ChainList{}
+		r := execute(t, c.environ(), "", strings.Fields(line)...)
+		if r.code != exitRefused || r.out != "" || !strings.HasSuffix(r.err, "(unknown-pool); the cluster has chat, jobs, rooms\n") {
+			t.Errorf("holdfast %s: exit %d, %q, %q", line, r.code, r.out, r.err)
+		}
 	}
 }

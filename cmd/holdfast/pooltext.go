@@ -185,19 +185,22 @@ func workerState(k *api.Worker) string {
 
 // writeWorkers lists workers, without the columns that are empty for all.
 func writeWorkers(w io.Writer, workers []api.Worker, now api.ClusterTime, wide bool) {
-	rows := [][]string{{"WORKER", "NAME", "ADDRESS", "ZONE", "CHAINS", "LOAD", "JOINED", "STATE", "LABELS"}}
+	rows := [][]string{{"WORKER", "NAME", "ADDRESS", "ZONE", "CHAINS", "LOAD", "JOINED", "RENEWED", "STATE", "LABELS"}}
 	for i := range workers {
 		k := &workers[i]
-		load, labelled := "", ""
+		load, renewed, labelled := "", "", ""
 		if k.Load != nil {
 			load = rounded(*k.Load)
+		}
+		if k.RenewedAgo != nil {
+			renewed = formatCoarse(time.Duration(*k.RenewedAgo)) + " ago"
 		}
 		if wide && len(k.Labels) > 0 {
 			labelled = labels(k.Labels)
 		}
 		rows = append(rows, []string{
 			k.Node, string(k.Name), string(k.Address), string(k.Zone), strconv.Itoa(k.Chains), load,
-			formatUntil(k.Since, now), workerState(k), labelled,
+			formatUntil(k.Since, now), renewed, workerState(k), labelled,
 		})
 	}
 	fmt.Fprintln(w)

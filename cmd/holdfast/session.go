@@ -114,7 +114,7 @@ func (a *access) run(do func(s *session, cmd *cobra.Command, args []string) erro
 		if err = do(s, cmd, args); err == nil && cmd.Flags().Lookup("consistency") != nil {
 			s.warnIfStale()
 		}
-		return s.explainNoLeader(cmd, nameFlag(cmd, err))
+		return s.explainNoLeader(cmd, s.namePools(cmd.Context(), nameFlag(cmd, err)))
 	}
 }
 

@@ -70,7 +70,7 @@ func (w *world) input() (*findings.Input, *findings.Singles) {
 	if w.Some {
 		return in, nil
 	}
-	s.Chains.Total, s.Chains.Under, s.Chains.Unavailable, s.MovesOpen = w.total, len(in.Under), w.dead+in.New, w.coming
+	s.Chains.Total, s.Chains.Under, s.Chains.Unavailable, s.MovesOpen = w.total+w.pools().Chains, len(in.Under), w.dead+in.New, w.coming
 	return in, singles
 }
 

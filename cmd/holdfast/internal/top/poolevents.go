@@ -1,6 +1,7 @@
 package top
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 type poolBurst struct {
 	pool, what string
 	oldest     *api.Decision
-	count      int
+	about      map[string]bool // the workers, or the chains
 }
 
 const (
@@ -34,10 +35,10 @@ func (w *world) poolEvents() []event {
 		}
 		b := open[[2]string{pool, what}]
 		if b == nil || b.oldest.WallTime.Sub(d.WallTime) > burstGap {
-			b = &poolBurst{pool: pool, what: what}
+			b = &poolBurst{pool: pool, what: what, about: map[string]bool{}}
 			all, open[[2]string{pool, what}] = append(all, b), b
 		}
-		b.oldest, b.count = d, b.count+1
+		b.oldest, b.about[cmp.Or(d.Chain, string(d.To))] = d, true
 	}
 	out := make([]event, len(all))
 	for i, b := range all {
@@ -68,17 +69,17 @@ func poolChange(d *api.Decision) (pool, what string) {
 
 // event says what happened. If the burst is cut, its beginning is older than the decisions that were read.
 func (b *poolBurst) event(cut bool) event {
-	d := b.oldest
+	d, n := b.oldest, len(b.about)
 	e := event{at: d.WallTime, about: []string{b.pool}}
 	switch {
-	case b.what == granted && b.count == 1 && !cut:
-		e.text = string(d.To) + " owns " + d.Chain
+	case b.what == granted && n == 1 && !cut:
+		e.text = d.Chain + " " + b.what
 	case b.what == granted:
-		e.text = plural(b.count, "chain", "chains") + " of " + b.pool + " " + b.what
-	case b.count == 1 && !cut:
+		e.text = plural(n, "chain", "chains") + " of " + b.pool + " " + b.what
+	case n == 1 && !cut:
 		e.text, e.why = "Worker "+string(d.To)+" "+b.what, because(d)
 	default:
-		e.text = plural(b.count, "worker", "workers") + " of " + b.pool + " " + b.what
+		e.text = plural(n, "worker", "workers") + " of " + b.pool + " " + b.what
 	}
 	if cut {
 		e.text = "At least " + e.text

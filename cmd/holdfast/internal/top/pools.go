@@ -215,7 +215,7 @@ func (p *Picture) pooledChain(w *world, v *View) {
 		s.more = strings.TrimSpace("Its key is “" + c.Key + "”. " + s.more)
 	}
 	p.say(v, s)
-	if a := &w.Answer; !w.past && a.Ask.Chain == c.ID && a.Why != nil {
+	if a := &w.Answer; !w.past && c.Vacant == nil && a.Ask.Chain == c.ID && a.Why != nil {
 		p.wrap(v.Width-1, 1, span{plain, " " + sentence(a.Why.Text)})
 		p.add(v.Width)
 	}

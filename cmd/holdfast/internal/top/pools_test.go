@@ -62,14 +62,14 @@ func TestPoolChainsHaveNoCopies(t *testing.T) {
 	s, view := wellState(6), View{Width: 100, Now: noon()}
 	machines := func() []string {
 		return slices.DeleteFunc(strings.Split(Draw(s, view).Text(), "\n"), func(l string) bool {
-			return !strings.ContainsAny(l, "●○") && !strings.Contains(l, "copies") && !strings.Contains(l, "copy")
+			return !strings.ContainsAny(l, "●○") && !strings.Contains(l, "All is well")
 		})
 	}
 	want := machines()
 	s.Chains = append([]api.Chain{{ID: "a-0", Spec: api.Spec{Pool: "a", Desired: new(0)}}}, s.Chains...)
 	s.Overview.Status.Chains.Total++
 	s.Overview.Status.Pools = &api.PoolCounts{Total: 1, Chains: 1, Workers: 1, List: []api.Pool{{ID: "a", Chains: 1, Workers: 1}}}
-	if got := machines(); !slices.Equal(got, want) {
+	if got := machines(); !slices.Equal(got, want) || !strings.Contains(Draw(s, view).Text(), "6 chains on 5 nodes") {
 		t.Errorf("with a pool:\n%s\nwithout:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
@@ -77,7 +77,10 @@ func TestPoolChainsHaveNoCopies(t *testing.T) {
 // A burst that fills all the decisions that were read must not be given as an exact number.
 func TestCutBurst(t *testing.T) {
 	s := wellState(0)
-	s.Decisions = slices.Repeat([]api.Decision{decision(-time.Second, "grant", "owner", "rooms-7", "", "rooms:9")}, decisionsMax)
+	s.Decisions = nil
+	for i := range decisionsMax {
+		s.Decisions = append(s.Decisions, decision(-time.Second, "grant", "owner", fmt.Sprintf("rooms-%d", i), "", "rooms:9"))
+	}
 	if got := newWorld(s, noon()).poolEvents(); len(got) != 1 || got[0].text != "At least 500 chains of rooms got an owner" {
 		t.Errorf("got %+v", got)
 	}

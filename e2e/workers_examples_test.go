@@ -212,6 +212,7 @@ func lives(pid string) bool {
 // continues on silence; then it stops when it hears that its session has ended.
 func TestWorkerExamples(t *testing.T) {
 	needPython(t)
+	t.Parallel()
 	program := filepath.Join(t.TempDir(), "worker")
 	if out, err := exec.Command("go", "build", "-C", "../examples/worker", "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -279,6 +280,7 @@ func failsBy(fail func(s *stage, pid int)) func(*stage) {
 
 // TestRun: whatever happens to holdfast run, no process of a chain is left when the next owner starts.
 func TestRun(t *testing.T) {
+	t.Parallel()
 	signal := func(sign int, sig syscall.Signal) func(*stage) {
 		return failsBy(func(_ *stage, pid int) { _ = syscall.Kill(sign*pid, sig) })
 	}
@@ -290,6 +292,7 @@ func TestRun(t *testing.T) {
 		"ctrl-c":          signal(-1, syscall.SIGINT),
 		"blocked-output":  runWithBlockedOutput,
 		"second-signal":   runWithSecondSignal,
+		"renewed":         runForLeases,
 		"deaf-continue":   runWithDeafProcess,
 		"pid-1":           runAsFirstProcess,
 		"idle-on-demand":  runUntilIdle,
@@ -313,6 +316,12 @@ func runWithBlockedOutput(s *stage) {
 	s.join(s.runGuarded(""), 2)
 	s.end(cmd)
 	s.expect("started started")
+}
+
+// A process must outlive the lease with which it has started.
+func runForLeases(s *stage) {
+	s.join(s.runGuarded(fmt.Sprintf(`sleep %v; echo "still here"`, (workerLease*3/2).Seconds())), 1)
+	s.await("(still) ", 1)
 }
 
 // A process that ignores SIGTERM must not keep holdfast run from handing over, even without a deadline.

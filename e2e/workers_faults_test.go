@@ -51,6 +51,7 @@ type crowdWorker struct {
 // holdfast run get no such time, because they are not paused with it.
 func TestWorkersUnderFaults(t *testing.T) {
 	needPython(t)
+	t.Parallel()
 	count, _ := strconv.Atoi(os.Getenv("HOLDFAST_FAULTS"))
 	seed, _ := strconv.ParseUint(os.Getenv("HOLDFAST_SEED"), 10, 64)
 	seed = cmp.Or(seed, rand.Uint64())

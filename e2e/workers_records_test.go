@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"log"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -42,7 +41,7 @@ func runRecorder(role string) {
 		cmd := exec.Command("sh", "-c", `"$0" "$@" &`, os.Args[0], recorderArg, asDaemon)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		if err := cmd.Run(); err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 		<-ctx.Done()
 	case asDaemon:
@@ -59,7 +58,7 @@ func runRecorder(role string) {
 			},
 		})
 		if err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 	}
 	stop()
@@ -70,7 +69,7 @@ func runRecorder(role string) {
 func recordActs(ctx context.Context, yield <-chan struct{}, chain, token string) {
 	file, err := os.CreateTemp(os.Getenv("WORKER_RECORDS"), fmt.Sprintf("%s.%s.%s.", chain, token, os.Getenv("WORKER_NAME")))
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer file.Close()
 	p, offset, size := period{awake(), awake()}, 0, 0
@@ -80,7 +79,7 @@ func recordActs(ctx context.Context, yield <-chan struct{}, chain, token string)
 		}
 		p.last = now
 		if size, err = file.WriteAt(fmt.Appendf(nil, "%20d %20d\n", p.first, p.last), int64(offset)); err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 		if _, err := os.Stat(file.Name()); err != nil {
 			return

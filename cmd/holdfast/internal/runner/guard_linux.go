@@ -51,7 +51,7 @@ func runGuard(orders io.Reader, reports io.Writer) error {
 	runtime.LockOSThread() // children are killed when the thread that started them ends
 	proctree.CatchSignals()
 	alarm, err := proctree.NewAlarm()
-	if err = errors.Join(err, proctree.Adopt()); err != nil {
+	if err := errors.Join(err, proctree.Adopt()); err != nil {
 		return err
 	}
 	defer proctree.KillRest()

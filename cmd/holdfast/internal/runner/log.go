@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -63,10 +62,7 @@ func (j *journal) close() {
 }
 
 // handler is a [slog.Handler] that writes the worker's messages to a journal.
-type handler struct {
-	journal *journal
-	attrs   []slog.Attr
-}
+type handler struct{ journal *journal }
 
 // Enabled implements slog.Handler.
 func (h handler) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
@@ -74,16 +70,12 @@ func (h handler) Enabled(_ context.Context, level slog.Level) bool { return leve
 // WithGroup implements slog.Handler.
 func (h handler) WithGroup(string) slog.Handler { return h }
 
-// WithAttrs implements slog.Handler.
-func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.journal, slices.Concat(h.attrs, attrs)}
-}
+// WithAttrs implements slog.Handler. It drops them: they would repeat the command line.
+func (h handler) WithAttrs([]slog.Attr) slog.Handler { return h }
 
 // Handle implements slog.Handler.
 func (h handler) Handle(_ context.Context, r slog.Record) error {
 	var details []string
-	r = r.Clone()
-	r.AddAttrs(h.attrs...)
 	for a := range r.Attrs {
 		details = append(details, a.Key+" "+a.Value.String())
 	}

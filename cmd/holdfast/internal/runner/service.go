@@ -86,15 +86,15 @@ func (s *service) extend() {
 		case <-s.trees.gone:
 			return
 		case <-ticker.C:
-			s.trees.extend(s.deadline)
+			s.trees.extend(s.now(), s.deadline)
 		}
 	}
 }
 
 // deadline returns when the processes of a chain must be killed, by what is known now. Where owners
-// continue without servers, the promise is the limit, which therefore moves only in steps.
+// continue without servers, that is the horizon.
 func (s *service) deadline(o holder.Ownership) time.Duration {
-	return s.lease.Promise(o.Chain, o.Token, s.now().Truncate(time.Minute)+horizon) - killMargin
+	return s.lease.Promise(o.Chain, o.Token, s.now()+horizon) - killMargin
 }
 
 // own implements [holder.Own]. It returns only when no process of the chain is left.

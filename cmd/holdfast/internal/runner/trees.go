@@ -28,6 +28,7 @@ type running struct {
 	holder.Ownership
 	id       uint64
 	deadline time.Duration // the last one that was sent; guarded by trees.mu
+	due      time.Duration // when to ask for a later one; guarded by trees.mu
 	reports  chan report   // has room for all
 }
 
@@ -99,15 +100,19 @@ func (t *trees) start(o holder.Ownership, command, environ []string, deadline ti
 	return r
 }
 
-// extend sends the deadlines that have moved.
-func (t *trees) extend(deadline func(holder.Ownership) time.Duration) {
+// extend sends the deadlines that have moved. It asks for one more often the nearer it is.
+func (t *trees) extend(now time.Duration, deadline func(holder.Ownership) time.Duration) {
 	var batch []order
 	t.mu.Lock()
 	for id, r := range t.running {
+		if now < r.due {
+			continue
+		}
 		if at := deadline(r.Ownership); at > r.deadline {
 			r.deadline = at
 			batch = append(batch, order{Tree: id, Deadline: at})
 		}
+		r.due = now + (r.deadline-now)/8
 	}
 	t.mu.Unlock()
 	if batch != nil {

@@ -417,15 +417,14 @@ func runNemesis(t *testing.T, seed int64, steps int, kinds ...string) {
 		workers.step()
 	}
 	n.endAll()
-	workers.mend()
 	n.WaitFor("the operator readmits the wiped nodes", 20*time.Minute, n.Readmit)
 	n.logf("all faults have ended: %v", n.count)
+	workers.end()
 	n.Advance(10 * time.Second)
 	l.stop()
 	n.logf("%v", l)
 	n.Settle()
 	l.check(n.Cluster)
-	workers.stop()
 	n.awaitIdle()
 	n.logf("the cluster is idle")
 }

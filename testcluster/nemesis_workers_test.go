@@ -1,6 +1,7 @@
 package testcluster_test
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -58,17 +59,21 @@ func (f *workerFaults) step() {
 	}
 }
 
-func (f *workerFaults) mend() {
+// end ends the faults, and checks that the chains find owners. Then it removes the workers and the pool, so
+// that they cost nothing while the nodes settle.
+func (f *workerFaults) end() {
 	for _, w := range f.workers {
 		w.Heal()
 		w.Resume()
 	}
-}
-
-// stop stops the workers, and checks that the cluster forgets them.
-func (f *workerFaults) stop() {
+	for i := range 4 {
+		f.n.WaitWorker(fmt.Sprint("jobs-", i))
+	}
 	for _, w := range f.workers {
 		w.Stop()
 	}
 	f.n.WaitFor("no session is left", time.Minute, func() bool { return f.n.View(f.n.WaitLeader()).Workers.Len() == 0 })
+	if _, err := f.n.Client().DeletePool(f.n.t.Context(), "jobs", "nemesis"); err != nil {
+		f.n.t.Error(err)
+	}
 }

@@ -3,6 +3,8 @@ package testcluster_test
 import (
 	"context"
 	"errors"
+	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
+	"github.com/holdfast-cluster/holdfast/transport"
 	"github.com/holdfast-cluster/holdfast/worker"
 )
 
@@ -79,6 +82,7 @@ func (p *played) await(what string, event <-chan struct{}, within time.Duration)
 // contenders are three processes, numbered from 1, that may own the chain c-0.
 type contenders struct {
 	*testcluster.Cluster
+	dials  *atomic.Int32 // of one follower, or of all workers
 	owned  func(process int) (placement.Token, bool)
 	cutOff func(process int)
 	stop   func(process int)
@@ -92,15 +96,28 @@ const (
 
 func shortHandOver(cfg *placement.Config) { cfg.HandoverTimeout = handOverLimit }
 
+// countedDials is a network that counts its connections.
+type countedDials struct {
+	transport.Network
+	dials *atomic.Int32
+}
+
+func (n countedDials) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	n.dials.Add(1)
+	return n.Network.Dial(ctx, addr)
+}
+
 func agentsContend(t *testing.T, p *played) contenders {
-	c := testcluster.Start(t, testcluster.Options{
-		Replicated: shortHandOver, Config: func(i int, cfg *agent.Config) { cfg.Own = p.own(i) },
-	})
+	var dials [4]atomic.Int32
+	c := testcluster.Start(t, testcluster.Options{Replicated: shortHandOver, Config: func(i int, cfg *agent.Config) {
+		cfg.Own, cfg.Testing.Network = p.own(i), countedDials{cfg.Testing.Network, &dials[i]}
+	}})
 	if _, err := c.Client().PutChain(t.Context(), "c-0", api.Spec{Owned: new(true)}); err != nil {
 		t.Fatal(err)
 	}
 	return contenders{
-		Cluster: c, cutOff: func(i int) { c.Partition([]int{i}) }, stop: c.Stop,
+		Cluster: c, dials: &dials[c.Leader()%3+1],
+		cutOff: func(i int) { c.Partition([]int{i}) }, stop: c.Stop,
 		owned: func(i int) (placement.Token, bool) { return c.Node(i).Node().Owned("c-0") },
 	}
 }
@@ -108,12 +125,14 @@ func agentsContend(t *testing.T, p *played) contenders {
 func workersContend(t *testing.T, p *played) contenders {
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Replicated: shortHandOver})
 	c.CreatePool("c", api.PoolPut{Slots: new(1)})
+	var seen traffic
 	for i := 1; i <= 3; i++ {
-		c.StartWorker(worker.Config{Pool: "c", Own: p.own(i)})
+		c.StartWorkerThrough(worker.Config{Pool: "c", Own: p.own(i)}, seen.count)
 	}
 	w := c.Workers()
 	return contenders{
-		Cluster: c, cutOff: func(i int) { w[i-1].Partition() }, stop: func(i int) { w[i-1].Stop() },
+		Cluster: c, dials: &seen.connections,
+		cutOff: func(i int) { w[i-1].Partition() }, stop: func(i int) { w[i-1].Stop() },
 		owned: func(i int) (placement.Token, bool) { return w[i-1].Process().Owned("c-0") },
 	}
 }
@@ -156,9 +175,14 @@ func askToYield(c *testcluster.Cluster, p *played, owner *ownCall) {
 }
 
 // The next owner waits for the return of Own, also for longer than a lease, and then starts at once.
+// Renewals keep their connection meanwhile.
 func handsOver(c contenders, p *played, owner *ownCall) *ownCall {
 	askToYield(c.Cluster, p, owner)
+	before := c.dials.Load()
 	p.none(lease + lease/10)
+	if n := c.dials.Load() - before; n >= 5 { // it has renewed that often
+		p.t.Errorf("%d new connections during one lease", n)
+	}
 	owner.returns <- nil
 	return p.next(atOnce)
 }

@@ -13,7 +13,8 @@ func TestLinksNoServer(t *testing.T) {
 	if err != nil || !strings.Contains(string(out), "internal/keeper") {
 		t.Fatalf("go list: %v\n%s", err, out)
 	}
-	for _, found := range regexp.MustCompile(`(?m)^.*(raft|memberlist|bbolt|holdfast/fsm|holdfast/cluster).*$`).FindAll(out, -1) {
+	server := regexp.MustCompile(`(?m)^.*(raft|memberlist|bbolt|holdfast/fsm|holdfast/cluster).*$`)
+	for _, found := range server.FindAll(out, -1) {
 		t.Errorf("they link %s", found)
 	}
 }

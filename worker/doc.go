@@ -9,5 +9,5 @@
 // chain, and never twice with one token.
 //
 // A worker keeps trying while no server answers, and joins again if the servers have ended its session.
-// It has one connection, and a second one for a moment when it gives a chain back.
+// It has one connection, and a second one for some seconds after it had news while a request waited.
 package worker

@@ -193,7 +193,8 @@ func (s *session) request() *api.SyncRequest {
 	default:
 	}
 	for o, idle := range s.released {
-		if in.Released = append(in.Released, api.Released{Chain: o.chain, Token: o.token, Idle: idle}); len(in.Released) == itemsMax {
+		in.Released = append(in.Released, api.Released{Chain: o.chain, Token: o.token, Idle: idle})
+		if len(in.Released) == itemsMax {
 			break
 		}
 	}

@@ -50,20 +50,20 @@ type Config struct {
 // validate names the first field that is wrong. The servers check the name, the zone and the labels.
 func (c *Config) validate() error {
 	if _, err := placement.ParsePoolID(c.Pool); err != nil {
-		return fmt.Errorf("Pool: %w", err)
+		return fmt.Errorf("worker: Pool: %w", err)
 	}
 	host, port, _ := net.SplitHostPort(c.Address)
 	switch {
 	case len(c.Servers) == 0:
-		return errors.New("Servers: name at least one, such as http://127.0.0.1:7401")
+		return errors.New("worker: Servers: name at least one, such as http://127.0.0.1:7401")
 	case c.Own == nil:
-		return errors.New("Own: it is required")
+		return errors.New("worker: Own: it is required")
 	case c.Address != "" && (host == "" || port == ""):
-		return fmt.Errorf("Address: %q is not of the form host:port", c.Address)
+		return fmt.Errorf("worker: Address: %q is not of the form host:port", c.Address)
 	case strings.ContainsFunc(textfile.Trim(c.Token), unicode.IsControl):
-		return errors.New("Token: it has several lines, or a control character")
+		return errors.New("worker: Token: it has several lines, or a control character")
 	case c.HTTPClient != nil && c.HTTPClient.Timeout != 0:
-		return errors.New("HTTPClient: its Timeout must be 0, because requests wait for changes")
+		return errors.New("worker: HTTPClient: its Timeout must be 0, because requests wait for changes")
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func Run(ctx context.Context, cfg Config) error {
 // New checks the configuration. It starts nothing.
 func New(cfg Config) (*Worker, error) {
 	if err := cfg.validate(); err != nil {
-		return nil, fmt.Errorf("worker: %w", err)
+		return nil, err
 	}
 	if cfg.Name == "" {
 		cfg.Name, _ = os.Hostname() // a worker needs no name

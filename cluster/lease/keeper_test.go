@@ -21,8 +21,12 @@ func TestConfig(t *testing.T) {
 		view := *fsm.New().View()
 		view.Config = placement.DefaultConfig()
 		view.Nodes = placement.TableOf(map[placement.NodeID]*placement.Node{"a": {ID: "a", Incarnation: 3}})
-		view.Owners = placement.TableOf(map[placement.ChainID]*placement.Owner{"c": {Chain: "c", Node: "a", Incarnation: 3, Token: 7}})
-		view.OwnedBy = placement.TableOf(map[placement.NodeID]placement.ChainSet{"a": placement.TableOf(map[placement.ChainID]struct{}{"c": {}})})
+		view.Owners = placement.TableOf(map[placement.ChainID]*placement.Owner{
+			"c": {Chain: "c", Node: "a", Incarnation: 3, Token: 7},
+		})
+		view.OwnedBy = placement.TableOf(map[placement.NodeID]placement.ChainSet{
+			"a": placement.TableOf(map[placement.ChainID]struct{}{"c": {}}),
+		})
 		var asked atomic.Pointer[rpc.LeaseRequest]
 		var released atomic.Pointer[fsm.Release]
 		began := time.Now()

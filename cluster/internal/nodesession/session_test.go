@@ -485,3 +485,19 @@ func TestReleaseFits(t *testing.T) {
 		t.Errorf("the request has %d bytes, at most %d are allowed: %v", len(request), rpc.CallBytesMax, err)
 	}
 }
+
+// The chains of pools must not make a node renew a lease.
+func TestPoolsNeedNoLease(t *testing.T) {
+	inBubble(t, 0, func(r *rig) {
+		if result := r.do(&fsm.PutPool{Pool: "p", Slots: 3, OnSilence: placement.SilenceStop}); !result.OK() {
+			t.Fatal(result.Detail)
+		}
+		time.Sleep(time.Minute)
+		r.Stop(t.Context())
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if len(r.asked) > 0 {
+			t.Errorf("it asked for a lease %d times", len(r.asked))
+		}
+	})
+}

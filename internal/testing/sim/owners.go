@@ -14,7 +14,7 @@ import (
 )
 
 // This file simulates services that own chains. What a process does with its lease is simpler than
-// in package cluster/lease. The leader's rules for leases, its plan and the operations are real.
+// in package internal/keeper. The leader's rules for leases, its plan and the operations are real.
 
 // clockError is by how much a process's clock may be slow. The leader's is as much too fast.
 const clockError = 0.05

@@ -103,8 +103,12 @@ func (p *proxied) terminate(all ...*exec.Cmd) {
 		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			p.t.Fatal(err)
 		}
-		defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
 	}
+	defer time.AfterFunc(time.Minute, func() {
+		for _, cmd := range all {
+			_ = cmd.Process.Kill()
+		}
+	}).Stop()
 	for _, cmd := range all {
 		if err := cmd.Wait(); err != nil {
 			p.t.Fatalf("%s after SIGTERM: %v", filepath.Base(cmd.Path), err)

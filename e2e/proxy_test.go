@@ -135,21 +135,22 @@ func (p *proxied) printed(word string) map[string]int {
 // the owners by chain.
 func (p *proxied) settle() (owners map[string]api.Owner) {
 	p.t.Helper()
-	c, same := p.any(), 0
+	c, since := p.any(), time.Now()
+	quiet := 1200*time.Millisecond + time.Duration(len(p.workers))*50*time.Millisecond
 	p.eventually(3*time.Minute, "the owners no longer change", func() error {
 		now := map[string]api.Owner{}
 		for chain, err := range c.AllChains(p.t.Context(), p.pool) {
 			if err != nil || chain.Owner == nil || chain.Owner.State != "active" {
-				same = 0
+				since = time.Now()
 				return fmt.Errorf("a chain has no owner, or one that yields: %w", err)
 			}
 			now[chain.ID] = *chain.Owner
 		}
-		if same++; !maps.Equal(now, owners) {
-			same = 0
+		if !maps.Equal(now, owners) {
+			since = time.Now()
 		}
-		if owners = now; same < 10 {
-			return fmt.Errorf("they were the same only %d times", same)
+		if owners = now; time.Since(since) < quiet {
+			return fmt.Errorf("they have been the same only for %v", time.Since(since))
 		}
 		return nil
 	})
@@ -231,6 +232,10 @@ func TestOutage(t *testing.T) {
 	t.Parallel()
 	count := workerCount(4)
 	p := bootProxied(t, poolWorker, "shop", api.PoolPut{Slots: new(10 * count), OnSilence: api.OnSilenceContinue}, "shop")
+	// Balance must be done before the outage, and not wait for a cooldown.
+	if _, err := p.any().PatchConfig(t.Context(), map[string]any{"owner_cooldown": "1s"}); err != nil {
+		t.Fatal(err)
+	}
 	p.addWorkers(count)
 	before := p.settle()
 	status, err := p.any().Status(t.Context())
@@ -255,7 +260,7 @@ func TestOutage(t *testing.T) {
 	p.start(2)
 	p.start(3)
 	p.leader()
-	<-time.After(lease + time.Second) // a new leader expires no session before
+	<-time.After(lease) // a new leader expires no session before
 	traffic.stop()
 	changed := 0
 	for chain, owner := range p.settle() {

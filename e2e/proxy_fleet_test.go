@@ -26,14 +26,14 @@ type proxied struct {
 	front   string // address of the proxy
 }
 
-// bootProxied builds the workers' program in a directory, and starts three servers, a pool and its proxy.
-func bootProxied(t *testing.T, source, pool string, put api.PoolPut, args ...string) *proxied {
+// bootProxied builds the workers' program in a directory, and starts servers, a pool and its proxy.
+func bootProxied(t *testing.T, servers int, source, pool string, put api.PoolPut, args ...string) *proxied {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "worker")
 	if out, err := exec.Command("go", "build", "-C", source, "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	p := &proxied{machines: boot(t, 3), pool: pool, program: append([]string{program}, args...)}
+	p := &proxied{machines: boot(t, servers), pool: pool, program: append([]string{program}, args...)}
 	p.eventually(time.Minute, "the pool is created", func() error {
 		_, err := p.any().PutPool(t.Context(), pool, put)
 		return err
@@ -72,7 +72,11 @@ func (p *proxied) launch(name string, args ...string) *exec.Cmd {
 	defer errs.Close()
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, errs, diesWithTest()
-	cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+strings.Join([]string{p.http(1), p.http(2), p.http(3)}, ","))
+	var servers []string
+	for i := range p.count {
+		servers = append(servers, p.http(i+1))
+	}
+	cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+strings.Join(servers, ","))
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}

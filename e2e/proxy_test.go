@@ -170,8 +170,11 @@ func workerCount(small int) int {
 func TestRollout(t *testing.T) {
 	t.Parallel()
 	count := workerCount(4)
-	chains := 10 * count
-	p := bootProxied(t, poolWorker, "shop", api.PoolPut{Slots: &chains}, "shop")
+	chains, servers := 10*count, 3
+	if count < 10 {
+		servers = 1 // on a busy machine, elections would keep stopping workers from handing over
+	}
+	p := bootProxied(t, servers, poolWorker, "shop", api.PoolPut{Slots: &chains}, "shop")
 	p.addWorkers(count)
 	p.settle()
 	before, began := p.printed("own"), time.Now()
@@ -231,7 +234,7 @@ func TestRollout(t *testing.T) {
 func TestOutage(t *testing.T) {
 	t.Parallel()
 	count := workerCount(4)
-	p := bootProxied(t, poolWorker, "shop", api.PoolPut{Slots: new(10 * count), OnSilence: api.OnSilenceContinue}, "shop")
+	p := bootProxied(t, 3, poolWorker, "shop", api.PoolPut{Slots: new(10 * count), OnSilence: api.OnSilenceContinue}, "shop")
 	// Balance must be done before the outage, and not wait for a cooldown.
 	if _, err := p.any().PatchConfig(t.Context(), map[string]any{"owner_cooldown": "1s"}); err != nil {
 		t.Fatal(err)

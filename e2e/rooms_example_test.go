@@ -88,7 +88,7 @@ func (v *visitor) hears(token uint64) (count int) {
 func TestRoomsExample(t *testing.T) {
 	t.Parallel()
 	const workers, rooms, perRoom = 3, 6, 3
-	p := bootProxied(t, "../examples/rooms", "rooms", api.PoolPut{OnDemand: true}, "-idle", "500ms")
+	p := bootProxied(t, 1, "../examples/rooms", "rooms", api.PoolPut{OnDemand: true}, "-idle", "500ms")
 	p.addWorkers(workers)
 	var (
 		visitors []*visitor

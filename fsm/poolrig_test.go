@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -127,7 +128,7 @@ func (r *rig) crowd(pool placement.PoolID, workers, perWorker int) (sessions []p
 	r.do(&PutPool{Pool: pool, Slots: workers * perWorker})
 	var joins []Op
 	for i := range workers {
-		joins = append(joins, Op{Body: &JoinPool{Pool: pool, Process: processOf(fmt.Sprint(i)), Name: fmt.Sprint("pod-", i), Address: "10.0.0.7:8080"}})
+		joins = append(joins, Op{Body: &JoinPool{Pool: pool, Process: processOf(strconv.Itoa(i)), Name: fmt.Sprint("pod-", i), Address: "10.0.0.7:8080"}})
 	}
 	for part := range slices.Chunk(joins, BatchOpsMax) {
 		for _, res := range r.batch(Batch{Ops: part}) {

@@ -220,7 +220,8 @@ func (t *tx) full(p *placement.Pool) bool {
 // deletePoolChain leaves neither a tombstone nor a version, because the chain has no copies.
 func (t *tx) deletePoolChain(c *placement.Chain) Result {
 	if p := t.pool(c.Spec.Pool); p != nil && p.Slots > 0 && p.Reserves(c.ID) {
-		return refuse(placement.Invalid, "chain %s is a slot of pool %s, and its keys need it; to delete all slots: holdfast pool delete %[2]s", c.ID, p.ID)
+		return refuse(placement.Invalid,
+			"chain %s is a slot of pool %s, and its keys need it; to delete all slots: holdfast pool delete %[2]s", c.ID, p.ID)
 	}
 	t.removeChain(c)
 	return Result{Chain: c}

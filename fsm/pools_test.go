@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -220,7 +221,7 @@ func TestPoolQuota(t *testing.T) {
 		t.Fatalf("the keys got %q, and the size is %+v", codes, z)
 	}
 	joined := 0
-	for ; joined < 2000 && r.try(&JoinPool{Pool: "d", Process: processOf(fmt.Sprint(joined))}).OK(); joined++ {
+	for ; joined < 2000 && r.try(&JoinPool{Pool: "d", Process: processOf(strconv.Itoa(joined))}).OK(); joined++ {
 	}
 	if joined < 500 || joined == 2000 {
 		t.Errorf("%d workers have joined a full state", joined)
@@ -245,7 +246,7 @@ func TestPoolHistory(t *testing.T) {
 		}
 	})
 	client := func(body Body) Result {
-		return r.batch(Batch{Ops: []Op{{Body: body, Request: Request{fmt.Sprint(len(got)), make([]byte, HashBytes)}}}})[0]
+		return r.batch(Batch{Ops: []Op{{Body: body, Request: Request{strconv.Itoa(len(got)), make([]byte, HashBytes)}}}})[0]
 	}
 	client(&PutPool{Pool: "p", Slots: 1})
 	client(&PutPool{Pool: "p", Slots: 1, ChainsMax: 5})

@@ -27,7 +27,8 @@ func (t *tx) joinPool(b *JoinPool) Result {
 		return refusal
 	}
 	w := &placement.Worker{
-		Pool: p.ID, Process: b.Process, Name: b.Name, Address: b.Address, Zone: b.Zone, Labels: labelsFromRecords(b.Labels), Since: t.now,
+		Pool: p.ID, Process: b.Process, Name: b.Name, Address: b.Address, Zone: b.Zone,
+		Labels: labelsFromRecords(b.Labels), Since: t.now,
 	}
 	if err := w.Check(); err != nil {
 		return refuse(placement.Invalid, "%v", err)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -180,7 +181,7 @@ func TestWorkerBackoffs(t *testing.T) {
 	}
 	for i := range 2 * workerBackoffsMax {
 		why("pool p has no worker")
-		w := r.join("p", fmt.Sprint(i))
+		w := r.join("p", strconv.Itoa(i))
 		why("a new owner is being chosen")
 		for range 2 {
 			r.give(w, "p-0")
@@ -234,7 +235,7 @@ func TestW11EntriesIgnoreOtherWorkers(t *testing.T) {
 // BenchmarkWorkerEntries applies the entries of one worker's life. It must cost about the same in all pools.
 func BenchmarkWorkerEntries(b *testing.B) {
 	for _, workers := range []int{1000, 10_000} {
-		b.Run(fmt.Sprint(workers), func(b *testing.B) {
+		b.Run(strconv.Itoa(workers), func(b *testing.B) {
 			r := serving(b, "n")
 			sessions := r.crowd("p", workers, 10)
 			b.ReportAllocs()

@@ -126,7 +126,8 @@ func (v *View) MayGrant(c *Chain, w *Worker) Verdict {
 			lease, _ = v.Leases.Get(w.ID)
 		}
 		if lease.Chains >= brake.ChainsMax {
-			return Refuse(OverCapacity, "worker %s owns %d chains, and the brake of its pool allows %d", w.Node(), lease.Chains, brake.ChainsMax)
+			return Refuse(OverCapacity, "worker %s owns %d chains, and the brake of its pool allows %d",
+				w.Node(), lease.Chains, brake.ChainsMax)
 		}
 	}
 	return Verdict{}
@@ -159,7 +160,8 @@ func (v *View) whyVacantInPool(c *Chain) string {
 	}
 	why := fmt.Sprintf("pool %s has no worker", c.Spec.Pool)
 	if v.MembersOf(c.Spec.Pool).Workers.Len() > 0 && p.Brake.Engaged(v.Now) {
-		return fmt.Sprintf("many workers of pool %s fell silent, so its brake allows each of the others %d chains", p.ID, p.Brake.ChainsMax)
+		return fmt.Sprintf("many workers of pool %s fell silent, so its brake allows each of the others %d chains",
+			p.ID, p.Brake.ChainsMax)
 	}
 	gaveUp := ""
 	v.MembersOf(c.Spec.Pool).Workers.Ascend(0, func(id Incarnation, _ struct{}) bool {

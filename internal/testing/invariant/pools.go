@@ -18,7 +18,8 @@ func (s *step) grantInPool(c *placement.Chain, o *placement.Owner) error {
 	if s.before.PoolsHeld {
 		return fmt.Errorf("pools-held: worker %s gets chain %s while leases from before a restore may run", o.Node, o.Chain)
 	}
-	if brake, owned := s.after.Pool(w.Pool).Brake, s.after.OwnedOn(o.Node).Len(); s.after.Now < brake.Until && owned > brake.ChainsMax {
+	brake, owned := s.after.Pool(w.Pool).Brake, s.after.OwnedOn(o.Node).Len()
+	if s.after.Now < brake.Until && owned > brake.ChainsMax {
 		return fmt.Errorf("brake: worker %s gets chain %s and has %d, the brake allows %d", o.Node, o.Chain, owned, brake.ChainsMax)
 	}
 	return nil
@@ -53,7 +54,8 @@ func (s *step) told(was, is *placement.Owner) error {
 	for _, o := range []*placement.Owner{was, is} {
 		w := s.after.Worker(o.Incarnation)
 		if w != nil && listed(o) != (item{}) && listed(was) != listed(is) && w.Revision <= s.before.Revision {
-			return fmt.Errorf("told: chain %s has changed on the list of worker %s, which stays at revision %d", o.Chain, o.Node, w.Revision)
+			return fmt.Errorf("told: chain %s has changed on the list of worker %s, which stays at revision %d",
+				o.Chain, o.Node, w.Revision)
 		}
 	}
 	return nil

@@ -101,7 +101,9 @@ func (w *World) operatorFaults() []fault {
 		}
 	}
 	return []fault{
-		{"hand-over", 4, chain(func(id placement.ChainID) fsm.Body { return &fsm.HandOver{Chain: id, Cause: placement.YieldOperator} })},
+		{"hand-over", 4, chain(func(id placement.ChainID) fsm.Body {
+			return &fsm.HandOver{Chain: id, Cause: placement.YieldOperator}
+		})},
 		{"chain deleted", 2, chain(func(id placement.ChainID) fsm.Body { return &fsm.DeleteChain{Chain: id} })},
 		{"lease_ttl changed", 2, w.led(func() {
 			config := w.state().Config

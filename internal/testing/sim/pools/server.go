@@ -93,7 +93,7 @@ func (s *server) call() {
 		}
 		over, s.busy = true, false
 		if a == nil {
-			s.queue = append(requests, s.queue...)
+			s.queue = slices.Concat(requests, s.queue)
 		} else {
 			s.confirm(requests, a)
 		}

@@ -120,5 +120,6 @@ func summary(sum Totals, runs uint64) string {
 	}
 	return fmt.Sprintf("%s%.2f days, %.2f of them with faults; %d faults; %d grants, of which workers started %d\n"+
 		"overlaps: 0 with on_silence stop, %d with continue; tokens that went back: 0",
-		&kinds, sum.Simulated.Hours()/24, float64(runs)*faulty.Hours()/24, faults, sum.Decisions["owner grant"], sum.Starts, sum.Overlaps)
+		&kinds, sum.Simulated.Hours()/24, float64(runs)*faulty.Hours()/24,
+		faults, sum.Decisions["owner grant"], sum.Starts, sum.Overlaps)
 }

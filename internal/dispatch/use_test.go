@@ -61,7 +61,7 @@ func TestFirstUse(t *testing.T) {
 		}
 		third := make(chan *api.Lookup, 1)
 		go func() { third <- use() }()
-		if time.Sleep(time.Second); len(third) != 0 {
+		if c.Advance(time.Second); len(third) != 0 {
 			t.Error("a use has not waited for the old owner")
 		}
 		w.must(w.release(false))
@@ -79,7 +79,7 @@ func TestUseWaitsForOwner(t *testing.T) {
 			found, _ := caller.Use(t.Context(), pool, "ann")
 			done <- found
 		}()
-		time.Sleep(time.Second)
+		c.Advance(time.Second)
 		w := join(t, overHTTP(c, 1))
 		w.await(1)
 		began := time.Now()

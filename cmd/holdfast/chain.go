@@ -54,7 +54,8 @@ func chainListCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the chains",
-		Example: "  holdfast chain list --prefix tenant- --limit 20\n  holdfast chain list --health unavailable\n  holdfast chain list --risk exposed\n  holdfast chain list --vacant\n" +
+		Example: "  holdfast chain list --prefix tenant- --limit 20\n  holdfast chain list --health unavailable\n" +
+			"  holdfast chain list --risk exposed\n  holdfast chain list --vacant\n" +
 			"  holdfast chain list --pool rooms\n  holdfast chain list --owner rooms:57",
 	}
 	var page paging
@@ -68,7 +69,8 @@ func chainListCommand(a *access) *cobra.Command {
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
 		l, err := s.Chains(cmd.Context(), client.Page{
-			Prefix: *prefix, Health: *health, Risk: *risk, Owner: *owner, Pool: *pool, Vacant: *vacant, After: page.after, Limit: page.limit,
+			Prefix: *prefix, Health: *health, Risk: *risk, Owner: *owner, Pool: *pool, Vacant: *vacant,
+			After: page.after, Limit: page.limit,
 		}, at())
 		if err != nil {
 			return err

@@ -109,7 +109,8 @@ func (s *session) waitOwner(ctx context.Context, chain, kind string, old *api.Ow
 		if now == nil {
 			return fmt.Sprintf("chain %s has no owner yet", chain), nil
 		}
-		return fmt.Sprintf("%s %s is finishing its work; it loses the chain after %s", kind, now.Node, formatSpan(time.Duration(cfg.HandoverTimeout))), nil
+		return fmt.Sprintf("%s %s is finishing its work; it loses the chain after %s",
+			kind, now.Node, formatSpan(time.Duration(cfg.HandoverTimeout))), nil
 	})
 	if errors.Is(waiting.Err(), context.DeadlineExceeded) {
 		return nil, fmt.Errorf("chain %s has no new owner after %s; to see why: holdfast chain explain %s", chain, formatSpan(limit), chain)

@@ -48,7 +48,9 @@ overlaps with its successor, so your storage must check tokens, or work may run 
 	_ = cmd.RegisterFlagCompletionFunc("on-silence", // it fails only for an unknown flag
 		cobra.FixedCompletions([]string{api.OnSilenceStop, api.OnSilenceContinue}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
-		put := api.PoolPut{OnDemand: *onDemand, OnSilence: api.NullString(*silence), ChainsMax: chainsMax.limit, Reason: api.NullString(*why)}
+		put := api.PoolPut{
+			OnDemand: *onDemand, OnSilence: api.NullString(*silence), ChainsMax: chainsMax.limit, Reason: api.NullString(*why),
+		}
 		switch {
 		case *silence != api.OnSilenceStop && *silence != api.OnSilenceContinue:
 			return usage("--on-silence: %q is neither stop nor continue", *silence)
@@ -251,7 +253,8 @@ workers rely on them: create another pool instead.`,
 			return "", api.NewProblem(api.UnknownPool, "pool %s is deleted", p.ID)
 		}
 		p, err = s.PutPool(ctx, p.ID, api.PoolPut{
-			Slots: p.Slots, OnDemand: p.OnDemand, OnSilence: api.NullString(p.OnSilence), ChainsMax: chainsMax.limit, Reason: api.NullString(why),
+			Slots: p.Slots, OnDemand: p.OnDemand, OnSilence: api.NullString(p.OnSilence),
+			ChainsMax: chainsMax.limit, Reason: api.NullString(why),
 		})
 		switch {
 		case err != nil:

@@ -14,7 +14,8 @@ import (
 
 // writeNewPool says what a new pool has, and what to run next.
 func writeNewPool(w io.Writer, p *api.Pool) {
-	start := fmt.Sprintf("To start a worker, which runs your program once for each chain that it owns:\n  holdfast run --pool %s -- PROGRAM\n", p.ID)
+	start := "To start a worker, which runs your program once for each chain that it owns:\n" +
+		"  holdfast run --pool " + p.ID + " -- PROGRAM\n"
 	switch {
 	case p.Slots != nil:
 		fmt.Fprintf(w, "created pool %s with %s\n%s", p.ID, plural(*p.Slots, "chain"), start)

@@ -205,7 +205,8 @@ func restorePlan(name string, saved *fsm.View, now *api.ClusterStatus) string {
 	}
 	if pools := backup.PoolsOf(saved).Total; pools > 0 || now.Pools != nil {
 		present := cmp.Or(now.Pools, &api.PoolCounts{})
-		text += fmt.Sprintf("\nIts %s would replace the cluster's %d. The sessions of %s would end, and no chain of a pool would get an owner for one lease.",
+		text += fmt.Sprintf("\nIts %s would replace the cluster's %d. The sessions of %s would end, "+
+			"and no chain of a pool would get an owner for one lease.",
 			plural(pools, "pool"), present.Total, plural(present.Workers, "worker"))
 	}
 	return text + "\nEvery node would then have to say what it holds before anything is moved, repaired or deleted."

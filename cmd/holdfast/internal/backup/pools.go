@@ -37,11 +37,11 @@ func (r *chainRestorer) restorePooled(ctx context.Context, present, saved *fsm.V
 	old, pool := present.Chain(c.ID), present.Pool(c.Spec.Pool)
 	switch {
 	case old != nil && old.Spec.Pool != c.Spec.Pool:
-		return api.NewProblem(api.Exists, "chain %s is in %s now, and in %s in the backup. That cannot change: delete it and repeat the command",
-			c.ID, poolName(old), poolName(c))
+		return api.NewProblem(api.Exists, "chain %s is in %s now, and in %s in the backup. "+
+			"That cannot change: delete it and repeat the command", c.ID, poolName(old), poolName(c))
 	case pool == nil || pool.Deleted:
-		return api.NewProblem(api.UnknownPool, "chain %s belongs to pool %s, which this cluster does not have: create it with holdfast pool create",
-			c.ID, c.Spec.Pool)
+		return api.NewProblem(api.UnknownPool, "chain %s belongs to pool %s, which this cluster does not have: "+
+			"create it with holdfast pool create", c.ID, c.Spec.Pool)
 	case old == nil && c.Key != "":
 		return api.NewProblem(api.Unsupported, "chain %s was created on demand for the key %q, and comes back with the next use of that: "+
 			"holdfast pool lookup %s KEY --create", c.ID, c.Key, c.Spec.Pool)

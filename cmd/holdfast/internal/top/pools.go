@@ -170,7 +170,8 @@ func (p *Picture) workers(v *View, all []api.Worker) {
 		if k.Stopping {
 			owns = span{moving, owns.text + ", stopping"}
 		}
-		p.add(v.Width, span{plain, " " + pad(k.Node, ids+2) + pad(string(k.Name), names) + "  " + pad(string(k.Address), addresses) + "  "}, owns)
+		who := " " + pad(k.Node, ids+2) + pad(string(k.Name), names) + "  " + pad(string(k.Address), addresses) + "  "
+		p.add(v.Width, span{plain, who}, owns)
 	}
 	if more := len(all) - len(shown); more > 0 {
 		p.add(v.Width, span{plain, " And " + num(more) + " more, which own no more than these: holdfast pool show " + v.Pool + " --all"})
@@ -185,7 +186,7 @@ func (p *Picture) shares(v *View, all []api.Worker) {
 	for i := range all {
 		workers[(all[i].Chains-least)/step]++
 	}
-	largest, width := slices.Max(workers), v.Width/2
+	largest, width, label := slices.Max(workers), v.Width/2, 2*len(num(most))+len(" to  chains")
 	for i, n := range slices.Backward(workers) {
 		from := least + i*step
 		owns := plural(from, "chain", "chains")
@@ -193,7 +194,7 @@ func (p *Picture) shares(v *View, all []api.Worker) {
 			owns = num(from) + " to " + num(to) + " chains"
 		}
 		filled := strings.Repeat("━", (n*width+largest-1)/largest)
-		p.add(v.Width, span{plain, fmt.Sprintf(" %*s  %s %s", 2*len(num(most))+len(" to  chains"), owns, filled, plural(n, "worker", "workers"))})
+		p.add(v.Width, span{plain, fmt.Sprintf(" %*s  %s %s", label, owns, filled, plural(n, "worker", "workers"))})
 	}
 }
 

@@ -98,11 +98,21 @@ func (f *fleet) start() {
 	}
 }
 
+// end ends workers at the same time. One after the other, it would take minutes on a busy machine.
+func (f *fleet) end(some []*member, how func(*member)) {
+	for _, m := range some {
+		f.running.Go(func() { how(m) })
+	}
+}
+
+// joined reports whether all workers have a session.
+func (f *fleet) joined() bool {
+	return !slices.ContainsFunc(f.members, func(m *member) bool { return m.Node() == "" })
+}
+
 // close aborts the workers and waits for them.
 func (f *fleet) close() {
-	for _, m := range f.members {
-		m.abort()
-	}
+	f.end(f.members, (*member).abort)
 	f.running.Wait()
 }
 
@@ -169,15 +179,15 @@ func (f *fleet) largestShare() (most int) {
 }
 
 // replace ends some workers, and returns how long it takes until others own all their chains.
-func (f *fleet) replace(ctx context.Context, count int, end func(*member)) (took time.Duration, _ error) {
+func (f *fleet) replace(ctx context.Context, count int, how func(*member)) (took time.Duration, _ error) {
 	shares, ended := f.shares(), map[*member]bool{}
 	slices.SortStableFunc(f.members, func(a, b *member) int { return min(len(shares[b]), 1) - min(len(shares[a]), 1) }) // owners first
 	var chains []placement.ChainID
-	began := time.Now()
 	for _, m := range f.members[:count] {
-		end(m)
 		chains, ended[m] = append(chains, shares[m]...), true
 	}
+	began := time.Now()
+	f.end(f.members[:count], how)
 	f.members = f.members[count:]
 	err := await(ctx, "other workers own the chains", func() bool {
 		f.mu.Lock()

@@ -24,7 +24,8 @@ const (
 	usesWorkers = 100 // at most, in the pool with chains on demand
 	usesCallers = 48  // for each server
 	// evenWithin is how long the start waits for even shares. It is more than one owner_cooldown.
-	evenWithin = 90 * time.Second
+	evenWithin    = 90 * time.Second
+	progressEvery = 10 * time.Second
 )
 
 // poolRun is the part of [Workers] that measures Holdfast.
@@ -84,7 +85,9 @@ func (r *poolRun) start(ctx context.Context) (err error) {
 	if r.cluster, err = client.New(r.addresses("http://"), client.WithRetry(failoverPatience)); err != nil {
 		return err
 	}
-	if _, err := r.cluster.PatchConfig(ctx, map[string]any{"lease_ttl": r.cfg.Lease.String()}); err != nil {
+	// After a change of the configuration, the log counts the time until the cooldowns of copies are over.
+	config := map[string]any{"lease_ttl": r.cfg.Lease.String(), "cooldown": "1s", "constraint_cooldown": "1s"}
+	if _, err := r.cluster.PatchConfig(ctx, config); err != nil {
 		return err
 	}
 	if r.fleet, err = r.newPool(ctx, "slots", api.PoolPut{Slots: &r.cfg.Chains}, r.cfg.Workers); err != nil {
@@ -129,7 +132,15 @@ func timeAtMost(key, what string, took, limit time.Duration) Figure {
 }
 
 func (r *poolRun) allOwned(ctx context.Context) error {
-	return await(ctx, "every chain is owned", func() bool { return r.fleet.count().owned == r.cfg.Chains })
+	told := time.Now()
+	return await(ctx, "every chain is owned; try fewer --workers, or a longer --lease", func() bool {
+		counts := r.fleet.count()
+		if time.Since(told) > progressEvery {
+			told = time.Now()
+			r.cfg.progress("%d chains are owned, %d ownerships were lost", counts.owned, counts.lost)
+		}
+		return counts.owned == r.cfg.Chains
+	})
 }
 
 // index returns that of the last log entry.
@@ -254,6 +265,9 @@ func (r *poolRun) use(ctx context.Context) error {
 		return err
 	}
 	f.start()
+	if err := await(ctx, "the workers have joined", f.joined); err != nil {
+		return err
+	}
 	var callers []*client.Client
 	for _, address := range r.addresses("http://") {
 		c, err := client.New([]string{address}, client.WithRetry(failoverPatience))
@@ -268,9 +282,6 @@ func (r *poolRun) use(ctx context.Context) error {
 		_, err := callers[i%len(callers)].Use(ctx, pool, fmt.Sprint("room ", keys.Add(1)))
 		return 1, err
 	}}
-	if _, err := uses.do(0); err != nil { // waits for the first worker
-		return err
-	}
 	if err := uses.measure(ctx, r.cfg.Length/4); err != nil {
 		return err
 	}

@@ -68,6 +68,8 @@ type Worker struct {
 
 	// RenewedAgo is the time since it last renewed its lease. Only a list from the leader has it.
 	RenewedAgo *Seconds `json:"renewed_ago,omitempty" required:"false"`
+	// Silent says that RenewedAgo is more than half a lease.
+	Silent bool `json:"silent,omitempty" required:"false"`
 }
 
 // WorkerList is a page of workers, oldest first.

@@ -28,6 +28,10 @@ type Released struct {
 	Chain string `json:"chain"`
 	Token uint64 `json:"token"`
 	Idle  bool   `json:"idle,omitempty" required:"false"` // delete the chain if it was created on demand
+
+	// These are ignored, so that an entry of owned can be sent back as it is.
+	Key   NullString `json:"key,omitempty" required:"false"`
+	Yield bool       `json:"yield,omitempty" required:"false"`
 }
 
 // SyncAnswer tells a worker what it owns, until ValidMS milliseconds after it asked.

@@ -174,6 +174,9 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		return refuse(placement.Exists, "chain %s exists", b.Chain)
 	case i < 0 && len(t.unlisted.ofUse(b.Chain, t.tombstones)) > 0:
 		return refuse(placement.UnknownChain, "chain %s was not deleted, but nodes have copies of it; to create it from them: holdfast chain adopt --dry-run", b.Chain)
+	case i < 0 && t.level >= placement.PoolsLevel:
+		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, belonged to a pool, was purged, "+
+			"or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
 	case i < 0:
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, was purged, or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
 	case p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0:

@@ -20,11 +20,17 @@ func (s *Server) addControlRoutes() {
 	}
 	act(http.MethodDelete, "move", "cancel-move", "Call off the open and queued moves", api.Act{},
 		s.chainAct("cancelling a move", func(id placement.ChainID) fsm.Body { return &fsm.CancelMove{Chain: id} }))
-	act(http.MethodPost, "retry", "retry-chain", "Forget failed attempts, and try again at once", api.Act{},
-		s.chainAct("retrying a chain", func(id placement.ChainID) fsm.Body { return &fsm.RetryChain{Chain: id} }))
+	act(http.MethodPost, "retry", "retry-chain", "Forget failed attempts, and try again at once", api.Act{}, s.retryChain)
 	act(http.MethodPost, "pin", "pin-chain", "Keep balance from moving a chain for a time", api.PinRequest{}, s.pin)
 	act(http.MethodDelete, "pin", "unpin-chain", "End a pin before its time is over", api.Act{},
 		s.chainAct("pinning a chain for a time", func(id placement.ChainID) fsm.Body { return &fsm.PinChain{Chain: id} }))
+}
+
+func (s *Server) retryChain(ctx context.Context, in *chainWrite) (*api.Done, error) {
+	if err := hasCopies(s.cfg.State.View().Chain(placement.ChainID(in.ID))); err != nil {
+		return nil, err
+	}
+	return s.chainAct("retrying a chain", func(id placement.ChainID) fsm.Body { return &fsm.RetryChain{Chain: id} })(ctx, in)
 }
 
 // chainAct returns a handler that commits an operation on a chain. The body of the request

@@ -61,6 +61,9 @@ func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*a
 	} else {
 		e.Text = strings.TrimSuffix(fmt.Sprintf("worker %s %s; %s", o.Node, whyGranted(v, o), why), "; ")
 	}
+	if n := givenUp(v.Owner(c.ID), s.now(v)); n > 1 {
+		e.Text += fmt.Sprintf("; it was given up %d times lately: see the logs of the workers", n)
+	}
 	out := renderExplanation(&e)
 	out.Pool = api.NullString(c.Spec.Pool)
 	out.Owner, out.Vacant = renderOwner(v, c)

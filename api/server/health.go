@@ -38,6 +38,7 @@ type healthCounter struct {
 	nodes         map[placement.NodeID]nodeFacts
 	empty         btree.Set[placement.ChainID] // chains that have never had a holder
 	revoked       btree.Set[placement.ChainID] // chains that a worker has not given back in time
+	failing       btree.Set[placement.ChainID] // chains that workers gave up again and again, perhaps long ago
 	examples      exampleIndex
 	exposure      exposureIndex
 	conditions    suspectIndex
@@ -153,6 +154,7 @@ func (h *healthCounter) restart(v *fsm.View) {
 	h.withMoves, h.nodes = map[placement.ChainID]struct{}{}, map[placement.NodeID]nodeFacts{}
 	h.empty.Clear()
 	h.revoked.Clear()
+	h.failing.Clear()
 	h.examples = exampleIndex{}
 	h.conditions.reset()
 	h.quarantineEnd = math.MaxInt64
@@ -198,11 +200,15 @@ func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.C
 		h.empty.Delete(id)
 	}
 	h.revoked.Delete(id)
+	h.failing.Delete(id)
 	if c == nil {
 		return
 	}
 	if c.Spec.Pool != "" && isRevoked(v.Owner(id)) {
 		h.revoked.Insert(id)
+	}
+	if c.Spec.Pool != "" && givenUp(v.Owner(id), v.Now) >= failingFrom {
+		h.failing.Insert(id)
 	}
 	h.conditions.add(c)
 	if len(c.Moves) > 0 {

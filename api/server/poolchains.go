@@ -94,14 +94,18 @@ func ascendSets(v *fsm.View, sets []placement.ChainSet, first placement.ChainID,
 
 // ownerID parses the id of a node, or POOL:SESSION.
 func ownerID(field, text string) (placement.NodeID, error) {
-	pool, session, ok := placement.ParseWorkerNode(placement.NodeID(text))
-	if _, err := placement.ParsePoolID(string(pool)); ok && err == nil {
+	if pool, session, ok := placement.ParseWorkerNode(placement.NodeID(text)); ok && isPoolName(pool) {
 		return placement.WorkerNode(pool, session), nil
 	}
 	if strings.Contains(text, ":") {
 		return "", api.InvalidField(field, "%s: %.80q is neither a node nor a worker, such as rooms:17", field, text)
 	}
 	return nodeID(field, text)
+}
+
+func isPoolName(pool placement.PoolID) bool {
+	_, err := placement.ParsePoolID(string(pool))
+	return err == nil
 }
 
 // findWorker returns the worker of a pool that is POOL:SESSION, or else the only one with that name.

@@ -245,6 +245,7 @@ func (s *Server) getWorkers(ctx context.Context, in *workersRead) (*api.WorkerLi
 		default:
 			w := renderWorker(v, v.Worker(session))
 			w.RenewedAgo = s.renewedAgo(session)
+			w.Silent = w.RenewedAgo != nil && time.Duration(*w.RenewedAgo) > v.LeaseTTL()/2
 			out.Workers = append(out.Workers, w)
 		}
 		return true

@@ -1,6 +1,9 @@
 package server
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -33,7 +36,8 @@ func (s *Server) countPools(v *fsm.View) *api.PoolCounts {
 
 // poolFindings returns what the findings need to know of each pool.
 func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
-	revoked := s.health.revokedByPool(v)
+	now := s.now(v)
+	revoked, failing := s.health.revokedByPool(v), s.health.failingByPool(v, now)
 	ascendPools(v, "", func(p *placement.Pool) bool {
 		pool := findings.Pool{Pool: s.renderPool(v, p)}
 		if c := longestVacant(v, p.ID); c != nil {
@@ -41,6 +45,9 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 		}
 		if c := revoked[p.ID]; c != nil {
 			pool.Revoked = new(renderChain(v, c))
+		}
+		if id, ok := failing[p.ID]; ok {
+			pool.Failing, pool.GivenUp = string(id), givenUp(v.Owner(id), now)
 		}
 		all = append(all, pool)
 		return true
@@ -74,6 +81,42 @@ func (h *healthCounter) revokedByPool(v *fsm.View) map[placement.PoolID]*placeme
 		// The counter may have seen a later view.
 		if c := v.Chain(id); c != nil && isRevoked(v.Owner(id)) && first[c.Spec.Pool] == nil {
 			first[c.Spec.Pool] = c
+		}
+	}
+	return first
+}
+
+const (
+	failingFrom = 3           // times that a chain was given up
+	failingFor  = time.Minute // after the end of a backoff
+)
+
+// givenUp returns how often workers have lately given a chain up without having been asked. o may be nil.
+func givenUp(o *placement.Owner, now placement.Time) (times int) {
+	if o == nil {
+		return 0
+	}
+	for _, b := range o.Backoffs {
+		if now < b.Until.Add(failingFor) {
+			times += b.Failures
+		}
+	}
+	return times
+}
+
+// failingByPool returns one chain of each pool that workers give up again and again. It looks at the
+// first explainedMax of all, and forgets those that have recovered.
+func (h *healthCounter) failingByPool(v *fsm.View, now placement.Time) map[placement.PoolID]placement.ChainID {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.advance(v)
+	first := map[placement.PoolID]placement.ChainID{}
+	for _, id := range firstOf(&h.failing) {
+		switch o := v.Owner(id); {
+		case givenUp(o, now) >= failingFrom:
+			first[o.Pool] = cmp.Or(first[o.Pool], id)
+		case v.Index == h.index: // else the counter has seen a later view
+			h.failing.Delete(id)
 		}
 	}
 	return first

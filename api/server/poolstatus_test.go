@@ -85,6 +85,67 @@ func TestExplainInAPool(t *testing.T) {
 	refusedWith(t, ask(t, s, http.MethodGet, "/v1/chains/rooms-0/explain?node=n1", ""), api.Invalid, "node")
 }
 
+// A chain that is given up again and again shows in the status and its explanation, until that has ended.
+func TestFailingPool(t *testing.T) {
+	b := newPools(t)
+	var idle time.Duration
+	_, s := b.serve("n1", func(c *Config) { c.LeaderTime = func() placement.Time { return b.now.Add(idle) } })
+	check := func(want bool) {
+		t.Helper()
+		found := slices.ContainsFunc(fetch[api.ClusterStatus](t, s, "/v1/status").Findings,
+			func(f api.Finding) bool { return f.Kind == "pool-failing" && f.Chain == "rooms-0" })
+		if text := fetch[api.Explanation](t, s, "/v1/chains/rooms-0/explain").Text; found != want || strings.Contains(text, "up 3 times lately") != want {
+			t.Errorf("finding: %v, want %v; explanation %q", found, want, text)
+		}
+	}
+	w := b.enlist("rooms", "pod-0", "rooms-0")
+	for range failingFrom {
+		check(false)
+		b.giveBack("rooms-0")
+		b.mustAll(&fsm.GrantChains{Items: []fsm.Grant{{Chain: "rooms-0", To: w.ID}}})
+	}
+	check(true)
+	idle = 2 * failingFor
+	check(false)
+}
+
+// renewedBefore is a leader at which every worker has last renewed that long ago.
+type renewedBefore time.Duration
+
+func (renewedBefore) WhyPoolChain(placement.ChainID) string { return "" }
+func (renewedBefore) WorkerRenewals() float64               { return 0 }
+func (d renewedBefore) WorkerRenewed(placement.Incarnation) (time.Duration, bool) {
+	return time.Duration(d), true
+}
+
+// A worker is silent after half a lease.
+func TestSilentWorker(t *testing.T) {
+	b := newPools(t)
+	b.enlist("rooms", "pod-0")
+	for ago, want := range map[time.Duration]bool{2 * time.Second: false, 3 * time.Second: true} {
+		_, s := b.serve("n1", func(c *Config) { c.PoolLeader = renewedBefore(ago) })
+		if got := fetch[api.WorkerList](t, s, "/v1/pools/rooms/workers").Workers[0].Silent; got != want {
+			t.Errorf("after %v: silent is %v", ago, got)
+		}
+	}
+}
+
+// What is only for nodes and their chains says so when it is asked of a worker or its chain.
+func TestNotForPools(t *testing.T) {
+	_, s := newPools(t).serve("n1")
+	for request, want := range map[string]string{
+		"GET /v1/nodes/rooms:18":         "holdfast pool show rooms",
+		"GET /v1/nodes/rooms:18/explain": "holdfast pool show rooms",
+		"POST /v1/chains/rooms-0/retry":  "pool rooms",
+		"POST /v1/chains/gone/undelete":  "belonged to a pool",
+	} {
+		method, path, _ := strings.Cut(request, " ")
+		if w := ask(t, s, method, path, ""); w.Code/100 != 4 || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: %d %s, want %q", request, w.Code, w.Body, want)
+		}
+	}
+}
+
 // BenchmarkManyWorkers measures what operators ask of 10,000 workers with 100,000 chains, after each change.
 func BenchmarkManyWorkers(b *testing.B) {
 	c := newPools(b)

@@ -116,6 +116,9 @@ func chainID(field, text string) (placement.ChainID, error) {
 }
 
 func nodeID(field, text string) (placement.NodeID, error) {
+	if pool, _, ok := placement.ParseWorkerNode(placement.NodeID(text)); ok && isPoolName(pool) {
+		return "", api.InvalidField(field, "%.80s names a worker, not a node; to see it: holdfast pool show %s", text, pool)
+	}
 	id, err := placement.ParseNodeID(text)
 	if err != nil {
 		return "", api.InvalidField(field, "%v", err)

@@ -83,6 +83,8 @@ func TestSyncAndLookup(t *testing.T) {
 		has(listed, fmt.Sprintf(`"valid_ms":4300,"on_silence":"stop","owned":[{"chain":"own-0","key":null,"token":%d,"yield":false}]`, token))
 		again := syncBody(`,"session":%d,"revision":%d,"wait_ms":1e3`, session, into[api.SyncAnswer](t, listed, http.StatusOK).Revision)
 		has(ask(t, s, http.MethodPost, path, again), `"owned":null`)
+		copied := `,"session":%d,"released":[{"chain":"a","key":null,"token":1,"yield":true},{"chain":"b","key":%q,"token":1}]`
+		has(ask(t, s, http.MethodPost, path, syncBody(copied, session, strings.Repeat("k", placement.KeyBytesMax-1)+"\n")), `"valid_ms":4300`)
 		for _, method := range []string{http.MethodGet, http.MethodPost} {
 			has(ask(t, s, method, lookup, ""), fmt.Sprintf(`"owner":{"node":"own:%d","address":"pod:80","token":%d}`, session, token))
 			refusedWith(t, ask(t, s, method, "/v1/pools/none/lookup?key=ann", ""), api.UnknownPool, "")
@@ -94,6 +96,28 @@ func TestSyncAndLookup(t *testing.T) {
 		has(ask(t, s, http.MethodPost, path, again), `"owned":[]`)
 		has(ask(t, s, http.MethodGet, lookup, ""), `"owner":null`)
 		refusedWith(t, ask(t, s, http.MethodPost, path, syncBody(`,"session":99999`)), api.UnknownSession, "")
+	})
+}
+
+// Where keys are ids, a lookup finds the chains of that pool and no others.
+func TestLookupByID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, s := servingWorkers(t)
+		b.must(&fsm.PutPool{Pool: "jobs", OnSilence: placement.SilenceStop})
+		into[api.Chain](t, ask(t, s, http.MethodPut, "/v1/chains/mail", `{"spec":{"pool":"jobs"}}`), http.StatusCreated)
+		into[api.Chain](t, ask(t, s, http.MethodPut, "/v1/chains/web", `{"spec":{"desired":1}}`), http.StatusCreated)
+		session := into[api.SyncAnswer](t, ask(t, s, http.MethodPost, "/v1/pools/jobs/sync", syncBody("")), http.StatusOK).Session
+		b.must(&fsm.GrantChains{Items: []fsm.Grant{{Chain: "mail", To: placement.Incarnation(session)}}})
+		const lookup = "/v1/pools/jobs/lookup?key="
+		for _, method := range []string{http.MethodGet, http.MethodPost} {
+			if got := into[api.Lookup](t, ask(t, s, method, lookup+"mail", ""), http.StatusOK); got.Chain != "mail" || got.Owner == nil {
+				t.Errorf("%s: %+v", method, got)
+			}
+			for _, key := range []string{"none", "own-0", "web"} {
+				refusedWith(t, ask(t, s, method, lookup+key, ""), api.UnknownChain, "")
+			}
+			refusedWith(t, ask(t, s, method, lookup+"a@b", ""), api.Invalid, "key")
+		}
 	})
 }
 
@@ -114,6 +138,8 @@ func TestSyncRefuses(t *testing.T) {
 		syncBody(`,"zone":"a\nb"`):                      "zone",
 		syncBody(`,"address":"pod"`):                    "address",
 		syncBody(`,"address":":80"`):                    "address",
+		syncBody(`,"address":"0.0.0.0:80"`):             "address",
+		syncBody(`,"address":"[::]:80"`):                "address",
 		syncBody(`,"address":"http://pod:80"`):          "address",
 		syncBody(`,"labels":{"a":%q}`, long):            "labels",
 		syncBody(`,"released":[{"token":1}]`):           "released[0].chain",

@@ -82,6 +82,9 @@ func chainListCommand(a *access) *cobra.Command {
 			}
 			s.answer.last.Store(answer)
 		}
+		if len(l.Chains) == 0 {
+			defer s.hintWorker(cmd.Context(), "owner", *owner)
+		}
 		if _, _, worker := placement.ParseWorkerNode(placement.NodeID(*owner)); len(l.Chains) == 0 && !*vacant && (worker || *pool != "") {
 			return s.say("No chain matches.")
 		}
@@ -168,7 +171,7 @@ func chainCreateCommand(a *access) *cobra.Command {
 		}
 		c, err := s.PutChain(cmd.Context(), args[0], wanted, client.CreateOnly(), client.Because(*why), client.From(*from))
 		if isCode(err, api.Exists) {
-			return fmt.Errorf("%w; to change its settings: holdfast chain update %s", err, args[0])
+			return s.adviseUpdate(cmd.Context(), args[0], err)
 		}
 		if err != nil {
 			return err

@@ -56,7 +56,12 @@ func writeExplanation(w io.Writer, e *api.Explanation, wide bool) {
 	action := map[string]string{
 		"none": "leave it as it is", "move": "move a copy", "repair": "make a missing copy", "drop": "delete a copy",
 	}[e.Action]
-	if action == "" {
+	switch {
+	case e.Pool != "" && e.Owner == nil:
+		action = "give it to a worker"
+	case e.Pool != "" && e.Owner.State == "yielding":
+		action = "take it from its owner"
+	case action == "":
 		action = e.Action
 	}
 	if e.Cause != "" && e.Action != "none" {

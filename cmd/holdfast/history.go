@@ -103,6 +103,9 @@ node's state, and of the leader. "-o wide" adds the exact times and the scores.`
 			}
 			s.answer.last.Store(answer)
 		}
+		if len(l.Decisions) == 0 {
+			defer s.hintWorker(cmd.Context(), "node", f.Node)
+		}
 		defer s.more(l.Next)
 		defer s.missing(l.Gaps)
 		return s.print(func(w io.Writer) { writeDecisions(w, l.Decisions, s.wide) })

@@ -55,14 +55,31 @@ A chain of a pool goes to another worker of that pool. --to names it as POOL:ID,
 			return fmt.Errorf("%s %s owns chain %s again, because no other %[1]s could take it; to see why: holdfast chain explain %[3]s",
 				kind, now.Node, c.ID)
 		}
-		text := fmt.Sprintf("%s %s owns chain %s now; %[1]s %[4]s gave it up, which took %s",
-			kind, ownerName(now), c.ID, ownerName(old), formatSpan(time.Since(began)))
+		took, how := formatSpan(time.Since(began)), "gave it up, which took"
+		if !s.json && s.wasTaken(cmd.Context(), c.ID, old) { // -o json prints the last answer
+			how = "did not give it up, and lost it after"
+		}
+		text := fmt.Sprintf("%s %s owns chain %s now; %[1]s %[4]s %s %s", kind, ownerName(now), c.ID, ownerName(old), how, took)
 		if *to != "" && now.Node != *to && string(now.Name) != *to {
 			text += fmt.Sprintf("\n%s %s could not take it", kind, *to)
 		}
 		return s.say("%s", text)
 	})
 	return cmd
+}
+
+// wasTaken reports whether the decisions say that an owner has lost a chain without releasing it.
+func (s *session) wasTaken(ctx context.Context, chain string, old *api.Owner) bool {
+	l, err := s.Decisions(ctx, client.DecisionFilter{Chain: chain, Node: old.Node, Limit: 10})
+	if err != nil {
+		return false
+	}
+	for i := range l.Decisions {
+		if d := &l.Decisions[i]; d.Verdict == "accepted" && (d.Kind == "release" || d.Kind == "expire") {
+			return d.Kind == "expire"
+		}
+	}
+	return false
 }
 
 // ownerKind returns what owns a chain: a node or a worker.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -148,7 +149,7 @@ most. "-o json" prints the pool, with those workers as worker_list.`, workersSho
 			return err
 		}
 		workers, err := s.allWorkers(cmd.Context(), p.ID, at())
-		if err != nil {
+		if err != nil && !isCode(err, api.Forbidden) { // the role worker may read only the pool
 			return err
 		}
 		sortBusiestFirst(workers)
@@ -195,7 +196,7 @@ func poolLookupCommand(a *access) *cobra.Command {
 		Use:   "lookup POOL KEY",
 		Short: "Show the chain of a key, and the worker that owns it",
 		Long: `Shows to which chain of a pool a key belongs, and which worker owns that chain. It changes nothing,
-unless you add --create.`,
+unless you add --create. In a pool with neither slots nor chains on demand, the key is a chain's id.`,
 		Example: "  holdfast pool lookup rooms ann@example.org\n  holdfast pool lookup rooms lobby --create",
 	}
 	create := cmd.Flags().Bool("create", false, "create the chain if the pool has chains on demand, and wait for an owner")
@@ -311,4 +312,28 @@ func (s *session) namePools(ctx context.Context, err error) error {
 		return fmt.Errorf("%w; to see all pools: holdfast pool list", err)
 	}
 	return fmt.Errorf("%w; the cluster has %s", err, list(names))
+}
+
+// hintWorker explains why a flag that takes a node or POOL:ID has matched nothing, if it was given the
+// name of a worker. Names are not resolved: several workers may have one, and so may a node.
+func (s *session) hintWorker(ctx context.Context, flag, name string) {
+	if s.json || name == "" || strings.Contains(name, ":") {
+		return
+	}
+	pools, _ := s.Pools(ctx, client.At(api.Stale)) // without them, there is no hint
+	if len(pools) == 0 {
+		return
+	}
+	for i := range pools {
+		workers, _ := s.allWorkers(ctx, pools[i].ID, client.At(api.Stale))
+		for k := range workers {
+			if w := &workers[k]; strings.EqualFold(nodeIDOf(string(w.Name)), name) {
+				s.hint("For the worker named %s, give its id: --%s %s", quoted(string(w.Name)), flag, w.Node)
+				return
+			}
+		}
+	}
+	if _, err := s.Node(ctx, name, client.At(api.Stale)); isCode(err, api.UnknownNode) {
+		s.hint("There is no node %s. Give a worker by its id, not by its name: --%s POOL:ID", name, flag)
+	}
 }

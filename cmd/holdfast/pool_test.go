@@ -53,6 +53,8 @@ func poolAnswers() map[string]any {
 			{Node: "rooms:7", Name: "Pod-7", Address: "10.0.0.7:8080", Since: seconds(3600), Chains: 28, Load: ptr(12.5)},
 			{Node: "rooms:8", Name: "Pod-8", Since: seconds(3700), Chains: 30, Load: ptr(1200.0), Labels: map[string]string{"v": "2"}},
 		}},
+		"GET /v1/pools/chat/workers": api.WorkerList{Workers: []api.Worker{{Node: "chat:8", Name: "ann", Chains: 2, Silent: true}}},
+		"GET /v1/decisions":          api.DecisionList{},
 		"GET /v1/pools/rooms/lookup": api.Lookup{Chain: "rooms-9"},
 		"GET /v1/pools/chat/lookup":  api.Lookup{Chain: "chat-new"},
 		"POST /v1/pools/chat/lookup": api.Lookup{Chain: keyed.ID, Owner: &api.LookupOwner{Node: "chat:8", Address: "10.0.0.7:8080", Token: 58}},
@@ -73,7 +75,7 @@ func TestPools(t *testing.T) {
 	for _, line := range []string{
 		"pool create rooms --slots 64", "pool create chat --on-demand --on-silence continue --chains-max 2 --reason why", "pool create jobs",
 		"pool create chat --on-demand --on-silence continue -o json",
-		"pool list", "pool show rooms", "pool show rooms -o wide", "pool show jobs", "pool show jobs -o json",
+		"pool list", "pool show rooms", "pool show rooms -o wide", "pool show chat", "pool show jobs", "pool show jobs -o json",
 		"pool lookup rooms ann", "pool lookup chat ann", "pool lookup chat ann --create", "pool lookup chat ann -o json",
 		"pool update chat --chains-max 2", "pool update rooms --chains-max none", "pool delete rooms --reason why",
 		"status", "chain create rooms-7 --pool rooms", "chain list", "chain list --pool rooms", "chain list --pool chat", "chain list --vacant",
@@ -206,6 +208,41 @@ func TestUnknownPool(t *testing.T) {
 		r := execute(t, c.environ(), "", strings.Fields(line)...)
 		if r.code != exitRefused || r.out != "" || !strings.HasSuffix(r.err, "(unknown-pool); the cluster has chat, jobs, rooms\n") {
 			t.Errorf("holdfast %s: exit %d, %q, %q", line, r.code, r.out, r.err)
+		}
+	}
+}
+
+// The commands must say what has happened to a worker, and what to type instead of its name.
+func TestWordsAboutWorkers(t *testing.T) {
+	const long = "rooms:17000000000000"
+	decided := func(kind string, from, to api.NullString) api.DecisionList {
+		return api.DecisionList{Decisions: []api.Decision{
+			{Chain: "rooms-7", Kind: kind, From: from, To: to, Verdict: "accepted", Reason: strings.Repeat("why ", 10)},
+		}}
+	}
+	for _, test := range []struct {
+		line, route string
+		answer      any
+		want        string
+	}{
+		{"chain list --owner ann", "GET /v1/chains", api.ChainList{}, "--owner chat:8"},
+		{"decisions --node Pod-7", "GET /v1/nodes", api.NodeList{}, "--node rooms:7"},
+		{"decisions --node bob", "GET /v1/nodes/bob", api.NewProblem(api.UnknownNode, "no"), "--node POOL:ID"},
+		{"decisions", "GET /v1/decisions", decided("hand-over", long+"18", long+"33"), "0018 "},
+		{"pool show rooms", "GET /v1/pools/rooms/workers", api.NewProblem(api.Forbidden, "no"), "3; this token may not list them"},
+		{"chain create chat-new", "PUT /v1/chains/chat-new", api.NewProblem(api.Exists, "reserved"), "reserved (exists)\n"},
+		{"chain handover rooms-7", "GET /v1/decisions", decided("expire", "rooms:7", ""), "did not give it up"},
+	} {
+		c := newCluster(t, poolAnswers())
+		c.answers[test.route] = test.answer
+		c.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/handover") {
+				c.answers["GET /v1/chains/rooms-7"] = pooledChain("rooms-7", 8)
+			}
+			c.serve(w, r)
+		})
+		if r := execute(t, c.environ(), "", strings.Fields(test.line)...); !strings.Contains(r.out+r.err, test.want) {
+			t.Errorf("holdfast %s: %q, %q; want %q", test.line, r.out, r.err, test.want)
 		}
 	}
 }

@@ -55,3 +55,11 @@ func (s *session) writePooledChain(ctx context.Context, w io.Writer, c *api.Chai
 		fmt.Fprintf(w, "generation\t%d, revision %d\n", c.Generation, c.Revision)
 	}
 }
+
+// adviseUpdate adds to the error about a taken id how to change that chain, unless a pool only reserves the id.
+func (s *session) adviseUpdate(ctx context.Context, id string, taken error) error {
+	if _, err := s.Chain(ctx, id); isCode(err, api.UnknownChain) {
+		return taken
+	}
+	return fmt.Errorf("%w; to change its settings: holdfast chain update %s", taken, id)
+}

@@ -97,7 +97,7 @@ func writePoolCounts(w io.Writer, all *api.PoolCounts) {
 	}
 }
 
-// writePool writes the settings and the numbers of a pool, which has these workers.
+// writePool writes the settings and the numbers of a pool, which has these workers; nil: they are not known.
 func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 	fmt.Fprintf(w, "pool\t%s, %s\n", p.ID, poolState(p))
 	if p.Deleted {
@@ -109,7 +109,7 @@ func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 	case p.OnDemand:
 		fmt.Fprintln(w, "keys\teach gets a chain at its first use")
 	default:
-		fmt.Fprintf(w, "keys\tnone; to add a chain: holdfast chain create CHAIN --pool %s\n", p.ID)
+		fmt.Fprintf(w, "keys\tthe ids of its chains; to add one: holdfast chain create CHAIN --pool %s\n", p.ID)
 	}
 	if p.OnSilence == api.OnSilenceContinue {
 		fmt.Fprintln(w, "on silence\tcontinue: a worker that is cut off overlaps with its successor")
@@ -124,9 +124,16 @@ func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 	if p.Vacant > 0 {
 		fmt.Fprintf(w, "vacant\t%d; to see why: holdfast chain list --pool %s --vacant\n", p.Vacant, p.ID)
 	}
-	if b := p.Brake; b != nil {
+	if b := p.Brake; b != nil && p.OnSilence == api.OnSilenceContinue {
+		fmt.Fprintf(w, "brake\tmany workers have fallen silent; they may be at work, and keep their chains for another %s\n",
+			formatCoarse(time.Duration(b.Left)))
+	} else if b != nil {
 		fmt.Fprintf(w, "brake\tmany workers have fallen silent, so none gets more than %s for another %s\n",
 			plural(b.ChainsMax, "chain"), formatCoarse(time.Duration(b.Left)))
+	}
+	if workers == nil {
+		fmt.Fprintf(w, "workers\t%d; this token may not list them\n", p.Workers)
+		return
 	}
 	if len(workers) == 0 && !p.Deleted {
 		fmt.Fprintf(w, "workers\tnone; to start one: holdfast run --pool %s -- PROGRAM\n", p.ID)
@@ -138,7 +145,9 @@ func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 // writeShares counts workers, and says how evenly those that do not stop share chains and load.
 func writeShares(w io.Writer, workers []api.Worker) {
 	var chains, loads []float64
+	states := map[string]int{}
 	for i := range workers {
+		states[workerState(&workers[i])]++
 		if k := &workers[i]; !k.Stopping {
 			chains = append(chains, float64(k.Chains))
 			if k.Load != nil {
@@ -146,7 +155,9 @@ func writeShares(w io.Writer, workers []api.Worker) {
 			}
 		}
 	}
-	fmt.Fprintf(w, "workers\t%s\n", counts([]count{{len(chains), "active"}, {len(workers) - len(chains), "stopping"}}))
+	fmt.Fprintf(w, "workers\t%s\n", counts([]count{
+		{states["active"], "active"}, {states["silent"], "silent"}, {states["stopping"], "stopping"},
+	}))
 	if len(chains) > 1 {
 		fmt.Fprintf(w, "chains each\t%s\n", spread(chains))
 	}
@@ -178,7 +189,10 @@ func sortBusiestFirst(workers []api.Worker) {
 }
 
 func workerState(k *api.Worker) string {
-	if k.Stopping {
+	switch {
+	case k.Silent:
+		return "silent"
+	case k.Stopping:
 		return "stopping"
 	}
 	return "active"

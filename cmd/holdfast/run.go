@@ -16,12 +16,13 @@ func runCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run -- COMMAND…",
 		Short: "Join a pool, and run a process for each chain that this worker owns",
-		Long: `Join a pool, and run a process for each chain that this worker owns. It needs Linux.
+		Long: `Join a pool, and run a process for each chain that this worker owns. It needs Linux. If the
+pool does not exist yet, it waits for it.
 
-The process finds HOLDFAST_CHAIN, HOLDFAST_KEY and HOLDFAST_OWNER_TOKEN in its environment, and
-must stay in the foreground. It gets SIGTERM when its chain moves. It is killed with all its
-descendants if it takes longer than handover_timeout, if this command dies, and before the lease
-ends, unless the pool continues on silence.
+The process finds HOLDFAST_CHAIN, HOLDFAST_KEY and HOLDFAST_OWNER_TOKEN in its environment, but not
+HOLDFAST_TOKEN. It must stay in the foreground, and gets SIGTERM when its chain moves. It is killed
+with all its descendants if it takes longer than handover_timeout, if this command dies, and before
+the lease ends, unless the pool continues on silence.
 
 A process that ends is restarted after 0.1s, then after twice as long, up to 30s. After five
 failures in a row, another worker may try. In a pool with chains on demand, exit status 0 means

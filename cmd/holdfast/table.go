@@ -10,6 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/holdfast-cluster/holdfast/internal/plaintext"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 const (
@@ -124,12 +125,16 @@ func writeRow(out *strings.Builder, cells []string, widths []int, width int) {
 	}
 }
 
-// clip shortens a text that is longer than width.
+// clip shortens a text that is longer than width. The ids of workers differ at their end, so that stays.
 func clip(text string, width int) string {
 	if utf8.RuneCountInString(text) <= width {
 		return text
 	}
-	return string([]rune(text)[:width-1]) + "…"
+	runes, end := []rune(text), 0
+	if _, _, worker := placement.ParseWorkerNode(placement.NodeID(text)); worker {
+		end = width / 2
+	}
+	return string(runes[:width-1-end]) + "…" + string(runes[len(runes)-end:])
 }
 
 // fold breaks a text into lines of at most width, if its words allow that. All lines have

@@ -1,6 +1,8 @@
 // Command worker is the smallest worker in Go; docs/WORKERS.md explains it. Run it as
 //
 //	HOLDFAST_ADDR=URL,URL,... worker POOL
+//
+// With TLS, use https:// and, on Linux, SSL_CERT_FILE=ca.pem.
 package main
 
 import (

@@ -79,6 +79,9 @@ func parseJoin(in *api.SyncRequest) (*sessions.Join, error) {
 	if in.Address != "" && !isHostPort(in.Address) {
 		return nil, api.InvalidField("address", "address: %.80q is not host:port, such as 10.0.0.7:8080", in.Address)
 	}
+	if host, _, _ := net.SplitHostPort(in.Address); net.ParseIP(host).IsUnspecified() {
+		return nil, api.InvalidField("address", "address: callers cannot dial %.80q: name this machine, as in 10.0.0.7:8080", in.Address)
+	}
 	labels, err := placement.LabelsOf(in.Labels)
 	if err != nil {
 		return nil, api.InvalidField("labels", "labels: %v", err)

@@ -19,9 +19,9 @@ func Lookup(view *fsm.View, id placement.PoolID, key string) (*api.Lookup, error
 	if pool == nil || pool.Deleted {
 		return nil, api.NewProblem(api.UnknownPool, "pool %s does not exist", id)
 	}
-	chain, err := pool.ChainOf(key)
+	chain, err := chainOf(view, pool, key)
 	if err != nil {
-		return nil, api.InvalidField("key", "%v", err)
+		return nil, err
 	}
 	out := &api.Lookup{Chain: string(chain)}
 	if o := view.Owner(chain); !o.Vacant() && !leaving(view, chain) {
@@ -30,6 +30,22 @@ func Lookup(view *fsm.View, id placement.PoolID, key string) (*api.Lookup, error
 		}
 	}
 	return out, nil
+}
+
+// chainOf returns the chain of a key. In a pool with neither slots nor chains on demand, the key is its id.
+func chainOf(view *fsm.View, pool *placement.Pool, key string) (placement.ChainID, error) {
+	byID, parse := pool.Slots == 0 && !pool.OnDemand, pool.ChainOf
+	if byID {
+		parse = placement.ParseChainID
+	}
+	id, err := parse(key)
+	if err != nil {
+		return "", api.InvalidField("key", "%v", err)
+	}
+	if c := view.Chain(id); byID && (c == nil || c.Spec.Pool != pool.ID) {
+		return "", api.NewProblem(api.UnknownChain, "pool %s has no chain %s; its keys are the ids of its chains", pool.ID, id)
+	}
+	return id, nil
 }
 
 // leaving reports whether a chain has an owner to which callers must no longer be sent: the chain was

@@ -21,6 +21,8 @@ type Pool struct {
 	api.Pool
 	Longest *api.Chain // among the first vacant chains, the one that has waited longest; nil: none is vacant
 	Revoked *api.Chain // one that its owner has not given back in time; nil: none
+	Failing string     // one that workers give up again and again; "": none
+	GivenUp int        // how often they have lately
 }
 
 // pooled returns the totals of all pools, which are zero if there is none.
@@ -48,7 +50,7 @@ func (r *report) pools() {
 				span(time.Duration(r.Status.Owned.LeaseTTL))),
 			"Wait: the workers join again by themselves.")
 	}
-	for _, find := range []func(*Pool) *api.Finding{r.poolEmpty, r.poolBrake, r.poolVacant, r.poolRevoked, r.poolFull} {
+	for _, find := range []func(*Pool) *api.Finding{r.poolEmpty, r.poolBrake, r.poolVacant, r.poolRevoked, r.poolFailing, r.poolFull} {
 		var others []string
 		var last api.Finding
 		for i, found := 0, 0; i < len(r.Pools); i++ {
@@ -93,12 +95,19 @@ func (r *report) poolBrake(p *Pool) *api.Finding {
 	if p.Brake == nil {
 		return nil
 	}
-	return &api.Finding{
+	f := &api.Finding{
 		Kind: "pool-brake", Severity: api.SeverityWarning, Title: "Many workers of pool " + p.ID + " have fallen silent at once.",
 		Cause: "For up to a minute, the brake lets none of the others get more than " + plural(p.Brake.ChainsMax, "chain", "chains") +
 			", so that they are not overloaded.",
 		Advice: "Find out why they are gone, and start new ones.",
 	}
+	if p.OnSilence == api.OnSilenceContinue {
+		f.Cause = "With on_silence continue they may still be at work, so the brake lets them keep their chains for another " +
+			span(time.Duration(p.Brake.Left)) + ". If they are dead, nobody serves these until then."
+		f.Advice = api.NullString("Find out why they are silent. New workers get their chains only after that time. " +
+			"To see which: holdfast pool show " + p.ID)
+	}
+	return f
 }
 
 // poolVacant leaves out a chain that is between two owners, and what other findings say.
@@ -129,6 +138,18 @@ func (r *report) poolRevoked(p *Pool) *api.Finding {
 		Title:  "Worker " + who + " does not give " + c.ID + " back.",
 		Cause:  "It has not yielded within handover_timeout, so the chain was taken off its list. Nobody acts for it until it is released, or a lease has passed.",
 		Advice: "See the log of that worker. If it needs more time: holdfast config set handover_timeout=DURATION",
+	}
+}
+
+func (r *report) poolFailing(p *Pool) *api.Finding {
+	if p.Failing == "" || p.Workers == 0 {
+		return nil
+	}
+	return &api.Finding{
+		Kind: "pool-failing", Severity: api.SeverityWarning, Chain: api.NullString(p.Failing),
+		Title:  "Workers of pool " + p.ID + " give chains up again and again.",
+		Cause:  fmt.Sprintf("For example %s, %d times lately. Their program probably fails.", p.Failing, p.GivenUp),
+		Advice: api.NullString("See the logs of its workers. To see which: holdfast decisions --chain " + p.Failing),
 	}
 }
 

@@ -35,6 +35,9 @@ func poolExamples() []example {
 	braked, stuck, continuing := rooms(2, 40, time.Minute), rooms(4, 0, 0), rooms(4, 0, 0)
 	braked.Brake, continuing.OnSilence = &api.Brake{ChainsMax: 12}, api.OnSilenceContinue
 	stuck.Revoked = &api.Chain{ID: "rooms-7", Owner: &api.Owner{Node: "rooms:31", Name: "pod-7"}}
+	silent, failing := continuing, rooms(4, 0, 0)
+	silent.Brake = &api.Brake{ChainsMax: 12, Left: api.Duration(42 * time.Second)}
+	failing.Failing, failing.GivenUp = "rooms-7", 5
 	return []example{
 		{"a healthy pool", 3, with(rooms(4, 0, 0)), ""},
 		{"between two owners", 3, with(rooms(4, 16, time.Second)), ""},
@@ -43,6 +46,8 @@ func poolExamples() []example {
 		{"a deleted pool", 3, with(Pool{Pool: api.Pool{ID: "chat", Deleted: true}}), ""},
 		{"the brake", 3, with(braked), "pool-vacant pool-brake"},
 		{"a worker that does not yield", 3, with(stuck), "worker-stuck"},
+		{"the brake where workers continue", 3, with(silent), "pool-brake"},
+		{"a program that always fails", 3, with(failing), "pool-failing"},
 		{"a full pool", 3, with(Pool{Pool: api.Pool{ID: "chat", OnDemand: true, Workers: 1, Chains: 5, ChainsMax: new(5)}}), "pool-full"},
 		{"pools after a restore", 3, func(in *Input, s *api.ClusterStatus) {
 			in.addPool(rooms(4, 64, time.Minute))

@@ -57,6 +57,12 @@ func (s *Set[K, R]) Has(key K) bool {
 // Len returns the number of keys.
 func (s *Set[K, R]) Len() int { return len(s.ranks) }
 
+// Get returns the rank of a key.
+func (s *Set[K, R]) Get(key K) (rank R, ok bool) {
+	rank, ok = s.ranks[key]
+	return rank, ok
+}
+
 // Highest returns the key with the highest rank. ok is false if the set is empty.
 func (s *Set[K, R]) Highest() (key K, rank R, ok bool) {
 	if s.Len() == 0 {

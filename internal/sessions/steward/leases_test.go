@@ -24,7 +24,12 @@ func TestRevocation(t *testing.T) {
 			w.stubborn = true
 			o := r.first(w)
 			r.do(&fsm.HandOver{Chain: o.Chain, Cause: placement.YieldOperator})
-			justAfter(t, "revoked", r.until("revoked", time.Minute, func() bool { return r.view().Owner(o.Chain).Revoked }), timeout)
+			r.run(time.Second)
+			if why := r.s.Why(o.Chain); !strings.Contains(why, "has 2s left") {
+				t.Errorf("after a second: %q", why)
+			}
+			revoked := func() bool { return r.view().Owner(o.Chain).Revoked }
+			justAfter(t, "revoked", time.Second+r.until("revoked", time.Minute, revoked), timeout)
 			wait := lease
 			switch name {
 			case "released":

@@ -1,6 +1,7 @@
 package steward
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
@@ -76,6 +77,15 @@ func (s *Steward) Why(id placement.ChainID) string {
 		return ""
 	case s.unread != nil:
 		return "a new leader is reading the chains of the pools"
+	}
+	left := func(since placement.Time, limit time.Duration) time.Duration {
+		return max(since.Add(limit).Sub(s.now).Round(time.Second), time.Second)
+	}
+	if since, ok := s.yields.asked.Get(id); ok {
+		return fmt.Sprintf("its owner must yield it (%s), and has %v left", o.Yielding, left(since, s.view.Config.HandoverTimeout))
+	}
+	if since, ok := s.yields.revoked.Get(id); ok {
+		return fmt.Sprintf("its owner has not yielded in time; it is free at its release, or in %v", left(since, s.view.LeaseMax))
 	}
 	return s.chooser(s.pool(o.Pool)).Why(&s.view.View, o, s.now)
 }

@@ -67,7 +67,7 @@ func New(cfg Config) (*Runner, error) {
 	cfg.Worker.Own, cfg.Worker.Logger = s.own, slog.New(handler{journal: s.log})
 	w, err := worker.New(cfg.Worker)
 	if err != nil {
-		return nil, errors.Unwrap(err) // it begins with the name of the field
+		return nil, errors.New(strings.TrimPrefix(err.Error(), "worker: ")) // it begins with the name of the field
 	}
 	s.lease = w
 	return &Runner{cfg, s, w}, nil

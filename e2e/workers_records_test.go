@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"strconv"
 	"testing"
 	"time"
 
@@ -53,7 +54,7 @@ func runRecorder(role string) {
 		err := worker.Run(ctx, worker.Config{
 			Servers: strings.Split(os.Getenv("HOLDFAST_ADDR"), ","), Pool: role,
 			Own: func(ctx context.Context, o worker.Ownership) error {
-				recordActs(ctx, o.Yield, string(o.Chain), fmt.Sprint(o.Token))
+				recordActs(ctx, o.Yield, string(o.Chain), strconv.FormatUint(o.Token, 10))
 				return nil
 			},
 		})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ func TestCensusAgreesWithAScan(t *testing.T) {
 			n := r.m.View().Node(id)
 			switch what := rapid.IntRange(0, 11).Draw(rt, "what"); {
 			case n == nil || what == 0:
-				a := r.announce(id, fmt.Sprint(id, rapid.IntRange(0, 1).Draw(rt, "disk")), fmt.Sprint(step))
+				a := r.announce(id, fmt.Sprint(id, rapid.IntRange(0, 1).Draw(rt, "disk")), strconv.Itoa(step))
 				a.Zone = rapid.SampledFrom([]string{"", "x", "y"}).Draw(rt, "zone")
 				r.try(a)
 			case what == 1:

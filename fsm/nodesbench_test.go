@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 // BenchmarkHalfTheNodesFail lets half of the nodes turn suspect and return.
 func BenchmarkHalfTheNodesFail(b *testing.B) {
 	for _, nodes := range []int{1000, 10_000} {
-		b.Run(fmt.Sprint(nodes), func(b *testing.B) {
+		b.Run(strconv.Itoa(nodes), func(b *testing.B) {
 			r := newRig(b)
 			var join, fail, back []Op
 			for i := range nodes {

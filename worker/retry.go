@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -15,10 +16,11 @@ import (
 // Times between requests (docs/WORKER-RULES.md#w14).
 const (
 	overdue     = 500 * time.Millisecond // after which another server is asked
-	overdueMax  = 2 * time.Second        // without a lease, overdue doubles up to this: the servers may just be slow
+	overdueJoin = 3 * time.Second        // the same for a join, which risks no lease
+	overdueMax  = 5 * time.Second        // without a lease, the patience doubles up to this: the servers may just be slow
 	quickJitter = 200 * time.Millisecond // after a failure, while other servers have not been tried
 	jitterMin   = 50 * time.Millisecond  // limits the rate of requests in the last moments of a lease
-	jitterMax   = time.Second
+	jitterMax   = time.Second            // without a lease
 	earlyPause  = 100 * time.Millisecond // between requests that are answered early, and without news
 	// abandonedMax is how long a request may last beyond its wait.
 	abandonedMax = 15 * time.Second
@@ -28,6 +30,7 @@ const (
 type retry struct {
 	failures int
 	delay    time.Duration // before the next request
+	calm     bool          // news ends the delay
 	logged   api.Code      // the cause of the last warning
 }
 
@@ -36,25 +39,49 @@ func jitter(limit time.Duration) time.Duration { return rand.N(limit) }
 // jitterLimit returns the longest wait before another server is asked.
 func (s *session) jitterLimit() time.Duration {
 	if left := s.end - s.clock.Now(); left > 0 {
-		return min(max(left/4, jitterMin), jitterMax)
+		return max(left/4, jitterMin)
 	}
 	return jitterMax
+}
+
+// patience returns how late the answer to a request may be. Changing servers costs several requests' worth,
+// and if thousands of workers do it because all servers are busy, these never recover. So a worker whose
+// last answers were late waits longer, but keeps a quarter of what is left of its lease.
+func (s *session) patience(in *api.SyncRequest, wait time.Duration) time.Duration {
+	slow, left := 2*time.Duration(s.lateness.Load()), s.end-s.clock.Now()
+	switch {
+	case in.Session == nil:
+		return max(overdueJoin, min(slow, overdueMax))
+	case left <= 0:
+		return min(max(overdue<<min(s.retry.failures, 4), slow), overdueMax)
+	}
+	return max(overdue, min(slow, (left-wait)*3/4))
+}
+
+// noteLateness records how much later than it was due an answer came, also an abandoned one.
+func (s *session) noteLateness(late time.Duration) {
+	if late >= 0 { // otherwise, a change has ended the wait
+		s.lateness.Store(max(int64(late), s.lateness.Load()*3/4))
+	}
 }
 
 // pause waits before the next request, and reports whether ctx is still alive.
 func (s *session) pause(ctx context.Context) bool {
 	if s.retry.delay > 0 {
-		var stopping chan struct{}
+		var stopping, news chan struct{}
 		if s.id.Load() == 0 { // there will be no next request then
 			stopping = s.stopping
+		} else if s.retry.calm {
+			news = s.news
 		}
 		select {
 		case <-time.After(s.retry.delay):
 		case <-stopping:
+		case <-news:
 		case <-ctx.Done():
 		}
 	}
-	s.retry.delay = 0
+	s.retry.delay, s.retry.calm = 0, false
 	return ctx.Err() == nil
 }
 
@@ -63,14 +90,20 @@ func (s *session) pause(ctx context.Context) bool {
 func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 	to, wait, replies := s.servers.present(), time.Duration(in.WaitMS)*time.Millisecond, make(chan *reply, 1)
 	asking, cancel := context.WithTimeout(ctx, wait+abandonedMax)
+	body, err := json.Marshal(in)
+	if err != nil {
+		cancel()
+		return &reply{err: err}
+	}
+	due, patience := time.Now().Add(wait), s.patience(in, wait)
 	s.servers.requests.Go(func() {
 		defer cancel()
-		replies <- s.servers.post(asking, to, in)
+		r := s.servers.post(asking, to, body)
+		if r.err == nil {
+			s.noteLateness(time.Since(due))
+		}
+		replies <- r
 	})
-	patience := overdue
-	if s.clock.Now() >= s.end {
-		patience = min(overdue<<min(s.retry.failures, 2), overdueMax)
-	}
 	timer := time.NewTimer(wait + patience)
 	defer timer.Stop()
 	var news chan struct{}
@@ -80,6 +113,9 @@ func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 	for late := false; ; late = true {
 		select {
 		case r := <-replies:
+			if r.err == nil {
+				r.err = s.servers.decode(in, r)
+			}
 			return r
 		case <-ctx.Done():
 			return nil
@@ -100,7 +136,7 @@ func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 }
 
 // failed prepares the request after a failed one. It returns an error if the worker can never join.
-func (s *session) failed(ctx context.Context, r *reply) error {
+func (s *session) failed(ctx context.Context, in *api.SyncRequest, r *reply) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -108,12 +144,20 @@ func (s *session) failed(ctx context.Context, r *reply) error {
 	if !s.joined.Load() && (isRefusal(r.status) || isTLSMismatch(r.err) && lastOne) {
 		return fmt.Errorf("worker: join pool %s at %s: %w", s.pool, s.servers.present().url, r.err)
 	}
+	if in.Session == nil && r.status == http.StatusTooManyRequests { // the server has told it its turn
+		s.retry.delay = r.retryAfter + jitter(jitterMax)
+		return nil
+	}
 	s.probe(ctx)
 	limit := s.jitterLimit()
-	if s.retry.failures < s.servers.configured && r.status != http.StatusTooManyRequests {
-		limit = min(limit, quickJitter)
+	// All workers of a server that ends fail at once. Those that have nothing to say take their time.
+	if s.retry.calm = in.WaitMS > 0; !s.retry.calm {
+		limit = min(limit, jitterMax)
+		if s.retry.failures < s.servers.configured && r.status != http.StatusTooManyRequests {
+			limit = min(limit, quickJitter)
+		}
 	}
-	if s.retry.delay = jitter(limit); s.id.Load() == 0 { // a renewal cannot wait
+	if s.retry.delay = jitter(limit); in.Session == nil { // a renewal cannot wait
 		s.retry.delay += r.retryAfter
 	}
 	s.pause(ctx) // first, so that the probes have time

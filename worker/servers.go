@@ -45,6 +45,7 @@ type servers struct {
 	configured int
 	at         int      // in list: the one to ask
 	named      []string // by the last answer
+	last       *reply   // the last one without a list
 	requests   sync.WaitGroup
 }
 
@@ -169,17 +170,14 @@ func (s *servers) close() {
 // reply is the outcome of a request.
 type reply struct {
 	api.SyncAnswer
+	body       []byte
 	err        error
 	status     int // 0 = there was no answer
 	retryAfter time.Duration
 }
 
 // post sends one request.
-func (s *servers) post(ctx context.Context, to *server, in *api.SyncRequest) *reply {
-	body, err := json.Marshal(in)
-	if err != nil {
-		return &reply{err: err}
-	}
+func (s *servers) post(ctx context.Context, to *server, body []byte) *reply {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.url+s.path, bytes.NewReader(body))
 	if err != nil {
 		return &reply{err: err}
@@ -200,15 +198,22 @@ func (s *servers) post(ctx context.Context, to *server, in *api.SyncRequest) *re
 	if r.status != http.StatusOK {
 		seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 16) // 0 if there is none
 		r.err, r.retryAfter = problemOf(resp), min(time.Duration(seconds)*time.Second, retryAfterMax)
-	} else if body, r.err = io.ReadAll(io.LimitReader(resp.Body, answerBytesMax)); r.err == nil {
-		r.err = decode(body, in, &r.SyncAnswer)
+	} else {
+		r.body, r.err = io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
 	}
 	return r
 }
 
-// decode reads an answer, and checks that it fits the request.
-func decode(body []byte, in *api.SyncRequest, a *api.SyncAnswer) error {
-	switch err := json.Unmarshal(body, a); {
+// decode reads the answer in a reply, and checks that it fits the request. While nothing changes, each answer
+// equals the one before.
+func (s *servers) decode(in *api.SyncRequest, r *reply) (err error) {
+	a := &r.SyncAnswer
+	if s.last != nil && bytes.Equal(r.body, s.last.body) {
+		*a = s.last.SyncAnswer
+	} else if err = json.Unmarshal(r.body, a); err == nil && a.Owned == nil {
+		s.last = r
+	}
+	switch {
 	case err != nil || a.Session == 0:
 		return errors.New("the answer is not that of a Holdfast server")
 	case in.Session == nil:

@@ -37,6 +37,7 @@ type session struct {
 
 	id       atomic.Uint64 // 0 = it has to join
 	joined   atomic.Bool   // it has had a session
+	lateness atomic.Int64  // of recent answers, as a time.Duration
 	news     chan struct{} // size 1: there is a release, or the stop
 	stopping chan struct{} // closed by Stop
 	told     chan struct{} // closed when the servers know of the stop, or need not
@@ -132,7 +133,7 @@ func (s *session) Next(ctx context.Context) (keeper.Answer, error) {
 			s.forget()
 			return keeper.Answer{Ended: true}, nil
 		case r.err != nil:
-			if err := s.failed(ctx, r); err != nil {
+			if err := s.failed(ctx, in, r); err != nil {
 				return keeper.Answer{}, err
 			}
 		case in.Session == nil:

@@ -205,7 +205,7 @@ func TestLapse(t *testing.T) {
 		if !r.owns() {
 			r.t.Error("the lease ends early")
 		}
-		if time.Sleep(1); r.owns() {
+		if time.Sleep(time.Nanosecond); r.owns() {
 			r.t.Error("the lease ends late")
 		}
 		for len(q.Released) == 0 {
@@ -253,12 +253,54 @@ func TestW14Overdue(t *testing.T) {
 	}
 }
 
+// W14: a worker whose answers are late stays with its server, but leaves a silent one while it has a lease.
+func TestW14SlowServers(t *testing.T) {
+	inBubble(t, Config{}, func(r *rig) {
+		const valid = 8800 * time.Millisecond // of a lease of 10 s
+		q := r.join()
+		first := q.host
+		for _, late := range []time.Duration{0, 450, 850, 1600, 2000, 2000, 2000} {
+			time.Sleep(time.Duration(q.WaitMS)*time.Millisecond + late*time.Millisecond)
+			q.reply(http.StatusOK, api.SyncAnswer{Session: 1, Revision: r.revision, ValidMS: valid.Milliseconds()})
+			if q = r.next(0); q.host != first {
+				r.t.Fatalf("it has left its server when that was %v late", late*time.Millisecond)
+			}
+		}
+		if q = r.next(valid); q.host == first || !r.owns() {
+			r.t.Errorf("it asks %s after %s, and owns its chain: %t", q.host, first, r.owns())
+		}
+	})
+}
+
+// When their server ends, workers spread over a quarter of their lease, unless they have something to say.
+func TestW14ServerEnds(t *testing.T) {
+	var longest time.Duration
+	for range 40 {
+		inBubble(t, Config{}, func(r *rig) {
+			old := r.join()
+			old.refuse()
+			longest = max(longest, r.next(valid/4).at.Sub(old.at))
+		})
+	}
+	if longest < valid/8 {
+		t.Errorf("40 workers were all at another server within %v", longest)
+	}
+	inBubble(t, Config{}, func(r *rig) {
+		r.join().refuse()
+		synctest.Wait()
+		r.stop()
+		if q := r.next(0); !q.Stopping {
+			r.t.Error("it does not say that it stops")
+		}
+	})
+}
+
 // W14: while all servers refuse, a worker neither floods them nor backs off for longer than a second. It
 // warns once.
 func TestW14Refused(t *testing.T) {
 	inBubble(t, Config{}, func(r *rig) {
 		r.join().refuse()
-		q, requests := r.next(quickJitter), 0
+		q, requests := r.next(valid/4), 0
 		for began := time.Now(); time.Since(began) < time.Minute; requests++ {
 			q.refuse()
 			q = r.next(jitterMax)
@@ -276,7 +318,7 @@ func TestW14RetryAfter(t *testing.T) {
 		first := r.next(0)
 		first.fail(api.Overloaded, "Retry-After", "7")
 		q := r.next(7*time.Second + jitterMax)
-		if took := q.at.Sub(first.at); took < 7*time.Second || q.Process != first.Process {
+		if took := q.at.Sub(first.at); took < 7*time.Second || q.Process != first.Process || q.host != first.host {
 			r.t.Errorf("it joins again after %v, as %s after %s", took, q.Process, first.Process)
 		}
 		r.requests <- q

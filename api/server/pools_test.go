@@ -182,7 +182,7 @@ func TestListPoolsAndWorkers(t *testing.T) {
 	}
 
 	hash := first.Process[:6]
-	forms := []string{hex.EncodeToString(hash), base64.StdEncoding.EncodeToString(hash), strings.ReplaceAll(strings.Trim(fmt.Sprint(hash), "[]"), " ", ",")}
+	forms := []string{hex.EncodeToString(hash), base64.StdEncoding.EncodeToString(hash), strings.ReplaceAll(strings.Trim(fmt.Sprintf("%d", hash), "[]"), " ", ",")}
 	for _, target := range []string{
 		"/v1/pools/rooms/workers", "/v1/chains", "/v1/chains?fields=owners", "/v1/chains/rooms-0/explain", "/v1/decisions", "/v1/audit",
 		"/v1/overview", "/metrics",

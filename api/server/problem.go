@@ -75,7 +75,7 @@ func (s *Server) finish(w http.ResponseWriter, p *api.Problem) {
 	if p.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
-	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests {
+	if retry := p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests; retry && w.Header().Get("Retry-After") == "" {
 		w.Header().Set("Retry-After", "1")
 	}
 	if l := s.cfg.Leadership.Status().Leader; l != nil && p.Leader == nil {

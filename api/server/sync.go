@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"strconv"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/dispatch"
@@ -66,6 +68,8 @@ func (s *Server) postSync(w http.ResponseWriter, r *http.Request) error {
 	out, err := s.cfg.Workers.Sync(r.Context(), pool, &in)
 	if err == nil {
 		writeJSON(w, http.StatusOK, "application/json", out)
+	} else if many, ok := errors.AsType[*dispatch.TooManyJoins](err); ok {
+		w.Header().Set("Retry-After", strconv.Itoa(max(int(many.RetryAfter.Seconds()), 1)))
 	}
 	return err
 }

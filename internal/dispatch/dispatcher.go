@@ -29,6 +29,7 @@ type Dispatcher struct {
 	node Node
 	// Each has its own call to the leader, so a renewal never waits behind joins or first uses.
 	renewals, joins, uses *queue
+	pace                  joinPace
 
 	servers atomic.Pointer[[]string] // URLs
 	stopped chan struct{}

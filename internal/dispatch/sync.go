@@ -62,6 +62,9 @@ func (d *Dispatcher) Sync(ctx context.Context, pool placement.PoolID, in *api.Sy
 }
 
 func (d *Dispatcher) join(ctx context.Context, asked *sessions.Sync) (*api.SyncAnswer, error) {
+	if err := d.pace.admit(ctx); err != nil {
+		return nil, err
+	}
 	t := &ticket{sync: asked}
 	if err := d.submit(ctx, d.joins, t, true, nil); err != nil {
 		return nil, err

@@ -18,9 +18,11 @@ const (
 
 // Limits of workers at one server.
 const (
-	Workers      = 50_000 // connections, in addition to those of the port
-	WaitingJoins = 1024
-	SyncBytes    = 24 << 20 // of a request: 100,000 releases with the longest ids
+	Workers        = 50_000 // connections, in addition to those of the port
+	WaitingJoins   = 1024
+	JoinBurst      = 512
+	JoinsPerSecond = 200      // after those of the burst
+	SyncBytes      = 24 << 20 // of a request: 100,000 releases with the longest ids
 )
 
 // Limits of JSON bodies.

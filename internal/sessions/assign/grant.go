@@ -142,12 +142,18 @@ func (p *Pool) Grants(v *placement.View, now placement.Time, n int) []fsm.Grant 
 		p.roster.filling = placement.Never
 	}
 	var grants []fsm.Grant
+	var last *worker
+	many := v.VacantIn(p.id).Len() >= manyVacant && p.all.measured == 0
 	for ; n > 0; n-- {
 		o, ok := p.heaviest(0, placement.LoadMax)
 		if !ok {
 			break
 		}
-		switch to, retry, _ := p.owner(v, o.chain, now); {
+		to, retry, _ := p.owner(v, o.chain, now)
+		if many && to != nil && last != nil && p.lacksShare(last) && len(v.Owner(o.chain).Backoffs) == 0 {
+			to = last
+		}
+		switch last = to; {
 		case to != nil:
 			grants = append(grants, fsm.Grant{Chain: o.chain, To: p.give(v, o.chain, to)})
 		case retry != placement.Never:
@@ -157,6 +163,19 @@ func (p *Pool) Grants(v *placement.View, now placement.Time, n int) []fsm.Grant 
 		}
 	}
 	return grants
+}
+
+// manyVacant is from how many vacant chains on the worker that owns least gets its whole share at once. Each
+// change of its list costs a request.
+const manyVacant = 1000
+
+// lacksShare reports whether a worker may get more chains, and owns fewer than the mean.
+func (p *Pool) lacksShare(w *worker) bool {
+	among := p.takers
+	if p.roster.filling != placement.Never {
+		among = max(among, workersExpected)
+	}
+	return p.weights.Has(w.id) && w.owns.chains < p.all.chains/among
 }
 
 // owner returns the worker that should get a vacant chain, or why none should. If the reason concerns only

@@ -100,6 +100,25 @@ func TestManyStartAndVanish(t *testing.T) {
 	}
 }
 
+// When thousands of chains are vacant, each worker gets its share in one change of its list.
+func TestShareInOneChange(t *testing.T) {
+	r := started(t, 3000, 100)
+	before := r.view().Revision
+	lost := r.workers[:39]
+	silence(lost, true)
+	r.until("expired", lease+2*step, r.gone(lost...))
+	runs, last := 0, placement.NodeID("")
+	r.view().Decisions(0, func(d *placement.Record) bool {
+		if d.Revision > before && d.Decision.Kind == placement.KindGrant && d.Decision.To != last {
+			runs, last = runs+1, d.Decision.To
+		}
+		return true
+	})
+	if !r.even() || runs > 2*61 {
+		t.Errorf("61 workers got 1,170 chains in %d runs, and own %v", runs, r.spread("p"))
+	}
+}
+
 // W7: the entry that releases a chain grants it to the successor: the one that was named if that still has a
 // lease, and else the newest of those that own least.
 func TestSuccessor(t *testing.T) {

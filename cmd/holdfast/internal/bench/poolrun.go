@@ -269,12 +269,16 @@ func (r *poolRun) use(ctx context.Context) error {
 		return err
 	}
 	var callers []*client.Client
+	defer func() {
+		for _, c := range callers {
+			c.Close()
+		}
+	}()
 	for _, address := range r.addresses("http://") {
 		c, err := client.New([]string{address}, client.WithRetry(failoverPatience))
 		if err != nil {
 			return err
 		}
-		defer c.Close()
 		callers = append(callers, c)
 	}
 	var keys atomic.Int64

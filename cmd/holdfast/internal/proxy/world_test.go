@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -200,7 +201,7 @@ type service struct {
 
 func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	token, ok := s.owned(placement.ChainID(r.Header.Get(api.HeaderChain)))
-	if !ok || fmt.Sprint(token) != r.Header.Get(api.HeaderOwnerToken) {
+	if !ok || strconv.FormatUint(token, 10) != r.Header.Get(api.HeaderOwnerToken) {
 		w.WriteHeader(http.StatusMisdirectedRequest)
 		return
 	}

@@ -102,6 +102,5 @@ func (r *Runner) Run(ctx context.Context, now <-chan struct{}) (err error) {
 	}
 	stop()
 	defer time.AfterFunc(releaseTimeout, r.worker.Abort).Stop()
-	<-ended
-	return err
+	return errors.Join(err, <-ended)
 }

@@ -47,7 +47,10 @@ func LimitsFor(connections int) Limits {
 func (l Limits) withDefaults() Limits {
 	def := LimitsFor(limits.Connections)
 	for _, f := range []struct{ field, def *int }{
-		{&l.Requests, &def.Requests}, {&l.Watchers, &def.Watchers}, {&l.Contents, &def.Contents}, {&l.Pages, &def.Pages},
+		{&l.Requests, &def.Requests},
+		{&l.Watchers, &def.Watchers},
+		{&l.Contents, &def.Contents},
+		{&l.Pages, &def.Pages},
 		{&l.Workers, &def.Workers},
 	} {
 		if *f.field == 0 {

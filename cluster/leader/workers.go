@@ -40,9 +40,12 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 	if t.steward.Settle(round, results); err != nil {
 		return sessions.Answer{}, err
 	}
-	view, err := t.term.ConfirmOnDisk(ctx)
-	if err != nil {
-		return sessions.Answer{}, err
+	// A committed entry is the confirmation: a majority has written it in this term, after the arrival.
+	view := t.Consensus.View()
+	if len(results) == 0 {
+		if view, err = t.term.ConfirmOnDisk(ctx); err != nil {
+			return sessions.Answer{}, err
+		}
 	}
 	answer, wake := t.steward.Answer(round, view)
 	if wake {

@@ -78,6 +78,22 @@ func TestLeaderConfirmsBatches(t *testing.T) {
 	})
 }
 
+// W1: a batch with an entry needs no other confirmation, so a leader that cannot commit it renews nothing in it.
+func TestEntryConfirmsBatch(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		p := w.withWorker(3)
+		for name := range w.members {
+			if name != p.leading.name {
+				w.net.Cut(p.leading.name, name)
+			}
+		}
+		join := sessions.Sync{Pool: "p", Process: placement.ProcessHash{0xff}}
+		if answer, err := p.send(sessions.Batch{Syncs: []sessions.Sync{p.worker, join}}); err == nil {
+			t.Errorf("a leader that is cut off answered %+v", answer)
+		}
+	})
+}
+
 // W10: concurrent batches share log entries, and their answers refer to a state with their chains. Renewals
 // write none. The metrics count renewals, hand-overs and expiries.
 func TestBatchesShareEntries(t *testing.T) {

@@ -259,11 +259,11 @@ func TestW14SlowServers(t *testing.T) {
 		const valid = 8800 * time.Millisecond // of a lease of 10 s
 		q := r.join()
 		first := q.host
-		for _, late := range []time.Duration{0, 450, 850, 1600, 2000, 2000, 2000} {
-			time.Sleep(time.Duration(q.WaitMS)*time.Millisecond + late*time.Millisecond)
+		for _, late := range []int64{0, 450, 850, 1600, 2000, 2000, 2000} {
+			time.Sleep(time.Duration(q.WaitMS+late) * time.Millisecond)
 			q.reply(http.StatusOK, api.SyncAnswer{Session: 1, Revision: r.revision, ValidMS: valid.Milliseconds()})
 			if q = r.next(0); q.host != first {
-				r.t.Fatalf("it has left its server when that was %v late", late*time.Millisecond)
+				r.t.Fatalf("it has left its server when that was %d ms late", late)
 			}
 		}
 		if q = r.next(valid); q.host == first || !r.owns() {

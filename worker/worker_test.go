@@ -139,7 +139,12 @@ func (r *rig) next(within time.Duration) *request {
 	}
 }
 
-const valid = 4300 * time.Millisecond // of a lease of 5 s
+const (
+	valid = 4300 * time.Millisecond // of a lease of 5 s
+	// spread is the longest wait of a worker that has a lease and nothing to say (W14). jitterMax is that of
+	// all others.
+	spread = valid / 4
+)
 
 // list answers with a new list, and returns the next request.
 func (r *rig) list(q *request, owned ...api.Assigned) *request {
@@ -279,7 +284,7 @@ func TestW14ServerEnds(t *testing.T) {
 		inBubble(t, Config{}, func(r *rig) {
 			old := r.join()
 			old.refuse()
-			longest = max(longest, r.next(valid/4).at.Sub(old.at))
+			longest = max(longest, r.next(spread).at.Sub(old.at))
 		})
 	}
 	if longest < valid/8 {
@@ -300,7 +305,7 @@ func TestW14ServerEnds(t *testing.T) {
 func TestW14Refused(t *testing.T) {
 	inBubble(t, Config{}, func(r *rig) {
 		r.join().refuse()
-		q, requests := r.next(valid/4), 0
+		q, requests := r.next(spread), 0
 		for began := time.Now(); time.Since(began) < time.Minute; requests++ {
 			q.refuse()
 			q = r.next(jitterMax)
@@ -323,7 +328,7 @@ func TestW14RetryAfter(t *testing.T) {
 		}
 		r.requests <- q
 		r.join().fail(api.Overloaded, "Retry-After", "7")
-		r.next(jitterMax)
+		r.next(spread)
 	})
 }
 
@@ -339,7 +344,7 @@ func TestFallbacks(t *testing.T) {
 		asked := map[string]bool{}
 		for range 6 {
 			q.refuse()
-			q = r.next(jitterMax)
+			q = r.next(spread)
 			asked[q.host] = true
 		}
 		if len(asked) != 2 || !asked["balancer"] || !asked["near"] {
@@ -470,7 +475,7 @@ func TestRefusals(t *testing.T) {
 			}
 			r.requests <- r.next(jitterMax)
 			r.join().fail(api.Unauthorized) // tokens may be in the midst of a change
-			r.next(jitterMax)
+			r.next(spread)
 		})
 	}
 }

@@ -339,6 +339,7 @@ func TestStopWithoutLeader(t *testing.T) {
 // start: it would get chains, and nobody would act for them until then.
 func TestNoLeaseDuringReplay(t *testing.T) {
 	inBubble(t, 1, func(r *rig) {
+		synctest.Wait() // for the first renewal, which the next process must not inherit
 		before := r.Machine.View().Index
 		again := r.do(&fsm.Announce{Node: "a", Instance: "disk", Process: "again", Role: placement.RoleServer, FeatureLevel: fsm.Level})
 		r.replayTo(before)

@@ -54,6 +54,12 @@ type Config struct {
 	// this node owns. The agent starts it, and again when it ends; docs/OWNER-PROTOCOL.md says how it
 	// learns what it owns. Own must be nil. Only on Linux.
 	Service string
+	// Adapter drives software that replicates itself. The node then holds the chains with acks, and no
+	// others. It takes the place of Runner and Own.
+	Adapter holder.Adapter
+	// AdapterCommand is the command line, for /bin/sh, of a program that does what Adapter would. The agent
+	// runs it like Service; docs/ADAPTERS.md says how it learns its steps. Only on Linux.
+	AdapterCommand string
 	// Supervisor are the arguments with which this executable calls [supervise.Main] with
 	// two more arguments. Required with Service.
 	Supervisor []string

@@ -32,6 +32,10 @@ type Spec struct {
 	// Pool makes a worker of this pool the owner; the chain then has no copies. It never changes, so
 	// null means: as it was.
 	Pool NullString `json:"pool,omitempty" required:"false"`
+
+	// Acks says that the chain's software replicates itself, and answers a write only when so many replicas
+	// besides the primary have it. It never changes, so null means: as it was.
+	Acks *int `json:"acks,omitempty" required:"false" minimum:"0" maximum:"8"`
 }
 
 // IsolateNone is the value of [Spec].Isolate that ends a chain's isolation.
@@ -69,6 +73,9 @@ type Chain struct {
 
 	// Key is the key for which its pool has created the chain on demand.
 	Key string `json:"key,omitempty" required:"false"`
+
+	// Replication is left out unless the chain has acks.
+	Replication *Replication `json:"replication,omitempty"`
 
 	// Warnings name the conditions that match no node, or exclude none. Only the answer to a PUT has them.
 	Warnings []string `json:"warnings,omitempty" required:"false"`

@@ -161,6 +161,8 @@ type Config struct {
 	Elapsed func() time.Duration
 	Wall    func() time.Time
 
+	// Adapter drives software that replicates itself. It takes the place of Runner and Own.
+	Adapter holder.Adapter
 	// Own runs the node's service for the chains that it owns. nil = it owns none.
 	Own holder.Own
 	// ServiceCheck is the health check that other nodes make at Service: "tcp", or the path of an

@@ -29,6 +29,9 @@ type Owner struct {
 	Pool    PoolID // of the worker, or of the chain if that is vacant
 	Revoked bool   // the worker has not yielded in time, so its list no longer has the chain
 	Moved   bool   // a worker has handed the chain over: its cooldown runs from Since
+
+	// Replication is only for chains with acks, whose To outlasts the ownership; level 11.
+	Replication *Replication
 }
 
 // Vacant reports whether no process owns the chain. o may be nil.

@@ -58,6 +58,10 @@ type Spec struct {
 	Isolate Isolation // a copy stays missing rather than share this; "" = none; level 7
 
 	Pool PoolID // a worker of this pool owns the chain: Owned is set, and Desired is 0; level 10
+
+	// Acks says that the software replicates itself, and answers a write only when so many replicas have it.
+	// Owned is set, and it never changes. nil = it does not; level 11.
+	Acks *int
 }
 
 // Spread says how the copies of a chain should spread over the zones.

@@ -1,0 +1,57 @@
+package api
+
+// AdapterRequest is the body of POST /v1/nodes/{id}/steps, with which an adapter says how far its copies
+// are, and asks what they must do. Process is a UUID that the adapter creates when it starts.
+type AdapterRequest struct {
+	Process string `json:"process"`
+	// Copies has every copy on the machine, with the result of its last step.
+	Copies []CopyState `json:"copies"`
+}
+
+// CopyState is the state of a copy after a step.
+type CopyState struct {
+	Chain string `json:"chain"`
+	ID    string `json:"id"`
+	// Step is the number of the last step that has ended; 0: none yet, and the other fields do not count.
+	Step uint64 `json:"step" required:"false"`
+	// Error says why that step failed. The other fields do not count then.
+	Error    NullString `json:"error" required:"false"`
+	Role     NullString `json:"role" required:"false"`     // that the copy has now: sealed, replica, primary, dropped
+	Address  NullString `json:"address" required:"false"`  // at which clients and other copies reach it
+	Position *Position  `json:"position" required:"false"` // null: it has lost data
+	// Confirmed has the offset that each connected replica has confirmed to this primary, by node.
+	Confirmed map[string]uint64 `json:"confirmed" required:"false"`
+}
+
+// Position says how much a copy has. Positions compare by token first. A new, empty copy is at 0 and 0.
+type Position struct {
+	Token  uint64 `json:"token"`  // the last one in the copy's own data
+	Offset uint64 `json:"offset"` // in the software's own unit
+}
+
+// Steps has the newest step of each copy.
+type Steps struct {
+	Steps []Step `json:"steps"`
+}
+
+// Step says what a copy must be doing. Carry out each step once; skip those that a newer one has replaced.
+type Step struct {
+	Chain   string            `json:"chain"`
+	ID      string            `json:"id"`   // of the chain's data: letters, digits and "-"
+	Step    uint64            `json:"step"` // grows with each step of a copy
+	Role    string            `json:"role"` // sealed, replica, primary, dropped
+	Acks    int               `json:"acks"`
+	Labels  map[string]string `json:"labels"`
+	Member  bool              `json:"member"`  // only outside of members is an empty copy at position zero
+	Members []string          `json:"members"` // the nodes whose copies count, with the primary
+	Seal    uint64            `json:"seal"`    // all tokens up to this one have ended
+
+	Token   uint64     `json:"token"`   // of the primary; 0 unless the role is replica or primary
+	Primary NullString `json:"primary"` // its address
+	From    *Position  `json:"from"`    // that it had when it was chosen
+
+	Promote   bool       `json:"promote"`   // if the copy is at from, make it lead, with token as its first write
+	Attach    []string   `json:"attach"`    // the only replicas that may be connected to this primary
+	Successor NullString `json:"successor"` // to which this primary hands over
+	Serve     bool       `json:"serve"`     // clients are let in
+}

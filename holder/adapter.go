@@ -1,0 +1,79 @@
+package holder
+
+import (
+	"context"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Adapter drives software that replicates itself, with one server for each copy of a chain with acks
+// (docs/REPLICAS.md). The node decides everything; the adapter carries out one [Step] at a time, and says
+// how far the copy is.
+type Adapter interface {
+	// Held lists the copies that are on this machine. It is called at the start, until it succeeds.
+	Held(ctx context.Context) ([]Replica, error)
+	// Do carries out a step, and then reads the copy's state. It first creates the copy, or starts its
+	// server sealed, if that is needed. Steps repeat, at least once a second, so most find nothing to
+	// change. Calls for one copy are serial. Do returns soon after ctx ends, so long work, such as a full
+	// sync, goes on in the background.
+	Do(ctx context.Context, s Step) (CopyState, error)
+}
+
+// Replica names the data of one chain.
+type Replica struct {
+	Chain placement.ChainID
+	// ID is the same for all copies of the chain, and differs from that of every other chain, also of an
+	// earlier one with the same name. It consists of letters, digits and "-". Store it with the copy.
+	ID string
+}
+
+// Role is what a copy does.
+type Role string
+
+// Roles of a copy.
+const (
+	RoleSealed  Role = "sealed"  // it neither leads nor follows
+	RoleReplica Role = "replica" // it follows the primary
+	RolePrimary Role = "primary" // it leads
+	RoleDropped Role = "dropped" // its server is stopped, and its data deleted
+)
+
+// Step says what a copy must be doing.
+type Step struct {
+	Replica
+	Role    Role
+	Acks    int                // replicas that must have a write before a client is answered
+	Labels  map[string]string  // of the chain
+	Member  bool               // the copy is one of Members; only if not is an empty copy at position zero
+	Members []placement.NodeID // the copies that count, with the primary
+	Seal    placement.Token    // all tokens up to this one have ended
+
+	// These are for RoleReplica and RolePrimary.
+	Token   placement.Token     // of the primary
+	Primary string              // its address
+	From    *placement.Position // that it had when it was chosen; nil = none
+
+	// These are for RolePrimary.
+
+	// Promote is set in one step for each token: if the copy is at From, make it lead, with Token as its
+	// first write. In all other steps, a copy that does not lead under Token stays sealed.
+	Promote bool
+	// Attach has the only replicas that may be connected, or count towards Acks.
+	Attach    []placement.NodeID
+	Successor placement.NodeID // to which the primary hands over; "" = none
+
+	// Serve lets clients in. Without it, Do succeeds only once no client can write. If a server that let
+	// them in does not answer, kill it.
+	Serve bool
+}
+
+// CopyState is the state of a copy after a step.
+type CopyState struct {
+	Role    Role   // that it has now
+	Address string // at which clients and other copies reach it
+	// Position is nil if the copy has lost data, until it again has all that a primary had when it
+	// attached the copy (docs/REPLICA-RULES.md#r6).
+	Position *placement.Position
+	// Confirmed has the offset that each connected replica has confirmed to this primary.
+	Confirmed map[placement.NodeID]uint64
+}

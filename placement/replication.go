@@ -1,0 +1,126 @@
+package placement
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// ReplicationLevel is the feature level of chains with [Spec].Acks (docs/REPLICA-RULES.md).
+const ReplicationLevel = 11
+
+// CapabilityAdapter has the value "yes" on a node with an adapter. Such nodes hold the chains with
+// acks, and no others.
+const CapabilityAdapter = "adapter"
+
+// HasAdapter reports whether the node runs software that replicates itself. n may be nil.
+func (n *Node) HasAdapter() bool {
+	if n == nil {
+		return false
+	}
+	adapter, _ := n.Capabilities.Get(CapabilityAdapter)
+	return adapter.Text == "yes"
+}
+
+// Position says how much a copy has. The zero value is that of a new, empty copy.
+type Position struct {
+	Token  Token  // the last one in the copy's own data
+	Offset uint64 // in the software's own unit; it grows with each write under one token
+}
+
+// Compare orders positions by token, then by offset (docs/REPLICA-RULES.md#r3).
+func (p Position) Compare(q Position) int {
+	return cmp.Or(cmp.Compare(p.Token, q.Token), cmp.Compare(p.Offset, q.Offset))
+}
+
+// String returns "TOKEN/OFFSET".
+func (p Position) String() string { return fmt.Sprintf("%d/%d", p.Token, p.Offset) }
+
+// Member is a copy that counts: it may have confirmed writes.
+type Member struct {
+	Node    NodeID
+	Address string // at which clients and replicas reach the copy
+}
+
+// Replication is what the state knows of a chain with acks, besides its owner. It is immutable.
+type Replication struct {
+	// ID tells the chain's data from that of every other chain, also of another cluster or an earlier
+	// one with the same name: the first 8 characters of the lineage, "-", and the revision of its creation.
+	ID   string
+	Acks int
+	// Members is the set S, sorted by node, with the primary. It is empty before the first grant. A member
+	// need not be a holder, or even a node, any more (docs/REPLICA-RULES.md#r1).
+	Members  []Member
+	Revision Revision // at which a member last entered or left
+	// Seal says that all tokens up to it have ended. It is never 0.
+	Seal    Token
+	Primary NodeID    // the owner, or the last one; "" = there has been none
+	From    *Position // that the last grant named; nil = none
+	// Doubted says that Members may be outdated, so that only an operator can grant the chain
+	// (docs/REPLICA-RULES.md#r7).
+	Doubted bool
+}
+
+// Replication returns that of a chain. It is nil if the chain has no acks, or while the owner of a
+// deleted chain with that id is giving it back.
+func (v *View) Replication(chain ChainID) *Replication {
+	if o := v.Owner(chain); o != nil && o.Yielding != YieldDeleted {
+		return o.Replication
+	}
+	return nil
+}
+
+// Member returns the member on a node, or nil. r may be nil.
+func (r *Replication) Member(node NodeID) *Member {
+	if r == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Node == node }); i >= 0 {
+		return &r.Members[i]
+	}
+	return nil
+}
+
+// Wanted reports whether the copy of c on node should be a member: it is assigned, and neither lost nor
+// being dropped.
+func (c *Chain) Wanted(node NodeID) bool {
+	h := c.Holder(node)
+	return h != nil && !h.Lost && h.Phase != Dropping
+}
+
+// Seal is the answer of a copy that neither leads nor follows under [Replication].Seal or a lower token.
+// A copy without a position gives none.
+type Seal struct {
+	Node     NodeID
+	Address  string
+	Position Position
+}
+
+// SealsNeeded returns how many seals a failover needs without that of the last primary.
+func (r *Replication) SealsNeeded() int { return len(r.Members) - r.Acks }
+
+// MayLead reports whether the seals prove that the copy on node has every confirmed write
+// (docs/REPLICA-RULES.md#r2). seals has each node at most once.
+func (r *Replication) MayLead(node NodeID, seals []Seal) bool {
+	i := slices.IndexFunc(seals, func(s Seal) bool { return s.Node == node })
+	if i < 0 || r.Doubted {
+		return false
+	}
+	if len(r.Members) == 0 { // the first grant makes these seals the members
+		return len(seals) > r.Acks && !slices.ContainsFunc(seals, func(s Seal) bool { return s.Position != Position{} })
+	}
+	if r.Member(node) == nil {
+		return false
+	}
+	covered := 0
+	for _, s := range seals {
+		if r.Member(s.Node) == nil || s.Position.Compare(seals[i].Position) > 0 {
+			continue
+		}
+		if s.Node == r.Primary && (r.From == nil || s.Position.Compare(*r.From) >= 0) {
+			return true
+		}
+		covered++
+	}
+	return covered >= r.SealsNeeded()
+}

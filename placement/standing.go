@@ -1,0 +1,47 @@
+package placement
+
+import "time"
+
+// LagSmall is the lag up to which a replica is fit for a hand-over (docs/REPLICA-RULES.md#r5).
+const LagSmall = 2 * time.Second
+
+// Standing is what a node says about its copy of a chain with acks. It travels outside the log, so only
+// the leader knows it. It is immutable.
+type Standing struct {
+	ID       string // see [Replication].ID
+	Address  string
+	Position *Position // nil = the copy has lost data (docs/REPLICA-RULES.md#r6)
+	// Sealed is the highest token under which the copy neither leads nor follows, if it was sealed when
+	// Position was read. Otherwise it is 0.
+	Sealed Token
+	Error  string // why the last step failed or hangs; the other fields are then from before
+
+	// These are only set by a primary.
+	Leads   Token
+	Serving bool  // clients are let in (docs/REPLICA-RULES.md#r3)
+	Lags    []Lag // of the replicas that are connected, sorted by node
+	// Detached asks that these members leave the set of revision DetachedAt (docs/REPLICA-RULES.md#r1).
+	Detached   []NodeID
+	DetachedAt Revision
+
+	Heard Time // when the leader last heard that this still holds; nodes leave it 0
+}
+
+// Lag says how far a replica is behind its primary.
+type Lag struct {
+	Node   NodeID
+	Offset uint64        // that it has not confirmed
+	Time   time.Duration // for how long the primary has had the oldest of that
+}
+
+// Standings returns what the present process of a node has said about its copy of a chain, or nil. It never
+// returns a standing of an earlier chain with that id. A nil function knows nothing.
+type Standings func(ChainID, NodeID) *Standing
+
+// Of calls s, which may be nil.
+func (s Standings) Of(chain ChainID, node NodeID) *Standing {
+	if s == nil {
+		return nil
+	}
+	return s(chain, node)
+}

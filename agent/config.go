@@ -55,7 +55,9 @@ type Config struct {
 	// learns what it owns. Own must be nil. Only on Linux.
 	Service string
 	// Adapter drives software that replicates itself. The node then holds the chains with acks, and no
-	// others. It takes the place of Runner and Own.
+	// others. It takes the place of Runner and Own. Unlike AdapterCommand, it has no supervisor: if this
+	// process hangs or dies while a server lives on, that server may answer reads beside the next primary.
+	// With acks of 1 or more it cannot confirm a write, because its replicas are sealed.
 	Adapter holder.Adapter
 	// AdapterCommand is the command line, for /bin/sh, of a program that does what Adapter would. The agent
 	// runs it like Service; docs/ADAPTERS.md says how it learns its steps. Only on Linux.
@@ -193,7 +195,26 @@ func (c Config) withDefaults() Config {
 }
 
 // filestore reports whether the agent keeps content itself.
-func (c Config) filestore() bool { return c.Runner == nil && !c.ExternalRunner }
+func (c Config) filestore() bool { return c.Runner == nil && !c.ExternalRunner && !c.hasAdapter() }
+
+// hasAdapter reports whether the node holds chains with acks.
+func (c Config) hasAdapter() bool { return c.Adapter != nil || c.AdapterCommand != "" }
+
+// validateAdapter refuses what an adapter takes the place of.
+func (c Config) validateAdapter() error {
+	switch {
+	case !c.hasAdapter():
+	case c.Adapter != nil && c.AdapterCommand != "":
+		return invalid("adapter", "Adapter and AdapterCommand are mutually exclusive")
+	case c.Runner != nil || c.ExternalRunner:
+		return invalid("adapter", "cannot be combined with a runner: the adapter creates and deletes the node's copies")
+	case c.Own != nil || c.Service != "":
+		return invalid("adapter", "cannot be combined with a service: the adapter acts for the chains that the node owns")
+	case c.ServiceCheck != "":
+		return invalid("adapter", "cannot be combined with service-check: each step checks a copy's server")
+	}
+	return nil
+}
 
 // contentDir is the default content directory, in the data directory.
 const contentDir = "content"
@@ -215,6 +236,9 @@ func nearestExisting(dir string) string {
 // conflict with another. It names the field by its command-line flag: "tls-ca" is TLSCA.
 func (c Config) Validate() error {
 	c = c.withDefaults()
+	if err := c.validateAdapter(); err != nil {
+		return err
+	}
 	switch {
 	case c.Runner != nil && c.ExternalRunner:
 		return invalid("runner", "Runner and ExternalRunner are mutually exclusive")
@@ -295,7 +319,7 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	if c.filestore() {
 		n.Runner, n.Space, n.CheckContent = a.store, a.store.Space, a.store.Check
 	}
-	n.Own, n.ServiceCheck = c.Own, c.ServiceCheck
+	n.Own, n.ServiceCheck, n.Adapter = c.Own, c.ServiceCheck, c.Adapter
 	if a.desk != nil {
 		n.Own, n.OwnProgram, n.OwnDown = a.desk.Own, true, a.desk.Down
 	}

@@ -50,6 +50,9 @@ func (a *Agent) measureRoom() (room, error) {
 	}
 	memory, _ := measured[placement.CapabilityMemoryBytes].(float64)
 	maps.Copy(measured, c.Capabilities)
+	if c.hasAdapter() {
+		measured[placement.CapabilityAdapter], measured[placement.CapabilityOwner] = "yes", "yes"
+	}
 	addMemoryLimit(measured, memory, goMemoryLimit())
 	var err error
 	if r.capabilities, err = placement.CapabilitiesOf(measured); err != nil {

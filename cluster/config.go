@@ -161,7 +161,8 @@ type Config struct {
 	Elapsed func() time.Duration
 	Wall    func() time.Time
 
-	// Adapter drives software that replicates itself. It takes the place of Runner and Own.
+	// Adapter drives software that replicates itself. It takes the place of Runner and Own, and
+	// OwnProgram and OwnDown are then about it. Capabilities must have adapter=yes and owner=yes.
 	Adapter holder.Adapter
 	// Own runs the node's service for the chains that it owns. nil = it owns none.
 	Own holder.Own
@@ -264,6 +265,9 @@ func (c Config) Validate() error {
 	}
 	if err := c.validateServiceCheck(); err != nil {
 		return err
+	}
+	if c.Adapter != nil && (c.Runner != nil || c.Own != nil) {
+		return errors.New("adapter: cannot be combined with Runner or Own: it takes their place")
 	}
 	if c.MaxPulls < 1 {
 		return fmt.Errorf("max-pulls: %d is less than 1", c.MaxPulls)

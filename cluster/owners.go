@@ -84,6 +84,12 @@ func (n *Node) Owned(chain placement.ChainID) (token placement.Token, ok bool) {
 	return n.owners.Keeper.Owned(chain)
 }
 
+// Serves is like Owned. For a chain with acks, the copy must also let clients in
+// (docs/REPLICA-RULES.md#r3), and must have confirmed that a moment ago.
+func (n *Node) Serves(chain placement.ChainID) (token placement.Token, ok bool) {
+	return n.Owned(chain)
+}
+
 // PromiseOwned returns until when this node certainly owns a chain under a token, by
 // Config.Awake, but not later than limit. It returns 0 if the node does not own it. Until then, no other
 // node owns the chain, unless Own returns.

@@ -1,0 +1,185 @@
+package placement
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Fresh reports whether the leader has lately heard that s still holds. Nodes say so twice a second.
+// s may be nil.
+func (s *Standing) Fresh(now Time) bool { return s != nil && now.Sub(s.Heard) <= LagSmall }
+
+// Seals returns the seals of the vacant chain c, by node: those of its members or, before the first
+// grant, of the copies that are wanted. A seal stays valid when its node fails.
+func (v *View) Seals(c *Chain, standings Standings) []Seal {
+	r := v.Replication(c.ID)
+	var seals []Seal
+	for _, node := range r.Asked(c) {
+		if s := standings.Of(c.ID, node); s != nil && s.Sealed >= r.Seal && s.Position != nil {
+			seals = append(seals, Seal{Node: node, Address: s.Address, Position: *s.Position})
+		}
+	}
+	return seals
+}
+
+// Asked returns the nodes whose seals count for c, sorted. r may be nil.
+func (r *Replication) Asked(c *Chain) []NodeID {
+	if r == nil {
+		return nil
+	}
+	var nodes []NodeID
+	for _, m := range r.Members {
+		nodes = append(nodes, m.Node)
+	}
+	for i := range c.Holders {
+		if node := c.Holders[i].Node; len(r.Members) == 0 && c.Wanted(node) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
+// NextPrimary returns the seal of the best primary for the vacant chain c, or nil
+// (docs/REPLICA-RULES.md#r2). Of the copies that [Replication.MayLead], it prefers one that has not given
+// the chain up lately, then the highest position, then the successor, and then as [View.NextOwner] does.
+// owned returns how much a node would own with c, or -1 if it cannot become an owner now.
+func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal {
+	o := v.Owner(c.ID)
+	var best *Seal
+	var least ownerRank
+	for i := range seals {
+		s, n := &seals[i], v.Node(seals[i].Node)
+		if !n.HasAdapter() || n.State != NodeAlive || !o.Replication.MayLead(s.Node, seals) {
+			continue
+		}
+		count := owned(n)
+		if count < 0 {
+			continue
+		}
+		rank := v.ownerRank(c, o, n)
+		rank.leaves = rank.leaves || !c.Wanted(n.ID)
+		rank.load = float64(count) / max(n.Weight.Float(), 1e-6)
+		if best != nil {
+			order := cmp.Or(cmp.Compare(least.failures, rank.failures), s.Position.Compare(best.Position))
+			if order < 0 || order == 0 && s.Node != o.To && (best.Node == o.To || !rank.before(least)) {
+				continue
+			}
+		}
+		best, least = s, rank
+	}
+	return best
+}
+
+// MaySucceed checks whether the copy on node is fit to take over from the primary of c
+// (docs/REPLICA-RULES.md#r5): it is a member, follows the primary, and lags by at most [LagSmall]. What was
+// not heard lately does not count. If it is fit, MaySucceed also returns its lag. It checks nothing that
+// [View.MayOwn] checks, and accepts every node if c has no acks. now is the leader's time.
+func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) (time.Duration, Verdict) {
+	r, o := v.Replication(c.ID), v.Owner(c.ID)
+	if r == nil {
+		return 0, Verdict{}
+	}
+	unfit := func(why string) (time.Duration, Verdict) {
+		return 0, Refuse(IneligibleTarget, "node %s cannot take over chain %s: %s", node, c.ID, why)
+	}
+	primary, own := standings.Of(c.ID, o.Node), standings.Of(c.ID, node)
+	switch {
+	case o.Vacant():
+		return 0, Refuse(NoOwner, "chain %s has no owner", c.ID)
+	case node == o.Node:
+		return 0, Refuse(StaleDecision, "node %s owns chain %s already", node, c.ID)
+	case r.Member(node) == nil:
+		return unfit("its copy is not a member")
+	case !own.Fresh(now):
+		return unfit("it has not reported its position lately")
+	case own.Error != "":
+		return unfit("its step fails: " + own.Error)
+	case own.Position == nil:
+		return unfit("it has lost its data, and is not full again")
+	case !primary.Fresh(now) || primary.Leads != o.Token || primary.Error != "":
+		return unfit(fmt.Sprintf("the primary on node %s has not reported its lag lately", o.Node))
+	}
+	i := slices.IndexFunc(primary.Lags, func(l Lag) bool { return l.Node == node })
+	switch {
+	case i < 0:
+		return unfit("it is not connected to the primary")
+	case primary.Lags[i].Time > LagSmall:
+		return unfit(fmt.Sprintf("it lags by %v, and at most %v is allowed", primary.Lags[i].Time.Round(100*time.Millisecond), LagSmall))
+	case own.Position.Token != o.Token:
+		return unfit("it does not have the primary's first write yet")
+	}
+	return primary.Lags[i].Time, Verdict{}
+}
+
+// WhyNoPrimary is [View.WhyVacant] for a chain with acks. It names the nodes whose seals are missing, and
+// why, and the operator's command if nothing else helps (docs/REPLICA-RULES.md#r7). With nil standings, it
+// says what the state shows, and now does not matter; otherwise now is the leader's time.
+func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
+	r := v.Replication(c.ID)
+	if r == nil {
+		return v.WhyVacant(c)
+	}
+	command := fmt.Sprintf("run: holdfast chain grant %s --allow-data-loss", c.ID)
+	if r.Doubted {
+		return "its members may be outdated after a recovery or a restore; " + command
+	}
+	seals, asked := v.Seals(c, standings), r.Asked(c)
+	var proven, missing []string
+	possible := slices.Clone(seals) // if all answer that still can, and have everything
+	for _, node := range asked {
+		sealed := slices.ContainsFunc(seals, func(s Seal) bool { return s.Node == node })
+		why, final := v.whySilent(node, standings.Of(c.ID, node), r.Seal, now)
+		switch {
+		case r.MayLead(node, seals) && why == "":
+			return "a new owner is being chosen"
+		case r.MayLead(node, seals):
+			proven = append(proven, fmt.Sprintf("%s (%s)", node, why))
+		case sealed:
+		case standings == nil && v.Node(node) != nil && v.Node(node).State == NodeAlive:
+			missing = append(missing, string(node))
+		default:
+			missing = append(missing, fmt.Sprintf("%s (%s)", node, cmp.Or(why, "has not sealed yet")))
+		}
+		if !sealed && !final {
+			possible = append(possible, Seal{Node: node, Position: Position{Token: r.Seal + 1}})
+		}
+	}
+	list := strings.Join(missing, ", ")
+	switch {
+	case len(r.Members) == 0 && slices.ContainsFunc(seals, func(s Seal) bool { return s.Position != Position{} }):
+		return "it has had no primary, but a copy is not empty; " + command
+	case len(r.Members) == 0 && len(asked) <= r.Acks:
+		return fmt.Sprintf("its first primary needs copies on nodes with an adapter: it has %d of %d", len(asked), r.Acks+1)
+	case len(proven) > 0 && len(missing) == 0:
+		return "it waits for a copy that has every confirmed write: " + strings.Join(proven, ", ")
+	case len(r.Members) == 0:
+		return "its first primary waits for the seal of " + list
+	case !slices.ContainsFunc(possible, func(s Seal) bool { return r.MayLead(s.Node, possible) }):
+		return fmt.Sprintf("too few copies can seal: %s; %s", list, command)
+	}
+	return "it waits for the seal of " + strings.Join(append(missing, proven...), ", ")
+}
+
+// whySilent returns why a node with the standing s cannot seal or lead now, or "". final says that
+// waiting does not help.
+func (v *View) whySilent(node NodeID, s *Standing, seal Token, now Time) (why string, final bool) {
+	switch n := v.Node(node); {
+	case n == nil || n.State == NodeLeft:
+		return "has left the cluster", true
+	case s != nil && s.Sealed >= seal && s.Position == nil:
+		return "has lost its data", true
+	case n.State == NodeSick:
+		return "is sick", false
+	case n.State != NodeAlive || s != nil && !s.Fresh(now):
+		return "unreachable", false
+	case !n.HasAdapter():
+		return "runs no adapter", false
+	case s != nil && s.Error != "":
+		return "its step fails: " + s.Error, false
+	}
+	return "", false
+}

@@ -49,6 +49,8 @@ type Agent struct {
 	killed context.Context // canceled by Kill
 	kill   context.CancelFunc
 
+	adapter *supervise.Adapter // nil without an AdapterCommand
+
 	sharesVolume   bool       // the content is on the volume of the data directory
 	earlyDataBytes int64      // cluster.Node.DataBytes until there is a node
 	stopping       chan error // size 1: the agent has begun to stop, after this failure if any
@@ -67,9 +69,7 @@ func New(cfg Config) (*Agent, error) {
 	a.log, a.stopping = a.cfg.Logger, make(chan error, 1)
 	a.scorer.Install(a.cfg.Scorer)
 	a.killed, a.kill = context.WithCancel(context.Background())
-	if cfg.Service != "" {
-		a.desk = supervise.NewDesk(supervise.DeskConfig{Awake: a.awake, Promise: a.promiseOwned, Load: a.reportLoads, Lease: a.leaseTTL})
-	}
+	a.prepareProgram()
 	// Run creates the actual node, because it needs the address of the API. This one only
 	// checks the configuration early.
 	var err error
@@ -266,9 +266,7 @@ func (a *Agent) assemble() (*running, error) {
 	if a.cfg.ExternalRunner {
 		c.Runner = b
 	}
-	if a.desk != nil {
-		c.Program = a.desk
-	}
+	a.serveProgram(&c)
 	if a.cfg.filestore() {
 		r.content = content.New(placement.NodeID(a.cfg.Node), b, a.store, r.node.PullTransport())
 		c.Content = r.content
@@ -327,6 +325,7 @@ func (r *running) run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		r.node.YieldOwned(r.agent.killed) // the service may save its state through this API
+		r.awaitPrimaries()
 		service.stop()
 		log.Info("shutting down: refusing new requests and finishing those in progress")
 		endWorkers()

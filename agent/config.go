@@ -63,7 +63,7 @@ type Config struct {
 	// runs it like Service; docs/ADAPTERS.md says how it learns its steps. Only on Linux.
 	AdapterCommand string
 	// Supervisor are the arguments with which this executable calls [supervise.Main] with
-	// two more arguments. Required with Service.
+	// two more arguments. Required with Service and AdapterCommand.
 	Supervisor []string
 	// MaxPulls limits how many copies are made concurrently. Default 2.
 	MaxPulls int
@@ -212,6 +212,10 @@ func (c Config) validateAdapter() error {
 		return invalid("adapter", "cannot be combined with a service: the adapter acts for the chains that the node owns")
 	case c.ServiceCheck != "":
 		return invalid("adapter", "cannot be combined with service-check: each step checks a copy's server")
+	case c.AdapterCommand != "" && len(c.Supervisor) == 0:
+		return invalid("adapter", "requires Supervisor")
+	case c.AdapterCommand != "" && runtime.GOOS != "linux":
+		return invalid("adapter", "not supported on %s: only Linux tells when all processes of a program have ended", runtime.GOOS)
 	}
 	return nil
 }
@@ -322,6 +326,9 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	n.Own, n.ServiceCheck, n.Adapter = c.Own, c.ServiceCheck, c.Adapter
 	if a.desk != nil {
 		n.Own, n.OwnProgram, n.OwnDown = a.desk.Own, true, a.desk.Down
+	}
+	if a.adapter != nil {
+		n.Adapter, n.OwnProgram, n.OwnDown = a.adapter, true, a.adapter.Down
 	}
 	measured, err := a.measureRoom()
 	if err != nil {

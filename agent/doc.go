@@ -17,7 +17,8 @@
 // runs the node.
 //
 // It stops in this order:
-//  1. your service, for the chains that this node owns: it can still use the API;
+//  1. your service, for the chains that this node owns: it can still use the API. An adapter
+//     stays for up to 3 s more, until its chains have new primaries;
 //  2. the API port, and content for other nodes: requests in progress are finished, and
 //     new ones go to other nodes;
 //  3. the node, which transfers leadership while it still serves forwarded writes;

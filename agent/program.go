@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"os"
@@ -9,8 +10,70 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent/supervise"
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
+
+// prepareProgram creates what answers the program of Service or AdapterCommand.
+func (a *Agent) prepareProgram() {
+	cfg := supervise.DeskConfig{Awake: a.awake, Promise: a.promiseOwned, Load: a.reportLoads, Lease: a.leaseTTL}
+	if a.cfg.Service != "" {
+		a.desk = supervise.NewDesk(cfg)
+	}
+	if a.cfg.AdapterCommand != "" {
+		a.adapter = supervise.NewAdapter(cfg, a.log)
+	}
+}
+
+// serveProgram lets the API answer that program.
+func (a *Agent) serveProgram(c *server.Config) {
+	if a.desk != nil {
+		c.Program = a.desk
+	}
+	if a.adapter != nil {
+		c.Adapter = a.adapter
+	}
+}
+
+// Times for which an agent with an adapter stays after it has given back its chains. The leader waits for
+// seals for up to 2 s.
+const (
+	primariesTimeout = 3 * time.Second
+	primariesPoll    = 20 * time.Millisecond
+)
+
+// awaitPrimaries keeps this node's copies running while their chains are vacant, because the next primary may
+// need their seals (docs/REPLICA-RULES.md#r2).
+func (r *running) awaitPrimaries() {
+	a := r.agent
+	if !a.cfg.hasAdapter() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(a.killed, primariesTimeout)
+	defer cancel()
+	for {
+		chain := vacantWith(&r.node.View().View, placement.NodeID(a.cfg.Node))
+		if chain == "" {
+			return
+		}
+		if !wait.Sleep(ctx, primariesPoll) {
+			a.log.Warn("stopping the copies, although a chain has no primary and may need their seals", "chain", chain)
+			return
+		}
+	}
+}
+
+// vacantWith returns a vacant chain with a member on node, or "".
+func vacantWith(v *placement.View, node placement.NodeID) (found placement.ChainID) {
+	v.OwnedOn("").Ascend("", func(chain placement.ChainID, _ struct{}) bool {
+		if v.Replication(chain).Member(node) != nil {
+			found = chain
+		}
+		return found == ""
+	})
+	return found
+}
 
 // promiseOwned implements [supervise.DeskConfig.Promise].
 func (a *Agent) promiseOwned(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration {
@@ -27,7 +90,7 @@ func (a *Agent) reportLoads(loads []api.ChainLoad) {
 	}
 }
 
-// userProgram is the program of Config.Service while the agent runs. It is nil without one.
+// userProgram is the program of Config.Service or AdapterCommand while the agent runs. It is nil without one.
 type userProgram struct {
 	log    *slog.Logger
 	end    context.CancelFunc // with SIGTERM
@@ -38,17 +101,21 @@ type userProgram struct {
 // startProgram starts the program once the node has locked its data directory.
 func (r *running) startProgram() *userProgram {
 	a := r.agent
-	if a.desk == nil {
+	if a.desk == nil && a.adapter == nil {
 		return nil
 	}
 	ctx, end := context.WithCancel(context.Background())
 	now, endNow := context.WithCancel(a.killed)
 	p := &userProgram{log: a.log, end: end, endNow: endNow, ended: make(chan struct{})}
 	runner := supervise.Runner{
-		Command: a.cfg.Service, Supervisor: a.cfg.Supervisor, DataDir: a.cfg.DataDir, Environ: a.programEnviron(),
-		Output: os.Stderr, Desk: a.desk, Logger: a.log,
+		Command: cmp.Or(a.cfg.Service, a.cfg.AdapterCommand), Supervisor: a.cfg.Supervisor, DataDir: a.cfg.DataDir,
+		Environ: a.programEnviron(), Output: os.Stderr, Desk: a.desk, Adapter: a.adapter, Logger: a.log,
 	}
-	r.parts.Go(func() { a.desk.Run(now) })
+	if a.desk != nil {
+		r.parts.Go(func() { a.desk.Run(now) })
+	} else {
+		r.parts.Go(func() { a.adapter.Run(now) })
+	}
 	go func() { // not one of the parts, because a program on a hanging disk may not end
 		defer close(p.ended)
 		select {

@@ -32,6 +32,8 @@ type Position struct {
 // Steps has the newest step of each copy.
 type Steps struct {
 	Steps []Step `json:"steps"`
+	// Errors say what is wrong with single copies in the request. Their steps have failed.
+	Errors []string `json:"errors,omitempty" required:"false"`
 }
 
 // Step says what a copy must be doing. Carry out each step once; skip those that a newer one has replaced.

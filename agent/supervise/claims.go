@@ -15,12 +15,12 @@ const (
 	pauseMin    = time.Second // between two checks, from which the agent counts as paused
 )
 
-// claim says that a process may be acting for a chain: an answer has listed the chain, and the
+// claim says that a process may be acting for a chain: an answer has allowed that, and the
 // process has not confirmed since that it has stopped. It outlasts the call of Own.
 type claim struct {
 	by       *process
 	until    time.Duration // when the promise is over
-	unlisted uint64        // revision of the first answer that no longer listed the chain; 0 = none
+	unlisted uint64        // revision of a desk's first answer that no longer listed the chain; 0 = none
 }
 
 // claims has what is needed to kill a program in time, and to say why.
@@ -48,14 +48,6 @@ func (c *claims) first() (first *claim) {
 		}
 	}
 	return first
-}
-
-// margin returns by how much an answer is shorter than the promise behind it.
-func (d *Desk) margin() time.Duration {
-	if d.cfg.Lease == nil {
-		return 0
-	}
-	return min(d.cfg.Lease()/marginParts, marginMax)
 }
 
 // validUntil returns when the process that asks needs another answer.
@@ -110,43 +102,12 @@ func (d *Desk) confirm(released []api.OwnedChain, since uint64) {
 	d.arm()
 }
 
-// arm tells the supervisor when to kill the program.
-func (d *Desk) arm() {
-	switch first := d.claims.first(); {
-	case d.claims.alarm == nil:
-	case first == nil:
-		d.claims.alarm(0)
-	default:
-		d.claims.alarm(first.until - d.margin()/killParts)
-	}
-}
-
-// setAlarm sets the function that tells the supervisor when to kill the program.
-func (d *Desk) setAlarm(alarm func(at time.Duration)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.claims.alarm = alarm
-}
-
-// overdue returns why the program was killed at its deadline, and for how many chains it may have
-// been acting.
+// overdue implements client.
 func (d *Desk) overdue() (why string, chains int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.claims.ticked != 0 {
-		d.claims.tick(d.cfg.Awake())
-	}
-	switch first := d.claims.first(); {
-	case first == nil:
-		why = "it confirmed too late that it had stopped"
-	case d.claims.resumed > first.until-d.margin():
-		why = "the agent was paused, so the program could not ask what it owns"
-	case first.by != d.asking:
-		why = "a process that owned chains was replaced by another one, and has not released them"
-	case first.unlisted != 0:
-		why = "it was told to stop acting for a chain, and has not asked again to confirm that"
-	default:
-		why = "it owns chains and has stopped asking for them"
-	}
-	return why, len(d.claims.open)
+	return d.blame(func(first *claim) string {
+		if first.unlisted != 0 {
+			return "it was told to stop acting for a chain, and has not asked again to confirm that"
+		}
+		return "it owns chains and has stopped asking for them"
+	})
 }

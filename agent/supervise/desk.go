@@ -4,13 +4,11 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -40,16 +38,10 @@ type DeskConfig struct {
 
 // Desk tells a program what the node owns. Its methods are safe for concurrent use.
 type Desk struct {
-	cfg DeskConfig
-
-	mu       sync.Mutex
+	watch
 	chains   map[placement.ChainID]*owned
-	asking   *process // the process that may ask; nil = no program runs
 	others   []*process
-	replaced []uuid.UUID // processes that must not ask again, oldest first
-	revision uint64      // of the answer
-	changed  wait.Notifier
-	claims   claims
+	revision uint64 // of the answer
 }
 
 // owned is one call of Own.
@@ -60,15 +52,9 @@ type owned struct {
 	over  chan struct{} // closed when no process acts for the chain
 }
 
-// process is a process of the program that asks. id is zero until it has asked.
-type process struct {
-	id    uuid.UUID
-	until time.Duration // when all promises to it are over
-}
-
 // NewDesk returns a desk without a program. Call Run, and Started for each program.
 func NewDesk(cfg DeskConfig) *Desk {
-	return &Desk{cfg: cfg, chains: map[placement.ChainID]*owned{}, revision: 1, claims: claims{open: map[api.OwnedChain]*claim{}}}
+	return &Desk{watch: newWatch(cfg), chains: map[placement.ChainID]*owned{}, revision: 1}
 }
 
 // Own implements [holder.Own]. It returns when no process acts for the chain.
@@ -124,9 +110,9 @@ func (d *Desk) update(to uint64) {
 func (d *Desk) Ask(ctx context.Context, in *api.OwnershipRequest, since uint64, patience time.Duration) (*api.Ownership, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	id, err := uuid.Parse(in.Process)
-	if err != nil || id == uuid.Nil {
-		return nil, api.InvalidField("process", "process: %.80q is not a random UUID", in.Process)
+	id, err := parseProcess(in.Process)
+	if err != nil {
+		return nil, err
 	}
 	if err := d.admit(id); err != nil {
 		return nil, err
@@ -153,15 +139,11 @@ func (d *Desk) Ask(ctx context.Context, in *api.OwnershipRequest, since uint64, 
 
 // admit makes the process with that id the one that asks. Only the newest one may ask.
 func (d *Desk) admit(id uuid.UUID) error {
-	switch p := d.asking; {
-	case p != nil && p.id == id:
-		return nil
-	case p == nil:
-		return api.NewProblem(api.NotReady, "the agent is not running its program at the moment: retry soon")
-	case slices.Contains(d.replaced, id):
-		return api.NewProblem(api.StaleProcess, "process %s was replaced by %s and owns nothing: end it", id, p.id)
-	case p.id == uuid.Nil:
-		p.id = id
+	switch isNew, err := d.recognize(id); {
+	case !isNew:
+		return err
+	case d.asking.id == uuid.Nil:
+		d.asking.id = id
 		d.update(0)
 	default:
 		d.replace(&process{id: id})
@@ -175,11 +157,8 @@ func (d *Desk) admit(id uuid.UUID) error {
 func (d *Desk) replace(by *process) {
 	if p := d.asking; p != nil && p.id != uuid.Nil {
 		d.others = append(d.others, p)
-		if d.replaced = append(d.replaced, p.id); len(d.replaced) > replacedMax {
-			d.replaced = d.replaced[1:]
-		}
 	}
-	d.asking = by
+	d.setAsking(by)
 	d.update(0)
 }
 

@@ -6,6 +6,10 @@
 // A chain is given back when the program releases it, when all processes of the program are
 // gone, or when the last promise is over.
 //
+// An [Adapter] does the same for a program that drives software which replicates itself: it is the
+// node's [holder.Adapter], and passes each step on to the program. It makes no promises to the program,
+// which has no clock, but keeps them for each copy that lets clients in.
+//
 // A [Runner] starts the program under a supervisor, a process of its own that runs
 // [Main]. The supervisor adopts all descendants of the program, so it knows when none is
 // left. If the agent dies, it kills them and records that in the data directory, and the next

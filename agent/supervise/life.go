@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 )
 
@@ -20,11 +18,7 @@ func (d *Desk) Started() {
 }
 
 // Down reports whether no program asks what it owns: it is starting, has ended, or hangs.
-func (d *Desk) Down() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.asking == nil || d.asking.id == uuid.Nil || d.cfg.Awake() >= d.asking.until
-}
+func (d *Desk) Down() bool { return d.down() }
 
 // Ended gives all chains back, because no process of the program is left.
 func (d *Desk) Ended() (chains int) {

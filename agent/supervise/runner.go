@@ -26,7 +26,7 @@ const (
 // statusOverdue is the status of a program that its supervisor has killed at its deadline.
 const statusOverdue = "killed before its lease ended"
 
-// Runner keeps a program running. All fields are required.
+// Runner keeps a program running. All fields are required, but only one of Desk and Adapter.
 type Runner struct {
 	// Command is the command line of the program, for /bin/sh.
 	Command string
@@ -38,14 +38,33 @@ type Runner struct {
 	Output     *os.File // for what the program prints
 	Desk       *Desk
 	Logger     *slog.Logger
+	Adapter    *Adapter
+}
+
+// client answers the requests of a program, and follows its life.
+type client interface {
+	Started()
+	Ended() (chains int)
+	Lost(ctx context.Context)
+	// overdue returns why the program was killed at its deadline, and for how many chains it may have
+	// been acting.
+	overdue() (why string, chains int)
+}
+
+func (r *Runner) client() (client, *watch) {
+	if r.Adapter != nil {
+		return r.Adapter, &r.Adapter.watch
+	}
+	return r.Desk, &r.Desk.watch
 }
 
 // Run starts the program, and again whenever it ends, until ctx ends. Then the program gets
 // SIGTERM, and is killed when it takes too long or when now ends. Run returns when it has ended.
 func (r *Runner) Run(ctx, now context.Context) {
+	client, _ := r.client()
 	for failures := 1; ; failures++ {
 		began := time.Now()
-		r.Desk.Started()
+		client.Started()
 		status, gone := r.once(ctx, now)
 		if ctx.Err() != nil || now.Err() != nil {
 			r.Logger.Info("the program has ended", "status", status)
@@ -58,7 +77,7 @@ func (r *Runner) Run(ctx, now context.Context) {
 		r.Logger.Warn("the program has ended; starting it again", "status", status, "in", pause.Round(time.Millisecond))
 		if !gone {
 			killLeft(r.DataDir)
-			r.Desk.Lost(ctx)
+			client.Lost(ctx)
 		}
 		if !wait.Sleep(ctx, pause) {
 			return
@@ -69,6 +88,7 @@ func (r *Runner) Run(ctx, now context.Context) {
 // once runs the program once. gone reports whether none of its processes is left; then its
 // chains have been given back.
 func (r *Runner) once(ctx, now context.Context) (status string, gone bool) {
+	client, watch := r.client()
 	cmd := exec.CommandContext(context.Background(), "/proc/self/exe", append(append([]string(nil), r.Supervisor...), r.DataDir, r.Command)...)
 	cmd.Env, cmd.Stderr = r.Environ, r.Output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C must not reach the program before it has been asked to yield
@@ -78,8 +98,8 @@ func (r *Runner) once(ctx, now context.Context) (status string, gone bool) {
 	}
 	defer deadline.Close()
 	cmd.ExtraFiles = []*os.File{deadline}
-	r.Desk.setAlarm(func(at time.Duration) { setAlarm(deadline, at, r.Desk.cfg.Awake) })
-	defer r.Desk.setAlarm(nil)
+	watch.setAlarm(func(at time.Duration) { setAlarm(deadline, at, watch.cfg.Awake) })
+	defer watch.setAlarm(nil)
 	orders, err := cmd.StdinPipe()
 	if err != nil {
 		return err.Error(), false
@@ -94,9 +114,9 @@ func (r *Runner) once(ctx, now context.Context) (status string, gone bool) {
 	defer context.AfterFunc(ctx, func() { _, _ = io.WriteString(orders, "stop\n") })() // it may have ended
 	defer context.AfterFunc(now, func() { orders.Close() })()
 	status, err = bufio.NewReader(answer).ReadString('\n')
-	why, chains := r.Desk.overdue()
+	why, chains := client.overdue()
 	if err == nil {
-		r.Desk.Ended() // before the supervisor has written its record
+		client.Ended() // before the supervisor has written its record
 	} else {
 		killSession(cmd.Process.Pid) // before Wait, after which another process may get that id
 	}

@@ -112,6 +112,11 @@ func (c *Client) Ownership(ctx context.Context, node string, ask api.OwnershipRe
 	return get[api.Ownership](ctx, c, newCall(http.MethodPost, nodePath(node)+"/ownership", opts).with(ask))
 }
 
+// Steps tells a node how far the copies of its adapter are, and returns what they must do. Send it to that node.
+func (c *Client) Steps(ctx context.Context, node string, ask api.AdapterRequest, opts ...CallOption) (*api.Steps, error) {
+	return get[api.Steps](ctx, c, newCall(http.MethodPost, nodePath(node)+"/steps", opts).with(ask))
+}
+
 // Orphans returns the copies on a node that are kept until an operator adopts or deletes them.
 func (c *Client) Orphans(ctx context.Context, node string, p Page, opts ...CallOption) (*api.OrphanList, error) {
 	return get[api.OrphanList](ctx, c, newCall(http.MethodGet, nodePath(node)+"/orphans", opts).

@@ -139,6 +139,7 @@ func TestRoles(t *testing.T) {
 		"DELETE /v1/nodes/{id}":                 api.RoleOperate,
 		"POST /v1/nodes/{id}/reports":           api.RoleOperate,
 		"POST /v1/nodes/{id}/ownership":         api.RoleOperate,
+		"POST /v1/nodes/{id}/steps":             api.RoleOperate,
 		"POST /v1/pools/{pool}/sync":            api.RoleOperate,
 		"POST /v1/pools/{pool}/lookup":          api.RoleOperate,
 		"PUT /v1/pools/{pool}":                  api.RoleOperate,

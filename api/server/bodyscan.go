@@ -52,7 +52,7 @@ type pathStep struct {
 func newBodyScanner(text []byte, into any, fields *fieldTable) *bodyScanner {
 	s := &bodyScanner{text: text, fields: fields, entriesMax: limits.JSONEntries, cost: int64(len(text))}
 	switch into.(type) {
-	case *api.Reports, *api.OwnershipRequest, *api.SyncRequest: // they list all chains of a node or worker
+	case *api.Reports, *api.OwnershipRequest, *api.AdapterRequest, *api.SyncRequest: // they list all chains of a node or worker
 		s.entriesMax = math.MaxInt
 	}
 	return s

@@ -123,13 +123,14 @@ func (s *Server) limitsOf(r *http.Request) *portLimits {
 	return s.clients
 }
 
-// acquire counts the request towards its limit until release. Probes are not limited.
+// acquire counts the request towards its limit until release. Probes are not limited. Nor is the
+// node's adapter: if clients could keep it from asking, its servers would be killed.
 func (x *exchange) acquire() *api.Problem {
 	l := x.server.limitsOf(x.r)
 	_, open := x.route.requiredRole()
 	x.bodies = l.bodies
 	switch {
-	case x.route.path == "/livez" || x.route.path == "/readyz":
+	case x.route.path == "/livez" || x.route.path == "/readyz" || x.route.path == stepsPath:
 		return nil
 	case open:
 		x.slot = l.pages

@@ -19,6 +19,7 @@ func (s *Server) addRoutes() {
 	s.addPlanRoutes()
 	s.addRunnerRoutes()
 	s.addOwnershipRoute()
+	s.addStepsRoute()
 	s.addWorkerRoutes()
 	s.addChainRoutes()
 	s.addPoolRoutes()

@@ -140,6 +140,7 @@ type Config struct {
 	Content    Content   // nil: this node stores no content
 	Runner     Runner    // nil: no external program makes this node's copies
 	Program    Program   // nil: this node owns nothing, or its service is in this process
+	Adapter    Adapter   // nil: this node has no adapter, or it is in this process
 	Workers    Workers   // nil: this node serves no workers
 	// LeaderTime returns the present cluster time, or Never if this node does not lead. Optional.
 	LeaderTime func() placement.Time

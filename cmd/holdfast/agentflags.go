@@ -36,7 +36,7 @@ type agentFlags struct {
 	httpTLSCert, httpTLSKey, authFile      string
 	insecure, voter                        bool
 	logLevel, logFormat                    string
-	serviceCheck                           string
+	serviceCheck, adapter                  string
 	testService                            string
 	writeDelay                             time.Duration
 }
@@ -54,6 +54,7 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.StringVar(&v.serviceAddr, "service-addr", "", "`HOST:PORT` of your own service on this machine; the API shows it with each copy")
 	f.StringVar(&v.service, "service", "", "`COMMAND` that the agent runs, and restarts when it ends: a program that may act alone for the chains that this node owns. It asks the API what they are. Only on Linux")
 	f.StringVar(&v.serviceCheck, "service-check", "", "`CHECK` of the program's health, which other nodes make at --service-addr: a path such as /healthz, or tcp to connect only. A node that fails it hands over its chains")
+	f.StringVar(&v.adapter, "adapter", "", "`COMMAND` that the agent runs, and restarts when it ends: a program that drives software which replicates itself, such as Redis. The node then holds the chains with --acks, and no others. Only on Linux")
 	f.StringVar(&v.cluster, "cluster", "holdfast", "`NAME` of the cluster; nodes of other clusters are refused")
 	f.IntVar(&v.expect, "bootstrap-expect", 0, "`NUMBER` of nodes that found a new cluster together: 1, 3 or 5; 0 to join an existing one")
 	f.StringSliceVar(&v.join, "join", nil, "`HOST:PORT` of the node port of another node; retried until it answers (repeatable)")
@@ -116,7 +117,7 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 	cfg = agent.Config{
 		Node: v.nodeID, DataDir: v.dataDir, Cluster: v.cluster, BootstrapExpect: v.expect, Join: v.join, NonVoter: !v.voter,
 		Listen: v.listen, Advertise: v.advertise, HTTP: v.http, HTTPAdvertise: v.httpAdvertise, ServiceAddr: v.serviceAddr, Service: v.service, Supervisor: []string{superviseName, "--"},
-		ServiceCheck: v.serviceCheck, HTTPHosts: v.httpHosts,
+		ServiceCheck: v.serviceCheck, AdapterCommand: v.adapter, HTTPHosts: v.httpHosts,
 		TLSCA: v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
 		GossipKeyFile: v.gossipKeyFile, AuthFile: v.authFile, Insecure: v.insecure,
 		ExternalRunner: v.runner == "external", MaxPulls: v.maxPulls, ContentDir: v.contentDir, ReplaceContentDir: v.replaceContentDir,

@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/agent/supervise"
 )
 
-// superviseName is the command with which an agent runs the program of --service.
+// superviseName is the command with which an agent runs the program of --service or --adapter.
 const superviseName = "supervise"
 
 func superviseCommand() *cobra.Command {

@@ -36,6 +36,14 @@ AT_ONCE  ?= 2
 BUSY     ?= 10m
 HOLDFAST ?= $(BINARY)
 TENANTS  ?= bin/tenants
+# For make replicas and make replicas-rivals, where TENANTS is a number (20), and FAULTS is 100: the
+# stores, the time after which a silent primary counts as dead, and a choice of faults.
+STORE    ?= redis,postgres
+LEASE    ?= 3s
+KINDS    ?=
+given     = $(if $(filter file,$(origin $(1))),$(2),$($(1)))
+REPLICAS  = $(GO) build -C e2e/replicas -o $(CURDIR)/bin/replicas . && \
+	$(if $(MEMORY),TMPDIR=$(MEMORY)) bin/replicas -root . -holdfast $(HOLDFAST) -store $(STORE) -lease $(LEASE) -kinds '$(KINDS)'
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 BINARY   := bin/holdfast
@@ -57,7 +65,7 @@ export CGO_ENABLED := 0
 export GOFLAGS     := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
 
 # CI installs what some targets need, when the first of them lacks a program.
-DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql
+DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql redis-server haproxy iproute2 python3-psycopg2
 needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-directory debian
 
 # The tools have their own module, so that their dependencies are not ours.
@@ -96,12 +104,12 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim sim-pools prop e2e linear tenants workers disaster rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim sim-pools prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
 	@echo
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build bin/holdfast
 	@echo building $(BINARY)
@@ -163,6 +171,17 @@ tenants: build ## run examples/tenants with random faults for DURATION
 workers: build ## cause FAULTS faults among servers and workers, and count double owners; needs root
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_FAULTS=$(FAULTS) HOLDFAST_SEED=$(SEED) \
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestWorkersUnderFaults$$' ./e2e
+
+replicas: build ## cause FAULTS faults among Redis and PostgreSQL TENANTS, and count lost writes; needs root
+	$(REPLICAS) -tenants $(call given,TENANTS,20) -faults $(call given,FAULTS,100) -seed $(or $(SEED),0)
+
+replicas-rivals: build ## the same, and then with Sentinel and Patroni; prints both side by side
+	$(REPLICAS) -tenants $(call given,TENANTS,20) -faults $(call given,FAULTS,100) -seed $(or $(SEED),0) -rivals
+
+replicas-short: build ## cause each of these faults once, and try the examples with HAProxy; needs root
+	@$(call needs,haproxy)
+	$(GO) test -C e2e/replicas .
+	$(REPLICAS) -tenants 3 -faults 9 -seed $(or $(SEED),1) -examples
 
 disaster: build ## restart examples/tenants at shuffled addresses ten times, then wipe and restore it
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e
@@ -263,6 +282,7 @@ lint: ## run the linters of .golangci.yml, and those for Python and TypeScript
 	$(TOOL) golangci-lint run ./...
 	$(GO) tool -C tools golangci-lint run ./...
 	cd e2e/rival && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
+	cd e2e/replicas && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
 	$(GO) vet -C examples/tenants -tags $(TAGS) .
 	$(GO) vet -C examples/rooms .

@@ -1,0 +1,219 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+)
+
+const (
+	nodePort = 7400
+	httpPort = 7401
+	reason   = "a test of faults"
+)
+
+// holdfast has servers on the control machines, and agents with an example's adapter on the data machines.
+type holdfast struct {
+	*site
+	servers []*client.Client // one for each control machine
+
+	mu     sync.Mutex
+	agents map[*machine]*os.Process
+	first  int // the server that is asked first
+}
+
+func newHoldfast(s *site) manager { return &holdfast{site: s, agents: map[*machine]*os.Process{}} }
+
+func (h *holdfast) start(ctx context.Context) error {
+	for _, m := range h.control {
+		server, err := client.New([]string{m.address(httpPort)}, client.WithRetry(0))
+		if err != nil {
+			return err
+		}
+		h.servers = append(h.servers, server)
+	}
+	for _, m := range h.machines() {
+		if err := h.boot(ctx, m); err != nil {
+			return err
+		}
+	}
+	// Only the lease shortens a failover. The rest lets drains and balance keep up with the faults.
+	if err := h.insist(ctx, "config", "set", fmt.Sprint("lease_ttl=", h.lease), "drop_grace=0s", "cooldown=30s",
+		"owner_cooldown=10s", "node_moves_in_max=4", "node_moves_out_max=8"); err != nil {
+		return err
+	}
+	for _, m := range h.data {
+		if err := h.awaitNode(ctx, m, "alive", func(n *api.Node) bool { return n.State == "alive" }); err != nil {
+			return err
+		}
+	}
+	for _, t := range h.tenants {
+		if err := h.insist(ctx, "chain", "create", t.name, "--acks", "1"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *holdfast) adapter() string {
+	return filepath.Join(h.root, "examples", h.store.name(), "adapter.py")
+}
+
+func (h *holdfast) boot(_ context.Context, m *machine) error {
+	// The profile allows short leases: one lasts at least six heartbeat timeouts.
+	args := []string{
+		h.holdfast, "agent", "--node-id", m.name, "--data-dir", filepath.Join(m.dir, "agent"), "--insecure",
+		"--listen", m.address(nodePort), "--http", m.address(httpPort), "--profile", "local",
+	}
+	for _, server := range h.control {
+		args = append(args, "--join", server.address(nodePort))
+	}
+	if slices.Contains(h.control, m) {
+		args = append(args, "--bootstrap-expect", "3")
+	} else {
+		command := fmt.Sprintf("exec /usr/bin/python3 %q %q %s", h.adapter(), m.copies, m.host)
+		args = append(args, "--voter=false", "--adapter", command)
+	}
+	agent, err := m.spawn("agent", args...)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.agents[m] = agent
+	return err
+}
+
+func (h *holdfast) isAdapter(p process) bool { return len(p.args) > 1 && p.args[1] == h.adapter() }
+
+// ask calls f with a server. After a failure, the next call uses another one.
+func ask[T any](ctx context.Context, h *holdfast, f func(context.Context, *client.Client) (T, error)) (T, error) {
+	h.mu.Lock()
+	i := h.first
+	h.mu.Unlock()
+	limited, cancel := context.WithTimeout(ctx, askTimeout/2)
+	defer cancel()
+	answer, err := f(limited, h.servers[i])
+	if err != nil && ctx.Err() == nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.first = (i + 1) % len(h.servers)
+	}
+	return answer, err
+}
+
+func (h *holdfast) chain(ctx context.Context, t tenant) (*api.Chain, error) {
+	return ask(ctx, h, func(ctx context.Context, c *client.Client) (*api.Chain, error) { return c.Chain(ctx, t.name) })
+}
+
+func (h *holdfast) primary(ctx context.Context, t tenant) (endpoint, error) {
+	chain, err := h.chain(ctx, t)
+	if err != nil {
+		return endpoint{}, err
+	}
+	if chain.Owner == nil {
+		return endpoint{}, errors.New("it is vacant")
+	}
+	return endpoint{address: chain.Owner.Address}, nil
+}
+
+func (h *holdfast) copies(ctx context.Context, t tenant) ([]copyState, error) {
+	chain, err := h.chain(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	r := chain.Replication
+	if chain.Owner == nil || chain.Owner.State != "active" || r == nil || r.Serving == nil || !*r.Serving {
+		return nil, errors.New("no primary serves")
+	}
+	var copies []copyState
+	for _, c := range r.Copies {
+		m := h.data[slices.IndexFunc(h.data, func(m *machine) bool { return m.name == c.Node })]
+		primary := c.Node == chain.Owner.Node
+		follows := c.Role == "replica" && c.LagTime != nil && time.Duration(*c.LagTime) < time.Second
+		copies = append(copies, copyState{
+			machine: m, endpoint: endpoint{address: string(c.Address)}, primary: primary,
+			sound: c.Member && c.Error == "" && c.Position != nil && c.Position.Token == chain.Owner.Token && (primary || follows),
+		})
+	}
+	return copies, nil
+}
+
+func (h *holdfast) leader(ctx context.Context) (leader *machine, err error) {
+	err = await(ctx, func() error {
+		status, err := ask(ctx, h, func(ctx context.Context, c *client.Client) (*api.ClusterStatus, error) {
+			return c.Status(ctx)
+		})
+		for _, m := range h.control {
+			if err == nil && status.Leader != nil && status.Leader.Node == m.name {
+				leader = m
+				return nil
+			}
+		}
+		return errors.Join(errors.New("no leader"), err)
+	})
+	return leader, err
+}
+
+func (h *holdfast) stop(ctx context.Context, m *machine) error {
+	h.mu.Lock()
+	agent := h.agents[m]
+	h.mu.Unlock()
+	if err := agent.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	return await(ctx, m.idle)
+}
+
+func (h *holdfast) drain(ctx context.Context, m *machine) error {
+	if err := h.insist(ctx, "node", "drain", m.name, "--reason", reason); err != nil {
+		return err
+	}
+	return h.awaitNode(ctx, m, "drained", func(n *api.Node) bool { return n.Eligibility == "drained" })
+}
+
+func (h *holdfast) undrain(ctx context.Context, m *machine) error {
+	return h.insist(ctx, "node", "uncordon", m.name, "--reason", reason)
+}
+
+func (h *holdfast) awaitNode(ctx context.Context, m *machine, what string, is func(*api.Node) bool) error {
+	return await(ctx, func() error {
+		node, err := ask(ctx, h, func(ctx context.Context, c *client.Client) (*api.Node, error) { return c.Node(ctx, m.name) })
+		if err == nil && !is(node) {
+			return fmt.Errorf("%s is not %s, but %s and %s, with %+v", m.name, what, node.State, node.Eligibility, node.Holders)
+		}
+		return err
+	})
+}
+
+func (h *holdfast) describe(ctx context.Context, t tenant) string {
+	out, _ := h.command(ctx, "chain", "show", t.name) // the output has the error
+	return out
+}
+
+// insist repeats a command until it succeeds.
+func (h *holdfast) insist(ctx context.Context, args ...string) error {
+	return await(ctx, func() error {
+		if out, err := h.command(ctx, args...); err != nil {
+			return fmt.Errorf("holdfast %s: %w: %s", strings.Join(args, " "), err, out)
+		}
+		return nil
+	})
+}
+
+func (h *holdfast) command(ctx context.Context, args ...string) (string, error) {
+	var addresses []string
+	for _, m := range h.control {
+		addresses = append(addresses, m.address(httpPort))
+	}
+	out, err := exec.CommandContext(ctx, h.holdfast, append(args, "--addr", strings.Join(addresses, ","))...).CombinedOutput()
+	return string(out), err
+}

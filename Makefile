@@ -55,7 +55,7 @@ LEVELS   := a64941d92af28f9536fddf64ca23598de7edae0e b6b566128fe5c53b2d182c8b3e5
 	2b53c68d5aa8e9a6b93010e91d0be2e946c4eaa1 82eb9e15b6252b6f0294fb72f2348276a5f174b9 \
 	0a9424fa53d7ceb4f94b795db5253e004010da11 1173e33f5f9497b00dc53a7bf711f9a8b1ae33c9 \
 	1baf355ce93c416ff09cef863cf5c69480443f13 09d06523dc6060401d73af65cce3e1bef74c6fc4 \
-	8c00cbac05162f35bcded4a1c84c0e33d51ee1e2
+	8c00cbac05162f35bcded4a1c84c0e33d51ee1e2 a7c7e38b393dcc2db817cbff1212de84255f9d7a
 OLD_BINS := $(LEVELS:%=$(BINARY)-%)
 # The release. make compat checks that this tree keeps what it offered.
 RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11

@@ -20,6 +20,9 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 	if old == nil {
 		return unknownChain(b.Chain)
 	}
+	if verdict := old.MayHaveContent(); !verdict.OK() {
+		return refused(verdict)
+	}
 	base := placement.Revision(0)
 	if old.Content != nil {
 		base = old.Content.Version
@@ -83,6 +86,9 @@ func (t *tx) awaitContent(b *AwaitContent) Result {
 	old := t.chain(b.Chain)
 	if old == nil {
 		return unknownChain(b.Chain)
+	}
+	if verdict := old.MayHaveContent(); !verdict.OK() {
+		return refused(verdict)
 	}
 	v := t.live()
 	isNew := old.Content == nil && v.Missing(old) > 0

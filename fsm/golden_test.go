@@ -29,6 +29,7 @@ func samples() []Body {
 		Require: []string{"ssd"}, Prefer: []string{"zone=a"},
 		Spread: placement.SpreadEven, MaxPerZone: 2, AntiAffinity: []string{"team=red"}, Colocate: []string{"chain=c2"}, Near: []string{"zone=b"},
 		Owned: true, Uses: placement.Resources{{Name: "cpu", Amount: 1500}}, Isolate: placement.IsolateRack, Pool: "p",
+		Acks: new(1),
 	}
 	put := PutChain{Chain: "c1", Spec: specToRecord(spec), IfGeneration: 5, CreateOnly: true, From: "n1", KeepOwned: true, KeepUses: true, KeepIsolate: true}
 	announce := &Announce{
@@ -78,6 +79,8 @@ func samples() []Body {
 		&GrantChains{[]Grant{{"c1", 34}}}, &ReleaseChains{34, []WorkerRelease{{"c1", 27, true, 35}}},
 		&RevokeChains{[]Ownership{{"c1", 27}}}, &FreeChains{[]Ownership{{"c1", 27}}}, &UseKeys{"p", []Use{{"key", 34}}},
 		&SetBrake{"p", time.Minute, 36}, &ResumePools{"lineage"},
+		&GrantPrimary{"c1", "n1", 7, "n1:6379", 27, []Seal{{"n2", "n2:6379", 27, 37}}, true},
+		&ChangeMembers{"c1", 27, 38, []Member{{"n3", "n3:6379"}}, []placement.NodeID{"n2"}},
 	}
 }
 
@@ -211,6 +214,7 @@ func atLevel6(body Body) bool {
 	switch b := body.(type) {
 	case *PutChain:
 		b.KeepUses, b.KeepIsolate, b.Spec.Uses, b.Spec.Isolate, b.Spec.Pool = false, false, nil, "", ""
+		b.Spec.Acks = nil
 	case *PutChains:
 		atLevel6(&b.Items[0])
 	case *Announce:
@@ -274,9 +278,9 @@ func TestGoldenLevel9Ops(t *testing.T) {
 	for _, body := range samples() {
 		switch b := body.(type) {
 		case *PutChain:
-			b.Spec.Pool = ""
+			b.Spec.Pool, b.Spec.Acks = "", nil
 		case *PutChains:
-			b.Items[0].Spec.Pool = ""
+			b.Items[0].Spec.Pool, b.Items[0].Spec.Acks = "", nil
 		default:
 			continue
 		}
@@ -285,6 +289,25 @@ func TestGoldenLevel9Ops(t *testing.T) {
 			t.Fatal(err)
 		}
 		golden(t, "level9-"+kindName(body), data)
+	}
+}
+
+// The same for the field that level 11 has added.
+func TestGoldenLevel10Ops(t *testing.T) {
+	for _, body := range samples() {
+		switch b := body.(type) {
+		case *PutChain:
+			b.Spec.Acks = nil
+		case *PutChains:
+			b.Items[0].Spec.Acks = nil
+		default:
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level10-"+kindName(body), data)
 	}
 }
 

@@ -212,6 +212,8 @@ func (t *tx) revertChain(b *RevertChain) Result {
 	switch {
 	case old == nil:
 		return unknownChain(b.Chain)
+	case old.Spec.Acks != nil:
+		return refused(old.MayHaveContent())
 	case !isSHA256(b.SHA256):
 		return refuse(placement.Invalid, "sha256: %.80q is not a lower-case hexadecimal SHA-256", b.SHA256)
 	case b.SHA256 == old.SHA256() && t.past.of(b.Chain).search == 0:

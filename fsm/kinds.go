@@ -60,6 +60,8 @@ const (
 	opUseKeys
 	opSetBrake
 	opResumePools
+	opGrantPrimary
+	opChangeMembers
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -164,6 +166,8 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opUseKeys:          applied((*tx).useKeys),
 	opSetBrake:         applied((*tx).setBrake),
 	opResumePools:      applied((*tx).resumePools),
+	opGrantPrimary:     applied((*tx).grantPrimary),
+	opChangeMembers:    applied((*tx).changeMembers),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

@@ -9,8 +9,8 @@ package fsm
 // Level 5 changes nothing in the log. From it on, nodes keep small contents in a file that
 // older builds do not read. Level 6 is [VersionsLevel], level 7 is [placement.GoalsLevel],
 // level 8 is [placement.ConditionsLevel], level 9 is [placement.QuotaLevel], level 10 is
-// [placement.PoolsLevel].
-const Level = 10
+// [placement.PoolsLevel], level 11 is [placement.ReplicationLevel].
+const Level = 11
 
 // newestOperation returns the operation that only a build one level ahead knows.
 func newestOperation(opKind) (operation, bool) { return operation{}, false }

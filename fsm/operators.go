@@ -63,6 +63,9 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	old := t.chain(b.Chain)
 	spec, err := b.keepPool(old)
 	if err == nil {
+		err = b.keepAcks(&spec, old)
+	}
+	if err == nil {
 		spec, err = spec.Normalize()
 	}
 	if err != nil {
@@ -72,6 +75,10 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 		b.keep(&spec, old.Spec)
 	}
 	switch {
+	case spec.Acks != nil && t.level < placement.ReplicationLevel:
+		return t.tooEarly("acks")
+	case spec.Acks != nil && b.From != "":
+		return refuse(placement.Invalid, "from: a chain with acks adopts no data; to choose its primary: holdfast chain grant")
 	case (len(spec.Uses) > 0 || spec.Isolate != "") && t.level < placement.GoalsLevel:
 		return refuse(placement.Unsupported, "uses, isolate: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	case t.level < placement.QuotaLevel && spec.PrefixedKey() != "":
@@ -140,7 +147,7 @@ func (b *PutChain) keep(spec, old *placement.Spec) {
 // new chain adopts existing copies. A chain that has lost all copies adopts the one on the
 // node that the operator names.
 func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([]UnlistedCopy, placement.Verdict) {
-	if t.level < 2 || spec.Pool != "" || b.From == "" && (old != nil || t.guard != nil) {
+	if t.level < 2 || spec.Pool != "" || spec.Acks != nil || b.From == "" && (old != nil || t.guard != nil) {
 		return nil, placement.Verdict{} // under a restore guard not all copies are known: see adoptAfterGuard
 	}
 	v := t.live()

@@ -16,13 +16,15 @@ type ownerRecord struct {
 	Pool        placement.PoolID      `cbor:"9,keyasint,omitempty"` // this and the following: level 10
 	Revoked     bool                  `cbor:"10,keyasint,omitempty"`
 	Moved       bool                  `cbor:"11,keyasint,omitempty"`
+
+	Replication *replicationRecord `cbor:"12,keyasint,omitempty"` // level 11
 }
 
 func ownerToRecord(o *placement.Owner) ownerRecord {
 	return ownerRecord{
 		o.Chain, o.Node, o.Incarnation, o.Token, o.Since, o.Yielding, o.To,
 		convert(o.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
-		o.Pool, o.Revoked, o.Moved,
+		o.Pool, o.Revoked, o.Moved, replicationToRecord(o.Replication),
 	}
 }
 
@@ -30,7 +32,41 @@ func (r *ownerRecord) owner() *placement.Owner {
 	return &placement.Owner{
 		Chain: r.Chain, Node: r.Node, Incarnation: r.Incarnation, Token: r.Token, Since: r.Since, Yielding: r.Yielding, To: r.To,
 		Backoffs: convert(r.Backoffs, func(b backoffRecord) placement.Backoff { return placement.Backoff(b) }),
-		Pool:     r.Pool, Revoked: r.Revoked, Moved: r.Moved,
+		Pool:     r.Pool, Revoked: r.Revoked, Moved: r.Moved, Replication: r.Replication.replication(),
+	}
+}
+
+type replicationRecord struct {
+	ID       string             `cbor:"1,keyasint"`
+	Acks     int                `cbor:"2,keyasint,omitempty"`
+	Members  []Member           `cbor:"3,keyasint,omitempty"`
+	Revision placement.Revision `cbor:"4,keyasint"`
+	Seal     placement.Token    `cbor:"5,keyasint"`
+	Primary  placement.NodeID   `cbor:"6,keyasint,omitempty"`
+	From     *positionRecord    `cbor:"7,keyasint,omitempty"`
+	Doubted  bool               `cbor:"8,keyasint,omitempty"`
+}
+
+type positionRecord struct {
+	Token  placement.Token `cbor:"1,keyasint"`
+	Offset uint64          `cbor:"2,keyasint"`
+}
+
+func replicationToRecord(r *placement.Replication) *replicationRecord {
+	if r == nil {
+		return nil
+	}
+	members := convert(r.Members, func(m placement.Member) Member { return Member(m) })
+	return &replicationRecord{r.ID, r.Acks, members, r.Revision, r.Seal, r.Primary, (*positionRecord)(r.From), r.Doubted}
+}
+
+func (r *replicationRecord) replication() *placement.Replication {
+	if r == nil {
+		return nil
+	}
+	return &placement.Replication{
+		ID: r.ID, Acks: r.Acks, Members: convert(r.Members, func(m Member) placement.Member { return placement.Member(m) }),
+		Revision: r.Revision, Seal: r.Seal, Primary: r.Primary, From: (*placement.Position)(r.From), Doubted: r.Doubted,
 	}
 }
 

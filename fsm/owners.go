@@ -81,6 +81,8 @@ func (t *tx) grant(id placement.ChainID, n *placement.Node, why placement.Reason
 		return placement.Refuse(placement.NoOwner, "chain %s needs no owner", id)
 	case c.Spec.Pool != "":
 		return placement.Refuse(placement.IneligibleTarget, "only a worker of pool %s can own chain %s", c.Spec.Pool, id)
+	case c.Spec.Acks != nil:
+		return placement.Refuse(placement.IneligibleTarget, "chain %s has acks, so its next owner needs seals", id)
 	case !old.Vacant():
 		return placement.Refuse(placement.StaleDecision, "node %s owns chain %s", old.Node, id)
 	}
@@ -130,7 +132,7 @@ func (t *tx) adjustOwner(id placement.ChainID, c *placement.Chain) {
 	o, needed := t.owners.of(id), c != nil && c.Spec.Owned
 	switch {
 	case needed && o == nil:
-		t.owners.set(id, &placement.Owner{Chain: id, Since: t.now, Pool: c.Spec.Pool})
+		t.owners.set(id, t.newOwner(c))
 	case o.Vacant():
 		if !needed && o != nil {
 			t.owners.set(id, nil)
@@ -158,6 +160,7 @@ func (t *tx) handOver(b *HandOver) Result {
 	switch {
 	case b.Cause == placement.YieldOperator, b.Cause == placement.YieldLeaving, b.Cause == placement.YieldBalance:
 	case b.Cause == placement.YieldImpaired && t.level >= placement.ConditionsLevel:
+	case b.Cause == placement.YieldCopyGone && c.Spec.Acks != nil:
 	default:
 		return refuse(placement.Invalid, "cause: %q does not begin a hand-over", b.Cause)
 	}
@@ -268,7 +271,7 @@ func (t *tx) endLease(node placement.NodeID, process placement.Incarnation, why 
 }
 
 // free ends the present ownership of a chain. If a successor was chosen and can own the
-// chain, it becomes the owner at once.
+// chain, it becomes the owner at once, unless the chain has acks (docs/REPLICA-RULES.md#r5).
 func (t *tx) free(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) {
 	vacant, next := t.vacate(o, kind, why, failed), t.node(o.To)
 	if vacant == nil || next == nil || !t.grant(o.Chain, next, placement.Reason{Name: placement.ReasonSuccessor}).OK() {
@@ -286,7 +289,15 @@ func (t *tx) vacate(o *placement.Owner, kind placement.Kind, why placement.Reaso
 		t.owners.set(o.Chain, nil)
 		return nil
 	}
-	vacant := &placement.Owner{Chain: o.Chain, Since: t.now, Backoffs: o.Backoffs, Pool: c.Spec.Pool}
+	vacant := &placement.Owner{Chain: o.Chain, Since: t.now, Pool: c.Spec.Pool}
+	switch {
+	case c.Spec.Acks == nil:
+	case o.Yielding == placement.YieldDeleted: // o owned an earlier chain with this id
+		vacant = t.newOwner(c)
+	default:
+		vacant.To, vacant.Replication = o.To, sealed(o)
+	}
+	vacant.Backoffs = o.Backoffs
 	if failed {
 		vacant.Backoffs = t.backedOff(o)
 	}

@@ -13,6 +13,8 @@ const (
 	chainMemory     = 400
 	copyMemory      = 160
 	ownerMemory     = 400
+	acksMemory      = 256
+	memberMemory    = 192 // with the standing of its copy
 	specMemory      = 320
 	textMemory      = 24 // of a string in a list, without its bytes
 	tombstoneMemory = 256
@@ -54,6 +56,9 @@ func memoryOfChain(id placement.ChainID, s *placement.Spec) int64 {
 	n := chainMemory + int64(len(id)) + int64(s.Desired)*copyMemory + SpecMemory(s)
 	if s.Owned {
 		n += ownerMemory
+	}
+	if s.Acks != nil {
+		n += acksMemory + int64(s.Desired)*memberMemory
 	}
 	return n
 }

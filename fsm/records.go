@@ -119,6 +119,7 @@ type specRecord struct {
 	Uses    []resourceRecord    `cbor:"19,keyasint,omitempty"` // level 7
 	Isolate placement.Isolation `cbor:"20,keyasint,omitempty"` // level 7
 	Pool    placement.PoolID    `cbor:"21,keyasint,omitempty"` // level 10
+	Acks    *int                `cbor:"22,keyasint,omitempty"` // level 11
 }
 
 func specToRecord(s placement.Spec) specRecord {
@@ -126,7 +127,7 @@ func specToRecord(s placement.Spec) specRecord {
 		s.Desired, s.MinReady, s.SizeBytes, s.Weight, labelsToRecords(s.Labels), s.Policy,
 		s.Floor, s.Gap, s.Cooldown, s.RepairDelay, s.Require, s.Prefer,
 		s.Spread, s.MaxPerZone, s.AntiAffinity, s.Colocate, s.Near, s.Owned,
-		resourcesToRecords(s.Uses), s.Isolate, s.Pool,
+		resourcesToRecords(s.Uses), s.Isolate, s.Pool, s.Acks,
 	}
 }
 
@@ -138,7 +139,7 @@ func (r specRecord) spec() placement.Spec {
 		Require: convert(r.Require, identity[string]), Prefer: convert(r.Prefer, identity[string]),
 		Spread: r.Spread, MaxPerZone: r.MaxPerZone, AntiAffinity: convert(r.AntiAffinity, identity[string]),
 		Colocate: convert(r.Colocate, identity[string]), Near: convert(r.Near, identity[string]),
-		Owned: r.Owned, Uses: resourcesFromRecords(r.Uses), Isolate: r.Isolate, Pool: r.Pool,
+		Owned: r.Owned, Uses: resourcesFromRecords(r.Uses), Isolate: r.Isolate, Pool: r.Pool, Acks: r.Acks,
 	}
 }
 

@@ -42,3 +42,10 @@ type Member struct {
 	Node    placement.NodeID `cbor:"1,keyasint"`
 	Address string           `cbor:"2,keyasint"`
 }
+
+func (*GrantPrimary) kind() opKind  { return opGrantPrimary }
+func (*ChangeMembers) kind() opKind { return opChangeMembers }
+
+func (s Seal) seal() placement.Seal {
+	return placement.Seal{Node: s.Node, Address: s.Address, Position: placement.Position{Token: s.Token, Offset: s.Offset}}
+}

@@ -181,7 +181,7 @@ func (s *state) keepOwners(present *View) {
 	}
 	s.chains.Scan(func(id placement.ChainID, c *placement.Chain) bool {
 		if c.Spec.Owned && s.owners.of(id) == nil {
-			s.owners.set(id, &placement.Owner{Chain: id, Since: s.now, Pool: c.Spec.Pool})
+			s.owners.set(id, s.newOwner(c))
 		}
 		return true
 	})

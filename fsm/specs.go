@@ -42,6 +42,9 @@ func specHash(s *placement.Spec) uint64 {
 		text(r.Name)
 		mix(uint64(r.Amount)) //nolint:gosec // any bits will do
 	}
+	if s.Acks != nil {
+		mix(uint64(*s.Acks) + 1) //nolint:gosec // any bits will do
+	}
 	text(string(s.Policy))
 	text(string(s.Isolate))
 	text(string(s.Pool))

@@ -20,6 +20,7 @@ const (
 	KindHandOver Kind = "hand-over" // the owner is asked to give the chain back
 	KindRelease  Kind = "release"   // the owner has given the chain back
 	KindExpire   Kind = "expire"    // the owner's lease has expired, or its process is known to have ended
+	KindMembers  Kind = "members"   // a copy of a chain with acks begins or ceases to count
 )
 
 // ReasonName says why a decision was made, for programs.
@@ -61,6 +62,9 @@ const (
 	ReasonGaveUp       ReasonName = "gave-up"       // the service returned without having been asked
 	ReasonLeaseExpired ReasonName = "lease-expired" // the owner's lease
 	ReasonProcessEnded ReasonName = "process-ended" // the owner's, before its lease
+
+	ReasonEntered  ReasonName = "entered"  // the copy has a position, and the primary may attach it
+	ReasonDetached ReasonName = "detached" // the primary no longer needs the copy
 )
 
 // Reason says why a decision was made: a name for programs, a text for people.

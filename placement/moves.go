@@ -10,9 +10,10 @@ import "slices"
 func (c *Chain) HasRoom(live, pulling int) bool { return live+pulling <= c.Spec.Desired }
 
 // HasSource reports whether a new copy can be made: from a live copy, from a client that is
-// about to write content, or, for a chain's first copy, from nothing (docs/SAFETY.md#s1).
+// about to write content, or, for a chain's first copy, from nothing (docs/SAFETY.md#s1). A copy of a
+// chain with acks always begins empty, and its primary need not be a holder (docs/REPLICA-RULES.md#r1).
 func (c *Chain) HasSource(live int) bool {
-	return live > 0 || c.AwaitsContent || !c.EverReady && len(c.Holders) == 0
+	return live > 0 || c.AwaitsContent || !c.EverReady && len(c.Holders) == 0 || c.Spec.Acks != nil
 }
 
 // AwaitsTarget reports whether m is an evict-first move whose target has not been assigned
@@ -182,6 +183,8 @@ func (v *View) MayMove(c *Chain, d *Decision) Verdict {
 		return Refuse(MoveOpen, "chain %s has an open move", c.ID)
 	case d.Mode != PlaceFirst && d.Mode != EvictFirst:
 		return Refuse(Invalid, "mode: %q is neither place-first nor evict-first", d.Mode)
+	case d.Mode == EvictFirst && c.Spec.Acks != nil:
+		return Refuse(BelowMinReady, "a copy of a chain with acks is deleted only after it has been replaced")
 	}
 	if d.Mode == EvictFirst && d.Cause == CauseDrain && v.FeatureLevel >= 3 {
 		return Refuse(BelowMinReady, "a drain deletes a copy only after it has been replaced")

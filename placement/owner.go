@@ -130,6 +130,10 @@ func (o *Owner) MustYield(c *Chain) YieldCause {
 		return YieldDeleted
 	case o.Pool != "":
 		return o.Yielding
+	case (o.Replication != nil) != (c.Spec.Acks != nil):
+		return YieldDeleted
+	case o.Replication != nil: // its copy may be the only one with a write, so the leader chooses the moment
+		return o.Yielding
 	case !c.Spec.Owned:
 		return YieldUnowned
 	}
@@ -179,6 +183,8 @@ func (v *View) MayOwn(c *Chain, node NodeID) Verdict {
 		return Refuse(IneligibleTarget, "node %s is %s", node, n.State)
 	case h == nil || !LiveOn(c, h, n):
 		return Refuse(NotHolder, "node %s has no live copy of chain %s", node, c.ID)
+	case !v.counts(c, node):
+		return Refuse(IneligibleTarget, "the copy of chain %s on node %s does not count yet", c.ID, node)
 	case v.formerlyPooled(c.ID):
 		return Refuse(RestoreGuard, whyHeld)
 	}
@@ -209,7 +215,7 @@ func (v *View) NextOwner(c *Chain, owned func(*Node) int) *Node {
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		n := v.Node(h.Node)
-		if !o.Vacant() && o.Node == h.Node || !n.CanOwn() || !LiveOn(c, h, n) {
+		if !o.Vacant() && o.Node == h.Node || !n.CanOwn() || !LiveOn(c, h, n) || !v.counts(c, h.Node) {
 			continue
 		}
 		count := owned(n)

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -20,6 +21,54 @@ func (n *Node) HasAdapter() bool {
 	}
 	adapter, _ := n.Capabilities.Get(CapabilityAdapter)
 	return adapter.Text == "yes"
+}
+
+// Suits reports whether the node is of the kind that a chain needs: it has an adapter if, and only if,
+// the chain has acks.
+func (n *Node) Suits(s *Spec) bool { return n.HasAdapter() == (s.Acks != nil) }
+
+// unsuited returns why n is not of the kind that c needs, as a predicate, or "". Below
+// [ReplicationLevel], the capability has no meaning for the state machine.
+func (v *View) unsuited(c *Chain, n *Node) string {
+	switch {
+	case v.FeatureLevel < ReplicationLevel || n.Suits(c.Spec):
+		return ""
+	case c.Spec.Acks != nil:
+		return "has no adapter, which a chain with acks needs"
+	}
+	return "has an adapter, and so holds only chains with acks"
+}
+
+// checkAcks checks a spec that has acks, and its defaults.
+func (s *Spec) checkAcks() error {
+	switch acks := *s.Acks; {
+	case s.Pool != "":
+		return errors.New("acks: it is about copies, and a chain of a pool has none; leave it out")
+	case acks < 0 || acks >= DesiredMax:
+		return fmt.Errorf("acks: %d is not within 0..%d", acks, DesiredMax-1)
+	case s.Desired <= acks:
+		return fmt.Errorf("acks: %d needs at least %d copies, the primary included, but desired is %d", acks, acks+1, s.Desired)
+	}
+	return nil
+}
+
+// MayHaveAcks returns an error if a new spec of c with those acks would change them. nil keeps them.
+func (c *Chain) MayHaveAcks(acks *int) error {
+	switch {
+	case acks == nil || sameValue(acks, c.Spec.Acks):
+		return nil
+	case c.Spec.Acks == nil:
+		return fmt.Errorf("acks: chain %s was created without acks, and that never changes; create another chain", c.ID)
+	}
+	return fmt.Errorf("acks: chain %s was created with acks %d, and that never changes; create another chain", c.ID, *c.Spec.Acks)
+}
+
+// MayHaveContent refuses a chain of a pool or with acks, for a request about content. c may be nil.
+func (c *Chain) MayHaveContent() Verdict {
+	if c != nil && c.Spec.Acks != nil {
+		return Refuse(Invalid, "chain %s has acks: its own software keeps its data, so it has no content", c.ID)
+	}
+	return c.MayHaveCopies()
 }
 
 // Position says how much a copy has. The zero value is that of a new, empty copy.
@@ -94,6 +143,27 @@ type Seal struct {
 	Node     NodeID
 	Address  string
 	Position Position
+}
+
+// MayRunPrimary checks what a chain with acks needs of the node of its next owner. [Replication.MayLead]
+// checks the copy.
+func (v *View) MayRunPrimary(chain ChainID, node NodeID) Verdict {
+	switch n := v.Node(node); {
+	case n == nil:
+		return Refuse(UnknownNode, "node %s is not a member", node)
+	case !n.HasAdapter():
+		return Refuse(IneligibleTarget, "node %s has no adapter", node)
+	case n.State != NodeAlive:
+		return Refuse(IneligibleTarget, "node %s is %s", node, n.State)
+	case v.formerlyPooled(chain):
+		return Refuse(RestoreGuard, whyHeld)
+	}
+	return Verdict{}
+}
+
+// counts reports whether the copy of c on node is a member, if c has acks.
+func (v *View) counts(c *Chain, node NodeID) bool {
+	return c.Spec.Acks == nil || v.Replication(c.ID).Member(node) != nil
 }
 
 // SealsNeeded returns how many seals a failover needs without that of the last primary.

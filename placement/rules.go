@@ -120,6 +120,9 @@ func (v *View) EligibleHolder(c *Chain, node NodeID) (reason string, ok bool) {
 	if n == nil {
 		return "the node is not a member", false
 	}
+	if why := v.unsuited(c, n); why != "" {
+		return "the node " + why, false
+	}
 	if expr := n.unmetRequirement(c); expr != "" {
 		return fmt.Sprintf("the node does not satisfy %q", expr), false
 	}
@@ -184,6 +187,9 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 	}
 	if c.Holder(node) != nil {
 		return blocker{AlreadyHolder, "already holds chain %s", string(c.ID)}
+	}
+	if why := v.unsuited(c, n); why != "" {
+		return blocker{IneligibleTarget, why, ""}
 	}
 	if h := n.blocker(); h.code != Accepted {
 		return h

@@ -54,7 +54,7 @@ func (v *View) NeedsRoom(c *Chain) string {
 func (v *View) nodesWithRoom(c *Chain) (able []*Node, scarce string) {
 	v.Nodes.Ascend("", func(id NodeID, n *Node) bool {
 		switch name := v.lacks(c, n); {
-		case n.State == NodeLeft || n.unmetRequirement(c) != "":
+		case n.State == NodeLeft || v.unsuited(c, n) != "" || n.unmetRequirement(c) != "":
 		case name == "" || c.Holder(id) != nil:
 			able = append(able, n)
 		case scarce == "":

@@ -112,6 +112,12 @@ func (s Spec) Normalize() (Spec, error) {
 	case s.Policy != PolicyEager && s.Policy != PolicyLazy && s.Policy != PolicyPinned:
 		return s, fmt.Errorf("policy: %q is none of eager, lazy, pinned", s.Policy)
 	}
+	if s.Acks != nil {
+		if err := s.checkAcks(); err != nil {
+			return s, err
+		}
+		s.Owned = true
+	}
 	if err := checkFraction("floor", s.Floor); err != nil {
 		return s, err
 	}
@@ -137,7 +143,7 @@ func (s Spec) Normalize() (Spec, error) {
 func (s *Spec) Equal(t *Spec) bool {
 	return s == t || s.Desired == t.Desired && s.MinReady == t.MinReady && s.SizeBytes == t.SizeBytes && s.Weight == t.Weight &&
 		s.Policy == t.Policy && s.Spread == t.Spread && s.MaxPerZone == t.MaxPerZone && s.Owned == t.Owned &&
-		s.Isolate == t.Isolate && s.Pool == t.Pool && slices.Equal(s.Uses, t.Uses) &&
+		s.Isolate == t.Isolate && s.Pool == t.Pool && sameValue(s.Acks, t.Acks) && slices.Equal(s.Uses, t.Uses) &&
 		sameFloat(s.Floor, t.Floor) && sameFloat(s.Gap, t.Gap) &&
 		sameValue(s.Cooldown, t.Cooldown) && sameValue(s.RepairDelay, t.RepairDelay) &&
 		slices.Equal(s.Labels, t.Labels) && slices.Equal(s.Require, t.Require) && slices.Equal(s.Prefer, t.Prefer) &&

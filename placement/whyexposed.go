@@ -114,6 +114,9 @@ func (e Exposure) relievedBy(c *Chain, nodes []*Node, n *Node) bool {
 // targetProblem returns why n cannot take the copy of c on from, and the code of the hindrance. The
 // code is "" if it can.
 func (v *View) targetProblem(c *Chain, from NodeID, n *Node) (blocker, string) {
+	if why := v.unsuited(c, n); why != "" {
+		return blocker{IneligibleTarget, why, ""}, "requirement"
+	}
 	if expr := n.unmetRequirement(c); expr != "" {
 		return blocker{IneligibleTarget, "does not satisfy %q", expr}, "requirement"
 	}

@@ -24,6 +24,7 @@ type Class struct {
 	Near            string
 	Racks           string // zone, a tab and rack of the other copies, like Zones; "" unless the copy shares its rack
 	Apart, Colocate bool   // the chain has an anti-affinity, a colocation
+	Adapter         bool   // the chain has acks
 }
 
 // ClassOf returns the class of the copy of c on one of its holders. It depends only on the
@@ -55,6 +56,7 @@ func specClass(s *placement.Spec) Class {
 		Require: strings.Join(s.Require, "\n"), Prefer: strings.Join(s.Prefer, "\n"),
 		Single:  len(s.AntiAffinity)+len(s.Colocate)+len(s.Near) > 0,
 		Isolate: s.Isolate, Near: strings.Join(s.Near, "\n"), Apart: len(s.AntiAffinity) > 0, Colocate: len(s.Colocate) > 0,
+		Adapter: s.Acks != nil,
 	}
 	if s.Floor != nil {
 		class.Floor = *s.Floor

@@ -118,9 +118,9 @@ func (a *workIndex) remove(c *placement.Chain) {
 	a.add(&a.view, c, -1)
 }
 
-// requiring reports whether the chain needs a target and has required expressions.
+// requiring reports whether the chain needs a target and has required expressions or acks.
 func (f *queues) requiring(c *placement.Chain) bool {
-	return len(c.Spec.Require) > 0 && (f.hopeless || f.repair || f.drain || f.constraint)
+	return (len(c.Spec.Require) > 0 || c.Spec.Acks != nil) && (f.hopeless || f.repair || f.drain || f.constraint)
 }
 
 // sets returns the sets that belong to f.
@@ -210,7 +210,7 @@ func (a *workIndex) leaving(c *placement.Chain, nodes []*placement.Node) (drain,
 		case h.Phase != placement.Ready || h.Lost:
 		case n.Draining():
 			drain = true
-		case n != nil && len(c.Spec.Require) == 0 && a.refuse == nil: // it may hold the chain
+		case n != nil && a.nodes.admitsAll(c) && a.refuse == nil: // it may hold the chain
 		default:
 			_, ok := mayHold(&a.view, a.refuse, c, h.Node)
 			constraint = constraint || !ok

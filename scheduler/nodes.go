@@ -20,12 +20,19 @@ type nodeIndex struct {
 	zoneCount int
 
 	emptyReady bool // some node needs no task for an empty copy
+	adapters   bool // some node has an adapter
 
-	suits map[string][]placement.NodeID // open nodes by required expressions
+	suits map[demands][]placement.NodeID // open nodes
+}
+
+// demands is what a chain requires of its nodes.
+type demands struct {
+	require string // expressions, joined by newlines
+	adapter bool
 }
 
 func indexNodes(v *placement.View) *nodeIndex {
-	r := &nodeIndex{at: make(map[placement.NodeID]int, v.Nodes.Len()), suits: map[string][]placement.NodeID{}}
+	r := &nodeIndex{at: make(map[placement.NodeID]int, v.Nodes.Len()), suits: map[demands][]placement.NodeID{}}
 	zones := map[string]int{}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		if _, known := zones[n.Zone]; !known {
@@ -35,6 +42,7 @@ func indexNodes(v *placement.View) *nodeIndex {
 		r.at[id] = len(r.ids)
 		r.ids, r.nodes = append(r.ids, id), append(r.nodes, n)
 		r.emptyReady = r.emptyReady || n.EmptyReady()
+		r.adapters = r.adapters || n.HasAdapter()
 		if n.Open() {
 			r.open = append(r.open, id)
 			if n.CanOwn() {
@@ -64,17 +72,22 @@ func (r *nodeIndex) Ascend(pivot placement.NodeID, visit func(placement.NodeID, 
 	}
 }
 
+// admitsAll reports whether every node satisfies the requirements of c, without looking at any.
+func (r *nodeIndex) admitsAll(c *placement.Chain) bool {
+	return len(c.Spec.Require) == 0 && c.Spec.Acks == nil && !r.adapters
+}
+
 // suitable returns the open nodes that satisfy the requirements of c.
 func (r *nodeIndex) suitable(c *placement.Chain) []placement.NodeID {
-	if len(c.Spec.Require) == 0 {
+	if r.admitsAll(c) {
 		return r.open
 	}
-	key := strings.Join(c.Spec.Require, "\n")
+	key := demands{strings.Join(c.Spec.Require, "\n"), c.Spec.Acks != nil}
 	list, known := r.suits[key]
 	if !known {
 		list = slices.DeleteFunc(slices.Clone(r.open), func(id placement.NodeID) bool {
 			n, _ := r.Get(id)
-			return slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return !n.Matches(expr) })
+			return !n.Suits(c.Spec) || slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return !n.Matches(expr) })
 		})
 		r.suits[key] = list
 	}

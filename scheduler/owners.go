@@ -129,6 +129,9 @@ func (p *ownerPass) grantVacant() {
 	left := grantsMax
 	p.view.OwnedOn("").Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		c, o := p.view.Chain(id), p.view.Owner(id)
+		if o.Replication != nil { // it needs seals (docs/REPLICA-RULES.md#r2)
+			return true
+		}
 		n, among := p.view.NextOwner(c, p.with(c, p.owned)), p.owned
 		if n == nil {
 			n, among = p.view.NextOwner(c, p.with(c, p.down)), p.down

@@ -186,7 +186,7 @@ func (a *workIndex) affected(r *nodeIndex, changed []placement.NodeID, touch fun
 			return true
 		})
 	}
-	if reopened && (a.requiring > 0 || min(len(a.nodes.open), len(r.open)) <= holdersMax) {
+	if reopened && (a.requiring > 0 || a.nodes.adapters || r.adapters || min(len(a.nodes.open), len(r.open)) <= holdersMax) {
 		for _, id := range a.seekingTarget() {
 			touch(a.view.Chain(id))
 		}

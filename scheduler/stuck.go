@@ -221,6 +221,9 @@ func firstLacking(c *placement.Chain, available placement.Resources) string {
 // nodeToAdd returns the advice to add a node that could take a copy with that spec.
 func nodeToAdd(s *placement.Spec) string {
 	text := "add a node"
+	if s.Acks != nil {
+		text = "add a node that has an adapter"
+	}
 	if len(s.Uses) > 0 {
 		var amounts []string
 		for _, r := range s.Uses {

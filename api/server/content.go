@@ -39,7 +39,7 @@ func (s *Server) putContent(w http.ResponseWriter, r *http.Request) error {
 	cfg := s.cfg.State.View().Config
 	write, err := s.contentWrite(x, r)
 	if err == nil {
-		err = hasCopies(s.cfg.State.View().Chain(write.Chain))
+		err = mayHaveContent(s.cfg.State.View().Chain(write.Chain))
 	}
 	switch {
 	case err != nil:
@@ -198,7 +198,7 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 	case c == nil:
 		return unknownChain(id)
 	case c.Content == nil:
-		return cmp.Or[error](hasCopies(c), api.NewProblem(api.NoLiveCopy, "chain %s has no content yet", id))
+		return cmp.Or[error](mayHaveContent(c), api.NewProblem(api.NoLiveCopy, "chain %s has no content yet", id))
 	}
 	read := ContentRead{Chain: id, Content: *c.Content, Sources: v.LiveSources(c, ""), Length: c.Content.Size}
 	if len(read.Sources) == 0 {

@@ -258,6 +258,9 @@ func (h *healthCounter) groupOf(v *fsm.View, c *placement.Chain) *chainGroup {
 func needsOf(v *fsm.View, c *placement.Chain) string {
 	s := c.Spec
 	key := strconv.Itoa(s.Desired) + strconv.FormatBool(len(c.Backoffs) > 0) + string(s.Isolate) + "\x00" + strings.Join(s.Require, "\x00")
+	if s.Acks != nil {
+		key += "\x03"
+	}
 	for _, r := range s.Uses {
 		key += "\x01" + r.Name + "=" + r.Amount.Decimal()
 	}

@@ -18,12 +18,27 @@ func (r *expressionReader) readSpec(prefix string, id placement.ChainID, in *api
 		return placement.Spec{}, api.InvalidField(prefix+"pool", "%spool: chain %s is in %s, and that never changes; delete it, and create it again",
 			prefix, id, inPool(c.Spec.Pool))
 	}
-	out, err := specs.Read(in, func(spec *placement.Spec) error { return r.read(id, spec) })
+	var out placement.Spec
+	err := keepAcks(r.view.Chain(id), in)
+	if err == nil {
+		out, err = specs.Read(in, func(spec *placement.Spec) error { return r.read(id, spec) })
+	}
 	if err == nil {
 		return out, nil
 	}
 	field, _, _ := strings.Cut(err.Error(), ":")
 	return out, api.InvalidField(prefix+field, "%s%v", prefix, err)
+}
+
+// keepAcks gives a new spec of the chain c, which may be nil, the acks that it has. The state machine
+// does so too, but would tell a batch only the code of a refusal.
+func keepAcks(c *placement.Chain, in *api.Spec) error {
+	if c == nil {
+		return nil
+	}
+	err := c.MayHaveAcks(in.Acks)
+	in.Acks = c.Spec.Acks
+	return err
 }
 
 func inPool(pool placement.PoolID) string {
@@ -56,6 +71,8 @@ func keepAtLevel(op *fsm.PutChain, level int) {
 // the spec in the log.
 func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
 	switch {
+	case in.Acks != nil:
+		return s.awaitLevel(ctx, placement.ReplicationLevel, "acks")
 	case in.Pool != "":
 		return s.awaitLevel(ctx, placement.PoolsLevel, "a pool")
 	case s.cfg.State.View().FeatureLevel < placement.QuotaLevel && hasPrefixedKey(in):

@@ -203,6 +203,7 @@ cluster's values. If somebody else changes the chain at the same time, the comma
 	spec := specFlags(cmd)
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.DefValue = "" }) // the default is the present value
 	cmd.Flags().Lookup("pool").Hidden = true                      // the cluster says why it cannot change
+	cmd.Flags().Lookup("acks").Hidden = true
 	reset := cmd.Flags().StringSlice("reset", nil, "`FLAGS` to return to the cluster's values, such as cooldown,gap")
 	from := cmd.Flags().String("from", "", "`NODE` whose data becomes the content, if all copies are lost")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {

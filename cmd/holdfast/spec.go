@@ -46,6 +46,8 @@ func specFlags(cmd *cobra.Command) *specValues {
 	v.Owned = new(bool)
 	f.BoolVar(v.Owned, "owned", false, "one of the nodes with a copy owns the chain and may act alone for it")
 	f.StringVar((*string)(&v.Pool), "pool", "", "a worker of this `POOL` owns the chain, which then has no copies; it cannot change later")
+	optional(f.IntVar, &v.Acks, "acks", 0,
+		"its software replicates itself, and answers a write when this `NUMBER` of replicas have it; it cannot change later")
 	return v
 }
 
@@ -123,6 +125,8 @@ func resetSpec(spec *api.Spec, keys []string) error {
 					spec.Isolate = api.IsolateNone
 				case "pool":
 					return usage("--reset: the pool of a chain cannot change")
+				case "acks":
+					return usage("--reset: the acks of a chain cannot change")
 				}
 			}
 		}
@@ -191,7 +195,9 @@ func specWords(s *api.Spec) []string {
 	for _, e := range s.Near {
 		add("near to %s", e)
 	}
-	if s.Owned != nil && *s.Owned && s.Pool == "" {
+	if s.Acks != nil {
+		add("acks %d", *s.Acks)
+	} else if s.Owned != nil && *s.Owned && s.Pool == "" {
 		add("has an owner")
 	}
 	if len(s.Labels) > 0 {

@@ -20,10 +20,13 @@ func Read(in *api.Spec, conditions func(*placement.Spec) error) (placement.Spec,
 		Cooldown: (*time.Duration)(in.Cooldown), RepairDelay: (*time.Duration)(in.RepairDelay),
 		Require: in.Require, Prefer: in.Prefer,
 		Spread: placement.Spread(in.Spread), AntiAffinity: in.AntiAffinity, Colocate: in.Colocate, Near: in.Near,
-		Owned: in.Owned != nil && *in.Owned, Pool: placement.PoolID(in.Pool),
+		Owned: in.Owned != nil && *in.Owned, Pool: placement.PoolID(in.Pool), Acks: in.Acks,
 	}
 	if in.Pool != "" && in.Owned != nil && !*in.Owned {
 		return out, errors.New("owned: a chain of a pool always has an owner")
+	}
+	if in.Acks != nil && in.Owned != nil && !*in.Owned {
+		return out, errors.New("owned: a chain with acks always has an owner, its primary")
 	}
 	switch isolate := placement.Isolation(in.Isolate); isolate {
 	case "", api.IsolateNone:

@@ -20,12 +20,13 @@ type bound struct {
 	at        map[placement.NodeID]int
 	open      []int // indexes of the nodes that may get copies
 	maxWeight placement.Score
+	adapters  bool // some node has an adapter
 	domains
 	levels
 
 	version           int // of the reservations
 	current           chainContext
-	cachedPreferences map[[3]string]*preferences      // by their expressions
+	cachedPreferences map[wanted]*preferences
 	rules             map[scheduler.Class]*classRules // for this version
 	lastRules         *classRules
 	spent             bool    // the budgets allow no more balance moves
@@ -71,6 +72,7 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 			b.maxWeight = max(b.maxWeight, p.Weight)
 			zoned += min(n.zone, 1)
 		}
+		b.adapters = b.adapters || p.HasAdapter()
 		b.at[id] = len(b.nodes)
 		b.nodes = append(b.nodes, n)
 		return true

@@ -12,11 +12,17 @@ import (
 // preferences says how well each node satisfies a list of required, preferred and near
 // expressions. It is constant during a pass, except for the cache rtts.
 type preferences struct {
-	suit     []bool    // by node: it satisfies the required expressions; nil = there are none
+	suit     []bool    // by node: it is of the right kind, and satisfies the required expressions; nil = all do
 	prefer   []float64 // by node: the share of them that it misses; nil = there are no preferred expressions
 	anchors  []int     // alive nodes that satisfy a near expression
 	anchored bool      // the round trip from some open node to an anchor is known
 	rtts     []float64 // by node: nanoseconds to the nearest anchor; NaN = unknown, negative = not computed
+}
+
+// wanted is what a chain wants of its nodes. Expressions are joined by newlines.
+type wanted struct {
+	require, prefer, near string
+	adapter               bool
 }
 
 // preferencesMax is the maximum size of the cache.
@@ -24,26 +30,27 @@ const preferencesMax = 256
 
 // preferencesOfSpec returns the preferences of a spec, or nil if it has none.
 func (b *bound) preferencesOfSpec(s *placement.Spec) *preferences {
-	return b.preferencesOf(strings.Join(s.Require, "\n"), strings.Join(s.Prefer, "\n"), strings.Join(s.Near, "\n"))
+	return b.preferencesOf(wanted{
+		strings.Join(s.Require, "\n"), strings.Join(s.Prefer, "\n"), strings.Join(s.Near, "\n"), s.Acks != nil,
+	})
 }
 
-// preferencesOf is like preferencesOfSpec, for expressions that are joined by newlines.
-func (b *bound) preferencesOf(require, prefer, near string) *preferences {
-	key := [3]string{require, prefer, near}
-	if w := b.cachedPreferences[key]; w != nil || key == [3]string{} {
+// preferencesOf is like preferencesOfSpec, for a class of chains.
+func (b *bound) preferencesOf(key wanted) *preferences {
+	if w := b.cachedPreferences[key]; w != nil || key == (wanted{}) && !b.adapters {
 		return w
 	}
 	if b.cachedPreferences == nil || len(b.cachedPreferences) >= preferencesMax {
-		b.cachedPreferences = map[[3]string]*preferences{}
+		b.cachedPreferences = map[wanted]*preferences{}
 	}
 	split := func(text string) []string { return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' }) }
-	b.cachedPreferences[key] = b.newPreferences(split(require), split(prefer), split(near))
+	b.cachedPreferences[key] = b.newPreferences(split(key.require), split(key.prefer), split(key.near), key.adapter)
 	return b.cachedPreferences[key]
 }
 
-func (b *bound) newPreferences(require, prefer, near []string) *preferences {
+func (b *bound) newPreferences(require, prefer, near []string, adapter bool) *preferences {
 	w := &preferences{}
-	if len(require) > 0 {
+	if len(require) > 0 || adapter || b.adapters {
 		w.suit = make([]bool, len(b.nodes))
 	}
 	if len(prefer) > 0 {
@@ -52,7 +59,7 @@ func (b *bound) newPreferences(require, prefer, near []string) *preferences {
 	for i := range b.nodes {
 		n := b.nodes[i].Node
 		if w.suit != nil {
-			w.suit[i] = missed(n, require) == 0
+			w.suit[i] = n.HasAdapter() == adapter && missed(n, require) == 0
 		}
 		if w.prefer != nil {
 			w.prefer[i] = float64(missed(n, prefer)) / float64(len(prefer))

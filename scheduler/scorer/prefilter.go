@@ -85,7 +85,7 @@ func (b *bound) rulesOf(class *scheduler.Class) *classRules {
 		spec.Gap = &class.Gap
 	}
 	c := &classRules{class: *class, floor: b.view.Config.FloorFor(&spec), gap: b.view.Config.GapFor(&spec)}
-	c.trigger, c.preferences = excessAt(c.floor.Float())-margin, b.preferencesOf(class.Require, class.Prefer, class.Near)
+	c.trigger, c.preferences = excessAt(c.floor.Float())-margin, b.preferencesOf(wanted{class.Require, class.Prefer, class.Near, class.Adapter})
 	if c.spread.set(&b.domains, &spec, b.otherDomains(class)); class.Racks == "" {
 		c.spread.others = nil // they are not known, but the copy shares none
 	}

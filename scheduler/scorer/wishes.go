@@ -109,7 +109,8 @@ func (s *subject) mayFollow(f *placement.Chain, i int) bool {
 	if s.r.Holds(f, n.ID) {
 		return true
 	}
-	if f.Spec.Policy == placement.PolicyPinned || s.view.Now < f.PinnedUntil || missed(n.Node, f.Spec.Require) > 0 {
+	if f.Spec.Policy == placement.PolicyPinned || s.view.Now < f.PinnedUntil || missed(n.Node, f.Spec.Require) > 0 ||
+		!n.Suits(f.Spec) {
 		return false
 	}
 	return f.Spec.Desired == 1 || slices.ContainsFunc(f.Holders, func(h placement.Holder) bool { return s.keepsSpread(f, h.Node, n, i == s.victim) })

@@ -56,7 +56,7 @@ func Survey(v *placement.View) Findings {
 
 // Misplaced returns why a live copy of c may not stay on its node, or "" if all may.
 func Misplaced(v *placement.View, c *placement.Chain) string {
-	for i := 0; i < len(c.Holders) && len(c.Spec.Require) > 0; i++ {
+	for i := range c.Holders {
 		h := &c.Holders[i]
 		if why, ok := v.EligibleHolder(c, h.Node); !ok && v.Live(c, h) {
 			return "node " + string(h.Node) + ": " + why

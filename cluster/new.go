@@ -46,6 +46,7 @@ func New(cfg Config) (*Node, error) {
 		}
 	}
 	n.newLoads()
+	n.newStandings()
 	n.newDigests()
 	return n, nil
 }

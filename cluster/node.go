@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/hostnames"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/nodesession"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
@@ -55,6 +56,7 @@ type Node struct {
 	owners    *nodesession.Session  // nil without a service
 	ended     placement.Incarnation // an earlier process that has ended; set by Run
 	loads     *telemetry.Loads
+	standings *standings.Sender
 	gossip    *gossip.Gossip
 	telemetry *telemetry.Store
 	holder    *holder.Loop // nil with an external runner

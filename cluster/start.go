@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/transport"
@@ -65,6 +66,9 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 		parts.run("owned chains", n.owners.Run)
 	}
 	parts.run("loads of chains", n.loads.Run)
+	if n.cfg.Adapter != nil {
+		parts.run("standings", n.standings.Run)
+	}
 	parts.run("leadership", n.consensus.Run)
 	parts.run("size of the log", n.consensus.BoundLog)
 	parts.run("first snapshot", n.consensus.SnapshotReplayed)
@@ -174,6 +178,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodCheck:     rpc.Handle(n.answerCheck),
 			rpc.MethodLoad:      rpc.Handle(n.answerLoads),
 			rpc.MethodSync:      rpc.Handle(n.answerSync),
+			standings.Method:    rpc.Handle(n.answerStandings),
 			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),
 			digest.MethodSum:    rpc.Handle(n.digests.AnswerSum),
 			digest.MethodTell:   rpc.Handle(n.digests.AnswerTell),

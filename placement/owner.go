@@ -66,6 +66,12 @@ func (o *Owner) BackedOff(node NodeID, now Time) *Backoff {
 	return nil
 }
 
+// RetryPause returns how long a chain stays vacant if only nodes are left that gave it up, the best of them
+// with b: so a service that fails at once does not fill the log.
+func (b *Backoff) RetryPause() time.Duration {
+	return min(100*time.Millisecond<<min(b.Failures, 10), 10*time.Second)
+}
+
 // YieldCause says why an owner must give a chain back.
 type YieldCause string
 

@@ -36,7 +36,7 @@ func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placem
 	if p.view.Owner(c.ID).Yielding != "" {
 		return true
 	}
-	next := p.view.Successor(c, func(n *placement.Node) int {
+	next := successor(p.view, c, p.Lag, func(n *placement.Node) int {
 		if p.Down.On(n) || p.Renewed != nil && !p.Renewed(n) {
 			p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when it runs again
 			return -1
@@ -44,6 +44,9 @@ func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placem
 		return p.view.OwnedOn(n.ID).Len()
 	})
 	if next == nil {
+		if c.Spec.Acks != nil {
+			p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when a replica has caught up
+		}
 		for _, b := range p.view.Owner(c.ID).Backoffs { // another node may be able to own it then
 			if p.Now < b.Until {
 				p.wake(b.Until)

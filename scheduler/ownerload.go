@@ -41,6 +41,7 @@ type ownerLevels struct {
 	load     map[placement.NodeID]float64 // of these, per capacity
 	size     func(placement.NodeID) float64
 	mean     float64 // of load
+	lag      lagFunc // nil = no member lags
 }
 
 // Chains are handed over when the load of a node exceeds the least by ownerLoadBand, relative
@@ -95,7 +96,8 @@ func (l *ownerLevels) ownedBy(node placement.NodeID) []ownedLoad {
 	l.view.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		load, measured := l.view.Measured(id)
 		c, o := l.view.Chain(id), l.view.Owner(id)
-		if measured == l.declared || o.Yielding != "" || c.Spec.Policy == placement.PolicyPinned || l.now < c.PinnedUntil {
+		if measured == l.declared || o.Yielding != "" || c.Spec.Policy == placement.PolicyPinned || l.now < c.PinnedUntil ||
+			!c.Wanted(node) {
 			return true
 		}
 		weight := declaredPart(c)
@@ -125,11 +127,20 @@ func (l *ownerLevels) successor(x *ownedLoad) placement.NodeID {
 		id := x.chain.Holders[i].Node
 		load, open := l.load[id]
 		if load += x.weight / l.size(id); open && load < least && id != x.owner.Node &&
-			x.owner.BackedOff(id, l.now) == nil && l.view.MayOwn(x.chain, id).OK() {
+			x.owner.BackedOff(id, l.now) == nil && l.view.MayOwn(x.chain, id).OK() && l.fit(x.chain, id) {
 			next, least = id, load
 		}
 	}
 	return next
+}
+
+// fit reports whether the copy of c on node lags little enough for a hand-over.
+func (l *ownerLevels) fit(c *placement.Chain, node placement.NodeID) bool {
+	if c.Spec.Acks == nil || l.lag == nil {
+		return true
+	}
+	_, fit := l.lag(c, node)
+	return fit
 }
 
 // least returns the load of the least loaded node.
@@ -199,6 +210,7 @@ func idleWeights(v *placement.View) map[placement.NodeID]int64 {
 // level plans hand-overs: those of the most loaded node first, and of its chains the heaviest that
 // fits elsewhere.
 func (p *ownerPass) level(l *ownerLevels) {
+	l.lag = p.Lag
 	nodes := slices.Clone(l.open)
 	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load[b], l.load[a]) })
 	for _, node := range nodes {

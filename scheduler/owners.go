@@ -20,6 +20,8 @@ type OwnerInput struct {
 	// Balance asks for hand-overs from nodes that own more than their share, too, unless the plan
 	// has grants: they come first, and to balance many chains takes long.
 	Balance bool
+	// Lag is as in [Input].
+	Lag func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
 }
 
 // OwnerPlan says which chains get an owner, and which owners must hand over.
@@ -50,6 +52,7 @@ const (
 
 // Owners plans the owners of chains (docs/OWNERS.md). A vacant chain goes to the holder that
 // owns least for its weight. Nodes that are about to stop, or are impaired, hand over what they own.
+// A chain with acks is handed over only at a small lag, and never granted here: that needs seals.
 func Owners(in OwnerInput) OwnerPlan {
 	if !in.View.NodesOwn() {
 		return OwnerPlan{}
@@ -71,20 +74,24 @@ func Owners(in OwnerInput) OwnerPlan {
 		return OwnerPlan{}
 	}
 	p.grantVacant()
+	adapters := false
 	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
-		if n := view.Node(lease.Node); n.Leaving() || in.Stopping[process] {
+		n := view.Node(lease.Node)
+		adapters = adapters || n.HasAdapter()
+		if n.Leaving() || in.Stopping[process] {
 			p.handOver(lease.Node, process, placement.YieldLeaving, handOversMax)
 		} else if n.Impaired() {
 			p.handOver(lease.Node, process, placement.YieldImpaired, handOversMax)
+		} else if n.HasAdapter() {
+			p.handOver(lease.Node, process, placement.YieldCopyGone, handOversMax)
 		}
 		return true
 	})
-	switch {
-	case len(p.plan.Grants) > 0:
-	case in.Balance && view.Loads.Chains != nil:
-		p.balanceLoad()
-	case in.Balance:
-		p.balance()
+	if in.Balance && len(p.plan.Grants) == 0 {
+		p.balanceAmong(false)
+		if adapters {
+			p.balanceAmong(true)
+		}
 	}
 	return p.plan
 }
@@ -98,6 +105,7 @@ type ownerPass struct {
 	down   ownedByNode              // those that may only as a last resort
 	grants map[placement.NodeID]int // index in plan.Grants
 
+	adapters  bool    // balance looks at the nodes with an adapter, or at the others
 	perWeight float64 // how many chains balanced nodes own per weight
 }
 
@@ -116,9 +124,9 @@ func (p *ownerPass) with(c *placement.Chain, candidates ownedByNode) func(*place
 	}
 }
 
-// count returns how much n owns after the plan, or -1 if it cannot become an owner.
+// count returns how much n owns after the plan, or -1 if it takes no part in this balance.
 func (p *ownerPass) count(n *placement.Node) int {
-	if count, ok := p.owned[n.ID]; ok {
+	if count, ok := p.owned[n.ID]; ok && p.primaries(n) == p.adapters {
 		return count
 	}
 	return -1
@@ -139,7 +147,7 @@ func (p *ownerPass) grantVacant() {
 		if n == nil {
 			return true
 		}
-		if b := o.BackedOff(n.ID, p.Now); b != nil && p.Now < o.Since.Add(retryPause(b.Failures)) {
+		if b := o.BackedOff(n.ID, p.Now); b != nil && p.Now < o.Since.Add(b.RetryPause()) {
 			return true // all candidates gave it up
 		}
 		if left--; left < 0 {
@@ -157,12 +165,6 @@ func (p *ownerPass) grantVacant() {
 	})
 }
 
-// retryPause returns how long a chain stays vacant if only nodes are left that gave it up: so
-// a service that fails at once does not fill the log.
-func retryPause(failures int) time.Duration {
-	return min(100*time.Millisecond<<min(failures, 10), 10*time.Second)
-}
-
 // handOver asks for up to limit hand-overs of a process. Those that have not ended count.
 func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnation, cause placement.YieldCause, limit int) {
 	p.view.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
@@ -173,11 +175,17 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 		case o.Yielding != "":
 			limit--
 			return limit > 0
-		case cause == placement.YieldBalance && !p.mayBalance(c, o):
+		case cause == placement.YieldCopyGone && c.Wanted(node),
+			cause == placement.YieldBalance && (!p.mayBalance(c, o) || !c.Wanted(node)):
 			return true
 		}
-		next := p.view.Successor(c, p.with(c, p.owned))
-		if next == nil || cause == placement.YieldBalance && !p.hasRoom(next) || cause == placement.YieldImpaired && next.Impaired() {
+		var next *placement.Node
+		if cause == placement.YieldBalance {
+			next = p.view.Successor(c, within(c, p.Lag, placement.LagSmall, p.with(c, p.owned)))
+		} else {
+			next = successor(p.view, c, p.Lag, p.with(c, p.owned))
+		}
+		if next == nil || cause == placement.YieldBalance && !p.hasRoom(next) || cause == placement.YieldImpaired && next.Impaired() && c.Wanted(node) {
 			return true
 		}
 		p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{id, next.ID, cause})
@@ -193,6 +201,20 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 // mayBalance reports whether balance may ask the owner of c to hand it over.
 func (p *ownerPass) mayBalance(c *placement.Chain, o *placement.Owner) bool {
 	return c.Spec.Policy != placement.PolicyPinned && p.Now >= c.PinnedUntil && p.Now >= o.Since.Add(p.view.Config.OwnerCooldown)
+}
+
+// primaries reports whether n owns chains with acks, and no others.
+func (p *ownerPass) primaries(n *placement.Node) bool {
+	return p.view.FeatureLevel >= placement.ReplicationLevel && n.HasAdapter()
+}
+
+// balanceAmong balances the nodes with an adapter, or the others. No chain can go from one kind to the other.
+func (p *ownerPass) balanceAmong(adapters bool) {
+	if p.adapters = adapters; p.view.Loads.Chains != nil {
+		p.balanceLoad()
+	} else {
+		p.balance()
+	}
 }
 
 // balance asks nodes that own more than their share to hand over the rest. Only nodes that

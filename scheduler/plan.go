@@ -1,6 +1,10 @@
 package scheduler
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // Config is the replicated configuration. See [placement.Config.Validate].
 type Config = placement.Config
@@ -36,6 +40,9 @@ type Input struct {
 	// Renewed reports whether a node has renewed its lease lately; nil = all have. Until then, a new
 	// leader does not know whether the node's service is down.
 	Renewed func(*placement.Node) bool
+	// Lag returns how far the copy of a chain with acks on a node is behind its primary, and whether it is
+	// fit to take over; see [placement.View.MaySucceed]. nil = no member lags.
+	Lag func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
 }
 
 // Cursor says where each stage continues if the last pass could not examine all of its

@@ -116,7 +116,11 @@ func (t *leadership) ownersFirst(ctx context.Context, view *fsm.View, now placem
 		if proposed {
 			busy, view, now = true, t.Consensus.View(), t.clock.read()
 		}
-		if !more {
+		proposed, morePrimaries := t.managePrimaries(ctx, view, now)
+		if proposed {
+			busy, view, now = true, t.Consensus.View(), t.clock.read()
+		}
+		if !more && !morePrimaries {
 			break
 		}
 	}
@@ -139,6 +143,7 @@ func (t *leadership) manageOwners(ctx context.Context, view *fsm.View, now place
 			Renewed:  func(n *placement.Node) bool { return t.leases.MayGrant(n, now, ttl) },
 			Down:     t.serviceDown,
 			Stopping: t.leases.Stopping(),
+			Lag:      t.lag(view, now),
 		})
 		ops, more = t.ownerOps(plan)
 		switch {

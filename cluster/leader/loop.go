@@ -11,11 +11,13 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/primaries"
 	"github.com/holdfast-cluster/holdfast/internal/sessions/steward"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -93,6 +95,8 @@ type leadership struct {
 	observationsChanged chan struct{} // size 1: there are new observations
 	steward             *steward.Steward
 	workersChanged      chan struct{} // size 1: another worker can get chains
+	standings           standings.Table
+	standingsChanged    chan struct{} // size 1: they have news
 
 	// The fields below belong to the loop's goroutine.
 	planning        planning
@@ -105,6 +109,8 @@ type leadership struct {
 	ownerTimes      ownerTimes
 	ownersBalanced  placement.Time // when owners were last checked for balance
 	loadsCommitted  placement.Time // when loads were last committed, or the term began
+	primaries       primaries.Planner
+	primariesDue    placement.Time // when a chain with acks needs the next pass; Never = none does
 }
 
 // Lead leads one term, from the election to its end. The consensus runtime calls it.
@@ -117,6 +123,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	t := &leadership{
 		Config: &l.cfg, term: term, clock: newClock(l.cfg.Elapsed, l.cfg.Consensus.View().Now), health: newHealth(), loads: newLoads(),
 		observationsChanged: make(chan struct{}, 1), planning: planning{planner: scheduler.NewPlanner()},
+		standingsChanged: make(chan struct{}, 1),
 	}
 	t.leases, t.steward, t.workersChanged = t.newLeases(), t.newSteward(), make(chan struct{}, 1)
 	defer term.Start(ctx, t.clock.read)()
@@ -181,20 +188,22 @@ func (t *leadership) run(ctx context.Context) {
 			gap = min(max(gap, idleShare*time.Since(began)), passGapMax)
 		}
 		ended := time.Now()
-		if !t.planning.more {
-			t.await(ctx, view)
-		}
-		if t.Consensus.View().OwnedOn("").Len() > view.OwnedOn("").Len() {
-			gap = passGap // chains have just lost their owner
+		urgent := !t.planning.more && t.await(ctx, view)
+		if urgent || t.Consensus.View().OwnedOn("").Len() > view.OwnedOn("").Len() {
+			gap = passGap // chains have just lost their owner, or may get one
 		}
 		wait.Sleep(ctx, gap-time.Since(ended))
 	}
 }
 
 // await waits until there may be something to reconcile: a newer state than view, an
-// observation, or a timeout.
-func (t *leadership) await(ctx context.Context, view *fsm.View) {
-	timer := time.NewTimer(min(view.Config.TickInterval, clockStepMax/4))
+// observation, news of a standing, or a timeout. It reports whether a vacant chain may wait for the next pass.
+func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
+	timeout := min(view.Config.TickInterval, clockStepMax/4)
+	if t.primariesDue != placement.Never {
+		timeout = min(timeout, t.primariesDue.Sub(t.clock.read()))
+	}
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
@@ -203,8 +212,11 @@ func (t *leadership) await(ctx context.Context, view *fsm.View) {
 		t.newObservations = true
 	case <-t.Gossip.Changed():
 		t.newObservations = true
+	case <-t.standingsChanged:
+		return view.OwnedOn("").Len() > 0
 	case <-timer.C:
 	}
+	return false
 }
 
 // reconcile makes one pass: observations, plan, cluster time. It reports whether it has

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/primaries"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -76,6 +77,7 @@ func (t *leadership) input(view *fsm.View) scheduler.Input {
 		View: &view.View, Facts: t.planning.facts, Now: max(now, view.Now), Config: view.Config,
 		Scorer: t.Registry.Current(), Cursor: t.planning.cursor, Work: scheduler.WorkUsual, Down: t.serviceDown,
 		Renewed: func(n *placement.Node) bool { return t.leases.MayGrant(n, now, view.LeaseTTL()) },
+		Lag:     t.lag(view, now),
 	}
 }
 
@@ -112,12 +114,13 @@ func boundReason(reason placement.Reason) string {
 // Input returns the current input of a scheduler pass over the view. Any node can use it
 // to compute what the leader would plan.
 func (l *Loop) Input(view *fsm.View) scheduler.Input {
-	now := view.Now
-	if t := l.current.Load(); t != nil {
-		now = max(t.clock.read(), now)
-	}
-	return scheduler.Input{
-		View: &view.View, Facts: l.cfg.Facts(), Now: now, Config: view.Config, Scorer: l.cfg.Registry.Current(),
+	in := scheduler.Input{
+		View: &view.View, Facts: l.cfg.Facts(), Now: view.Now, Config: view.Config, Scorer: l.cfg.Registry.Current(),
 		Down: func(n *placement.Node) bool { return l.LastRenewal(n).Down },
 	}
+	if t := l.current.Load(); t != nil {
+		in.Now = max(t.clock.read(), in.Now)
+		in.Lag = new(primaries.Planner).Lag(t.primariesInput(view, in.Now), nil) // t.primaries belongs to the loop
+	}
+	return in
 }

@@ -193,17 +193,7 @@ func (l *Leases) Expire(limit int) []Expiry {
 		if l.blocked[process] > 0 {
 			return true
 		}
-		from := max(steady, l.renewed[process])
-		// Renewals end before another state of a node is proposed, and before a newer process is
-		// announced. Only a node that leaves can still be renewed until that is applied.
-		n := view.Node(lease.Node)
-		if n != nil && n.Incarnation == process && n.State != placement.NodeAlive && n.State != placement.NodeLeft && l.cfg.Unreachable(n) {
-			from = min(from, n.Unreachable)
-		}
-		if lease.Superseded != placement.Never {
-			from = min(from, lease.Superseded)
-		}
-		if now.Sub(from) > view.LeaseMax {
+		if now >= l.expiry(view, process, lease, steady) {
 			l.blocked[process]++
 			l.undecided = append(l.undecided, process)
 			ended = append(ended, Expiry{process, lease})
@@ -211,6 +201,40 @@ func (l *Leases) Expire(limit int) []Expiry {
 		return len(ended) < limit
 	})
 	return ended
+}
+
+// expiry returns the first moment at which the lease of a process has ended, unless it is renewed. The
+// caller holds the lock.
+func (l *Leases) expiry(view *fsm.View, process placement.Incarnation, lease placement.Lease, steady placement.Time) placement.Time {
+	from := max(steady, l.renewed[process])
+	// Renewals end before another state of a node is proposed, and before a newer process is
+	// announced. Only a node that leaves can still be renewed until that is applied.
+	n := view.Node(lease.Node)
+	if n != nil && n.Incarnation == process && n.State != placement.NodeAlive && n.State != placement.NodeLeft && l.cfg.Unreachable(n) {
+		from = min(from, n.Unreachable)
+	}
+	if lease.Superseded != placement.Never {
+		from = min(from, lease.Superseded)
+	}
+	return from + placement.Time(view.LeaseMax) + 1 // from may be 0, which Add takes for Never
+}
+
+// NextExpiry returns when the first lease of the nodes that match ends, unless it is renewed, or Never.
+// match gets nil for a node that was removed.
+func (l *Leases) NextExpiry(view *fsm.View, match func(*placement.Node) bool) placement.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, steady := l.cfg.Clock()
+	first := placement.Never
+	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
+		if l.blocked[process] == 0 && match(view.Node(lease.Node)) {
+			if end := l.expiry(view, process, lease, steady); first == placement.Never || end < first {
+				first = end
+			}
+		}
+		return true
+	})
+	return first
 }
 
 // Settled reports whether only leases of the present length are left, although the state allows

@@ -1,0 +1,127 @@
+package standings
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Method is that of the node port with which a [Request] is sent.
+const Method = "standings"
+
+// Request has standings that have changed on a node. Without any, it says that all still hold.
+type Request struct {
+	Node        placement.NodeID      `json:"node"`
+	Incarnation placement.Incarnation `json:"incarnation"`
+	Number      uint64                `json:"number"` // grows with each request of the process
+	// After is the number of the last request that was answered. 0 = forget all earlier standings.
+	After  uint64   `json:"after,omitempty"`
+	Copies []record `json:"copies,omitempty"`
+}
+
+// Answer is the leader's answer to a [Request].
+type Answer struct {
+	Missed bool `json:"missed,omitempty"` // it lacks the request After, and has ignored this one
+}
+
+// record is a [placement.Standing] on the wire.
+type record struct {
+	Chain      placement.ChainID  `json:"chain"`
+	ID         string             `json:"id,omitempty"` // "" = the copy is gone
+	Address    string             `json:"address,omitempty"`
+	Position   *[2]uint64         `json:"position,omitempty"` // token, offset
+	Sealed     placement.Token    `json:"sealed,omitempty"`
+	Error      string             `json:"error,omitempty"`
+	Leads      placement.Token    `json:"leads,omitempty"`
+	Serving    bool               `json:"serving,omitempty"`
+	Lags       []lagRecord        `json:"lags,omitempty"`
+	Detached   []placement.NodeID `json:"detached,omitempty"`
+	DetachedAt placement.Revision `json:"detached_at,omitempty"`
+}
+
+type lagRecord struct {
+	Node   placement.NodeID `json:"node"`
+	Offset uint64           `json:"offset,omitempty"`
+	Time   time.Duration    `json:"time,omitempty"`
+}
+
+// Limits of a request. Encoded, it stays below rpc.CallBytesMax.
+const (
+	requestBytes = 256 << 10
+	errorMax     = 256 // bytes
+	nodesMax     = 64  // in a list; no chain has more members
+)
+
+// recordOf returns s, which may be nil, within the limits. An address that the log would refuse becomes an
+// error, so that the operator sees it.
+func recordOf(chain placement.ChainID, s *placement.Standing) record {
+	if s == nil {
+		return record{Chain: chain}
+	}
+	r := record{
+		Chain: chain, ID: s.ID, Address: s.Address, Sealed: s.Sealed, Error: s.Error, Leads: s.Leads, Serving: s.Serving,
+		Detached: s.Detached[:min(len(s.Detached), nodesMax)], DetachedAt: s.DetachedAt,
+	}
+	if err := placement.CheckText("address", s.Address); err != nil {
+		r.Address, r.Error = "", err.Error()
+	}
+	if len(r.Error) > errorMax {
+		r.Error = strings.ToValidUTF8(r.Error[:errorMax], "") + " …"
+	}
+	if p := s.Position; p != nil {
+		r.Position = &[2]uint64{p.Token, p.Offset}
+	}
+	for _, l := range s.Lags[:min(len(s.Lags), nodesMax)] {
+		r.Lags = append(r.Lags, lagRecord(l))
+	}
+	return r
+}
+
+func (r *record) standing() *placement.Standing {
+	s := &placement.Standing{
+		ID: r.ID, Address: r.Address, Sealed: r.Sealed, Error: r.Error, Leads: r.Leads, Serving: r.Serving,
+		Detached: r.Detached, DetachedAt: r.DetachedAt,
+	}
+	if p := r.Position; p != nil {
+		s.Position = &placement.Position{Token: p[0], Offset: p[1]}
+	}
+	for _, l := range r.Lags {
+		s.Lags = append(s.Lags, placement.Lag(l))
+	}
+	return s
+}
+
+// bytes returns a bound of the size of r in JSON, where a byte of free text may take six.
+func (r *record) bytes() int {
+	size := 256 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
+	for _, l := range r.Lags {
+		size += 72 + len(l.Node)
+	}
+	for _, node := range r.Detached {
+		size += 3 + len(node)
+	}
+	return size
+}
+
+// news reports whether the leader may act on the change from a to b, either of which may be nil. Other
+// changes are progress.
+func news(a, b *placement.Standing) bool {
+	if a == nil || b == nil {
+		return a != b
+	}
+	p, q := a.Position, b.Position
+	if (p == nil) != (q == nil) || p != nil && (p.Token != q.Token || b.Sealed != 0 && p.Offset != q.Offset) {
+		return true
+	}
+	return a.ID != b.ID || a.Address != b.Address || a.Sealed != b.Sealed || (a.Error == "") != (b.Error == "") ||
+		a.Leads != b.Leads || a.Serving != b.Serving || a.DetachedAt != b.DetachedAt || !slices.Equal(a.Detached, b.Detached) ||
+		!slices.EqualFunc(a.Lags, b.Lags, func(x, y placement.Lag) bool { return x.Node == y.Node })
+}
+
+// same reports whether nothing at all has changed from a to b.
+func same(a, b *placement.Standing) bool {
+	return !news(a, b) && (a == nil || a.Error == b.Error && slices.Equal(a.Lags, b.Lags) &&
+		(a.Position == nil || *a.Position == *b.Position))
+}

@@ -1,0 +1,186 @@
+package primaries
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Input is what a plan depends on.
+type Input struct {
+	View *placement.View
+	Now  placement.Time
+	// Listening is since when the leader has been listening without a pause: at the earliest, since its
+	// election. No wait begins before.
+	Listening placement.Time
+	Standings placement.Standings
+	// Renewed reports whether the present process of a node renewed its lease recently enough to become an
+	// owner, and is not stopping.
+	Renewed func(*placement.Node) bool
+	Down    placement.ServiceDown // the node's adapter is not running
+}
+
+// Plan has operations that fit one log entry. The caller sets their Actor.
+type Plan struct {
+	Ops  []fsm.Op
+	More bool           // the entry is full: plan again once it is committed
+	Wake placement.Time // when the first wait ends; Never = nothing waits for time
+}
+
+// Planner plans for one term of a leader. The zero value is ready to use.
+type Planner struct {
+	missed map[placement.ChainID]miss
+	blank  map[copyOn]placement.Time // since when these copies outside of S have had no position
+}
+
+// copyOn names the copy of a chain on a node.
+type copyOn struct {
+	chain placement.ChainID
+	node  placement.NodeID
+}
+
+// Plan gives vacant chains a primary, and changes the members of the others.
+func (p *Planner) Plan(in Input) Plan {
+	view := *in.View
+	view.Now, in.View = in.Now, &view
+	maps.DeleteFunc(p.missed, func(_ placement.ChainID, m miss) bool { return in.Now > m.until.Add(missPauseMax) })
+	x := pass{Input: in, planner: p, granted: map[placement.NodeID]int{}, blank: map[copyOn]placement.Time{}}
+	x.each("", x.grant)
+	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		if !x.plan.More && n.HasAdapter() {
+			x.each(id, x.changeMembers)
+		}
+		return true
+	})
+	if !x.plan.More {
+		p.blank = x.blank
+	}
+	return x.plan
+}
+
+// pass is one call of [Planner.Plan].
+type pass struct {
+	Input
+	planner *Planner
+	plan    Plan
+	bytes   int                       // of plan.Ops, at most
+	granted map[placement.NodeID]int  // by this plan
+	blank   map[copyOn]placement.Time // for the next plan
+}
+
+// each visits the chains with acks that a node owns, or with "" the vacant ones, until the plan is full.
+func (x *pass) each(node placement.NodeID, visit func(*placement.Chain, *placement.Owner)) {
+	x.View.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
+		if x.View.Replication(id) != nil {
+			visit(x.View.Chain(id), x.View.Owner(id))
+		}
+		return !x.plan.More
+	})
+}
+
+// add adds an operation. Half of an entry is left for the last one, and for the actors.
+func (x *pass) add(reason string, body fsm.Body) {
+	op := fsm.Op{Reason: reason[:min(len(reason), fsm.ReasonMax)], Body: body}
+	size, _ := fsm.EncodedSize(op) // an error shows when it is proposed
+	x.plan.Ops, x.bytes = append(x.plan.Ops, op), x.bytes+size
+	x.plan.More = len(x.plan.Ops) == fsm.BatchOpsMax || x.bytes > fsm.BatchBytesMax/2
+}
+
+// before reports whether the pass is before t. If so, it requests a plan for then.
+func (x *pass) before(t placement.Time) bool {
+	if x.Now < t && (x.plan.Wake == placement.Never || t < x.plan.Wake) {
+		x.plan.Wake = t
+	}
+	return x.Now < t
+}
+
+// blankWait is how long a copy without a position stays outside of S. As a member it is as bad as a dead
+// machine until it is full, so it first gets time to find itself empty. But only a member is refilled, and a
+// copy may have left S while it was half full.
+const blankWait = 10 * time.Second
+
+// changeMembers lets copies enter and leave S, and follows their addresses (docs/REPLICA-RULES.md#r1).
+func (x *pass) changeMembers(c *placement.Chain, o *placement.Owner) {
+	r := o.Replication
+	var enter []fsm.Member
+	var leave []placement.NodeID
+	primary := x.Standings.Of(c.ID, o.Node)
+	asks := primary != nil && primary.Leads == o.Token && primary.DetachedAt == r.Revision
+	for _, m := range r.Members {
+		if asks && m.Node != o.Node && slices.Contains(primary.Detached, m.Node) {
+			leave = append(leave, m.Node) // also if it is wanted again: the primary would never attach it
+		} else if s := x.Standings.Of(c.ID, m.Node); s != nil && s.Error == "" && s.Address != m.Address {
+			enter = append(enter, fsm.Member{Node: m.Node, Address: s.Address})
+		}
+	}
+	for i := range c.Holders {
+		if node := c.Holders[i].Node; r.Member(node) == nil && c.Wanted(node) {
+			if s := x.Standings.Of(c.ID, node); x.mayEnter(copyOn{c.ID, node}, s) {
+				enter = append(enter, fsm.Member{Node: node, Address: s.Address})
+			}
+		}
+	}
+	if len(enter)+len(leave) > 0 {
+		x.add("the copies have changed", &fsm.ChangeMembers{Chain: c.ID, Token: o.Token, Revision: r.Revision, Enter: enter, Leave: leave})
+	}
+}
+
+// mayEnter reports whether a wanted copy with the standing s may become a member now. Each member raises
+// the number of seals that a failover needs, so it must be able to give one.
+func (x *pass) mayEnter(at copyOn, s *placement.Standing) bool {
+	if !s.Fresh(x.Now) || s.Error != "" || !x.View.MayRunPrimary(at.chain, at.node).OK() {
+		return false
+	}
+	if s.Position != nil {
+		return true
+	}
+	since, known := x.planner.blank[at]
+	if !known {
+		since = x.Now
+	}
+	x.blank[at] = since
+	return !x.before(since.Add(blankWait))
+}
+
+// The pause after a hand-over that did not reach its successor doubles from missPause to missPauseMax.
+const (
+	missPause    = 5 * time.Second
+	missPauseMax = 5 * time.Minute
+)
+
+// miss is the last hand-over of a chain that did not reach its successor. Each try locks clients out.
+type miss struct {
+	seal  placement.Token // of the primary that yielded
+	pause time.Duration
+	until placement.Time
+}
+
+// noteGrant records that the vacant o goes to node.
+func (p *Planner) noteGrant(o *placement.Owner, node placement.NodeID, now placement.Time) {
+	switch last := p.missed[o.Chain]; {
+	case o.To == "" || last.seal == o.Replication.Seal:
+	case o.To == node:
+		delete(p.missed, o.Chain)
+	default:
+		if p.missed == nil {
+			p.missed = map[placement.ChainID]miss{}
+		}
+		pause := min(max(2*last.pause, missPause), missPauseMax)
+		p.missed[o.Chain] = miss{o.Replication.Seal, pause, now.Add(pause)}
+	}
+}
+
+// Lag returns the function with which package scheduler finds successors (docs/REPLICA-RULES.md#r5). For a
+// while after a hand-over has missed its successor, there is none, unless the owner's process is stopping.
+func (p *Planner) Lag(in Input, stopping map[placement.Incarnation]bool) func(*placement.Chain, placement.NodeID) (time.Duration, bool) {
+	return func(c *placement.Chain, node placement.NodeID) (time.Duration, bool) {
+		if in.Now < p.missed[c.ID].until && !stopping[in.View.Owner(c.ID).Incarnation] {
+			return 0, false
+		}
+		lag, verdict := in.View.MaySucceed(c, node, in.Standings, in.Now)
+		return lag, verdict.OK()
+	}
+}

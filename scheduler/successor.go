@@ -1,0 +1,37 @@
+package scheduler
+
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// lagFunc is the type of [Input].Lag.
+type lagFunc = func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
+
+// within returns owned, but with -1 for the nodes whose copy of c is not fit to take over, or lags by more
+// than limit (docs/REPLICA-RULES.md#r5).
+func within(c *placement.Chain, lag lagFunc, limit time.Duration, owned func(*placement.Node) int) func(*placement.Node) int {
+	if c.Spec.Acks == nil || lag == nil {
+		return owned
+	}
+	return func(n *placement.Node) int {
+		if behind, fit := lag(c, n.ID); !fit || behind > limit {
+			return -1
+		}
+		return owned(n)
+	}
+}
+
+// successor is [placement.View.Successor] for an owner that has to go. Clients wait until the successor of
+// a primary has caught up, so of the sound nodes it prefers those that lag least.
+func successor(v *placement.View, c *placement.Chain, lag lagFunc, owned func(*placement.Node) int) *placement.Node {
+	if c.Spec.Acks != nil {
+		for _, limit := range [...]time.Duration{0, placement.LagSmall / 4} {
+			if n := v.Successor(c, within(c, lag, limit, owned)); n != nil && !n.Impaired() && n.Eligibility == placement.Eligible {
+				return n
+			}
+		}
+	}
+	return v.Successor(c, within(c, lag, placement.LagSmall, owned))
+}

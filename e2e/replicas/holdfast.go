@@ -66,10 +66,6 @@ func (h *holdfast) start(ctx context.Context) error {
 	return nil
 }
 
-func (h *holdfast) adapter() string {
-	return filepath.Join(h.root, "examples", h.store.name(), "adapter.py")
-}
-
 func (h *holdfast) boot(_ context.Context, m *machine) error {
 	// The profile allows short leases: one lasts at least six heartbeat timeouts.
 	args := []string{
@@ -82,8 +78,7 @@ func (h *holdfast) boot(_ context.Context, m *machine) error {
 	if slices.Contains(h.control, m) {
 		args = append(args, "--bootstrap-expect", "3")
 	} else {
-		command := fmt.Sprintf("exec /usr/bin/python3 %q %q %s", h.adapter(), m.copies, m.host)
-		args = append(args, "--voter=false", "--adapter", command)
+		args = append(args, "--voter=false", "--adapter", h.adapterCommand(m))
 	}
 	agent, err := m.spawn("agent", args...)
 	h.mu.Lock()
@@ -91,8 +86,6 @@ func (h *holdfast) boot(_ context.Context, m *machine) error {
 	h.agents[m] = agent
 	return err
 }
-
-func (h *holdfast) isAdapter(p process) bool { return len(p.args) > 1 && p.args[1] == h.adapter() }
 
 // ask calls f with a server. After a failure, the next call uses another one.
 func ask[T any](ctx context.Context, h *holdfast, f func(context.Context, *client.Client) (T, error)) (T, error) {
@@ -122,7 +115,7 @@ func (h *holdfast) primary(ctx context.Context, t tenant) (endpoint, error) {
 	if chain.Owner == nil {
 		return endpoint{}, errors.New("it is vacant")
 	}
-	return endpoint{address: chain.Owner.Address}, nil
+	return h.login(chain.Owner.Address), nil
 }
 
 func (h *holdfast) copies(ctx context.Context, t tenant) ([]copyState, error) {

@@ -53,6 +53,11 @@ type adapted interface {
 	isAdapter(p process) bool
 }
 
+// A guarded manager lets no client in at a replica.
+type guarded interface {
+	readReplica(ctx context.Context, c copyState) ([]int64, error)
+}
+
 // A describer says what it knows about a tenant, for the report of a failure.
 type describer interface {
 	describe(ctx context.Context, t tenant) string
@@ -61,7 +66,7 @@ type describer interface {
 // copyState is the state of one server of a tenant.
 type copyState struct {
 	machine  *machine
-	endpoint endpoint // at which its data can be read, also if it is a replica
+	endpoint endpoint // at which its data can be read, unless the manager is guarded
 	primary  bool
 	// sound says that it serves as the primary, or has lost no data and follows the primary at a small lag.
 	sound bool

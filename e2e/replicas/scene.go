@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,20 +128,22 @@ func (s *scene) lag(ctx context.Context, from ...*machine) (mend func() error, e
 			if e, err := l.find(ctx); replica == nil || err != nil || !s.victim.has(e.address) {
 				continue
 			}
-			if why = l.visit(ctx, replica.endpoint, func(ctx context.Context, replica session) error {
-				stored, err := replica.read(ctx)
-				lacks := len(missing(writes, stored))
-				if err != nil || lacks == 0 {
-					return errors.Join(err, fmt.Errorf("%s has all writes", l.name))
-				}
+			stored, err := s.readReplica(ctx, *replica)
+			if lacks := len(missing(writes, stored)); err == nil && lacks > 0 {
 				s.notef("%s lacks %d writes of %s", s.lagging.name, lacks, l.name)
 				return nil
-			}); why == nil {
-				return nil
 			}
+			why = cmp.Or(err, fmt.Errorf("it has all writes of %s", l.name))
 		}
 		return fmt.Errorf("%w on %s: %w", errMissed, s.lagging.name, why)
 	})
+}
+
+func (s *scene) readReplica(ctx context.Context, c copyState) ([]int64, error) {
+	if manager, ok := s.manager.(guarded); ok {
+		return manager.readReplica(ctx, c)
+	}
+	return readFrom(ctx, s.store, c.endpoint)
 }
 
 // strike notes that the primaries of the victim are hit now. It waits until each has just confirmed a

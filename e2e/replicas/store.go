@@ -41,6 +41,16 @@ type session interface {
 // errUnconfirmed says that a write may be lost. The session can go on.
 var errUnconfirmed = errors.New("no replica has confirmed the write")
 
+// readFrom returns the values that a server has.
+func readFrom(ctx context.Context, st store, e endpoint) ([]int64, error) {
+	s, err := st.dial(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	return s.read(ctx)
+}
+
 type redisStore struct{}
 
 func (redisStore) name() string { return "redis" }

@@ -40,7 +40,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n.failed, n.fail = context.WithCancelCause(context.Background())
 	// The parts call each other through n, but only once the node runs.
-	for _, part := range []func() error{n.newPort, n.newGossip, n.newConsensus, n.newHolder, n.newOwners} {
+	for _, part := range []func() error{n.newPort, n.newGossip, n.newConsensus, n.newHolder, n.newDriver, n.newOwners} {
 		if err := part(); err != nil {
 			return nil, fmt.Errorf("cluster: %w", err)
 		}

@@ -28,6 +28,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/driver"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/transport"
@@ -59,7 +60,8 @@ type Node struct {
 	standings *standings.Sender
 	gossip    *gossip.Gossip
 	telemetry *telemetry.Store
-	holder    *holder.Loop // nil with an external runner
+	holder    *holder.Loop   // nil with an external runner or an adapter
+	driver    *driver.Driver // nil without an adapter
 
 	dir       atomic.Pointer[datadir.Dir] // nil before Run
 	contents  *datadir.Volume

@@ -33,7 +33,7 @@ func (n *Node) checkOwner(ctx context.Context) error {
 	if err := n.writeDisk(ctx); err != nil {
 		return err
 	}
-	return n.external.check()
+	return n.checkRunner()
 }
 
 // programEndTimeout limits how long a node that starts waits until the program of its
@@ -87,7 +87,10 @@ func (n *Node) Owned(chain placement.ChainID) (token placement.Token, ok bool) {
 // Serves is like Owned. For a chain with acks, the copy must also let clients in
 // (docs/REPLICA-RULES.md#r3), and must have confirmed that a moment ago.
 func (n *Node) Serves(chain placement.ChainID) (token placement.Token, ok bool) {
-	return n.Owned(chain)
+	if token, ok = n.Owned(chain); ok && n.driver != nil && !n.driver.Serves(chain, token) {
+		return 0, false
+	}
+	return token, ok
 }
 
 // PromiseOwned returns until when this node certainly owns a chain under a token, by

@@ -74,7 +74,7 @@ func (n *Node) checkSelf(ctx context.Context) error {
 	if err := n.CheckDisk(ctx); err != nil {
 		return err
 	}
-	return n.external.check()
+	return n.checkRunner()
 }
 
 // writeDisk writes to the data directory after the call has begun.

@@ -62,6 +62,9 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	if n.holder != nil {
 		parts.run("holder loop", n.holder.Run)
 	}
+	if n.driver != nil {
+		parts.run("adapter", n.driver.Run)
+	}
 	if n.owners != nil {
 		parts.run("owned chains", n.owners.Run)
 	}

@@ -49,7 +49,8 @@ func House() Rules {
 		Pure: []string{
 			"placement", "scheduler", "fsm", "holder/diff.go", "cluster/lessor", "cluster/tuning", "cluster/voters",
 			"api/server/internal/whatif", "cmd/holdfast/internal/simulator",
-			"internal/condition", "internal/findings", "internal/limits", "internal/plaintext", "internal/primaries",
+			"internal/condition", "internal/driver/steps",
+			"internal/findings", "internal/limits", "internal/plaintext", "internal/primaries",
 			"internal/simcluster",
 			"internal/sessions/assign", "internal/sessions/ranked", "internal/sessions/steward", "internal/smooth",
 			"internal/specs", "internal/textfile", "internal/units",

@@ -1,0 +1,9 @@
+// Package steps decides what the copies of chains with acks on one node must do. It is the node's part of
+// docs/REPLICA-RULES.md.
+//
+// A [Set] follows the replicated state: it knows which copies the node has, which it must create or drop,
+// and what to report about them as a holder. Each [Copy] is a state machine: [Copy.Advance] returns the next
+// step for the adapter and the standing for the leader, and [Copy.Done] takes the result of that step.
+//
+// The package is pure. Package driver gives it a clock and an adapter. Nothing is safe for concurrent use.
+package steps

@@ -1,0 +1,106 @@
+package steps
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// For how long all steps of a copy must fail until another node is tried.
+const (
+	failedAfter = 10 * time.Second // if it is being created
+	lostAfter   = time.Minute      // if it was ready
+)
+
+// Report returns what the state of the last [Set.See] has yet to learn about the node's holders, if anything.
+func (s *Set) Report() (r placement.Report, due bool) {
+	if !s.current {
+		return r, false
+	}
+	r = placement.Report{Node: s.node, Lineage: s.view.Lineage, Incarnation: s.tasks.Incarnation, Revision: s.view.Revision}
+	for _, c := range s.copies {
+		if item, ok := c.news(); ok {
+			r.Items = append(r.Items, item)
+		}
+	}
+	for _, d := range s.tasks.Discard {
+		if !slices.ContainsFunc(s.named(d.Chain), func(c *Copy) bool { return c.awaitsDiscard(d) }) {
+			r.Items = append(r.Items, placement.ReportItem{Chain: d.Chain, Epoch: d.Epoch, Foreign: d.Foreign, Phase: placement.ReportDropped})
+		}
+	}
+	if r.Inventory = s.tasks.WantInventory || !s.knowsUnlisted(); r.Inventory {
+		for _, c := range s.copies {
+			if item, ok := c.held(); ok {
+				r.Items = append(r.Items, item)
+			}
+		}
+	}
+	return r, r.Inventory || len(r.Items) > 0
+}
+
+// news returns the item that moves the copy's holder on.
+func (c *Copy) news() (item placement.ReportItem, ok bool) {
+	if c.epoch == 0 {
+		return item, false
+	}
+	item = placement.ReportItem{Chain: c.Chain, Epoch: c.epoch}
+	switch phase := c.chain.Holder(c.node).Phase; {
+	case phase == placement.Pulling && c.isReady():
+		item.Phase = placement.ReportReady
+	case phase == placement.Pulling && c.failsFor(failedAfter):
+		item.Phase, item.Error = placement.ReportFailed, placement.CleanWhy(c.err.Error())
+	case phase == placement.Ready && c.failsFor(lostAfter) && c.mayFollow():
+		item.Phase = placement.ReportLost
+	case phase == placement.Dropping && !c.exists && !c.isMember():
+		item.Phase = placement.ReportDropped
+	}
+	return item, item.Phase != ""
+}
+
+// isReady reports whether the copy's server runs and, once there are members, is one with the present token.
+func (c *Copy) isReady() bool {
+	at := c.state.Position
+	if c.err != nil || at == nil {
+		return false
+	}
+	return len(c.owner.Replication.Members) == 0 || c.isMember() && !c.owner.Vacant() && at.Token == c.owner.Token
+}
+
+func (c *Copy) failsFor(d time.Duration) bool {
+	return c.err != nil && c.failures > 0 && c.failedAt-c.failing >= d && c.last.Role != holder.RoleDropped
+}
+
+// held returns the copy as an item of an inventory. A ready holder stays one even without data: its
+// software refills it (docs/REPLICA-RULES.md#r6).
+func (c *Copy) held() (item placement.ReportItem, ok bool) {
+	item = placement.ReportItem{Chain: c.Chain, Epoch: c.epoch, Phase: placement.ReportReady}
+	if c.epoch == 0 {
+		_, item.Epoch = parseID(c.ID)
+		item.Foreign = !c.listed
+		return item, c.exists && !c.deleted && !(c.listed && c.fresh)
+	}
+	phase := c.chain.Holder(c.node).Phase
+	return item, phase == placement.Ready || phase == placement.Dropping && (c.exists || c.isMember())
+}
+
+// awaitsDiscard reports whether the copy has data that d may be about.
+func (c *Copy) awaitsDiscard(d placement.Discard) bool {
+	item, ok := c.held()
+	return c.exists && c.deleted || ok && item.Epoch == d.Epoch && item.Foreign == d.Foreign
+}
+
+// knowsUnlisted reports whether the state has a verdict on each copy that has no holder.
+func (s *Set) knowsUnlisted() bool {
+	known := map[placement.ReportItem]bool{}
+	s.view.UnlistedCopies(s.node, func(u fsm.UnlistedCopy) bool {
+		known[placement.ReportItem{Chain: u.Chain, Epoch: u.Epoch, Phase: placement.ReportReady, Foreign: u.Foreign}] = true
+		return true
+	})
+	return !slices.ContainsFunc(s.copies, func(c *Copy) bool {
+		item, ok := c.held()
+		return ok && c.epoch == 0 && !known[item]
+	})
+}

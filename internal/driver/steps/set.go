@@ -1,0 +1,193 @@
+package steps
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Set has the copies of one process of a node.
+type Set struct {
+	node   placement.NodeID
+	copies []*Copy // sorted by chain and ID
+
+	view    *fsm.View
+	current bool
+	tasks   placement.Tasks
+}
+
+// history is what a Set remembers of a copy.
+type history struct {
+	exists  bool            // the adapter may have data
+	fresh   bool            // this process has created it, and it has not been a member
+	lineage string          // of the last state that had its chain
+	epoch   placement.Epoch // of its holder; 0 = none
+	deleted bool            // the state has ordered the data of its chain to be deleted
+}
+
+// NewSet returns the set of a process that has started. held is what the adapter has listed.
+func NewSet(node placement.NodeID, held []holder.Replica) *Set {
+	s := &Set{node: node}
+	for _, r := range held {
+		s.add(r).history = history{exists: true}
+	}
+	return s
+}
+
+func (s *Set) find(r holder.Replica) (int, bool) {
+	return slices.BinarySearchFunc(s.copies, r, func(c *Copy, r holder.Replica) int {
+		return cmp.Or(cmp.Compare(c.Chain, r.Chain), cmp.Compare(c.ID, r.ID))
+	})
+}
+
+func (s *Set) add(r holder.Replica) *Copy {
+	i, found := s.find(r)
+	if !found {
+		s.copies = slices.Insert(s.copies, i, &Copy{Replica: r, node: s.node, history: history{fresh: true}})
+	}
+	return s.copies[i]
+}
+
+// Copies returns all copies, in order. The list is valid until the next call of See. A copy leaves it only
+// when it has no step, ownership or standing.
+func (s *Set) Copies() []*Copy { return s.copies }
+
+// named returns the copies of all chains that have had an id.
+func (s *Set) named(chain placement.ChainID) []*Copy {
+	from, _ := s.find(holder.Replica{Chain: chain})
+	to := from
+	for to < len(s.copies) && s.copies[to].Chain == chain {
+		to++
+	}
+	return s.copies[from:to]
+}
+
+// Of returns the copy of the present chain with an id, or nil.
+func (s *Set) Of(chain placement.ChainID) *Copy {
+	for _, c := range s.named(chain) {
+		if c.listed {
+			return c
+		}
+	}
+	return nil
+}
+
+// See takes the node's state, and the incarnation of this process, which is 0 until known. It ignores a state
+// that is older than the last one. Call it also after a step has ended, but not necessarily after each.
+//
+// The entry that announces a process was appended after its start. So a state that has the incarnation
+// also has every seal that an earlier process gave (docs/REPLICA-RULES.md#r4).
+func (s *Set) See(v *fsm.View, process placement.Incarnation) {
+	if s.view != nil && v.Index < s.view.Index {
+		v = s.view // raft is replaying its log
+	}
+	if v != s.view {
+		s.view, s.tasks = v, v.Tasks(s.node)
+	}
+	s.current = process != 0 && s.tasks.Incarnation == process
+	need := func(chain placement.ChainID) bool {
+		if r := v.Replication(chain); r != nil {
+			s.add(holder.Replica{Chain: chain, ID: r.ID})
+		}
+		return true
+	}
+	if s.current {
+		v.ChainsOn(s.node, func(c *placement.Chain, _ *placement.Holder) bool { return need(c.ID) })
+		v.OwnedOn(s.node).Ascend("", func(chain placement.ChainID, _ struct{}) bool { return need(chain) })
+	}
+	for _, c := range s.copies {
+		s.inform(c)
+	}
+	for _, c := range s.copies { // the copy of a deleted chain may still have the port
+		c.runs = c.runs && (c.exists || !slices.ContainsFunc(s.named(c.Chain), func(x *Copy) bool { return x.drop && x.exists }))
+	}
+	s.copies = slices.DeleteFunc(s.copies, func(c *Copy) bool {
+		return !c.exists && !c.runs && c.epoch == 0 && c.lead == nil && c.standing == nil
+	})
+}
+
+// inform tells a copy what the state says about it.
+func (s *Set) inform(c *Copy) {
+	v := s.view
+	r, chain := v.Replication(c.Chain), v.Chain(c.Chain)
+	c.listed, c.current, c.lease = r != nil && r.ID == c.ID && chain != nil, s.current, v.LeaseTTL()
+	if !c.listed {
+		c.deleted = c.deleted || s.isDeleted(c)
+		c.runs, c.epoch, c.drop = false, 0, s.current && c.deleted && v.RestoreGuard == nil
+		return
+	}
+	c.chain, c.owner, c.lineage, c.deleted = chain, v.Owner(c.Chain), v.Lineage, false
+	var epoch placement.Epoch
+	if h := chain.Holder(s.node); h != nil {
+		epoch = h.Epoch
+	}
+	if epoch != c.epoch {
+		c.epoch, c.failures = epoch, 0
+	}
+	c.fresh = c.fresh && !c.isMember()
+	c.runs = c.exists || s.current && (chain.Wanted(s.node) || c.owner.Node == s.node)
+	c.drop = s.current && s.isNeedless(c)
+}
+
+// isNeedless reports whether the copy of an existing chain is to be dropped. One that counts never is. Nor is
+// one that an operator may need as the last resort (docs/REPLICA-RULES.md#r7).
+func (s *Set) isNeedless(c *Copy) bool {
+	r, h := c.owner.Replication, c.chain.Holder(s.node)
+	empty := c.fresh || len(r.Members) == 0
+	switch {
+	case c.isMember() || r.Doubted || c.owner.Vacant() && !empty:
+		return false
+	case h == nil:
+		return c.fresh || s.isDiscarded(c, false)
+	case h.Phase == placement.Dropping:
+		return true
+	}
+	// A copy that lost data while it was a member has no position, so it could never enter again. It
+	// begins anew.
+	return !c.fresh && c.isSealed() && !c.last.Member && c.state.Position == nil
+}
+
+// isDeleted reports whether the state has ordered a copy to be deleted whose chain it does not have. Other
+// such copies are orphans, and stay (docs/SAFETY.md#s1).
+func (s *Set) isDeleted(c *Copy) bool {
+	if !s.current || s.view.RestoreGuard != nil {
+		return false
+	}
+	if s.isDiscarded(c, true) {
+		return true
+	}
+	// Revisions of another lineage say nothing about this one.
+	prefix, created := parseID(c.ID)
+	if c.lineage != s.view.Lineage && (prefix == "" || !strings.HasPrefix(s.view.Lineage, prefix)) {
+		return false
+	}
+	tomb, ok := s.view.Tombstone(c.Chain)
+	return ok && tomb.Epoch >= created || slices.ContainsFunc(s.tasks.Discard, func(d placement.Discard) bool {
+		return d.Chain == c.Chain && !d.Foreign && d.Epoch >= created
+	})
+}
+
+// isDiscarded reports whether a discard names a copy as it was reported.
+func (s *Set) isDiscarded(c *Copy, foreign bool) bool {
+	_, created := parseID(c.ID)
+	return slices.ContainsFunc(s.tasks.Discard, func(d placement.Discard) bool {
+		return d.Chain == c.Chain && d.Foreign == foreign && d.Epoch == created
+	})
+}
+
+// parseID returns the parts of a [placement.Replication].ID. The revision of the chain's creation serves as
+// the epoch of a copy without a holder: it is above the tombstones of earlier chains, and not above the
+// chain's own. An ID of another form has no prefix, and epoch 1.
+func parseID(id string) (prefix string, created placement.Epoch) {
+	i := strings.LastIndexByte(id, '-')
+	revision, err := strconv.ParseUint(id[i+1:], 10, 63)
+	if i < 1 || err != nil || revision == 0 {
+		return "", 1
+	}
+	return id[:i], placement.Epoch(revision)
+}

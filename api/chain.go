@@ -84,7 +84,7 @@ type Chain struct {
 // Owner is the node that may act alone for a chain.
 type Owner struct {
 	Node    string      `json:"node"`
-	Address string      `json:"address"` // service address, by default the HTTP address
+	Address string      `json:"address"` // service address, by default the HTTP address; with acks, that of the copy
 	Zone    NullString  `json:"zone"`
 	Token   uint64      `json:"token"` // larger than that of every earlier owner
 	Since   ClusterTime `json:"since"`
@@ -118,7 +118,7 @@ type Obstacle struct {
 // Holder is a node that has or receives a copy of a chain.
 type Holder struct {
 	Node    string     `json:"node"`
-	Address string     `json:"address"` // service address, by default the HTTP address
+	Address string     `json:"address"` // service address, by default the HTTP address; with acks, that of the copy
 	Zone    NullString `json:"zone"`
 	Phase   string     `json:"phase"` // pulling, ready, dropping
 	Marks   []string   `json:"marks"` // lost, unconfirmed
@@ -209,12 +209,16 @@ type ChainOwner struct {
 	Vacant   NullString `json:"vacant"`   // why it has no owner; null: it has one, or needs none
 	Copies   []string   `json:"copies"`   // nodes with a copy that is live if the node is alive
 
-	// Only a chain of a pool has these. Its owner is a worker, which is not among the nodes.
+	// Only a chain of a pool has these. Its owner is a worker, which is not among the nodes. A chain with
+	// acks has Address too: that of its primary.
 	Pool    NullString `json:"pool,omitempty" required:"false"`
 	Address NullString `json:"address,omitempty" required:"false"` // of the worker's service
 	Zone    NullString `json:"zone,omitempty" required:"false"`
 	// Yielding says that the worker was asked to give the chain back. It may close its port soon.
 	Yielding bool `json:"yielding,omitempty" required:"false"`
+
+	// Members has the address of each member of a chain with acks, by node. It replaces that of the node.
+	Members map[string]string `json:"members,omitempty" required:"false"`
 }
 
 // BatchPut is the body of POST /v1/chains:batch.

@@ -30,6 +30,8 @@ type ClusterStatus struct {
 	// Pools is left out if there is none. Chains and Owned include the chains of pools, which have no
 	// copies and count as healthy.
 	Pools *PoolCounts `json:"pools,omitempty"`
+	// Replication is left out if no chain has acks, or no leader has told the answering node.
+	Replication *ReplicationStatus `json:"replication,omitempty"`
 
 	// Quorum reports whether the answering node knows a leader. Without one, the other fields
 	// have the last committed state, and Gossip says which nodes answer now.
@@ -112,6 +114,9 @@ type ChainCounts struct {
 	Unavailable int `json:"unavailable"`
 	Unplaceable int `json:"unplaceable"`
 	Quarantined int `json:"quarantined"`
+	// Unwritable counts the chains with acks that have all their copies, but take no writes. They are not
+	// among Healthy.
+	Unwritable int `json:"unwritable,omitempty" required:"false"`
 }
 
 // OwnedCounts counts the chains that need an owner. Deleted ones count until their owner has
@@ -203,6 +208,10 @@ type Explanation struct {
 
 	// Pool is that of the chain. The explanation is then about its owner, and has no holders or candidates.
 	Pool NullString `json:"pool,omitempty" required:"false"`
+
+	// Only a chain with acks has these.
+	Primary NullString `json:"primary,omitempty" required:"false"` // why the owner was chosen
+	Waits   []string   `json:"waits,omitempty" required:"false"`   // what a hand-over or a drop waits for
 }
 
 // DecidingGoal says why a node is better or worse for a copy than another one.

@@ -75,6 +75,10 @@ const (
 	UnknownSession      = Code(placement.UnknownSession)      // the worker's session has ended; it owns nothing
 	NoWorker            = Code(placement.NoWorker)            // no worker of the pool can take a chain now
 	PoolFull            = Code(placement.PoolFull)            // the pool has as many chains as chains_max allows
+
+	// Refusals that concern chains with acks.
+	ReplicaNeeded Code = "replica-needed" // without the node, too few members of a chain would be caught up
+	SealsMissing  Code = "seals-missing"  // confirmed writes may be lost; allow_data_loss accepts that
 )
 
 // Status returns the HTTP status of a code, by default 409: the request conflicts with the

@@ -34,7 +34,7 @@ type CanStop struct {
 
 // StopBlocker is one reason why a node may not be stopped.
 type StopBlocker struct {
-	Code  Code       `json:"code"`  // last-copy, below-min-ready, no-quorum, other-zone, too-few-holders, no-owner
+	Code  Code       `json:"code"`  // last-copy, below-min-ready, no-quorum, other-zone, too-few-holders, no-owner, replica-needed
 	Chain NullString `json:"chain"` // null: it does not concern a chain
 	Text  string     `json:"text"`
 }

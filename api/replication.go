@@ -10,6 +10,8 @@ type Replication struct {
 	// present state of one chain has it.
 	Serving *bool       `json:"serving,omitempty" required:"false"` // the primary lets clients in
 	Copies  []CopyStand `json:"copies,omitempty" required:"false"`  // members and holders, by node
+	// NoWrites says why the chain confirms no writes now. It is left out if it does.
+	NoWrites NullString `json:"no_writes,omitempty" required:"false"`
 }
 
 // CopyStand is what a node has last said about its copy.
@@ -22,6 +24,7 @@ type CopyStand struct {
 	Lag      *uint64    `json:"lag"`         // offset that it has not confirmed; null: it is not connected
 	LagTime  *Seconds   `json:"lag_seconds"` // for how long the primary has had the oldest of that
 	Error    NullString `json:"error"`
+	Trouble  NullString `json:"trouble"` // why it does not confirm writes in time, such as "lags by 5s"
 }
 
 // GrantRequest is the body of POST /v1/chains/{id}/grant, which gives a vacant chain with acks a primary
@@ -30,4 +33,34 @@ type GrantRequest struct {
 	To            NullString `json:"to" required:"false"`
 	AllowDataLoss bool       `json:"allow_data_loss" required:"false"`
 	Reason        NullString `json:"reason" required:"false"`
+}
+
+// ReplicationStatus adds up the chains with acks.
+type ReplicationStatus struct {
+	Chains   int      `json:"chains"`
+	Sealing  Affected `json:"sealing"`   // they have lost their primary, and have no new one
+	NoWrites Affected `json:"no_writes"` // their primary confirms no writes
+	// Unwritable is how many chains take no writes although they have all their copies.
+	Unwritable int `json:"unwritable"`
+
+	Lagging      Affected `json:"lagging"`      // a member lags by more than 2 s
+	Disconnected Affected `json:"disconnected"` // a member on a live node does not follow the primary
+	Empty        Affected `json:"empty"`        // a member has lost its data
+
+	// Needed has the nodes that some chain cannot do without now, each with the first reason.
+	Needed map[string]string `json:"needed"`
+}
+
+// Affected counts the chains with one kind of trouble.
+type Affected struct {
+	Chains   int      `json:"chains"`
+	Examples []string `json:"examples,omitempty" required:"false"` // the first few
+	Why      string   `json:"why,omitempty" required:"false"`      // of the first one
+	Nodes    []string `json:"nodes,omitempty" required:"false"`    // all that it concerns
+}
+
+// WaitingCopy is a copy of a chain with acks that leaves its node once replicas have caught up.
+type WaitingCopy struct {
+	Chain string `json:"chain"`
+	Why   string `json:"why"`
 }

@@ -14,7 +14,7 @@ import (
 // Target is the service on one node or worker.
 type Target struct {
 	Node    string // id; "" if only the address is known, from the answer of another node
-	Address string // host:port of the service, or of the node's API if it has none
+	Address string // host:port of the service, or of the node's API if it has none; with acks, of the copy
 	Zone    string
 	Token   uint64 // of the owner, larger than that of every earlier one; 0 if it is not the owner
 }
@@ -30,6 +30,8 @@ type entry struct {
 	vacant   string   // why the chain has no owner
 	on       []string // nodes with a copy that is live if the node is alive
 	copies   []Target // the live ones
+
+	members map[string]string // addresses of the copies of a chain with acks, by node
 
 	worker bool          // the chain is of a pool, so its owner is not among the nodes
 	asked  time.Duration // after Directory.opened: since when that owner is known to yield; 0 = it does not
@@ -48,6 +50,7 @@ func (d *Directory) newEntry(c *api.ChainOwner) *entry {
 	e := &entry{
 		revision: c.Revision, owned: c.Owner != "" || c.Vacant != "", vacant: shared(string(c.Vacant)),
 		owner: Target{Node: shared(string(c.Owner)), Token: c.Token}, on: make([]string, len(c.Copies)),
+		members: c.Members,
 	}
 	if c.Pool != "" {
 		e.worker, e.owner.Address, e.owner.Zone = true, shared(string(c.Address)), shared(string(c.Zone))
@@ -68,7 +71,7 @@ func (d *Directory) newEntry(c *api.ChainOwner) *entry {
 // locate sets what an entry has from the nodes: addresses, and which copies are live.
 func (d *Directory) locate(chain string, e *entry) {
 	if e.owner.Node != "" {
-		e.owner = d.target(e.owner.Node, e.owner.Token)
+		e.owner = d.target(e, e.owner.Node, e.owner.Token)
 	}
 	e.copies = make([]Target, 0, len(e.on))
 	for _, node := range e.on {
@@ -77,7 +80,7 @@ func (d *Directory) locate(chain string, e *entry) {
 		case node == e.owner.Node:
 			e.copies = append(e.copies, e.owner)
 		default:
-			e.copies = append(e.copies, d.target(node, 0))
+			e.copies = append(e.copies, d.target(e, node, 0))
 		}
 	}
 	if n := len(e.copies); n > 1 {
@@ -88,9 +91,9 @@ func (d *Directory) locate(chain string, e *entry) {
 	}
 }
 
-func (d *Directory) target(node string, token uint64) Target {
+func (d *Directory) target(e *entry, node string, token uint64) Target {
 	n := d.nodes[node]
-	return Target{Node: node, Address: n.Address, Zone: string(n.Zone), Token: token}
+	return Target{Node: node, Address: cmp.Or(e.members[node], n.Address), Zone: string(n.Zone), Token: token}
 }
 
 // observe stores the states of nodes, and adjusts the chains in a table that have an owner or a

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -45,11 +46,13 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 	if err != nil {
 		return nil, err
 	}
-	return listChains(v, in, sel, limit, by, owned), nil
+	return listChains(v, s.known(v), in, sel, limit, by, owned), nil
 }
 
 // listChains returns a page of the chains that pass the filters. by and owned are the result of ownedOnly.
-func listChains(v *fsm.View, in *chainsRead, sel chainFilter, limit int, by placement.NodeID, owned bool) *api.ChainList {
+func listChains(
+	v *fsm.View, known acked.Known, in *chainsRead, sel chainFilter, limit int, by placement.NodeID, owned bool,
+) *api.ChainList {
 	var domains *placement.Domains
 	if in.Risk != "" {
 		domains = v.Domains()
@@ -72,7 +75,7 @@ func listChains(v *fsm.View, in *chainsRead, sel chainFilter, limit int, by plac
 			out.Next = api.NullString(last)
 			return false
 		}
-		addChain(out, v, c, in.Fields)
+		addChain(out, v, c, in.Fields, known)
 		if in.Risk != "" && in.Fields == "" {
 			out.Chains[len(out.Chains)-1].Exposure = renderExposure(v, domains, c)
 		}

@@ -60,6 +60,7 @@ type chainPut struct {
 	Shortfall         any `json:"shortfall"`
 	NeedsRoom         any `json:"needs_room"`
 	Key               any `json:"key"`
+	Replication       any `json:"replication"`
 	Warnings          any `json:"warnings"`
 }
 
@@ -84,6 +85,7 @@ func (s *Server) addChainRoutes() {
 	s.addControlRoutes()
 	s.addVersionRoutes()
 	s.addOwnerRoutes()
+	s.addGrantRoute()
 	handle(s, route{
 		method: http.MethodPost, path: "/v1/chains:batch", id: "batch-chains", summary: "Create or replace many chains, item by item",
 		kind: write, body: api.BatchPut{}, bodyMax: api.BatchBodyBytesMax, doc: batchDoc(),
@@ -136,6 +138,9 @@ func (s *Server) getPastChain(ctx context.Context, in *chainAtRead) (*api.Chain,
 func showChain(x *exchange, v *fsm.View, c *placement.Chain) *api.Chain {
 	x.w.Header().Set("ETag", chainResource(c.ID, c).etag())
 	out := renderChain(v, c)
+	if c.Spec.Acks != nil {
+		addStandings(&out, v, c, x.server.known(v))
+	}
 	if out.Shortfall = v.Shortfall(c); out.Shortfall == "" {
 		out.NeedsRoom = v.NeedsRoom(c)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -116,7 +117,7 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, sel chainFilter, 
 		chain := v.Chain(placement.ChainID(c.ID))
 		room.take(chain, fields)
 		if sel.has(chain) { // another pool may have reused the id
-			addChain(out, v, chain, fields)
+			addChain(out, v, chain, fields, acked.Known{}) // as every node would tell this revision
 		} else {
 			out.Deleted = append(out.Deleted, c.ID)
 		}
@@ -126,9 +127,13 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, sel chainFilter, 
 }
 
 // addChain adds a chain to an answer, or only the given fields of it.
-func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string) {
+func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string, known acked.Known) {
 	if fields != api.FieldsOwners {
-		to.Chains = append(to.Chains, renderChain(v, c))
+		chain := renderChain(v, c)
+		if chain.Vacant != nil && c.Spec.Acks != nil {
+			chain.Vacant.Why = known.WhyVacant(&v.View, c)
+		}
+		to.Chains = append(to.Chains, chain)
 		return
 	}
 	out := api.ChainOwner{
@@ -137,7 +142,7 @@ func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string)
 	switch o := v.Owner(c.ID); {
 	case o == nil:
 	case o.Vacant():
-		out.Vacant = api.NullString(v.WhyVacant(c))
+		out.Vacant = api.NullString(known.WhyVacant(&v.View, c))
 	default:
 		out.Owner, out.Token = api.NullString(o.Node), o.Token
 		if w := v.WorkerAt(o.Node); w != nil {
@@ -145,8 +150,16 @@ func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string)
 			out.Yielding = o.Yielding != ""
 		}
 	}
+	if r := v.Replication(c.ID); r != nil {
+		out.Members = map[string]string{}
+		for _, m := range r.Members {
+			out.Members[string(m.Node)] = m.Address
+		}
+		out.Address = api.NullString(out.Members[string(out.Owner)])
+	}
 	for i := range c.Holders {
-		if h := &c.Holders[i]; h.Phase == placement.Ready && !h.Lost && !h.Unconfirmed {
+		h := &c.Holders[i]
+		if h.Phase == placement.Ready && !h.Lost && !h.Unconfirmed && (c.Spec.Acks == nil || out.Members[string(h.Node)] != "") {
 			out.Copies = append(out.Copies, string(h.Node))
 		}
 	}

@@ -63,12 +63,16 @@ func (s *Server) getStatus(ctx context.Context, _ *ReadParams) (*api.ClusterStat
 	if err != nil {
 		return nil, err
 	}
+	if len(s.health.withAcks(v)) > 0 && !exchangeOf(ctx).forwarded {
+		s.askLeader(ctx)
+	}
 	return s.status(v), nil
 }
 
 // status returns the state of the cluster as this node knows it.
 func (s *Server) status(v *fsm.View) *api.ClusterStatus {
 	out := s.bareStatus(v)
+	setReplication(out, s.replicationStatus(v, s.overviews.replication.Load()))
 	out.Findings = findings.Of(s.findingsInput(v, out))
 	return out
 }

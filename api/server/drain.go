@@ -79,6 +79,7 @@ func (s *Server) drainOf(v *fsm.View, n *placement.Node) *api.Drain {
 		Left: p.Left, Moving: p.Moving, Stuck: list(p.Examples, renderStuck), StuckAll: p.Stuck,
 		Total: n.Drain.Copies, Began: api.ClusterTime(n.Drain.Began), Deadline: api.ClusterTime(n.DrainDeadline),
 	}
+	s.addWaiting(out, v, n.ID)
 	if n.Eligibility == placement.Draining {
 		out.Estimate = estimate(v, n, &p)
 	}

@@ -29,9 +29,7 @@ func (s *Server) explain(ctx context.Context, in *explainRead) (*api.Explanation
 	}
 	if in.Node == "" {
 		e, _ := scheduler.Explain(s.cfg.Decider.DecideInput(v), c.ID)
-		out := renderExplanation(&e)
-		out.Owner, out.Vacant = renderOwner(v, c)
-		return out, nil
+		return s.explanationOf(v, c, &e), nil
 	}
 	node, err := nodeID("node", in.Node)
 	if err != nil {
@@ -41,9 +39,15 @@ func (s *Server) explain(ctx context.Context, in *explainRead) (*api.Explanation
 	if !ok {
 		return nil, unknownNode(node)
 	}
-	out := renderExplanation(&e)
-	out.Owner, out.Vacant = renderOwner(v, c)
-	return out, nil
+	return s.explanationOf(v, c, &e), nil
+}
+
+// explanationOf renders the scheduler's explanation, and adds the owner.
+func (s *Server) explanationOf(v *fsm.View, c *placement.Chain, e *scheduler.Explanation) *api.Explanation {
+	out, known := renderExplanation(e), s.known(v)
+	out.Owner, out.Vacant = renderOwner(v, c, known)
+	explainPrimary(out, v, c, known)
+	return out
 }
 
 // explainInPool says why a chain of a pool has its owner and keeps it, or why it has none.
@@ -64,9 +68,8 @@ func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*a
 	if n := givenUp(v.Owner(c.ID), s.now(v)); n > 1 {
 		e.Text += fmt.Sprintf("; it was given up %d times lately: see the logs of the workers", n)
 	}
-	out := renderExplanation(&e)
+	out := s.explanationOf(v, c, &e)
 	out.Pool = api.NullString(c.Spec.Pool)
-	out.Owner, out.Vacant = renderOwner(v, c)
 	return out, nil
 }
 

@@ -39,6 +39,7 @@ type healthCounter struct {
 	empty         btree.Set[placement.ChainID] // chains that have never had a holder
 	revoked       btree.Set[placement.ChainID] // chains that a worker has not given back in time
 	failing       btree.Set[placement.ChainID] // chains that workers gave up again and again, perhaps long ago
+	acked         btree.Set[placement.ChainID] // chains with acks
 	examples      exampleIndex
 	exposure      exposureIndex
 	conditions    suspectIndex
@@ -155,6 +156,7 @@ func (h *healthCounter) restart(v *fsm.View) {
 	h.empty.Clear()
 	h.revoked.Clear()
 	h.failing.Clear()
+	h.acked.Clear()
 	h.examples = exampleIndex{}
 	h.conditions.reset()
 	h.quarantineEnd = math.MaxInt64
@@ -201,8 +203,12 @@ func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.C
 	}
 	h.revoked.Delete(id)
 	h.failing.Delete(id)
+	h.acked.Delete(id)
 	if c == nil {
 		return
+	}
+	if c.Spec.Acks != nil {
+		h.acked.Insert(id)
 	}
 	if c.Spec.Pool != "" && isRevoked(v.Owner(id)) {
 		h.revoked.Insert(id)

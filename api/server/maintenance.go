@@ -19,6 +19,7 @@ func (s *Server) getCanStop(ctx context.Context, in *nodeRead) (*api.CanStop, er
 		return nil, err
 	}
 	check := canStop(v, n.ID, new(s.cfg.Leadership.Status()), s.serviceDown)
+	s.checkMembers(&check, v, n.ID)
 	return &api.CanStop{
 		OK: check.OK(), VotersLeft: check.VotersLeft,
 		Blockers: list(check.Blockers, renderStopBlocker), BlockersTotal: check.Blocked,
@@ -82,15 +83,16 @@ func (s *Server) startMaintenance(ctx context.Context, in *nodeWrite) (*api.Node
 	return node, err
 }
 
-// checkSuccessors refuses a maintenance that would leave chains without an owner. The state machine
-// checks everything else.
+// checkSuccessors refuses a maintenance that would leave chains without an owner, or without enough
+// replicas. The state machine checks everything else.
 func (s *Server) checkSuccessors(ctx context.Context, node placement.NodeID, voters []placement.NodeID) error {
 	v, err := s.cfg.State.Read(ctx, false)
 	if err != nil || v.Answered(exchangeOf(ctx).request.Key) {
 		return err
 	}
 	check := v.CanStopService(node, voters, s.serviceDown)
-	if check.OK() || check.Blockers[0].Code != placement.NoOwner {
+	s.checkMembers(&check, v, node)
+	if check.OK() || check.Blockers[0].Code != placement.NoOwner && api.Code(check.Blockers[0].Code) != api.ReplicaNeeded {
 		return nil
 	}
 	p := api.NewProblem(api.CannotStop, "%s", check.Verdict(node).Detail)

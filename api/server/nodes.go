@@ -185,6 +185,9 @@ func (s *Server) removeNode(ctx context.Context, in *nodeWrite) (*api.Done, erro
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkRemoval(ctx, nid, body.AllowDataLoss); err != nil {
+		return nil, err
+	}
 	if err := s.takeVote(ctx, nid); err != nil {
 		return nil, err
 	}

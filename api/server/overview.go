@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -42,6 +43,7 @@ type overviewCache struct {
 	services      api.OwnedCounts // as that leader has told this follower
 	leaderTime    api.ClusterTime // and its clock then
 	servicesAsked time.Time
+	replication   atomic.Pointer[api.ReplicationStatus] // as it has told, too; needs no lock
 }
 
 func (s *Server) addOverviewRoute() {
@@ -54,14 +56,14 @@ func (s *Server) getOverview(ctx context.Context, _ *ReadParams) (*api.Overview,
 		return nil, err
 	}
 	if v.Owners != nil && v.Owners.Len() > 0 {
-		s.askAboutServices(ctx)
+		s.askLeader(ctx)
 	}
 	return s.overview(v), nil
 }
 
-// askAboutServices asks the leader which services are down or stuck. That is not in the log, and without
-// it a follower would say that all is well. If the leader does not answer, its last answer stands.
-func (s *Server) askAboutServices(ctx context.Context) {
+// askLeader asks the leader which services are down or stuck, and which replicas lag. That is not in the
+// log, and without it a follower would say that all is well. If the leader does not answer, its last answer stands.
+func (s *Server) askLeader(ctx context.Context) {
 	status, c := s.cfg.Leadership.Status(), &s.overviews
 	if status.Leader == nil || status.IsLeader {
 		return
@@ -93,6 +95,7 @@ func (s *Server) askAboutServices(ctx context.Context) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.services, c.leaderTime = answer.Owned, answer.LeaderTime
+		c.replication.Store(answer.Replication)
 	}
 }
 
@@ -124,6 +127,15 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	}
 	out.Time, out.Status.LeaderTime, out.Status.Replicas = time.Now().UTC(), s.leaderTime(), s.replicas()
 	out.Status.Owned.Down, out.Status.Owned.Stuck, out.Status.Owned.WorkerRenewals = owned.Down, owned.Stuck, owned.WorkerRenewals
+	setReplication(&out.Status, s.replicationStatus(v, c.replication.Load()))
+	if r := out.Status.Replication; r != nil && len(r.Needed) > 0 {
+		out.Nodes = slices.Clone(out.Nodes)
+		for i := range out.Nodes {
+			if n := &out.Nodes[i]; n.CanStop && r.Needed[n.ID] != "" {
+				n.CanStop, n.Blocker = false, api.NullString(r.Needed[n.ID])
+			}
+		}
+	}
 	in.Status = &out.Status
 	out.Status.Findings = findings.Of(&in)
 	out.Summary = findings.Summarize(&in, out.Nodes, c.singles)

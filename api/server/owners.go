@@ -71,12 +71,18 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 // nextNode returns the node to which c is handed over: the named one, or else the best.
 func (s *Server) nextNode(v *fsm.View, c *placement.Chain, name string) (to placement.NodeID, err error) {
 	var verdict placement.Verdict
-	if name == "" {
-		to, verdict = scheduler.NextOwner(&v.View, c, s.serviceDown)
-	} else if to, err = nodeID("to", name); err != nil {
-		return "", err
-	} else if v.MayOwn(c, to).OK() && s.serviceDown(v.Node(to)) { // the state machine checks the rest
+	if name != "" {
+		if to, err = nodeID("to", name); err != nil {
+			return "", err
+		}
+	}
+	switch {
+	case to != "" && v.MayOwn(c, to).OK() && s.serviceDown(v.Node(to)): // the state machine checks the rest
 		verdict = placement.Refuse(placement.IneligibleTarget, "node %s cannot own chain %s: its service is not running", to, c.ID)
+	case v.Replication(c.ID) != nil:
+		to, verdict = s.nextMember(v, c, to)
+	case to == "":
+		to, verdict = scheduler.NextOwner(&v.View, c, s.serviceDown)
 	}
 	if verdict.OK() {
 		verdict = wouldComeBack(v, c, to)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -47,7 +48,10 @@ func renderChainAs(v *fsm.View, c *placement.Chain, health placement.Health) api
 	if v.Now < c.PinnedUntil {
 		out.PinnedUntil = api.ClusterTime(c.PinnedUntil)
 	}
-	out.Owner, out.Vacant = renderOwner(v, c)
+	out.Owner, out.Vacant = renderOwner(v, c, acked.Known{})
+	if c.Spec.Acks != nil {
+		out.Replication = renderReplication(v.Replication(c.ID))
+	}
 	if q := c.Quarantine; q != nil {
 		out.Quarantine = &api.Quarantine{
 			Since: api.ClusterTime(q.Since), Until: api.ClusterTime(q.Until),
@@ -76,6 +80,12 @@ func renderHolder(v *fsm.View, c *placement.Chain, h *placement.Holder) api.Hold
 		out.Marks = append(out.Marks, "unconfirmed")
 	}
 	out.Address, out.Zone = serviceOn(v.Node(h.Node))
+	if c.Spec.Acks != nil { // only members have an address in the state
+		out.Address = ""
+		if m := v.Replication(c.ID).Member(h.Node); m != nil {
+			out.Address = m.Address
+		}
+	}
 	return out
 }
 
@@ -87,13 +97,13 @@ func serviceOn(n *placement.Node) (address string, zone api.NullString) {
 	return cmp.Or(n.Addresses.Service, n.Addresses.HTTP), api.NullString(n.Zone)
 }
 
-func renderOwner(v *fsm.View, c *placement.Chain) (*api.Owner, *api.Vacancy) {
+func renderOwner(v *fsm.View, c *placement.Chain, known acked.Known) (*api.Owner, *api.Vacancy) {
 	o := v.Owner(c.ID)
 	switch {
 	case o == nil:
 		return nil, nil
 	case o.Vacant():
-		return nil, &api.Vacancy{Since: api.ClusterTime(o.Since), Why: v.WhyVacant(c)}
+		return nil, &api.Vacancy{Since: api.ClusterTime(o.Since), Why: known.WhyVacant(&v.View, c)}
 	}
 	out := &api.Owner{Node: string(o.Node), Token: o.Token, Since: api.ClusterTime(o.Since), State: "active"}
 	if o.Yielding != "" {
@@ -103,6 +113,9 @@ func renderOwner(v *fsm.View, c *placement.Chain) (*api.Owner, *api.Vacancy) {
 		out.Address, out.Zone, out.Name = w.Address, api.NullString(w.Zone), api.NullString(w.Name)
 	} else {
 		out.Address, out.Zone = serviceOn(v.Node(o.Node))
+	}
+	if m := o.Replication.Member(o.Node); m != nil {
+		out.Address = m.Address
 	}
 	return out, nil
 }
@@ -149,6 +162,9 @@ func (s *Server) renderNode(v *fsm.View, n *placement.Node, status *Status, fact
 	}
 	if heard != nil {
 		out.Heard = new(heard[n.ID])
+	}
+	if n.Eligibility == placement.Drained && out.Drain.Members > 0 { // its last copy has left without a report
+		out.Eligibility = string(placement.Draining)
 	}
 	if n.Absent() && out.Drain == nil { // a client that waits for a drain needs its state
 		out.Eligibility = string(placement.Maintenance)

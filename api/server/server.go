@@ -147,6 +147,8 @@ type Config struct {
 	// ServiceHealth returns what the leader knows about the service of a node. Optional.
 	ServiceHealth func(*placement.Node) (down bool, stuck int)
 	PoolLeader    PoolLeader // optional
+	// Standings returns what nodes have told the leader about their copies of chains with acks. Optional.
+	Standings func() placement.Standings
 	// TakeVote makes a running node a standby before it is removed, or refuses. It works only on the
 	// leader. nil: the node keeps its vote until it is removed.
 	TakeVote func(context.Context, *placement.Node) error
@@ -244,6 +246,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	if err := errors.Join(
 		cfg.Metrics.Register(newFindingsCollector(s)), cfg.Metrics.Register(newPoolCollector(s)), registerQuotaMetrics(&s.cfg),
+		cfg.Metrics.Register(newReplicationCollector(s)),
 	); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}

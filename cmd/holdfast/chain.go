@@ -21,6 +21,7 @@ func chainCommand(a *access) *cobra.Command {
 		chainListCommand(a), chainShowCommand(a), chainExplainCommand(a),
 		chainCreateCommand(a), chainAdoptCommand(a), chainUpdateCommand(a), chainDeleteCommand(a),
 		chainDeletedCommand(a), chainUndeleteCommand(a), chainVersionsCommand(a), chainRevertCommand(a),
+		chainGrantCommand(a),
 		chainHandoverCommand(a), chainMoveCommand(a), chainCancelMoveCommand(a), chainRetryCommand(a), chainPinCommand(a), chainUnpinCommand(a),
 	)
 	return cmd

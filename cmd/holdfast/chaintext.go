@@ -112,18 +112,19 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 		return s.print(func(w io.Writer) { s.writePooledChain(ctx, w, c) })
 	}
 	return s.print(func(w io.Writer) {
-		fmt.Fprintf(w, "chain\t%s, %s: %d of %s live\n", c.ID, c.Health, live(c), copies(c.Spec.Desired))
+		fmt.Fprintf(w, "chain\t%s, %s: %d of %s live\n", c.ID, healthWords(c), live(c), copies(c.Spec.Desired))
 		fmt.Fprintf(w, "wanted\t%s\n", strings.Join(specWords(&c.Spec), ", "))
 		if c.Load != nil {
 			fmt.Fprintf(w, "load\t%g, as measured\n", *c.Load)
 		}
-		if c.Content == nil {
-			fmt.Fprintln(w, "content\tnone")
-		} else {
+		if c.Content != nil {
 			fmt.Fprintf(w, "content\t%s, sha256 %s\n", formatBytes(c.Content.Size), c.Content.SHA256)
+		} else if c.Replication == nil {
+			fmt.Fprintln(w, "content\tnone")
 		}
 		s.writeOtherVersions(ctx, w, c)
 		s.writeOwner(ctx, w, c.Owner, c.Vacant)
+		writeReplication(w, c)
 		fmt.Fprintf(w, "last move\t%s\n", s.lastMove(ctx, c))
 		var now api.ClusterTime
 		if len(c.Moves) > 0 || c.Quarantine != nil || c.PinnedUntil != 0 {
@@ -142,7 +143,11 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 		if s.wide {
 			fmt.Fprintf(w, "generation\t%d, revision %d\n", c.Generation, c.Revision)
 		}
-		writeHolders(w, c.Holders, s.wide)
+		if r := c.Replication; r != nil && len(r.Copies) > 0 {
+			writeStandings(w, c)
+		} else {
+			writeHolders(w, c.Holders, s.wide)
+		}
 		if len(c.Moves) > 0 {
 			fmt.Fprintln(w)
 			writeMoves(w, c.Moves, now, s.wide)

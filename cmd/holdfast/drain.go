@@ -134,11 +134,12 @@ func (s *session) waitDrained(ctx context.Context, n *api.Node) (*api.Node, erro
 	id, bar := n.ID, s.p.progress()
 	defer bar.clear()
 	shown, lineAt := "", time.Time{}
+	shownAt := time.Now() // what waits for replicas changes all the time, and mostly passes soon
 	for n.Eligibility == "draining" {
-		if why := stuckCauses(n.Drain); why != shown && why != "" {
+		if why := stuckCauses(n.Drain); why != shown && why != "" && (n.Drain.Waiting == nil || time.Since(shownAt) >= drainLineEvery) {
 			bar.clear()
 			s.hint("%s", strings.TrimSuffix(layout(why, max(columns(s.p.stderr), widthPiped), true), "\n"))
-			shown = why
+			shown, shownAt = why, time.Now()
 		}
 		if line := drainLine(n.Drain); bar != nil {
 			bar.show(drainBar(n.Drain) + line)
@@ -164,11 +165,14 @@ func (s *session) waitDrained(ctx context.Context, n *api.Node) (*api.Node, erro
 	return n, nil
 }
 
-// stuckCauses returns a table of the stuck copies. It is empty if no copy is stuck.
+// stuckCauses returns a table of the copies that are stuck, or wait for replicas. It is empty if none does.
 func stuckCauses(d *api.Drain) string {
 	var text strings.Builder
 	if d != nil && d.StuckAll > 0 {
 		writeStuck(&text, d.Stuck, d.StuckAll, d.Left)
+	}
+	if d != nil {
+		writeWaiting(&text, d.Waiting)
 	}
 	return text.String()
 }
@@ -183,6 +187,9 @@ func drainLine(d *api.Drain) string {
 		line = fmt.Sprintf("%d of %s left", d.Left, countCopies(d.Total))
 	}
 	line += fmt.Sprintf(", %d moving, %d stuck", d.Moving, d.StuckAll)
+	if len(d.Waiting) > 0 {
+		line += fmt.Sprintf(", %d waiting for replicas", len(d.Waiting))
+	}
 	if d.Estimate != nil {
 		line += ", about " + formatCoarse(max(time.Duration(*d.Estimate), time.Second)) + " to go"
 	}

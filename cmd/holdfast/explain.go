@@ -46,6 +46,12 @@ gets one or not. For a chain of a pool, it explains why that has its owner, or n
 				fmt.Fprintf(w, "pool\t%s\n", e.Pool)
 			}
 			s.writeOwner(cmd.Context(), w, e.Owner, e.Vacant)
+			if e.Primary != "" {
+				fmt.Fprintf(w, "primary\t%s\n", e.Primary)
+			}
+			for _, what := range e.Waits {
+				fmt.Fprintf(w, "waits\t%s\n", what)
+			}
 			writeExplanation(w, e, s.wide)
 		})
 	})

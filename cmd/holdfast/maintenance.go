@@ -22,6 +22,9 @@ func nodeCanStopCommand(a *access) *cobra.Command {
 majority of the voters is left, and if every chain keeps enough live copies: its --min-ready, or
 else one less than --desired, but at least one. Nodes in maintenance count as stopped already.
 
+A chain with --acks must also be able to fail over, and keep a primary and that many replicas that
+lag by at most 2 s.
+
 The exit code is 0 for yes and 3 for no. To stop the node, use "holdfast node maintenance", so that
 nobody else stops another one at the same time.`,
 		Example: "  holdfast node can-stop n2",
@@ -94,6 +97,8 @@ func stopHelp(code api.Code, forQuorum string) string {
 		return `wait until that node is back, or end its maintenance: "holdfast node maintenance NODE --end"`
 	case api.NoOwner:
 		return `repair the service on another node, or move a copy to a node that runs it: "holdfast chain move CHAIN"`
+	case api.ReplicaNeeded:
+		return `wait until its replicas have caught up: "holdfast chain show CHAIN". To do without a node, a chain needs acks + 2 copies`
 	case api.LastCopy:
 		return `wait until its other copies are live; a chain with only one copy needs a second one first: "holdfast chain update CHAIN --desired 2"`
 	case api.BelowMinReady:

@@ -322,7 +322,10 @@ A dead node is refused while it has the last copy of a chain's current content, 
 its disk can still be read, start the node again, also on another machine.
 
 --allow-data-loss gives up such copies. Each of these chains goes back to its newest version on
-another disk, or begins empty if there is none. "holdfast audit" says which did what.`,
+another disk, or begins empty if there is none. "holdfast audit" says which did what.
+
+A dead node is also refused while a chain with --acks needs its seal. If you remove it all the same,
+that chain stays without a primary until "holdfast chain grant".`,
 		Example: "  holdfast node remove n2 --reason \"machine scrapped\"",
 	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
 		if lossy && why == "" {

@@ -114,6 +114,7 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 	}
 	fmt.Fprintf(w, "chains\t%s\n", counts([]count{
 		{c.Healthy - pooled, "healthy"},
+		{c.Unwritable, "without writes"},
 		{c.Under, "under"},
 		{c.Over, "over"},
 		{c.Unavailable, "unavailable"},

@@ -76,15 +76,22 @@ func (r *report) unavailable() {
 func (r *report) ownerless() {
 	o := r.Status.Owned
 	o.Total, o.Vacant = o.Total-r.continuing(), o.Vacant-r.pooled().Vacant // see poolVacant
+	ownerless := r.Ownerless
+	if sealing := r.replication().Sealing.Chains; sealing > 0 { // these have a finding of their own
+		o.Vacant -= sealing
+		ownerless = slices.DeleteFunc(slices.Clone(ownerless), func(c api.Chain) bool {
+			return c.Replication != nil && len(c.Replication.Members) > 0
+		})
+	}
 	switch {
 	case r.Status.Leader == nil && o.Total > 0:
 		r.add(api.SeverityCritical, "chains-ownerless", "Chains lose their owners if nobody leads for "+span(time.Duration(o.LeaseTTL))+".",
 			"Only a leader renews leases.", "")
 	case o.Vacant > 0:
-		f := r.add(api.SeverityCritical, "chains-ownerless", chains(o.Vacant, r.Ownerless)+pick(o.Vacant, " has", " have")+" no owner.",
+		f := r.add(api.SeverityCritical, "chains-ownerless", chains(o.Vacant, ownerless)+pick(o.Vacant, " has", " have")+" no owner.",
 			"No service has taken over yet.", "To see each with its cause: holdfast chain list --vacant")
-		if len(r.Ownerless) > 0 && r.Ownerless[0].Vacant != nil {
-			c := &r.Ownerless[0]
+		if len(ownerless) > 0 && ownerless[0].Vacant != nil {
+			c := &ownerless[0]
 			f.Chain, f.Cause = api.NullString(c.ID), pick(o.Vacant, sentence(c.Vacant.Why), "For example "+c.ID+": "+c.Vacant.Why+".")
 		}
 	}

@@ -85,6 +85,8 @@ func (in *Input) safe(singles *Singles) api.Statement {
 		return says(api.SeverityCritical, "Not "+chains(in.unreadable(), in.Unreadable)+".", plural(live, "other chain", "other chains")+" can be read.")
 	case in.has("content-lost"):
 		return says(api.SeverityCritical, "Not all of it.", "The last content of "+plural(s.Recovery.Lost, "chain", "chains")+" is lost.")
+	case in.has("seals-missing"):
+		return says(api.SeverityCritical, "Not known.", "No copy of "+plural(in.replication().Sealing.Chains, "chain", "chains")+" is proven to have every confirmed write.")
 	case live == 0:
 		return says("", "There is none yet.", "")
 	case singles != nil && singles.Unwanted:
@@ -92,6 +94,8 @@ func (in *Input) safe(singles *Singles) api.Statement {
 	case exposed >= 0:
 		k := &s.Exposure[exposed]
 		return says(api.SeverityWarning, "Not if a "+k.Domain+" is lost.", plural(k.Chains, "chain has", "chains have")+" all copies in one "+k.Domain+".")
+	case in.has("replica-empty") || in.has("replica-disconnected") || in.has("replica-lags"):
+		return says(api.SeverityWarning, "Yes, but thinly.", "Some replicas do not have the latest writes.")
 	case singles == nil && in.catchingUp() && s.Chains.Unplaceable == 0:
 		return says("", "Yes.", "All data can be read, and the missing copies are being made.")
 	case singles == nil && in.lacking() > 0:
@@ -162,6 +166,8 @@ func (in *Input) doing() api.Statement {
 		return says(api.SeverityWarning, "Nothing: repair is paused.", "Many machines were lost at once.")
 	case s.RestoreGuard != nil:
 		return says(api.SeverityWarning, "Waiting for "+list(s.RestoreGuard.Missing, "and")+".", "After a restore, every node reports what it holds.")
+	case in.has("seals-missing"):
+		return says(api.SeverityWarning, "Waiting for seals.", plural(in.replication().Sealing.Chains, "chain needs", "chains need")+" a primary.")
 	case in.lacking()+in.unreadable() > 0 && len(down) > 0:
 		return says("", "Waiting for "+in.machines(down)+".", "A machine that is back soon saves copying everything.")
 	case in.unreadable() > 0:

@@ -48,7 +48,7 @@ func House() Rules {
 		Module: "github.com/holdfast-cluster/holdfast",
 		Pure: []string{
 			"placement", "scheduler", "fsm", "holder/diff.go", "cluster/lessor", "cluster/tuning", "cluster/voters",
-			"api/server/internal/whatif", "cmd/holdfast/internal/simulator",
+			"api/server/internal/acked", "api/server/internal/whatif", "cmd/holdfast/internal/simulator",
 			"internal/condition", "internal/driver/steps",
 			"internal/findings", "internal/limits", "internal/plaintext", "internal/primaries",
 			"internal/simcluster",

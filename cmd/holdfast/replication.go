@@ -1,0 +1,156 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+func chainGrantCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "grant CHAIN…",
+		Short: "Give chains with acks a primary although seals are missing, which may lose writes",
+		Long: `A chain with --acks stays without a primary until enough copies have sealed to prove that one of them
+has every confirmed write. If the missing ones will not come back with their data, this command makes
+the copy with the highest position the primary. The others then lose what it does not have.
+
+Without --allow-data-loss, it changes nothing: it says what is missing and what may be lost, and the
+exit code is 3. If one of several chains is refused, it goes on with the others.`,
+		Example: "  holdfast chain grant shop\n  holdfast chain grant shop --allow-data-loss --to n2 --reason \"n1 and n3 have burnt\"\n" +
+			"  holdfast chain grant shop blog wiki --allow-data-loss --reason \"power cut\"",
+	}
+	why := reason(cmd)
+	to := cmd.Flags().String("to", "", "`NODE` whose copy should lead (default: that with the highest position)")
+	lossy := cmd.Flags().Bool("allow-data-loss", false, "accept that confirmed writes may be lost; needs --reason")
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) (err error) {
+		if *lossy && *why == "" {
+			return usage("--allow-data-loss needs --reason")
+		}
+		if *to != "" {
+			if *to, err = s.resolveNode(cmd.Context(), *to); err != nil {
+				return err
+			}
+		}
+		request := api.GrantRequest{To: api.NullString(*to), AllowDataLoss: *lossy, Reason: api.NullString(*why)}
+		if len(args) == 1 {
+			return s.grant(cmd.Context(), args[0], request)
+		}
+		return s.grantEach(cmd.Context(), args, request)
+	})
+	return cmd
+}
+
+func (s *session) grant(ctx context.Context, chain string, request api.GrantRequest) error {
+	c, err := s.Grant(ctx, chain, request)
+	switch {
+	case err != nil:
+		return err
+	case c.Owner == nil:
+		return fmt.Errorf("chain %s has lost its new primary again; to see why: holdfast chain show %[1]s", chain)
+	}
+	return s.say("node %s is the primary of chain %s now, with token %d", c.Owner.Node, c.ID, c.Owner.Token)
+}
+
+// grantEach goes on after a refusal that concerns one chain.
+func (s *session) grantEach(ctx context.Context, chains []string, request api.GrantRequest) error {
+	var first *api.Problem
+	failed := 0
+	for _, chain := range chains {
+		err := s.grant(ctx, chain, request)
+		var p *api.Problem
+		switch {
+		case err == nil:
+		case !errors.As(err, &p) || slices.Contains([]api.Code{api.NoLeader, api.Unauthorized, api.Forbidden}, p.Code):
+			return err
+		default:
+			s.hint("%s", p.Detail)
+			first, failed = cmp.Or(first, p), failed+1
+		}
+	}
+	if first != nil {
+		return api.NewProblem(first.Code, "%d of %d chains were not granted", failed, len(chains))
+	}
+	return nil
+}
+
+// healthWords returns the health of a chain. One that takes no writes is not called healthy.
+func healthWords(c *api.Chain) string {
+	if r := c.Replication; r != nil && c.Health == "healthy" && (r.NoWrites != "" || c.Vacant != nil) {
+		return "no writes"
+	}
+	return c.Health
+}
+
+// writeReplication writes the members of a chain with acks, and whether it takes writes.
+func writeReplication(w io.Writer, c *api.Chain) {
+	r := c.Replication
+	if r == nil {
+		return
+	}
+	switch {
+	case c.Owner == nil:
+	case r.Serving == nil:
+		fmt.Fprintf(w, "writes\tat %s; only the leader knows whether it serves, and the positions\n", c.Owner.Address)
+	case r.NoWrites != "":
+		fmt.Fprintf(w, "writes\tnone, because %s\n", r.NoWrites)
+	default:
+		fmt.Fprintf(w, "writes\tat %s\n", c.Owner.Address)
+	}
+	if len(r.Members) == 0 {
+		fmt.Fprintln(w, "members\tnone before the first primary")
+	} else {
+		fmt.Fprintf(w, "members\t%s\n", list(r.Members))
+	}
+}
+
+// writeStandings lists the copies of a chain with acks.
+func writeStandings(w io.Writer, c *api.Chain) {
+	fmt.Fprintln(w, "\nNODE\tCOPY\tROLE\tADDRESS\tPOSITION\tLAG")
+	for i := range c.Replication.Copies {
+		x := &c.Replication.Copies[i]
+		state, position := "gone", "-"
+		if i := slices.IndexFunc(c.Holders, func(h api.Holder) bool { return h.Node == x.Node }); i >= 0 {
+			state = copyState(&c.Holders[i])
+		}
+		if p := x.Position; p != nil {
+			position = fmt.Sprintf("%d/%d", p.Token, p.Offset)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", x.Node, state, x.Role, dash(x.Address), position, lagWords(x))
+	}
+}
+
+// lagWords returns the lag of a copy as an offset and a time, and what is wrong with the copy.
+func lagWords(x *api.CopyStand) string {
+	if x.Lag == nil || x.LagTime == nil {
+		return dash(x.Trouble)
+	}
+	text := strconv.FormatUint(*x.Lag, 10)
+	if *x.Lag > 0 {
+		text += " for " + formatSpan(time.Duration(*x.LagTime))
+	}
+	if x.Error != "" || x.Position == nil {
+		text += "; " + string(x.Trouble)
+	}
+	return text
+}
+
+// writeWaiting lists the first copies of a drain that wait for replicas.
+func writeWaiting(w io.Writer, waiting []api.WaitingCopy) {
+	title := "waiting"
+	for _, c := range waiting[:min(len(waiting), stuckNamed)] {
+		fmt.Fprintf(w, "%s\t%s: %s\n", title, c.Chain, c.Why)
+		title = ""
+	}
+	if more := len(waiting) - stuckNamed; more > 0 {
+		fmt.Fprintf(w, "\tand %d more\n", more)
+	}
+}

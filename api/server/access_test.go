@@ -122,6 +122,7 @@ func TestRoles(t *testing.T) {
 		"POST /v1/chains/{id}/content/commit":   "nobody", // only nodes
 		"POST /v1/chains/{id}/move":             api.RoleOperate,
 		"POST /v1/chains/{id}/handover":         api.RoleOperate,
+		"POST /v1/chains/{id}/grant":            api.RoleOperate,
 		"DELETE /v1/chains/{id}/move":           api.RoleOperate,
 		"POST /v1/chains/{id}/undelete":         api.RoleOperate,
 		"POST /v1/chains/{id}/revert":           api.RoleOperate,

@@ -125,6 +125,8 @@ class Copy:
                 self.call("CONFIG", "SET", "masteruser", user, "masterauth", password)
                 self.call("REPLICAOF", *step["primary"].rsplit(":", 1))
             self.follows = source
+        # After a full sync, the primary waits for this confirmation. The command has no reply.
+        self.link.write(b"REPLCONF GETACK *\r\n")
         return {"role": "replica" if source else "sealed", "position": self.read()[1]}
 
     def do(self, step: Json) -> Json:

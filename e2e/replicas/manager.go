@@ -85,6 +85,7 @@ func systems(store string) []system {
 	case "redis":
 		return []system{
 			{"Holdfast", redisStore{}, newHoldfast},
+			{"Sentinel", redisStore{}, newSentinel},
 		}
 	case "postgres":
 		return []system{

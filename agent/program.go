@@ -36,6 +36,12 @@ func (a *Agent) serveProgram(c *server.Config) {
 	}
 }
 
+// serves implements [server.Config.Serves].
+func (a *Agent) serves(chain placement.ChainID) (token placement.Token, ok bool) {
+	token, ok = a.node.Load().Serves(chain)
+	return token, ok && (a.desk == nil || a.desk.Told(chain, token))
+}
+
 // Times for which an agent with an adapter stays after it has given back its chains. The leader waits for
 // seals for up to 2 s.
 const (

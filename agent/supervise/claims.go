@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Times at the end of a promise. An answer is valid until the margin begins. Then the program has
@@ -48,6 +49,14 @@ func (c *claims) first() (first *claim) {
 		}
 	}
 	return first
+}
+
+// Told reports whether the program has a valid answer that lists a chain with this token.
+func (d *Desk) Told(chain placement.ChainID, token placement.Token) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.claims.open[api.OwnedChain{Chain: string(chain), Token: token}]
+	return c != nil && c.by == d.asking && c.unlisted == 0 && d.cfg.Awake() < c.until-d.margin()
 }
 
 // validUntil returns when the process that asks needs another answer.

@@ -109,3 +109,16 @@ func TestGoodProgramLives(t *testing.T) {
 		})
 	}
 }
+
+// The desk must say that the program knows of a chain only from its answer until that expires.
+func TestTold(t *testing.T) {
+	inWatched(t, func(t *testing.T, w *watched, _ *call, _ uint64) {
+		w.own("d", 8)
+		if c, old, d := w.desk.Told("c", 7), w.desk.Told("c", 6), w.desk.Told("d", 8); !c || old || d {
+			t.Errorf("told of its chain: %t, of an earlier token: %t, of a new chain: %t", c, old, d)
+		}
+		if time.Sleep(time.Duration(w.ask(first, 0).ValidMS) * time.Millisecond); w.desk.Told("c", 7) {
+			t.Error("an answer that has expired counts")
+		}
+	})
+}

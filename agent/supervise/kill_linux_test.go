@@ -77,6 +77,43 @@ func TestSilentProgramIsKilled(t *testing.T) {
 	}
 }
 
+// R8: an adapter that was told to serve and then hangs must be killed with its servers, without any help of
+// the agent. Then the step that stops the copy succeeds, so that its chain can be given back.
+func TestHungAdapterIsKilled(t *testing.T) {
+	s, clock := &shop{t, t.TempDir()}, awake.Clock()
+	var log bytes.Buffer
+	logger := slog.New(slog.NewTextHandler(&log, nil))
+	adapter := NewAdapter(DeskConfig{
+		Awake: clock, Lease: func() time.Duration { return 100 * time.Millisecond },
+		Promise: func(_ placement.ChainID, _ placement.Token, limit time.Duration) time.Duration { return limit },
+	}, logger)
+	r := Runner{
+		Command: "cd " + s.dir + "; [ -e left ] || " + daemon + "exec sleep 60", Supervisor: []string{superviseName},
+		DataDir: s.dir, Environ: os.Environ(), Output: os.Stderr, Adapter: adapter, Logger: logger,
+	}
+	ctx, end := context.WithTimeout(t.Context(), 30*time.Second)
+	defer end()
+	ended := make(chan struct{})
+	go func() { defer close(ended); r.Run(ctx, ctx) }()
+	s.wait("left")
+	ask := func() {
+		if _, err := adapter.Ask(ctx, &api.AdapterRequest{Process: first}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ask()
+	adapter.begin(&step{Step: serving("c")})
+	ask()
+	if _, err := adapter.Do(ctx, stepOf("c", holder.RolePrimary)); err != nil || s.left() {
+		t.Errorf("the stop ended with %v; the server lives: %t", err, s.left())
+	}
+	end()
+	<-ended
+	if want := "killed the program and all its processes before its lease ended"; !strings.Contains(log.String(), want) {
+		t.Errorf("the log lacks %s:\n%s", want, &log)
+	}
+}
+
 // If the supervisor is killed, the agent must kill what is left of the program, also a process that
 // only its session shows.
 func TestAgentKillsForSupervisor(t *testing.T) {

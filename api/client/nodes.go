@@ -112,6 +112,12 @@ func (c *Client) Ownership(ctx context.Context, node string, ask api.OwnershipRe
 	return get[api.Ownership](ctx, c, newCall(http.MethodPost, nodePath(node)+"/ownership", opts).with(ask))
 }
 
+// Owns returns the token with which a node serves a chain at this moment. Send it to that node. If it does
+// not, the error is not-ready, which the client repeats unless it has [WithRetry] 0.
+func (c *Client) Owns(ctx context.Context, node, chain string, opts ...CallOption) (*api.OwnedChain, error) {
+	return get[api.OwnedChain](ctx, c, newCall(http.MethodGet, nodePath(node)+"/owns/"+segment(chain), opts))
+}
+
 // Steps tells a node how far the copies of its adapter are, and returns what they must do. Send it to that node.
 func (c *Client) Steps(ctx context.Context, node string, ask api.AdapterRequest, opts ...CallOption) (*api.Steps, error) {
 	return get[api.Steps](ctx, c, newCall(http.MethodPost, nodePath(node)+"/steps", opts).with(ask))

@@ -130,7 +130,7 @@ func (x *exchange) acquire() *api.Problem {
 	_, open := x.route.requiredRole()
 	x.bodies = l.bodies
 	switch {
-	case x.route.path == "/livez" || x.route.path == "/readyz" || x.route.path == stepsPath:
+	case x.route.path == "/livez", x.route.path == "/readyz", x.route.path == ownsPath, x.route.path == stepsPath:
 		return nil
 	case open:
 		x.slot = l.pages

@@ -87,9 +87,11 @@ func TestOpenAPIFormats(t *testing.T) {
 
 type noProgram struct{ Program }
 
+type noAdapter struct{ Adapter }
+
 // A request without a body is refused for that exactly if the document requires one.
 func TestOpenAPIRequiredBodies(t *testing.T) {
-	_, s := newBackend(t).serve("n1", func(c *Config) { c.Program = noProgram{} })
+	_, s := newBackend(t).serve("n1", func(c *Config) { c.Program, c.Adapter = noProgram{}, noAdapter{} })
 	for _, op := range s.description().Operations {
 		if op.Request.Type == nil {
 			continue

@@ -20,6 +20,7 @@ func (s *Server) addRoutes() {
 	s.addRunnerRoutes()
 	s.addOwnershipRoute()
 	s.addStepsRoute()
+	s.addOwnsRoute()
 	s.addWorkerRoutes()
 	s.addChainRoutes()
 	s.addPoolRoutes()

@@ -22,7 +22,7 @@ func redirect(w http.ResponseWriter, r *http.Request, target string) {
 // probeAsGet returns a health check with the method OPTIONS, the default of HAProxy, as a GET.
 func probeAsGet(r *http.Request) *http.Request {
 	probe := r.URL.Path == "/" || r.URL.Path == "/livez" || r.URL.Path == "/readyz"
-	if r.Method != http.MethodOptions || !probe || r.Header.Get("Origin") != "" {
+	if r.Method != http.MethodOptions || !probe && !isOwns(r.URL.Path) || r.Header.Get("Origin") != "" {
 		return r
 	}
 	get := *r

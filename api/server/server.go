@@ -144,6 +144,9 @@ type Config struct {
 	Workers    Workers   // nil: this node serves no workers
 	// LeaderTime returns the present cluster time, or Never if this node does not lead. Optional.
 	LeaderTime func() placement.Time
+	// Serves returns the token with which this node acts for a chain at this moment. It must not block.
+	// nil: it owns nothing.
+	Serves func(placement.ChainID) (token placement.Token, ok bool)
 	// ServiceHealth returns what the leader knows about the service of a node. Optional.
 	ServiceHealth func(*placement.Node) (down bool, stuck int)
 	PoolLeader    PoolLeader // optional

@@ -21,7 +21,7 @@ func (s *Server) addStepsRoute() {
 		kind: local, body: api.AdapterRequest{}, bodyMax: api.ReportsBytesMax,
 		doc: routeDoc{
 			text:     "Ask again at once: the node delays its answer by up to 500 ms. After 409, a newer process has asked: exit.",
-			problems: []int{http.StatusConflict, http.StatusMisdirectedRequest},
+			problems: []int{http.StatusConflict},
 		},
 	}, s.postSteps)
 }

@@ -18,7 +18,7 @@ import (
 func chainCommand(a *access) *cobra.Command {
 	cmd := group("chain", "Create, show, explain, move and delete chains (shards)", "  holdfast chain create web --desired 2\n  holdfast chain explain web")
 	cmd.AddCommand(
-		chainListCommand(a), chainShowCommand(a), chainExplainCommand(a),
+		chainListCommand(a), chainShowCommand(a), chainExplainCommand(a), chainOwnerCommand(a),
 		chainCreateCommand(a), chainAdoptCommand(a), chainUpdateCommand(a), chainDeleteCommand(a),
 		chainDeletedCommand(a), chainUndeleteCommand(a), chainVersionsCommand(a), chainRevertCommand(a),
 		chainGrantCommand(a),

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/plaintext"
+)
+
+// ownerPoll is how often "chain owner --wait" asks. A primary begins to serve without a new revision, so a
+// blocking read would miss that.
+const ownerPoll = 100 * time.Millisecond
+
+// unserved says why a chain has no owner that serves. That may change by itself.
+type unserved struct{ error }
+
+func chainOwnerCommand(a *access) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "owner CHAIN",
+		Short: "Print the address of the owner of a chain",
+		Long: `Prints only the address of the owner, as HOST:PORT: that of the node's service, of the worker, or
+for a chain with acks that of the primary, once it lets clients in. If there is none, the command
+prints why on stderr, and fails.`,
+		Example: "  holdfast chain owner web\n  redis-cli -u \"redis://$(holdfast chain owner tenant-7 --wait 30s)\" ping",
+	}
+	at := level(cmd)
+	patience := cmd.Flags().Duration("wait", 0, "`TIME` to wait for an owner")
+	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+		if *patience < 0 {
+			return usage("--wait: %v is negative", *patience)
+		}
+		address, err := s.awaitAddress(cmd.Context(), args[0], *patience, at())
+		switch {
+		case err != nil:
+			return err
+		case s.json:
+			return s.print(nil)
+		}
+		_, err = fmt.Fprintln(s.p.stdout, plaintext.Escape(address)) // a table could shorten it
+		return err
+	})
+	return cmd
+}
+
+// awaitAddress returns the address at which a chain is served. It asks at least once.
+func (s *session) awaitAddress(ctx context.Context, chain string, patience time.Duration, at client.CallOption) (string, error) {
+	for until := time.Now().Add(patience); ; {
+		var address string
+		c, err := s.Chain(ctx, chain, at)
+		if err == nil {
+			address, err = servedAt(c)
+		}
+		_, passes := errors.AsType[unserved](err)
+		if !passes && !isNoLeader(err) && !isCode(err, api.NotReady) || !time.Now().Before(until) {
+			return address, err
+		}
+		if !wait.Sleep(ctx, min(ownerPoll, time.Until(until))) {
+			return "", ctx.Err()
+		}
+	}
+}
+
+// servedAt returns the address of the owner of c, or why clients cannot use it.
+func servedAt(c *api.Chain) (string, error) {
+	switch o, r := c.Owner, c.Replication; {
+	case c.Vacant != nil:
+		return "", unserved{fmt.Errorf("chain %s has no owner: %s", c.ID, c.Vacant.Why)}
+	case o == nil:
+		return "", api.NewProblem(api.NoOwner, "chain %s needs no owner; to change that: holdfast chain update %[1]s --owned", c.ID)
+	case r != nil && r.Serving != nil && !*r.Serving:
+		return "", unserved{fmt.Errorf("the primary of chain %s, on node %s, does not let clients in at the moment; "+
+			"to see why: holdfast chain show %[1]s", c.ID, o.Node)}
+	case o.Address == "":
+		return "", fmt.Errorf("%s %s owns chain %s, but has no address", ownerKind(c), ownerName(o), c.ID)
+	default:
+		return o.Address, nil
+	}
+}

@@ -54,7 +54,7 @@ func (h *holdfast) start(ctx context.Context) error {
 		return err
 	}
 	for _, m := range h.data {
-		if err := h.awaitNode(ctx, m, "alive", func(n *api.Node) bool { return n.State == "alive" }); err != nil {
+		if err := h.insist(ctx, "node", "show", m.name); err != nil {
 			return err
 		}
 	}
@@ -170,26 +170,29 @@ func (h *holdfast) drain(ctx context.Context, m *machine) error {
 	if err := h.insist(ctx, "node", "drain", m.name, "--reason", reason); err != nil {
 		return err
 	}
-	return h.awaitNode(ctx, m, "drained", func(n *api.Node) bool { return n.Eligibility == "drained" })
+	return await(ctx, func() error {
+		nodes, err := ask(ctx, h, func(ctx context.Context, c *client.Client) ([]api.Node, error) { return c.Nodes(ctx) })
+		for _, n := range nodes {
+			switch {
+			case n.Eligibility == "quarantined": // after so many faults, it would get no copies for minutes
+				err = errors.Join(err, h.insist(ctx, "node", "uncordon", n.ID, "--reason", reason))
+			case n.ID == m.name && n.Eligibility != "drained":
+				err = errors.Join(err, fmt.Errorf("%s is %s, with the copies %+v", n.ID, n.Eligibility, n.Holders))
+			}
+		}
+		return err
+	})
 }
 
 func (h *holdfast) undrain(ctx context.Context, m *machine) error {
 	return h.insist(ctx, "node", "uncordon", m.name, "--reason", reason)
 }
 
-func (h *holdfast) awaitNode(ctx context.Context, m *machine, what string, is func(*api.Node) bool) error {
-	return await(ctx, func() error {
-		node, err := ask(ctx, h, func(ctx context.Context, c *client.Client) (*api.Node, error) { return c.Node(ctx, m.name) })
-		if err == nil && !is(node) {
-			return fmt.Errorf("%s is not %s, but %s and %s, with %+v", m.name, what, node.State, node.Eligibility, node.Holders)
-		}
-		return err
-	})
-}
-
 func (h *holdfast) describe(ctx context.Context, t tenant) string {
-	out, _ := h.command(ctx, "chain", "show", t.name) // the output has the error
-	return out
+	// The output has the error.
+	shown, _ := h.command(ctx, "chain", "show", t.name)
+	decisions, _ := h.command(ctx, "decisions", "--chain", t.name, "--limit", "12")
+	return shown + "\n" + decisions
 }
 
 // insist repeats a command until it succeeds.

@@ -29,6 +29,8 @@ type scene struct {
 // errMissed says that a fault could not be set up, because primaries have moved meanwhile.
 var errMissed = errors.New("no replica fell behind")
 
+var errNoFailover = errors.New("no new primary confirms writes while the fault lasts")
+
 func (r *run) newScene(kind string) *scene {
 	primaries := map[*machine][]*load{}
 	for _, l := range r.loads {
@@ -70,7 +72,7 @@ func (s *scene) play(ctx context.Context, f fault) error {
 	defer cancel()
 	err := f.cause(s, limited)
 	if err != nil && !errors.Is(err, errMissed) {
-		return err
+		return s.explain(ctx, err)
 	}
 	for _, l := range s.hit {
 		l.hurry.Store(false)
@@ -79,11 +81,24 @@ func (s *scene) play(ctx context.Context, f fault) error {
 	defer cancel()
 	for _, undo := range slices.Backward(s.undo) {
 		if err := undo(limited); err != nil {
-			return fmt.Errorf("healing: %w", err)
+			return s.explain(ctx, fmt.Errorf("healing: %w", err))
 		}
 	}
 	if err := s.settle(ctx); err != nil {
 		return fmt.Errorf("after healing: %w", err)
+	}
+	return err
+}
+
+// explain adds the manager's view of the tenants on the victim to an error that is about no single one.
+func (s *scene) explain(ctx context.Context, err error) error {
+	if errors.Is(err, errNoFailover) {
+		return err
+	}
+	for _, l := range s.loads {
+		if l.copyOn(s.victim) != nil {
+			err = fmt.Errorf("%w%s", err, s.describe(ctx, l.tenant))
+		}
 	}
 	return err
 }
@@ -169,7 +184,7 @@ func (s *scene) strike(ctx context.Context) {
 // confirms fails unless a write that began after a time was confirmed in another term than old.
 func confirms(l *load, since time.Time, old string) error {
 	if !slices.ContainsFunc(l.since(since), func(w write) bool { return w.term != old }) {
-		return errors.New("no new primary confirms writes while the fault lasts")
+		return errNoFailover
 	}
 	return nil
 }

@@ -212,6 +212,8 @@ type Explanation struct {
 	// Only a chain with acks has these.
 	Primary NullString `json:"primary,omitempty" required:"false"` // why the owner was chosen
 	Waits   []string   `json:"waits,omitempty" required:"false"`   // what a hand-over or a drop waits for
+
+	Replication *Replication `json:"replication,omitempty"` // as in [Chain]
 }
 
 // DecidingGoal says why a node is better or worse for a copy than another one.

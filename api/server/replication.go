@@ -137,17 +137,30 @@ func explainPrimary(to *api.Explanation, v *fsm.View, c *placement.Chain, known 
 	if x == nil {
 		return
 	}
-	to.Waits = x.Waits()
+	to.Waits, to.Replication = x.Waits(), renderReplication(o.Replication)
+	if known.Standings != nil {
+		x.Render(to.Replication)
+	}
 	if o.Vacant() {
 		return
 	}
-	to.Primary = api.NullString(fmt.Sprintf("%s had no position; an operator granted it the chain", o.Node))
-	if from := o.Replication.From; from != nil {
-		to.Primary = api.NullString(fmt.Sprintf("%s was chosen at position %s", o.Node, from))
+	to.Primary = api.NullString(fmt.Sprintf("%s %s", o.Node, whyPrimary(v, o)))
+}
+
+// whyPrimary says how a copy became the primary. If the state still has that decision, it directly follows
+// the token.
+func whyPrimary(v *fsm.View, o *placement.Owner) string {
+	switch r := v.Decision(placement.Revision(o.Token) + 1); {
+	case r != nil && r.Decision.Chain == o.Chain && r.Decision.Reason.Name == placement.ReasonAllowDataLoss:
+		return "was granted the chain without proof that it had every write: " + r.Decision.Reason.Detail
+	case r != nil && r.Decision.Chain == o.Chain && r.Decision.Reason.Name == placement.ReasonSuccessor:
+		return "was the successor in a hand-over, " + r.Decision.Reason.Detail
+	case r != nil && r.Decision.Chain == o.Chain:
+		return "had the best seal, " + r.Decision.Reason.Detail
+	case o.Replication.From == nil:
+		return "was granted the chain by an operator, without a position"
 	}
-	if r := v.Decision(placement.Revision(o.Token) + 1); r != nil && r.Decision.Chain == c.ID {
-		to.Primary += api.NullString(" (" + r.Decision.Reason.String() + ")")
-	}
+	return "was granted the chain at position " + o.Replication.From.String()
 }
 
 // nextMember returns the member to which a chain with acks is handed over: the named one, or else the best

@@ -53,7 +53,40 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} chains need an owner and have none."
-          description: Their service does not run anywhere. "holdfast chain show CHAIN" says why.
+          description: Their service does not run anywhere, or seals are missing. "holdfast chain show CHAIN" says why.
+
+      # Only the leader has the metrics of the next four rules.
+      - alert: HoldfastSealsMissing
+        expr: max by (job) (holdfast_chains_waiting_for_seals) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} chains with acks wait for seals, and have no primary."
+          description: '"holdfast chain list --vacant" names the nodes. See "Missing seals" in docs/RUNBOOKS.md.'
+
+      - alert: HoldfastChainsWithoutWrites
+        expr: max by (job) (holdfast_chains_without_writes) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} chains with acks have a primary, but take no writes."
+          description: '"holdfast status" says why. See "Lagging replicas" in docs/RUNBOOKS.md.'
+
+      - alert: HoldfastMemberLags
+        expr: max by (job, node) (holdfast_member_lag_seconds) > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A replica on {{ $labels.node }} lags by {{ $value | humanizeDuration }}.
+          description: '"holdfast status" names the chain. See "Lagging replicas" in docs/RUNBOOKS.md.'
+
+      - alert: HoldfastMemberOut
+        expr: max by (job, node) (holdfast_members_without_position > 0 or holdfast_members_disconnected > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Replicas on {{ $labels.node }} have lost their data, or do not follow their primary.
+          description: '"holdfast status" names the chains. See "Lagging replicas" in docs/RUNBOOKS.md.'
 
       - alert: HoldfastPoolChainsWithoutOwner
         expr: >-

@@ -216,3 +216,51 @@ tests:
             exp_annotations:
               summary: The state of the cluster h has 90% of its quota.
               description: At the quota, new chains are refused. See "State at its quota" in docs/RUNBOOKS.md.
+
+  # From minute 2, replicas are in trouble. The leader changes from n1 to n2 in minute 3. The lag on m1 is
+  # small, and m4 is full again in minute 6.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_chains_waiting_for_seals{job="h", instance="n1"}', values: 0 0 2 stale}
+      - {series: 'holdfast_chains_waiting_for_seals{job="h", instance="n2"}', values: _x3 2 0x20}
+      - {series: 'holdfast_chains_without_writes{job="h", instance="n1"}', values: 0 0 1 stale}
+      - {series: 'holdfast_chains_without_writes{job="h", instance="n2"}', values: _x3 1 0x20}
+      - {series: 'holdfast_member_lag_seconds{job="h", instance="n1", node="m2"}', values: 0 0 30 stale}
+      - {series: 'holdfast_member_lag_seconds{job="h", instance="n2", node="m2"}', values: _x3 30x20}
+      - {series: 'holdfast_member_lag_seconds{job="h", instance="n2", node="m1"}', values: _x3 1x20}
+      - {series: 'holdfast_members_without_position{job="h", instance="n2", node="m3"}', values: _x3 0x20}
+      - {series: 'holdfast_members_disconnected{job="h", instance="n2", node="m3"}', values: _x3 1x20}
+      - {series: 'holdfast_members_without_position{job="h", instance="n2", node="m4"}', values: _x3 1x2 0x17}
+    alert_rule_test:
+      - {alertname: HoldfastSealsMissing, eval_time: 2m}
+      - alertname: HoldfastSealsMissing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: h}
+            exp_annotations:
+              summary: 2 chains with acks wait for seals, and have no primary.
+              description: '"holdfast chain list --vacant" names the nodes. See "Missing seals" in docs/RUNBOOKS.md.'
+      - alertname: HoldfastChainsWithoutWrites
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: h}
+            exp_annotations:
+              summary: 1 chains with acks have a primary, but take no writes.
+              description: '"holdfast status" says why. See "Lagging replicas" in docs/RUNBOOKS.md.'
+      - {alertname: HoldfastChainsWithoutWrites, eval_time: 4m}
+      - {alertname: HoldfastMemberLags, eval_time: 3m}
+      - alertname: HoldfastMemberLags
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: h, node: m2}
+            exp_annotations:
+              summary: A replica on m2 lags by 30s.
+              description: '"holdfast status" names the chain. See "Lagging replicas" in docs/RUNBOOKS.md.'
+      - {alertname: HoldfastMemberOut, eval_time: 17m}
+      - alertname: HoldfastMemberOut
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: h, node: m3}
+            exp_annotations:
+              summary: Replicas on m3 have lost their data, or do not follow their primary.
+              description: '"holdfast status" names the chains. See "Lagging replicas" in docs/RUNBOOKS.md.'

@@ -171,7 +171,7 @@ func TestOf(t *testing.T) {
 		t.Fatal(err)
 	}
 	var text strings.Builder
-	for _, c := range slices.Concat(nodeExamples(), chainExamples(), poolExamples()) {
+	for _, c := range slices.Concat(nodeExamples(), chainExamples(), poolExamples(), replicationExamples()) {
 		in := well(c.nodes)
 		c.change(in, in.Status)
 		fmt.Fprintf(&text, "== %s\n", c.name)

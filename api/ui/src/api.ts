@@ -98,7 +98,7 @@ export interface APIChain {
   id: string;
   revision: number;
   key?: string;
-  spec: { desired: number; owned: boolean; pool?: string };
+  spec: { desired: number; owned: boolean; pool?: string; acks?: number };
   holders: { node: string; phase: string; marks: string[]; source: string | null }[];
   moves: { from: string | null; to: string; bytes_done: number; bytes_total: number }[];
   last_rebalance: number | null;
@@ -106,6 +106,19 @@ export interface APIChain {
   content: { size: number } | null;
   owner: { node: string; name?: string; address: string; token: number; state: string } | null;
   vacant: { why: string } | null;
+  replication?: { members: string[]; no_writes?: string; copies?: CopyStand[] };
+}
+
+export interface CopyStand {
+  node: string;
+  member: boolean;
+  role: string;
+  address: string | null;
+  position: { token: number; offset: number } | null;
+  lag: number | null;
+  lag_seconds: number | null;
+  error: string | null;
+  trouble: string | null;
 }
 
 export interface ChainList {

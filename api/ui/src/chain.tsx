@@ -1,6 +1,6 @@
 // One chain: where it is, where it was, why there, and what would change that.
 import { h } from 'preact';
-import { Explanation, Score } from './api';
+import { APIChain, Explanation, Score } from './api';
 import { Acts } from './acts';
 import { useAnswer } from './ask';
 import { Live } from './live';
@@ -9,12 +9,14 @@ import { Chain, Decision, Film, World, opens, terms } from './model';
 import { ChainNeeds } from './needs';
 import { isPhone, pageWidth } from './overview';
 import { Rich, Says } from './parts';
+import { Replicas, useStandings } from './replicas';
 import { link, visit } from './state';
 import { fold } from './time';
 import { Head, clock, day, list, plural, span } from './words';
 
 export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) {
   const c = w.chains.find((x) => x.id === id), log = f.log.filter((d) => d.chain === id);
+  const told = useStandings(live, w, c);
   if (!c && f.counts) { // the page does not know each chain
     const more = `This cluster has too many chains for that. On the command line, “holdfast chain show ${id}” tells of it.`;
     return <main><Says head={{ tone: 'blind', title: `“${id}” is not shown here.`, more }} w={null} /></main>;
@@ -25,8 +27,9 @@ export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; l
   }
   return (
     <main class="chain">
-      <Says head={where(f, w, c)} w={w} />
+      <Says head={(told && noWrites(told)) ?? where(f, w, c)} w={w} />
       <ChainNeeds f={f} w={w} id={id} live={live} />
+      {told && <Replicas c={told} w={w} />}
       <section><h2>Where it was</h2><Past f={f} w={w} c={c} log={log} /></section>
       <div class="two">
         <div>
@@ -37,6 +40,12 @@ export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; l
       </div>
     </main>
   );
+}
+
+/** noWrites returns the head of a chain with acks that takes no writes, or null. */
+function noWrites(c: APIChain): Head | null {
+  const why = c.vacant?.why ?? c.replication?.no_writes;
+  return why ? { tone: 'gone', title: `${c.id} ${c.vacant ? 'has no primary' : 'takes no writes'}.`, more: `${why[0].toUpperCase()}${why.slice(1)}.` } : null;
 }
 
 function where(f: Film, w: World, c: Chain): Head {
@@ -224,6 +233,8 @@ function said(d: Decision): string {
       return `Copy to ${d.to} called off`;
     case 'grant':
       return `${d.to} owns it`;
+    case 'members':
+      return d.to ? `${d.to} becomes a member` : `${d.from} is no member any more`;
     case 'release':
       return `${d.from ?? 'The owner'} has given it back`;
     case 'expire':

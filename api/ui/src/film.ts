@@ -53,6 +53,7 @@ export interface Chain {
   /** new: it never had all its copies. */
   state: 'well' | 'short' | 'gone' | 'new';
   owned: boolean;
+  acks?: boolean; // its software replicates itself
   owner: string | null;
   vacant: string; // why it has no owner
   moved: number | null;

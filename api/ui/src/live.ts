@@ -339,7 +339,7 @@ export function chainOf(c: APIChain, wall: (clusterTime: number) => number): Cha
     });
   }
   return {
-    id: c.id, desired: c.spec.desired, copies, live: 0, state: 'well', owned: c.spec.owned,
+    id: c.id, desired: c.spec.desired, copies, live: 0, state: 'well', owned: c.spec.owned, acks: c.spec.acks !== undefined,
     owner: c.owner?.node ?? null, vacant: c.vacant?.why ?? '', moved: c.last_rebalance && c.cooldown_remaining ? wall(c.last_rebalance) : null,
     size: c.content?.size ?? 0,
   };

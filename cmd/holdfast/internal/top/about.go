@@ -209,6 +209,11 @@ func decided(d *api.Decision) string {
 		return "Copy to " + to + " called off"
 	case "grant":
 		return to + " owns it"
+	case "members":
+		if to != "" {
+			return to + " becomes a member"
+		}
+		return from + " is no member any more"
 	case "release":
 		return from + " has given it back"
 	case "expire":

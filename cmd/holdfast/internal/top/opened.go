@@ -24,9 +24,39 @@ func (p *Picture) chain(w *world, v *View) {
 	if w.find(v.Chain) == nil {
 		return
 	}
+	if e := w.Answer.Why; e != nil && e.Replication != nil && w.Answer.Ask.Chain == v.Chain && !w.past {
+		p.replicas(v, e)
+	}
 	p.why(w, v)
 	p.add(v.Width)
 	p.decisions(w, v)
+}
+
+// replicas lists how far each copy of a chain with acks is.
+func (p *Picture) replicas(v *View, e *api.Explanation) {
+	r := e.Replication
+	if e.Vacant != nil {
+		p.say(v, says{gone, "It has no primary.", sentence(e.Vacant.Why)})
+	} else if r.NoWrites != "" {
+		p.say(v, says{gone, "It takes no writes.", sentence(string(r.NoWrites))})
+	}
+	p.add(v.Width, span{bold, " How far each copy is"})
+	names := 2
+	for i := range r.Copies {
+		names = min(nameMax, max(names, utf8.RuneCountInString(r.Copies[i].Node)))
+	}
+	for i := range r.Copies {
+		c := &r.Copies[i]
+		text := "no position"
+		if c.Position != nil {
+			text = fmt.Sprintf("at %d/%d", c.Position.Token, c.Position.Offset)
+		}
+		if !c.Member {
+			text += ", no member"
+		}
+		p.add(v.Width, span{plain, "   " + pad(c.Node, names) + "  " + pad(c.Role, 7) + "  " + text + "  "}, span{short, string(c.Trouble)})
+	}
+	p.add(v.Width)
 }
 
 // decisions lists what was decided about the chosen chain.

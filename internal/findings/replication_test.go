@@ -1,0 +1,27 @@
+package findings
+
+import "github.com/holdfast-cluster/holdfast/api"
+
+func replicationExamples() []example {
+	one := func(why string, nodes ...string) api.Affected {
+		return api.Affected{Chains: 1, Examples: []string{"db"}, Why: why, Nodes: nodes}
+	}
+	return []example{
+		{"replicas in trouble", 3, func(_ *Input, s *api.ClusterStatus) {
+			s.Replication = &api.ReplicationStatus{
+				NoWrites:     one("a write needs 1 replica, and 0 can confirm it: n2 lags by 9s, n3 has lost its data", "n1"),
+				Empty:        one("n3 has lost its data", "n3"),
+				Disconnected: api.Affected{Chains: 2, Examples: []string{"a", "b"}, Why: "n2 is not connected to the primary", Nodes: []string{"n2"}},
+				Lagging:      api.Affected{Chains: 20, Examples: []string{"a", "b", "c", "d"}, Why: "n2 lags by 9s", Nodes: []string{"n2", "n3"}},
+			}
+		}, "no-writes replica-empty replica-disconnected replica-lags"},
+		{"seals are missing, and a service", 3, func(in *Input, s *api.ClusterStatus) {
+			s.Owned.Vacant = 2
+			s.Replication = &api.ReplicationStatus{Sealing: one("it waits for the seal of n1 (unreachable), n2 (unreachable)", "n1", "n2")}
+			in.Ownerless = []api.Chain{
+				{ID: "db", Vacant: &api.Vacancy{}, Replication: &api.Replication{Members: []string{"n1", "n2", "n3"}}},
+				{ID: "web", Vacant: &api.Vacancy{Why: "no copy is live"}},
+			}
+		}, "seals-missing chains-ownerless"},
+	}
+}

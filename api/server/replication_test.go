@@ -17,8 +17,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// fleet is a cluster with the chain db on the machines m1, m2 and so on, and what these have told the leader.
-type fleet struct {
+// replicated is a cluster with the chain db on the machines m1, m2 and so on, and what these have told the leader.
+type replicated struct {
 	*backend
 	*Server
 	t     *testing.T
@@ -26,9 +26,9 @@ type fleet struct {
 	token placement.Token
 }
 
-// newFleet returns a fleet in which m1 serves at offset 100, and all replicas have that.
-func newFleet(t *testing.T, copies, acks int) *fleet {
-	f := &fleet{backend: newBackend(t), t: t, said: map[placement.NodeID]*placement.Standing{}}
+// newReplicated returns a cluster in which m1 serves at offset 100, and all replicas have that.
+func newReplicated(t *testing.T, copies, acks int) *replicated {
+	f := &replicated{backend: newBackend(t), t: t, said: map[placement.NodeID]*placement.Standing{}}
 	f.must(&fsm.RaiseLevel{Level: placement.ReplicationLevel})
 	grant := &fsm.GrantPrimary{Chain: "db", Node: "m1", Address: "m1:6379"}
 	for i := range copies {
@@ -52,7 +52,7 @@ func newFleet(t *testing.T, copies, acks int) *fleet {
 	return f
 }
 
-func (f *fleet) addMachine(i int) placement.NodeID {
+func (f *replicated) addMachine(i int) placement.NodeID {
 	id := placement.NodeID(fmt.Sprint("m", i))
 	a := &fsm.Announce{
 		Node: id, Instance: "instance-" + string(id), Process: "process-" + string(id), Role: placement.RoleServer,
@@ -65,7 +65,7 @@ func (f *fleet) addMachine(i int) placement.NodeID {
 }
 
 // configure makes a server know the standings. Its clock is 10 s past the last log entry.
-func (f *fleet) configure(c *Config) {
+func (f *replicated) configure(c *Config) {
 	c.LeaderTime = func() placement.Time { return f.m.View().Now.Add(10 * time.Second) }
 	c.Standings = func() placement.Standings {
 		return func(_ placement.ChainID, node placement.NodeID) *placement.Standing {
@@ -79,17 +79,17 @@ func (f *fleet) configure(c *Config) {
 	}
 }
 
-func (f *fleet) delay(node placement.NodeID, by time.Duration) {
+func (f *replicated) delay(node placement.NodeID, by time.Duration) {
 	lags := f.said["m1"].Lags
 	lags[slices.IndexFunc(lags, func(l placement.Lag) bool { return l.Node == node })] = placement.Lag{Node: node, Offset: 40, Time: by}
 	f.said[node].Position.Offset = 60
 }
 
-func (f *fleet) disconnect(node placement.NodeID) {
+func (f *replicated) disconnect(node placement.NodeID) {
 	f.said["m1"].Lags = slices.DeleteFunc(f.said["m1"].Lags, func(l placement.Lag) bool { return l.Node == node })
 }
 
-func (f *fleet) kill(node placement.NodeID) {
+func (f *replicated) kill(node placement.NodeID) {
 	if f.said["m1"] != nil {
 		f.disconnect(node)
 	}
@@ -98,25 +98,25 @@ func (f *fleet) kill(node placement.NodeID) {
 }
 
 // vacate ends the ownership, and seals the copies that answer.
-func (f *fleet) vacate() {
+func (f *replicated) vacate() {
 	f.release("db")
 	for _, s := range f.said {
 		*s = placement.Standing{Address: s.Address, Position: s.Position, Sealed: f.token}
 	}
 }
 
-func (f *fleet) chain() api.Chain {
+func (f *replicated) chain() api.Chain {
 	return into[api.Chain](f.t, ask(f.t, f, "GET", "/v1/chains/db", ""), http.StatusOK)
 }
 
 // refuses checks the code of a refusal, and parts of its text.
-func (f *fleet) refuses(w *httptest.ResponseRecorder, code api.Code, parts ...string) {
+func (f *replicated) refuses(w *httptest.ResponseRecorder, code api.Code, parts ...string) {
 	f.t.Helper()
 	refusedWith(f.t, w, code, "")
 	f.says(w.Body.String(), parts...)
 }
 
-func (f *fleet) says(text string, parts ...string) {
+func (f *replicated) says(text string, parts ...string) {
 	f.t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
@@ -128,7 +128,7 @@ func (f *fleet) says(text string, parts ...string) {
 // A chain must show each copy's role, address, position and lag, and every list the primary's address.
 // What GET returns must be fit for a PUT.
 func TestStandingsAreShown(t *testing.T) {
-	f := newFleet(t, 3, 1)
+	f := newReplicated(t, 3, 1)
 	f.delay("m2", 5*time.Second)
 	f.said["m3"].Position = nil
 	f.disconnect("m3")
@@ -161,7 +161,7 @@ func TestStandingsAreShown(t *testing.T) {
 
 // A node that does not lead must tell the same about lag as the leader, and never allow a stop by itself.
 func TestFollowerAsksAboutLag(t *testing.T) {
-	f := newFleet(t, 3, 1)
+	f := newReplicated(t, 3, 1)
 	f.delay("m2", 5*time.Second)
 	leader := httptest.NewServer(f.Peers())
 	defer leader.Close()
@@ -192,29 +192,29 @@ func TestFollowerAsksAboutLag(t *testing.T) {
 func TestReplicationFindings(t *testing.T) {
 	for _, c := range []struct {
 		name          string
-		change        func(*fleet)
+		change        func(*replicated)
 		kinds, metric string
 		healthy       int
 	}{
-		{"well", func(*fleet) {}, "", `holdfast_member_lag_seconds{node="m2"} 0`, 1},
-		{"small lag", func(f *fleet) { f.delay("m2", time.Second) }, "", `holdfast_member_lag_seconds{node="m2"} 1`, 1},
-		{"lag", func(f *fleet) { f.delay("m2", time.Minute) }, "replica-lags", `holdfast_member_lag_seconds{node="m2"} 60`, 1},
-		{"not connected", func(f *fleet) { f.disconnect("m2") }, "replica-disconnected", `holdfast_members_disconnected{node="m2"} 1`, 1},
-		{"step hangs", func(f *fleet) { f.said["m2"].Error = "timed out" }, "replica-disconnected", "holdfast_chains_without_writes 0", 1},
-		{"lost data", func(f *fleet) { f.said["m3"].Position = nil }, "replica-empty", `holdfast_members_without_position{node="m3"} 1`, 1},
-		{"locked", func(f *fleet) { f.said["m1"].Serving = false }, "no-writes", "holdfast_chains_without_writes 1", 0},
-		{"silent primary", func(f *fleet) { delete(f.said, "m1") }, "no-writes", "holdfast_chains_without_writes 1", 0},
+		{"well", func(*replicated) {}, "", `holdfast_member_lag_seconds{node="m2"} 0`, 1},
+		{"small lag", func(f *replicated) { f.delay("m2", time.Second) }, "", `holdfast_member_lag_seconds{node="m2"} 1`, 1},
+		{"lag", func(f *replicated) { f.delay("m2", time.Minute) }, "replica-lags", `holdfast_member_lag_seconds{node="m2"} 60`, 1},
+		{"not connected", func(f *replicated) { f.disconnect("m2") }, "replica-disconnected", `holdfast_members_disconnected{node="m2"} 1`, 1},
+		{"step hangs", func(f *replicated) { f.said["m2"].Error = "timed out" }, "replica-disconnected", "holdfast_chains_without_writes 0", 1},
+		{"lost data", func(f *replicated) { f.said["m3"].Position = nil }, "replica-empty", `holdfast_members_without_position{node="m3"} 1`, 1},
+		{"locked", func(f *replicated) { f.said["m1"].Serving = false }, "no-writes", "holdfast_chains_without_writes 1", 0},
+		{"silent primary", func(f *replicated) { delete(f.said, "m1") }, "no-writes", "holdfast_chains_without_writes 1", 0},
 		{
-			"no replica", func(f *fleet) { f.disconnect("m2"); f.delay("m3", time.Minute) },
+			"no replica", func(f *replicated) { f.disconnect("m2"); f.delay("m3", time.Minute) },
 			"no-writes replica-disconnected replica-lags", "holdfast_chains_without_writes 1", 0,
 		},
 		{
-			"power cut", func(f *fleet) { f.vacate(); f.said["m1"].Position, f.said["m2"].Position = nil, nil },
+			"power cut", func(f *replicated) { f.vacate(); f.said["m1"].Position, f.said["m2"].Position = nil, nil },
 			"seals-missing", "holdfast_chains_waiting_for_seals 1", 0,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFleet(t, 3, 1)
+			f := newReplicated(t, 3, 1)
 			c.change(f)
 			status := into[api.ClusterStatus](t, ask(t, f, "GET", "/v1/status", ""), http.StatusOK)
 			var kinds []string
@@ -233,33 +233,33 @@ func TestReplicationFindings(t *testing.T) {
 
 // R5: can-stop and maintenance must refuse a node unless the others can fail over and confirm writes.
 func TestCanStopCountsLag(t *testing.T) {
-	absent := func(f *fleet) {
+	absent := func(f *replicated) {
 		into[api.Chain](f.t, ask(f.t, f, "PUT", "/v1/chains/db", `{"spec":{"desired":5,"min_ready":2}}`), http.StatusOK)
 		into[api.Node](f.t, ask(f.t, f, "POST", "/v1/nodes/m5/maintenance", ""), http.StatusOK)
 	}
 	for _, c := range []struct {
 		name         string
 		copies, acks int
-		change       func(*fleet)
+		change       func(*replicated)
 		node, why    string
 	}{
-		{"primary", 3, 1, func(*fleet) {}, "m1", ""},
-		{"the replica that lags", 3, 1, func(f *fleet) { f.delay("m2", time.Minute) }, "m2", ""},
-		{"no member", 3, 1, func(f *fleet) { f.delay("m2", time.Minute) }, "n3", ""},
-		{"primary, with lag", 3, 1, func(f *fleet) { f.delay("m2", 7*time.Second) }, "m1", "chain db would have 0 replicas caught up, and a write needs 1: m2 lags by 7s"},
-		{"replica, with lag", 3, 1, func(f *fleet) { f.delay("m2", 7*time.Second) }, "m3", "m2 lags by 7s"},
-		{"not connected", 3, 1, func(f *fleet) { f.disconnect("m2") }, "m3", "m2 is not connected"},
-		{"lost data", 3, 1, func(f *fleet) { f.said["m2"].Position = nil }, "m3", "m2 has lost its data"},
-		{"no spare copy", 3, 2, func(*fleet) {}, "m3", "would have 1 replica caught up, and a write needs 2"},
-		{"a replica that lags can seal", 4, 1, func(f *fleet) { f.delay("m2", time.Minute) }, "m1", ""},
-		{"an empty one cannot", 4, 1, func(f *fleet) { f.said["m2"].Position = nil }, "m1", "could not fail over, with 2 of 3 seals"},
+		{"primary", 3, 1, func(*replicated) {}, "m1", ""},
+		{"the replica that lags", 3, 1, func(f *replicated) { f.delay("m2", time.Minute) }, "m2", ""},
+		{"no member", 3, 1, func(f *replicated) { f.delay("m2", time.Minute) }, "n3", ""},
+		{"primary, with lag", 3, 1, func(f *replicated) { f.delay("m2", 7*time.Second) }, "m1", "chain db would have 0 replicas caught up, and a write needs 1: m2 lags by 7s"},
+		{"replica, with lag", 3, 1, func(f *replicated) { f.delay("m2", 7*time.Second) }, "m3", "m2 lags by 7s"},
+		{"not connected", 3, 1, func(f *replicated) { f.disconnect("m2") }, "m3", "m2 is not connected"},
+		{"lost data", 3, 1, func(f *replicated) { f.said["m2"].Position = nil }, "m3", "m2 has lost its data"},
+		{"no spare copy", 3, 2, func(*replicated) {}, "m3", "would have 1 replica caught up, and a write needs 2"},
+		{"a replica that lags can seal", 4, 1, func(f *replicated) { f.delay("m2", time.Minute) }, "m1", ""},
+		{"an empty one cannot", 4, 1, func(f *replicated) { f.said["m2"].Position = nil }, "m1", "could not fail over, with 2 of 3 seals"},
 		{"nor one in maintenance", 5, 1, absent, "m1", "with 3 of 4 seals: m5 is in maintenance"},
-		{"no acks to wait for", 2, 0, func(*fleet) {}, "m1", ""},
-		{"no acks, with lag", 2, 0, func(f *fleet) { f.delay("m2", time.Minute) }, "m1", "no member that is caught up"},
-		{"vacant", 3, 1, (*fleet).vacate, "m2", "has no primary now"},
+		{"no acks to wait for", 2, 0, func(*replicated) {}, "m1", ""},
+		{"no acks, with lag", 2, 0, func(f *replicated) { f.delay("m2", time.Minute) }, "m1", "no member that is caught up"},
+		{"vacant", 3, 1, (*replicated).vacate, "m2", "has no primary now"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFleet(t, c.copies, c.acks)
+			f := newReplicated(t, c.copies, c.acks)
 			c.change(f)
 			check := into[api.CanStop](t, ask(t, f, "GET", "/v1/nodes/"+c.node+"/can-stop", ""), http.StatusOK)
 			if check.OK != (c.why == "") {
@@ -277,7 +277,7 @@ func TestCanStopCountsLag(t *testing.T) {
 
 // R5: an operator's hand-over must go only to a member at a small lag, and a refusal must name the lag.
 func TestHandOverNeedsSmallLag(t *testing.T) {
-	f := newFleet(t, 3, 1)
+	f := newReplicated(t, 3, 1)
 	const path = "/v1/chains/db/handover"
 	f.delay("m2", 7*time.Second)
 	f.disconnect("m3")
@@ -293,7 +293,7 @@ func TestHandOverNeedsSmallLag(t *testing.T) {
 
 // R7: with too few seals, the chain must say who is missing, and stay vacant until an operator allows the loss.
 func TestOperatorGrant(t *testing.T) {
-	f := newFleet(t, 3, 1)
+	f := newReplicated(t, 3, 1)
 	const path, allow = "/v1/chains/db/grant", `{"allow_data_loss":true,"reason":"fire"}`
 	into[api.Chain](t, ask(t, f, "PUT", "/v1/chains/plain", `{"spec":{"owned":true}}`), http.StatusCreated)
 	f.refuses(ask(t, f, "POST", "/v1/chains/plain/grant", allow), api.Invalid, "no acks")
@@ -337,7 +337,7 @@ func TestOperatorGrant(t *testing.T) {
 // A grant must wait for the seal of a live node, which may have the most.
 func TestOperatorGrantWaitsForSeals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t, 3, 1)
+		f := newReplicated(t, 3, 1)
 		f.delay("m2", time.Minute)
 		f.kill("m1")
 		f.vacate()
@@ -360,7 +360,7 @@ func TestOperatorGrantWaitsForSeals(t *testing.T) {
 
 // A dead member may be removed while the chain has a primary, but not while a failover needs its seal.
 func TestRemovalNeedsNoSeal(t *testing.T) {
-	f := newFleet(t, 3, 1)
+	f := newReplicated(t, 3, 1)
 	f.kill("m3")
 	into[api.Done](t, ask(t, f, "DELETE", "/v1/nodes/m3", ""), http.StatusOK)
 	f.kill("m1")
@@ -375,7 +375,7 @@ func TestRemovalNeedsNoSeal(t *testing.T) {
 
 // A drain must say what it waits for at each stage, and must not end while the node is a member.
 func TestDrainWaitsForReplicas(t *testing.T) {
-	f := newFleet(t, 3, 1)
+	f := newReplicated(t, 3, 1)
 	f.addMachine(4)
 	node := func() api.Node { return into[api.Node](t, ask(t, f, "GET", "/v1/nodes/m3", ""), http.StatusOK) }
 	waits := func(part string) {

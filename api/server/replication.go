@@ -147,10 +147,10 @@ func explainPrimary(to *api.Explanation, v *fsm.View, c *placement.Chain, known 
 	to.Primary = api.NullString(fmt.Sprintf("%s %s", o.Node, whyPrimary(v, o)))
 }
 
-// whyPrimary says how a copy became the primary. If the state still has that decision, it directly follows
-// the token.
+// whyPrimary says how a copy became the primary. If the state still has that decision, it follows the token
+// and the change of the chain.
 func whyPrimary(v *fsm.View, o *placement.Owner) string {
-	switch r := v.Decision(placement.Revision(o.Token) + 1); {
+	switch r := v.Decision(placement.Revision(o.Token) + 2); {
 	case r != nil && r.Decision.Chain == o.Chain && r.Decision.Reason.Name == placement.ReasonAllowDataLoss:
 		return "was granted the chain without proof that it had every write: " + r.Decision.Reason.Detail
 	case r != nil && r.Decision.Chain == o.Chain && r.Decision.Reason.Name == placement.ReasonSuccessor:

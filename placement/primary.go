@@ -130,13 +130,19 @@ func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
 	seals, asked := v.Seals(c, standings), r.Asked(c)
 	var proven, missing []string
 	possible := slices.Clone(seals) // if all answer that still can, and have everything
+	var hopeful []NodeID            // waiting may let them lead
 	for _, node := range asked {
 		sealed := slices.ContainsFunc(seals, func(s Seal) bool { return s.Node == node })
 		why, final := v.whySilent(node, standings.Of(c.ID, node), r.Seal, now)
+		// With 0 acks, the leader in the end grants any copy that is not empty.
+		suffices := r.Acks == 0 && len(r.Members) > 0 && sealed && *standings.Of(c.ID, node).Position != Position{}
+		if !final {
+			hopeful = append(hopeful, node)
+		}
 		switch {
-		case r.MayLead(node, seals) && why == "":
+		case (suffices || r.MayLead(node, seals)) && why == "":
 			return "a new owner is being chosen"
-		case r.MayLead(node, seals):
+		case suffices || r.MayLead(node, seals):
 			proven = append(proven, fmt.Sprintf("%s (%s)", node, why))
 		case sealed:
 		case standings == nil && v.Node(node) != nil && v.Node(node).State == NodeAlive:
@@ -148,20 +154,22 @@ func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
 			possible = append(possible, Seal{Node: node, Position: Position{Token: r.Seal + 1}})
 		}
 	}
-	list := strings.Join(missing, ", ")
+	list := strings.Join(slices.Concat(missing, proven), ", ")
 	switch {
 	case len(r.Members) == 0 && slices.ContainsFunc(seals, func(s Seal) bool { return s.Position != Position{} }):
 		return "it has had no primary, but a copy is not empty; " + command
 	case len(r.Members) == 0 && len(asked) <= r.Acks:
 		return fmt.Sprintf("its first primary needs copies on nodes with an adapter: it has %d of %d", len(asked), r.Acks+1)
-	case len(proven) > 0 && len(missing) == 0:
-		return "it waits for a copy that has every confirmed write: " + strings.Join(proven, ", ")
 	case len(r.Members) == 0:
 		return "its first primary waits for the seal of " + list
-	case !slices.ContainsFunc(possible, func(s Seal) bool { return r.MayLead(s.Node, possible) }):
+	case !slices.ContainsFunc(possible, func(s Seal) bool {
+		return slices.Contains(hopeful, s.Node) && (r.MayLead(s.Node, possible) || r.Acks == 0 && s.Position != Position{})
+	}):
 		return fmt.Sprintf("too few copies can seal: %s; %s", list, command)
+	case len(missing) == 0:
+		return "it waits for a copy that has every confirmed write: " + list
 	}
-	return "it waits for the seal of " + strings.Join(append(missing, proven...), ", ")
+	return "it waits for the seal of " + list
 }
 
 // whySilent returns why a node with the standing s cannot seal or lead now, or "". final says that

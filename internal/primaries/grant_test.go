@@ -143,6 +143,19 @@ func TestTooFewSeals(t *testing.T) {
 	w.expectPrimary("n3")
 }
 
+// R7: if the only copy with every write is on a node that was removed, the chain names the operator's command.
+func TestBestCopyHasLeft(t *testing.T) {
+	w := serving(t, 3, 1)
+	w.release("c", false)
+	w.seal(100, "n1")
+	w.lose("n2")
+	w.seal(40, "n3")
+	w.silent["n1"] = w.Clock
+	w.expectVacant("it waits for the seal of n2 (has lost its data), n1 (unreachable)")
+	w.do(&fsm.Leave{Node: "n1", Instance: "n1"})
+	w.expectVacant("too few copies can seal: n2 (has lost its data), n1 (has left the cluster); run: holdfast chain grant c --allow-data-loss")
+}
+
 // An operator's grant goes to the named copy, also without data. By default, it does not pass over a live
 // node that has yet to answer. Each refusal names its cause.
 func TestOperatorGrant(t *testing.T) {
@@ -183,6 +196,9 @@ func TestZeroAcks(t *testing.T) {
 	w.powerOff("n1")
 	w.seal(40, "n2")
 	w.seal(90, "n3")
+	if why := w.view().WhyNoPrimary(w.view().Chain("c"), w.standing, w.Clock); why != "a new owner is being chosen" {
+		t.Errorf("vacant because %q", why)
+	}
 	w.expectWait(2 * time.Second)
 	op := w.expectPrimary("n3").Ops[0]
 	if !op.Body.(*fsm.GrantPrimary).AllowLoss || !strings.HasSuffix(op.Reason, "/90 may be lost: node n1 was at least 10 ahead; no seal from n1") {
@@ -202,7 +218,7 @@ func TestZeroAcks(t *testing.T) {
 // When a machine with more primaries than fit one log entry dies, all get a new one in two plans and no
 // time, evenly over the other machines.
 func TestManyChains(t *testing.T) {
-	w, ids := newWorld(t, "n1", "n2", "n3"), chains("c", 600)
+	w, ids := newWorld(t, "n1", "n2", "n3"), chains("c", fsm.BatchOpsMax+2)
 	w.create(placement.Spec{Desired: 3, Acks: new(1)}, ids...)
 	failOver := func(want ...int) {
 		t.Helper()
@@ -214,10 +230,10 @@ func TestManyChains(t *testing.T) {
 		w.sealChain(id, 0, "n1", "n2", "n3")
 	}
 	w.silent["n2"], w.silent["n3"] = w.Clock, w.Clock
-	failOver(600)
+	failOver(len(ids))
 	w.powerOff("n1")
 	for _, id := range ids {
 		w.sealChain(id, 90, "n2", "n3")
 	}
-	failOver(300, 300)
+	failOver(len(ids)/2, len(ids)/2)
 }

@@ -12,8 +12,9 @@ import (
 
 // Times of a hand-over (docs/REPLICA-RULES.md#r5). Together they are less than a stopping node waits.
 const (
-	catchUpMax  = 2 * time.Second // for the successor to get everything
-	sealWaitMax = 2 * time.Second // for the owner's own seal, before it gives the chain back without one
+	catchUpMax  = 2 * time.Second        // for the successor to get everything
+	preferMax   = 200 * time.Millisecond // for that, if others have everything and no operator has asked
+	sealWaitMax = 2 * time.Second        // for the owner's own seal, before it gives the chain back without one
 )
 
 // failAfter returns for how long the steps of a primary may fail or hang.
@@ -127,25 +128,33 @@ func (p *primary) hasStopped(c *Copy, now time.Duration, a *Action) bool {
 	if p.cause != nil || !p.proven || !p.isListed(c) {
 		return true
 	}
-	return p.isCaughtUp(c) || a.reached(now, max(p.since, p.locked)+catchUpMax)
+	return a.reached(now, max(p.since, p.locked)+p.catchUp(c))
 }
 
-// isCaughtUp reports whether the successor has everything. If none is connected, as many replicas as
-// confirm a write must have it, and at least one.
-func (p *primary) isCaughtUp(c *Copy) bool {
+// catchUp returns for how long clients are kept waiting for the successor to get everything. Others can take
+// its place if as many of them have everything as confirm a write, and at least one.
+func (p *primary) catchUp(c *Copy) time.Duration {
 	if c.stated.began < p.since {
-		return false // the lags are from before the yield
+		return catchUpMax // the lags are from before the yield
 	}
-	complete := 0
+	complete, connected := 0, false
 	for _, l := range p.lags {
-		if l.Node == c.owner.To {
-			return l.Offset == 0
+		if l.Node == c.owner.To && l.Offset == 0 {
+			return 0
 		}
-		if l.Offset == 0 {
+		if connected = connected || l.Node == c.owner.To; l.Offset == 0 {
 			complete++
 		}
 	}
-	return complete >= min(max(c.owner.Replication.Acks, 1), len(p.lags))
+	switch {
+	case complete < min(max(c.owner.Replication.Acks, 1), len(p.lags)):
+		return catchUpMax
+	case !connected:
+		return 0
+	case c.owner.Yielding == placement.YieldOperator:
+		return catchUpMax
+	}
+	return preferMax
 }
 
 // step makes a sealed step that of the primary.

@@ -35,18 +35,29 @@ func (t *tx) drainAgain(id placement.NodeID) {
 // differ.
 func (t *tx) adoptReported(id placement.ChainID) {
 	old := t.withCopies(id)
-	if old == nil || old.EverReady || t.guard != nil {
+	if old == nil || old.EverReady || old.Spec.Acks != nil || t.guard != nil {
 		return
 	}
 	// Ignore copies without content that this cluster made, if others have data: they were
 	// meant to be the chain's first copy.
 	all := without(t.unlisted.ofUse(id, t.tombstones), func(s UnlistedCopy) bool { return !s.Foreign && s.SHA256 == "" })
-	if copies, verdict := choose(all, id, ""); verdict.OK() && len(copies) > 0 {
+	if copies, verdict := choose(all, id, ""); verdict.OK() && len(copies) > 0 && t.adapterWith(copies) == "" {
 		c := old.Clone()
 		t.adoptCopies(c, copies)
 		t.noteAdopted(c, copies[0], false)
 		t.putChain(c)
 	}
+}
+
+// adapterWith returns a node with an adapter that has one of the copies, or "". Only the chain that such a
+// copy was made for can use it.
+func (t *tx) adapterWith(copies []UnlistedCopy) placement.NodeID {
+	for _, s := range copies {
+		if t.level >= placement.ReplicationLevel && t.node(s.Node).HasAdapter() {
+			return s.Node
+		}
+	}
+	return ""
 }
 
 // adoptAfterGuard lets the chains that were created under a restore guard adopt the copies

@@ -81,7 +81,7 @@ func (s *state) keepPast(present *View, from origin) {
 // keepContents gives each chain the content that the disks have now.
 func (s *state) keepContents(present *View, from origin) {
 	for _, old := range s.chains.Values() {
-		if old.Spec.Pool != "" {
+		if old.Spec.Pool != "" || old.Spec.Acks != nil {
 			continue
 		}
 		c, is := old.Clone(), present.Chain(old.ID)
@@ -160,6 +160,8 @@ type RestorePlan struct {
 	Undeleted int // deleted since: they come back with their last content
 	Missing   int // no member is known to have their content: they are unavailable unless a node reports it
 	Forgotten int // created since: their copies become orphans
+	Kept      int // created since, with acks or in place of a chain with acks: they stay as they are
+	Doubted   int // with acks, and unknown now: each stays vacant until an operator grants it
 }
 
 // PlanRestore returns what restoring saved over present would do.
@@ -168,7 +170,9 @@ func PlanRestore(saved, present *View) RestorePlan {
 	from := originOf(saved.ClusterID, saved.Lineage, present)
 	saved.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
 		switch is := present.Chain(id); {
-		case c.Spec.Pool != "":
+		case c.Spec.Pool != "", outlastsRestore(is, &saved.View, &present.View):
+		case c.Spec.Acks != nil && present.Replication(id) == nil:
+			plan.Doubted++
 		case deletedSince(c, present, from) >= 0:
 			plan.Undeleted++
 		case writtenSince(c, is):
@@ -179,7 +183,9 @@ func PlanRestore(saved, present *View) RestorePlan {
 		return true
 	})
 	present.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
-		if saved.Chain(id) == nil && c.Spec.Pool == "" {
+		if outlastsRestore(c, &saved.View, &present.View) {
+			plan.Kept++
+		} else if saved.Chain(id) == nil && c.Spec.Pool == "" {
 			plan.Forgotten++
 		}
 		return true

@@ -175,7 +175,7 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	case i < 0 && len(t.unlisted.ofUse(b.Chain, t.tombstones)) > 0:
 		return refuse(placement.UnknownChain, "chain %s was not deleted, but nodes have copies of it; to create it from them: holdfast chain adopt --dry-run", b.Chain)
 	case i < 0 && t.level >= placement.PoolsLevel:
-		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, belonged to a pool, was purged, "+
+		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, belonged to a pool, had acks, was purged, "+
 			"or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
 	case i < 0:
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, was purged, or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)

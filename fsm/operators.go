@@ -169,6 +169,10 @@ func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([
 			return nil, placement.Refuse(placement.Exists, "from: chain %s has a copy on node %s already%s", b.Chain, old.Holders[i].Node, advice)
 		}
 	}
+	if node := t.adapterWith(t.unlisted.ofUse(b.Chain, t.tombstones)); node != "" {
+		return nil, placement.Refuse(placement.Exists, "node %s has a copy of an unknown chain %s with acks, which cannot be adopted: "+
+			"restore a snapshot that has the chain, or purge the copy; see holdfast node orphans %[1]s", node, b.Chain)
+	}
 	return t.unlisted.existing(b.Chain, b.From, t.tombstones)
 }
 
@@ -206,7 +210,10 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	if b.IfEmpty && t.level >= 2 && (c.Content != nil || slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.SizeBytes > 0 })) {
 		return refuse(placement.StaleContent, "chain %s is not empty", b.Chain)
 	}
-	p, kept := t.keepDeleted(c, purge || b.IfEmpty)
+	if r := new(t.live()).Replication(c.ID); b.IfEmpty && r != nil && (len(r.Members) > 0 || r.Doubted) {
+		return refuse(placement.StaleContent, "chain %s has had a primary, and so may not be empty", b.Chain)
+	}
+	p, kept := t.keepDeleted(c, purge || b.IfEmpty || c.Spec.Acks != nil) // an undelete could bring back no data
 	t.removeChain(c)
 	t.dequeue(func(f placement.Forced) bool { return f.Chain == c.ID })
 	t.addTombstone(Tombstone{c.ID, placement.Epoch(t.rev), t.now.Add(max(t.config.TombstoneTTL, 2*t.config.DeleteGrace))})

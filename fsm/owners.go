@@ -107,6 +107,9 @@ func (t *tx) putOwner(o *placement.Owner) {
 func (t *tx) ownerChanged(id placement.ChainID) {
 	if old := t.chain(id); old != nil {
 		c := *old // the lists are shared, because nothing changes them
+		if c.Spec.Acks != nil {
+			t.timeMoves(&c)
+		}
 		t.state.putChain(&c)
 		return
 	}
@@ -117,6 +120,9 @@ func (t *tx) ownerChanged(id placement.ChainID) {
 // changes that cannot concern the owner.
 func (t *tx) putChain(c *placement.Chain) {
 	t.adjustOwner(c.ID, c)
+	if c.Spec.Acks != nil {
+		t.timeMoves(c)
+	}
 	t.state.putChain(c)
 }
 

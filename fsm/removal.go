@@ -102,6 +102,9 @@ func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 		ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore,
 		Reason: placement.Reason{Name: placement.ReasonAllowDataLoss, Detail: t.op.Reason},
 	}, placement.Accepted)
+	if c.Spec.Acks != nil { // its members decide what is lost (docs/REPLICA-RULES.md#r7)
+		return
+	}
 	if !t.beginSearch(c, node) && !slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
 		t.forgetContent(c)
 	}

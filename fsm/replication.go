@@ -31,6 +31,24 @@ func sealed(o *placement.Owner) *placement.Replication {
 	return &r
 }
 
+// timeMoves suspends the moves of a chain with acks while it has lost its primary. Their targets cannot get
+// ready then, so they are neither overdue nor use the budgets that other chains need. c must be writable, but
+// may share its lists.
+func (t *tx) timeMoves(c *placement.Chain) {
+	o := t.owners.of(c.ID)
+	suspended := o.Vacant() && len(o.Replication.Members) > 0
+	c.Moves = slices.Clone(c.Moves)
+	for i := range c.Moves {
+		switch m := &c.Moves[i]; {
+		case m.Phase != placement.MovePulling:
+		case suspended:
+			m.Unbudgeted, m.Deadline = true, placement.Never
+		case m.Deadline == placement.Never:
+			m.Unbudgeted, m.Deadline = false, t.now.Add(t.config.MoveDeadline)
+		}
+	}
+}
+
 // keepAcks gives a new spec of the chain old, which may be nil, the acks that it has.
 func (b *PutChain) keepAcks(spec *placement.Spec, old *placement.Chain) error {
 	if old == nil {
@@ -188,6 +206,8 @@ func (t *tx) mayChangeMembers(o *placement.Owner, b *ChangeMembers) placement.Ve
 		return placement.Refuse(placement.Invalid, "%v", err)
 	case o.Vacant() || o.Token != b.Token:
 		return placement.Refuse(placement.StaleToken, "token %d does not own chain %s", b.Token, o.Chain)
+	case r.Doubted:
+		return placement.Refuse(placement.RestoreGuard, "the members of chain %s may be outdated", o.Chain)
 	case b.Revision != r.Revision:
 		return placement.Refuse(placement.StaleDecision, "the members of chain %s are at revision %d, not %d", o.Chain, r.Revision, b.Revision)
 	case len(b.Leave) > 0 && len(r.Members)-len(b.Leave) <= r.Acks: // those that enter have confirmed nothing yet

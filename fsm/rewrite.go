@@ -34,7 +34,7 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 
 // RewriteAt reads a saved snapshot and writes one that can be restored over the present state
 // (docs/SAFETY.md#s5). The result has a new lineage, the identity and nodes of the present
-// cluster, its owners and contents, and the larger of both counters and clocks. All cooldowns
+// cluster, its owners, contents and chains with acks, and the larger of both counters and clocks. All cooldowns
 // restart, no copy is confirmed, and there are no open moves or remembered requests. A guard holds
 // until every node has reported what it has. Restoring may break the invariants acked-is-kept and
 // exactly-once. All sessions of workers end. now is the time of day, which keeps tokens growing (docs/OWNERS.md#o10).
@@ -61,6 +61,9 @@ func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, ou
 	s.keepHistory(present, from)
 	s.keepPast(present, from)
 	s.forgetUnlisted(present)
+	if s.level >= placement.ReplicationLevel && from != ownLog {
+		s.keepReplicated(present)
+	}
 	s.keepContents(present, from)
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
@@ -70,7 +73,9 @@ func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, ou
 	s.rewriteChains()
 	s.endSessions(present)
 	if s.level >= 4 {
+		savedOwners := s.owners
 		s.keepOwners(present)
+		s.doubtMembers(&savedOwners, present, from)
 	}
 	s.configGen = placement.Generation(s.nextRevision())
 	_, err = s.immutableView().WriteTo(out)

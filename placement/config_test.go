@@ -165,6 +165,7 @@ func TestSpecNormalize(t *testing.T) {
 		"uses":          {func(s *Spec) { s.Uses = Resources{{"load", 1}} }, func(s *Spec) { s.Uses = Resources{{"cpu", -1}} }},
 		"isolate":       {func(s *Spec) { s.Isolate = "room" }},
 		"pool":          {func(s *Spec) { s.Pool = "a:b" }},
+		"acks":          {func(s *Spec) { s.Acks = new(-1) }, func(s *Spec) { s.Acks = new(3) }, func(s *Spec) { s.Acks, s.Desired = new(9), 9 }},
 		"owned":         nil, // every value is valid
 	}
 	if got, want := len(fields), reflect.TypeFor[Spec]().NumField(); got != want {

@@ -86,6 +86,7 @@ const (
 	YieldUnowned  YieldCause = "not-owned"  // the chain's spec no longer has owned
 	YieldDeleted  YieldCause = "chain-gone" // the chain was deleted
 	YieldReverted YieldCause = "reverted"   // the chain's content was replaced by another version
+	YieldRestored YieldCause = "restored"   // the members of a chain with acks may be outdated; level 11
 )
 
 // Lease is what the state knows of a process that owns chains. The leader extends leases in

@@ -197,6 +197,9 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 	if c.BackedOff(node, v.Now) {
 		return blocker{Cooling, "failed, or gave up, chain %s a while ago", string(c.ID)}
 	}
+	if slices.Contains(c.Foreign, node) && c.Spec.Acks != nil {
+		return blocker{IneligibleTarget, "has the data of another chain %s, which an operator must purge", string(c.ID)}
+	}
 	if slices.Contains(c.Foreign, node) {
 		return blocker{IneligibleTarget, "has data of its own for chain %s, which an operator must adopt or purge", string(c.ID)}
 	}

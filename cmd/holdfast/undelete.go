@@ -22,7 +22,8 @@ func chainDeleteCommand(a *access) *cobra.Command {
 		Short: "Delete a chain and all its copies",
 		Long: `Deletes a chain. "holdfast chain undelete" brings it back for delete_grace (24 h by default). Its
 content stays on disk for that time, unless the room is needed. A runner of your own is told to
-discard its copies at once. A chain of a pool cannot be brought back, and a slot cannot be deleted.
+discard its copies at once. A chain with acks, or of a pool, cannot be brought back, and a slot
+cannot be deleted.
 
 --purge erases the content at once, also that of a chain which is deleted already.`,
 		Example: "  holdfast chain delete web --reason \"tenant left\"\n  holdfast chain delete web --purge --reason \"request to erase\"",

@@ -82,6 +82,9 @@ func (s *step) target(d placement.Decision) error {
 	if s.before.Chain(d.Chain).Holder(d.To) != nil {
 		return fmt.Errorf("eligible: chain %s is assigned to node %s, which already holds it", d.Chain, d.To)
 	}
+	if acks := s.before.Chain(d.Chain).Spec.Acks != nil; acks != hasAdapter(n) && s.before.FeatureLevel >= placement.ReplicationLevel {
+		return fmt.Errorf("eligible: chain %s (acks: %t) is assigned to node %s (adapter: %t)", d.Chain, acks, d.To, !acks)
+	}
 	if own := foreignOn(s.before, d.To, d.Chain); len(own) > 0 {
 		return fmt.Errorf("existing-data: chain %s is assigned to node %s, which has unadopted data of it: %+v", d.Chain, d.To, own)
 	}
@@ -94,7 +97,7 @@ func (s *step) target(d placement.Decision) error {
 // assigned checks that no copy is made from nothing, and that there are not too many.
 func (s *step) assigned(d placement.Decision) error {
 	b := s.before.Chain(d.Chain)
-	if d.Source == "" && b.EverReady && !b.AwaitsContent {
+	if d.Source == "" && b.EverReady && !b.AwaitsContent && b.Spec.Acks == nil {
 		return fmt.Errorf("acked-is-kept: chain %s, which has had a copy, gets one without a source on %s", d.Chain, d.To)
 	}
 	_, _, listed := count(s.before, b)

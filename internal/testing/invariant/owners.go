@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,7 +20,7 @@ func (s *step) owner(id placement.ChainID) error {
 	if is == nil {
 		is = new(placement.Owner)
 	}
-	if err := s.told(was, is); err != nil {
+	if err := cmp.Or(s.told(was, is), s.replication(was, is)); err != nil {
 		return err
 	}
 	if was.Token == is.Token {
@@ -38,6 +39,9 @@ func (s *step) owner(id placement.ChainID) error {
 	c, n := s.after.Chain(id), s.after.Node(is.Node)
 	if is.Pool != "" {
 		return s.grantInPool(c, is)
+	}
+	if c != nil && c.Spec.Acks != nil {
+		return s.grantPrimary(was, is)
 	}
 	if c == nil || n == nil || !c.Spec.Owned || c.Holder(is.Node) == nil || !live(s.after, c, c.Holder(is.Node)) || n.Incarnation != is.Incarnation {
 		return fmt.Errorf("live-at-grant: node %s becomes the owner of chain %s without a live copy: %+v", is.Node, id, c)
@@ -110,7 +114,7 @@ func owners(v *fsm.View) error {
 		if by[under]++; o.Pool != "" {
 			pooled++
 		}
-		err = poolOwner(v, o)
+		err = cmp.Or(poolOwner(v, o), replicated(v, o))
 		if _, ok := v.OwnedOn(under).Get(id); !ok || o.Chain != id || (o.Node == "") != (o.Token == 0) {
 			err = fmt.Errorf("accounting: chain %s is not listed with its owner %+v", id, *o)
 		}

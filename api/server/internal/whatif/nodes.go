@@ -119,9 +119,11 @@ func (w *nodes) transfer(v *fsm.View, c *placement.Chain, h *placement.Holder, n
 	return max(queue(w.receiving, h.Node), queue(w.sending, cmp.Or(h.Source, h.Node))).Sub(now)
 }
 
-// needsNoSource reports whether h is the first copy of c, is being uploaded, or is being adopted.
+// needsNoSource reports whether h is the first copy of c, is being uploaded, is being adopted, or is filled by
+// a primary that is no holder.
 func needsNoSource(v *fsm.View, c *placement.Chain, h *placement.Holder) bool {
-	return h.Source == "" && (!c.EverReady || c.AwaitsContent || v.HasUnlisted(h.Node, c.ID))
+	return h.Source == "" && (!c.EverReady || c.AwaitsContent || v.HasUnlisted(h.Node, c.ID) ||
+		c.Spec.Acks != nil && !v.Owner(c.ID).Vacant())
 }
 
 // rounded returns when a task ends that takes d, give or take an eighth. Tasks of similar length

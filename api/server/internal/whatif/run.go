@@ -149,7 +149,8 @@ func (r *run) limited() bool {
 func (r *run) planOwners() {
 	for v := r.fork.View(); v.NodesOwn() && !r.limited(); v = r.fork.View() {
 		plan := scheduler.Owners(scheduler.OwnerInput{View: &v.View, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true})
-		ops := simcluster.OwnerOps(plan)
+		primaries := simcluster.PrimaryOps(&v.View, func(n *placement.Node) bool { return alive(n) && !r.in.Down.On(n) })
+		ops := append(simcluster.OwnerOps(plan), primaries...)
 		if len(ops) == 0 {
 			return
 		}
@@ -157,7 +158,7 @@ func (r *run) planOwners() {
 		if r.fork.View().Revision == v.Revision {
 			return
 		}
-		if r.active, r.owned = r.in.Now, r.in.Now; len(plan.Grants) == 0 {
+		if r.active, r.owned = r.in.Now, r.in.Now; len(plan.Grants)+len(primaries) == 0 {
 			return
 		}
 	}

@@ -160,7 +160,7 @@ func isExternal(v *fsm.View, c *placement.Chain) bool {
 	if c.Spec.Pool != "" { // it has no copies
 		return false
 	}
-	if c.Content != nil && c.Content.SHA256 == "" {
+	if c.Spec.Acks != nil || c.Content != nil && c.Content.SHA256 == "" {
 		return true
 	}
 	if len(c.Holders) == 0 {

@@ -26,6 +26,10 @@ func (w *world) manageOwners() error {
 	if err := w.commitOwners(w.releases()); err != nil {
 		return err
 	}
+	runs := func(n *placement.Node) bool { return w.runs(n.ID, n.Incarnation) && n.State == placement.NodeAlive }
+	if err := w.commitOwners(simcluster.PrimaryOps(&w.Machine.View().View, runs)); err != nil {
+		return err
+	}
 	return w.commitOwners(simcluster.OwnerOps(w.planOwners(true)))
 }
 

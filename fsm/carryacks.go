@@ -1,0 +1,75 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// A snapshot cannot take back what the software of a chain with acks has written, nor which copies have
+// it. This file keeps such chains safe through a restore (docs/REPLICA-RULES.md#r7).
+
+// outlastsRestore reports whether a restore leaves the present chain is, which may be nil, as it is: it has
+// acks, or has replaced a chain with acks, and the saved state does not know its data.
+func outlastsRestore(is *placement.Chain, saved, present *placement.View) bool {
+	if is == nil || is.Spec.Pool != "" {
+		return false
+	}
+	was := saved.Chain(is.ID)
+	if is.Spec.Acks == nil {
+		return was != nil && was.Spec.Acks != nil
+	}
+	return !sameData(saved.Replication(is.ID), present.Replication(is.ID))
+}
+
+// sameData reports whether a and b, which may be nil, belong to the same chain.
+func sameData(a, b *placement.Replication) bool { return a != nil && b != nil && a.ID == b.ID }
+
+// keepReplicated keeps the present chains with acks. Those that the snapshot knows get their saved spec.
+func (s *state) keepReplicated(present *View) {
+	saved := s.live()
+	present.Chains.Ascend("", func(id placement.ChainID, is *placement.Chain) bool {
+		switch was := s.chain(id); {
+		case outlastsRestore(is, &saved, &present.View):
+			if was != nil {
+				s.removeChain(was)
+			}
+			s.chains.Set(id, is)
+		case is.Spec.Acks != nil:
+			c := was.Clone()
+			c.Holders, c.EverReady = slices.Clone(is.Holders), is.EverReady
+			s.chains.Set(id, c)
+		}
+		return true
+	})
+}
+
+// doubtMembers marks the chains with acks whose members the present state does not know for certain. It follows
+// keepOwners. saved has the owners of the snapshot.
+func (s *state) doubtMembers(saved *ownerTable, present *View, from origin) {
+	for _, was := range saved.list() {
+		c, o := s.chain(was.Chain), s.owners.of(was.Chain)
+		if was.Replication == nil || c == nil || c.Spec.Acks == nil {
+			continue
+		}
+		var r placement.Replication
+		switch is := present.Chain(c.ID); {
+		case from == ownLog && o.Yielding != placement.YieldDeleted:
+			r = *o.Replication
+		case is != nil && is.Spec.Acks != nil, was.Yielding == placement.YieldDeleted:
+			continue
+		case o.Vacant():
+			r = *was.Replication
+		case sameData(o.Replication, was.Replication): // it has just been deleted
+			r = *o.Replication
+		default: // yet another chain is being given back, so this one begins anew
+			continue
+		}
+		r.Doubted, r.Seal = true, placement.Token(s.nextRevision()) // the counter is above every token
+		next := *o
+		if next.Replication, next.To = &r, ""; !o.Vacant() {
+			next.Yielding = placement.YieldRestored
+		}
+		s.owners.set(c.ID, &next)
+	}
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -90,6 +91,7 @@ func systems(store string) []system {
 	case "postgres":
 		return []system{
 			{"Holdfast", postgresStore{}, newHoldfast},
+			{"Patroni", postgresStore{}, newPatroni},
 		}
 	}
 	return nil
@@ -98,6 +100,11 @@ func systems(store string) []system {
 // machines returns the control machines, and then the data machines.
 func (s *site) machines() []*machine {
 	return append(s.control[:len(s.control):len(s.control)], s.data...)
+}
+
+// homes returns the machines of a tenant whose copies never move. The first one has its first primary.
+func (s *site) homes(t tenant) []*machine {
+	return slices.Concat(s.data, s.data)[t.number%len(s.data):][:3]
 }
 
 // machineAt returns the machine of a HOST or HOST:PORT, or nil.

@@ -40,11 +40,6 @@ type sentinel struct {
 
 func newSentinel(s *site) manager { return &sentinel{site: s} }
 
-// homes returns the machines of a tenant. The first one has its first primary.
-func (s *sentinel) homes(t tenant) []*machine {
-	return slices.Concat(s.data, s.data)[t.number%len(s.data):][:3]
-}
-
 func (s *sentinel) start(ctx context.Context) error {
 	// A sentinel that has lost an election waits twice failover-timeout. Its default is three minutes.
 	watch := fmt.Sprintln("port", sentinelPort)

@@ -24,9 +24,9 @@ TEMPLATE = threading.Lock()
 
 
 def run(home: Path, *command: str | Path, password: str = "") -> Job:
-    """Runs a program at a low priority, so that it delays no primary."""
+    """Runs a program. Its output goes to the log of the copy."""
     with open(home / "log", "a") as log:
-        process = subprocess.Popen(["nice", *command], stdout=log, stderr=log,
+        process = subprocess.Popen(command, stdout=log, stderr=log,
                                    env={**os.environ, "PGPASSWORD": password},
                                    stdin=subprocess.DEVNULL, start_new_session=True)
     try:

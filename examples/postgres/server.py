@@ -153,6 +153,7 @@ class Server:
         self.open |= links.clients
         # "nobody" keeps the list from being empty, which would confirm commits without a replica.
         names = ",".join(["nobody", *sorted(links.replicas)])
+        home = str(self.home).replace("\\", "\\\\").replace("'", "''")
         method = "scram-sha-256" if PASSWORD else "trust"
         write(self.home / "ident.conf", f'adapter "{pwd.getpwuid(os.getuid()).pw_name}" postgres\n')
         write(self.home / "hba.conf", "local all postgres peer map=adapter\n"
@@ -162,8 +163,8 @@ class Server:
             listen_addresses = '{self.host}'
             port = {self.port}
             unix_socket_directories = '@holdfast-{self.host}'
-            hba_file = '../hba.conf'
-            ident_file = '../ident.conf'
+            hba_file = '{home}/hba.conf'
+            ident_file = '{home}/ident.conf'
             restart_after_crash = off  # it would come back as a primary
             synchronous_standby_names = '{f"ANY {self.acks} ({names})" if self.acks else ""}'
             primary_conninfo = '{links.source}'

@@ -261,7 +261,7 @@ class Copy:
         failure, self.failure = self.failure, None
         position = self.position() if server.answers() else None
         if not self.job and not (position and server.sql(
-                "SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'")):
+                "SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'")):
             self.job = self.catch_up(step)
         if failure:
             raise failure

@@ -43,7 +43,8 @@ LEASE    ?= 3s
 KINDS    ?=
 given     = $(if $(filter file,$(origin $(1))),$(2),$($(1)))
 REPLICAS  = $(GO) build -C e2e/replicas -o $(CURDIR)/bin/replicas . && \
-	$(if $(MEMORY),TMPDIR=$(MEMORY)) bin/replicas -root . -holdfast $(HOLDFAST) -store $(STORE) -lease $(LEASE) -kinds '$(KINDS)'
+	$(if $(MEMORY),TMPDIR=$(MEMORY)) nice -n -10 bin/replicas -root . -holdfast $(HOLDFAST) \
+	-store $(STORE) -lease $(LEASE) -kinds '$(KINDS)'
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 BINARY   := bin/holdfast

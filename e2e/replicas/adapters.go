@@ -59,7 +59,7 @@ func readWithPsql(ctx context.Context, m *machine, socket, port string) ([]int64
 	args := append(asUser("postgres"), "psql", "-XAt", "-h", socket, "-p", port, "-c", "SELECT value FROM writes")
 	out, err := m.command(ctx, args...).CombinedOutput()
 	if err != nil {
-		return nil, fmt.Errorf("psql: %w: %s", err, out)
+		return nil, fmt.Errorf("psql: %w: %.200s", err, out)
 	}
 	var stored []int64
 	for word := range strings.FieldsSeq(string(out)) {

@@ -22,7 +22,7 @@ func sandbox(ctx context.Context, args []string) error {
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWIPC,
-		Setsid:     true,
+		Setpgid:    true, // Ctrl-C is for this process
 		Pdeathsig:  syscall.SIGKILL,
 	}
 	runtime.LockOSThread() // Pdeathsig is about the thread

@@ -134,9 +134,9 @@ func (s *scene) lag(ctx context.Context, from ...*machine) (mend func() error, e
 	}
 	began := time.Now()
 	sleep(ctx, []time.Duration{200, 200, 800, 2500}[s.chance.IntN(4)]*time.Millisecond)
-	ctx, cancel := context.WithTimeout(ctx, 3*s.lease)
+	trying, cancel := context.WithTimeout(ctx, s.lease)
 	defer cancel()
-	return mend, await(ctx, func() error {
+	return mend, await(trying, func() error {
 		why := errors.New("its primary has moved")
 		for _, l := range s.hit {
 			replica, writes := l.copyOn(s.lagging), l.since(began)
@@ -155,6 +155,8 @@ func (s *scene) lag(ctx context.Context, from ...*machine) (mend func() error, e
 }
 
 func (s *scene) readReplica(ctx context.Context, c copyState) ([]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
 	if manager, ok := s.manager.(guarded); ok {
 		return manager.readReplica(ctx, c)
 	}

@@ -41,6 +41,7 @@ TENANTS  ?= bin/tenants
 STORE    ?= redis,postgres
 LEASE    ?= 3s
 KINDS    ?=
+# The runs have a high priority, because a Redis that stalls for a lease is killed, and has lost its data.
 given     = $(if $(filter file,$(origin $(1))),$(2),$($(1)))
 REPLICAS  = $(GO) build -C e2e/replicas -o $(CURDIR)/bin/replicas . && \
 	$(if $(MEMORY),TMPDIR=$(MEMORY)) nice -n -10 bin/replicas -root . -holdfast $(HOLDFAST) \

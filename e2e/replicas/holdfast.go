@@ -48,18 +48,25 @@ func (h *holdfast) start(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := await(ctx, func() error {
+		nodes, err := h.nodes(ctx)
+		if err == nil && len(nodes) < len(h.machines()) {
+			return fmt.Errorf("only %d nodes have joined", len(nodes))
+		}
+		return err
+	}); err != nil {
+		return err
+	}
 	// Only the lease shortens a failover. The rest lets drains and balance keep up with the faults.
 	if err := h.insist(ctx, "config", "set", fmt.Sprint("lease_ttl=", h.lease), "drop_grace=0s", "cooldown=30s",
 		"owner_cooldown=10s", "node_moves_in_max=4", "node_moves_out_max=8"); err != nil {
 		return err
 	}
-	for _, m := range h.data {
-		if err := h.insist(ctx, "node", "show", m.name); err != nil {
-			return err
-		}
-	}
 	for _, t := range h.tenants {
-		if err := h.insist(ctx, "chain", "create", t.name, "--acks", "1"); err != nil {
+		if err := await(ctx, func() error {
+			_, err := h.servers[0].PutChain(ctx, t.name, api.Spec{Acks: new(1)})
+			return err
+		}); err != nil {
 			return err
 		}
 	}
@@ -107,6 +114,10 @@ func (h *holdfast) chain(ctx context.Context, t tenant) (*api.Chain, error) {
 	return ask(ctx, h, func(ctx context.Context, c *client.Client) (*api.Chain, error) { return c.Chain(ctx, t.name) })
 }
 
+func (h *holdfast) nodes(ctx context.Context) ([]api.Node, error) {
+	return ask(ctx, h, func(ctx context.Context, c *client.Client) ([]api.Node, error) { return c.Nodes(ctx) })
+}
+
 func (h *holdfast) primary(ctx context.Context, t tenant) (endpoint, error) {
 	chain, err := h.chain(ctx, t)
 	if err != nil {
@@ -132,9 +143,10 @@ func (h *holdfast) copies(ctx context.Context, t tenant) ([]copyState, error) {
 		m := h.data[slices.IndexFunc(h.data, func(m *machine) bool { return m.name == c.Node })]
 		primary := c.Node == chain.Owner.Node
 		follows := c.Role == "replica" && c.LagTime != nil && time.Duration(*c.LagTime) < time.Second
+		whole := c.Member && c.Error == "" && c.Position != nil && c.Position.Token == chain.Owner.Token
 		copies = append(copies, copyState{
 			machine: m, endpoint: endpoint{address: string(c.Address)}, primary: primary,
-			sound: c.Member && c.Error == "" && c.Position != nil && c.Position.Token == chain.Owner.Token && (primary || follows),
+			sound: whole && (primary || follows),
 		})
 	}
 	return copies, nil
@@ -171,7 +183,7 @@ func (h *holdfast) drain(ctx context.Context, m *machine) error {
 		return err
 	}
 	return await(ctx, func() error {
-		nodes, err := ask(ctx, h, func(ctx context.Context, c *client.Client) ([]api.Node, error) { return c.Nodes(ctx) })
+		nodes, err := h.nodes(ctx)
 		for _, n := range nodes {
 			switch {
 			case n.Eligibility == "quarantined": // after so many faults, it would get no copies for minutes
@@ -210,6 +222,7 @@ func (h *holdfast) command(ctx context.Context, args ...string) (string, error) 
 	for _, m := range h.control {
 		addresses = append(addresses, m.address(httpPort))
 	}
-	out, err := exec.CommandContext(ctx, h.holdfast, append(args, "--addr", strings.Join(addresses, ","))...).CombinedOutput()
+	args = append(args, "--addr", strings.Join(addresses, ","))
+	out, err := exec.CommandContext(ctx, h.holdfast, args...).CombinedOutput()
 	return string(out), err
 }

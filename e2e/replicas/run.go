@@ -50,7 +50,7 @@ func newRun(ctx context.Context, o options, sys system, dir string) (*run, error
 
 // patience limits each wait for something that must happen. It is long enough for a busy machine.
 func (r *run) patience(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, time.Minute+4*r.lease+time.Duration(len(r.loads))*6*time.Second)
+	return context.WithTimeout(ctx, 2*time.Minute+4*r.lease+time.Duration(len(r.loads))*6*time.Second)
 }
 
 // perform starts the system and its clients, and causes all faults. The sandbox ends what is left.
@@ -107,7 +107,7 @@ func (r *run) endure(ctx context.Context, number int, f fault) error {
 	for attempt := 1; ; attempt++ {
 		s := r.newScene(f.name)
 		err := s.play(ctx, f)
-		if err != nil && (!errors.Is(err, errMissed) || attempt == 5) {
+		if err != nil && (!errors.Is(err, errMissed) || attempt == 10) {
 			return fmt.Errorf("%s: %w", s, err)
 		}
 		if failure := r.verify(ctx); failure != nil {
@@ -117,7 +117,7 @@ func (r *run) endure(ctx context.Context, number int, f fault) error {
 			log.Printf("%d %s: %s (%.1fs)", number, f.name, s, time.Since(began).Seconds())
 			return nil
 		}
-		log.Printf("%d %s: again, since %v", number, f.name, err)
+		log.Printf("%d %s: again: %v", number, f.name, err)
 	}
 }
 

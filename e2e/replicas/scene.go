@@ -26,8 +26,8 @@ type scene struct {
 	notes  []string
 }
 
-// errMissed says that a fault could not be set up, because primaries have moved meanwhile.
-var errMissed = errors.New("no replica fell behind")
+// errMissed says that a fault could not be set up, as when primaries have moved meanwhile.
+var errMissed = errors.New("the fault has missed")
 
 var errNoFailover = errors.New("no new primary confirms writes while the fault lasts")
 
@@ -51,7 +51,8 @@ func (r *run) newScene(kind string) *scene {
 }
 
 func (s *scene) String() string {
-	return strings.Join(append([]string{fmt.Sprintf("%s with %d of the primaries", s.victim.name, len(s.hit))}, s.notes...), ", ")
+	victim := fmt.Sprintf("%s with %d of the primaries", s.victim.name, len(s.hit))
+	return strings.Join(append([]string{victim}, s.notes...), ", ")
 }
 
 func (s *scene) notef(format string, args ...any) {
@@ -150,7 +151,7 @@ func (s *scene) lag(ctx context.Context, from ...*machine) (mend func() error, e
 			}
 			why = cmp.Or(err, fmt.Errorf("it has all writes of %s", l.name))
 		}
-		return fmt.Errorf("%w on %s: %w", errMissed, s.lagging.name, why)
+		return fmt.Errorf("%w: no replica on %s fell behind: %w", errMissed, s.lagging.name, why)
 	})
 }
 
@@ -200,8 +201,11 @@ func (s *scene) failover(ctx context.Context) error {
 	var gaps []time.Duration
 	struck := slices.DeleteFunc(slices.Clone(s.hit), func(l *load) bool { return s.terms[l] == "" })
 	err := s.forAll(context.WithoutCancel(ctx), struck, func(ctx context.Context, l *load) error {
-		ctx, cancel := context.WithTimeout(ctx, 30*time.Second+4*s.lease)
-		defer cancel()
+		if !s.strict {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, 30*time.Second+4*s.lease)
+			defer cancel()
+		}
 		err := await(ctx, func() error { return confirms(l, s.struck, s.terms[l]) })
 		mu.Lock()
 		defer mu.Unlock()

@@ -7,7 +7,7 @@ type Replication struct {
 	Seal     uint64   `json:"seal"`     // all tokens up to this one have ended
 
 	// Only the leader knows the rest, and it changes without a new revision. So only an answer about the
-	// present state of one chain has it.
+	// present state of one chain has it. A list without since has NoWrites.
 	Serving *bool       `json:"serving,omitempty" required:"false"` // the primary lets clients in
 	Copies  []CopyStand `json:"copies,omitempty" required:"false"`  // members and holders, by node
 	// NoWrites says why the chain confirms no writes now. It is left out if it does.
@@ -38,7 +38,7 @@ type GrantRequest struct {
 // ReplicationStatus adds up the chains with acks.
 type ReplicationStatus struct {
 	Chains   int      `json:"chains"`
-	Sealing  Affected `json:"sealing"`   // they have lost their primary, and have no new one
+	Sealing  Affected `json:"sealing"`   // they have lost their primary; its nodes may still give a seal
 	NoWrites Affected `json:"no_writes"` // their primary confirms no writes
 	// Unwritable is how many chains take no writes although they have all their copies.
 	Unwritable int `json:"unwritable"`

@@ -87,6 +87,10 @@ func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) 
 		return 0, Refuse(IneligibleTarget, "node %s cannot take over chain %s: %s", node, c.ID, why)
 	}
 	primary, own := standings.Of(c.ID, o.Node), standings.Of(c.ID, node)
+	i := -1
+	if primary.Fresh(now) {
+		i = slices.IndexFunc(primary.Lags, func(l Lag) bool { return l.Node == node })
+	}
 	switch {
 	case o.Vacant():
 		return 0, Refuse(NoOwner, "chain %s has no owner", c.ID)
@@ -94,6 +98,8 @@ func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) 
 		return 0, Refuse(StaleDecision, "node %s owns chain %s already", node, c.ID)
 	case r.Member(node) == nil:
 		return unfit("its copy is not a member")
+	case i >= 0 && primary.Lags[i].Time > LagSmall:
+		return unfit(fmt.Sprintf("it lags by %v, and at most %v is allowed", primary.Lags[i].Time.Round(100*time.Millisecond), LagSmall))
 	case !own.Fresh(now):
 		return unfit("it has not reported its position lately")
 	case own.Error != "":
@@ -102,13 +108,8 @@ func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) 
 		return unfit("it has lost its data, and is not full again")
 	case !primary.Fresh(now) || primary.Leads != o.Token || primary.Error != "":
 		return unfit(fmt.Sprintf("the primary on node %s has not reported its lag lately", o.Node))
-	}
-	i := slices.IndexFunc(primary.Lags, func(l Lag) bool { return l.Node == node })
-	switch {
 	case i < 0:
 		return unfit("it is not connected to the primary")
-	case primary.Lags[i].Time > LagSmall:
-		return unfit(fmt.Sprintf("it lags by %v, and at most %v is allowed", primary.Lags[i].Time.Round(100*time.Millisecond), LagSmall))
 	case own.Position.Token != o.Token:
 		return unfit("it does not have the primary's first write yet")
 	}

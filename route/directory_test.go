@@ -48,6 +48,22 @@ func TestDirectory(t *testing.T) {
 	})
 }
 
+// The owner and the copies of a chain with acks must have the addresses of its members, not of their nodes.
+func TestAddressesOfMembers(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := api.Chain{ID: "db", Replication: &api.Replication{}, Owner: &api.Owner{Node: "s1", Token: 7}}
+		for _, node := range []string{"s1", "s2"} {
+			c.Holders = append(c.Holders, api.Holder{Node: node, Address: node + ":6379", Phase: "ready"})
+		}
+		w.state.put(c, func(*api.Chain) {})
+		dir := w.open(route.Options{Zone: "x"})
+		want := []route.Target{{Node: "s1", Address: "s1:6379", Zone: "x", Token: 7}, {Node: "s2", Address: "s2:6379", Zone: "y"}}
+		if owner, _ := dir.Owner("db"); owner != want[0] || !slices.Equal(dir.Holders("db"), want) {
+			t.Errorf("the owner is %+v and the copies are %+v, want %+v", owner, dir.Holders("db"), want)
+		}
+	})
+}
+
 // When a node fails or returns, its copies must disappear or appear, although no chain has changed. Its
 // chains keep their owner until the cluster chooses another one.
 func TestNodeFails(t *testing.T) {

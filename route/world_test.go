@@ -202,6 +202,12 @@ func (s *state) onlyOwners(list *api.ChainList) {
 			if h.Phase == "ready" {
 				out.Copies = append(out.Copies, h.Node)
 			}
+			if c.Replication != nil {
+				if out.Members == nil {
+					out.Members = map[string]string{}
+				}
+				out.Members[h.Node] = h.Address
+			}
 		}
 		list.Owners = append(list.Owners, out)
 	}

@@ -130,8 +130,9 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, sel chainFilter, 
 func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string, known acked.Known) {
 	if fields != api.FieldsOwners {
 		chain := renderChain(v, c)
-		if chain.Vacant != nil && c.Spec.Acks != nil {
-			chain.Vacant.Why = known.WhyVacant(&v.View, c)
+		if x := known.Of(&v.View, c); x != nil && known.Standings != nil {
+			chain.Replication.NoWrites = api.NullString(x.WhyNoWrites())
+			chain.Owner, chain.Vacant = renderOwner(v, c, known)
 		}
 		to.Chains = append(to.Chains, chain)
 		return

@@ -154,9 +154,9 @@ func whyPrimary(v *fsm.View, o *placement.Owner) string {
 	case r != nil && r.Decision.Chain == o.Chain && r.Decision.Reason.Name == placement.ReasonAllowDataLoss:
 		return "was granted the chain without proof that it had every write: " + r.Decision.Reason.Detail
 	case r != nil && r.Decision.Chain == o.Chain && r.Decision.Reason.Name == placement.ReasonSuccessor:
-		return "was the successor in a hand-over, " + r.Decision.Reason.Detail
+		return "was the successor in a hand-over: " + r.Decision.Reason.Detail
 	case r != nil && r.Decision.Chain == o.Chain:
-		return "had the best seal, " + r.Decision.Reason.Detail
+		return "was chosen: " + r.Decision.Reason.Detail
 	case o.Replication.From == nil:
 		return "was granted the chain by an operator, without a position"
 	}

@@ -148,6 +148,7 @@ func TestStandingsAreShown(t *testing.T) {
 	if diff := cmp.Diff(want, f.chain().Replication); diff != "" {
 		t.Errorf("replication (-want +got):\n%s", diff)
 	}
+	f.says(ask(t, f, "GET", "/v1/chains", "").Body.String(), string(want.NoWrites))
 	listed := into[api.ChainList](t, ask(t, f, "GET", "/v1/chains?since=1", ""), http.StatusOK).Chains[0]
 	brief := into[api.ChainList](t, ask(t, f, "GET", "/v1/chains?fields=owners", ""), http.StatusOK).Owners[0]
 	got := []string{f.chain().Owner.Address, listed.Owner.Address, string(brief.Address), listed.Holders[1].Address, brief.Members["m2"]}
@@ -248,6 +249,7 @@ func TestCanStopCountsLag(t *testing.T) {
 		{"no member", 3, 1, func(f *replicated) { f.delay("m2", time.Minute) }, "n3", ""},
 		{"primary, with lag", 3, 1, func(f *replicated) { f.delay("m2", 7*time.Second) }, "m1", "chain db would have 0 replicas caught up, and a write needs 1: m2 lags by 7s"},
 		{"replica, with lag", 3, 1, func(f *replicated) { f.delay("m2", 7*time.Second) }, "m3", "m2 lags by 7s"},
+		{"paused", 3, 1, func(f *replicated) { f.delay("m2", 7*time.Second); f.said["m2"].Error = "timed out" }, "m3", "m2 lags by 7s and fails"},
 		{"not connected", 3, 1, func(f *replicated) { f.disconnect("m2") }, "m3", "m2 is not connected"},
 		{"lost data", 3, 1, func(f *replicated) { f.said["m2"].Position = nil }, "m3", "m2 has lost its data"},
 		{"no spare copy", 3, 2, func(*replicated) {}, "m3", "would have 1 replica caught up, and a write needs 2"},
@@ -280,6 +282,7 @@ func TestHandOverNeedsSmallLag(t *testing.T) {
 	f := newReplicated(t, 3, 1)
 	const path = "/v1/chains/db/handover"
 	f.delay("m2", 7*time.Second)
+	f.said["m2"].Error = "timed out" // as of a paused server
 	f.disconnect("m3")
 	f.refuses(ask(t, f, "POST", path, `{"to":"m2"}`), api.IneligibleTarget, "lags by 7s")
 	f.refuses(ask(t, f, "POST", path, `{"to":"m3"}`), api.IneligibleTarget, "not connected")

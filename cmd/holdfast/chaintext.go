@@ -48,7 +48,7 @@ func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Cha
 		if c.Content != nil {
 			size = formatBytes(c.Content.Size)
 		}
-		row := fmt.Sprintf("%s\t%s\t%d of %s\t%s\t%d", c.ID, c.Health, live(c), number(c.Spec.Desired), size, len(c.Moves))
+		row := fmt.Sprintf("%s\t%s\t%d of %s\t%s\t%d", c.ID, healthWords(c), live(c), number(c.Spec.Desired), size, len(c.Moves))
 		if owned {
 			row += "\t" + ownerCells(c, now)
 		}

@@ -72,7 +72,7 @@ func (s *session) grantEach(ctx context.Context, chains []string, request api.Gr
 		case !errors.As(err, &p) || slices.Contains([]api.Code{api.NoLeader, api.Unauthorized, api.Forbidden}, p.Code):
 			return err
 		default:
-			s.hint("%s", p.Detail)
+			fmt.Fprint(s.p.stderr, layout(chain+"\t"+p.Detail, max(columns(s.p.stderr), widthPiped), true))
 			first, failed = cmp.Or(first, p), failed+1
 		}
 	}
@@ -130,15 +130,15 @@ func writeStandings(w io.Writer, c *api.Chain) {
 
 // lagWords returns the lag of a copy as an offset and a time, and what is wrong with the copy.
 func lagWords(x *api.CopyStand) string {
-	if x.Lag == nil || x.LagTime == nil {
+	if x.Lag == nil || x.LagTime == nil || x.Position == nil {
 		return dash(x.Trouble)
 	}
 	text := strconv.FormatUint(*x.Lag, 10)
 	if *x.Lag > 0 {
 		text += " for " + formatSpan(time.Duration(*x.LagTime))
 	}
-	if x.Error != "" || x.Position == nil {
-		text += "; " + string(x.Trouble)
+	if x.Error != "" {
+		text += "; its step fails: " + string(x.Error)
 	}
 	return text
 }

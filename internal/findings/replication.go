@@ -1,8 +1,6 @@
 package findings
 
-import (
-	"github.com/holdfast-cluster/holdfast/api"
-)
+import "github.com/holdfast-cluster/holdfast/api"
 
 // replication returns the status of the chains with acks. It is empty if that is not known.
 func (in *Input) replication() *api.ReplicationStatus {
@@ -32,9 +30,9 @@ func (r *report) affected(a *api.Affected, severity, kind, one, many, advice str
 // primaries finds the chains with acks that take no writes.
 func (r *report) primaries() {
 	s := r.replication()
-	advice := "The next primary is chosen as soon as enough copies have sealed."
+	advice := `If that lasts, "holdfast chain grant CHAIN" says what a new primary would lack.`
 	if len(s.Sealing.Nodes) > 0 {
-		advice = "Bring back " + list(s.Sealing.Nodes, "or") + " with its data. If that is lost, holdfast chain grant says what a new primary would lack."
+		advice = "Bring " + list(s.Sealing.Nodes, "or") + ` back. If that fails, "holdfast chain grant CHAIN" says what a new primary would lack.`
 	}
 	r.affected(&s.Sealing, api.SeverityCritical, "seals-missing", "has no primary", "have no primary", advice)
 	r.affected(&s.NoWrites, api.SeverityCritical, "no-writes", "takes no writes", "take no writes",

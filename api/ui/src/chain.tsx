@@ -98,7 +98,7 @@ function heldBy(f: Film, c: Chain, log: Decision[]): Held[] {
 }
 
 function Past({ f, w, c, log }: { f: Film; w: World; c: Chain; log: Decision[] }) {
-  const width = pageWidth(), label = isPhone() ? 34 : 132, held = heldBy(f, c, log);
+  const width = pageWidth(), label = isPhone() ? 34 : 132, held = heldBy(f, c, log).filter((k) => f.members.some((m) => m.id === k.node));
   const from = Math.min(...held.map((k) => k.from), f.now - 1000) - 300, s = fold(interesting(f, log), from, f.now, label + 6, width - 12);
   const row = 32, top = 46, nodes = f.members.filter((m) => held.some((k) => k.node === m.id)).map((m) => m.id);
   const y = (id: string) => top + row * (nodes.indexOf(id) + 0.5), cool = top + row * nodes.length + 26, px = s.x(w.t);

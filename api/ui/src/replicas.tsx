@@ -29,7 +29,7 @@ export function Replicas({ c, w }: { c: APIChain; w: World }) {
             <tr key={k.node}>
               <th scope="row"><Rich text={k.node} w={w} /></th>
               <td>{k.role}{k.member ? '' : ', no member'} <span class="muted">{k.address}</span></td>
-              <td class="n">{k.position ? `${k.position.token}/${k.position.offset}` : 'none'}</td>
+              <td class="n">{k.position ? `${k.position.token}/${k.position.offset}` : k.role === 'unknown' ? '' : 'none'}</td>
               <td class={k.trouble ? 'bad' : ''}>{lag(k)}</td>
             </tr>
           ))}

@@ -74,6 +74,9 @@ func (k Known) Of(v *placement.View, c *placement.Chain) *Chain {
 			}
 		}
 		x.fault, x.why = out.examine(&x)
+		if x.fault != lagging && x.lag != nil && x.lag.Time > placement.LagSmall {
+			x.why = "lags by " + span(x.lag.Time) + " and " + x.why
+		}
 		x.why = string(node) + " " + x.why
 		out.copies = append(out.copies, x)
 	}
@@ -122,6 +125,12 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return lagging, "lags by " + span(x.lag.Time)
 	}
 	return sound, "is caught up"
+}
+
+// mayReturn reports whether a copy that gives no seal now may give one later.
+func (c *Chain) mayReturn(x *copyState) bool {
+	n := c.view.Node(x.node)
+	return n != nil && n.State != placement.NodeLeft && (x.fault == away || x.fault == silent || x.fault == failing)
 }
 
 // filling reports whether the copy on node is new, and has not been complete yet.

@@ -52,7 +52,7 @@ func (s *Survey) addChain(c *Chain) {
 	case len(c.set.Members) > 0: // else it waits for its first copies
 		var missing []placement.NodeID
 		for i := range c.copies {
-			if x := &c.copies[i]; x.member && x.fault != sound {
+			if x := &c.copies[i]; x.member && c.mayReturn(x) {
 				missing = append(missing, x.node)
 			}
 		}

@@ -41,13 +41,23 @@ func (p *patroni) start(ctx context.Context) error {
 		return err
 	}
 	for _, t := range p.tenants {
-		for _, m := range p.homes(t) {
-			if err := p.spawn(m, t); err != nil {
-				return err
-			}
-			if err := await(ctx, func() error { _, err := p.primary(ctx, t); return err }); err != nil {
-				return fmt.Errorf("%s: %w", t.name, err)
-			}
+		if err := p.create(ctx, t); err != nil {
+			return fmt.Errorf("%s: %w", t.name, err)
+		}
+	}
+	return nil
+}
+
+// create has a time limit of its own, because tenants that begin in turn can outlast that of a run.
+func (p *patroni) create(ctx context.Context, t tenant) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
+	defer cancel()
+	for _, m := range p.homes(t) {
+		if err := p.spawn(m, t); err != nil {
+			return err
+		}
+		if err := await(ctx, func() error { _, err := p.primary(ctx, t); return err }); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -174,7 +184,8 @@ func (p *patroni) copies(ctx context.Context, t tenant) ([]copyState, error) {
 		Leader  string
 		Standby string `json:"sync_standby"`
 	}
-	if json.Unmarshal(keys["sync"], &synchronous) != nil || synchronous.Leader != primary.name || synchronous.Standby == "" {
+	err = json.Unmarshal(keys["sync"], &synchronous)
+	if err != nil || synchronous.Leader != primary.name || synchronous.Standby == "" {
 		return nil, errors.New("it has no synchronous standby")
 	}
 	var status struct {
@@ -212,7 +223,13 @@ func (p *patroni) stop(ctx context.Context, m *machine) error {
 		return err
 	}
 	m.signal(syscall.SIGTERM, p.isAdapter)
-	return await(ctx, m.idle)
+	return await(ctx, func() error {
+		// A Patroni that is stopped while it restarts its server leaves that running.
+		if !slices.ContainsFunc(m.processes(), p.isAdapter) {
+			m.signal(syscall.SIGINT, p.store.isServer)
+		}
+		return m.idle()
+	})
 }
 
 // drain asks for a switchover of all primaries on the machine at once, as patronictl would.

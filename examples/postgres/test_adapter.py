@@ -86,8 +86,10 @@ class Test(unittest.TestCase):
         self.begin(a, b, c)
         self.lock_out(a, b, c)
         self.repeat_timeline(a, b, c)
-        self.forget_timeline(a, b, c)
-        self.lose_data(a, b, c)
+        c.crash()
+        a, b = sorted((a, b), key=lambda machine: machine.seal()["offset"])
+        self.forget_timeline(a, b)
+        self.lose_data(a, c)
 
     def begin(self, a, b, c):
         """R6: an empty copy is at zero only outside of the members. R4: it lets nobody in."""
@@ -125,9 +127,8 @@ class Test(unittest.TestCase):
         c.client("INSERT INTO kept VALUES (2)")
         c.serve(a, b)
 
-    def forget_timeline(self, a, b, c):
+    def forget_timeline(self, a, b):
         """A copy that knows of a promotion, and has nothing of it, leads from its own timeline."""
-        c.crash()
         b.promote(8)
         position = a.seal()
         a.crash()
@@ -138,14 +139,14 @@ class Test(unittest.TestCase):
         a.serve()
         self.assertEqual(a.client("SELECT v FROM kept ORDER BY v"), [(1,), (2,)])
 
-    def lose_data(self, a, b, c):
+    def lose_data(self, a, c):
         """A paused primary is killed when it must stop. R6: a lost directory is no position."""
         os.kill(a.server.process.pid, signal.SIGSTOP)
         self.assertNotEqual(a.do("primary", token=9).get("role"), "primary")
         self.assertRaises(psycopg2.Error, a.client, "SELECT 1")
         a.seal()
         wrong = {"promote": True, "from": {"token": 9, "offset": 1}}
-        self.assertEqual(a.do("primary", token=10, **wrong)["role"], "sealed")
+        self.assertEqual(until(lambda: a.do("primary", token=10, **wrong).get("role")), "sealed")
         c.server.data.rename(c.server.home / "damaged")
         self.assertIsNone(c.do("sealed")["position"])
 

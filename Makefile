@@ -74,7 +74,7 @@ needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-di
 TOOL     := $(GO) tool -modfile=tools/go.mod
 
 # These packages cannot have data races: they start no goroutines.
-SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/sessions/steward|internal/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|cmd/holdfast/internal/simulator|internal/tidy
+SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/sessions/steward|internal/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|internal/testing/sim/replicas|cmd/holdfast/internal/simulator|internal/tidy
 RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$'))
 
 # An empty package list would make `go test` test the root package.
@@ -106,7 +106,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim sim-pools model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race sweep sim sim-pools sim-replicas model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -146,6 +146,9 @@ model: ## check the model of chains with acks: new schedules for DURATION, and l
 
 sim-pools: ## simulate pools of workers with faults for DAYS=10 days; SEED=n repeats a run
 	HOLDFAST_SEED=$(SEED) HOLDFAST_DAYS=$(or $(DAYS),10) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimPools ./internal/testing/sim/pools
+
+sim-replicas: ## simulate chains with acks with faults; SEED=n repeats a run, SEEDS=n tries n new ones
+	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimReplicas ./internal/testing/sim/replicas
 
 prop: ## try each property CHECKS times (default 2000), with new seeds
 	$(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(call tests_with,pgregory.net/rapid)) -rapid.checks=$(CHECKS)

@@ -75,7 +75,7 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 		}
 	}
 	v.UnlistedCopies(node, func(s UnlistedCopy) bool {
-		tasks.WantInventory = tasks.WantInventory || v.wanted(s)
+		tasks.WantInventory = tasks.WantInventory || v.wanted(s) || v.needless(s)
 		if x.Chain != s.Chain || x.Epoch != s.Epoch || x.Foreign != s.Foreign {
 			end()
 			x, wanted = placement.Discard{Chain: s.Chain, Epoch: s.Epoch, Foreign: s.Foreign}, false

@@ -107,6 +107,14 @@ func (v *View) wanted(s UnlistedCopy) bool {
 		judge(&v.View, v.tombstones, c, s, s.Verdict) == CopyAdopt
 }
 
+// needless reports whether the next inventory would discard s, a copy of a chain with acks. Its server runs until
+// then, and its node sends an inventory only when asked.
+func (v *View) needless(s UnlistedCopy) bool {
+	c := v.Chain(s.Chain)
+	return c != nil && c.Spec.Acks != nil && s.Verdict != CopyDiscard && c.Holder(s.Node) == nil &&
+		judge(&v.View, v.tombstones, c, s, s.Verdict) == CopyDiscard
+}
+
 // superfluous reports whether a copy may still be discarded when the node is told so: the
 // copies that replaced it may be gone, and under a restore guard nothing is discarded
 // (docs/SAFETY.md#s5).

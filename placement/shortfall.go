@@ -6,11 +6,14 @@ import (
 	"slices"
 )
 
-// Shortfall returns why the members cannot give c all its copies because of its named resources or
-// its isolation, wherever other copies move, and what would help, or "" if they can. Unlike
+// Shortfall returns why the members cannot give c all its copies because of their adapters, its named
+// resources or its isolation, wherever other copies move, and what would help, or "" if they can. Unlike
 // [View.WhyUnplaceable], it knows before the first copy is placed, and ignores what passes, such as
 // a node that is down. It looks at every node.
 func (v *View) Shortfall(c *Chain) string {
+	if why := v.adapterShortfall(c); why != "" {
+		return why
+	}
 	if len(c.Spec.Uses) == 0 && c.Spec.Isolate == "" || v.Missing(c) <= 0 {
 		return ""
 	}
@@ -32,6 +35,29 @@ func (v *View) Shortfall(c *Chain) string {
 	}
 	if room := isolatedRoom(c.Spec, able); room < min(c.Spec.Desired, len(able)) {
 		return fmt.Sprintf("isolation leaves room for %d of %d copies: add a node with another --%s", room, c.Spec.Desired, c.Spec.Isolate)
+	}
+	return ""
+}
+
+// adapterShortfall is [View.Shortfall] for a chain that has too few nodes of its kind.
+func (v *View) adapterShortfall(c *Chain) string {
+	suited, others := 0, 0
+	v.Nodes.Ascend("", func(_ NodeID, n *Node) bool {
+		switch {
+		case n.State == NodeLeft:
+		case v.unsuited(c, n) == "":
+			suited++
+		default:
+			others++
+		}
+		return suited < c.Spec.Desired
+	})
+	switch {
+	case suited >= c.Spec.Desired:
+	case c.Spec.Acks != nil:
+		return fmt.Sprintf("nodes have an adapter for %d of %d copies: start more with --adapter", suited, c.Spec.Desired)
+	case others > 0:
+		return fmt.Sprintf("nodes can take %d of %d copies: those with an adapter hold only chains with --acks", suited, c.Spec.Desired)
 	}
 	return ""
 }

@@ -16,5 +16,5 @@
 // then be served or listed.
 //
 // The files of testdata/scenarios are scripted histories without random events. Package pools
-// simulates workers.
+// simulates workers, and package replicas chains with acks.
 package sim

@@ -107,6 +107,7 @@ func TestLists(t *testing.T) {
 			"id;weight;Size (GB);floor\na;1,5;1.500;80 %\nb;1,250;2 TB;\n",
 			"a floor=0.8 size_bytes=1500000000000 weight=1.5 / b size_bytes=2000000000000 weight=1.25", "",
 		},
+		{"id,Acks\na,0\nb,2\nc,\n", "a acks=0 / b acks=2 / c", ""},
 		{"id,size,weight\na,\"1,500 MB\",0.5\n", "a size_bytes=1500000000 weight=0.5", ""},
 		{
 			"id;Min ready;repair-delay;cooldown_min;Owned;Policy\na;1;00:05:00;90;WAHR;Lazy\n",

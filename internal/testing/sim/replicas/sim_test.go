@@ -1,0 +1,94 @@
+package replicas
+
+import (
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// swept is how many seeds a sweep tries.
+const swept = 150
+
+func number(t *testing.T, name string) (uint64, bool) {
+	text := os.Getenv(name)
+	n, err := strconv.ParseUint(text, 10, 64)
+	if text != "" && err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return n, text != ""
+}
+
+// R1 to R7: in seeded histories with faults, no confirmed write may be lost, no two primaries may confirm, and at the
+// end every chain must be whole. HOLDFAST_SEED=n repeats one seed, HOLDFAST_SEEDS=n tries n from a random one on.
+func TestSimReplicas(t *testing.T) {
+	first, count := uint64(1), uint64(sweep.Seeds(6, swept))
+	if n, ok := number(t, "HOLDFAST_SEEDS"); ok {
+		first, count = rand.Uint64N(1<<62), n
+	}
+	if n, ok := number(t, "HOLDFAST_SEED"); ok {
+		first, count = n, 1
+	}
+	sum, failures := map[string]int{}, 0
+	for seed := first; seed < first+count && failures < 5; seed++ {
+		w := New(Options{Seed: seed})
+		if w.Run() != nil {
+			w = New(Options{Seed: seed, Trace: true})
+			err := w.Run()
+			t.Errorf("%s\n%v\nrepeat with: make sim-replicas SEED=%d", strings.Join(w.Log()[max(len(w.Log())-80, 0):], "\n"), err, seed)
+			failures++
+		}
+		for name, n := range w.Counts {
+			sum[name] += n
+		}
+	}
+	t.Logf("seeds %d to %d: %v", first, first+count-1, sum)
+	wanted := []string{"writes confirmed", "operator needed", "grant chosen", "grant successor", "members entered", "members detached"}
+	for _, f := range New(Options{}).allFaults() {
+		wanted = append(wanted, f.name)
+	}
+	for _, name := range wanted {
+		if count >= swept && failures == 0 && sum[name] == 0 {
+			t.Errorf("in no seed: %s", name)
+		}
+	}
+}
+
+// R2: the checks must notice a leader that takes the position of a copy that has not sealed for a seal.
+func TestSimNoticesMissingSeals(t *testing.T) {
+	trusting := func(v *placement.View, standings placement.Standings) placement.Standings {
+		return func(chain placement.ChainID, node placement.NodeID) *placement.Standing {
+			s := standings(chain, node)
+			if s != nil {
+				s = new(*s)
+				s.Sealed = v.Replication(chain).Seal
+			}
+			return s
+		}
+	}
+	for seed := range uint64(swept) {
+		err := New(Options{Seed: seed, Tamper: trusting}).Run()
+		if err != nil && (strings.Contains(err.Error(), ": kept: ") || strings.Contains(err.Error(), ": one-primary: ")) {
+			t.Log(err)
+			return
+		}
+	}
+	t.Error("no write was lost")
+}
+
+// A seed must repeat its run, or a failure could not be examined.
+func TestSeedRepeats(t *testing.T) {
+	a, b := New(Options{Seed: 4, Trace: true}), New(Options{Seed: 4, Trace: true})
+	if errA, errB := a.Run(), b.Run(); errA != nil || errB != nil {
+		t.Fatal(errA, errB)
+	}
+	if !slices.Equal(a.Log(), b.Log()) || !maps.Equal(a.Counts, b.Counts) {
+		t.Errorf("two runs have logs of %d and %d lines that differ", len(a.Log()), len(b.Log()))
+	}
+}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
@@ -129,9 +130,9 @@ func TestOpenAPIRangesOfSpec(t *testing.T) {
 			}
 			for value, refused := range map[int64]bool{limit: false, limit + beyond: true} {
 				spec := map[string]int64{"desired": 9}
-				spec[f.Tag.Get("json")] = value
+				spec[strings.TrimSuffix(f.Tag.Get("json"), ",omitempty")] = value
 				body, _ := json.Marshal(map[string]any{"spec": spec})
-				path := "/v1/chains/c"
+				path := fmt.Sprintf("/v1/chains/%s%d", f.Name, value) // a new chain, because acks never changes
 				if spec["desired"] < 1 {
 					path = "/v1/chains/rooms-0"
 				}

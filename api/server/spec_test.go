@@ -20,7 +20,7 @@ func TestSpecFields(t *testing.T) {
 		Policy: "lazy", Floor: new(0.25), Gap: new(0.125), Cooldown: new(api.Duration(time.Minute)), RepairDelay: new(api.Duration(time.Hour)),
 		Require: []string{"ssd"}, Prefer: []string{"gpu"}, Spread: "none", MaxPerZone: new(4),
 		AntiAffinity: []string{"chain=x"}, Colocate: []string{"chain=y"}, Near: []string{"zone=a"},
-		Owned: new(true), Uses: map[string]float64{"cpu": 0.5}, Isolate: "rack", Pool: "rooms",
+		Owned: new(true), Uses: map[string]float64{"cpu": 0.5}, Isolate: "rack", Pool: "rooms", Acks: new(1),
 	}
 	standard, err := (&expressionReader{view: fsm.New().View()}).readSpec("", "c", new(api.Spec))
 	if err != nil {

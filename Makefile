@@ -303,7 +303,7 @@ fmt-check: ## list the Go files that are not formatted
 	@bad=$$($(TOOL) gofumpt -modpath $(MODULE) -l .) || exit 1; \
 	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
 
-check: fmt-check lint tidy compat race sweep e2e alerts client browser ## what CI runs, except packages, which needs root
+check: fmt-check lint tidy compat race sweep e2e alerts client browser ## what CI runs, except what needs root: packages, replicas-short
 
 clean: ## remove the files that building and testing create
 	rm -rf bin coverage .dev

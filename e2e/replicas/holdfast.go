@@ -178,21 +178,32 @@ func (h *holdfast) stop(ctx context.Context, m *machine) error {
 	return await(ctx, m.idle)
 }
 
+// drain first lifts the quarantine of the other machines. After so many faults, they would get no copies for
+// minutes, and the drain would be refused.
 func (h *holdfast) drain(ctx context.Context, m *machine) error {
-	if err := h.insist(ctx, "node", "drain", m.name, "--reason", reason); err != nil {
-		return err
-	}
 	return await(ctx, func() error {
 		nodes, err := h.nodes(ctx)
+		if err != nil {
+			return err
+		}
+		var own api.Node
 		for _, n := range nodes {
-			switch {
-			case n.Eligibility == "quarantined": // after so many faults, it would get no copies for minutes
-				err = errors.Join(err, h.insist(ctx, "node", "uncordon", n.ID, "--reason", reason))
-			case n.ID == m.name && n.Eligibility != "drained":
-				err = errors.Join(err, fmt.Errorf("%s is %s, with the copies %+v", n.ID, n.Eligibility, n.Holders))
+			if n.ID == m.name {
+				own = n
+			} else if n.Eligibility == "quarantined" {
+				if err := h.insist(ctx, "node", "uncordon", n.ID, "--reason", reason); err != nil {
+					return err
+				}
 			}
 		}
-		return err
+		switch own.Eligibility {
+		case "drained":
+			return nil
+		case "draining":
+			return fmt.Errorf("%s still has the copies %+v", m.name, own.Holders)
+		}
+		out, err := h.command(ctx, "node", "drain", m.name, "--reason", reason)
+		return errors.Join(fmt.Errorf("%s is not drained: %s", m.name, out), err)
 	})
 }
 

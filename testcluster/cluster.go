@@ -252,9 +252,9 @@ func (c *Cluster) member(i int) *member {
 	return all[i-1]
 }
 
-// connected reports whether two nodes can reach each other: no partition separates them,
-// and neither is paused.
-func (c *Cluster) connected(i, j int) bool {
+// Connected reports whether two nodes can reach each other: no partition separates them,
+// and neither is paused. Ask it before the servers of your adapter pass data from one to the other.
+func (c *Cluster) Connected(i, j int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.group[i] == c.group[j] && !c.members[i-1].paused && !c.members[j-1].paused

@@ -23,6 +23,13 @@
 // node whose service owns a chain. The cluster checks in true time that no chain ever has two
 // owners, that tokens grow, and that a chain does not stay without an owner if it can have one.
 //
+// # Adapters
+//
+// Set Adapter in [Options].Config to test software that replicates itself. For a chain with acks,
+// [Cluster.WaitOwner] returns the node whose copy lets clients in, and Settle waits for that, and until the
+// members are the holders. Your servers stay in the bubble and outlive their node, so end them before
+// [Cluster.Kill] if the machine loses power, and let them talk only while [Cluster.Connected].
+//
 // # Workers
 //
 // [Cluster.CreatePool] creates a pool, and [Cluster.StartWorker] starts a process of your service in it.
@@ -46,8 +53,8 @@
 // # Concurrency
 //
 // Methods that change the cluster must be called by the test's goroutine. Methods that only
-// read (Leader, View, Node, Decisions, Client) may be called from any goroutine in the
-// bubble. Goroutines that the test starts must end before the test does. Loops that poll
+// read (Leader, View, Node, Decisions, Client, Connected) may be called from any goroutine in
+// the bubble. Goroutines that the test starts must end before the test does. Loops that poll
 // the cluster must let time pass.
 //
 // # Testing

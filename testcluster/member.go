@@ -31,6 +31,7 @@ type member struct {
 
 	address atomic.Int32 // see Cluster.Address
 	https   atomic.Bool  // its API uses TLS
+	adapter atomic.Bool  // its process has an adapter
 	volume  atomic.Int64 // see Cluster.ResizeVolume
 
 	external bool // the test runs its external runner and reports its inventory
@@ -113,6 +114,7 @@ func (c *Cluster) config(m *member) agent.Config {
 		c.opts.Config(m.number, &cfg)
 	}
 	m.external = cfg.ExternalRunner
+	m.adapter.Store(cfg.Adapter != nil)
 	m.https.Store(cfg.TLSCert != "" || cfg.HTTPTLSCert != "")
 	m.setHooks(&cfg.Testing)
 	if cfg.Own != nil {

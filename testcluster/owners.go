@@ -13,9 +13,13 @@ import (
 const ownerMax = 2 * time.Minute
 
 // Owner returns the node whose service owns the chain now: its Own runs, and the context has not
-// ended. It returns 0 if no node owns the chain. For the chains of pools, see [Cluster.WorkerOf].
+// ended. For a chain with acks, it is the node whose copy lets clients in. It returns 0 if no node owns
+// the chain. For the chains of pools, see [Cluster.WorkerOf].
 func (c *Cluster) Owner(chain string) int {
 	c.t.Helper()
+	if primaries := c.primaries(placement.ChainID(chain)); len(primaries) > 0 {
+		return primaries[0]
+	}
 	if id := c.services.Owner(placement.ChainID(chain)); id != "" && c.WorkerOf(chain) == nil {
 		return c.Number(id)
 	}
@@ -39,6 +43,9 @@ func (c *Cluster) ownerUnsettled(v *fsm.View, ch *placement.Chain) string {
 	if !ch.Spec.Owned {
 		return ""
 	}
+	if ch.Spec.Acks != nil {
+		return c.primaryUnsettled(v, ch)
+	}
 	o := v.Owner(ch.ID)
 	able := slices.ContainsFunc(ch.Holders, func(h placement.Holder) bool { return v.MayOwn(ch, h.Node).OK() })
 	switch {
@@ -54,6 +61,7 @@ func (c *Cluster) ownerUnsettled(v *fsm.View, ch *placement.Chain) string {
 
 // checkOwners checks no-orphaned-chain. While a node is impaired, nothing is expected of it.
 func (c *Cluster) checkOwners() {
+	c.checkPrimaries()
 	leader := c.Leader()
 	if leader == 0 {
 		c.services.Check(nil, nil)
@@ -62,6 +70,6 @@ func (c *Cluster) checkOwners() {
 	v := c.View(leader)
 	c.services.Check(&v.View, func(id placement.NodeID) bool {
 		m := c.member(c.Number(id))
-		return m.running() && c.connected(leader, m.number) && !m.disk.stalled()
+		return m.running() && c.Connected(leader, m.number) && !m.disk.stalled()
 	})
 }

@@ -90,7 +90,7 @@ func (c *Cluster) reaches(w *Worker, leader int) bool {
 		c.mu.Lock()
 		isCut := w.cuts[cut{m.number, false}] || w.cuts[cut{m.number, true}]
 		c.mu.Unlock()
-		return !isCut && m.running() && c.connected(leader, m.number)
+		return !isCut && m.running() && c.Connected(leader, m.number)
 	})
 }
 

@@ -90,18 +90,18 @@ func (c *Cluster) unsettled() (leader int, why string) {
 	if leader = c.Leader(); leader == 0 {
 		return 0, "there is no leader"
 	}
-	v, able := c.View(leader), 0
+	v, able := c.View(leader), map[bool]int{} // by whether they have an adapter
 	for _, m := range c.all() {
 		if why := c.nodeUnsettled(v, leader, m); why != "" {
 			return 0, why
 		}
 		if n := v.Node(placement.NodeID(m.name)); n != nil && n.State == placement.NodeAlive && n.Eligibility == placement.Eligible {
-			able++
+			able[n.HasAdapter()]++
 		}
 	}
 	v.Chains.Ascend("", func(_ placement.ChainID, ch *placement.Chain) bool {
 		if ch.Spec.Pool == "" {
-			why = cmp.Or(chainUnsettled(v, ch, able), c.ownerUnsettled(v, ch))
+			why = cmp.Or(chainUnsettled(v, ch, able[ch.Spec.Acks != nil]), c.ownerUnsettled(v, ch))
 		}
 		return why == ""
 	})
@@ -113,7 +113,7 @@ func (c *Cluster) nodeUnsettled(v *fsm.View, leader int, m *member) string {
 	n := v.Node(placement.NodeID(m.name))
 	s, running := m.status()
 	switch {
-	case running && c.connected(leader, m.number):
+	case running && c.Connected(leader, m.number):
 		if n == nil || n.State != placement.NodeAlive || n.Incarnation != s.Incarnation || !n.Inventoried && !m.external {
 			return fmt.Sprintf("node %s is running, but the state does not show it as alive with an inventory", m.name)
 		}
@@ -146,7 +146,7 @@ func chainUnsettled(v *fsm.View, ch *placement.Chain, able int) string {
 func (c *Cluster) lagging(leader int) string {
 	index := c.View(leader).Index
 	for _, m := range c.all() {
-		if got := m.view().Index; m.running() && c.connected(leader, m.number) && got != index {
+		if got := m.view().Index; m.running() && c.Connected(leader, m.number) && got != index {
 			return fmt.Sprintf("node %s has applied index %d, the leader %d", m.name, got, index)
 		}
 	}
@@ -194,6 +194,9 @@ func (c *Cluster) describe() string {
 		fmt.Fprintf(&b, "    chain %s %s, desired %d\n", id, v.HealthOf(ch), ch.Spec.Desired)
 		if o := v.Owner(id); o != nil {
 			fmt.Fprintf(&b, "      owner %q token=%d yielding=%q\n", o.Node, o.Token, o.Yielding)
+		}
+		if r := v.Replication(id); r != nil {
+			fmt.Fprintf(&b, "      members %v seal=%d doubted=%t\n", r.Members, r.Seal, r.Doubted)
 		}
 		for _, h := range ch.Holders {
 			fmt.Fprintf(&b, "      on %s %s epoch=%d lost=%t unconfirmed=%t\n", h.Node, h.Phase, h.Epoch, h.Lost, h.Unconfirmed)

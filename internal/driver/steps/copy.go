@@ -24,7 +24,7 @@ const (
 	pollFor   = 5 * time.Second        // after which it waits from tick to tick
 	patience  = 100 * time.Millisecond // that a step has before a more urgent one cancels it
 	hangAfter = 3 * Tick               // after which a step hangs, and the result before it is stale
-	longStep  = time.Minute            // for a step that may create, promote, seal or drop a copy
+	longStep  = time.Minute            // for a step that may create, seal or drop a copy
 )
 
 // Input is what changes for a copy without a new state.
@@ -257,8 +257,7 @@ func (c *Copy) Done(now time.Duration, state holder.CopyState, err error) (news 
 		c.lead.done(c, now)
 	}
 	_, reports := c.news()
-	return reports || s.Role != before.Role || s.Member != before.Member || s.Role == holder.RoleDropped ||
-		err == nil && state.Position == nil && !s.Member
+	return reports || s.Role != before.Role || s.Role == holder.RoleDropped
 }
 
 func checkRole(asked, has holder.Role) error {

@@ -17,6 +17,9 @@ const (
 	sealWaitMax = 2 * time.Second        // for the owner's own seal, before it gives the chain back without one
 )
 
+// promoteMax is how long a promotion may take. Nobody serves meanwhile.
+const promoteMax = 20 * time.Second
+
 // failAfter returns for how long the steps of a primary may fail or hang.
 func failAfter(lease time.Duration) time.Duration { return lease * 3 / 5 }
 
@@ -177,7 +180,7 @@ func (p *primary) step(c *Copy, s holder.Step) holder.Step {
 func (p *primary) starts(c *Copy, in Input, s holder.Step) time.Duration {
 	switch {
 	case s.Promote:
-		return longStep
+		return promoteMax
 	case c.serving && !s.Serve:
 		if c.last.Serve {
 			p.locked = in.Now
@@ -222,7 +225,8 @@ func (p *primary) measure(c *Copy, now time.Duration, offset uint64) {
 	p.lags = nil
 	for _, node := range c.last.Attach {
 		if confirmed, connected := c.state.Confirmed[node]; connected {
-			p.lags = append(p.lags, placement.Lag{Node: node, Offset: offset - min(confirmed, offset), Time: p.offsets.age(now, confirmed)})
+			lag := placement.Lag{Node: node, Offset: offset - min(confirmed, offset), Time: p.offsets.age(now, confirmed)}
+			p.lags = append(p.lags, lag)
 		}
 	}
 	p.proven = p.proven || c.isConfirmed(*p.mark)

@@ -28,7 +28,8 @@ func (s *Set) Report() (r placement.Report, due bool) {
 	}
 	for _, d := range s.tasks.Discard {
 		if !slices.ContainsFunc(s.named(d.Chain), func(c *Copy) bool { return c.awaitsDiscard(d) }) {
-			r.Items = append(r.Items, placement.ReportItem{Chain: d.Chain, Epoch: d.Epoch, Foreign: d.Foreign, Phase: placement.ReportDropped})
+			gone := placement.ReportItem{Chain: d.Chain, Epoch: d.Epoch, Foreign: d.Foreign, Phase: placement.ReportDropped}
+			r.Items = append(r.Items, gone)
 		}
 	}
 	if r.Inventory = s.tasks.WantInventory || !s.knowsUnlisted(); r.Inventory {

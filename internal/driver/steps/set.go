@@ -144,12 +144,8 @@ func (s *Set) isNeedless(c *Copy) bool {
 		return false
 	case h == nil:
 		return c.fresh || s.isDiscarded(c, false)
-	case h.Phase == placement.Dropping:
-		return true
 	}
-	// A copy that lost data while it was a member has no position, so it could never enter again. It
-	// begins anew.
-	return !c.fresh && c.isSealed() && !c.last.Member && c.state.Position == nil
+	return h.Phase == placement.Dropping
 }
 
 // isDeleted reports whether the state has ordered a copy to be deleted whose chain it does not have. Other

@@ -178,10 +178,11 @@ func (s *Services) Check(v *placement.View, may func(placement.NodeID) bool) {
 // orphanedMax is how long the election of a leader and a grant may take.
 const orphanedMax = 4 * time.Second
 
-// candidate reports whether a node could own a chain that needs an owner.
+// candidate reports whether a node could own a chain that needs an owner. One with acks has no call of
+// Own that could be watched.
 func candidate(v *placement.View, id placement.ChainID, o *placement.Owner, may func(placement.NodeID) bool) bool {
 	c := v.Chain(id)
-	return c != nil && c.Spec.Owned && slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
+	return c != nil && c.Spec.Owned && c.Spec.Acks == nil && slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
 		return v.Live(c, &h) && v.Node(h.Node).CanOwn() && o.BackedOff(h.Node, v.Now) == nil && may(h.Node)
 	})
 }

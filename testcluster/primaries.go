@@ -1,0 +1,61 @@
+package testcluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// primaries returns the running nodes whose copies of a chain with acks let clients in.
+func (c *Cluster) primaries(chain placement.ChainID) (nodes []int) {
+	for _, m := range c.all() {
+		if a := m.present(); m.adapter.Load() && m.running() && a != nil && a.Node() != nil {
+			if _, ok := a.Node().Serves(chain); ok {
+				nodes = append(nodes, m.number)
+			}
+		}
+	}
+	return nodes
+}
+
+// checkPrimaries checks one-owner for the chains with acks.
+func (c *Cluster) checkPrimaries() {
+	for _, m := range c.all() {
+		if !m.adapter.Load() || !m.running() {
+			continue
+		}
+		m.view().OwnedOn(placement.NodeID(m.name)).Ascend("", func(chain placement.ChainID, _ struct{}) bool {
+			if nodes := c.primaries(chain); len(nodes) > 1 {
+				c.t.Errorf("after %v: one-owner: nodes %v serve chain %s", c.age(), nodes, chain)
+			}
+			return true
+		})
+	}
+}
+
+// primaryUnsettled returns why the primary or the members of a chain with acks have not settled, or "".
+func (c *Cluster) primaryUnsettled(v *fsm.View, ch *placement.Chain) string {
+	o, r := v.Owner(ch.ID), v.Replication(ch.ID)
+	switch {
+	case o.Vacant():
+		return fmt.Sprintf("chain %s has no primary", ch.ID)
+	case o.Yielding != "":
+		return fmt.Sprintf("node %s is handing over chain %s", o.Node, ch.ID)
+	case !slices.Contains(c.primaries(ch.ID), c.Number(o.Node)):
+		return fmt.Sprintf("the primary of chain %s on node %s does not serve", ch.ID, o.Node)
+	}
+	wanted := 0
+	for i := range ch.Holders {
+		if node := ch.Holders[i].Node; ch.Wanted(node) {
+			if wanted++; r.Member(node) == nil {
+				return fmt.Sprintf("the copy of chain %s on node %s is no member yet", ch.ID, node)
+			}
+		}
+	}
+	if wanted > r.Acks && wanted < len(r.Members) {
+		return fmt.Sprintf("chain %s has %d members for %d copies", ch.ID, len(r.Members), wanted)
+	}
+	return ""
+}

@@ -47,6 +47,9 @@ func (t *leadership) primariesInput(view *fsm.View, now placement.Time) primarie
 
 // lag returns the function with which the scheduler finds successors for primaries.
 func (t *leadership) lag(view *fsm.View, now placement.Time) func(*placement.Chain, placement.NodeID) (time.Duration, bool) {
+	if t.standings.Empty() { // nothing is known to be fit, and most clusters have no adapter
+		return func(*placement.Chain, placement.NodeID) (time.Duration, bool) { return 0, false }
+	}
 	return t.primaries.Lag(t.primariesInput(view, now), t.leases.Stopping())
 }
 

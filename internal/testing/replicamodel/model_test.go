@@ -141,11 +141,12 @@ func TestSchedules(t *testing.T) {
 func TestEveryState(t *testing.T) {
 	worlds := []world{{3, 3, 1, counts{writes: 1, ends: 1}, none}}
 	if sweep.All() || *long > 0 {
-		worlds = append(worlds, world{3, 3, 1, counts{writes: 1, ends: 1, changes: 1}, none})
+		worlds = append(worlds,
+			world{3, 3, 1, counts{writes: 1, ends: 1, changes: 1}, none},
+			world{3, 3, 1, counts{writes: 1, ends: 1, restarts: 1}, none})
 	}
 	if *long > 0 {
 		worlds = append(worlds,
-			world{3, 3, 1, counts{writes: 1, ends: 1, restarts: 1}, none},
 			world{3, 3, 1, counts{writes: 1, ends: 2}, none},
 			world{4, 4, 2, counts{writes: 1, ends: 1}, none},
 			world{3, 3, 1, counts{writes: 1, ends: 1, restarts: 1, changes: 1}, none})

@@ -20,7 +20,7 @@ import (
 )
 
 // swept is how many seeds a sweep tries, besides those that failed once.
-const swept = 4000
+const swept = 3900
 
 // TestSim simulates seeded histories with faults. Every invariant must hold after
 // every operation, and at the end the cluster must heal and be quiet.

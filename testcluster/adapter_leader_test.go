@@ -37,6 +37,7 @@ func (s *stores) follower(primary int) int {
 // Seals wake the leader, so a failover does not wait for a tick. A primary whose node stops is told its
 // successor in time, and that is not the replica that lags.
 func TestFailoverCostsRoundTrips(t *testing.T) {
+	skipShort(t)
 	withStores(t, 3, func(s *stores) {
 		old := s.follower(s.create(3, 1))
 		s.powerOff(old)
@@ -62,6 +63,7 @@ func TestFailoverCostsRoundTrips(t *testing.T) {
 // R7: with 0 acks the leader waits 2 s, and grants the best seal. Holdfast's leader changes during that wait:
 // the next one gets all seals again, and waits as long itself.
 func TestR7ZeroAcksWithNewLeader(t *testing.T) {
+	skipShort(t)
 	withStores(t, 3, func(s *stores) {
 		old := s.follower(s.create(3, 0))
 		leader := s.Leader()

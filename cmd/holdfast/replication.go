@@ -19,9 +19,9 @@ func chainGrantCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "grant CHAIN…",
 		Short: "Give chains with acks a primary although seals are missing, which may lose writes",
-		Long: `A chain with --acks stays without a primary until enough copies have sealed to prove that one of them
-has every confirmed write. If the missing ones will not come back with their data, this command makes
-the copy with the highest position the primary. The others then lose what it does not have.
+		Long: `A chain with --acks stays without a primary until enough copies have sealed to prove that one of
+them has every confirmed write. If the missing ones will not come back with their data, this command
+makes the copy with the highest position the primary. The others then lose what it does not have.
 
 Without --allow-data-loss, it changes nothing: it says what is missing and what may be lost, and the
 exit code is 3. If one of several chains is refused, it goes on with the others.`,

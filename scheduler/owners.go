@@ -78,11 +78,12 @@ func Owners(in OwnerInput) OwnerPlan {
 	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
 		n := view.Node(lease.Node)
 		adapters = adapters || n.HasAdapter()
-		if n.Leaving() || in.Stopping[process] {
+		switch {
+		case n.Leaving() || in.Stopping[process]:
 			p.handOver(lease.Node, process, placement.YieldLeaving, handOversMax)
-		} else if n.Impaired() {
+		case n.Impaired():
 			p.handOver(lease.Node, process, placement.YieldImpaired, handOversMax)
-		} else if n.HasAdapter() {
+		case n.HasAdapter():
 			p.handOver(lease.Node, process, placement.YieldCopyGone, handOversMax)
 		}
 		return true

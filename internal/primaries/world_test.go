@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -78,7 +79,7 @@ func (w *world) commit(ops []fsm.Op) {
 // start starts a process of a node, with capabilities in sorted order.
 func (w *world) start(id nodeID, capabilities ...string) {
 	w.processes++
-	n := &placement.Node{ID: id, Instance: string(id), Process: fmt.Sprint(w.processes), Role: placement.RoleServer, FeatureLevel: fsm.Level}
+	n := &placement.Node{ID: id, Instance: string(id), Process: strconv.Itoa(w.processes), Role: placement.RoleServer, FeatureLevel: fsm.Level}
 	for _, key := range capabilities {
 		n.Capabilities = append(n.Capabilities, placement.Capability{Key: key, Text: "yes"})
 	}

@@ -2,7 +2,6 @@ package replicamodel
 
 import (
 	"fmt"
-	"math/bits"
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -15,7 +14,6 @@ type group uint8
 
 func only(i int) group         { return 1 << i }
 func (g group) has(i int) bool { return g&only(i) != 0 }
-func (g group) size() int      { return bits.OnesCount8(uint8(g)) }
 
 // record is a write, numbered from 1, or with 0 the token that a primary writes first.
 type record struct{ token, write uint8 }

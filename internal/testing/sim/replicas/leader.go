@@ -115,14 +115,14 @@ func (w *World) propose(ops []fsm.Op) {
 	}
 }
 
-// grant is an operator who gives a vacant chain a primary. It reports whether that was accepted.
-func (w *World) grant(c *placement.Chain) bool {
+// grant is an operator who gives a vacant chain a primary.
+func (w *World) grant(c *placement.Chain) {
 	op, verdict := primaries.OperatorGrant(&w.Machine.View().View, c, "", w.standing, w.Clock)
 	if !verdict.OK() {
-		return false
+		return
 	}
 	if w.healed {
 		w.checkGrant(c, op)
 	}
-	return w.command(op).OK()
+	w.command(op)
 }

@@ -59,10 +59,10 @@ func tryExample(ctx context.Context, o options, store, dir string) error {
 	if err != nil {
 		return err
 	}
-	ended := make(chan error, 1)
+	ended := make(chan struct{})
 	starting, abort := context.WithCancel(ctx)
 	defer abort()
-	go func() { ended <- script.Wait(); abort() }()
+	go func() { _ = script.Wait(); close(ended); abort() }()
 	if err := await(starting, func() error {
 		text, _ := os.ReadFile(filepath.Join(dir, "cluster.log"))
 		if u.advice = string(text); !strings.Contains(u.advice, "Ctrl-C stops everything") {
@@ -201,7 +201,10 @@ func (u *user) shell(ctx context.Context, line string) (string, error) {
 // background starts a program whose output goes to NAME.log.
 func (u *user) background(name, line string) (*exec.Cmd, error) {
 	cmd := u.command(context.Background(), fmt.Sprintf("exec %s >%q 2>&1", line, filepath.Join(u.dir, name+".log")))
-	return cmd, cmd.Start()
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	return cmd, nil
 }
 
 // family returns a process and its descendants.

@@ -36,7 +36,10 @@ func newMachine(ctx context.Context, dir, name string, number int) (*machine, er
 	if err := errors.Join(os.MkdirAll(m.dir, 0o777), os.Chmod(m.dir, 0o777), m.wipe()); err != nil {
 		return nil, err
 	}
-	return m, m.powerOn(ctx)
+	if err := m.powerOn(ctx); err != nil {
+		return nil, err
+	}
+	return m, nil
 }
 
 // has reports whether a HOST or HOST:PORT is on this machine.

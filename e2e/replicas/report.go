@@ -27,7 +27,7 @@ type footprint struct {
 // printTable prints a column for each result, and for two of them the first divided by the second.
 func printTable(out io.Writer, store string, results []result) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	defer w.Flush()
+	defer func() { _ = w.Flush() }()
 	fmt.Fprint(w, store)
 	for _, r := range results {
 		fmt.Fprint(w, "\t", r.System)

@@ -134,7 +134,7 @@ func (s *scene) lag(ctx context.Context, from ...*machine) (mend func() error, e
 		return nil, err
 	}
 	began := time.Now()
-	sleep(ctx, []time.Duration{200, 200, 800, 2500}[s.chance.IntN(4)]*time.Millisecond)
+	sleep(ctx, time.Duration([]int{200, 200, 800, 2500}[s.chance.IntN(4)])*time.Millisecond)
 	trying, cancel := context.WithTimeout(ctx, s.lease)
 	defer cancel()
 	return mend, await(trying, func() error {

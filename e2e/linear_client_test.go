@@ -258,7 +258,10 @@ func (u *user) compareAnswers(a, b *request) {
 	if x.Answer.Generation != 0 && y.Answer.Generation != 0 {
 		same = same && x.Answer.Generation == y.Answer.Generation
 	}
-	if x.Answer.Revision != 0 && y.Answer.Revision != 0 {
+	// An upload that is refused before its bytes are read is not in the log. It has the revision of the
+	// state that refused it.
+	unread := x.Kind == lincheck.PutContent && x.Result == lincheck.Refused
+	if x.Answer.Revision != 0 && y.Answer.Revision != 0 && !unread {
 		same = same && x.Answer.Revision == y.Answer.Revision
 	}
 	if !same {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -172,6 +173,24 @@ func TestConditionsAreAtomic(t *testing.T) {
 		again := askIf(t, s, http.MethodPut, "/v1/chains/c", `{"spec":{"desired":2}}`, lines)
 		if again.Code != w.Code || again.Header().Get("ETag") != w.Header().Get("ETag") || b.m.View().Revision != before {
 			t.Errorf("%s after %T: the retry got %d %s", c.lines, c.first, again.Code, again.Body)
+		}
+	}
+}
+
+// An upload that is refused unread must leave no trace, so its retry names a newer revision
+// (docs/SAFETY.md#s20).
+func TestRetryOfUnreadUpload(t *testing.T) {
+	b := newBackend(t)
+	_, s := b.serve("n1")
+	for _, id := range []placement.ChainID{"c", "d"} {
+		b.must(fsm.NewPutChain(id, placement.Spec{Desired: 1}))
+		before := b.m.View().Revision
+		w := askIf(t, s, http.MethodPut, "/v1/chains/c/content", "abc", "If-Match: *\nIdempotency-Key: k")
+		if at := w.Header().Get(api.HeaderRevision); w.Code != http.StatusPreconditionFailed || at != fmt.Sprint(before) {
+			t.Errorf("status %d at revision %s, want 412 at %d", w.Code, at, before)
+		}
+		if v := b.m.View(); v.Revision != before || v.Answered("k") {
+			t.Error("the refusal has changed the state")
 		}
 	}
 }

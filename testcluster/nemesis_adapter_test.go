@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,15 +20,7 @@ var storeFaults = []struct {
 	begin func(s *stores, i int) (end func())
 }{
 	{"power-off", func(s *stores, i int) func() { s.powerOff(i); return func() { s.powerOn(i) } }},
-	{"stop", func(s *stores, i int) func() {
-		// The stop of raft can time out on a leader that cannot reach a node.
-		if slices.ContainsFunc(s.Nodes(), func(j int) bool { return !s.Connected(i, j) }) {
-			s.Kill(i)
-		} else {
-			s.Stop(i)
-		}
-		return func() { s.Restart(i) }
-	}},
+	{"stop", func(s *stores, i int) func() { s.Stop(i); return func() { s.Restart(i) } }},
 	{"kill of the node alone", func(s *stores, i int) func() {
 		s.set(i, memstore.Broken)
 		s.Kill(i)

@@ -42,7 +42,7 @@ type raftStreams struct {
 	transfers transfers
 }
 
-// Close makes Accept and Dial fail.
+// Close makes Accept and Dial fail, also calls in progress.
 func (s *raftStreams) Close() error {
 	s.once.Do(func() { close(s.closed) })
 	return s.Listener.Close()
@@ -133,6 +133,13 @@ func (t targets) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	go func() { // raft stops only when its dials have ended
+		select {
+		case <-s.closed:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	instance, address, _ := strings.Cut(string(target), "@")
 	conn, err := s.port.DialTarget(ctx, transport.KindRaft, transport.Target{Instance: instance, Address: address})
 	if err != nil {

@@ -106,3 +106,23 @@ func TestRaftRequestsReachOnlyTheirServer(t *testing.T) {
 		}
 	})
 }
+
+// raft stops only when all its requests have ended, so none may wait for a server that does not answer a dial.
+func TestCloseEndsDials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := simnet.New(1)
+		a, _ := portTransport(t, sim, "a", "10.0.0.1")
+		portTransport(t, sim, "b", "10.0.0.2")
+		sim.Cut("a", "b")
+		ended := make(chan error, 1)
+		go func() {
+			ended <- a.AppendEntries("b", "10.0.0.2:1", &raft.AppendEntriesRequest{}, new(raft.AppendEntriesResponse))
+		}()
+		synctest.Wait()
+		began := time.Now()
+		a.Close()
+		if err := <-ended; err == nil || time.Since(began) > 0 {
+			t.Errorf("the request ended %v after the transport was closed, with error %v", time.Since(began), err)
+		}
+	})
+}

@@ -86,3 +86,20 @@ func TestR7ZeroAcksWithNewLeader(t *testing.T) {
 		}
 	})
 }
+
+// R5: the servers of a primary are cut off from its replicas, while its node still reaches the leader.
+func TestPrimaryWithoutReplicasYields(t *testing.T) {
+	skipShort(t)
+	withStores(t, 3, func(s *stores) {
+		old := s.create(3, 1)
+		s.write()
+		s.set(old, memstore.Cut)
+		if s.fleet.Write(db) { // it puts the primary ahead of its replicas
+			s.t.Fatal("a write was confirmed without a replica")
+		}
+		s.next(old)
+		s.write()
+		s.set(old, 0)
+		s.whole(3)
+	})
+}

@@ -13,6 +13,7 @@ import (
 const (
 	sealWait  = 500 * time.Millisecond // a higher position, or a better node, may follow
 	firstWait = 2 * time.Second        // for the servers of a new chain to start
+	stallWait = 2 * time.Second        // before a primary that has stalled gets the chain again
 	lossWait  = 2 * time.Second        // with 0 acks, before writes are given up
 )
 
@@ -24,12 +25,12 @@ func (x *pass) grant(c *placement.Chain, o *placement.Owner) {
 	if len(r.Members) == 0 {
 		wait, reason = firstWait, "it is the first primary"
 	}
-	best := x.View.NextPrimary(c, seals, func(n *placement.Node) int {
-		if !x.canOwn(c, n.ID) {
-			return -1
+	best := x.nextPrimary(c, seals, "")
+	if x.planner.hasStalled(o) { // it has the highest position, and would stall again
+		if other := x.nextPrimary(c, seals, r.Primary); other != nil || x.before(since.Add(stallWait)) {
+			best = other
 		}
-		return x.View.OwnedOn(n.ID).Len() + x.granted[n.ID] + 1
-	})
+	}
 	lossy := best == nil && r.Acks == 0 && !r.Doubted && len(r.Members) > 0
 	if lossy {
 		best = x.leastLoss(c, o, seals)
@@ -54,6 +55,16 @@ func (x *pass) grant(c *placement.Chain, o *placement.Owner) {
 	x.add(reason, op)
 	x.granted[best.Node]++
 	x.planner.noteGrant(o, best.Node, x.Now)
+}
+
+// nextPrimary returns the seal of the best primary for c that is not on the node except, or nil.
+func (x *pass) nextPrimary(c *placement.Chain, seals []placement.Seal, except placement.NodeID) *placement.Seal {
+	return x.View.NextPrimary(c, seals, func(n *placement.Node) int {
+		if n.ID == except || !x.canOwn(c, n.ID) {
+			return -1
+		}
+		return x.View.OwnedOn(n.ID).Len() + x.granted[n.ID] + 1
+	})
 }
 
 // canOwn reports whether a node with a seal of c could promote its copy now.

@@ -33,6 +33,7 @@ type Plan struct {
 // Planner plans for one term of a leader. The zero value is ready to use.
 type Planner struct {
 	missed map[placement.ChainID]miss
+	stalls map[placement.ChainID]stall
 	blank  map[copyOn]placement.Time // since when these copies outside of S have had no position
 }
 
@@ -42,16 +43,18 @@ type copyOn struct {
 	node  placement.NodeID
 }
 
-// Plan gives vacant chains a primary, and changes the members of the others.
+// Plan gives vacant chains a primary, changes the members of the others, and ends stalls.
 func (p *Planner) Plan(in Input) Plan {
 	view := *in.View
 	view.Now, in.View = in.Now, &view
 	maps.DeleteFunc(p.missed, func(_ placement.ChainID, m miss) bool { return in.Now > m.until.Add(missPauseMax) })
+	p.forgetStalls(in.View)
 	x := pass{Input: in, planner: p, granted: map[placement.NodeID]int{}, blank: map[copyOn]placement.Time{}}
 	x.each("", x.grant)
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		if !x.plan.More && n.HasAdapter() {
 			x.each(id, x.changeMembers)
+			x.each(id, x.watchStall)
 		}
 		return true
 	})
@@ -74,7 +77,7 @@ type pass struct {
 // each visits the chains with acks that a node owns, or with "" the vacant ones, until the plan is full.
 func (x *pass) each(node placement.NodeID, visit func(*placement.Chain, *placement.Owner)) {
 	x.View.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
-		if x.View.Replication(id) != nil {
+		if !x.plan.More && x.View.Replication(id) != nil {
 			visit(x.View.Chain(id), x.View.Owner(id))
 		}
 		return !x.plan.More

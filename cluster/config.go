@@ -162,7 +162,7 @@ type Config struct {
 	Wall    func() time.Time
 
 	// Adapter drives software that replicates itself. It takes the place of Runner and Own, and
-	// OwnProgram and OwnDown are then about it. Capabilities must have adapter=yes and owner=yes.
+	// OwnProgram and OwnDown are then about it. Capabilities must have holdfast.adapter=yes and owner=yes.
 	Adapter holder.Adapter
 	// Own runs the node's service for the chains that it owns. nil = it owns none.
 	Own holder.Own

@@ -12,7 +12,7 @@ const ReplicationLevel = 11
 
 // CapabilityAdapter has the value "yes" on a node with an adapter. Such nodes hold the chains with
 // acks, and no others.
-const CapabilityAdapter = "adapter"
+const CapabilityAdapter = "holdfast.adapter"
 
 // HasAdapter reports whether the node runs software that replicates itself. n may be nil.
 func (n *Node) HasAdapter() bool {

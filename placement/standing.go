@@ -27,6 +27,16 @@ type Standing struct {
 	Heard Time // when the leader last heard that this still holds; nodes leave it 0
 }
 
+// PromptReplicas returns how many replicas of a primary are connected, and lag by at most [LagSmall].
+func (s *Standing) PromptReplicas() (count int) {
+	for _, l := range s.Lags {
+		if l.Time <= LagSmall {
+			count++
+		}
+	}
+	return count
+}
+
 // Lag says how far a replica is behind its primary.
 type Lag struct {
 	Node   NodeID

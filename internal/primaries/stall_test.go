@@ -45,6 +45,34 @@ func TestStalledPrimaryIsReplaced(t *testing.T) {
 	w.expectPrimary("n3")
 }
 
+// A new primary that gets no replica is replaced too, but later, and each one in a row later still: its
+// replicas may be in a full sync.
+func TestNewPrimariesGetEverMoreTime(t *testing.T) {
+	w := serving(t, 3, 1)
+	for _, leases := range []time.Duration{3, 6, 12} {
+		o := w.view().Owner("c")
+		w.seal(100, "n1", "n2", "n3")
+		w.say("c", o.Node, placement.Standing{Position: &placement.Position{Token: o.Token}, Leads: o.Token})
+		if to := w.successorAfter(leases*w.view().LeaseTTL() - 1); to != "" {
+			t.Fatalf("it yields to %s before %d leases have passed", to, leases)
+		}
+		to := w.successorAfter(1)
+		if to == "" {
+			t.Fatalf("it stays for more than %d leases", leases)
+		}
+		w.release("c", false)
+		w.seal(100, "n1", "n2", "n3")
+		w.seal(120, o.Node)
+		w.expectPrimary(to)
+	}
+	w.follow("c", nil)
+	w.plan()
+	w.said["c"][w.view().Owner("c").Node].Lags = nil
+	if w.successorAfter(w.view().LeaseTTL()) == "" {
+		t.Error("the time stays long after a primary has confirmed writes")
+	}
+}
+
 // If the replicas do not seal, a primary that has stalled is better than none.
 func TestStalledPrimaryIsLastResort(t *testing.T) {
 	w := starved(t, 3, 1)
@@ -68,7 +96,6 @@ func TestNoStall(t *testing.T) {
 		"a replica is silent":  {3, 1, func(w *world) { w.silent["n2"] = w.Clock }},
 		"a replica fails":      {3, 1, func(w *world) { w.said["c"]["n2"].Error = "hangs" }},
 		"a replica is empty":   {3, 1, func(w *world) { w.lose("n2") }},
-		"a first sync":         {3, 1, func(w *world) { w.seal(50, "n2") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := starved(t, c.copies, c.acks)

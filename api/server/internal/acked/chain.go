@@ -210,12 +210,7 @@ func (c *Chain) WhyNoWrites() string {
 		return fmt.Sprintf("its primary %s is not promoted yet", c.owner.Node)
 	}
 	// What the primary sees counts here: a replica confirms writes even if its node is silent.
-	prompt := 0
-	for _, l := range primary.Lags {
-		if l.Time <= placement.LagSmall {
-			prompt++
-		}
-	}
+	prompt := primary.PromptReplicas()
 	_, faults := c.replicas(nil)
 	switch {
 	case prompt < c.set.Acks:

@@ -39,7 +39,7 @@ TENANTS  ?= bin/tenants
 # For make replicas and make replicas-rivals, where TENANTS is a number (20), and FAULTS is 100: the
 # stores, the time after which a silent primary counts as dead, and a choice of faults.
 STORE    ?= redis,postgres
-LEASE    ?= 3s
+LEASE    ?= 5s
 KINDS    ?=
 # The runs have a high priority, because a Redis that stalls for a lease is killed, and has lost its data.
 given     = $(if $(filter file,$(origin $(1))),$(2),$($(1)))
@@ -189,7 +189,7 @@ replicas-rivals: build ## the same, and then with Sentinel and Patroni; prints b
 replicas-short: build ## cause each of these faults once, and try the examples with HAProxy; needs root
 	@$(call needs,haproxy)
 	$(GO) test -C e2e/replicas .
-	$(REPLICAS) -tenants 3 -faults 9 -seed $(or $(SEED),1) -examples
+	$(REPLICAS) -lease 3s -tenants 3 -faults 10 -seed $(or $(SEED),1) -examples
 
 disaster: build ## restart examples/tenants at shuffled addresses ten times, then wipe and restore it
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e

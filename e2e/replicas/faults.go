@@ -28,6 +28,7 @@ func allFaults() []fault {
 		{"pause", (*scene).pause, nil},
 		{"hung-adapter", (*scene).hangAdapter, func(m manager) bool { _, ok := m.(adapted); return ok }},
 		{"partition", (*scene).partition, nil},
+		{"no-replicas", (*scene).cutReplicas, func(m manager) bool { _, ok := m.(*holdfast); return ok }},
 		{"drain", (*scene).drain, nil},
 		{"leader-killed", (*scene).killLeader, func(m manager) bool { _, ok := m.(led); return ok }},
 	}
@@ -170,6 +171,16 @@ func (s *scene) partition(ctx context.Context) error {
 	}
 	s.strike(ctx)
 	if _, err := s.cut(ctx, s.victim, others...); err != nil {
+		return err
+	}
+	return s.failover(ctx)
+}
+
+// cutReplicas cuts the machine off from the other data machines only, so that it keeps its lease. The rivals
+// do not look for this fault.
+func (s *scene) cutReplicas(ctx context.Context) error {
+	s.strike(ctx)
+	if _, err := s.cut(ctx, s.victim, s.data...); err != nil {
 		return err
 	}
 	return s.failover(ctx)

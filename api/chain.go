@@ -61,8 +61,8 @@ type Chain struct {
 	Unplaceable       []Obstacle  `json:"unplaceable" nullable:"true"` // reasons, most frequent first; null unless health is unplaceable
 	Unadopted         []string    `json:"unadopted"`                   // nodes with data of this chain that the cluster has not adopted
 
-	// Shortfall says why the nodes cannot give the chain all its copies, because of its uses or its
-	// isolation. Only an answer about one chain has it.
+	// Shortfall says why the nodes cannot give the chain all its copies, because of its uses, its
+	// isolation, or too few adapters. Only an answer about one chain has it.
 	Shortfall string `json:"shortfall,omitempty" required:"false"`
 	// NeedsRoom is set instead if the nodes are large enough, but other copies have to move first.
 	NeedsRoom string `json:"needs_room,omitempty" required:"false"`

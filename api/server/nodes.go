@@ -175,13 +175,7 @@ func (s *Server) removeNode(ctx context.Context, in *nodeWrite) (*api.Done, erro
 	if err := x.decode(&body, true); err != nil {
 		return nil, err
 	}
-	reason, err := x.reasonOf(body.Reason)
-	if body.AllowDataLoss {
-		if p := x.require(api.RoleAdmin, "allow_data_loss"); p != nil {
-			return nil, p
-		}
-		reason, err = x.requiredReason(body.Reason, "allow_data_loss")
-	}
+	reason, err := x.lossReason(body.Reason, body.AllowDataLoss)
 	if err != nil {
 		return nil, err
 	}

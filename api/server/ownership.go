@@ -27,12 +27,9 @@ func (s *Server) addOwnershipRoute() {
 
 func (s *Server) postOwnership(ctx context.Context, in *ownershipAsk) (*api.Ownership, error) {
 	x := exchangeOf(ctx)
-	id, err := nodeID("id", in.ID)
+	id, err := s.thisNode(x, in.ID)
 	if err != nil {
 		return nil, err
-	}
-	if id != s.cfg.Leadership.Status().Node {
-		return nil, s.wrongNode(x, id)
 	}
 	if s.cfg.Program == nil {
 		return nil, api.NewProblem(api.Forbidden, "node %s runs no program that could own chains: start the agent with --service", id)

@@ -224,13 +224,7 @@ func (s *Server) grantChain(ctx context.Context, in *chainWrite) (*api.Chain, er
 			return nil, err
 		}
 	}
-	reason, err := x.reasonOf(body.Reason)
-	if body.AllowDataLoss {
-		if p := x.require(api.RoleAdmin, "allow_data_loss"); p != nil {
-			return nil, p
-		}
-		reason, err = x.requiredReason(body.Reason, "allow_data_loss")
-	}
+	reason, err := x.lossReason(body.Reason, body.AllowDataLoss)
 	if err != nil {
 		return nil, err
 	}

@@ -66,6 +66,15 @@ func (o oldRunner) Report(ctx context.Context, r placement.Report, _ time.Durati
 	return o.s.propose(ctx, "report", (*fsm.Report)(&r))
 }
 
+// thisNode returns the id in the path of a request that only the node itself can answer.
+func (s *Server) thisNode(x *exchange, text string) (placement.NodeID, error) {
+	id, err := nodeID("id", text)
+	if err == nil && id != s.cfg.Leadership.Status().Node {
+		err = s.wrongNode(x, id)
+	}
+	return id, err
+}
+
 // wrongNode returns an error with the address of the node to ask.
 func (s *Server) wrongNode(x *exchange, id placement.NodeID) error {
 	v, err := s.own(x)

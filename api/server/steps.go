@@ -28,12 +28,9 @@ func (s *Server) addStepsRoute() {
 
 func (s *Server) postSteps(ctx context.Context, in *IDParam) (*api.Steps, error) {
 	x := exchangeOf(ctx)
-	id, err := nodeID("id", in.ID)
+	id, err := s.thisNode(x, in.ID)
 	if err != nil {
 		return nil, err
-	}
-	if id != s.cfg.Leadership.Status().Node {
-		return nil, s.wrongNode(x, id)
 	}
 	if s.cfg.Adapter == nil {
 		return nil, api.NewProblem(api.Forbidden, "node %s runs no adapter: start the agent with --adapter", id)

@@ -31,6 +31,17 @@ func (x *exchange) requiredReason(body api.NullString, act string) (string, erro
 	return reason, err
 }
 
+// lossReason is reasonOf for operations with allow_data_loss, which requires a reason and the role admin.
+func (x *exchange) lossReason(body api.NullString, allowLoss bool) (string, error) {
+	if !allowLoss {
+		return x.reasonOf(body)
+	}
+	if p := x.require(api.RoleAdmin, "allow_data_loss"); p != nil {
+		return "", p
+	}
+	return x.requiredReason(body, "allow_data_loss")
+}
+
 // propose commits an operation with the request's idempotency key. A refusal is an error.
 func (s *Server) propose(ctx context.Context, reason string, body fsm.Body) (fsm.Result, error) {
 	r, err := s.submit(ctx, reason, exchangeOf(ctx).request, body)

@@ -233,6 +233,7 @@ fuzz: ## run each fuzz target for FUZZTIME (default 10s)
 
 browser: build ## test the web page in Chromium; PICTURES=dir keeps pictures of it
 	@$(call needs,chromium)
+	@$(call needs,redis-server)
 	@mkdir -p $(or $(PICTURES),bin)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_PICTURES=$(abspath $(PICTURES)) $(GO) test -C e2e/browser -tags browser -count=1 -timeout 15m .
 

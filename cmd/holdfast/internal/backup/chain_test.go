@@ -158,3 +158,24 @@ func TestRestoreChainFails(t *testing.T) {
 		w.want("deleted", "saved deleted")
 	})
 }
+
+// A backup has no data of a chain with acks, and acks never change. So no chain is put back that had them
+// then, or has them now.
+func TestRestoreChainWithAcks(t *testing.T) {
+	t.Parallel()
+	run(t, t.TempDir(), testcluster.Options{}, func(w *world) {
+		w.create("now", "saved", api.Spec{})
+		w.spec("then", api.Spec{Acks: new(1)})
+		w.save()
+		w.delete("now")
+		w.spec("now", api.Spec{Acks: new(1)})
+		for id, words := range map[string]string{"then": "with the tools of its software", "now": "has acks now"} {
+			before := w.chain(id).Generation
+			_, err := backup.RestoreChain(w.t.Context(), w.api, w.dir, id, w.confirmed())
+			wantError(w.t, err, words)
+			if w.chain(id).Generation != before {
+				w.t.Errorf("chain %s has changed", id)
+			}
+		}
+	})
+}

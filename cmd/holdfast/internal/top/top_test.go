@@ -167,6 +167,20 @@ func whyState(ask Ask) *State {
 	return s
 }
 
+// replicasState returns a cluster in which chain-03 has acks, and takes no writes.
+func replicasState() *State {
+	s := whyState(Ask{Chain: "chain-03", Why: true})
+	s.Answer.Why.Replication = &api.Replication{
+		NoWrites: "a write needs 1 replica, and 0 can confirm it: n4 lags by 7s",
+		Copies: []api.CopyStand{
+			{Node: "n2", Role: "primary", Member: true, Position: &api.Position{Token: 42, Offset: 900}},
+			{Node: "n4", Role: "replica", Member: true, Position: &api.Position{Token: 42, Offset: 860}, Trouble: "lags by 7s"},
+			{Node: "n5", Role: "sealed", Trouble: "has lost its data"},
+		},
+	}
+	return s
+}
+
 func movingState() *State {
 	s := repairState()
 	s.Overview.Status.MovesOpen = 9
@@ -201,6 +215,7 @@ func TestDraw(t *testing.T) {
 		{"moving", movingState(), View{Width: 100, Height: 30}},
 		{"chain", whyState(Ask{Chain: "chain-03", Why: true}), View{Width: 80, Height: 24, Page: Opened, Chains: true, Chain: "chain-03"}},
 		{"chain-wide", whyState(Ask{Chain: "chain-03", Why: true}), View{Width: 140, Height: 40, Chains: true, Chain: "chain-03"}},
+		{"replicas", replicasState(), View{Width: 80, Height: 24, Page: Opened, Chains: true, Chain: "chain-03"}},
 		{"machine", whyState(Ask{Node: "n1"}), View{Width: 80, Height: 24, Page: Opened, Node: "n1"}},
 		{"find", wellState(28), View{Width: 80, Height: 24, Page: Find, Typed: "1", Match: 2}},
 		{"many-past", wideState(), View{Width: 80, Height: 24, At: noon().Add(-4 * time.Second)}},

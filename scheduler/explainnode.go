@@ -41,6 +41,9 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 	}
 	e = NodeExplanation{Node: node, Open: true}
 	empty := placement.Chain{Spec: &placement.Spec{Desired: 1}}
+	if n.HasAdapter() {
+		empty.Spec.Acks = new(0)
+	}
 	if v := in.View.EligibleTarget(&empty, node); !v.OK() { // so it gets no copy of any chain
 		e.Open, e.Text = false, v.Detail
 	}

@@ -24,11 +24,12 @@ type replicated struct {
 	t     *testing.T
 	said  map[placement.NodeID]*placement.Standing
 	token placement.Token
+	age   time.Duration // of the last log entry, by the leader's clock
 }
 
 // newReplicated returns a cluster in which m1 serves at offset 100, and all replicas have that.
 func newReplicated(t *testing.T, copies, acks int) *replicated {
-	f := &replicated{backend: newBackend(t), t: t, said: map[placement.NodeID]*placement.Standing{}}
+	f := &replicated{backend: newBackend(t), t: t, said: map[placement.NodeID]*placement.Standing{}, age: time.Minute}
 	f.must(&fsm.RaiseLevel{Level: placement.ReplicationLevel})
 	grant := &fsm.GrantPrimary{Chain: "db", Node: "m1", Address: "m1:6379"}
 	for i := range copies {
@@ -64,9 +65,9 @@ func (f *replicated) addMachine(i int) placement.NodeID {
 	return id
 }
 
-// configure makes a server know the standings. Its clock is 10 s past the last log entry.
+// configure makes a server know the standings.
 func (f *replicated) configure(c *Config) {
-	c.LeaderTime = func() placement.Time { return f.m.View().Now.Add(10 * time.Second) }
+	c.LeaderTime = func() placement.Time { return f.m.View().Now.Add(f.age) }
 	c.Standings = func() placement.Standings {
 		return func(_ placement.ChainID, node placement.NodeID) *placement.Standing {
 			if f.said[node] == nil {
@@ -399,5 +400,17 @@ func TestDrainWaitsForReplicas(t *testing.T) {
 	f.must(&fsm.ChangeMembers{Chain: "db", Token: f.token, Revision: f.m.View().Replication("db").Revision, Leave: []placement.NodeID{"m3"}})
 	if n := node(); n.Eligibility != "drained" || n.Drain.Waiting != nil {
 		t.Errorf("the node is %s, with %+v", n.Eligibility, n.Drain)
+	}
+}
+
+// A new chain whose replicas are copying its primary has lost nothing, and says that nobody is let in. Its
+// machines are open for more.
+func TestNewChainIsBeingFilled(t *testing.T) {
+	f := newReplicated(t, 3, 2)
+	f.disconnect("m3")
+	f.age, f.said["m3"].Position, f.said["m1"].Serving = 10*time.Second, nil, false
+	f.says(string(f.chain().Replication.NoWrites), "locked out, also from reading, until 2 replicas", "m3 is being filled")
+	if e := into[api.NodeExplanation](t, ask(t, f, "GET", "/v1/nodes/m2/explain", ""), http.StatusOK); !e.Open {
+		t.Errorf("m2 gets no copies, because %s", e.Text)
 	}
 }

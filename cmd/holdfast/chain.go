@@ -181,6 +181,7 @@ func chainCreateCommand(a *access) *cobra.Command {
 		if c.Spec.Pool != "" {
 			return s.say("created chain %s in pool %s; to see its owner: holdfast chain show %[1]s", c.ID, c.Spec.Pool)
 		}
+		defer s.hintSpare(c)
 		if c.Shortfall != "" {
 			defer s.hint("It will lack copies: %s", c.Shortfall)
 		}

@@ -82,12 +82,28 @@ func (s *session) grantEach(ctx context.Context, chains []string, request api.Gr
 	return nil
 }
 
-// healthWords returns the health of a chain. One that takes no writes is not called healthy.
+// healthWords returns the health of a chain. That it takes no writes matters more than how many copies it
+// has, unless it still waits for its first ones.
 func healthWords(c *api.Chain) string {
-	if r := c.Replication; r != nil && c.Health == "healthy" && (r.NoWrites != "" || c.Vacant != nil) {
+	r := c.Replication
+	if r != nil && (r.NoWrites != "" || c.Vacant != nil) && (c.Health == "healthy" || len(r.Members) > 0) {
 		return "no writes"
 	}
 	return c.Health
+}
+
+// writeOutage says how many chains take no writes, if some of them are counted by the copies that they lack.
+func writeOutage(w io.Writer, s *api.ClusterStatus) {
+	if r := s.Replication; r != nil && r.Sealing.Chains+r.NoWrites.Chains > r.Unwritable {
+		fmt.Fprintf(w, "writes\tnone in %d of %d chains with acks\n", r.Sealing.Chains+r.NoWrites.Chains, r.Chains)
+	}
+}
+
+// hintSpare says if a new chain has too few copies to do without one.
+func (s *session) hintSpare(c *api.Chain) {
+	if acks, desired := c.Spec.Acks, c.Spec.Desired; acks != nil && desired != nil && *acks > 0 && *desired < *acks+2 {
+		s.hint("It takes no writes while one of them is down. To change that: holdfast chain update %s --desired %d", c.ID, *acks+2)
+	}
 }
 
 // writeReplication writes the members of a chain with acks, and whether it takes writes.

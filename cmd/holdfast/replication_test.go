@@ -74,3 +74,25 @@ func TestReplication(t *testing.T) {
 	}
 	golden.Compare(t, *update, "replication.txt", all.String())
 }
+
+// A chain that takes no writes must be shown as such, also if it lacks copies. One that will take none
+// without a copy must be pointed out when it is created.
+func TestOutageOfChainThatLacksCopies(t *testing.T) {
+	answers, chain := exampleAnswers(), withAcks()
+	status, _ := answers["GET /v1/status"].(api.ClusterStatus)
+	chain.Health, chain.Spec.Acks = "under", new(2)
+	status.Replication = &api.ReplicationStatus{Chains: 3, NoWrites: api.Affected{Chains: 1}}
+	answers["GET /v1/chains"], answers["PUT /v1/chains/db"] = api.ChainList{Chains: []api.Chain{chain}}, chain
+	answers["GET /v1/status"] = status
+	cluster := newCluster(t, answers)
+	for line, want := range map[string]string{
+		"chain list":               "no writes",
+		"status":                   "none in 1 of 3 chains with acks",
+		"chain create db --acks 2": "holdfast chain update db --desired 4",
+	} {
+		r := execute(t, cluster.environ(), "", strings.Fields(line)...)
+		if !strings.Contains(r.out+r.err, want) {
+			t.Errorf("holdfast %s lacks %q:\n%s%s", line, want, r.out, r.err)
+		}
+	}
+}

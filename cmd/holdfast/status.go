@@ -122,6 +122,7 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 		{c.Quarantined, "quarantined"},
 		{pooled, "in pools"},
 	}))
+	writeOutage(w, s)
 	if s.Pools != nil {
 		writePoolCounts(w, s.Pools)
 	}

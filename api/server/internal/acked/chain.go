@@ -11,6 +11,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
+// firstFill is how long the first replicas of a chain may take to copy its empty primary.
+const firstFill = 30 * time.Second
+
 // Known is what a node knows besides its state. The zero value is that of a node that does not lead.
 type Known struct {
 	Standings placement.Standings
@@ -111,7 +114,7 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return silent, "does not report its position"
 	case x.standing.Error != "":
 		return failing, "fails its step (" + x.standing.Error + ")"
-	case x.standing.Position == nil && c.filling(x.node):
+	case x.standing.Position == nil && (c.filling(x.node) || c.isNew()):
 		return empty, "is being filled"
 	case x.standing.Position == nil:
 		return empty, "has lost its data"
@@ -137,6 +140,13 @@ func (c *Chain) mayReturn(x *copyState) bool {
 func (c *Chain) filling(node placement.NodeID) bool {
 	h := c.Holder(node)
 	return h != nil && h.Phase == placement.Pulling
+}
+
+// isNew reports whether the chain has just got its first primary. Its first members were complete while
+// they were empty, and their software may replace that.
+func (c *Chain) isNew() bool {
+	first := c.set.From != nil && *c.set.From == placement.Position{}
+	return first && !c.owner.Vacant() && c.known.Now.Sub(c.owner.Since) < firstFill
 }
 
 // Render returns the part of an answer about c that only the leader knows.
@@ -213,6 +223,9 @@ func (c *Chain) WhyNoWrites() string {
 	prompt := primary.PromptReplicas()
 	_, faults := c.replicas(nil)
 	switch {
+	case prompt < c.set.Acks && !primary.Serving:
+		return because(fmt.Sprintf("clients are locked out, also from reading, until %s can confirm a write, and %d can",
+			plural(c.set.Acks, "replica"), prompt), faults)
 	case prompt < c.set.Acks:
 		return because(fmt.Sprintf("a write needs %s, and %d can confirm it", plural(c.set.Acks, "replica"), prompt), faults)
 	case primary.Serving:

@@ -33,7 +33,7 @@ func (c *Chain) Risk(node placement.NodeID) string {
 	case c.set.Doubted:
 		text = because("its members may be outdated", missing)
 	case len(missing) > 0:
-		text = because("it lacks "+plural(len(missing), "seal"), missing)
+		text = because("too few copies have sealed", missing)
 	}
 	if own == nil {
 		text += fmt.Sprintf("; %s has no position, and would lead with whatever data it has: any write may be lost", node)

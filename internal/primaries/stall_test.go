@@ -49,11 +49,11 @@ func TestStalledPrimaryIsReplaced(t *testing.T) {
 // replicas may be in a full sync.
 func TestNewPrimariesGetEverMoreTime(t *testing.T) {
 	w := serving(t, 3, 1)
-	for _, leases := range []time.Duration{3, 6, 12} {
+	for _, leases := range []int{3, 6, 12} {
 		o := w.view().Owner("c")
 		w.seal(100, "n1", "n2", "n3")
 		w.say("c", o.Node, placement.Standing{Position: &placement.Position{Token: o.Token}, Leads: o.Token})
-		if to := w.successorAfter(leases*w.view().LeaseTTL() - 1); to != "" {
+		if to := w.successorAfter(time.Duration(leases)*w.view().LeaseTTL() - 1); to != "" {
 			t.Fatalf("it yields to %s before %d leases have passed", to, leases)
 		}
 		to := w.successorAfter(1)

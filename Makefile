@@ -131,9 +131,13 @@ test: ## run the tests, without the long ones (make sweep has all)
 
 # With -short, tests skip long parts that have no goroutines. By default, the race detector
 # waits a second at the end of each package.
+#
+# -cpu 1: in Go 1.26, all timers of a synctest bubble share one context of the race detector. It
+# crashes when two threads fire timers at once (https://go.dev/issue/78156). The detector looks
+# for missing synchronization, so it also finds races on one thread.
 race: ## run the tests of everything concurrent under the race detector
 	@RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
-		$(GO) test -vet=off -tags $(TAGS) -race -short -p=2 -timeout 25m $(call some,$(RACE_PKGS))
+		$(GO) test -vet=off -tags $(TAGS) -race -short -cpu 1 -p=2 -timeout 25m $(call some,$(RACE_PKGS))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
 	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -vet=off -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))

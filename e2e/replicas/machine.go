@@ -71,6 +71,9 @@ func (m *machine) spawn(log string, args ...string) (*os.Process, error) {
 	defer out.Close()
 	cmd := m.command(context.Background(), args...)
 	cmd.Stdout, cmd.Stderr = out, out
+	// Linux may divide the processors among sessions, and each process of PostgreSQL begins its own. In one
+	// session, the programs of all machines together would get no more than one of those.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ package fsm
 // older builds do not read. Level 6 is [VersionsLevel], level 7 is [placement.GoalsLevel],
 // level 8 is [placement.ConditionsLevel], level 9 is [placement.QuotaLevel], level 10 is
 // [placement.PoolsLevel], level 11 is [placement.ReplicationLevel].
-const Level = 11
+const Level = 12
 
 // newestOperation returns the operation that only a build one level ahead knows.
 func newestOperation(opKind) (operation, bool) { return operation{}, false }

@@ -5,12 +5,12 @@ package fsm
 import "github.com/holdfast-cluster/holdfast/placement"
 
 // Level is one above the released level: this build is for upgrade tests.
-const Level = 12
+const Level = 13
 
 // opNote is far above the numbers of real operations.
 const opNote opKind = 200
 
-// Note is an operation of level 12 that changes nothing.
+// Note is an operation of level 13 that changes nothing.
 type Note struct {
 	Text string `cbor:"1,keyasint"`
 }

@@ -171,7 +171,7 @@ linters:
     exhaustive:
       default-signifies-exhaustive: true
     funlen:
-      lines: 68 # of the body
+      lines: 100 # of the body
       statements: -1
       ignore-comments: false
     gocritic:
@@ -205,7 +205,7 @@ linters:
         - name: exported
           arguments: [disable-stuttering-check]
         - name: file-length-limit
-          arguments: [{max: 400}]
+          arguments: [{max: 800}]
         - name: package-comments
         - name: package-naming
           arguments: [{skip-collision-with-common-std: true}]

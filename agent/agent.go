@@ -112,7 +112,7 @@ func (a *Agent) Owned(chain placement.ChainID) (token placement.Token, ok bool) 
 }
 
 // ReportLoad reports what a chain costs on this node now, so that busy chains are spread
-// (docs/LOAD.md): requests per second, CPU, bytes or anything else, but the same for all chains.
+// (docs/concepts/scoring.md#measured-load): requests per second, CPU, bytes or anything else, but the same for all chains.
 // Call it every few seconds, also when the load is 0. A load that is negative or not a number is
 // ignored.
 func (a *Agent) ReportLoad(chain placement.ChainID, load float64) {
@@ -122,7 +122,7 @@ func (a *Agent) ReportLoad(chain placement.ChainID, load float64) {
 }
 
 // ReportSize reports how many bytes this node's copy of a chain has now, if your service writes it
-// in place (docs/SERVICE.md#copies-that-grow). Call it as often as you like: changes of more than 2 %
+// in place (docs/reference/protocols.md#copies-that-grow). Call it as often as you like: changes of more than 2 %
 // are committed, at most every five seconds. It replaces the size that the Runner lists for the copy.
 // Chains with uploaded content and sizes below 1 are ignored.
 func (a *Agent) ReportSize(chain placement.ChainID, bytes int64) {

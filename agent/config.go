@@ -51,7 +51,7 @@ type Config struct {
 	// chain until it returns or its context ends. Default: the node owns nothing.
 	Own holder.Own
 	// Service is the command line, for /bin/sh, of a program that acts for the chains that
-	// this node owns. The agent starts it, and again when it ends; docs/OWNER-PROTOCOL.md says how it
+	// this node owns. The agent starts it, and again when it ends; docs/reference/protocols.md#owner says how it
 	// learns what it owns. Own must be nil. Only on Linux.
 	Service string
 	// Adapter drives software that replicates itself. The node then holds the chains with acks, and no
@@ -60,7 +60,7 @@ type Config struct {
 	// With acks of 1 or more it cannot confirm a write, because its replicas are sealed.
 	Adapter holder.Adapter
 	// AdapterCommand is the command line, for /bin/sh, of a program that does what Adapter would. The agent
-	// runs it like Service; docs/ADAPTERS.md says how it learns its steps. Only on Linux.
+	// runs it like Service; docs/reference/protocols.md#adapter says how it learns its steps. Only on Linux.
 	AdapterCommand string
 	// Supervisor are the arguments with which this executable calls [supervise.Main] with
 	// two more arguments. Required with Service and AdapterCommand.

@@ -35,8 +35,8 @@ const metricsPage = `# Metrics
 Every node serves these metrics for Prometheus at ` + "`/metrics`" + `, without a token. The standard ones of
 Go programs (` + "`go_*`, `process_*`" + `) are there, too.
 
-[alerts.yaml](../deploy/prometheus/alerts.yaml) has alert rules, and
-[dashboard.json](../deploy/prometheus/dashboard.json) is a dashboard to import into Grafana. Let
+[alerts.yaml](../../deploy/prometheus/alerts.yaml) has alert rules, and
+[dashboard.json](../../deploy/prometheus/dashboard.json) is a dashboard to import into Grafana. Let
 Prometheus scrape the API port of every node:
 
 ` + "```" + `
@@ -58,10 +58,10 @@ holdfast_chains_by_health * on (job, instance) group_left () (holdfast_leader ==
 
 The alert rules do so, too. They drop the label ` + "`instance`" + `, and use all nodes while there is no
 leader, so that an alert outlasts an election. ` + "`HoldfastAllNodesDown`" + ` fires if no node can be
-scraped. ` + "`holdfast_findings`" + ` counts the [findings](FINDINGS.md) of ` + "`holdfast status`" + `.
+scraped. ` + "`holdfast_findings`" + ` counts the [findings](findings.md) of ` + "`holdfast status`" + `.
 
 The leader compares the servers' states about twice a minute, and tells every node the result
-([S28](SAFETY.md#s28)). If they differ, ` + "`holdfast_replicas_differing`" + ` is above 0 on every node, and the
+([S28](../internals/rules.md#s28)). If they differ, ` + "`holdfast_replicas_differing`" + ` is above 0 on every node, and the
 alert ` + "`HoldfastReplicasDiffer`" + ` fires. ` + "`holdfast_state_differs`" + ` is 1 on the nodes that a majority
 contradicts. A node whose ` + "`holdfast_state_comparisons_total`" + ` stands still is not being checked.
 
@@ -71,7 +71,7 @@ contradicts. A node whose ` + "`holdfast_state_comparisons_total`" + ` stands st
 |---|---|---|---|
 `
 
-// docs/METRICS.md must list the metrics of a node, and the alert rules and the dashboard may
+// docs/reference/metrics.md must list the metrics of a node, and the alert rules and the dashboard may
 // name no others.
 func TestMetricsPage(t *testing.T) {
 	var found map[string]*metric
@@ -82,7 +82,7 @@ func TestMetricsPage(t *testing.T) {
 			page += fmt.Sprintf("| %#q | %s | %s | %s |\n", name, m.kind, strings.Join(m.labels, ", "), m.help)
 		}
 	}
-	const path = "../docs/METRICS.md"
+	const path = "../docs/reference/metrics.md"
 	if *update {
 		if err := os.WriteFile(path, []byte(page), 0o644); err != nil {
 			t.Fatal(err)

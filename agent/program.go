@@ -50,7 +50,7 @@ const (
 )
 
 // awaitPrimaries keeps this node's copies running while their chains are vacant, because the next primary may
-// need their seals (docs/REPLICA-RULES.md#r2).
+// need their seals (docs/internals/rules.md#r2).
 func (r *running) awaitPrimaries() {
 	a := r.agent
 	if !a.cfg.hasAdapter() {

@@ -10,7 +10,7 @@ const (
 // Finding is something unusual about the cluster. Programs should rely on its kind, severity, nodes and
 // chain; the texts are whole sentences for people, and may change.
 type Finding struct {
-	Kind     string     `json:"kind"` // see docs/FINDINGS.md; later versions may add some
+	Kind     string     `json:"kind"` // see docs/reference/findings.md; later versions may add some
 	Severity string     `json:"severity"`
 	Title    string     `json:"title"`  // what is the case, in one short sentence
 	Cause    string     `json:"cause"`  // why

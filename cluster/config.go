@@ -21,7 +21,7 @@ import (
 )
 
 // Profile chooses the heartbeat that a node requests. All voters use the longest fixed one, or
-// what the fastest majority measures if that is longer (docs/SAFETY.md#s17).
+// what the fastest majority measures if that is longer (docs/internals/rules.md#s17).
 type Profile string
 
 // Profiles. Auto derives the heartbeat from measured disk, network and processor delays.
@@ -127,7 +127,7 @@ type Config struct {
 	// must leave free. nil = space is never short.
 	Space func() (freeBytes, reserveBytes int64, err error)
 	// CheckContent returns an error if the content volume cannot be written or read. The
-	// node then counts as sick (docs/SAFETY.md#s18). nil = no check.
+	// node then counts as sick (docs/internals/rules.md#s18). nil = no check.
 	CheckContent func() error
 	// Telemetry returns the current measurements of this node; its Coordinate is ignored.
 	// It is called once a second and must not block. The values are smoothed and

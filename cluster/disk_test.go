@@ -203,7 +203,7 @@ func TestHangWhileJoiningEndsNode(t *testing.T) {
 
 // A node that gossips but whose data directory hangs must be suspect at once and sick
 // after sick_after. When the disk works again, it must take three successful probes until
-// the node is alive (docs/SAFETY.md#s18).
+// the node is alive (docs/internals/rules.md#s18).
 func TestSickNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disks := map[string]*brokenDisk{}

@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// echo asks a node, possibly this one, how it fares (docs/SAFETY.md#s33).
+// echo asks a node, possibly this one, how it fares (docs/internals/rules.md#s33).
 func (n *Node) echo(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error) {
 	if instance == n.member.Instance() {
 		return n.answerEcho(ctx, n.member.Identity(), request)

@@ -38,7 +38,7 @@ type (
 	Snapshots = consensus.Snapshots
 	// RestoreOptions says how to restore a snapshot.
 	RestoreOptions = consensus.RestoreOptions
-	// Consistency says how fresh a read must be (docs/SAFETY.md#s21).
+	// Consistency says how fresh a read must be (docs/internals/rules.md#s21).
 	Consistency = consensus.Consistency
 	// Metrics holds the metrics of a node.
 	Metrics = metrics.Metrics

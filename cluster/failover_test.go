@@ -146,7 +146,7 @@ func TestLeaderPartitioned(t *testing.T) {
 }
 
 // A batch from another term must be refused when it is applied, so that the scheduler of
-// a deposed leader has no effect (docs/SAFETY.md#s11).
+// a deposed leader has no effect (docs/internals/rules.md#s11).
 func TestStaleTermRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(1, 1)

@@ -16,7 +16,7 @@ import (
 
 // However leadership is transferred, the next leader must continue from the old one's
 // cluster time. An idle cluster commits no ticks, so the time since the last entry could
-// be lost (docs/SAFETY.md#s13).
+// be lost (docs/internals/rules.md#s13).
 func TestHandOverKeepsClusterTime(t *testing.T) {
 	for name, handOver := range map[string]func(ctx context.Context, old, to *member) error{
 		"term": func(ctx context.Context, old, to *member) error { // used by the voter plan and for heartbeat changes

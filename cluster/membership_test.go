@@ -40,7 +40,7 @@ func TestJoin(t *testing.T) {
 
 // A voter whose disk was wiped and that restarts with the same node id must not be
 // admitted while its old instance may be alive. Its old vote must be removed first, and
-// it must vote again only after it has caught up (docs/SAFETY.md#s14).
+// it must vote again only after it has caught up (docs/internals/rules.md#s14).
 func TestWipedNodeRejoins(t *testing.T) {
 	t.Run("same address", func(t *testing.T) { inBubble(t, wipedNodeRejoins()) })
 	t.Run("another address", func(t *testing.T) {
@@ -81,7 +81,7 @@ func wipedNodeRejoins(change ...func(*Config)) func(*testing.T, *world) {
 
 // A wiped voter must not vote. While its old vote cannot be removed because there is no
 // quorum, it must accept no raft stream, so that it cannot elect a leader that lacks an
-// acknowledged write (docs/SAFETY.md#s14).
+// acknowledged write (docs/internals/rules.md#s14).
 func TestWipedNodeDoesNotVote(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)

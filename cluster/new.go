@@ -162,7 +162,7 @@ func (n *Node) genesis(ctx context.Context) fsm.Op {
 	case <-ctx.Done():
 	}
 	lineage := uuid.New()
-	lineage[6] = lineage[6]&0x0f | 0x80 // version 8 marks a cluster that enforces its quota (docs/SAFETY.md#s34)
+	lineage[6] = lineage[6]&0x0f | 0x80 // version 8 marks a cluster that enforces its quota (docs/internals/rules.md#s34)
 	return fsm.Op{
 		Actor: fsm.NodeActor(n.cfg.Node), Reason: "cluster bootstrapped",
 		Body: &fsm.Genesis{ClusterID: n.member.ClusterID(), Name: n.cfg.Cluster, Lineage: lineage.String()},

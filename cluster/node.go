@@ -197,7 +197,7 @@ func (n *Node) Read(ctx context.Context, c Consistency) (*fsm.View, error) {
 }
 
 // Restore replaces the state of the cluster with a saved snapshot, under a new lineage
-// and a restore guard (docs/SAFETY.md#s5). Only the leader can do this. A snapshot that
+// and a restore guard (docs/internals/rules.md#s5). Only the leader can do this. A snapshot that
 // is damaged, from another cluster or of a newer feature level is rejected and changes
 // nothing. If ctx ends before the result is known, the restore may still happen.
 func (n *Node) Restore(ctx context.Context, saved io.Reader, how RestoreOptions) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Each test of this file provokes one of the situations that docs/OWNERS.md names. The harness
+// Each test of this file provokes one of the situations that docs/concepts/ownership.md names. The harness
 // checks that no chain ever has two owners, and that none stays without one.
 
 // An expiry falls due while renewals wait for the quorum check, and leases become longer meanwhile.

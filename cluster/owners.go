@@ -85,7 +85,7 @@ func (n *Node) Owned(chain placement.ChainID) (token placement.Token, ok bool) {
 }
 
 // Serves is like Owned. For a chain with acks, the copy must also let clients in
-// (docs/REPLICA-RULES.md#r3), and must have confirmed that a moment ago.
+// (docs/internals/rules.md#r3), and must have confirmed that a moment ago.
 func (n *Node) Serves(chain placement.ChainID) (token placement.Token, ok bool) {
 	if token, ok = n.Owned(chain); ok && n.driver != nil && !n.driver.Serves(chain, token) {
 		return 0, false

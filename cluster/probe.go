@@ -29,7 +29,7 @@ func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, e
 }
 
 // answerProbe answers the leader's probe. It checks the holder loop, or the external
-// runner, and writes to the data directory (docs/SAFETY.md#s18). It fails if the probe
+// runner, and writes to the data directory (docs/internals/rules.md#s18). It fails if the probe
 // was meant for another instance or incarnation of this node.
 func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.ProbeRequest) (rpc.ProbeAnswer, error) {
 	own := n.member.Incarnation()

@@ -4,7 +4,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 )
 
-// Comparison is what the comparisons of the servers' states have found (docs/SAFETY.md#s28).
+// Comparison is what the comparisons of the servers' states have found (docs/internals/rules.md#s28).
 type Comparison struct {
 	Index    uint64 // of the last one; 0 = this node knows of none
 	Compared int    // servers that took part in it

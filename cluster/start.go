@@ -129,7 +129,7 @@ func (n *Node) openDir(parts *group) (*datadir.Dir, error) {
 }
 
 // runGossip starts gossip once the node is a member. Before that, it must only send
-// pledge and join calls (docs/SAFETY.md#s15).
+// pledge and join calls (docs/internals/rules.md#s15).
 func (n *Node) runGossip(ctx context.Context) error {
 	select {
 	case <-n.member.Joined():

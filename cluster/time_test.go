@@ -10,7 +10,7 @@ import (
 
 // All nodes are paused together for 10 min while one is down. The leader must resume as
 // leader, cluster time may advance by only 2 s for the pause, and no copy may count as
-// lost before it has been unreachable for the repair delay (docs/SAFETY.md#s13).
+// lost before it has been unreachable for the repair delay (docs/internals/rules.md#s13).
 func TestPauseMakesTimersLonger(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		paused := new(pausedClock)
@@ -43,7 +43,7 @@ func TestPauseMakesTimersLonger(t *testing.T) {
 }
 
 // While a timer runs, cluster time must advance although every leader lives only for 4 s
-// (docs/SAFETY.md#s13).
+// (docs/internals/rules.md#s13).
 func TestTimeGoesOnThroughElections(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)

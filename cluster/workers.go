@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// SyncWorkers sends the leader a batch of requests of workers, once (docs/WORKER-RULES.md#w1). It is
+// SyncWorkers sends the leader a batch of requests of workers, once (docs/internals/rules.md#w1). It is
 // for package agent.
 func (n *Node) SyncWorkers(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
 	switch leader := n.consensus.Leader(); {

@@ -145,7 +145,7 @@ func (p *put) awaitHolders(view *fsm.View, c *placement.Chain, want int) error {
 
 // reachable reports whether content may be sent to a holder. A node in maintenance may stop at
 // any moment, so it takes part only if the chain keeps its floor without it
-// (docs/SAFETY.md#s26).
+// (docs/internals/rules.md#s26).
 func reachable(view *fsm.View, c *placement.Chain, h *placement.Holder) bool {
 	n := view.Node(h.Node)
 	if n.Absent() && c.StopFloor() >= view.Config.WriteCopiesFor(c.Spec) {

@@ -2,7 +2,7 @@
 #
 # The ports have neither TLS nor tokens here (HOLDFAST_INSECURE): whoever reaches a pod may do
 # everything. Mount certificates, gossip keys and tokens from a Secret for more than a trial; see
-# docs/SECURING.md.
+# docs/operate/security.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -3,7 +3,7 @@
 #
 #   kubectl exec holdfast-0 -- holdfast pool create rooms --on-demand
 #
-# If the servers require tokens, store one with the role worker for this pool; see docs/SECURING.md:
+# If the servers require tokens, store one with the role worker for this pool; see docs/operate/security.md:
 #
 #   kubectl create secret generic rooms-worker --from-file=token=FILE
 apiVersion: apps/v1

@@ -145,10 +145,10 @@ func (o *sqlOwner) signal(s syscall.Signal) {
 	}
 }
 
-// recipe returns the block of SQL in docs/FENCING.md whose comment begins with these words.
+// recipe returns the block of SQL in docs/concepts/ownership.md#fencing whose comment begins with these words.
 func recipe(t *testing.T, words string) string {
 	t.Helper()
-	doc, err := os.ReadFile("../docs/FENCING.md")
+	doc, err := os.ReadFile("../docs/concepts/ownership.md")
 	found := regexp.MustCompile("(?s)```sql\n(-- PostgreSQL: " + words + ".*?)```").FindSubmatch(doc)
 	if err != nil || found == nil {
 		t.Fatalf("no SQL for %q: %v", words, err)
@@ -156,7 +156,7 @@ func recipe(t *testing.T, words string) string {
 	return string(found[1])
 }
 
-// TestSQLRecipe runs the SQL of docs/FENCING.md on PostgreSQL. Wherever an owner is stopped by
+// TestSQLRecipe runs the SQL of docs/concepts/ownership.md#fencing on PostgreSQL. Wherever an owner is stopped by
 // SIGSTOP, the next one acquires the tenant and writes, and the earlier one commits nothing.
 func TestSQLRecipe(t *testing.T) {
 	p := startPostgres(t)

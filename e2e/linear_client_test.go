@@ -247,7 +247,7 @@ func (u *user) twice(r *request) {
 }
 
 // compareAnswers reports two different answers to a write with the same key, which
-// docs/SAFETY.md#s20 excludes.
+// docs/internals/rules.md#s20 excludes.
 func (u *user) compareAnswers(a, b *request) {
 	final := func(o lincheck.Outcome) bool { return o == lincheck.OK || o == lincheck.Refused }
 	x, y := &a.op, &b.op

@@ -30,7 +30,7 @@ const linearClients = 10
 
 // TestLinear: ten clients write, compare-and-set, delete and read a few chains through all
 // nodes, at every consistency level and with retries, while nodes are killed, suspended or
-// cut off. No answer may contradict docs/SAFETY.md#s20 or #s21. At the end, all nodes have
+// cut off. No answer may contradict docs/internals/rules.md#s20 or #s21. At the end, all nodes have
 // the same state and all acknowledged content.
 //
 // `make linear` sets these variables: HOLDFAST_LINEAR is the duration of a run, and

@@ -78,7 +78,7 @@ func (m *machines) lastEntry(i int) lastEntry {
 	return lastEntry{i, term, index, found[1]}
 }
 
-// TestQuorumLost follows RUNBOOKS.md after three of five voters are lost: stop the
+// TestQuorumLost follows docs/operate/runbooks.md after three of five voters are lost: stop the
 // survivors, continue with the one that has the newest log, let the other one rejoin,
 // remove the dead nodes, and add a new one. All acknowledged content can be read, and the
 // chains are repaired. When the three lost nodes, a majority of the old configuration,

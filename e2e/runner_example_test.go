@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// runnerExample is the program that docs/SERVICE.md describes.
+// runnerExample is the program that docs/reference/protocols.md#runner describes.
 const runnerExample = "../examples/runner/runner.py"
 
 // TestRunnerExample: the example service keeps the copies that its nodes are assigned. A

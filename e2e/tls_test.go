@@ -235,7 +235,7 @@ func (m *machines) writers() (stop func() []string) {
 
 // TestRotateEverything: while clients write, the certificates of all nodes are replaced by
 // new ones of the same authority, then by those of another authority, step by step as in
-// docs/SECURING.md, and so are the gossip keys. After each change a node is killed and
+// docs/operate/security.md, and so are the gossip keys. After each change a node is killed and
 // rejoins. No write fails, no acknowledged write is lost, and the nodes can always read
 // each other's gossip. Afterwards the old certificates are refused.
 func TestRotateEverything(t *testing.T) {

@@ -159,7 +159,7 @@ func (t *tx) genesis(b *Genesis) Result {
 }
 
 // touchConfig advances the generation of the configuration, which also covers the freeze.
-// Decisions made before it become stale (docs/SAFETY.md#s11).
+// Decisions made before it become stale (docs/internals/rules.md#s11).
 func (s *state) touchConfig() {
 	s.configGen = placement.Generation(s.nextRevision())
 	s.changed(Change{Revision: placement.Revision(s.configGen), Kind: ChangeConfig})

@@ -7,7 +7,7 @@ import (
 )
 
 // A snapshot has no contents, so a restore cannot take the disks back. This file carries over what
-// the present state knows of them, and of what has happened (docs/SAFETY.md#s5).
+// the present state knows of them, and of what has happened (docs/internals/rules.md#s5).
 
 // origin says where a restored state comes from.
 type origin int

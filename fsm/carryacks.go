@@ -7,7 +7,7 @@ import (
 )
 
 // A snapshot cannot take back what the software of a chain with acks has written, nor which copies have
-// it. This file keeps such chains safe through a restore (docs/REPLICA-RULES.md#r7).
+// it. This file keeps such chains safe through a restore (docs/internals/rules.md#r7).
 
 // outlastsRestore reports whether a restore leaves the present chain is, which may be nil, as it is: it has
 // acks, or has replaced a chain with acks, and the saved state does not know its data.

@@ -15,7 +15,7 @@ import (
 const (
 	BatchBytesMax = 512 << 10
 	BatchOpsMax   = 512
-	ItemsMax      = 4096 // per PutChains (docs/SAFETY.md#s20)
+	ItemsMax      = 4096 // per PutChains (docs/internals/rules.md#s20)
 	ActorMax      = 128
 	ReasonMax     = 1024
 	KeyMax        = 192

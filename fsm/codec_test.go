@@ -25,7 +25,7 @@ func entry(t *testing.T, payload any) []byte {
 }
 
 // An entry that this build does not understand must stop it before anything changes
-// (docs/SAFETY.md#s19). The test applies damaged entries and entries of newer builds, and
+// (docs/internals/rules.md#s19). The test applies damaged entries and entries of newer builds, and
 // compares the state before and after.
 func TestEntriesAreReadStrictly(t *testing.T) {
 	type m = map[any]any

@@ -3,7 +3,7 @@ package fsm
 import "github.com/holdfast-cluster/holdfast/placement"
 
 // commitContent makes stored bytes the current content if enough disks have them
-// (docs/SAFETY.md#s3).
+// (docs/internals/rules.md#s3).
 func (t *tx) commitContent(b *CommitContent) Result { return t.commitOrRefuse(b, false) }
 
 // commitOrRefuse is commitContent. With keep, the replaced content stays on disk for a while.
@@ -47,7 +47,7 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 	if want := t.config.WriteCopiesFor(c.Spec); len(stored) < want {
 		return refuse(placement.TooFewHolders, "%d of the %d disks that have the bytes still hold chain %s; %d must", len(stored), len(b.Holders), b.Chain, want)
 	}
-	// Nodes in maintenance may stop at any moment (docs/SAFETY.md#s26).
+	// Nodes in maintenance may stop at any moment (docs/internals/rules.md#s26).
 	absent := 0
 	for _, node := range stored {
 		if t.node(node).Absent() {
@@ -80,7 +80,7 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 }
 
 // awaitContent marks a chain without live copies as waiting for new content from a client:
-// its holders then need no source (docs/SAFETY.md#s3). A new chain with a waiting client
+// its holders then need no source (docs/internals/rules.md#s3). A new chain with a waiting client
 // gets its copies before other chains.
 func (t *tx) awaitContent(b *AwaitContent) Result {
 	old := t.chain(b.Chain)
@@ -118,14 +118,14 @@ func (t *tx) storedBy(c *placement.Chain, copies []StoredCopy) []placement.NodeI
 }
 
 // refresh makes every other holder pull the new content, outside the budgets. Lost holders
-// pull only once they are back (docs/SAFETY.md#s3).
+// pull only once they are back (docs/internals/rules.md#s3).
 func (t *tx) refresh(c *placement.Chain, stored []placement.NodeID) {
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		switch {
 		case h.Phase == placement.Dropping || h.Lost || contains(stored, h.Node):
 		case t.guard != nil && t.level >= 2 && h.Phase == placement.Ready:
-			h.Unconfirmed, h.Since = true, t.now // nothing is pulled under a restore guard (docs/SAFETY.md#s5); the node's inventory decides later
+			h.Unconfirmed, h.Since = true, t.now // nothing is pulled under a restore guard (docs/internals/rules.md#s5); the node's inventory decides later
 		default:
 			t.pullAgain(c, h)
 		}

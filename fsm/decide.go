@@ -128,7 +128,7 @@ func (t *tx) addMove(c *placement.Chain, d placement.Decision, m placement.Move)
 	c.Moves = append(c.Moves, m)
 }
 
-// openMove opens a move with a victim and starts the cooldown (docs/SAFETY.md#s7, #s9).
+// openMove opens a move with a victim and starts the cooldown (docs/internals/rules.md#s7, #s9).
 func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdict {
 	v := t.live()
 	if verdict := v.MayMove(c, &d); !verdict.OK() {

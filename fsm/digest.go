@@ -11,7 +11,7 @@ import (
 const DigestFormat = 1
 
 // Digest returns a checksum of the state that is the same on every server that has applied the
-// same entries, whichever builds applied them (docs/SAFETY.md#s28). It is the checksum of a
+// same entries, whichever builds applied them (docs/internals/rules.md#s28). It is the checksum of a
 // snapshot without explanations, so it covers whatever a snapshot has, and costs as much.
 func (v *View) Digest() ([sha256.Size]byte, error) {
 	var end tail

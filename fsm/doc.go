@@ -13,6 +13,6 @@
 // codec.
 //
 // The package is pure: it has no clock, and cluster time arrives in the entries
-// (docs/SAFETY.md#s13). Apply and Restore must not be called concurrently. All other
+// (docs/internals/rules.md#s13). Apply and Restore must not be called concurrently. All other
 // methods may be called from any goroutine.
 package fsm

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A node flaps (docs/SAFETY.md#s18) if it fails flapsMax times within flapWindow of cluster
+// A node flaps (docs/internals/rules.md#s18) if it fails flapsMax times within flapWindow of cluster
 // time.
 const (
 	flapsMax   = 5

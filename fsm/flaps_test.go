@@ -24,7 +24,7 @@ func (r *rig) eligibility(n placement.NodeID, want placement.Eligibility, when s
 	}
 }
 
-// A node that fails five times within ten minutes is quarantined (docs/SAFETY.md#s18). It
+// A node that fails five times within ten minutes is quarantined (docs/internals/rules.md#s18). It
 // keeps its copies but gets no new ones until it has been alive for ten minutes. A snapshot
 // keeps this state.
 func TestFlappingNodeIsQuarantined(t *testing.T) {

@@ -4,7 +4,7 @@ import "github.com/holdfast-cluster/holdfast/placement"
 
 // A chain without content is written by the user's service, so its copies grow and shrink in
 // place. From level 7 on they count with the size that their nodes last reported
-// (docs/SAFETY.md#s10).
+// (docs/internals/rules.md#s10).
 
 // resizes reports whether a ready item of the holder's epoch gives h a new size. A size of 0 does
 // not: a runner that knows no sizes leaves the field out.

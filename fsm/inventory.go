@@ -8,7 +8,7 @@ import (
 
 // inventory processes a node's inventory, or a part of it. It confirms the copies that the
 // state lists, removes missing ones, and returns a verdict for the others
-// (docs/SAFETY.md#s1).
+// (docs/internals/rules.md#s1).
 func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyAnswer {
 	held = t.survey(b, held)
 	byChain := make(map[placement.ChainID][]*placement.ReportItem, len(held))
@@ -88,7 +88,7 @@ func (t *tx) confirmListed(b *placement.Report, old *placement.Chain, held []*pl
 		t.confirm(c, h, 0) // the node does not list empty copies
 	case h.Phase == placement.Ready && same != nil && old.Revision <= b.Revision:
 		if t.guard != nil && t.level >= 2 {
-			return // nothing is pulled under a restore guard (docs/SAFETY.md#s5)
+			return // nothing is pulled under a restore guard (docs/internals/rules.md#s5)
 		}
 		t.pullAgain(c, h) // it has an older version of the content
 	case old.Revision > b.Revision:
@@ -109,7 +109,7 @@ func (t *tx) markInventoried(id placement.NodeID) {
 }
 
 // dropFromGuard removes a node from those that the restore guard waits for
-// (docs/SAFETY.md#s5).
+// (docs/internals/rules.md#s5).
 func (t *tx) dropFromGuard(id placement.NodeID) {
 	if t.guard == nil || !contains(t.guard, id) {
 		return

@@ -7,7 +7,7 @@ import (
 )
 
 // A content that was deleted or replaced on purpose stays on its disks for Config.DeleteGrace,
-// so that the step can be undone (docs/SAFETY.md#s29). Only the built-in store keeps versions.
+// so that the step can be undone (docs/internals/rules.md#s29). Only the built-in store keeps versions.
 
 // UndeleteChain brings back a deleted chain with its spec and content. Level 6.
 type UndeleteChain struct {

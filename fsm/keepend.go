@@ -7,7 +7,7 @@ import (
 )
 
 // A kept version ends without an operator's order when its copies are gone, its time is over, or its
-// room is needed (docs/SAFETY.md#s29).
+// room is needed (docs/internals/rules.md#s29).
 
 // forgetVersionsOn forgets the kept copies on a node that is removed.
 func (s *state) forgetVersionsOn(node placement.NodeID) {

@@ -2,7 +2,7 @@
 
 package fsm
 
-// Level is the highest feature level that this build supports (docs/SAFETY.md#s19). What a
+// Level is the highest feature level that this build supports (docs/internals/rules.md#s19). What a
 // new level adds is defined in this file, so that a test build with the tag nextlevel can
 // be one level ahead.
 //

@@ -53,14 +53,14 @@ func copyOf(s UnlistedCopy) placement.Discard {
 }
 
 // judge returns the verdict on a copy on node that the state does not list
-// (docs/SAFETY.md#s1). A node that may not keep the copy leaves it unlisted until it is
+// (docs/internals/rules.md#s1). A node that may not keep the copy leaves it unlisted until it is
 // superfluous, unless no copy is live. Otherwise the copy would be adopted and cancelled
 // forever.
 func (t *tx) judge(c *placement.Chain, node placement.NodeID, item *placement.ReportItem) CopyVerdict {
 	tomb, deleted := t.tombstones.Get(item.Chain)
 	switch {
 	case t.guard != nil && (c != nil || deleted):
-		return CopyWait // nothing is discarded under a restore guard (docs/SAFETY.md#s5)
+		return CopyWait // nothing is discarded under a restore guard (docs/internals/rules.md#s5)
 	case deleted && item.Epoch <= tomb.Epoch:
 		return CopyDiscard
 	case c == nil:

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// SetLoads commits the measured loads of chains (docs/LOAD.md). Only the leader sends it. The
+// SetLoads commits the measured loads of chains (docs/concepts/scoring.md#measured-load). Only the leader sends it. The
 // result has a code for each chain. Level 4.
 type SetLoads struct {
 	Chains []placement.ChainID `cbor:"1,keyasint"` // at most ItemsMax

@@ -169,11 +169,11 @@ func (v *View) Tombstone(id placement.ChainID) (Tombstone, bool) { return v.tomb
 func (v *View) TombstoneCount() int { return v.tombstones.Len() }
 
 // Answered reports whether the answer to the request with that key is remembered, so that the
-// request can be repeated (docs/SAFETY.md#s20).
+// request can be repeated (docs/internals/rules.md#s20).
 func (v *View) Answered(key string) bool {
 	_, ok := v.requests.Get(key)
 	return ok
 }
 
-// RequestCount returns the number of remembered answers (docs/SAFETY.md#s20).
+// RequestCount returns the number of remembered answers (docs/internals/rules.md#s20).
 func (v *View) RequestCount() int { return v.requests.Len() }

@@ -7,7 +7,7 @@ import (
 )
 
 // StartMaintenance begins a planned absence of a node, or sets a new end for it. It is refused
-// if the node may not stop (docs/SAFETY.md#s26). Op.Reason says why it stops. Level 3.
+// if the node may not stop (docs/internals/rules.md#s26). Op.Reason says why it stops. Level 3.
 type StartMaintenance struct {
 	Node   placement.NodeID   `cbor:"1,keyasint"`
 	For    time.Duration      `cbor:"2,keyasint"`
@@ -76,7 +76,7 @@ func (s *state) absenceOver(n *placement.Node) bool {
 
 // endAbsence ends the planned absence of a node. If it is still out of reach, it counts from
 // now on like a node that has just failed: its copies are lost after the repair delay, and
-// repair pauses if there are many such nodes (docs/SAFETY.md#s12).
+// repair pauses if there are many such nodes (docs/internals/rules.md#s12).
 func (s *state) endAbsence(old *placement.Node) {
 	n := *old
 	n.Absence = nil

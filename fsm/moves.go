@@ -34,7 +34,7 @@ func end(kind placement.Kind, c *placement.Chain, m *placement.Move, name placem
 	}
 }
 
-// targetReady continues a move whose target has its copy (docs/SAFETY.md#s8). A repair or
+// targetReady continues a move whose target has its copy (docs/internals/rules.md#s8). A repair or
 // evict-first move is complete. A place-first move drops its victim if that is safe, and
 // waits otherwise.
 func (t *tx) targetReady(c *placement.Chain, m *placement.Move) {
@@ -52,7 +52,7 @@ func (t *tx) targetReady(c *placement.Chain, m *placement.Move) {
 }
 
 // complete drops the victim of a move whose target is ready and restarts the cooldown
-// (docs/SAFETY.md#s9). The move stays open until the victim is gone.
+// (docs/internals/rules.md#s9). The move stays open until the victim is gone.
 func (t *tx) complete(c *placement.Chain, m *placement.Move) {
 	t.record(c, end(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
 	m.Phase, m.Deadline = placement.MoveDropping, placement.Never
@@ -71,7 +71,7 @@ func (t *tx) beginDrop(c *placement.Chain, node placement.NodeID) {
 	h.Phase, h.Since, h.Lost = placement.Dropping, t.now, false
 }
 
-// stamp starts the cooldown for a move with a victim (docs/SAFETY.md#s9). Balance also bans
+// stamp starts the cooldown for a move with a victim (docs/internals/rules.md#s9). Balance also bans
 // the chain from returning to the node it leaves; any other move lifts such bans.
 func (t *tx) stamp(c *placement.Chain, cause placement.Cause, from, to placement.NodeID) {
 	c.LastRebalance = t.now
@@ -90,7 +90,7 @@ func (t *tx) stamp(c *placement.Chain, cause placement.Cause, from, to placement
 // evict-first move: a few passes of the scheduler.
 const victimBackoff = 5 * time.Second
 
-// callOff cancels a move (docs/SAFETY.md#s8). It removes a target that is not ready and
+// callOff cancels a move (docs/internals/rules.md#s8). It removes a target that is not ready and
 // keeps a ready one. The cooldown continues.
 func (t *tx) callOff(c *placement.Chain, m *placement.Move, name placement.ReasonName, detail string) {
 	t.record(c, end(placement.KindCallOff, c, m, name, detail), placement.Accepted)
@@ -99,7 +99,7 @@ func (t *tx) callOff(c *placement.Chain, m *placement.Move, name placement.Reaso
 	unready := h != nil && h.Phase == placement.Pulling && h.Epoch == m.ToEpoch
 	if m.Mode == placement.EvictFirst && c.Holder(m.From) == nil && t.level >= 2 {
 		// The victim is already gone and should be the last to get the copy back
-		// (docs/SAFETY.md#s8).
+		// (docs/internals/rules.md#s8).
 		c.Backoffs = append(withoutBackoff(c.Backoffs, m.From), placement.Backoff{Node: m.From, Until: t.now.Add(victimBackoff)})
 	}
 	removeMove(c, m.ID)
@@ -111,7 +111,7 @@ func (t *tx) callOff(c *placement.Chain, m *placement.Move, name placement.Reaso
 
 // loseCopy marks the copy on node lost. If the node was pulling, its move is cancelled. If
 // a copy is now missing, an open balance move becomes a repair, and its victim stays
-// (docs/SAFETY.md#s7, #s8).
+// (docs/internals/rules.md#s7, #s8).
 func (t *tx) loseCopy(c *placement.Chain, node placement.NodeID) {
 	h := c.Holder(node)
 	switch h.Phase {
@@ -157,7 +157,7 @@ func (t *tx) forgetHolder(c *placement.Chain, node placement.NodeID, name placem
 
 // copyMissing adjusts the open rebalance after the copy on node is gone. If that was the
 // victim, or copies are missing during a balance move, the move continues as a repair
-// without a victim, unless victim and target must not both stay (docs/SAFETY.md#s32).
+// without a victim, unless victim and target must not both stay (docs/internals/rules.md#s32).
 func (t *tx) copyMissing(c *placement.Chain, node placement.NodeID) {
 	m := c.Rebalance()
 	if m == nil || m.Mode == placement.EvictFirst || m.Phase == placement.MoveDropping {

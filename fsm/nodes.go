@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// announce issues a new incarnation to a process (docs/SAFETY.md#s2) and binds the node id
-// to the data directory's instance (docs/SAFETY.md#s14).
+// announce issues a new incarnation to a process (docs/internals/rules.md#s2) and binds the node id
+// to the data directory's instance (docs/internals/rules.md#s14).
 func (t *tx) announce(b *Announce) Result {
 	if _, err := placement.ParseNodeID(string(b.Node)); err != nil {
 		return refuse(placement.Invalid, "%v", err)
@@ -168,7 +168,7 @@ func (t *tx) observe(b *Observe) Result {
 }
 
 // markCopiesLost marks copies lost that have been unreachable or unconfirmed for the
-// chain's repair delay (docs/SAFETY.md#s1, #s2).
+// chain's repair delay (docs/internals/rules.md#s1, #s2).
 func (t *tx) markCopiesLost(b *MarkCopiesLost) Result {
 	n := t.node(b.Node)
 	if n == nil {

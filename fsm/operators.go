@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// setEligibility cordons, uncordons, drains, or quarantines a node (docs/SAFETY.md#s18), or
+// setEligibility cordons, uncordons, drains, or quarantines a node (docs/internals/rules.md#s18), or
 // puts it into maintenance.
 func (t *tx) setEligibility(b *SetEligibility) Result {
 	old := t.node(b.Node)
@@ -143,7 +143,7 @@ func (b *PutChain) keep(spec, old *placement.Spec) {
 	}
 }
 
-// toAdopt returns the copies that a chain adopts with its new spec (docs/SAFETY.md#s1). A
+// toAdopt returns the copies that a chain adopts with its new spec (docs/internals/rules.md#s1). A
 // new chain adopts existing copies. A chain that has lost all copies adopts the one on the
 // node that the operator names.
 func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([]UnlistedCopy, placement.Verdict) {
@@ -189,7 +189,7 @@ func (t *tx) putSpecs(b *PutChains) Result {
 }
 
 // deleteChain deletes a chain and the copies that are not kept for an undelete
-// (docs/SAFETY.md#s29). It leaves a tombstone for copies that come back later (docs/SAFETY.md#s1).
+// (docs/internals/rules.md#s29). It leaves a tombstone for copies that come back later (docs/internals/rules.md#s1).
 func (t *tx) deleteChain(b *DeleteChain) Result { return t.endChain(b, false) }
 
 // endChain is deleteChain. With purge, no version of the chain stays.

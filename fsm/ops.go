@@ -9,8 +9,8 @@ import (
 // Batch is one log entry: operations that are applied in order, each with its own result. A
 // batch without operations is a tick, which only advances cluster time.
 type Batch struct {
-	Level    int            // feature level it was written at (docs/SAFETY.md#s19)
-	Now      placement.Time // cluster time by the leader's clock; Apply never goes back (docs/SAFETY.md#s13)
+	Level    int            // feature level it was written at (docs/internals/rules.md#s19)
+	Now      placement.Time // cluster time by the leader's clock; Apply never goes back (docs/internals/rules.md#s13)
 	Wall     time.Time      // wall clock for display, in milliseconds
 	Term     uint64         // raft term of the view that the scheduler used; 0 = not from the scheduler
 	ConfigAt placement.Generation
@@ -26,7 +26,7 @@ type Op struct {
 }
 
 // Request identifies a client's write, so that a retry is applied once and gets the first
-// answer (docs/SAFETY.md#s20).
+// answer (docs/internals/rules.md#s20).
 type Request struct {
 	Key  string // at most KeyMax bytes; "" = none
 	Hash []byte // SHA-256 of method, path and body
@@ -46,7 +46,7 @@ type Genesis struct {
 }
 
 // Announce says that a process of a node has started. The result contains the node's new
-// incarnation; its copies are unconfirmed until its inventory arrives (docs/SAFETY.md#s2).
+// incarnation; its copies are unconfirmed until its inventory arrives (docs/internals/rules.md#s2).
 // Announcing the same Process again only updates the node's description.
 type Announce struct {
 	Node          placement.NodeID `cbor:"1,keyasint"`
@@ -83,7 +83,7 @@ type Observe struct {
 
 // MarkCopiesLost marks copies of a node as lost if they have been unreachable or
 // unconfirmed for their chain's repair delay. The leader proposes it only on evidence of
-// its own (docs/SAFETY.md#s13).
+// its own (docs/internals/rules.md#s13).
 type MarkCopiesLost struct {
 	Node        placement.NodeID      `cbor:"1,keyasint"`
 	Incarnation placement.Incarnation `cbor:"2,keyasint"`
@@ -172,7 +172,7 @@ type Thaw struct{}
 // ResumeRepair ends a repair pause.
 type ResumeRepair struct{}
 
-// SetHeartbeat sets the heartbeat of all voters (docs/SAFETY.md#s17). Op.Reason says why.
+// SetHeartbeat sets the heartbeat of all voters (docs/internals/rules.md#s17). Op.Reason says why.
 type SetHeartbeat struct {
 	Timeout time.Duration `cbor:"1,keyasint"`
 }
@@ -185,7 +185,7 @@ type Force struct {
 }
 
 // CommitContent makes bytes that the named holders have stored the current content of a
-// chain (docs/SAFETY.md#s3).
+// chain (docs/internals/rules.md#s3).
 type CommitContent struct {
 	Chain   placement.ChainID  `cbor:"1,keyasint"`
 	Base    placement.Revision `cbor:"2,keyasint,omitempty"` // the version it replaces, 0 = none
@@ -218,12 +218,12 @@ type StoredCopy struct {
 	Epoch       placement.Epoch       `cbor:"3,keyasint"`
 }
 
-// RaiseLevel raises the feature level (docs/SAFETY.md#s19).
+// RaiseLevel raises the feature level (docs/internals/rules.md#s19).
 type RaiseLevel struct {
 	Level int `cbor:"1,keyasint"`
 }
 
-// ReleaseGuard ends the guard that a restore set (docs/SAFETY.md#s5).
+// ReleaseGuard ends the guard that a restore set (docs/internals/rules.md#s5).
 type ReleaseGuard struct{}
 
 // PurgeOrphan lets a node delete a copy of a chain that the state does not know.
@@ -248,7 +248,7 @@ type Result struct {
 // OK reports whether the operation was accepted.
 func (r Result) OK() bool { return r.Code == placement.Accepted }
 
-// CopyVerdict is the verdict on a copy that the state does not list (docs/SAFETY.md#s1).
+// CopyVerdict is the verdict on a copy that the state does not list (docs/internals/rules.md#s1).
 type CopyVerdict string
 
 // Verdicts on unlisted copies. An orphan belongs to a chain that the state does not know;

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The operations of this file change owners. All are of level 4. docs/OWNERS.md has the
+// The operations of this file change owners. All are of level 4. docs/internals/rules.md#owners has the
 // rules.
 
 // GrantOwners makes a process the owner of vacant chains. The result has a code for each.
@@ -277,7 +277,7 @@ func (t *tx) endLease(node placement.NodeID, process placement.Incarnation, why 
 }
 
 // free ends the present ownership of a chain. If a successor was chosen and can own the
-// chain, it becomes the owner at once, unless the chain has acks (docs/REPLICA-RULES.md#r5).
+// chain, it becomes the owner at once, unless the chain has acks (docs/internals/rules.md#r5).
 func (t *tx) free(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) {
 	vacant, next := t.vacate(o, kind, why, failed), t.node(o.To)
 	if vacant == nil || next == nil || !t.grant(o.Chain, next, placement.Reason{Name: placement.ReasonSuccessor}).OK() {

@@ -8,12 +8,12 @@ import (
 )
 
 // pauseWindow is how close together nodes must become unreachable to count as one event
-// (docs/SAFETY.md#s12), in nanoseconds.
+// (docs/internals/rules.md#s12), in nanoseconds.
 const pauseWindow = 60e9
 
 // beginPause starts a repair pause if too many nodes, including this one, have become
 // unreachable at once. Nodes that follow within the window are added to it
-// (docs/SAFETY.md#s12).
+// (docs/internals/rules.md#s12).
 func (s *state) beginPause(id placement.NodeID) {
 	c := s.census()
 	if s.pause != nil {

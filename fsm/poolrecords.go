@@ -98,7 +98,7 @@ func (s *loader) internPool(id placement.PoolID) placement.PoolID {
 }
 
 // endSessions prepares the saved pools for a restore. It ends all sessions, and holds back all grants
-// even if no pool is known: the state may have lost one (docs/WORKER-RULES.md#w6).
+// even if no pool is known: the state may have lost one (docs/internals/rules.md#w6).
 func (s *state) endSessions(present *View) {
 	for _, w := range s.pools.workers.Values() {
 		s.dropWorker(w)

@@ -73,7 +73,7 @@ func (t *tx) updatePool(old, wanted *placement.Pool) Result {
 }
 
 // createPool creates a pool and the chains of its slots, unless one of its ids is taken
-// (docs/WORKER-RULES.md#w9).
+// (docs/internals/rules.md#w9).
 func (t *tx) createPool(p *placement.Pool) Result {
 	prefix, taken := string(p.ID)+"-", placement.ChainID("")
 	t.chains.Ascend(placement.ChainID(prefix), func(id placement.ChainID, _ *placement.Chain) bool {
@@ -107,7 +107,7 @@ func (t *tx) defaultSpec(p *placement.Pool) *placement.Spec {
 }
 
 // deletePool leaves the pool in the state until its last session has ended, so that no pool of the
-// same name maps keys in another way meanwhile (docs/WORKER-RULES.md#w9).
+// same name maps keys in another way meanwhile (docs/internals/rules.md#w9).
 func (t *tx) deletePool(b *DeletePool) Result {
 	old := t.pool(b.Pool)
 	switch {
@@ -227,7 +227,7 @@ func (t *tx) deletePoolChain(c *placement.Chain) Result {
 	return Result{Chain: c}
 }
 
-// useKeys is the first use of keys (docs/WORKER-RULES.md#w10).
+// useKeys is the first use of keys (docs/internals/rules.md#w10).
 func (t *tx) useKeys(b *UseKeys) Result {
 	p, refusal := t.openPool(b.Pool)
 	switch {

@@ -102,7 +102,7 @@ func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 		ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore,
 		Reason: placement.Reason{Name: placement.ReasonAllowDataLoss, Detail: t.op.Reason},
 	}, placement.Accepted)
-	if c.Spec.Acks != nil { // its members decide what is lost (docs/REPLICA-RULES.md#r7)
+	if c.Spec.Acks != nil { // its members decide what is lost (docs/internals/rules.md#r7)
 		return
 	}
 	if !t.beginSearch(c, node) && !slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
@@ -110,7 +110,7 @@ func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 	}
 }
 
-// forgetContent makes c count again as a chain that never had a copy (docs/SAFETY.md#s1). Its
+// forgetContent makes c count again as a chain that never had a copy (docs/internals/rules.md#s1). Its
 // pulling holders have no source.
 func (t *tx) forgetContent(c *placement.Chain) {
 	for len(c.Moves) > 0 {

@@ -80,7 +80,7 @@ func (t *tx) replicated(id placement.ChainID) (*placement.Owner, Result) {
 	}
 }
 
-// grantPrimary ends a failover (docs/REPLICA-RULES.md#r2).
+// grantPrimary ends a failover (docs/internals/rules.md#r2).
 func (t *tx) grantPrimary(b *GrantPrimary) Result {
 	old, refusal := t.replicated(b.Chain)
 	if old == nil {
@@ -164,7 +164,7 @@ func memberList(r *placement.Replication) string {
 	return "members: " + strings.Join(convert(r.Members, func(m placement.Member) string { return string(m.Node) }), ", ")
 }
 
-// changeMembers changes the set S under the present owner (docs/REPLICA-RULES.md#r1).
+// changeMembers changes the set S under the present owner (docs/internals/rules.md#r1).
 func (t *tx) changeMembers(b *ChangeMembers) Result {
 	o, refusal := t.replicated(b.Chain)
 	if o == nil {

@@ -3,7 +3,7 @@ package fsm
 import "github.com/holdfast-cluster/holdfast/placement"
 
 // The operations of this file change chains with acks. All are of [placement.ReplicationLevel].
-// docs/REPLICA-RULES.md has the rules.
+// docs/internals/rules.md#replicas has the rules.
 
 // GrantPrimary makes a process the owner of a vacant chain with acks. It carries the seals that prove its
 // copy complete.

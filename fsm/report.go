@@ -106,7 +106,7 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 	t.putChain(c)
 }
 
-// progress extends a move's deadline if bytes have arrived (docs/SAFETY.md#s8). It reports
+// progress extends a move's deadline if bytes have arrived (docs/internals/rules.md#s8). It reports
 // whether anything changed. The chain keeps its revision.
 func (t *tx) progress(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
 	m := moveTo(c, h.Node, h.Epoch)

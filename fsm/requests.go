@@ -8,7 +8,7 @@ import (
 )
 
 // AnswerMax is the maximum encoded size of a remembered answer. If the chain does not fit,
-// it is omitted, and a retry shows the chain's current state (docs/SAFETY.md#s20). The
+// it is omitted, and a retry shows the chain's current state (docs/internals/rules.md#s20). The
 // refused items of a batch may take up to BatchAnswerMax.
 const (
 	AnswerMax      = 1 << 10

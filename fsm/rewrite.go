@@ -14,7 +14,7 @@ import (
 func ReadSnapshot(in io.Reader) (*View, error) { return readView(in, 0) }
 
 // ReadSnapshotFor is [ReadSnapshot] before a restore. It refuses a state that the servers of the present
-// cluster cannot hold, before it has taken the memory (docs/SAFETY.md#s34).
+// cluster cannot hold, before it has taken the memory (docs/internals/rules.md#s34).
 func ReadSnapshotFor(present *View, in io.Reader) (*View, error) {
 	return readView(in, restoreBytesMax(present))
 }
@@ -33,11 +33,11 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 }
 
 // RewriteAt reads a saved snapshot and writes one that can be restored over the present state
-// (docs/SAFETY.md#s5). The result has a new lineage, the identity and nodes of the present
+// (docs/internals/rules.md#s5). The result has a new lineage, the identity and nodes of the present
 // cluster, its owners, contents and chains with acks, and the larger of both counters and clocks. All cooldowns
 // restart, no copy is confirmed, and there are no open moves or remembered requests. A guard holds
 // until every node has reported what it has. Restoring may break the invariants acked-is-kept and
-// exactly-once. All sessions of workers end. now is the time of day, which keeps tokens growing (docs/OWNERS.md#o10).
+// exactly-once. All sessions of workers end. now is the time of day, which keeps tokens growing (docs/internals/rules.md#o10).
 //
 // To recover from the loss of a majority, present is the saved state with a new cluster id.
 func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, out io.Writer) error {

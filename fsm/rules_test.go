@@ -627,7 +627,7 @@ func TestS8EvictFirstTargetDies(t *testing.T) {
 }
 
 // S8: an evict-first move uses its recorded target, and finishes during a freeze if it was
-// open before (docs/SAFETY.md#s12).
+// open before (docs/internals/rules.md#s12).
 func TestS8EvictFirstFinishesWhenFrozen(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	r.chain("x", spec(2), "a", "b")

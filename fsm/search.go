@@ -8,7 +8,7 @@ import (
 )
 
 // When an operator gives up the last copy of a chain's current content, all nodes list their
-// copies, and the chain goes back to the newest version among them (docs/SAFETY.md#s30).
+// copies, and the chain goes back to the newest version among them (docs/internals/rules.md#s30).
 
 // beginSearch starts that for c. It reports false if no other node keeps versions.
 func (t *tx) beginSearch(c *placement.Chain, removed placement.NodeID) bool {

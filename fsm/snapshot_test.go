@@ -86,7 +86,7 @@ func rebuild(t *testing.T, good []byte, change func(kind recordKind, body []byte
 }
 
 // A snapshot of a newer build, or one with missing records, must be refused even if its
-// checksum is right (docs/SAFETY.md#s19).
+// checksum is right (docs/internals/rules.md#s19).
 func TestSnapshotIsReadStrictly(t *testing.T) {
 	good := richRig(t, Level).bytes()
 	same := func(_ recordKind, body []byte) []byte { return body }

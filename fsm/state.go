@@ -114,7 +114,7 @@ func (s *state) live() placement.View {
 	}
 }
 
-// nextRevision advances the counter that numbers everything (docs/SAFETY.md#s4).
+// nextRevision advances the counter that numbers everything (docs/internals/rules.md#s4).
 func (s *state) nextRevision() placement.Revision {
 	s.rev++
 	return s.rev
@@ -203,7 +203,7 @@ func Booked(m *placement.Move) bool {
 }
 
 // holderUsage returns what a holder adds to its node's usage. Bytes are reserved while it
-// pulls, and free only once the copy is gone (docs/SAFETY.md#s10).
+// pulls, and free only once the copy is gone (docs/internals/rules.md#s10).
 func holderUsage(c *placement.Chain, h *placement.Holder) placement.Usage {
 	var u placement.Usage
 	switch h.Phase {

@@ -321,7 +321,7 @@ type pauseRecord struct {
 }
 
 // resultRecord is a remembered answer. Of a batch it has only the refused items, grouped by
-// code: 4,096 refusals take 12 KiB (docs/SAFETY.md#s20).
+// code: 4,096 refusals take 12 KiB (docs/internals/rules.md#s20).
 type resultRecord struct {
 	Code        placement.Code        `cbor:"1,keyasint,omitempty"`
 	Detail      string                `cbor:"2,keyasint,omitempty"`

@@ -7,7 +7,7 @@ import (
 )
 
 // After a recovery, disks may have versions that the state has never heard of, or has forgotten.
-// This file finds them in inventories, before any verdict can discard them (docs/SAFETY.md#s30).
+// This file finds them in inventories, before any verdict can discard them (docs/internals/rules.md#s30).
 
 // recoveries is what the state remembers of restores and recoveries.
 type recoveries struct {

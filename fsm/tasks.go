@@ -37,7 +37,7 @@ func (v *View) TasksFor(node placement.NodeID, chains []placement.ChainID) place
 }
 
 // hasTask reports whether a node has anything to do for its copy h. An owner's copy is
-// deleted only after its process has given the chain back (docs/OWNERS.md).
+// deleted only after its process has given the chain back (docs/concepts/ownership.md).
 func (v *View) hasTask(tasks *placement.Tasks, c *placement.Chain, h *placement.Holder) bool {
 	if h.Phase == placement.Dropping && v.Owns(c.ID, h.Node) {
 		return false

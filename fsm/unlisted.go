@@ -10,7 +10,7 @@ import (
 )
 
 // unlistedCopies are the copies that nodes have reported but that have no holder in the
-// state (docs/SAFETY.md#s1), indexed by node and by chain.
+// state (docs/internals/rules.md#s1), indexed by node and by chain.
 type unlistedCopies struct {
 	byNode  *btree.Map[string, UnlistedCopy] // the snapshot has only this one
 	byChain *btree.Map[string, UnlistedCopy]

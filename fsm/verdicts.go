@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Verdicts on copies that the state does not list (docs/SAFETY.md#s1). Feature level 1
+// Verdicts on copies that the state does not list (docs/internals/rules.md#s1). Feature level 1
 // judged them differently, see level1.go.
 
 type tombstones = *btree.Map[placement.ChainID, Tombstone]
@@ -28,7 +28,7 @@ func judge(v *placement.View, deleted tombstones, c *placement.Chain, s Unlisted
 	switch {
 	case old == CopyDiscard && (c == nil || s.Foreign): // an operator purged it
 		return CopyDiscard
-	case v.RestoreGuard != nil && (c != nil || wasDeleted) && old != CopyAdopt && !s.onlyCurrent(v, c, deleted): // see docs/SAFETY.md#s5
+	case v.RestoreGuard != nil && (c != nil || wasDeleted) && old != CopyAdopt && !s.onlyCurrent(v, c, deleted): // see docs/internals/rules.md#s5
 		return CopyWait
 	case s.deletedWith(deleted):
 		return CopyDiscard
@@ -117,7 +117,7 @@ func (v *View) needless(s UnlistedCopy) bool {
 
 // superfluous reports whether a copy may still be discarded when the node is told so: the
 // copies that replaced it may be gone, and under a restore guard nothing is discarded
-// (docs/SAFETY.md#s5).
+// (docs/internals/rules.md#s5).
 func (v *View) superfluous(s UnlistedCopy) bool {
 	return s.Verdict == CopyDiscard && v.RestoreGuard == nil &&
 		judge(&v.View, v.tombstones, v.Chain(s.Chain), s, CopyDiscard) == CopyDiscard

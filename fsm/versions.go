@@ -12,7 +12,7 @@ import (
 )
 
 // VersionsLevel is the feature level from which the state keeps versions of a chain besides
-// its current content (docs/SAFETY.md#s29).
+// its current content (docs/internals/rules.md#s29).
 const VersionsLevel = 6
 
 // versionsMax is how many versions of one chain are kept. Beyond it, the oldest one that would

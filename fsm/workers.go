@@ -82,7 +82,7 @@ func (t *tx) stop(old *placement.Worker) {
 	}
 }
 
-// endSession frees the chains of a worker, and forgets it (docs/WORKER-RULES.md#w6).
+// endSession frees the chains of a worker, and forgets it (docs/internals/rules.md#w6).
 func (t *tx) endSession(w *placement.Worker, why placement.ReasonName) {
 	node := w.Node()
 	t.endLease(node, w.ID, placement.Reason{Name: why})
@@ -176,7 +176,7 @@ func (t *tx) setWorkerOwner(id placement.ChainID, w *placement.Worker, why place
 }
 
 // releaseChains accepts only the session's own chains, because anyone can look up a token
-// (docs/WORKER-RULES.md#w8).
+// (docs/internals/rules.md#w8).
 func (t *tx) releaseChains(b *ReleaseChains) Result {
 	if t.worker(b.Session) == nil {
 		return unknownSession(b.Session)
@@ -214,7 +214,7 @@ func (t *tx) workerOwner(x Ownership) *placement.Owner {
 	return nil
 }
 
-// revokeChains is the first step against a worker that does not yield (docs/WORKER-RULES.md#w3).
+// revokeChains is the first step against a worker that does not yield (docs/internals/rules.md#w3).
 func (t *tx) revokeChains(b *RevokeChains) Result {
 	return eachItem("chains", b.Items, func(x Ownership) placement.Code {
 		switch o := t.workerOwner(x); {

@@ -7,7 +7,7 @@ import (
 )
 
 // Adapter drives software that replicates itself, with one server for each copy of a chain with acks
-// (docs/REPLICAS.md). The node decides everything; the adapter carries out one [Step] at a time, and says
+// (docs/build/databases.md). The node decides everything; the adapter carries out one [Step] at a time, and says
 // how far the copy is.
 type Adapter interface {
 	// Held lists the copies that are on this machine. It is called at the start, until it succeeds.
@@ -72,7 +72,7 @@ type CopyState struct {
 	Role    Role   // that it has now
 	Address string // at which clients and other copies reach it
 	// Position is nil if the copy has lost data, until it again has all that a primary had when it
-	// attached the copy (docs/REPLICA-RULES.md#r6).
+	// attached the copy (docs/internals/rules.md#r6).
 	Position *placement.Position
 	// Confirmed has the offset that each connected replica has confirmed to this primary.
 	Confirmed map[placement.NodeID]uint64

@@ -33,7 +33,7 @@ type Proof struct {
 //   - It is superseded, and its chain's task is ready, settled and held in the current
 //     version.
 //
-// None of them applies to a copy that the tasks say to keep (docs/SAFETY.md#s29).
+// None of them applies to a copy that the tasks say to keep (docs/internals/rules.md#s29).
 // Every other copy is kept, too. A copy without a task waits until the state adopts or discards
 // it. A foreign copy is removed only by a discard. If at most one other copy is left, Diff
 // returns a proof or a "kept" report instead of the drop.
@@ -126,7 +126,7 @@ func (p *Plan) pulling(task placement.Task, copies []Copy) {
 		p.report(*c, placement.ReportReady)
 		return
 	}
-	// A copy is never made from nothing (docs/SAFETY.md#s1). Local bytes under another
+	// A copy is never made from nothing (docs/internals/rules.md#s1). Local bytes under another
 	// epoch will do: an adopted copy gets a new epoch, and may be the last one.
 	local := slices.ContainsFunc(copies, func(c Copy) bool { return c.SHA256 == task.SHA256() })
 	if local || len(task.Sources) > 0 || task.First && task.Content == nil {
@@ -240,7 +240,7 @@ func current(task placement.Task, copies []Copy) *Copy {
 // superseded reports whether c is not the task's current copy and can never become it. A
 // copy of an older epoch cannot, since the state compares epochs for equality. Staged bytes
 // of the same epoch can, until the content has moved past their base. Foreign copies are
-// never superseded (docs/SAFETY.md#s1).
+// never superseded (docs/internals/rules.md#s1).
 func superseded(task placement.Task, c Copy) bool {
 	switch {
 	case c.foreign():

@@ -9,11 +9,11 @@
 // The package enforces these safety rules:
 //   - No copy is made from nothing. A copy is dropped only if a committed order names its
 //     epoch, or if a newer version has replaced it. While Held fails, nothing is reported.
-//     An outdated view of the state is ignored (docs/SAFETY.md#s1).
+//     An outdated view of the state is ignored (docs/internals/rules.md#s1).
 //   - Superseded versions stay until enough disks have the current one
-//     (docs/SAFETY.md#s3).
-//   - Work on one chain is serial (docs/SAFETY.md#s4).
-//   - The leader's probe passes through the loop (docs/SAFETY.md#s18).
+//     (docs/internals/rules.md#s3).
+//   - Work on one chain is serial (docs/internals/rules.md#s4).
+//   - The leader's probe passes through the loop (docs/internals/rules.md#s18).
 //
 // A copy that this cluster did not make is dropped only if a discard names it. If only one
 // other copy is left, a copy is dropped only if the other one exists: a Runner that is a

@@ -88,14 +88,14 @@ type Copy struct {
 	SizeBytes int64  // without content it may change: the cluster follows each regular listing
 	// Staged marks bytes that a client's PUT stored here. They may still be committed as
 	// the successor of content version Base, so they are not superseded until the chain has
-	// moved past Base (docs/SAFETY.md#s3).
+	// moved past Base (docs/internals/rules.md#s3).
 	Staged bool
 	Base   placement.Revision // 0 = to be the chain's first content
 	// Version is the content version that a pull has copied, for a recovery to tell the newest copy
-	// by (docs/SAFETY.md#s30). 0 = not known.
+	// by (docs/internals/rules.md#s30). 0 = not known.
 	Version placement.Revision
 	// Foreign marks a copy that this cluster did not make. It is dropped only when a
-	// discard names it, never because it is superseded (docs/SAFETY.md#s1). A copy with
+	// discard names it, never because it is superseded (docs/internals/rules.md#s1). A copy with
 	// epoch 0 is foreign, too.
 	Foreign bool
 }

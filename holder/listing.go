@@ -69,7 +69,7 @@ func (r *run) list(wake *wakeup) {
 }
 
 // finishListing handles the result of a listing. A failure does not mean "nothing held":
-// until the next success, nothing is started and nothing is reported (docs/SAFETY.md#s1).
+// until the next success, nothing is started and nothing is reported (docs/internals/rules.md#s1).
 func (r *run) finishListing(held []Copy, err error, regular bool, now time.Time) {
 	s := &r.listing
 	s.running, s.known, s.err = false, err == nil, err
@@ -189,7 +189,7 @@ func (r *run) listChains() {
 
 // confirmedAbsent reports whether a copy that was not listed is really gone: the listing
 // began after the task last changed, and no job is changing the chain. Otherwise a copy
-// that was stored in the meantime would be reported lost (docs/SAFETY.md#s3).
+// that was stored in the meantime would be reported lost (docs/internals/rules.md#s3).
 func (r *run) confirmedAbsent(c *chain) bool {
 	if c.job != nil {
 		return false

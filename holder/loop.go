@@ -125,7 +125,7 @@ func (l *Loop) Lineage() string {
 	return lineage
 }
 
-// Probe reports whether the node can work (docs/SAFETY.md#s18): the loop must answer, must
+// Probe reports whether the node can work (docs/internals/rules.md#s18): the loop must answer, must
 // be able to list the copies, and the disk check must succeed. If Run is not running, Probe
 // blocks until ctx ends.
 func (l *Loop) Probe(ctx context.Context) error {

@@ -131,7 +131,7 @@ func (r *run) forgetAcks() {
 }
 
 // progress returns one item for each pull that has advanced since its last report, at most
-// every tenth of the move deadline (docs/SAFETY.md#s8).
+// every tenth of the move deadline (docs/internals/rules.md#s8).
 func (r *run) progress(wake *wakeup) []placement.ReportItem {
 	var items []placement.ReportItem
 	pulling := false

@@ -140,7 +140,7 @@ func TestLoopTaskChangesDuringProof(t *testing.T) {
 }
 
 // Nothing is dropped while the copies cannot be listed, even if a successor proves its
-// bytes (docs/SAFETY.md#s1).
+// bytes (docs/internals/rules.md#s1).
 func TestLoopProofWhileHeldFails(t *testing.T) {
 	inBubble(t, Config{}, []Copy{{Chain: "a", Epoch: 5, SHA256: "v1"}}, func(h *harness) {
 		h.runner.setProve(func(context.Context) error { <-time.After(5 * time.Minute); return nil })

@@ -6,7 +6,7 @@ import (
 )
 
 // Absence is the maintenance of a node: a planned absence, during which its copies stay where
-// they are and are not replaced (docs/SAFETY.md#s26).
+// they are and are not replaced (docs/internals/rules.md#s26).
 type Absence struct {
 	Until  Time // then the node counts like any other that is out of reach
 	Reason string
@@ -58,7 +58,7 @@ func (c *Chain) StopFloor() int {
 
 // CanStop checks whether node may be stopped for a while, given the voters of the raft
 // configuration. The nodes that are in maintenance already count as stopped
-// (docs/SAFETY.md#s26).
+// (docs/internals/rules.md#s26).
 func (v *View) CanStop(node NodeID, voters []NodeID) StopCheck {
 	var s StopCheck
 	n := v.Node(node)

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Content is the current version of a chain's bytes (docs/SAFETY.md#s3).
+// Content is the current version of a chain's bytes (docs/internals/rules.md#s3).
 type Content struct {
 	Version Revision // revision that committed it
 	SHA256  string   // lower-case hex
@@ -41,8 +41,8 @@ type Holder struct {
 	Node        NodeID
 	Epoch       Epoch
 	Phase       Phase
-	Lost        bool   // out of reach for the repair delay, but not removed (docs/SAFETY.md#s1)
-	Unconfirmed bool   // not in an inventory of the node's current incarnation yet (docs/SAFETY.md#s2)
+	Lost        bool   // out of reach for the repair delay, but not removed (docs/internals/rules.md#s1)
+	Unconfirmed bool   // not in an inventory of the node's current incarnation yet (docs/internals/rules.md#s2)
 	Since       Time   // when Phase or Unconfirmed was last set
 	Source      NodeID // node to pull from; "" for the chain's first copy
 	SHA256      string // of the copy's content, "" without content
@@ -96,12 +96,12 @@ type Move struct {
 	To         NodeID
 	ToEpoch    Epoch // 0 until the target of an evict-first move is assigned
 	Opened     Time
-	Deadline   Time // restarts with each progress report (docs/SAFETY.md#s8); Never = none
+	Deadline   Time // restarts with each progress report (docs/internals/rules.md#s8); Never = none
 	BytesDone  int64
 	BytesTotal int64
 	ScoreFrom  Score
 	ScoreTo    Score
-	Unbudgeted bool // does not count against the budgets: opened by or for an upload (docs/SAFETY.md#s3), or small
+	Unbudgeted bool // does not count against the budgets: opened by or for an upload (docs/internals/rules.md#s3), or small
 }
 
 // Backoff excludes a failed target for a while.
@@ -127,11 +127,11 @@ type Chain struct {
 	Spec           *Spec       // shared by chains with equal specs; immutable
 	Holders        []Holder    // sorted by node
 	Moves          []Move      // sorted by id
-	LastRebalance  Time        // start of the cooldown (docs/SAFETY.md#s9)
+	LastRebalance  Time        // start of the cooldown (docs/internals/rules.md#s9)
 	LastConstraint Time        // start of the cooldown for constraint moves
 	ReturnBans     []ReturnBan // nodes to which balance may not move copies back yet
 	LastDecision   Revision    // revision of its last decision record, 0 = none
-	EverReady      bool        // it has had a ready copy, so none may be made from nothing again (docs/SAFETY.md#s1)
+	EverReady      bool        // it has had a ready copy, so none may be made from nothing again (docs/internals/rules.md#s1)
 	Failures       int32       // consecutive failed targets
 	Content        *Content
 	Backoffs       []Backoff
@@ -171,7 +171,7 @@ func (c *Chain) MoveByID(id MoveID) *Move {
 }
 
 // Rebalance returns the open move that has a victim, or nil. There is at most one
-// (docs/SAFETY.md#s7).
+// (docs/internals/rules.md#s7).
 func (c *Chain) Rebalance() *Move {
 	i := slices.IndexFunc(c.Moves, func(m Move) bool { return m.From != "" })
 	if i < 0 {

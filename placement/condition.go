@@ -16,7 +16,7 @@ const ConditionsLevel = 8
 // ConditionKind says what is wrong with a node.
 type ConditionKind string
 
-// Kinds of conditions (docs/SAFETY.md#s18).
+// Kinds of conditions (docs/internals/rules.md#s18).
 const (
 	ConditionFailing     ConditionKind = "failing"     // why it is suspect, sick or dead; ends when it is alive
 	ConditionSlowDisk    ConditionKind = "slow-disk"   // its synced writes are much slower than those of the others

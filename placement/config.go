@@ -21,7 +21,7 @@ type Config struct {
 	// = none.
 	Cooldown time.Duration
 	// ConstraintCooldown is the minimum time between two constraint moves of a chain.
-	// Default 60 s (docs/SAFETY.md#s9).
+	// Default 60 s (docs/internals/rules.md#s9).
 	ConstraintCooldown time.Duration
 	// TickInterval is how often the leader reconciles if nothing changes. 100 ms..10 s,
 	// default 500 ms.
@@ -32,7 +32,7 @@ type Config struct {
 	// RepairPauseMax is the maximum length of a repair pause. Default 30 min.
 	RepairPauseMax time.Duration
 	// SickAfter is how long the probes of a node that still gossips may fail before it
-	// counts as sick. Default 10 s (docs/SAFETY.md#s18).
+	// counts as sick. Default 10 s (docs/internals/rules.md#s18).
 	SickAfter time.Duration
 	// SwapMode is whether moves copy or drop first. Default place-first.
 	SwapMode SwapMode
@@ -58,7 +58,7 @@ type Config struct {
 	// DropGrace is how long a dropping copy is still served. Default 5 s.
 	DropGrace time.Duration
 	// RequestTTL is how long the answer to a write is remembered, in cluster time. Default
-	// 60 s (docs/SAFETY.md#s20).
+	// 60 s (docs/internals/rules.md#s20).
 	RequestTTL time.Duration
 	// TombstoneTTL is how long a deleted chain is remembered. Default 168 h.
 	TombstoneTTL time.Duration
@@ -67,7 +67,7 @@ type Config struct {
 	// MaxVoters is the maximum number of raft voters. 1, 3, 5, 7 or 9; default 5.
 	MaxVoters int
 	// DeadServerTimeout is when a dead voter without a replacement is removed, if the
-	// minimum of docs/SAFETY.md#s16 still holds. Default 24 h.
+	// minimum of docs/internals/rules.md#s16 still holds. Default 24 h.
 	DeadServerTimeout time.Duration
 	// WriteCopies is how many disks must store content before it is acknowledged. 0
 	// (default) means ⌊desired/2⌋+1; more than desired means desired.
@@ -272,7 +272,7 @@ func (c Config) RepairDelayFor(s *Spec) time.Duration {
 }
 
 // WriteCopiesFor returns how many disks must store the chain's content before it is
-// acknowledged, 1..desired (docs/SAFETY.md#s3).
+// acknowledged, 1..desired (docs/internals/rules.md#s3).
 func (c Config) WriteCopiesFor(s *Spec) int {
 	if c.WriteCopies == 0 {
 		return s.Desired/2 + 1

@@ -8,7 +8,7 @@ import (
 )
 
 // ChainID is the id of a chain: 1 to 128 of A-Z a-z 0-9 . _ -, starting with a letter or
-// digit. It is never used as a path (docs/SAFETY.md#s6).
+// digit. It is never used as a path (docs/internals/rules.md#s6).
 type ChainID string
 
 // NodeID is the id of a node: like [ChainID], with at most 64 characters.
@@ -52,7 +52,7 @@ func checkID(what, s string, limit int) error {
 	return nil
 }
 
-// Revision is the replicated counter (docs/SAFETY.md#s4). Generations, epochs, move ids and
+// Revision is the replicated counter (docs/internals/rules.md#s4). Generations, epochs, move ids and
 // incarnations are values of this counter, so none repeats within a lineage.
 type Revision uint64
 
@@ -68,11 +68,11 @@ type Epoch uint64
 type MoveID uint64
 
 // Incarnation identifies one run of a node's process. Apply issues it when the process
-// announces itself (docs/SAFETY.md#s2).
+// announces itself (docs/internals/rules.md#s2).
 type Incarnation uint64
 
 // Time is cluster time: nanoseconds since the cluster was founded, advanced only by the
-// leader (docs/SAFETY.md#s13). It starts above zero, so that zero can mean [Never].
+// leader (docs/internals/rules.md#s13). It starts above zero, so that zero can mean [Never].
 type Time int64
 
 // Never is the time of something that has not happened, or will not.

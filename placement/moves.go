@@ -6,12 +6,12 @@ import "slices"
 // scheduler checks them before it decides.
 
 // HasRoom reports whether c may get one more copy, given the numbers of live and pulling
-// copies. A chain may have one more than desired (docs/SAFETY.md#s7).
+// copies. A chain may have one more than desired (docs/internals/rules.md#s7).
 func (c *Chain) HasRoom(live, pulling int) bool { return live+pulling <= c.Spec.Desired }
 
 // HasSource reports whether a new copy can be made: from a live copy, from a client that is
-// about to write content, or, for a chain's first copy, from nothing (docs/SAFETY.md#s1). A copy of a
-// chain with acks always begins empty, and its primary need not be a holder (docs/REPLICA-RULES.md#r1).
+// about to write content, or, for a chain's first copy, from nothing (docs/internals/rules.md#s1). A copy of a
+// chain with acks always begins empty, and its primary need not be a holder (docs/internals/rules.md#r1).
 func (c *Chain) HasSource(live int) bool {
 	return live > 0 || c.AwaitsContent || !c.EverReady && len(c.Holders) == 0 || c.Spec.Acks != nil
 }
@@ -42,12 +42,12 @@ func (n *Node) Draining() bool {
 }
 
 // RepairPaused reports whether a repair pause applies to c. It does not if c has exactly
-// one live copy, or never had any (docs/SAFETY.md#s12).
+// one live copy, or never had any (docs/internals/rules.md#s12).
 func (v *View) RepairPaused(c *Chain, live int) bool {
 	return v.RepairPause != nil && c.EverReady && live != 1
 }
 
-// Guarded refuses while a restore waits for inventories (docs/SAFETY.md#s5).
+// Guarded refuses while a restore waits for inventories (docs/internals/rules.md#s5).
 func (v *View) Guarded() Verdict {
 	if v.RestoreGuard == nil {
 		return Verdict{}
@@ -122,7 +122,7 @@ func (v *View) TakesSmall(node NodeID) bool {
 
 // OutsideBudgets reports whether another copy of c on node does not count against the budgets of moves:
 // it is small, or an upload cannot begin without it. Otherwise many uploads could each get one holder,
-// and none enough (docs/SAFETY.md#s3).
+// and none enough (docs/internals/rules.md#s3).
 func (v *View) OutsideBudgets(c *Chain, node NodeID) bool {
 	return v.IsSmall(c) && v.TakesSmall(node) ||
 		v.FeatureLevel >= QuotaLevel && c.AwaitsContent && c.Content != nil &&
@@ -140,7 +140,7 @@ func (v *View) RepairBudget(c *Chain, node NodeID) Verdict {
 
 // mayOpen checks what applies to every new copy: restore guard, freeze, repair pause and
 // quarantine. A freeze lets open moves finish, so it does not stop a refill
-// (docs/SAFETY.md#s12).
+// (docs/internals/rules.md#s12).
 func (v *View) mayOpen(c *Chain, cause Cause, refill bool) Verdict {
 	if verdict := v.Guarded(); !verdict.OK() {
 		return verdict
@@ -170,7 +170,7 @@ func (v *View) mayCopyFrom(c *Chain, source NodeID) Verdict {
 	}
 }
 
-// MayMove checks a decision to open a move with a victim (docs/SAFETY.md#s7).
+// MayMove checks a decision to open a move with a victim (docs/internals/rules.md#s7).
 func (v *View) MayMove(c *Chain, d *Decision) Verdict {
 	if verdict := v.mayOpen(c, d.Cause, false); !verdict.OK() {
 		return verdict
@@ -261,7 +261,7 @@ func (c *Chain) BalanceBlocker(live, missing int) Code {
 	return Accepted
 }
 
-// mayBalance checks the conditions of a balance move (docs/SAFETY.md#s9).
+// mayBalance checks the conditions of a balance move (docs/internals/rules.md#s9).
 func (v *View) mayBalance(c *Chain, d *Decision) Verdict {
 	blocker, until := c.BalanceBlocker(v.LiveCount(c), v.Missing(c)), v.CoolingUntil(c)
 	switch {
@@ -289,7 +289,7 @@ func (v *View) ConstraintCoolingUntil(c *Chain) Time {
 
 // MayDropSurplus checks whether the copy on node may be dropped because enough others are
 // live. It refuses if the chain has an open move, which takes care of the copy
-// (docs/SAFETY.md#s8).
+// (docs/internals/rules.md#s8).
 func (v *View) MayDropSurplus(c *Chain, node NodeID) Verdict {
 	if verdict := v.Guarded(); !verdict.OK() {
 		return verdict

@@ -13,7 +13,7 @@ const (
 type NodeState string
 
 // States of a node. Suspect: a probe failed. Sick: it gossips but cannot work
-// (docs/SAFETY.md#s18). Dead: neither gossip nor probes reach it. Left: it left for good.
+// (docs/internals/rules.md#s18). Dead: neither gossip nor probes reach it. Left: it left for good.
 const (
 	NodeAlive   NodeState = "alive"
 	NodeSuspect NodeState = "suspect"
@@ -56,7 +56,7 @@ type Node struct {
 	Role              Role
 	State             NodeState
 	Since             Time // when State last changed
-	Unreachable       Time // since when it has not been alive, or its maintenance ended without it; a change of leader does not reset it (docs/SAFETY.md#s13)
+	Unreachable       Time // since when it has not been alive, or its maintenance ended without it; a change of leader does not reset it (docs/internals/rules.md#s13)
 	Eligibility       Eligibility
 	DrainDeadline     Time
 	Drain             Drain    // of a node that is draining, drained or drain-failed; level 3
@@ -80,7 +80,7 @@ type Node struct {
 	Weight        Score        // 0 to 1: a factor of its scores, compared with the largest weight; it is no share
 	NoSpace       bool         // its disk reserve is reached, so it gets no copies
 	Version       string
-	FeatureLevel  int // highest feature level that its build supports (docs/SAFETY.md#s19)
+	FeatureLevel  int // highest feature level that its build supports (docs/internals/rules.md#s19)
 
 	// These are known from feature level 7 on.
 	Rack         string    // a failure domain inside the zone; "" = unknown
@@ -113,8 +113,8 @@ type Usage struct {
 	MovesOut      int   // open moves with a victim from this node
 	RepairsIn     int   // open repairs to this node
 
-	Unconfirmed int // copies that wait for the node's inventory (docs/SAFETY.md#s2)
-	Lost        int // copies marked lost (docs/SAFETY.md#s1)
+	Unconfirmed int // copies that wait for the node's inventory (docs/internals/rules.md#s2)
+	Lost        int // copies marked lost (docs/internals/rules.md#s1)
 }
 
 // Add returns the sum of two usages.

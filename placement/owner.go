@@ -10,7 +10,7 @@ import (
 type Token = uint64
 
 // Owner is the ownership of one chain: the process that may act alone for it
-// (docs/OWNERS.md). Every chain with Spec.Owned has one, if only a vacant one. A chain that
+// (docs/concepts/ownership.md). Every chain with Spec.Owned has one, if only a vacant one. A chain that
 // is deleted keeps its Owner until the process has given the chain back. An Owner is
 // immutable.
 type Owner struct {

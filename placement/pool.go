@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// PoolsLevel is the feature level that adds pools and workers (docs/WORKER-RULES.md).
+// PoolsLevel is the feature level that adds pools and workers (docs/internals/rules.md#workers).
 const PoolsLevel = 10
 
 // Refusals about pools.
@@ -64,7 +64,7 @@ type Pool struct {
 }
 
 // Brake limits what the remaining workers get after many have fallen silent
-// (docs/WORKER-RULES.md#w12).
+// (docs/internals/rules.md#w12).
 type Brake struct {
 	Until     Time // Never = it is not engaged
 	ChainsMax int  // for each worker
@@ -76,7 +76,7 @@ const BrakeTime = time.Minute
 // Engaged reports whether the brake applies at time now.
 func (b Brake) Engaged(now Time) bool { return now < b.Until }
 
-// ChainOf returns the chain of a key (docs/WORKER-RULES.md#w9). On demand, it need not exist.
+// ChainOf returns the chain of a key (docs/internals/rules.md#w9). On demand, it need not exist.
 func (p *Pool) ChainOf(key string) (ChainID, error) {
 	switch {
 	case p.Slots == 0 && !p.OnDemand:

@@ -46,7 +46,7 @@ func (w *Worker) Check() error {
 	return cmp.Or(CheckText("name", w.Name), CheckText("address", w.Address), CheckText("zone", w.Zone))
 }
 
-// Reserves reports whether some key maps to that chain (docs/WORKER-RULES.md#w9).
+// Reserves reports whether some key maps to that chain (docs/internals/rules.md#w9).
 func (p *Pool) Reserves(id ChainID) bool {
 	rest, ok := strings.CutPrefix(string(id), string(p.ID)+"-")
 	if p.OnDemand {

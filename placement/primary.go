@@ -44,7 +44,7 @@ func (r *Replication) Asked(c *Chain) []NodeID {
 }
 
 // NextPrimary returns the seal of the best primary for the vacant chain c, or nil
-// (docs/REPLICA-RULES.md#r2). Of the copies that [Replication.MayLead], it prefers one that has not given
+// (docs/internals/rules.md#r2). Of the copies that [Replication.MayLead], it prefers one that has not given
 // the chain up lately, then the highest position, then the successor, and then as [View.NextOwner] does.
 // owned returns how much a node would own with c, or -1 if it cannot become an owner now.
 func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal {
@@ -75,7 +75,7 @@ func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal 
 }
 
 // MaySucceed checks whether the copy on node is fit to take over from the primary of c
-// (docs/REPLICA-RULES.md#r5): it is a member, follows the primary, and lags by at most [LagSmall]. What was
+// (docs/internals/rules.md#r5): it is a member, follows the primary, and lags by at most [LagSmall]. What was
 // not heard lately does not count. If it is fit, MaySucceed also returns its lag. It checks nothing that
 // [View.MayOwn] checks, and accepts every node if c has no acks. now is the leader's time.
 func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) (time.Duration, Verdict) {
@@ -117,7 +117,7 @@ func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) 
 }
 
 // WhyNoPrimary is [View.WhyVacant] for a chain with acks. It names the nodes whose seals are missing, and
-// why, and the operator's command if nothing else helps (docs/REPLICA-RULES.md#r7). With nil standings, it
+// why, and the operator's command if nothing else helps (docs/internals/rules.md#r7). With nil standings, it
 // says what the state shows, and now does not matter; otherwise now is the leader's time.
 func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
 	r := v.Replication(c.ID)

@@ -17,7 +17,7 @@ const QuotaExceeded Code = "quota-exceeded"
 // if that differs from its CapabilityMemoryBytes, as with GOMEMLIMIT.
 const CapabilityMemoryLimitBytes = "memory_limit_bytes"
 
-// Quota is the quota of the state (docs/SAFETY.md#s34): a number of bytes, or one of the constants.
+// Quota is the quota of the state (docs/internals/rules.md#s34): a number of bytes, or one of the constants.
 type Quota int64
 
 // Quotas that are no number. The state stores QuotaWarn as QuotaUnset.

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// ReplicationLevel is the feature level of chains with [Spec].Acks (docs/REPLICA-RULES.md).
+// ReplicationLevel is the feature level of chains with [Spec].Acks (docs/internals/rules.md#replicas).
 const ReplicationLevel = 11
 
 // CapabilityAdapter has the value "yes" on a node with an adapter. Such nodes hold the chains with
@@ -77,7 +77,7 @@ type Position struct {
 	Offset uint64 // in the software's own unit; it grows with each write under one token
 }
 
-// Compare orders positions by token, then by offset (docs/REPLICA-RULES.md#r3).
+// Compare orders positions by token, then by offset (docs/internals/rules.md#r3).
 func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.Token, q.Token), cmp.Compare(p.Offset, q.Offset))
 }
@@ -98,7 +98,7 @@ type Replication struct {
 	ID   string
 	Acks int
 	// Members is the set S, sorted by node, with the primary. It is empty before the first grant. A member
-	// need not be a holder, or even a node, any more (docs/REPLICA-RULES.md#r1).
+	// need not be a holder, or even a node, any more (docs/internals/rules.md#r1).
 	Members  []Member
 	Revision Revision // at which a member last entered or left
 	// Seal says that all tokens up to it have ended. It is never 0.
@@ -106,7 +106,7 @@ type Replication struct {
 	Primary NodeID    // the owner, or the last one; "" = there has been none
 	From    *Position // that the last grant named; nil = none
 	// Doubted says that Members may be outdated, so that only an operator can grant the chain
-	// (docs/REPLICA-RULES.md#r7).
+	// (docs/internals/rules.md#r7).
 	Doubted bool
 }
 
@@ -170,7 +170,7 @@ func (v *View) counts(c *Chain, node NodeID) bool {
 func (r *Replication) SealsNeeded() int { return len(r.Members) - r.Acks }
 
 // MayLead reports whether the seals prove that the copy on node has every confirmed write
-// (docs/REPLICA-RULES.md#r2). seals has each node at most once.
+// (docs/internals/rules.md#r2). seals has each node at most once.
 func (r *Replication) MayLead(node NodeID, seals []Seal) bool {
 	i := slices.IndexFunc(seals, func(s Seal) bool { return s.Node == node })
 	if i < 0 || r.Doubted {

@@ -11,7 +11,7 @@ type Report struct {
 	Items       []ReportItem
 	// Revision is that of the node's view when it started to list its copies. A missing
 	// copy is ignored if its chain has changed since: newer bytes may have been stored
-	// meanwhile (docs/SAFETY.md#s3).
+	// meanwhile (docs/internals/rules.md#s3).
 	Revision Revision
 	// After and Until are set if an inventory does not fit one log entry. This part then
 	// covers the chains after After up to and including Until. The last part has no Until

@@ -185,7 +185,7 @@ func (l Resources) Map() map[string]float64 {
 }
 
 // Used returns the named resources that the copies on a node use. Like bytes, they are taken
-// when a copy is assigned, and free when it is reported gone (docs/SAFETY.md#s10).
+// when a copy is assigned, and free when it is reported gone (docs/internals/rules.md#s10).
 func (v *View) Used(node NodeID) Resources {
 	if v.Uses == nil {
 		return nil

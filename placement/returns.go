@@ -17,7 +17,7 @@ const (
 )
 
 // ReturnBan records that balance moved a copy off Node to the node Copy. The ban restarts
-// when the victim begins to drop, like the cooldown (docs/SAFETY.md#s9). If Node and Copy
+// when the victim begins to drop, like the cooldown (docs/internals/rules.md#s9). If Node and Copy
 // are equal, the copy has returned, and Again says how often it had left before.
 type ReturnBan struct {
 	Node  NodeID

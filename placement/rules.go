@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Live reports whether h is a live copy of c (docs/SAFETY.md#s2): ready, not lost,
+// Live reports whether h is a live copy of c (docs/internals/rules.md#s2): ready, not lost,
 // confirmed by its node's current incarnation, with the current content, on a node that is
 // alive.
 func (v *View) Live(c *Chain, h *Holder) bool { return LiveOn(c, h, v.Node(h.Node)) }
@@ -51,7 +51,7 @@ func (v *View) PullingCount(c *Chain) int {
 }
 
 // Missing returns how many copies c lacks: desired minus its pulling and ready holders,
-// except lost ones and a move's victim (docs/SAFETY.md#s2, #s8). Suspect and unconfirmed
+// except lost ones and a move's victim (docs/internals/rules.md#s2, #s8). Suspect and unconfirmed
 // holders count, because they are replaced only once they are lost. The result is negative
 // if there are too many copies.
 func (v *View) Missing(c *Chain) int {
@@ -141,7 +141,7 @@ func (n *Node) unmetRequirement(c *Chain) string {
 }
 
 // EligibleTarget checks whether node may get a copy of c. The node must be alive, eligible
-// and have room (docs/SAFETY.md#s10), satisfy the chain's requirements, not hold the chain
+// and have room (docs/internals/rules.md#s10), satisfy the chain's requirements, not hold the chain
 // in any phase, and not be backed off. Isolation depends on which copy leaves, so
 // [View.MayIsolate] checks it.
 func (v *View) EligibleTarget(c *Chain, node NodeID) Verdict {

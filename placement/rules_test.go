@@ -51,7 +51,7 @@ func (c *Chain) move(from, to NodeID, phase MovePhase, mode SwapMode) {
 }
 
 // Only a copy that can be read now is live. Only a copy that is lost or being dropped is
-// missing (docs/SAFETY.md#s2).
+// missing (docs/internals/rules.md#s2).
 func TestCounting(t *testing.T) {
 	for _, c := range []struct {
 		picture                string
@@ -82,7 +82,7 @@ func TestCounting(t *testing.T) {
 }
 
 // The victim of an open move does not count as a copy, unless it is already dropping
-// (docs/SAFETY.md#s8).
+// (docs/internals/rules.md#s8).
 func TestMissingWithoutTheVictim(t *testing.T) {
 	for _, c := range []struct {
 		picture string

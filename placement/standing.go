@@ -2,7 +2,7 @@ package placement
 
 import "time"
 
-// LagSmall is the lag up to which a replica is fit for a hand-over (docs/REPLICA-RULES.md#r5).
+// LagSmall is the lag up to which a replica is fit for a hand-over (docs/internals/rules.md#r5).
 const LagSmall = 2 * time.Second
 
 // Standing is what a node says about its copy of a chain with acks. It travels outside the log, so only
@@ -10,7 +10,7 @@ const LagSmall = 2 * time.Second
 type Standing struct {
 	ID       string // see [Replication].ID
 	Address  string
-	Position *Position // nil = the copy has lost data (docs/REPLICA-RULES.md#r6)
+	Position *Position // nil = the copy has lost data (docs/internals/rules.md#r6)
 	// Sealed is the highest token under which the copy neither leads nor follows, if it was sealed when
 	// Position was read. Otherwise it is 0.
 	Sealed Token
@@ -18,9 +18,9 @@ type Standing struct {
 
 	// These are only set by a primary.
 	Leads   Token
-	Serving bool  // clients are let in (docs/REPLICA-RULES.md#r3)
+	Serving bool  // clients are let in (docs/internals/rules.md#r3)
 	Lags    []Lag // of the replicas that are connected, sorted by node
-	// Detached asks that these members leave the set of revision DetachedAt (docs/REPLICA-RULES.md#r1).
+	// Detached asks that these members leave the set of revision DetachedAt (docs/internals/rules.md#r1).
 	Detached   []NodeID
 	DetachedAt Revision
 

@@ -30,7 +30,7 @@ type Tasks struct {
 }
 
 // Kept is a copy that a node must not delete, although it may be superseded or have the epoch of a
-// copy that it must delete (docs/SAFETY.md#s29).
+// copy that it must delete (docs/internals/rules.md#s29).
 type Kept struct {
 	Chain  ChainID
 	Epoch  Epoch
@@ -47,7 +47,7 @@ type Task struct {
 	Sources []Source // live copies to pull from, in node order
 	// First says that the chain has never had a ready copy, so an empty one may be made.
 	// Otherwise a pull without sources must wait, unless the node already has the content
-	// (docs/SAFETY.md#s1).
+	// (docs/internals/rules.md#s1).
 	First    bool
 	Spec     Spec
 	Deadline Time // when the move is cancelled unless it progresses; Never = none
@@ -56,7 +56,7 @@ type Task struct {
 	Adopt      bool
 	AdoptEpoch Epoch
 	// Settled says that enough copies of the current content are live, so that older
-	// versions may be deleted (docs/SAFETY.md#s3).
+	// versions may be deleted (docs/internals/rules.md#s3).
 	Settled bool
 	// DropAfter is when a dropping copy may be deleted, by the node's own clock. The node
 	// sets it when it first sees the phase; zero = not yet.
@@ -84,7 +84,7 @@ type Source struct {
 }
 
 // Discard orders a node to delete all unlisted copies of a chain with that epoch
-// (docs/SAFETY.md#s1).
+// (docs/internals/rules.md#s1).
 type Discard struct {
 	Chain ChainID
 	Epoch Epoch

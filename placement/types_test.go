@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// An id must not be a path, a flag or a control sequence (docs/SAFETY.md#s6). Each row is
+// An id must not be a path, a flag or a control sequence (docs/internals/rules.md#s6). Each row is
 // parsed as a chain id and as a node id.
 func TestIDs(t *testing.T) {
 	for _, c := range []struct {

@@ -22,14 +22,14 @@ type Freeze struct {
 	Until  Time // Never = until thawed
 }
 
-// Heartbeat is the raft heartbeat that all voters use (docs/SAFETY.md#s17).
+// Heartbeat is the raft heartbeat that all voters use (docs/internals/rules.md#s17).
 type Heartbeat struct {
 	Timeout time.Duration // a voter that hears nothing for this long starts an election; 0 = never set
 	Reason  string        // why it is not shorter
 	Since   Time
 }
 
-// RepairPause stops repairs because many nodes vanished at once (docs/SAFETY.md#s12).
+// RepairPause stops repairs because many nodes vanished at once (docs/internals/rules.md#s12).
 type RepairPause struct {
 	Since Time
 	Until Time
@@ -78,7 +78,7 @@ type View struct {
 	Members Table[PoolID, PoolMembers]
 	Workers Table[Incarnation, *Worker]
 	// PoolsHeld says that a restore or a recovery has ended all sessions, and that their leases may
-	// still run. No chain of any pool is granted meanwhile (docs/WORKER-RULES.md#w6).
+	// still run. No chain of any pool is granted meanwhile (docs/internals/rules.md#w6).
 	PoolsHeld bool
 	// FormerPoolChains has the ids of chains that a pool has lost in that restore, or since. No node
 	// gets a chain with such an id while the pools are held. nil = none.

@@ -20,7 +20,7 @@ var ErrNoAddress = errors.New("the worker has no address")
 // usePause is the time between two first uses of a key, if the first has found no owner.
 const usePause = 200 * time.Millisecond
 
-// mapping is how a pool maps keys to chains, as read from the cluster (docs/WORKER-RULES.md#w9). It is
+// mapping is how a pool maps keys to chains, as read from the cluster (docs/internals/rules.md#w9). It is
 // never changed.
 type mapping struct {
 	pool placement.Pool // Deleted also if it does not exist
@@ -117,7 +117,7 @@ func refused(err error) bool {
 	return ok && p.Status < http.StatusInternalServerError && !p.Code.Retryable()
 }
 
-// use is one POST of a key's lookup, for all requests that need it (docs/WORKER-RULES.md#w10). Its
+// use is one POST of a key's lookup, for all requests that need it (docs/internals/rules.md#w10). Its
 // answer is not kept: the watch brings the same news, and later that of the chain's deletion.
 type use struct {
 	done  chan struct{}

@@ -11,7 +11,7 @@
 // earlier decisions into account, see [Reservations].
 //
 // With the scores of package scorer, a copy that fits nowhere may first make room, and balance may
-// swap two copies; see docs/PLACEMENT.md.
+// swap two copies; see docs/concepts/scoring.md.
 //
 // Scores come from package scorer, or from the user's own [Simple] or [Custom]. Only a
 // [Planner] keeps state between passes. No pass assumes that its decisions will be accepted.

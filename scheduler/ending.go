@@ -7,7 +7,7 @@ import (
 )
 
 // examineEnding ends the first open move of c that is complete or has failed
-// (docs/SAFETY.md#s8).
+// (docs/internals/rules.md#s8).
 func (p *pass) examineEnding(c *placement.Chain) {
 	for i := range c.Moves {
 		m := &c.Moves[i]

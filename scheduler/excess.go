@@ -7,7 +7,7 @@ import (
 )
 
 // examineExcess drops a surplus copy of c, unless the chain has an open move
-// (docs/SAFETY.md#s8).
+// (docs/internals/rules.md#s8).
 func (p *pass) examineExcess(c *placement.Chain) {
 	live := p.view.LiveCount(c)
 	if len(c.Moves) > 0 || !surplus(c, live) {

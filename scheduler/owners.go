@@ -50,7 +50,7 @@ const (
 	handOversMax = 256 // per node, including those that have not ended
 )
 
-// Owners plans the owners of chains (docs/OWNERS.md). A vacant chain goes to the holder that
+// Owners plans the owners of chains (docs/concepts/ownership.md). A vacant chain goes to the holder that
 // owns least for its weight. Nodes that are about to stop, or are impaired, hand over what they own.
 // A chain with acks is handed over only at a small lag, and never granted here: that needs seals.
 func Owners(in OwnerInput) OwnerPlan {
@@ -138,7 +138,7 @@ func (p *ownerPass) grantVacant() {
 	left := grantsMax
 	p.view.OwnedOn("").Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		c, o := p.view.Chain(id), p.view.Owner(id)
-		if o.Replication != nil { // it needs seals (docs/REPLICA-RULES.md#r2)
+		if o.Replication != nil { // it needs seals (docs/internals/rules.md#r2)
 			return true
 		}
 		n, among := p.view.NextOwner(c, p.with(c, p.owned)), p.owned

@@ -51,7 +51,7 @@ func (p *pass) decideAll() Plan {
 	p.run(stageEnding, &a.ending, p.examineEnding)
 	p.run(stageRefill, &a.refill, p.examineRefill)
 	if p.frozen() {
-		return p.plan // open moves finish, no others start (docs/SAFETY.md#s12)
+		return p.plan // open moves finish, no others start (docs/internals/rules.md#s12)
 	}
 	p.repairStage()
 	p.run(stageDrain, &a.drain, p.examineDrain)

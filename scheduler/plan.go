@@ -46,7 +46,7 @@ type Input struct {
 }
 
 // Cursor says where each stage continues if the last pass could not examine all of its
-// chains: after the chain named here, in cyclic order (docs/SAFETY.md#s25).
+// chains: after the chain named here, in cyclic order (docs/internals/rules.md#s25).
 type Cursor struct {
 	Ending     placement.ChainID
 	Refill     placement.ChainID

@@ -12,7 +12,7 @@ import (
 // implementation.
 type Changes func(since placement.Revision, chain func(placement.ChainID), node func(placement.NodeID)) (known bool)
 
-// Planner makes exactly the same plans as [Decide] (docs/SAFETY.md#s25), but at a cost that
+// Planner makes exactly the same plans as [Decide] (docs/internals/rules.md#s25), but at a cost that
 // depends on what changed since its last plan: it keeps an index of the chains that each
 // stage must examine. It must be used by one goroutine.
 //
@@ -35,7 +35,7 @@ func (p *Planner) Plan(in Input, changes Changes) Plan {
 		return p.plan
 	}
 	if in.View.RestoreGuard != nil {
-		return Plan{Passes: 1} // docs/SAFETY.md#s5: nothing is dropped, moved or repaired
+		return Plan{Passes: 1} // docs/internals/rules.md#s5: nothing is dropped, moved or repaired
 	}
 	p.follow(in.View, changes)
 	index := p.index

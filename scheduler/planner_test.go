@@ -19,7 +19,7 @@ import (
 )
 
 // A planner that is told what changed must make exactly the same plans as Decide
-// (docs/SAFETY.md#s25). The test compares both on random histories of chains, nodes,
+// (docs/internals/rules.md#s25). The test compares both on random histories of chains, nodes,
 // configuration, decisions, time and limits.
 func TestPlannerEqualsDecide(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -136,7 +136,7 @@ func drawFacts(t *rapid.T, nodes []placement.NodeID) placement.Facts {
 }
 
 // If the work of a pass is limited, Plan.Passes passes must examine every chain that might
-// move, each once (docs/SAFETY.md#s25). The test has more chains without a better node than
+// move, each once (docs/internals/rules.md#s25). The test has more chains without a better node than
 // one pass may examine, and starts at every cursor.
 func TestPassesExamineEverything(t *testing.T) {
 	for _, start := range []placement.ChainID{"", "c03", "c99"} {

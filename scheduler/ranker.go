@@ -63,7 +63,7 @@ type comparer interface {
 	Contrast(chain placement.ChainID, from, node, other placement.NodeID) DecidingGoal
 }
 
-// Goals of the production scorer, the highest first. See docs/PLACEMENT.md.
+// Goals of the production scorer, the highest first. See docs/concepts/scoring.md.
 const (
 	GoalRules   = "rules"
 	GoalZones   = "zones"

@@ -123,7 +123,7 @@ func (p *pass) examineRepair(c *placement.Chain) {
 
 // examineRefill replaces the copy that an evict-first move has dropped. If the recorded
 // target is no longer eligible, the best other node gets the copy as an ordinary repair,
-// and the victim only if there is no other (docs/SAFETY.md#s8). The state machine then
+// and the victim only if there is no other (docs/internals/rules.md#s8). The state machine then
 // cancels the move.
 func (p *pass) examineRefill(c *placement.Chain) {
 	m := refillMove(c)

@@ -18,7 +18,7 @@ type PlacementScorer interface {
 type Traits struct {
 	// Refuse returns why node must not hold chain, or "" if it may. Refused nodes get no
 	// copies, and copies on them are moved away with cause constraint. Refuse may depend
-	// only on committed state (docs/SAFETY.md#s9). nil refuses nothing. With a Refuse
+	// only on committed state (docs/internals/rules.md#s9). nil refuses nothing. With a Refuse
 	// function, each pass examines every chain.
 	Refuse refuseFunc
 	// Volatile says that scores may change without a change of the pass's input. The leader

@@ -10,7 +10,7 @@ import (
 type lagFunc = func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
 
 // within returns owned, but with -1 for the nodes whose copy of c is not fit to take over, or lags by more
-// than limit (docs/REPLICA-RULES.md#r5).
+// than limit (docs/internals/rules.md#r5).
 func within(c *placement.Chain, lag lagFunc, limit time.Duration, owned func(*placement.Node) int) func(*placement.Node) int {
 	if c.Spec.Acks == nil || lag == nil {
 		return owned

@@ -19,7 +19,7 @@ import (
 )
 
 // program is an external runner: it gets its assignments and sends its reports over HTTP,
-// as the contract in docs/SERVICE.md describes.
+// as the contract in docs/reference/protocols.md#runner describes.
 type program struct {
 	api      *client.Client
 	node     string

@@ -11,7 +11,7 @@ var ErrWrongInstance = errors.New("wrong instance")
 
 // Target is the destination of a stream: an instance, and the address at which it is expected.
 // An address alone identifies nobody, because nodes may restart at each other's addresses
-// (docs/SAFETY.md#s27). Targets are comparable, and kept streams are kept by target.
+// (docs/internals/rules.md#s27). Targets are comparable, and kept streams are kept by target.
 type Target struct {
 	Instance string
 	Address  string

@@ -2,7 +2,7 @@
 //
 // A worker is a process of your service. It only dials out, to any server of the cluster. [Run] joins a
 // pool, and calls your function Own for each chain that the worker gets. When Own returns, the chain is
-// given back. docs/WORKERS.md is the manual; package route finds the owner of a key for callers.
+// given back. docs/build/workers.md is the manual; package route finds the owner of a key for callers.
 //
 // Own must return when Ownership.Yield is closed, after it has finished its work, and at once when its
 // context ends: then another worker may own the chain. A worker never runs Own twice at once for a

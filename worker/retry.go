@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
-// Times between requests (docs/WORKER-RULES.md#w14).
+// Times between requests (docs/internals/rules.md#w14).
 const (
 	overdue     = 500 * time.Millisecond // after which another server is asked
 	overdueJoin = 3 * time.Second        // the same for a join, which risks no lease

@@ -180,7 +180,7 @@ func (w *Worker) Node() placement.NodeID { return w.session.node() }
 // Promise returns until when, by Config.Awake, no other worker owns a chain unless Own returns, but
 // not later than limit. It returns 0 if the worker does not own the chain under that token. It is for
 // a service that cannot be told that its context has ended. In a pool with on_silence continue, the
-// lease does not shorten a promise, and others may own the chain sooner (docs/WORKER-RULES.md#w13).
+// lease does not shorten a promise, and others may own the chain sooner (docs/internals/rules.md#w13).
 func (w *Worker) Promise(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration {
 	return w.keeper.Promise(chain, token, limit)
 }

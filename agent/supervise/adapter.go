@@ -21,7 +21,7 @@ var (
 	errNoLease    = errors.New("clients are not let in, because the lease is ending")
 )
 
-// Adapter is a [holder.Adapter] that passes each step on to a program (docs/ADAPTERS.md). Its methods are
+// Adapter is a [holder.Adapter] that passes each step on to a program (docs/reference/protocols.md#adapter). Its methods are
 // safe for concurrent use.
 type Adapter struct {
 	watch

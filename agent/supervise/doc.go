@@ -13,7 +13,7 @@
 // A [Runner] starts the program under a supervisor, a process of its own that runs
 // [Main]. The supervisor adopts all descendants of the program, so it knows when none is
 // left. If the agent dies, it kills them and records that in the data directory, and the next
-// agent frees the chains at once (docs/OWNERS.md). It also kills them shortly before a promise is
+// agent frees the chains at once (docs/concepts/ownership.md). It also kills them shortly before a promise is
 // over, unless the program has got a longer one or confirmed that it has stopped. That deadline is a
 // timer of the kernel, so it holds while the agent is paused. Supervisors exist only on Linux.
 package supervise

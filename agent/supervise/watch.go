@@ -12,7 +12,7 @@ import (
 )
 
 // watch knows which process of a program may ask, and when the program must be killed
-// (docs/REPLICA-RULES.md#r8). It is a part of a [Desk] or an [Adapter], whose fields mu guards too.
+// (docs/internals/rules.md#r8). It is a part of a [Desk] or an [Adapter], whose fields mu guards too.
 type watch struct {
 	cfg DeskConfig
 

@@ -140,7 +140,7 @@ func (r *route) workerScope() workerScope {
 	return noWorkers
 }
 
-// requireOwnPool refuses all that a worker's token does not need (docs/WORKER-RULES.md#w8).
+// requireOwnPool refuses all that a worker's token does not need (docs/internals/rules.md#w8).
 func (x *exchange) requireOwnPool() *api.Problem {
 	name, own := x.caller.Name, string(x.caller.Pool)
 	switch x.route.workerScope() {

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Limits of one log entry of a batch (docs/SAFETY.md#s20), less some space for its other data.
+// Limits of one log entry of a batch (docs/internals/rules.md#s20), less some space for its other data.
 const (
 	entryItemsMax = 4096
 	entryBytesMax = fsm.BatchBytesMax - 4<<10

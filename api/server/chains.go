@@ -286,7 +286,7 @@ func (s *Server) moveChain(ctx context.Context, in *chainWrite) (*api.Done, erro
 }
 
 // batchChains commits the chains as one or more log entries, each with its own idempotency key,
-// so that a retry continues where the first attempt ended (docs/SAFETY.md#s20).
+// so that a retry continues where the first attempt ended (docs/internals/rules.md#s20).
 func (s *Server) batchChains(ctx context.Context, _ *WriteParams) (*api.BatchResults, error) {
 	x := exchangeOf(ctx)
 	var body api.BatchPut

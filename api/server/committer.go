@@ -57,7 +57,7 @@ func (c *committer) applyConditions(ctx context.Context) error {
 	case failed == nil:
 		c.write.IfMatch, c.write.First = now.tag, !now.exists
 	case v.Answered(c.write.Key) || !v.Owner(chain.ID).MayWrite(c.write.Token).OK():
-		// Only the bytes tell whether a known key is that of a retry (docs/SAFETY.md#s20). And a
+		// Only the bytes tell whether a known key is that of a retry (docs/internals/rules.md#s20). And a
 		// former owner must learn that it is one.
 		c.write.IfMatch = noContent
 	default:

@@ -178,7 +178,7 @@ func TestConditionsAreAtomic(t *testing.T) {
 }
 
 // An upload that is refused unread must leave no trace, so its retry names a newer revision
-// (docs/SAFETY.md#s20).
+// (docs/internals/rules.md#s20).
 func TestRetryOfUnreadUpload(t *testing.T) {
 	b := newBackend(t)
 	_, s := b.serve("n1")

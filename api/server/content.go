@@ -158,7 +158,7 @@ func (s *Server) commitStored(ctx context.Context, id placement.ChainID, reason 
 }
 
 // storedOn returns the nodes that had the content on disk when c was committed. A retry gets the
-// same nodes as the first request (docs/SAFETY.md#s20).
+// same nodes as the first request (docs/internals/rules.md#s20).
 func storedOn(c *placement.Chain) []string {
 	out := []string{}
 	for i := range c.Holders {
@@ -171,7 +171,7 @@ func storedOn(c *placement.Chain) []string {
 }
 
 // getContent returns exactly the version in the state at the requested consistency
-// (docs/SAFETY.md#s3).
+// (docs/internals/rules.md#s3).
 func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 	x := exchangeOf(r.Context())
 	id, err := chainID("id", r.PathValue("id"))
@@ -230,7 +230,7 @@ func (s *Server) awaitLiveCopy(ctx context.Context, v *fsm.View, id placement.Ch
 }
 
 // expectsLiveCopy reports whether c has no live copy, although a running node holds its content.
-// That is so after a restart, until the node has reported its copies (docs/SAFETY.md#s2), and while
+// That is so after a restart, until the node has reported its copies (docs/internals/rules.md#s2), and while
 // it adopts a copy, as after an undelete.
 func (s *Server) expectsLiveCopy(v *fsm.View, c *placement.Chain) bool {
 	if c == nil || c.Content == nil || v.LiveCount(c) > 0 {

@@ -41,7 +41,7 @@ type stream struct {
 
 // getEvents streams the changes of this node's state, from now on or after Last-Event-ID. If that
 // event is no longer known or belongs to another lineage, the stream starts with a reset
-// (docs/SAFETY.md#s21). With ?prefix=, it leaves out the chains whose id begins otherwise; with
+// (docs/internals/rules.md#s21). With ?prefix=, it leaves out the chains whose id begins otherwise; with
 // ?pool=, all that is not about that pool.
 func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 	x := exchangeOf(r.Context())

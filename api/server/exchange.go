@@ -253,7 +253,7 @@ func (x *exchange) receive(body io.Reader, limit int64) (text []byte, err error)
 	return nil, err
 }
 
-// readKey reads or creates the idempotency key, and hashes the request (docs/SAFETY.md#s20).
+// readKey reads or creates the idempotency key, and hashes the request (docs/internals/rules.md#s20).
 func (x *exchange) readKey() *api.Problem {
 	key := x.r.Header.Get(api.HeaderIdempotencyKey)
 	if key == "" {

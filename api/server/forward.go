@@ -50,7 +50,7 @@ func (s *Server) needsLeader(x *exchange) bool {
 
 // viaLeader answers a request here if this node is the leader, and otherwise forwards it. It retries
 // until ?timeout= while there is no leader. It retries a write with an unknown outcome, under the
-// same key, for at most half the time for which answers are remembered (docs/SAFETY.md#s20).
+// same key, for at most half the time for which answers are remembered (docs/internals/rules.md#s20).
 func (s *Server) viaLeader(w http.ResponseWriter, x *exchange) {
 	if x.forwarded {
 		ctx, cancel := context.WithTimeout(x.r.Context(), x.timeout+x.readWait())

@@ -282,7 +282,7 @@ func TestForwardGivesUp(t *testing.T) {
 }
 
 // A blocking read waits for a change, at most for ?wait=. With another lineage, or a revision that the leader has
-// not reached, it is answered at once (docs/SAFETY.md#s21).
+// not reached, it is answered at once (docs/internals/rules.md#s21).
 func TestBlockingReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, s1, s2 := bubble(t)

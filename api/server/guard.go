@@ -47,7 +47,7 @@ func (c conditions) asGuard(creates bool) (guard, bool) {
 // Conditions that no guard expresses are evaluated here, and the write is guarded by the state in
 // which they held. If another write comes first, that is repeated. Each attempt has its own
 // idempotency key, because a refusal is remembered; a retry of the request follows the same keys to
-// its first answer (docs/SAFETY.md#s20).
+// its first answer (docs/internals/rules.md#s20).
 func (s *Server) writeIf(ctx context.Context, w guardedWrite) (fsm.Result, error) {
 	x := exchangeOf(ctx)
 	if g, ok := x.conditions.asGuard(w.creates); ok {

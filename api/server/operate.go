@@ -18,7 +18,7 @@ type Operator interface {
 	Raft() Raft
 	// Transfer transfers leadership to a voter; "": any. It works only on the leader.
 	Transfer(ctx context.Context, to placement.NodeID, by string) error
-	// Restore replaces the state with a snapshot (docs/SAFETY.md#s5). It works only on the
+	// Restore replaces the state with a snapshot (docs/internals/rules.md#s5). It works only on the
 	// leader.
 	Restore(ctx context.Context, saved io.Reader, opts Restoration) error
 }

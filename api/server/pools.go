@@ -286,7 +286,7 @@ func (s *Server) renderPool(v *fsm.View, p *placement.Pool) api.Pool {
 	return out
 }
 
-// renderWorker leaves out the hash of the process (docs/WORKER-RULES.md#w8).
+// renderWorker leaves out the hash of the process (docs/internals/rules.md#w8).
 func renderWorker(v *fsm.View, w *placement.Worker) api.Worker {
 	owned := v.OwnedOn(w.Node())
 	out := api.Worker{

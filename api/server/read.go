@@ -65,7 +65,7 @@ func (s *Server) own(x *exchange) (*fsm.View, error) {
 }
 
 // await waits until ready returns true, for at most ?wait=. It does not wait if the client has another
-// lineage, or a revision that the leader has not reached (docs/SAFETY.md#s21).
+// lineage, or a revision that the leader has not reached (docs/internals/rules.md#s21).
 func (s *Server) await(ctx context.Context, x *exchange, v *fsm.View, since uint64, ready func(*fsm.View) bool) *fsm.View {
 	if since > uint64(v.Revision) && (x.level != api.Stale || s.cfg.Leadership.Status().IsLeader) {
 		return v

@@ -164,7 +164,7 @@ func whyPrimary(v *fsm.View, o *placement.Owner) string {
 }
 
 // nextMember returns the member to which a chain with acks is handed over: the named one, or else the best
-// of those that are caught up (docs/REPLICA-RULES.md#r5).
+// of those that are caught up (docs/internals/rules.md#r5).
 func (s *Server) nextMember(v *fsm.View, c *placement.Chain, to placement.NodeID) (placement.NodeID, placement.Verdict) {
 	known := s.known(v)
 	if v.Owner(c.ID).Vacant() {
@@ -207,7 +207,7 @@ func (s *Server) addGrantRoute() {
 	}, s.grantChain)
 }
 
-// grantChain is the operator's grant (docs/REPLICA-RULES.md#r7).
+// grantChain is the operator's grant (docs/internals/rules.md#r7).
 func (s *Server) grantChain(ctx context.Context, in *chainWrite) (*api.Chain, error) {
 	x := exchangeOf(ctx)
 	id, err := chainID("id", in.ID)

@@ -166,7 +166,7 @@ func TestReadHeaders(t *testing.T) {
 }
 
 // A write with the same key is applied once and gets the same answer; a different write with that key is refused
-// (docs/SAFETY.md#s20).
+// (docs/internals/rules.md#s20).
 func TestIdempotency(t *testing.T) {
 	b := newBackend(t)
 	_, s := b.serve("n1")
@@ -182,7 +182,7 @@ func TestIdempotency(t *testing.T) {
 	refusedWith(t, ask(t, s, http.MethodPut, "/v1/chains/c", `{"spec":{"desired":3}}`, api.HeaderIdempotencyKey, "k"), api.IdempotencyMismatch, "")
 }
 
-// A large batch is split in order, each item has a result, and a retry gets the same answers (docs/SAFETY.md#s20).
+// A large batch is split in order, each item has a result, and a retry gets the same answers (docs/internals/rules.md#s20).
 func TestBatch(t *testing.T) {
 	b := newBackend(t)
 	_, s := b.serve("n1")

@@ -99,7 +99,7 @@ type Decider interface {
 // Content stores and reads the contents of chains.
 type Content interface {
 	// Put streams body to enough holders and commits it once they have it on disk
-	// (docs/SAFETY.md#s3).
+	// (docs/internals/rules.md#s3).
 	Put(ctx context.Context, w ContentWrite, c Committer, body io.Reader) (api.ContentPut, error)
 	// Open returns a part of a content, from this node or a source.
 	Open(ctx context.Context, r ContentRead) (io.ReadCloser, error)

@@ -9,7 +9,7 @@ import (
 
 const stepsPath = "/v1/nodes/{id}/steps"
 
-// Adapter tells a program what the copies on this node must do (docs/ADAPTERS.md).
+// Adapter tells a program what the copies on this node must do (docs/reference/protocols.md#adapter).
 type Adapter interface {
 	// Ask takes the results of steps, and answers with the newest ones within half a second.
 	Ask(ctx context.Context, in *api.AdapterRequest) (*api.Steps, error)

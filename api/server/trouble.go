@@ -50,7 +50,7 @@ func (s *Server) stuckMoves(v *fsm.View) []api.StuckMove {
 }
 
 // lastProgress returns when a move began its phase or, while bytes are copied, when the last
-// ones arrived: the deadline restarts then (docs/SAFETY.md#s8).
+// ones arrived: the deadline restarts then (docs/internals/rules.md#s8).
 func lastProgress(v *fsm.View, c *placement.Chain, m *placement.Move) placement.Time {
 	node := m.To
 	if m.Phase == placement.MoveDropping {

@@ -24,7 +24,7 @@ type (
 	}
 )
 
-// addVersionRoutes adds the routes that undo a deletion or a replacement (docs/SAFETY.md#s29).
+// addVersionRoutes adds the routes that undo a deletion or a replacement (docs/internals/rules.md#s29).
 func (s *Server) addVersionRoutes() {
 	const versions = "/v1/chains/{id}/versions"
 	handle(s, route{method: http.MethodGet, path: "/v1/deleted", id: "list-deleted", summary: "List the chains whose deletion can be undone", kind: read}, s.getDeleted)

@@ -14,7 +14,7 @@
 //
 // raft cannot change its lease while it runs. To change the heartbeat, the goroutine of
 // [Runtime.Run] ends the term and replaces the raft server over the same log and state
-// (docs/SAFETY.md#s17). It also handles restores.
+// (docs/internals/rules.md#s17). It also handles restores.
 //
 // # Undocumented behaviour of raft
 //

@@ -4,7 +4,7 @@ import "errors"
 
 // ErrOutcomeUnknown is wrapped by the error of a proposal that may have been applied or
 // may still be applied later. A retry needs the same idempotency key
-// (docs/SAFETY.md#s20).
+// (docs/internals/rules.md#s20).
 var ErrOutcomeUnknown = errors.New("the outcome is unknown: it may have been applied")
 
 // ErrAborted is wrapped by the error of a proposal that was not applied because a

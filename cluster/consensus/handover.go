@@ -64,7 +64,7 @@ func (t *Term) TransferAmong(ctx context.Context, voters []raft.Server) error {
 }
 
 // tryTransfer makes one attempt to transfer leadership. It first commits cluster time, because
-// the next leader continues from there (docs/SAFETY.md#s13).
+// the next leader continues from there (docs/internals/rules.md#s13).
 func (t *Term) tryTransfer(ctx context.Context, candidates []raft.Server) error {
 	if _, err := t.Propose(ctx, Fence{}); err != nil {
 		return fmt.Errorf("commit cluster time: %w", err)

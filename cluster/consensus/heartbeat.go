@@ -32,7 +32,7 @@ const (
 )
 
 // TuneHeartbeat keeps all voters on the same heartbeat until ctx ends: the one that the
-// fastest majority needs (docs/SAFETY.md#s17).
+// fastest majority needs (docs/internals/rules.md#s17).
 func (t *Term) TuneHeartbeat(ctx context.Context) {
 	var rule tuning.Rule
 	r := t.runtime

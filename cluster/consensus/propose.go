@@ -20,7 +20,7 @@ const (
 	enqueueTimeout = 2 * time.Second
 )
 
-// Fence makes a batch valid only for one term and one configuration (docs/SAFETY.md#s11).
+// Fence makes a batch valid only for one term and one configuration (docs/internals/rules.md#s11).
 // Batches with the zero Fence are unconditional and may share an entry.
 type Fence struct {
 	Term     uint64

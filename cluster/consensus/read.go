@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// Consistency says how fresh a read must be (docs/SAFETY.md#s21).
+// Consistency says how fresh a read must be (docs/internals/rules.md#s21).
 type Consistency string
 
 // Consistency levels. Stale returns the local state. FromLeader returns the leader's

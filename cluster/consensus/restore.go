@@ -58,7 +58,7 @@ type restoreRequest struct {
 }
 
 // Restore replaces the state of the cluster with a saved snapshot, under a new lineage
-// and a restore guard (docs/SAFETY.md#s5). Only the leader can do this; its term ends,
+// and a restore guard (docs/internals/rules.md#s5). Only the leader can do this; its term ends,
 // and it starts over as if newly elected. A snapshot that is damaged, from another
 // cluster or of a newer feature level is rejected and changes nothing. If ctx ends before
 // the result is known, the restore may still happen.

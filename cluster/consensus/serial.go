@@ -20,7 +20,7 @@ import (
 // leads, and append its own proposals as entries of that term. Entries with the same
 // index and term would then differ between servers, and raft would never notice. Here a
 // heartbeat waits for the current write; the heartbeat timeout allows for that
-// (docs/SAFETY.md#s17).
+// (docs/internals/rules.md#s17).
 //
 // Only installing a snapshot takes longer than any heartbeat. During that time raft
 // neither votes nor changes its term, so the transport itself answers the heartbeats of

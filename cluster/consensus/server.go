@@ -16,7 +16,7 @@ import (
 
 // server is a raft server with its own transport. raft cannot change its lease while it
 // runs, so a heartbeat change needs a new server over the same log and state machine
-// (docs/SAFETY.md#s17). Open starts the first one; after that, only the goroutine of Run
+// (docs/internals/rules.md#s17). Open starts the first one; after that, only the goroutine of Run
 // replaces it.
 type server struct {
 	raft       *raft.Raft

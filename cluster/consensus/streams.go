@@ -117,7 +117,7 @@ type dialError struct{ error }
 func (e dialError) Unwrap() error { return e.error }
 
 // targets gives raft's transport "instance@address" in place of an address, so that Dial knows
-// whom to expect, and the pool keeps streams by instance (docs/SAFETY.md#s27). The addresses in
+// whom to expect, and the pool keeps streams by instance (docs/internals/rules.md#s27). The addresses in
 // the raft configuration are not enough: updating one needs a quorum, so raft must first reach
 // the server at its new address.
 type targets func(instance string) transport.Target

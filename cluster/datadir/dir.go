@@ -174,7 +174,7 @@ func (d *Dir) Sub(name string) (string, error) {
 }
 
 // Probe checks the disk: it writes, syncs and reads back a small file
-// (docs/SAFETY.md#s18). It blocks while the disk hangs. It must not be called
+// (docs/internals/rules.md#s18). It blocks while the disk hangs. It must not be called
 // concurrently.
 func (d *Dir) Probe() error { return d.probe(probeFile) }
 

@@ -3,12 +3,12 @@
 //
 //	format      version of this layout; unknown versions are refused
 //	lock        locked (flock) while a process uses the directory
-//	instance    UUID created with the directory; the raft server id (docs/SAFETY.md#s14)
+//	instance    UUID created with the directory; the raft server id (docs/internals/rules.md#s14)
 //	node-id     node id that the directory was first opened for
 //	cluster     name of the cluster and, once known, its id
-//	pledge      bootstrap proposal that this node has pledged to (docs/SAFETY.md#s15)
-//	withdrawn   proposals of this instance that will never bootstrap (docs/SAFETY.md#s15)
-//	heartbeat   the cluster's heartbeat (docs/SAFETY.md#s17)
+//	pledge      bootstrap proposal that this node has pledged to (docs/internals/rules.md#s15)
+//	withdrawn   proposals of this instance that will never bootstrap (docs/internals/rules.md#s15)
+//	heartbeat   the cluster's heartbeat (docs/internals/rules.md#s17)
 //	names       last known IP addresses of host names; only hints, so damage is ignored
 //	owner       last process that could own chains
 //	program     last run of the program that the agent supervises, and whether it has ended

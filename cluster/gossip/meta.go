@@ -26,7 +26,7 @@ type Meta struct {
 	Node       string // advertised address of the node port, at most 255 bytes
 	HTTP       string // advertised HTTP address, at most 200 bytes
 	Role       Role
-	FeatureMin uint16 // lowest feature level that this build can run (docs/SAFETY.md#s19)
+	FeatureMin uint16 // lowest feature level that this build can run (docs/internals/rules.md#s19)
 	FeatureMax uint16 // highest
 }
 

@@ -9,7 +9,7 @@ import (
 
 // clockStepMax is the most that the clock advances at once. If the process was paused for
 // longer, the rest is discarded: a pause makes timers longer, never shorter
-// (docs/SAFETY.md#s13).
+// (docs/internals/rules.md#s13).
 const clockStepMax = 2 * time.Second
 
 // clock is the leader's clock for cluster time. It starts at the time in the state. The

@@ -27,7 +27,7 @@ const (
 )
 
 // examiner measures the disks and links of all nodes, and commits their conditions
-// (docs/SAFETY.md#s33). Its fields belong to the goroutine of examine.
+// (docs/internals/rules.md#s33). Its fields belong to the goroutine of examine.
 type examiner struct {
 	*leadership
 	nodes       map[placement.NodeID]*readings

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Required evidence before a node changes its state (docs/SAFETY.md#s13, #s18).
+// Required evidence before a node changes its state (docs/internals/rules.md#s13, #s18).
 const (
 	failuresMin = 3               // consecutive failed probes before a node is dead or sick
 	failingMin  = 2 * time.Second // leader's clock time between the first and the last of them
@@ -185,7 +185,7 @@ func (t *leadership) gossiping() map[string]bool {
 }
 
 // mayLose reports whether this leader itself has evidence that a node's copies are
-// unreachable (docs/SAFETY.md#s13), or that they remain unconfirmed (docs/SAFETY.md#s2).
+// unreachable (docs/internals/rules.md#s13), or that they remain unconfirmed (docs/internals/rules.md#s2).
 func mayLose(n *placement.Node, u placement.Usage, seen record, steady time.Duration) bool {
 	switch n.State {
 	case placement.NodeAlive:

@@ -73,7 +73,7 @@ func (r *leaseRig) renew(t *testing.T) time.Duration {
 
 // A lease must expire one ttl after its last renewal, and not before the leader's clock has run
 // steadily for that long, unless the committed state proves that renewals ended earlier
-// (docs/OWNERS.md, expiry).
+// (docs/concepts/ownership.md, expiry).
 func TestExpiry(t *testing.T) {
 	failed := func(r *leaseRig, as placement.NodeState, since int) {
 		r.node.State, r.node.Unreachable = as, seconds(since)

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// RaiseLevel raises the feature level to what every server supports (docs/SAFETY.md#s19),
+// RaiseLevel raises the feature level to what every server supports (docs/internals/rules.md#s19),
 // if this node still leads in that term. The caller must hold the term's lock, so that no
 // server with an older build can join concurrently.
 func (l *Loop) RaiseLevel(ctx context.Context, locked *consensus.Term) {

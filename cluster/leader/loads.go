@@ -16,7 +16,7 @@ import (
 // loadsEvery is the minimum time between two log entries with loads.
 const loadsEvery = 10 * time.Second
 
-// loads are the loads that nodes have sent in this term (docs/LOAD.md). Only what the leader
+// loads are the loads that nodes have sent in this term (docs/concepts/scoring.md#measured-load). Only what the leader
 // commits of them counts.
 type loads struct {
 	mu     sync.Mutex

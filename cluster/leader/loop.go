@@ -30,7 +30,7 @@ const (
 	passGap        = 5 * time.Millisecond // minimum between two passes, because a busy log wakes the leader all the time
 	passGapMax     = 50 * time.Millisecond
 	idleShare      = 20              // idle passes use at most 1/idleShare of the time
-	tickEvery      = time.Second     // while a timer runs (docs/SAFETY.md#s13)
+	tickEvery      = time.Second     // while a timer runs (docs/internals/rules.md#s13)
 	tickDoubles    = 8 * time.Second // time since the last change from which ticks become rarer: one each time it has doubled
 	slowTickEvery  = time.Minute     // while only tombstones wait
 )
@@ -246,7 +246,7 @@ func (t *leadership) reconcile(ctx context.Context, view *fsm.View) (busy bool) 
 // tickDue reports whether cluster time must be committed now. A deadline, such as the end of
 // a freeze, takes effect through a log entry, so while there is one, a tick is committed
 // every second. Other timers only need to survive a change of leader
-// (docs/SAFETY.md#s13): a tick each time their age has doubled loses at most half of it.
+// (docs/internals/rules.md#s13): a tick each time their age has doubled loses at most half of it.
 // If nothing waits for time, nothing is committed.
 func (t *leadership) tickDue(view *fsm.View, now placement.Time) bool {
 	if view.Revision != t.revision {

@@ -82,7 +82,7 @@ func (t *leadership) input(view *fsm.View) scheduler.Input {
 }
 
 // decide proposes a plan as one batch, valid only in the current term and configuration
-// (docs/SAFETY.md#s11), and logs each decision with its verdict. It reports whether the
+// (docs/internals/rules.md#s11), and logs each decision with its verdict. It reports whether the
 // next plan will differ: a decision was accepted, or its chain has changed meanwhile.
 func (t *leadership) decide(ctx context.Context, view *fsm.View, decisions []placement.Decision) (changed bool) {
 	ops := make([]fsm.Op, len(decisions))

@@ -24,7 +24,7 @@ const (
 type serviceRecords map[placement.Incarnation]*servicecheck.Record
 
 // checkServices has the services of all nodes checked in rounds until ctx ends, and commits
-// [placement.ConditionService] (docs/OWNERS.md#o13).
+// [placement.ConditionService] (docs/internals/rules.md#o13).
 func (t *leadership) checkServices(ctx context.Context) {
 	if t.CheckService == nil {
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 )
 
-// When a disk or a link is slow (docs/SAFETY.md#s33). It must exceed both its floor and slowFactor
+// When a disk or a link is slow (docs/internals/rules.md#s33). It must exceed both its floor and slowFactor
 // times what is usual in the cluster, so that nobody is blamed for what all have.
 const (
 	slowFactor   = 5

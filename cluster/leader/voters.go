@@ -17,7 +17,7 @@ import (
 // Times of the voter management.
 const (
 	votersEvery     = 500 * time.Millisecond
-	stabilization   = 10 * time.Second // how long a voter is dead before it is replaced (docs/SAFETY.md#s16)
+	stabilization   = 10 * time.Second // how long a voter is dead before it is replaced (docs/internals/rules.md#s16)
 	transferTimeout = 5 * time.Second
 	passOverFor     = 10 * time.Second // after a server has failed to take a vote or leadership
 )
@@ -192,7 +192,7 @@ func (k seenServers) removalReason(instance string, votes bool, now placement.Ti
 }
 
 // minVoters returns the number of voters that the cluster keeps despite failures
-// (docs/SAFETY.md#s16): three, unless it has only one. Two are on the way from one of these numbers,
+// (docs/internals/rules.md#s16): three, unless it has only one. Two are on the way from one of these numbers,
 // so the last result of this term stays; last is 0 if there is none.
 func minVoters(last int, servers []voters.Server) int {
 	count := 0

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// When a leader hands over because of its own trouble (docs/SAFETY.md#s33).
+// When a leader hands over because of its own trouble (docs/internals/rules.md#s33).
 const (
 	yieldFailures = 2               // consecutive failed probes
 	yieldEvery    = 2 * time.Second // between two attempts

@@ -1,5 +1,5 @@
 // Package lease is not for new code: it runs a node's service for the chains that the node owns.
 //
 // A [Keeper] is the keeper of agents and workers, for a node that a [Config] describes by functions.
-// docs/OWNERS.md has the rules.
+// docs/internals/rules.md#owners has the rules.
 package lease

@@ -61,7 +61,7 @@ func (k *Keeper) Promise(chain placement.ChainID, token placement.Token, limit t
 	return k.session.Keeper.Promise(chain, token, limit)
 }
 
-// Stop gives everything back while Run still runs (docs/OWNERS.md#o8). It returns once the leader
+// Stop gives everything back while Run still runs (docs/internals/rules.md#o8). It returns once the leader
 // knows and callers have had time to learn it, or when ctx ends. Further calls wait for the first one.
 func (k *Keeper) Stop(ctx context.Context) { k.session.Keeper.Stop(ctx) }
 

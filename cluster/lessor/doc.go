@@ -1,5 +1,5 @@
 // Package lessor is not for new code; it has the leader's rules for the leases of processes that
-// own chains (docs/OWNERS.md): which process may renew, when a lease expires, and when only
+// own chains (docs/concepts/ownership.md): which process may renew, when a lease expires, and when only
 // leases of the present length are left.
 //
 // [Leases] are those of one term. They are only in memory: a new leader waits for as long as the

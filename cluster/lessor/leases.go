@@ -15,7 +15,7 @@ import (
 type Config struct {
 	View func() *fsm.View // the newest state
 	// Clock returns the cluster time, and since when the leader's clock has run without
-	// discarding any (docs/SAFETY.md#s13).
+	// discarding any (docs/internals/rules.md#s13).
 	Clock func() (now, steady placement.Time)
 	// Unreachable reports whether the leader itself cannot reach the present process of a node.
 	Unreachable func(*placement.Node) bool

@@ -26,7 +26,7 @@ type Config struct {
 	// Path is the path of the bolt file. Its directory must exist.
 	Path string
 	// MustExist makes Open fail if the file is missing. For a node that may have voted, a
-	// missing file is damage (docs/SAFETY.md#s14).
+	// missing file is damage (docs/internals/rules.md#s14).
 	MustExist bool
 	// WriteLimit is the time limit of a write; see the function WriteLimit.
 	WriteLimit time.Duration
@@ -36,7 +36,7 @@ type Config struct {
 }
 
 // WriteLimit returns how long a write may take with the given heartbeat
-// (docs/SAFETY.md#s17).
+// (docs/internals/rules.md#s17).
 func WriteLimit(heartbeat time.Duration) time.Duration {
 	return max(10*time.Second, 10*heartbeat)
 }

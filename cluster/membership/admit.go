@@ -32,7 +32,7 @@ func (m *Member) Identity() transport.Identity {
 
 // Admit decides whether a peer may open a stream. Until a node knows its cluster id, it
 // accepts only calls, which peers need to join and pledge, and raft streams from the
-// members of the proposal that it has pledged to (docs/SAFETY.md#s14, #s15).
+// members of the proposal that it has pledged to (docs/internals/rules.md#s14, #s15).
 func (m *Member) Admit(kind transport.Kind, peer transport.Identity) *transport.Refused {
 	if kind == transport.KindRPC {
 		return nil

@@ -227,7 +227,7 @@ func (b *bootstrapper) becomeMember(clusterID string) error {
 
 // admitRaft is called with the peer of each raft stream before raft gets it. The first
 // such stream makes a pledged node a member, durably, because from then on it may vote
-// and must not forget that (docs/SAFETY.md#s14).
+// and must not forget that (docs/internals/rules.md#s14).
 func (b *bootstrapper) admitRaft(peer transport.Identity) error {
 	if !b.dir.Fresh() {
 		return nil

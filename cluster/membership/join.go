@@ -135,7 +135,7 @@ func (m *Member) removeStaleServers(ctx context.Context, term *consensus.Term, a
 
 // freeAddress takes the announced address from another server that the raft configuration lists
 // there. That server keeps its vote: it may have moved, or come back elsewhere with its data
-// (docs/SAFETY.md#s27). If it still answers at the address, the new node is refused instead.
+// (docs/internals/rules.md#s27). If it still answers at the address, the new node is refused instead.
 func (m *Member) freeAddress(ctx context.Context, term *consensus.Term, a fsm.Announce) error {
 	for _, s := range term.Servers() {
 		if string(s.ID) == a.Instance || string(s.Address) != a.Addresses.Node {

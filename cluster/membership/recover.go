@@ -183,7 +183,7 @@ func (o *Offline) Running(ctx context.Context) []consensus.Server {
 
 // Recover makes this node the only server of a cluster that continues from its state,
 // with a new id, a new lineage, and a restore guard until every node has reported its
-// inventory (docs/SAFETY.md#s5). Servers of the old cluster are refused, so that lost
+// inventory (docs/internals/rules.md#s5). Servers of the old cluster are refused, so that lost
 // ones that return can neither form a majority with this node nor vote. It returns the
 // new cluster id. If it is interrupted, it can be repeated.
 func (o *Offline) Recover() (string, error) {

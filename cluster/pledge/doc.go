@@ -1,5 +1,5 @@
 // Package pledge is not for new code: it decides which servers bootstrap a new cluster, so that
-// one set of servers never forms two clusters (docs/SAFETY.md#s15).
+// one set of servers never forms two clusters (docs/internals/rules.md#s15).
 //
 // Among the first N servers that a node discovers, the one with the lowest node id
 // proposes them. Each of the N, including the proposer, pledges to a single proposal and

@@ -137,7 +137,7 @@ type Server struct {
 	// ClusterID returns the id of this node's cluster, or "" until it is a member.
 	ClusterID func() string
 	// Public contains the methods that any node may call, so that it can join a cluster
-	// (docs/SAFETY.md#s15).
+	// (docs/internals/rules.md#s15).
 	Public map[string]Handler
 	// Members contains the methods that only members of this cluster may call.
 	Members map[string]Handler

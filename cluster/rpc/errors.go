@@ -16,7 +16,7 @@ const (
 	// CodeNoMember means that the peer is not a member of this cluster.
 	CodeNoMember = "no-member"
 	// CodeCopied refuses a process that runs on a copy of a data directory, while the
-	// process that the cluster knows is still running (docs/SAFETY.md#s14).
+	// process that the cluster knows is still running (docs/internals/rules.md#s14).
 	CodeCopied placement.Code = "copied-directory"
 	// CodeRemoved refuses a process whose node an operator has removed while it ran.
 	CodeRemoved placement.Code = "removed"

@@ -79,7 +79,7 @@ type JoinRequest struct {
 
 // JoinAnswer admits the node. It is sent after two changes of the raft configuration are
 // committed: every older server with the node's id is removed, and the node is
-// added (docs/SAFETY.md#s14).
+// added (docs/internals/rules.md#s14).
 type JoinAnswer struct {
 	ClusterID   string                `json:"cluster_id"`
 	Incarnation placement.Incarnation `json:"incarnation"`
@@ -100,7 +100,7 @@ type AwaitRequest struct {
 	Node  placement.NodeID  `json:"node"`
 }
 
-// ProbeRequest asks a process whether it can work (docs/SAFETY.md#s18).
+// ProbeRequest asks a process whether it can work (docs/internals/rules.md#s18).
 type ProbeRequest struct {
 	Instance    string                `json:"instance"`
 	Incarnation placement.Incarnation `json:"incarnation"`
@@ -116,7 +116,7 @@ type ProbeAnswer struct {
 // EchoPadding is more than fits one packet, so that a link which loses large packets is noticed.
 const EchoPadding = 2000
 
-// EchoRequest asks a node how it fares (docs/SAFETY.md#s33).
+// EchoRequest asks a node how it fares (docs/internals/rules.md#s33).
 type EchoRequest struct {
 	Padding string `json:"padding,omitempty"` // to be sent back
 	Peer    string `json:"peer,omitempty"`    // if set: only measure the link to this instance

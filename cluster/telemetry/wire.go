@@ -36,7 +36,7 @@ type wireSample struct {
 var errInvalid = errors.New("telemetry: invalid sample")
 
 // lenient returns a decoder with size limits that ignores unknown fields
-// (docs/SAFETY.md#s19).
+// (docs/internals/rules.md#s19).
 func lenient() (cbor.DecMode, error) {
 	return cbor.DecOptions{
 		DupMapKey: cbor.DupMapKeyEnforcedAPF, IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden,

@@ -1,5 +1,5 @@
 // Package tuning is not for new code: it chooses the heartbeat that all voters of a cluster share
-// (docs/SAFETY.md#s17).
+// (docs/internals/rules.md#s17).
 //
 // Each voter measures the shortest heartbeat that it can sustain ([Measurements]). The
 // leader commits the longest that the fastest majority needs ([Majority], [Rule]). It rises at

@@ -33,7 +33,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// The steps must match docs/SAFETY.md#s17, and a lease must be two thirds of a heartbeat.
+// The steps must match docs/internals/rules.md#s17, and a lease must be two thirds of a heartbeat.
 func TestSteps(t *testing.T) {
 	want := []time.Duration{150 * ms, 300 * ms, 600 * ms, 1000 * ms, 2500 * ms, 5000 * ms}
 	for i, step := range want {

@@ -1,5 +1,5 @@
 // Package voters is not for new code: it plans which servers of the raft configuration vote, one
-// change at a time (docs/SAFETY.md#s16).
+// change at a time (docs/internals/rules.md#s16).
 //
 // The target is the largest odd number that exceeds neither MaxVoters nor the number of
 // member servers that vote or may vote, healthy or not, but at least the floor. So failures

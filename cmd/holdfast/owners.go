@@ -108,7 +108,7 @@ func (s *session) waitOwner(ctx context.Context, chain, kind string, old *api.Ow
 		return nil, err
 	}
 	limit := time.Duration(cfg.HandoverTimeout) + ownerSlack
-	if kind == "worker" { // one that does not yield keeps the chain for another lease (docs/WORKER-RULES.md#w3)
+	if kind == "worker" { // one that does not yield keeps the chain for another lease (docs/internals/rules.md#w3)
 		limit += time.Duration(cfg.LeaseTTL)
 	}
 	waiting, cancel := context.WithTimeout(ctx, limit)

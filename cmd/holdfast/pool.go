@@ -75,7 +75,7 @@ overlaps with its successor, so your storage must check tokens, or work may run 
 	return cmd
 }
 
-// overlapWarning is the price of on_silence continue (docs/WORKER-RULES.md#w13).
+// overlapWarning is the price of on_silence continue (docs/internals/rules.md#w13).
 const overlapWarning = "with --on-silence continue, a worker that is cut off overlaps with its successor, without limit. " +
 	"Your storage must check tokens, or work may run twice."
 

@@ -132,7 +132,7 @@ func (p *program) rejoin(v *recoverFlags) (err error) {
 		return usage("--data-dir: the node of %s is not a member of a cluster: start it with --join", v.dataDir)
 	case v.confirm == "":
 		fmt.Fprintf(p.stdout, "To make node %s forget its log and its cluster, add:\n  --confirm %s\nIt can then join again, with its name and content.\n"+
-			"The log is moved aside, not deleted. If no other node has one, first read \"When every log is lost\" in docs/SNAPSHOTS.md.\n", dash(dir.NodeID()), id)
+			"The log is moved aside, not deleted. If no other node has one, first read \"When every log is lost\" in docs/operate/backup.md.\n", dash(dir.NodeID()), id)
 		return nil
 	case v.confirm != id:
 		return usage("--confirm: the directory is of cluster id %s, not %s", id, v.confirm)

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/METRICS.md explains the metrics.
+# Alert rules for Prometheus. docs/reference/metrics.md explains the metrics.
 #
 # The rules about chains and nodes use what the leader knows, because the numbers of a node that is
 # cut off are old. While no leader is scraped they use all nodes, and they drop the label instance,
@@ -62,7 +62,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} chains with acks wait for seals, and have no primary."
-          description: '"holdfast chain list --vacant" names the nodes. See "Missing seals" in docs/RUNBOOKS.md.'
+          description: '"holdfast chain list --vacant" names the nodes. See "Missing seals" in docs/operate/runbooks.md.'
 
       - alert: HoldfastChainsWithoutWrites
         expr: max by (job) (holdfast_chains_without_writes) > 0
@@ -70,7 +70,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} chains with acks have a primary, but take no writes."
-          description: '"holdfast status" says why. See "Lagging replicas" in docs/RUNBOOKS.md.'
+          description: '"holdfast status" says why. See "Lagging replicas" in docs/operate/runbooks.md.'
 
       - alert: HoldfastMemberLags
         expr: max by (job, node) (holdfast_member_lag_seconds) > 10
@@ -78,7 +78,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A replica on {{ $labels.node }} lags by {{ $value | humanizeDuration }}.
-          description: '"holdfast status" names the chain. See "Lagging replicas" in docs/RUNBOOKS.md.'
+          description: '"holdfast status" names the chain. See "Lagging replicas" in docs/operate/runbooks.md.'
 
       - alert: HoldfastMemberOut
         expr: max by (job, node) (holdfast_members_without_position > 0 or holdfast_members_disconnected > 0)
@@ -86,7 +86,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Replicas on {{ $labels.node }} have lost their data, or do not follow their primary.
-          description: '"holdfast status" names the chains. See "Lagging replicas" in docs/RUNBOOKS.md.'
+          description: '"holdfast status" names the chains. See "Lagging replicas" in docs/operate/runbooks.md.'
 
       - alert: HoldfastPoolChainsWithoutOwner
         expr: >-
@@ -200,7 +200,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The state of the cluster {{ $labels.job }} has {{ $value | humanizePercentage }} of its quota.
-          description: At the quota, new chains are refused. See "State at its quota" in docs/RUNBOOKS.md.
+          description: At the quota, new chains are refused. See "State at its quota" in docs/operate/runbooks.md.
 
       - alert: HoldfastCertificateExpires
         expr: holdfast_tls_certificate_expires_timestamp_seconds - time() < 14 * 86400

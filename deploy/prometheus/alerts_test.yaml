@@ -215,7 +215,7 @@ tests:
           - exp_labels: {severity: warning, job: h}
             exp_annotations:
               summary: The state of the cluster h has 90% of its quota.
-              description: At the quota, new chains are refused. See "State at its quota" in docs/RUNBOOKS.md.
+              description: At the quota, new chains are refused. See "State at its quota" in docs/operate/runbooks.md.
 
   # From minute 2, replicas are in trouble. The leader changes from n1 to n2 in minute 3. The lag on m1 is
   # small, and m4 is full again in minute 6.
@@ -239,14 +239,14 @@ tests:
           - exp_labels: {severity: critical, job: h}
             exp_annotations:
               summary: 2 chains with acks wait for seals, and have no primary.
-              description: '"holdfast chain list --vacant" names the nodes. See "Missing seals" in docs/RUNBOOKS.md.'
+              description: '"holdfast chain list --vacant" names the nodes. See "Missing seals" in docs/operate/runbooks.md.'
       - alertname: HoldfastChainsWithoutWrites
         eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: critical, job: h}
             exp_annotations:
               summary: 1 chains with acks have a primary, but take no writes.
-              description: '"holdfast status" says why. See "Lagging replicas" in docs/RUNBOOKS.md.'
+              description: '"holdfast status" says why. See "Lagging replicas" in docs/operate/runbooks.md.'
       - {alertname: HoldfastChainsWithoutWrites, eval_time: 4m}
       - {alertname: HoldfastMemberLags, eval_time: 3m}
       - alertname: HoldfastMemberLags
@@ -255,7 +255,7 @@ tests:
           - exp_labels: {severity: warning, job: h, node: m2}
             exp_annotations:
               summary: A replica on m2 lags by 30s.
-              description: '"holdfast status" names the chain. See "Lagging replicas" in docs/RUNBOOKS.md.'
+              description: '"holdfast status" names the chain. See "Lagging replicas" in docs/operate/runbooks.md.'
       - {alertname: HoldfastMemberOut, eval_time: 17m}
       - alertname: HoldfastMemberOut
         eval_time: 18m
@@ -263,4 +263,4 @@ tests:
           - exp_labels: {severity: warning, job: h, node: m3}
             exp_annotations:
               summary: Replicas on m3 have lost their data, or do not follow their primary.
-              description: '"holdfast status" names the chains. See "Lagging replicas" in docs/RUNBOOKS.md.'
+              description: '"holdfast status" names the chains. See "Lagging replicas" in docs/operate/runbooks.md.'

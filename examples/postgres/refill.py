@@ -1,7 +1,7 @@
 """Puts data into a copy: an empty database, a base backup, or its own data after pg_rewind.
 
 All of it is made in the directory "side", and then replaces "data" at once. A copy without "data"
-has no position (docs/REPLICA-RULES.md#r6).
+has no position (docs/internals/rules.md#r6).
 """
 import os
 import shutil

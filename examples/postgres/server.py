@@ -173,7 +173,7 @@ class Server:
             """)
 
     def start(self, source: str = "") -> None:
-        """Starts a standby that lets nobody in (docs/REPLICA-RULES.md#r4)."""
+        """Starts a standby that lets nobody in (docs/internals/rules.md#r4)."""
         self.kill()
         self.configure(Links(source))
         (self.data / "postmaster.pid").unlink(missing_ok=True)

@@ -1,4 +1,4 @@
-"""Runs a redis-server for each copy on this machine. See README.md, and docs/ADAPTERS.md.
+"""Runs a redis-server for each copy on this machine. See README.md.
 
     holdfast agent ... --adapter 'python3 adapter.py DIR HOST'
 """

@@ -1,4 +1,4 @@
-// Command worker is the smallest worker in Go; docs/WORKERS.md explains it. Run it as
+// Command worker is the smallest worker in Go; docs/build/workers.md explains it. Run it as
 //
 //	HOLDFAST_ADDR=URL,URL,... worker POOL
 //

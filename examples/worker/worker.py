@@ -1,4 +1,4 @@
-"""A worker, as docs/WORKERS.md explains. Run: HOLDFAST_ADDR=URL,URL,... python3 worker.py POOL"""
+"""A worker (docs/build/workers.md). Run: HOLDFAST_ADDR=URL,URL,... python3 worker.py POOL"""
 import json
 import os
 import signal

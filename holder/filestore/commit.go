@@ -114,7 +114,7 @@ func syncOrRemove(f *os.File) error {
 }
 
 // Drop removes the copy that Held listed as c. A copy that has been stored again since, or
-// that has another epoch, stays (docs/SAFETY.md#s4).
+// that has another epoch, stays (docs/internals/rules.md#s4).
 func (s *Store) Drop(ctx context.Context, c holder.Copy) error {
 	release, err := s.acquire(ctx, c.Chain)
 	if err != nil {

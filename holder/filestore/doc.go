@@ -9,7 +9,7 @@
 //	<dir>/origin                    the id of the cluster that made the copies, and a list of foreign copies
 //	<dir>/small.db                  contents of up to SmallBytes and their records (package kvfile)
 //	<dir>/small.db.bad-*            damaged versions and entries of it, set aside for the operator
-//	<dir>/chains/<name>/            name = lower-case base32 of the SHA-256 of the chain id (docs/SAFETY.md#s6)
+//	<dir>/chains/<name>/            name = lower-case base32 of the SHA-256 of the chain id (docs/internals/rules.md#s6)
 //	    id                          the chain id
 //	    <sha256>.blob               verified bytes, never changed
 //	    <sha256>.part               an unfinished pull, which the next pull resumes
@@ -20,7 +20,7 @@
 // A copy is held if its record is valid and its blob exists with the size in the record. A
 // blob is complete and synced before it gets its name, and its record is written after it. So
 // a crash leaves either the old copies or the new ones. Different versions never share a
-// file, and a reader names the version that it wants by its hash (docs/SAFETY.md#s3).
+// file, and a reader names the version that it wants by its hash (docs/internals/rules.md#s3).
 //
 // In small.db, one transaction stores a content and its record, and concurrent copies share it.
 // The keys are "<chain> <sha256>" and "<chain> <sha256> <epoch>". A content is in one place only,

@@ -18,7 +18,7 @@ const (
 
 // MakeRoom tries to have sizeBytes free above the reserve. It returns the free pages of the shared file
 // to the volume, and then deletes copies of Config.Expendable until that is reached, or none is left.
-// It deletes none for a content that would not fit anyway (docs/SAFETY.md#s29).
+// It deletes none for a content that would not fit anyway (docs/internals/rules.md#s29).
 func (s *Store) MakeRoom(ctx context.Context, sizeBytes int64) error {
 	if short, err := s.shortage(sizeBytes); short <= 0 {
 		return err

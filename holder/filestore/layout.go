@@ -25,7 +25,7 @@ const (
 )
 
 // dirName returns the name of a chain's directory, which is safe on every file system
-// (docs/SAFETY.md#s6).
+// (docs/internals/rules.md#s6).
 func dirName(id placement.ChainID) string {
 	sum := sha256.Sum256([]byte(id))
 	return strings.ToLower(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:]))

@@ -70,7 +70,7 @@ func (s *Store) openDir(ctx context.Context, chain placement.ChainID) error {
 }
 
 // pullEmpty returns an error if a copy without content would be made from nothing
-// (docs/SAFETY.md#s1).
+// (docs/internals/rules.md#s1).
 func (s *Store) pullEmpty(a holder.Assignment) error {
 	if a.First || len(a.Sources) > 0 || s.isReferenced(blobName{a.Chain, ""}) {
 		return nil

@@ -23,7 +23,7 @@ type Upload struct {
 }
 
 // Stored confirms that a node has the content on its disk. The commit names Incarnation and
-// Epoch (docs/SAFETY.md#s3).
+// Epoch (docs/internals/rules.md#s3).
 type Stored struct {
 	Incarnation placement.Incarnation `json:"incarnation"`
 	Epoch       placement.Epoch       `json:"epoch"`

@@ -71,7 +71,7 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 	}
 }
 
-// wake wakes the requests that the changes since an earlier view concern (docs/WORKER-RULES.md#w11),
+// wake wakes the requests that the changes since an earlier view concern (docs/internals/rules.md#w11),
 // and returns the present view.
 func (d *Dispatcher) wake(earlier *fsm.View) *fsm.View {
 	view, nodes := d.node.View(), false

@@ -15,7 +15,7 @@ import (
 )
 
 // parse checks the form of a request, and returns what the leader needs of it. No error quotes the
-// process, which is a secret (docs/WORKER-RULES.md#w8).
+// process, which is a secret (docs/internals/rules.md#w8).
 func parse(pool placement.PoolID, in *api.SyncRequest) (*sessions.Sync, error) {
 	process, err := uuid.Parse(in.Process)
 	switch {

@@ -151,7 +151,7 @@ func (q *queue) take() []*ticket {
 }
 
 // call sends one batch. It gives up when the leader changes, because the old one may never answer
-// (docs/WORKER-RULES.md#w14).
+// (docs/internals/rules.md#w14).
 func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan struct{}) (*sessions.Answer, error) {
 	var batch sessions.Batch
 	for _, t := range tickets {
@@ -180,7 +180,7 @@ func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan stru
 }
 
 // deliver hands out the verdicts once the local state has reached the answer
-// (docs/WORKER-RULES.md#w2). If that takes too long, the requests have given up.
+// (docs/internals/rules.md#w2). If that takes too long, the requests have given up.
 func (q *queue) deliver(ctx context.Context, tickets []*ticket, answer *sessions.Answer) {
 	syncs, uses := answer.Syncs, answer.Uses
 	for _, t := range tickets {

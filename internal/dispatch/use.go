@@ -56,7 +56,7 @@ func leaving(view *fsm.View, chain placement.ChainID) bool {
 }
 
 // Use is like [Lookup] in a state as new as the leader's. But it creates a chain on demand
-// (docs/WORKER-RULES.md#w10), and waits for an owner until ctx ends.
+// (docs/internals/rules.md#w10), and waits for an owner until ctx ends.
 func (d *Dispatcher) Use(ctx context.Context, pool placement.PoolID, key string) (*api.Lookup, error) {
 	for {
 		view, t := d.node.View(), new(ticket)

@@ -1,4 +1,4 @@
-// Package driver runs the copies of chains with acks on one node (docs/REPLICAS.md).
+// Package driver runs the copies of chains with acks on one node (docs/build/databases.md).
 //
 // A [Driver] stands between the node and a [holder.Adapter]. It takes the place of the holder loop, and is the
 // node's [holder.Own]. Package steps makes all decisions; this one adds time, goroutines and the calls.

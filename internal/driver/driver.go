@@ -129,7 +129,7 @@ func (d *Driver) awaitChange(ctx context.Context, view *fsm.View, process placem
 }
 
 // list asks the adapter for its copies until it answers. A failure does not mean that there are none
-// (docs/SAFETY.md#s1).
+// (docs/internals/rules.md#s1).
 func (d *Driver) list(ctx context.Context) bool {
 	for failures := 1; ; failures++ {
 		asking, cancel := context.WithTimeout(ctx, heldTimeout)
@@ -171,7 +171,7 @@ func (d *Driver) noteDown() (changed bool) {
 // Down reports whether the adapter answers for no copy. Other nodes are then preferred as owners.
 func (d *Driver) Down() bool { return !d.listed.Load() || d.cfg.Down != nil && d.cfg.Down() }
 
-// Check returns an error if the adapter has been down for long (docs/SAFETY.md#s18).
+// Check returns an error if the adapter has been down for long (docs/internals/rules.md#s18).
 func (d *Driver) Check() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -166,7 +166,7 @@ func chainExamples() []example {
 // Each unusual state must give its findings, the worst first, each with a cause and a documented
 // kind. None may advise a recovery. The golden file has the sentences.
 func TestOf(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/FINDINGS.md")
+	manual, err := os.ReadFile("../../docs/reference/findings.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,7 +184,7 @@ func TestOf(t *testing.T) {
 				t.Errorf("%s: %+v", c.name, f)
 			}
 			if f.Kind != "node-future" && !strings.Contains(string(manual), "`"+f.Kind+"`") {
-				t.Errorf("docs/FINDINGS.md lacks the kind %s", f.Kind)
+				t.Errorf("docs/reference/findings.md lacks the kind %s", f.Kind)
 			}
 		}
 		if got := strings.Join(kinds, " "); got != c.kinds || found == nil {

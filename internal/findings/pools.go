@@ -11,7 +11,7 @@ const (
 	// poolsMax is how many pools get a finding of their own, of each kind. The others share one.
 	poolsMax = 10
 	// A worker renews its lease renewalsPerLease times before it would end. Servers are meant to
-	// carry renewalsMax a second (docs/WORKER-RULES.md#w5).
+	// carry renewalsMax a second (docs/internals/rules.md#w5).
 	renewalsPerLease = 5
 	renewalsMax      = 5000
 )

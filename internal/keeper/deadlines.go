@@ -2,7 +2,7 @@ package keeper
 
 import "time"
 
-// Times of the keeper (docs/OWNERS.md#o8).
+// Times of the keeper (docs/internals/rules.md#o8).
 const (
 	checkEvery  = 100 * time.Millisecond // deadlines that are closer together are checked together
 	stopTimeout = 5 * time.Second        // for the service to yield when the process stops

@@ -24,11 +24,11 @@ type Session interface {
 const Forever = time.Duration(1 << 62)
 
 // Answer says what a process owns, and for how long. The two come together, so that a process that
-// does not learn what it should give back also loses its lease (docs/OWNERS.md#o2).
+// does not learn what it should give back also loses its lease (docs/internals/rules.md#o2).
 type Answer struct {
 	// Until is when the lease ends, by the keeper's clock. It never shortens the lease.
 	Until time.Duration
-	// Continue says that calls of Own outlast the lease (docs/WORKER-RULES.md#w13). None begins without
+	// Continue says that calls of Own outlast the lease (docs/internals/rules.md#w13). None begins without
 	// one: its token may be older than that of a call elsewhere.
 	Continue bool
 	// Owned has the chains that are new or may have changed, and Gone those that the process does not
@@ -37,8 +37,8 @@ type Answer struct {
 	Gone     []placement.ChainID
 	Complete bool
 
-	LeaseWait    time.Duration // how long a new chain may wait for a lease (docs/OWNERS.md#o6)
-	YieldTimeout time.Duration // how long the service has to yield (docs/OWNERS.md#o8)
+	LeaseWait    time.Duration // how long a new chain may wait for a lease (docs/internals/rules.md#o6)
+	YieldTimeout time.Duration // how long the service has to yield (docs/internals/rules.md#o8)
 	Unhealthy    bool          // the service fails its health check, and has less time
 
 	// Ended says that the cluster has forgotten the process, with its lease and its chains. Later

@@ -1,4 +1,4 @@
-// Package primaries has the leader's rules for chains with acks (docs/REPLICA-RULES.md): which copy
+// Package primaries has the leader's rules for chains with acks (docs/internals/rules.md#replicas): which copy
 // becomes the primary and when, and which copies enter and leave the set of members. Hand-overs are
 // planned by package scheduler, which asks [Planner.Lag].
 //

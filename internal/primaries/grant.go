@@ -17,7 +17,7 @@ const (
 	lossWait  = 2 * time.Second        // with 0 acks, before writes are given up
 )
 
-// grant gives a vacant chain a primary, if it can have one now (docs/REPLICA-RULES.md#r2).
+// grant gives a vacant chain a primary, if it can have one now (docs/internals/rules.md#r2).
 func (x *pass) grant(c *placement.Chain, o *placement.Owner) {
 	r, seals := o.Replication, x.View.Seals(c, x.Standings)
 	since := max(o.Since, x.Listening)
@@ -92,7 +92,7 @@ func (x *pass) expectsMore(c *placement.Chain, r *placement.Replication) bool {
 	})
 }
 
-// leastLoss returns the best seal that is not empty, for a chain with 0 acks (docs/REPLICA-RULES.md#r7).
+// leastLoss returns the best seal that is not empty, for a chain with 0 acks (docs/internals/rules.md#r7).
 func (x *pass) leastLoss(c *placement.Chain, o *placement.Owner, seals []placement.Seal) *placement.Seal {
 	var best *placement.Seal
 	owned := func(s *placement.Seal) int {

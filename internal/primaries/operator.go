@@ -8,7 +8,7 @@ import (
 )
 
 // OperatorGrant returns the operation with which an operator gives the vacant chain c a primary, although
-// seals may be missing (docs/REPLICA-RULES.md#r7). With to "", that is the highest position among the
+// seals may be missing (docs/internals/rules.md#r7). With to "", that is the highest position among the
 // members and holders that work; a copy without a position comes last. The operation's Seals have all
 // positions that are known. now is the leader's time.
 //

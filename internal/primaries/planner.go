@@ -105,7 +105,7 @@ func (x *pass) before(t placement.Time) bool {
 // copy may have left S while it was half full.
 const blankWait = 10 * time.Second
 
-// changeMembers lets copies enter and leave S, and follows their addresses (docs/REPLICA-RULES.md#r1).
+// changeMembers lets copies enter and leave S, and follows their addresses (docs/internals/rules.md#r1).
 func (x *pass) changeMembers(c *placement.Chain, o *placement.Owner) {
 	r := o.Replication
 	var enter []fsm.Member
@@ -176,7 +176,7 @@ func (p *Planner) noteGrant(o *placement.Owner, node placement.NodeID, now place
 	}
 }
 
-// Lag returns the function with which package scheduler finds successors (docs/REPLICA-RULES.md#r5). For a
+// Lag returns the function with which package scheduler finds successors (docs/internals/rules.md#r5). For a
 // while after a hand-over has missed its successor, there is none, unless the owner's process is stopping.
 func (p *Planner) Lag(in Input, stopping map[placement.Incarnation]bool) func(*placement.Chain, placement.NodeID) (time.Duration, bool) {
 	return func(c *placement.Chain, node placement.NodeID) (time.Duration, bool) {

@@ -24,7 +24,7 @@ type stall struct {
 	replaced int             // primaries that were asked to yield since one confirmed writes
 }
 
-// watchStall asks a primary to yield whose replicas get nothing (docs/REPLICA-RULES.md#r5). Replicas
+// watchStall asks a primary to yield whose replicas get nothing (docs/internals/rules.md#r5). Replicas
 // that are only slow, as under a bulk load, would do no better under another primary.
 func (x *pass) watchStall(c *placement.Chain, o *placement.Owner) {
 	primary := x.Standings.Of(c.ID, o.Node)

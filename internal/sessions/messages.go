@@ -1,5 +1,5 @@
 // Package sessions has what a server and the leader tell each other about workers
-// (docs/WORKER-RULES.md#w1). The messages travel as JSON.
+// (docs/internals/rules.md#w1). The messages travel as JSON.
 package sessions
 
 import (
@@ -67,5 +67,5 @@ type Verdict struct {
 }
 
 // ValidFor returns how long a worker may act after it asked. Its clock may be slow, it may look at
-// that only every 100 ms, and it needs a moment to stop (docs/OWNERS.md#o3).
+// that only every 100 ms, and it needs a moment to stop (docs/internals/rules.md#o3).
 func ValidFor(ttl time.Duration) time.Duration { return ttl*9/10 - 200*time.Millisecond }

@@ -70,7 +70,7 @@ func (c *Cluster) Do(ops ...fsm.Op) ([]fsm.Result, error) {
 }
 
 // Proposal returns the batch with which the leader proposes a plan, bound to the term
-// and the configuration (docs/SAFETY.md#s11).
+// and the configuration (docs/internals/rules.md#s11).
 func (c *Cluster) Proposal(decisions []placement.Decision) fsm.Batch {
 	b := fsm.Batch{Now: c.Clock, Term: c.Term, ConfigAt: c.Machine.View().ConfigGeneration}
 	for _, d := range decisions {

@@ -10,7 +10,7 @@ import (
 var dialsAnyone = regexp.MustCompile(`\brpc\.Call(Often)?\[|\btransport\.(Call|Anyone)\(|\.Dial\(\w+, transport\.Kind|\.HTTPTransport\(`)
 
 // checkDial allows such calls only for joining and gossip, for benchmarks and tests, and in the
-// packages that define them (docs/SAFETY.md#s27).
+// packages that define them (docs/internals/rules.md#s27).
 func (c *checker) checkDial(rel string, number int, line string) {
 	allowed := []string{
 		"transport/", "cluster/rpc/", "cluster/gossip/", "cluster/membership/", "cmd/holdfast/internal/bench/",

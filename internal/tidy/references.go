@@ -1,6 +1,7 @@
 package tidy
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"os"
@@ -12,52 +13,75 @@ import (
 	"unicode"
 )
 
-// safetyPage describes the safety rules; the code links to its anchors.
-const safetyPage = "docs/SAFETY.md"
+const (
+	indexPage = "docs/README.md"
+	// The pages in this folder also name code that is not exported.
+	internalsFolder = "docs/internals/"
+)
 
 var (
-	safetyLink = regexp.MustCompile(`\bSAFETY\.md#([a-z0-9-]*)`)
+	// A page that any text names by its path from the root, as in: See "Heading" in PAGE#ANCHOR.
+	pageMention = regexp.MustCompile(`(?:"([^"\\]+)\\?" in )?` +
+		`\b((?:docs/[\w/-]+|CHANGELOG|CONTRIBUTING|MIGRATION)\.md)(?:#([\w-]+))?`)
 	pageLink   = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	pageAnchor = regexp.MustCompile(`<a id="([^"]+)">`)
 	codeName   = regexp.MustCompile("`([a-z][a-z0-9]*)\\.([A-Za-z][A-Za-z0-9]*)`")
 )
 
-// checkReferences checks the references in one line of text: links to the safety rules in
-// all files and, in Markdown files, local links and names of code. The changelog may name
-// code that no longer exists.
+// checkReferences checks the references in one line of text: pages that comments, messages and alerts
+// name and, in Markdown files, local links and names of code.
 func (c *checker) checkReferences(rel string, number int, line string) {
-	for _, m := range safetyLink.FindAllStringSubmatch(line, -1) {
-		if !c.hasAnchor(safetyPage, m[1]) {
-			c.reportReference(rel, number, m[0], "%s has no anchor %q: link to a rule that it has", safetyPage, m[1])
-		}
+	if path.Ext(rel) == ".md" {
+		c.checkMarkdown(rel, number, line)
+		line = pageLink.ReplaceAllString(line, "")
 	}
-	if path.Ext(rel) != ".md" || path.Base(rel) == "CHANGELOG.md" {
+	if !strings.Contains(line, ".md") {
 		return
 	}
+	for _, m := range pageMention.FindAllStringSubmatch(line, -1) {
+		c.checkTarget(rel, number, m[2], cmp.Or(m[3], headingAnchor(m[1])))
+	}
+}
+
+// checkMarkdown checks the links and names of code in one line of a page.
+func (c *checker) checkMarkdown(rel string, number int, line string) {
 	for _, m := range pageLink.FindAllStringSubmatch(line, -1) {
-		c.checkPageLink(rel, number, m[1])
+		if strings.Contains(m[1], "://") || strings.HasPrefix(m[1], "mailto:") {
+			continue
+		}
+		file, anchor, _ := strings.Cut(m[1], "#")
+		target := path.Join(path.Dir(rel), cmp.Or(file, path.Base(rel)))
+		c.checkTarget(rel, number, target, anchor)
+		if rel == indexPage {
+			c.indexed = append(c.indexed, target)
+		}
+	}
+	if rel == "CHANGELOG.md" {
+		return // it may name code that no longer exists
 	}
 	for _, m := range codeName.FindAllStringSubmatch(line, -1) {
-		if rel == safetyPage || ast.IsExported(m[2]) {
+		if strings.HasPrefix(rel, internalsFolder) || ast.IsExported(m[2]) {
 			c.checkCodeName(rel, number, m[1], m[2])
 		}
 	}
 }
 
-// checkPageLink checks that the target file of a local link, and its anchor, exist.
-func (c *checker) checkPageLink(rel string, number int, link string) {
-	if strings.Contains(link, "://") || strings.HasPrefix(link, "mailto:") {
-		return
-	}
-	file, anchor, _ := strings.Cut(link, "#")
-	target := rel
-	if file != "" {
-		target = path.Join(path.Dir(rel), file)
-	}
+// checkTarget checks that a file exists and, if it is a page, has the anchor.
+func (c *checker) checkTarget(rel string, number int, target, anchor string) {
 	if _, err := os.Stat(filepath.Join(c.tree.root, filepath.FromSlash(target))); err != nil {
-		c.reportReference(rel, number, link, "there is no file %s: update the link", target)
-	} else if anchor != "" && path.Ext(target) == ".md" && !safetyLink.MatchString(link) && !c.hasAnchor(target, anchor) {
-		c.reportReference(rel, number, link, "%s has no heading or anchor %q: update the link", target, anchor)
+		c.reportReference(rel, number, target, "there is no file %s: update the link", target)
+	} else if anchor != "" && path.Ext(target) == ".md" && !c.hasAnchor(target, anchor) {
+		c.reportReference(rel, number, target, "%s has no heading or anchor %q: update the link", target, anchor)
+	}
+}
+
+// checkIndex checks that the index links to every page of the manual. It runs after checkText.
+func (c *checker) checkIndex() {
+	for _, rel := range c.tree.texts {
+		isPage := strings.HasPrefix(rel, "docs/") && path.Ext(rel) == ".md"
+		if isPage && rel != indexPage && !slices.Contains(c.indexed, rel) {
+			c.reportReference(rel, 1, rel, "%s has no link to this page: add it to the index", indexPage)
+		}
 	}
 }
 

@@ -76,6 +76,7 @@ func Check(root string, rules Rules) ([]Violation, error) {
 	if err := c.checkText(); err != nil {
 		return nil, err
 	}
+	c.checkIndex()
 	slices.SortStableFunc(c.found, func(a, b Violation) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Rule, b.Rule))
 	})
@@ -89,6 +90,7 @@ type checker struct {
 	typer *typer // created when first needed
 	found []Violation
 
+	indexed  []string            // the files to which the index of the manual links
 	anchors  map[string][]string // by page; read when first needed
 	declared map[string][]string // see declaredNames; computed when first needed
 }

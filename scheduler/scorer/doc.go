@@ -1,7 +1,7 @@
 // Package scorer implements the production [scheduler.PlacementScorer].
 //
 // It takes a copy off its node, and compares all nodes that could hold it, its own included.
-// Goals are ranked, and the first difference decides (docs/SAFETY.md#s23):
+// Goals are ranked, and the first difference decides (docs/internals/rules.md#s23):
 //
 //  1. Rules: the node must be allowed to hold the copy, and have room for it, also after growth.
 //  2. Zones: the fewest other copies of the chain in the zone.
@@ -9,11 +9,11 @@
 //  4. Fitness: the disk is not full; weight, health, round trip and a custom score reach the floor.
 //  5. Wishes: colocation, then anti-affinity.
 //  6. Level: the lowest price for the load, bytes and named resources that the copy takes
-//     (docs/SAFETY.md#s22). A missed preference adds to the price.
+//     (docs/internals/rules.md#s22). A missed preference adds to the price.
 //
 // The best node scores 1, whatever goals it misses. A node that only has a higher price scores
 // less, down to 0.1. One that loses at a higher goal scores 0.01 to 0.05, or its fitness if that is
-// why. One that the rules exclude scores 0. docs/PLACEMENT.md has the formulas and an example.
+// why. One that the rules exclude scores 0. docs/concepts/scoring.md has the formulas and an example.
 //
 // A [Scorer] is immutable and may be shared. The scores that it returns for a pass follow
 // the pass's reservations. Nothing reads a clock or keeps state between passes.

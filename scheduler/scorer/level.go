@@ -11,7 +11,7 @@ import (
 // The level of a node in a resource is its distance from the cluster's mean, in bands. Every node
 // and resource has a potential: flat/2 × level², plus steep/2 × (level − hinge)² beyond the hinge.
 // The price of a copy on a node is how much it raises their sum, relative to its own size. So every
-// move to a lower price lowers the sum, and balance comes to rest (docs/SAFETY.md#s22).
+// move to a lower price lowers the sum, and balance comes to rest (docs/internals/rules.md#s22).
 const (
 	band  = 0.1 // of the reference: the cluster's use per capacity
 	flat  = 0.1 // near the mean a resource hardly counts, so that it does not offset one that is far off

@@ -17,7 +17,7 @@ import (
 func rising() []string {
 	return []string{
 		// It means "the highest feature level of this build". A build that changes what a log
-		// entry does must raise it (docs/SAFETY.md#s19).
+		// entry does must raise it (docs/internals/rules.md#s19).
 		"fsm.Level",
 	}
 }

@@ -1,4 +1,4 @@
-// Package digest notices servers whose replicated states differ (docs/SAFETY.md#s28). It repairs
+// Package digest notices servers whose replicated states differ (docs/internals/rules.md#s28). It repairs
 // nothing, and adds nothing to the log.
 //
 // The leader compares the states in rounds, with three calls to each server:

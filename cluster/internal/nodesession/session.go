@@ -165,7 +165,7 @@ func (s *Session) add(a *keeper.Answer, view *fsm.View, chain placement.ChainID)
 }
 
 // validFor returns how long a process may act after it began to renew. Its clock may be slow, and after
-// a sleep of the machine it takes 100 ms to notice (docs/OWNERS.md#o3).
+// a sleep of the machine it takes 100 ms to notice (docs/internals/rules.md#o3).
 func validFor(ttl time.Duration) time.Duration { return ttl*9/10 - 100*time.Millisecond }
 
 // owned returns how many chains of a process the state lists.

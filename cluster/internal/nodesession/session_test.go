@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// releaseTimeout is how long a node that stops waits for a leader (docs/OWNERS.md#o8).
+// releaseTimeout is how long a node that stops waits for a leader (docs/internals/rules.md#o8).
 const releaseTimeout = 2 * time.Second
 
 // rig is the keeper of node "a" in a bubble, with a real state and a leader that the test plays.

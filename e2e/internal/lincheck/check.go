@@ -41,7 +41,7 @@ func (v *Verdict) Draw(path string) error {
 type Options struct {
 	// Undisturbed means that no node was paused or isolated. Then reads with consistency
 	// leader must show the client's own writes, and no node may believe that it is the
-	// leader while another one is (docs/SAFETY.md#s21).
+	// leader while another one is (docs/internals/rules.md#s21).
 	Undisturbed bool
 	// Timeout limits the running time of porcupine. Default: 1 min.
 	Timeout time.Duration

@@ -1,6 +1,6 @@
 // Package lincheck checks what clients observed of a cluster. They record every operation
 // with the times of its call and return. [Check] decides whether a cluster that keeps the
-// rules S20 and S21 (docs/SAFETY.md#s20) could have answered like this. It needs only the
+// rules S20 and S21 (docs/internals/rules.md#s20) could have answered like this. It needs only the
 // recorded history.
 //
 // # What is checked

@@ -65,7 +65,7 @@ type facts struct {
 	lease time.Duration
 
 	listed  bool // the present state has the chain
-	current bool // that state is from after the start of this process (docs/REPLICA-RULES.md#r4)
+	current bool // that state is from after the start of this process (docs/internals/rules.md#r4)
 	runs    bool // the copy needs a server
 	drop    bool
 }
@@ -168,7 +168,7 @@ func (c *Copy) sealedStep() holder.Step {
 	r := c.owner.Replication
 	s.Acks, s.Labels = r.Acks, c.chain.Spec.Labels.Map()
 	// An old state may be from before the copy entered, and must not give lost data a position
-	// (docs/REPLICA-RULES.md#r6).
+	// (docs/internals/rules.md#r6).
 	s.Member = !c.current || r.Member(c.node) != nil
 	for _, m := range r.Members {
 		s.Members = append(s.Members, m.Node)

@@ -13,7 +13,7 @@ const (
 	detachRetry = 5 * time.Second           // after they have not
 )
 
-// departure takes members that are not wanted out of the set (docs/REPLICA-RULES.md#r1).
+// departure takes members that are not wanted out of the set (docs/internals/rules.md#r1).
 type departure struct {
 	revision placement.Revision // of the set
 	nodes    []placement.NodeID // that are not attached; sorted

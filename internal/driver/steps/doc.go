@@ -1,5 +1,5 @@
 // Package steps decides what the copies of chains with acks on one node must do. It is the node's part of
-// docs/REPLICA-RULES.md.
+// docs/internals/rules.md#replicas.
 //
 // A [Set] follows the replicated state: it knows which copies the node has, which it must create or drop,
 // and what to report about them as a holder. Each [Copy] is a state machine: [Copy.Advance] returns the next

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Times of a hand-over (docs/REPLICA-RULES.md#r5). Together they are less than a stopping node waits.
+// Times of a hand-over (docs/internals/rules.md#r5). Together they are less than a stopping node waits.
 const (
 	catchUpMax  = 2 * time.Second        // for the successor to get everything
 	preferMax   = 200 * time.Millisecond // for that, if others have everything and no operator has asked
@@ -46,7 +46,7 @@ type primary struct {
 
 	alive  time.Duration // when a step last showed it to lead
 	mark   *uint64       // an offset at which its position had its token
-	proven bool          // enough replicas have confirmed mark (docs/REPLICA-RULES.md#r3)
+	proven bool          // enough replicas have confirmed mark (docs/internals/rules.md#r3)
 	serve  bool          // it should let clients in now
 	locked time.Duration // when the first step without Serve after the last one with it began
 
@@ -108,7 +108,7 @@ func (p *primary) stop(now time.Duration, cause error) {
 	}
 }
 
-// checkGrant promotes a sealed copy that still has the position of its grant (docs/REPLICA-RULES.md#r2).
+// checkGrant promotes a sealed copy that still has the position of its grant (docs/internals/rules.md#r2).
 func (p *primary) checkGrant(c *Copy, now time.Duration, a *Action) {
 	switch from, has := c.owner.Replication.From, c.state.Position; {
 	case !c.isSealed():
@@ -125,7 +125,7 @@ func (p *primary) checkGrant(c *Copy, now time.Duration, a *Action) {
 // hasStopped reports whether the copy can be sealed.
 func (p *primary) hasStopped(c *Copy, now time.Duration, a *Action) bool {
 	if c.serving {
-		// Nothing hangs (docs/OWNERS.md#o8). A program is killed one lease after it was told to stop.
+		// Nothing hangs (docs/internals/rules.md#o8). A program is killed one lease after it was told to stop.
 		return a.reached(now, max(p.since, p.locked)+c.lease*6/5)
 	}
 	if p.cause != nil || !p.proven || !p.isListed(c) {
@@ -203,7 +203,7 @@ func (p *primary) done(c *Copy, now time.Duration) {
 	case c.state.Role != holder.RolePrimary && c.last.Promote:
 		p.stop(now, errors.New("the adapter has not promoted the copy"))
 	case c.state.Role != holder.RolePrimary || !hasToken && p.mark != nil:
-		p.stop(now, errors.New("the copy no longer leads: its server has restarted (docs/REPLICA-RULES.md#r4)"))
+		p.stop(now, errors.New("the copy no longer leads: its server has restarted (docs/internals/rules.md#r4)"))
 	case hasToken:
 		p.measure(c, now, at.Offset)
 	}

@@ -84,7 +84,7 @@ func TestR4RestartedPrimary(t *testing.T) {
 		r := serving(t)
 		restart(r)
 		r.expect(time.Second, "primary 20 [b c]",
-			"give back: the copy no longer leads: its server has restarted (docs/REPLICA-RULES.md#r4)", "sealed 20")
+			"give back: the copy no longer leads: its server has restarted (docs/internals/rules.md#r4)", "sealed 20")
 	}
 }
 

@@ -75,7 +75,7 @@ func (c *Copy) failsFor(d time.Duration) bool {
 }
 
 // held returns the copy as an item of an inventory. A ready holder stays one even without data: its
-// software refills it (docs/REPLICA-RULES.md#r6).
+// software refills it (docs/internals/rules.md#r6).
 func (c *Copy) held() (item placement.ReportItem, ok bool) {
 	item = placement.ReportItem{Chain: c.Chain, Epoch: c.epoch, Phase: placement.ReportReady}
 	if c.epoch == 0 {

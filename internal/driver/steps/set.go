@@ -81,7 +81,7 @@ func (s *Set) Of(chain placement.ChainID) *Copy {
 // that is older than the last one. Call it also after a step has ended, but not necessarily after each.
 //
 // The entry that announces a process was appended after its start. So a state that has the incarnation
-// also has every seal that an earlier process gave (docs/REPLICA-RULES.md#r4).
+// also has every seal that an earlier process gave (docs/internals/rules.md#r4).
 func (s *Set) See(v *fsm.View, process placement.Incarnation) {
 	if s.view != nil && v.Index < s.view.Index {
 		v = s.view // raft is replaying its log
@@ -135,7 +135,7 @@ func (s *Set) inform(c *Copy) {
 }
 
 // isNeedless reports whether the copy of an existing chain is to be dropped. One that counts never is. Nor is
-// one that an operator may need as the last resort (docs/REPLICA-RULES.md#r7).
+// one that an operator may need as the last resort (docs/internals/rules.md#r7).
 func (s *Set) isNeedless(c *Copy) bool {
 	r, h := c.owner.Replication, c.chain.Holder(s.node)
 	empty := c.fresh || len(r.Members) == 0
@@ -149,7 +149,7 @@ func (s *Set) isNeedless(c *Copy) bool {
 }
 
 // isDeleted reports whether the state has ordered a copy to be deleted whose chain it does not have. Other
-// such copies are orphans, and stay (docs/SAFETY.md#s1).
+// such copies are orphans, and stay (docs/internals/rules.md#s1).
 func (s *Set) isDeleted(c *Copy) bool {
 	if !s.current || s.view.RestoreGuard != nil {
 		return false

@@ -7,7 +7,7 @@ import (
 )
 
 // Answer returns the verdicts on a batch. All operations of its round must be settled with their results,
-// and the term confirmed afterwards, with that state (docs/OWNERS.md#o2). wake says that a worker can now get
+// and the term confirmed afterwards, with that state (docs/internals/rules.md#o2). wake says that a worker can now get
 // chains that could not before, so a pass may find something to do.
 func (s *Steward) Answer(r *Round, confirmed *fsm.View) (answer sessions.Answer, wake bool) {
 	b := &r.batch
@@ -55,7 +55,7 @@ func (r *Round) joinVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.Vi
 }
 
 // syncVerdict judges the request of a session. Whether that has ended, only the confirmed state can tell
-// (docs/WORKER-RULES.md#w6). A wrong process or pool gets the same answer, and so learns nothing.
+// (docs/internals/rules.md#w6). A wrong process or pool gets the same answer, and so learns nothing.
 func syncVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.View) sessions.Verdict {
 	w := confirmed.Worker(asked.Session)
 	switch {

@@ -102,7 +102,7 @@ func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 	return outcome{renewed: !x.unrenewed, verdict: sessions.Verdict{Unrenewed: x.unrenewed}}
 }
 
-// owns returns the ownership of a chain if it is that of a session (docs/WORKER-RULES.md#w8).
+// owns returns the ownership of a chain if it is that of a session (docs/internals/rules.md#w8).
 func owns(v *fsm.View, session placement.Incarnation, chain placement.ChainID) *placement.Owner {
 	if o := v.Owner(chain); !o.Vacant() && o.Pool != "" && o.Incarnation == session {
 		return o
@@ -134,7 +134,7 @@ func (s *Steward) release(r *Round, x *session, released []fsm.WorkerRelease) {
 	})
 }
 
-// use creates the chains of the batch's keys (docs/WORKER-RULES.md#w10).
+// use creates the chains of the batch's keys (docs/internals/rules.md#w10).
 func (s *Steward) use(r *Round) {
 	open := map[placement.PoolID]int{} // the operation that takes the next keys of each pool
 	known := map[sessions.Use]outcome{}

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// When the brake engages (docs/WORKER-RULES.md#w12).
+// When the brake engages (docs/internals/rules.md#w12).
 const (
 	brakeWorkersMin = 10
 	brakePercent    = 40

@@ -1,4 +1,4 @@
-// Package steward has the leader's rules for pools (docs/WORKER-RULES.md): which session is renewed,
+// Package steward has the leader's rules for pools (docs/internals/rules.md#workers): which session is renewed,
 // when one expires, when a chain is revoked and freed, and when the brake engages. Package assign chooses
 // the owners.
 //
@@ -12,7 +12,7 @@
 //	answer := s.Answer(round, confirmed)
 //
 // It follows the changes of the state, and keeps what waits in the order of its deadlines. So neither a
-// batch nor a pass looks at workers or chains that it does not concern (docs/WORKER-RULES.md#w11).
+// batch nor a pass looks at workers or chains that it does not concern (docs/internals/rules.md#w11).
 //
 // The package proposes nothing, starts no goroutine and reads no clock. Simulations use it as the leader
 // does. All methods are safe for concurrent use, but a pass must be settled before the next one begins.

@@ -27,7 +27,7 @@ func (s *Steward) Pass() (r *Round, more bool) {
 	s.follow()
 	s.readMore()
 	r = &Round{actor: s.cfg.Actor}
-	if s.view.PoolsHeld && s.began <= s.leaseAgo() { // docs/WORKER-RULES.md#w6
+	if s.view.PoolsHeld && s.began <= s.leaseAgo() { // docs/internals/rules.md#w6
 		r.add("the leases from before have ended", &fsm.ResumePools{Lineage: s.view.Lineage})
 	}
 	s.takeBack(r)
@@ -47,7 +47,7 @@ func (s *Steward) expire(r *Round, p *pool) bool {
 	before, state := len(r.Ops), s.view.Pool(p.id)
 	due := p.arrivals.UpTo(s.leaseAgo(), passSessionsMax)
 	if braked := s.brake(r, p, state, len(due) > 0); braked && state.OnSilence == placement.SilenceContinue {
-		due = nil // docs/WORKER-RULES.md#w13
+		due = nil // docs/internals/rules.md#w13
 	}
 	for _, id := range due {
 		x := s.sessions[id]

@@ -13,7 +13,7 @@ type process struct {
 	hash placement.ProcessHash
 }
 
-// session is the lease of a worker (docs/WORKER-RULES.md#w4).
+// session is the lease of a worker (docs/internals/rules.md#w4).
 type session struct {
 	id      placement.Incarnation
 	process process

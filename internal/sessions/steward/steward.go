@@ -16,7 +16,7 @@ type Config struct {
 	Actor string           // of the operations
 	View  func() *fsm.View // the newest state
 	// Clock returns the cluster time, and since when the leader's clock has run without discarding any
-	// (docs/SAFETY.md#s13).
+	// (docs/internals/rules.md#s13).
 	Clock func() (now, steady placement.Time)
 	// Yielding is told of each hand-over that begins, whoever asked for it. It may be nil.
 	Yielding func(placement.YieldCause)

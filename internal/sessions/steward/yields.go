@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// yields has the chains that workers must give back (docs/WORKER-RULES.md#w3). Times count from when this
+// yields has the chains that workers must give back (docs/internals/rules.md#w3). Times count from when this
 // leader saw the entry, which is no earlier than any answer that lacked it.
 type yields struct {
 	tokens         map[placement.ChainID]placement.Token

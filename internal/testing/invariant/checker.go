@@ -79,7 +79,7 @@ func (k *Checker) Entry(index, term uint64, data []byte) error {
 }
 
 // Restored tells the checker that the state was replaced by a restored snapshot
-// (docs/SAFETY.md#s5): moves, remembered answers and return bans are gone, and every
+// (docs/internals/rules.md#s5): moves, remembered answers and return bans are gone, and every
 // cooldown restarts.
 func (k *Checker) Restored(snapshot []byte) error {
 	if err := k.shadow.Restore(bytes.NewReader(snapshot)); err != nil {
@@ -203,7 +203,7 @@ func (s *step) answers() error {
 	return nil
 }
 
-// stale checks that a batch based on an outdated view is refused (docs/SAFETY.md#s11): one
+// stale checks that a batch based on an outdated view is refused (docs/internals/rules.md#s11): one
 // made in another term than the entry's, or with another configuration. Revisions of chains
 // are checked with the decisions.
 func (s *step) stale() error {

@@ -13,7 +13,7 @@ import (
 // This file implements the safety rules a second time on purpose: a checker that used
 // package placement would share its mistakes.
 
-// live reports whether h is a live copy of c (docs/SAFETY.md#s2).
+// live reports whether h is a live copy of c (docs/internals/rules.md#s2).
 func live(v *fsm.View, c *placement.Chain, h *placement.Holder) bool {
 	n := v.Node(h.Node)
 	return h.Phase == placement.Ready && !h.Lost && !h.Unconfirmed && h.SHA256 == content(c) && n != nil && n.State == placement.NodeAlive
@@ -159,7 +159,7 @@ func (s *step) confirmed(a *placement.Chain, h *placement.Holder) bool {
 }
 
 // existing checks that data which this cluster did not make is never discarded unless an
-// operator purges it (docs/SAFETY.md#s1).
+// operator purges it (docs/internals/rules.md#s1).
 func (s *step) existing() error {
 	switch body := s.op.Body.(type) {
 	case *fsm.PurgeOrphan:
@@ -195,7 +195,7 @@ func foreignOn(v *fsm.View, node placement.NodeID, chain placement.ChainID) []fs
 }
 
 // unconfirmed checks that a new process makes all copies on its node unconfirmed
-// (docs/SAFETY.md#s2).
+// (docs/internals/rules.md#s2).
 func (s *step) unconfirmed() error {
 	body, ok := s.op.Body.(*fsm.Announce)
 	if !ok || !s.result.OK() || s.result.Replayed {
@@ -241,7 +241,7 @@ func (s *step) lost(a *placement.Chain, h *placement.Holder) error {
 }
 
 // gone checks that a holder is removed only because its node reported so, the node was
-// removed, or the copy is lost and enough others are live (docs/SAFETY.md#s1).
+// removed, or the copy is lost and enough others are live (docs/internals/rules.md#s1).
 func (s *step) gone(a *placement.Chain, h *placement.Holder) error {
 	n := s.before.Node(h.Node)
 	switch body := s.op.Body.(type) {
@@ -262,7 +262,7 @@ func (s *step) gone(a *placement.Chain, h *placement.Holder) error {
 }
 
 // dropped checks never-last and min-ready for a copy that must be dropped, and that nothing
-// is dropped while a restore waits for inventories (docs/SAFETY.md#s5).
+// is dropped while a restore waits for inventories (docs/internals/rules.md#s5).
 func (s *step) dropped(b, a *placement.Chain, h *placement.Holder) error {
 	if r, ok := s.op.Body.(*fsm.Report); ok && slices.ContainsFunc(r.Items, func(x placement.ReportItem) bool {
 		return x.Chain == a.ID && x.Phase == placement.ReportKept && x.Successor == h.Node

@@ -45,7 +45,7 @@ func begins(d placement.Decision) bool {
 }
 
 // mayBegin checks that restore guard, freeze and repair pause are respected
-// (docs/SAFETY.md#s5, #s12).
+// (docs/internals/rules.md#s5, #s12).
 func (s *step) mayBegin(d placement.Decision) error {
 	if !begins(d) {
 		return nil
@@ -70,7 +70,7 @@ func (s *step) mayBegin(d placement.Decision) error {
 }
 
 // target checks that a copy is assigned only to an eligible node with enough space
-// (docs/SAFETY.md#s10).
+// (docs/internals/rules.md#s10).
 func (s *step) target(d placement.Decision) error {
 	if !begins(d) {
 		return nil
@@ -103,7 +103,7 @@ func (s *step) assigned(d placement.Decision) error {
 	_, _, listed := count(s.before, b)
 	if m := b.Rebalance(); m != nil && m.Phase != placement.MoveDropping {
 		if h := b.Holder(m.From); h != nil && h.Phase != placement.Dropping && !h.Lost {
-			listed-- // a victim does not count (docs/SAFETY.md#s8)
+			listed-- // a victim does not count (docs/internals/rules.md#s8)
 		}
 	}
 	if listed >= b.Spec.Desired {
@@ -112,7 +112,7 @@ func (s *step) assigned(d placement.Decision) error {
 	return s.notTooMany(d)
 }
 
-// notTooMany checks the limit of docs/SAFETY.md#s7.
+// notTooMany checks the limit of docs/internals/rules.md#s7.
 func (s *step) notTooMany(d placement.Decision) error {
 	a := s.after.Chain(d.Chain)
 	if alive, pulling, _ := count(s.after, a); alive+pulling > a.Spec.Desired+1 {

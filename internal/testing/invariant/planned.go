@@ -19,7 +19,7 @@ func staying(v *fsm.View, c *placement.Chain, node placement.NodeID) int {
 }
 
 // planned checks that a node may stop only if every chain keeps its floor and a majority of the
-// voters is left, and that only nodes of one zone are in maintenance (docs/SAFETY.md#s26).
+// voters is left, and that only nodes of one zone are in maintenance (docs/internals/rules.md#s26).
 func (s *step) planned() error {
 	body, ok := s.op.Body.(*fsm.StartMaintenance)
 	if !ok || !s.result.OK() || s.result.Replayed {

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// This file checks the state's part of docs/REPLICA-RULES.md.
+// This file checks the state's part of docs/internals/rules.md#replicas.
 
 func hasAdapter(n *placement.Node) bool {
 	adapter, _ := n.Capabilities.Get(placement.CapabilityAdapter)

@@ -9,7 +9,7 @@ import (
 )
 
 // resources checks that a new copy fits the named resources of its node and, from level 7 on, that
-// it reserves the size to which its chain has grown (docs/SAFETY.md#s10).
+// it reserves the size to which its chain has grown (docs/internals/rules.md#s10).
 func (s *step) resources(d placement.Decision) error {
 	if !begins(d) {
 		return nil
@@ -64,7 +64,7 @@ func uses(v *fsm.View) (err error) {
 }
 
 // isolated checks that a new copy does not share what its chain isolates with a copy that stays
-// (docs/SAFETY.md#s32).
+// (docs/internals/rules.md#s32).
 func (s *step) isolated(d placement.Decision) error {
 	if !begins(d) {
 		return nil

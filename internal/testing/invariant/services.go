@@ -32,7 +32,7 @@ type service struct {
 	token placement.Token // of the last call
 	calls []*ownCall      // without those that are over
 	ended time.Time       // when the last of them was seen to be over, or could first begin
-	// overlaps says that an owner that is cut off goes on (docs/WORKER-RULES.md#w13).
+	// overlaps says that an owner that is cut off goes on (docs/internals/rules.md#w13).
 	overlaps bool
 }
 

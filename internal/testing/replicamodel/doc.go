@@ -1,5 +1,5 @@
 // Package replicamodel is a model of one chain with acks, and has only tests. They check that the rules of
-// docs/REPLICA-RULES.md keep every confirmed write, and that none of R1 to R6 can be left out.
+// docs/internals/rules.md#replicas keep every confirmed write, and that none of R1 to R6 can be left out.
 //
 // The model has no clock: a token may end at any moment, a machine may act on any old state of the log, and
 // the leader may use a message however late. The primary is chosen by the code of package placement. Nodes,

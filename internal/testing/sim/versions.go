@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// undoing is what a world knows of the versions of its chains (docs/SAFETY.md#s29, #s30).
+// undoing is what a world knows of the versions of its chains (docs/internals/rules.md#s29, #s30).
 type undoing struct {
 	rng *rand.Rand // of its own, so that the seeds of other worlds keep their histories; nil = no such events
 	// written has the acknowledged contents of each chain, in order, since an operator last chose

@@ -8,7 +8,7 @@ import (
 )
 
 // WhyNeeded returns why the chain cannot do without a node for a while, or "" if it can. It can if the
-// other members suffice for a failover (docs/REPLICA-RULES.md#r2), and have a primary and k replicas that
+// other members suffice for a failover (docs/internals/rules.md#r2), and have a primary and k replicas that
 // are caught up. Nodes in maintenance count as stopped.
 func (c *Chain) WhyNeeded(node placement.NodeID) string {
 	switch {
@@ -48,7 +48,7 @@ func (c *Chain) WhyNeeded(node placement.NodeID) string {
 }
 
 // WhySealNeeded returns why the next primary may need the seal of a node, or "". A node that is removed
-// stays a member, and never seals again (docs/REPLICA-RULES.md#r1).
+// stays a member, and never seals again (docs/internals/rules.md#r1).
 func (c *Chain) WhySealNeeded(node placement.NodeID) string {
 	if c.set.Member(node) == nil || c.leading() != nil && c.owner.Node != node {
 		return ""
@@ -117,7 +117,7 @@ func (c *Chain) whyFilling(node placement.NodeID) string {
 	return text
 }
 
-// whyNoHandOver returns what a hand-over waits for (docs/REPLICA-RULES.md#r5), or "".
+// whyNoHandOver returns what a hand-over waits for (docs/internals/rules.md#r5), or "".
 func (c *Chain) whyNoHandOver() string {
 	if fit, faults := c.replicas(nil); fit == 0 && c.owner.Yielding == "" {
 		return because(fmt.Sprintf("the primary %s hands over once a replica has caught up", c.owner.Node), faults)

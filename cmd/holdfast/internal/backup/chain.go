@@ -207,7 +207,7 @@ func (r *chainRestorer) chain(ctx context.Context) (*api.Chain, error) {
 }
 
 // awaitNoOwner waits until the owner has saved for the last time and given the chain back, or its
-// lease has ended (docs/OWNERS.md#o1).
+// lease has ended (docs/internals/rules.md#o1).
 func (r *chainRestorer) awaitNoOwner(ctx context.Context) error {
 	return persist(ctx, r.yieldMax, func() error {
 		c, err := r.chain(ctx)

@@ -87,7 +87,7 @@ func TestRestore(t *testing.T) {
 }
 
 // One backup is restored into one new cluster after the other, and each has owners. Their tokens
-// grow, although no cluster knows of the one before (docs/OWNERS.md#o10).
+// grow, although no cluster knows of the one before (docs/internals/rules.md#o10).
 func TestTokensGrowOverRestores(t *testing.T) {
 	t.Parallel()
 	dir, last := t.TempDir(), uint64(0)

@@ -85,7 +85,7 @@ func (k *mark) asChain(at placement.Revision) (*placement.Chain, error) {
 
 // stateToRestore returns the saved state as an empty cluster needs it. Each chain names the content
 // that the backup has, and has no holders, even if the new nodes have the old names. So it is
-// unavailable, and gets no owner, until exactly that content is uploaded (docs/SAFETY.md#s1).
+// unavailable, and gets no owner, until exactly that content is uploaded (docs/internals/rules.md#s1).
 func stateToRestore(saved *fsm.View, m *manifest, present *fsm.View) (*fsm.View, error) {
 	out := &fsm.View{}
 	*out = *saved

@@ -1,5 +1,5 @@
 // Package chainlist reads a list of chains as people and their tools save it: ids, JSON lines, a
-// JSON array, or a table with a header (CSV, TSV and others). docs/INPUT.md describes the formats.
+// JSON array, or a table with a header (CSV, TSV and others). docs/reference/files.md describes the formats.
 //
 // [Read] checks the whole list, so that a bad one changes nothing. It keeps only the text, which
 // [List.Batches] parses again, because decoded specs need many times as much memory. The package

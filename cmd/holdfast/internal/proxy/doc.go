@@ -1,5 +1,5 @@
 // Package proxy is the server of `holdfast proxy`. It sends HTTP requests, event streams and websockets
-// to the owner of their key (docs/ROUTING.md).
+// to the owner of their key (docs/build/routing.md).
 //
 // Package route finds the owner, waits for one, and decides what may be sent again. This package adds
 // what a caller without a library needs: keys, kept bodies, statuses, and an end for connections that

@@ -1,5 +1,5 @@
 // Package runner is the work of `holdfast run`: it runs one process for each chain that a worker owns
-// (docs/WORKERS.md). It works only on Linux.
+// (docs/build/workers.md). It works only on Linux.
 //
 // The processes are children of one guard, which is this executable in a session of its own. Each has
 // a deadline, the worker's last promise for its chain, and the guard kills it then by a timer of the

@@ -128,7 +128,7 @@ func (s *server) confirm(requests []*request, a *sessions.Answer) {
 func (s *server) answer() {
 	s.waiting = slices.DeleteFunc(s.waiting, func(r *request) bool {
 		v := s.view
-		if v.Index < r.confirmed.Index { // docs/WORKER-RULES.md#w2
+		if v.Index < r.confirmed.Index { // docs/internals/rules.md#w2
 			return false
 		}
 		switch x := v.Worker(r.Session); {

@@ -14,7 +14,7 @@ import (
 // Times of a worker.
 const (
 	lookEvery = 100 * time.Millisecond // at its clock, so it acts that much too long
-	overdue   = 500 * time.Millisecond // docs/WORKER-RULES.md#w14
+	overdue   = 500 * time.Millisecond // docs/internals/rules.md#w14
 )
 
 // worker is a process that keeps the five duties, and takes every liberty that they leave.

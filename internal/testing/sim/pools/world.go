@@ -209,7 +209,7 @@ func (w *World) aWhile() time.Duration {
 	return pick(w, w.upTo(time.Second), w.upTo(ttl), ttl*3/4+w.upTo(ttl/2), w.upTo(4*ttl))
 }
 
-// clockRate returns how fast a clock runs: most are as wrong as the rules allow (docs/OWNERS.md#o3).
+// clockRate returns how fast a clock runs: most are as wrong as the rules allow (docs/internals/rules.md#o3).
 func (w *World) clockRate() float64 { return pick(w, 0.95, 1, 1.05) }
 
 // event is something that happens at a time. Those of one time happen in the order of their numbers.

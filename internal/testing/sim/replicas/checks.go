@@ -143,7 +143,7 @@ func (w *World) tidyNodes() {
 func (w *World) whyNotWhole(id placement.ChainID) string {
 	v := w.Machine.View()
 	c, o, r := v.Chain(id), v.Owner(id), v.Replication(id)
-	// A move waits without end if its victim may not go for lack of nodes (docs/SAFETY.md#s8).
+	// A move waits without end if its victim may not go for lack of nodes (docs/internals/rules.md#s8).
 	settled := len(c.Moves) == 0 || c.Spec.Desired == len(w.nodes)
 	whole := r != nil && !o.Vacant() && w.history(r.ID).at > faulty && w.history(r.ID).last.token == o.Token &&
 		settled && len(c.Holders) == c.Spec.Desired && v.LiveCount(c) == c.Spec.Desired

@@ -108,7 +108,7 @@ func (n *node) work() {
 	}
 	for _, s := range n.servers {
 		if s.serving() && w.now >= n.lease && (!n.has(frozen) || s.step.Acks == 0) { // with acks, the seals alone must fence it
-			w.note("the supervisor kills the server of %s on %s", s.Chain, n.id) // docs/REPLICA-RULES.md#r8
+			w.note("the supervisor kills the server of %s on %s", s.Chain, n.id) // docs/internals/rules.md#r8
 			s.restart()
 		}
 		if s.role == holder.RolePrimary {

@@ -273,7 +273,8 @@ packages: ## build the Debian package of this machine, and try it on a bare syst
 	$(QUICK) deploy/deb/try.sh bin/packages/*.deb
 
 reference: ## write docs/reference anew from the code; make test fails if it is outdated
-	$(GO) test -tags $(TAGS) -count=1 -run '^TestReference$$' ./cmd/holdfast -update
+	$(GO) test -tags $(TAGS) -count=1 -run '^Test(Reference|MetricsPage)$$' \
+		./cmd/holdfast ./agent ./internal/findings -update
 
 golden: ## rewrite the golden files; read the diff before you commit it
 	@set -e; for pkg in $(call tests_with,"update"); do \

@@ -65,7 +65,7 @@ The leader compares the servers' states about twice a minute, and tells every no
 alert ` + "`HoldfastReplicasDiffer`" + ` fires. ` + "`holdfast_state_differs`" + ` is 1 on the nodes that a majority
 contradicts. A node whose ` + "`holdfast_state_comparisons_total`" + ` stands still is not being checked.
 
-<!-- Generated from the code by make golden. Do not edit. -->
+<!-- Generated from the code by make reference. Do not edit. -->
 
 | metric | type | labels | meaning |
 |---|---|---|---|
@@ -89,7 +89,7 @@ func TestMetricsPage(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff(readFile(t, path), page); diff != "" {
-		t.Errorf("%s is out of date; run make golden (-want +got):\n%s", path, diff)
+		t.Errorf("%s is out of date; run make reference (-want +got):\n%s", path, diff)
 	}
 
 	for _, file := range []string{"alerts.yaml", "alerts_test.yaml", "dashboard.json"} {

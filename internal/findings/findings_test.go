@@ -3,7 +3,6 @@ package findings
 import (
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -166,10 +165,6 @@ func chainExamples() []example {
 // Each unusual state must give its findings, the worst first, each with a cause and a documented
 // kind. None may advise a recovery. The golden file has the sentences.
 func TestOf(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/reference/findings.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var text strings.Builder
 	for _, c := range slices.Concat(nodeExamples(), chainExamples(), poolExamples(), replicationExamples()) {
 		in := well(c.nodes)
@@ -183,8 +178,8 @@ func TestOf(t *testing.T) {
 			if f.Cause == "" || f.Nodes == nil || strings.Contains(string(f.Advice), "raft recover") {
 				t.Errorf("%s: %+v", c.name, f)
 			}
-			if f.Kind != "node-future" && !strings.Contains(string(manual), "`"+f.Kind+"`") {
-				t.Errorf("docs/reference/findings.md lacks the kind %s", f.Kind)
+			if f.Kind != "node-future" {
+				wantRow(t, f.Kind)
 			}
 		}
 		if got := strings.Join(kinds, " "); got != c.kinds || found == nil {

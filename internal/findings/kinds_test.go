@@ -1,0 +1,125 @@
+package findings
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"text/template"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/testing/golden"
+)
+
+type kindRow struct{ Kind, Meaning string }
+
+// kindRows are the rows of docs/reference/findings.md, by the usual severity of each kind.
+var kindRows = map[string][]kindRow{
+	api.SeverityCritical: {
+		{"no-leader", "the answering node knows no leader"},
+		{"not-joined", "the answering node has not joined a cluster"},
+		{"states-differ", "the nodes' replicated states differ"},
+		{"chains-unavailable", "chains have no live copy"},
+		{"seals-missing", "chains with acks have lost their primary, and have no new one"},
+		{"no-writes", "a primary does not serve, or too few replicas confirm its writes"},
+		{"chains-ownerless", "owned chains have no owner"},
+		{"pool-no-workers", "a pool has chains, and no worker"},
+		{"pool-vacant", "a pool has workers, but chains have had no owner for a whole lease"},
+		{"pools-held", "after a restore, no pool's chain is granted until the earlier leases have ended"},
+		{"owner-lost", "a dead node still owns chains, until its lease ends"},
+		{"quota-reached", "the state uses 99 % of its quota, so new chains are refused"},
+		{"content-lost", "chains have lost their last content, and no other version is chosen"},
+	},
+	api.SeverityWarning: {
+		{"node-dead", "neither gossip nor the leader's probes reach a node"},
+		{"node-sick", "a node runs, but fails the leader's probes"},
+		{"node-suspect", "a node has failed the leader's last probe"},
+		{"node-silent", "there is no leader, and the answering node does not hear a node"},
+		{"node-slow-disk", "a node's disk is much slower than the others"},
+		{"node-slow-link", "a node's network is much slower than the others"},
+		{"node-service", "a node's service fails its health check"},
+		{"node-certificate", "a certificate has expired, or will soon"},
+		{"node-name", "a host name does not resolve, or resolves to a wrong address"},
+		{"node-full", "a node has no space for new copies"},
+		{"node-quarantined", "a node has failed repeatedly, and gets no new copies"},
+		{"drain-failed", "a node still had copies at the deadline of its drain"},
+		{"over-capacity", "copies use more bytes or resources than their node has"},
+		{"nodes-unknown", "an older build counts unhealthy nodes without listing them"},
+		{"quota-near", "the state has 80 % of its quota, or exceeds one that is not enforced"},
+		{"quorum-at-risk", "voters are down, and one more failure stops the cluster"},
+		{"service-down", "a service is not running"},
+		{"service-stuck", "a service still works on a chain that it has lost"},
+		{"replica-lags", "a member of a chain with acks is more than 2 s behind its primary"},
+		{"replica-disconnected", "a member on a live node has no link to its primary, or its steps fail"},
+		{"replica-empty", "a member has lost its data, and is not refilled yet"},
+		{"pool-brake", "many workers of a pool have fallen silent at once"},
+		{"pool-failing", "workers have given a chain up three times or more lately"},
+		{"pool-full", "a pool with chains on demand has reached `chains_max`"},
+		{"worker-stuck", "a worker has not yielded within `handover_timeout`"},
+		{"lease-short", "workers renew more than 5,000 times a second; it names the `lease_ttl` to set"},
+		{"renewals-many", "workers renew that often only because their `wait_ms` is short"},
+		{"restore-guard", "after a restore, nothing moves until all nodes have listed their copies"},
+		{"repair-paused", "repair waits because many nodes were lost at once"},
+		{"chains-new", "new chains wait for their first copy"},
+		{"chains-under", "chains have fewer live copies than desired"},
+		{"condition-suspect", "a stored constraint looks like a mistake"},
+		{"chains-unplaceable", "a missing copy fits on no node"},
+		{"chains-quarantined", "the moves of a chain have failed repeatedly"},
+		{"moves-stuck", "moves make no progress"},
+		{"chains-exposed", "all copies of a chain are in one zone or rack"},
+		{"versions-found", "a node has a version that may be newer than what is served"},
+	},
+	api.SeverityNotice: {
+		{"frozen", "an operator has frozen the cluster"},
+		{"node-maintenance", "a node is in maintenance"},
+		{"lease-long", "the lease is longer than `lease_ttl`; with `--profile`, only if chains are owned"},
+		{"vote-kept", "a node with `--voter=false` has found no standby for its vote"},
+		{"moves-limited", "a limit such as `moves_max` makes moves wait"},
+		{"chains-crowded", "a zone or rack has more copies of a chain than it should"},
+		{"orphans", "nodes have copies that belong to no chain"},
+	},
+}
+
+// wantRow fails the test if a kind is not documented.
+func wantRow(t *testing.T, kind string) {
+	t.Helper()
+	for _, rows := range kindRows {
+		if slices.ContainsFunc(rows, func(r kindRow) bool { return r.Kind == kind }) {
+			return
+		}
+	}
+	t.Errorf("the kind %s has no row: add one in kinds_test.go, and run make reference", kind)
+}
+
+// The reference page must have the rows of kindRows.
+func TestReference(t *testing.T) {
+	var page strings.Builder
+	layout := template.Must(template.ParseFiles("testdata/reference.tmpl"))
+	if err := layout.Execute(&page, kindRows); err != nil {
+		t.Fatal(err)
+	}
+	golden.Compare(t, *update, "../../../docs/reference/findings.md", page.String())
+}
+
+// A kind that the source spells out needs a row, even if no example of TestOf produces it.
+func TestKindsInSourceHaveRows(t *testing.T) {
+	kind := regexp.MustCompile(`(?:add\(|[Kk]ind\b|Severity).*?"([a-z]+(?:-[a-z]+)+)"`)
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range kind.FindAllSubmatch(source, -1) {
+			wantRow(t, string(m[1]))
+		}
+	}
+}

@@ -1,12 +1,9 @@
-// Package holdfast lists the packages of Holdfast by task; it has no code itself.
+// Package holdfast places shards on machines and rebalances them. Nodes join through seed addresses,
+// watch each other by gossip, and elect a Raft leader. Only the leader runs the scheduler. Each eviction
+// and its last_rebalance commit through the replicated state machine, so cooldowns survive failover.
 //
-// Holdfast decides which machines hold which of your shards, and keeps it that way when machines
-// fail. It calls a shard a chain. The program is [github.com/holdfast-cluster/holdfast/cmd/holdfast].
-//
-// # Own chains in a process without state
-//
-//   - [github.com/holdfast-cluster/holdfast/worker] joins a pool, and calls your function Own for each
-//     chain that the process gets. It links no raft, and needs no data directory.
+// Holdfast calls a shard a chain. The program is [github.com/holdfast-cluster/holdfast/cmd/holdfast].
+// This package has no code; it lists the others by task.
 //
 // # Run a node inside your program
 //
@@ -14,13 +11,6 @@
 //   - [github.com/holdfast-cluster/holdfast/holder] has what your service implements: a Runner that
 //     makes and drops copies, and a function Own that acts for a chain while the node owns it.
 //   - [github.com/holdfast-cluster/holdfast/placement] has the types that both use: chains, nodes, ids.
-//
-// # Talk to a cluster
-//
-//   - [github.com/holdfast-cluster/holdfast/route] finds the owner of a chain, and sends requests to it.
-//   - [github.com/holdfast-cluster/holdfast/api/client] creates chains, stores content, and does
-//     everything else that the commands do.
-//   - [github.com/holdfast-cluster/holdfast/api] has its requests, answers and error codes.
 //
 // # Rank nodes yourself
 //
@@ -32,6 +22,18 @@
 //
 //   - [github.com/holdfast-cluster/holdfast/testcluster] runs whole clusters inside one test.
 //
-// All other packages are parts of a node, and are not for new code. Programs that import them keep
-// working.
+// # Talk to a cluster
+//
+//   - [github.com/holdfast-cluster/holdfast/route] finds the owner of a chain, and sends requests to it.
+//   - [github.com/holdfast-cluster/holdfast/api/client] creates chains, stores content, and does
+//     everything else that the commands do.
+//   - [github.com/holdfast-cluster/holdfast/api] has its requests, answers and error codes.
+//
+// # Own chains in a process without state
+//
+//   - [github.com/holdfast-cluster/holdfast/worker] joins a pool, and calls your function Own for each
+//     chain that the process gets. It links no raft, and needs no data directory.
+//
+// All other packages, such as cluster, fsm and transport, are parts of a node. They stay compatible,
+// but new programs should use the packages above.
 package holdfast

@@ -1,5 +1,6 @@
-// Package cluster is not for new code: it assembles a node from its parts. [New] creates the
-// parts, [Node.Run] starts them in order and stops them in reverse order.
+// Package cluster runs one member of a cluster. It joins through seed addresses, watches the others
+// by gossip, takes part in Raft, and runs the scheduler while it is the leader. [New] creates the
+// parts; [Node.Run] starts them in order and stops them in reverse order.
 //
 //	consensus    raft: proposals, linearizable reads, restore, heartbeat
 //	membership   bootstrapping, joining, leaving and recovering a cluster
@@ -32,4 +33,6 @@
 // Whole clusters of real nodes, with real raft, gossip and bolt files, run in
 // testing/synctest bubbles on the simulated network of internal/testing/simnet; a
 // few tests use real sockets.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package cluster

@@ -1,5 +1,5 @@
-// Package content is not for new code: it receives, replicates, commits and serves the content of
-// chains on nodes that keep content as files (package filestore).
+// Package content receives, replicates, commits and serves the content of chains on nodes that keep
+// content as files (package filestore).
 //
 // A PUT is streamed through this node to the disks of write_copies holders concurrently, and to
 // those that have been copying one version after the other for long. Only its commit goes through
@@ -17,4 +17,6 @@
 // this node's disk may outlive its request; [Service.Wait] waits for it.
 //
 // The tests of package agent cover it with whole nodes.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package content

@@ -1,5 +1,6 @@
-// Package fsm is not for new code; it implements the replicated state of a cluster: what log
-// entries mean, what they change, and when they are refused.
+// Package fsm is the replicated state machine. It applies Raft's log entries to chains, nodes and
+// moves, or refuses them. An eviction and its chain's LastRebalance commit in one entry, so
+// cooldowns survive a failover.
 //
 // [Machine.Apply] takes entries in log order and returns one result per operation. It
 // checks every precondition again, so a decision based on an older state is refused, never
@@ -15,4 +16,6 @@
 // The package is pure: it has no clock, and cluster time arrives in the entries
 // (docs/internals/rules.md#s13). Apply and Restore must not be called concurrently. All other
 // methods may be called from any goroutine.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package fsm

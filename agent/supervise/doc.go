@@ -1,5 +1,4 @@
-// Package supervise is not for new code: it lets a program in any language act for the chains
-// that a node owns.
+// Package supervise lets a program in any language act for the chains that a node owns.
 //
 // A [Desk] is the node's service ([holder.Own]) and answers the program, which asks over HTTP
 // what it owns. An answer is a promise for a few seconds, which the desk gets from the node.
@@ -16,4 +15,6 @@
 // agent frees the chains at once (docs/concepts/ownership.md). It also kills them shortly before a promise is
 // over, unless the program has got a longer one or confirmed that it has stopped. That deadline is a
 // timer of the kernel, so it holds while the agent is paused. Supervisors exist only on Linux.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package supervise

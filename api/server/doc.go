@@ -1,5 +1,5 @@
-// Package server is not for new code; it serves the HTTP API of one node: the routes under /v1,
-// the event stream, and the pages for probes, metrics and profiles.
+// Package server serves the HTTP API of one node: the routes under /v1, the event stream, and the
+// pages for probes, metrics and profiles.
 //
 // The handlers read views of the replicated state and change it with proposed operations.
 // They get what they need of the node through small interfaces: [State], [Writer],
@@ -15,4 +15,6 @@
 // All functions may be called from any goroutine. The package logs nothing; defects are
 // reported to [Config.OnError]. The tests run the real handlers over a real state machine;
 // one golden file per type pins the JSON (update them with -update).
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package server

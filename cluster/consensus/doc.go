@@ -1,7 +1,6 @@
-// Package consensus is not for new code; it runs raft on one node: its log, snapshots, transport
-// and heartbeat. The rest of the node uses it through [Runtime.Propose], [Runtime.Read] and
-// [Runtime.Restore]. It knows the addresses of nodes in the state, but nothing about chains and
-// where they belong.
+// Package consensus runs raft on one node: its log, snapshots, transport and heartbeat. The rest of
+// the node uses it through [Runtime.Propose], [Runtime.Read] and [Runtime.Restore]. It knows the
+// addresses of nodes in the state, but nothing about chains and where they belong.
 //
 // # Terms
 //
@@ -26,4 +25,6 @@
 // [New] opens nothing. [Runtime.Open] starts raft, which stays idle until the node
 // belongs to a cluster. The methods of a Runtime are safe for concurrent use, also before
 // Open and after Close.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package consensus

@@ -1,5 +1,7 @@
-// Package copies is not for new code: it passes a node its tasks from the replicated state, and
-// the node's reports to the leader.
+// Package copies passes a node its tasks from the replicated state, and the node's reports to the
+// leader.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package copies
 
 import (

@@ -1,5 +1,5 @@
-// Package gossip is not for new code: it tracks which other nodes exist, where they are, and
-// whether they are alive. It runs hashicorp/memberlist over the node port.
+// Package gossip tracks which other nodes exist, where they are, and whether they are alive. It
+// runs hashicorp/memberlist over the node port.
 //
 // Gossip is evidence, not a decision: a member that is not alive here may have failed or
 // left. The package adds two things to memberlist: a loop that contacts missing nodes
@@ -11,4 +11,6 @@
 // memberlist calls its delegates with its lock held, so they only copy data and set a
 // flag; this package never calls memberlist with its own lock held. After Run returns,
 // memberlist's last goroutines end within Timing.Stream.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package gossip

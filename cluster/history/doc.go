@@ -1,6 +1,6 @@
-// Package history is not for new code; it keeps what the log of the cluster has changed in files
-// of this node, for longer than the replicated state can: decisions, acts of people, changes of
-// nodes, and every earlier placement.
+// Package history keeps what the log of the cluster has changed in files of this node, for longer
+// than the replicated state can: decisions, audit entries, changes of nodes, and every earlier
+// placement.
 //
 // [Store.Add] takes the entries that the state machine applies. It only appends to a list in
 // memory; [Store.Run] writes blocks of about a thousand changes to files, the oldest of which
@@ -13,4 +13,6 @@
 // each gap to the reader, and [Store.Fill] fetches the missing blocks from other nodes.
 //
 // All methods may be called from any goroutine.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package history

@@ -1,6 +1,6 @@
-// Package leader is not for new code; it implements what only the leader does: it observes the
-// nodes, runs the scheduler and proposes its decisions. The rules are elsewhere: package
-// scheduler plans, package fsm accepts or refuses, and package voters chooses the voters.
+// Package leader implements what only the leader does: it observes the nodes, runs the scheduler
+// and proposes its decisions. The rules are elsewhere: package scheduler plans, package fsm accepts
+// or refuses, and package voters chooses the voters.
 //
 // [Loop.Lead] leads one term. After the barrier, it commits a first entry and then
 // reconciles until the term ends: it turns observations that contradict the state into
@@ -15,4 +15,6 @@
 //
 // New starts nothing. Lead returns when all its goroutines have ended. The other methods
 // are safe for concurrent use.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package leader

@@ -1,6 +1,6 @@
-// Package membership is not for new code; it manages which cluster a node belongs to: how it
-// bootstraps a cluster, joins one or leaves it, who may connect to it, and how the leader admits
-// other nodes. [OpenOffline] recovers a cluster that has lost its majority.
+// Package membership manages which cluster a node belongs to: how it bootstraps a cluster, joins
+// one or leaves it, who may connect to it, and how the leader admits other nodes. [OpenOffline]
+// recovers a cluster that has lost its majority.
 //
 // # Joining
 //
@@ -16,4 +16,6 @@
 //
 // New starts nothing. Open must be called before Run and Enrol, which each run until
 // their context ends. All other methods are safe for concurrent use.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package membership

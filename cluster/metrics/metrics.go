@@ -1,5 +1,7 @@
-// Package metrics is not for new code: it declares the metrics of a node. All parts of package
-// cluster share the same [Metrics].
+// Package metrics declares the metrics of a node. All parts of package cluster share the same
+// [Metrics].
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package metrics
 
 // Gauge is a value that can go up and down. prometheus.Gauge implements it.

@@ -1,5 +1,5 @@
-// Package pledge is not for new code: it decides which servers bootstrap a new cluster, so that
-// one set of servers never forms two clusters (docs/internals/rules.md#s15).
+// Package pledge decides which servers bootstrap a new cluster, so that one set of servers never
+// forms two clusters (docs/internals/rules.md#s15).
 //
 // Among the first N servers that a node discovers, the one with the lowest node id
 // proposes them. Each of the N, including the proposer, pledges to a single proposal and
@@ -20,4 +20,6 @@
 // pure state machine: the caller passes in the time and received messages, one call at a
 // time, and sends what the Machine returns. If the Store returns an error, the Machine
 // cannot be used any longer; continue with a new one on the same directory.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package pledge

@@ -1,6 +1,5 @@
-// Package telemetry is not for new code: it keeps the latest load, free space and network
-// position of every node. The data is gossiped, not logged, so every server has it, including a
-// new leader.
+// Package telemetry keeps the latest load, free space and network position of every node. The data
+// is gossiped, not logged, so every server has it, including a new leader.
 //
 // # Sampling
 //
@@ -28,4 +27,6 @@
 // New starts nothing; Run blocks. All methods are safe for concurrent use and do not
 // block, because memberlist calls some of them with its locks held. Data from other nodes
 // is not trusted: invalid samples are ignored. Unknown fields are forwarded.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package telemetry

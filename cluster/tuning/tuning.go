@@ -1,4 +1,4 @@
-// Package tuning is not for new code: it chooses the heartbeat that all voters of a cluster share
+// Package tuning chooses the heartbeat that all voters of a cluster share
 // (docs/internals/rules.md#s17).
 //
 // Each voter measures the shortest heartbeat that it can sustain ([Measurements]). The
@@ -7,6 +7,8 @@
 // one if it makes leases longer, else ten minutes.
 //
 // The package consists of pure functions: it reads no clock and starts no goroutine.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package tuning
 
 import (

@@ -1,5 +1,6 @@
-// Package wait is not for new code; it provides ways to wait: a [Notifier] for changes, [Sleep]
-// and [Backoff] for time.
+// Package wait provides ways to wait: a [Notifier] for changes, [Sleep] and [Backoff] for time.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package wait
 
 import (

@@ -1,6 +1,6 @@
-// Package filestore is not for new code: it is the built-in holder.Runner. It keeps the content
-// of each chain on disk, copies content between nodes and verifies it, stores uploads, and
-// regularly checks the files for damage.
+// Package filestore is the built-in holder.Runner. It keeps the content of each chain on disk,
+// copies content between nodes and verifies it, stores uploads, and regularly checks the files for
+// damage.
 //
 // # On disk
 //
@@ -48,4 +48,6 @@
 // Tests use real files in t.TempDir: leftovers of crashes, sources that fail, lie or stall,
 // slow drops, and concurrent writers. Others run the store under a holder.Loop in a
 // testing/synctest bubble. Config.Volume simulates a full disk.
+//
+// This package is a part of a node. To run a node in your program, use package agent.
 package filestore

@@ -87,14 +87,16 @@ func TestDev(t *testing.T) {
 		_, err := out.find(`Ctrl-C stops everything`)
 		return err
 	})
+	hints, rest, _ := strings.Cut(out.text(), "in a terminal of its own:\n")
+	join, _, _ := strings.Cut(rest, "\n\n")
 	var pasted strings.Builder // the commands that dev prints, including the kill of the leader
-	for _, match := range regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(out.text(), -1) {
+	for _, match := range regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(hints, -1) {
 		fmt.Fprintln(&pasted, match[1])
 	}
 	m.paste(pasted.String(), `chain +web`, `jobs-0 is mine`, `jobs-3 is mine`)
 	var restart []string
 	m.eventually(30*time.Second, "dev prints how to restart the dead node", func() (err error) {
-		restart, err = out.find(`(?m)^\s*(\S+ agent --node-id n\d .*)$`)
+		restart, err = out.find(`(?m)in another terminal:\s*(\S+ agent --node-id n\d .*)$`)
 		return err
 	})
 	m.procs = map[int]*exec.Cmd{1: nil, 2: nil, 3: nil}
@@ -114,6 +116,24 @@ func TestDev(t *testing.T) {
 		}
 		return err
 	})
+	fourth := exec.Command("sh", "-c", "exec "+join)
+	fourth.Env = append(os.Environ(), "PATH="+filepath.Dir(m.bin))
+	fourth.SysProcAttr = diesWithTest()
+	if err := fourth.Start(); err != nil {
+		t.Fatal(err)
+	}
+	m.eventually(time.Minute, "the printed command joins a node that gets a copy", func() error {
+		if _, err := m.clients(1, 2, 3).PutChain(t.Context(), "four", chainSpec(4)); err != nil {
+			return err
+		}
+		c, err := m.clients(1, 2, 3).Chain(t.Context(), "four")
+		if err == nil && c.Health != "healthy" {
+			err = fmt.Errorf("chain four is %s", c.Health)
+		}
+		return err
+	})
+	_ = fourth.Process.Kill()
+	_ = fourth.Wait()
 	_ = again.Process.Kill()
 	_ = again.Wait()
 

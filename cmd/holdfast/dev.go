@@ -48,7 +48,7 @@ func (p *program) devCommand() *cobra.Command {
 		Use:   "dev [-- AGENT-FLAGS]",
 		Short: "Run a cluster on this machine, to try things out",
 		Long: `Runs a cluster on this machine until you press Ctrl-C. Each node is a process. If a node ends, dev
-prints the command that starts it again.
+prints the command that starts it again. It also prints one that joins a further node.
 
 Each node uses two ports: one for the other nodes and, one above it, one for the API. Flags after
 "--" are passed to "holdfast agent"; {i} in them stands for the number of the node.`,
@@ -122,16 +122,13 @@ func (d *dev) check() error {
 		return usage("--nodes: %d is not within 1..%d", d.nodes, devNodesMax)
 	case d.nodes > devNodesCPU*runtime.NumCPU():
 		return usage("--nodes: %d is too many for %s: give %d or less", d.nodes, plural(runtime.NumCPU(), "processor"), devNodesCPU*runtime.NumCPU())
-	case d.basePort < 1 || last > 65535:
+	case d.basePort < 1 || last > portMax:
 		return usage("--base-port: %s would use the ports %d to %d, which are not all within 1..65535", plural(d.nodes, "node"), d.basePort, last)
 	}
 	for port := d.basePort; port <= last; port++ {
-		addr := local(port)
-		ln, err := net.Listen("tcp", addr)
-		if err != nil {
+		if err := checkPort(port); err != nil {
 			return fmt.Errorf("port %d is not free (%w): choose another --base-port, or stop the program that uses it", port, errors.Unwrap(err))
 		}
-		ln.Close()
 	}
 	return nil
 }
@@ -174,12 +171,22 @@ func (d *dev) remove() {
 // users lists the nodes whose data a process has open. All children must have ended.
 func (d *dev) users() ([]string, error) {
 	var users []string
-	for i := 1; i <= d.nodes; i++ {
+	entries, err := os.ReadDir(d.dir)
+	if err != nil && !os.IsNotExist(err) {
+		return nil, err
+	}
+	for _, entry := range entries {
+		i, err := strconv.Atoi(strings.TrimPrefix(entry.Name(), "n"))
+		if err != nil {
+			continue
+		}
 		used, err := datadir.InUse(d.dataDir(i))
 		if err != nil {
 			return users, err
 		}
-		if used {
+		if used && i > d.nodes { // it has joined, at any port
+			users = append(users, "node "+entry.Name())
+		} else if used {
 			users = append(users, fmt.Sprintf("node n%d (http://%s)", i, d.httpAddr(i)))
 		}
 	}
@@ -206,10 +213,13 @@ func (d *dev) dataDir(i int) string  { return filepath.Join(d.nodeDir(i), "data"
 func (d *dev) logFile(i int) string  { return filepath.Join(d.nodeDir(i), "agent.log") }
 
 // agentArgs returns the command line of node i. All nodes join the founding ones.
-func (d *dev) agentArgs(i int) []string {
+func (d *dev) agentArgs(i int) []string { return d.agentArgsAt(i, d.basePort+2*(i-1)) }
+
+// agentArgsAt is like agentArgs, with the given node port.
+func (d *dev) agentArgsAt(i, port int) []string {
 	args := []string{
 		"agent", "--node-id", fmt.Sprintf("n%d", i), "--data-dir", d.dataDir(i),
-		"--listen", d.nodeAddr(i), "--http", d.httpAddr(i), "--profile", "local",
+		"--listen", local(port), "--http", local(port + 1), "--profile", "local",
 	}
 	expect := d.expect()
 	if i <= expect {

@@ -82,12 +82,12 @@ func (d *dev) welcome(nodes []api.Node) error {
 			fmt.Fprintf(w, "%s\t%d\t%s\thttp://%s\t%s\n", child.name, child.pid, raftRole(nodes[at].Leader, nodes[at].Voter), d.httpAddr(i+1), d.nodeAddr(i+1))
 		}
 	}, false)
-	d.hints(d.p.stdout, leader)
+	d.hints(d.p.stdout, leader, nodes)
 	return err
 }
 
 // hints suggests commands, which can be pasted into any shell.
-func (d *dev) hints(w io.Writer, leader int) {
+func (d *dev) hints(w io.Writer, leader int, nodes []api.Node) {
 	fmt.Fprintf(w, "\nSee the cluster in a browser: http://%s/\n", d.httpAddr(1))
 	fmt.Fprintln(w, "Or try this in another terminal.")
 	program := "holdfast"
@@ -111,9 +111,12 @@ Create a pool, and start a worker, which runs a process for each chain that it o
   %[1]s pool create jobs --slots 4
   %[1]s run --pool jobs -- sh -c 'echo "$HOLDFAST_CHAIN is mine"; exec sleep 86400'
 
+Join a further node through a seed, in a terminal of its own:
+%[5]s
+
 The logs are %[3]s.
 Ctrl-C stops everything; %[4]s.
-`, program, leader, d.logFiles(), d.dataAfter)
+`, program, leader, d.logFiles(), d.dataAfter, d.joinCommand(program, nodes))
 }
 
 func sameFile(a, b string) bool {

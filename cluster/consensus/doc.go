@@ -17,7 +17,7 @@
 //
 // # Undocumented behaviour of raft
 //
-// CONTRIBUTING.md#what-raft-does-not-document lists all that this package relies on, and
+// docs/internals/architecture.md#what-raft-does-not-document lists all that this package relies on, and
 // library_test.go tests it. Add to both before you rely on more.
 //
 // # Concurrency

@@ -1,6 +1,6 @@
 // Package pools simulates pools of workers with random faults. The state machine, the leader's rules
 // and the invariants of every log entry are the real ones. Workers, servers, clocks and the network are
-// simulated: a worker keeps its five duties and no more (docs/build/workers.md).
+// simulated: a worker keeps its five duties and no more (docs/reference/protocols.md#worker).
 //
 // Package sim moves in steps of seconds, which suits copies. Leases are lost and won within
 // milliseconds, so this simulation is a queue of events. It has no goroutine and no real clock, and a seed

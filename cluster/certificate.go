@@ -50,8 +50,8 @@ func (w *certificateWatch) check() error {
 }
 
 // watchCertificate takes the node out of service while the other nodes do not accept its certificate,
-// and prepares for that shortly before it expires (docs/internals/rules.md#s18). Certificates are checked only
-// when a stream is opened, so old streams would keep a leader in office that nobody can call.
+// and prepares for that shortly before it expires (docs/internals/rules.md#s18). Certificates are checked
+// only when a stream is opened, so old streams would keep a leader in office that nobody can call.
 func (n *Node) watchCertificate(ctx context.Context) error {
 	var rejections uint64
 	var greeted time.Time

@@ -23,8 +23,8 @@ func (n *Node) newLoads() {
 }
 
 // ReportLoad reports what a chain costs on this node now: requests or bytes per second, CPU, or
-// anything else, but the same for all chains (docs/concepts/scoring.md#measured-load). It returns an error if load is not
-// a number from 0 to 10^12.
+// anything else, but the same for all chains (docs/concepts/scoring.md#measured-load). It returns an
+// error if load is not a number from 0 to 10^12.
 func (n *Node) ReportLoad(chain placement.ChainID, load float64) error {
 	return n.loads.Report(chain, load)
 }

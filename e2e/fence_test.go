@@ -145,7 +145,8 @@ func (o *sqlOwner) signal(s syscall.Signal) {
 	}
 }
 
-// recipe returns the block of SQL in docs/concepts/ownership.md#fencing whose comment begins with these words.
+// recipe returns the block of SQL in docs/concepts/ownership.md#fencing whose comment begins with these
+// words.
 func recipe(t *testing.T, words string) string {
 	t.Helper()
 	doc, err := os.ReadFile("../docs/concepts/ownership.md")
@@ -156,8 +157,8 @@ func recipe(t *testing.T, words string) string {
 	return string(found[1])
 }
 
-// TestSQLRecipe runs the SQL of docs/concepts/ownership.md#fencing on PostgreSQL. Wherever an owner is stopped by
-// SIGSTOP, the next one acquires the tenant and writes, and the earlier one commits nothing.
+// TestSQLRecipe runs the SQL of docs/concepts/ownership.md#fencing on PostgreSQL. Wherever an owner is
+// stopped by SIGSTOP, the next one acquires the tenant and writes, and the earlier one commits nothing.
 func TestSQLRecipe(t *testing.T) {
 	p := startPostgres(t)
 	acquire, begin := recipe(t, "to acquire"), recipe(t, "to begin")

@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// SetLoads commits the measured loads of chains (docs/concepts/scoring.md#measured-load). Only the leader sends it. The
-// result has a code for each chain. Level 4.
+// SetLoads commits the measured loads of chains (docs/concepts/scoring.md#measured-load). Only the leader
+// sends it. The result has a code for each chain. Level 4.
 type SetLoads struct {
 	Chains []placement.ChainID `cbor:"1,keyasint"` // at most ItemsMax
 	Loads  []int64             `cbor:"2,keyasint"` // in the same order, see placement.Load

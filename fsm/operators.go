@@ -189,7 +189,8 @@ func (t *tx) putSpecs(b *PutChains) Result {
 }
 
 // deleteChain deletes a chain and the copies that are not kept for an undelete
-// (docs/internals/rules.md#s29). It leaves a tombstone for copies that come back later (docs/internals/rules.md#s1).
+// (docs/internals/rules.md#s29). It leaves a tombstone for copies that come back later
+// (docs/internals/rules.md#s1).
 func (t *tx) deleteChain(b *DeleteChain) Result { return t.endChain(b, false) }
 
 // endChain is deleteChain. With purge, no version of the chain stays.

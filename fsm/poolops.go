@@ -6,9 +6,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The operations of this file are of [placement.PoolsLevel]; docs/internals/rules.md#workers has the rules. Those
-// with items take at most [ItemsMax], and their result has a code for each. [ExpireLease] ends a
-// session and frees its chains. [HandOver] asks a worker to yield, and [SetLoads] commits its loads.
+// The operations of this file are of [placement.PoolsLevel]; docs/internals/rules.md#workers has the
+// rules. Those with items take at most [ItemsMax], and their result has a code for each. [ExpireLease]
+// ends a session and frees its chains. [HandOver] asks a worker to yield, and [SetLoads] commits its
+// loads.
 
 // PutPool creates a pool with the chains of its slots, or changes its ChainsMax.
 type PutPool struct {

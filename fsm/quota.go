@@ -8,7 +8,8 @@ import (
 )
 
 // Estimates of the memory, in bytes, that the parts of the state take on a leader, with the indexes of the
-// scheduler and the API. Apply depends on them, so a change needs a feature level (docs/internals/rules.md#s34).
+// scheduler and the API. Apply depends on them, so a change needs a feature level
+// (docs/internals/rules.md#s34).
 const (
 	chainMemory     = 400
 	copyMemory      = 160

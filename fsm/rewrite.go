@@ -37,7 +37,8 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 // cluster, its owners, contents and chains with acks, and the larger of both counters and clocks. All cooldowns
 // restart, no copy is confirmed, and there are no open moves or remembered requests. A guard holds
 // until every node has reported what it has. Restoring may break the invariants acked-is-kept and
-// exactly-once. All sessions of workers end. now is the time of day, which keeps tokens growing (docs/internals/rules.md#o10).
+// exactly-once. All sessions of workers end. now is the time of day, which keeps tokens growing
+// (docs/internals/rules.md#o10).
 //
 // To recover from the loss of a majority, present is the saved state with a new cluster id.
 func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, out io.Writer) error {

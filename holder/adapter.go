@@ -7,8 +7,8 @@ import (
 )
 
 // Adapter drives software that replicates itself, with one server for each copy of a chain with acks
-// (docs/build/databases.md). The node decides everything; the adapter carries out one [Step] at a time, and says
-// how far the copy is.
+// (docs/build/databases.md). The node decides everything; the adapter carries out one [Step] at a time,
+// and says how far the copy is.
 type Adapter interface {
 	// Held lists the copies that are on this machine. It is called at the start, until it succeeds.
 	Held(ctx context.Context) ([]Replica, error)

@@ -10,8 +10,9 @@ import "slices"
 func (c *Chain) HasRoom(live, pulling int) bool { return live+pulling <= c.Spec.Desired }
 
 // HasSource reports whether a new copy can be made: from a live copy, from a client that is
-// about to write content, or, for a chain's first copy, from nothing (docs/internals/rules.md#s1). A copy of a
-// chain with acks always begins empty, and its primary need not be a holder (docs/internals/rules.md#r1).
+// about to write content, or, for a chain's first copy, from nothing (docs/internals/rules.md#s1). A copy
+// of a chain with acks always begins empty, and its primary need not be a holder
+// (docs/internals/rules.md#r1).
 func (c *Chain) HasSource(live int) bool {
 	return live > 0 || c.AwaitsContent || !c.EverReady && len(c.Holders) == 0 || c.Spec.Acks != nil
 }

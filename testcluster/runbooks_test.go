@@ -27,8 +27,8 @@ import (
 )
 
 // The tests of this file follow the recovery runbooks after a disaster that strikes while clients
-// write. All check one invariant (docs/internals/rules.md#s30): the newest acknowledged version on a surviving
-// disk is served or listed, and stays so when the chain is written again.
+// write. All check one invariant (docs/internals/rules.md#s30): the newest acknowledged version on a
+// surviving disk is served or listed, and stays so when the chain is written again.
 
 // drill is a cluster with writing clients, and a record of what they were told.
 type drill struct {

@@ -158,7 +158,8 @@ func (w *Worker) Ended() error {
 
 // Pause makes the worker appear stopped: it cannot communicate, and does not notice the end of its lease
 // until Resume. Its calls of Own go on meanwhile, like writes that are under way, so they overlap with
-// those of the next owner. The cluster allows that. Use it to test your fencing (docs/concepts/ownership.md#fencing).
+// those of the next owner. The cluster allows that. Use it to test your fencing
+// (docs/concepts/ownership.md#fencing).
 func (w *Worker) Pause() {
 	w.c.services.Pause(placement.NodeID(w.host))
 	w.change(func() { w.frozen.CompareAndSwap(0, int64(awake())) })

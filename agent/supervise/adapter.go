@@ -21,8 +21,8 @@ var (
 	errNoLease    = errors.New("clients are not let in, because the lease is ending")
 )
 
-// Adapter is a [holder.Adapter] that passes each step on to a program (docs/reference/protocols.md#adapter). Its methods are
-// safe for concurrent use.
+// Adapter is a [holder.Adapter] that passes each step on to a program
+// (docs/reference/protocols.md#adapter). Its methods are safe for concurrent use.
 type Adapter struct {
 	watch
 	log      *slog.Logger

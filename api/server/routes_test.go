@@ -182,7 +182,8 @@ func TestIdempotency(t *testing.T) {
 	refusedWith(t, ask(t, s, http.MethodPut, "/v1/chains/c", `{"spec":{"desired":3}}`, api.HeaderIdempotencyKey, "k"), api.IdempotencyMismatch, "")
 }
 
-// A large batch is split in order, each item has a result, and a retry gets the same answers (docs/internals/rules.md#s20).
+// A large batch is split in order, each item has a result, and a retry gets the same answers
+// (docs/internals/rules.md#s20).
 func TestBatch(t *testing.T) {
 	b := newBackend(t)
 	_, s := b.serve("n1")

@@ -16,8 +16,8 @@ type lostLead struct {
 }
 
 // holdsBack reports whether this node should not yet ask for votes in a term: it is slow, or has just lost
-// contact with its majority (docs/internals/rules.md#s33). A leader on a bad link would otherwise win again and
-// again, because its log is the longest.
+// contact with its majority (docs/internals/rules.md#s33). A leader on a bad link would otherwise win
+// again and again, because its log is the longest.
 func (r *Runtime) holdsBack(s *server, term uint64) bool {
 	hold := holdBackHeartbeats * s.heartbeat
 	if lost := r.lostLead.Load(); lost != nil && lost.term+1 == term && time.Since(lost.at) < hold {

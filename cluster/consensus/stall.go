@@ -20,8 +20,8 @@ const (
 )
 
 // WatchLog gives up the lead if a write to this node's log hangs, while the disks of a majority work
-// (docs/internals/rules.md#s33). raft would send heartbeats meanwhile, and so prevent an election. If all disks
-// stall, an election would not help. It returns when ctx ends.
+// (docs/internals/rules.md#s33). raft would send heartbeats meanwhile, and so prevent an election. If all
+// disks stall, an election would not help. It returns when ctx ends.
 func (t *Term) WatchLog(ctx context.Context) {
 	r := t.runtime
 	log := r.storage.Load().log

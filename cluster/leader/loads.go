@@ -16,8 +16,8 @@ import (
 // loadsEvery is the minimum time between two log entries with loads.
 const loadsEvery = 10 * time.Second
 
-// loads are the loads that nodes have sent in this term (docs/concepts/scoring.md#measured-load). Only what the leader
-// commits of them counts.
+// loads are the loads that nodes have sent in this term (docs/concepts/scoring.md#measured-load). Only
+// what the leader commits of them counts.
 type loads struct {
 	mu     sync.Mutex
 	chains map[placement.ChainID]map[placement.NodeID]int64

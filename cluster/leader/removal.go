@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// TakeVote makes a running node a standby, so that it can be removed (docs/internals/rules.md#s16). It refuses
-// if the remaining voters would have no live majority. If the node is the leader, it transfers
+// TakeVote makes a running node a standby, so that it can be removed (docs/internals/rules.md#s16). It
+// refuses if the remaining voters would have no live majority. If the node is the leader, it transfers
 // leadership instead and returns a [*rpc.NotLeaderError]: the next leader must be asked.
 func (l *Loop) TakeVote(ctx context.Context, node *placement.Node) error {
 	t := l.current.Load()

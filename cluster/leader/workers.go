@@ -29,7 +29,8 @@ func (t *leadership) newSteward() *steward.Steward {
 }
 
 // Sync answers a server's batch of requests of workers. It records their arrival, commits what they change,
-// and then confirms the term once (docs/internals/rules.md#w1). After an error, the server sends the batch again.
+// and then confirms the term once (docs/internals/rules.md#w1). After an error, the server sends the
+// batch again.
 func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
 	t := l.current.Load()
 	if t == nil {

@@ -25,7 +25,8 @@ type TooManyJoins struct {
 func (e *TooManyJoins) Unwrap() error { return e.Problem }
 
 // joinPace limits the rate of joins, so that thousands of workers that start at once leave the servers time
-// for renewals (docs/internals/rules.md#w14). Each that is refused is told another moment, so few are refused twice.
+// for renewals (docs/internals/rules.md#w14). Each that is refused is told another moment, so few are
+// refused twice.
 type joinPace struct {
 	mu       sync.Mutex
 	admitted time.Time // the turn of the last join that was admitted

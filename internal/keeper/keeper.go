@@ -216,8 +216,8 @@ func (k *Keeper) forgetGone(a *Answer) {
 	}
 }
 
-// forget ends a pair that is no longer listed. The cluster may still wait for it (docs/internals/rules.md#w3),
-// so it is given back, but only once Own has returned. p may be nil.
+// forget ends a pair that is no longer listed. The cluster may still wait for it
+// (docs/internals/rules.md#w3), so it is given back, but only once Own has returned. p may be nil.
 func (k *Keeper) forget(p *pair) {
 	if p == nil {
 		return

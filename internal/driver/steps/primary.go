@@ -125,7 +125,8 @@ func (p *primary) checkGrant(c *Copy, now time.Duration, a *Action) {
 // hasStopped reports whether the copy can be sealed.
 func (p *primary) hasStopped(c *Copy, now time.Duration, a *Action) bool {
 	if c.serving {
-		// Nothing hangs (docs/internals/rules.md#o8). A program is killed one lease after it was told to stop.
+		// Nothing hangs (docs/internals/rules.md#o8). A program is killed one lease after it was told to
+		// stop.
 		return a.reached(now, max(p.since, p.locked)+c.lease*6/5)
 	}
 	if p.cause != nil || !p.proven || !p.isListed(c) {

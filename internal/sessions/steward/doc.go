@@ -1,6 +1,6 @@
-// Package steward has the leader's rules for pools (docs/internals/rules.md#workers): which session is renewed,
-// when one expires, when a chain is revoked and freed, and when the brake engages. Package assign chooses
-// the owners.
+// Package steward has the leader's rules for pools (docs/internals/rules.md#workers): which session is
+// renewed, when one expires, when a chain is revoked and freed, and when the brake engages. Package
+// assign chooses the owners.
 //
 // A [Steward] serves one term, and knows the leases only in memory. It turns a server's batch, or a pass,
 // into a [Round] of operations, which its caller proposes:

@@ -11,7 +11,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// When loads are committed. The thresholds are those for the chains of nodes (docs/concepts/scoring.md#measured-load).
+// When loads are committed. The thresholds are those for the chains of nodes
+// (docs/concepts/scoring.md#measured-load).
 const (
 	loadsEvery  = 10 * time.Second // at most
 	loadsAfter  = 3 * time.Second  // a change must have lasted, so that it rests on several readings

@@ -1,6 +1,7 @@
-// Package replicas simulates chains with acks under random faults (docs/internals/rules.md#replicas). The state machine,
-// the scheduler, the leader's rules for leases and primaries, each node's steps and the invariants of every log
-// entry are the real ones. Servers, their adapters, disks and the network are simulated.
+// Package replicas simulates chains with acks under random faults (docs/internals/rules.md#replicas). The
+// state machine, the scheduler, the leader's rules for leases and primaries, each node's steps and the
+// invariants of every log entry are the real ones. Servers, their adapters, disks and the network are
+// simulated.
 //
 // Package sim moves in steps of seconds, which suits copies. A failover takes less, so this simulation moves in
 // steps of 100 ms. It has no goroutine and no real clock, and a seed repeats a run exactly.

@@ -14,7 +14,8 @@ type write struct {
 	number int
 }
 
-// server is a copy of software that replicates itself, with the adapter of docs/reference/protocols.md#adapter.
+// server is a copy of software that replicates itself, with the adapter of
+// docs/reference/protocols.md#adapter.
 type server struct {
 	holder.Replica
 	node *node

@@ -256,6 +256,7 @@ func (a *Agent) assemble() (*running, error) {
 	c := server.Config{
 		Version: a.cfg.Version, State: b, Writer: b, Leadership: b, Decider: b, Operator: b, TakeVote: b.takeVote, Telemetry: b, Heard: r.node.Heard, History: r.node, Metrics: meter.registry,
 		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,
+		JoinStatus:    b.joinStatus,
 		OwnConditions: r.node.OwnConditions, Workers: r.workers, PoolLeader: r.node, Serves: a.serves, Standings: r.node.Standings,
 		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },

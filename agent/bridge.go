@@ -62,6 +62,19 @@ func (b bridge) Status() server.Status {
 	return out
 }
 
+// joinStatus returns why the node is not in a cluster yet, or nil.
+func (b bridge) joinStatus() *api.JoinStatus {
+	status := b.node.JoinStatus()
+	if status == nil {
+		return nil
+	}
+	out := &api.JoinStatus{Waiting: status.Waiting, Seeds: []api.SeedStatus{}}
+	for _, seed := range status.Seeds {
+		out.Seeds = append(out.Seeds, api.SeedStatus(seed))
+	}
+	return out
+}
+
 // replicas returns what the comparisons of the servers' states have found, or nil before the first.
 func (b bridge) replicas() *api.Replicas {
 	c := b.node.Comparison()

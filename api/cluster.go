@@ -27,6 +27,8 @@ type ClusterStatus struct {
 	Recovery     *Recovery    `json:"recovery,omitempty"` // left out if no chain needs attention
 	State        *StateSize   `json:"state,omitempty"`    // left out by an older server
 
+	// Join is left out once the answering node is in a cluster.
+	Join *JoinStatus `json:"join,omitempty"`
 	// Pools is left out if there is none. Chains and Owned include the chains of pools, which have no
 	// copies and count as healthy.
 	Pools *PoolCounts `json:"pools,omitempty"`

@@ -129,6 +129,7 @@ func (n *Node) newConsensus() error {
 	n.member = membership.New(membership.Config{
 		Announce: *announce, HTTP: n.cfg.HTTP, Service: n.cfg.Service,
 		Cluster: n.cfg.Cluster, Founders: n.cfg.BootstrapExpect, Seeds: n.cfg.Join,
+		GossipKeys: n.cfg.GossipKeys, TLS: n.cfg.Wrap.ClientConn != nil,
 		Network: n.cfg.Network, Port: n.port, Consensus: n.consensus, Gossiped: n.gossip.Members,
 		Ended: func() placement.Incarnation { return n.ended }, Admitted: n.storeOwner,
 		Supersede:  func(node placement.NodeID) func(bool) { return n.leader.Supersede(node) },

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -32,6 +33,9 @@ func (n *Node) Status() Status {
 		Ready: ready, Incarnation: n.member.Incarnation(), Behind: behind,
 	}
 }
+
+// JoinStatus returns why this node is not in a cluster yet, or nil if it is.
+func (n *Node) JoinStatus() *membership.JoinStatus { return n.member.JoinStatus() }
 
 // Incarnation returns the incarnation of this process, or 0 before it has announced itself.
 func (n *Node) Incarnation() placement.Incarnation { return n.member.Incarnation() }

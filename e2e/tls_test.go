@@ -328,8 +328,8 @@ func (m *machines) dialNode(i int, set string) error {
 // TestUnauthorizedAccess: in a cluster with TLS and tokens, a client without TLS, with
 // another authority, or without a valid token gets one clear error line. Each role may do
 // what it is meant for and no more. Health checks and metrics need no token. A node with
-// certificates from another authority cannot join, one with another gossip key cannot read
-// gossip, and both log the reason.
+// certificates from another authority cannot join, nor can one with another gossip key,
+// and both log the reason.
 func TestUnauthorizedAccess(t *testing.T) {
 	m, first := prepareSecure(t)
 	m.startAll()
@@ -360,7 +360,7 @@ func TestUnauthorizedAccess(t *testing.T) {
 		concatFiles(t, m.tls.file(i, "gossip.keys"), filepath.Join(of.keys, "gossip.keys"))
 		m.start(i)
 	}
-	for i, want := range map[int]string{4: "TLS with the seed failed: check --tls-ca and --tls-cert", 5: "no installed keys could decrypt the message"} {
+	for i, want := range map[int]string{4: "TLS with the seed failed: check --tls-ca and --tls-cert", 5: "the seed has another gossip key"} {
 		m.eventually(time.Minute, fmt.Sprintf("n%d logs what is wrong", i), func() error {
 			log, err := os.ReadFile(m.log(i))
 			if err == nil && !strings.Contains(string(log), want) {

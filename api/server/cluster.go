@@ -94,6 +94,7 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 		out.Leader, out.Quorum = &api.Leader{Node: string(l.Node), HTTP: l.HTTP}, true
 	} else {
 		out.Gossip = s.gossip(v)
+		out.Join = s.joinStatus()
 	}
 	if f := v.Freeze; f != nil {
 		out.Freeze = &api.Freeze{Reason: f.Reason, Actor: f.Actor, Since: api.ClusterTime(f.Since), Until: api.ClusterTime(f.Until)}

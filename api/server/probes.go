@@ -75,12 +75,15 @@ func (s *Server) getLive(w http.ResponseWriter, _ *http.Request) error {
 
 func (s *Server) getReady(w http.ResponseWriter, r *http.Request) error {
 	status := s.cfg.Leadership.Status()
+	join := s.joinStatus()
 	leader := r.URL.Query().Get("leader")
 	switch {
 	case leader != "" && leader != "0" && leader != "1":
 		return api.InvalidField("leader", "leader: %.40q is not 0 or 1", leader)
 	case status.Failed:
 		return nodeFailed()
+	case join != nil:
+		return notJoined(join)
 	case status.Behind != "":
 		return api.NewProblem(api.NotReady, "%s", status.Behind)
 	case !status.Ready:

@@ -159,6 +159,8 @@ type Config struct {
 	ReportLoad func(chain placement.ChainID, load float64) error
 	// Replicas returns what the comparisons of the servers' states have found, or nil. Optional.
 	Replicas func() *api.Replicas
+	// JoinStatus returns why this node is not in a cluster yet, or nil if it is. Optional.
+	JoinStatus func() *api.JoinStatus
 	// OwnConditions returns what this node has found wrong with itself. Optional.
 	OwnConditions func() []placement.Condition
 	// Heard returns the nodes that gossip reports as alive. nil: unknown.

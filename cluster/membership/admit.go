@@ -125,20 +125,3 @@ func (m *Member) LogRefused(peer string, err error) {
 	}
 	m.log.Debug("refused a stream", "peer", peer, "error", err)
 }
-
-// logRefusedBy logs that a seed refuses this node until a setting is changed.
-func (m *Member) logRefusedBy(seed string, err error) {
-	if isTLSMisconfigured(err) && m.cfg.LogNow("unsecured seed "+seed) {
-		m.log.Warn("TLS with the seed failed: check --tls-ca and --tls-cert on both nodes", "seed", seed, "error", err)
-		return
-	}
-	refused := permanentRefusal(err)
-	if refused == nil || !m.cfg.LogNow("seed "+seed+" "+refused.Code) {
-		return
-	}
-	text := "the seed belongs to another cluster: check --cluster and --join"
-	if refused.Code == transport.CodeDuplicateInstance {
-		text = "the seed uses the same data directory: check --data-dir"
-	}
-	m.log.Warn(text, "seed", seed, "own_cluster", m.cfg.Cluster, "error", refused)
-}

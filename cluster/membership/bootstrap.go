@@ -98,6 +98,12 @@ func (b *bootstrapper) run(ctx context.Context) error {
 	defer close(b.ended)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if b.dir.Fresh() {
+		status := pledge.Request{
+			Kind: pledge.KindStatus, From: b.self, Cluster: b.member.cfg.Cluster, Expect: b.member.founders(b.dir.Dir),
+		}
+		b.inFlight.Go(func() { b.member.watchSeeds(ctx, status) })
+	}
 	ticker := time.NewTicker(stepEvery)
 	defer ticker.Stop()
 	for {
@@ -164,6 +170,7 @@ func (b *bootstrapper) step(ctx context.Context) error {
 	}
 	if waiting := b.machine.Waiting(); waiting != b.logged {
 		b.logged = waiting
+		b.member.progress.setWaiting(waiting)
 		b.log.Info("not in a cluster yet", "waiting", waiting)
 	}
 	return nil
@@ -255,6 +262,7 @@ func (b *bootstrapper) request(ctx context.Context, send pledge.Send) {
 		return // sent again in the next round
 	}
 	to, body := b.seen.target(send), rpc.PledgeRequest{Request: send.Request, Known: b.seen.direct(time.Now())}
+	body.Key = b.member.keyProof()
 	b.inFlight.Go(func() {
 		defer func() { <-b.slots }()
 		calling, cancel := context.WithTimeout(ctx, pledgeTimeout)
@@ -273,9 +281,12 @@ func (b *bootstrapper) request(ctx context.Context, send pledge.Send) {
 func (b *bootstrapper) answered(send pledge.Send, reply rpc.PledgeAnswer, err error) {
 	if err != nil {
 		b.machine.Failed(send)
-		b.member.logRefusedBy(send.To, err)
 		b.log.Debug("no answer to a pledge request", "address", send.To, "error", err)
 		return
+	}
+	_, found := b.machine.Member()
+	if found && send.Request.Kind == pledge.KindStatus && (reply.KeyMismatch != "" || reply.Leaderless) {
+		return // it must not replace a member through which this node can join
 	}
 	if reply.Answer.Expect > 0 || reply.Answer.ClusterID != "" {
 		b.seen.contact(reply.Answer.From, reply.Answer.Cluster)
@@ -296,6 +307,15 @@ func (m *Member) AnswerPledge(ctx context.Context, peer transport.Identity, aske
 		return rpc.PledgeAnswer{}, consensus.ErrStopped
 	}
 	var reply rpc.PledgeAnswer
+	mismatch := m.keyMismatch(peer, asked.Key)
+	kind := asked.Request.Kind
+	switch {
+	case m.ClusterID() != "": // it answers whatever the key, or the peer might bootstrap a second cluster
+		reply.KeyMismatch = mismatch
+		reply.Leaderless = m.cfg.Consensus.Leader() == nil
+	case mismatch != "" && (kind == pledge.KindStatus || kind == pledge.KindAsk): // a pledge can always end
+		return reply, m.refuseKey(peer, mismatch)
+	}
 	var err error
 	if ended := b.do(ctx, func() {
 		if asked.Request.Expect > 0 { // nobody needs to ask a node that only joins
@@ -338,6 +358,7 @@ func (b *bootstrapper) join(ctx context.Context) {
 		answer, err := b.member.joinVia(calling, bootstrap.From.Address)
 		cancel()
 		if err != nil {
+			b.member.progress.setFailure(err)
 			b.attempts.failed()
 			b.member.logNotJoined(b.attempts, err)
 			wait.Sleep(ctx, wait.Backoff(min(b.attempts.failures, 6)))

@@ -60,7 +60,7 @@ func (m *Member) announcement() rpc.JoinRequest {
 	a := m.description()
 	a.Instance, a.Process, a.Ended = m.Instance(), m.process, m.cfg.Ended()
 	a.SetAddresses(m.addresses())
-	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage()}
+	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage(), Key: m.keyProof()}
 	if a.NeedsQuotaLevel() {
 		req.Announce, req.Whole = *a.AtLevel(placement.QuotaLevel - 1), &a
 	}

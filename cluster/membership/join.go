@@ -23,16 +23,31 @@ func (m *Member) AnswerJoin(ctx context.Context, peer transport.Identity, req rp
 	if a := &req.Announce; a.Instance != peer.Instance || a.Process != peer.Process || string(a.Node) != peer.Node {
 		return rpc.JoinAnswer{}, errors.New("a node can only join as itself")
 	}
-	return m.acceptJoin(ctx, req)
+	// A follower checks a new node too, because the leader may be an older build.
+	if code := m.keyMismatch(peer, req.Key); code != "" && peer.ClusterID == "" {
+		return rpc.JoinAnswer{}, m.refuseKey(peer, code)
+	}
+	return m.admitProcess(ctx, peer, req)
 }
 
+// acceptJoin admits the leader's own process.
 func (m *Member) acceptJoin(ctx context.Context, req rpc.JoinRequest) (rpc.JoinAnswer, error) {
+	return m.admitProcess(ctx, m.Identity(), req)
+}
+
+func (m *Member) admitProcess(
+	ctx context.Context, peer transport.Identity, req rpc.JoinRequest,
+) (rpc.JoinAnswer, error) {
 	state := m.cfg.Consensus
 	term := state.Serving(ctx)
 	if term == nil {
 		return rpc.JoinAnswer{}, state.NotLeader()
 	}
 	if err := m.refuseRemoved(ctx, term, req); err != nil {
+		return rpc.JoinAnswer{}, err
+	}
+	candidate, err := m.checkKey(ctx, peer, req)
+	if err != nil {
 		return rpc.JoinAnswer{}, err
 	}
 	if w := req.Whole; w != nil { // only what it describes: the identity has been checked in Announce
@@ -65,6 +80,9 @@ func (m *Member) acceptJoin(ctx context.Context, req rpc.JoinRequest) (rpc.JoinA
 	}
 	if err := m.freeAddress(ctx, term, a); err != nil {
 		return rpc.JoinAnswer{}, err
+	}
+	if candidate { // not earlier: with the cluster id, it accepts raft streams meant for a stale server
+		return joinAnswer(state.View(), 0), nil
 	}
 	decided := m.cfg.Supersede(a.Node)
 	result, err := enter(ctx, term, a)

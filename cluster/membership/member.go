@@ -35,6 +35,9 @@ type Config struct {
 	Founders int      // servers that bootstrap the cluster; 0 = only join one
 	Seeds    []string // host:port, names allowed
 
+	GossipKeys *gossip.Keys // which new nodes must have, too; nil = none
+	TLS        bool         // whether the node port uses TLS
+
 	Network   transport.Network // resolves the seeds
 	Port      *transport.Mux
 	Consensus *consensus.Runtime
@@ -73,6 +76,7 @@ type Member struct {
 	left       atomic.Bool          // Leave has succeeded
 	listedIn   atomic.Value         // string: see rpc.JoinRequest
 	successors successors
+	progress   joinProgress
 	expelled   chan error // size 1
 }
 
@@ -94,6 +98,7 @@ func New(cfg Config) *Member {
 		joined: make(chan struct{}), expelled: make(chan error, 1), resized: make(chan struct{}, 1),
 	}
 	m.id.Store(&ids{})
+	m.progress.setWaiting("starting")
 	return m
 }
 

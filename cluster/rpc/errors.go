@@ -20,6 +20,14 @@ const (
 	CodeCopied placement.Code = "copied-directory"
 	// CodeRemoved refuses a process whose node an operator has removed while it ran.
 	CodeRemoved placement.Code = "removed"
+	// CodeKeyMissing refuses a new node that has no gossip key.
+	CodeKeyMissing placement.Code = "gossip-key-missing"
+	// CodeKeyUnexpected refuses a new node that has a gossip key, while the answering node has none.
+	CodeKeyUnexpected placement.Code = "gossip-key-unexpected"
+	// CodeKeyDiffers refuses a new node that has another gossip key.
+	CodeKeyDiffers placement.Code = "gossip-key-differs"
+	// CodeKeyUnproven refuses a new node that sends no [KeyProof], and that gossip does not hear.
+	CodeKeyUnproven placement.Code = "gossip-key-unproven"
 )
 
 // Leader identifies the current leader.
@@ -105,4 +113,10 @@ func LeaderHint(err error) string {
 		return e.Detail
 	}
 	return ""
+}
+
+// IsLeaderless reports whether err is the answer of a node that knows no leader.
+func IsLeaderless(err error) bool {
+	e, ok := errors.AsType[*transport.RPCError](err)
+	return ok && e.Code == CodeNotLeader && e.Detail == ""
 }

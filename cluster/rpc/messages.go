@@ -58,12 +58,22 @@ func bytesMax(method string) int {
 type PledgeRequest struct {
 	Request pledge.Request  `json:"request"`
 	Known   []pledge.Server `json:"known,omitempty"`
+	Key     *KeyProof       `json:"key,omitempty"` // nil = an older build
+}
+
+// KeyProof shows which gossip keys the sender has, without revealing them.
+type KeyProof struct {
+	MACs [][]byte `json:"macs,omitempty"` // one for each key, starting with the one that encrypts
 }
 
 // PledgeAnswer contains the answer and the servers that have contacted its sender.
 type PledgeAnswer struct {
 	Answer pledge.Answer   `json:"answer"`
 	Known  []pledge.Server `json:"known,omitempty"`
+
+	// A member says why a join through it would fail.
+	KeyMismatch placement.Code `json:"key_mismatch,omitempty"`
+	Leaderless  bool           `json:"leaderless,omitempty"`
 }
 
 // JoinRequest announces a process to the cluster at each start.
@@ -75,11 +85,14 @@ type JoinRequest struct {
 	// Whole is set if the node has keys with a prefix. Announce then lacks them, because a leader with an
 	// older build would refuse the node.
 	Whole *fsm.Announce `json:"whole,omitempty"`
+	Key   *KeyProof     `json:"key,omitempty"` // nil = an older build
 }
 
 // JoinAnswer admits the node. It is sent after two changes of the raft configuration are
 // committed: every older server with the node's id is removed, and the node is
 // added (docs/internals/rules.md#s14).
+//
+// An answer without an incarnation adds nothing. It lets an older build gossip, and so prove its key.
 type JoinAnswer struct {
 	ClusterID   string                `json:"cluster_id"`
 	Incarnation placement.Incarnation `json:"incarnation"`

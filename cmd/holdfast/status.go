@@ -26,11 +26,15 @@ func statusCommand(a *access) *cobra.Command {
 		Short: "Show the state of the cluster",
 		Long: `Shows the state of the cluster and then all that is unusual, the worst first, each with its cause
 and what to do. Without a leader it shows which nodes answer and the last state that one node knows,
-says which nodes to start, and exits with code 1.`,
+says which nodes to start, and exits with code 1. So does a node that has not joined a cluster: it
+shows what each seed has answered.`,
 		Example: "  holdfast status\n  holdfast status -o json",
 	}
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
 		status, err := s.newestStatus(cmd.Context())
+		if err == nil && status.Join != nil {
+			return s.printNotJoined(status)
+		}
 		if err == nil && status.Cluster.ID == "" {
 			err = notJoined(status)
 		}
@@ -51,6 +55,19 @@ says which nodes to start, and exits with code 1.`,
 		return cmp.Or(printed, err)
 	})
 	return cmd
+}
+
+// printNotJoined prints what the seeds of a node have answered, and returns the error to exit with.
+func (s *session) printNotJoined(status *api.ClusterStatus) error {
+	s.wide = false // sentences are wrapped in wide output too
+	printed := s.print(func(w io.Writer) {
+		fmt.Fprintln(w, "cluster\tnone")
+		writeFindings(w, status.Findings)
+	})
+	if printed != nil {
+		return printed
+	}
+	return api.NewProblem(api.NotReady, "node %s has not joined a cluster yet", status.Node)
 }
 
 // notJoined returns the error for a node without a cluster, with what it has found wrong with itself.

@@ -29,6 +29,10 @@ func (r *report) leader() {
 	if s.Leader != nil {
 		return
 	}
+	if s.Join != nil {
+		r.notJoined(s.Join)
+		return
+	}
 	if len(s.Voters) == 0 {
 		r.add(api.SeverityCritical, "not-joined", s.Node+" has not joined a cluster yet.",
 			"It is starting, or it cannot reach the nodes of --join.", "Try again in a moment, see its log, or ask another node.")

@@ -1,0 +1,94 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/gossip"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// hearWithin is how long a join waits for the gossip of an older build.
+const hearWithin = time.Second
+
+// proofSubject binds a proof to one process.
+func proofSubject(id transport.Identity) string { return id.Instance + "\x00" + id.Process }
+
+func (m *Member) keyProof() *rpc.KeyProof {
+	return &rpc.KeyProof{MACs: m.cfg.GossipKeys.Prove(proofSubject(m.Identity()))}
+}
+
+// keyMismatch returns why the peer cannot gossip with this node. It returns "" if it can, or if it is
+// an older build, which sends no proof.
+func (m *Member) keyMismatch(peer transport.Identity, proof *rpc.KeyProof) placement.Code {
+	switch {
+	case proof == nil, m.cfg.GossipKeys.Accepts(proofSubject(peer), proof.MACs):
+		return ""
+	case len(proof.MACs) == 0:
+		return rpc.CodeKeyMissing
+	case m.cfg.GossipKeys == nil:
+		return rpc.CodeKeyUnexpected
+	}
+	return rpc.CodeKeyDiffers
+}
+
+// refuseKey logs and returns the refusal of a peer's gossip key.
+func (m *Member) refuseKey(peer transport.Identity, code placement.Code) error {
+	if m.cfg.LogNow("gossip key of " + peer.Node) {
+		m.log.Warn("refused a new node because of its gossip key", "peer", peer.Node, "code", string(code))
+	}
+	what := "nodes %s and %s do not have the same gossip key"
+	if code == rpc.CodeKeyUnproven {
+		what = "the gossip of node %s has not reached node %s, so it may lack the gossip key"
+	}
+	detail := fmt.Sprintf(what, peer.Node, m.cfg.Announce.Node)
+	return &rpc.RefusedError{Code: code, Detail: detail + ": give all nodes the same --gossip-key-file"}
+}
+
+// checkKey refuses a node that the state does not list, unless it has the gossip key. A member may restart
+// with any key, so that a cluster can introduce one.
+//
+// An older build proves its key only by gossiping, and gossips only once it knows the cluster id. So it is
+// first a candidate: it gets the id, but no incarnation. That makes it ask again.
+func (m *Member) checkKey(
+	ctx context.Context, peer transport.Identity, req rpc.JoinRequest,
+) (candidate bool, err error) {
+	view := m.cfg.Consensus.View()
+	known := view.Node(req.Announce.Node)
+	if known != nil && known.Instance == peer.Instance && known.State != placement.NodeLeft {
+		return false, nil
+	}
+	if code := m.keyMismatch(peer, req.Key); code != "" {
+		return false, m.refuseKey(peer, code)
+	}
+	switch {
+	case req.Key != nil, m.cfg.GossipKeys == nil:
+		return false, nil
+	case req.Announce.FeatureLevel < view.FeatureLevel:
+		return false, nil // the state machine refuses it for good
+	case peer.ClusterID == "":
+		return true, nil
+	case m.awaitGossip(ctx, req.Announce):
+		return false, nil
+	}
+	return false, m.refuseKey(peer, rpc.CodeKeyUnproven)
+}
+
+// awaitGossip reports whether gossip hears a node, now or soon.
+func (m *Member) awaitGossip(ctx context.Context, a fsm.Announce) bool {
+	ctx, cancel := context.WithTimeout(ctx, hearWithin)
+	defer cancel()
+	heard := func(g gossip.Member) bool { return g.Alive && g.Instance == a.Instance }
+	for !slices.ContainsFunc(m.cfg.Gossiped(), heard) {
+		if !wait.Sleep(ctx, viewGap) {
+			return false
+		}
+	}
+	return true
+}

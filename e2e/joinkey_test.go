@@ -1,0 +1,58 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// TestReleasesJoinWithGossipKey: each release bootstraps a cluster with this build. A leader of this build
+// admits a node of the release only with the gossip key, and a leader of the release admits this build.
+func TestReleasesJoinWithGossipKey(t *testing.T) {
+	t.Parallel()
+	key := []string{"--gossip-key", strings.Repeat("a", 32)}
+	for _, level := range []int{5, 11} {
+		t.Run(strconv.Itoa(level), func(t *testing.T) {
+			old := olderBinary(t, level)
+			m := prepare(t, t.TempDir(), 3, key...)
+			m.bins = map[int]string{3: old, 4: old}
+			m.startAll()
+			m.lead(1)
+			m.extra = nil
+			m.start(4)
+			m.eventually(time.Minute, "n4 logs why it is refused", func() error {
+				log, err := os.ReadFile(m.log(4))
+				if err == nil && !strings.Contains(string(log), "may lack the gossip key") {
+					err = errors.New(string(log))
+				}
+				return err
+			})
+			nodes, err := m.client(1).Nodes(t.Context())
+			if err != nil || slices.ContainsFunc(nodes, func(n api.Node) bool { return n.ID == "n4" }) {
+				t.Fatalf("without the key: %+v, %v", nodes, err)
+			}
+			m.kill(4)
+			m.extra = key
+			joins := func(i int) {
+				m.start(i)
+				m.eventually(time.Minute, "a node with the key joins", func() error {
+					return m.client(i).Ready(t.Context(), true)
+				})
+			}
+			if err := os.RemoveAll(m.data(4)); err != nil {
+				t.Fatal(err)
+			}
+			joins(4)
+			m.lead(3)
+			joins(5)
+		})
+	}
+}

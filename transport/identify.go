@@ -1,0 +1,74 @@
+package transport
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Protocol is what a port speaks.
+type Protocol int
+
+// The results of [Identify].
+const (
+	ProtocolUnknown Protocol = iota // the port says nothing
+	ProtocolNode                    // a node port without TLS
+	ProtocolNodeTLS                 // a node port with TLS
+	ProtocolHTTP                    // HTTP or HTTPS
+	ProtocolOther
+)
+
+// Identify returns what the port at addr speaks, after a stream to it has failed with cause. That alone
+// seldom tells: an HTTP server waits for the end of the line, and a TLS server hangs up. So it sends an
+// HTTP request, which HTTPS servers also answer, and then a TLS hello.
+func Identify(ctx context.Context, network Network, addr string, cause error) Protocol {
+	var answer []byte
+	withConn(ctx, network, addr, func(conn net.Conn) {
+		_, _ = io.WriteString(conn, "GET /livez HTTP/1.0\r\n\r\n") // only the answer matters
+		answer, _ = io.ReadAll(io.LimitReader(conn, bodyMax))
+	})
+	switch {
+	case bytes.Equal(answer, httpAnswer()):
+		return ProtocolNode
+	case bytes.HasPrefix(answer, []byte("HTTP/")):
+		return ProtocolHTTP
+	case len(answer) > 0, errors.Is(cause, errMagic):
+		return ProtocolOther
+	}
+	withConn(ctx, network, addr, func(conn net.Conn) {
+		// Nothing is trusted, so the handshake ends with an error that has the certificate.
+		config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool(), ServerName: "holdfast"}
+		cause = tls.Client(conn, config).HandshakeContext(ctx)
+	})
+	shown, ok := errors.AsType[*tls.CertificateVerificationError](cause)
+	switch {
+	case !ok || len(shown.UnverifiedCertificates) == 0:
+		return ProtocolUnknown
+	case slices.ContainsFunc(shown.UnverifiedCertificates[0].DNSNames, isNodeName):
+		return ProtocolNodeTLS
+	}
+	return ProtocolOther
+}
+
+// isNodeName reports whether a name in a certificate is that of the nodes of some cluster.
+func isNodeName(name string) bool {
+	return strings.HasPrefix(name, "node.") && strings.HasSuffix(name, ".holdfast")
+}
+
+// withConn calls use with a connection to addr that ends with ctx, unless it cannot connect.
+func withConn(ctx context.Context, network Network, addr string, use func(net.Conn)) {
+	conn, err := network.Dial(ctx, addr)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })()
+	use(conn)
+}

@@ -47,7 +47,8 @@ func (w *world) explains(i int, want map[string]string, change ...func(*Config))
 	if m.ports.http != nil {
 		scheme = "https://"
 	}
-	web := &http.Transport{DialContext: w.web.DialContext, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	web := &http.Transport{DialContext: w.web.DialContext}
+	web.TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
 	defer web.CloseIdleConnections()
 	c, err := client.New([]string{scheme + nodeIP(i) + ":7401"},
 		client.WithHTTPClient(&http.Client{Transport: web}), client.WithRetry(0))
@@ -66,7 +67,7 @@ func (w *world) explains(i int, want map[string]string, change ...func(*Config))
 		if f := status.Findings[1+at]; !strings.Contains(f.Title, s.Seed) {
 			w.t.Errorf("n%d: the finding about %s is %+v", i, s.Seed, f)
 		}
-		if ready == nil || !strings.Contains(ready.Error(), s.Seed+": "+s.Answer) {
+		if ready == nil || !strings.Contains(ready.Error(), s.Seed+": "+s.Code) {
 			w.t.Errorf("n%d: /readyz says nothing of %s: %v", i, s.Seed, ready)
 		}
 		if n := strings.Count(logs, "seed="+s.Seed+" code="+s.Code); n != 1 {

@@ -14,6 +14,22 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
+// TestStatusExplainsSeed: the status of a node whose seed is a closed port says so, as text and as JSON.
+func TestStatusExplainsSeed(t *testing.T) {
+	t.Parallel()
+	m := prepare(t, t.TempDir(), 2)
+	m.start(2)
+	for format, want := range map[string]string{"table": "Connection refused", "json": `"connection-refused"`} {
+		m.eventually(time.Minute, "status names the seed", func() error {
+			out, errs, err := run(t, nil, "status", "--addr", m.http(2), "-o", format)
+			if err == nil || !strings.Contains(out, want) || !strings.Contains(out, m.node(1)) {
+				return errors.New(out + errs)
+			}
+			return nil
+		})
+	}
+}
+
 // TestReleasesJoinWithGossipKey: each release bootstraps a cluster with this build. A leader of this build
 // admits a node of the release only with the gossip key, and a leader of the release admits this build.
 func TestReleasesJoinWithGossipKey(t *testing.T) {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -19,8 +20,14 @@ func (s *Server) joinStatus() *api.JoinStatus {
 // because the probes need no token.
 func notJoined(join *api.JoinStatus) error {
 	parts := []string{"the node has not joined a cluster yet: " + join.Waiting}
+	var words []string // at the end, where a long text is cut off
 	for _, seed := range join.Seeds {
-		parts = append(parts, fmt.Sprintf("seed %s: %s: %s", seed.Seed, seed.Answer, seed.Advice))
+		parts = append(parts, fmt.Sprintf("seed %s: %s", seed.Seed, seed.Code))
+		text := seed.Answer + ": " + seed.Advice
+		if !slices.Contains(words, text) {
+			words = append(words, text)
+		}
 	}
+	parts = append(parts, words...)
 	return api.NewProblem(api.NotReady, "%s", strings.Join(parts, "; "))
 }

@@ -5,14 +5,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/internal/plaintext"
 )
@@ -31,7 +34,7 @@ shows what each seed has answered.`,
 		Example: "  holdfast status\n  holdfast status -o json",
 	}
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
-		status, err := s.newestStatus(cmd.Context())
+		status, err := s.statusToShow(cmd)
 		if err == nil && status.Join != nil {
 			return s.printNotJoined(status)
 		}
@@ -96,6 +99,51 @@ func (s *session) findingsOf(ctx context.Context, status *api.ClusterStatus) []a
 		}
 	}
 	return findings.Of(in)
+}
+
+// statusToShow is like newestStatus, but stops waiting for a leader if no node has joined a cluster,
+// unless the user has chosen a --timeout.
+func (s *session) statusToShow(cmd *cobra.Command) (*api.ClusterStatus, error) {
+	if cmd.Flags().Changed("timeout") {
+		return s.newestStatus(cmd.Context())
+	}
+	ctx, cancel := context.WithCancel(cmd.Context())
+	var check sync.WaitGroup
+	check.Go(func() {
+		if wait.Sleep(ctx, leaderPatience) && s.noneJoined(ctx) {
+			cancel()
+		}
+	})
+	status, err := s.newestStatus(ctx)
+	gaveUp := err != nil && ctx.Err() != nil
+	cancel()
+	check.Wait()
+	if gaveUp {
+		return s.Status(cmd.Context(), client.At(api.Stale))
+	}
+	return status, err
+}
+
+// noneJoined reports whether some nodes answer, and all of them still ask their seeds.
+func (s *session) noneJoined(ctx context.Context) bool {
+	unrecorded := &session{p: s.p, http: &http.Client{Transport: s.answer.next}} // not for -o json
+	answered := false
+	for _, addr := range s.addrs {
+		c, err := unrecorded.dial(addr)
+		if err != nil {
+			return false
+		}
+		status, err := c.Status(ctx, client.At(api.Stale))
+		c.Close()
+		if err != nil {
+			continue
+		}
+		if status.Join == nil || len(status.Join.Seeds) == 0 {
+			return false
+		}
+		answered = true
+	}
+	return answered
 }
 
 // newestStatus returns the leader's status. Without a leader, it falls back to any node.

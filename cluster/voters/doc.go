@@ -3,7 +3,8 @@
 //
 // The target is the largest odd number that exceeds neither MaxVoters nor the number of
 // member servers that vote or may vote, healthy or not, but at least the floor. So failures
-// do not reduce the number of voters.
+// do not reduce the number of voters. With three zones or more, the target is lower, down to
+// three, if otherwise one zone would have a majority of the votes.
 //
 // A standby that has caught up replaces a dead voter. With an odd number of voters, the
 // dead one is demoted first; with an even number, the standby is promoted first. Either

@@ -25,10 +25,12 @@ type Server struct {
 	// Empty if it may vote.
 	Unfit string
 	Away  bool // it may be stopped at any time: it gets neither a vote nor leadership, but keeps its vote
-	Slow  bool // it never gets leadership, and is a last resort
+	Slow  bool // it never gets leadership, and is a last resort unless its zone needs a vote
 	// LastResort means that it gets a vote only to replace another, and only if no other standby can.
 	LastResort bool
 }
+
+func (s Server) lastResort() bool { return s.LastResort || s.Slow }
 
 // Input is everything that a plan depends on.
 type Input struct {
@@ -60,15 +62,7 @@ type Change struct {
 }
 
 // Target returns the desired number of voters.
-func Target(in Input) int {
-	members := 0
-	for _, s := range in.Servers {
-		if s.Member && s.Remove == "" && (s.Voter || s.Unfit == "") {
-			members++
-		}
-	}
-	return max(odd(min(in.MaxVoters, members)), in.Floor, 1)
-}
+func Target(in Input) int { return newPlan(in).target }
 
 func odd(n int) int { return n - (n+1)%2 }
 
@@ -96,19 +90,20 @@ type plan struct {
 	servers  []Server // by id
 	leader   Server
 	target   int
+	zonal    bool // healthy servers can form a set of voters that survives the loss of any zone
 	voters   int
-	healthy  int            // healthy voters
-	zones    map[string]int // voters by zone
-	standbys []Server       // servers that may be promoted, best first
+	healthy  int      // healthy voters
+	zones    byZone   // voters by zone
+	standbys []Server // servers that may be promoted, best first
 }
 
 func newPlan(in Input) *plan {
-	p := &plan{in: in, target: Target(in), zones: map[string]int{}}
+	p := &plan{in: in, zones: byZone{}}
+	staying := byZone{} // voters that are not about to be replaced
 	p.servers = slices.Clone(in.Servers)
 	slices.SortFunc(p.servers, func(a, b Server) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range p.servers {
 		s := &p.servers[i]
-		s.LastResort = s.LastResort || s.Slow
 		if s.ID == in.Leader {
 			s.Healthy = true // it is running this plan
 			p.leader = *s
@@ -118,20 +113,33 @@ func newPlan(in Input) *plan {
 		}
 		p.voters++
 		p.zones[s.Zone]++
+		if s.Remove == "" && s.Unfit == "" && s.DeadFor == 0 {
+			staying[s.Zone]++
+		}
 		if s.Healthy {
 			p.healthy++
 		}
 	}
 	for _, s := range p.servers {
-		stable := s.StableFor >= in.StabilizationTime || p.voters < in.Floor
-		if s.Member && !s.Voter && s.Healthy && s.CaughtUp && s.Remove == "" && s.Unfit == "" && !s.Away && stable {
+		if p.mayPromote(s) {
 			p.standbys = append(p.standbys, s)
 		}
 	}
+	p.setTarget()
+	next := min(p.target, odd(p.voters+2))
+	crowds := func(s Server) bool { return p.crowds(staying[s.Zone]+1, next) }
 	slices.SortStableFunc(p.standbys, func(a, b Server) int {
-		return cmp.Or(compare(a.LastResort, b.LastResort), cmp.Compare(p.zones[a.Zone], p.zones[b.Zone]))
+		return cmp.Or(compare(crowds(a), crowds(b)), compare(a.lastResort(), b.lastResort()),
+			cmp.Compare(staying[a.Zone], staying[b.Zone]))
 	})
 	return p
+}
+
+// mayPromote reports whether s is a standby that can take a vote.
+func (p *plan) mayPromote(s Server) bool {
+	stable := s.StableFor >= p.in.StabilizationTime || p.voters < p.in.Floor
+	allowed := s.Remove == "" && s.Unfit == "" && !s.Away
+	return s.Member && !s.Voter && s.Healthy && s.CaughtUp && allowed && stable
 }
 
 // hasQuorum reports whether the healthy voters would be a majority after the given
@@ -206,7 +214,7 @@ func (p *plan) fill() (Change, bool) {
 		return Change{}, false
 	}
 	_, dead := p.dead()
-	if p.voters%2 == 1 && p.voters >= p.in.Floor && (len(p.standbys) < 2 || p.standbys[1].LastResort || dead) {
+	if p.voters%2 == 1 && p.voters >= p.in.Floor && (len(p.standbys) < 2 || p.standbys[1].lastResort() || dead) {
 		return Change{}, false
 	}
 	reason := fmt.Sprintf("%d of %d voters", p.voters, p.target)
@@ -257,12 +265,19 @@ func (p *plan) shrink() (Change, bool) {
 	if len(spare) == 0 {
 		return Change{}, false
 	}
+	crowds := func(s Server) bool { return p.crowds(p.zones[s.Zone], odd(p.voters-1)) }
 	worst := slices.MaxFunc(spare, func(a, b Server) int {
 		return cmp.Or(compare(!a.Healthy, !b.Healthy), cmp.Compare(a.DeadFor, b.DeadFor),
-			compare(a.Unfit != "", b.Unfit != ""), compare(a.Away, b.Away), compare(a.LastResort, b.LastResort),
+			compare(a.Unfit != "", b.Unfit != ""), compare(crowds(a), crowds(b)),
+			compare(a.Away, b.Away), compare(a.lastResort(), b.lastResort()),
 			cmp.Compare(p.zones[a.Zone], p.zones[b.Zone]), cmp.Compare(a.ID, b.ID))
 	})
-	return Change{Demote, worst.ID, cmp.Or(worst.Unfit, fmt.Sprintf("%d voters, %d needed", p.voters, want))}, true
+	reason := fmt.Sprintf("%d voters, %d needed", p.voters, want)
+	if votes := p.zones[worst.Zone]; p.zonal && 2*votes >= p.voters {
+		reason = fmt.Sprintf("zone %q has %d of %d voters, so its loss would stop the cluster",
+			worst.Zone, votes, p.voters)
+	}
+	return Change{Demote, worst.ID, cmp.Or(worst.Unfit, reason)}, true
 }
 
 // compare orders false before true.
@@ -290,25 +305,6 @@ func (p *plan) expire() (Change, bool) {
 			continue
 		}
 		return Change{Remove, s.ID, fmt.Sprintf("dead for %v, dead_server_timeout is %v", s.DeadFor, p.in.DeadServerTimeout)}, true
-	}
-	return Change{}, false
-}
-
-// spread moves a vote to a zone with fewer voters, if all voters are healthy: it promotes
-// a standby there, and shrink then demotes a voter in the zone with the most.
-func (p *plan) spread() (Change, bool) {
-	if p.voters != p.target || p.healthy != p.voters || len(p.standbys) == 0 || p.voters%2 == 0 {
-		return Change{}, false
-	}
-	standby := p.standbys[0]
-	if standby.LastResort {
-		return Change{}, false
-	}
-	for _, s := range p.servers {
-		if s.Member && s.Voter && s.ID != p.in.Leader && s.Remove == "" && p.zones[s.Zone] > p.zones[standby.Zone]+1 {
-			reason := fmt.Sprintf("zone %q has %d voters, zone %q has %d", s.Zone, p.zones[s.Zone], standby.Zone, p.zones[standby.Zone])
-			return Change{Promote, standby.ID, reason}, true
-		}
 	}
 	return Change{}, false
 }

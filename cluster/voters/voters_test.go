@@ -234,8 +234,8 @@ func TestOrderDoesNotMatter(t *testing.T) {
 	})
 }
 
-// Failures must not reduce the number of voters while a majority is alive. The servers of
-// a healthy cluster fail one after the other.
+// Failures must not reduce the number of voters while a majority is alive, except to survive the
+// loss of a zone. The servers of a healthy cluster fail one after the other.
 func TestFailuresDoNotShrink(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := cluster(t)
@@ -262,12 +262,13 @@ func TestFailuresDoNotShrink(t *testing.T) {
 			s.Healthy, s.StableFor, s.DeadFor = false, 0, time.Hour
 			settle(t, &in)
 			now, healthy := count(in)
-			if now != voters {
+			if now != voters && !resizedForZones(in) {
 				t.Fatalf("after the death of %s %d voters of %d are left: %+v", s.ID, now, voters, in.Servers)
 			}
 			if healthy <= now/2 {
 				return
 			}
+			voters = now
 		}
 	})
 }
@@ -292,12 +293,13 @@ func TestUnfitVotersHandOver(t *testing.T) {
 			}
 			settle(t, &in)
 			now, healthy := count(in)
-			if now != voters {
+			if now%2 != voters%2 || (now < voters && !resizedForZones(in)) {
 				t.Fatalf("%d voters of %d are left: %+v", now, voters, in.Servers)
 			}
 			if healthy <= now/2 {
 				return
 			}
+			voters = now
 			for _, unfit := range in.Servers {
 				for _, fit := range in.Servers {
 					if unfit.Voter && unfit.Unfit != "" && fit.Healthy && fit.Unfit == "" && (!fit.Voter || unfit.ID == in.Leader) {
@@ -307,6 +309,14 @@ func TestUnfitVotersHandOver(t *testing.T) {
 			}
 		}
 	})
+}
+
+// resizedForZones reports whether the voters survive the loss of a zone, which no larger set would, and
+// a healthy standby is left without a vote for that reason.
+func resizedForZones(in Input) bool {
+	voters, _ := count(in)
+	idle := slices.ContainsFunc(in.Servers, func(s Server) bool { return !s.Voter && s.Healthy })
+	return idle && survives(in.Servers) && voters >= bestSize(in)
 }
 
 func settle(t *rapid.T, in *Input) {

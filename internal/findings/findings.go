@@ -43,6 +43,7 @@ func Of(in *Input) []api.Finding {
 	r.recovery()
 	r.nodes()
 	r.voters()
+	r.zoneQuorum()
 	r.services()
 	r.members()
 	r.halts()

@@ -1,0 +1,97 @@
+package voters
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// zonesMin is how many zones it takes to survive the loss of any one.
+const zonesMin = 3
+
+// byZone counts servers by their zones.
+type byZone map[string]int
+
+// safeSize returns the largest odd number of these servers, up to limit, of which no zone has a
+// majority. It returns 0 if there is none.
+func (z byZone) safeSize(limit int) int {
+	// Only the largest zone can be in the way: the others must make a majority without it.
+	all, largest := 0, 0
+	for _, zone := range slices.Sorted(maps.Keys(z)) {
+		all += z[zone]
+		largest = max(largest, z[zone])
+	}
+	size := odd(min(limit, all, 2*(all-largest)))
+	if len(z) < zonesMin || size < zonesMin {
+		return 0
+	}
+	return size
+}
+
+// setTarget sets the desired number of voters. It relies only on the standbys that can take a vote
+// at once, so that a change is not begun unless it can be completed.
+func (p *plan) setTarget() {
+	members := 0
+	all := byZone{}       // servers that vote or may vote
+	preferred := byZone{} // voters, and the standbys that may increase their number
+	usable := byZone{}    // voters, and the standbys that may replace one
+	well := byZone{}      // the usable ones that are healthy and may vote
+	for _, s := range p.servers {
+		if !s.Member || s.Remove != "" || (!s.Voter && s.Unfit != "") {
+			continue
+		}
+		members++
+		all[s.Zone]++
+		if !s.Voter && !p.mayPromote(s) {
+			continue
+		}
+		if s.Voter || !s.lastResort() {
+			preferred[s.Zone]++
+		}
+		if s.Voter || !s.LastResort || p.voters%2 == 0 {
+			usable[s.Zone]++
+			if s.Healthy && s.Unfit == "" {
+				well[s.Zone]++
+			}
+		}
+	}
+	p.target = max(odd(min(p.in.MaxVoters, members)), p.in.Floor, 1)
+	if p.target < zonesMin || len(all) < zonesMin {
+		return
+	}
+	present := min(p.target, max(odd(p.voters+1), zonesMin))
+	if len(well) < zonesMin {
+		p.target = present // until the third zone is back
+		return
+	}
+	p.zonal = true
+	p.target = max(preferred.safeSize(p.target), usable.safeSize(present))
+}
+
+// crowds reports whether so many votes in one zone are a majority of size voters, although that can
+// be avoided.
+func (p *plan) crowds(votes, size int) bool { return p.zonal && votes > size/2 }
+
+// spread moves a vote to a zone with fewer voters: it promotes a standby there, and shrink then
+// demotes a voter in the zone with the most. Unless that zone has a majority, it waits until all
+// voters are healthy, and takes no slow standby.
+func (p *plan) spread() (Change, bool) {
+	if p.voters != p.target || p.voters%2 == 0 {
+		return Change{}, false
+	}
+	for _, standby := range p.standbys {
+		for _, s := range p.servers {
+			if !s.Member || !s.Voter || s.ID == p.in.Leader || s.Remove != "" || standby.LastResort {
+				continue
+			}
+			from, to := p.zones[s.Zone], p.zones[standby.Zone]
+			needed := p.crowds(from, p.voters)
+			harmless := p.healthy == p.voters && !standby.Slow
+			if from > to+1 && (needed || harmless) {
+				reason := fmt.Sprintf("zone %q has %d voters, zone %q has %d", s.Zone, from, standby.Zone, to)
+				return Change{Promote, standby.ID, reason}, true
+			}
+		}
+	}
+	return Change{}, false
+}

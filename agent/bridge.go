@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func (b bridge) Status() server.Status {
 	s := b.node.Status()
 	out := server.Status{
 		Node: s.Node, IsLeader: s.IsLeader, Term: s.Term, LastContact: max(s.LastContact, 0),
-		Voters: s.Voters, Ready: s.Ready, Behind: s.Behind, Failed: b.node.Failed().Err() != nil,
+		Voters: s.Voters, Ready: s.Ready, Behind: cmp.Or(s.Behind, s.CutOff), Failed: b.node.Failed().Err() != nil,
 	}
 	if s.Leader != nil {
 		l := leader(*s.Leader)

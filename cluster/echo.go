@@ -22,7 +22,11 @@ func (n *Node) echo(ctx context.Context, instance string, request rpc.EchoReques
 }
 
 // answerEcho waits for no disk, so that the time of the call is that of the network.
-func (n *Node) answerEcho(ctx context.Context, _ transport.Identity, asked rpc.EchoRequest) (rpc.EchoAnswer, error) {
+func (n *Node) answerEcho(ctx context.Context, from transport.Identity, asked rpc.EchoRequest) (rpc.EchoAnswer, error) {
+	if asked.Links != nil {
+		n.leader.ReportLinks(from.Instance, *asked.Links)
+		return rpc.EchoAnswer{Leader: n.leaderInstance()}, nil
+	}
 	if asked.Peer != "" {
 		return n.echoPeer(ctx, asked.Peer), nil
 	}

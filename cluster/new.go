@@ -45,6 +45,7 @@ func New(cfg Config) (*Node, error) {
 			return nil, fmt.Errorf("cluster: %w", err)
 		}
 	}
+	n.newLinks()
 	n.newLoads()
 	n.newStandings()
 	n.newDigests()

@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/history"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/hostnames"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/links"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/nodesession"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/leader"
@@ -59,6 +60,7 @@ type Node struct {
 	loads     *telemetry.Loads
 	standings *standings.Sender
 	gossip    *gossip.Gossip
+	links     *links.Checker
 	telemetry *telemetry.Store
 	holder    *holder.Loop   // nil with an external runner or an adapter
 	driver    *driver.Driver // nil without an adapter

@@ -32,6 +32,7 @@ func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, e
 // runner, and writes to the data directory (docs/internals/rules.md#s18). It fails if the probe
 // was meant for another instance or incarnation of this node.
 func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.ProbeRequest) (rpc.ProbeAnswer, error) {
+	n.links.Probed()
 	own := n.member.Incarnation()
 	if asked.Instance != n.member.Instance() || asked.Incarnation != own {
 		return rpc.ProbeAnswer{}, fmt.Errorf("this is instance %s, incarnation %d", n.member.Instance(), own)

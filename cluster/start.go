@@ -78,6 +78,8 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	parts.run("timers", n.consensus.WatchTimers)
 	parts.run("elections", n.consensus.WatchElections)
 	parts.run("leader probe", n.consensus.WatchLeader)
+	parts.run("links to the leader", n.links.WatchLeader)
+	parts.run("gossip packets", n.links.WatchGossip)
 	parts.run("missing history", n.fillHistory)
 	parts.run("comparison of states", n.digests.Run)
 	parts.run("majority's state", n.digests.Preserve)

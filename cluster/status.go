@@ -23,6 +23,8 @@ type Status struct {
 	// Behind says how far the node is behind the leader, if it is not Ready yet or has fallen
 	// behind again. It is "" while the node keeps up, or knows of nothing that it lacks.
 	Behind string
+	// CutOff says which broken channel to the leader keeps the node from serving requests, or is "".
+	CutOff string
 }
 
 // Status returns the current status. It never blocks.
@@ -30,7 +32,7 @@ func (n *Node) Status() Status {
 	ready, behind := n.ready.get()
 	return Status{
 		Status: n.consensus.Status(), Node: n.cfg.Node, Instance: n.member.Instance(), ClusterID: n.member.ClusterID(),
-		Ready: ready, Incarnation: n.member.Incarnation(), Behind: behind,
+		Ready: ready, Incarnation: n.member.Incarnation(), Behind: behind, CutOff: n.links.CutOff(),
 	}
 }
 

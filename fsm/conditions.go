@@ -25,7 +25,7 @@ func (t *tx) setCondition(b *SetCondition) Result {
 		return refuse(placement.Unsupported, "conditions: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	case err != nil:
 		return refuse(placement.Invalid, "%v", err)
-	case !b.Kind.Known():
+	case !b.Kind.Known() || t.level < b.Kind.Level():
 		return refuse(placement.Invalid, "unknown kind of condition")
 	case old == nil:
 		return unknownNode(b.Node)

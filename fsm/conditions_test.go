@@ -64,3 +64,13 @@ func TestConditionsRefused(t *testing.T) {
 	old := newRigAt(t, placement.ConditionsLevel-1, "a")
 	old.refuses(placement.Unsupported, old.condition("a", placement.ConditionName, "why"))
 }
+
+// The conditions of channels must be refused as earlier builds refuse them, until all servers know them.
+func TestChannelConditionsNeedTheirLevel(t *testing.T) {
+	for _, kind := range []placement.ConditionKind{"gossip", "raft", "calls"} {
+		r := newRigAt(t, 11, "a")
+		r.refuses(placement.Invalid, r.condition("a", kind, "why"))
+		r = newRigAt(t, 12, "a")
+		r.do(r.condition("a", kind, "why"))
+	}
+}

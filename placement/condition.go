@@ -26,10 +26,29 @@ const (
 	ConditionName        ConditionKind = "name"        // a host name does not resolve, or to a wrong address
 )
 
+// Kinds of conditions that name a broken channel between a node and the others. The cause has the direction.
+const (
+	ConditionGossip ConditionKind = "gossip"
+	ConditionRaft   ConditionKind = "raft"
+	ConditionCalls  ConditionKind = "calls"
+)
+
+// channelsLevel is the feature level from which the state has these.
+const channelsLevel = 12
+
+// Level returns the feature level from which the state has conditions of a known kind.
+func (k ConditionKind) Level() int {
+	if k == ConditionGossip || k == ConditionRaft || k == ConditionCalls {
+		return channelsLevel
+	}
+	return ConditionsLevel
+}
+
 // Known reports whether k is one of the kinds above.
 func (k ConditionKind) Known() bool {
 	switch k {
-	case ConditionFailing, ConditionSlowDisk, ConditionSlowLink, ConditionService, ConditionCertificate, ConditionName:
+	case ConditionFailing, ConditionSlowDisk, ConditionSlowLink, ConditionService, ConditionCertificate, ConditionName,
+		ConditionGossip, ConditionRaft, ConditionCalls:
 		return true
 	}
 	return false

@@ -98,6 +98,8 @@ type Gossip struct {
 	dirty      chan struct{} // size 1: meta changed
 	moved      chan struct{} // size 1: a member with a claim has died
 	budget     logBudget
+	list       atomic.Pointer[memberlist.Memberlist] // nil while none runs
+	packets    atomic.Uint64                         // received
 
 	mu      sync.Mutex // never held while memberlist is called
 	started bool

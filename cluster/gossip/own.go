@@ -43,7 +43,7 @@ func (g *Gossip) ownAddress(ctx context.Context) (netip.AddrPort, <-chan struct{
 func (g *Gossip) runAt(ctx context.Context, own netip.AddrPort, changed <-chan struct{}) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wire, err := newWire(ctx, g.cfg, own)
+	wire, err := newWire(ctx, g.cfg, own, &g.packets)
 	if err != nil {
 		return err
 	}
@@ -52,6 +52,8 @@ func (g *Gossip) runAt(ctx context.Context, own netip.AddrPort, changed <-chan s
 		_ = wire.Shutdown() // report the first error
 		return fmt.Errorf("gossip: %w", err)
 	}
+	g.list.Store(list)
+	defer g.list.Store(nil)
 	var parts sync.WaitGroup
 	parts.Go(func() { g.rejoin(ctx, list, wire) })
 	parts.Go(func() { g.sendUpdates(ctx, list) })

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -36,8 +37,8 @@ type wire struct {
 	accepted []net.Conn        // streams opened by other nodes, oldest first
 }
 
-// newWire returns a wire that receives until Shutdown is called.
-func newWire(ctx context.Context, cfg Config, own netip.AddrPort) (*wire, error) {
+// newWire returns a wire that receives until Shutdown is called. It counts packets in received.
+func newWire(ctx context.Context, cfg Config, own netip.AddrPort, received *atomic.Uint64) (*wire, error) {
 	w := &wire{
 		cfg: cfg, own: own, conns: map[net.Conn]bool{},
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
@@ -54,12 +55,12 @@ func newWire(ctx context.Context, cfg Config, own netip.AddrPort) (*wire, error)
 		listener.Close()
 		socket.SetReadDeadline(time.Unix(1, 0)) // unblocks receive; the socket belongs to the Mux
 	})
-	w.running.Go(func() { w.receive(socket) })
+	w.running.Go(func() { w.receive(socket, received) })
 	w.running.Go(func() { w.accept(listener) })
 	return w, nil
 }
 
-func (w *wire) receive(socket net.PacketConn) {
+func (w *wire) receive(socket net.PacketConn, received *atomic.Uint64) {
 	buffer := make([]byte, packetMax)
 	for w.ctx.Err() == nil {
 		n, from, err := socket.ReadFrom(buffer)
@@ -70,6 +71,7 @@ func (w *wire) receive(socket net.PacketConn) {
 			w.pause()
 			continue
 		}
+		received.Add(1)
 		if w.cfg.Keys == nil && isCompressed(buffer[:n]) {
 			continue
 		}

@@ -12,13 +12,13 @@ import (
 )
 
 // condition returns the operation that gives a node a condition, or ends it if why is "". It returns
-// none if that changes nothing, or if the cluster's feature level has no conditions.
+// none if that changes nothing, or if the cluster's feature level lacks the kind.
 func (t *leadership) condition(view *fsm.View, n *placement.Node, kind placement.ConditionKind, why string) []fsm.Op {
 	why, was := placement.CleanWhy(why), ""
 	if c := n.Condition(kind); c != nil {
 		was = c.Why
 	}
-	if view.FeatureLevel < placement.ConditionsLevel || why == was {
+	if view.FeatureLevel < kind.Level() || why == was {
 		return nil
 	}
 	switch {

@@ -98,7 +98,7 @@ func (e *examiner) askDue(ctx context.Context, view *fsm.View) {
 	var doubted []*placement.Node
 	known := make(map[placement.NodeID]*readings, view.Nodes.Len())
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		if n.State == placement.NodeDead || n.State == placement.NodeLeft {
+		if (n.State == placement.NodeDead && !e.replies(n)) || n.State == placement.NodeLeft {
 			return true
 		}
 		r := e.nodes[id]
@@ -134,6 +134,11 @@ func (e *examiner) ask(ctx context.Context, instance string, r *readings, reques
 			r.link.add(answer.PeerTook)
 		case err == nil:
 			r.answer, r.answered = answer, time.Now()
+			e.linkReports.add(instance, rpc.LinkFaults{
+				Gossip: answer.Conditions[placement.ConditionGossip],
+				Raft:   answer.Conditions[placement.ConditionRaft],
+				Calls:  answer.Conditions[placement.ConditionCalls],
+			})
 			if instance != e.Consensus.Instance() {
 				r.link.add(took)
 			}
@@ -169,7 +174,7 @@ func (e *examiner) echo(ctx context.Context, instance string, request rpc.EchoRe
 // one, it tries to hand over.
 func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 	disks, links := e.usualTimes(view)
-	var ops []fsm.Op
+	ops := e.linkConditions(view)
 	ownDisk, ownLink := "", ""
 	e.unconfirmed = false
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {

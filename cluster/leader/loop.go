@@ -90,6 +90,7 @@ type leadership struct {
 	term                *consensus.Term
 	clock               *clock
 	health              *health
+	linkReports         linkReports
 	leases              *lessor.Leases
 	loads               *loads
 	observationsChanged chan struct{} // size 1: there are new observations

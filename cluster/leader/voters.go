@@ -159,7 +159,7 @@ func (t *leadership) assess(e *voters.Server, n *placement.Node, now placement.T
 	seen := t.health.of(n.ID, n.Incarnation, clamps)
 	self := e.ID == t.Consensus.Instance()
 	e.Healthy = self || n.State == placement.NodeAlive && seen.failures == 0
-	e.CaughtUp = self || !seen.caughtUp.IsZero()
+	e.CaughtUp = self || (!seen.caughtUp.IsZero() && connected(n))
 	if e.Healthy {
 		e.StableFor = now.Sub(n.Since)
 	}

@@ -49,7 +49,7 @@ func (t *leadership) voterHealth(view *fsm.View) (v voterHealth) {
 			if silent++; silent == 1 || seen.failures < failures {
 				failures = seen.failures
 			}
-		case seen.successes > 0 && n.State == placement.NodeAlive && !n.Slow():
+		case seen.successes > 0 && n.State == placement.NodeAlive && !n.Slow() && connected(n):
 			v.fit = append(v.fit, s)
 		}
 	}

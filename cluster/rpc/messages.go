@@ -133,6 +133,15 @@ const EchoPadding = 2000
 type EchoRequest struct {
 	Padding string `json:"padding,omitempty"` // to be sent back
 	Peer    string `json:"peer,omitempty"`    // if set: only measure the link to this instance
+
+	Links *LinkFaults `json:"links,omitempty"` // if set: those of the caller, which only asks who leads
+}
+
+// LinkFaults says why each of a node's channels to the others fails. A text is empty if it works.
+type LinkFaults struct {
+	Gossip string `json:"gossip,omitempty"`
+	Raft   string `json:"raft,omitempty"`
+	Calls  string `json:"calls,omitempty"`
 }
 
 // EchoAnswer is sent at once, whatever the disk does.
@@ -143,6 +152,7 @@ type EchoAnswer struct {
 	PeerTook   time.Duration                      `json:"peer_took,omitempty"`
 
 	PeerFailure string `json:"peer_failure,omitempty"` // why the peer has not answered
+	Leader      string `json:"leader,omitempty"`       // an instance; the answer to Links
 }
 
 // DiskTimes says how long the last few checks of a node's slowest volume took.

@@ -243,7 +243,11 @@ func (p *plan) replaceDead() (Change, bool) {
 	if !ok || len(p.standbys) == 0 || p.voters%2 == 0 || !p.canLose(dead) {
 		return Change{}, false
 	}
-	return Change{Demote, dead.ID, fmt.Sprintf("dead for %v, %s replaces it", dead.DeadFor, p.standbys[0].ID)}, true
+	reason := fmt.Sprintf("dead for %v", dead.DeadFor)
+	if next := p.standbys[0]; next.Zone == dead.Zone || !p.crowds(p.zones[next.Zone]+1, p.voters) {
+		reason += ", " + next.ID + " replaces it"
+	}
+	return Change{Demote, dead.ID, reason}, true
 }
 
 // shrink demotes voters while there are too many: dead ones first, then unfit ones, then

@@ -81,6 +81,13 @@ func nodeExamples() []example {
 				in.Nodes[1].Conditions = append(in.Nodes[1].Conditions, api.Condition{Kind: kind, Why: "the cause of " + kind})
 			}
 		}, "node-certificate node-name node-service node-slow-disk node-slow-link node-future"},
+		{"broken channels", 5, func(in *Input, _ *api.ClusterStatus) {
+			in.fail("dead", "", "n2")
+			for _, kind := range []string{"calls", "gossip", "raft"} {
+				in.Nodes[1].Conditions = append(in.Nodes[1].Conditions, api.Condition{Kind: kind, Why: "it fails"})
+			}
+		}, "node-dead node-calls node-gossip node-raft"},
+		{"two zones", 3, func(in *Input, _ *api.ClusterStatus) { in.node("n3").Zone = "b" }, "zone-quorum"},
 		{"closed nodes", 3, func(in *Input, _ *api.ClusterStatus) {
 			in.Nodes[0].NoSpace, in.Nodes[2].Eligibility = true, "drain-failed"
 			in.Nodes[1].Eligibility, in.Nodes[1].QuarantineWhy = "quarantined", "it restarted 5 times"

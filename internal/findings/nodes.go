@@ -99,6 +99,7 @@ func (n *Node) Troubles() []Trouble {
 		all = append(all, Trouble{state, why, kind, api.SeverityWarning, one, many, advice})
 	}
 	const start = "Start it with its old data directory. If it is lost for good: holdfast node remove NODE"
+	const openPort = "Open the node port for TCP in both directions, and check --advertise."
 	failing := ""
 	if i := slices.IndexFunc(n.Conditions, func(c api.Condition) bool { return c.Kind == string(placement.ConditionFailing) }); i >= 0 {
 		failing = n.Conditions[i].Why
@@ -129,6 +130,17 @@ func (n *Node) Troubles() []Trouble {
 			add("certificate", c.Why, kind, "has a problem with a certificate", "have problems with certificates", "To renew it: holdfast tls renew --help")
 		case placement.ConditionName:
 			add("name", c.Why, kind, "has a problem with a host name", "have problems with host names", "Check DNS on that machine, and the addresses in: holdfast node show NODE")
+		case placement.ConditionGossip:
+			add("gossip", c.Why, kind, "cannot gossip properly", "cannot gossip properly",
+				"Open the node port for UDP and TCP in both directions, and give all nodes the same gossip key.")
+		case placement.ConditionRaft:
+			add("raft", c.Why, kind, "does not get the raft log", "do not get the raft log", openPort)
+		case placement.ConditionCalls:
+			if n.State != api.NodeAlive && len(all) > 0 {
+				all[0].advice = "It runs, but calls between it and the leader fail."
+			}
+			add("calls", c.Why, kind, "cannot exchange calls with the leader",
+				"cannot exchange calls with the leader", openPort)
 		default: // of a later version
 			add(c.Kind, c.Why, kind, "has a problem", "have problems", "To see more: holdfast node show NODE")
 		}

@@ -1,0 +1,46 @@
+package gossip
+
+import "context"
+
+// Ping reports whether a node answers one packet in time. address is used unless gossip hears the node.
+func (g *Gossip) Ping(ctx context.Context, node, address string) bool {
+	list := g.list.Load()
+	if list == nil {
+		return false
+	}
+	if m := g.member(node); m.Alive {
+		address = m.Gossip // it needs no DNS
+	}
+	answered := make(chan bool, 1)
+	go func() { // memberlist cannot cancel it, but gives up after ProbeTimeout
+		_, err := list.Ping(node, packetAddress(address))
+		answered <- err == nil
+	}()
+	select {
+	case ok := <-answered:
+		return ok
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Hears reports whether a node is alive according to gossip, by packets or by streams.
+func (g *Gossip) Hears(node string) bool { return g.member(node).Alive }
+
+// Packets returns how many packets have arrived, including those that could not be read.
+func (g *Gossip) Packets() uint64 { return g.packets.Load() }
+
+func (g *Gossip) member(node string) Member {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.members[node]
+}
+
+// packetAddress is a "host:port" that need not be resolved yet.
+type packetAddress string
+
+// Network implements net.Addr.
+func (packetAddress) Network() string { return "udp" }
+
+// String implements net.Addr.
+func (a packetAddress) String() string { return string(a) }

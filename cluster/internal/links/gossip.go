@@ -1,0 +1,92 @@
+package links
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+const (
+	pingsMax = 16 // peers in one check
+	namesMax = 3
+)
+
+// WatchGossip checks that gossip's packets get through, until ctx ends. memberlist hides their loss,
+// because it falls back to TCP. One peer is pinged at a time, and more only if that fails.
+func (c *Checker) WatchGossip(ctx context.Context) error {
+	var packets uint64 // received before the failures that make the next report
+	for turn := 0; wait.Sleep(ctx, Every(c.cfg.State().Nodes)); turn++ {
+		s, peers, was := c.cfg.State(), c.cfg.Alive(), c.gossip.why()
+		doubt := c.gossip.failures > 0
+		if len(peers) == 0 || (!doubt && c.ping(ctx, peers[turn%len(peers)])) {
+			c.gossip.end()
+			c.report(placement.ConditionGossip, was, "")
+			continue
+		}
+		if c.gossip.failures%failuresMin == 0 {
+			packets = c.cfg.Gossip.Packets()
+		}
+		switch silent := c.silentMajority(ctx, peers); {
+		case silent == nil:
+			c.gossip.end()
+		case s.Leader != "" && !s.Waiting: // otherwise it does not know who is alive
+			c.gossip.update(true, failuresMin, c.whyNoGossip(s, silent, c.cfg.Gossip.Packets() > packets))
+		}
+		c.report(placement.ConditionGossip, was, c.gossip.why())
+	}
+	return nil
+}
+
+func (c *Checker) ping(ctx context.Context, p Peer) bool {
+	return c.cfg.Gossip.Ping(ctx, string(p.Node), p.Address)
+}
+
+// silentMajority pings a sample of the peers, and returns those that do not answer. It returns nil if
+// this node is on the larger side, because then the fault is theirs.
+func (c *Checker) silentMajority(ctx context.Context, peers []Peer) (silent []Peer) {
+	answered := make([]bool, min(len(peers), pingsMax))
+	sample := func(i int) Peer { return peers[i*len(peers)/len(answered)] }
+	var pings sync.WaitGroup
+	for i := range answered {
+		pings.Go(func() { answered[i] = c.ping(ctx, sample(i)) })
+	}
+	pings.Wait()
+	for i, ok := range answered {
+		if !ok {
+			silent = append(silent, sample(i))
+		}
+	}
+	if 2*len(silent) <= len(answered) {
+		return nil
+	}
+	return silent
+}
+
+// whyNoGossip returns the direction that fails. receives says that some packets have arrived, whether
+// or not they could be decrypted.
+func (c *Checker) whyNoGossip(s State, silent []Peer, receives bool) string {
+	var names []string
+	for _, p := range silent[:min(len(silent), namesMax)] {
+		names = append(names, p.name())
+	}
+	who := strings.Join(names, ", ")
+	if len(silent) > namesMax {
+		who += " and others"
+	}
+	heard := slices.ContainsFunc(silent, func(p Peer) bool { return c.cfg.Gossip.Hears(string(p.Node)) })
+	switch {
+	case !heard && c.Faults().Calls == "":
+		key := "it has no gossip key, and they probably have one"
+		if c.cfg.Keyed {
+			key = "its gossip key probably differs from theirs"
+		}
+		return "its gossip with " + who + " fails in both directions, over UDP and TCP: " + key
+	case receives:
+		return "its outbound gossip packets (UDP) to " + who + " get no answer, although packets reach it"
+	}
+	return "no inbound gossip packets (UDP) reach it at " + s.Address + ", not even answers from " + who
+}

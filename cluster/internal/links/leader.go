@@ -1,0 +1,141 @@
+package links
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+const callTimeout = 2 * time.Second
+
+// Faults returns what is broken.
+func (c *Checker) Faults() rpc.LinkFaults {
+	return rpc.LinkFaults{
+		Gossip: c.gossip.why(),
+		Raft:   cmp.Or(c.heartbeats.why(), c.entries.why()),
+		Calls:  cmp.Or(c.outbound.why(), c.inbound.why()),
+	}
+}
+
+// CutOff returns why the node cannot serve requests, or "". For that it must get the log, and be able
+// to forward to the leader. The text has no names or addresses, because anyone may read it.
+func (c *Checker) CutOff() string {
+	switch {
+	case c.outbound.why() != "":
+		return "the node cannot call the leader; see holdfast status"
+	case c.Faults().Raft != "":
+		return "the leader's raft messages do not reach the node; see holdfast status"
+	}
+	return ""
+}
+
+// leaderCheck is what WatchLeader remembers from one check to the next.
+type leaderCheck struct {
+	*Checker
+	hint       string // the leader according to the last answer
+	turn       int
+	leaderless int // checks in a row that have not reached a leader
+	unknown    int // calls in a row that failed for a node that may be down
+	lastProbes uint64
+	lastIndex  uint64
+}
+
+// WatchLeader checks raft and calls between this node and the leader, until ctx ends.
+func (c *Checker) WatchLeader(ctx context.Context) error {
+	l := &leaderCheck{Checker: c}
+	for began := time.Now(); wait.Sleep(ctx, Every(c.cfg.State().Nodes)-time.Since(began)); {
+		began = time.Now()
+		was := c.Faults()
+		l.check(ctx, c.cfg.State())
+		is := c.Faults()
+		c.report(placement.ConditionCalls, was.Calls, is.Calls)
+		c.report(placement.ConditionRaft, was.Raft, is.Raft)
+	}
+	return nil
+}
+
+func (l *leaderCheck) check(ctx context.Context, s State) {
+	peer, ok := l.target(s)
+	if !ok {
+		l.outbound.end()
+		l.endInbound()
+		return
+	}
+	l.call(ctx, peer)
+	if l.hint == peer.Instance {
+		l.leaderless = 0
+		l.checkInbound(peer)
+		return
+	}
+	// Without a leader, nothing is sent here. A known fault outlasts an election.
+	l.leaderless++
+	if l.leaderless >= failuresMin || (s.Leader != "" && l.heartbeats.why() != "") {
+		l.endInbound()
+	}
+}
+
+// target returns the node to call: the leader or, to find it, each voter in turn.
+func (l *leaderCheck) target(s State) (Peer, bool) {
+	if s.Excused || s.Leader == s.Instance {
+		return Peer{}, false
+	}
+	if leader := cmp.Or(s.Leader, l.hint); leader != "" && leader != s.Instance {
+		return l.cfg.Peer(leader), true
+	}
+	voters := l.cfg.Voters()
+	if len(voters) == 0 {
+		return Peer{}, false
+	}
+	l.turn++
+	return voters[l.turn%len(voters)], true
+}
+
+// call checks the outbound direction, and learns who leads.
+func (l *leaderCheck) call(ctx context.Context, peer Peer) {
+	calling, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	answer, err := l.cfg.Call(calling, peer.Instance)
+	l.hint = answer.Leader
+	_, replied := errors.AsType[*transport.RPCError](err) // an older build knows no echo
+	why := ""
+	switch {
+	case err == nil || replied:
+	case l.cfg.State().Leader == peer.Instance:
+		why = "its outbound calls to the leader " + peer.name() + " at " + peer.Address +
+			" fail, although the leader's raft messages reach it"
+	case l.cfg.Gossip.Ping(ctx, string(peer.Node), peer.Address):
+		why = "its outbound calls to the voters fail and no raft message reaches it (TCP), " +
+			"although gossip works (UDP)"
+	default:
+		l.unknown++
+		if l.unknown < callFailuresMin {
+			return
+		}
+	}
+	l.unknown = 0
+	l.outbound.update(why != "", callFailuresMin, why)
+}
+
+// checkInbound checks what must arrive from a leader that has just answered.
+func (l *leaderCheck) checkInbound(leader Peer) {
+	s, probes := l.cfg.State(), l.probes.Load()
+	rest := " from the leader " + leader.name() + " reach it at " + s.Address +
+		", although its own calls to the leader work"
+	l.inbound.update(probes == l.lastProbes, failuresMin, "no inbound calls"+rest)
+	l.heartbeats.update(s.Leader == "", failuresMin, "no inbound raft messages"+rest)
+	l.entries.update(s.Waiting && s.LastIndex == l.lastIndex, stallsMin, "no inbound raft entries"+rest)
+	l.lastProbes = probes
+	l.lastIndex = s.LastIndex
+}
+
+func (l *leaderCheck) endInbound() {
+	l.inbound.end()
+	l.heartbeats.end()
+	l.entries.end()
+}

@@ -155,6 +155,7 @@ func TestBrokenChannelIsNamed(t *testing.T) {
 		{udpIn | udpOut, placement.ConditionGossip, "no inbound gossip", true, "restarts"},
 		{tcpIn | udpIn, placement.ConditionCalls, "no inbound calls", false, "follows leads restarts"},
 		{tcpOut | udpOut, placement.ConditionCalls, "outbound calls", false, "follows leads restarts"},
+		{tcpIn | tcpOut, placement.ConditionCalls, "(TCP), although", false, "follows leads"},
 		{raftIn, placement.ConditionRaft, "no inbound raft messages", false, "follows"},
 		{entriesIn, placement.ConditionRaft, "no inbound raft", false, "follows"},
 	} {

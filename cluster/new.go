@@ -139,8 +139,9 @@ func (n *Node) newConsensus() error {
 	})
 	n.copies = copies.New(n.cfg.Node, n.port, n.consensus, n.member)
 	n.leader = leader.New(leader.Config{
-		Node: n.cfg.Node, Consensus: n.consensus, Gossip: n.gossip, Founders: n.cfg.BootstrapExpect,
-		Genesis: n.genesis, Probe: n.probe, Echo: n.echo, CheckService: n.checkService, Facts: n.Facts, Registry: n.cfg.Registry,
+		Node: n.cfg.Node, Consensus: n.consensus, Gossip: n.gossip, Ping: n.gossip.Ping,
+		Founders: n.cfg.BootstrapExpect,
+		Genesis:  n.genesis, Probe: n.probe, Echo: n.echo, CheckService: n.checkService, Facts: n.Facts, Registry: n.cfg.Registry,
 		Elapsed: n.cfg.Elapsed, Metrics: n.cfg.Metrics, Logger: n.log,
 	})
 	return nil

@@ -49,6 +49,7 @@ type readings struct {
 	answered    time.Time
 	answer      rpc.EchoAnswer
 	link        trips
+	pings       pings
 	slowSince   times // of the first of the slow readings in a row
 	wellSince   times // of the first reading after the last slow one
 }
@@ -106,6 +107,7 @@ func (e *examiner) askDue(ctx context.Context, view *fsm.View) {
 			r = &readings{incarnation: n.Incarnation, slowSince: times{}, wellSince: times{}}
 		}
 		known[id] = r
+		e.pingIfSilent(ctx, n, r)
 		slow := r.link.above(linkFloor)
 		if slow > 0 && len(doubted) < 2 {
 			doubted = append(doubted, n)
@@ -196,7 +198,11 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 			ownDisk, ownLink = disk, link
 		}
 		ops = append(ops, e.slowness(view, n, placement.ConditionSlowDisk, disk)...)
-		ops = append(ops, e.slowness(view, n, placement.ConditionSlowLink, link)...)
+		if r.silent && n.Condition(placement.ConditionCalls) != nil { // that is why echoes were lost
+			ops = append(ops, e.condition(view, n, placement.ConditionSlowLink, "")...)
+		} else {
+			ops = append(ops, e.slowness(view, n, placement.ConditionSlowLink, link)...)
+		}
 		if !r.answered.IsZero() {
 			for _, kind := range []placement.ConditionKind{placement.ConditionCertificate, placement.ConditionName} {
 				ops = append(ops, e.condition(view, n, kind, r.answer.Conditions[kind])...)

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -44,22 +45,57 @@ func (r *linkReports) add(instance string, faults rpc.LinkFaults) {
 }
 
 // linkConditions returns the operations that make the conditions of the nodes match their reports.
-func (t *leadership) linkConditions(view *fsm.View) (ops []fsm.Op) {
-	r, valid := &t.linkReports, reportsMissed*links.Every(view.Nodes.Len())
+func (e *examiner) linkConditions(view *fsm.View) (ops []fsm.Op) {
+	r, valid := &e.linkReports, reportsMissed*links.Every(view.Nodes.Len())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.latest, func(_ string, report linkReport) bool { return time.Since(report.at) > valid })
 	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
 		report, known := r.latest[n.Instance]
-		if known || time.Since(t.term.Elected) > valid {
+		if seen := e.nodes[n.ID]; !known && seen != nil && seen.pings.answered >= pingsMin {
+			report.Calls = "no calls get through between it and the leader in either direction (TCP), " +
+				"although it answers gossip (UDP) at " + n.Addresses.Node
+		}
+		if known || time.Since(e.term.Elected) > valid {
 			ops = append(ops, slices.Concat(
-				t.condition(view, n, placement.ConditionGossip, report.Gossip),
-				t.condition(view, n, placement.ConditionRaft, report.Raft),
-				t.condition(view, n, placement.ConditionCalls, report.Calls))...)
+				e.condition(view, n, placement.ConditionGossip, report.Gossip),
+				e.condition(view, n, placement.ConditionRaft, report.Raft),
+				e.condition(view, n, placement.ConditionCalls, report.Calls))...)
 		}
 		return true
 	})
 	return ops
+}
+
+// pingsMin is how many gossip packets in a row a node must answer while its probes get no answer.
+const pingsMin = 5
+
+// pings shows that a node runs, although it cannot report anything.
+type pings struct {
+	sent     time.Time
+	answered int // in a row
+}
+
+// pingIfSilent pings a node once a second while its probes get no answer, unless the cause is known.
+func (e *examiner) pingIfSilent(ctx context.Context, n *placement.Node, r *readings) {
+	if e.Ping == nil || !r.silent || n.Condition(placement.ConditionCertificate) != nil {
+		r.pings.answered = 0
+		return
+	}
+	if time.Since(r.pings.sent) < echoEvery {
+		return
+	}
+	r.pings.sent = time.Now()
+	e.inFlight.Go(func() {
+		record := func() { r.pings.answered = 0 }
+		if e.Ping(ctx, string(n.ID), n.Addresses.Node) {
+			record = func() { r.pings.answered++ }
+		}
+		select {
+		case e.results <- record:
+		case <-ctx.Done():
+		}
+	})
 }
 
 // connected reports whether raft and calls work for a node, as a vote or leadership requires.

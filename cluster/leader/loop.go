@@ -48,7 +48,7 @@ type Gossip interface {
 	Changed() <-chan struct{}
 }
 
-// Config is what a Loop needs from its node. All fields but Echo are required.
+// Config is what a Loop needs from its node. All fields but Echo and Ping are required.
 type Config struct {
 	Node      placement.NodeID
 	Consensus Consensus
@@ -62,6 +62,8 @@ type Config struct {
 	Probe func(ctx context.Context, node *placement.Node) (index uint64, err error)
 	// Echo asks a node, which may be this one, how it fares. nil = nobody is found to be slow.
 	Echo func(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
+	// Ping reports whether a node answers a gossip packet.
+	Ping func(ctx context.Context, node, address string) bool
 	// CheckService has one node make the health check of another's service. An error means that the
 	// check was not made. nil = services are not checked.
 	CheckService func(ctx context.Context, from, of *placement.Node, check string) (failure string, err error)

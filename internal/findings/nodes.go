@@ -132,7 +132,7 @@ func (n *Node) Troubles() []Trouble {
 			add("name", c.Why, kind, "has a problem with a host name", "have problems with host names", "Check DNS on that machine, and the addresses in: holdfast node show NODE")
 		case placement.ConditionGossip:
 			add("gossip", c.Why, kind, "cannot gossip properly", "cannot gossip properly",
-				"Open the node port for UDP and TCP in both directions, and give all nodes the same gossip key.")
+				"Open the node port for UDP and TCP in both directions. Check --advertise and the gossip key.")
 		case placement.ConditionRaft:
 			add("raft", c.Why, kind, "does not get the raft log", "do not get the raft log", openPort)
 		case placement.ConditionCalls:

@@ -86,7 +86,8 @@ func (c *Checker) whyNoGossip(s State, silent []Peer, receives bool) string {
 		}
 		return "its gossip with " + who + " fails in both directions, over UDP and TCP: " + key
 	case receives:
-		return "its outbound gossip packets (UDP) to " + who + " get no answer, although packets reach it"
+		return "its outbound gossip packets (UDP) to " + who + " get no answer at " + s.Address +
+			", although other packets reach it"
 	}
 	return "no inbound gossip packets (UDP) reach it at " + s.Address + ", not even answers from " + who
 }

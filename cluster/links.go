@@ -32,7 +32,7 @@ func (n *Node) linkState() links.State {
 	return links.State{
 		Instance: n.member.Instance(), Address: n.Address(), Nodes: n.View().Nodes.Len(),
 		Leader: n.leaderInstance(), LastIndex: last,
-		Waiting: last < n.consensus.Committed(),
+		Waiting: last < n.consensus.Committed() && !n.consensus.Installing(),
 		Excused: n.certificate.check() != nil,
 	}
 }

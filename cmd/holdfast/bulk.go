@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -28,11 +29,12 @@ const (
 )
 
 const bulkHelp = `Creates one chain or, with --file, many. The file has an id on each line, JSON as in the API
-({"id":"web","spec":{"desired":2}}), or a table such as CSV, whose header names the column with the
-ids and flags of this command: id,desired,size. Flags apply to chains that do not have the setting.
+({"id":"web","spec":{"desired":2}}), the output of "chain list -o json", a YAML list, or a table such
+as CSV or psql's, whose header names the column with the ids and flags of this command:
+id,desired,size. Flags apply to chains that do not have the setting.
 
 The whole file is checked first: if a line is invalid, no chain is created. Existing chains do not
-change, so you can repeat the command.`
+change, so you can repeat the command. The summary counts those that differ from their rows.`
 
 // bulk is one run of `chain create --file`.
 type bulk struct {
@@ -41,6 +43,10 @@ type bulk struct {
 	bar  *progress
 	done bulkSummary
 	sent error // that stopped sending
+
+	list     *chainlist.List
+	rows     []bulkRow // that count as existing
+	reserved string    // one of the ids that a pool reserves
 }
 
 // bulkSummary is the result, as -o json prints it.
@@ -50,6 +56,12 @@ type bulkSummary struct {
 	Refused  []*bulkFault `json:"refused"`
 	Seconds  float64      `json:"seconds"`
 	Warnings []string     `json:"warnings,omitempty"` // the first different ones
+
+	DryRun      bool             `json:"dry_run,omitempty"`     // Created counts the new chains
+	Reserved    int              `json:"reserved,omitempty"`    // ids that only a pool creates
+	Differing   int              `json:"differing"`             // of Existing
+	Differences []bulkDifference `json:"differences,omitempty"` // the first of them by id
+	Advice      string           `json:"advice,omitempty"`      // how to change them
 }
 
 // bulkFault describes the chains that were refused for one reason.
@@ -62,12 +74,15 @@ type bulkFault struct {
 
 // bulkAnswer is the result of one request.
 type bulkAnswer struct {
+	items   []api.BatchItem
 	results []api.BatchResult
 	err     error
 }
 
 // createMany creates the chains that a file names.
-func (s *session) createMany(cmd *cobra.Command, file, why string, ignore []string, flags *specValues) error {
+func (s *session) createMany(
+	cmd *cobra.Command, file, why string, ignore []string, dryRun bool, flags *specValues,
+) error {
 	opts := chainlist.Options{Ignore: ignore}
 	if err := flags.change(cmd, &opts.Defaults); err != nil {
 		return err
@@ -76,7 +91,8 @@ func (s *session) createMany(cmd *cobra.Command, file, why string, ignore []stri
 	if err != nil {
 		return err
 	}
-	b := &bulk{s: s, why: why, bar: s.p.progress()}
+	b := &bulk{s: s, why: why, bar: s.p.progress(), list: chains}
+	b.done.DryRun = dryRun
 	if s.json {
 		b.bar = nil
 	}
@@ -84,6 +100,15 @@ func (s *session) createMany(cmd *cobra.Command, file, why string, ignore []stri
 	b.run(cmd.Context(), chains)
 	b.bar.clear()
 	b.done.Seconds = time.Since(began).Seconds()
+	if b.sent == nil {
+		err = b.compare(cmd.Context())
+	}
+	if err != nil {
+		if dryRun {
+			return err
+		}
+		b.done.Warnings = append(b.done.Warnings, err.Error())
+	}
 	if err := b.print(); err != nil {
 		return err
 	}
@@ -96,6 +121,13 @@ func (b *bulk) run(ctx context.Context, chains *chainlist.List) {
 	answers, open := make(chan bulkAnswer), 0
 	older := b.s.translator(ctx)
 	for items := range chains.Batches(bulkChains, bulkBytesMax) {
+		if b.done.DryRun {
+			b.done.Existing += len(items) // until compare misses them
+			for i := range items {
+				b.remember(&items[i])
+			}
+			continue
+		}
 		for i := range items {
 			_ = older.translate(&items[i].Spec, nil) // the check of the list has tried it
 		}
@@ -109,7 +141,7 @@ func (b *bulk) run(ctx context.Context, chains *chainlist.List) {
 		open++
 		go func() {
 			results, err := b.s.PutChains(ctx, items, client.CreateOnly(), client.Because(b.why), client.Within(bulkTimeout))
-			answers <- bulkAnswer{results, err}
+			answers <- bulkAnswer{items, results, err}
 		}()
 	}
 	for ; open > 0; open-- {
@@ -128,6 +160,9 @@ func (b *bulk) take(a bulkAnswer) {
 			b.done.Warnings = addWarnings(b.done.Warnings, r)
 		case api.Exists:
 			b.done.Existing++
+			if i < len(a.items) && (len(b.list.Columns) > 0 || !reflect.ValueOf(&a.items[i].Spec).Elem().IsZero()) {
+				b.remember(&a.items[i])
+			}
 		default:
 			b.refused(r)
 		}
@@ -156,10 +191,16 @@ func (b *bulk) print() error {
 	}
 	defer b.s.warn(d.Warnings)
 	return b.s.print(func(w io.Writer) {
-		fmt.Fprintf(w, "created\t%d\tin %.1fs, %.0f a second\n", d.Created, d.Seconds, float64(d.Created)/max(d.Seconds, 0.001))
+		if d.DryRun {
+			fmt.Fprintf(w, "new\t%d\tnot created: this is a dry run\n", d.Created)
+		} else {
+			rate := float64(d.Created) / max(d.Seconds, 0.001)
+			fmt.Fprintf(w, "created\t%d\tin %.1fs, %.0f a second\n", d.Created, d.Seconds, rate)
+		}
 		if d.Existing > 0 {
 			fmt.Fprintf(w, "existing\t%d\tleft as they are\n", d.Existing)
 		}
+		b.writeDifferences(w)
 		for _, f := range d.Refused {
 			more := ""
 			if f.Count > len(f.IDs) {
@@ -185,7 +226,8 @@ func (b *bulk) outcome() error {
 	case b.sent != nil:
 		return fmt.Errorf("%w; some chains were not created: run the command again, existing chains do not change", b.sent)
 	case n > 0:
-		return api.NewProblem(api.Code(b.done.Refused[0].Code), "%d of %d chains were refused", n, n+b.done.Created+b.done.Existing)
+		all := n + b.done.Created + b.done.Existing + b.done.Reserved
+		return api.NewProblem(api.Code(b.done.Refused[0].Code), "%d of %d chains were refused", n, all)
 	}
 	return nil
 }

@@ -147,9 +147,14 @@ func chainCreateCommand(a *access) *cobra.Command {
 	from := cmd.Flags().String("from", "", "`NODE` whose existing data to use, if nodes have different data for the chain")
 	file := cmd.Flags().String("file", "", "`FILE` with a list of chains; - is standard input")
 	ignore := cmd.Flags().StringArray("ignore-column", nil, "`NAME` of a column or JSON key of the file to leave out (repeatable)")
+	dryRun := cmd.Flags().Bool("dry-run", false,
+		"with --file: count the new, existing and differing chains, and create none")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if *file != "" {
 			return arguments("create")(cmd, args)
+		}
+		if *dryRun {
+			return usage("--dry-run: only with --file")
 		}
 		if len(*ignore) > 0 {
 			return usage("--ignore-column: only with --file")
@@ -161,7 +166,7 @@ func chainCreateCommand(a *access) *cobra.Command {
 			if *from != "" {
 				return usage(`--from: not with --file; use lines such as {"id":"web","from":"n1"}`)
 			}
-			return s.createMany(cmd, *file, *why, *ignore, spec)
+			return s.createMany(cmd, *file, *why, *ignore, *dryRun, spec)
 		}
 		var wanted api.Spec
 		if err := spec.change(cmd, &wanted); err != nil {

@@ -21,6 +21,7 @@ type candidate struct {
 	id      int    // index of the column with the ids
 	score   int    // 0: it is no header
 	after   cursor // at the next row
+	guessed bool   // no name stands for the ids
 }
 
 // findHeader looks for a header in the first rows, and moves the body past it. The header is the
@@ -32,6 +33,14 @@ func (s *source) findHeader() error {
 	onlyTitles := true // no row so far can be a chain of a list of ids
 	for c := s.body; len(above) <= titleRowsMax && c.skipLines(isEmptyOrComment) && !isJSON(c.rest); {
 		h := bestReading(c, seps, s.sheet && len(above) == 0)
+		if best.score <= rankPlural && s.frame.marksHeader(c, onlyTitles) {
+			h = s.markedHeader(c, seps)
+			if h.score > 0 && s.frame.isPrinted() {
+				best = h
+				titles = above
+				break
+			}
+		}
 		if h.score > best.score && (len(h.filled()) > 1 || onlyTitles) {
 			best, titles = h, above
 		}
@@ -48,7 +57,11 @@ func (s *source) findHeader() error {
 		return nil
 	}
 	s.body = best.after
-	if len(best.filled()) > 1 || best.id > 0 {
+	if best.guessed {
+		s.warnOnce("header", "line %d is taken for a header, and its column %.40q for the ids",
+			best.line, best.cells[best.id])
+	}
+	if len(best.filled()) > 1 || best.id > 0 || s.frame.footer > 0 {
 		var err error
 		if s.table, err = s.newTable(&best); err != nil {
 			return atLine(best.line, err)
@@ -57,6 +70,21 @@ func (s *source) findHeader() error {
 		s.warnOnce("header", `line %d: %s is taken for a header; if it is a chain, write {"id":%[2]q}`, best.line, s.header)
 	}
 	return s.skipTitles(titles, best.line)
+}
+
+// mayBeHeader reports whether the first id of a list may be the name of its column. Any word may,
+// unless it is numbered like the line after it, or is a hash or UUID.
+func mayBeHeader(id string, after cursor) bool {
+	const digits = "0123456789"
+	if len(id) >= 16 && strings.Trim(id, digits+"abcdefABCDEF-") == "" {
+		return false
+	}
+	stem := strings.TrimRight(id, digits)
+	if stem == id || id == "0" || !after.skipComments() { // pandas calls a column 0
+		return true
+	}
+	next, err := after.row(separators)
+	return err != nil || strings.TrimRight(next.cells[0], digits) != stem
 }
 
 // readSeparator returns the possible separators, and moves past a line such as sep=; that names one.
@@ -73,6 +101,9 @@ func (s *source) readSeparator() []string {
 }
 
 func isEmptyOrComment(line string) bool {
+	if isRuleLine(line) {
+		return true
+	}
 	return line[0] == '#' && !isNumberedHeader(line) || strings.Trim(line, separators+`" `) == ""
 }
 

@@ -43,7 +43,7 @@ func (c *cursor) take(words ...string) bool {
 func (s *source) jsonEntries(c *cursor, yield func(entry) bool) bool {
 	c.skipBlanks()
 	began := c.line
-	wrapped := c.take("{", `"chains"`, ":", "[")
+	wrapped := s.export.openPage(c)
 	if !wrapped && !c.take("[") {
 		return s.jsonEntry(c, yield)
 	}
@@ -53,11 +53,14 @@ func (s *source) jsonEntries(c *cursor, yield func(entry) bool) bool {
 			if !s.jsonEntry(c, yield) {
 				return false
 			}
-		case !wrapped || c.take("}"):
+		case !wrapped:
 			return true
 		default:
-			yield(entry{line: c.line, err: errors.New(`expected } after the list of "chains"`)})
-			return false
+			err := s.export.closePage(c)
+			if err != nil {
+				yield(entry{line: c.line, err: err})
+			}
+			return err == nil
 		}
 	}
 	yield(entry{line: began, err: errors.New("the list that begins here has no ]: the file is cut short")})
@@ -85,13 +88,18 @@ func (s *source) jsonEntry(c *cursor, yield func(entry) bool) bool {
 		return false
 	}
 	c.take(",")
+	s.readJSON(&e, text)
+	return yield(e)
+}
+
+// readJSON reads the chain of a valid JSON value.
+func (s *source) readJSON(e *entry, text string) {
 	var v value
 	if text[0] == '{' {
 		e.err = s.readObject(&e.item, text, new([]string), true)
 	} else if v, e.err = valueOf(text); e.err == nil {
 		e.err = v.setText(&e.item.ID)
 	}
-	return yield(e)
 }
 
 func checkJSON(text string) error {
@@ -104,10 +112,20 @@ func checkJSON(text string) error {
 // readObject sets the settings that an object has, as its own members or in "spec". given has the
 // keys that are set already.
 func (s *source) readObject(item *api.BatchItem, text string, given *[]string, top bool) error {
+	exported := top && isExported(text)
+	if exported {
+		defer quoteConditions(&item.Spec)
+	}
+	if exported && len(s.columns) == 0 {
+		s.columns = keysOf[api.Spec]()
+	}
 	return eachMember(text, func(name, member string) error {
 		col := s.columnOfKey(name)
 		switch {
+		case exported && s.export.stateKeys[name]:
+			return nil
 		case col.ignored:
+			delete(s.columns, col.key)
 			return nil
 		case top && strings.EqualFold(name, "spec"):
 			if member[0] == '{' {

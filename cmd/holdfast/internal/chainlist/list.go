@@ -39,6 +39,9 @@ type Options struct {
 type List struct {
 	// Warnings say what was left out or guessed.
 	Warnings []string
+	// Columns has the keys of the settings for which a chain without a value asks for the default:
+	// the columns of a table, or all if the list has whole specs from the API.
+	Columns map[string]bool
 
 	source  *source
 	opts    Options
@@ -63,6 +66,7 @@ func Read(in io.Reader, opts Options) (*List, error) {
 		return nil, err
 	}
 	l.Warnings = src.warnings
+	l.Columns = src.columns
 	return l, nil
 }
 
@@ -170,6 +174,7 @@ func (l *List) check() error {
 	if n == 0 {
 		l.source.warnOnce("empty", "the list has no chains")
 	}
+	l.source.checkComplete(n)
 	return faultsError(faults)
 }
 

@@ -62,15 +62,15 @@ func TestLists(t *testing.T) {
 	const two = "a desired=2 / b"
 	for _, test := range []struct{ text, want, warning string }{
 		{"", "", "no chains"},
-		{"a\n\n# c\n  b  \n\ufeff007\n\x1a", "a / b / 007", ""},
-		{"\"a\"\n'b'\n=\"007\"\nc;;\n;;\n", "a / b / 007 / c", ""},
+		{"a\n\n# c\n  b  \n\ufeff007\n\x1a", "a / b / 007", "a is taken for a chain"},
+		{"\"a\"\n'b'\n=\"007\"\nc;;\n;;\n", "a / b / 007 / c", "a is taken for a chain"},
 		{"tenant_id\nacme\n", "acme", ""},
 		{"Order ID\nacme\n", "acme", ""},
 		{"\nName\n----\nacme\n", "acme", "line 2: Name is taken for a header"},
 		{"Tenants\nid\nacme\n", "acme", `line 1: "Tenants" is taken for a title`},
 		{"database\nname\nweb\n", "database / name / web", "database is taken for a chain"},
 		{"# a list\nCustomers\nacme\n", "Customers / acme", "line 2: Customers is taken for a chain"},
-		{"#\tnew ones\na\n", "a", ""},
+		{"#\tnew ones\na\n", "a", "a is taken for a chain"},
 		{"order_id\nacme\n", "order_id / acme", "order_id is taken for a chain"},
 		{"a\nb\na\n", "a / b", "line 3 repeats chain a of line 1"},
 		{"1.23E11\n", "1.23E11", "a spreadsheet has rounded"},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -31,6 +32,11 @@ type source struct {
 	ignore []string
 	sheet  bool // the name of the file is that of a table
 
+	frame   frame
+	export  export
+	items   []*yamlfile.Value // of a YAML list, which has no body
+	columns map[string]bool   // see [List]
+
 	keys     map[string]column // a cache of the keys of JSON objects
 	warnings []string
 	warned   []string // topics
@@ -38,9 +44,19 @@ type source struct {
 
 func newSource(text string, opts *Options) (*source, error) {
 	s := &source{body: cursor{text, 1}, keys: map[string]column{}}
-	s.sheet = slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(opts.Name)))
+	s.export = newExport()
+	s.columns = map[string]bool{}
+	ext := strings.ToLower(filepath.Ext(opts.Name))
+	s.sheet = ext == ".csv" || ext == ".tsv"
 	for _, name := range opts.Ignore {
 		s.ignore = append(s.ignore, squeeze(name))
+	}
+	if s.isYAML(ext == ".yaml" || ext == ".yml") {
+		err := s.readYAML()
+		return s, err
+	}
+	if err := s.readFrame(); err != nil {
+		return nil, err
 	}
 	err := s.findHeader()
 	return s, err
@@ -59,8 +75,15 @@ func (s *source) entries(yield func(entry) bool) {
 		s.table.entries(s.body, yield)
 		return
 	}
+	for _, item := range s.items {
+		if !yield(s.yamlEntry(item)) {
+			return
+		}
+	}
+	first := s.header == "" || idRank(s.header) == rankPlural // which may have been a title
 	for c := s.body; c.skipComments(); {
 		if isJSON(c.rest) {
+			first = false
 			if !s.jsonEntries(&c, yield) {
 				return
 			}
@@ -81,13 +104,27 @@ func (s *source) entries(yield func(entry) bool) {
 			e.item.ID = r.text
 		case len(filled) > 1:
 			e.err = fmt.Errorf("%.40q has several values: give one id a line, or begin with a header such as id,desired", r.text)
-		case s.header == "" && r.line == s.body.line && idRank(filled[0]) > 0,
-			s.header == "" && r.line <= s.body.line+titleRowsMax && (endsInID(filled[0]) || strings.EqualFold(filled[0], "id")):
+		case first && mayBeHeader(filled[0], c):
+			s.warnOnce("first", "line %d: %s is taken for a chain; if it is a header, write id in its place",
+				r.line, filled[0])
+		case s.header == "" && r.line <= s.body.line+titleRowsMax && (endsInID(filled[0]) || strings.EqualFold(filled[0], "id")):
 			s.warnOnce("header", "line %d: %s is taken for a chain; a header is the first line, and says id", r.line, filled[0])
 		}
+		first = false
 		if !yield(e) {
 			return
 		}
+	}
+}
+
+// checkComplete warns if the list itself says that it should have other chains than its n.
+func (s *source) checkComplete(n int) {
+	if f := s.frame; f.footer > 0 && f.rows != n {
+		s.warnOnce("footer", "line %d counts %d rows, but the list has %d", f.footer, f.rows, n)
+	}
+	if s.export.next != "" {
+		s.warnOnce("page", "the list is only one page of the chains; for the next page: "+
+			"holdfast chain list -o json --after %.200s", s.export.next)
 	}
 }
 
@@ -105,6 +142,8 @@ func (s *source) checkID(e *entry) error {
 		return err
 	case isScientific(id) && strings.Contains(id, "."):
 		s.warnOnce("number", "line %d: id %s looks like a number that a spreadsheet has rounded; if so, %s", e.line, id, advice)
+	case id == "NULL":
+		s.warnOnce("null", "line %d: NULL is taken for the id of a chain", e.line)
 	case isShortDate(id):
 		s.warnOnce("date", "line %d: id %s looks like a date that a spreadsheet has made of it; if so, %s", e.line, id, advice)
 	}

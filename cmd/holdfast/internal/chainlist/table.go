@@ -1,6 +1,7 @@
 package chainlist
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 type table struct {
 	*candidate
 	notation units.Notation
+	printed  bool // by a database client, which quotes nothing
 	exact    bool // some row has as many cells as the header
 	counted  bool // the first column has no name, and the numbers of the rows
 }
@@ -34,7 +36,13 @@ func (s *source) newTable(h *candidate) (*table, error) {
 	if err := h.chooseID(); err != nil {
 		return nil, err
 	}
-	t := &table{candidate: h}
+	for _, col := range h.columns {
+		if col.set != nil && col.rank == 0 {
+			key, _, _ := strings.Cut(col.key, ".")
+			s.columns[key] = true
+		}
+	}
+	t := &table{candidate: h, printed: s.frame.isPrinted()}
 	t.survey(s.body)
 	if t.counted {
 		s.warnOnce("counted", "the first column has no name and only numbers; it is left out")
@@ -78,7 +86,7 @@ func (t *table) survey(c cursor) {
 	})
 	t.counted = t.counted && !text && t.cells[0] == ""
 	switch {
-	case points && !commas:
+	case (points || t.printed) && !commas:
 		t.notation = units.DecimalPoint
 	case commas && !points:
 		t.notation = units.DecimalComma
@@ -97,11 +105,20 @@ func (t *table) rows(c cursor, visit func(*row) bool) (broken entry) {
 			return entry{line: r.line, err: err}
 		}
 		isData := slices.ContainsFunc(r.cells, func(cell string) bool { return cell != "" && !isRule(cell) })
-		if isData && !slices.Equal(r.cells, t.cells) && !visit(&r) { // joined files repeat the header
+		if isData && !t.repeatsHeader(&r) && !visit(&r) {
 			break
 		}
 	}
 	return entry{}
+}
+
+// repeatsHeader reports whether a row is the header again, as in files that were joined.
+func (t *table) repeatsHeader(r *row) bool {
+	if len(t.cells) == 1 { // one result of a query, in which a chain may be named like its column
+		return false
+	}
+	return slices.Equal(r.cells, t.cells) ||
+		(slices.EqualFunc(r.cells, t.cells, strings.EqualFold) && len(t.filled()) > 1)
 }
 
 // isComment reports whether a line is a comment, and not a row whose first cell begins with #.
@@ -125,7 +142,7 @@ func (t *table) entry(r *row) entry {
 	e := entry{line: r.line, err: t.checkWidth(r)}
 	for i := 0; i < len(r.cells) && e.err == nil; i++ {
 		switch cell := r.cells[i]; {
-		case cell == "", i == 0 && t.counted:
+		case cell == "", i == 0 && t.counted, t.printed && isPrintedNull(cell):
 		case i >= len(t.cells) || t.cells[i] == "":
 			e.err = fmt.Errorf("%.40q is in column %d, which has no name; a value with %q needs quotes", cell, i+1, t.sep)
 		case t.columns[i].set != nil:
@@ -144,6 +161,9 @@ func (t *table) entry(r *row) entry {
 func (t *table) checkWidth(r *row) error {
 	if t.sep == aligned && len(r.filled()) != len(t.filled()) {
 		return fmt.Errorf("%d values for %d columns: separate them with commas or tabs, not blanks", len(r.filled()), len(t.filled()))
+	}
+	if t.printed && t.sep == "|" && len(r.cells) > len(t.cells) {
+		return errors.New(`a value has a "|", which also separates the columns: print CSV, as with psql --csv`)
 	}
 	if t.sep != "," || !t.exact || len(r.cells) <= len(t.cells) {
 		return nil

@@ -143,6 +143,9 @@ func (v *value) open() error {
 
 // conditions returns the conditions of a JSON array, or of a text such as "zone=a; cores>=8".
 func (v value) conditions() ([]string, error) {
+	if items, ok := arrayItems(v.text); ok && !v.nested {
+		return items, nil
+	}
 	if err := v.open(); err != nil {
 		return nil, err
 	}

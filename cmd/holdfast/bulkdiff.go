@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"unique"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/condition"
+	"github.com/holdfast-cluster/holdfast/internal/specs"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+const (
+	differencesMax = 1000 // in the output of -o json
+	updateAdvice   = "To change a chain: holdfast chain update CHAIN, with the flags of these settings"
+)
+
+// bulkDifference names the settings in which a row differs from the existing chain.
+type bulkDifference struct {
+	ID     string   `json:"id"`
+	Fields []string `json:"fields"`
+}
+
+// bulkRow is a row that is to be compared with the cluster.
+type bulkRow struct {
+	id   string
+	spec unique.Handle[string] // as JSON; most rows of a long list share theirs
+}
+
+// remember keeps a row for [bulk.compare].
+func (b *bulk) remember(item *api.BatchItem) {
+	text, _ := json.Marshal(&item.Spec) //nolint:errchkjson // its numbers are finite
+	b.rows = append(b.rows, bulkRow{item.ID, unique.Make(string(text))})
+}
+
+// compare counts the remembered rows that differ from their chains. It reads only those pages of the
+// cluster's chains that may have one of them.
+func (b *bulk) compare(ctx context.Context) error {
+	b.s.answer.forTables = false // labels are compared, not printed
+	cluster := sync.OnceValue(func() *condition.Cluster { return condition.OfNodes(b.s.nodesForConditions(ctx)) })
+	slices.SortFunc(b.rows, func(x, y bulkRow) int { return strings.Compare(x.id, y.id) })
+	var page *api.ChainList
+	var next string
+	for _, row := range b.rows {
+		for page == nil || (next != "" && next < row.id) {
+			var err error
+			page, err = b.s.Chains(ctx, client.Page{After: max(next, row.id[:len(row.id)-1]), Limit: api.LimitMax})
+			if err != nil {
+				return fmt.Errorf("cannot compare the list with the existing chains: %w", err)
+			}
+			next = string(page.Next)
+		}
+		i, found := slices.BinarySearchFunc(page.Chains, row.id, func(c api.Chain, id string) int {
+			return strings.Compare(c.ID, id)
+		})
+		if !found {
+			b.missing(row.id)
+			continue
+		}
+		fields, err := b.differingFields(row, &page.Chains[i].Spec, cluster)
+		if err != nil {
+			return fmt.Errorf("cannot compare the list with chain %s: %w", row.id, err)
+		}
+		if len(fields) == 0 {
+			continue
+		}
+		b.done.Differing++
+		b.done.Advice = updateAdvice
+		if len(b.done.Differences) < differencesMax {
+			b.done.Differences = append(b.done.Differences, bulkDifference{row.id, fields})
+		}
+	}
+	return nil
+}
+
+// missing corrects the count for a row that has no chain. The cluster also answers "exists" for an id
+// that a pool reserves.
+func (b *bulk) missing(id string) {
+	b.done.Existing--
+	if b.done.DryRun {
+		b.done.Created++
+		return
+	}
+	b.done.Reserved++
+	b.reserved = id
+}
+
+// differingFields compares the settings that a row or a flag gives, and those that have a column.
+// Both specs are normalized first, so that another spelling is no difference.
+func (b *bulk) differingFields(row bulkRow, has *api.Spec, cluster func() *condition.Cluster) ([]string, error) {
+	var given api.Spec
+	if err := json.Unmarshal([]byte(row.spec.Value()), &given); err != nil {
+		return nil, err
+	}
+	old, err := specs.Read(has, func(*placement.Spec) error { return nil })
+	if err != nil {
+		return nil, err
+	}
+	wanted, err := specs.Read(&given, func(spec *placement.Spec) error {
+		if !condition.In(spec) {
+			return nil
+		}
+		return cluster().ReadSpec(spec, &old)
+	})
+	if err != nil || wanted.Equal(&old) {
+		return nil, err
+	}
+	var fields []string
+	stated := reflect.ValueOf(given)
+	for i := range stated.NumField() {
+		key, _ := specKey(i)
+		if stated.Field(i).IsZero() && !b.list.Columns[key] {
+			continue
+		}
+		name := stated.Type().Field(i).Name
+		changed := old
+		reflect.ValueOf(&changed).Elem().FieldByName(name).Set(reflect.ValueOf(&wanted).Elem().FieldByName(name))
+		if !changed.Equal(&old) {
+			fields = append(fields, key)
+		}
+	}
+	return fields, nil
+}
+
+// writeDifferences adds the result of the comparison to the summary.
+func (b *bulk) writeDifferences(w io.Writer) {
+	d := &b.done
+	if d.Reserved > 0 {
+		fmt.Fprintf(w, "reserved\t%d\tnot created: only its pool creates a chain such as %s\n", d.Reserved, b.reserved)
+	}
+	if d.Differing == 0 {
+		return
+	}
+	fmt.Fprintf(w, "differing\t%d\tof the existing chains differ from their rows, and are left alone\n", d.Differing)
+	for _, diff := range d.Differences[:min(bulkNamed, len(d.Differences))] {
+		fmt.Fprintf(w, "\t\t%s: %s\n", diff.ID, strings.Join(diff.Fields, ", "))
+	}
+	if d.Differing > bulkNamed {
+		fmt.Fprintf(w, "\t\t… (-o json names up to %d)\n", differencesMax)
+	}
+	fmt.Fprintf(w, "\t\t%s\n", d.Advice)
+}

@@ -50,7 +50,7 @@ func (p *program) benchOwners() *cobra.Command {
 		Short: "Time without an owner when its node is killed or stopped",
 		Long: `Starts a cluster of processes on loopback with a service that owns chains, and a caller that finds
 the owners with package route. It measures for how long no owner answers when its process is killed
-and starts again, when it is stopped in good order, and when its machine is gone, and how long it
+and starts again, when it is stopped gracefully, and when its machine is gone, and how long it
 takes until all chains of that process have another owner. Then it restarts all nodes, one after the
 other, and counts the requests that fail.
 
@@ -72,11 +72,11 @@ func (p *program) benchWorkers() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "workers",
 		Short: "What thousands of workers cost, and how fast they are replaced, compared with etcd",
-		Long: `Starts three servers on loopback, and a pool of workers in this process. Each runs package worker
+		Long: `Starts three nodes on loopback, and a pool of workers in this process. Each runs package worker
 and has its own connection. All start at once, and the time until every chain is owned is measured.
-No chain may ever have two owners, and no token may go back. Then come these phases:
+No chain may ever have two owners, and no fencing token may go back. Then come these phases:
 
-  idle    log entries, processor time and memory while nothing happens
+  idle    log entries, CPU time and memory while nothing happens
   kill    the leader and a follower are killed and restarted in turn; ownerships that are lost
   stop    one worker stops; time until its chains have other owners
   vanish  the same for one that ends without a word
@@ -92,7 +92,7 @@ Each worker needs up to two open files: see ulimit -n.`,
 	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of chains")
 	f.DurationVar(&cfg.Lease, "lease", cfg.Lease, "`TIME` that a lease lasts (lease_ttl), in whole seconds")
 	f.StringSliceVar(&cfg.Phases, "phases", nil, "`NAMES` of the phases to run, with commas (default: all)")
-	f.IntVar(&cfg.Kills, "kills", cfg.Kills, "`NUMBER` of times that a server is killed")
+	f.IntVar(&cfg.Kills, "kills", cfg.Kills, "`NUMBER` of times that a node is killed")
 	f.DurationVar(&cfg.Length, "length", cfg.Length, "`TIME` for which costs are measured; first uses take a quarter")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Workers)
 }
@@ -119,7 +119,7 @@ func (p *program) benchIdle() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "idle",
 		Short: "What a cluster and its watchers cost while nothing happens",
-		Long: `Starts a cluster of processes on loopback, and measures their processor time while nothing happens:
+		Long: `Starts a cluster of processes on loopback, and measures their CPU time while nothing happens:
 10ms per second is 1 % of a core. Then it opens event streams that receive nothing, and measures how
 much they slow down writes. On a busy machine, the nodes choose a heartbeat timeout above 150ms.
 
@@ -218,7 +218,7 @@ again. That does not include the repair_delay, which it sets to 5s.`
 	long += `
 
 RATIO is the measured value divided by what is beside it: a limit, or what this machine does
-without Holdfast. If the ratio of busy processors is near 1, they are what limits the rate.`
+without Holdfast. If the ratio of busy CPUs is near 1, they are what limits the rate.`
 	cmd := &cobra.Command{Use: name, Short: short, Long: long, Example: example}
 	f := cmd.Flags()
 	f.IntVar(&cfg.Chains, "chains", cfg.Chains, "`NUMBER` of chains")
@@ -237,9 +237,9 @@ func (p *program) benchFailover() *cobra.Command {
 		Use:   "failover",
 		Short: "Time without writes when the leader is killed, stopped, or replaced",
 		Long: `Starts a cluster of processes on loopback, and measures for how long no write succeeds when its
-leader is killed, is stopped in good order, or hands over leadership.
+leader is killed, is stopped gracefully, or hands over leadership.
 
-With --load nothing fails. Instead all processors are kept busy while clients write, and elections
+With --load nothing fails. Instead all CPUs are kept busy while clients write, and elections
 are counted: there should be none.`,
 		Example: "  holdfast bench failover --runs 20\n  holdfast bench failover --write-delay 50ms --runs 5\n  holdfast bench failover --load 10m",
 	}
@@ -248,7 +248,7 @@ are counted: there should be none.`,
 	f.IntVar(&cfg.Nodes, "nodes", cfg.Nodes, "`NUMBER` of nodes, each a process")
 	f.StringVar(&cfg.Profile, "profile", cfg.Profile, "`PROFILE` of the nodes' heartbeat timeout: auto, local, lan or wan")
 	f.DurationVar(&cfg.WriteDelay, "write-delay", 0, "`TIME` added to each disk write, to simulate a slow disk")
-	f.DurationVar(&cfg.Load, "load", 0, "`TIME` to keep all processors busy, without failures")
+	f.DurationVar(&cfg.Load, "load", 0, "`TIME` to keep all CPUs busy, without failures")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, func(ctx context.Context, cfg bench.FailoverConfig) (*bench.Report, error) {
 		if cfg.Load > 0 {
 			return bench.Load(ctx, cfg)

@@ -41,7 +41,7 @@ changes that). The others follow. In a cluster of one node, a new chain gets one
 	desired := cmd.Flags().Int("desired", 3, "`NUMBER` of copies that a new chain should have")
 	cmd.Flags().String("from", "", "`NODE` whose existing data is adopted first, if the chain is new and nodes have different data for it")
 	match := cmd.Flags().String("if-match", "", "replace only content with this `SHA256`")
-	token := cmd.Flags().Uint64("token", 0, "`NUMBER`: token of the chain's owner, which alone may write while there is one")
+	token := cmd.Flags().Uint64("token", 0, "`NUMBER`: fencing token of the chain's owner, which alone may write while there is one")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		f, size, err := openContent(args[1], cmd.InOrStdin())
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 func chainCancelMoveCommand(a *access) *cobra.Command {
 	return a.act(&cobra.Command{
 		Use:   "cancel-move CHAIN",
-		Short: "Call off the open and queued moves of a chain",
-		Long: `Calls off the open and queued moves of a chain. What has been copied so far is deleted. The target
+		Short: "Cancel the open and queued moves of a chain",
+		Long: `Cancels the open and queued moves of a chain. What has been copied so far is deleted. The target
 gets no copy of the chain for the next minute (backoff_min), so that the same move does not start
 again at once. "holdfast chain retry" ends that.`,
 		Example: "  holdfast chain cancel-move web --reason \"wrong node\"",
@@ -40,9 +40,9 @@ func chainPinCommand(a *access) *cobra.Command {
 	var span time.Duration
 	cmd := a.act(&cobra.Command{
 		Use:   "pin CHAIN",
-		Short: "Keep balance from moving a chain",
-		Long: `Keeps balance from moving a chain, for the time in --for or until "holdfast chain unpin". Missing
-copies are still made, and copies still leave nodes that are emptied.
+		Short: "Keep the rebalancer from moving a chain",
+		Long: `Keeps the rebalancer from moving a chain, for the time in --for or until "holdfast chain unpin".
+Missing copies are still made, and copies still leave nodes that are emptied.
 
 Without --for this sets the policy of the chain to pinned. "holdfast chain unpin" restores the
 policy; if that was lazy, the label ` + unpinnedPolicy + `=lazy records it.`,
@@ -64,7 +64,7 @@ policy; if that was lazy, the label ` + unpinnedPolicy + `=lazy records it.`,
 func chainUnpinCommand(a *access) *cobra.Command {
 	return a.act(&cobra.Command{
 		Use:     "unpin CHAIN",
-		Short:   "Let balance move a pinned chain again",
+		Short:   "Let the rebalancer move a pinned chain again",
 		Example: "  holdfast chain unpin web --reason \"release done\"",
 	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
 		c, err := s.Chain(ctx, args[0])

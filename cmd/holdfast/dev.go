@@ -62,7 +62,7 @@ Each node uses two ports: one for the other nodes and, one above it, one for the
 			return nil
 		},
 	}
-	cmd.Flags().IntVar(&d.nodes, "nodes", 3, fmt.Sprintf("`NUMBER` of nodes, at most %d per processor", devNodesCPU))
+	cmd.Flags().IntVar(&d.nodes, "nodes", 3, fmt.Sprintf("`NUMBER` of nodes, at most %d per CPU", devNodesCPU))
 	cmd.Flags().IntVar(&d.basePort, "base-port", devBasePort, "first `PORT`; the cluster uses two ports for each node")
 	cmd.Flags().StringVar(&d.dir, "data-dir", "", "`DIRECTORY` that keeps the data (default: a temporary one, which is deleted at the end)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

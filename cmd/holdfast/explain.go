@@ -19,9 +19,9 @@ func chainExplainCommand(a *access) *cobra.Command {
 		Short: "Explain why a chain is where it is, and what would change that",
 		Long: `Shows what the scheduler would do with a chain now, and what it checked, in that order.
 
-Goals are ranked: rules, zones, racks, fitness, wishes, level. "goal" names the first in which the
-node in question differs from the best other one. Nodes have a score from 0 to 1. The table shows
-what lowers it; "-o wide" shows all axes of the score.
+Goals are ranked: rules, zones, racks, fitness, affinity ("wishes"), load balance ("level"). "goal"
+names the first in which the node in question differs from the best other one. Nodes have a score
+from 0 to 1. The table shows what lowers it; "-o wide" shows all axes of the score.
 
 With --node, it explains why the copy on that node stays or leaves or, if the node has none, why it
 gets one or not. For a chain of a pool, it explains why that has its owner, or none.`,

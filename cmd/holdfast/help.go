@@ -36,7 +36,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 		new(access).addTo(shared)
 		writeFlags(w, "Flags of all commands that talk to a cluster", shared.PersistentFlags())
 		fmt.Fprint(w, `
-If the cluster requires a token, set HOLDFAST_TOKEN.
+If the cluster requires an access token, set HOLDFAST_TOKEN.
 
 Exit codes: 0 success; 1 failure, a retry may help; 2 invalid command line; 3 refused.
 

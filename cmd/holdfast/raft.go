@@ -16,7 +16,7 @@ import (
 )
 
 func raftCommand(a *access) *cobra.Command {
-	cmd := group("raft", "Show the raft servers, change the leader, recover from a lost majority", "  holdfast raft peers\n  holdfast raft transfer n2")
+	cmd := group("raft", "Show the Raft peers, change the leader, recover from a lost majority", "  holdfast raft peers\n  holdfast raft transfer n2")
 	cmd.AddCommand(raftPeersCommand(a), raftTransferCommand(a), a.p.raftRecoverCommand())
 	return cmd
 }
@@ -24,8 +24,8 @@ func raftCommand(a *access) *cobra.Command {
 func raftPeersCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "peers",
-		Short: "List the raft servers",
-		Long: `Lists the servers of the raft configuration. For each, the leader knows the last log entry that it
+		Short: "List the Raft peers",
+		Long: `Lists the nodes of the Raft configuration. For each, the leader knows the last log entry that it
 has, and when it last answered. Without a leader the list is what one node knows.`,
 		Example: "  holdfast raft peers\n  holdfast raft peers -o json",
 	}

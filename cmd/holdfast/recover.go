@@ -36,11 +36,11 @@ node is damaged, do step 3 for it alone.
 If a majority of the voters is lost for good:
  1. Stop the remaining nodes, and run this command on each.
  2. Choose the node whose last entry has the highest term and, if equal, the highest index. Run the
-    command there with --confirm, and start the node. It is then the only server of a cluster with a
+    command there with --confirm, and start the node. It is then the only node of a cluster with a
     new id. Entries that it does not have are lost.
  3. On each other node run the command with --rejoin --confirm, then start the node with --join. It
     keeps its name and content.
-Nothing is moved, repaired or deleted until every node has reported its copies. If a lost server
+Nothing is moved, repaired or deleted until every node has reported its copies. If a lost node
 comes back, it is refused until you do step 3 for it.`,
 		Example: `  holdfast raft recover --data-dir /var/lib/holdfast
   holdfast raft recover --data-dir /var/lib/holdfast --confirm ID
@@ -50,7 +50,7 @@ comes back, it is refused until you do step 3 for it.`,
 	f.StringVar(&v.dataDir, "data-dir", "", "data `DIRECTORY` of the node; or set HOLDFAST_DATA_DIR")
 	f.StringVar(&v.confirm, "confirm", "", "`ID` of the cluster, as the command shows it without this flag")
 	f.BoolVar(&v.rejoin, "rejoin", false, "make this node join the cluster that was recovered on another node")
-	f.BoolVar(&v.force, "force", false, "recover even if a program answers at the address of another server")
+	f.BoolVar(&v.force, "force", false, "recover even if a program answers at the address of another node")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if dir, ok := p.env("HOLDFAST_DATA_DIR"); ok && v.dataDir == "" {
 			if err := f.Set("data-dir", dir); err != nil {

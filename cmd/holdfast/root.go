@@ -10,9 +10,11 @@ import (
 func (p *program) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "holdfast",
-		Short: "Decide which machines hold which shards, and keep it so when machines fail",
-		Long: `Holdfast decides which machines hold which of your shards, and keeps it that way when machines
-fail. It calls a shard a chain.
+		Short: "Place shards on machines and rebalance them",
+		Long: `Holdfast places shards on machines and rebalances them. Nodes join through seed addresses, watch
+each other by memberlist gossip, and elect a Raft leader. Only the leader runs the scheduler. Each
+eviction and its last_rebalance commit through the replicated state machine, so cooldowns survive
+failover. Holdfast calls a shard a chain.
 
 To try it, run "holdfast dev": it starts a cluster of three nodes on this machine and says what to
 do next.`,

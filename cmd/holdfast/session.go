@@ -36,7 +36,7 @@ type access struct {
 func (a *access) addTo(cmd *cobra.Command) {
 	f := cmd.PersistentFlags()
 	f.StringVar(&a.addr, "addr", addrDefault, "`HOST:PORT` or URL of the API of any node, or of several, separated by commas; or set HOLDFAST_ADDR")
-	f.StringVar(&a.ca, "ca", "", "`FILE` with the certificate authority of the cluster; or set "+caVariable)
+	f.StringVar(&a.ca, "ca", "", "`FILE` with the CA certificate of the cluster; or set "+caVariable)
 	f.StringVarP(&a.output, "output", "o", "table", "output `FORMAT`: table, wide (more columns, nothing shortened) or json (the response of the API)")
 	f.DurationVar(&a.timeout, "timeout", 5*time.Second, "`TIME` to keep trying while no node answers or the cluster has no leader")
 }

@@ -21,7 +21,7 @@ func (p *program) simCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sim [--scenario FILE] [--snapshot FILE]",
 		Args:  arguments("sim"),
-		Short: "Simulate how a cluster would balance and repair itself",
+		Short: "Simulate how a cluster would rebalance and repair itself",
 		Long: `Simulates a scenario (nodes, chains and events, as YAML) with the real scheduler and state machine,
 but in virtual time. It shows how many copies move, how long that takes, and what each node holds in
 the end. No cluster is needed. The same scenario and seed give the same result.

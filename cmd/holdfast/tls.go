@@ -26,13 +26,13 @@ func (p *program) tlsInitCommand() *cobra.Command {
 	var set secure.Set
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Create a certificate authority, certificates and a gossip key",
-		Long: `Creates a certificate authority (ca.pem, ca-key.pem), a certificate and key for each node (n1.pem,
-n1-key.pem, ...) and a key for gossip (gossip.keys). With them, only your own nodes can join the
-cluster. Existing files are not overwritten. To add nodes later, run the command again: the existing
-authority signs their certificates.
+		Short: "Create a CA, certificates and a gossip key",
+		Long: `Creates a CA (ca.pem, ca-key.pem), a certificate and key for each node (n1.pem, n1-key.pem, ...)
+and a key for gossip (gossip.keys). With them, only your own nodes can join the cluster. Existing
+files are not overwritten. To add nodes later, run the command again: the existing CA signs their
+certificates.
 
-Copy ca.pem, gossip.keys and its own two files to each machine. Keep ca-key.pem elsewhere: whoever
+Copy ca.pem, gossip.keys and its own two files to each node. Keep ca-key.pem elsewhere: whoever
 has it can add nodes to your cluster.`,
 		Example: `  holdfast tls init
   holdfast tls init --dir ./tls --cluster prod --nodes n1,n2,n3 --host db.example.com
@@ -43,7 +43,7 @@ has it can add nodes to your cluster.`,
 	f.StringVar(&set.Cluster, "cluster", "holdfast", "`NAME` of the cluster")
 	f.StringSliceVar(&set.Nodes, "nodes", []string{"n1", "n2", "n3"}, "`NAMES` of the nodes")
 	f.StringSliceVar(&set.Hosts, "host", nil, "`HOSTS` (names or IP addresses) that clients use for the nodes, besides localhost")
-	f.IntVar(&set.Days, "days", 365, "`NUMBER` of days for which the nodes' certificates are valid; the authority is valid for ten years")
+	f.IntVar(&set.Days, "days", 365, "`NUMBER` of days for which the nodes' certificates are valid; the CA is valid for ten years")
 	cmd.RunE = func(*cobra.Command, []string) error {
 		if err := checkSet(set); err != nil {
 			return err

@@ -13,11 +13,11 @@ func (p *program) tlsRenewCommand() *cobra.Command {
 	var r secure.Renewal
 	cmd := &cobra.Command{
 		Use:   "renew",
-		Short: "Renew the certificates of the nodes, or of the authority",
+		Short: "Renew the certificates of the nodes, or of the CA",
 		Long: `Replaces the certificates in a directory of "holdfast tls init" by new ones, also if they have
 expired. It needs ca.pem, ca-key.pem and the old certificates. Keys and hosts stay the same.
 
-Copy each new file over the old one on its machine, in any order: old and new certificates work
+Copy each new file over the old one on its node, in any order: old and new certificates work
 together. A running node uses the new file within seconds.`,
 		Example: `  holdfast tls renew --dir ./tls
   holdfast tls renew --dir ./tls --nodes n2 --host db2.example.com,10.0.0.2

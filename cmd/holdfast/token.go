@@ -18,9 +18,9 @@ func (p *program) tokenCommand() *cobra.Command {
 func (p *program) tokenNewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "new",
-		Short: "Create a token",
-		Long: `Creates a random token. Standard output gets an entry for the file of "holdfast agent --auth-file",
-with a hash of the token. The token itself is printed once, to standard error.`,
+		Short: "Create an access token",
+		Long: `Creates a random access token. Standard output gets an entry for the file of "holdfast agent
+--auth-file", with a hash of the token. The token itself is printed once, to standard error.`,
 		Example: `  holdfast token new --name ci --role operate >> tokens.yaml
   holdfast token new --name chat --role worker --pool rooms >> tokens.yaml`,
 	}

@@ -35,14 +35,14 @@ func topCommand(a *access) *cobra.Command {
 		Use:   "top",
 		Short: "Watch the cluster live: is it well, what is where, what happened",
 		Long: `Shows in the terminal, live, what the page /ui/ shows: the worst thing that is true now, whether you
-may stop a machine, which machine has which copies, and what happened last. It goes on with another
+may stop a node, which node has which copies, and what happened last. It goes on with another
 node when one is lost.
 
   ← →        go back to what happened before, or forward; "end" returns to the present
-  ↑ ↓        choose a machine or, after tab, a chain; enter opens it
-  m          may I stop the chosen machine?
+  ↑ ↓        choose a node or, after tab, a chain; enter opens it
+  m          may I stop the chosen node?
   p          show the pools and their workers
-  /          find a machine or chain by its name
+  /          find a node or chain by its name
   ?          explain the signs and all keys
   q          quit
 

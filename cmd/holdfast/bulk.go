@@ -29,8 +29,8 @@ const (
 )
 
 const bulkHelp = `Creates one chain or, with --file, many. The file has an id on each line, JSON as in the API
-({"id":"web","spec":{"desired":2}}), the output of "chain list -o json", a YAML list, or a table such
-as CSV or psql's, whose header names the column with the ids and flags of this command:
+({"id":"web","spec":{"desired":2}}), the output of "chain list -o json", a YAML list, or a table
+such as CSV or psql's, whose header names the column with the ids and flags of this command:
 id,desired,size. Flags apply to chains that do not have the setting.
 
 The whole file is checked first: if a line is invalid, no chain is created. Existing chains do not

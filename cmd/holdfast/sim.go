@@ -27,7 +27,8 @@ but in virtual time. It shows how many copies move, how long that takes, and wha
 the end. No cluster is needed. The same scenario and seed give the same result.
 
 With --snapshot it starts from a real cluster, as "holdfast snapshot save" has saved it. A scenario
-may then add events, config and a duration. docs/reference/scenarios.md describes scenarios and results.`,
+may then add events, config and a duration. docs/reference/scenarios.md describes scenarios and
+results.`,
 		Example: `  holdfast sim --scenario examples/scenarios/racks.yaml
   holdfast sim --scenario join-one.yaml --seed 7 -o svg > join-one.svg
   holdfast sim --scenario join-one.yaml -o json | jq .moves

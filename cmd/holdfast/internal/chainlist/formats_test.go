@@ -31,6 +31,7 @@ func TestFormats(t *testing.T) {
 		{" id \n----\n(0 rows)\n", "", "no chains"},
 		{"slug\n----\na\n", "a", `"slug" for the ids`},
 		{"id|copies\na|2\nb|\n(2 rows)\n", two, ""},
+		{"slug copies\n---- ------\na         2\n(1 row)\n", "a desired=2", `"slug" for the ids`},
 		{"datname\na\n(1 row)\n", "a", `"datname" for the ids`},
 		{"a\nb\n(2 rows)\n", "a / b", "a is taken for a chain"},
 		{"+--+--+\n| id | copies |\n+--+--+\n| a | 2 |\n| b | NULL |\n+--+--+\n2 rows in set (0 sec)\n", two, ""},

@@ -128,6 +128,8 @@ func (s *source) markedHeader(at cursor, seps []string) candidate {
 	h := candidate{sep: "|", after: at, guessed: true}
 	if i := strings.IndexAny(line, separators); i >= 0 && !strings.Contains(line, "|") {
 		h.sep = line[i : i+1]
+	} else if lines := at.head(); i < 0 && len(lines) > 1 && strings.Contains(lines[1], "- ") {
+		h.sep = aligned
 	}
 	var err error
 	h.row, err = h.after.row(h.sep)

@@ -40,6 +40,10 @@ type Config struct {
 	// NonVoter means that the node never gets a vote, for machines that come and go. It cannot bootstrap
 	// a cluster. If it has a vote, it hands it to a standby as soon as there is one.
 	NonVoter bool
+	// FeatureLevelMax keeps the cluster at or below this feature level, so that its servers can go back
+	// to a build of that level. One node with it is enough, even while it is down. If the cluster is
+	// at a higher level already, Run fails. 0 = no limit.
+	FeatureLevelMax int
 
 	// Runner creates and deletes the copies on this node. Default: the filestore, which
 	// keeps content as files.
@@ -291,7 +295,7 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	c, hooks := a.cfg, a.cfg.Testing
 	n := cluster.Config{
 		Node: placement.NodeID(c.Node), DataDir: c.DataDir, Cluster: c.Cluster,
-		BootstrapExpect: c.BootstrapExpect, Join: c.Join, NonVoter: c.NonVoter,
+		BootstrapExpect: c.BootstrapExpect, Join: c.Join, NonVoter: c.NonVoter, FeatureLevelMax: c.FeatureLevelMax,
 		Listen: c.Listen, Advertise: c.Advertise, HTTP: a.ports.announced(http), Service: c.ServiceAddr,
 		Wrap: a.ports.wrap(), GossipKeys: a.ports.keys, Insecure: c.Insecure,
 		Zone: c.Zone, Rack: c.Rack, Version: c.Version, Profile: c.Profile, HistoryBytes: c.HistoryBytes,

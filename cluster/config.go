@@ -81,6 +81,10 @@ type Config struct {
 	// NonVoter means that the node never gets a vote. It cannot bootstrap a cluster. If it has a vote,
 	// it hands it to a standby as soon as there is one.
 	NonVoter bool
+	// FeatureLevelMax keeps the cluster at or below this feature level, so that its servers can go back
+	// to a build of that level. One node with it is enough, even while it is down. If the cluster is
+	// at a higher level already, Run fails. 0 = no limit.
+	FeatureLevelMax int
 
 	// Network opens all connections. Default: the machine's network.
 	Network transport.Network
@@ -261,6 +265,9 @@ func (c Config) Validate() error {
 		return fmt.Errorf("profile: %q is not auto, local, lan or wan", c.Profile)
 	}
 	if err := c.validateMachine(); err != nil {
+		return err
+	}
+	if err := c.validateLevel(); err != nil {
 		return err
 	}
 	if err := c.validateServiceCheck(); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -124,11 +125,12 @@ func (n *Node) newConsensus() error {
 	})
 	announce := fsm.NewAnnounce(&placement.Node{
 		ID: n.cfg.Node, Role: placement.RoleServer, Zone: n.cfg.Zone, Rack: n.cfg.Rack,
-		Labels: n.cfg.Labels, Capabilities: n.cfg.Capabilities, Version: n.cfg.Version, FeatureLevel: fsm.Level,
+		Labels: n.cfg.Labels, Capabilities: levelcap.Mark(n.cfg.Capabilities, n.cfg.FeatureLevelMax),
+		Version: n.cfg.Version, FeatureLevel: n.cfg.featureLevel(),
 		CapacityBytes: n.cfg.CapacityBytes, Resources: n.cfg.Resources, LoadCapacity: n.cfg.LoadCapacity, NonVoter: n.cfg.NonVoter,
 	})
 	n.member = membership.New(membership.Config{
-		Announce: *announce, HTTP: n.cfg.HTTP, Service: n.cfg.Service,
+		Announce: *announce, HTTP: n.cfg.HTTP, Service: n.cfg.Service, FeatureLevelMax: n.cfg.FeatureLevelMax,
 		Cluster: n.cfg.Cluster, Founders: n.cfg.BootstrapExpect, Seeds: n.cfg.Join,
 		GossipKeys: n.cfg.GossipKeys, TLS: n.cfg.Wrap.ClientConn != nil,
 		Network: n.cfg.Network, Port: n.port, Consensus: n.consensus, Gossiped: n.gossip.Members,

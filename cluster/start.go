@@ -42,6 +42,9 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 		return err
 	}
 	parts.opened("raft", n.consensus.Close)
+	if err := n.checkStoredLevel(); err != nil {
+		return err
+	}
 	if err := n.member.Open(dir); err != nil {
 		return err
 	}

@@ -192,7 +192,7 @@ func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (place
 	level := s.cfg.State.View().FeatureLevel
 	if level < ownersLevel {
 		var err error
-		if cfg, err = withoutOwnership(cfg, level); err != nil {
+		if cfg, err = s.withoutOwnership(cfg); err != nil {
 			return cfg, err
 		}
 	}

@@ -171,10 +171,10 @@ func ownedOnly(in *chainsRead) (by placement.NodeID, only bool, err error) {
 
 // withoutOwnership returns cfg for a cluster at a level below ownersLevel, whose older builds do not
 // know the keys about owners. These may only have their defaults.
-func withoutOwnership(cfg placement.Config, level int) (placement.Config, error) {
+func (s *Server) withoutOwnership(cfg placement.Config) (placement.Config, error) {
 	plain := cfg.WithoutOwnership()
 	if cfg.WithOwnership() != plain.WithOwnership() {
-		return cfg, api.NewProblem(api.Unsupported, "lease_ttl, handover_timeout and owner_cooldown need feature level %d, but the cluster is at %d: upgrade every server", ownersLevel, level)
+		return cfg, s.requireLevel(ownersLevel, "setting lease_ttl, handover_timeout or owner_cooldown")
 	}
 	return plain, nil
 }

@@ -81,8 +81,8 @@ func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
 		return s.awaitLevel(ctx, placement.GoalsLevel, "isolate")
 	case len(in.Uses) > 0:
 		return s.awaitLevel(ctx, placement.GoalsLevel, "uses")
-	case in.Owned != nil && *in.Owned && s.awaitLevel(ctx, ownersLevel, "owned") != nil:
-		return api.NewProblem(api.Unsupported, "owned: every server must first be upgraded; the cluster is at feature level %d", s.cfg.State.View().FeatureLevel)
+	case in.Owned != nil && *in.Owned:
+		return s.awaitLevel(ctx, ownersLevel, "owned")
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 )
 
 // reasonOf returns the reason of a write from the body or the query.
@@ -82,8 +83,9 @@ func (s *Server) stampWrite(x *exchange, r fsm.Result) {
 
 // requireLevel returns an error if the cluster's feature level is too low.
 func (s *Server) requireLevel(level int, what string) error {
-	if now := s.cfg.State.View().FeatureLevel; now < level {
-		return api.NewProblem(api.Unsupported, "%s requires feature level %d, but the cluster is at %d: upgrade every server", what, level, now)
+	if v := s.cfg.State.View(); v.FeatureLevel < level {
+		return api.NewProblem(api.Unsupported, "%s requires feature level %d, but the cluster is at %d: %s",
+			what, level, v.FeatureLevel, levelcap.Advice(&v.View, level))
 	}
 	return nil
 }
@@ -97,6 +99,9 @@ func (s *Server) awaitLevel(ctx context.Context, level int, what string) error {
 	ctx, cancel := context.WithTimeout(ctx, levelWait)
 	defer cancel()
 	for v := s.cfg.State.View(); v.FeatureLevel < level && ctx.Err() == nil; v = s.cfg.State.View() {
+		if len(levelcap.Below(&v.View, level)) > 0 {
+			break
+		}
 		select {
 		case <-v.Next():
 		case <-ctx.Done():

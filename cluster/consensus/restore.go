@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -125,6 +126,9 @@ func (r *Runtime) checkSaved(file *os.File, saved io.Reader, opts RestoreOptions
 		return invalid("%v", err)
 	case view.ClusterID != r.View().ClusterID && !opts.Foreign:
 		return invalid("the snapshot belongs to another cluster, %s (id %s): to restore it anyway, allow foreign snapshots", view.ClusterName, view.ClusterID)
+	case view.FeatureLevel > r.View().FeatureLevel:
+		return invalid("the snapshot has feature level %d, but the cluster has %d; %s first",
+			view.FeatureLevel, r.View().FeatureLevel, levelcap.Advice(&r.View().View, view.FeatureLevel))
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -47,5 +48,11 @@ func commonLevel(level int, view *fsm.View, servers []raft.Server) int {
 		}
 		level = min(level, n.FeatureLevel)
 	}
+	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
+		if levelcap.Limits(n) { // also if it has been dead for so long that raft has dropped it
+			level = min(level, n.FeatureLevel)
+		}
+		return true
+	})
 	return level
 }

@@ -181,7 +181,7 @@ func (m *Member) logNotJoined(a attempts, err error) {
 	if refused, ok := errors.AsType[*rpc.RefusedError](err); ok {
 		about = err.Error()
 		if refused.Code == placement.Unsupported || refused.Code == rpc.CodeCopied { // permanent for this build or directory
-			m.expel(err)
+			m.expel(m.explainLimit(err, refused))
 		}
 	} else if time.Since(a.since) < FormingFor {
 		m.log.Debug("not admitted yet", "attempts", a.failures, "error", err)

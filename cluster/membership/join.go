@@ -67,6 +67,9 @@ func (m *Member) admitProcess(
 		return rpc.JoinAnswer{}, err
 	}
 	defer term.Unlock()
+	if err := refuseLevel(state.View(), &a); err != nil {
+		return rpc.JoinAnswer{}, err
+	}
 	if a.Addresses.Node == "" {
 		return rpc.JoinAnswer{}, &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("node %s has announced no node address", a.Node)}
 	}

@@ -29,6 +29,9 @@ type Config struct {
 	// Announce describes this node: id, role, zone, labels, version and so on. The Member
 	// fills in instance, process and addresses.
 	Announce fsm.Announce
+	// FeatureLevelMax is the limit that an operator has set, and that Announce has; 0 = none.
+	FeatureLevelMax int
+
 	HTTP     string // address of the node's API, "" = none
 	Service  string
 	Cluster  string   // name of the cluster

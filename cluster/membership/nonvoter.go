@@ -18,7 +18,8 @@ import (
 const warnVoteEvery = 30 * time.Second
 
 // errLevelTooLow is not a refusal: a new cluster reaches its level a moment after it has formed.
-var errLevelTooLow = fmt.Errorf("a node with --voter=false can only join a cluster at feature level %d: upgrade and start every server", placement.ConditionsLevel)
+var errLevelTooLow = fmt.Errorf("a node with --voter=false can only join a cluster at feature level %d: "+
+	"upgrade and start every server, without a lower --feature-level-max", placement.ConditionsLevel)
 
 // joinMethod returns the method with which this node asks to be admitted. A member that is restarted as
 // a non-voter is admitted at any level, because the level rises only while all members run.
@@ -71,7 +72,8 @@ func (m *Member) WarnOfVote(ctx context.Context) error {
 		switch {
 		case m.cfg.Consensus.Leader() == nil:
 		case m.cfg.Consensus.View().FeatureLevel < placement.ConditionsLevel:
-			text = "the cluster does not know --voter=false until every server is upgraded: this node refuses a new vote, but keeps one that it has"
+			text = "the cluster does not know --voter=false until every server is upgraded and has no lower " +
+				"--feature-level-max: this node refuses a new vote, but keeps one that it has"
 		case m.votes():
 			text = "this node keeps its vote despite --voter=false, because no standby can take it: add a node that may vote"
 		}

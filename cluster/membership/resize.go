@@ -2,6 +2,7 @@ package membership
 
 import (
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -13,7 +14,7 @@ type size struct {
 
 // Resize replaces the capacity and the capabilities of Config.Announce. Enrol announces them.
 func (m *Member) Resize(capacityBytes int64, capabilities placement.Capabilities) {
-	m.size.Store(&size{capacityBytes, capabilities})
+	m.size.Store(&size{capacityBytes, levelcap.Mark(capabilities, m.cfg.FeatureLevelMax)})
 	select {
 	case m.resized <- struct{}{}:
 	default: // Enrol has yet to see an earlier change

@@ -30,7 +30,7 @@ type agentFlags struct {
 	loadCapacity                           float64
 	zone, contentDir, replaceContentDir    string
 	capacity, reserve, history             int64
-	maxPulls                               int
+	maxPulls, levelMax                     int
 	role, runner, profile, gossipKey       string
 	gossipKeyFile, tlsCA, tlsCert, tlsKey  string
 	httpTLSCert, httpTLSKey, authFile      string
@@ -71,6 +71,9 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.Var((*bytesValue)(&v.reserve), "disk-reserve", "`BYTES` of the volume that content never uses (default: 1GiB or 5%, whichever is more; on the volume of --data-dir at least --history-size plus 512MiB)")
 	f.Var((*bytesValue)(&v.history), "history-size", "`BYTES` that the history of the cluster may use in the data directory (default: 1GiB)")
 	f.IntVar(&v.maxPulls, "max-pulls", 2, "`NUMBER` of copies that the node fetches at the same time")
+	f.IntVar(&v.levelMax, "feature-level-max", 0, "highest feature `LEVEL` that the cluster may reach, "+
+		"so that an upgrade can be taken back: 11 for release 0.2.0, 5 for 0.1.0. "+
+		"One node with it is enough (default: 0, no limit)")
 	f.StringVar(&v.role, "role", "server", "`ROLE` of the node; this release has only server")
 	f.StringVar(&v.runner, "runner", "filestore", "`KIND` of runner, which makes the copies: filestore stores content as files; external is your own program, which uses the API. The node is sick if that does not ask for assignments for 30 s")
 	f.StringVar(&v.profile, "profile", "auto", "`PROFILE`: the heartbeat timeout: local (300 ms), lan (1 s), wan (2.5 s), or auto, which measures disk, network and CPU. The slowest among the voters applies to all")
@@ -121,7 +124,7 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 		TLSCA: v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
 		GossipKeyFile: v.gossipKeyFile, AuthFile: v.authFile, Insecure: v.insecure,
 		ExternalRunner: v.runner == "external", MaxPulls: v.maxPulls, ContentDir: v.contentDir, ReplaceContentDir: v.replaceContentDir,
-		CapacityBytes: v.capacity, DiskReserve: v.reserve, HistoryBytes: v.history,
+		CapacityBytes: v.capacity, DiskReserve: v.reserve, HistoryBytes: v.history, FeatureLevelMax: v.levelMax,
 		Zone: v.zone, Rack: v.rack, LoadCapacity: v.loadCapacity, Profile: cluster.Profile(v.profile), Version: buildVersion(),
 	}
 	err := v.fill(&cfg)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 )
 
 // Exit codes.
@@ -41,7 +42,7 @@ func (p *program) exit(err error) int {
 	var wrong *usageError
 	var problem *api.Problem
 	switch {
-	case errors.As(err, &wrong):
+	case errors.As(err, &wrong), errors.Is(err, levelcap.ErrTooLow):
 		code = exitUsage
 	case errors.As(err, &problem) && refused(problem), errors.Is(err, cluster.ErrRemoved):
 		code = exitRefused

@@ -201,7 +201,8 @@ func restorePlan(name string, saved *fsm.View, now *api.ClusterStatus) string {
 		text += fmt.Sprintf("\nIt is of another cluster, %s with id %s: that needs --foreign.", plaintext.Line(saved.ClusterName), saved.ClusterID)
 	}
 	if saved.FeatureLevel > now.Cluster.FeatureLevel {
-		text += fmt.Sprintf("\nIt is of feature level %d, the cluster is at %d: upgrade every server first.", saved.FeatureLevel, now.Cluster.FeatureLevel)
+		text += fmt.Sprintf("\nIt is of feature level %d, the cluster is at %d: upgrade every server first,\n"+
+			"and remove a lower --feature-level-max.", saved.FeatureLevel, now.Cluster.FeatureLevel)
 	}
 	if pools := backup.PoolsOf(saved).Total; pools > 0 || now.Pools != nil {
 		present := cmp.Or(now.Pools, &api.PoolCounts{})

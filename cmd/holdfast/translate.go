@@ -44,7 +44,8 @@ func (t translator) translate(spec *api.Spec, old *placement.Spec) error {
 	}
 	// The server that gets them may be a newer one, which reads them again.
 	if field := changedList(cluster, typed, old); field != "" {
-		return fmt.Errorf("%s: a value that needs quotes, and that no node has, must wait until every server is upgraded", flagOf(field))
+		return fmt.Errorf("%s: a value that needs quotes, and that no node has, must wait "+
+			"until every server is upgraded and has no --feature-level-max", flagOf(field))
 	}
 	spec.Require, spec.Prefer, spec.Near = typed.Require, typed.Prefer, typed.Near
 	spec.AntiAffinity, spec.Colocate = typed.AntiAffinity, typed.Colocate

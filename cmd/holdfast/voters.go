@@ -38,7 +38,8 @@ func (s *session) afterDrain(ctx context.Context, n *api.Node) string {
 	}
 	if n.Voter {
 		if check, err := s.CanStop(ctx, n.ID); err != nil || !check.OK {
-			return "keep it running, as the quorum needs it; upgrade every server, then run: " + remove
+			return "keep it running, as the quorum needs it; upgrade every server, " +
+				"without --feature-level-max, then run: " + remove
 		}
 	}
 	return "stop its agent, then run: " + remove

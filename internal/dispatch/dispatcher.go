@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -153,8 +154,8 @@ func checkLevel(view *fsm.View) error {
 	if view.Lineage == "" || view.FeatureLevel >= placement.PoolsLevel {
 		return nil
 	}
-	return api.NewProblem(api.Unsupported, "pools need feature level %d, and the cluster is at level %d: upgrade all nodes",
-		placement.PoolsLevel, view.FeatureLevel)
+	return api.NewProblem(api.Unsupported, "pools need feature level %d, and the cluster is at level %d: %s",
+		placement.PoolsLevel, view.FeatureLevel, levelcap.Advice(&view.View, placement.PoolsLevel))
 }
 
 func stopping() error {

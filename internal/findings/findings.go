@@ -20,6 +20,8 @@ type Input struct {
 	New         int  // how many of the unavailable chains have never had a copy
 	AllComing   bool // every copy that the chains with the health "under" lack is being pulled by a node that is alive
 
+	LevelHeldBy []string // the nodes whose --feature-level-max keeps the level from rising
+
 	Suspects []Suspect
 	Pools    []Pool // all, sorted by name
 
@@ -56,6 +58,7 @@ func Of(in *Input) []api.Finding {
 	r.overCapacity()
 	r.exposure()
 	r.lease()
+	r.level()
 	r.leftovers()
 	order := []string{api.SeverityCritical, api.SeverityWarning, api.SeverityNotice}
 	slices.SortStableFunc(r.found, func(a, b api.Finding) int {

@@ -51,7 +51,7 @@ func House() Rules {
 			"api/server/internal/acked", "api/server/internal/whatif", "cmd/holdfast/internal/simulator",
 			"internal/condition", "internal/driver/steps",
 			"internal/findings", "internal/limits", "internal/plaintext", "internal/primaries",
-			"internal/simcluster",
+			"internal/levelcap", "internal/simcluster",
 			"internal/sessions/assign", "internal/sessions/ranked", "internal/sessions/steward", "internal/smooth",
 			"internal/specs", "internal/textfile", "internal/units",
 		},

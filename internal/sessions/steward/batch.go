@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -59,8 +60,8 @@ func (s *Steward) Record(b sessions.Batch) *Round {
 func missing(v *fsm.View, id placement.PoolID) sessions.Verdict {
 	switch p := v.Pool(id); {
 	case v.FeatureLevel < placement.PoolsLevel:
-		return refusal(placement.Unsupported, "pools need feature level %d, but the cluster has %d; upgrade all servers",
-			placement.PoolsLevel, v.FeatureLevel)
+		return refusal(placement.Unsupported, "pools need feature level %d, but the cluster has %d; %s",
+			placement.PoolsLevel, v.FeatureLevel, levelcap.Advice(&v.View, placement.PoolsLevel))
 	case p == nil || p.Deleted:
 		return refusal(placement.UnknownPool, "pool %s does not exist", id)
 	}

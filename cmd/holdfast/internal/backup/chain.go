@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -138,7 +139,9 @@ func (r *chainRestorer) checkCluster(v *fsm.View, old *placement.Chain, spec *pl
 	case e.SHA256 == "":
 		return nil
 	case r.out.Kept != "" && v.FeatureLevel < fsm.VersionsLevel:
-		return api.NewProblem(api.Unsupported, "at feature level %d the cluster cannot keep the content that would be replaced: upgrade every server first", v.FeatureLevel)
+		return api.NewProblem(api.Unsupported,
+			"at feature level %d the cluster cannot keep the content that would be replaced: %s first",
+			v.FeatureLevel, levelcap.Advice(&v.View, fsm.VersionsLevel))
 	case e.Size > v.Config.ContentSizeMax:
 		return api.NewProblem(api.TooLarge, "the content has %d bytes, content_size_max is %d: raise it with holdfast config set", e.Size, v.Config.ContentSizeMax)
 	case !placed && v.Freeze != nil:

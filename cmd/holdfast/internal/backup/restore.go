@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -181,7 +182,9 @@ func (r *restorer) checkCluster(v *fsm.View) error {
 		return api.NewProblem(api.Exists, "cluster %s is not empty: it has pool %q, which the restore would replace. "+
 			"Restore into a new cluster, or run holdfast pool delete first", v.ClusterName, first)
 	case r.saved.FeatureLevel > v.FeatureLevel:
-		return api.NewProblem(api.Unsupported, "the backup is of feature level %d, and the cluster is at %d: upgrade every server first", r.saved.FeatureLevel, v.FeatureLevel)
+		return api.NewProblem(api.Unsupported,
+			"the backup is of feature level %d, and the cluster is at %d: %s first",
+			r.saved.FeatureLevel, v.FeatureLevel, levelcap.Advice(&v.View, r.saved.FeatureLevel))
 	case r.manifest.info().Contents > 0 && !hasFileStores(v):
 		return api.NewProblem(api.Unsupported, "the backup has contents, but all nodes of this cluster have external runners and store none")
 	}

@@ -1,0 +1,18 @@
+package server
+
+import (
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// levelHeldBy returns the nodes whose --feature-level-max keeps the level from rising. A limit holds
+// nothing back while no known build has a higher level.
+func levelHeldBy(v *fsm.View) []string {
+	highest := fsm.Level
+	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
+		highest = max(highest, n.FeatureLevel)
+		return true
+	})
+	return levelcap.Below(&v.View, min(v.FeatureLevel+1, highest))
+}

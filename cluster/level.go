@@ -1,0 +1,74 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// ownersLevel is the feature level from which chains can have owners.
+const ownersLevel = 4
+
+// featureLevel returns the highest feature level that the node announces.
+func (c Config) featureLevel() int { return cmp.Or(c.FeatureLevelMax, fsm.Level) }
+
+// validateLevel checks FeatureLevelMax, and refuses the settings that cannot work below it.
+func (c Config) validateLevel() error {
+	level := c.featureLevel()
+	_, marked := c.Capabilities.Get(levelcap.Capability)
+	const needs = "feature-level-max: %d is too low for %s, which needs feature level %d"
+	switch {
+	case level < 1 || level > fsm.Level:
+		return fmt.Errorf("feature-level-max: %d is not within 1..%d, the levels of this build", level, fsm.Level)
+	case marked:
+		return fmt.Errorf("capability: %s is reserved: use --feature-level-max", levelcap.Capability)
+	case c.FeatureLevelMax != 0 && len(c.Capabilities) >= placement.CapabilitiesMax:
+		return fmt.Errorf("feature-level-max: it takes one of a node's %d capabilities: remove another one",
+			placement.CapabilitiesMax)
+	case c.Adapter != nil && level < placement.ReplicationLevel:
+		return fmt.Errorf(needs, level, "an adapter", placement.ReplicationLevel)
+	case c.NonVoter && level < placement.ConditionsLevel:
+		return fmt.Errorf(needs, level, "a node that never votes", placement.ConditionsLevel)
+	}
+	return nil
+}
+
+// checkStoredLevel refuses a limit that the data directory has passed, without waiting for a leader.
+func (n *Node) checkStoredLevel() error {
+	limit := n.cfg.FeatureLevelMax
+	if limit == 0 {
+		return nil
+	}
+	level, err := n.consensus.StoredLevel()
+	if err != nil {
+		return err
+	}
+	if level > limit {
+		return levelcap.TooLow(limit, level)
+	}
+	n.warnOfHeldSettings(limit)
+	return nil
+}
+
+// warnOfHeldSettings logs the settings that take effect only above the limit.
+func (n *Node) warnOfHeldSettings(limit int) {
+	for _, s := range []struct {
+		name  string
+		given bool
+		level int
+	}{
+		{"service", n.cfg.Own != nil, ownersLevel},
+		{"rack", n.cfg.Rack != "", placement.GoalsLevel},
+		{"resource", len(n.cfg.Resources) > 0, placement.GoalsLevel},
+		{"load-capacity", n.cfg.LoadCapacity != 0, placement.GoalsLevel},
+		{"service-check", n.cfg.ServiceCheck != "", placement.ConditionsLevel},
+	} {
+		if s.given && limit < s.level {
+			n.log.Warn("a setting has no effect while --feature-level-max holds the level",
+				"setting", s.name, "limit", limit, "needed", s.level)
+		}
+	}
+}

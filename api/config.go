@@ -11,18 +11,18 @@ import (
 // there, null means the default. The doc tags appear in the help of "holdfast config set", in the
 // OpenAPI document, and in docs/reference/configuration.md.
 type Config struct {
-	ScoreFloor         float64  `json:"score_floor" required:"false" doc:"score below which balance may move a copy"`
+	ScoreFloor         float64  `json:"score_floor" required:"false" doc:"score below which the rebalancer may move a copy"`
 	LazyFloor          float64  `json:"lazy_floor" required:"false" doc:"score_floor of chains with the policy lazy"`
-	HysteresisGap      float64  `json:"hysteresis_gap" required:"false" doc:"how much better a node must score before balance moves a copy to it"`
-	Cooldown           Duration `json:"cooldown" required:"false" doc:"how long balance leaves a chain alone after it has moved it"`
-	ConstraintCooldown Duration `json:"constraint_cooldown" required:"false" doc:"least time between two moves that mend a chain's conditions or spread"`
+	HysteresisGap      float64  `json:"hysteresis_gap" required:"false" doc:"by how much a node must score higher before a copy moves to it"`
+	Cooldown           Duration `json:"cooldown" required:"false" doc:"how long after a move the rebalancer may not move the chain again"`
+	ConstraintCooldown Duration `json:"constraint_cooldown" required:"false" doc:"least time between two moves that fix a chain's constraints or spread"`
 	TickInterval       Duration `json:"tick_interval" required:"false" doc:"how often the leader plans if nothing changes"`
 	RepairDelay        Duration `json:"repair_delay" required:"false" doc:"how long a copy may be unreachable before it is replaced"`
 	RepairPauseMax     Duration `json:"repair_pause_max" required:"false" doc:"how long repair pauses at most when many nodes vanish at once"`
 	SickAfter          Duration `json:"sick_after" required:"false" doc:"how long a node that still gossips may fail its probes before it is sick"`
 	SwapMode           string   `json:"swap_mode" required:"false" doc:"whether a move copies first (place-first) or deletes first (evict-first)"`
 	MovesMax           int      `json:"moves_max" required:"false" doc:"open moves in the cluster; a quarter is reserved for repairs"`
-	BalanceMovesMax    int      `json:"balance_moves_max" required:"false" doc:"open moves of balance, at most moves_max; 0 turns them off"`
+	BalanceMovesMax    int      `json:"balance_moves_max" required:"false" doc:"open moves of the rebalancer, at most moves_max; 0 turns them off"`
 	DrainMovesMax      int      `json:"drain_moves_max" required:"false" doc:"open moves of drains, at most moves_max"`
 	NodeMovesInMax     int      `json:"node_moves_in_max" required:"false" doc:"open moves to one node, without repairs"`
 	NodeMovesOutMax    int      `json:"node_moves_out_max" required:"false" doc:"open moves away from one node"`
@@ -35,7 +35,7 @@ type Config struct {
 	RequestTTL         Duration `json:"request_ttl" required:"false" doc:"how long the answer to an idempotency key is remembered"`
 	TombstoneTTL       Duration `json:"tombstone_ttl" required:"false" doc:"how long the id of a deleted chain is remembered"`
 	ForcedTTL          Duration `json:"forced_ttl" required:"false" doc:"how long an operator's move may wait before it is dropped"`
-	MaxVoters          int      `json:"max_voters" required:"false" doc:"most servers that vote; an odd number"`
+	MaxVoters          int      `json:"max_voters" required:"false" doc:"most nodes that vote; an odd number"`
 	DeadServerTimeout  Duration `json:"dead_server_timeout" required:"false" doc:"after how long a dead voter without a replacement is removed"`
 	WriteCopies        int      `json:"write_copies" required:"false" doc:"disks that store an upload before it is confirmed; 0 is a majority"`
 	ContentSizeMax     int64    `json:"content_size_max" required:"false" doc:"largest content of a chain, in bytes"`
@@ -43,14 +43,16 @@ type Config struct {
 	MoveHorizon        Duration `json:"move_horizon" required:"false" doc:"time in which a move must repay its cost, with move_bandwidth"`
 	LeaseTTL           Duration `json:"lease_ttl" required:"false" doc:"how long an owner may act after it last renewed its lease"`
 	HandoverTimeout    Duration `json:"handover_timeout" required:"false" doc:"how long an owner may take to give a chain back"`
-	OwnerCooldown      Duration `json:"owner_cooldown" required:"false" doc:"how long balance leaves a new owner alone"`
+	OwnerCooldown      Duration `json:"owner_cooldown" required:"false" doc:"how long after a hand-over the rebalancer may not change the owner"`
 	DeleteGrace        Duration `json:"delete_grace" required:"false" doc:"how long a deletion can be undone; 0s makes it final"`
 
-	BalanceResources Names   `json:"balance_resources,omitempty" required:"false" doc:"what balance levels: load, bytes, copies, named resources, * for all named"`
+	BalanceResources Names   `json:"balance_resources,omitempty" required:"false" doc:"what is balanced: load, bytes, copies, named resources, * for all named"`
 	DiskFull         float64 `json:"disk_full,omitempty" required:"false" doc:"share of a node's capacity from which copies leave it"`
 
 	// StateQuota stays as it is if a PUT leaves it out.
 	StateQuota Quota `json:"state_quota,omitempty" required:"false" doc:"memory that the state may take: a size, auto, warn (auto without refusals) or off"`
+	// ReturnBanCooldowns is a whole number. It stays as it is if a PUT leaves it out.
+	ReturnBanCooldowns json.Number `json:"return_ban_cooldowns,omitempty" required:"false" doc:"cooldowns before the rebalancer may move a copy back; 0 turns the ban off"`
 }
 
 // Names is a list of names joined by commas, such as "load,bytes". In JSON it is a list of strings.

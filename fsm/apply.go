@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -174,6 +175,7 @@ func (t *tx) putConfig(b *PutConfig) Result {
 		return refuse(placement.Invalid, "%v", err)
 	}
 	c.StateQuota = nextQuota(t.config.StateQuota, c.StateQuota)
+	c.ReturnBanCooldowns = cmp.Or(c.ReturnBanCooldowns, t.config.ReturnBanCooldowns)
 	if c = c.AtLevel(t.level); c != t.config {
 		t.config = c
 		t.timers = max(t.timers, t.now.Add(max(c.Cooldown, c.ConstraintCooldown))) // a timer may be longer now

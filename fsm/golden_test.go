@@ -43,6 +43,7 @@ func samples() []Body {
 	config := placement.DefaultConfig()
 	config.WriteCopies, config.MoveBandwidth = 2, 1<<20
 	config.BalanceResources, config.DiskFull, config.StateQuota = "load,cpu", 0.9, 1<<30
+	config.ReturnBanCooldowns = 3
 	return []Body{
 		&Genesis{"cluster", "name", "lineage"}, announce,
 		&Observe{"n1", 7, placement.NodeSuspect}, &MarkCopiesLost{"n1", 7}, &Leave{"n1", "i1", 7}, &RemoveNode{"n1", true},
@@ -255,13 +256,18 @@ func TestGoldenLevel7Ops(t *testing.T) {
 }
 
 // The same for the field that level 9 has added.
-func TestGoldenLevel8Ops(t *testing.T) {
+func TestGoldenLevel8Ops(t *testing.T) { goldenConfigOps(t, 8) }
+
+// The same for the field that level 12 has added.
+func TestGoldenLevel11Ops(t *testing.T) { goldenConfigOps(t, 11) }
+
+func goldenConfigOps(t *testing.T, level int) {
 	for _, body := range samples() {
 		switch b := body.(type) {
 		case *PutConfig:
-			b.Config = configRecord(placement.Config(b.Config).AtLevel(8))
+			b.Config = configRecord(placement.Config(b.Config).AtLevel(level))
 		case *ApplyPlan:
-			b.SetConfig(placement.Config(*b.Config).AtLevel(8))
+			b.SetConfig(placement.Config(*b.Config).AtLevel(level))
 		default:
 			continue
 		}
@@ -269,7 +275,7 @@ func TestGoldenLevel8Ops(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		golden(t, "level8-"+kindName(body), data)
+		golden(t, fmt.Sprintf("level%d-%s", level, kindName(body)), data)
 	}
 }
 

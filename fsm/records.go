@@ -181,6 +181,8 @@ type configRecord struct {
 	BalanceResources   string             `cbor:"35,keyasint,omitempty"` // level 7
 	DiskFull           float64            `cbor:"36,keyasint,omitempty"` // level 7
 	StateQuota         placement.Quota    `cbor:"37,keyasint,omitempty"` // level 9
+
+	ReturnBanCooldowns placement.BanLength `cbor:"38,keyasint,omitempty"` // level 12
 }
 
 type reportRecord struct {

@@ -100,6 +100,9 @@ type Config struct {
 	// StateQuota limits the memory of the state: past it, new chains and larger specs are refused. A new
 	// cluster has QuotaAuto, an upgraded one only warns.
 	StateQuota Quota
+	// ReturnBanCooldowns is for how many cooldowns the rebalancer may not move a copy back to a node
+	// that it has left. Default 10; [NoReturnBan] turns the ban off.
+	ReturnBanCooldowns BanLength
 }
 
 // DefaultConfig returns the configuration of a new cluster.
@@ -140,6 +143,9 @@ func (c Config) WithoutOwnership() Config {
 // AtLevel returns c as a cluster of that feature level stores it: without the settings that it does
 // not know yet.
 func (c Config) AtLevel(level int) Config {
+	if level < ReturnBanLevel || c.ReturnBanCooldowns == ReturnCooldowns {
+		c.ReturnBanCooldowns = 0
+	}
 	if level < QuotaLevel {
 		c.StateQuota = QuotaUnset
 	}
@@ -202,7 +208,7 @@ func (c Config) Validate() error {
 	if err := c.validateGoals(); err != nil {
 		return err
 	}
-	return cmp.Or(c.validateCounts(), c.StateQuota.validate())
+	return cmp.Or(c.validateCounts(), c.StateQuota.validate(), c.ReturnBanCooldowns.validate())
 }
 
 func (c Config) validateCounts() error {

@@ -76,6 +76,13 @@ func TestConfigValidate(t *testing.T) {
 			[]change{func(c *Config) { c.StateQuota = QuotaWarn }, func(c *Config) { c.StateQuota = QuotaMin }},
 			[]change{func(c *Config) { c.StateQuota = QuotaWarn - 1 }, func(c *Config) { c.StateQuota = QuotaMin - 1 }},
 		},
+		"return_ban_cooldowns": {
+			[]change{
+				func(c *Config) { c.ReturnBanCooldowns = NoReturnBan },
+				func(c *Config) { c.ReturnBanCooldowns = 100 },
+			},
+			[]change{func(c *Config) { c.ReturnBanCooldowns = -2 }, func(c *Config) { c.ReturnBanCooldowns = 101 }},
+		},
 		"disk_full": {
 			[]change{func(c *Config) { c.DiskFull = 0.1 }, func(c *Config) { c.DiskFull = 1 }},
 			[]change{func(c *Config) { c.DiskFull = 0.09 }, func(c *Config) { c.DiskFull = 95 }, func(c *Config) { c.DiskFull = math.NaN() }},

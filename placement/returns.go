@@ -1,13 +1,15 @@
 package placement
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"time"
 )
 
 // After balance has moved a copy off a node, it may not return the copy for ReturnCooldowns
-// cooldowns: a load that comes and goes would drive it away again. The ban doubles each
-// time that happens, up to ReturnDoublings times. Otherwise two chains would move forever
+// cooldowns by default: a load that comes and goes would drive it away again. The ban doubles
+// each time that happens, up to ReturnDoublings times. Otherwise two chains would move forever
 // if one wants to be with the other, and the other apart. A cooldown below ReturnUnit
 // counts as ReturnUnit.
 const (
@@ -15,6 +17,48 @@ const (
 	ReturnDoublings = 8
 	ReturnUnit      = time.Second
 )
+
+// ReturnBanLevel is the feature level from which Config.ReturnBanCooldowns can be set.
+const ReturnBanLevel = 12
+
+// BanLength is the length of a first return ban, in cooldowns: 1..100, or [NoReturnBan]. Zero means
+// [ReturnCooldowns] in the state, and "as before" in a change of the configuration.
+type BanLength int
+
+// NoReturnBan lets a copy return as soon as its cooldown has ended.
+const NoReturnBan BanLength = -1
+
+const banLengthMax = 100
+
+// ParseBanLength reads a number of cooldowns as users write it: 0 turns the ban off.
+func ParseBanLength(text string) (BanLength, error) {
+	n, err := strconv.Atoi(text)
+	switch {
+	case err != nil || n < 0 || n > banLengthMax:
+		return 0, fmt.Errorf("return_ban_cooldowns: %.20s is not a whole number within 0..%d", text, banLengthMax)
+	case n == 0:
+		return NoReturnBan, nil
+	}
+	return BanLength(n), nil
+}
+
+// Cooldowns returns the number of cooldowns, or 0 if the ban is off.
+func (b BanLength) Cooldowns() int {
+	if b == 0 {
+		return ReturnCooldowns
+	}
+	return max(0, int(b))
+}
+
+// String returns what [ParseBanLength] reads.
+func (b BanLength) String() string { return strconv.Itoa(b.Cooldowns()) }
+
+func (b BanLength) validate() error {
+	if b < NoReturnBan || b > banLengthMax {
+		return fmt.Errorf("return_ban_cooldowns: %d is not within 0..%d", int(b), banLengthMax)
+	}
+	return nil
+}
 
 // ReturnBan records that balance moved a copy off Node to the node Copy. The ban restarts
 // when the victim begins to drop, like the cooldown (docs/internals/rules.md#s9). If Node and Copy
@@ -61,9 +105,11 @@ func (v *View) BanReturn(c *Chain, from, to NodeID) {
 			list[i].At, list[i].Again = max(list[i].At, d.At), max(list[i].Again, d.Again)
 		}
 	}
+	remembered := max(v.Config.ReturnBanCooldowns.Cooldowns(), ReturnCooldowns)
 	left := ReturnBan{from, to, v.Now, 0}
 	for _, d := range c.ReturnBans {
-		if gone := d.Copy != to && c.Holder(d.Copy) == nil; gone || v.Now >= d.At.Add(4*v.banDuration(c, d)) {
+		gone := d.Copy != to && c.Holder(d.Copy) == nil
+		if gone || v.Now >= d.At.Add(4*v.banDuration(c, d, remembered)) {
 			continue
 		}
 		add(d)
@@ -81,12 +127,15 @@ func (v *View) BanReturn(c *Chain, from, to NodeID) {
 	c.ReturnBans = list
 }
 
-func (v *View) returnable(c *Chain, d ReturnBan) Time { return d.At.Add(v.banDuration(c, d)) }
+func (v *View) returnable(c *Chain, d ReturnBan) Time {
+	return d.At.Add(v.banDuration(c, d, v.Config.ReturnBanCooldowns.Cooldowns()))
+}
 
 // banDuration returns how long a ban lasts. Its record is kept four times as long, so that
-// a returned copy that leaves again is recognized.
-func (v *View) banDuration(c *Chain, d ReturnBan) time.Duration {
+// a returned copy that leaves again is recognized. A short ban does not shorten that: swaps
+// rely on the records to come to an end.
+func (v *View) banDuration(c *Chain, d ReturnBan, cooldowns int) time.Duration {
 	const longest = ReturnCooldowns * DurationMax // more would overflow
-	first := ReturnCooldowns * max(v.Config.CooldownFor(c.Spec), ReturnUnit)
+	first := time.Duration(cooldowns) * max(v.Config.CooldownFor(c.Spec), ReturnUnit)
 	return min(first, longest>>d.Again) << d.Again
 }

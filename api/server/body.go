@@ -111,6 +111,9 @@ func errorText(err error) string {
 }
 
 func kindName(t reflect.Type) string {
+	if t == reflect.TypeFor[json.Number]() {
+		return "a number"
+	}
 	switch t.Kind() {
 	case reflect.String:
 		return "a string"

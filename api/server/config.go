@@ -55,6 +55,9 @@ func showConfig(x *exchange, v *fsm.View) *api.Config {
 	if v.FeatureLevel >= placement.QuotaLevel { // an older leader would refuse the key in a PUT
 		out.StateQuota = api.Quota(v.Config.StateQuota.String())
 	}
+	if v.FeatureLevel >= placement.ReturnBanLevel {
+		out.ReturnBanCooldowns = json.Number(v.Config.ReturnBanCooldowns.String())
+	}
 	return out
 }
 
@@ -156,6 +159,14 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 	} else if cfg.StateQuota, err = readQuota(out.StateQuota); err != nil {
 		return base, err
 	}
+	if string(keys["return_ban_cooldowns"]) == "null" {
+		cfg.ReturnBanCooldowns = placement.ReturnCooldowns
+	} else if out.ReturnBanCooldowns != "" {
+		cfg.ReturnBanCooldowns, err = placement.ParseBanLength(out.ReturnBanCooldowns.String())
+		if err != nil {
+			return base, api.InvalidField("return_ban_cooldowns", "%v", err)
+		}
+	}
 	if err := cfg.Validate(); err != nil {
 		field, _, _ := strings.Cut(err.Error(), ":")
 		return cfg, api.InvalidField(field, "%v", err)
@@ -189,7 +200,15 @@ func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (place
 			return cfg, err
 		}
 	}
+	if cfg.ReturnBanCooldowns.Cooldowns() != placement.ReturnCooldowns {
+		if err := s.awaitLevel(ctx, placement.ReturnBanLevel, "setting return_ban_cooldowns"); err != nil {
+			return cfg, err
+		}
+	}
 	level := s.cfg.State.View().FeatureLevel
+	if level < placement.ReturnBanLevel {
+		cfg.ReturnBanCooldowns = 0 // older builds do not know the field
+	}
 	if level < ownersLevel {
 		var err error
 		if cfg, err = s.withoutOwnership(cfg); err != nil {

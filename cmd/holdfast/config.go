@@ -126,7 +126,7 @@ func typedConfigValue(key, text string) (any, error) {
 			return units.FormatDurationExact(d), err
 		case isBytes(key):
 			return units.ParseRate(text)
-		case kind == reflect.Int, kind == reflect.Int64:
+		case kind == reflect.Int, kind == reflect.Int64, f.Type == reflect.TypeFor[json.Number]():
 			return units.ParseInt(text)
 		case kind == reflect.Float64:
 			return units.ParseFraction(text)

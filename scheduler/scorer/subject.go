@@ -269,7 +269,11 @@ func (s *subject) misleads(o *offer) bool {
 	n := &s.nodes[o.node]
 	heat := s.heatOf(s.takes, n)
 	own, _ := s.heat(&s.nodes[s.victim])
-	return heat > outsized && heat > own || slices.ContainsFunc(s.current.ReturnBans, func(b placement.ReturnBan) bool {
+	if heat > outsized && heat > own {
+		return true
+	}
+	bans := s.view.Config.ReturnBanCooldowns != placement.NoReturnBan
+	return bans && slices.ContainsFunc(s.current.ReturnBans, func(b placement.ReturnBan) bool {
 		return b.Copy == s.from && b.Node == n.ID && b.Again > 0 && n.OperatorChangedAt <= b.At
 	})
 }

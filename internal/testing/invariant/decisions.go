@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -134,7 +135,9 @@ func (s *step) moveOpened(d placement.Decision) error {
 	if last, ok := s.k.constraintMoves[d.Chain]; ok && d.Cause == placement.CauseConstraint && now.Sub(last) < s.before.Config.ConstraintCooldown {
 		return fmt.Errorf("cooled: chain %s is moved by constraint %v after the last time, the cooldown is %v", d.Chain, now.Sub(last), s.before.Config.ConstraintCooldown)
 	}
-	if at, ok := s.k.departures[d.Chain][d.From][d.To]; ok && d.Cause == placement.CauseBalance && now < at.Add(10*cooldown) && s.k.operatorChanged[d.To] <= at {
+	ban := time.Duration(s.before.Config.ReturnBanCooldowns.Cooldowns()) * cooldown
+	at, left := s.k.departures[d.Chain][d.From][d.To]
+	if left && d.Cause == placement.CauseBalance && now < at.Add(ban) && s.k.operatorChanged[d.To] <= at {
 		return fmt.Errorf("no-return: balance moves a copy of chain %s back to node %s %v after moving it off there, the cooldown is %v", d.Chain, d.To, now.Sub(at), cooldown)
 	}
 	s.stamp(d)

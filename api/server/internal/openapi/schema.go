@@ -77,6 +77,8 @@ func scalar(t reflect.Type) (schema object, null bool) {
 		return object{"type": "number", "format": "double", "description": "In seconds."}, false
 	case reflect.TypeFor[api.Duration](): // the format "duration" would mean ISO 8601
 		return object{"type": "string", "description": "A duration such as 1m30s."}, false
+	case reflect.TypeFor[json.Number]():
+		return object{"type": "number"}, false
 	case reflect.TypeFor[api.NullString]():
 		return object{"type": "string"}, true
 	case reflect.TypeFor[api.Names]():

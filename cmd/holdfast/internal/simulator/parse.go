@@ -371,6 +371,12 @@ func override(cfg placement.Config, keys map[string]any) (placement.Config, erro
 				return cfg, fmt.Errorf("%s: %v is not a list of names such as [load, bytes]", key, keys[key])
 			}
 			cfg.BalanceResources = names
+		} else if key == "return_ban_cooldowns" {
+			length, err := placement.ParseBanLength(fmt.Sprint(keys[key]))
+			if err != nil {
+				return cfg, err
+			}
+			cfg.ReturnBanCooldowns = length
 		} else if !simcluster.Set(f, keys[key]) {
 			return cfg, fmt.Errorf("%s: %v is not %s", key, keys[key], kindName(f.Type()))
 		}

@@ -258,6 +258,7 @@ func (a *Agent) assemble() (*running, error) {
 		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,
 		JoinStatus:    b.joinStatus,
 		OwnConditions: r.node.OwnConditions, Workers: r.workers, PoolLeader: r.node, Serves: a.serves, Standings: r.node.Standings,
+		ClusterTime: r.node.ClusterTime, Scorers: r.node.Scorers,
 		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
 	}

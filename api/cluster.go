@@ -29,6 +29,12 @@ type ClusterStatus struct {
 
 	// Join is left out once the answering node is in a cluster.
 	Join *JoinStatus `json:"join,omitempty"`
+	// Now is the present cluster time. While there is a leader, every node knows it within 2 s. An older
+	// server leaves it out.
+	Now ClusterTime `json:"now,omitempty"`
+	// Scorers has the name of each voter's scorer, as far as the answering node knows them.
+	Scorers map[string]string `json:"scorers,omitempty"`
+
 	// Pools is left out if there is none. Chains and Owned include the chains of pools, which have no
 	// copies and count as healthy.
 	Pools *PoolCounts `json:"pools,omitempty"`

@@ -70,6 +70,7 @@ type Node struct {
 	leaseDisk *datadir.Volume // for writes that confirm leases
 	external  externalRunner  // of an external runner
 	repeated  throttle
+	scorers   scorerNames
 
 	conditions  ownConditions
 	certificate certificateWatch

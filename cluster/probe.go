@@ -17,6 +17,7 @@ const checkTimeout = 900 * time.Millisecond
 // probe asks a node, possibly this one, whether it can work.
 func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, err error) {
 	request := rpc.ProbeRequest{Instance: node.Instance, Incarnation: node.Incarnation, Committed: n.consensus.Committed()}
+	request.Clock = n.leader.ReadClock()
 	if node.Instance == n.member.Instance() {
 		answer, err := n.answerProbe(ctx, n.member.Identity(), request)
 		if err != nil { // as another node would get it
@@ -24,7 +25,11 @@ func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, e
 		}
 		return answer.Index, nil
 	}
+	request.Scorers = new(n.Scorers())
 	answer, err := rpc.CallTargetOften[rpc.ProbeAnswer](ctx, n.caller, n.consensus.Target(node.Instance), rpc.MethodProbe, request)
+	if err == nil {
+		n.scorers.set(node.ID, answer.Scorer)
+	}
 	return answer.Index, err
 }
 
@@ -38,6 +43,10 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 		return rpc.ProbeAnswer{}, fmt.Errorf("this is instance %s, incarnation %d", n.member.Instance(), own)
 	}
 	n.consensus.LearnCommitted(asked.Committed)
+	n.leader.HearClock(asked.Clock)
+	if asked.Scorers != nil {
+		n.scorers.replace(*asked.Scorers)
+	}
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	if err := n.checkSelf(checking); err != nil {
@@ -47,7 +56,7 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 		}
 		return rpc.ProbeAnswer{}, err
 	}
-	return rpc.ProbeAnswer{Index: n.consensus.Raft().LastIndex()}, nil
+	return rpc.ProbeAnswer{Index: n.consensus.Raft().LastIndex(), Scorer: n.cfg.Registry.Name()}, nil
 }
 
 // explainCheck returns the error of this node's own check, for an operator. If a volume hangs, it names that.

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -44,6 +45,10 @@ func (n *Node) Incarnation() placement.Incarnation { return n.member.Incarnation
 
 // LeaderTime returns the present cluster time, or Never if this node does not lead.
 func (n *Node) LeaderTime() placement.Time { return n.leader.Now() }
+
+// ClusterTime returns the present cluster time as well as this node knows it: within 2 s while there
+// is a leader. It is never before the time of the view.
+func (n *Node) ClusterTime(view *fsm.View) placement.Time { return n.leader.ClusterTime(view) }
 
 // ServiceHealth returns whether the service of a node is not running, and how many of its calls of
 // Own ignore the end of their context. Only the leader knows this.

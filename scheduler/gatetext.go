@@ -297,7 +297,7 @@ func (p *pass) untilText(since, until placement.Time, setting string) gateText {
 	}
 	left := p.span(until)
 	return gateText{
-		text:  fmt.Sprintf("the chain was moved %s ago, and is left alone for another %s (%s)", brief(p.Now.Sub(since).Truncate(time.Second)), left, setting),
+		text:  fmt.Sprintf("the chain was moved %s ago, and is in cooldown for another %s (%s)", brief(p.Now.Sub(since).Truncate(time.Second)), left, setting),
 		value: left + " left", limit: "0s", change: left + " have passed",
 	}
 }

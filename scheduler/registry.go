@@ -1,6 +1,11 @@
 package scheduler
 
-import "sync/atomic"
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"sync/atomic"
+)
 
 // Registry holds the active scorer. It can be replaced at run time; each pass uses the one
 // that [Registry.Current] returned at its start. The zero value is empty and ready to use.
@@ -37,6 +42,23 @@ func (r *Registry) Current() PlacementScorer {
 		return in.scorer
 	}
 	return nil
+}
+
+// Name returns the name of the active scorer, cut to 100 characters: that of its method Name, if it has
+// one, or of its [Traits], or else of its type. It returns "none" if no scorer is installed.
+func (r *Registry) Name() string {
+	s := r.Current()
+	if s == nil {
+		return "none"
+	}
+	return fmt.Sprintf("%.100s", nameOf(s, s.Traits().Name))
+}
+
+func nameOf(scorer any, given string) string {
+	if named, ok := scorer.(interface{ Name() string }); ok {
+		given = cmp.Or(named.Name(), given)
+	}
+	return cmp.Or(given, strings.TrimPrefix(fmt.Sprintf("%T", scorer), "*"))
 }
 
 // Steady reports whether the scores of the active scorer change only with the input of a

@@ -24,6 +24,9 @@ type Traits struct {
 	// Volatile says that scores may change without a change of the pass's input. The leader
 	// then runs a pass every tick.
 	Volatile bool
+	// Name is optional, and identifies the scorer and its version, such as "latency-v2". Scorers are not
+	// replicated, so the cluster reports voters whose scorers have different names.
+	Name string
 }
 
 type refuseFunc = func(chain *placement.Chain, node *placement.Node) (reason string)
@@ -81,6 +84,8 @@ type Custom struct {
 	// Explain returns what the score was computed from, in a few words. They appear in
 	// explanations and in the reasons of moves.
 	Explain func(chain *placement.Chain, node *placement.Node) string
+	// Name identifies the scorer; see [Traits].
+	Name string
 }
 
 // Bind implements [PlacementScorer].
@@ -89,7 +94,7 @@ func (c *Custom) Bind(view *placement.View, _ placement.Facts, r *Reservations) 
 }
 
 // Traits implements [PlacementScorer].
-func (c *Custom) Traits() Traits { return Traits{Refuse: c.Refuse, Volatile: true} }
+func (c *Custom) Traits() Traits { return Traits{Refuse: c.Refuse, Volatile: true, Name: c.Name} }
 
 // customScores are the scores of a [Custom] for one pass.
 type customScores struct {

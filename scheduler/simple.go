@@ -20,6 +20,8 @@ type (
 // Scores are from 0 to 1. Finite scores outside are clamped; NaN and ±Inf count as no score.
 // The methods may be called concurrently. They should be fast, because the leader asks about
 // every copy on every tick.
+//
+// It may have a third method, Name() string; see [Traits]. Otherwise it is named after its type.
 type Simple interface {
 	// Score returns how good node is for chain, or false if it has no opinion. A copy
 	// without a score stays where it is.
@@ -42,6 +44,7 @@ func FromSimple(s Simple) PlacementScorer {
 		return nil
 	}
 	return &simpleScorer{simple: s, Custom: Custom{
+		Name:  nameOf(s, ""),
 		Score: func(c *placement.Chain, n *placement.Node) (float64, bool) { return s.Score(c.ID, n.ID) },
 	}}
 }

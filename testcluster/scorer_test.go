@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -135,5 +136,58 @@ func TestScorerNonsenseIsHarmless(t *testing.T) {
 				t.Errorf("with %v a new chain has %d copies, want 3", s, live)
 			}
 		}
+	})
+}
+
+// namedScorer is a Simple with a name.
+type namedScorer struct {
+	scoreTable
+	name string
+}
+
+func (n namedScorer) Name() string { return n.name }
+
+// Every node reports voters whose scorers differ, also after the one that differed has died.
+func TestDifferentScorersAreAFinding(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 3})
+		expect := func(words string) {
+			t.Helper()
+			c.Advance(3 * time.Second)
+			for _, i := range c.Nodes() {
+				if !c.Running(i) {
+					continue
+				}
+				status, err := c.Client(i).Status(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				cause := "no finding"
+				for _, f := range status.Findings {
+					if f.Kind == "scorers-differ" {
+						cause = f.Cause
+					}
+				}
+				if !strings.Contains(cause, words) {
+					t.Errorf("node %d has %s, want %s", i, cause, words)
+				}
+			}
+		}
+		expect("no finding")
+		c.Node(2).Registry().Install(scheduler.FromSimple(scoreTable{}))
+		expect(`n1 and n3 have "built-in"; n2 has "testcluster_test.scoreTable"`)
+		c.Node(2).Registry().Install(scorer.With(&scheduler.Custom{Name: "gpu"}))
+		c.Node(3).Registry().Install(nil)
+		expect(`n2 has "built-in with gpu"; n3 has "none"`)
+		installOnAll(c, scheduler.FromSimple(namedScorer{name: "v1"}))
+		expect("no finding")
+
+		leader := c.WaitLeader()
+		c.Node(leader).Registry().Install(scheduler.FromSimple(namedScorer{name: "v2"}))
+		expect(`has "v2"`)
+		c.Kill(leader)
+		c.WaitLeader()
+		expect(`has "v2"`)
 	})
 }

@@ -46,7 +46,7 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 	if err != nil {
 		return nil, err
 	}
-	return listChains(v, s.known(v), in, sel, limit, by, owned), nil
+	return listChains(s.present(v), s.known(v), in, sel, limit, by, owned), nil
 }
 
 // listChains returns a page of the chains that pass the filters. by and owned are the result of ownedOnly.

@@ -137,7 +137,7 @@ func (s *Server) getPastChain(ctx context.Context, in *chainAtRead) (*api.Chain,
 // showChain renders a chain with its ETag.
 func showChain(x *exchange, v *fsm.View, c *placement.Chain) *api.Chain {
 	x.w.Header().Set("ETag", chainResource(c.ID, c).etag())
-	out := renderChain(v, c)
+	out := renderChain(x.server.present(v), c)
 	if c.Spec.Acks != nil {
 		addStandings(&out, v, c, x.server.known(v))
 	}

@@ -98,6 +98,7 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, sel chainFilter, 
 		return out
 	}
 	seen, nodes, room := map[string]bool{}, map[string]bool{}, newPageRoom(limit)
+	present := s.present(v)
 	out.Reset = !v.ChangedSince(placement.Revision(since), func(c fsm.Change) bool {
 		if !sel.concerns(c) {
 			return true
@@ -117,7 +118,7 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, sel chainFilter, 
 		chain := v.Chain(placement.ChainID(c.ID))
 		room.take(chain, fields)
 		if sel.has(chain) { // another pool may have reused the id
-			addChain(out, v, chain, fields, acked.Known{}) // as every node would tell this revision
+			addChain(out, present, chain, fields, acked.Known{}) // as every node would tell this revision
 		} else {
 			out.Deleted = append(out.Deleted, c.ID)
 		}

@@ -89,6 +89,8 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 	out.Owned, out.Recovery, out.State = s.countOwned(v, out.Pools), recoveryOf(v), renderSize(v)
 	out.SpentBudgets, out.StuckMoves, out.Unplaceable = spentBudgets(v), s.stuckMoves(v), s.whyUnplaceable(v, out.Chains.Unplaceable)
 	out.Unplaced, out.Exposure = s.whyUnplaced(v), s.health.exposed(v)
+	out.Now = api.ClusterTime(s.now(v))
+	out.Scorers = s.scorers()
 	out.Replicas, out.OverCapacity = s.replicas(), overCapacity(v)
 	if l := status.Leader; l != nil {
 		out.Leader, out.Quorum = &api.Leader{Node: string(l.Node), HTTP: l.HTTP}, true
@@ -116,6 +118,17 @@ func (s *Server) leaderTime() api.ClusterTime {
 		return 0
 	}
 	return api.ClusterTime(s.cfg.LeaderTime())
+}
+
+func (s *Server) scorers() map[string]string {
+	if s.cfg.Scorers == nil {
+		return nil
+	}
+	names := map[string]string{}
+	for node, name := range s.cfg.Scorers() {
+		names[string(node)] = name
+	}
+	return names
 }
 
 func (s *Server) replicas() *api.Replicas {

@@ -203,7 +203,7 @@ func (t *eventText) change(v *fsm.View, c fsm.Change) {
 	switch c.Kind {
 	case fsm.ChangeChain:
 		if chain := v.Chain(placement.ChainID(c.ID)); chain != nil && chain.Spec.Pool == c.Pool {
-			t.write(api.EventChain, c.Revision, renderChain(v, chain))
+			t.write(api.EventChain, c.Revision, renderChain(t.s.present(v), chain))
 		} else {
 			t.write(api.EventChain, c.Revision, gone)
 		}

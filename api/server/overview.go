@@ -126,6 +126,8 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 		}
 	}
 	out.Time, out.Status.LeaderTime, out.Status.Replicas = time.Now().UTC(), s.leaderTime(), s.replicas()
+	out.Status.Now = api.ClusterTime(s.now(v))
+	out.Status.Scorers = s.scorers()
 	out.Status.Owned.Down, out.Status.Owned.Stuck, out.Status.Owned.WorkerRenewals = owned.Down, owned.Stuck, owned.WorkerRenewals
 	setReplication(&out.Status, s.replicationStatus(v, c.replication.Load()))
 	if r := out.Status.Replication; r != nil && len(r.Needed) > 0 {

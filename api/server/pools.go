@@ -262,11 +262,6 @@ func (s *Server) renewedAgo(session placement.Incarnation) *api.Seconds {
 	return nil
 }
 
-// now returns the cluster time: the present one on the leader, elsewhere that of the last entry.
-func (s *Server) now(v *fsm.View) placement.Time {
-	return max(v.Now, placement.Time(s.leaderTime()))
-}
-
 // renderPool takes no time in proportion to the pool's workers or chains.
 func (s *Server) renderPool(v *fsm.View, p *placement.Pool) api.Pool {
 	members := v.MembersOf(p.ID)

@@ -89,6 +89,21 @@ func (s *Server) await(ctx context.Context, x *exchange, v *fsm.View, since uint
 	return v
 }
 
+// now returns the present cluster time. That of a view is the time of its last entry.
+func (s *Server) now(v *fsm.View) placement.Time {
+	if s.cfg.ClusterTime != nil {
+		return s.cfg.ClusterTime(v)
+	}
+	return max(v.Now, placement.Time(s.leaderTime()))
+}
+
+// present returns a copy of v at the present cluster time, from which countdowns are rendered.
+func (s *Server) present(v *fsm.View) *fsm.View {
+	present := *v
+	present.Now = s.now(v)
+	return &present
+}
+
 // stamp sets the headers that every read has.
 func (s *Server) stamp(x *exchange, v *fsm.View) {
 	status := s.cfg.Leadership.Status()

@@ -144,6 +144,10 @@ type Config struct {
 	Workers    Workers   // nil: this node serves no workers
 	// LeaderTime returns the present cluster time, or Never if this node does not lead. Optional.
 	LeaderTime func() placement.Time
+	// ClusterTime returns the present cluster time as well as this node knows it. Optional.
+	ClusterTime func(*fsm.View) placement.Time
+	// Scorers returns the name of each voter's scorer. Optional.
+	Scorers func() map[placement.NodeID]string
 	// Serves returns the token with which this node acts for a chain at this moment. It must not block.
 	// nil: it owns nothing.
 	Serves func(placement.ChainID) (token placement.Token, ok bool)

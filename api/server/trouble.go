@@ -40,7 +40,7 @@ func (s *Server) stuckMoves(v *fsm.View) []api.StuckMove {
 		}
 		for i := range c.Moves {
 			m := &c.Moves[i]
-			if since := lastProgress(v, c, m); v.Now.Sub(since) >= stuckAfter {
+			if since := lastProgress(v, c, m); s.now(v).Sub(since) >= stuckAfter {
 				stuck = append(stuck, api.StuckMove{Move: renderMove(id, m), Since: api.ClusterTime(since)})
 			}
 		}

@@ -52,7 +52,7 @@ func (s *Server) getDeleted(ctx context.Context, in *deletedRead) (*api.DeletedL
 	if err != nil {
 		return nil, err
 	}
-	out := &api.DeletedList{Chains: []api.DeletedChain{}, ClusterTime: max(api.ClusterTime(v.Now), s.leaderTime())}
+	out := &api.DeletedList{Chains: []api.DeletedChain{}, ClusterTime: api.ClusterTime(s.now(v))}
 	v.DeletedChains(placement.ChainID(firstAfter(in.Prefix, in.After)), func(id placement.ChainID, kept fsm.Version) bool {
 		switch {
 		case !strings.HasPrefix(string(id), in.Prefix):
@@ -83,7 +83,7 @@ func (s *Server) getVersions(ctx context.Context, in *versionsRead) (*api.Versio
 	awaited, lost := v.Search(id)
 	out := &api.VersionList{
 		Chain: in.ID, Exists: c != nil, Lost: lost, Awaited: texts(awaited), Versions: []api.Version{},
-		ClusterTime: max(api.ClusterTime(v.Now), s.leaderTime()),
+		ClusterTime: api.ClusterTime(s.now(v)),
 	}
 	if c != nil && c.Content != nil {
 		out.Content = &api.Content{Version: uint64(c.Content.Version), SHA256: c.Content.SHA256, Size: c.Content.Size}

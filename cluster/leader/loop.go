@@ -29,10 +29,7 @@ const (
 	proposeRetry   = 100 * time.Millisecond
 	passGap        = 5 * time.Millisecond // minimum between two passes, because a busy log wakes the leader all the time
 	passGapMax     = 50 * time.Millisecond
-	idleShare      = 20              // idle passes use at most 1/idleShare of the time
-	tickEvery      = time.Second     // while a timer runs (docs/internals/rules.md#s13)
-	tickDoubles    = 8 * time.Second // time since the last change from which ticks become rarer: one each time it has doubled
-	slowTickEvery  = time.Minute     // while only tombstones wait
+	idleShare      = 20 // idle passes use at most 1/idleShare of the time
 )
 
 // Consensus is the part of the raft runtime that the loop uses besides the term.
@@ -81,6 +78,7 @@ type Loop struct {
 	cfg     Config
 	current atomic.Pointer[leadership] // nil while this node does not lead
 	cutOff  time.Time                  // when it last handed over because it could not probe the voters
+	heard   heardClock
 }
 
 // New returns a loop. It starts nothing.
@@ -91,6 +89,7 @@ type leadership struct {
 	*Config
 	term                *consensus.Term
 	clock               *clock
+	lineage             string // of the state to which the clock belongs
 	health              *health
 	linkReports         linkReports
 	leases              *lessor.Leases
@@ -109,6 +108,7 @@ type leadership struct {
 	ticked          placement.Time     // when cluster time was last committed
 	revision        placement.Revision // last seen revision of the state
 	changed         placement.Time     // when the revision last changed
+	cooldowns       cooldownWatch
 	ownerTimes      ownerTimes
 	ownersBalanced  placement.Time // when owners were last checked for balance
 	loadsCommitted  placement.Time // when loads were last committed, or the term began
@@ -124,7 +124,8 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		return
 	}
 	t := &leadership{
-		Config: &l.cfg, term: term, clock: newClock(l.cfg.Elapsed, l.cfg.Consensus.View().Now), health: newHealth(), loads: newLoads(),
+		Config: &l.cfg, term: term, health: newHealth(), loads: newLoads(),
+		clock:               newClock(l.cfg.Elapsed, l.resumeTime(l.cfg.Consensus.View())),
 		observationsChanged: make(chan struct{}, 1), planning: planning{planner: scheduler.NewPlanner()},
 		standingsChanged: make(chan struct{}, 1),
 	}
@@ -133,7 +134,9 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	if !t.commitFirstEntry(ctx) {
 		return
 	}
-	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected))
+	t.lineage = t.Consensus.View().Lineage
+	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
+		"scorer", t.Registry.Name())
 	var parts sync.WaitGroup
 	defer parts.Wait()
 	l.current.Store(t)
@@ -244,64 +247,6 @@ func (t *leadership) reconcile(ctx context.Context, view *fsm.View) (busy bool) 
 		t.propose(ctx, consensus.Fence{}, nil)
 	}
 	return busy
-}
-
-// tickDue reports whether cluster time must be committed now. A deadline, such as the end of
-// a freeze, takes effect through a log entry, so while there is one, a tick is committed
-// every second. Other timers only need to survive a change of leader
-// (docs/internals/rules.md#s13): a tick each time their age has doubled loses at most half of it.
-// If nothing waits for time, nothing is committed.
-func (t *leadership) tickDue(view *fsm.View, now placement.Time) bool {
-	if view.Revision != t.revision {
-		t.revision, t.changed = view.Revision, now
-	}
-	versionsKept, versionsDue := view.VersionsExpire(now)
-	switch age, doubled := now.Sub(t.ticked), t.ticked.Sub(t.changed); {
-	case hasDeadline(view) || versionsDue:
-		return age >= tickEvery
-	case timerRunning(view, now) && doubled < tickDoubles: // the leader may not live for longer
-		return age >= tickEvery
-	case timerRunning(view, now):
-		return age >= doubled
-	default:
-		return (versionsKept || view.TombstoneCount() > 0) && age >= max(slowTickEvery, doubled)
-	}
-}
-
-// hasDeadline reports whether something ends at a certain cluster time.
-func hasDeadline(view *fsm.View) bool {
-	if view.Freeze != nil && view.Freeze.Until != placement.Never || view.RepairPause != nil || len(view.Forced) > 0 {
-		return true
-	}
-	ends := false
-	if view.Pools != nil {
-		view.Pools.Ascend("", func(_ placement.PoolID, p *placement.Pool) bool {
-			ends = p.Brake.Engaged(view.Now)
-			return !ends
-		})
-	}
-	if ends {
-		return true
-	}
-	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		ends = n.DrainDeadline != placement.Never || n.Eligibility == placement.NodeQuarantined || n.Absent()
-		return !ends
-	})
-	return ends
-}
-
-// timerRunning reports whether a chain or a node waits for time to pass.
-func timerRunning(view *fsm.View, now placement.Time) bool {
-	if now < view.TimersUntil() {
-		return true
-	}
-	waits := false
-	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		u := view.Usage(id)
-		waits = n.State != placement.NodeAlive && n.State != placement.NodeLeft || u.Unconfirmed+u.Pulling > 0 || n.Slow()
-		return !waits
-	})
-	return waits
 }
 
 // propose commits operations of the loop. It only logs a failure, because the next pass

@@ -115,11 +115,12 @@ func boundReason(reason placement.Reason) string {
 // to compute what the leader would plan.
 func (l *Loop) Input(view *fsm.View) scheduler.Input {
 	in := scheduler.Input{
-		View: &view.View, Facts: l.cfg.Facts(), Now: view.Now, Config: view.Config, Scorer: l.cfg.Registry.Current(),
-		Down: func(n *placement.Node) bool { return l.LastRenewal(n).Down },
+		View: &view.View, Facts: l.cfg.Facts(), Now: l.ClusterTime(view), Config: view.Config,
+		Scorer: l.cfg.Registry.Current(),
+		Down:   func(n *placement.Node) bool { return l.LastRenewal(n).Down },
 	}
 	if t := l.current.Load(); t != nil {
-		in.Now = max(t.clock.read(), in.Now)
+		in.Now = max(t.clock.read(), view.Now)
 		in.Lag = new(primaries.Planner).Lag(t.primariesInput(view, in.Now), nil) // t.primaries belongs to the loop
 	}
 	return in

@@ -119,11 +119,24 @@ type ProbeRequest struct {
 	Incarnation placement.Incarnation `json:"incarnation"`
 	// Committed is the leader's commit index. It reaches a node also while entries do not.
 	Committed uint64 `json:"committed,omitempty"`
+	// Clock lets the node count down while the log is idle. An older leader leaves it out.
+	Clock ClockReading `json:"clock,omitzero"`
+	// Scorers has the names of the voters' scorers, as far as the leader knows them.
+	Scorers *map[placement.NodeID]string `json:"scorers,omitempty"` // a pointer keeps the type comparable
+}
+
+// ClockReading is the cluster time by the clock of one leader.
+type ClockReading struct {
+	Term    uint64         `json:"term"`
+	Lineage string         `json:"lineage"`
+	Now     placement.Time `json:"now"`
 }
 
 // ProbeAnswer is the answer of a process that can work.
 type ProbeAnswer struct {
 	Index uint64 `json:"index"` // last entry in its log
+	// Scorer is the name of its scorer. An older build leaves it out.
+	Scorer string `json:"scorer,omitempty"`
 }
 
 // EchoPadding is more than fits one packet, so that a link which loses large packets is noticed.

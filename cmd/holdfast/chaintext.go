@@ -126,6 +126,7 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 		s.writeOwner(ctx, w, c.Owner, c.Vacant)
 		writeReplication(w, c)
 		fmt.Fprintf(w, "last move\t%s\n", s.lastMove(ctx, c))
+		writeCooldown(w, c)
 		var now api.ClusterTime
 		if len(c.Moves) > 0 || c.Quarantine != nil || c.PinnedUntil != 0 {
 			now = s.now(ctx)
@@ -155,23 +156,33 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 	})
 }
 
-// lastMove says when balance last moved a copy of a chain, and when it may do so again.
+// lastMove says when a copy of a chain last moved, and why.
 func (s *session) lastMove(ctx context.Context, c *api.Chain) string {
 	if c.LastRebalance == 0 {
 		return "never"
 	}
-	text := ""
+	text := "not in the recent history"
 	if l, err := s.Decisions(ctx, client.DecisionFilter{Chain: c.ID, Limit: api.LimitDefault}, s.asBefore()...); err == nil {
 		for _, d := range l.Decisions {
 			if d.ClusterTime == c.LastRebalance && d.From != "" && d.To != "" {
-				text = fmt.Sprintf("%s, from %s to %s (%s); ", formatAgo(d.WallTime), d.From, d.To, d.Cause)
+				text = fmt.Sprintf("%s, from %s to %s (%s)", formatAgo(d.WallTime), d.From, d.To, d.Cause)
 			}
 		}
 	}
-	if c.CooldownRemaining > 0 {
-		return text + "balance leaves the chain alone for another " + formatSpan(time.Duration(c.CooldownRemaining))
+	return text
+}
+
+// writeCooldown says when the rebalancer may move a chain again, if it has ever moved.
+func writeCooldown(w io.Writer, c *api.Chain) {
+	if c.LastRebalance == 0 {
+		return
 	}
-	return text + "balance may move it again"
+	left := "ended"
+	if c.CooldownRemaining > 0 {
+		left = formatSpan(time.Duration(c.CooldownRemaining)) + " left"
+	}
+	stamp := time.Duration(c.LastRebalance).Seconds()
+	fmt.Fprintf(w, "cooldown\t%s (last_rebalance %.3f)\n", left, stamp)
 }
 
 // writeUnreachable says what is wrong with the nodes of a chain, and when unreachable copies are replaced.

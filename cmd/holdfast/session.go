@@ -149,7 +149,7 @@ func (s *session) now(ctx context.Context) api.ClusterTime {
 	if err != nil {
 		return 0
 	}
-	return max(status.ClusterTime, status.LeaderTime)
+	return max(status.Now, status.ClusterTime, status.LeaderTime)
 }
 
 // say is [session.print] with one line of text.

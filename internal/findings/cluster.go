@@ -160,7 +160,7 @@ func (r *report) stuckMoves() {
 	var causes []string
 	for i := range moves[:min(len(moves), reasonsMax)] {
 		m := &moves[i]
-		causes = append(causes, fmt.Sprintf("%s to %s has been %s for %s without any.", m.Chain, m.To, m.Phase, span(time.Duration(r.Status.ClusterTime-m.Since))))
+		causes = append(causes, fmt.Sprintf("%s to %s has been %s for %s without any.", m.Chain, m.To, m.Phase, span(time.Duration(r.now()-m.Since))))
 	}
 	f := r.add(api.SeverityWarning, "moves-stuck", plural(len(moves), "move makes", "moves make")+" no progress.", join(causes...),
 		fmt.Sprintf("See the log of %s. To call it off: holdfast chain cancel-move %s", moves[0].To, moves[0].Chain))

@@ -46,6 +46,7 @@ func Of(in *Input) []api.Finding {
 	r.nodes()
 	r.voters()
 	r.zoneQuorum()
+	r.scorers()
 	r.services()
 	r.members()
 	r.halts()
@@ -81,8 +82,12 @@ func (r *report) add(severity, kind, title, cause, advice string) *api.Finding {
 	return &r.found[len(r.found)-1]
 }
 
-// left returns the time until t. A follower knows only the time of the last entry, so there it is an
-// upper bound.
+// now returns the latest cluster time that is known. An older server tells only some of these.
+func (in *Input) now() api.ClusterTime {
+	return max(in.Status.Now, in.Status.ClusterTime, in.Status.LeaderTime, in.Now)
+}
+
+// left returns the time until t.
 func (in *Input) left(t api.ClusterTime) time.Duration {
-	return max(0, time.Duration(t-max(in.Status.ClusterTime, in.Status.LeaderTime, in.Now)))
+	return max(0, time.Duration(t-in.now()))
 }

@@ -29,6 +29,7 @@ export interface Status {
   revision: number;
   voters: string[];
   cluster_time: number;
+  now?: number;
   chains: {
     total: number; healthy: number; under: number; over: number;
     unavailable: number; unplaceable: number; quarantined: number;
@@ -98,7 +99,7 @@ export interface APIChain {
   id: string;
   revision: number;
   key?: string;
-  spec: { desired: number; owned: boolean; pool?: string; acks?: number };
+  spec: { desired: number; owned: boolean; pool?: string; acks?: number; cooldown: string | null };
   holders: { node: string; phase: string; marks: string[]; source: string | null }[];
   moves: { from: string | null; to: string; bytes_done: number; bytes_total: number }[];
   last_rebalance: number | null;

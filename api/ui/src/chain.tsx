@@ -5,7 +5,7 @@ import { Acts } from './acts';
 import { useAnswer } from './ask';
 import { Live } from './live';
 import { Folds, lifeOf, short } from './loom';
-import { Chain, Decision, Film, World, opens, terms } from './model';
+import { Chain, Decision, Film, World, cooldownEnd, opens, terms } from './model';
 import { ChainNeeds } from './needs';
 import { isPhone, pageWidth } from './overview';
 import { Rich, Says } from './parts';
@@ -51,7 +51,7 @@ function noWrites(c: APIChain): Head | null {
 function where(f: Film, w: World, c: Chain): Head {
   const on = [...c.copies.values()].filter((k) => !k.pulling).sort((a, b) => (a.node < b.node ? -1 : 1));
   const live = on.filter((k) => k.live).map((k) => k.node), lost = on.filter((k) => !k.live).map((k) => k.node);
-  const cool = c.moved ? c.moved + f.settings.cooldown - w.t : 0;
+  const cool = cooldownEnd(f, c) - w.t;
   const owner = !c.owned ? '' : c.owner ? ` ${c.owner} owns it.` : w.past ? '' : ` It has no owner: ${c.vacant}.`;
   if (c.state === 'gone') {
     return { tone: 'gone', title: `${c.id} cannot be read.`, more: `${lost.length === 1 ? 'Its only copy is' : 'Its copies are'} on ${list(lost)}, which ${lost.length === 1 ? 'does' : 'do'} not answer.` };
@@ -62,7 +62,7 @@ function where(f: Film, w: World, c: Chain): Head {
     return { tone: 'short', title: `${c.id} is on ${list(live)}.`, more: `It wants ${c.desired} copies. ${lost.length ? `The one on ${list(lost)} is out of reach.` : 'Another one is made.'}${owner}` };
   }
   const has = `It wants ${c.desired === 1 ? '1 copy, and has it' : `${c.desired} copies, and has them`}.`;
-  return { tone: c.owned && !c.owner && !w.past ? 'gone' : 'well', title: `${c.id} is on ${list(live)}.`, more: has + owner + (cool > 0 ? ` Balance leaves it alone for another ${span(cool)}.` : '') };
+  return { tone: c.owned && !c.owner && !w.past ? 'gone' : 'well', title: `${c.id} is on ${list(live)}.`, more: has + owner + (cool > 0 ? ` It is in cooldown for another ${span(cool)}.` : '') };
 }
 
 interface Held {
@@ -103,6 +103,7 @@ function Past({ f, w, c, log }: { f: Film; w: World; c: Chain; log: Decision[] }
   const row = 32, top = 46, nodes = f.members.filter((m) => held.some((k) => k.node === m.id)).map((m) => m.id);
   const y = (id: string) => top + row * (nodes.indexOf(id) + 0.5), cool = top + row * nodes.length + 26, px = s.x(w.t);
   const moved = log.findLast((d) => d.kind === 'complete' && d.cause === 'balance');
+  const ends = cooldownEnd(f, f.chains.find((x) => x.id === c.id) ?? c);
   const scrub = (e: PointerEvent) => visit(s.t(e.clientX - (e.currentTarget as Element).getBoundingClientRect().left));
   return (
     <svg class="past" width={width} height={cool + 30} role="img" aria-label={`Where ${c.id} was: ${held.map((k) => `${k.node} from ${clock(k.from)}${k.to < f.now ? ` to ${clock(k.to)}` : ''}`).join(', ')}`} onPointerDown={scrub} onPointerMove={(e: PointerEvent) => e.buttons && scrub(e)}>
@@ -126,11 +127,11 @@ function Past({ f, w, c, log }: { f: Film; w: World; c: Chain; log: Decision[] }
           {lifeOf(f, k.node, k.ready, k.to).map((l) => <rect class={l.up ? 'have' : 'miss'} x={s.x(l.from)} width={Math.max(2, s.x(l.to) - s.x(l.from))} y={y(k.node) - 8} height={16} rx={3} />)}
         </g>
       ))}
-      {moved && moved.t + f.settings.cooldown > f.now && (
+      {moved && ends > f.now && (
         <g class="cool">
           <text class="small" x={0} y={cool + 5}>{label > 70 ? 'cooldown' : 'cool'}</text>
           <rect x={s.x(moved.t)} width={s.x(f.now) - s.x(moved.t)} y={cool - 5} height={10} />
-          <text text-anchor="end" x={width - 12} y={cool + 22}>{kept(f, moved.t)}no balance until {clock(moved.t + f.settings.cooldown)}</text>
+          <text text-anchor="end" x={width - 12} y={cool + 22}>{kept(f, moved.t)}in cooldown until {clock(ends)}</text>
         </g>
       )}
       {w.past && <rect class="veil" x={px} y={top - 4} width={width - px} height={row * nodes.length + 46} />}

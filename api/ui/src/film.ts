@@ -57,6 +57,7 @@ export interface Chain {
   owner: string | null;
   vacant: string; // why it has no owner
   moved: number | null;
+  cooldown?: number; // its own, in place of the cluster's
   size: number;
 }
 
@@ -147,3 +148,8 @@ export const isUp = (state: string) => state === 'alive';
 
 /** opens reports whether a decision begins a copy. */
 export const opens = (d: Decision) => d.kind === 'assign' || d.kind === 'open-move';
+
+/** cooldownEnd returns when the cooldown of a chain ends, or 0 if it has never moved. */
+export function cooldownEnd(f: Film, c: Chain): number {
+  return c.moved ? c.moved + (c.cooldown ?? f.settings.cooldown) : 0;
+}

@@ -272,8 +272,8 @@ export class Live {
   /** Makes the film of what is known. */
   private build() {
     const o = this.overview!;
-    const clock = o.status.cluster_time, counts = o.status.chains;
-    const wall = (clusterTime: number) => this.now() - (clock - clusterTime) * 1000;
+    const clock = o.status.now ?? o.status.cluster_time, counts = o.status.chains;
+    const wall = (clusterTime: number) => Date.parse(o.time) - (clock - clusterTime) * 1000;
     const log = logOf(this.log, this.chains), now = this.now();
     const begin = this.whole ? 0 : Date.parse(this.log.at(-1)!.wall_time) + 1;
     log.push(...this.unheard(o, now));
@@ -340,7 +340,8 @@ export function chainOf(c: APIChain, wall: (clusterTime: number) => number): Cha
   }
   return {
     id: c.id, desired: c.spec.desired, copies, live: 0, state: 'well', owned: c.spec.owned, acks: c.spec.acks !== undefined,
-    owner: c.owner?.node ?? null, vacant: c.vacant?.why ?? '', moved: c.last_rebalance && c.cooldown_remaining ? wall(c.last_rebalance) : null,
+    owner: c.owner?.node ?? null, vacant: c.vacant?.why ?? '', moved: c.last_rebalance ? wall(c.last_rebalance) : null,
+    cooldown: c.spec.cooldown ? parseDuration(c.spec.cooldown) : undefined,
     size: c.content?.size ?? 0,
   };
 }

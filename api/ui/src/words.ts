@@ -1,7 +1,7 @@
 // What the page says, in whole sentences. The node judges the present: see internal/findings.
 import { Overview, Statement } from './api';
 import { Via } from './live';
-import { Chain, Film, World } from './model';
+import { Chain, Film, World, cooldownEnd } from './model';
 
 const numbers = new Intl.NumberFormat('en');
 
@@ -125,7 +125,7 @@ export function due(f: Film, w: World): Due | null {
   if (d && n && d.since + f.settings.repairDelay > w.t) {
     return { t: d.since + f.settings.repairDelay, lines: [plural(n, 'new copy', 'new copies'), `unless ${d.id} is back`] };
   }
-  const ends = w.chains.filter((c) => c.moved && c.moved + f.settings.cooldown > w.t).map((c) => c.moved! + f.settings.cooldown);
+  const ends = w.chains.map((c) => cooldownEnd(f, c)).filter((t) => t > w.t);
   return ends.length ? { t: Math.min(...ends), lines: ['a cooldown ends', ends.length > 1 ? `the first of ${ends.length}` : ''] } : null;
 }
 

@@ -139,7 +139,7 @@ func (p *Pool) whyStays(v *placement.View, o *placement.Owner, now placement.Tim
 		return whyPinned
 	case c.state == cooling:
 		left := c.until.Sub(now).Truncate(time.Second) + time.Second
-		return fmt.Sprintf("it was handed over lately, and balance leaves it alone for another %v", left)
+		return fmt.Sprintf("it was handed over lately, and is in cooldown for another %v", left)
 	}
 	if why := p.paused(v, now); why != "" {
 		return why

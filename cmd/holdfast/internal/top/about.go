@@ -55,7 +55,7 @@ func (w *world) where(id string) says {
 		s.more += " It has no owner: " + c.Vacant.Why + "."
 	}
 	if left := time.Duration(c.CooldownRemaining); left > 0 && !w.past {
-		s.more += " Balance leaves it alone for another " + length(left) + "."
+		s.more += " It is in cooldown for another " + length(left) + "."
 	}
 	return s
 }

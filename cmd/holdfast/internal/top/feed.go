@@ -111,6 +111,7 @@ func (f *Feed) read(ctx context.Context, addr string, ask Ask) (*State, error) {
 	s := &State{Asked: time.Now(), Overview: *o}
 	l := f.last
 	same := l != nil && l.Overview.Status.Index == o.Status.Index && l.Overview.Status.Cluster == o.Status.Cluster && o.Status.MovesOpen == 0
+	same = same && !l.countsDown(ask.Chain)
 	if same {
 		s.Chains, s.Some, s.Config, s.Decisions, s.Acts = l.Chains, l.Some, l.Config, l.Decisions, l.Acts
 	} else if err := s.fill(ctx, c, l); err != nil {
@@ -128,6 +129,11 @@ func (f *Feed) read(ctx context.Context, addr string, ask Ask) (*State, error) {
 		}
 	}
 	return s, nil
+}
+
+// countsDown reports whether a chain is in cooldown, so that it changes without the log.
+func (s *State) countsDown(id string) bool {
+	return slices.ContainsFunc(s.Chains, func(c api.Chain) bool { return c.ID == id && c.CooldownRemaining > 0 })
 }
 
 // fill reads all but the overview and the answer. Of the history, it reads only what the last state

@@ -35,7 +35,7 @@ func (w *world) input() (*findings.Input, *findings.Singles) {
 	if w.past {
 		s = api.ClusterStatus{Node: s.Node, Leader: s.Leader, Voters: s.Voters}
 	}
-	if len(w.Decisions) > 0 {
+	if s.Now == 0 && len(w.Decisions) > 0 {
 		d := &w.Decisions[0]
 		s.LeaderTime = d.ClusterTime + api.ClusterTime(w.now.Sub(d.WallTime))
 	}

@@ -1,0 +1,68 @@
+package leader
+
+import (
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// heardClock is the newest reading of a leader's clock that has reached this node. Every probe
+// carries one, so all nodes know the cluster time while the log is idle.
+type heardClock struct {
+	mu      sync.Mutex
+	reading rpc.ClockReading
+	at      time.Duration // Config.Elapsed when it arrived
+}
+
+func (h *heardClock) get() (reading rpc.ClockReading, at time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.reading, h.at
+}
+
+// ReadClock returns a reading for [Loop.HearClock]. It is zero if this node does not lead.
+func (l *Loop) ReadClock() rpc.ClockReading {
+	t := l.current.Load()
+	if t == nil {
+		return rpc.ClockReading{}
+	}
+	return rpc.ClockReading{Term: t.term.Number, Lineage: t.lineage, Now: t.clock.read()}
+}
+
+// HearClock records a reading of a leader's clock, unless a newer one is known.
+func (l *Loop) HearClock(r rpc.ClockReading) {
+	h := &l.heard
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	late := r.Term == h.reading.Term && r.Lineage == h.reading.Lineage && r.Now < h.reading.Now
+	if late || r.Term < h.reading.Term {
+		return
+	}
+	h.reading = r
+	h.at = l.cfg.Elapsed()
+}
+
+// ClusterTime returns the present cluster time as well as this node knows it. It is for display, not
+// for decisions. Without a leader it stands still, as all timers do.
+func (l *Loop) ClusterTime(view *fsm.View) placement.Time {
+	now := max(view.Now, l.Now())
+	r, at := l.heard.get()
+	if r.Term < view.Term || r.Lineage != view.Lineage {
+		return now
+	}
+	return max(now, r.Now.Add(min(l.cfg.Elapsed()-at, clockStepMax)))
+}
+
+// resumeTime returns the time at which a new leader's clock starts, given the whole log. A reading of
+// the leader that wrote the last entry is as good as a further entry. That of any other leader is
+// not: the clocks may have diverged, and a jump would shorten timers (docs/internals/rules.md#s13).
+func (l *Loop) resumeTime(view *fsm.View) placement.Time {
+	r, _ := l.heard.get()
+	if r.Term != view.Term || r.Lineage != view.Lineage {
+		return view.Now
+	}
+	return max(view.Now, r.Now)
+}

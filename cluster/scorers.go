@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"sync"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// scorerNames has the names of other nodes' scorers. The leader learns them from the answers to its
+// probes, and passes them on with the next ones. So its successor knows which scorer it had.
+type scorerNames struct {
+	mu    sync.Mutex
+	names map[placement.NodeID]string
+}
+
+func (s *scorerNames) get(node placement.NodeID) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.names[node]
+}
+
+func (s *scorerNames) set(node placement.NodeID, name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.names == nil {
+		s.names = map[placement.NodeID]string{}
+	}
+	s.names[node] = name
+}
+
+func (s *scorerNames) replace(names map[placement.NodeID]string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.names = names
+}
+
+// Scorers returns the name of each voter's scorer, as last heard. Voters that have not told theirs,
+// such as those with an older build, are left out.
+func (n *Node) Scorers() map[placement.NodeID]string {
+	names := map[placement.NodeID]string{}
+	for _, s := range n.consensus.Status().Servers {
+		name := n.scorers.get(s.Node)
+		if s.Node == n.cfg.Node {
+			name = n.cfg.Registry.Name()
+		}
+		if s.Voter && name != "" {
+			names[s.Node] = name
+		}
+	}
+	return names
+}

@@ -1,0 +1,197 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+)
+
+// codeBlocks returns the code blocks below a heading of a page, up to the next section.
+func codeBlocks(t *testing.T, page, heading string) (blocks []string) {
+	text, err := os.ReadFile(filepath.Join("..", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, m := range regexp.MustCompile("(?s)```\\w*\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, m[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no code below %q", page, heading)
+	}
+	return blocks
+}
+
+// shownPattern matches output that a page shows. Times and the leader may differ, and … is anything.
+func shownPattern(shown string) *regexp.Regexp {
+	varying := regexp.MustCompile(`\w+ ago|\w+ left|last_rebalance [\d.]+|n\d at \S+`)
+	pattern := regexp.QuoteMeta(varying.ReplaceAllString(shown, "§"))
+	pattern = strings.NewReplacer("§", `.+`, "…\n", `(?s:.*)`).Replace(pattern)
+	return regexp.MustCompile("^" + regexp.MustCompile(` +`).ReplaceAllString(pattern, " +") + "$")
+}
+
+// tour types commands into shells that reach the cluster of `holdfast dev`, on ports of the test.
+type tour struct{ *machines }
+
+func (r tour) shell(line string) *exec.Cmd {
+	for i := range 8 {
+		line = strings.ReplaceAll(line, fmt.Sprintf(":%d ", 7400+i), fmt.Sprintf(":%d ", r.base+i))
+	}
+	cmd := exec.Command("sh", "-c", line)
+	cmd.Dir = r.dir
+	cmd.SysProcAttr = diesWithTest()
+	cmd.Env = append(os.Environ(), "TMPDIR="+r.dir, "PATH="+filepath.Dir(r.bin)+":"+os.Getenv("PATH"),
+		"HOLDFAST_ADDR="+r.http(1)+","+r.http(2)+","+r.http(3))
+	return cmd
+}
+
+// background runs a command until the test ends.
+func (r tour) background(line string) {
+	cmd := r.shell("exec " + line)
+	if err := cmd.Start(); err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() {
+		_ = cmd.Process.Signal(os.Interrupt)
+		_ = cmd.Wait()
+	})
+}
+
+// until repeats a command until its output matches, and returns the submatches.
+func (r tour) until(line string, want *regexp.Regexp) (match []string) {
+	r.eventually(time.Minute, line, func() error {
+		out, err := r.shell(line).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		match = want.FindStringSubmatch(string(out))
+		if match == nil {
+			return fmt.Errorf("it prints\n%s\nwant\n%s", out, want)
+		}
+		return nil
+	})
+	return match
+}
+
+// shownCooldown is what `chain show` printed at some time between asked and answered.
+type shownCooldown struct {
+	left            time.Duration
+	stamp           string
+	asked, answered time.Time
+}
+
+// The commands of the README's tour print what it shows. The next leader has the same last_rebalance and
+// goes on with the countdown, and nothing critical remains.
+func TestReadmeTour(t *testing.T) {
+	r := tour{&machines{t: t, bin: binary(t), base: ports(4), count: 4, dir: t.TempDir()}}
+	r.background("holdfast dev --base-port " + strconv.Itoa(r.base) + " >dev.out 2>&1")
+	r.until("cat dev.out", regexp.MustCompile(`Ctrl-C stops everything`))
+	c := r.clients(4)
+	status := func() (s *api.ClusterStatus) {
+		r.eventually(time.Minute, "n4 knows the leader", func() (err error) {
+			s, err = c.Status(t.Context())
+			if err == nil && s.Leader == nil {
+				err = fmt.Errorf("it has the findings %v", s.Findings)
+			}
+			return err
+		})
+		return s
+	}
+
+	var seen []shownCooldown
+	var killed time.Time
+	text := strings.ReplaceAll(strings.Join(codeBlocks(t, "README.md", "A tour"), ""), "\\\n", "")
+	for _, step := range regexp.MustCompile(`(?m)^\$ `).Split(text, -1)[1:] {
+		line, shown, _ := strings.Cut(step, "\n")
+		switch {
+		case strings.HasSuffix(line, "&"):
+			r.background(strings.TrimSuffix(line, "&"))
+		case strings.HasPrefix(line, "kill -9 "):
+			pid := r.until("cat dev.out", regexp.MustCompile(`(?m)^`+status().Leader.Node+` +(\d+)`))[1]
+			killed = time.Now()
+			r.until("kill -9 "+pid, shownPattern(shown))
+		case strings.Contains(shown, "last_rebalance"):
+			// The end of the move sets last_rebalance once more.
+			r.until(line+" -o json", regexp.MustCompile(`"moves":\[\],"last_rebalance":\d`))
+			asked := time.Now()
+			out := r.until(line, shownPattern(shown))[0]
+			m := regexp.MustCompile(`(\w+) left \(last_rebalance (\S+)\)`).FindStringSubmatch(out)
+			if m == nil {
+				t.Fatalf("no cooldown runs:\n%s", out)
+			}
+			left, err := time.ParseDuration(m[1])
+			if err != nil {
+				t.Fatal(err)
+			}
+			seen = append(seen, shownCooldown{left, m[2], asked, time.Now()})
+		default:
+			r.until(line, shownPattern(shown))
+		}
+	}
+
+	if len(seen) != 2 || killed.IsZero() || seen[0].stamp != seen[1].stamp {
+		t.Fatalf("the tour shows %+v, want the same last_rebalance before and after a kill", seen)
+	}
+	decisions, err := c.Decisions(t.Context(), client.DecisionFilter{Chain: "orders", Cause: "balance"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ends := decisions.Decisions[0].WallTime.Add(5 * time.Minute)
+	// Before the kill, it is right within 2 s. The kill adds at most 5 s and the time without a leader.
+	for i, most := range []time.Duration{ends.Sub(seen[0].asked) + 2*time.Second, ends.Sub(killed) + 5*time.Second} {
+		least := ends.Sub(seen[i].answered) - time.Second // it is rounded
+		if seen[i].left < least || seen[i].left > most {
+			t.Errorf("%v are left, want %v to %v", seen[i].left, least, most)
+		}
+	}
+	r.until("holdfast node list", regexp.MustCompile(`\bdead\b`))
+	for _, f := range status().Findings {
+		if f.Severity == api.SeverityCritical {
+			t.Errorf("the tour ends with %+v", f)
+		}
+	}
+}
+
+// The failover tests of the README and the manual pass in a module outside this one.
+func TestReadmeFailoverTest(t *testing.T) {
+	const module = "github.com/holdfast-cluster/holdfast"
+	root, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sums, err := os.ReadFile("../go.sum")
+	if err != nil {
+		t.Fatal(err)
+	}
+	imports := fmt.Sprintf("package failover\nimport (%q; %q; %q; %q)\n",
+		"testing", "testing/synctest", module+"/api", module+"/testcluster")
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"go.mod":           fmt.Sprintf("module failover\ngo 1.26\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, root),
+		"go.sum":           string(sums),
+		"readme_test.go":   imports + codeBlocks(t, "README.md", "Test a failover")[0],
+		"failover_test.go": codeBlocks(t, "docs/start/test-failover.md", "Test a failover")[0],
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// With this tag, it shares the build cache with the examples.
+	cmd := exec.Command("go", "test", "-C", dir, "-mod=mod", "-vet=off", "-tags", "hashicorpmetrics", "-v")
+	out, err := cmd.CombinedOutput()
+	if err != nil || strings.Count(string(out), "--- PASS") != 2 {
+		t.Fatalf("want two tests to pass: %v\n%s", err, out)
+	}
+}

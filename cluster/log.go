@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,11 +72,18 @@ func (l raftLogger) Warn(msg string, args ...any) {
 
 // Error implements hclog.Logger.
 func (l raftLogger) Error(msg string, args ...any) {
-	if l.repeats(msg, args) {
+	if slices.ContainsFunc(args, closedHere) || l.repeats(msg, args) {
 		l.Debug(msg, args...)
 		return
 	}
 	l.Logger.Error(msg, args...)
+}
+
+// closedHere reports whether a logged value is the error of a connection that this node has closed, as
+// it does when it stops or changes its heartbeat.
+func closedHere(value any) bool {
+	err, _ := value.(error)
+	return errors.Is(err, net.ErrClosed)
 }
 
 // repeats reports whether the same message about the same peer was logged within the last

@@ -39,6 +39,17 @@ func TestHealthyStartLogsNoWarning(t *testing.T) {
 	}
 }
 
+// A new standby closes its raft streams to change its heartbeat, which is no error.
+func TestHealthyJoinLogsNoError(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.startAll(4, 3)
+		advance(time.Minute)
+		for _, line := range w.lines("[ERROR]", "closed network connection") {
+			t.Errorf("it said: %s", line)
+		}
+	})
+}
+
 // A node that is not a member yet must know its own address. raft looks it up for each
 // answer and would log a warning.
 func TestOwnAddressIsKnown(t *testing.T) {

@@ -57,10 +57,11 @@ LEVELS   := a64941d92af28f9536fddf64ca23598de7edae0e b6b566128fe5c53b2d182c8b3e5
 	2b53c68d5aa8e9a6b93010e91d0be2e946c4eaa1 82eb9e15b6252b6f0294fb72f2348276a5f174b9 \
 	0a9424fa53d7ceb4f94b795db5253e004010da11 1173e33f5f9497b00dc53a7bf711f9a8b1ae33c9 \
 	1baf355ce93c416ff09cef863cf5c69480443f13 09d06523dc6060401d73af65cce3e1bef74c6fc4 \
-	8c00cbac05162f35bcded4a1c84c0e33d51ee1e2 a7c7e38b393dcc2db817cbff1212de84255f9d7a
+	8c00cbac05162f35bcded4a1c84c0e33d51ee1e2 a7c7e38b393dcc2db817cbff1212de84255f9d7a \
+	b1c0e2f8992d4d3757c22ab36cb50a0f14ebdc7a
 OLD_BINS := $(LEVELS:%=$(BINARY)-%)
-# The release. make compat checks that this tree keeps what it offered.
-RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11
+# The releases 0.1.0 and 0.2.0. make compat checks that this tree keeps what they offered.
+RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11 b1c0e2f8992d4d3757c22ab36cb50a0f14ebdc7a
 
 # Programs, tests and linters are compiled like a release, so that all share the build cache.
 export CGO_ENABLED := 0
@@ -159,6 +160,7 @@ prop: ## try each property CHECKS times (default 2000), with new seeds
 
 e2e: build builds ## test the built binary with real processes, sockets and kills; RUN=regexp
 	@$(call needs,pg_createcluster)
+	@$(call needs,redis-server)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_NEXT_BIN=$(CURDIR)/$(BINARY)-next \
 		HOLDFAST_OLD_BINS=$(subst $() ,:,$(abspath $(OLD_BINS))) \
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 30m -run '$(RUN)' ./e2e/...
@@ -288,8 +290,8 @@ golden: ## rewrite the golden files; read the diff before you commit it
 tidy: ## check the rules that no linter can: pure packages, links and names in the docs
 	$(GO) test -tags $(TAGS) -count=1 ./internal/tidy
 
-compat: ## check that no Go name, command, flag, route, JSON field or metric of the release changed
-	HOLDFAST_RELEASED=$(RELEASED) $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./compat
+compat: ## check that no Go name, command, flag, route, JSON field or metric of a release changed
+	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./compat
 
 lint: ## run the linters of .golangci.yml, and those for Python and TypeScript
 	tools/scripts/check.sh

@@ -3,6 +3,7 @@ package compat
 import (
 	"go/constant"
 	"go/types"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,12 +16,35 @@ import (
 
 const repository = "../.."
 
-// This tree must offer all that the release did. The other subtests check the check.
+// A release is what the test knows about a commit of HOLDFAST_RELEASED.
+type release struct {
+	name  string
+	edits []edit
+	// vague means that its OpenAPI document gives every success as 200.
+	vague bool
+}
+
+// This tree must offer all that each release did. The other subtests check the check.
 func TestCompatible(t *testing.T) {
-	dir := releasedSource(t)
+	releases := []release{{"0.1.0", editsOf010(), true}, {"0.2.0", editsOf020(), false}}
+	commits := strings.Fields(os.Getenv("HOLDFAST_RELEASED"))
+	if len(commits) != len(releases) {
+		t.Fatalf("HOLDFAST_RELEASED has %d commits, want %d: run `make compat`", len(commits), len(releases))
+	}
+	present := mustRead(t, repository)
+	for i, r := range releases {
+		t.Run(r.name, func(t *testing.T) { keeps(t, present, r, commits[i]) })
+	}
+}
+
+func keeps(t *testing.T, present *surface, r release, commit string) {
+	dir := releasedSource(t, commit)
 	released := mustRead(t, dir)
+	if r.vague {
+		maps.DeleteFunc(released.facts, func(name, _ string) bool { return strings.HasPrefix(name, successFact) })
+	}
 	t.Run("this tree keeps the release", func(t *testing.T) {
-		if list := breaks(released, mustRead(t, repository)); len(list) > 0 {
+		if list := breaks(released, present); len(list) > 0 {
 			t.Errorf("these changes break programs written for the release; add new names, and keep the old ones:\n%s", strings.Join(list, "\n"))
 		}
 	})
@@ -36,7 +60,7 @@ func TestCompatible(t *testing.T) {
 			}
 		}
 	})
-	t.Run("breaks are found", func(t *testing.T) { findsBreaks(t, released) })
+	t.Run("breaks are found", func(t *testing.T) { findsBreaks(t, commit, released, r.edits) })
 }
 
 // An edit replaces a text in a file of the release.
@@ -45,10 +69,9 @@ type edit struct {
 	report         string // the start of a line that must be reported; "" = it is compatible
 }
 
-// findsBreaks breaks a copy of the release once for each kind of promise. The check must report each
-// break, and none of the new names, which are all "harmless".
-func findsBreaks(t *testing.T, released *surface) {
-	edits := []edit{
+// editsOf010 breaks each kind of promise of 0.1.0.
+func editsOf010() []edit {
+	return []edit{
 		{"route/slots.go", ") Chains() ", ") names() ", "go route.SlotMap.Chains: removed"},
 		{"agent/agent.go", "Ready() <-chan", "Ready() chan", "go agent.(*Agent).Ready: changed"},
 		{"agent/agent.go", "// Kill makes", "func Harmless() {}\n\n// Kill makes", ""},
@@ -73,7 +96,31 @@ func findsBreaks(t *testing.T, released *surface) {
 		{"agent/metrics.go", `"cause", "verdict"`, `"cause", "result"`, "metric holdfast_decisions_total labels: changed"},
 		{"api/server/metrics.go", "prometheus.GaugeValue", "prometheus.CounterValue", "metric holdfast_open_moves: changed"},
 	}
-	dir := releasedSource(t)
+}
+
+// editsOf020 breaks only what 0.1.0 did not have.
+func editsOf020() []edit {
+	return []edit{
+		{"worker/worker.go", ") ReportLoad(", ") reportLoad(", "go worker.(*Worker).ReportLoad: removed"},
+		{"cmd/holdfast/agentflags.go", `"adapter", ""`, `"harmless", ""`, "flag holdfast agent --adapter: gone"},
+		{"api/sync.go", `json:"wait_ms"`, `json:"harmless"`, "json POST /v1/pools/{pool}/sync request .wait_ms: gone"},
+		{"api/adapter.go", `json:"promote"`, `json:"harmless"`, "json api.Step .promote: gone"},
+		{"api/server/poolstatus.go", "_pool_workers", "_harmless", "metric holdfast_pool_workers: gone"},
+		{"cmd/holdfast/pool.go", `"worker_list"`, `"harmless"`, "output of poolShowCommand .worker_list: gone"},
+		{"cmd/holdfast/internal/runner/runner.go", `"HOLDFAST_KEY"`, `"HARMLESS"`, "variable HOLDFAST_KEY: gone"},
+		{"cluster/internal/standings/wire.go", `= "standings"`, `= "harmless"`, `protocol call "standings": gone`},
+		{"internal/sessions/messages.go", `"ttl"`, `"harmless"`, "protocol internal/sessions.Answer .ttl: gone"},
+		{
+			"cmd/holdfast/internal/backup/manifest.go", `json:"checksum"`, `json:"harmless"`,
+			"protocol cmd/holdfast/internal/backup.manifest .checksum: gone",
+		},
+	}
+}
+
+// findsBreaks breaks a copy of the release once for each kind of promise. The check must report each
+// break, and none of the new names, which are all "harmless".
+func findsBreaks(t *testing.T, commit string, released *surface, edits []edit) {
+	dir := releasedSource(t, commit)
 	for _, e := range edits {
 		name := filepath.Join(dir, e.file)
 		text, err := os.ReadFile(name)
@@ -116,12 +163,9 @@ func TestOnlyTheLevelMayRise(t *testing.T) {
 }
 
 // releasedSource returns a new directory with the source of the release.
-func releasedSource(t *testing.T) string {
+func releasedSource(t *testing.T, commit string) string {
 	t.Helper()
-	commit, dir := os.Getenv("HOLDFAST_RELEASED"), t.TempDir()
-	if commit == "" {
-		t.Fatal("HOLDFAST_RELEASED is not set: run `make compat`")
-	}
+	dir := t.TempDir()
 	if err := extract(t.Context(), repository, commit, dir); err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,8 @@
-// Package compat is a test that this tree keeps what the release offered to programs: exported Go
-// names, commands, flags, routes, JSON fields and metrics. `make compat` runs it.
+// Package compat is a test that this tree keeps what each release offered to programs: exported Go
+// names, commands, flags, routes, JSON fields, metrics, environment variables and the messages between
+// nodes. `make compat` runs it.
 //
-// There is no golden file. The test takes the source of the release from the git history, reads
+// There is no golden file. The test takes the source of a release from the git history, reads
 // both trees in the same way, and reports what only the release has. Additions are always allowed.
 // It compares forms, not behavior.
 //

@@ -56,7 +56,7 @@ func lookup(all []*packages.Package, name string) types.Object {
 	return nil
 }
 
-// find returns the package in a directory, or nil. The release has the internal packages of the program
+// find returns the package in a directory, or nil. 0.1.0 has the internal packages of the program
 // in its root.
 func find(all []*packages.Package, dir string) *packages.Package {
 	for _, p := range all {

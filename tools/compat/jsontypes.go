@@ -13,7 +13,7 @@ import (
 )
 
 // addJSONTypes adds the JSON form of the exported types that have one, and of the scenarios of
-// `holdfast sim`. apidiff ignores struct tags, and the OpenAPI document of the release lacks the
+// `holdfast sim`. apidiff ignores struct tags, and the OpenAPI document of 0.1.0 lacks the
 // types of events and files.
 func (f facts) addJSONTypes(all []*packages.Package) {
 	for _, p := range public(all) {
@@ -114,11 +114,12 @@ func encodesItself(t *types.Named) bool {
 // the API. These types are private or have no name. So each one that the release encodes is compared
 // with the most similar one that the program passes to any function now.
 func outputBreaks(released, present []*packages.Package) []string {
+	encoders := []string{"(*encoding/json.Encoder).Encode", "(*" + module + "/cmd/holdfast.session).report"}
 	var candidates []types.Type
 	arguments(present, func(_ string, _ types.Object, t types.Type) { candidates = append(candidates, t) })
 	var list []string
 	arguments(released, func(caller string, callee types.Object, t types.Type) {
-		if f, ok := callee.(*types.Func); !ok || f.FullName() != "(*encoding/json.Encoder).Encode" {
+		if f, ok := callee.(*types.Func); !ok || !slices.Contains(encoders, f.FullName()) {
 			return
 		}
 		path, was := "output of "+caller+" ", facts{}

@@ -15,15 +15,16 @@ var (
 	labelValue = regexp.MustCompile(`(\w+)="([^"]*)"`)
 )
 
-// addMetrics adds the metrics of a node, once it has counted a decision.
-func (f facts) addMetrics(ctx context.Context, n *node) error {
+// addMetrics adds the metrics of a node, once it has the awaited series.
+func (f facts) addMetrics(ctx context.Context, n *node, awaited []string) error {
 	var text string
 	for range 300 { // if the metric is gone, the comparison reports it
 		body, err := n.send(ctx, http.MethodGet, "/metrics", "")
 		if err != nil {
 			return err
 		}
-		if text = string(body); strings.Contains(text, "holdfast_decisions_total{") {
+		text = string(body)
+		if !slices.ContainsFunc(awaited, func(series string) bool { return !strings.Contains(text, series) }) {
 			break
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -44,9 +45,10 @@ func (f facts) addMetrics(ctx context.Context, n *node) error {
 // by all their labels. Values are added where they do not depend on the run or the build: for
 // gauges, and for the buckets of histograms.
 func (f facts) addSeries(name, kind, line string) {
+	varies := name == "holdfast_build_info" || name == "holdfast_findings"
 	labels := map[string]bool{}
 	for _, m := range labelValue.FindAllStringSubmatch(line, -1) {
-		if m[1] == "le" || kind == "gauge" && name != "holdfast_build_info" {
+		if m[1] == "le" || (kind == "gauge" && !varies) {
 			f["metric "+name+"{"+m[0]+"}"] = ""
 		}
 		labels[m[1]] = true

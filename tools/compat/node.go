@@ -17,12 +17,18 @@ import (
 	"time"
 )
 
-// addNode adds the routes and metrics of a running node. It uses TLS and has placed a chain,
-// because some metrics appear only then.
+// addNode adds the routes and metrics of a running node. It uses TLS and has placed a chain. If the
+// build can, it also has a resource and a pool, because some metrics appear only then.
 func (f facts) addNode(ctx context.Context, bin, scratch string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	n, err := startNode(ctx, bin, scratch)
+	var flags []string
+	awaited := []string{"holdfast_decisions_total{"}
+	if _, ok := f["flag holdfast agent --resource"]; ok {
+		flags = []string{"--resource", "cpu=4"}
+		awaited = append(awaited, `holdfast_node_resource_capacity{resource="cpu"}`)
+	}
+	n, err := startNode(ctx, bin, scratch, flags)
 	if err != nil {
 		return err
 	}
@@ -30,10 +36,20 @@ func (f facts) addNode(ctx context.Context, bin, scratch string) error {
 	if _, err := n.send(ctx, http.MethodPut, "/v1/chains/a", `{"spec":{"desired":1}}`); err != nil {
 		return err
 	}
+	unplaceable := `{"spec":{"desired":2}}` // for a finding that lasts
+	if _, err := n.send(ctx, http.MethodPut, "/v1/chains/b", unplaceable); err != nil {
+		return err
+	}
 	if err := f.addRoutes(ctx, n); err != nil {
 		return err
 	}
-	return f.addMetrics(ctx, n)
+	if _, ok := f["command holdfast pool"]; ok {
+		if _, err := n.send(ctx, http.MethodPut, "/v1/pools/p", "{}"); err != nil {
+			return err
+		}
+		awaited = append(awaited, "holdfast_findings{")
+	}
+	return f.addMetrics(ctx, n, awaited)
 }
 
 // A node is an agent that is a cluster by itself.
@@ -44,7 +60,7 @@ type node struct {
 }
 
 // startNode starts a node on free ports, and waits until it is ready.
-func startNode(ctx context.Context, bin, scratch string) (*node, error) {
+func startNode(ctx context.Context, bin, scratch string, flags []string) (*node, error) {
 	in := func(name string) string { return filepath.Join(scratch, name) }
 	if _, err := output(exec.CommandContext(ctx, bin, "tls", "init", "--dir", scratch, "--nodes", "n1")); err != nil {
 		return nil, err
@@ -59,6 +75,7 @@ func startNode(ctx context.Context, bin, scratch string) (*node, error) {
 	n.process = exec.CommandContext(ctx, bin, "agent", "--node-id", "n1", "--data-dir", in("data"), "--bootstrap-expect", "1",
 		"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--profile", "local", "--log-format", "json", "--disk-reserve", "1MiB",
 		"--tls-ca", in("ca.pem"), "--tls-cert", in("n1.pem"), "--tls-key", in("n1-key.pem"), "--gossip-key-file", in("gossip.keys"))
+	n.process.Args = append(n.process.Args, flags...)
 	n.process.Env = []string{} // variables could set flags
 	log, err := n.process.StderrPipe()
 	if err != nil {

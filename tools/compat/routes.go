@@ -11,6 +11,9 @@ import (
 	"strings"
 )
 
+// successFact begins the facts about the status with which a route succeeds.
+const successFact = "success "
+
 // document and the types below are the parts of an OpenAPI document that clients depend on.
 type document struct {
 	Paths      map[string]map[string]operation
@@ -81,7 +84,7 @@ func (d *document) addOperation(f facts, route string, op operation) {
 		name := "parameter " + route + " " + p.In + " " + p.Name
 		d.addSchema(f, name, p.Schema, nil)
 		f[name] = "" // whatever its type is said to be, it is sent as a text
-		// The release requires Holdfast-Confirm too, but its document lists no headers.
+		// 0.1.0 requires Holdfast-Confirm too, but its document lists no headers.
 		if p.Required && p.Name != "Holdfast-Confirm" {
 			required = append(required, p.Name)
 		}
@@ -96,7 +99,8 @@ func (d *document) addOperation(f facts, route string, op operation) {
 			response = d.Components.Responses[path.Base(response.Ref)]
 		}
 		if strings.HasPrefix(status, "2") {
-			status = "200" // the document of the release knows no other success
+			f[successFact+route+" "+status] = ""
+			status = "200" // the document of 0.1.0 knows no other success
 		}
 		for _, c := range response.Content {
 			d.addSchema(f, "json "+route+" response "+status+" ", c.Schema, nil)
@@ -117,7 +121,7 @@ func (d *document) addSchema(f facts, name string, s *schema, within []string) {
 		d.addSchema(f, name, s.AnyOf[0], within)
 		return
 	}
-	// The document of the release is wrong about null, so addJSONTypes compares that.
+	// The document of 0.1.0 is wrong about null, so addJSONTypes compares that.
 	f[name] = fmt.Sprint(s.Type)
 	if types, ok := s.Type.([]any); ok {
 		f[name] = fmt.Sprint(slices.DeleteFunc(slices.Clone(types), func(t any) bool { return t == "null" })...)

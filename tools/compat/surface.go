@@ -49,6 +49,8 @@ func read(ctx context.Context, dir, scratch string) (*surface, error) {
 		return nil, err
 	}
 	s.facts.addJSONTypes(s.packages)
+	s.facts.addProtocols(s.packages)
+	s.facts.addVariables(s.packages)
 	if err := s.facts.addCommands(ctx, bin); err != nil {
 		return nil, err
 	}

@@ -49,6 +49,9 @@ type machines struct {
 	zones   []string       // of the nodes, in order; nil = none
 	network *network       // nil = the nodes share the loopback interface
 	places  []int          // see place; nil = in order
+
+	expect int              // how many nodes bootstrap the cluster; 0 = as many as can
+	own    map[int][]string // flags of single nodes
 }
 
 func binary(t *testing.T) string {
@@ -183,6 +186,9 @@ func (m *machines) command(i int) *exec.Cmd {
 	if m.count >= 5 {
 		expect = 5
 	}
+	if m.expect != 0 {
+		expect = m.expect
+	}
 	if i <= expect {
 		args = append(args, "--bootstrap-expect", strconv.Itoa(expect))
 	}
@@ -197,6 +203,7 @@ func (m *machines) command(i int) *exec.Cmd {
 	if m.bins[i] == "" {
 		args = append(args, m.newer...)
 	}
+	args = append(args, m.own[i]...)
 	args = append(args, m.tls.flags(i)...)
 	log, err := os.OpenFile(m.log(i), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

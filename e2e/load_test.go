@@ -165,7 +165,9 @@ func (l *load) equalStates() {
 func (l *load) end() {
 	t := l.m.t
 	t.Helper()
+	l.busy.Lock() // a call that is broken off could commit during the checks
 	l.stop()
+	l.busy.Unlock()
 	l.running.Wait()
 	chains := map[string]*api.Chain{}
 	for c, err := range l.m.any().AllChains(t.Context(), "") {

@@ -166,6 +166,9 @@ func (m *machines) served(files []file) {
 	m.t.Helper()
 	for _, f := range files {
 		for _, i := range m.alive() {
+			if slices.Contains(m.own[i], "--adapter") {
+				continue // such a node serves no content
+			}
 			m.eventually(time.Minute, f.id+" is served", func() error { return m.readable(i, f) })
 		}
 	}

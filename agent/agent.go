@@ -260,7 +260,8 @@ func (a *Agent) assemble() (*running, error) {
 		OwnConditions: r.node.OwnConditions, Workers: r.workers, PoolLeader: r.node, Serves: a.serves, Standings: r.node.Standings,
 		ClusterTime: r.node.ClusterTime, Scorers: r.node.Scorers,
 		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
-		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
+		CatchingUp: b.catchingUp,
+		OnError:    func(err error) { a.log.Error("internal error in a request", "error", err) },
 	}
 	if a.tokens != nil {
 		c.Authenticate = a.tokens.Authenticate

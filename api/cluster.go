@@ -40,6 +40,8 @@ type ClusterStatus struct {
 	Pools *PoolCounts `json:"pools,omitempty"`
 	// Replication is left out if no chain has acks, or no leader has told the answering node.
 	Replication *ReplicationStatus `json:"replication,omitempty"`
+	// CatchingUp lists the nodes whose log is behind the leader's. It is left out if there is none.
+	CatchingUp []CatchUp `json:"catching_up,omitempty"`
 
 	// Quorum reports whether the answering node knows a leader. Without one, the other fields
 	// have the last committed state, and Gossip says which nodes answer now.

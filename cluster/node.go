@@ -79,6 +79,7 @@ type Node struct {
 
 	ran      atomic.Bool
 	ready    readiness
+	catchUps atomic.Pointer[toldCatchUps]
 	failed   context.Context
 	fail     context.CancelCauseFunc
 	bound    chan struct{} // closed once the node port is bound

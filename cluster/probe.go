@@ -25,10 +25,12 @@ func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, e
 		}
 		return answer.Index, nil
 	}
+	request.CatchingUp = n.catchUpsToTell(node.Instance)
 	request.Scorers = new(n.Scorers())
 	answer, err := rpc.CallTargetOften[rpc.ProbeAnswer](ctx, n.caller, n.consensus.Target(node.Instance), rpc.MethodProbe, request)
 	if err == nil {
 		n.scorers.set(node.ID, answer.Scorer)
+		n.consensus.LearnReceived(node.Instance, answer.Received)
 	}
 	return answer.Index, err
 }
@@ -47,6 +49,7 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 	if asked.Scorers != nil {
 		n.scorers.replace(*asked.Scorers)
 	}
+	n.catchUps.Store(&toldCatchUps{asked.CatchingUp, time.Now()})
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	if err := n.checkSelf(checking); err != nil {
@@ -56,7 +59,10 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 		}
 		return rpc.ProbeAnswer{}, err
 	}
-	return rpc.ProbeAnswer{Index: n.consensus.Raft().LastIndex(), Scorer: n.cfg.Registry.Name()}, nil
+	snapshot, _ := n.consensus.Receiving()
+	return rpc.ProbeAnswer{
+		Index: n.consensus.Raft().LastIndex(), Scorer: n.cfg.Registry.Name(), Received: snapshot.SnapshotDone,
+	}, nil
 }
 
 // explainCheck returns the error of this node's own check, for an operator. If a volume hangs, it names that.

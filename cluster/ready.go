@@ -77,6 +77,7 @@ func (n *Node) watchReadiness(ctx context.Context) error {
 		behind := ""
 		if late || !ready && len(pending) > 0 {
 			behind = fmt.Sprintf("the node is %v behind the leader: it has applied the log up to index %d of %d", age.Round(time.Second), applied, committed)
+			behind += n.ownProgress()
 		}
 		n.ready.set(ready, behind)
 		switch {

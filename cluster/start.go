@@ -77,6 +77,8 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	}
 	parts.run("leadership", n.consensus.Run)
 	parts.run("size of the log", n.consensus.BoundLog)
+	parts.run("snapshots in use", n.consensus.PostponeSnapshots)
+	parts.run("progress of followers", n.logCatchUps)
 	parts.run("first snapshot", n.consensus.SnapshotReplayed)
 	parts.run("timers", n.consensus.WatchTimers)
 	parts.run("elections", n.consensus.WatchElections)

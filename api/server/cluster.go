@@ -92,6 +92,7 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 	out.Now = api.ClusterTime(s.now(v))
 	out.Scorers = s.scorers()
 	out.Replicas, out.OverCapacity = s.replicas(), overCapacity(v)
+	out.CatchingUp = s.catchingUp()
 	if l := status.Leader; l != nil {
 		out.Leader, out.Quorum = &api.Leader{Node: string(l.Node), HTTP: l.HTTP}, true
 	} else {
@@ -136,6 +137,13 @@ func (s *Server) replicas() *api.Replicas {
 		return nil
 	}
 	return s.cfg.Replicas()
+}
+
+func (s *Server) catchingUp() []api.CatchUp {
+	if s.cfg.CatchingUp == nil {
+		return nil
+	}
+	return s.cfg.CatchingUp()
 }
 
 func countNodes(v *fsm.View) (out api.NodeCounts) {

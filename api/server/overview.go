@@ -138,6 +138,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 			}
 		}
 	}
+	out.Status.CatchingUp = s.catchingUp()
 	in.Status = &out.Status
 	out.Status.Findings = findings.Of(&in)
 	out.Summary = findings.Summarize(&in, out.Nodes, c.singles)

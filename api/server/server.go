@@ -161,6 +161,8 @@ type Config struct {
 	TakeVote func(context.Context, *placement.Node) error
 	// ReportLoad reports what a chain costs on this node. nil: loads are ignored.
 	ReportLoad func(chain placement.ChainID, load float64) error
+	// CatchingUp returns the progress of the nodes that are behind the leader. Optional.
+	CatchingUp func() []api.CatchUp
 	// Replicas returns what the comparisons of the servers' states have found, or nil. Optional.
 	Replicas func() *api.Replicas
 	// JoinStatus returns why this node is not in a cluster yet, or nil if it is. Optional.

@@ -50,11 +50,19 @@ func (r *Runtime) logLimit() int64 {
 	return max(cmp.Or(r.cfg.Snapshots.LogBytes, logBytesDefault), 3*r.snapshotBytes.Load()/2)
 }
 
+// retainedMax returns how many bytes of entries a compaction keeps for a follower that is catching up.
+// It needs those from before its transfer, and those that are written during it. The latter are smaller
+// than the snapshot if its link can carry the writes.
+func retainedMax(limit int64) int64 { return limit + limit/4 }
+
+// extendedLimit replaces the limit of the log while it keeps such entries.
+func extendedLimit(limit int64) int64 { return limit + limit/3 }
+
 // DiskBytes returns how much room the log and the snapshots may take.
 func (r *Runtime) DiskBytes() int64 {
 	// In units of the largest snapshot that the limit allows for: the log, whose pages may be half
 	// empty, takes three. Two snapshots are kept while a third is written. Two are for the entries
-	// that arrive meanwhile, and for growth.
+	// that arrive meanwhile, and for growth, or for the entries and the snapshot that a follower needs.
 	return 8 * (2 * r.logLimit() / 3)
 }
 
@@ -108,7 +116,12 @@ func (r *Runtime) truncateIfLarge(ctx context.Context) (roomBytes int64, err err
 		return 0, fmt.Errorf("write a snapshot: %w", err)
 	}
 	r.measureSnapshot()
-	return limit - limit/3, nil
+	if !s.retaining.Extended() {
+		return limit - limit/3, nil
+	}
+	limit = r.logLimit()
+	total, _, err = measureLog(r.storage.Load().log, 0)
+	return min(limit-limit/3, extendedLimit(limit)-min(total, retainedMax(limit))), err
 }
 
 // measureSnapshot notes the size of the newest snapshot.

@@ -53,6 +53,7 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 		agreed := r.View().Heartbeat
 		// One voter that is down must not keep leases long.
 		unsure := missing >= len(answers) || missing > 0 && agreed.Timeout <= tuning.Harmless
+		unsure = unsure || r.hasUsefulTransfer() // it would start over under the next leader
 		rule.Patience = time.Duration(r.patience.Load())
 		next, why := rule.Next(t.stamp(), agreed.Timeout, r.Heartbeat(), agreed.Since, votes, unsure)
 		if next != agreed.Timeout {
@@ -110,6 +111,9 @@ func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answ
 	}
 	var changed []raft.Server
 	for _, s := range others {
+		if answers[string(s.ID)].Receiving {
+			continue // a change would end the transfer
+		}
 		if answers[string(s.ID)].Running != to.Timeout && !t.changeVoter(ctx, s, to) {
 			continue
 		}
@@ -201,8 +205,9 @@ func (r *Runtime) WatchElections(ctx context.Context) error {
 // it has been a standby.
 func (r *Runtime) standbyHeartbeat(age time.Duration) (heartbeat time.Duration, why string) {
 	running, agreed := r.Heartbeat(), r.View().Heartbeat
+	_, receiving := r.Receiving() // a change would end the transfer
 	switch {
-	case agreed.Timeout == 0 || running == tuning.Longest:
+	case agreed.Timeout == 0 || running == tuning.Longest || receiving:
 		return running, ""
 	case age > standbyAfter:
 		return tuning.Longest, "a standby starts no election"

@@ -149,7 +149,11 @@ func (r *Runtime) AnswerHeartbeat(ctx context.Context, _ transport.Identity, ask
 			}
 		}
 	}
-	return rpc.HeartbeatAnswer{Report: r.minHeartbeat(), Running: r.Heartbeat(), Fixed: r.cfg.Heartbeat.Heartbeat > 0, Leads: r.IsLeader()}, nil
+	_, receiving := r.Receiving()
+	return rpc.HeartbeatAnswer{
+		Report: r.minHeartbeat(), Running: r.Heartbeat(), Fixed: r.cfg.Heartbeat.Heartbeat > 0,
+		Leads: r.IsLeader(), Receiving: receiving,
+	}, nil
 }
 
 // askVoters asks all voters of the raft configuration concurrently and counts those that

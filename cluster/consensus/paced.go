@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -91,11 +92,14 @@ func (t *transfers) expire(instance string) {
 // deadline, so a follower would not vote for as long as the stream of a vanished leader stays open.
 type watchedReader struct {
 	io.Reader
-	stalled func() // must make Read return
+	stalled  func() // must make Read return
+	received *atomic.Int64
 }
 
 // Read implements io.Reader.
 func (r watchedReader) Read(b []byte) (int, error) {
 	defer time.AfterFunc(snapshotStall, r.stalled).Stop()
-	return r.Reader.Read(b)
+	n, err := r.Reader.Read(b)
+	r.received.Add(int64(n))
+	return n, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-cluster/holdfast/cluster/internal/catchup"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 )
@@ -35,6 +36,8 @@ type serialTransport struct {
 	interval       time.Duration // between two heartbeats to a voter; raft would send more
 	trips          roundTrips
 	commits        commitNews
+	behind         catchup.Tracker
+	received       atomic.Int64                           // bytes of the snapshot that is being installed
 	holdsBack      atomic.Pointer[func(term uint64) bool] // nil until raft is created
 	// diverged checks entries before raft gets them; if it returns true, they are
 	// rejected.
@@ -43,6 +46,8 @@ type serialTransport struct {
 	committed func(index uint64)
 	// stalled closes the stream of a snapshot that has stopped arriving.
 	stalled func()
+	// sending is called when the transfer of a snapshot begins.
+	sending func(raft.ServerID, *raft.InstallSnapshotRequest)
 	once    sync.Once
 	closed  chan struct{}
 }
@@ -61,6 +66,7 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 	t := &serialTransport{NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), interval: heartbeat / tuning.HeartbeatsSent}
 	t.diverged = func(*raft.AppendEntriesRequest) bool { return false }
 	t.committed, t.stalled = func(uint64) {}, func() {}
+	t.sending = func(raft.ServerID, *raft.InstallSnapshotRequest) {}
 	t.trips.reset()
 	t.commits.reset()
 	t.commits.send = trans.AppendEntries
@@ -78,10 +84,14 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	for {
 		heard := t.trips.nextAnswer(id)
 		end := t.commits.begin(id, to, args)
+		began := time.Now()
 		err := t.NetworkTransport.AppendEntries(id, to, args, resp)
 		end(err == nil && resp.Success)
 		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term {
 			return errEntriesRejected
+		}
+		if r := t.raft.Load(); r != nil && err == nil {
+			t.behind.Appended(id, args, resp, time.Since(began), r.CommitIndex())
 		}
 		if err == nil || !t.awaitHeartbeat(id, args.Term, heard) {
 			return err
@@ -107,6 +117,7 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		took := time.Since(began)
 		if err == nil {
 			t.trips.add(id, took)
+			t.behind.Heard(id)
 		}
 		if _, down := errors.AsType[dialError](err); err == nil || down || took > t.interval {
 			return err
@@ -180,7 +191,9 @@ func (t *serialTransport) forward(rpc raft.RPC) {
 	snapshot, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	answer, answered := rpc.RespChan, make(chan raft.RPCResponse, 1)
 	if ok {
-		rpc.RespChan, rpc.Reader = answered, watchedReader{rpc.Reader, t.stalled}
+		t.received.Store(0)
+		rpc.RespChan = answered
+		rpc.Reader = watchedReader{rpc.Reader, t.stalled, &t.received}
 	}
 	select {
 	case t.rpcs <- rpc:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-cluster/holdfast/cluster/internal/catchup"
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/transport"
@@ -24,7 +25,8 @@ type server struct {
 	forwarding sync.WaitGroup // waits for the goroutines of trans
 	streams    *raftStreams
 	calls      callTracker
-	logs       raft.LogStore // the log as raft sees it, with its cache
+	logs       raft.LogStore // the log with raft's cache
+	retaining  *catchup.Log  // logs, as raft sees it
 	heartbeat  time.Duration
 	reloading  sync.Mutex    // held by reload
 	pending    chan struct{} // size 1: held until raft has decided a change of the configuration
@@ -42,6 +44,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		Stream: streams, ServerAddressProvider: targets(r.Target), Logger: r.cfg.RaftLogger("raft-net"),
 		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
+	s.trans.sending = r.logTransfer
 	disk.log.SetWriteLimit(logstore.WriteLimit(heartbeat))
 	err := disk.log.Guard(func() error {
 		list, err := disk.snapshots.List()
@@ -52,7 +55,8 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		config.NoSnapshotRestoreOnStart = len(list) > 0 && list[0].Index <= r.View().Index
 		logs, stable := disk.log.ForRaft(nil)
 		s.logs = logs
-		s.raft, err = raft.NewRaft(config, r.machine, logs, stable, disk.snapshots, s.trans)
+		s.retaining = r.retainingLog(s, disk)
+		s.raft, err = raft.NewRaft(config, r.machine, s.retaining, stable, disk.snapshots, s.trans)
 		return err
 	})
 	if failed := r.machine.failure(); failed != nil {

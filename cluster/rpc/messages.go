@@ -119,6 +119,8 @@ type ProbeRequest struct {
 	Incarnation placement.Incarnation `json:"incarnation"`
 	// Committed is the leader's commit index. It reaches a node also while entries do not.
 	Committed uint64 `json:"committed,omitempty"`
+	// CatchingUp lists followers that are behind, or is nil. The pointer keeps requests comparable.
+	CatchingUp *[]CatchUp `json:"catching_up,omitempty"`
 	// Clock lets the node count down while the log is idle. An older leader leaves it out.
 	Clock ClockReading `json:"clock,omitzero"`
 	// Scorers has the names of the voters' scorers, as far as the leader knows them.
@@ -137,6 +139,8 @@ type ProbeAnswer struct {
 	Index uint64 `json:"index"` // last entry in its log
 	// Scorer is the name of its scorer. An older build leaves it out.
 	Scorer string `json:"scorer,omitempty"`
+	// Received is how many bytes it has of the snapshot that it is receiving.
+	Received int64 `json:"received,omitempty"`
 }
 
 // EchoPadding is more than fits one packet, so that a link which loses large packets is noticed.
@@ -262,4 +266,6 @@ type HeartbeatAnswer struct {
 	Running time.Duration `json:"running"`
 	Leads   bool          `json:"leads,omitempty"`
 	Fixed   bool          `json:"fixed,omitempty"` // its operator has chosen the heartbeat, so it counts even in a minority
+	// Receiving reports whether the server is receiving a snapshot.
+	Receiving bool `json:"receiving,omitempty"`
 }

@@ -44,6 +44,7 @@ func Of(in *Input) []api.Finding {
 	r.pools()
 	r.recovery()
 	r.nodes()
+	r.nodesBehind()
 	r.voters()
 	r.zoneQuorum()
 	r.scorers()

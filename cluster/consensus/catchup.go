@@ -1,0 +1,127 @@
+package consensus
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-cluster/holdfast/cluster/internal/catchup"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// InstallSnapshot sends a snapshot, and records the progress.
+func (t *serialTransport) InstallSnapshot(
+	id raft.ServerID, to raft.ServerAddress,
+	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
+	transfer := &catchup.Transfer{
+		Tracker: &t.behind, To: id, Request: args, Data: data,
+		OnStart: func() { t.sending(id, args) },
+	}
+	defer transfer.End()
+	return t.NetworkTransport.InstallSnapshot(id, to, args, resp, transfer)
+}
+
+// leadingTerm returns the term in which this server leads, or 0.
+func (t *serialTransport) leadingTerm() uint64 {
+	if r := t.raft.Load(); r != nil && r.State() == raft.Leader {
+		return r.CurrentTerm()
+	}
+	return 0
+}
+
+// retainingLog wraps the log of s, so that it keeps entries for followers that are catching up.
+func (r *Runtime) retainingLog(s *server, disk *storage) *catchup.Log {
+	return &catchup.Log{
+		LogStore: s.logs, Tracker: &s.trans.behind, Term: s.trans.leadingTerm,
+		Affordable: func() (uint64, error) {
+			r.measureSnapshot()
+			_, entries, err := measureLog(disk.log, retainedMax(r.logLimit()))
+			return entries, err
+		},
+	}
+}
+
+func (r *Runtime) logTransfer(to raft.ServerID, snapshot *raft.InstallSnapshotRequest) {
+	r.log.Info("sending a snapshot", "follower", r.nameOf(string(to)),
+		"bytes", snapshot.Size, "index", snapshot.LastLogIndex)
+}
+
+// nameOf returns the node id of a server, or its instance until it has announced itself.
+func (r *Runtime) nameOf(instance string) placement.NodeID {
+	if node := r.NodeOf(instance); node != nil {
+		return node.ID
+	}
+	return placement.NodeID(instance)
+}
+
+// CatchingUp returns the followers that are catching up, or nil if this node does not lead.
+func (r *Runtime) CatchingUp() []rpc.CatchUp {
+	s := r.server.Load()
+	if s == nil {
+		return nil
+	}
+	all := s.trans.behind.Progress(s.trans.leadingTerm(), s.raft.CommitIndex())
+	for i := range all {
+		all[i].Node = r.nameOf(all[i].Instance)
+	}
+	return all
+}
+
+// hasUsefulTransfer reports whether a follower is on its way to catching up with this leader.
+func (r *Runtime) hasUsefulTransfer() bool {
+	return slices.ContainsFunc(r.CatchingUp(), func(c rpc.CatchUp) bool { return c.Snapshots == 1 && !c.TooSlow() })
+}
+
+// Receiving returns the progress of the snapshot that this node is receiving or loading, if there is one.
+func (r *Runtime) Receiving() (progress rpc.CatchUp, ok bool) {
+	s := r.server.Load()
+	if s == nil {
+		return progress, false
+	}
+	snapshot := s.trans.installing.Load()
+	if snapshot == nil {
+		return progress, false
+	}
+	return rpc.CatchUp{
+		Node: r.cfg.Node, Instance: r.Instance(), Snapshots: 1,
+		Entries:       max(r.Committed(), snapshot.LastLogIndex) - snapshot.LastLogIndex,
+		SnapshotBytes: snapshot.Size, SnapshotDone: s.trans.received.Load(),
+	}, true
+}
+
+// LearnReceived records how many bytes of its snapshot a follower has. It must not be called before Open.
+func (r *Runtime) LearnReceived(instance string, bytes int64) {
+	r.server.Load().trans.behind.Received(raft.ServerID(instance), bytes)
+}
+
+// PostponeSnapshots runs until ctx ends. It stops raft's periodic snapshots while a follower gets one whose
+// last entry is not in the log, as after a restore: raft can go on from such a snapshot only until it
+// writes another. [Runtime.BoundLog] still writes its own.
+func (r *Runtime) PostponeSnapshots(ctx context.Context) error {
+	usual := r.raftConfig(0).SnapshotThreshold
+	missing := func(index uint64) bool {
+		return errors.Is(r.storage.Load().log.GetLog(index, new(raft.Log)), raft.ErrLogNotFound)
+	}
+	for wait.Sleep(ctx, time.Second) {
+		s := r.server.Load()
+		threshold := usual
+		if slices.ContainsFunc(s.retaining.SnapshotsInUse(), missing) {
+			threshold = math.MaxUint64
+		}
+		if s.raft.ReloadableConfig().SnapshotThreshold == threshold {
+			continue
+		}
+		if err := s.reload(func(c *raft.ReloadableConfig) { c.SnapshotThreshold = threshold }); err != nil {
+			return err
+		}
+	}
+	return nil
+}

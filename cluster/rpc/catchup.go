@@ -1,0 +1,22 @@
+package rpc
+
+import "github.com/holdfast-cluster/holdfast/placement"
+
+// CatchUp is the progress of a follower that is behind the leader.
+type CatchUp struct {
+	Node     placement.NodeID `json:"node"`
+	Instance string           `json:"instance"`
+	// Entries is how many committed entries it lacks, beside those in the snapshot that it gets.
+	Entries       uint64 `json:"entries"`
+	Snapshots     int    `json:"snapshots,omitempty"`      // transfers begun since it fell behind
+	SnapshotBytes int64  `json:"snapshot_bytes,omitempty"` // 0 = no snapshot is on its way
+	SnapshotDone  int64  `json:"snapshot_done,omitempty"`  // bytes
+	SendRate      int64  `json:"send_rate,omitempty"`      // bytes per second that it gets; 0 = unknown
+	WriteRate     int64  `json:"write_rate,omitempty"`     // bytes per second of new entries
+	LogDropped    bool   `json:"log_dropped,omitempty"`    // the entries that it needs exceeded the bound
+}
+
+// TooSlow reports whether the follower cannot catch up while things stay as they are.
+func (c CatchUp) TooSlow() bool {
+	return c.WriteRate > 0 && c.WriteRate >= c.SendRate
+}

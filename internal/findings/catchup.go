@@ -1,0 +1,43 @@
+package findings
+
+import (
+	"fmt"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// nodesBehind adds a finding for each node whose log is behind the leader's.
+func (r *report) nodesBehind() {
+	for _, c := range r.Status.CatchingUp {
+		var f *api.Finding
+		if c.TooSlow {
+			f = r.add(api.SeverityWarning, "node-cannot-catch-up",
+				c.Node+" cannot catch up: its link or disk is too slow for the writes.", progressOf(c),
+				"Give it a faster link or disk, or write less. It then catches up by itself.")
+		} else {
+			f = r.add(api.SeverityNotice, "node-catching-up",
+				c.Node+" is catching up with the leader.", progressOf(c), "")
+		}
+		f.Nodes = []string{c.Node}
+	}
+}
+
+func progressOf(c api.CatchUp) string {
+	entries := plural(int(c.EntriesBehind), "entry", "entries")
+	text := "It is " + entries + " behind."
+	if c.SnapshotBytes > 0 {
+		text = fmt.Sprintf("It has %s of a snapshot of %s, which is %s behind.",
+			Bytes(c.ReceivedBytes), Bytes(c.SnapshotBytes), entries)
+	}
+	if c.SendBytesPerSecond > 0 {
+		text += fmt.Sprintf(" It gets %s/s, and the log grows by %s/s.",
+			Bytes(c.SendBytesPerSecond), Bytes(c.WriteBytesPerSecond))
+	}
+	if c.Snapshots > 1 {
+		text += " The leader has begun to send it a snapshot " + num(c.Snapshots) + " times."
+	}
+	if c.LogDropped {
+		text += " The leader's log has reached its bound, so it will need another snapshot."
+	}
+	return text
+}

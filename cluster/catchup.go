@@ -84,6 +84,16 @@ func (n *Node) ownProgress() string {
 	return text
 }
 
+// awaitCaughtUp waits until this node is not behind the leader, or ctx ends.
+func (n *Node) awaitCaughtUp(ctx context.Context) {
+	for {
+		_, behind := n.ready.get()
+		if behind == "" || !wait.Sleep(ctx, compareEarly) {
+			return
+		}
+	}
+}
+
 // logCatchUps logs the progress on the leader and on the follower itself, until ctx ends.
 func (n *Node) logCatchUps(ctx context.Context) error {
 	for wait.Sleep(ctx, catchUpLogEvery) {

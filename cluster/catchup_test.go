@@ -20,7 +20,7 @@ const slowLink = 300_000
 // shortLog keeps 7 s of the entries of [world.keepWriting].
 func shortLog(c *Config) {
 	c.Snapshots.Entries = 100
-	c.Snapshots.Every = 5 * time.Second
+	c.Snapshots.Every = 10 * time.Second
 	c.Snapshots.Trailing = 70
 	c.Snapshots.LogBytes = 1 << 20
 }
@@ -60,7 +60,7 @@ func (w *world) startLarge(nodes, away int) (leader *member) {
 			w.t.Fatal(results, err)
 		}
 	}
-	advance(15 * time.Second)
+	advance(20 * time.Second)
 	w.net.Host(name, fmt.Sprint("10.0.0.", away))
 	w.net.Throttle("n1", name, slowLink)
 	return leader
@@ -125,10 +125,10 @@ func TestFollowerCatchesUpWithOneSnapshot(t *testing.T) {
 					t.Errorf("the follower says %q", behind)
 				}
 				w.awaitCaughtUp(m, leader)
+				advance(20 * time.Second) // it fetches the history, and must not fall behind again
 				if sent := w.timesLogged("sending a snapshot"); sent != 1 {
 					t.Errorf("the leader has sent %d snapshots", sent)
 				}
-				advance(2 * time.Second)
 				for _, at := range w.members {
 					if all := at.node.CatchingUp(); len(all) > 0 {
 						t.Errorf("%s still shows %+v", at.name, all)
@@ -170,13 +170,14 @@ func TestFollowerCannotCatchUp(t *testing.T) {
 		stop := w.keepWriting(leader, 10)
 		defer stop()
 		m := w.start(3, 3, shortLog)
+		began := time.Now()
 		w.until("another node knows that it is too slow", time.Minute, func() bool {
 			all := w.members["n2"].node.CatchingUp()
 			return len(all) == 1 && all[0].TooSlow() && all[0].LogDropped
 		})
-		// The bound is twice the snapshot, which is 400 of these entries.
-		if p := leader.node.CatchingUp()[0]; p.Entries < 350 || p.Entries > 450 {
-			t.Errorf("the entries were given up at %+v", p)
+		// The bound is twice the snapshot, which is 41 s of these writes.
+		if took := time.Since(began); took < 35*time.Second || took > 45*time.Second {
+			t.Errorf("the entries were given up after %v", took)
 		}
 		w.until("it says so itself", time.Minute, func() bool {
 			return strings.Contains(m.node.Status().Behind, "cannot catch up") && w.timesLogged("cannot catch up") >= 2

@@ -20,6 +20,13 @@ const (
 	historyRetryMax = time.Hour
 )
 
+// On a slow link, the history must not crowd out the log. So a block is fetched in parts that begin
+// small, and grow only while they arrive quickly.
+const (
+	historyPartMin   = 16 << 10
+	historyPartQuick = 400 * time.Millisecond
+)
+
 // historyGauges is how often the gauges for the history are updated. It reads the list of all
 // blocks, which can be long.
 const historyGauges = 10 * time.Second
@@ -97,10 +104,20 @@ func (n *Node) fetchHistory(ctx context.Context, index uint64) (block []byte) {
 
 func (n *Node) fetchHistoryFrom(ctx context.Context, from transport.Target, index uint64) []byte {
 	var block []byte
+	size := historyPartMin
 	for {
-		answer, err := rpc.CallTarget[rpc.HistoryAnswer](ctx, n.port, from, rpc.MethodHistory, rpc.HistoryRequest{Index: index, Offset: len(block)})
+		n.awaitCaughtUp(ctx)
+		began := time.Now()
+		request := rpc.HistoryRequest{Index: index, Offset: len(block), MaxBytes: size}
+		answer, err := rpc.CallTarget[rpc.HistoryAnswer](ctx, n.port, from, rpc.MethodHistory, request)
 		if err != nil || len(answer.Part) == 0 { // an older build does not know the method
 			return nil
+		}
+		if took := time.Since(began); took < historyPartQuick {
+			size = min(2*size, rpc.HistoryPartMax)
+		} else {
+			size = max(size/2, historyPartMin)
+			wait.Sleep(ctx, took)
 		}
 		if block = append(block, answer.Part...); len(block) >= answer.Size {
 			return block
@@ -114,5 +131,8 @@ func (n *Node) answerHistory(_ context.Context, _ transport.Identity, asked rpc.
 		return rpc.HistoryAnswer{}, err
 	}
 	part := block[asked.Offset:]
+	if asked.MaxBytes > 0 {
+		part = part[:min(len(part), asked.MaxBytes)]
+	}
 	return rpc.HistoryAnswer{Size: len(block), Part: part[:min(len(part), rpc.HistoryPartMax)]}, nil
 }

@@ -244,6 +244,8 @@ type TermAnswer struct {
 type HistoryRequest struct {
 	Index  uint64 `json:"index"`
 	Offset int    `json:"offset,omitempty"`
+	// MaxBytes limits the part, unless it is 0. An older build ignores it.
+	MaxBytes int `json:"max_bytes,omitempty"`
 }
 
 // HistoryAnswer contains a part of a block. Size 0 means that the node does not have it.

@@ -81,6 +81,10 @@ func notJoined(status *api.ClusterStatus) error {
 			own += ". " + f.Title + " " + strings.TrimSuffix(f.Cause, ".")
 		}
 	}
+	if slices.ContainsFunc(status.CatchingUp, func(c api.CatchUp) bool { return c.Node == status.Node }) {
+		return api.NewProblem(api.NotReady, "node %s has no state yet; ask another node with --addr%s",
+			status.Node, own)
+	}
 	return api.NewProblem(api.NotReady, "node %s has not joined a cluster yet; try again in a moment, or ask another node with --addr%s", status.Node, own)
 }
 

@@ -162,7 +162,7 @@ func TestFollowerCatchesUpAfterRestore(t *testing.T) {
 }
 
 // A follower whose link cannot carry the writes must be named, and the leader must give up its entries at
-// the bound. It must catch up once the writes end.
+// the bound. Once the writes end, one more snapshot must do, although the follower begins one of its own.
 func TestFollowerCannotCatchUp(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		leader := w.startLarge(3, 3)
@@ -184,5 +184,8 @@ func TestFollowerCannotCatchUp(t *testing.T) {
 		})
 		stop()
 		w.awaitCaughtUp(m, leader)
+		if sent := w.timesLogged("sending a snapshot"); sent != 2 {
+			t.Errorf("the leader has sent %d snapshots", sent)
+		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,6 +24,7 @@ type machine struct {
 	sync         func()                                // writes the history; may be nil
 	failed       chan struct{}
 	grown        growth
+	restores     atomic.Uint64 // how often a snapshot has replaced the state
 
 	mu  sync.Mutex
 	err error
@@ -60,7 +62,9 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.failure(); err != nil {
 		return nil, err
 	}
-	return snapshot{m.fsm.View(), m.sync}, nil
+	restores := m.restores.Load()
+	replaced := func() bool { return m.restores.Load() != restores }
+	return snapshot{m.fsm.View(), m.sync, replaced}, nil
 }
 
 // Restore replaces the state with that of a snapshot.
@@ -68,6 +72,7 @@ func (m *machine) Restore(from io.ReadCloser) error {
 	if err := m.failure(); err != nil {
 		return err
 	}
+	m.restores.Add(1)
 	err := m.fsm.Restore(from)
 	if errors.Is(err, fsm.ErrFatal) {
 		return m.fail(err)
@@ -93,9 +98,14 @@ func (m *machine) failure() error {
 
 // snapshot is a view that can be written while newer entries are applied.
 type snapshot struct {
-	view *fsm.View
-	sync func()
+	view     *fsm.View
+	sync     func()
+	replaced func() bool // reports whether a snapshot has been installed since
 }
+
+// errReplaced ends a snapshot that has waited while a newer one was installed. raft would take it for the
+// newest, and the leader would have to send its own again.
+var errReplaced = errors.New("not needed: a newer snapshot has been installed")
 
 // Persist writes the view to the sink. Raft does not apply earlier entries again, so their
 // history is written first.
@@ -105,6 +115,9 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	}
 	if _, err := s.view.WriteTo(sink); err != nil {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
+	}
+	if s.replaced() {
+		return errors.Join(errReplaced, sink.Cancel())
 	}
 	return sink.Close()
 }

@@ -85,7 +85,8 @@ func (w *world) keepWriting(leader *member, kB int) (stop func()) {
 
 func (w *world) awaitCaughtUp(m, leader *member) {
 	w.t.Helper()
-	w.until(m.name+" has caught up", 4*time.Minute, func() bool {
+	// The slowest case needs about five minutes for two snapshots and the entries after them.
+	w.until(m.name+" has caught up", 8*time.Minute, func() bool {
 		s := m.node.Status()
 		return s.Ready && s.Behind == "" && s.Index+5 >= leader.node.View().Index
 	})

@@ -39,6 +39,7 @@ var kindRows = map[string][]kindRow{
 		{"node-silent", "there is no leader, and the answering node does not hear a node"},
 		{"node-slow-disk", "a node's disk is much slower than the others"},
 		{"node-slow-link", "a node's network is much slower than the others"},
+		{"node-cannot-catch-up", "the log grows faster than a node's link or disk takes it"},
 		{"node-service", "a node's service fails its health check"},
 		{"node-certificate", "a certificate has expired, or will soon"},
 		{"node-name", "a host name does not resolve, or resolves to a wrong address"},
@@ -78,6 +79,7 @@ var kindRows = map[string][]kindRow{
 	api.SeverityNotice: {
 		{"frozen", "an operator has frozen the cluster"},
 		{"node-maintenance", "a node is in maintenance"},
+		{"node-catching-up", "a node is getting a snapshot, or the entries that it lacks"},
 		{"lease-long", "the lease is longer than `lease_ttl`; with `--profile`, only if chains are owned"},
 		{"zone-quorum", "the loss of one of several zones would leave no majority of the voters"},
 		{"vote-kept", "a node with `--voter=false` has found no standby for its vote"},

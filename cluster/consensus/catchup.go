@@ -29,6 +29,27 @@ func (t *serialTransport) InstallSnapshot(
 	return t.NetworkTransport.InstallSnapshot(id, to, args, resp, transfer)
 }
 
+// skipStored makes the first entry of a repeated request its previous entry, if the log has only the
+// former. raft looks for the previous entry in the log, so if the answer to the first entries after a
+// snapshot is lost, it would refuse them and get another snapshot. The leader could have sent the
+// changed request itself, and raft checks it like any other.
+func skipStored(log raft.LogStore, lastIndex uint64, a *raft.AppendEntriesRequest) {
+	if len(a.Entries) == 0 || a.PrevLogEntry == 0 || a.PrevLogEntry >= lastIndex {
+		return
+	}
+	var stored raft.Log
+	if !errors.Is(log.GetLog(a.PrevLogEntry, &stored), raft.ErrLogNotFound) {
+		return
+	}
+	first := a.Entries[0]
+	if first == nil || log.GetLog(first.Index, &stored) != nil || stored.Term != first.Term {
+		return
+	}
+	a.PrevLogEntry = first.Index
+	a.PrevLogTerm = first.Term
+	a.Entries = a.Entries[1:]
+}
+
 // leadingTerm returns the term in which this server leads, or 0.
 func (t *serialTransport) leadingTerm() uint64 {
 	if r := t.raft.Load(); r != nil && r.State() == raft.Leader {

@@ -42,6 +42,8 @@ type serialTransport struct {
 	// diverged checks entries before raft gets them; if it returns true, they are
 	// rejected.
 	diverged func(*raft.AppendEntriesRequest) bool
+	// trim removes from a request what raft has, but would refuse.
+	trim func(*raft.AppendEntriesRequest)
 	// committed takes the commit index of a leader, which may be beyond this node's log.
 	committed func(index uint64)
 	// stalled closes the stream of a snapshot that has stopped arriving.
@@ -66,6 +68,7 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 	t := &serialTransport{NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), interval: heartbeat / tuning.HeartbeatsSent}
 	t.diverged = func(*raft.AppendEntriesRequest) bool { return false }
 	t.committed, t.stalled = func(uint64) {}, func() {}
+	t.trim = func(*raft.AppendEntriesRequest) {}
 	t.sending = func(raft.ServerID, *raft.InstallSnapshotRequest) {}
 	t.trips.reset()
 	t.commits.reset()
@@ -187,6 +190,7 @@ func (t *serialTransport) forward(rpc raft.RPC) {
 			return
 		}
 		t.committed(a.LeaderCommitIndex)
+		t.trim(a)
 	}
 	snapshot, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	answer, answered := rpc.RespChan, make(chan raft.RPCResponse, 1)

@@ -74,6 +74,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	s.trans.raft.Store(s.raft)
 	s.trans.holdsBack.Store(new(func(term uint64) bool { return r.holdsBack(s, term) }))
 	s.trans.diverged = func(a *raft.AppendEntriesRequest) bool { return r.hasDiverged(s.raft, a) }
+	s.trans.trim = func(a *raft.AppendEntriesRequest) { skipStored(disk.log, s.raft.LastIndex(), a) }
 	s.trans.committed = r.LearnCommitted
 	s.trans.stalled = func() { r.cfg.Port.CloseStreams(transport.KindRaft) }
 	s.forwarding.Go(s.trans.run)

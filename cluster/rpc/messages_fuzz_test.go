@@ -215,7 +215,7 @@ func FuzzAnswers(f *testing.F) {
 		PledgeAnswer{Answer: pledge.Answer{From: pledge.Server{NodeID: "n2", Instance: "i2", Address: "a2"}, Cluster: "blue", Expect: 3, Outcome: pledge.Refused, Code: pledge.CodeMember, Text: "no"}},
 		JoinAnswer{ClusterID: "c-1", Incarnation: 2, Index: 3, Heartbeat: time.Second},
 		fsm.Result{Code: placement.Invalid, Detail: "no"},
-		ProbeAnswer{7},
+		ProbeAnswer{Index: 7},
 		TermAnswer{8},
 		HeartbeatAnswer{Report: tuning.Report{Heartbeat: time.Second, Why: "slow"}, Running: 300 * time.Millisecond},
 		"refused",

@@ -190,3 +190,22 @@ func TestFollowerCannotCatchUp(t *testing.T) {
 		}
 	})
 }
+
+// A batch of entries that takes half a minute to arrive is no fault of the raft channel.
+func TestLongBatchIsNoStall(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.startAll(3, 3)
+		leader := w.settle(3)
+		slow := w.follower(leader)
+		w.net.Throttle(leader.name, slow.name, slowLink)
+		for range 70 {
+			if _, err := leader.node.Propose(t.Context(), putLarge("a", 8), putLarge("b", 8)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.awaitCaughtUp(slow, leader)
+		for _, line := range w.lines("channel=raft") {
+			t.Errorf("it said: %s", line)
+		}
+	})
+}

@@ -29,10 +29,11 @@ func (n *Node) reportLink(kind placement.ConditionKind, why string) {
 
 func (n *Node) linkState() links.State {
 	last := n.consensus.Raft().LastIndex()
+	_, receiving := n.consensus.Receiving()
 	return links.State{
 		Instance: n.member.Instance(), Address: n.Address(), Nodes: n.View().Nodes.Len(),
-		Leader: n.leaderInstance(), LastIndex: last,
-		Waiting: last < n.consensus.Committed() && !n.consensus.Installing(),
+		Leader: n.leaderInstance(), Progress: last + n.consensus.BulkReceived(),
+		Waiting: last < n.consensus.Committed() && !receiving,
 		Excused: n.certificate.check() != nil,
 	}
 }

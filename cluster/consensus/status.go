@@ -78,9 +78,3 @@ func serverOf(s raft.Server, nodes map[string]*placement.Node) Server {
 func (r *Runtime) WorstDelays() (write, timer time.Duration) {
 	return r.storage.Load().log.WorstWrite(), r.lag.worst.Get(time.Now())
 }
-
-// Installing reports whether this node is receiving or loading a snapshot.
-func (r *Runtime) Installing() bool {
-	server := r.server.Load()
-	return server != nil && server.trans.installing.Load() != nil
-}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -40,6 +41,7 @@ type raftStreams struct {
 	open map[string]int // open accepted streams, by instance
 
 	transfers transfers
+	bulk      atomic.Uint64 // see [Runtime.BulkReceived]
 }
 
 // Close makes Accept and Dial fail, also calls in progress.
@@ -74,7 +76,7 @@ func (s *raftStreams) counted(conn net.Conn, instance string) net.Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open[instance]++
-	return &countedStream{Conn: conn, ended: sync.OnceFunc(func() { s.ended(instance) })}
+	return &countedStream{Conn: conn, bulk: &s.bulk, ended: sync.OnceFunc(func() { s.ended(instance) })}
 }
 
 // ended records the end of an accepted stream.
@@ -102,7 +104,28 @@ func (s *raftStreams) from(id raft.ServerID) int {
 type countedStream struct {
 	net.Conn
 	ended func()
+	bulk  *atomic.Uint64
+	read  atomic.Int64 // bytes of the current request
 }
+
+// Read implements net.Conn.
+func (c *countedStream) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.read.Add(int64(n)) >= pieceBytes {
+		c.bulk.Add(uint64(n))
+	}
+	return n, err
+}
+
+// Write sends the answer, which ends a request.
+func (c *countedStream) Write(b []byte) (int, error) {
+	c.read.Store(0)
+	return c.Conn.Write(b)
+}
+
+// BulkReceived returns a number that changes while a large raft request arrives. Heartbeats do not
+// change it. It must not be called before Open.
+func (r *Runtime) BulkReceived() uint64 { return r.server.Load().streams.bulk.Load() }
 
 // Close implements net.Conn.
 func (c *countedStream) Close() error {

@@ -39,13 +39,13 @@ func (p Peer) name() string {
 
 // State is what a node knows at one moment.
 type State struct {
-	Instance  string
-	Address   string // as advertised
-	Nodes     int
-	Leader    string // the instance that raft follows, or ""
-	LastIndex uint64
-	Waiting   bool // its log lacks committed entries, and no snapshot is arriving
-	Excused   bool // another condition explains why it has no streams
+	Instance string
+	Address  string // as advertised
+	Nodes    int
+	Leader   string // the instance that raft follows, or ""
+	Progress uint64 // changes while entries arrive
+	Waiting  bool   // its log lacks committed entries, and no snapshot is arriving
+	Excused  bool   // another condition explains why it has no streams
 }
 
 // Gossip is the part of the gossip that a Checker uses.

@@ -38,12 +38,12 @@ func (c *Checker) CutOff() string {
 // leaderCheck is what WatchLeader remembers from one check to the next.
 type leaderCheck struct {
 	*Checker
-	hint       string // the leader according to the last answer
-	turn       int
-	leaderless int // checks in a row that have not reached a leader
-	unknown    int // calls in a row that failed for a node that may be down
-	lastProbes uint64
-	lastIndex  uint64
+	hint         string // the leader according to the last answer
+	turn         int
+	leaderless   int // checks in a row that have not reached a leader
+	unknown      int // calls in a row that failed for a node that may be down
+	lastProbes   uint64
+	lastProgress uint64
 }
 
 // WatchLeader checks raft and calls between this node and the leader, until ctx ends.
@@ -129,9 +129,9 @@ func (l *leaderCheck) checkInbound(leader Peer) {
 		", although its own calls to the leader work"
 	l.inbound.update(probes == l.lastProbes, failuresMin, "no inbound calls"+rest)
 	l.heartbeats.update(s.Leader == "", failuresMin, "no inbound raft messages"+rest)
-	l.entries.update(s.Waiting && s.LastIndex == l.lastIndex, stallsMin, "no inbound raft entries"+rest)
+	l.entries.update(s.Waiting && s.Progress == l.lastProgress, stallsMin, "no inbound raft entries"+rest)
 	l.lastProbes = probes
-	l.lastIndex = s.LastIndex
+	l.lastProgress = s.Progress
 }
 
 func (l *leaderCheck) endInbound() {

@@ -23,6 +23,8 @@ func formatUntil(t, now api.ClusterTime) string {
 	switch {
 	case t == 0 || now == 0:
 		return "-"
+	case t > now && time.Duration(t-now) < time.Hour:
+		return "in " + formatSpan(time.Duration(t-now).Round(time.Second))
 	case t > now:
 		return "in " + formatCoarse(time.Duration(t-now))
 	}

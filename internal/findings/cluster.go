@@ -39,6 +39,14 @@ func (r *report) leader() {
 		return
 	}
 	stale := "All else is the last state that " + s.Node + " knows."
+	noRaft := func(c api.Condition) bool { return c.Kind == "raft" }
+	deaf := r.names(func(n *Node) bool { return n.ID == s.Node && slices.ContainsFunc(n.Conditions, noRaft) })
+	if len(deaf) > 0 {
+		r.add(api.SeverityCritical, "no-leader", s.Node+" does not hear a leader.",
+			"Raft messages do not reach it, so the cluster may well have one. "+stale,
+			"To see the cluster, ask another node.").Nodes = deaf
+		return
+	}
 	down, spare := r.quorum()
 	if spare >= 0 {
 		r.add(api.SeverityCritical, "no-leader", "Nobody leads.",

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -106,6 +107,9 @@ func TestFollowerCatchesUpWithOneSnapshot(t *testing.T) {
 		nodes, away int
 	}{{"voter", 3, 3}, {"standby", 4, 4}, {"new node", 3, 4}} {
 		t.Run(c.name, func(t *testing.T) {
+			if c.name != "voter" {
+				sweep.Only(t)
+			}
 			inBubble(t, func(t *testing.T, w *world) {
 				leader := w.startLarge(c.nodes, c.away)
 				defer w.keepWriting(leader, 1)()
@@ -142,6 +146,7 @@ func TestFollowerCatchesUpWithOneSnapshot(t *testing.T) {
 
 // One snapshot must also do after a restore, which leaves no entry in the log at the snapshot's index.
 func TestFollowerCatchesUpAfterRestore(t *testing.T) {
+	sweep.Only(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		leader := w.startLarge(3, 3)
 		var saved bytes.Buffer
@@ -165,6 +170,7 @@ func TestFollowerCatchesUpAfterRestore(t *testing.T) {
 // A follower whose link cannot carry the writes must be named, and the leader must give up its entries at
 // the bound. Once the writes end, one more snapshot must do, although the follower begins one of its own.
 func TestFollowerCannotCatchUp(t *testing.T) {
+	sweep.Only(t)
 	inBubble(t, func(t *testing.T, w *world) {
 		leader := w.startLarge(3, 3)
 		w.net.Throttle("n1", "n3", 2*slowLink/3)

@@ -152,7 +152,7 @@ func (l *load) writeSnapshots(path string) {
 	m.restoreFile(path)
 	m.equalStates()
 	for _, i := range m.alive() {
-		if found, _ := filepath.Glob(filepath.Join(m.data(i), "raft/snapshots/*/state.bin")); found == nil {
+		if found, _ := filepath.Glob(filepath.Join(m.data(i), "raft", "snapshots", "*", "state.bin")); found == nil {
 			m.t.Fatalf("n%d has no raft snapshot", i)
 		}
 	}

@@ -84,7 +84,8 @@ func (s *session) whyNoLeader(ctx context.Context) string {
 	voters, majority := len(status.Voters), len(status.Voters)/2+1
 	up := voters - len(silent)
 	if up >= majority {
-		return fmt.Sprintf("the cluster has no leader, though %d of %d voters answer: try again. If that does not help, see their logs, and check the network between them", up, voters)
+		return fmt.Sprintf("node %s knows no leader, though %d of %d voters answer: try again, or ask another "+
+			"node. If that does not help, see their logs, and check the network", status.Node, up, voters)
 	}
 	text := fmt.Sprintf("the cluster has no leader, because only %d of %d voters answer. Start %d of these: %s", up, voters, majority-up, strings.Join(silent, ", "))
 	if voters-stopped >= majority { // a recovery beside a running majority would make two clusters

@@ -359,25 +359,27 @@ func override(cfg placement.Config, keys map[string]any) (placement.Config, erro
 		if !f.IsValid() {
 			return cfg, fmt.Errorf("%s: no such key of the configuration", key)
 		}
-		if text, ok := keys[key].(string); ok && key == "move_bandwidth" {
+		text, isText := keys[key].(string)
+		switch {
+		case isText && key == "move_bandwidth":
 			var r Rate
 			if err := r.UnmarshalText([]byte(text)); err != nil {
 				return cfg, fmt.Errorf("%s: %w", key, err)
 			}
 			f.SetInt(int64(r))
-		} else if key == "balance_resources" {
+		case key == "balance_resources":
 			names, ok := joined(keys[key])
 			if !ok {
 				return cfg, fmt.Errorf("%s: %v is not a list of names such as [load, bytes]", key, keys[key])
 			}
 			cfg.BalanceResources = names
-		} else if key == "return_ban_cooldowns" {
+		case key == "return_ban_cooldowns":
 			length, err := placement.ParseBanLength(fmt.Sprint(keys[key]))
 			if err != nil {
 				return cfg, err
 			}
 			cfg.ReturnBanCooldowns = length
-		} else if !simcluster.Set(f, keys[key]) {
+		case !simcluster.Set(f, keys[key]):
 			return cfg, fmt.Errorf("%s: %v is not %s", key, keys[key], kindName(f.Type()))
 		}
 	}

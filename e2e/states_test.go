@@ -41,22 +41,23 @@ func (m *machines) equalStates() {
 			}
 			a, b := m.index(states[first]), m.index(state)
 			if a == b {
-				m.t.Fatalf("at index %d the states of n%d and n%d differ:\n%s", a, first, i, difference(states[first], state))
+				m.t.Fatalf("at index %s the states of n%d and n%d differ:\n%s", a, first, i, difference(states[first], state))
 			}
-			behind = fmt.Errorf("n%d is at index %d, n%d at %d", first, a, i, b)
+			behind = fmt.Errorf("n%d is at index %s, n%d at %s", first, a, i, b)
 		}
 		return behind
 	})
 }
 
-// index returns the index of the last entry in a state.
-func (m *machines) index(state []byte) uint64 {
+// index returns the index of the last entry in a state, with its lineage: a restore replaces the state
+// and keeps the index.
+func (m *machines) index(state []byte) string {
 	m.t.Helper()
 	view, err := fsm.ReadSnapshot(bytes.NewReader(state))
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return view.Index
+	return fmt.Sprintf("%d of lineage %s", view.Index, view.Lineage)
 }
 
 // states returns the current state of each node that responds.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 )
 
 const heldLevel = fsm.Level - 1
@@ -28,6 +29,7 @@ func (w *world) staysAt(level int, when string) {
 // One node with a limit holds the level: as a founder, as a standby, and when it has been dead for so long
 // that raft has dropped it. The level rises when it returns without the limit, or is removed.
 func TestOneNodeHoldsTheLevel(t *testing.T) {
+	sweep.Only(t)
 	for _, end := range []string{"restarted", "removed"} {
 		inBubble(t, func(t *testing.T, w *world) {
 			do := func(body fsm.Body) {

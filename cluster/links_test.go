@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -143,6 +144,7 @@ func (w *world) expectNoFault(m *member) {
 // A member with a broken channel must be named with the channel and the direction until that works
 // again, and be ready if it can serve. It leads, follows or restarts when a firewall closes.
 func TestBrokenChannelIsNamed(t *testing.T) {
+	sweep.Only(t)
 	for _, c := range []struct {
 		rules  int32
 		kind   placement.ConditionKind

@@ -138,6 +138,7 @@ func (t *leadership) voterInput(view *fsm.View, seen seenServers) voters.Input {
 			t.assess(&e, n, now, clamps)
 		} else {
 			e.Healthy = e.ID == in.Leader
+			e.Unannounced = true
 			e.Remove = seen.removalReason(e.ID, e.Voter, now, view.Config.DeadServerTimeout)
 			if since, ok := seen.unknown[e.ID]; ok && !e.Healthy { // another server may take over its vote
 				e.DeadFor = now.Sub(since)

@@ -28,6 +28,8 @@ type Server struct {
 	Slow  bool // it never gets leadership, and is a last resort unless its zone needs a vote
 	// LastResort means that it gets a vote only to replace another, and only if no other standby can.
 	LastResort bool
+	// Unannounced means that its zone is not known yet, as just after a bootstrap.
+	Unannounced bool
 }
 
 func (s Server) lastResort() bool { return s.LastResort || s.Slow }

@@ -60,8 +60,9 @@ func (p *plan) setTarget() {
 		return
 	}
 	present := min(p.target, max(odd(p.voters+1), zonesMin))
-	if len(well) < zonesMin {
-		p.target = present // until the third zone is back
+	unknown := func(s Server) bool { return s.Member && s.Voter && s.Unannounced && s.Remove == "" }
+	if len(well) < zonesMin || slices.ContainsFunc(p.servers, unknown) {
+		p.target = present // until the third zone is back, or the zones of all voters are known
 		return
 	}
 	p.zonal = true

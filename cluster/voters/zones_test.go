@@ -145,3 +145,17 @@ func TestMoreServersNeverWeaken(t *testing.T) {
 		}
 	})
 }
+
+// The founders announce themselves one by one. Those that have not done so yet share no zone.
+func TestUnannouncedFoundersKeepTheirVotes(t *testing.T) {
+	in := Input{Leader: "n1", MaxVoters: 5, Floor: 3, Servers: []Server{
+		{ID: "n1", Member: true, Voter: true, Healthy: true, Unannounced: true},
+		{ID: "n2", Member: true, Voter: true, Unannounced: true},
+		{ID: "n3", Member: true, Voter: true, Unannounced: true},
+		{ID: "n4", Member: true, Voter: true, Healthy: true, Zone: "a"},
+		{ID: "n5", Member: true, Voter: true, Healthy: true, Zone: "b"},
+	}}
+	if change, ok := Plan(in); ok {
+		t.Errorf("got %+v, want no change", change)
+	}
+}

@@ -6,7 +6,15 @@ type AdapterRequest struct {
 	Process string `json:"process"`
 	// Copies has every copy on the machine, with the result of its last step.
 	Copies []CopyState `json:"copies"`
+	// Features are the optional steps that the adapter can carry out: stop, set-aside.
+	Features []string `json:"features,omitempty" required:"false"`
 }
+
+// Features of an adapter.
+const (
+	FeatureStop     = "stop"      // steps with the role stopped
+	FeatureSetAside = "set-aside" // steps with aside; it needs FeatureStop
+)
 
 // CopyState is the state of a copy after a step.
 type CopyState struct {
@@ -16,7 +24,7 @@ type CopyState struct {
 	Step uint64 `json:"step" required:"false"`
 	// Error says why that step failed. The other fields do not count then.
 	Error    NullString `json:"error" required:"false"`
-	Role     NullString `json:"role" required:"false"`     // that the copy has now: sealed, replica, primary, dropped
+	Role     NullString `json:"role" required:"false"`     // that the copy has now, as in a step
 	Address  NullString `json:"address" required:"false"`  // at which clients and other copies reach it
 	Position *Position  `json:"position" required:"false"` // null: it has lost data
 	// Confirmed has the offset that each connected replica has confirmed to this primary, by node.
@@ -41,7 +49,7 @@ type Step struct {
 	Chain   string            `json:"chain"`
 	ID      string            `json:"id"`   // of the chain's data: letters, digits and "-"
 	Step    uint64            `json:"step"` // grows with each step of a copy
-	Role    string            `json:"role"` // sealed, replica, primary, dropped
+	Role    string            `json:"role"` // sealed, replica, primary, dropped, stopped
 	Acks    int               `json:"acks"`
 	Labels  map[string]string `json:"labels"`
 	Member  bool              `json:"member"`  // only outside of members is an empty copy at position zero
@@ -56,4 +64,7 @@ type Step struct {
 	Attach    []string   `json:"attach"`    // the only replicas that may be connected to this primary
 	Successor NullString `json:"successor"` // to which this primary hands over
 	Serve     bool       `json:"serve"`     // clients are let in
+
+	// Aside comes with the role dropped: do not delete the data, but keep it as a stopped copy with this id.
+	Aside string `json:"aside,omitempty" required:"false"`
 }

@@ -9,6 +9,8 @@ type AdoptRequest struct {
 	DryRun  bool       `json:"dry_run" required:"false"` // change nothing, but show what the scheduler would do
 	After   NullString `json:"after" required:"false"`   // next of the previous page
 	Reason  NullString `json:"reason" required:"false"`
+	// Acks is for the copies of adapters, which do not record it. Default: 1, or 0 if only one node has an adapter.
+	Acks *int `json:"acks,omitempty" required:"false"`
 }
 
 // Adoption is the answer: at most [BatchChainsMax] chains, sorted by id. The call may be
@@ -32,6 +34,8 @@ type AdoptedChain struct {
 	Desired int        `json:"desired"` // 0 with a code
 	Code    NullString `json:"code"`    // why it is refused
 	Detail  NullString `json:"detail"`
+	// Acks is set for the copies of adapters. Such a chain has no labels, and waits for a grant.
+	Acks *int `json:"acks,omitempty" required:"false"`
 }
 
 // ForecastChainsMax limits the chains of a forecast, which is computed on the leader.

@@ -233,4 +233,6 @@ type Orphan struct {
 
 	Foreign     bool `json:"foreign"`      // this cluster did not make the copy
 	ChainExists bool `json:"chain_exists"` // its chain exists, with other copies or none
+
+	Data string `json:"data,omitempty" required:"false"` // its id at the adapter, if its chain had acks
 }

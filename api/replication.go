@@ -47,6 +47,9 @@ type ReplicationStatus struct {
 	Disconnected Affected `json:"disconnected"` // a member on a live node does not follow the primary
 	Empty        Affected `json:"empty"`        // a member has lost its data
 
+	// LeftBehind are the chains of which nodes keep copies that an operator's grant has left behind.
+	LeftBehind Affected `json:"left_behind,omitzero" required:"false"`
+
 	// Needed has the nodes that some chain cannot do without now, each with the first reason.
 	Needed map[string]string `json:"needed"`
 }

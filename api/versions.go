@@ -4,9 +4,9 @@ import "time"
 
 // Version is a content of a chain, other than the current one, that nodes have on disk.
 type Version struct {
-	// State is deleted, replaced or uncommitted for a version that is kept for delete_grace; found for
-	// one that a recovery has found, and that stays until an operator decides; older for one that its
-	// node deletes as soon as the chain has enough copies; foreign for one of another cluster.
+	// State is deleted, replaced, uncommitted or left-behind for a version that is kept for delete_grace;
+	// found for one that a recovery has found, and that stays until an operator decides; older for one that
+	// its node deletes as soon as the chain has enough copies; foreign for one of another cluster.
 	State  string     `json:"state"`
 	SHA256 NullString `json:"sha256"` // null: only the spec of a deleted chain is kept
 	Size   int64      `json:"size"`
@@ -18,6 +18,9 @@ type Version struct {
 	Expires ClusterTime `json:"expires"`
 	Actor   NullString  `json:"actor"`
 	Reason  NullString  `json:"reason"`
+	// Data is the id under which adapters keep a version of a chain with acks. Its sha256 is only a name,
+	// and its size is not known.
+	Data string `json:"data,omitempty" required:"false"`
 }
 
 // VersionList is the answer of GET /v1/chains/{id}/versions.

@@ -142,7 +142,9 @@ func (t *tx) describe(a *Act, old *subject, body reflect.Value) {
 		differ(&d, old.chains[0], t.chain(old.ids[0]))
 		switch t.op.Body.(type) {
 		case *RevertChain, *ReplaceContent:
-			d.contents(old.chains[0], t.chain(old.ids[0]))
+			if old.chains[0].Spec.Acks == nil { // else the request names the version
+				d.contents(old.chains[0], t.chain(old.ids[0]))
+			}
 		}
 	case named(body, "Node") != "":
 		a.Target = named(body, "Node")

@@ -23,11 +23,11 @@ func (t *tx) adopt(old *placement.Chain, node placement.NodeID) {
 }
 
 // drainAgain sets a drained node back to draining because it has adopted a copy.
-func (t *tx) drainAgain(id placement.NodeID) {
-	if old := t.node(id); old != nil && old.Eligibility == placement.Drained && t.level >= 2 {
+func (s *state) drainAgain(id placement.NodeID) {
+	if old := s.node(id); old != nil && old.Eligibility == placement.Drained && s.level >= 2 {
 		n := *old
 		n.Eligibility = placement.Draining
-		t.putNode(&n)
+		s.putNode(&n)
 	}
 }
 

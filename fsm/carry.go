@@ -150,7 +150,8 @@ func writtenSince(saved, present *placement.Chain) bool {
 // left on disk, or -1.
 func deletedSince(saved *placement.Chain, present *View, from origin) int {
 	return slices.IndexFunc(present.past.of(saved.ID).versions, func(v Version) bool {
-		return from == ownSnapshot && v.State == VersionDeleted && v.Kept >= saved.Revision && len(v.Copies) > 0
+		return from == ownSnapshot && v.State == VersionDeleted && v.Data == "" &&
+			v.Kept >= saved.Revision && len(v.Copies) > 0
 	})
 }
 
@@ -171,6 +172,8 @@ func PlanRestore(saved, present *View) RestorePlan {
 	saved.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
 		switch is := present.Chain(id); {
 		case c.Spec.Pool != "", outlastsRestore(is, &saved.View, &present.View):
+		case deletedData(saved.Replication(id), id, present) != nil && from == ownSnapshot:
+			plan.Undeleted++
 		case c.Spec.Acks != nil && present.Replication(id) == nil:
 			plan.Doubted++
 		case deletedSince(c, present, from) >= 0:

@@ -58,18 +58,63 @@ func (s *state) doubtMembers(saved *ownerTable, present *View, from origin) {
 			r = *o.Replication
 		case is != nil && is.Spec.Acks != nil, was.Yielding == placement.YieldDeleted:
 			continue
-		case o.Vacant():
+		case o.Vacant(), s.level >= placement.KeptDataLevel && o.Replication != nil:
 			r = *was.Replication
 		case sameData(o.Replication, was.Replication): // it has just been deleted
 			r = *o.Replication
 		default: // yet another chain is being given back, so this one begins anew
 			continue
 		}
-		r.Doubted, r.Seal = true, placement.Token(s.nextRevision()) // the counter is above every token
+		r.Doubted = true
+		if v := deletedData(&r, c.ID, present); v != nil && from == ownSnapshot {
+			r = *v.Replication
+			s.undeleteData(c, v)
+		}
+		if r.Doubted {
+			s.forgetVersionsWith(c.ID, r.ID)
+		}
+		r.Seal = placement.Token(s.nextRevision()) // the counter is above every token
 		next := *o
 		if next.Replication, next.To = &r, ""; !o.Vacant() {
 			next.Yielding = placement.YieldRestored
 		}
 		s.owners.set(c.ID, &next)
+		s.updateRetained(s.past.edit(c.ID))
 	}
+}
+
+// deletedData returns the version that the deletion of a saved chain with acks has left on disk, or nil. saved
+// may be nil.
+func deletedData(saved *placement.Replication, id placement.ChainID, present *View) *Version {
+	for _, v := range present.past.of(id).versions {
+		if sameData(saved, v.Replication) && len(v.Copies) > 0 {
+			return &v
+		}
+	}
+	return nil
+}
+
+// undeleteData gives a restored chain the copies that its members had when it was deleted.
+func (s *state) undeleteData(old *placement.Chain, v *Version) {
+	c := old.Clone()
+	c.Holders = nil
+	for _, at := range v.Copies {
+		if v.Replication.Member(at.Node) != nil {
+			s.addFoundHolder(c, at.Node)
+		}
+	}
+	slices.SortFunc(c.Holders, byNode)
+	c.Revision = s.nextRevision()
+	s.chains.Set(c.ID, c)
+	p := s.past.edit(c.ID)
+	p.take(p.index(v.SHA256))
+	s.past.set(p)
+}
+
+// forgetVersionsWith lets the kept copies with some data count as those of their chain again. Lost log
+// entries may have made one of them the primary (docs/internals/rules.md#r9).
+func (s *state) forgetVersionsWith(id placement.ChainID, data string) {
+	p := s.past.edit(id)
+	p.versions = slices.DeleteFunc(p.versions, func(v Version) bool { return v.Data == data })
+	s.past.set(p)
 }

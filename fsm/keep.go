@@ -7,7 +7,8 @@ import (
 )
 
 // A content that was deleted or replaced on purpose stays on its disks for Config.DeleteGrace,
-// so that the step can be undone (docs/internals/rules.md#s29). Only the built-in store keeps versions.
+// so that the step can be undone (docs/internals/rules.md#s29). Only the built-in store keeps contents;
+// keepacks.go has the versions of chains with acks.
 
 // UndeleteChain brings back a deleted chain with its spec and content. Level 6.
 type UndeleteChain struct {
@@ -103,6 +104,9 @@ func (s *state) keep(p *past, v Version) {
 
 // unlisted returns a copy of v as one that the state has no verdict on yet.
 func (v *Version) unlisted(id placement.ChainID, c VersionCopy) UnlistedCopy {
+	if v.Data != "" {
+		return UnlistedCopy{Node: c.Node, Chain: id, Epoch: c.Epoch, Verdict: CopyWait, Foreign: true, Data: v.Data}
+	}
 	return UnlistedCopy{
 		Node: c.Node, Chain: id, Epoch: c.Epoch, SHA256: v.SHA256, SizeBytes: v.SizeBytes, Verdict: CopyWait,
 		Foreign: v.State == VersionForeign, Order: c.Order,
@@ -114,7 +118,10 @@ func (v *Version) unlisted(id placement.ChainID, c VersionCopy) UnlistedCopy {
 func (s *state) release(id placement.ChainID, v Version) {
 	c := s.chain(id)
 	for _, at := range v.Copies {
-		if c == nil || c.Holder(at.Node) == nil || c.Content == nil {
+		if v.Data != "" {
+			s.listedAt(at.Node, s.nextRevision()) // an earlier inventory would withdraw the order
+		}
+		if v.Data != "" || c == nil || c.Holder(at.Node) == nil || c.Content == nil {
 			x := v.unlisted(id, at)
 			x.Verdict = CopyDiscard
 			s.unlisted.set(x)
@@ -133,6 +140,10 @@ func (s *state) releaseAll(p *past) {
 // keepDeleted updates the past of a chain that is about to be deleted. It returns what is kept of
 // the chain's content.
 func (t *tx) keepDeleted(c *placement.Chain, final bool) (p *past, kept Version) {
+	if t.keepsData(c) {
+		return t.keepDeletedData(c, final), kept
+	}
+	final = final || (c.Spec.Acks != nil && t.level < placement.KeptDataLevel)
 	p = t.past.edit(c.ID)
 	t.settleVersions(p)
 	t.contentReplaced(p, c) // a node that is away may have a newer version, which an undelete needs
@@ -168,12 +179,20 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	p := t.past.edit(b.Chain)
 	i := p.lastDeleted()
 	switch {
+	case t.chain(b.Chain) != nil && i >= 0 && t.level >= placement.KeptDataLevel &&
+		(t.chain(b.Chain).Spec.Acks == nil) != (p.versions[i].Spec.Acks == nil):
+		return refuse(placement.Exists, "chain %s has been created again, and only one of the two has acks; "+
+			"to get the deleted data, delete this chain, create it as it was, and see: "+
+			"holdfast chain versions %[1]s", b.Chain)
 	case t.withCopies(b.Chain) != nil && i >= 0 && len(p.versions[i].Copies) > 0:
 		return refuse(placement.Exists, "chain %s has been created again; to give it the deleted content: holdfast chain revert %[1]s --to %.12s", b.Chain, p.versions[i].SHA256)
 	case t.chain(b.Chain) != nil:
 		return refuse(placement.Exists, "chain %s exists", b.Chain)
 	case i < 0 && len(t.unlisted.ofUse(b.Chain, t.tombstones)) > 0:
 		return refuse(placement.UnknownChain, "chain %s was not deleted, but nodes have copies of it; to create it from them: holdfast chain adopt --dry-run", b.Chain)
+	case i < 0 && t.level >= placement.KeptDataLevel:
+		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, belonged to a "+
+			"pool, was purged, or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
 	case i < 0 && t.level >= placement.PoolsLevel:
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, belonged to a pool, had acks, was purged, "+
 			"or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
@@ -185,6 +204,9 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	if r := t.mayCreate(b.Chain, p.versions[i].Spec); !r.OK() {
 		return r
 	}
+	if r := t.mayTakeData(b.Chain); p.versions[i].Data != "" && !r.OK() {
+		return r
+	}
 	v := p.take(i)
 	for k := range p.versions {
 		if p.versions[k].State == VersionFound {
@@ -192,7 +214,9 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		}
 	}
 	c := &placement.Chain{ID: b.Chain, Spec: v.Spec, Generation: placement.Generation(t.nextRevision())}
-	if v.SHA256 != "" {
+	if v.Data != "" {
+		t.takeData(c, v)
+	} else if v.SHA256 != "" {
 		t.adoptVersion(c, v)
 	}
 	if v.SHA256 != "" || len(p.gaps) > 0 { // nodes that return have copies of this chain, not of a deleted one
@@ -201,7 +225,7 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	c.Foreign = t.unlisted.foreign(c.ID)
 	t.putChain(c)
 	t.putPast(p)
-	return Result{Created: true, Chain: c}
+	return Result{Created: true, Chain: t.chain(c.ID)}
 }
 
 func (t *tx) revertChain(b *RevertChain) Result {
@@ -212,6 +236,8 @@ func (t *tx) revertChain(b *RevertChain) Result {
 	switch {
 	case old == nil:
 		return unknownChain(b.Chain)
+	case old.Spec.Acks != nil && t.level >= placement.KeptDataLevel:
+		return t.revertData(b)
 	case old.Spec.Acks != nil:
 		return refused(old.MayHaveContent())
 	case !isSHA256(b.SHA256):
@@ -225,11 +251,15 @@ func (t *tx) revertChain(b *RevertChain) Result {
 	if i < 0 {
 		return refuse(placement.NotHolder, "no node is known to have version %.12s of chain %s; to list the versions: holdfast chain versions %[2]s", b.SHA256, b.Chain)
 	}
+	if all[i].Data != "" {
+		return refuse(placement.Invalid, "version %.12s is the data of a chain with acks, and chain %s has none",
+			b.SHA256, b.Chain)
+	}
 	if node := all[i].Copies[0].Node; !t.keepsVersions(node) {
 		return refuse(placement.Unsupported, "node %s has a runner of its own, which could not keep the replaced content; if chain %s has lost all copies: holdfast chain update %[2]s --from %[1]s", node, b.Chain)
 	}
-	if !slices.ContainsFunc(all[i].Copies, func(at VersionCopy) bool { return t.node(at.Node).State == placement.NodeAlive }) {
-		return refuse(placement.NoSource, "no node with version %.12s of chain %s is alive; start node %s first", b.SHA256, b.Chain, all[i].Copies[0].Node)
+	if refusal := t.mayRevertTo(b, &all[i]); !refusal.OK() {
+		return refusal
 	}
 	c := old.Clone()
 	t.contentReplaced(p, old)
@@ -238,6 +268,16 @@ func (t *tx) revertChain(b *RevertChain) Result {
 	t.putPast(p)
 	t.putChain(c)
 	return Result{Chain: c}
+}
+
+// mayRevertTo refuses a version whose nodes are all away.
+func (t *tx) mayRevertTo(b *RevertChain, v *Version) Result {
+	alive := func(at VersionCopy) bool { return t.node(at.Node).State == placement.NodeAlive }
+	if slices.ContainsFunc(v.Copies, alive) {
+		return Result{}
+	}
+	return refuse(placement.NoSource, "no node with version %.12s of chain %s is alive; start node %s first",
+		b.SHA256, b.Chain, v.Copies[0].Node)
 }
 
 // switchTo makes v the content of c, a writable clone, and keeps the replaced one. The owner has

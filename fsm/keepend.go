@@ -78,7 +78,7 @@ func (s *state) makeRoom(node placement.NodeID) {
 			return
 		}
 		if p.forget(func(v *Version, c VersionCopy) bool {
-			if c.Node != node || v.Expires == placement.Never || excess <= 0 {
+			if c.Node != node || v.Data != "" || v.Expires == placement.Never || excess <= 0 {
 				return false
 			}
 			excess -= v.SizeBytes

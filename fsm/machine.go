@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"github.com/tidwall/btree"
@@ -145,8 +146,12 @@ func (v *View) ReportedChains(first placement.ChainID, visit func(placement.Chai
 
 // CopiesToAdopt returns the copies that a chain would adopt if it were created now, at most
 // one per node, all with the same bytes. If [PutChain] with the same from would be refused,
-// it returns the refusal.
+// it returns the refusal. If they have Data, the chain must have acks.
 func (v *View) CopiesToAdopt(id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
+	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" && s.Foreign }
+	if slices.ContainsFunc(v.unlisted.ofUse(id, v.tombstones), hasAcks) {
+		return v.unlisted.dataToAdopt(id, from)
+	}
 	return v.unlisted.existing(id, from, v.tombstones)
 }
 

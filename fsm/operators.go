@@ -77,7 +77,10 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	switch {
 	case spec.Acks != nil && t.level < placement.ReplicationLevel:
 		return t.tooEarly("acks")
-	case spec.Acks != nil && b.From != "":
+	case spec.Acks != nil && b.From != "" && old != nil && t.level >= placement.KeptDataLevel:
+		return refuse(placement.Invalid, "from: chain %s has acks, and exists; to choose its primary: "+
+			"holdfast chain grant %[1]s; for other data, see: holdfast chain versions %[1]s", b.Chain)
+	case spec.Acks != nil && b.From != "" && t.level < placement.KeptDataLevel:
 		return refuse(placement.Invalid, "from: a chain with acks adopts no data; to choose its primary: holdfast chain grant")
 	case (len(spec.Uses) > 0 || spec.Isolate != "") && t.level < placement.GoalsLevel:
 		return refuse(placement.Unsupported, "uses, isolate: every server must first be upgraded; the cluster is at feature level %d", t.level)
@@ -113,13 +116,21 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 	if !verdict.OK() {
 		return refused(verdict)
 	}
+	adoptsData := len(existing) > 0 && spec.Acks != nil
+	if adoptsData {
+		if refusal := t.mayTakeData(b.Chain); !refusal.OK() {
+			return refusal
+		}
+	}
 	c := &placement.Chain{ID: b.Chain}
 	if old != nil {
 		c = old.Clone()
 	}
 	c.Spec, c.Generation = t.specs.share(&spec), placement.Generation(t.nextRevision())
 	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // a new spec clears earlier failures
-	if len(existing) > 0 {
+	if adoptsData {
+		t.adoptData(c, existing)
+	} else if len(existing) > 0 {
 		t.adoptCopies(c, existing)
 		t.noteAdopted(c, existing[0], b.From != "")
 	}
@@ -147,6 +158,9 @@ func (b *PutChain) keep(spec, old *placement.Spec) {
 // new chain adopts existing copies. A chain that has lost all copies adopts the one on the
 // node that the operator names.
 func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([]UnlistedCopy, placement.Verdict) {
+	if spec.Acks != nil && old == nil && t.level >= placement.KeptDataLevel {
+		return t.unlisted.dataToAdopt(b.Chain, b.From)
+	}
 	if t.level < 2 || spec.Pool != "" || spec.Acks != nil || b.From == "" && (old != nil || t.guard != nil) {
 		return nil, placement.Verdict{} // under a restore guard not all copies are known: see adoptAfterGuard
 	}
@@ -170,6 +184,10 @@ func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([
 		}
 	}
 	if node := t.adapterWith(t.unlisted.ofUse(b.Chain, t.tombstones)); node != "" {
+		if t.level >= placement.KeptDataLevel {
+			return nil, placement.Refuse(placement.Exists, "node %s has a copy of an unknown chain %s with acks: "+
+				"add --acks to adopt it, or purge the copy; see holdfast node orphans %[1]s", node, b.Chain)
+		}
 		return nil, placement.Refuse(placement.Exists, "node %s has a copy of an unknown chain %s with acks, which cannot be adopted: "+
 			"restore a snapshot that has the chain, or purge the copy; see holdfast node orphans %[1]s", node, b.Chain)
 	}
@@ -214,14 +232,15 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	if r := new(t.live()).Replication(c.ID); b.IfEmpty && r != nil && (len(r.Members) > 0 || r.Doubted) {
 		return refuse(placement.StaleContent, "chain %s has had a primary, and so may not be empty", b.Chain)
 	}
-	p, kept := t.keepDeleted(c, purge || b.IfEmpty || c.Spec.Acks != nil) // an undelete could bring back no data
+	asVersion := t.keepsData(c) // then its copies end with that version
+	p, kept := t.keepDeleted(c, purge || b.IfEmpty)
 	t.removeChain(c)
 	t.dequeue(func(f placement.Forced) bool { return f.Chain == c.ID })
 	t.addTombstone(Tombstone{c.ID, placement.Epoch(t.rev), t.now.Add(max(t.config.TombstoneTTL, 2*t.config.DeleteGrace))})
 	t.forgetAdoption(c)
 	for _, h := range c.Holders {
 		t.dropUnlisted(h.Node, c.ID, h.Epoch, false)
-		if i := kept.on(h.Node); i < 0 || kept.Copies[i].Epoch != h.Epoch {
+		if i := kept.on(h.Node); !asVersion && (i < 0 || kept.Copies[i].Epoch != h.Epoch) {
 			t.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: h.SHA256, SizeBytes: h.SizeBytes, Verdict: CopyDiscard})
 		}
 		t.endDrain(h.Node)
@@ -248,6 +267,9 @@ func (t *tx) purgeOrphan(b *PurgeOrphan) Result {
 	}
 	if purged == 0 {
 		return refuse(placement.UnknownChain, "node %s holds no orphan of chain %s", b.Node, b.Chain)
+	}
+	if t.level >= placement.KeptDataLevel {
+		t.updateForeign(b.Chain)
 	}
 	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
 	return Result{}

@@ -275,8 +275,9 @@ type UnlistedCopy struct {
 	SHA256    string
 	SizeBytes int64
 	Verdict   CopyVerdict
-	Foreign   bool  // not made by this cluster
-	Order     Order // level 6
+	Foreign   bool   // not made by this cluster
+	Order     Order  // level 6
+	Data      string // the [placement.Replication].ID, if the chain has acks; level 12
 }
 
 // Tombstone records a deleted chain.

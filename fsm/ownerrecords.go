@@ -45,6 +45,14 @@ type replicationRecord struct {
 	Primary  placement.NodeID   `cbor:"6,keyasint,omitempty"`
 	From     *positionRecord    `cbor:"7,keyasint,omitempty"`
 	Doubted  bool               `cbor:"8,keyasint,omitempty"`
+	Lossy    *lossyGrantRecord  `cbor:"9,keyasint,omitempty"` // this and the following: level 12
+	Retained []placement.NodeID `cbor:"10,keyasint,omitempty"`
+}
+
+type lossyGrantRecord struct {
+	Token     placement.Token    `cbor:"1,keyasint"`
+	From      *positionRecord    `cbor:"2,keyasint,omitempty"`
+	Unchecked []placement.NodeID `cbor:"3,keyasint,omitempty"`
 }
 
 type positionRecord struct {
@@ -57,16 +65,28 @@ func replicationToRecord(r *placement.Replication) *replicationRecord {
 		return nil
 	}
 	members := convert(r.Members, func(m placement.Member) Member { return Member(m) })
-	return &replicationRecord{r.ID, r.Acks, members, r.Revision, r.Seal, r.Primary, (*positionRecord)(r.From), r.Doubted}
+	var lossy *lossyGrantRecord
+	if g := r.Lossy; g != nil {
+		lossy = &lossyGrantRecord{g.Token, (*positionRecord)(g.From), g.Unchecked}
+	}
+	return &replicationRecord{
+		r.ID, r.Acks, members, r.Revision, r.Seal, r.Primary, (*positionRecord)(r.From), r.Doubted,
+		lossy, r.Retained,
+	}
 }
 
 func (r *replicationRecord) replication() *placement.Replication {
 	if r == nil {
 		return nil
 	}
+	var lossy *placement.LossyGrant
+	if g := r.Lossy; g != nil {
+		lossy = &placement.LossyGrant{Token: g.Token, From: (*placement.Position)(g.From), Unchecked: g.Unchecked}
+	}
 	return &placement.Replication{
 		ID: r.ID, Acks: r.Acks, Members: convert(r.Members, func(m Member) placement.Member { return placement.Member(m) }),
 		Revision: r.Revision, Seal: r.Seal, Primary: r.Primary, From: (*placement.Position)(r.From), Doubted: r.Doubted,
+		Lossy: lossy, Retained: r.Retained,
 	}
 }
 

@@ -210,6 +210,8 @@ type reportItemRecord struct {
 	Staged     bool                  `cbor:"11,keyasint,omitempty"` // level 2
 	Successor  placement.NodeID      `cbor:"10,keyasint,omitempty"`
 	Version    placement.Revision    `cbor:"12,keyasint,omitempty"` // level 6
+	Data       string                `cbor:"13,keyasint,omitempty"` // this and the following: level 12
+	LeftBehind bool                  `cbor:"14,keyasint,omitempty"`
 }
 
 // MarshalCBOR implements cbor.Marshaler.

@@ -105,6 +105,10 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 	if len(r.Members) != len(old.Replication.Members) {
 		r.Revision = token
 	}
+	if b.Keep && t.level >= placement.KeptDataLevel {
+		members := convert(r.Members, func(m placement.Member) placement.NodeID { return m.Node })
+		r.Lossy = &placement.LossyGrant{Token: placement.Token(token), From: r.From, Unchecked: members}
+	}
 	t.putOwner(&placement.Owner{
 		Chain: old.Chain, Node: n.ID, Incarnation: n.Incarnation, Token: placement.Token(token), Since: t.now,
 		Backoffs: old.Backoffs, Replication: &r,
@@ -178,7 +182,8 @@ func (t *tx) changeMembers(b *ChangeMembers) Result {
 	for _, m := range b.Enter {
 		r.Members = withMember(r.Members, placement.Member(m))
 	}
-	if slices.Equal(r.Members, old.Members) {
+	r.Lossy = withChecked(r.Lossy, slices.Concat(b.Checked, b.Leave))
+	if slices.Equal(r.Members, old.Members) && r.Lossy == old.Lossy {
 		return Result{Chain: t.chain(b.Chain)}
 	}
 	detail := memberList(&r)
@@ -198,6 +203,17 @@ func (t *tx) changeMembers(b *ChangeMembers) Result {
 	return Result{Chain: t.chain(b.Chain)}
 }
 
+// withChecked returns g, which may be nil, without those nodes among its unchecked members.
+func withChecked(g *placement.LossyGrant, nodes []placement.NodeID) *placement.LossyGrant {
+	checked := func(node placement.NodeID) bool { return contains(nodes, node) }
+	if g == nil || !slices.ContainsFunc(g.Unchecked, checked) {
+		return g
+	}
+	next := *g
+	next.Unchecked = slices.DeleteFunc(slices.Clone(g.Unchecked), checked)
+	return &next
+}
+
 func (t *tx) mayChangeMembers(o *placement.Owner, b *ChangeMembers) placement.Verdict {
 	named := slices.Concat(b.Enter, convert(b.Leave, func(node placement.NodeID) Member { return Member{Node: node} }))
 	r := o.Replication
@@ -208,6 +224,8 @@ func (t *tx) mayChangeMembers(o *placement.Owner, b *ChangeMembers) placement.Ve
 		return placement.Refuse(placement.StaleToken, "token %d does not own chain %s", b.Token, o.Chain)
 	case r.Doubted:
 		return placement.Refuse(placement.RestoreGuard, "the members of chain %s may be outdated", o.Chain)
+	case o.Token <= r.Seal:
+		return placement.Refuse(placement.StaleToken, "token %d of chain %s has ended", b.Token, o.Chain)
 	case b.Revision != r.Revision:
 		return placement.Refuse(placement.StaleDecision, "the members of chain %s are at revision %d, not %d", o.Chain, r.Revision, b.Revision)
 	case len(b.Leave) > 0 && len(r.Members)-len(b.Leave) <= r.Acks: // those that enter have confirmed nothing yet

@@ -17,6 +17,8 @@ type GrantPrimary struct {
 	// AllowLoss grants the chain without that proof, and Node need not have a seal. Only an operator may
 	// set it, or the leader for a chain with 0 acks.
 	AllowLoss bool `cbor:"7,keyasint,omitempty"`
+	// Keep makes it a [placement.LossyGrant]. Level 12.
+	Keep bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Seal is a [placement.Seal] in the log.
@@ -35,6 +37,8 @@ type ChangeMembers struct {
 	Revision placement.Revision `cbor:"3,keyasint"`
 	Enter    []Member           `cbor:"4,keyasint,omitempty"` // one that is a member only changes its address
 	Leave    []placement.NodeID `cbor:"5,keyasint,omitempty"`
+	// Checked are members that have nothing left of what the last lossy grant gave up. Level 12.
+	Checked []placement.NodeID `cbor:"6,keyasint,omitempty"`
 }
 
 // Member is a [placement.Member] in the log.

@@ -303,6 +303,12 @@ func checkItem(r *placement.ReportItem, level int) error {
 	if r.SHA256 != "" && !isSHA256(r.SHA256) {
 		return fmt.Errorf("sha256: %.80q is not a lower-case hexadecimal SHA-256", r.SHA256)
 	}
+	if r.Data != "" && level < placement.KeptDataLevel {
+		return fmt.Errorf("data: it is not known at feature level %d", level)
+	}
+	if len(r.Data) > placement.DataIDMax {
+		return fmt.Errorf("data: %.80q has more than %d bytes", r.Data, placement.DataIDMax)
+	}
 	if min(r.SizeBytes, r.BytesDone, r.BytesTotal) < 0 || max(r.SizeBytes, r.BytesDone, r.BytesTotal) > placement.SizeBytesMax {
 		return fmt.Errorf("size_bytes, bytes_done and bytes_total must be within 0..%d", int64(placement.SizeBytesMax))
 	}

@@ -269,6 +269,7 @@ type unlistedRecord struct {
 	Verdict   CopyVerdict       `cbor:"6,keyasint"`
 	Foreign   bool              `cbor:"7,keyasint,omitempty"`
 	Order     Order             `cbor:"8,keyasint,omitempty"` // level 6
+	Data      string            `cbor:"9,keyasint,omitempty"` // level 12
 }
 
 type tombstoneRecord struct {

@@ -150,6 +150,9 @@ func (t *tx) noteAdopted(c *placement.Chain, adopted UnlistedCopy, byOperator bo
 // returns the others.
 func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placement.ReportItem {
 	n := t.node(b.Node)
+	if t.level >= placement.KeptDataLevel && n.HasAdapter() {
+		return t.surveyData(b, held)
+	}
 	if !t.keepsVersions(b.Node) || t.past.byChain.Len() == 0 && n.Surveyed >= t.past.Lost {
 		return held
 	}

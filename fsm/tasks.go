@@ -69,8 +69,9 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	// them is superfluous, and requires a proof if one of them does.
 	var x placement.Discard
 	wanted := false
+	released := false // then it is not the copy that the node may own
 	end := func() {
-		if x.Chain != "" && !wanted && !v.Owns(x.Chain, node) {
+		if x.Chain != "" && !wanted && (released || !v.Owns(x.Chain, node)) {
 			tasks.Discard = append(tasks.Discard, x)
 		}
 	}
@@ -80,6 +81,7 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 			end()
 			x, wanted = placement.Discard{Chain: s.Chain, Epoch: s.Epoch, Foreign: s.Foreign}, false
 		}
+		released = s.released()
 		if !v.superfluous(s) {
 			wanted = true
 		} else if next := v.onlySuccessor(s); next.Node != "" {

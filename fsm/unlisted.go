@@ -77,7 +77,7 @@ func (u unlistedCopies) of(chain placement.ChainID) []UnlistedCopy {
 // key returns a key that sorts by first, second and epoch. One epoch may have several
 // versions, because a PUT that was not committed leaves its bytes behind.
 func (s UnlistedCopy) key(first, second string) string {
-	return first + "\x00" + second + fmt.Sprintf("\x00%020d", s.Epoch) + s.SHA256
+	return first + "\x00" + second + fmt.Sprintf("\x00%020d", s.Epoch) + s.SHA256 + s.Data
 }
 
 // Unadopted reports whether only an operator can decide about the copy: its chain does not
@@ -131,7 +131,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem) []
 		item := &held[i]
 		s := UnlistedCopy{
 			Node: b.Node, Chain: item.Chain, Epoch: item.Epoch, SHA256: item.SHA256, SizeBytes: item.SizeBytes,
-			Foreign: item.Foreign || item.Epoch == 0,
+			Foreign: item.Foreign || item.Epoch == 0, Data: item.Data,
 		}
 		if t.keepsVersions(b.Node) {
 			s.Order = orderOf(item)
@@ -179,11 +179,11 @@ func (t *tx) outdated(b *placement.Report) bool {
 
 // listedAt makes the state ignore inventories older than that revision when they concern
 // unlisted copies. It needs no new revision, because no reader waits for it.
-func (t *tx) listedAt(id placement.NodeID, at placement.Revision) {
-	if old := t.node(id); t.level >= 2 && old.Listed < at {
+func (s *state) listedAt(id placement.NodeID, at placement.Revision) {
+	if old := s.node(id); s.level >= 2 && old.Listed < at {
 		n := *old
 		n.Listed = at
-		t.nodes.Set(id, &n)
+		s.nodes.Set(id, &n)
 	}
 }
 
@@ -215,7 +215,7 @@ func (t *tx) updateForeign(id placement.ChainID) {
 func (u unlistedCopies) foreign(chain placement.ChainID) []placement.NodeID {
 	var nodes []placement.NodeID
 	for _, s := range u.of(chain) {
-		if s.Foreign && s.Verdict != CopyAdopt && !slices.Contains(nodes, s.Node) {
+		if s.Foreign && s.Verdict != CopyAdopt && !s.released() && !slices.Contains(nodes, s.Node) {
 			nodes = append(nodes, s.Node)
 		}
 	}

@@ -25,6 +25,9 @@ type versionRecord struct {
 	WallMs    int64               `cbor:"8,keyasint,omitempty"`
 	Actor     string              `cbor:"9,keyasint,omitempty"`
 	Reason    string              `cbor:"10,keyasint,omitempty"`
+
+	Data        string             `cbor:"11,keyasint,omitempty"` // this and the following: level 12
+	Replication *replicationRecord `cbor:"12,keyasint,omitempty"`
 }
 
 type versionCopyRecord struct {
@@ -42,6 +45,7 @@ func versionToRecord(v Version) versionRecord {
 		State: v.State, SHA256: v.SHA256, SizeBytes: v.SizeBytes,
 		Copies: convert(v.Copies, func(c VersionCopy) versionCopyRecord { return versionCopyRecord(c) }),
 		Kept:   v.Kept, Expires: v.Expires, WallMs: wallToMs(v.Wall), Actor: v.Actor, Reason: v.Reason,
+		Data: v.Data, Replication: replicationToRecord(v.Replication),
 	}
 	if v.Spec != nil {
 		r.Spec = new(specToRecord(*v.Spec))
@@ -61,6 +65,10 @@ func (s *loader) loadVersion(r versionRecord) Version {
 	}
 	if r.Spec != nil {
 		v.Spec = s.specs.share(new(r.Spec.spec()))
+	}
+	if v.Spec != nil && v.Spec.Acks != nil {
+		v.Data = r.Data
+		v.Replication = r.Replication.replication()
 	}
 	if v.State == VersionDeleted && v.Spec == nil { // only a forged snapshot has this
 		v.State = VersionReplaced

@@ -22,11 +22,12 @@ const versionsMax = 16
 // VersionState says why a version that is not the current content of its chain is still on disk.
 type VersionState string
 
-// States of versions. The first three end after Config.DeleteGrace, or when room is needed.
+// States of versions. The first four end after Config.DeleteGrace, or when room is needed.
 const (
 	VersionDeleted     VersionState = "deleted"     // the chain was deleted
 	VersionReplaced    VersionState = "replaced"    // an operator or a recovery chose another version
 	VersionUncommitted VersionState = "uncommitted" // an upload that was refused or never committed
+	VersionLeftBehind  VersionState = "left-behind" // an operator's grant chose another copy
 	VersionFound       VersionState = "found"       // a recovery found it, and it may be the newest
 	VersionOlder       VersionState = "older"       // not kept: its node deletes it when the chain has enough copies
 	VersionForeign     VersionState = "foreign"     // this cluster did not make it
@@ -38,12 +39,17 @@ type Version struct {
 	SHA256    string // "" for a deleted chain of which only the spec is kept
 	SizeBytes int64
 	Copies    []VersionCopy      // at most one per node; none if all gave way or were lost
-	Spec      *placement.Spec    // of a deleted chain
+	Spec      *placement.Spec    // of a deleted chain, or one with Data
 	Kept      placement.Revision // since when
 	Expires   placement.Time     // Never = when an operator decides
 	Wall      time.Time          // of Kept, for display
 	Actor     string             // who deleted or replaced it
 	Reason    string
+
+	// Data is the [placement.Replication].ID of the copies of a chain with acks. SHA256 then only names the
+	// version, and the size is not known. Level 12.
+	Data        string
+	Replication *placement.Replication // of a deleted chain with Data
 }
 
 // VersionCopy is a copy of a [Version].
@@ -229,6 +235,9 @@ func (s *state) putPast(p *past) {
 		p.gaps = nil // nothing is left that they could continue
 	}
 	s.past.set(p)
+	if s.updateRetained(p) {
+		s.putChain(s.chain(p.chain).Clone())
+	}
 	s.changed(Change{Revision: s.nextRevision(), Kind: ChangeVersions, ID: string(p.chain)})
 }
 
@@ -253,6 +262,10 @@ func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies) []Version 
 	for _, s := range unlisted.of(c.ID) {
 		switch at := s.at(); {
 		case s.Verdict == CopyDiscard:
+		case s.Foreign && s.Data != "":
+			name := versionName(s.Data, 0)
+			add(VersionForeign, name, 0, at)
+			list[slices.IndexFunc(list, func(v Version) bool { return v.SHA256 == name })].Data = s.Data
 		case s.Foreign:
 			add(VersionForeign, s.SHA256, s.SizeBytes, at)
 		default:

@@ -19,6 +19,23 @@ type Adapter interface {
 	Do(ctx context.Context, s Step) (CopyState, error)
 }
 
+// FeaturedAdapter is an [Adapter] that can carry out optional steps.
+type FeaturedAdapter interface {
+	Adapter
+	// Features is called often, and must not block.
+	Features() Features
+}
+
+// Features are the optional steps of an adapter. They let it keep data that no chain uses
+// (docs/internals/rules.md#r10).
+type Features struct {
+	Stop     bool // steps with RoleStopped
+	SetAside bool // steps with Aside; it needs Stop
+}
+
+// SetsAside reports whether steps may have Aside.
+func (f Features) SetsAside() bool { return f.Stop && f.SetAside }
+
 // Replica names the data of one chain.
 type Replica struct {
 	Chain placement.ChainID
@@ -36,6 +53,7 @@ const (
 	RoleReplica Role = "replica" // it follows the primary
 	RolePrimary Role = "primary" // it leads
 	RoleDropped Role = "dropped" // its server is stopped, and its data deleted
+	RoleStopped Role = "stopped" // its server is stopped, and its data and position stay; see [Features]
 )
 
 // Step says what a copy must be doing.
@@ -65,6 +83,10 @@ type Step struct {
 	// Serve lets clients in. Without it, Do succeeds only once no client can write. If a server that let
 	// them in does not answer, kill it.
 	Serve bool
+
+	// Aside is for RoleDropped; see [Features]. Instead of deleting the data, keep it as a stopped copy of
+	// the chain with this ID. If that copy exists, the step is repeated: leave that copy as it is.
+	Aside string
 }
 
 // CopyState is the state of a copy after a step.

@@ -124,7 +124,7 @@ func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
 	if r == nil {
 		return v.WhyVacant(c)
 	}
-	command := fmt.Sprintf("run: holdfast chain grant %s --allow-data-loss", c.ID)
+	command := fmt.Sprintf("run: holdfast chain grant %s --allow-data-loss --reason TEXT", c.ID)
 	if r.Doubted {
 		return "its members may be outdated after a recovery or a restore; " + command
 	}

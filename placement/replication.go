@@ -108,6 +108,12 @@ type Replication struct {
 	// Doubted says that Members may be outdated, so that only an operator can grant the chain
 	// (docs/internals/rules.md#r7).
 	Doubted bool
+
+	// These are of [KeptDataLevel].
+
+	Lossy *LossyGrant // the last one; nil = none
+	// Retained are the nodes that keep a version under this ID. They can hold no other copy of the chain.
+	Retained []NodeID
 }
 
 // Replication returns that of a chain. It is nil if the chain has no acks, or while the owner of a
@@ -128,6 +134,18 @@ func (r *Replication) Member(node NodeID) *Member {
 		return &r.Members[i]
 	}
 	return nil
+}
+
+// Retains reports whether node is one of Retained. r may be nil.
+func (r *Replication) Retains(node NodeID) bool { return r != nil && slices.Contains(r.Retained, node) }
+
+// doubted reports whether nobody knows which copies of c have its data (docs/internals/rules.md#r9).
+func (v *View) doubted(c *Chain) bool {
+	if c.Spec.Acks == nil || v.FeatureLevel < KeptDataLevel {
+		return false
+	}
+	r := v.Replication(c.ID)
+	return r != nil && r.Doubted
 }
 
 // Wanted reports whether the copy of c on node should be a member: it is assigned, and neither lost nor
@@ -155,6 +173,9 @@ func (v *View) MayRunPrimary(chain ChainID, node NodeID) Verdict {
 		return Refuse(IneligibleTarget, "node %s has no adapter", node)
 	case n.State != NodeAlive:
 		return Refuse(IneligibleTarget, "node %s is %s", node, n.State)
+	case v.Replication(chain).Retains(node):
+		return Refuse(IneligibleTarget, "node %s keeps its copy as a version; see: holdfast chain versions %s",
+			node, chain)
 	case v.formerlyPooled(chain):
 		return Refuse(RestoreGuard, whyHeld)
 	}

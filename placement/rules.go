@@ -91,6 +91,9 @@ func (v *View) MayDrop(c *Chain, node NodeID, mode SwapMode) Verdict {
 	if left < 1 {
 		return Refuse(LastCopy, "chain %s would be left without a live copy", c.ID)
 	}
+	if v.doubted(c) {
+		return Refuse(LastCopy, "chain %s waits for a grant, and any copy may have its last writes", c.ID)
+	}
 	if want := v.MinReady(c, mode); left < want {
 		return Refuse(BelowMinReady, "chain %s would be left with %d live copies, min_ready is %d", c.ID, left, want)
 	}
@@ -196,6 +199,9 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 	}
 	if c.BackedOff(node, v.Now) {
 		return blocker{Cooling, "failed, or gave up, chain %s a while ago", string(c.ID)}
+	}
+	if c.Spec.Acks != nil && v.Replication(c.ID).Retains(node) {
+		return blocker{IneligibleTarget, "keeps another version; see: holdfast chain versions %s", string(c.ID)}
 	}
 	if slices.Contains(c.Foreign, node) && c.Spec.Acks != nil {
 		return blocker{IneligibleTarget, "has the data of another chain %s, which an operator must purge", string(c.ID)}

@@ -15,6 +15,9 @@ type Standing struct {
 	// Position was read. Otherwise it is 0.
 	Sealed Token
 	Error  string // why the last step failed or hangs; the other fields are then from before
+	// Checked is the token of the last [LossyGrant], once the copy has nothing that the grant left behind.
+	Checked   Token
+	SetsAside bool // the adapter can keep the copy's data when it must be refilled
 
 	// These are only set by a primary.
 	Leads   Token

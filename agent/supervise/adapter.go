@@ -18,6 +18,7 @@ import (
 var (
 	errNotRunning = errors.New("the adapter is not running")
 	errReplaced   = errors.New("another process of the adapter has begun to ask")
+	errNoFeature  = errors.New("the adapter no longer announces the feature that the step needs")
 	errNoLease    = errors.New("clients are not let in, because the lease is ending")
 )
 
@@ -28,6 +29,7 @@ type Adapter struct {
 	log      *slog.Logger
 	copies   map[holder.Replica]*replica
 	held     []holder.Replica // in the last request
+	features holder.Features  // in the last request
 	errors   []string         // in the last request
 	numbered uint64           // the number of the last step
 	asked    time.Duration    // when the last request arrived
@@ -87,6 +89,13 @@ func (a *Adapter) Held(ctx context.Context) ([]holder.Replica, error) {
 	}
 }
 
+// Features implements [holder.FeaturedAdapter].
+func (a *Adapter) Features() holder.Features {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.features
+}
+
 // Do implements [holder.Adapter]. It waits until the program reports the result. If all processes of the
 // program have ended since a copy led under a token, it is sealed for all steps with that token.
 func (a *Adapter) Do(ctx context.Context, s holder.Step) (holder.CopyState, error) {
@@ -115,6 +124,8 @@ func (a *Adapter) begin(s *step) {
 	case c.died(s):
 	case !a.hasAsked():
 		s.finish(result{err: errNotRunning})
+	case s.Role == holder.RoleStopped && !a.features.Stop, s.Aside != "" && !a.features.SetsAside():
+		s.finish(result{err: errNoFeature})
 	case c.claim != nil && c.claim.by != a.asking: // only the kill proves that the other process has stopped
 		s.finish(result{err: errReplaced})
 	default:

@@ -29,7 +29,6 @@ const (
 
 // Limits of what an adapter says.
 const (
-	idBytesMax      = 64
 	addressBytesMax = 255
 	errorRunesMax   = 300
 	errorsMax       = 10 // in one answer
@@ -50,7 +49,11 @@ func (a *Adapter) Ask(ctx context.Context, in *api.AdapterRequest) (*api.Steps, 
 		a.replace(&process{id: id}, errReplaced)
 	}
 	a.asked = a.cfg.Awake()
-	problems := a.take(in.Copies)
+	problems := append(a.takeFeatures(in.Features), a.take(in.Copies)...)
+	if len(problems) > 0 && !slices.Equal(problems, a.errors) {
+		go a.log.Warn("the adapter's request has errors", "errors", problems) // steps go on if nobody reads the log
+	}
+	a.errors = problems
 	a.extend(a.asked)
 	a.await(ctx)
 	if _, err := a.recognize(id); err != nil || ctx.Err() != nil {
@@ -59,6 +62,25 @@ func (a *Adapter) Ask(ctx context.Context, in *api.AdapterRequest) (*api.Steps, 
 	out := &api.Steps{Steps: a.send(), Errors: problems}
 	a.arm()
 	return out, nil
+}
+
+// takeFeatures notes what the process announces, and returns what is wrong with that.
+func (a *Adapter) takeFeatures(names []string) (problems []string) {
+	a.features = holder.Features{}
+	for _, name := range names {
+		switch name {
+		case api.FeatureStop:
+			a.features.Stop = true
+		case api.FeatureSetAside:
+			a.features.SetAside = true
+		default:
+			problems = []string{fmt.Sprintf("features: %.40q is unknown: use stop or set-aside", name)}
+		}
+	}
+	if a.features.SetAside && !a.features.Stop {
+		problems = append(problems, "features: set-aside is not used without stop")
+	}
+	return problems
 }
 
 // take acts on the states of the copies, and returns what is wrong with them.
@@ -92,10 +114,6 @@ func (a *Adapter) take(states []api.CopyState) (problems []string) {
 			problems = append(problems, fmt.Sprintf("copies[%d] of chain %.80q: %v", i, s.Chain, err))
 		}
 	}
-	if len(problems) > 0 && !slices.Equal(problems, a.errors) {
-		go a.log.Warn("the adapter reports invalid copies", "errors", problems) // steps go on if nobody reads the log
-	}
-	a.errors = problems
 	return problems
 }
 
@@ -199,7 +217,7 @@ func (s *step) render() api.Step {
 		Chain: string(s.Chain), ID: s.ID, Step: s.number, Role: string(s.Role), Acks: s.Acks, Labels: s.Labels,
 		Member: s.Member, Members: names(s.Members), Seal: s.Seal, Token: s.Token,
 		Primary: api.NullString(s.Primary), Promote: s.Promote, Attach: names(s.Attach),
-		Successor: api.NullString(s.Successor), Serve: s.Serve,
+		Successor: api.NullString(s.Successor), Serve: s.Serve, Aside: s.Aside,
 	}
 	if out.Labels == nil {
 		out.Labels = map[string]string{}
@@ -226,7 +244,7 @@ func checkReplica(r holder.Replica) error {
 	if _, err := placement.ParseChainID(string(r.Chain)); err != nil {
 		return fmt.Errorf("chain: %w", err)
 	}
-	if len(r.ID) > idBytesMax || !isName(r.ID, "-") {
+	if len(r.ID) > placement.DataIDMax || !isName(r.ID, "-") {
 		return fmt.Errorf("id: %.80q is not the id of a step", r.ID)
 	}
 	return nil
@@ -236,11 +254,11 @@ func checkReplica(r holder.Replica) error {
 func stateOf(s *api.CopyState) (holder.CopyState, error) {
 	out := holder.CopyState{Role: holder.Role(s.Role), Address: string(s.Address)}
 	switch out.Role {
-	case holder.RoleDropped:
+	case holder.RoleDropped, holder.RoleStopped:
 		return holder.CopyState{Role: out.Role}, nil
 	case holder.RoleSealed, holder.RoleReplica, holder.RolePrimary:
 	default:
-		return holder.CopyState{}, fmt.Errorf("role: %.40q is unknown: use sealed, replica, primary or dropped", s.Role)
+		return holder.CopyState{}, fmt.Errorf("role: %.40q is unknown: use sealed, replica, primary, dropped or stopped", s.Role)
 	}
 	if !isAddress(out.Address) {
 		return holder.CopyState{}, fmt.Errorf("address: %.80q is not host:port with a host that others can reach", s.Address)

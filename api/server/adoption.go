@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -57,6 +58,7 @@ type selection struct {
 	node    placement.NodeID // "": any
 	prefix  string
 	desired int // 0: the number of existing copies
+	acks    int // for the copies of adapters
 }
 
 // adoptChains creates chains for reported copies. It does not use the idempotency key: a retry
@@ -113,12 +115,37 @@ func (s *Server) readSelection(v *fsm.View, body *api.AdoptRequest) (sel selecti
 			return sel, api.InvalidField("desired", "desired: %d is not within %d..%d", sel.desired, placement.DesiredMin, placement.DesiredMax)
 		}
 	}
+	sel.acks = defaultAcks(v, sel.desired)
+	if body.Acks != nil {
+		sel.acks = *body.Acks
+		if most := cmp.Or(sel.desired, placement.DesiredMax) - 1; sel.acks < 0 || sel.acks > most {
+			return sel, api.InvalidField("acks", "acks: %d is not within 0..%d, one less than desired", sel.acks, most)
+		}
+		if err := s.requireLevel(placement.KeptDataLevel, "adopting chains with acks"); err != nil {
+			return sel, err
+		}
+	}
 	if body.Node != "" {
 		if sel.node, err = nodeID("node", string(body.Node)); err == nil && v.Node(sel.node) == nil {
 			err = unknownNode(sel.node)
 		}
 	}
 	return sel, err
+}
+
+// defaultAcks returns 1, or 0 if an adopted chain could have no replica.
+func defaultAcks(v *fsm.View, desired int) int {
+	adapters := 0
+	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
+		if n.HasAdapter() {
+			adapters++
+		}
+		return adapters < 2
+	})
+	if adapters < 2 || desired == 1 {
+		return 0
+	}
+	return 1
 }
 
 // each calls visit for the selected chains from first on, sorted by id, until it returns false.
@@ -146,6 +173,10 @@ func (sel *selection) describe(v *fsm.View, id placement.ChainID, all []fsm.Unli
 		if out.Desired == 0 {
 			out.Desired = min(len(copies), placement.DesiredMax)
 		}
+		if copies[0].Data != "" {
+			out.Acks = &sel.acks
+			out.Desired = max(out.Desired, sel.acks+1)
+		}
 	} else {
 		copies = all
 		out.Code, out.Detail = api.NullString(verdict.Code), api.NullString(verdict.Detail)
@@ -160,7 +191,8 @@ func (sel *selection) describe(v *fsm.View, id placement.ChainID, all []fsm.Unli
 // item returns the chain to create. Without a content, its size is the reported one.
 func (sel *selection) item(c *api.AdoptedChain) api.BatchItem {
 	item := api.BatchItem{ID: c.ID, From: api.NullString(sel.node), Spec: api.Spec{Desired: &c.Desired}}
-	if c.SHA256 == "" {
+	item.Spec.Acks = c.Acks
+	if c.SHA256 == "" && c.Acks == nil {
 		item.Spec.SizeBytes = &c.Size
 	}
 	return item

@@ -69,7 +69,9 @@ func (s *Server) replicationStatus(v *fsm.View, told *api.ReplicationStatus) *ap
 	case known.Standings == nil:
 		return told
 	}
-	return new(known.Survey(&v.View, ids).Status)
+	status := known.Survey(&v.View, ids).Status
+	status.LeftBehind = acked.LeftBehind(v, ids)
+	return &status
 }
 
 // setReplication completes a status that has none yet. r may be nil.

@@ -100,6 +100,7 @@ func renderVersion(v *fsm.Version) api.Version {
 	out := api.Version{
 		State: string(v.State), SHA256: api.NullString(v.SHA256), Size: v.SizeBytes, Order: uint64(v.Order()), Nodes: []string{},
 		Expires: api.ClusterTime(v.Expires), Actor: api.NullString(v.Actor), Reason: api.NullString(v.Reason),
+		Data: v.Data,
 	}
 	if !v.Wall.IsZero() {
 		out.Since = new(v.Wall.UTC())
@@ -161,8 +162,9 @@ func (s *Server) revertChain(ctx context.Context, in *chainWrite) (*api.Chain, e
 	if err := s.requireLevel(fsm.VersionsLevel, "reverting a chain"); err != nil {
 		return nil, err
 	}
-	sum, err := versionNamed(s.cfg.State.View(), id, strings.ToLower(body.To))
-	if err != nil {
+	v := s.cfg.State.View()
+	sum, err := versionNamed(v, id, strings.ToLower(body.To))
+	if err != nil && !v.Answered(x.request.Key) { // the name of a version with acks ends with the revert
 		return nil, err
 	}
 	return s.changeChain(ctx, id, reason, &fsm.RevertChain{Chain: id, SHA256: sum})

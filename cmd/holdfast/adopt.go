@@ -31,6 +31,8 @@ type adoption struct {
 	Afterwards *api.Forecast      `json:"afterwards"`
 	DryRun     bool               `json:"dry_run"`
 	Adopted    int                `json:"adopted"`
+	// WithAcks are the chains that adapters have copies of.
+	WithAcks []api.AdoptedChain `json:"with_acks,omitempty"`
 
 	asked api.AdoptRequest
 }
@@ -50,7 +52,10 @@ the command at any time.
 If the copies of a chain differ, or have no hash to compare, the chain is left out, and the exit
 code is 3 (0 with --dry-run). Decide which copy is right. The others are kept, but not used.
   one chain:            holdfast chain create CHAIN --from NODE
-  all chains of a node: holdfast chain adopt --node NODE (its copies win)`,
+  all chains of a node: holdfast chain adopt --node NODE (its copies win)
+
+The copies of an adapter become a chain with acks, which waits for "holdfast chain grant". They
+record neither acks nor labels. To give both: holdfast chain create CHAIN --acks K --label port=N`,
 		Example: "  holdfast chain adopt --dry-run\n  holdfast chain adopt --reason \"takeover of the old fleet\"\n" +
 			"  holdfast chain adopt --prefix tenant- --desired 2\n  holdfast chain adopt --node n1 --dry-run",
 	}
@@ -58,11 +63,16 @@ code is 3 (0 with --dry-run). Decide which copy is right. The others are kept, b
 	node := cmd.Flags().String("node", "", "only chains of this `NODE`; where copies differ, its copy is the right one")
 	prefix := cmd.Flags().String("prefix", "", "only chains whose id begins with this `TEXT`")
 	desired := cmd.Flags().Int("desired", 0, "`NUMBER` of copies that each chain should have, 1 to 9 (default: as many as were found)")
+	acks := cmd.Flags().Int("acks", 0,
+		"`NUMBER` of acks for the copies of adapters (default: 1, or 0 if there can be no replica)")
 	dry := cmd.Flags().Bool("dry-run", false, "only show what would be done")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
 		r := api.AdoptRequest{Node: api.NullString(*node), Prefix: api.NullString(*prefix), Reason: api.NullString(*why)}
 		if cmd.Flags().Changed("desired") {
 			r.Desired = desired
+		}
+		if cmd.Flags().Changed("acks") {
+			r.Acks = acks
 		}
 		return s.adopt(cmd.Context(), r, *dry)
 	})
@@ -151,6 +161,9 @@ func (d *adoption) find(c *api.AdoptedChain, nodes map[string]bool) {
 		nodes[n] = true
 	}
 	d.Nodes = len(nodes)
+	if c.Acks != nil {
+		d.WithAcks = append(d.WithAcks, *c)
+	}
 	if c.Code != "" {
 		d.Refused = append(d.Refused, *c)
 	}

@@ -13,7 +13,17 @@ func (d *adoption) writeFound(w io.Writer) {
 		d.writeNothing(w)
 		return
 	}
-	fmt.Fprintf(w, "found\t%s with %s on %s, %s\n", plural(d.Chains, "chain"), copies(&d.Copies), plural(d.Nodes, "node"), formatBytes(d.Bytes))
+	bytes := ", " + formatBytes(d.Bytes)
+	if len(d.WithAcks) == d.Chains {
+		bytes = "" // adapters report no sizes
+	}
+	fmt.Fprintf(w, "found\t%s with %s on %s%s\n",
+		plural(d.Chains, "chain"), copies(&d.Copies), plural(d.Nodes, "node"), bytes)
+	if n := len(d.WithAcks); n > 0 {
+		fmt.Fprintf(w, "databases\t%s, to be created with acks %d and no labels:\n", plural(n, "chain"), *d.WithAcks[0].Acks)
+		writeCopies(w, d.WithAcks)
+		fmt.Fprintln(w, "\tCopies record no settings. For others: holdfast chain create CHAIN --acks K …")
+	}
 	if len(d.Conflicts) > 0 {
 		fmt.Fprintf(w, "conflicts\tthe copy on %s wins for %s:\n", d.asked.Node, plural(len(d.Conflicts), "chain"))
 		writeCopies(w, d.Conflicts)
@@ -126,6 +136,9 @@ func (d *adoption) writeDone(w io.Writer) {
 		fmt.Fprintln(w, "No chain has been created.")
 	default:
 		fmt.Fprintf(w, "Created %s from the existing copies.\n", plural(d.Adopted, "chain"))
+		if len(d.WithAcks) > 0 {
+			fmt.Fprintln(w, "A database has no primary until you grant one: holdfast chain grant", d.WithAcks[0].ID)
+		}
 		if changes {
 			fmt.Fprintln(w, "The changes above come next, unless the cluster is frozen (holdfast freeze).")
 		}

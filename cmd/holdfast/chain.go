@@ -187,6 +187,10 @@ func chainCreateCommand(a *access) *cobra.Command {
 			return s.say("created chain %s in pool %s; to see its owner: holdfast chain show %[1]s", c.ID, c.Spec.Pool)
 		}
 		defer s.hintSpare(c)
+		if hasData(c) {
+			defer s.hintGrant(c.ID)
+			return s.say("created chain %s from the data on %s", c.ID, list(c.Replication.Members))
+		}
 		if c.Shortfall != "" {
 			defer s.hint("It will lack copies: %s", c.Shortfall)
 		}

@@ -21,16 +21,17 @@ func chainVersionsCommand(a *access) *cobra.Command {
   deleted      the chain was deleted
   replaced     a revert, a recovery or a restored backup has taken its place
   uncommitted  an upload that was refused, or never committed
+  left-behind  "chain grant" chose another copy of a chain with acks
   found        a recovery has found it; it may be newer than what the chain serves
   older        its node has not copied the current content yet
   foreign      another cluster made it
 
-The first three are erased after delete_grace, or when their room is needed. Found ones stay until
+The first four are erased after delete_grace, or when their room is needed. Found ones stay until
 you revert to a version, or erase them with --purge.`,
 		Example: "  holdfast chain versions web\n  holdfast chain versions web --purge --reason \"checked, not needed\"",
 	}
 	why := reason(cmd)
-	purge := cmd.Flags().Bool("purge", false, "erase the deleted, replaced, uncommitted and found versions; needs --reason")
+	purge := cmd.Flags().Bool("purge", false, "erase all versions but the older and foreign ones; needs --reason")
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		if *purge {
@@ -61,6 +62,8 @@ func writeVersions(w io.Writer, l *api.VersionList, wide bool) {
 	switch {
 	case !l.Exists:
 		fmt.Fprintf(w, "chain\t%s, deleted; to bring it back: holdfast chain undelete %[1]s\n", l.Chain)
+	case l.Content == nil && len(l.Versions) > 0 && l.Versions[0].Data != "":
+		fmt.Fprintf(w, "chain\t%s\n", l.Chain)
 	case l.Content == nil:
 		fmt.Fprintf(w, "chain\t%s\ncontent\tnone\n", l.Chain)
 	default:
@@ -100,7 +103,7 @@ func (s *session) writeOtherVersions(ctx context.Context, w io.Writer, c *api.Ch
 		return
 	}
 	writeLost(w, l)
-	if c.Health != "unavailable" {
+	if c.Health != "unavailable" && c.Replication == nil {
 		l.Versions = slices.DeleteFunc(l.Versions, func(v api.Version) bool { return v.State == "older" || v.State == "foreign" })
 	}
 	if n := len(l.Versions); n > 0 {
@@ -114,6 +117,8 @@ func keptSize(v *api.Version) string {
 		return "none"
 	case len(v.Nodes) == 0:
 		return "gone"
+	case v.Data != "":
+		return "database"
 	}
 	return formatBytes(v.Size)
 }
@@ -144,7 +149,10 @@ func chainRevertCommand(a *access) *cobra.Command {
 		Short: "Make another version the content of a chain",
 		Long: `Makes one of the versions that "holdfast chain versions" lists the content of a chain. The replaced
 content is kept for delete_grace, so that you can revert again. The chain's owner must yield, and
-what it has not saved is lost; the next owner reads the new content.`,
+what it has not saved is lost; the next owner reads the new content.
+
+A chain with acks locks its clients out, and then waits for "holdfast chain grant". If the adapter
+cannot stop the servers of the replaced data, they give way to copies that need their port label.`,
 		Example: "  holdfast chain revert web --to 3f9a1c27b0d4 --reason \"the newer save is complete\"",
 		Args:    arguments("revert CHAIN"),
 	}
@@ -157,6 +165,10 @@ what it has not saved is lost; the next owner reads the new content.`,
 		c, err := s.RevertChain(cmd.Context(), args[0], *to, *why)
 		if err != nil {
 			return err
+		}
+		if c.Content == nil {
+			defer s.hintGrant(c.ID)
+			return s.say("chain %s has version %.12s, with %s", c.ID, *to, copies(new(len(c.Holders))))
 		}
 		return s.say("chain %s has version %.12s, %s", c.ID, c.Content.SHA256, formatBytes(c.Content.Size))
 	})

@@ -377,7 +377,11 @@ func listOrphans(s *session, cmd *cobra.Command, node string, at client.CallOpti
 			if !s.wide {
 				sum = sum[:min(len(sum), 12)]
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", o.Chain, yes(o.ChainExists), yes(!o.Foreign), formatBytes(o.SizeBytes), dash(sum))
+			size := formatBytes(o.SizeBytes)
+			if o.Data != "" {
+				size = "database"
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", o.Chain, yes(o.ChainExists), yes(!o.Foreign), size, dash(sum))
 		}
 	})
 }

@@ -21,10 +21,14 @@ func chainGrantCommand(a *access) *cobra.Command {
 		Short: "Give chains with acks a primary although seals are missing, which may lose writes",
 		Long: `A chain with --acks stays without a primary until enough copies have sealed to prove that one of
 them has every confirmed write. If the missing ones will not come back with their data, this command
-makes the copy with the highest position the primary. The others then lose what it does not have.
+makes the copy with the highest position, on any node, the primary.
 
-Without --allow-data-loss, it changes nothing: it says what is missing and what may be lost, and the
-exit code is 3. If one of several chains is refused, it goes on with the others.`,
+Other copies that may have more are kept for delete_grace, and "holdfast chain versions" lists them.
+But a member is overwritten if its adapter cannot set it aside.
+
+Without --allow-data-loss, it changes nothing: it says what is missing, what may be lost and what
+would be overwritten, and the exit code is 3. If one of several chains is refused, it goes on with
+the others.`,
 		Example: "  holdfast chain grant shop\n  holdfast chain grant shop --allow-data-loss --to n2 --reason \"n1 and n3 have burnt\"\n" +
 			"  holdfast chain grant shop blog wiki --allow-data-loss --reason \"power cut\"",
 	}
@@ -97,6 +101,11 @@ func writeOutage(w io.Writer, s *api.ClusterStatus) {
 	if r := s.Replication; r != nil && r.Sealing.Chains+r.NoWrites.Chains > r.Unwritable {
 		fmt.Fprintf(w, "writes\tnone in %d of %d chains with acks\n", r.Sealing.Chains+r.NoWrites.Chains, r.Chains)
 	}
+}
+
+// hintGrant says how a chain that has taken existing data gets its primary.
+func (s *session) hintGrant(chain string) {
+	s.hint("It has no primary until you grant one. To see which copy would lead: holdfast chain grant %s", chain)
 }
 
 // hintSpare says if a new chain has too few copies to do without one.

@@ -22,8 +22,10 @@ func chainDeleteCommand(a *access) *cobra.Command {
 		Short: "Delete a chain and all its copies",
 		Long: `Deletes a chain. "holdfast chain undelete" brings it back for delete_grace (24 h by default). Its
 content stays on disk for that time, unless the room is needed. A runner of your own is told to
-discard its copies at once. A chain with acks, or of a pool, cannot be brought back, and a slot
-cannot be deleted.
+discard its copies at once. A pool's chain cannot be brought back, and a slot cannot be deleted.
+
+A chain with acks locks its clients out, and keeps its data. If the adapter cannot stop the servers,
+they stay sealed, and give way to a chain with the same id or port label.
 
 --purge erases the content at once, also that of a chain which is deleted already.`,
 		Example: "  holdfast chain delete web --reason \"tenant left\"\n  holdfast chain delete web --purge --reason \"request to erase\"",
@@ -40,28 +42,56 @@ cannot be deleted.
 			}
 			return s.say("deleted chain %s for good; nodes that are away erase their copies when they return", args[0])
 		}
+		var was *api.Chain
+		if !s.json {
+			was, _ = s.Chain(cmd.Context(), args[0]) // only for the hint; the deletion reports any error
+		}
 		if _, err := s.DeleteChain(cmd.Context(), args[0], *why); err != nil {
 			return err
 		}
 		if !s.json {
-			defer s.hintUndelete(cmd.Context(), args[0])
+			defer s.hintUndelete(cmd.Context(), args[0], was)
 		}
 		return s.say("deleted chain %s", args[0])
 	})
 	return cmd
 }
 
-// hintUndelete says how to undo a deletion, if that is possible.
-func (s *session) hintUndelete(ctx context.Context, id string) {
+// hintUndelete says whether the deletion of c can be undone, and how. c is nil if it is not known.
+func (s *session) hintUndelete(ctx context.Context, id string, c *api.Chain) {
 	cfg, err := s.Config(ctx)
-	if err != nil || cfg.DeleteGrace == 0 {
+	if err != nil {
 		return
 	}
-	if l, err := s.DeletedChains(ctx, client.Page{Prefix: id, Limit: 1}); err == nil && (len(l.Chains) == 0 || l.Chains[0].ID != id) {
-		return // such as a chain of a pool, of which nothing is kept
+	l, err := s.DeletedChains(ctx, client.Page{Prefix: id, Limit: 1})
+	if err != nil {
+		return
 	}
-	s.hint("To undo this within %s: holdfast chain undelete %s", formatSpan(time.Duration(cfg.DeleteGrace)), id)
+	switch {
+	case c != nil && c.Spec.Pool != "":
+		s.hint("This cannot be undone: nothing is kept of a pool's chain. What its workers stored is untouched.")
+		return
+	case cfg.DeleteGrace == 0:
+		s.hint("This cannot be undone, because delete_grace is 0s.")
+		return
+	case len(l.Chains) == 0 || l.Chains[0].ID != id:
+		s.hint("This cannot be undone: the cluster keeps nothing of such a chain until all servers are upgraded.")
+		return
+	}
+	grace := formatSpan(time.Duration(cfg.DeleteGrace))
+	kept := l.Chains[0].Version
+	if kept.SHA256 == "" {
+		s.hint("No data of it is kept. To bring back its settings within %s: holdfast chain undelete %s", grace, id)
+		return
+	}
+	s.hint("To undo this within %s: holdfast chain undelete %s", grace, id)
+	if kept.Data != "" {
+		s.hint("Unless the adapter can stop its servers, a chain with the same id or port label erases its data.")
+	}
 }
+
+// hasData reports whether c has acks, and copies that may not be empty.
+func hasData(c *api.Chain) bool { return c.Replication != nil && len(c.Replication.Members) > 0 }
 
 func chainDeletedCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
@@ -96,7 +126,7 @@ func chainUndeleteCommand(a *access) *cobra.Command {
 		Short: "Bring back deleted chains with their content",
 		Long: `Brings back a deleted chain with its settings and its content, within delete_grace (24 h by default)
 of the deletion. "holdfast chain deleted" lists such chains. With a runner of your own, only the
-settings come back.
+settings come back. A chain with acks gets a primary as after a failure.
 
 With --prefix it brings back all that it can, names the others, and exits with code 3 if there are
 any. It can be repeated.`,
@@ -125,6 +155,10 @@ any. It can be repeated.`,
 		if err != nil {
 			return err
 		}
+		if hasData(c) {
+			defer s.hint("It gets a primary once enough copies have sealed. To watch: holdfast chain show %s", c.ID)
+			return s.say("brought back chain %s with %s", c.ID, copies(new(len(c.Holders))))
+		}
 		if c.Content == nil {
 			return s.say("brought back chain %s, without content", c.ID)
 		}
@@ -137,7 +171,8 @@ any. It can be repeated.`,
 type undeletion struct {
 	mu             sync.Mutex
 	Undeleted      int               `json:"undeleted"`
-	WithoutContent int               `json:"without_content"` // of those
+	WithoutContent int               `json:"without_content"`     // of those
+	WithAcks       int               `json:"with_acks,omitempty"` // of those; the size of their data is not known
 	Bytes          int64             `json:"bytes"`
 	Refused        []refusedUndelete `json:"refused"`
 	failed         error             // the first error that is no refusal
@@ -192,6 +227,9 @@ func (u *undeletion) undelete(ctx context.Context, s *session, id, why string) {
 		u.Refused = append(u.Refused, refusedUndelete{id, p.Code, p.Detail})
 	case err != nil:
 		u.failed = cmp.Or(u.failed, err)
+	case hasData(c):
+		u.Undeleted++
+		u.WithAcks++
 	case c.Content == nil:
 		u.Undeleted++
 		u.WithoutContent++
@@ -210,6 +248,9 @@ func (u *undeletion) print(s *session) error {
 		fmt.Fprintf(w, "brought back %s with %s of content", plural(u.Undeleted, "chain"), formatBytes(u.Bytes))
 		if u.WithoutContent > 0 {
 			fmt.Fprintf(w, "; %d of them without any", u.WithoutContent)
+		}
+		if u.WithAcks > 0 {
+			fmt.Fprintf(w, "; %d with acks, and with their data", u.WithAcks)
 		}
 		fmt.Fprintln(w)
 		for _, r := range u.Refused[:min(len(u.Refused), refusedShown)] {

@@ -119,7 +119,7 @@ func (d *Driver) awaitChange(ctx context.Context, view *fsm.View, process placem
 			return true
 		case <-tick:
 			d.mu.Lock()
-			changed := d.noteDown()
+			changed := d.noteDown() || d.features() != d.set.Features
 			d.mu.Unlock()
 			if _, now := d.cfg.Node.State(); changed || now != process {
 				return true
@@ -152,6 +152,9 @@ func (d *Driver) list(ctx context.Context) bool {
 
 func (d *Driver) isInvalid(r holder.Replica) bool {
 	_, err := placement.ParseChainID(string(r.Chain))
+	if len(r.ID) > placement.DataIDMax {
+		err = fmt.Errorf("its id has more than %d bytes", placement.DataIDMax)
+	}
 	if err != nil {
 		go d.cfg.Logger.Warn("ignored a copy that the adapter lists", "id", r.ID, "error", err)
 	}
@@ -188,12 +191,20 @@ func (d *Driver) Check() error {
 // look advances all copies with the present state.
 func (d *Driver) look() (*fsm.View, placement.Incarnation) {
 	view, process := d.cfg.Node.State()
+	d.set.Features = d.features()
 	d.set.See(view, process)
 	for _, c := range d.set.Copies() {
 		d.advance(c)
 	}
 	signal(d.reports)
 	return view, process
+}
+
+func (d *Driver) features() holder.Features {
+	if a, ok := d.cfg.Adapter.(holder.FeaturedAdapter); ok {
+		return a.Features()
+	}
+	return holder.Features{}
 }
 
 // advance does what a copy needs now.
@@ -257,7 +268,7 @@ func (d *Driver) start(c *steps.Copy, r *run, s holder.Step, timeout time.Durati
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	changes := s.Role != r.last.Role || s.Token != r.last.Token || s.Serve != r.last.Serve
 	level := hclog.Debug
-	if s.Serve != r.last.Serve || s.Role == holder.RoleDropped {
+	if s.Serve != r.last.Serve || s.Role == holder.RoleDropped || s.Role == holder.RoleStopped {
 		level = hclog.Info
 	}
 	r.cancel, r.last, r.served = cancel, s, r.served || s.Serve
@@ -268,6 +279,8 @@ func (d *Driver) start(c *steps.Copy, r *run, s holder.Step, timeout time.Durati
 		switch isNew := d.finish(c, r, state, err); {
 		case err != nil && isNew && !cancelled:
 			d.cfg.Logger.Warn("a step failed", "chain", s.Chain, "role", s.Role, "error", err)
+		case err == nil && s.Aside != "":
+			d.cfg.Logger.Info("a copy was set aside", "chain", s.Chain, "id", s.Aside)
 		case err == nil && changes:
 			d.cfg.Logger.Log(level, "a copy changed", "chain", s.Chain, "role", state.Role, "token", s.Token,
 				"serving", s.Serve && state.Role == holder.RolePrimary, "position", state.Position)

@@ -49,4 +49,19 @@ func (r *report) members() {
 		"have a replica that does not follow", "Check the server and the adapter's log on "+on(&s.Disconnected)+".")
 	r.affected(&s.Lagging, api.SeverityWarning, "replica-lags", "has a replica that lags", "have a replica that lags",
 		"Check the load, the disk and the network of "+on(&s.Lagging)+".")
+	r.leftBehind(&s.LeftBehind)
+}
+
+// leftBehind finds the copies that are kept after an operator's grant.
+func (r *report) leftBehind(a *api.Affected) {
+	if len(a.Examples) == 0 {
+		return
+	}
+	first := a.Examples[0]
+	f := r.add(api.SeverityWarning, "copies-left-behind",
+		"A grant has left copies of "+pick(a.Chains, first, plural(a.Chains, "chain", "chains"))+" behind.",
+		"The data on "+list(a.Nodes, "and")+" may have writes that the primary lacks. It is erased after delete_grace.",
+		"To use or erase it, see: holdfast chain versions "+first)
+	f.Chain = api.NullString(first)
+	f.Nodes = append(f.Nodes, a.Nodes...)
 }

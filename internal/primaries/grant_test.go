@@ -33,7 +33,7 @@ func TestFirstGrant(t *testing.T) {
 	w.schedule()
 	w.expectVacant("its first primary waits for the seal of n2 (has not sealed yet)")
 	w.seal(7, "n2")
-	w.expectVacant("it has had no primary, but a copy is not empty; run: holdfast chain grant c --allow-data-loss")
+	w.expectVacant("it has had no primary, but a copy is not empty; run: holdfast chain grant c --allow-data-loss --reason TEXT")
 }
 
 // R2: a failover needs |S| - k seals of the token that has ended, and grants the highest position. A
@@ -134,7 +134,7 @@ func TestTooFewSeals(t *testing.T) {
 	w.seal(40, "n3")
 	w.expectVacant("it waits for the seal of n1 (unreachable), n2 (has lost its data)")
 	w.lose("n1")
-	w.expectVacant("too few copies can seal: n1 (has lost its data), n2 (has lost its data); run: holdfast chain grant c --allow-data-loss")
+	w.expectVacant("too few copies can seal: n1 (has lost its data), n2 (has lost its data); run: holdfast chain grant c --allow-data-loss --reason TEXT")
 	op, verdict := primaries.OperatorGrant(w.view(), w.view().Chain("c"), "", w.standing, w.Clock)
 	if !verdict.OK() {
 		t.Fatal(verdict)
@@ -153,7 +153,7 @@ func TestBestCopyHasLeft(t *testing.T) {
 	w.silent["n1"] = w.Clock
 	w.expectVacant("it waits for the seal of n2 (has lost its data), n1 (unreachable)")
 	w.do(&fsm.Leave{Node: "n1", Instance: "n1"})
-	w.expectVacant("too few copies can seal: n2 (has lost its data), n1 (has left the cluster); run: holdfast chain grant c --allow-data-loss")
+	w.expectVacant("too few copies can seal: n2 (has lost its data), n1 (has left the cluster); run: holdfast chain grant c --allow-data-loss --reason TEXT")
 }
 
 // An operator's grant goes to the named copy, also without data. By default, it does not pass over a live

@@ -8,8 +8,8 @@ import (
 )
 
 // OperatorGrant returns the operation with which an operator gives the vacant chain c a primary, although
-// seals may be missing (docs/internals/rules.md#r7). With to "", that is the highest position among the
-// members and holders that work; a copy without a position comes last. The operation's Seals have all
+// seals may be missing (docs/internals/rules.md#r7). With to "", that is the best copy that works, on any
+// node (docs/internals/rules.md#r9). The operation's Seals have all
 // positions that are known. now is the leader's time.
 //
 // The code [placement.NotReady] says that a live node has not answered yet, as just after an election.
@@ -24,20 +24,18 @@ func OperatorGrant(
 	case !o.Vacant() || r == nil:
 		return nil, placement.Refuse(placement.StaleDecision, "chain %s is not vacant: node %s owns it", c.ID, o.Node)
 	}
-	nodes := r.Asked(c)
-	for i := range c.Holders {
-		nodes = append(nodes, c.Holders[i].Node)
-	}
-	slices.Sort(nodes)
-	nodes = slices.Compact(nodes)
-	if to != "" && v.Node(to) == nil {
-		return nil, placement.Refuse(placement.UnknownNode, "node %s is not a member", to)
-	} else if to != "" && !slices.Contains(nodes, to) {
+	nodes := Candidates(v, c, standings)
+	switch {
+	case to == "":
+	case v.Node(to) == nil, r.Retains(to):
+		return nil, v.MayRunPrimary(c.ID, to)
+	case !slices.Contains(nodes, to):
 		return nil, placement.Refuse(placement.NotHolder, "node %s has no copy of chain %s", to, c.ID)
 	}
 
 	var seals []placement.Seal
 	var best placement.NodeID
+	var unknown placement.Verdict // about a copy that may have data, but cannot say so
 	for _, node := range nodes {
 		s := standings.Of(c.ID, node)
 		if s != nil && s.Sealed >= r.Seal && s.Position != nil {
@@ -46,21 +44,81 @@ func OperatorGrant(
 		switch verdict := works(v.Node(node), c, s, r.Seal, now); {
 		case to != "" && node != to:
 		case verdict.OK():
-			if best == "" || higher(s.Position, standings.Of(c.ID, best).Position) {
+			if best == "" || better(c, standings, node, best) {
 				best = node
 			}
 		case to != "":
 			return nil, verdict
-		case verdict.Code == placement.NotReady && c.Wanted(node): // it may have the most
+		case verdict.Code == placement.NotReady && (c.Wanted(node) || s != nil || unsurveyed(v.Node(node), r)):
+			// It may have the most.
 			return nil, placement.Refuse(verdict.Code, "%s; try again, or name another node", verdict.Detail)
+		case r.Doubted && (isReady(c, node) || unsurveyed(v.Node(node), r)):
+			unknown = verdict
 		}
+	}
+	if best == "" && !unknown.OK() {
+		return nil, placement.Refuse(placement.IneligibleTarget,
+			"no node with a copy of chain %s can own it now: %s; mend or remove that node", c.ID, unknown.Detail)
 	}
 	if best == "" {
 		return nil, placement.Refuse(placement.IneligibleTarget, "no node with a copy of chain %s can own it now", c.ID)
 	}
+	if !unknown.OK() && IsEmpty(c, best, standings) {
+		return nil, placement.Refuse(placement.IneligibleTarget, "only empty copies of chain %s can own it now, "+
+			"and another node may have its data: %s; mend or remove that node, or begin empty with --to %s",
+			c.ID, unknown.Detail, best)
+	}
 	op := grantOf(v, c.ID, best, standings.Of(c.ID, best).Address, seals)
 	op.AllowLoss = true
+	op.Keep = v.FeatureLevel >= placement.KeptDataLevel
 	return op, placement.Verdict{}
+}
+
+// Candidates returns the nodes that have a copy of c, or may have one, sorted.
+func Candidates(v *placement.View, c *placement.Chain, standings placement.Standings) []placement.NodeID {
+	r := v.Replication(c.ID)
+	nodes := r.Asked(c)
+	for i := range c.Holders {
+		nodes = append(nodes, c.Holders[i].Node)
+	}
+	if v.Owner(c.ID).Vacant() {
+		v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+			if !r.Retains(id) && (standings.Of(c.ID, id) != nil || unsurveyed(n, r)) {
+				nodes = append(nodes, id)
+			}
+			return true
+		})
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// unsurveyed reports whether n, which may be nil, may have a copy that the state has lost track of.
+func unsurveyed(n *placement.Node, r *placement.Replication) bool {
+	return r.Doubted && n.HasAdapter() && !n.Inventoried && n.State != placement.NodeLeft
+}
+
+func isReady(c *placement.Chain, node placement.NodeID) bool {
+	h := c.Holder(node)
+	return h != nil && h.Phase == placement.Ready
+}
+
+// IsEmpty reports whether the copy of c on node, which has a standing, has never had the chain's data. A
+// former copy without a position may still have it, like a server that is starting.
+func IsEmpty(c *placement.Chain, node placement.NodeID, standings placement.Standings) bool {
+	if p := standings.Of(c.ID, node).Position; p != nil {
+		return *p == placement.Position{}
+	}
+	h := c.Holder(node)
+	return h != nil && h.Phase == placement.Pulling
+}
+
+// better reports whether the copy of c on a is likely to have more than that on b.
+func better(c *placement.Chain, standings placement.Standings, a, b placement.NodeID) bool {
+	if empty := IsEmpty(c, a, standings); empty != IsEmpty(c, b, standings) {
+		return !empty
+	}
+	return higher(standings.Of(c.ID, a).Position, standings.Of(c.ID, b).Position)
 }
 
 // higher reports whether p is above q. Every position is above none.

@@ -108,11 +108,17 @@ const blankWait = 10 * time.Second
 // changeMembers lets copies enter and leave S, and follows their addresses (docs/internals/rules.md#r1).
 func (x *pass) changeMembers(c *placement.Chain, o *placement.Owner) {
 	r := o.Replication
+	if o.Token <= r.Seal { // it is giving the chain back
+		return
+	}
 	var enter []fsm.Member
-	var leave []placement.NodeID
+	var leave, checked []placement.NodeID
 	primary := x.Standings.Of(c.ID, o.Node)
 	asks := primary != nil && primary.Leads == o.Token && primary.DetachedAt == r.Revision
 	for _, m := range r.Members {
+		if r.Lossy != nil && slices.Contains(r.Lossy.Unchecked, m.Node) && mayRefill(r, x.Standings.Of(c.ID, m.Node)) {
+			checked = append(checked, m.Node)
+		}
 		if asks && m.Node != o.Node && slices.Contains(primary.Detached, m.Node) {
 			leave = append(leave, m.Node) // also if it is wanted again: the primary would never attach it
 		} else if s := x.Standings.Of(c.ID, m.Node); s != nil && s.Error == "" && s.Address != m.Address {
@@ -121,14 +127,22 @@ func (x *pass) changeMembers(c *placement.Chain, o *placement.Owner) {
 	}
 	for i := range c.Holders {
 		if node := c.Holders[i].Node; r.Member(node) == nil && c.Wanted(node) {
-			if s := x.Standings.Of(c.ID, node); x.mayEnter(copyOn{c.ID, node}, s) {
+			if s := x.Standings.Of(c.ID, node); mayRefill(r, s) && x.mayEnter(copyOn{c.ID, node}, s) {
 				enter = append(enter, fsm.Member{Node: node, Address: s.Address})
 			}
 		}
 	}
-	if len(enter)+len(leave) > 0 {
-		x.add("the copies have changed", &fsm.ChangeMembers{Chain: c.ID, Token: o.Token, Revision: r.Revision, Enter: enter, Leave: leave})
+	if len(enter)+len(leave)+len(checked) > 0 {
+		x.add("the copies have changed", &fsm.ChangeMembers{
+			Chain: c.ID, Token: o.Token, Revision: r.Revision, Enter: enter, Leave: leave, Checked: checked,
+		})
 	}
+}
+
+// mayRefill reports whether the copy with the standing s has nothing that a lossy grant has left behind
+// (docs/internals/rules.md#r10).
+func mayRefill(r *placement.Replication, s *placement.Standing) bool {
+	return r.Lossy == nil || (s != nil && s.Checked == r.Lossy.Token)
 }
 
 // mayEnter reports whether a wanted copy with the standing s may become a member now. Each member raises

@@ -39,6 +39,8 @@ type record struct {
 	Lags       []lagRecord        `json:"lags,omitempty"`
 	Detached   []placement.NodeID `json:"detached,omitempty"`
 	DetachedAt placement.Revision `json:"detached_at,omitempty"`
+	Checked    placement.Token    `json:"checked,omitempty"`
+	SetsAside  bool               `json:"sets_aside,omitempty"`
 }
 
 type lagRecord struct {
@@ -63,6 +65,7 @@ func recordOf(chain placement.ChainID, s *placement.Standing) record {
 	r := record{
 		Chain: chain, ID: s.ID, Address: s.Address, Sealed: s.Sealed, Error: s.Error, Leads: s.Leads, Serving: s.Serving,
 		Detached: s.Detached[:min(len(s.Detached), nodesMax)], DetachedAt: s.DetachedAt,
+		Checked: s.Checked, SetsAside: s.SetsAside,
 	}
 	if err := placement.CheckText("address", s.Address); err != nil {
 		r.Address, r.Error = "", err.Error()
@@ -82,7 +85,7 @@ func recordOf(chain placement.ChainID, s *placement.Standing) record {
 func (r *record) standing() *placement.Standing {
 	s := &placement.Standing{
 		ID: r.ID, Address: r.Address, Sealed: r.Sealed, Error: r.Error, Leads: r.Leads, Serving: r.Serving,
-		Detached: r.Detached, DetachedAt: r.DetachedAt,
+		Detached: r.Detached, DetachedAt: r.DetachedAt, Checked: r.Checked, SetsAside: r.SetsAside,
 	}
 	if p := r.Position; p != nil {
 		s.Position = &placement.Position{Token: p[0], Offset: p[1]}
@@ -95,7 +98,7 @@ func (r *record) standing() *placement.Standing {
 
 // bytes returns a bound of the size of r in JSON, where a byte of free text may take six.
 func (r *record) bytes() int {
-	size := 256 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
+	size := 320 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
 	for _, l := range r.Lags {
 		size += 72 + len(l.Node)
 	}
@@ -116,6 +119,7 @@ func news(a, b *placement.Standing) bool {
 		return true
 	}
 	return a.ID != b.ID || a.Address != b.Address || a.Sealed != b.Sealed || (a.Error == "") != (b.Error == "") ||
+		a.Checked != b.Checked || a.SetsAside != b.SetsAside ||
 		a.Leads != b.Leads || a.Serving != b.Serving || a.DetachedAt != b.DetachedAt || !slices.Equal(a.Detached, b.Detached) ||
 		!slices.EqualFunc(a.Lags, b.Lags, func(x, y placement.Lag) bool { return x.Node == y.Node })
 }

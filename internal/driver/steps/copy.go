@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -68,6 +69,12 @@ type facts struct {
 	current bool // that state is from after the start of this process (docs/internals/rules.md#r4)
 	runs    bool // the copy needs a server
 	drop    bool
+
+	features  holder.Features
+	keepsData bool         // the cluster is at [placement.KeptDataLevel]
+	kept      *fsm.Version // that the copy belongs to; nil = none
+	released  bool         // it was purged, or its version has ended
+	hasAside  bool         // what the last lossy grant left behind here is set aside
 }
 
 // call is a step that was started.
@@ -147,11 +154,14 @@ func (c *Copy) want() (s holder.Step, ok bool) {
 		return c.lead.step(c, s), true
 	case c.serving:
 		return s, true
-	case c.drop:
+	case c.asideID() != "", c.mayDrop():
 		s.Role = holder.RoleDropped
+		s.Aside = c.asideID()
 		return s, c.exists
+	case c.kept != nil:
+		return c.keptStep(s)
 	case !c.runs: // an orphan is left alone, but not while it follows
-		return s, c.exists && c.last.Role != "" && !c.isSealed()
+		return s, c.exists && c.last.Role != "" && !c.isSealed() && !c.isStopped()
 	case c.mayFollow() && (c.isSealed() || c.err == nil && c.last.Role == holder.RoleReplica && c.last.Token == c.owner.Token):
 		s.Role = holder.RoleReplica
 		c.nameOwner(&s)
@@ -162,14 +172,19 @@ func (c *Copy) want() (s holder.Step, ok bool) {
 // sealedStep returns the step that seals the copy. Other steps add to it.
 func (c *Copy) sealedStep() holder.Step {
 	s := holder.Step{Replica: c.Replica, Role: holder.RoleSealed, Seal: c.seal}
+	// An old state may be from before the copy entered, and must not give lost data a position
+	// (docs/internals/rules.md#r6).
+	s.Member = !c.current || c.kept != nil
 	if c.owner == nil {
+		if c.kept != nil {
+			s.Acks = *c.kept.Spec.Acks
+			s.Labels = c.kept.Spec.Labels.Map()
+		}
 		return s
 	}
 	r := c.owner.Replication
 	s.Acks, s.Labels = r.Acks, c.chain.Spec.Labels.Map()
-	// An old state may be from before the copy entered, and must not give lost data a position
-	// (docs/internals/rules.md#r6).
-	s.Member = !c.current || r.Member(c.node) != nil
+	s.Member = s.Member || r.Member(c.node) != nil
 	for _, m := range r.Members {
 		s.Members = append(s.Members, m.Node)
 	}
@@ -188,8 +203,11 @@ func (c *Copy) nameOwner(s *holder.Step) {
 func (c *Copy) isMember() bool { return c.listed && c.owner.Replication.Member(c.node) != nil }
 
 // mayFollow reports whether another node leads, and counts this copy.
-func (c *Copy) mayFollow() bool {
-	return c.current && c.isMember() && !c.owner.Vacant() && c.owner.Node != c.node && c.owner.Token > c.seal
+func (c *Copy) mayFollow() bool { return c.isMember() && c.otherLeads() }
+
+// otherLeads reports whether another node is the primary of a listed copy.
+func (c *Copy) otherLeads() bool {
+	return c.current && !c.owner.Vacant() && c.owner.Node != c.node && c.owner.Token > c.seal
 }
 
 // isSealed reports whether the last step has sealed all tokens that have ended.
@@ -224,6 +242,7 @@ func (c *Copy) start(in Input, s holder.Step, a *Action) {
 		a.Timeout = stopTimeout(c.lease)
 	}
 	c.running, c.exists, c.serving = &call{Step: s, began: in.Now}, true, c.serving || s.Serve
+	c.followed = max(c.followed, s.Token)
 	a.reached(in.Now, in.Now+hangAfter)
 }
 
@@ -257,13 +276,18 @@ func (c *Copy) Done(now time.Duration, state holder.CopyState, err error) (news 
 		c.lead.done(c, now)
 	}
 	_, reports := c.news()
-	return reports || s.Role != before.Role || s.Role == holder.RoleDropped
+	ends := s.Role == holder.RoleDropped || s.Role == holder.RoleStopped
+	return reports || s.Role != before.Role || ends || c.staysBehind()
 }
 
 func checkRole(asked, has holder.Role) error {
 	switch has {
-	case holder.RoleSealed, holder.RoleReplica, holder.RolePrimary, holder.RoleDropped:
-		if (asked == holder.RoleDropped) == (has == holder.RoleDropped) {
+	case holder.RoleSealed, holder.RoleReplica, holder.RolePrimary:
+		if asked != holder.RoleDropped && asked != holder.RoleStopped {
+			return nil
+		}
+	case holder.RoleDropped, holder.RoleStopped:
+		if asked == has {
 			return nil
 		}
 	}
@@ -285,6 +309,10 @@ func (c *Copy) succeeded(now time.Duration, s call, state holder.CopyState) {
 	}
 	if s.Role == holder.RoleDropped {
 		c.exists, c.fresh, c.state, c.stated = false, true, holder.CopyState{}, call{}
+		c.found = false
+		c.followed = 0
+		c.setAside = s.Aside
+		c.runs = false // until the set has looked again
 	}
 }
 
@@ -308,9 +336,11 @@ func (c *Copy) stand(now time.Duration) *placement.Standing {
 		s.Error = fmt.Sprintf("a step with role %s has not ended for %v or more", c.running.Role, hangAfter)
 	case c.err != nil && !c.last.cancelled:
 		s.Error = placement.CleanWhy(c.err.Error())
-	case c.stated.Role == "":
+	case c.stated.Role == "" || c.stated.Role == holder.RoleStopped:
 		return nil
 	}
+	s.Checked = c.checked()
+	s.SetsAside = c.keepsData && c.features.SetsAside()
 	if c.stated.Role == holder.RoleSealed && c.state.Role == holder.RoleSealed {
 		s.Sealed = c.stated.Seal
 	}

@@ -32,7 +32,8 @@ func (s *Set) Report() (r placement.Report, due bool) {
 			r.Items = append(r.Items, gone)
 		}
 	}
-	if r.Inventory = s.tasks.WantInventory || !s.knowsUnlisted(); r.Inventory {
+	r.Inventory = s.tasks.WantInventory || !s.knowsUnlisted() || !s.hasKept()
+	if r.Inventory {
 		for _, c := range s.copies {
 			if item, ok := c.held(); ok {
 				r.Items = append(r.Items, item)
@@ -78,10 +79,17 @@ func (c *Copy) failsFor(d time.Duration) bool {
 // software refills it (docs/internals/rules.md#r6).
 func (c *Copy) held() (item placement.ReportItem, ok bool) {
 	item = placement.ReportItem{Chain: c.Chain, Epoch: c.epoch, Phase: placement.ReportReady}
-	if c.epoch == 0 {
-		_, item.Epoch = parseID(c.ID)
-		item.Foreign = !c.listed
-		return item, c.exists && !c.deleted && !(c.listed && c.fresh)
+	item.LeftBehind = c.staysBehind()
+	if c.epoch == 0 || item.LeftBehind {
+		_, item.Epoch = placement.ParseDataID(c.ID)
+		item.Foreign = !c.listed || item.LeftBehind
+		if c.keepsData {
+			item.Data = c.ID
+		}
+		return item, c.exists && (!c.deleted || c.released) && !(c.listed && c.fresh)
+	}
+	if c.isGone() {
+		return item, false
 	}
 	phase := c.chain.Holder(c.node).Phase
 	return item, phase == placement.Ready || phase == placement.Dropping && (c.exists || c.isMember())
@@ -90,6 +98,9 @@ func (c *Copy) held() (item placement.ReportItem, ok bool) {
 // awaitsDiscard reports whether the copy has data that d may be about.
 func (c *Copy) awaitsDiscard(d placement.Discard) bool {
 	item, ok := c.held()
+	if c.keepsData && d.Foreign { // the order names the ID
+		return c.exists && c.released
+	}
 	return c.exists && c.deleted || ok && item.Epoch == d.Epoch && item.Foreign == d.Foreign
 }
 
@@ -97,11 +108,13 @@ func (c *Copy) awaitsDiscard(d placement.Discard) bool {
 func (s *Set) knowsUnlisted() bool {
 	known := map[placement.ReportItem]bool{}
 	s.view.UnlistedCopies(s.node, func(u fsm.UnlistedCopy) bool {
-		known[placement.ReportItem{Chain: u.Chain, Epoch: u.Epoch, Phase: placement.ReportReady, Foreign: u.Foreign}] = true
+		known[placement.ReportItem{
+			Chain: u.Chain, Epoch: u.Epoch, Phase: placement.ReportReady, Foreign: u.Foreign, Data: u.Data,
+		}] = true
 		return true
 	})
 	return !slices.ContainsFunc(s.copies, func(c *Copy) bool {
 		item, ok := c.held()
-		return ok && c.epoch == 0 && !known[item]
+		return ok && (c.epoch == 0 || item.LeftBehind) && c.kept == nil && !known[item]
 	})
 }

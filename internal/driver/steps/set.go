@@ -3,7 +3,6 @@ package steps
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -13,6 +12,8 @@ import (
 
 // Set has the copies of one process of a node.
 type Set struct {
+	Features holder.Features // of the adapter; See reads them
+
 	node   placement.NodeID
 	copies []*Copy // sorted by chain and ID
 
@@ -28,13 +29,17 @@ type history struct {
 	lineage string          // of the last state that had its chain
 	epoch   placement.Epoch // of its holder; 0 = none
 	deleted bool            // the state has ordered the data of its chain to be deleted
+
+	found    bool            // it had data before this process
+	followed placement.Token // the last one under which this process has let it lead or follow
+	setAside string          // the ID under which a step has set it aside, until the set has that copy
 }
 
 // NewSet returns the set of a process that has started. held is what the adapter has listed.
 func NewSet(node placement.NodeID, held []holder.Replica) *Set {
 	s := &Set{node: node}
 	for _, r := range held {
-		s.add(r).history = history{exists: true}
+		s.add(r).history = history{exists: true, found: true}
 	}
 	return s
 }
@@ -90,6 +95,7 @@ func (s *Set) See(v *fsm.View, process placement.Incarnation) {
 		s.view, s.tasks = v, v.Tasks(s.node)
 	}
 	s.current = process != 0 && s.tasks.Incarnation == process
+	s.addAsides()
 	need := func(chain placement.ChainID) bool {
 		if r := v.Replication(chain); r != nil {
 			s.add(holder.Replica{Chain: chain, ID: r.ID})
@@ -103,8 +109,10 @@ func (s *Set) See(v *fsm.View, process placement.Incarnation) {
 	for _, c := range s.copies {
 		s.inform(c)
 	}
-	for _, c := range s.copies { // the copy of a deleted chain may still have the port
-		c.runs = c.runs && (c.exists || !slices.ContainsFunc(s.named(c.Chain), func(x *Copy) bool { return x.drop && x.exists }))
+	for _, c := range s.copies {
+		if c.runs && !c.exists {
+			s.makeWay(c)
+		}
 	}
 	s.copies = slices.DeleteFunc(s.copies, func(c *Copy) bool {
 		return !c.exists && !c.runs && c.epoch == 0 && c.lead == nil && c.standing == nil
@@ -115,12 +123,20 @@ func (s *Set) See(v *fsm.View, process placement.Incarnation) {
 func (s *Set) inform(c *Copy) {
 	v := s.view
 	r, chain := v.Replication(c.Chain), v.Chain(c.Chain)
-	c.listed, c.current, c.lease = r != nil && r.ID == c.ID && chain != nil, s.current, v.LeaseTTL()
+	c.current = s.current
+	c.lease = v.LeaseTTL()
+	c.features = s.Features
+	c.keepsData = v.FeatureLevel >= placement.KeptDataLevel
+	c.kept = v.KeptData(s.node, c.Chain, c.ID)
+	c.released = v.ReleasedData(s.node, c.Chain, c.ID)
+	c.listed = r != nil && r.ID == c.ID && chain != nil && c.kept == nil && !c.released
 	if !c.listed {
-		c.deleted = c.deleted || s.isDeleted(c)
-		c.runs, c.epoch, c.drop = false, 0, s.current && c.deleted && v.RestoreGuard == nil
+		s.informUnlisted(c)
 		return
 	}
+	c.hasAside = r.Lossy != nil && slices.ContainsFunc(s.named(c.Chain), func(x *Copy) bool {
+		return x.ID == r.Lossy.AsideID()
+	})
 	c.chain, c.owner, c.lineage, c.deleted = chain, v.Owner(c.Chain), v.Lineage, false
 	var epoch placement.Epoch
 	if h := chain.Holder(s.node); h != nil {
@@ -130,8 +146,35 @@ func (s *Set) inform(c *Copy) {
 		c.epoch, c.failures = epoch, 0
 	}
 	c.fresh = c.fresh && !c.isMember()
-	c.runs = c.exists || s.current && (chain.Wanted(s.node) || c.owner.Node == s.node)
+	owns := c.owner.Node == s.node && c.owner.Token > r.Seal
+	wanted := chain.Wanted(s.node) && !c.isGone()
+	c.runs = c.exists || (s.current && (wanted || owns))
 	c.drop = s.current && s.isNeedless(c)
+}
+
+// informUnlisted is inform for a copy that belongs to no chain of the state.
+func (s *Set) informUnlisted(c *Copy) {
+	c.runs = false
+	c.epoch = 0
+	settled := s.current && s.view.RestoreGuard == nil
+	switch {
+	case c.released && settled:
+		c.deleted = true
+	case s.view.KeptData("", c.Chain, c.ID) != nil: // an inventory adds it to that version
+		c.deleted = false
+	case s.isDeleted(c):
+		c.deleted = true
+	case settled && !c.deleted:
+		c.lineage = "" // it is an orphan, which a later deletion of its id does not concern
+	}
+	c.drop = settled && c.deleted
+}
+
+// isGone reports whether only an outdated state believes that the node has the copy. An empty one must not
+// take its place (docs/internals/rules.md#r9).
+func (c *Copy) isGone() bool {
+	h := c.chain.Holder(c.node)
+	return !c.exists && c.owner.Replication.Doubted && h != nil && h.Phase == placement.Ready
 }
 
 // isNeedless reports whether the copy of an existing chain is to be dropped. One that counts never is. Nor is
@@ -154,11 +197,11 @@ func (s *Set) isDeleted(c *Copy) bool {
 	if !s.current || s.view.RestoreGuard != nil {
 		return false
 	}
-	if s.isDiscarded(c, true) {
+	if !c.keepsData && s.isDiscarded(c, true) { // from that level on, the order names the ID
 		return true
 	}
 	// Revisions of another lineage say nothing about this one.
-	prefix, created := parseID(c.ID)
+	prefix, created := placement.ParseDataID(c.ID)
 	if c.lineage != s.view.Lineage && (prefix == "" || !strings.HasPrefix(s.view.Lineage, prefix)) {
 		return false
 	}
@@ -170,20 +213,8 @@ func (s *Set) isDeleted(c *Copy) bool {
 
 // isDiscarded reports whether a discard names a copy as it was reported.
 func (s *Set) isDiscarded(c *Copy, foreign bool) bool {
-	_, created := parseID(c.ID)
+	_, created := placement.ParseDataID(c.ID)
 	return slices.ContainsFunc(s.tasks.Discard, func(d placement.Discard) bool {
 		return d.Chain == c.Chain && d.Foreign == foreign && d.Epoch == created
 	})
-}
-
-// parseID returns the parts of a [placement.Replication].ID. The revision of the chain's creation serves as
-// the epoch of a copy without a holder: it is above the tombstones of earlier chains, and not above the
-// chain's own. An ID of another form has no prefix, and epoch 1.
-func parseID(id string) (prefix string, created placement.Epoch) {
-	i := strings.LastIndexByte(id, '-')
-	revision, err := strconv.ParseUint(id[i+1:], 10, 63)
-	if i < 1 || err != nil || revision == 0 {
-		return "", 1
-	}
-	return id[:i], placement.Epoch(revision)
 }

@@ -26,6 +26,11 @@ func (s *step) replication(was, is *placement.Owner) error {
 	switch {
 	case b == nil || a == b:
 		return nil
+	case s.takesData(was, b):
+		if b.Seal <= s.k.tokens[is.Chain] {
+			return fmt.Errorf("sealed: chain %s takes %+v after token %d", is.Chain, *b, s.k.tokens[is.Chain])
+		}
+		return nil
 	case a == nil || a.ID != b.ID:
 		if a != nil && was.Yielding != placement.YieldDeleted || len(b.Members) > 0 || b.Seal <= s.k.tokens[is.Chain] {
 			return fmt.Errorf("members: chain %s begins anew with %+v after %+v", is.Chain, *b, a)
@@ -58,6 +63,26 @@ func (s *step) replication(was, is *placement.Owner) error {
 		return fmt.Errorf("members: %T %+v changes chain %s from %+v to %+v", s.op.Body, s.op.Body, is.Chain, *a, *b)
 	}
 	return nil
+}
+
+// takesData reports whether the step may give the chain of was the existing data of r: with the members that
+// it had when it was deleted, or so that only an operator can grant it (docs/internals/rules.md#r9).
+func (s *step) takesData(was *placement.Owner, r *placement.Replication) bool {
+	switch op := s.op.Body.(type) {
+	case *fsm.UndeleteChain:
+		return slices.ContainsFunc(s.before.Versions(op.Chain), func(v fsm.Version) bool {
+			old := v.Replication
+			return old != nil && old.ID == r.ID && old.Doubted == r.Doubted && slices.Equal(old.Members, r.Members)
+		})
+	case *fsm.RevertChain:
+		return r.Doubted
+	case *fsm.PutChain, *fsm.PutChains:
+		return r.Doubted && (was.Replication == nil || was.Yielding == placement.YieldDeleted)
+	case *fsm.Report:
+		old := was.Replication
+		return r.Doubted && old != nil && old.ID != r.ID && (old.Doubted || len(old.Members) == 0)
+	}
+	return false
 }
 
 // grantPrimary checks that the new owner of a chain with acks has every confirmed write, if the seals are true.
@@ -115,7 +140,9 @@ func replicated(v *fsm.View, o *placement.Owner) error {
 		return nil
 	case r == nil || c == nil || c.Spec.Acks == nil || *c.Spec.Acks != r.Acks || c.Content != nil || c.Spec.Desired <= r.Acks:
 		return fmt.Errorf("accounting: chain %s is %+v, and its replication %+v", o.Chain, c, r)
-	case r.Seal == 0 || r.Primary != "" && !isMember(r, r.Primary) || o.Node != "" && (o.Node != r.Primary || o.Token <= r.Seal && !r.Doubted):
+	case r.Seal == 0, r.Primary != "" && !isMember(r, r.Primary),
+		o.Token > r.Seal && o.Node != r.Primary,
+		o.Node != "" && o.Token <= r.Seal && o.Yielding == "":
 		return fmt.Errorf("members: chain %s has the owner %+v, and the replication %+v", o.Chain, *o, *r)
 	}
 	for i := 1; i < len(r.Members); i++ {

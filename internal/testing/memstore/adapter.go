@@ -45,6 +45,14 @@ type server struct {
 // restart leaves a server sealed.
 func (s *server) restart() { *s = server{data: s.data, lost: s.lost, role: holder.RoleSealed} }
 
+// stop ends a server, which may be nil, until its next step.
+func (s *server) stop() {
+	if s != nil {
+		s.restart()
+		s.role = holder.RoleStopped
+	}
+}
+
 func (s *server) position() placement.Position {
 	if len(s.data) == 0 {
 		return placement.Position{}
@@ -77,6 +85,12 @@ func (a *adapter) Held(context.Context) ([]holder.Replica, error) {
 		return nil, errBroken
 	}
 	return slices.Collect(maps.Keys(a.machine.servers)), nil
+}
+
+func (a *adapter) Features() holder.Features {
+	a.fleet.mu.Lock()
+	defer a.fleet.mu.Unlock()
+	return a.fleet.features
 }
 
 func (a *adapter) Do(ctx context.Context, step holder.Step) (holder.CopyState, error) {
@@ -114,7 +128,7 @@ func (c *calls) check(ctx context.Context, s holder.Step) string {
 		return "a step without a deadline"
 	case old.running:
 		return "two steps at once"
-	case s.Role == holder.RoleSealed || s.Role == holder.RoleDropped:
+	case s.Role == holder.RoleSealed || s.Role == holder.RoleDropped || s.Role == holder.RoleStopped:
 		return ""
 	case !old.sealed || old.token != 0 && old.token != s.Token:
 		return "a token without a seal before it"
@@ -156,7 +170,18 @@ func (a *adapter) apply(step holder.Step) (holder.CopyState, error) {
 	f, m := a.fleet, a.machine
 	s := m.servers[step.Replica]
 	switch {
+	case step.Role == holder.RoleStopped && !f.features.Stop, step.Aside != "" && !f.features.SetAside:
+		f.fail(fmt.Errorf("%s: node %s got a step that it has not announced: %+v", step.Chain, m.id, step))
+		return holder.CopyState{}, errBroken
+	case step.Role == holder.RoleStopped:
+		s.stop()
+		return holder.CopyState{Role: holder.RoleStopped}, nil
 	case step.Role == holder.RoleDropped:
+		aside := holder.Replica{Chain: step.Chain, ID: step.Aside}
+		if step.Aside != "" && s != nil && m.servers[aside] == nil {
+			s.stop()
+			m.servers[aside] = s
+		}
 		delete(m.servers, step.Replica)
 		return holder.CopyState{Role: holder.RoleDropped}, nil
 	case s == nil && m.faults&Full != 0:

@@ -32,6 +32,7 @@ type Fleet struct {
 	machines map[placement.NodeID]*machine
 	ledgers  map[holder.Replica]*ledger
 	written  uint64
+	features holder.Features
 }
 
 // ledger is what clients know of a chain.
@@ -60,6 +61,13 @@ func (f *Fleet) Link(linked func(a, b placement.NodeID) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.linked = linked
+}
+
+// Announce gives all adapters optional steps. At first they have none.
+func (f *Fleet) Announce(features holder.Features) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.features = features
 }
 
 // Adapter returns the adapter for a new process of a node.
@@ -118,6 +126,22 @@ func (f *Fleet) Copies(node placement.NodeID) map[holder.Replica]holder.Role {
 		roles[r] = s.role
 	}
 	return roles
+}
+
+// Served returns the numbers of the writes that the serving primary of a chain has, oldest first.
+func (f *Fleet) Served(chain placement.ChainID) (writes []uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, m := range f.machines {
+		for r, s := range m.servers {
+			for _, e := range s.data {
+				if r.Chain == chain && s.serves && e.number != 0 {
+					writes = append(writes, e.number)
+				}
+			}
+		}
+	}
+	return writes
 }
 
 // Counts returns those of all chains that have had an id.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/primaries"
 	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -32,7 +33,7 @@ type Chain struct {
 	view   *placement.View
 	owner  *placement.Owner
 	set    *placement.Replication
-	copies []copyState // members and holders, by node
+	copies []copyState // members, holders and, while it is vacant, all others, by node
 }
 
 // fault is why a copy does not confirm writes in time.
@@ -64,12 +65,7 @@ func (k Known) Of(v *placement.View, c *placement.Chain) *Chain {
 		return nil
 	}
 	out := &Chain{Chain: c, known: k, view: v, owner: v.Owner(c.ID), set: v.Replication(c.ID)}
-	nodes := out.set.Asked(c)
-	for i := range c.Holders {
-		nodes = append(nodes, c.Holders[i].Node)
-	}
-	slices.Sort(nodes)
-	for _, node := range slices.Compact(nodes) {
+	for _, node := range primaries.Candidates(v, c, k.Standings) {
 		x := copyState{node: node, member: out.set.Member(node) != nil, standing: out.fresh(node)}
 		if primary := out.leading(); primary != nil {
 			if i := slices.IndexFunc(primary.Lags, func(l placement.Lag) bool { return l.Node == node }); i >= 0 {
@@ -108,6 +104,8 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return away, "was removed"
 	case n.State == placement.NodeLeft:
 		return away, "has left"
+	case c.hasNoCopy(x):
+		return empty, "has no copy"
 	case n.State != placement.NodeAlive && x.standing == nil:
 		return away, "is " + string(n.State)
 	case x.standing == nil:
@@ -128,6 +126,14 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return lagging, "lags by " + span(x.lag.Time)
 	}
 	return sound, "is caught up"
+}
+
+// hasNoCopy reports whether a node has listed its copies since a recovery, without one of the chain.
+func (c *Chain) hasNoCopy(x *copyState) bool {
+	n := c.view.Node(x.node)
+	doubted := c.set.Doubted && c.view.FeatureLevel >= placement.KeptDataLevel
+	return doubted && n != nil && n.State == placement.NodeAlive && n.Inventoried &&
+		x.standing == nil && c.Holder(x.node) == nil
 }
 
 // mayReturn reports whether a copy that gives no seal now may give one later.

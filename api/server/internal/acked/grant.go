@@ -3,6 +3,7 @@ package acked
 import (
 	"fmt"
 
+	"github.com/holdfast-cluster/holdfast/internal/primaries"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -24,7 +25,7 @@ func (c *Chain) Risk(node placement.NodeID) string {
 			}
 		case x.member && x.fault == sound:
 			missing = append(missing, fmt.Sprintf("%s has not sealed yet", x.node))
-		case x.member:
+		case x.member || (c.set.Doubted && c.mayReturn(x)):
 			missing = append(missing, x.why)
 		}
 	}
@@ -35,13 +36,19 @@ func (c *Chain) Risk(node placement.NodeID) string {
 	case len(missing) > 0:
 		text = because("too few copies have sealed", missing)
 	}
-	if own == nil {
+	switch {
+	case primaries.IsEmpty(c.Chain, node, c.known.Standings):
+		text += fmt.Sprintf("; %s would lead with an empty copy, and every write would be lost", node)
+	case own == nil:
 		text += fmt.Sprintf("; %s has no position, and would lead with whatever data it has: any write may be lost", node)
-	} else {
+	default:
 		text += fmt.Sprintf("; %s would lead from position %s, and any later write would be lost", node, own)
 	}
 	if best != nil && (own == nil || best.Compare(*own) > 0) {
 		text += fmt.Sprintf("; %s has more, up to %s", bestOn, best)
 	}
-	return text
+	if len(c.Foreign) > 0 {
+		text += fmt.Sprintf("; %s has other data under this id, see: holdfast chain versions %s", c.Foreign[0], c.ID)
+	}
+	return text + c.fates(node, own)
 }

@@ -49,10 +49,10 @@ func (s *Survey) addChain(c *Chain) {
 		return
 	case !c.owner.Vacant():
 		add(&s.Status.NoWrites, c, why, c.owner.Node)
-	case len(c.set.Members) > 0: // else it waits for its first copies
+	case len(c.set.Members) > 0 || c.set.Doubted: // else it waits for its first copies
 		var missing []placement.NodeID
 		for i := range c.copies {
-			if x := &c.copies[i]; x.member && c.mayReturn(x) {
+			if x := &c.copies[i]; (x.member || c.set.Doubted) && c.mayReturn(x) {
 				missing = append(missing, x.node)
 			}
 		}

@@ -77,6 +77,7 @@ func (w *World) Run() error {
 	cfg.RepairDelay = []time.Duration{3 * time.Second, 20 * time.Second}[w.rng.IntN(2)]
 	cfg.BackoffMin, cfg.BackoffMax, cfg.RepairPauseMax = time.Second, 10*time.Second, 20*time.Second
 	cfg.MoveDeadline, cfg.OwnerCooldown = 20*time.Second, 20*time.Second
+	cfg.DeleteGrace = time.Minute
 	cfg.SwapMode = []placement.SwapMode{placement.PlaceFirst, placement.EvictFirst}[w.rng.IntN(2)]
 	w.command(&fsm.Genesis{ClusterID: "c", Name: "sim", Lineage: "first"})
 	w.command(&fsm.RaiseLevel{Level: fsm.Level})

@@ -1,0 +1,156 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// After a recovery, nodes may have copies of chains with acks that the state has never heard of. This file
+// finds them in inventories, before any verdict can discard them (docs/internals/rules.md#r9). All of it is of
+// [placement.KeptDataLevel].
+
+// surveyData is survey for a node with an adapter.
+func (t *tx) surveyData(b *placement.Report, held []placement.ReportItem) (rest []placement.ReportItem) {
+	if t.outdated(b) {
+		return held
+	}
+	for _, id := range t.past.chainsOn(b.Node) {
+		gone := func(v *Version, at VersionCopy) bool {
+			is := func(x placement.ReportItem) bool { return x.Chain == id && x.Data == v.Data }
+			return at.Node == b.Node && v.Data != "" && v.Kept <= b.Revision && !slices.ContainsFunc(held, is)
+		}
+		p := t.past.edit(id)
+		if b.Covers(id) && p.forget(gone) {
+			t.putPast(p)
+		}
+	}
+	for _, item := range held {
+		if item.Data == "" || !t.placeData(b.Node, &item) {
+			rest = append(rest, item)
+		}
+	}
+	return rest
+}
+
+// placeData makes a reported copy a holder or a part of a version, if it should be one. It returns false if
+// the copy needs a verdict instead. An item that its node made before the chain took other data gets neither.
+func (t *tx) placeData(node placement.NodeID, item *placement.ReportItem) bool {
+	c := t.chain(item.Chain)
+	r := new(t.live()).Replication(item.Chain)
+	p := t.past.edit(item.Chain)
+	switch version := p.versionWith(item.Data, ""); {
+	case t.unlisted.released(node, item.Chain, item.Data):
+		return false
+	case p.versionWith(item.Data, node) >= 0:
+	case r != nil && r.ID == item.Data:
+		return t.placePresentData(c, r, node, item)
+	case r != nil && r.Lossy != nil && r.Lossy.AsideID() == item.Data:
+		t.keepLeftBehind(c, node, item.Data)
+	case version >= 0:
+		p.versions[version].addCopy(node)
+		p.versions[version].Kept = t.nextRevision()
+		t.putPast(p)
+	case !item.Foreign || item.LeftBehind:
+	case r != nil && t.continues(c, r, item.Data):
+		t.goForwardTo(p, c, node, item.Data)
+	default:
+		return false
+	}
+	return true
+}
+
+// placePresentData is placeData for a copy with the data ID of c.
+func (t *tx) placePresentData(
+	c *placement.Chain, r *placement.Replication, node placement.NodeID, item *placement.ReportItem,
+) bool {
+	switch {
+	case r.Doubted && c.Holder(node) == nil:
+		next := c.Clone()
+		t.addFoundHolder(next, node)
+		t.putChain(next)
+	case item.LeftBehind && r.Lossy != nil && !r.Doubted && r.Member(node) == nil:
+		t.keepLeftBehind(c, node, item.Data)
+	default:
+		return item.Foreign
+	}
+	return true
+}
+
+// continues reports whether c should go on with other data under its id: it was created before all nodes
+// had listed their copies, or lost log entries have deleted it and created it again. An operator's change
+// since that loss leaves c as it is.
+func (t *tx) continues(c *placement.Chain, r *placement.Replication, data string) bool {
+	switch {
+	case placement.IsAsideID(data):
+		return false
+	case !r.Doubted:
+		return len(r.Members) == 0 && t.guard != nil
+	}
+	return placement.Revision(c.Generation) < t.past.Lost && createdAfter(data, r.ID)
+}
+
+// createdAfter reports whether the chain with the data ID a is known to be younger than that with b.
+// Revisions of different lineages compare only if a restore has advanced them to the clock.
+func createdAfter(a, b string) bool {
+	lineageA, createdA := placement.ParseDataID(a)
+	lineageB, createdB := placement.ParseDataID(b)
+	return createdA > createdB && (lineageA == lineageB || createdA > tokensSkipped)
+}
+
+// goForwardTo gives c the data that node has reported, and says so in the audit.
+func (t *tx) goForwardTo(p *past, c *placement.Chain, node placement.NodeID, data string) {
+	var d difference
+	d.before.add("data", jsonText(t.owners.of(c.ID).Replication.ID))
+	d.after.add("data", jsonText(data))
+	v := Version{SHA256: versionName(data, 0), Data: data}
+	v.addCopy(node)
+	t.switchData(p, c, v, VersionFound)
+	t.noteAct(Act{
+		Revision: t.nextRevision(), Actor: "recovery", Act: "go-forward", Target: string(c.ID),
+		Reason: "node " + string(node) + " has data of it that the state did not know",
+		Before: d.before.String(), After: d.after.String(), At: t.now, Wall: t.batch.Wall,
+	})
+}
+
+// skipForeignTokens advances the counter beyond the tokens in data that another cluster may have written.
+// Positions compare by token, so a stale copy would otherwise win a failover (docs/internals/rules.md#r3).
+func (t *tx) skipForeignTokens() {
+	if t.rev < tokensSkipped || t.batch.Wall.UnixMicro() > int64(t.rev) { //nolint:gosec // below revisionMax
+		t.rev = skipToClock(t.rev, t.batch.Wall)
+	}
+}
+
+// dataToAdopt returns the orphans that a new chain with acks takes. Of several chains with its id, that is
+// the youngest, or the youngest on the node from. Data that was set aside comes last.
+func (u unlistedCopies) dataToAdopt(id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
+	all := slices.DeleteFunc(u.of(id), func(s UnlistedCopy) bool { return s.Data == "" || !s.Foreign || s.released() })
+	choice := slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from })
+	choice = without(choice, func(s UnlistedCopy) bool { return placement.IsAsideID(s.Data) })
+	if len(choice) == 0 && from != "" {
+		return nil, placement.Refuse(placement.NotHolder,
+			"from: node %s has reported no copy of a chain %s with acks", from, id)
+	}
+	if len(choice) == 0 {
+		return nil, placement.Verdict{}
+	}
+	data := slices.MaxFunc(choice, func(a, b UnlistedCopy) int { return cmp.Compare(a.Epoch, b.Epoch) }).Data
+	unordered := func(s UnlistedCopy) bool { return s.Data != data && !createdAfter(data, s.Data) }
+	if from == "" && slices.ContainsFunc(choice, unordered) {
+		where := convert(choice, func(s UnlistedCopy) string { return string(s.Node) + " (" + s.Data + ")" })
+		return nil, placement.Refuse(placement.CopiesDiffer, "nodes have the data of several chains %s: %s; "+
+			"say which is right (--from NODE)", id, strings.Join(where, ", "))
+	}
+	return slices.DeleteFunc(all, func(s UnlistedCopy) bool { return s.Data != data }), placement.Verdict{}
+}
+
+// adoptData gives the new chain c the result of dataToAdopt.
+func (t *tx) adoptData(c *placement.Chain, copies []UnlistedCopy) {
+	v := Version{Data: copies[0].Data}
+	for _, s := range copies {
+		v.addCopy(s.Node)
+	}
+	t.takeData(c, v)
+}

@@ -55,6 +55,7 @@ func samples() []Body {
 			Items: []placement.ReportItem{{
 				Chain: "c1", Epoch: 9, Phase: placement.ReportReady, SHA256: sha(1), SizeBytes: 10,
 				BytesDone: 11, BytesTotal: 12, Error: "why", Foreign: true, Staged: true, Successor: "n2", Version: 28,
+				Data: "lineage-39", LeftBehind: true,
 			}},
 		},
 		NewDecide(placement.Decision{
@@ -80,8 +81,8 @@ func samples() []Body {
 		&GrantChains{[]Grant{{"c1", 34}}}, &ReleaseChains{34, []WorkerRelease{{"c1", 27, true, 35}}},
 		&RevokeChains{[]Ownership{{"c1", 27}}}, &FreeChains{[]Ownership{{"c1", 27}}}, &UseKeys{"p", []Use{{"key", 34}}},
 		&SetBrake{"p", time.Minute, 36}, &ResumePools{"lineage"},
-		&GrantPrimary{"c1", "n1", 7, "n1:6379", 27, []Seal{{"n2", "n2:6379", 27, 37}}, true},
-		&ChangeMembers{"c1", 27, 38, []Member{{"n3", "n3:6379"}}, []placement.NodeID{"n2"}},
+		&GrantPrimary{"c1", "n1", 7, "n1:6379", 27, []Seal{{"n2", "n2:6379", 27, 37}}, true, true},
+		&ChangeMembers{"c1", 27, 38, []Member{{"n3", "n3:6379"}}, []placement.NodeID{"n2"}, []placement.NodeID{"n4"}},
 	}
 }
 
@@ -198,6 +199,7 @@ func TestGoldenLevel5Ops(t *testing.T) {
 		case *PutConfig:
 			b.Config = configRecord(placement.Config(b.Config).AtLevel(5))
 		case *Report:
+			withoutKeptData(b)
 			b.Items[0].Version = 0
 		default:
 			continue
@@ -210,8 +212,39 @@ func TestGoldenLevel5Ops(t *testing.T) {
 	}
 }
 
+// withoutKeptData clears the fields of placement.KeptDataLevel, and reports whether body has any.
+func withoutKeptData(body Body) bool {
+	switch b := body.(type) {
+	case *Report:
+		b.Items[0].Data = ""
+		b.Items[0].LeftBehind = false
+	case *GrantPrimary:
+		b.Keep = false
+	case *ChangeMembers:
+		b.Checked = nil
+	default:
+		return false
+	}
+	return true
+}
+
+// Without those fields, operations have the bytes of level 11.
+func TestGoldenWithoutKeptData(t *testing.T) {
+	for _, body := range samples() {
+		if !withoutKeptData(body) {
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level11-"+kindName(body), data)
+	}
+}
+
 // atLevel6 clears the fields that later levels have added, and reports whether body has any.
 func atLevel6(body Body) bool {
+	withoutKeptData(body)
 	switch b := body.(type) {
 	case *PutChain:
 		b.KeepUses, b.KeepIsolate, b.Spec.Uses, b.Spec.Isolate, b.Spec.Pool = false, false, nil, "", ""

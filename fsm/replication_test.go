@@ -187,18 +187,18 @@ func TestGrantThatAllowsLoss(t *testing.T) {
 	r.wantsLastReason("allow-data-loss: test; without a position; members: a, b, c, d")
 }
 
-// R7: after a recovery, or the restore of a chain that was deleted or is unknown, no seal counts, and every token
+// R7: after a recovery, or the restore of a chain that was purged or is unknown, no seal counts, and every token
 // that may have been given has ended.
 func TestRecoveryDoubtsMembers(t *testing.T) {
 	for name, lose := range map[string]func(*rig, []byte){
 		"recovery": func(r *rig, saved []byte) { r.restoreOver(saved, "recovered") },
-		"deleted": func(r *rig, saved []byte) {
-			r.do(&DeleteChain{Chain: "db"})
+		"purged": func(r *rig, saved []byte) {
+			r.do(&PurgeChain{Chain: "db"})
 			r.endPrimary()
 			r.restoreOver(saved, "cluster-1")
 		},
-		"just deleted": func(r *rig, saved []byte) {
-			r.do(&DeleteChain{Chain: "db"})
+		"just purged": func(r *rig, saved []byte) {
+			r.do(&PurgeChain{Chain: "db"})
 			r.restoreOver(saved, "cluster-1")
 		},
 		"other cluster": func(r *rig, saved []byte) {
@@ -294,10 +294,10 @@ func TestAcksRefusals(t *testing.T) {
 		{NewPutChain("db", spec(3)), "always needs an owner"},
 		{kept(1), "acks: 1 needs at least 2 copies"},
 		{NewPutChain("new", placement.Spec{Pool: "p", Acks: new(0)}), "a chain of a pool has none"},
-		{&PutChain{Chain: "db", Spec: specToRecord(withAcks(3, 1)), From: "a"}, "adopts no data"},
+		{&PutChain{Chain: "db", Spec: specToRecord(withAcks(3, 1)), From: "a"}, "has acks, and exists"},
 		{r.stored("db", 1, "a", "b"), "has no content"},
 		{&AwaitContent{"db"}, "has no content"},
-		{&RevertChain{"db", sha(1)}, "has no content"},
+		{&RevertChain{"db", sha(1)}, "no node with an adapter has version"},
 		{&DeleteChain{Chain: "db", IfEmpty: true}, "may not be empty"},
 		{r.evict(placement.CauseBalance, "db", "c", "d"), "only after it has been replaced"},
 		{&Force{"db", "c", "plain"}, "node plain has no adapter"},
@@ -311,6 +311,13 @@ func TestAcksRefusals(t *testing.T) {
 	if s := r.do(kept(4)).Chain.Spec; s.Acks == nil || *s.Acks != 1 || !s.Owned {
 		t.Errorf("after an update without acks: %+v", s)
 	}
+}
+
+// Logs of level 11 must replay as they were: nothing is kept of a deleted chain with acks.
+func TestDeletionIsFinalAtLevel11(t *testing.T) {
+	r := adapterRig(t, placement.ReplicationLevel)
+	r.chain("db", withAcks(3, 1), "a", "b", "c")
+	r.do(r.primary("a", "a 0/0", "b 0/0", "c 0/0"))
 	r.do(&DeleteChain{Chain: "db"})
 	r.refuses(placement.UnknownChain, &UndeleteChain{"db"})
 }

@@ -251,7 +251,7 @@ func TestR7TooFewSeals(t *testing.T) {
 	})
 }
 
-// The data of a deleted chain is dropped, also beside a new chain with its id and on a node that was down. Data that the
+// The data of a purged chain is dropped, also beside a new chain with its id and on a node that was down. Data that the
 // cluster does not know stays until it is purged. A node that cannot create a copy is replaced by another.
 func TestAdapterHolders(t *testing.T) {
 	skipShort(t)
@@ -261,7 +261,7 @@ func TestAdapterHolders(t *testing.T) {
 		orphan := holder.Replica{Chain: db, ID: "0ther-2"}
 		s.powerOff(away)
 		s.fleet.Plant(s.ID(away), orphan)
-		s.must(s.Client().DeleteChain(s.t.Context(), db, "test"))
+		s.must(s.Client().PurgeChain(s.t.Context(), db, "test"))
 		s.must(s.Client().PutChain(s.t.Context(), db, api.Spec{Desired: new(3), Acks: new(1)}))
 		s.powerOn(away)
 		s.WaitFor("the new chain has a primary", time.Minute, func() bool { return s.Owner(db) != 0 && s.owner().Replication.ID != deleted.ID })
@@ -272,7 +272,7 @@ func TestAdapterHolders(t *testing.T) {
 			}
 		}
 
-		s.must(s.Client().DeleteChain(s.t.Context(), db, "test"))
+		s.must(s.Client().PurgeChain(s.t.Context(), db, "test"))
 		s.Settle()
 		if copies := s.fleet.Copies(s.ID(away)); len(copies) != 1 || copies[orphan] == "" {
 			s.t.Fatalf("the node has %v, want only the orphan", copies)

@@ -169,7 +169,8 @@ func (s *step) existing() error {
 	case *fsm.Report:
 		var lost *fsm.UnlistedCopy
 		s.after.UnlistedCopies(body.Node, func(c fsm.UnlistedCopy) bool {
-			if c.Foreign && c.Verdict == fsm.CopyDiscard && !s.k.purged[fsm.PurgeOrphan{Node: c.Node, Chain: c.Chain}] {
+			versioned := s.before.ReleasedData(c.Node, c.Chain, c.Data) || s.before.KeptData(c.Node, c.Chain, c.Data) != nil
+			if c.Foreign && c.Verdict == fsm.CopyDiscard && !versioned && !s.k.purged[fsm.PurgeOrphan{Node: c.Node, Chain: c.Chain}] {
 				lost = &c
 			}
 			return lost == nil
@@ -243,6 +244,9 @@ func (s *step) lost(a *placement.Chain, h *placement.Holder) error {
 // gone checks that a holder is removed only because its node reported so, the node was
 // removed, or the copy is lost and enough others are live (docs/internals/rules.md#s1).
 func (s *step) gone(a *placement.Chain, h *placement.Holder) error {
+	if r := s.before.Replication(a.ID); r != nil && s.after.KeptData(h.Node, a.ID, r.ID) != nil {
+		return nil // it has become a version (docs/internals/rules.md#r10)
+	}
 	n := s.before.Node(h.Node)
 	switch body := s.op.Body.(type) {
 	case *fsm.Report:

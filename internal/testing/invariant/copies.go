@@ -187,7 +187,7 @@ func (s *step) existing() error {
 func foreignOn(v *fsm.View, node placement.NodeID, chain placement.ChainID) []fsm.UnlistedCopy {
 	var list []fsm.UnlistedCopy
 	v.UnlistedCopies(node, func(c fsm.UnlistedCopy) bool {
-		if c.Chain == chain && c.Foreign && c.Verdict != fsm.CopyAdopt {
+		if c.Chain == chain && c.Foreign && !v.ReleasedData(node, chain, c.Data) && c.Verdict != fsm.CopyAdopt {
 			list = append(list, c)
 		}
 		return true

@@ -59,7 +59,10 @@ func writeVersions(w io.Writer, l *api.VersionList, wide bool) {
 		}
 		return dash(sum[:min(len(sum), 12)])
 	}
+	returns := func(v api.Version) bool { return v.State == "deleted" && keptSize(&v) != "gone" }
 	switch {
+	case !l.Exists && !slices.ContainsFunc(l.Versions, returns):
+		fmt.Fprintf(w, "chain\t%s, deleted; that cannot be undone any more\n", l.Chain)
 	case !l.Exists:
 		fmt.Fprintf(w, "chain\t%s, deleted; to bring it back: holdfast chain undelete %[1]s\n", l.Chain)
 	case l.Content == nil && len(l.Versions) > 0 && l.Versions[0].Data != "":

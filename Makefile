@@ -107,7 +107,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race sweep sim sim-pools sim-replicas model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race race-short sweep sim sim-pools sim-replicas model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -136,9 +136,26 @@ test: ## run the tests, without the long ones (make sweep has all)
 # -cpu 1: in Go 1.26, all timers of a synctest bubble share one context of the race detector. It
 # crashes when two threads fire timers at once (https://go.dev/issue/78156). The detector looks
 # for missing synchronization, so it also finds races on one thread.
+RACE = RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
+	$(GO) test -vet=off -tags $(TAGS) -race -short -cpu 1 -p=2 -timeout 25m
+
 race: ## run the tests of everything concurrent under the race detector
-	@RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
-		$(GO) test -vet=off -tags $(TAGS) -race -short -cpu 1 -p=2 -timeout 25m $(call some,$(RACE_PKGS))
+	@$(RACE) $(call some,$(RACE_PKGS))
+
+# The detector slows a simulated cluster down eight times, and its tests mostly run the same goroutines.
+# These cause random faults, or use a part that the others do not.
+RACE_SAMPLE := Nemesis Failover FailoverKeepsUnwrittenTime RetryAcrossFailover TransferOnce AllRestart \
+	ContentSurvivesMinority DeletedContentGivesWay MaintenanceWhileContentIsSaved RunbookEveryLogLost \
+	ReplicaDiffers PlanComesTrue StatusWithoutQuorum WatchSeesDeadHolder DifferentScorersAreAFinding \
+	SessionContract W[0-9].* R5HandOver Takeover ExternalRunner Bootstrap Join JoinNeedsGossipKey Leave \
+	LeaderKilled LeaderPartitioned \
+	LinearizableRead Restore Recover Real.* Owners OwnersNemesis SickNode LogFailureEndsNode \
+	LogIsBoundedInBytes FollowerCatchesUpWithOneSnapshot MemberWithAnotherKeyIsNamed HeartbeatFollowsDisk \
+	SlowNodeStepsBack ServiceHangs MeasuredLoads VotersComeAndGo BatchesShareEntries LongHostNames
+
+race-short: ## the same, with a sample of the tests of cluster and testcluster
+	@$(RACE) -run '^Test($(subst $() ,|,$(RACE_SAMPLE)))$$' $(SLOWEST)
+	@$(RACE) $(call some,$(filter-out $(SLOWEST),$(RACE_PKGS)))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
 	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -vet=off -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
@@ -311,7 +328,7 @@ fmt-check: ## list the Go files that are not formatted
 	@bad=$$($(TOOL) gofumpt -modpath $(MODULE) -l .) || exit 1; \
 	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
 
-check: fmt-check lint tidy compat race sweep e2e alerts client browser ## what CI runs, except what needs root: packages, replicas-short
+check: fmt-check lint tidy compat race-short sweep e2e alerts client browser ## what CI runs, except what needs root: packages, replicas-short
 
 clean: ## remove the files that building and testing create
 	rm -rf bin coverage .dev

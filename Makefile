@@ -14,7 +14,7 @@ BENCH    ?= .
 # The benchmarks that make bench runs.
 WHAT     ?= plan state apply write copy
 COUNT    ?= 1
-# For make compat and make e2e: a regular expression for the tests to run.
+# For make compat, make e2e and make runbooks: a regular expression for the tests to run.
 RUN      ?= .
 # For make linear and make tenants: the duration of a run. For make linear: the number of
 # runs per nemesis, and the kinds of nemesis. Without NODES, runs alternate between 3 and 5
@@ -107,7 +107,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race race-short sweep sim sim-pools sim-replicas model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race race-short sweep sim sim-pools sim-replicas model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster runbooks rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -216,6 +216,11 @@ replicas-short: build ## cause each of these faults once, and try the examples w
 
 disaster: build ## restart examples/tenants at shuffled addresses ten times, then wipe and restore it
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e
+
+runbooks: build ## follow each runbook under writes to files, a pool and PostgreSQL; RUN=regexp
+	@$(call needs,pg_createcluster)
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_RUNBOOKS=1 \
+		$(GO) test -C e2e -tags $(TAGS),e2e -count=$(COUNT) -timeout 1h -run '^TestRunbooks$$/($(RUN))'
 
 rollout: build ## replace WORKERS workers twice, under requests through holdfast proxy
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestRollout$$' ./e2e

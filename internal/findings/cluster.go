@@ -181,8 +181,12 @@ func (r *report) leftovers() {
 		r.add(api.SeverityNotice, "moves-limited", "Further moves have to wait.", "A limit is reached: "+strings.Join(s.SpentBudgets, "; ")+".", "")
 	}
 	if s.Orphans > 0 {
+		adopt := "To create chains for them: holdfast chain adopt --dry-run"
+		if s.RestoreGuard != nil {
+			adopt = "They can be adopted once the restore guard has ended."
+		}
 		r.add(api.SeverityNotice, "orphans", plural(s.Orphans, "copy belongs", "copies belong")+" to no chain.",
 			"Nodes keep such orphans until you adopt or delete them.",
-			"To list or delete them, run `holdfast node orphans NODE`. To create chains for them: holdfast chain adopt --dry-run")
+			"To list or delete them, run `holdfast node orphans NODE`. "+adopt)
 	}
 }

@@ -92,13 +92,15 @@ type Trouble struct {
 	advice         string // NODE stands for its name
 }
 
+const startAgain = "Start it with its old data directory."
+
 // Troubles returns what is unusual about a node, the worst first.
 func (n *Node) Troubles() []Trouble {
 	var all []Trouble
 	add := func(state, why, kind, one, many, advice string) {
 		all = append(all, Trouble{state, why, kind, api.SeverityWarning, one, many, advice})
 	}
-	const start = "Start it with its old data directory. If it is lost for good: holdfast node remove NODE"
+	const start = startAgain + " If it is lost for good: holdfast node remove NODE"
 	const openPort = "Open the node port for TCP in both directions, and check --advertise."
 	failing := ""
 	if i := slices.IndexFunc(n.Conditions, func(c api.Condition) bool { return c.Kind == string(placement.ConditionFailing) }); i >= 0 {
@@ -172,6 +174,11 @@ func sickAdvice(why string) string {
 // troubles is [Node.Troubles] with regard to a maintenance and, without a leader, to gossip.
 func (in *Input) troubles(n *Node) []Trouble {
 	all, down := n.Troubles(), in.down(n)
+	if placement.NodeState(n.State) == placement.NodeDead {
+		if why := in.whyNeeded(n.ID); why != "" {
+			all[0].advice = join(startAgain, why)
+		}
+	}
 	if n.State != api.NodeAlive && len(all) > 0 && (n.inMaintenance() || in.Status.Gossip != nil) {
 		all = all[1:] // its state is expected, or old
 	}

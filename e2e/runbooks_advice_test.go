@@ -16,7 +16,7 @@ import (
 
 var (
 	// A command in an advice ends with its quotes, or with its clause.
-	advisedCommand = regexp.MustCompile("holdfast ([a-z].*?)(?:[\"`]|[.,;] |\\.?$|\n)")
+	advisedCommand = regexp.MustCompile("holdfast ([a-z].*?)(?:[\"`]|[.,;] |\\.?(?:$|\n))")
 	placeholder    = regexp.MustCompile(`\b[A-Z]+\b`)
 	// Commands that change nothing.
 	inquiry = regexp.MustCompile(`^(\w+ (list|show|explain|peers|deleted)|decisions|audit)\b|` +
@@ -32,7 +32,7 @@ const (
 	adviceRefused
 )
 
-// commands returns the commands in the advice of a finding, with the known placeholders filled in.
+// commands returns the commands in the text of a finding, with the known placeholders filled in.
 func (d *drill) commands(f *api.Finding) (all []string) {
 	fill := func(word string) string {
 		switch {
@@ -45,7 +45,7 @@ func (d *drill) commands(f *api.Finding) (all []string) {
 		}
 		return word
 	}
-	for _, match := range advisedCommand.FindAllStringSubmatch(string(f.Advice), -1) {
+	for _, match := range advisedCommand.FindAllStringSubmatch(f.Cause+"\n"+string(f.Advice), -1) {
 		all = append(all, placeholder.ReplaceAllStringFunc(match[1], fill))
 	}
 	return all
@@ -82,19 +82,25 @@ func (d *drill) look() ([]api.Finding, error) {
 	return found, err
 }
 
-// take runs an advised command once. A refusal fails the test, unless the advice has ended meanwhile.
+// take runs an advised command. A refusal fails the test, unless the advice has ended meanwhile. Only a
+// grant is repeated: status advises it "if that lasts", and copies take a moment to seal.
 func (d *drill) take(command string) {
 	d.t.Helper()
-	out, err := d.try(command)
-	switch {
-	case err == nil || previewsGrant(command, out, err):
-		d.advice[command] = max(d.advice[command], adviceAccepted)
-	case d.advises(command):
-		d.advice[command] = adviceRefused
-		d.t.Errorf("status advises a command that is refused: %v", err)
-	default:
-		delete(d.advice, command)
-	}
+	d.watch("holdfast "+command+" is accepted", func() error {
+		out, err := d.try(command)
+		switch {
+		case err == nil || previewsGrant(command, out, err):
+			d.advice[command] = max(d.advice[command], adviceAccepted)
+		case !d.advises(command):
+			delete(d.advice, command)
+		case strings.HasPrefix(command, "chain grant"):
+			return err
+		default:
+			d.advice[command] = adviceRefused
+			d.t.Errorf("status advises a command that is refused: %v", err)
+		}
+		return nil
+	})
 }
 
 // previewsGrant reports whether a command has said what a grant would lose. That ends with exit code 3.

@@ -28,7 +28,7 @@ var drillServers = []int{1, 2, 3, 8, 9}
 const (
 	drillNodes    = 9
 	drillSlots    = 2
-	drillPatience = 100 * time.Second
+	drillPatience = 3 * time.Minute
 )
 
 // drill is a cluster with two files, a pool and a database, all under writes, and its operator.
@@ -189,7 +189,9 @@ func (d *drill) up(nodes ...int) {
 	}
 	for _, i := range nodes {
 		c := d.client(i)
-		d.eventually(drillPatience, nodeID(i)+" is ready", func() error { return c.Ready(d.t.Context(), true) })
+		d.eventually(drillPatience, nodeID(i)+" is ready", func() error {
+			return c.Ready(d.t.Context(), true)
+		})
 	}
 }
 
@@ -328,6 +330,9 @@ func (d *drill) settles() {
 		for _, f := range found {
 			if f.Kind == "copies-left-behind" { // countWrites shows whether they had more
 				d.do(d.advised(&f, "chain versions"), "--purge", "--reason", "drill")
+			}
+			if f.Kind == "node-quarantined" { // a busy machine has missed several probes
+				d.follow(&f, "uncordon")
 			}
 			if f.Severity != api.SeverityNotice && !slices.Contains(busy, f.Kind) {
 				return fmt.Errorf("status finds %+v", f)

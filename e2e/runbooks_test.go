@@ -55,7 +55,9 @@ func TestRunbooks(t *testing.T) {
 		}
 		t.Run(runbook.name, func(t *testing.T) {
 			var result drillResult
-			t.Cleanup(func() { fmt.Fprintf(table, "%s\t%s\t%t\n", runbook.name, result.cells(), !t.Failed()) })
+			t.Cleanup(func() {
+				fmt.Fprintf(table, "%s\t%s\t%t\n", runbook.name, result.cells(), !t.Failed())
+			})
 			d := newDrill(t, &result)
 			runbook.follow(d)
 			d.settles()
@@ -185,6 +187,7 @@ func (d *drill) stuckDrain() {
 	d.up(7)
 	d.do("node drain --wait", nodeID(primary))
 
+	d.put(d.c, newFile("archive", 100, 1), 3) // an upload would take it off the node
 	d.do("chain create small --desired 1 --prefer zone=c")
 	d.settles()
 	if d.holders("small")[0] != 3 {
@@ -193,7 +196,7 @@ func (d *drill) stuckDrain() {
 	}
 	d.do("node drain n3") // it starts, since one copy can leave
 	fewer := d.says(d.do("node show n3"), `holdfast (chain update \S+ --desired \d)`)
-	for _, id := range []string{"web", "logo"} {
+	for _, id := range []string{"archive", "web", "logo"} {
 		d.do(strings.ReplaceAll(fewer, "CHAIN", id))
 	}
 	d.do("node drain n3 --wait")
@@ -215,7 +218,12 @@ func (d *drill) missingSeals() {
 	d.powerOff(nodes[1])
 	d.takesWrites()
 	d.powerOff(nodes[0])
-	d.grant("shop")
+	preview := d.advised(d.sees("seals-missing", nodes[0], nodes[1]), "chain grant")
+	d.take(preview)
+	for _, command := range d.commands(d.sees("node-dead", nodes[1])) {
+		d.take(command) // a removal would be refused
+	}
+	d.do(preview, "--allow-data-loss", "--reason", "drill")
 	d.up(nodes[0], nodes[1])
 }
 
@@ -363,28 +371,22 @@ func (d *drill) outdatedSnapshot() string {
 	return path
 }
 
-// adopt recreates the chains that the restored state lacks, once all nodes have reported their copies.
+// adopt recreates the chains that the restored state lacks.
 func (d *drill) adopt() {
-	d.eventually(drillPatience, "the restore guard ends", func() error {
-		status, err := d.c.Status(d.t.Context())
-		if err == nil && status.RestoreGuard != nil {
-			return fmt.Errorf("it waits for %v", status.RestoreGuard.Missing)
-		}
-		return err
+	f := d.seesOne("orphans to adopt", func(f *api.Finding) bool {
+		return strings.Contains(string(f.Advice), "holdfast chain adopt")
 	})
-	preview := d.advised(d.sees("orphans"), "chain adopt")
+	preview := d.advised(f, "chain adopt")
 	d.do(strings.TrimSuffix(preview, " --dry-run"))
 }
 
-// grant gives each of the databases a primary, in the order in which status names them.
+// grant gives databases a primary after a recovery or a restore, as status names them.
 func (d *drill) grant(ids ...string) {
 	for len(ids) > 0 {
 		f := d.seesOne("no primary of "+strings.Join(ids, " or "), func(f *api.Finding) bool {
-			return f.Kind == "seals-missing" && slices.Contains(ids, string(f.Chain))
+			return strings.Contains(f.Cause, "chain grant") && slices.Contains(ids, string(f.Chain))
 		})
-		preview := d.advised(f, "chain grant")
-		d.take(preview)
-		d.do(preview, "--allow-data-loss", "--reason", "drill")
+		d.follow(f, "--allow-data-loss")
 		ids = slices.DeleteFunc(ids, func(id string) bool { return id == string(f.Chain) })
 	}
 }

@@ -169,6 +169,9 @@ type ChainPut struct {
 	Reason NullString `json:"reason" required:"false"`
 	// Verbatim stores the conditions exactly as they are, for a spec that was read from a cluster or a backup.
 	Verbatim bool `json:"verbatim,omitempty" required:"false"`
+	// Restore marks a step of restoring the chain from a backup. The audit names it restore-chain, and an
+	// existing chain may become owned even above the quota. It needs feature level 12.
+	Restore bool `json:"restore,omitempty" required:"false"`
 }
 
 // ChainRemoval is the body of DELETE /v1/chains/{id}.

@@ -83,6 +83,7 @@ func samples() []Body {
 		&SetBrake{"p", time.Minute, 36}, &ResumePools{"lineage"},
 		&GrantPrimary{"c1", "n1", 7, "n1:6379", 27, []Seal{{"n2", "n2:6379", 27, 37}}, true, true},
 		&ChangeMembers{"c1", 27, 38, []Member{{"n3", "n3:6379"}}, []placement.NodeID{"n2"}, []placement.NodeID{"n4"}},
+		new(RestoreChain(put)),
 	}
 }
 

@@ -62,6 +62,7 @@ const (
 	opResumePools
 	opGrantPrimary
 	opChangeMembers
+	opRestoreChain
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -121,6 +122,7 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opSetEligibility:   applied((*tx).setEligibility),
 	opSetWeight:        applied((*tx).setWeight),
 	opPutChain:         applied((*tx).putSpec),
+	opRestoreChain:     applied((*tx).restoreChain),
 	opPutChains:        applied((*tx).putSpecs),
 	opDeleteChain:      applied((*tx).deleteChain),
 	opReport:           applied((*tx).report),

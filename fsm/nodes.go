@@ -45,10 +45,22 @@ func (t *tx) announce(b *Announce) Result {
 	if old == nil || !sameNode(old, &n) {
 		t.putNode(&n)
 	}
+	if t.level >= roleChangeLevel && changesRole(old, &n) {
+		t.forgetVersionsOn(n.ID)
+	}
 	t.retryIfRoomier(old, &n)
 	t.superseded(&n, b.Ended)
 	t.endPause()
 	return Result{Incarnation: n.Incarnation}
+}
+
+// roleChangeLevel is the feature level from which a node's kept versions end with its role.
+const roleChangeLevel = 12
+
+// changesRole reports whether something else manages the node's copies from now on
+// (docs/internals/rules.md#s31). old may be nil.
+func changesRole(old, n *placement.Node) bool {
+	return old != nil && (old.EmptyReady() != n.EmptyReady() || old.HasAdapter() != n.HasAdapter())
 }
 
 // beginIncarnation starts a new run of the node. The node counts as alive, and all its

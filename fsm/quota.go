@@ -153,6 +153,9 @@ func (t *tx) mayGrow(quota Size, old *placement.Chain, id placement.ChainID, spe
 	more := memoryOfChain(id, spec)
 	if old != nil {
 		more -= memoryOfChain(id, old.Spec)
+		if _, restores := t.op.Body.(*RestoreChain); restores {
+			more = growthByRestore(id, old.Spec, spec)
+		}
 	}
 	return t.hasRoom(quota, more)
 }

@@ -34,7 +34,7 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 
 // RewriteAt reads a saved snapshot and writes one that can be restored over the present state
 // (docs/internals/rules.md#s5). The result has a new lineage, the identity and nodes of the present
-// cluster, its owners, contents and chains with acks, and the larger of both counters and clocks. All cooldowns
+// cluster, its owners, holds, contents and chains with acks, and the larger of both counters and clocks. All cooldowns
 // restart, no copy is confirmed, and there are no open moves or remembered requests. A guard holds
 // until every node has reported what it has. Restoring may break the invariants acked-is-kept and
 // exactly-once. All sessions of workers end. now is the time of day, which keeps tokens growing
@@ -42,6 +42,12 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 //
 // To recover from the loss of a majority, present is the saved state with a new cluster id.
 func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, out io.Writer) error {
+	return RewriteAs(saved, present, lineage, Act{Wall: now}, out)
+}
+
+// RewriteAs is [RewriteAt] at the time act.Wall. If the act has a name, it is added to the audit, with the
+// settings that change.
+func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.Writer) error {
 	s, err := readSnapshot(saved, 0)
 	if err != nil {
 		return err
@@ -56,7 +62,7 @@ func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, ou
 	s.clusterID, s.name, s.lineage = present.ClusterID, present.ClusterName, lineage
 	s.config, s.level = raisedConfig(s.config, s.level, present.FeatureLevel), present.FeatureLevel
 	if s.rev = max(s.rev, present.Revision); s.level >= 4 {
-		s.rev = skipToClock(s.rev, now)
+		s.rev = skipToClock(s.rev, act.Wall)
 	}
 	s.now = max(s.now, present.Now)
 	s.keepHistory(present, from)
@@ -68,9 +74,10 @@ func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, ou
 	s.keepContents(present, from)
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
-	s.freezing, s.pause, s.forced = nil, nil, nil
+	s.forced = nil
 	s.requests = new(btree.Map[string, *request])
 	s.keepNodes(present)
+	s.keepHolds(present)
 	s.rewriteChains()
 	s.endSessions(present)
 	if s.level >= 4 {
@@ -79,8 +86,25 @@ func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, ou
 		s.doubtMembers(&savedOwners, present, from)
 	}
 	s.configGen = placement.Generation(s.nextRevision())
+	if act.Act != "" && s.level >= 3 {
+		act.Revision = s.rev
+		act.At = s.now
+		act.Before, act.After = changedSettings(present.Config, s.config)
+		s.addAct(act)
+	}
 	_, err = s.immutableView().WriteTo(out)
 	return err
+}
+
+// SettingsRestored returns the settings that restoring saved over present changes, as an [Act] has them.
+func SettingsRestored(saved, present *View) (before, after string) {
+	return changedSettings(present.Config, raisedConfig(saved.Config, saved.FeatureLevel, present.FeatureLevel))
+}
+
+func changedSettings(old, next placement.Config) (before, after string) {
+	var d difference
+	differ(&d, &old, &next)
+	return d.before.String(), d.after.String()
 }
 
 // keepNodes replaces the nodes with the present ones, and makes the guard wait for them.

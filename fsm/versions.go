@@ -318,6 +318,9 @@ func (v *View) Keeps(node placement.NodeID, chain placement.ChainID) bool {
 	return ok
 }
 
+// KeptOn returns the chains of which node keeps a version, in order.
+func (v *View) KeptOn(node placement.NodeID) []placement.ChainID { return v.past.chainsOn(node) }
+
 // Expendable calls visit for each kept copy on node that may give way when room is needed,
 // beginning with the chain whose versions expire first, until visit returns false.
 func (v *View) Expendable(node placement.NodeID, visit func(placement.Kept) bool) {

@@ -80,6 +80,9 @@ func From(node string) CallOption { return func(c *call) { c.from = node } }
 // cluster or a backup. Servers of feature level 8 and below always do that, and refuse the option.
 func Verbatim() CallOption { return func(c *call) { c.verbatim = true } }
 
+// Restoring marks a [Client.PutChain] as a step of a restore; see [api.ChainPut].
+func Restoring() CallOption { return func(c *call) { c.restoring = true } }
+
 // Because sets the reason of a write that has no parameter for it.
 func Because(reason string) CallOption {
 	return func(c *call) {
@@ -103,8 +106,9 @@ type call struct {
 	meta    *Meta
 	from    string // of a PutChain
 
-	verbatim bool // of a PutChain
-	once     bool // it is not retried
+	verbatim  bool // of a PutChain
+	restoring bool // of a PutChain
+	once      bool // it is not retried
 
 	answerMax int64 // limit in bytes
 }

@@ -20,7 +20,8 @@ func (c *Client) PutChain(ctx context.Context, id string, spec api.Spec, opts ..
 		return nil, err
 	}
 	k := newCall(http.MethodPut, chainPath(id), opts)
-	return get[api.Chain](ctx, c, k.with(api.ChainPut{Spec: spec, From: api.NullString(k.from), Verbatim: k.verbatim}))
+	put := api.ChainPut{Spec: spec, From: api.NullString(k.from), Verbatim: k.verbatim, Restore: k.restoring}
+	return get[api.Chain](ctx, c, k.with(put))
 }
 
 // checkEncoding refuses a spec with text that is not UTF-8, which JSON would garble.

@@ -70,7 +70,7 @@ func readItem(r *expressionReader, item *api.BatchItem, result *api.BatchResult)
 	if err != nil {
 		return nil, 0, err
 	}
-	result.Warning = strings.Join(r.warnings(&spec), "\n")
+	result.Warning = strings.Join(r.warnings(id, &spec), "\n")
 	op := newPutChain(id, spec, &item.Spec)
 	if item.From != "" {
 		if op.From, err = nodeID("from", string(item.From)); err != nil {

@@ -161,6 +161,11 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
+	if body.Restore {
+		if err := s.requireLevel(fsm.RestoreChainLevel, "restore"); err != nil {
+			return nil, err
+		}
+	}
 	reader := s.expressionReader(body.Verbatim)
 	spec, err := reader.readSpec("spec.", id, &body.Spec)
 	if err != nil {
@@ -180,6 +185,9 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	r, err := s.writeIf(ctx, guardedWrite{chainIn(id), true, func(req fsm.Request, g guard) (fsm.Result, error) {
 		op := *op
 		op.IfGeneration, op.CreateOnly = g.generation, g.absent
+		if body.Restore {
+			return s.submit(ctx, reason, req, (*fsm.RestoreChain)(&op))
+		}
 		return s.submit(ctx, reason, req, &op)
 	}})
 	if err != nil {
@@ -187,7 +195,7 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	}
 	out, err := s.changedChain(x, id, r)
 	if err == nil {
-		out.Warnings = reader.warnings(&spec)
+		out.Warnings = reader.warnings(id, &spec)
 	}
 	return out, err
 }

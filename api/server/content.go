@@ -45,7 +45,7 @@ func (s *Server) putContent(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		return err
 	case s.cfg.Content == nil:
-		return api.NewProblem(api.Unsupported, "this node stores no content, because its runner is external")
+		return s.withoutStore("stores")
 	case r.ContentLength < 0:
 		return api.NewProblem(api.LengthRequired, "a Content-Length is required")
 	case r.ContentLength > cfg.ContentSizeMax:
@@ -58,7 +58,7 @@ func (s *Server) putContent(w http.ResponseWriter, r *http.Request) error {
 	out, err := s.cfg.Content.Put(r.Context(), leader.write, leader, paced(w, r, s.limits.Stall))
 	if err != nil {
 		s.limitBody(w, r)
-		return err //nolint:wrapcheck // see problem
+		return s.explainExternal(write.Chain, s.problem(r.Context(), err))
 	}
 	if out.Holders == nil {
 		out.Holders = []string{}
@@ -179,7 +179,7 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if s.cfg.Content == nil {
-		return api.NewProblem(api.Unsupported, "this node serves no content, because its runner is external")
+		return cmp.Or(mayHaveContent(s.cfg.State.View().Chain(id)), s.withoutStore("serves"))
 	}
 	until := time.Now().Add(x.timeout)
 	v, err := s.catchUp(x)
@@ -198,7 +198,8 @@ func (s *Server) getContent(w http.ResponseWriter, r *http.Request) error {
 	case c == nil:
 		return unknownChain(id)
 	case c.Content == nil:
-		return cmp.Or[error](mayHaveContent(c), api.NewProblem(api.NoLiveCopy, "chain %s has no content yet", id))
+		empty := api.NewProblem(api.NoLiveCopy, "chain %s has no content yet", id)
+		return cmp.Or(mayHaveContent(c), s.explainExternal(id, empty))
 	}
 	read := ContentRead{Chain: id, Content: *c.Content, Sources: v.LiveSources(c, ""), Length: c.Content.Size}
 	if len(read.Sources) == 0 {

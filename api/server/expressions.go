@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/condition"
+	"github.com/holdfast-cluster/holdfast/internal/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -44,11 +45,14 @@ func (r *expressionReader) read(id placement.ChainID, spec *placement.Spec) erro
 }
 
 // warnings returns the warnings about a spec that has been read.
-func (r *expressionReader) warnings(spec *placement.Spec) []string {
-	if r.cluster == nil || r.warned == warnedItemsMax {
+func (r *expressionReader) warnings(id placement.ChainID, spec *placement.Spec) []string {
+	if r.warned == warnedItemsMax {
 		return nil
 	}
-	all := r.cluster.Warnings(spec)
+	all := specs.Ignored(spec, r.view.Chain(id))
+	if r.cluster != nil {
+		all = append(all, r.cluster.Warnings(spec)...)
+	}
 	if len(all) > 0 {
 		r.warned++
 	}

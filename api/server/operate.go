@@ -27,6 +27,8 @@ type Operator interface {
 type Restoration struct {
 	By      string // actor and reason, for the log
 	Foreign bool   // accept a snapshot of another cluster
+
+	Actor, Reason string // for the audit
 }
 
 // Raft is the raft configuration and the position of this node in the log.
@@ -137,10 +139,13 @@ func (s *Server) restoration(x *exchange, r *http.Request) (Restoration, error) 
 	case x.lineage != "" && x.lineage != v.Lineage:
 		return Restoration{}, api.NewProblem(api.StaleGeneration, "the cluster has lineage %s, not %s: a snapshot was restored meanwhile, perhaps by an earlier attempt of this request", v.Lineage, x.lineage)
 	}
-	return Restoration{By: s.signature(r.Context(), reason), Foreign: foreign == "1"}, nil
+	return Restoration{
+		By: s.signature(r.Context(), reason), Foreign: foreign == "1",
+		Actor: actor(r.Context()), Reason: reason,
+	}, nil
 }
 
-// signature returns actor and reason for the node's log. Only operations are recorded in the state.
+// signature returns actor and reason for the node's log.
 func (s *Server) signature(ctx context.Context, reason string) string {
 	if reason == "" {
 		return actor(ctx)

@@ -61,14 +61,16 @@ func newest[T any](s *Server, v *fsm.View, w fsm.Walk, all records[T], visit fun
 		switch {
 		case imported: // all that is older happened in another cluster, or has been renumbered
 			g.Base, g.Began = 0, time.Time{}
-		case g.LineageChanged || w.Below != 0 && g.Base >= w.Below:
+		case w.Below != 0 && g.Base >= w.Below:
 			return true
 		}
 		gap := api.Gap{Until: g.Ended}
 		if !g.Began.IsZero() {
 			gap.After = &g.Began
 		}
-		gaps = append(gaps, gap)
+		if imported || !g.LineageChanged { // a restore leaves nothing out, but only the state has its act
+			gaps = append(gaps, gap)
+		}
 		goesOn := true
 		all.state(g.Revision+1, func(r *T) bool {
 			if all.revision(r) <= g.Base {

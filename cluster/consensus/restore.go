@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,12 +50,14 @@ func removeRestoreFiles(dir string) error {
 type RestoreOptions struct {
 	By      string // requester, for the log
 	Foreign bool   // allow a snapshot of another cluster
+
+	Actor, Reason string // for the audit; By stands in for a missing actor
 }
 
 // restoreRequest is a request to the goroutine of Run.
 type restoreRequest struct {
 	saved  io.ReadSeeker
-	by     string
+	opts   RestoreOptions
 	result chan error // size 1
 }
 
@@ -82,7 +85,7 @@ func (r *Runtime) Restore(ctx context.Context, saved io.Reader, opts RestoreOpti
 	if err := r.checkSaved(file, saved, opts); err != nil {
 		return err
 	}
-	one := restoreRequest{file, opts.By, make(chan error, 1)}
+	one := restoreRequest{file, opts, make(chan error, 1)}
 	select {
 	case r.restores <- one:
 		return <-one.result
@@ -169,7 +172,11 @@ func (r *Runtime) restore(current *raft.Raft, one restoreRequest) error {
 		return fmt.Errorf("restore: %w", err)
 	}
 	lineage := uuid.NewString()
-	if err := fsm.RewriteAt(one.saved, r.View(), lineage, time.Now(), file); err != nil {
+	act := fsm.Act{
+		Act: "restore-snapshot", Actor: cmp.Or(one.opts.Actor, one.opts.By), Reason: one.opts.Reason,
+		Wall: time.Now(),
+	}
+	if err := fsm.RewriteAs(one.saved, r.View(), lineage, act, file); err != nil {
 		return &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}
 	}
 	size, err := file.Seek(0, io.SeekCurrent)
@@ -179,7 +186,7 @@ func (r *Runtime) restore(current *raft.Raft, one restoreRequest) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	r.log.Warn("restoring a snapshot", "by", one.by, "bytes", size, "lineage", lineage, "file", filepath.Base(file.Name()))
+	r.log.Warn("restoring a snapshot", "by", one.opts.By, "bytes", size, "lineage", lineage, "file", filepath.Base(file.Name()))
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: size}
 	err = current.Restore(meta, file, restoreTimeout)
 	if errors.Is(err, raft.ErrNotLeader) {

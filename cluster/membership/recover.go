@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/resolve"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Offline is the data directory of a stopped node. Operators use it to recover a cluster
@@ -51,6 +53,23 @@ func OpenOffline(path string) (*Offline, error) {
 		return nil, errors.Join(err, o.Close())
 	}
 	return o, nil
+}
+
+// StoredState returns the state that [OpenOffline] reads, for a directory that is open already. The node
+// must not be running.
+func StoredState(dir *datadir.Dir) (*fsm.View, error) {
+	if _, err := os.Stat(filepath.Join(dir.Path(), "raft")); err != nil { // open would create it
+		return nil, err
+	}
+	o := &Offline{dir: dir, machine: fsm.New()}
+	err := o.open()
+	if o.store != nil {
+		err = errors.Join(err, o.store.Close())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return o.machine.View(), nil
 }
 
 func (o *Offline) open() error {
@@ -202,7 +221,11 @@ func (o *Offline) Recover() (string, error) {
 		return "", err
 	}
 	view.ClusterID = uuid.NewString()
-	if err := fsm.RewriteAt(&state, &view, uuid.NewString(), time.Now(), &renewed); err != nil {
+	act := fsm.Act{
+		Act: "recover-cluster", Actor: fsm.NodeActor(placement.NodeID(o.dir.NodeID())),
+		Reason: "raft recover after the loss of the quorum", Wall: time.Now(),
+	}
+	if err := fsm.RewriteAs(&state, &view, uuid.NewString(), act, &renewed); err != nil {
 		return "", err
 	}
 	// Replace the id first: with a new id and the old configuration, the node can reach

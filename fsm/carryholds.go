@@ -1,0 +1,77 @@
+package fsm
+
+import "github.com/holdfast-cluster/holdfast/placement"
+
+// What holds the scheduler back concerns the present machines, so a restore leaves it in force
+// (docs/internals/rules.md#s5).
+
+// UnpinnedPolicyLabel is the label of a pinned chain that was lazy before, and is so again after its pin.
+const UnpinnedPolicyLabel = "unpinned-policy"
+
+// KeepPin returns the spec that a restore gives a chain: the saved one, but pinned if the present one is.
+func KeepPin(saved, present *placement.Spec) *placement.Spec {
+	if present.Policy != placement.PolicyPinned || saved.Policy == placement.PolicyPinned {
+		return saved
+	}
+	spec := *saved
+	spec.Policy = placement.PolicyPinned
+	if saved.Policy == placement.PolicyLazy {
+		texts := map[string]string{UnpinnedPolicyLabel: string(saved.Policy)}
+		for _, l := range saved.Labels {
+			texts[l.Key] = l.Value
+		}
+		labels, err := placement.LabelsOf(texts)
+		if err == nil { // otherwise there is no room for another label
+			spec.Labels = labels
+		}
+	}
+	return &spec
+}
+
+// keepHolds carries over the freeze, the repair pause, the pins, and the ends of maintenance and drains,
+// each with the time that it has left.
+func (s *state) keepHolds(present *View) {
+	shift := func(t placement.Time) placement.Time { // the clock has jumped, but no time has passed
+		if t == placement.Never {
+			return t
+		}
+		return t + s.now - present.Now
+	}
+	s.freezing = nil
+	if f := present.Freeze; f != nil {
+		s.freezing = &placement.Freeze{
+			Reason: f.Reason, Actor: f.Actor, Since: shift(f.Since), Until: shift(f.Until),
+		}
+	}
+	s.pause = nil
+	if p := present.RepairPause; p != nil {
+		s.pause = &placement.RepairPause{Since: shift(p.Since), Until: shift(p.Until), Nodes: p.Nodes}
+	}
+	for _, old := range s.nodes.Values() {
+		n := *old
+		n.DrainDeadline = shift(n.DrainDeadline)
+		n.Drain.Began = shift(n.Drain.Began)
+		if n.Absent() {
+			n.Absence = new(*n.Absence)
+			n.Absence.Until = shift(n.Absence.Until)
+		}
+		s.nodes.Set(n.ID, &n)
+	}
+	for _, old := range s.chains.Values() {
+		is := present.Chain(old.ID)
+		if is == nil {
+			continue
+		}
+		spec := KeepPin(old.Spec, is.Spec)
+		if spec == old.Spec && shift(is.PinnedUntil) == old.PinnedUntil {
+			continue
+		}
+		c := old.Clone()
+		c.PinnedUntil = shift(is.PinnedUntil)
+		if spec != old.Spec {
+			c.Spec = s.specs.share(spec)
+			c.Generation = placement.Generation(s.nextRevision())
+		}
+		s.chains.Set(c.ID, c)
+	}
+}

@@ -1,0 +1,56 @@
+package fsm
+
+import "github.com/holdfast-cluster/holdfast/placement"
+
+// RestoreChainLevel is the feature level that [RestoreChain] needs.
+const RestoreChainLevel = 12
+
+// RestoreChain is a [PutChain] that is a step of restoring one chain from a backup. The chain has no
+// owner while its content is replaced, and gets it back even above the quota (docs/internals/rules.md#s34).
+type RestoreChain PutChain
+
+func (*RestoreChain) kind() opKind { return opRestoreChain }
+
+func (t *tx) restoreChain(b *RestoreChain) Result {
+	if t.level < RestoreChainLevel {
+		return t.tooEarly("restore")
+	}
+	return t.putSpec((*PutChain)(b))
+}
+
+// growthByRestore returns by how many bytes a [RestoreChain] grows a spec, as the quota counts it.
+func growthByRestore(id placement.ChainID, old, spec *placement.Spec) int64 {
+	more := memoryOfChain(id, spec) - memoryOfChain(id, old)
+	if spec.Owned && !old.Owned {
+		more -= ownerMemory
+	}
+	return more
+}
+
+// RoomToRestore refuses the restore of a chain with that spec if the quota would refuse one of its steps.
+func (v *View) RoomToRestore(id placement.ChainID, spec *placement.Spec) placement.Verdict {
+	z := v.Size()
+	free := z.QuotaBytes - z.Bytes
+	more := memoryOfChain(id, spec)
+	if old := v.Chain(id); old != nil {
+		meanwhile := *old.Spec
+		meanwhile.Owned = meanwhile.Pool != ""
+		freed := memoryOfChain(id, old.Spec) - memoryOfChain(id, &meanwhile)
+		free += freed
+		if z.KeptBytes+keptByRestore > z.QuotaBytes/keptShare {
+			free -= keptByRestore
+		}
+		if v.FeatureLevel >= RestoreChainLevel {
+			more = growthByRestore(id, &meanwhile, spec)
+		} else {
+			more = max(more-memoryOfChain(id, &meanwhile), freed) // a failure brings the old spec back
+		}
+	}
+	if z.Enforced && more > max(free, 0) {
+		return placement.Refuse(placement.QuotaExceeded, "%s", z.refusal("restoring chain "+string(id)))
+	}
+	return placement.Verdict{}
+}
+
+// keptByRestore is an upper bound for the memory of the replaced version, with its actor and reason.
+const keptByRestore = versionMemory + placement.DesiredMax*copyMemory + 2048

@@ -69,6 +69,10 @@ type Config struct {
 	// Supervisor are the arguments with which this executable calls [supervise.Main] with
 	// two more arguments. Required with Service and AdapterCommand.
 	Supervisor []string
+	// ForceRole lets a node that has data change between the filestore, Runner, ExternalRunner and an
+	// adapter. Copies that the new one does not list count as lost. It is the id that the refusal names,
+	// and has no effect on a later change.
+	ForceRole string
 	// MaxPulls limits how many copies are made concurrently. Default 2.
 	MaxPulls int
 

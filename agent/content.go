@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -14,16 +15,41 @@ import (
 // miss these copies, but cannot run in the cluster any more.
 const sharedFileLevel = 5
 
-// openStore opens the content directory, if it is that of the node. By default it is inside the
-// data directory, which only package datadir may create.
-func (r *running) openStore() (*filestore.Store, error) {
+// takeRole checks and records the node's role. It returns the built-in store, or nil in another role.
+func (r *running) takeRole() (*filestore.Store, error) {
 	a := r.agent
 	data, err := datadir.Open(a.cfg.DataDir, datadir.Options{Gate: a.cfg.Testing.Gate})
 	if err != nil {
 		return nil, err
 	}
 	defer data.Close() // all its writes are synced
-	label, err := a.checkContentDir(data)
+	last, err := readLastRun(data)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := r.checkRole(last)
+	if err != nil {
+		return nil, err
+	}
+	if !a.cfg.filestore() {
+		return nil, a.rememberRole(last)
+	}
+	store, err := r.openStore(last, changes)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.rememberRole(last); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return store, nil
+}
+
+// openStore opens the content directory, if it is that of the node. By default it is inside the
+// data directory, which only package datadir may create.
+func (r *running) openStore(last *lastRun, newRole bool) (*filestore.Store, error) {
+	a := r.agent
+	data := last.data
+	label, err := a.checkContentDir(last, newRole)
 	if err == nil && a.cfg.ContentDir == "" {
 		_, err = data.Sub(contentDir)
 	}
@@ -64,12 +90,12 @@ func (r *running) storeConfig(stored []string) filestore.Config {
 // startStore opens the content directory and starts its background work. The returned
 // function stops that and closes the directory.
 func (r *running) startStore() (stop func(), err error) {
-	if r.pulls == nil {
-		return func() {}, nil
-	}
-	fs, err := r.openStore()
+	fs, err := r.takeRole()
 	if err != nil {
 		return nil, err
+	}
+	if fs == nil {
+		return func() {}, nil
 	}
 	r.agent.store.SetOpen(fs)
 	ctx, cancel := context.WithCancel(context.Background())

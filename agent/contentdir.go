@@ -20,7 +20,8 @@ func (c Config) contentPath() string {
 // checkContentDir returns an error unless the content directory is the one that the node has used,
 // with all its parts. With any other, the node would report its copies as lost. It returns the label
 // that the directory must get, and changes nothing.
-func (a *Agent) checkContentDir(data *datadir.Dir) (datadir.Label, error) {
+func (a *Agent) checkContentDir(last *lastRun, newRole bool) (datadir.Label, error) {
+	data := last.data
 	known, err := data.Content()
 	if err != nil {
 		return datadir.Label{}, err
@@ -38,6 +39,12 @@ func (a *Agent) checkContentDir(data *datadir.Dir) (datadir.Label, error) {
 	fault, err := contentFault(dir, label.Node, found, known)
 	if err != nil || fault == "" {
 		return label, err
+	}
+	// A node without data may begin elsewhere. At the same path, its volume may only not be mounted.
+	moved := known.Path != "" && known.Path != dir
+	unclaimed := found.ID == "" || found.Node == label.Node
+	if unclaimed && (newRole || (moved && last.drained())) {
+		return label, nil
 	}
 	lost := cmp.Or(known.Label.ID, data.Instance())
 	if a.cfg.ReplaceContentDir != lost {

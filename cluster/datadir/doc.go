@@ -12,6 +12,7 @@
 //	names       last known IP addresses of host names; only hints, so damage is ignored
 //	owner       last process that could own chains
 //	program     last run of the program that the agent supervises, and whether it has ended
+//	role        what manages the node's copies: the built-in store, a runner or an adapter
 //	content-label  the label of the node's content directory, which has it in its file "label"
 //
 // Every file is one line of text and a checksum. It is replaced atomically: written to a

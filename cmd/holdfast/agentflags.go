@@ -29,6 +29,7 @@ type agentFlags struct {
 	resources, httpHosts                   []string
 	loadCapacity                           float64
 	zone, contentDir, replaceContentDir    string
+	forceRole                              string
 	capacity, reserve, history             int64
 	maxPulls, levelMax                     int
 	role, runner, profile, gossipKey       string
@@ -75,6 +76,8 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 		"so that an upgrade can be taken back: 11 for release 0.2.0, 5 for 0.1.0. "+
 		"One node with it is enough (default: 0, no limit)")
 	f.StringVar(&v.role, "role", "server", "`ROLE` of the node; this release has only server")
+	f.StringVar(&v.forceRole, "force-role", "", "`ID` that a node with data names when it refuses a change of "+
+		"--runner or --adapter; copies that it no longer sees count as lost")
 	f.StringVar(&v.runner, "runner", "filestore", "`KIND` of runner, which makes the copies: filestore stores content as files; external is your own program, which uses the API. The node is sick if that does not ask for assignments for 30 s")
 	f.StringVar(&v.profile, "profile", "auto", "`PROFILE`: the heartbeat timeout: local (300 ms), lan (1 s), wan (2.5 s), or auto, which measures disk, network and CPU. The slowest among the voters applies to all")
 	f.StringVar(&v.gossipKey, "gossip-key", "", "`KEY` that encrypts gossip, the same on all nodes: 16, 24 or 32 bytes in base64")
@@ -124,6 +127,7 @@ func (p *program) agentConfig(v *agentFlags) (agent.Config, error) {
 		TLSCA: v.tlsCA, TLSCert: v.tlsCert, TLSKey: v.tlsKey, HTTPTLSCert: v.httpTLSCert, HTTPTLSKey: v.httpTLSKey,
 		GossipKeyFile: v.gossipKeyFile, AuthFile: v.authFile, Insecure: v.insecure,
 		ExternalRunner: v.runner == "external", MaxPulls: v.maxPulls, ContentDir: v.contentDir, ReplaceContentDir: v.replaceContentDir,
+		ForceRole:     v.forceRole,
 		CapacityBytes: v.capacity, DiskReserve: v.reserve, HistoryBytes: v.history, FeatureLevelMax: v.levelMax,
 		Zone: v.zone, Rack: v.rack, LoadCapacity: v.loadCapacity, Profile: cluster.Profile(v.profile), Version: buildVersion(),
 	}

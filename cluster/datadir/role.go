@@ -1,0 +1,28 @@
+package datadir
+
+import "encoding/json"
+
+const roleFile = "role"
+
+// Role records what manages the copies of a node.
+type Role struct {
+	Kind string `json:"kind"`
+	ID   string `json:"id"` // random; it changes with Kind
+}
+
+// Role returns what was stored last, or the zero value.
+func (d *Dir) Role() (r Role, err error) {
+	_, err = readJSON(d.file(roleFile), &r)
+	return r, err
+}
+
+// SetRole stores the role durably.
+func (d *Dir) SetRole(r Role) error {
+	line, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	d.writeMu.Lock()
+	defer d.writeMu.Unlock()
+	return d.write(roleFile, string(line))
+}

@@ -111,6 +111,12 @@ func tense(dryRun bool, would, did string) string {
 	return did
 }
 
+func writeChange(w io.Writer, dryRun bool, what string, c backup.Change) {
+	if len(c.After) > 0 {
+		fmt.Fprintf(w, "%s\t%s: %s\n", tense(dryRun, "change", "changed"), what, changes(c.Before, c.After))
+	}
+}
+
 func writeRestored(w io.Writer, r *backup.Restored) {
 	writeBackup(w, &r.Backup)
 	if r.Continued {
@@ -125,6 +131,7 @@ func writeRestored(w io.Writer, r *backup.Restored) {
 	if r.Changed > 0 {
 		fmt.Fprintf(w, "%s\t%s written or deleted since the restore began\n", tense(r.DryRun, "leave", "left"), plural(r.Changed, "chain"))
 	}
+	writeChange(w, r.DryRun, "settings", r.Replaced)
 	for _, key := range slices.Sorted(maps.Keys(r.Settings)) {
 		fmt.Fprintf(w, "%s\t%s to %d until the restore is finished\n", tense(r.DryRun, "set", "set"), key, r.Settings[key])
 	}
@@ -155,10 +162,18 @@ func writeChainRestored(w io.Writer, r *backup.ChainRestored) {
 		what = "its place in pool " + string(r.Pool)
 	}
 	fmt.Fprintf(w, "%s\tchain %s with its spec and %s\n", label, r.Chain, what)
+	writeChange(w, r.DryRun, "its spec", r.Spec)
+	if r.Pinned {
+		fmt.Fprintf(w, "%s\tthe chain pinned\n", tense(r.DryRun, "leave", "left"))
+	}
 	if r.From != "" {
 		fmt.Fprintf(w, "older\tthe save could not read the chain, so this is its content of backup %s\n", r.From)
 	}
 	if r.Kept == "" {
+		return
+	}
+	if r.Erased {
+		fmt.Fprintf(w, "%s\tthe replaced content for good: delete_grace is 0s\n", tense(r.DryRun, "erase", "erased"))
 		return
 	}
 	fmt.Fprintf(w, "%s\tthe replaced content for delete_grace: see holdfast chain versions %s\n", tense(r.DryRun, "keep", "kept"), r.Chain)

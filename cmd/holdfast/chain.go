@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -273,7 +274,7 @@ the best one. The move is done before all others.`,
 
 // unpinnedPolicy is the label with the former policy of a pinned chain, if that was not the
 // default.
-const unpinnedPolicy = "unpinned-policy"
+const unpinnedPolicy = fsm.UnpinnedPolicyLabel
 
 // pin sets the policy to pinned, and reports whether that is a change.
 func pin(spec *api.Spec) bool {

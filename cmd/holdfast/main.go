@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"io"
+	"net/http"
 	"os"
 	"os/signal"
 	"runtime/debug"
@@ -40,6 +41,8 @@ type program struct {
 	// abortOnPanic, if set, makes a panic end the process by SIGABRT. Go's own exit code is that of
 	// an invalid setting, after which a supervisor does not restart a node.
 	abortOnPanic func()
+	// network, if set, changes how commands reach a cluster.
+	network func(*http.Transport)
 }
 
 // run executes one command line and returns its exit code.

@@ -268,7 +268,8 @@ workers rely on them: create another pool instead.`,
 }
 
 func poolDeleteCommand(a *access) *cobra.Command {
-	return a.act(&cobra.Command{
+	var dryRun bool
+	cmd := a.act(&cobra.Command{
 		Use:   "delete POOL",
 		Short: "Delete a pool and its chains, and stop its workers",
 		Long: `Deletes a pool and all its chains, which cannot be undone. Its workers are asked to finish their
@@ -276,12 +277,16 @@ work, and their sessions end. The name stays taken until the last chain is given
 of its owner has ended. It needs --reason.`,
 		Example: `  holdfast pool delete rooms --reason "the service is retired"`,
 	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
-		if why == "" {
+		if why == "" && !dryRun {
 			return "", usage("--reason is missing: it is required to delete a pool with all its chains")
 		}
 		p, err := s.Pool(ctx, args[0])
 		if err != nil {
 			return "", err
+		}
+		if dryRun {
+			return fmt.Sprintf("would delete pool %s with %s for good, and stop %s",
+				p.ID, plural(p.Chains, "chain"), plural(p.Workers, "worker")), nil
 		}
 		_, err = s.DeletePool(ctx, p.ID, why)
 		done := fmt.Sprintf("deleted pool %s with %s", p.ID, plural(p.Chains, "chain"))
@@ -290,6 +295,8 @@ of its owner has ended. It needs --reason.`,
 		}
 		return done, err
 	})
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only say what would be deleted and stopped")
+	return cmd
 }
 
 // namePools adds the names of the pools to an error about an unknown one, which may be a typo.

@@ -89,6 +89,9 @@ func (a *access) open(cmd *cobra.Command) (*session, error) {
 		DialContext:       resolve.Dialer(3 * time.Second),
 		DisableKeepAlives: true,
 	}}
+	if a.p.network != nil {
+		a.p.network(r.next)
+	}
 	token, _ := a.p.env("HOLDFAST_TOKEN")
 	over := &http.Client{Transport: r}
 	c, err := client.New(strings.Split(addr, ","), client.WithToken(token), client.WithRetry(a.timeout), client.WithHTTPClient(over))

@@ -143,7 +143,7 @@ func snapshotRestoreCommand(a *access) *cobra.Command {
 		Long: `Replaces the chains, pools and configuration of the cluster by those of a snapshot. Changes to them
 since the snapshot are lost, and a retried request may be applied twice. The nodes of the cluster
 stay; workers join again. Nothing is moved, repaired or deleted until every node has reported its
-copies.
+copies. A freeze, a repair pause, pins, cordons, drains and maintenance stay in force.
 
 A snapshot has no contents: each chain keeps the newest content that the nodes have. To undo a
 deletion, "holdfast chain undelete" is gentler. To bring back contents, see "holdfast backup".
@@ -245,7 +245,7 @@ func (s *session) contentPlan(ctx context.Context, saved *fsm.View) string {
 			text += fmt.Sprintf("\n%s %s.", plural(c.n, "chain"), c.name)
 		}
 	}
-	return text
+	return text + effectsPlan(saved, present)
 }
 
 func snapshotReleaseCommand(a *access) *cobra.Command {

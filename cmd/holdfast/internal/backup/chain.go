@@ -30,6 +30,9 @@ type ChainRestored struct {
 	From    api.NullString `json:"from"`     // the earlier backup whose content stands in; see [Unread]
 	Owner   api.NullString `json:"owner"`    // the node whose ownership ends
 	Kept    api.NullString `json:"replaced"` // SHA-256 of the content that is replaced, and kept for delete_grace
+	Erased  bool           `json:"erased"`   // delete_grace is 0, so the replaced content is not kept
+	Spec    Change         `json:"spec"`     // of a chain that exists
+	Pinned  bool           `json:"pinned"`   // it is pinned, and stays so
 }
 
 // chainRestorer is the restore of one chain in progress.
@@ -40,6 +43,7 @@ type chainRestorer struct {
 	entry    *entry
 	why      client.CallOption
 	yieldMax time.Duration // until an owner has given the chain back, or its lease has ended
+	level    int           // feature level of the cluster
 	out      ChainRestored
 }
 
@@ -70,8 +74,21 @@ func RestoreChain(ctx context.Context, cluster *client.Client, path, id string, 
 		Backup: m.info(), ClusterID: present.ClusterID, DryRun: r.Confirm == "", Chain: id, Created: old == nil,
 		SHA256: api.NullString(r.entry.SHA256), Size: r.entry.Size, From: api.NullString(r.entry.From),
 	}
+	r.level = present.FeatureLevel
+	if old != nil {
+		spec = fsm.KeepPin(spec, old.Spec)
+		r.out.Pinned = isPinned(present, old)
+		r.out.Erased = present.Config.DeleteGrace == 0
+		r.out.Spec, err = specChange(old.Spec, spec)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if verdict := present.RoomToRestore(placement.ChainID(id), spec); !verdict.OK() {
+		return nil, api.NewProblem(api.QuotaExceeded, "nothing was changed: %s", verdict.Detail)
+	}
 	if spec.Pool != "" || old != nil && old.Spec.Pool != "" {
-		if err := r.restorePooled(ctx, present, saved); err != nil {
+		if err := r.restorePooled(ctx, present, saved, spec); err != nil {
 			return nil, err
 		}
 		return &r.out, nil
@@ -160,7 +177,13 @@ func (r *chainRestorer) restore(ctx context.Context, old *placement.Chain, spec 
 		meanwhile, unchanged = api.SpecOf(old.Spec), client.IfGeneration(uint64(old.Generation))
 	}
 	meanwhile.Owned = new(false)
-	unowned, err := r.put(ctx, meanwhile, unchanged, r.why)
+	// Without the answer to this step, it could not be undone.
+	first, answered := context.WithTimeout(context.WithoutCancel(ctx), undoMax)
+	unowned, err := r.put(first, meanwhile, unchanged, r.why)
+	answered()
+	if isCode(err, api.QuotaExceeded) {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
 	if isCode(err, api.Exists, api.StaleGeneration) {
 		return fmt.Errorf("nothing was changed, because somebody else has changed the chain meanwhile: %w", err)
 	}
@@ -177,14 +200,36 @@ func (r *chainRestorer) restore(ctx context.Context, old *placement.Chain, spec 
 	if err != nil && !r.isStored(ctx) {
 		return fmt.Errorf("%v; %s", err, r.undo(ctx, old, unowned.Generation)) //nolint:errorlint // as above
 	}
-	if _, err := r.put(ctx, replacing(&meanwhile, spec), client.IfGeneration(unowned.Generation), r.why); err != nil {
+	_, err = r.put(ctx, replacing(&meanwhile, spec), client.IfGeneration(unowned.Generation), r.why)
+	if isCode(err, api.QuotaExceeded, api.StaleGeneration) && r.ownAgain(ctx, old) {
+		const text = "chain %s has the content of the backup, but not its spec: %v; then repeat the command"
+		return fmt.Errorf(text, id, err) //nolint:errorlint // as above
+	}
+	if err != nil {
 		return fmt.Errorf("chain %s has the content of the backup, but not its spec, and may have no owner: %v; repeat the command", id, err) //nolint:errorlint // as above
 	}
 	return nil
 }
 
+// ownAgain makes the chain owned if old, which may be nil, was. It leaves the rest of the spec, which
+// somebody may have changed meanwhile. It reports whether it has done so.
+func (r *chainRestorer) ownAgain(ctx context.Context, old *placement.Chain) bool {
+	if old == nil || !old.Spec.Owned {
+		return false
+	}
+	c, err := r.chain(ctx)
+	if err == nil {
+		c.Spec.Owned = new(true)
+		_, err = r.put(ctx, c.Spec, client.IfGeneration(c.Generation), r.why)
+	}
+	return err == nil
+}
+
 // put sets the spec of the chain. Its conditions are not new input, and must keep their meaning.
 func (r *chainRestorer) put(ctx context.Context, spec api.Spec, opts ...client.CallOption) (*api.Chain, error) {
+	if r.level >= fsm.RestoreChainLevel {
+		opts = append(opts, client.Restoring())
+	}
 	c, err := r.cluster.PutChain(ctx, r.entry.ID, spec, append(opts, client.Verbatim())...)
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Field == "verbatim" { // an older server
 		return r.cluster.PutChain(ctx, r.entry.ID, spec, opts...)
@@ -252,6 +297,8 @@ func (r *chainRestorer) replace(ctx context.Context) error {
 		}
 		if c.Content != nil && c.Content.SHA256 != r.entry.SHA256 {
 			r.out.Kept = api.NullString(c.Content.SHA256)
+		}
+		if r.level >= fsm.VersionsLevel { // the audit lists no other uploads
 			opts = append(opts, client.KeepReplaced())
 		}
 		return r.dir.upload(ctx, r.cluster, r.entry, count, opts...)

@@ -32,7 +32,9 @@ func PoolsOf(v *fsm.View) (n Pools) {
 
 // restorePooled puts back a chain that belongs to a pool, now or in the backup. Such a chain has only a
 // spec, so its owner goes on.
-func (r *chainRestorer) restorePooled(ctx context.Context, present, saved *fsm.View) error {
+func (r *chainRestorer) restorePooled(
+	ctx context.Context, present, saved *fsm.View, spec *placement.Spec,
+) error {
 	c := saved.Chain(placement.ChainID(r.entry.ID))
 	old, pool := present.Chain(c.ID), present.Pool(c.Spec.Pool)
 	switch {
@@ -53,7 +55,7 @@ func (r *chainRestorer) restorePooled(ctx context.Context, present, saved *fsm.V
 	if old != nil {
 		unchanged = client.IfGeneration(uint64(old.Generation))
 	}
-	_, err := r.put(ctx, api.SpecOf(c.Spec), unchanged, r.why)
+	_, err := r.put(ctx, api.SpecOf(spec), unchanged, r.why)
 	return err
 }
 

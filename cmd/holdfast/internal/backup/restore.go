@@ -34,10 +34,14 @@ type RestoreOptions struct {
 
 // reason returns the text for the audit.
 func (o *RestoreOptions) reason(m *manifest) string {
-	if o.Reason != "" {
-		return o.Reason
+	what := "restore of backup " + m.ID
+	if o.Reason == "" {
+		return what
 	}
-	return "restore of backup " + m.ID
+	if both := what + ": " + o.Reason; len(both) <= api.ReasonBytesMax {
+		return both
+	}
+	return o.Reason
 }
 
 // ErrWrongCluster is wrapped by the error for a [RestoreOptions.Confirm] that is not the id of the
@@ -68,6 +72,8 @@ type Restored struct {
 	Failed []Problem `json:"failed"`
 	// Settings differ from those of the backup until the restore is finished.
 	Settings map[string]int64 `json:"settings"`
+	// Replaced are the settings of the cluster that those of the backup replace.
+	Replaced Change `json:"replaced_settings"`
 }
 
 // restorer is a restore in progress.
@@ -106,6 +112,10 @@ func Restore(ctx context.Context, cluster *client.Client, path string, opts Rest
 	r.out.Pools = PoolsOf(r.saved)
 	state := present
 	if !r.out.Continued {
+		r.out.Replaced, err = settingsChange(r.saved, present)
+		if err != nil {
+			return nil, err
+		}
 		if state, err = stateToRestore(r.saved, r.manifest, present); err != nil {
 			return nil, err
 		}
@@ -169,8 +179,9 @@ func (r *restorer) checkCluster(v *fsm.View) error {
 	switch k := findMark(v); {
 	case k != nil && !strings.HasPrefix(r.manifest.Checksum, k.checksum):
 		return api.NewProblem(api.Exists, "this cluster has the unfinished restore of another backup, %s: continue with that one, or use a new cluster", k.backup)
-	case k != nil && v.Freeze != nil:
-		return api.NewProblem(api.Frozen, "the cluster is frozen, so no chain gets a node for its content: run holdfast thaw")
+	case k == nil && v.Chains.Len() > 0 && hasEnded(v, r.manifest):
+		return api.NewProblem(api.Exists, "cluster %s is not empty: the restore of backup %s has ended, "+
+			"and there is nothing to continue. Put single chains back with --chain", v.ClusterName, r.manifest.ID)
 	case k == nil && v.Chains.Len() > 0:
 		first := ""
 		v.Chains.Ascend("", func(id placement.ChainID, _ *placement.Chain) bool { first = string(id); return false })
@@ -181,6 +192,8 @@ func (r *restorer) checkCluster(v *fsm.View) error {
 		v.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool { first = string(id); return p.Deleted })
 		return api.NewProblem(api.Exists, "cluster %s is not empty: it has pool %q, which the restore would replace. "+
 			"Restore into a new cluster, or run holdfast pool delete first", v.ClusterName, first)
+	case v.Freeze != nil:
+		return api.NewProblem(api.Frozen, "the cluster is frozen, so no chain gets a node for its content: run holdfast thaw")
 	case r.saved.FeatureLevel > v.FeatureLevel:
 		return api.NewProblem(api.Unsupported,
 			"the backup is of feature level %d, and the cluster is at %d: %s first",

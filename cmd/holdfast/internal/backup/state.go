@@ -70,6 +70,15 @@ func findMark(v *fsm.View) (k *mark) {
 	return k
 }
 
+// hasEnded reports whether a state without a mark has had that of the backup.
+func hasEnded(v *fsm.View, m *manifest) (ended bool) {
+	v.Acts(0, func(a *fsm.Act) bool {
+		ended = a.Target == markPrefix+m.ID
+		return !ended
+	})
+	return ended
+}
+
 func (k *mark) asChain(at placement.Revision) (*placement.Chain, error) {
 	texts := map[string]string{checksumLabel: k.checksum}
 	for key, value := range k.settings {

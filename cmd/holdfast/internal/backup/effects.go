@@ -1,0 +1,131 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Change has the fields that a restore changes, by their names in the API.
+type Change struct {
+	Before map[string]any `json:"before"`
+	After  map[string]any `json:"after"`
+}
+
+// specChange returns the fields in which two specs differ.
+func specChange(before, after *placement.Spec) (Change, error) {
+	var was, is map[string]any
+	if err := errors.Join(fieldsOf(before, &was), fieldsOf(after, &is)); err != nil {
+		return Change{}, err
+	}
+	c := Change{Before: map[string]any{}, After: map[string]any{}}
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(is)) {
+		if !reflect.DeepEqual(was[name], is[name]) {
+			c.Before[name] = was[name]
+			c.After[name] = is[name]
+		}
+	}
+	return c, nil
+}
+
+func fieldsOf(spec *placement.Spec, fields *map[string]any) error {
+	text, err := json.Marshal(api.SpecOf(spec))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, fields)
+}
+
+// Effects are what the restore of a state does besides bringing back chains and contents.
+type Effects struct {
+	Settings Change
+	Specs    int      // chains that get another spec
+	Fields   []string // in which those differ
+	Shrunk   int      // of those, chains that should have fewer copies afterwards
+	Pinned   int      // chains that stay pinned
+	Yields   int      // owners on nodes that must give their chain back
+	Moves    int      // open and queued ones, which end
+	Pools    []string // that end
+	Pooled   int      // chains of pools that end
+	Full     bool     // the state is above its quota afterwards
+}
+
+// EffectsOf restores saved over a copy of present, as the leader would, and compares the two.
+func EffectsOf(saved, present *fsm.View) (Effects, error) {
+	after, err := rehearse(saved, present)
+	if err != nil {
+		return Effects{}, err
+	}
+	size := after.Size()
+	e := Effects{Moves: len(present.Forced), Full: size.Enforced && size.Bytes > size.QuotaBytes}
+	e.Settings, err = settingsChange(after, present)
+	if err != nil {
+		return e, err
+	}
+	fields := map[string]any{}
+	present.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
+		e.Moves += len(c.Moves)
+		if o := after.Owner(id); !o.Vacant() && o.Yielding != "" {
+			e.Yields++
+		}
+		next := after.Chain(id)
+		if next == nil {
+			if c.Spec.Pool != "" {
+				e.Pooled++
+			}
+			return true
+		}
+		if isPinned(present, c) {
+			e.Pinned++
+		}
+		if next.Spec.Desired < c.Spec.Desired {
+			e.Shrunk++
+		}
+		if !next.Spec.Equal(c.Spec) {
+			var change Change
+			change, err = specChange(c.Spec, next.Spec)
+			maps.Copy(fields, change.After)
+			e.Specs++
+		}
+		return err == nil
+	})
+	e.Fields = slices.Sorted(maps.Keys(fields))
+	if present.Pools != nil {
+		present.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool {
+			if next := after.Pool(id); !p.Deleted && (next == nil || next.Deleted) {
+				e.Pools = append(e.Pools, string(id))
+			}
+			return true
+		})
+	}
+	return e, err
+}
+
+func rehearse(saved, present *fsm.View) (*fsm.View, error) {
+	var in, out bytes.Buffer
+	if _, err := saved.WriteTo(&in); err != nil {
+		return nil, err
+	}
+	if err := fsm.Rewrite(&in, present, "preview", &out); err != nil {
+		return nil, err
+	}
+	return fsm.ReadSnapshot(&out)
+}
+
+// settingsChange returns the settings that a restore of saved changes.
+func settingsChange(saved, present *fsm.View) (c Change, err error) {
+	before, after := fsm.SettingsRestored(saved, present)
+	err = errors.Join(json.Unmarshal([]byte(before), &c.Before), json.Unmarshal([]byte(after), &c.After))
+	return c, err
+}
+
+func isPinned(v *fsm.View, c *placement.Chain) bool {
+	return c.Spec.Policy == placement.PolicyPinned || v.Now < c.PinnedUntil
+}

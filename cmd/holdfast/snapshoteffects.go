@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
+	"github.com/holdfast-cluster/holdfast/fsm"
+)
+
+// keepsHoldsLevel is the feature level from which every leader leaves holds in force at a restore.
+const keepsHoldsLevel = 12
+
+// effectsPlan says what a restore would do to settings, specs, owners, moves and holds.
+func effectsPlan(saved, present *fsm.View) string {
+	e, err := backup.EffectsOf(saved, present)
+	if err != nil {
+		return fmt.Sprintf("\nIts other effects are unknown: %v.", err)
+	}
+	var text strings.Builder
+	say := func(applies bool, format string, args ...any) {
+		if applies {
+			fmt.Fprintf(&text, "\n"+format+".", args...)
+		}
+	}
+	say(len(e.Settings.After) > 0, "Settings would change: %s", changes(e.Settings.Before, e.Settings.After))
+	say(e.Specs > 0, "The spec of %s would change, in: %s", plural(e.Specs, "chain"), list(e.Fields))
+	say(e.Shrunk > 0, "%s would want fewer copies, and the surplus would be deleted", plural(e.Shrunk, "chain"))
+	say(e.Yields > 0, "%s would have to yield", plural(e.Yields, "owner"))
+	say(len(e.Pools) > 0, "These pools would be deleted, and their workers stopped: %s", list(e.Pools))
+	say(e.Pooled > 0, "%s of pools would be deleted", plural(e.Pooled, "chain"))
+	say(e.Moves > 0, "%s would be cancelled", plural(e.Moves, "open or queued move"))
+	say(e.Full, "The state would be above its quota, so new chains would be refused")
+	var holds []string
+	if present.Freeze != nil {
+		holds = append(holds, "the freeze")
+	}
+	if present.RepairPause != nil {
+		holds = append(holds, "the repair pause")
+	}
+	if e.Pinned > 0 {
+		holds = append(holds, "the pin of "+plural(e.Pinned, "chain"))
+	}
+	say(len(holds) > 0, "These would stay in force: %s", list(holds))
+	say(len(holds) > 0 && present.FeatureLevel < keepsHoldsLevel,
+		"But a leader of version 0.2.0 or older ends them: check them afterwards")
+	say(saved.Freeze != nil && present.Freeze == nil, "The freeze in the snapshot would not come back")
+	return text.String()
+}

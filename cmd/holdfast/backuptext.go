@@ -173,7 +173,8 @@ func writeChainRestored(w io.Writer, r *backup.ChainRestored) {
 		return
 	}
 	if r.Erased {
-		fmt.Fprintf(w, "%s\tthe replaced content for good: delete_grace is 0s\n", tense(r.DryRun, "erase", "erased"))
+		fmt.Fprintf(w, "%s\tthe replaced content for good: delete_grace is 0s\n",
+			tense(r.DryRun, "erase", "erased"))
 		return
 	}
 	fmt.Fprintf(w, "%s\tthe replaced content for delete_grace: see holdfast chain versions %s\n", tense(r.DryRun, "keep", "kept"), r.Chain)

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 const (
@@ -30,7 +31,7 @@ type toldCatchUps struct {
 // does not lead knows up to eight of them from the leader's last probe, and its own snapshot.
 func (n *Node) CatchingUp() []CatchUp {
 	if n.consensus.IsLeader() {
-		return n.consensus.CatchingUp()
+		return n.followersBehind()
 	}
 	var all []CatchUp
 	if told := n.catchUps.Load(); told != nil && told.list != nil && time.Since(told.at) < catchUpsFor {
@@ -49,12 +50,32 @@ func (n *Node) CatchingUp() []CatchUp {
 	return all
 }
 
+// followersBehind returns the followers that are behind this leader. Replication notices one only when a
+// request ends, and a single request with large entries can take minutes. The probes cover that time.
+func (n *Node) followersBehind() []CatchUp {
+	all := n.consensus.CatchingUp()
+	lagging := n.lagging.Load()
+	if lagging == nil {
+		return all
+	}
+	for _, probed := range *lagging {
+		if !slices.ContainsFunc(all, func(c CatchUp) bool { return c.Instance == probed.Instance }) {
+			all = append(all, probed)
+		}
+	}
+	return all
+}
+
+// LateVoters returns the voters that count as alive, but do not confirm the committed log within about a
+// second. A majority that needs one of them commits nothing. It returns nil if this node does not lead.
+func (n *Node) LateVoters(ctx context.Context) []placement.NodeID { return n.consensus.LateVoters(ctx) }
+
 func (n *Node) isOwnCatchUp(c CatchUp) bool { return c.Instance == n.member.Instance() }
 
 // catchUpsToTell returns the followers that a probe of an instance lists, or nil. It is among them if it
 // is behind.
 func (n *Node) catchUpsToTell(instance string) *[]CatchUp {
-	all := n.consensus.CatchingUp()
+	all := n.followersBehind()
 	if len(all) == 0 {
 		return nil
 	}

@@ -80,6 +80,7 @@ type Node struct {
 	ran      atomic.Bool
 	ready    readiness
 	catchUps atomic.Pointer[toldCatchUps]
+	lagging  atomic.Pointer[[]CatchUp] // followers that are behind according to this leader's probes
 	failed   context.Context
 	fail     context.CancelCauseFunc
 	bound    chan struct{} // closed once the node port is bound

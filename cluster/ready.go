@@ -107,15 +107,17 @@ type followerLag struct {
 	logged  time.Time // when it was last logged as behind; zero while it keeps up
 }
 
-// watchFollowers logs the followers that answer this leader but do not catch up, until ctx ends.
+// watchFollowers records and logs the followers that answer this leader but do not catch up, until ctx ends.
 func (n *Node) watchFollowers(ctx context.Context) error {
 	lags := map[string]followerLag{} // by instance
 	for wait.Sleep(ctx, compareEvery) {
 		before := lags
 		lags = map[string]followerLag{}
 		if !n.consensus.IsLeader() {
+			n.lagging.Store(nil)
 			continue
 		}
+		var lagging []CatchUp
 		committed := n.consensus.Committed()
 		for _, p := range n.Peers() {
 			if !p.Known || p.Leader || p.Answered >= followerWithin { // the health checks report a silent one
@@ -133,7 +135,12 @@ func (n *Node) watchFollowers(ctx context.Context) error {
 				n.log.Info("a follower has caught up", "follower", p.Node, "index", p.Match)
 			}
 			lags[p.Instance] = lag
+			if age >= behindAfter {
+				entries := committed - min(p.Match, committed)
+				lagging = append(lagging, CatchUp{Node: p.Node, Instance: p.Instance, Entries: entries})
+			}
 		}
+		n.lagging.Store(&lagging)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package findings
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
 )
@@ -20,6 +21,16 @@ func (r *report) nodesBehind() {
 		}
 		f.Nodes = []string{c.Node}
 	}
+}
+
+// votersBehind returns the voters that are catching up, except those that are down.
+func (in *Input) votersBehind(down []string) (behind []string) {
+	for _, c := range in.Status.CatchingUp {
+		if slices.Contains(in.Status.Voters, c.Node) && !slices.Contains(down, c.Node) {
+			behind = append(behind, c.Node)
+		}
+	}
+	return behind
 }
 
 func progressOf(c api.CatchUp) string {

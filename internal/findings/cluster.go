@@ -64,15 +64,24 @@ func (r *report) leader() {
 }
 
 func (r *report) voters() {
-	if down, spare := r.quorum(); r.Status.Leader != nil && len(down) > 0 && spare <= 0 {
+	down, spare := r.quorum()
+	behind := r.votersBehind(down)
+	if r.Status.Leader != nil && len(down)+len(behind) > 0 && spare <= len(behind) {
 		voters := len(r.Status.Voters)
 		severity := api.SeverityNotice
 		if slices.ContainsFunc(down, r.unplanned) {
 			severity = api.SeverityWarning
 		}
+		cause := ""
+		if len(down) > 0 {
+			cause = list(down, "and") + pick(len(down), " is", " are") + " down, "
+		}
+		if len(behind) > 0 {
+			cause += list(behind, "and") + pick(len(behind), " is", " are") + " far behind the leader, "
+		}
 		r.add(severity, "quorum-at-risk", "One more failure of a voter stops the cluster.",
-			fmt.Sprintf("%s %s down, and %d of the %d voters are needed.", list(down, "and"), pick(len(down), "is", "are"), voters/2+1, voters),
-			"Stop no other voter. To see them: holdfast raft peers").Nodes = down
+			fmt.Sprintf("%sand %d of the %d voters are needed.", cause, voters/2+1, voters),
+			"Stop no other voter. To see them: holdfast raft peers").Nodes = slices.Concat(down, behind)
 	} else if r.Status.Leader != nil && len(r.Status.Voters) == 2 {
 		r.add(api.SeverityNotice, "quorum-at-risk", "One failure of a voter stops the cluster.",
 			"There are two voters, and both are needed.", "Add a third node, or drain and remove one of the two.")

@@ -52,7 +52,7 @@ var kindRows = map[string][]kindRow{
 		{"over-capacity", "copies use more bytes or resources than their node has"},
 		{"nodes-unknown", "an older build counts unhealthy nodes without listing them"},
 		{"quota-near", "the state has 80 % of its quota, or exceeds one that is not enforced"},
-		{"quorum-at-risk", "voters are down, and one more failure stops the cluster"},
+		{"quorum-at-risk", "voters are down or far behind, and one more failure stops the cluster"},
 		{"scorers-differ", "the voters have different scorers, so a failover can move chains"},
 		{"service-down", "a service is not running"},
 		{"service-stuck", "a service still works on a chain that it has lost"},

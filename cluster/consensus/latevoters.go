@@ -1,0 +1,41 @@
+package consensus
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// LateVoters returns the voters that the state lists as alive, but that do not soon answer and confirm all
+// that is committed now. It writes nothing. It returns nil if this node does not lead.
+func (r *Runtime) LateVoters(ctx context.Context) []placement.NodeID {
+	t := r.Term()
+	if t == nil {
+		return nil
+	}
+	server := r.server.Load()
+	ctx, cancel := context.WithTimeout(ctx, max(confirmWithin, server.heartbeat))
+	defer cancel()
+	committed := t.CommitIndex()
+	voters := t.otherVoters()
+	late := make([]placement.NodeID, len(voters))
+	var asking sync.WaitGroup
+	for i, voter := range voters {
+		n := r.NodeOf(string(voter.ID))
+		if n == nil || n.State != placement.NodeAlive {
+			continue
+		}
+		asking.Go(func() {
+			_, err := t.verifier.term(ctx, voter) // in an idle log, even a voter that has just died matches
+			if err != nil || len(server.trans.commits.awaitMatch(ctx, []raft.Server{voter}, 1, committed)) == 0 {
+				late[i] = n.ID
+			}
+		})
+	}
+	asking.Wait()
+	return slices.DeleteFunc(late, func(id placement.NodeID) bool { return id == "" })
+}

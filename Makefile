@@ -107,7 +107,7 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race race-short sweep sim sim-pools sim-replicas model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster runbooks rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+.PHONY: help build builds debian dev test race race-short sweep sim sim-pools sim-replicas forecasts model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster runbooks rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
 
 help: ## list the targets
 	@echo "usage: make TARGET [VARIABLE=value]"
@@ -171,6 +171,9 @@ sim-pools: ## simulate pools of workers with faults for DAYS=10 days; SEED=n rep
 
 sim-replicas: ## simulate chains with acks with faults; SEED=n repeats a run, SEEDS=n tries n new ones
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimReplicas ./internal/testing/sim/replicas
+
+forecasts: ## compare plan and can-stop with what happens in 200 random clusters, or SEEDS=n
+	HOLDFAST_FORECASTS=$(or $(SEEDS),200) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -v -run ForecastsComeTrue ./testcluster
 
 prop: ## try each property CHECKS times (default 2000), with new seeds
 	$(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(call tests_with,pgregory.net/rapid)) -rapid.checks=$(CHECKS)

@@ -261,6 +261,7 @@ func (a *Agent) assemble() (*running, error) {
 		ClusterTime: r.node.ClusterTime, Scorers: r.node.Scorers,
 		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		CatchingUp: b.catchingUp,
+		LateVoters: r.node.LateVoters,
 		OnError:    func(err error) { a.log.Error("internal error in a request", "error", err) },
 	}
 	if a.tokens != nil {

@@ -22,14 +22,17 @@ type MaintenanceRequest struct {
 }
 
 // CanStop is the answer to GET /v1/nodes/{id}/can-stop. The lists have the first entries only;
-// the totals count all.
+// the totals count all or, for several nodes, at least those of one.
 type CanStop struct {
 	OK            bool          `json:"ok"`
 	Blockers      []StopBlocker `json:"blockers"`
 	BlockersTotal int           `json:"blockers_total"`
 	ReadOnly      []StopBlocker `json:"read_only"` // chains that cannot take uploads meanwhile; they do not block
 	ReadOnlyTotal int           `json:"read_only_total"`
-	VotersLeft    int           `json:"voters_left"` // voters that are alive and not in maintenance, without the node
+	VotersLeft    int           `json:"voters_left"` // other voters: alive, caught up, not in maintenance
+
+	// Notes has risks that do not block.
+	Notes []string `json:"notes,omitempty" required:"false"`
 }
 
 // StopBlocker is one reason why a node may not be stopped.

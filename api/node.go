@@ -25,6 +25,10 @@ type Node struct {
 	Confirmed     bool              `json:"confirmed"`   // its process is alive and has confirmed all its copies
 	Version       string            `json:"version"`
 
+	// Behind says what the node has yet to catch up with: the log, or the primary of a chain with acks.
+	// Only an answer about one node has it.
+	Behind string `json:"behind,omitempty" required:"false"`
+
 	Rack          string             `json:"rack"`           // a failure domain inside the zone
 	Resources     map[string]float64 `json:"resources"`      // capacities of named resources
 	UsedResources map[string]float64 `json:"used_resources"` // what its copies take of them, in any phase

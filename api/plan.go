@@ -14,7 +14,7 @@ const (
 type PlanChange struct {
 	Drain    []string           `json:"drain,omitempty"`     // nodes
 	Lose     []string           `json:"lose,omitempty"`      // nodes that fail and stay away
-	LoseZone []string           `json:"lose_zone,omitempty"` // zones whose nodes do
+	LoseZone []string           `json:"lose_zone,omitempty"` // zones whose nodes and workers do
 	LoseRack []string           `json:"lose_rack,omitempty"` // RACK, or ZONE/RACK if several zones have it
 	Add      []PlanAdd          `json:"add,omitempty"`
 	Weight   map[string]float64 `json:"weight,omitempty"` // by node, 0 to 1
@@ -63,9 +63,12 @@ type Plan struct {
 	Frozen        bool     `json:"frozen"`         // the forecast begins when the freeze ends
 	RestoreGuard  bool     `json:"restore_guard"`  // likewise
 	RepairPause   *Seconds `json:"repair_pause"`   // until most repairs may begin; null: no pause
-	NoQuorum      bool     `json:"no_quorum"`      // too few voters are left: nothing happens until more return
+	NoQuorum      bool     `json:"no_quorum"`      // too few voters are left, so nothing moves
 	Away          []string `json:"away"`           // nodes that are out of reach now, and assumed to stay so
 	Returning     []string `json:"returning"`      // nodes that are away for maintenance, and assumed to return now
+
+	// Service says what would still work. Servers up to 0.2.0 leave it out.
+	Service *PlanService `json:"service,omitempty" required:"false"`
 
 	Nodes       []PlanNode  `json:"nodes"`
 	Unavailable PlanChains  `json:"unavailable"` // without a live copy

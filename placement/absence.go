@@ -81,8 +81,9 @@ func (v *View) CanStop(node NodeID, voters []NodeID) StopCheck {
 }
 
 // CanStopService is [View.CanStop], and then also requires that another node can take over each
-// chain that the node owns, with a service that passes its health check if that of the node does. The
-// state machine does not check this, because it must decide as the first builds of its feature level did.
+// chain that the node owns or would have to take over, with a service that passes its health check if that
+// of the node does. The state machine does not check this, because it must decide as the first builds of
+// its feature level did.
 func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) StopCheck {
 	s := v.CanStop(node, voters)
 	if !s.OK() {
@@ -92,22 +93,48 @@ func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) St
 		return s
 	}
 	fails := func(id NodeID) bool { return v.Node(id).Condition(ConditionService) != nil }
-	v.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
-		c := v.Chain(id)
+	v.chainsRelyingOn(node, down, func(c *Chain) {
+		id := c.ID
 		takesOver := func(h Holder) bool {
 			n := v.Node(h.Node)
 			return h.Node != node && !n.Absent() && v.MayOwn(c, h.Node).OK() && !down.On(n)
 		}
 		switch {
-		case c == nil || !c.Spec.Owned:
 		case !slices.ContainsFunc(c.Holders, takesOver):
 			s.block(id, Refuse(NoOwner, "chain %s would have no owner: no other node with a live copy runs a service", id))
 		case !fails(node) && !slices.ContainsFunc(c.Holders, func(h Holder) bool { return takesOver(h) && !fails(h.Node) }):
 			s.block(id, Refuse(NoOwner, "chain %s would have no working owner: the other services with a live copy fail their health check", id))
 		}
-		return true
 	})
 	return s
+}
+
+// chainsRelyingOn visits the chains that a node owns, and those without acks that it could own and whose
+// owner is gone or in maintenance.
+func (v *View) chainsRelyingOn(node NodeID, down ServiceDown, visit func(*Chain)) {
+	if !v.NodesOwn() {
+		return
+	}
+	owners := []NodeID{node}
+	if !down.On(v.Node(node)) {
+		owners = append(owners, "")
+		v.Nodes.Ascend("", func(id NodeID, n *Node) bool {
+			if id != node && (n.Absent() || n.State != NodeAlive) {
+				owners = append(owners, id)
+			}
+			return true
+		})
+	}
+	for _, owner := range owners {
+		v.OwnedOn(owner).Ascend("", func(id ChainID, _ struct{}) bool {
+			switch c := v.Chain(id); {
+			case c == nil || !c.Spec.Owned:
+			case owner == node, c.Spec.Acks == nil && c.Holder(node) != nil && v.MayOwn(c, node).OK():
+				visit(c)
+			}
+			return true
+		})
+	}
 }
 
 // checkVoters requires that a majority of the voters is left if the node is one of them.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -70,6 +71,16 @@ func (c *Client) CancelDrain(ctx context.Context, id, reason string, opts ...Cal
 // CanStop reports whether a node may be stopped for a while, and if not, why.
 func (c *Client) CanStop(ctx context.Context, id string, opts ...CallOption) (*api.CanStop, error) {
 	return get[api.CanStop](ctx, c, newCall(http.MethodGet, nodePath(id)+"/can-stop", opts))
+}
+
+// StopWith makes [Client.CanStop] ask whether these nodes may be stopped at the same time, too. Servers up
+// to 0.2.0 refuse that.
+func StopWith(ids ...string) CallOption {
+	return func(c *call) {
+		if len(ids) > 0 {
+			c.query.Set("with", strings.Join(ids, ","))
+		}
+	}
 }
 
 // Maintenance begins a planned absence of a node, or sets a new end for it. If the node may not

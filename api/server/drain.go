@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -58,9 +59,37 @@ func (s *Server) forecastDrain(ctx context.Context, in *nodeRead) (*api.DrainFor
 	if err != nil {
 		return nil, err //nolint:wrapcheck // a defect
 	}
+	stuck, members := addStuckMembers(list(p.Examples, renderStuck), &v.View, n.ID)
 	return &api.DrainForecast{
-		Copies: p.Left, Bytes: v.Usage(n.ID).UsedBytes, Stuck: list(p.Examples, renderStuck), StuckAll: p.Stuck, More: more,
+		Copies: p.Left, Bytes: v.Usage(n.ID).UsedBytes, More: more,
+		Stuck: stuck, StuckAll: min(p.Stuck+members, p.Left),
 	}, nil
+}
+
+// lostPrimary reports whether a chain with acks has had a primary, and has none.
+func lostPrimary(v *placement.View, id placement.ChainID) bool {
+	r := v.Replication(id)
+	return r != nil && len(r.Members) > 0 && v.Owner(id).Vacant()
+}
+
+// addStuckMembers adds the copies on a node that cannot leave because their chain has no primary
+// (docs/internals/rules.md#r1). It also returns how many of them were not listed before.
+func addStuckMembers(stuck []api.StuckCopy, v *placement.View, node placement.NodeID) ([]api.StuckCopy, int) {
+	added := 0
+	v.OwnedOn("").Ascend("", func(id placement.ChainID, _ struct{}) bool {
+		listed := func(c api.StuckCopy) bool { return c.Chain == string(id) }
+		if !lostPrimary(v, id) || !v.Holds(node, id) || slices.ContainsFunc(stuck, listed) {
+			return true
+		}
+		added++
+		if len(stuck) < whatif.ChainsListed {
+			stuck = append(stuck, api.StuckCopy{
+				Chain: string(id), Why: "it has no primary to fill another copy", Help: "bring back its other members",
+			})
+		}
+		return true
+	})
+	return stuck, added
 }
 
 func renderStuck(c scheduler.StuckCopy) api.StuckCopy {

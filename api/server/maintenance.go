@@ -3,9 +3,12 @@ package server
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/outage"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -13,28 +16,63 @@ import (
 // maintenanceLevel is the feature level from which maintenance is a planned absence.
 const maintenanceLevel = 3
 
-func (s *Server) getCanStop(ctx context.Context, in *nodeRead) (*api.CanStop, error) {
+// canStopRead has the parameters of can-stop.
+type canStopRead struct {
+	IDParam
+	ReadParams
+	With string `query:"with" doc:"other nodes that would stop at the same time, separated by commas"`
+}
+
+func (s *Server) getCanStop(ctx context.Context, in *canStopRead) (*api.CanStop, error) {
 	v, n, err := s.nodeOr404(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	check := canStop(v, n.ID, new(s.cfg.Leadership.Status()), s.serviceDown)
-	s.checkMembers(&check, v, n.ID)
+	names := []string{in.ID}
+	for _, with := range exchangeOf(ctx).r.URL.Query()["with"] { // it may be repeated
+		names = append(names, strings.Split(with, ",")...)
+	}
+	nodes, err := members(v, "with", names)
+	if err != nil {
+		return nil, err
+	}
+	var check placement.StopCheck
+	var notes []string
+	if status := s.cfg.Leadership.Status(); status.Leader == nil {
+		check = canStop(v, n.ID, &status)
+	} else {
+		stop := s.stopOf(v, s.askVoters(ctx, &status), nodes...)
+		check = stop.Check()
+		notes = stop.Notes()
+	}
 	return &api.CanStop{
-		OK: check.OK(), VotersLeft: check.VotersLeft,
+		OK: check.OK(), VotersLeft: check.VotersLeft, Notes: notes,
 		Blockers: list(check.Blockers, renderStopBlocker), BlockersTotal: check.Blocked,
 		ReadOnly: list(check.ReadOnly, renderStopBlocker), ReadOnlyTotal: check.ReadOnlys,
 	}, nil
 }
 
-// canStop checks whether a node may be stopped. Without a leader it may not: the state is old then, and
-// may list dead nodes as alive.
-func canStop(v *fsm.View, node placement.NodeID, status *Status, down placement.ServiceDown) placement.StopCheck {
+// stopOf returns the stop of some members, with all that this node knows besides its state.
+func (s *Server) stopOf(v *fsm.View, voters outage.Voters, nodes ...placement.NodeID) *outage.Stop {
+	stop := &outage.Stop{View: &v.View, Nodes: nodes, Voters: voters, Down: s.serviceDown}
+	s.eachAcked(v, func(c *acked.Chain) { stop.Databases = append(stop.Databases, c) })
+	return stop
+}
+
+// canStop checks whether the state allows a node to be stopped, so every node gives the same answer. Without
+// a leader it does not: the state is old then, and may list dead nodes as alive.
+func canStop(v *fsm.View, node placement.NodeID, status *Status) placement.StopCheck {
 	if status.Leader == nil {
-		text := "node " + string(status.Node) + " knows no leader, so it cannot tell which nodes and copies would be left"
-		return placement.StopCheck{Blocked: 1, Blockers: []placement.StopBlocker{{Code: placement.NoQuorum, Text: text}}}
+		blocker := placement.StopBlocker{Code: placement.NoQuorum, Text: whyBlind(status)}
+		return placement.StopCheck{Blocked: 1, Blockers: []placement.StopBlocker{blocker}}
 	}
-	return v.CanStopService(node, status.Voters, down)
+	return v.CanStopService(node, status.Voters, nil)
+}
+
+// whyBlind is the answer of a node without a leader about the quorum.
+func whyBlind(status *Status) string {
+	return "node " + string(status.Node) +
+		" knows no leader, so it cannot tell which nodes and copies would be left"
 }
 
 func renderStopBlocker(b placement.StopBlocker) api.StopBlocker {
@@ -67,32 +105,44 @@ func (s *Server) startMaintenance(ctx context.Context, in *nodeWrite) (*api.Node
 	if body.For != nil {
 		length = time.Duration(*body.For)
 	}
+	if length <= 0 || length > placement.DurationMax {
+		return nil, api.InvalidField("for", "for: %v is not above 0s and at most %v", length, placement.DurationMax)
+	}
 	if err := s.requireLevel(maintenanceLevel, "maintenance"); err != nil {
 		return nil, err
 	}
-	voters := s.cfg.Leadership.Status().Voters
-	if err := s.checkSuccessors(ctx, nid, voters); err != nil {
+	voters := s.askVoters(ctx, new(s.cfg.Leadership.Status()))
+	select {
+	case s.stopping <- struct{}{}:
+		defer func() { <-s.stopping }()
+	case <-ctx.Done():
+		return nil, api.NewProblem(api.Overloaded, "another maintenance is being started: retry in a moment")
+	}
+	if err := s.checkStop(ctx, nid, voters); err != nil {
 		return nil, err
 	}
-	node, err := s.nodeAct(ctx, nid, body.Reason, &fsm.StartMaintenance{Node: nid, For: length, Voters: voters})
+	op := &fsm.StartMaintenance{Node: nid, For: length, Voters: voters.All}
+	node, err := s.nodeAct(ctx, nid, body.Reason, op)
 	var p *api.Problem
 	if errors.As(err, &p) && p.Code == api.CannotStop {
-		check := s.cfg.State.View().CanStop(nid, voters)
+		check := s.cfg.State.View().CanStop(nid, voters.All)
 		p.Blockers = list(check.Blockers, renderStopBlocker)
 	}
 	return node, err
 }
 
-// checkSuccessors refuses a maintenance that would leave chains without an owner, or without enough
-// replicas. The state machine checks everything else.
-func (s *Server) checkSuccessors(ctx context.Context, node placement.NodeID, voters []placement.NodeID) error {
+// checkStop refuses a maintenance unless the node may stop. The state machine checks again, but knows
+// nothing of services, or of voters and replicas that lag.
+func (s *Server) checkStop(ctx context.Context, node placement.NodeID, voters outage.Voters) error {
 	v, err := s.cfg.State.Read(ctx, false)
 	if err != nil || v.Answered(exchangeOf(ctx).request.Key) {
 		return err
 	}
-	check := v.CanStopService(node, voters, s.serviceDown)
-	s.checkMembers(&check, v, node)
-	if check.OK() || check.Blockers[0].Code != placement.NoOwner && api.Code(check.Blockers[0].Code) != api.ReplicaNeeded {
+	if n := v.Node(node); n == nil || n.State == placement.NodeLeft {
+		return nil // the state machine refuses it
+	}
+	check := s.stopOf(v, voters, node).Check()
+	if check.OK() {
 		return nil
 	}
 	p := api.NewProblem(api.CannotStop, "%s", check.Verdict(node).Detail)

@@ -87,7 +87,9 @@ func (s *Server) getNode(ctx context.Context, in *nodeRead) (*api.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return new(s.node(v, n)), nil
+	out := s.node(v, n)
+	out.Behind = s.whyBehind(v, n)
+	return &out, nil
 }
 
 // nodeAct commits an operation and returns the changed node.

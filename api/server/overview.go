@@ -139,6 +139,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 		}
 	}
 	out.Status.CatchingUp = s.catchingUp()
+	blockForLateVoters(&out, v, &status)
 	in.Status = &out.Status
 	out.Status.Findings = findings.Of(&in)
 	out.Summary = findings.Summarize(&in, out.Nodes, c.singles)
@@ -187,7 +188,7 @@ func briefOf(v *fsm.View, n *placement.Node, status *Status, heard map[placement
 	if heard != nil {
 		out.Heard = new(heard[n.ID])
 	}
-	check := canStop(v, n.ID, status, nil) // every node must give the same overview
+	check := canStop(v, n.ID, status)
 	if out.CanStop = check.OK(); !out.CanStop && len(check.Blockers) > 0 {
 		out.Blocker = api.NullString(check.Blockers[0].Text)
 	}

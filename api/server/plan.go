@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/outage"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/whatif"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
@@ -65,6 +66,14 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	known := s.known(v).Snapshot(&v.View, s.health.withAcks(v))
+	status := s.cfg.Leadership.Status()
+	lost := func(n *placement.Node) bool { return slices.Contains(change.Lose, n.ID) }
+	votersLeft, whyNoQuorum := s.askVoters(ctx, &status).Without(&v.View, lost)
+	if status.Leader == nil {
+		votersLeft = 0
+		whyNoQuorum = whyBlind(&status)
+	}
 	select {
 	case s.plans <- struct{}{}:
 		defer func() { <-s.plans }()
@@ -73,9 +82,10 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	}
 	out := &api.Plan{Revision: uint64(v.Revision), Frozen: v.Freeze != nil, RestoreGuard: v.RestoreGuard != nil, OpenMoves: v.OpenMoves.Total}
 	out.Bandwidth, out.BandwidthFrom = planBandwidth(body.Bandwidth, v, change)
+	out.NoQuorum = whyNoQuorum != ""
 	before := whatif.Survey(&v.View)
 	f, err := whatif.Run(v, s.cfg.Decider.DecideInput(v), change, whatif.Options{
-		Bandwidth: out.Bandwidth, MovesMax: planMovesMax,
+		Bandwidth: out.Bandwidth, MovesMax: planMovesMax, NoQuorum: out.NoQuorum, Known: known,
 		Expired: func() bool { return ctx.Err() != nil || !time.Now().Before(deadline) },
 	})
 	if err == nil {
@@ -87,7 +97,14 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if checkApplicable(&body.PlanChange) == nil {
 		out.ID = api.NullString(planID(fsm.BasisOf(&v.View), &body.PlanChange))
 	}
-	out.NoQuorum = !hasQuorum(f.After.View, s.cfg.Leadership.Status().Voters)
+	service := outage.Plan{
+		Forecast: f, Present: &v.View, Known: known, NoQuorum: out.NoQuorum,
+		Loss: outage.Loss{Nodes: change.Lose, Zones: body.LoseZone, Racks: body.LoseRack},
+	}
+	out.Service = service.Service()
+	out.Service.Voters = len(status.Voters)
+	out.Service.VotersLeft = votersLeft
+	out.Service.WhyNoQuorum = api.NullString(whyNoQuorum)
 	renderPlan(out, v, &before, f)
 	return out, nil
 }
@@ -105,17 +122,6 @@ func planBandwidth(asked int64, v *fsm.View, change *whatif.Change) (bandwidth i
 		return configured, "move_bandwidth"
 	}
 	return api.PlanBandwidthDefault, "default"
-}
-
-// hasQuorum reports whether most of the voters are alive, or none is known.
-func hasQuorum(v *placement.View, voters []placement.NodeID) bool {
-	left := 0
-	for _, id := range voters {
-		if n := v.Node(id); n != nil && n.State == placement.NodeAlive {
-			left++
-		}
-	}
-	return len(voters) == 0 || 2*left > len(voters)
 }
 
 func (s *Server) applyPlan(ctx context.Context, _ *planParams) (*api.Done, error) {

@@ -68,15 +68,19 @@ func TestPlan(t *testing.T) {
 	}
 
 	p = askPlan(t, s, `{"lose_zone":["b"],"lose_rack":["c/r1"],"add":[{"count":2,"like":"n4"}],"bandwidth":1000}`)
-	if p.ID != "" || !p.NoQuorum || p.RepairPause == nil || p.BandwidthFrom != "request" {
+	if p.ID != "" || !p.NoQuorum || p.Moves > 0 || p.RepairPause != nil || p.BandwidthFrom != "request" {
 		t.Errorf("%+v", p)
 	}
 	if n := p.Nodes[len(p.Nodes)-1]; len(p.Nodes) != 6 || n.Before != nil || n.Rack != "r2" || p.Nodes[1].After.State != "dead" {
 		t.Errorf("nodes: %+v", p.Nodes)
 	}
 	last := p.Unavailable.First[p.Unavailable.After-1]
-	if last.Chain != "picky" || last.Why != "its only copies are on n2" || p.Exposed.After != 9-p.Unavailable.After {
+	if last.Chain != "picky" || last.Why != "its only copies are on n2" || p.Exposed.After != p.Exposed.Before {
 		t.Errorf("unavailable: %+v, exposed: %+v", p.Unavailable, p.Exposed)
+	}
+	p = askPlan(t, s, `{"lose_zone":["a"]}`)
+	if p.NoQuorum || p.RepairPause == nil || p.Moves == 0 || p.Service.VotersLeft != 2 {
+		t.Errorf("%+v", p)
 	}
 	if b.m.View().Revision != v.Revision {
 		t.Error("a plan has changed the state")

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/outage"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/whatif"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -110,10 +111,14 @@ func lostNodes(v *fsm.View, c *api.PlanChange) ([]placement.NodeID, error) {
 		field, kind string
 		names       []string
 		nodes       map[string][]*placement.Node
-	}{{"lose_zone", "zone", c.LoseZone, zones}, {"lose_rack", "rack", c.LoseRack, racks}} {
+		hasWorker   func(*placement.View, string) bool
+	}{
+		{"lose_zone", "zone", c.LoseZone, zones, outage.ZoneHasWorker},
+		{"lose_rack", "rack", c.LoseRack, racks, outage.RackHasWorker},
+	} {
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(d.names))) {
 			nodes := d.nodes[name]
-			if len(nodes) == 0 {
+			if len(nodes) == 0 && !d.hasWorker(&v.View, name) {
 				return nil, api.InvalidField(d.field, "%s: no node is in %s %.80q", d.field, d.kind, name)
 			}
 			for _, n := range nodes {

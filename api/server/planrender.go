@@ -40,6 +40,7 @@ func renderPlan(out *api.Plan, v *fsm.View, before *whatif.Findings, f *whatif.F
 			d := api.PlanDrain{Node: string(id), Left: u.Pulling + u.Ready + u.Dropping, Stuck: []api.StuckCopy{}}
 			if len(out.Drains) < planDrainsMax {
 				d.Stuck = list(scheduler.ExamineDrain(f.After, id).Examples, renderStuck)
+				d.Stuck, _ = addStuckMembers(d.Stuck, end, id)
 			}
 			out.Drains = append(out.Drains, d)
 		}
@@ -93,10 +94,16 @@ func renderFindings(out *api.Plan, v *placement.View, before *whatif.Findings) {
 	out.Misplaced = render(before.Misplaced, after.Misplaced, func(c *placement.Chain) string { return whatif.Misplaced(v, c) })
 	out.Exposed, out.Crowded = render(before.Exposed, after.Exposed, spread), render(before.Crowded, after.Crowded, spread)
 	out.Short = render(before.Short, after.Short, func(c *placement.Chain) string {
-		return fmt.Sprintf("%d of %d copies are live", v.LiveCount(c), c.Spec.Desired)
+		text := fmt.Sprintf("%d of %d copies are live", v.LiveCount(c), c.Spec.Desired)
+		if lostPrimary(v, c.ID) {
+			text += ", and there is no primary to fill another"
+		}
+		return text
 	})
 	for i, c := range after.Short.First {
-		out.Short.First[i].Obstacles = list(v.WhyUnplaceable(c), renderObstacle)
+		if !out.NoQuorum && !lostPrimary(v, c.ID) {
+			out.Short.First[i].Obstacles = list(v.WhyUnplaceable(c), renderObstacle)
+		}
 	}
 }
 

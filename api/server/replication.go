@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -80,19 +79,6 @@ func setReplication(status *api.ClusterStatus, r *api.ReplicationStatus) {
 		status.Chains.Unwritable = min(r.Unwritable, status.Chains.Healthy) // a follower has two moments
 		status.Chains.Healthy -= status.Chains.Unwritable
 	}
-}
-
-// checkMembers adds the chains with acks that need a node to the reasons why it may not be stopped.
-func (s *Server) checkMembers(check *placement.StopCheck, v *fsm.View, node placement.NodeID) {
-	s.eachAcked(v, func(c *acked.Chain) {
-		why := c.WhyNeeded(node)
-		if why == "" || slices.ContainsFunc(check.Blockers, func(b placement.StopBlocker) bool { return b.Chain == c.ID }) {
-			return
-		}
-		if check.Blocked++; len(check.Blockers) < placement.StopBlockersMax {
-			check.Blockers = append(check.Blockers, placement.StopBlocker{Code: placement.Code(api.ReplicaNeeded), Chain: c.ID, Text: why})
-		}
-	})
 }
 
 // checkRemoval refuses to remove a node whose seal may be needed, or one that runs and is still a member.

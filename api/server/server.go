@@ -163,6 +163,9 @@ type Config struct {
 	ReportLoad func(chain placement.ChainID, load float64) error
 	// CatchingUp returns the progress of the nodes that are behind the leader. Optional.
 	CatchingUp func() []api.CatchUp
+	// LateVoters asks the live voters, and returns those that do not soon confirm the committed log. It
+	// works only on the leader. Optional.
+	LateVoters func(context.Context) []placement.NodeID
 	// Replicas returns what the comparisons of the servers' states have found, or nil. Optional.
 	Replicas func() *api.Replicas
 	// JoinStatus returns why this node is not in a cluster yet, or nil if it is. Optional.
@@ -220,6 +223,7 @@ type Server struct {
 
 	forecasts   chan struct{} // size 1: one forecast at a time
 	plans       chan struct{} // has an element for each plan that is being computed
+	stopping    chan struct{} // size 1: one maintenance is checked and committed at a time
 	streams     atomic.Int64  // open event streams
 	copyWaiters atomic.Int64  // reads that wait for a live copy
 	pacer       pacer
@@ -247,6 +251,7 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, mux: http.NewServeMux(), routes: map[string]*route{}, metrics: m, limits: cfg.Limits.withDefaults(), forecasts: make(chan struct{}, 1), page: ui.New()}
 	s.pacer.turn, s.plans = make(chan struct{}, 1), make(chan struct{}, plansMax())
 	s.turns = newTurns()
+	s.stopping = make(chan struct{}, 1)
 	s.decoded.max, s.decodedOwn.max = 2*s.limits.BodyBytes, s.limits.BodyBytes
 	s.clients, s.peers = newPortLimits(s.limits, m, "http"), newPortLimits(s.limits, m, "node")
 	if err := cfg.Metrics.Register(newStateCollector(cfg.State, &s.health)); err != nil {

@@ -20,7 +20,7 @@ func (p *program) completeNames(cmd *cobra.Command) {
 	if cmd.Flag("addr") == nil {
 		return // it does not talk to a cluster
 	}
-	args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(cmd.Use))[1:]
+	args := strings.Fields(strings.NewReplacer("[", "", "]", "", "NODE…", "NODE").Replace(cmd.Use))[1:]
 	if slices.Contains(args, "CHAIN") || slices.Contains(args, "NODE") || slices.Contains(args, "POOL") && cmd.Name() != "create" {
 		cmd.ValidArgsFunction = func(cmd *cobra.Command, before []string, start string) ([]string, cobra.ShellCompDirective) {
 			if len(before) >= len(args) {

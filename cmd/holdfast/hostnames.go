@@ -46,6 +46,9 @@ func (s *session) resolveNodes(cmd *cobra.Command, args []string) error {
 		if i < len(args) && strings.Trim(name, "[]") == "NODE" {
 			args[i] = resolve(args[i])
 		}
+		for k := i; name == "NODE…" && k < len(args); k++ {
+			args[k] = resolve(args[k])
+		}
 	}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if name, _ := pflag.UnquoteUsage(f); name != "NODE" && name != "NODE=WEIGHT" {

@@ -1,58 +1,71 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 func nodeCanStopCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "can-stop NODE",
+		Use:   "can-stop NODE…",
 		Short: "Say whether a node may be stopped for a while",
 		Long: `Says whether a node may be stopped for a while, for example to restart its machine. It may if a
 majority of the voters is left, and if every chain keeps enough live copies: its --min-ready, or
-else one less than --desired, but at least one. Nodes in maintenance count as stopped already.
+else one less than --desired, but at least one. Nodes in maintenance count as stopped already. A
+voter that is behind the leader does not count. Several nodes, of one zone, are checked together.
 
 A chain with --acks must also be able to fail over, and keep a primary and that many replicas that
 lag by at most 2 s.
 
 The exit code is 0 for yes and 3 for no. To stop the node, use "holdfast node maintenance", so that
 nobody else stops another one at the same time.`,
-		Example: "  holdfast node can-stop n2",
+		Example: "  holdfast node can-stop n2\n  holdfast node can-stop n2 n5",
 	}
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
-		check, err := s.CanStop(cmd.Context(), args[0], at())
+		who := "node " + args[0]
+		if len(args) > 1 {
+			who = "nodes " + strings.Join(args, ", ")
+		}
+		check, err := s.CanStop(cmd.Context(), args[0], at(), client.StopWith(args[1:]...))
 		if err != nil {
 			return err
 		}
 		if check.OK && s.answer.leaderless.Load() { // an older server answers from its last state
-			return api.NewProblem(api.CannotStop, "node %s may not be stopped now: the node that answered knows no leader", args[0])
+			return api.NewProblem(api.CannotStop,
+				"%s may not be stopped now: the node that answered knows no leader", who)
 		}
 		var status *api.ClusterStatus
 		if !s.json && len(check.Blockers) > 0 && check.Blockers[0].Code == api.NoQuorum {
 			status, _ = s.Status(cmd.Context()) // only for the advice
 		}
-		if err := s.print(func(w io.Writer) { writeCanStop(w, args[0], check, quorumHelp(status, check.VotersLeft)) }); err != nil || check.OK {
+		help := quorumHelp(status, check.VotersLeft)
+		if len(args) > 1 {
+			help = "stop fewer voters at a time"
+		}
+		if err := s.print(func(w io.Writer) { writeCanStop(w, who, check, help) }); err != nil || check.OK {
 			return err
 		}
-		return api.NewProblem(api.CannotStop, "node %s may not be stopped now", args[0])
+		return api.NewProblem(api.CannotStop, "%s may not be stopped now", who)
 	})
 	return cmd
 }
 
-func writeCanStop(w io.Writer, node string, check *api.CanStop, forQuorum string) {
+func writeCanStop(w io.Writer, who string, check *api.CanStop, forQuorum string) {
 	if check.OK {
-		fmt.Fprintf(w, "yes\tnode %s may be stopped for a while\n", node)
+		fmt.Fprintf(w, "yes\t%s may be stopped for a while\n", who)
 	}
 	writeBlockers(w, "no", check.Blockers, check.BlockersTotal)
 	title, helped := "to help", map[api.Code]bool{}
@@ -63,6 +76,9 @@ func writeCanStop(w io.Writer, node string, check *api.CanStop, forQuorum string
 		}
 	}
 	writeBlockers(w, "note", check.ReadOnly, check.ReadOnlyTotal)
+	for _, note := range check.Notes {
+		fmt.Fprintf(w, "note\t%s\n", note)
+	}
 }
 
 func writeBlockers(w io.Writer, title string, blockers []api.StopBlocker, total int) {
@@ -80,6 +96,8 @@ func quorumHelp(status *api.ClusterStatus, left int) string {
 	switch {
 	case status == nil || status.Leader == nil:
 		return `wait until there is a leader; "holdfast status" says what is missing`
+	case left < len(status.Voters)-1 && len(status.CatchingUp) > 0:
+		return `wait until the other voters are back and have caught up; "holdfast status" shows their progress`
 	case left < len(status.Voters)-1:
 		return `first bring back the voters that are down or in maintenance; "holdfast status" names them`
 	case len(status.Voters) == 1:
@@ -94,7 +112,7 @@ func stopHelp(code api.Code, forQuorum string) string {
 	case api.NoQuorum:
 		return forQuorum
 	case api.OtherZone:
-		return `wait until that node is back, or end its maintenance: "holdfast node maintenance NODE --end"`
+		return `take one zone at a time; to end a maintenance: "holdfast node maintenance NODE --end"`
 	case api.NoOwner:
 		return `repair the service on another node, or move a copy to a node that runs it: "holdfast chain move CHAIN"`
 	case api.ReplicaNeeded:
@@ -124,7 +142,8 @@ the node is still away when the time is over, it counts as failed, and its copie
 	}
 	why := reason(cmd)
 	length := cmd.Flags().Duration("for", api.MaintenanceDefault, "`TIME` after which the node counts as failed if it is not back")
-	wait := cmd.Flags().Bool("wait", false, "wait until the node may be stopped and owns no chains; with --end, until it is back with its copies confirmed")
+	wait := cmd.Flags().Bool("wait", false,
+		"wait until the node may be stopped and owns no chains; with --end, until it is back and has caught up")
 	end := cmd.Flags().Bool("end", false, "end the maintenance")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		ctx, node := cmd.Context(), args[0]
@@ -138,7 +157,7 @@ the node is still away when the time is over, it counts as failed, and its copie
 		}
 		n, err := s.startMaintenance(ctx, node, *length, *why, *wait)
 		if err == nil && *wait {
-			err = s.waitOwnsNothing(ctx, n)
+			err = s.waitHandedOver(ctx, n)
 		}
 		if err != nil {
 			return err
@@ -168,6 +187,30 @@ func (s *session) startMaintenance(ctx context.Context, node string, length time
 	return n, err
 }
 
+// waitHandedOver waits until a node in maintenance owns nothing. A chain with acks is vacant at that
+// moment, so it also waits until the next primary can do without the node.
+func (s *session) waitHandedOver(ctx context.Context, n *api.Node) error {
+	_, adapter := n.Capabilities[placement.CapabilityAdapter]
+	if err := s.waitOwnsNothing(ctx, n); err != nil || n.Owners == 0 || !adapter {
+		return err
+	}
+	return s.poll(ctx, func() (string, error) {
+		check, err := s.CanStop(ctx, n.ID)
+		if err != nil {
+			return "", err
+		}
+		now, err := s.Node(ctx, n.ID) // JSON output is the last answer
+		switch {
+		case err != nil || len(check.Blockers) == 0:
+			return "", err
+		case now.Maintenance == nil:
+			return "", api.NewProblem(api.CannotStop, "the maintenance of node %s is over, and it may not stop: %s",
+				n.ID, check.Blockers[0].Text)
+		}
+		return check.Blockers[0].Text, nil
+	})
+}
+
 // endMaintenance ends maintenance. With wait, it first waits until the node is back.
 func (s *session) endMaintenance(ctx context.Context, node, why string, wait bool) error {
 	if !wait {
@@ -176,8 +219,8 @@ func (s *session) endMaintenance(ctx context.Context, node, why string, wait boo
 		}
 		return s.say("the maintenance of node %s is over", node)
 	}
-	began := time.Now()
-	if err := s.poll(ctx, func() (string, error) { return s.notBack(ctx, node, began) }); err != nil {
+	back := comeback{node: node, began: time.Now()}
+	if err := s.poll(ctx, func() (string, error) { return s.notBack(ctx, &back) }); err != nil {
 		return err
 	}
 	if _, err := s.EndMaintenance(ctx, node, why); err != nil { // it may not have been away
@@ -186,9 +229,17 @@ func (s *session) endMaintenance(ctx context.Context, node, why string, wait boo
 	return s.say("node %s is back and has confirmed its copies", node)
 }
 
+// comeback is the wait for a node after its maintenance.
+type comeback struct {
+	node  string
+	began time.Time
+	index uint64 // that was committed when the node first answered; its log must reach it
+}
+
 // notBack returns why a node is not back yet, or "". The leader may not have noticed yet that
 // the node's process was stopped. So it must have answered the leader since the command began.
-func (s *session) notBack(ctx context.Context, node string, began time.Time) (string, error) {
+func (s *session) notBack(ctx context.Context, back *comeback) (string, error) {
+	node := back.node
 	n, err := s.Node(ctx, node)
 	if err != nil {
 		return "", err
@@ -196,19 +247,25 @@ func (s *session) notBack(ctx context.Context, node string, began time.Time) (st
 	if n.State != api.NodeAlive {
 		return fmt.Sprintf("node %s is %s", node, n.State), nil
 	}
-	elapsed := time.Since(began)
+	elapsed := time.Since(back.began)
 	raft, err := s.Raft(ctx, client.At(api.FromLeader))
 	if err != nil {
 		return "", err
 	}
-	answered := slices.ContainsFunc(raft.Servers, func(r api.RaftServer) bool {
+	i := slices.IndexFunc(raft.Servers, func(r api.RaftServer) bool {
 		return string(r.Node) == node && r.LastContact != nil && time.Duration(*r.LastContact) < elapsed
 	})
-	switch {
-	case !answered:
+	if i < 0 {
 		return fmt.Sprintf("node %s has not answered the leader yet", node), nil
+	}
+	back.index = cmp.Or(back.index, raft.CommitIndex)
+	switch match := raft.Servers[i].Match; {
+	case match != nil && *match < back.index:
+		return fmt.Sprintf("node %s is catching up with the leader's log", node), nil
 	case !n.Confirmed:
 		return fmt.Sprintf("node %s is confirming its copies", node), nil
+	case n.Behind != "":
+		return fmt.Sprintf("node %s has not caught up: %s", node, n.Behind), nil
 	}
 	return "", nil
 }

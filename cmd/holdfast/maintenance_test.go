@@ -86,6 +86,14 @@ func TestMaintenanceWaits(t *testing.T) {
 	peers := func(contact time.Duration) api.RaftState {
 		return api.RaftState{Servers: []api.RaftServer{{Node: "n1", LastContact: ptr(api.Seconds(contact))}}}
 	}
+	logAt := func(index uint64) api.RaftState {
+		state := peers(0)
+		state.CommitIndex = 9
+		state.Servers[0].Match = &index
+		return state
+	}
+	lagging := node
+	lagging.Behind = "in chain db, n1 lags by 5s"
 	for _, x := range []struct {
 		args          []string
 		request       string
@@ -94,8 +102,13 @@ func TestMaintenanceWaits(t *testing.T) {
 	}{
 		{nil, "POST /v1/nodes/n1/maintenance", refusal, node, "waiting: 1 of 3 voters would be left"},
 		{[]string{"--end"}, "GET /v1/raft", peers(time.Hour), peers(0), "waiting: node n1 has not answered the leader yet"},
+		{[]string{"--end"}, "GET /v1/raft", logAt(8), logAt(9), "waiting: node n1 is catching up"},
+		{[]string{"--end"}, "GET /v1/nodes/n1", lagging, node, "n1 lags by 5s"},
 	} {
-		c := newCluster(t, map[string]any{"GET /v1/nodes/n1": node, "DELETE /v1/nodes/n1/maintenance": node, x.request: x.first})
+		c := newCluster(t, map[string]any{
+			"GET /v1/nodes/n1": node, "DELETE /v1/nodes/n1/maintenance": node, "GET /v1/raft": peers(0),
+		})
+		c.answers[x.request] = x.first
 		asked := 0
 		c.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method+" "+r.URL.Path == x.request {

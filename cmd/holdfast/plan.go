@@ -23,6 +23,10 @@ moves, their bytes and time, the nodes before and after, and what could not be p
 nothing. Flags can be repeated and combined. Without any, it shows what the scheduler would do now
 or, during a freeze, after "holdfast thaw".
 
+It also says whether the cluster would keep its quorum, each database would take writes, each owned
+chain would have an owner, and each pool would have workers. A voter or a replica that is behind now
+is not relied on. The exit code is 0 whatever the forecast says.
+
 Budgets, delays and cooldowns apply as in the cluster. The forecast assumes that no copy fails, that
 loads stay as they are, and that nodes that are out of reach stay so unless they are in maintenance.`,
 		Example: `  holdfast plan --drain n3
@@ -122,7 +126,7 @@ type changeFlags struct {
 func (c *changeFlags) addTo(f *pflag.FlagSet) {
 	f.StringArrayVar(&c.drain, "drain", nil, "move all copies off this `NODE`")
 	f.StringArrayVar(&c.lose, "lose", nil, "this `NODE` fails and stays away")
-	f.StringArrayVar(&c.zones, "lose-zone", nil, "all nodes of this `ZONE` fail and stay away")
+	f.StringArrayVar(&c.zones, "lose-zone", nil, "all nodes and workers of this `ZONE` fail and stay away")
 	f.StringArrayVar(&c.racks, "lose-rack", nil, "all nodes of this `RACK` do; write ZONE/RACK if several zones have that name")
 	f.StringArrayVar(&c.add, "add", nil, "this `NUMBER` of empty nodes joins; each --add needs a --like")
 	f.StringArrayVar(&c.like, "like", nil, "the `NODE` whose zone, rack, labels, capabilities, capacities and resources they have")

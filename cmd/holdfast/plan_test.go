@@ -25,6 +25,7 @@ func examplePlan(nodes int) api.Plan {
 	}
 	p.Nodes[0].Before, p.Nodes[0].After, p.Bytes = usage(p.Moves), *usage(0), int64(p.Moves)<<30
 	p.Nodes[0].After.Eligibility = "drained"
+	p.Service = &api.PlanService{Voters: 3, VotersLeft: 3}
 	p.Causes = []api.PlanCause{{Cause: "drain", Moves: p.Moves, Bytes: p.Bytes, Done: p.Time}}
 	return p
 }
@@ -33,6 +34,7 @@ func examplePlan(nodes int) api.Plan {
 func troubledPlan() api.Plan {
 	p := examplePlan(4)
 	p.ID, p.Frozen, p.RestoreGuard, p.NoQuorum, p.OpenMoves, p.OwnerChanges = "", true, true, true, 2, 7
+	p.Service = nil // as from an older server
 	p.RepairPause, p.Away, p.Returning = ptr(api.Seconds(30*time.Minute)), []string{"n7"}, []string{"n8"}
 	p.Nodes[1].After = api.PlanUsage{State: "dead"}
 	p.Nodes[3].ID, p.Nodes[3].Before = "new-1", nil

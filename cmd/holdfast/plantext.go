@@ -22,7 +22,7 @@ const (
 
 // writePlan writes a forecast: its totals, its problems, and the nodes.
 func writePlan(w io.Writer, p *api.Plan, wide bool) {
-	writePlanTotals(w, p)
+	writePlanTotals(w, p, wide)
 	if len(p.Causes) > 0 {
 		fmt.Fprint(w, "\nCAUSE\tMOVES\tBYTES\tDONE AFTER\n")
 	}
@@ -33,16 +33,20 @@ func writePlan(w io.Writer, p *api.Plan, wide bool) {
 	writePlanProblems(w, p, wide)
 }
 
-func writePlanTotals(w io.Writer, p *api.Plan) {
+func writePlanTotals(w io.Writer, p *api.Plan, wide bool) {
 	took, until := formatSpan(time.Duration(p.Time)), "until the cluster is at rest"
 	if p.Stopped != "" {
 		why := map[api.NullString]string{"time": "its time was up; give it more with --wait", "moves": "it has too many moves"}[p.Stopped]
 		fmt.Fprintf(w, "INCOMPLETE\tthe forecast stopped before the cluster was at rest: %s\n", cmp.Or(why, "that takes years"))
 		until = "so far"
 	}
-	if p.NoQuorum {
+	if p.NoQuorum && p.Service != nil {
+		fmt.Fprintf(w, "NO QUORUM\t%s\n", p.Service.WhyNoQuorum)
+		fmt.Fprint(w, "\tnothing is written, repaired or taken over until enough voters work again\n")
+	} else if p.NoQuorum {
 		fmt.Fprint(w, "NO QUORUM\ttoo few voters would be left: none of this happens until enough of them are back\n")
 	}
+	writePlanService(w, p.Service, wide)
 	switch {
 	case p.Moves > 0:
 		fmt.Fprintf(w, "moves\t%d, copying %s\n", p.Moves, formatBytes(p.Bytes))
@@ -55,7 +59,7 @@ func writePlanTotals(w io.Writer, p *api.Plan) {
 	if p.OwnerChanges > 0 {
 		fmt.Fprintf(w, "owners\t%s\n", plural(p.OwnerChanges, "change"))
 	}
-	if p.Moves+p.OpenMoves+p.OwnerChanges > 0 {
+	if p.Moves+p.OwnerChanges > 0 || (p.OpenMoves > 0 && !p.NoQuorum) {
 		from := map[string]string{"default": " (change it with --bandwidth)", "move_bandwidth": " (move_bandwidth)"}[p.BandwidthFrom]
 		fmt.Fprintf(w, "time\t%s %s, at %s/s per node%s\n", took, until, formatBytes(p.Bandwidth), from)
 	}
@@ -89,7 +93,7 @@ func firstNames(names []string, all int) string {
 // writePlanProblems lists the chains that have a problem at the end, and the drains that do not end.
 func writePlanProblems(w io.Writer, p *api.Plan, wide bool) {
 	short, stuck := "cannot be placed", "stuck drain"
-	if p.Stopped != "" {
+	if p.Stopped != "" || (p.NoQuorum && p.Service != nil) {
 		short, stuck = "too few copies", "open drain"
 	}
 	var text strings.Builder
@@ -116,10 +120,12 @@ func writePlanProblems(w io.Writer, p *api.Plan, wide bool) {
 		}
 		writeReasons(&text, chains, d.Left, wide)
 	}
-	if text.Len() == 0 && p.Stopped == "" {
+	if text.Len() == 0 && p.Stopped == "" && !endsInOutage(p) {
 		text.WriteString("every chain would have all of its copies\n")
 	}
-	fmt.Fprint(w, "\n"+text.String())
+	if text.Len() > 0 {
+		fmt.Fprint(w, "\n"+text.String())
+	}
 }
 
 // writeReasons lists chains by reason. They are the first of all.

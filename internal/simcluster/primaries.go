@@ -11,6 +11,11 @@ import (
 // PrimaryOps returns what the leader proposes for the chains with acks, as far as it fits one entry, if no
 // copy on a running node lags or has lost data, and all answer at once.
 func PrimaryOps(v *placement.View, runs func(*placement.Node) bool) []fsm.Op {
+	return PrimaryOpsWith(v, runs, IdealStandings(v, runs))
+}
+
+// PrimaryOpsWith is [PrimaryOps] for copies with other standings, derived from [IdealStandings].
+func PrimaryOpsWith(v *placement.View, runs func(*placement.Node) bool, all placement.Standings) []fsm.Op {
 	adapters := false
 	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
 		adapters = n.HasAdapter()
@@ -19,22 +24,27 @@ func PrimaryOps(v *placement.View, runs func(*placement.Node) bool) []fsm.Op {
 	if !adapters {
 		return nil
 	}
-	late := v.Now.Add(time.Hour) // no wait for more seals is left
-	plan := new(primaries.Planner).Plan(primaries.Input{
-		View: v, Now: late, Renewed: runs,
-		Standings: func(chain placement.ChainID, node placement.NodeID) *placement.Standing {
-			if n := v.Node(node); !n.HasAdapter() || !runs(n) {
-				return nil
-			}
-			s := idealStanding(v, v.Chain(chain), node, runs)
-			s.Heard = late
-			return s
-		},
-	})
+	plan := new(primaries.Planner).Plan(primaries.Input{View: v, Now: late(v), Renewed: runs, Standings: all})
 	for i := range plan.Ops {
 		plan.Ops[i].Actor = "leader"
 	}
 	return plan.Ops
+}
+
+// late returns a time at which no wait for more seals is left.
+func late(v *placement.View) placement.Time { return v.Now.Add(time.Hour) }
+
+// IdealStandings returns what the running nodes say if no copy lags or has lost data. The caller may change
+// a standing.
+func IdealStandings(v *placement.View, runs func(*placement.Node) bool) placement.Standings {
+	return func(chain placement.ChainID, node placement.NodeID) *placement.Standing {
+		if n := v.Node(node); !n.HasAdapter() || !runs(n) {
+			return nil
+		}
+		s := idealStanding(v, v.Chain(chain), node, runs)
+		s.Heard = late(v)
+		return s
+	}
 }
 
 func idealStanding(v *placement.View, c *placement.Chain, node placement.NodeID, runs func(*placement.Node) bool) *placement.Standing {

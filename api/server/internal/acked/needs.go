@@ -7,12 +7,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// WhyNeeded returns why the chain cannot do without a node for a while, or "" if it can. It can if the
+// WhyNeeded returns why the chain cannot do without some nodes for a while, or "" if it can. It can if the
 // other members suffice for a failover (docs/internals/rules.md#r2), and have a primary and k replicas that
 // are caught up. Nodes in maintenance count as stopped.
-func (c *Chain) WhyNeeded(node placement.NodeID) string {
+func (c *Chain) WhyNeeded(nodes ...placement.NodeID) string {
 	switch {
-	case c.set.Member(node) == nil:
+	case !slices.ContainsFunc(nodes, c.IsMember):
 		return ""
 	case c.known.Standings == nil:
 		return fmt.Sprintf("chain %s has a member here, and only the leader knows whether the others are caught up", c.ID)
@@ -25,7 +25,7 @@ func (c *Chain) WhyNeeded(node placement.NodeID) string {
 	var faults []string
 	for i := range c.copies {
 		switch x := &c.copies[i]; {
-		case !x.member || x.node == node:
+		case !x.member || slices.Contains(nodes, x.node):
 		case c.view.Node(x.node).Absent():
 			faults = append(faults, fmt.Sprintf("%s is in maintenance", x.node))
 		case x.fault == sound:
@@ -72,6 +72,18 @@ func (c *Chain) WhySealNeeded(node placement.NodeID) string {
 		return ""
 	}
 	return because(fmt.Sprintf("a failover needs %s, and the others can give %d", plural(c.set.SealsNeeded(), "seal"), len(seals)), faults)
+}
+
+// WhyUnfit returns why the member on a node does not confirm writes in time, as a clause that begins with
+// the node. It returns "" if it does, if it is no member, or if that is not known.
+func (c *Chain) WhyUnfit(node placement.NodeID) string {
+	for i := range c.copies {
+		x := &c.copies[i]
+		if x.node == node && x.member && x.fault != sound && (c.known.Standings != nil || x.fault == away) {
+			return x.why
+		}
+	}
+	return ""
 }
 
 // IsMember reports whether the copy on a node counts.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -23,6 +24,10 @@ type Options struct {
 	Bandwidth int64       // bytes per second that a node can receive, and can send; above 0
 	MovesMax  int         // the forecast stops when it has at least so many moves
 	Expired   func() bool // asked before each pass; the forecast stops when it returns true
+
+	NoQuorum bool // nothing can be committed after the change, so the forecast ends there
+	// Known has the standings of the copies of chains with acks. Without any, all count as caught up.
+	Known acked.Known
 }
 
 // Limit is why a forecast stopped before the cluster was at rest.
@@ -50,6 +55,10 @@ type Forecast struct {
 	// the other nodes that are out of reach with copies that still count; they are assumed to stay away.
 	Returning, Away []placement.NodeID
 	After           scheduler.Input // the last state
+
+	Start *placement.View // the state just after the change
+	// Vacant has the chains with acks that get no primary with their copies as they are now.
+	Vacant map[placement.ChainID]Vacancy
 }
 
 // Run applies a change to a copy of the state, ends a freeze and a restore guard, and plays leader
@@ -59,6 +68,14 @@ func Run(v *fsm.View, in scheduler.Input, change *Change, opts Options) (*Foreca
 	in.Down, in.Renewed = downNow(&v.View, in.Down), nil
 	r := newRun(newTrial(v, in), opts)
 	if err := r.begin(change); err != nil {
+		return nil, err
+	}
+	r.out.Start = &r.fork.View().View
+	if opts.NoQuorum {
+		r.out.After = r.input()
+		return r.out, nil
+	}
+	if err := r.tryFailovers(&v.View); err != nil {
 		return nil, err
 	}
 	if err := r.untilRest(); err != nil {

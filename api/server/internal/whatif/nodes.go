@@ -33,6 +33,7 @@ type timedTask struct {
 // are a wave: all end after their mean duration, which uses the budgets for as long.
 type nodes struct {
 	waves              bool
+	stranded           stranded
 	bandwidth          int64
 	seen               placement.Revision // 0 = none
 	tasks              []timedTask
@@ -40,9 +41,9 @@ type nodes struct {
 	receiving, sending map[placement.NodeID]placement.Time // until when
 }
 
-func newNodes(bandwidth int64, waves bool) *nodes {
+func newNodes(bandwidth int64, waves bool, stranded stranded) *nodes {
 	return &nodes{
-		waves: waves, bandwidth: bandwidth, known: map[task]bool{},
+		waves: waves, stranded: stranded, bandwidth: bandwidth, known: map[task]bool{},
 		receiving: map[placement.NodeID]placement.Time{}, sending: map[placement.NodeID]placement.Time{},
 	}
 }
@@ -80,6 +81,9 @@ func makeWave(tasks []timedTask, now placement.Time) {
 
 // begin begins the new tasks about one chain.
 func (w *nodes) begin(v *fsm.View, id placement.ChainID, now placement.Time) {
+	if w.stranded[id] {
+		return
+	}
 	add := func(t task, takes func() time.Duration) {
 		if !w.known[t] && alive(v.Node(t.node)) {
 			ends := rounded(now, takes())

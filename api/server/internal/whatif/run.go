@@ -36,7 +36,8 @@ func newRun(t *Trial, opts Options) *run {
 	t.in.Now = now
 	large := t.fork.View().Chains.Len()-t.fork.View().PoolOwners > scheduler.WorkUsual
 	return &run{
-		Trial: t, opts: opts, out: &Forecast{Outlook: Outlook{examples: MovesListed}}, nodes: newNodes(opts.Bandwidth, large),
+		Trial: t, opts: opts, out: &Forecast{Outlook: Outlook{examples: MovesListed}},
+		nodes: newNodes(opts.Bandwidth, large, t.stranded),
 		began: now, active: now, loss: now, owned: now,
 	}
 }
@@ -149,7 +150,8 @@ func (r *run) limited() bool {
 func (r *run) planOwners() {
 	for v := r.fork.View(); v.NodesOwn() && !r.limited(); v = r.fork.View() {
 		plan := scheduler.Owners(scheduler.OwnerInput{View: &v.View, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true})
-		primaries := simcluster.PrimaryOps(&v.View, func(n *placement.Node) bool { return alive(n) && !r.in.Down.On(n) })
+		standings := r.stranded.silence(simcluster.IdealStandings(&v.View, r.runs))
+		primaries := simcluster.PrimaryOpsWith(&v.View, r.runs, standings)
 		ops := append(simcluster.OwnerOps(plan), primaries...)
 		if len(ops) == 0 {
 			return
@@ -163,6 +165,9 @@ func (r *run) planOwners() {
 		}
 	}
 }
+
+// runs reports whether a node and its service run.
+func (r *run) runs(n *placement.Node) bool { return alive(n) && !r.in.Down.On(n) }
 
 // losses returns the operations that mark copies lost after their repair delay.
 func (r *run) losses(v *fsm.View) []fsm.Body {

@@ -17,13 +17,14 @@ const (
 
 // Trial is a copy of the replicated state to which changes can be applied.
 type Trial struct {
-	fork    *fsm.Fork
-	in      scheduler.Input // the scheduler's input, except for the view and the configuration
-	planner *scheduler.Planner
+	fork     *fsm.Fork
+	in       scheduler.Input // the scheduler's input, except for the view and the configuration
+	planner  *scheduler.Planner
+	stranded stranded
 }
 
 func newTrial(v *fsm.View, in scheduler.Input) *Trial {
-	return &Trial{fork: v.Fork(), in: in, planner: scheduler.NewPlanner()}
+	return &Trial{fork: v.Fork(), in: in, planner: scheduler.NewPlanner(), stranded: stranded{}}
 }
 
 // New returns a trial that starts with the view's state, but without limits on the number
@@ -147,7 +148,10 @@ func (t *Trial) Next(most int) Outlook {
 // reports whether any decision was accepted.
 func (t *Trial) pass(out *Outlook) (plan scheduler.Plan, accepted bool) {
 	v := t.fork.View()
-	plan = t.planner.Plan(t.input(), v.Touched)
+	plan = t.planner.Plan(t.stranded.hold(t.input()), v.Touched)
+	if plan.Wake == forever {
+		plan.Wake = placement.Never
+	}
 	t.in.Cursor = plan.Next
 	if len(plan.Decisions) == 0 {
 		return plan, false

@@ -40,7 +40,9 @@ func (t *tx) adoptReported(id placement.ChainID) {
 	}
 	// Ignore copies without content that this cluster made, if others have data: they were
 	// meant to be the chain's first copy.
-	all := without(t.unlisted.ofUse(id, t.tombstones), func(s UnlistedCopy) bool { return !s.Foreign && s.SHA256 == "" })
+	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" }
+	all := slices.DeleteFunc(t.unlisted.ofUse(id, t.tombstones), hasAcks)
+	all = without(all, func(s UnlistedCopy) bool { return !s.Foreign && s.SHA256 == "" })
 	if copies, verdict := choose(all, id, ""); verdict.OK() && len(copies) > 0 && t.adapterWith(copies) == "" {
 		c := old.Clone()
 		t.adoptCopies(c, copies)

@@ -65,6 +65,9 @@ func (s *state) keepPast(present *View, from origin) {
 			if v := &p.versions[i]; v.Expires != placement.Never {
 				v.Expires += s.now - present.Now // the clock has jumped, but no time has passed
 			}
+			if from == ownLog {
+				p.versions[i].doubt()
+			}
 		}
 		s.past.set(p)
 		return true
@@ -194,4 +197,14 @@ func PlanRestore(saved, present *View) RestorePlan {
 		return true
 	})
 	return plan
+}
+
+// forgetForeignTombstones keeps the deletions of another cluster from erasing the copies of present chains,
+// whose epochs may be lower.
+func (s *state) forgetForeignTombstones(present *View, from origin) {
+	for _, id := range s.tombstones.Keys() {
+		if from == otherCluster && present.Chain(id) != nil {
+			s.forgetTombstone(id)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -38,10 +39,40 @@ func (s *state) keepReplicated(present *View) {
 		case is.Spec.Acks != nil:
 			c := was.Clone()
 			c.Holders, c.EverReady = slices.Clone(is.Holders), is.EverReady
+			s.fitAcks(c, is.Spec)
 			s.chains.Set(id, c)
 		}
 		return true
 	})
+}
+
+// fitAcks gives the restored chain c, which is writable, the acks under which its data was last written. They
+// differ from the saved ones if another chain has adopted that data.
+func (s *state) fitAcks(c *placement.Chain, last *placement.Spec) {
+	spec := *c.Spec
+	spec.Acks = last.Acks
+	spec.Desired = max(spec.Desired, *last.Acks+1)
+	c.Spec = s.specs.share(&spec)
+}
+
+// checkReserved returns an error if a chain would outlast a restore, although a saved pool needs its id.
+func checkReserved(saved, present *placement.View) (err error) {
+	present.Chains.Ascend("", func(id placement.ChainID, is *placement.Chain) bool {
+		if p := saved.ReservedBy(id); p != nil && !p.Deleted && outlastsRestore(is, saved, present) {
+			err = fmt.Errorf("chain %s has acks, so a restore keeps it, but pool %s of the snapshot reserves "+
+				"that id; move its data to another chain, and delete it first", id, p.ID)
+		}
+		return err == nil
+	})
+	return err
+}
+
+// doubt marks the members of a deleted chain as outdated. Lost log entries may have undeleted it.
+func (v *Version) doubt() {
+	if v.Replication != nil {
+		v.Replication = new(*v.Replication)
+		v.Replication.Doubted = true
+	}
 }
 
 // doubtMembers marks the chains with acks whose members the present state does not know for certain. It follows
@@ -97,6 +128,7 @@ func deletedData(saved *placement.Replication, id placement.ChainID, present *Vi
 // undeleteData gives a restored chain the copies that its members had when it was deleted.
 func (s *state) undeleteData(old *placement.Chain, v *Version) {
 	c := old.Clone()
+	s.fitAcks(c, v.Spec)
 	c.Holders = nil
 	for _, at := range v.Copies {
 		if v.Replication.Member(at.Node) != nil {

@@ -68,6 +68,11 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 			add(x.Node, x.Epoch)
 		}
 	}
+	for _, h := range c.Holders { // it may have taken over a foreign copy, and not have said so yet
+		if s.level >= placement.KeptDataLevel && s.unlisted.adopted(h.Node, c.ID) {
+			add(h.Node, h.Epoch)
+		}
+	}
 	return v
 }
 
@@ -152,6 +157,9 @@ func (t *tx) keepDeleted(c *placement.Chain, final bool) (p *past, kept Version)
 		p.gaps = nil
 		return p, kept
 	}
+	if c.Content == nil && c.Spec.Acks == nil {
+		t.keepUnadopted(p)
+	}
 	return p, t.keepContent(p, c, VersionDeleted)
 }
 
@@ -217,6 +225,7 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	if v.Data != "" {
 		t.takeData(c, v)
 	} else if v.SHA256 != "" {
+		t.keepOrphans(p, v.SHA256)
 		t.adoptVersion(c, v)
 	}
 	if v.SHA256 != "" || len(p.gaps) > 0 { // nodes that return have copies of this chain, not of a deleted one

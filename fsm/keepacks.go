@@ -213,6 +213,7 @@ func (t *tx) keepLeftBehind(c *placement.Chain, node placement.NodeID, data stri
 	p := t.past.edit(c.ID)
 	t.keep(p, v)
 	t.putPast(p)
+	t.updateForeign(c.ID)
 }
 
 // updateRetained makes [placement.Replication].Retained follow the versions of a chain. It reports whether

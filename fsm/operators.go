@@ -236,7 +236,10 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	p, kept := t.keepDeleted(c, purge || b.IfEmpty)
 	t.removeChain(c)
 	t.dequeue(func(f placement.Forced) bool { return f.Chain == c.ID })
-	t.addTombstone(Tombstone{c.ID, placement.Epoch(t.rev), t.now.Add(max(t.config.TombstoneTTL, 2*t.config.DeleteGrace))})
+	if !t.mayShareID(c) {
+		ttl := max(t.config.TombstoneTTL, 2*t.config.DeleteGrace)
+		t.addTombstone(Tombstone{c.ID, placement.Epoch(t.rev), t.now.Add(ttl)})
+	}
 	t.forgetAdoption(c)
 	for _, h := range c.Holders {
 		t.dropUnlisted(h.Node, c.ID, h.Epoch, false)

@@ -58,6 +58,9 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	if s.level > present.FeatureLevel {
 		return fmt.Errorf("%w: it has feature level %d, but the cluster has %d; upgrade every server first", errSnapshot, s.level, present.FeatureLevel)
 	}
+	if err := checkReserved(new(s.live()), &present.View); err != nil {
+		return err
+	}
 	from := originOf(s.clusterID, s.lineage, present)
 	s.clusterID, s.name, s.lineage = present.ClusterID, present.ClusterName, lineage
 	s.config, s.level = raisedConfig(s.config, s.level, present.FeatureLevel), present.FeatureLevel
@@ -68,6 +71,7 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	s.keepHistory(present, from)
 	s.keepPast(present, from)
 	s.forgetUnlisted(present)
+	s.forgetForeignTombstones(present, from)
 	if s.level >= placement.ReplicationLevel && from != ownLog {
 		s.keepReplicated(present)
 	}

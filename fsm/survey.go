@@ -127,10 +127,12 @@ func (t *tx) contentReplaced(p *past, old *placement.Chain) {
 // noteAdopted records that a chain which a restore had forgotten goes on with one of its versions, and
 // keeps the others for a while. Unless an operator has chosen, a node that is away may have a newer one.
 func (t *tx) noteAdopted(c *placement.Chain, adopted UnlistedCopy, byOperator bool) {
+	p := t.past.edit(c.ID)
 	if adopted.Order == 0 || adopted.Foreign || c.Content == nil {
+		t.keepOrphans(p, adopted.SHA256)
+		t.past.set(p)
 		return
 	}
-	p := t.past.edit(c.ID)
 	for _, s := range t.unlisted.ofUse(c.ID, t.tombstones) {
 		if s.SHA256 != "" && s.SHA256 != adopted.SHA256 && !s.Foreign && t.keepsVersions(s.Node) {
 			t.keep(p, Version{
@@ -174,6 +176,9 @@ func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placemen
 // surveyChain is survey for the copies of one chain.
 func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.ChainID, items []placement.ReportItem) []placement.ReportItem {
 	p, c := t.past.edit(id), t.withCopies(id)
+	if c != nil && c.Spec.Acks != nil && t.level >= placement.KeptDataLevel {
+		c = nil // the copies are those of another chain with the same id
+	}
 	missing := func(v *Version, at VersionCopy) bool {
 		return at.Node == n.ID && !slices.ContainsFunc(items, func(x placement.ReportItem) bool { return !x.Foreign && x.Epoch == at.Epoch && x.SHA256 == v.SHA256 })
 	}
@@ -200,10 +205,14 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 			}), true
 		case k >= 0 && placement.Revision(item.Epoch) <= p.versions[k].Kept && !t.hasVerdict(n.ID, item, CopyDiscard):
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
+		case t.isPassedOver(p, c, n, item):
+			t.keepUnknown(p, item.SHA256, item.SizeBytes, at)
+			changed = true
 		}
 	}
 	if c != nil && p.search == 0 && t.goForward(p, c, n, foreign) {
 		p.forget(func(v *Version, at VersionCopy) bool { return v.SHA256 == c.SHA256() && missing(v, at) }) // the node may have deleted what is replaced
+		t.keepReported(p, c, n.ID, items)
 		changed = true
 	}
 	if changed {

@@ -21,7 +21,7 @@ func (s UnlistedCopy) deletedWith(all tombstones) bool {
 // nil if the chain does not exist. old is the previous verdict, or "". The first case that
 // applies decides.
 func judge(v *placement.View, deleted tombstones, c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
-	if c != nil && c.Spec.Pool != "" {
+	if c != nil && (c.Spec.Pool != "" || s.ofOtherKind(v, c)) {
 		c = nil // the copy is that of another chain with the same id
 	}
 	_, wasDeleted := deleted.Get(s.Chain)

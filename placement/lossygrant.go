@@ -55,3 +55,12 @@ func (g *LossyGrant) MayLack(p *Position) bool {
 	contained := p != nil && g.From != nil && p.Token == g.From.Token && p.Offset <= g.From.Offset
 	return g.Follows(p) && !contained
 }
+
+// reachedBy reports whether a copy at p has all that the primary of the grant began with. No number of seals
+// proves that, because only that primary may have had it. g may be nil.
+func (g *LossyGrant) reachedBy(p Position) bool {
+	if g == nil || p.Token >= g.Token {
+		return true
+	}
+	return g.From != nil && (*g.From == Position{} || (p.Token == g.From.Token && p.Offset >= g.From.Offset))
+}

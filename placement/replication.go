@@ -200,7 +200,7 @@ func (r *Replication) MayLead(node NodeID, seals []Seal) bool {
 	if len(r.Members) == 0 { // the first grant makes these seals the members
 		return len(seals) > r.Acks && !slices.ContainsFunc(seals, func(s Seal) bool { return s.Position != Position{} })
 	}
-	if r.Member(node) == nil {
+	if r.Member(node) == nil || !r.Lossy.reachedBy(seals[i].Position) {
 		return false
 	}
 	covered := 0

@@ -101,6 +101,9 @@ func (c *Copy) awaitsDiscard(d placement.Discard) bool {
 	if c.keepsData && d.Foreign { // the order names the ID
 		return c.exists && c.released
 	}
+	if ok && item.LeftBehind { // to report it as dropped would outdate the inventory that asks to keep it
+		return item.Epoch == d.Epoch
+	}
 	return c.exists && c.deleted || ok && item.Epoch == d.Epoch && item.Foreign == d.Foreign
 }
 

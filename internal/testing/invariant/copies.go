@@ -247,6 +247,10 @@ func (s *step) gone(a *placement.Chain, h *placement.Holder) error {
 	if r := s.before.Replication(a.ID); r != nil && s.after.KeptData(h.Node, a.ID, r.ID) != nil {
 		return nil // it has become a version (docs/internals/rules.md#r10)
 	}
+	if r := s.before.Replication(a.ID); r != nil && len(r.Members) == 0 && !r.Doubted &&
+		s.after.ReleasedData(h.Node, a.ID, r.ID) {
+		return nil // the chain has taken other data before it had a primary
+	}
 	n := s.before.Node(h.Node)
 	switch body := s.op.Body.(type) {
 	case *fsm.Report:

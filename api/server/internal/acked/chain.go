@@ -104,7 +104,7 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return away, "was removed"
 	case n.State == placement.NodeLeft:
 		return away, "has left"
-	case c.hasNoCopy(x):
+	case x.standing == nil && primaries.ListsNoCopy(c.view, c.Chain, x.node):
 		return empty, "has no copy"
 	case n.State != placement.NodeAlive && x.standing == nil:
 		return away, "is " + string(n.State)
@@ -126,14 +126,6 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return lagging, "lags by " + span(x.lag.Time)
 	}
 	return sound, "is caught up"
-}
-
-// hasNoCopy reports whether a node has listed its copies since a recovery, without one of the chain.
-func (c *Chain) hasNoCopy(x *copyState) bool {
-	n := c.view.Node(x.node)
-	doubted := c.set.Doubted && c.view.FeatureLevel >= placement.KeptDataLevel
-	return doubted && n != nil && n.State == placement.NodeAlive && n.Inventoried &&
-		x.standing == nil && c.Holder(x.node) == nil
 }
 
 // mayReturn reports whether a copy that gives no seal now may give one later.

@@ -50,5 +50,5 @@ func (c *Chain) Risk(node placement.NodeID) string {
 	if len(c.Foreign) > 0 {
 		text += fmt.Sprintf("; %s has other data under this id, see: holdfast chain versions %s", c.Foreign[0], c.ID)
 	}
-	return text + c.fates(node, own)
+	return text + c.fates(node)
 }

@@ -1,9 +1,7 @@
 package acked
 
 import (
-	"math"
 	"slices"
-	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -11,38 +9,21 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// fates says what a grant to node, which is at from, would do to the copies that may have other writes
-// (docs/internals/rules.md#r10).
-func (c *Chain) fates(node placement.NodeID, from *placement.Position) string {
-	grant := placement.LossyGrant{Token: math.MaxUint64, From: from}
-	keeps := c.view.FeatureLevel >= placement.KeptDataLevel && c.view.Config.DeleteGrace > 0
-	var kept, overwritten, unheard []string
-	for i := range c.copies {
-		x := &c.copies[i]
-		s := c.known.Standings.Of(c.ID, x.node)
-		sealed := s != nil && s.Sealed >= c.set.Seal
-		// A first grant makes all seals members.
-		member := x.member || (len(c.set.Members) == 0 && sealed && s.Position != nil)
-		switch {
-		case x.node == node || c.hasNoCopy(x):
-		case sealed && !grant.MayLack(s.Position):
-		case sealed && !member && primaries.IsEmpty(c.Chain, x.node, c.known.Standings):
-		case keeps && (!member || (s != nil && s.SetsAside)):
-			kept = append(kept, string(x.node))
-		case keeps && s == nil:
-			unheard = append(unheard, string(x.node))
-		default:
-			overwritten = append(overwritten, string(x.node))
-		}
-	}
-	say := func(nodes []string, fate string) string {
+// fates says what a grant to node would do to the copies that may have other writes.
+func (c *Chain) fates(node placement.NodeID) string {
+	say := func(nodes []placement.NodeID, fate string) string {
 		if len(nodes) == 0 {
 			return ""
 		}
-		return "; any data on " + strings.Join(nodes, ", ") + " would be " + fate
+		text := "; any data on " + string(nodes[0])
+		for _, next := range nodes[1:] {
+			text += ", " + string(next)
+		}
+		return text + " would be " + fate
 	}
-	return say(kept, "kept for "+span(c.view.Config.DeleteGrace)) + say(overwritten, "overwritten") +
-		say(unheard, "overwritten, unless the adapter there can set it aside")
+	f := primaries.FatesOf(c.view, c.Chain, node, c.known.Standings)
+	return say(f.Kept, "kept for "+span(c.view.Config.DeleteGrace)) + say(f.Overwritten, "overwritten") +
+		say(f.Unheard, "overwritten, unless the adapter there can set it aside")
 }
 
 // LeftBehind returns those of the chains of which nodes keep copies that a grant has left behind.

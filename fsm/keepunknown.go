@@ -1,0 +1,87 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// An operator may delete, undelete or create a chain while disks have contents under its id that a recovery
+// has made the state forget. This file keeps them for Config.DeleteGrace (docs/internals/rules.md#s30). All
+// of it is of [placement.KeptDataLevel].
+
+// keepUnknown keeps the copy of a content that its chain does not go on with.
+func (t *tx) keepUnknown(p *past, sha string, size int64, at VersionCopy) {
+	if i := p.index(sha); i >= 0 {
+		if p.versions[i].on(at.Node) < 0 {
+			p.versions[i].Copies = append(p.versions[i].Copies, at)
+			p.versions[i].Kept = t.rev
+		}
+		return
+	}
+	t.keep(p, Version{
+		State: VersionReplaced, SHA256: sha, SizeBytes: size, Copies: []VersionCopy{at},
+		Kept: t.rev, Expires: t.now.Add(t.config.DeleteGrace), Wall: t.batch.Wall,
+	})
+}
+
+// keepOrphans keeps the unlisted contents under an id, except one. They would count as superseded, or as
+// deleted. Foreign ones never do.
+func (t *tx) keepOrphans(p *past, except string) {
+	for _, s := range t.unlisted.ofUse(p.chain, t.tombstones) {
+		other := s.SHA256 != "" && s.SHA256 != except && !s.Foreign
+		if t.level >= placement.KeptDataLevel && other && t.keepsVersions(s.Node) {
+			t.keepUnknown(p, s.SHA256, s.SizeBytes, s.at())
+		}
+	}
+}
+
+// keepUnadopted keeps what a chain that is deleted without content might still have adopted.
+func (t *tx) keepUnadopted(p *past) {
+	t.keepOrphans(p, "")
+	if t.level >= placement.KeptDataLevel && t.guard != nil {
+		p.addGap(gap{Before: t.rev})
+	}
+}
+
+// isPassedOver reports whether n lists a content for the first time since log entries were lost, and an
+// operator has meanwhile deleted its chain, or gone on with other content. c may be nil.
+func (t *tx) isPassedOver(p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem) bool {
+	lost := t.past.Lost
+	switch {
+	case t.level < placement.KeptDataLevel || n.Surveyed >= lost || placement.Revision(item.Epoch) >= lost:
+		return false
+	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.deletedWith(t.tombstones):
+		i := p.lastDeleted()
+		return i >= 0 && p.versions[i].Kept > lost
+	}
+	return c != nil && c.Content != nil && item.SHA256 != c.SHA256() && placement.Revision(c.Generation) > lost
+}
+
+// keepReported keeps the copies among items of the content that old had before it went forward. The state
+// may have known none of them.
+func (t *tx) keepReported(p *past, old *placement.Chain, on placement.NodeID, items []placement.ReportItem) {
+	for _, x := range items {
+		if t.level >= placement.KeptDataLevel && x.SHA256 != "" && x.SHA256 == old.SHA256() && !x.Foreign {
+			t.keepUnknown(p, x.SHA256, x.SizeBytes, VersionCopy{on, x.Epoch, orderOf(&x)})
+		}
+	}
+}
+
+// ofOtherKind reports whether c has acks, and s is the copy of a chain without. Neither replaces the other.
+func (s UnlistedCopy) ofOtherKind(v *placement.View, c *placement.Chain) bool {
+	return v.FeatureLevel >= placement.KeptDataLevel && c.Spec.Acks != nil && !v.Node(s.Node).HasAdapter()
+}
+
+// mayShareID reports whether nodes may have orphans of another kind under the id of c. A tombstone of c would
+// delete them.
+func (t *tx) mayShareID(c *placement.Chain) bool {
+	if t.level < placement.KeptDataLevel || c.Spec.Acks == nil {
+		return false
+	}
+	v := t.live()
+	orphan := func(s UnlistedCopy) bool { return !s.Foreign && s.ofOtherKind(&v, c) }
+	awaited := func(node placement.NodeID) bool { return !t.node(node).HasAdapter() }
+	return slices.ContainsFunc(t.unlisted.ofUse(c.ID, t.tombstones), orphan) ||
+		slices.ContainsFunc(t.guard, awaited)
+}

@@ -1,0 +1,223 @@
+package fsm
+
+import (
+	"bytes"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+func (d *disks) wantKept(node placement.NodeID, write int) {
+	d.Helper()
+	keep := d.m.View().Tasks(node).Keep
+	if !slices.ContainsFunc(keep, func(k placement.Kept) bool { return k.SHA256 == sha(write) }) {
+		d.Fatalf("node %s keeps %+v, want write %d", node, keep, write)
+	}
+}
+
+// beforeX returns the state of newDisks without the chain.
+func beforeX(t *testing.T) []byte {
+	r := newRig(t, "a", "b", "c", "d")
+	r.emptyReady("a", "b", "c", "d")
+	return r.bytes()
+}
+
+func foreignFile(write int) placement.ReportItem {
+	return placement.ReportItem{
+		Chain: "x", Epoch: 900, Phase: placement.ReportReady, SHA256: sha(write), Foreign: true, Version: 900,
+	}
+}
+
+func orphanData(id placement.ChainID, data string) placement.ReportItem {
+	_, epoch := placement.ParseDataID(data)
+	return placement.ReportItem{Chain: id, Epoch: epoch, Phase: placement.ReportReady, Foreign: true, Data: data}
+}
+
+// S30: a recovery loses write 2, and an operator goes on without it, before or after its node has listed it.
+func TestS30KeepsWhatAnOperatorPassesOver(t *testing.T) {
+	loseUndelete := func(d *disks) {
+		d.do(&DeleteChain{Chain: "x"})
+		saved := d.bytes()
+		d.do(&UndeleteChain{Chain: "x"})
+		d.do(d.upload(2, "a", "b"))
+		d.recoverFrom(saved)
+	}
+	loseChain := func(d *disks) {
+		d.do(d.upload(2, "a", "b"))
+		d.recoverFrom(beforeX(t))
+	}
+	for name, story := range map[string]func(*disks){
+		"deleted and created again": func(d *disks) {
+			saved := d.bytes()
+			d.do(d.upload(2, "a", "b"))
+			d.recoverFrom(saved)
+			d.do(&DeleteChain{Chain: "x"})
+			d.do(NewPutChain("x", spec(3)))
+		},
+		"undeleted early": func(d *disks) {
+			loseUndelete(d)
+			d.do(&UndeleteChain{Chain: "x"})
+		},
+		"undeleted late": func(d *disks) {
+			loseUndelete(d)
+			d.list("a")
+			d.do(&UndeleteChain{Chain: "x"})
+		},
+		"deleted before it could adopt": func(d *disks) {
+			loseChain(d)
+			d.list("a")
+			d.do(NewPutChain("x", spec(3)))
+			d.do(&DeleteChain{Chain: "x"})
+		},
+		"deleted and undeleted before it could adopt": func(d *disks) {
+			loseChain(d)
+			d.do(NewPutChain("x", spec(3)))
+			d.do(&DeleteChain{Chain: "x"})
+			d.do(&UndeleteChain{Chain: "x"})
+		},
+		"a foreign copy is adopted": func(d *disks) {
+			loseChain(d)
+			d.list("a", "b", "c")
+			d.inventory("d", foreignFile(7))
+			op := NewPutChain("x", spec(3))
+			op.From = "d"
+			d.do(op)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisks(t, Level)
+			story(d)
+			d.list("a")
+			d.wantKept("a", 2)
+		})
+	}
+}
+
+// S29: a chain is deleted after its node has taken over a foreign copy, but before it has said so.
+func TestS29DeletedDuringAdoption(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(&PurgeChain{Chain: "x"})
+	d.inventory("d", foreignFile(7))
+	d.do(NewPutChain("x", spec(1)))
+	d.do(&DeleteChain{Chain: "x"})
+	d.wantKept("d", 7)
+}
+
+// S30: the inventory that makes a chain go forward is the first to show a copy of its present content.
+func TestS30KeepsWhatGoingForwardReplaces(t *testing.T) {
+	d := newDisks(t, Level)
+	d.recoverFrom(d.bytes())
+	newer := foreignFile(2)
+	newer.Foreign = false
+	d.inventory("d", d.held["a"][0], newer)
+	d.wantKept("d", 1)
+}
+
+// S1: lost entries have made a stored chain of a database. Its file is an orphan, whatever becomes of that.
+func TestDatabaseLeavesFilesAlone(t *testing.T) {
+	d := &disks{rig: primaryRig(t)}
+	d.emptyReady("plain")
+	d.recoverFrom(d.bytes())
+	file := placement.ReportItem{Chain: "db", Epoch: 900, Phase: placement.ReportReady, SHA256: sha(1)}
+	if got := answerFor(d.inventory("plain", file), "db"); got != CopyOrphan || d.is("db").Content != nil {
+		t.Fatalf("the file has the verdict %q, and the database the content %+v", got, d.is("db").Content)
+	}
+	d.do(&DeleteChain{Chain: "db"})
+	if got := answerFor(d.inventory("plain", file), "db"); got != CopyOrphan {
+		t.Fatalf("after the deletion, the file has the verdict %q", got)
+	}
+}
+
+// S1: the orphans of a database do not make a stored chain begin empty beside its file.
+func TestFileIsAdoptedBesideADatabase(t *testing.T) {
+	r := adapterRig(t, Level)
+	r.do(NewPutChain("x", spec(1)))
+	r.inventory("a", orphanData("x", "old-5"))
+	r.inventory("plain", foreignFile(7))
+	if got := r.is("x").SHA256(); got != sha(7) {
+		t.Fatalf("the chain has the content %q", got)
+	}
+}
+
+// R2: the primary of an operator's grant fails before any replica has its data.
+func TestFailoverKeepsWhatAnOperatorChose(t *testing.T) {
+	r := primaryRig(t)
+	r.endPrimary()
+	op := r.primary("d", "d 9/50")
+	op.AllowLoss = true
+	op.Keep = true
+	r.do(op)
+	r.endPrimary()
+	r.refuses(placement.IneligibleTarget, r.primary("a", "a 9/49", "b 0/0", "c 0/0"))
+	r.do(r.primary("a", "a 9/50", "b 0/0", "c 0/0"))
+}
+
+// R7: lost entries may have undeleted a chain, and changed its members.
+func TestUndeleteAfterARecoveryNeedsAGrant(t *testing.T) {
+	d := &disks{rig: primaryRig(t)}
+	d.endPrimary()
+	d.do(&DeleteChain{Chain: "db"})
+	d.recoverFrom(d.bytes())
+	d.do(&UndeleteChain{Chain: "db"})
+	d.refuses(placement.IneligibleTarget, d.primary("a", "a 9/1", "b 9/1", "c 9/1"))
+}
+
+// R7: a new cluster adopts a database with other acks, and then restores the snapshot.
+func TestRestoreKeepsTheAcksOfAdoptedData(t *testing.T) {
+	old := primaryRig(t)
+	r := adapterRig(t, Level)
+	r.inventory("a", orphanData("db", old.replication().ID))
+	r.do(NewPutChain("db", withAcks(4, 3)))
+	r.restoreOver(old.bytes(), r.m.View().ClusterID)
+	if s := r.is("db").Spec; *s.Acks != r.replication().Acks || s.Desired != 4 {
+		t.Fatalf("the spec has %d acks and %d copies, the members %d acks",
+			*s.Acks, s.Desired, r.replication().Acks)
+	}
+}
+
+// W9: a database outlasts a restore, and must not take the place of a slot.
+func TestRestoreRefusesADatabaseInASlot(t *testing.T) {
+	r := adapterRig(t, Level)
+	r.do(&PutPool{Pool: "p", Slots: 1, OnSilence: placement.SilenceStop})
+	saved := r.bytes()
+	r.do(&DeletePool{Pool: "p"})
+	r.do(NewPutChain("p-0", withAcks(2, 1)))
+	err := Rewrite(bytes.NewReader(saved), r.m.View(), "next", io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "pool p of the snapshot reserves") {
+		t.Fatalf("the restore ends with %v", err)
+	}
+}
+
+// S28: an orphan that becomes a version is no longer foreign, as on a server that loads a snapshot.
+func TestLeftBehindCopyIsNotForeign(t *testing.T) {
+	r := primaryRig(t)
+	r.endPrimary()
+	op := r.primary("a", "a 9/50")
+	op.AllowLoss = true
+	op.Keep = true
+	r.do(op)
+	aside := orphanData("db", r.replication().Lossy.AsideID())
+	r.do(&DeleteChain{Chain: "db"})
+	r.inventory("d", aside)
+	r.do(&UndeleteChain{Chain: "db"})
+	r.inventory("d", aside)
+	if got := r.is("db").Foreign; len(got) > 0 {
+		t.Fatalf("the chain has foreign copies on %v", got)
+	}
+}
+
+// S5: another cluster has deleted a chain x. The copies of the present x become orphans.
+func TestForeignTombstoneErasesNothing(t *testing.T) {
+	other := newDisks(t, Level)
+	other.do(&PurgeChain{Chain: "x"})
+	other.recoverFrom(other.bytes())
+	d := newDisks(t, Level)
+	d.restoreOver(other.bytes(), d.m.View().ClusterID)
+	d.list("a", "b", "c", "d")
+	if got := answerFor(d.report("a", true, d.held["a"]...), "x"); got != CopyOrphan {
+		t.Fatalf("the copy has the verdict %q", got)
+	}
+}

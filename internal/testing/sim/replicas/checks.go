@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -13,15 +12,17 @@ import (
 
 // history is what has happened to the data of a chain.
 type history struct {
-	last     write           // the last confirmed one: a log that has it has all before it
-	at       time.Duration   // when it was confirmed
-	leads    placement.Token // the highest of a primary
-	forgiven placement.Token // writes under lower tokens may be lost
+	last     write                       // the last confirmed one: a log that has it has all before it
+	at       time.Duration               // when it was confirmed
+	leads    placement.Token             // the highest of a primary
+	forgiven placement.Token             // writes under lower tokens may be lost
+	unacked  placement.Token             // the same, but without an operator, because acks is 0
+	logs     map[placement.Token][]write // of each primary
 }
 
 func (w *World) history(id string) *history {
 	if w.data[id] == nil {
-		w.data[id] = new(history)
+		w.data[id] = &history{logs: map[placement.Token][]write{}}
 	}
 	return w.data[id]
 }
@@ -31,10 +32,20 @@ func (h *history) keeps(s *server) bool {
 	return h.last == write{} || s != nil && slices.Contains(s.log, h.last)
 }
 
-// forgive follows a grant that has allowed loss.
-func (w *World) forgive(o *placement.Owner) {
+// granted follows a grant.
+func (w *World) granted(op *fsm.GrantPrimary) {
+	o := w.Machine.View().Owner(op.Chain)
 	h := w.history(o.Replication.ID)
-	h.last, h.forgiven = write{}, o.Token
+	if s := w.node(op.Node).server(holder.Replica{Chain: op.Chain, ID: o.Replication.ID}); s != nil {
+		h.logs[o.Token] = s.log
+	}
+	if op.AllowLoss {
+		h.last = write{}
+		h.forgiven = o.Token
+	}
+	if op.AllowLoss && !op.Keep && o.Replication.Acks == 0 {
+		h.unacked = o.Token
+	}
 }
 
 // promoted checks kept.
@@ -49,6 +60,7 @@ func (w *World) promoted(s *server) {
 
 // confirm checks one-primary when s answers a write.
 func (w *World) confirm(s *server, x write) {
+	w.confirmed[x] = true
 	switch h := w.history(s.ID); {
 	case x.token < h.forgiven:
 	case x.token < h.leads:
@@ -61,7 +73,7 @@ func (w *World) confirm(s *server, x write) {
 
 // dropped checks member-stays.
 func (w *World) dropped(n *node, copied holder.Replica) {
-	w.note("%s drops %s", n.id, copied.Chain)
+	w.note("%s drops %v", n.id, copied)
 	r, s := w.Machine.View().Replication(copied.Chain), n.server(copied)
 	if r.Member(n.id) != nil && r.ID == copied.ID && s != nil && (s.connected || s.role == holder.RolePrimary) {
 		w.fail("member-stays: node %s drops chain %s, whose members are %v", n.id, copied.Chain, r.Members)
@@ -76,11 +88,17 @@ func (w *World) checkGrant(c *placement.Chain, op *fsm.GrantPrimary) {
 	for _, m := range r.Members {
 		if s := w.node(m.Node).server(copied); s == nil || s.blank {
 			lost++
-		} else if h.keeps(s) && !h.keeps(w.node(op.Node).server(copied)) {
-			w.fail("kept: an operator grants chain %s to node %s, but only node %s has write %v", c.ID, op.Node, m.Node, h.last)
 		}
 	}
-	if lost <= r.Acks && !r.Doubted {
+	for _, s := range w.servers(c.ID) {
+		counts := s.ID == r.ID && !s.blank && (r.Member(s.node.id) != nil || r.Doubted) && versionOf(v, s) == nil
+		if counts && h.keeps(s) && !h.keeps(w.node(op.Node).server(copied)) {
+			w.fail("kept: an operator grants chain %s to node %s, but only node %s has write %v",
+				c.ID, op.Node, s.node.id, h.last)
+		}
+	}
+	unfinished := lost > 0 && r.Lossy != nil && h.last == write{} // only its primary may have had the data
+	if lost <= r.Acks && !r.Doubted && !unfinished {
 		w.fail("heals: %d members of chain %s have lost data, and it needs an operator: %s", lost, c.ID, v.WhyNoPrimary(c, w.standing, w.Clock))
 	}
 	w.Counts["operator needed"]++
@@ -89,11 +107,14 @@ func (w *World) checkGrant(c *placement.Chain, op *fsm.GrantPrimary) {
 // patience is for how long an operator lets a chain be vacant while all nodes run.
 const patience = 20 * time.Second
 
+// settleTime is how long after the last fault all late entries have arrived.
+const settleTime = 10 * time.Second
+
 // heal ends the faults, and waits until every chain is whole.
 func (w *World) heal() {
 	w.note("heal")
 	w.healed = true
-	for _, n := range w.nodes {
+	for _, n := range w.machines {
 		n.until = [troubles]time.Duration{}
 	}
 	owned := map[placement.ChainID]time.Duration{}
@@ -102,65 +123,99 @@ func (w *World) heal() {
 			w.step()
 		}
 		w.tidyNodes()
-		why := ""
+		var broken []placement.ChainID
 		for _, id := range w.chains {
-			if !w.Machine.View().Owner(id).Vacant() {
+			w.tidyChain(id)
+			if r := w.Machine.View().Replication(id); r != nil && r.Doubted && w.now >= faulty+settleTime {
+				w.grant(id, "")
+			}
+			if o := w.Machine.View().Owner(id); o == nil || !o.Vacant() {
 				owned[id] = w.now
 			} else if w.now >= max(owned[id], faulty)+patience {
-				w.grant(w.Machine.View().Chain(id))
+				w.grant(id, "")
 			}
-			why += w.whyNotWhole(id)
+			if !w.isWhole(id) || !w.servesFiles(id) {
+				broken = append(broken, id)
+			}
 		}
-		if why == "" {
+		if len(broken) == 0 {
 			if err := invariant.Accounting(w.Machine.View()); err != nil {
 				w.fail("%v", err)
 			}
 			return
 		}
 		if w.now >= end {
-			w.fail("heals: %s", why)
+			w.fail("heals: %s", w.dump(broken[0]))
 		}
 	}
 }
 
-// tidyNodes is an operator who makes all nodes eligible, and purges orphans.
+// tidyNodes is an operator who makes all nodes eligible, and purges the orphans that no chain has adopted.
 func (w *World) tidyNodes() {
 	v := w.Machine.View()
-	for _, n := range w.nodes {
+	for _, n := range w.machines {
 		if m := v.Node(n.id); m != nil && m.Eligibility != placement.Eligible {
 			w.command(&fsm.SetEligibility{Node: n.id, Eligibility: placement.Eligible})
 		}
 		v.UnlistedCopies(n.id, func(s fsm.UnlistedCopy) bool {
-			if s.Unadopted() && v.RestoreGuard == nil {
-				w.command(&fsm.PurgeOrphan{Node: n.id, Chain: s.Chain})
+			if s.Unadopted() && v.RestoreGuard == nil && w.now > faulty+settleTime {
+				w.operate("orphan purged", &fsm.PurgeOrphan{Node: n.id, Chain: s.Chain})
 			}
 			return true
 		})
 	}
 }
 
-// whyNotWhole returns what a chain lacks, or "".
-func (w *World) whyNotWhole(id placement.ChainID) string {
+// tidyChain is an operator who brings a chain back, gives it a port of its own, and later purges its
+// versions. So whatever stays on a disk without being served was not listed.
+func (w *World) tidyChain(id placement.ChainID) {
+	v := w.Machine.View()
+	switch c := v.Chain(id); {
+	case c == nil:
+		w.undelete(id)
+		w.adopt(id)
+	case w.portTaken(portOf(c), id):
+		w.update(id, func(s *placement.Spec) { s.Labels = nil })
+	}
+	if len(v.Versions(id)) > 0 && w.now > faulty+settleTime {
+		if w.command(&fsm.PurgeVersions{Chain: id}).Code == placement.LastCopy {
+			w.revert(id)
+		}
+	}
+}
+
+// servesFiles reports whether each confirmed content on a disk can be read, is listed, or has been given up.
+func (w *World) servesFiles(id placement.ChainID) bool {
+	v := w.Machine.View()
+	c := v.Chain(id)
+	hidden := func(x holder.Copy) bool {
+		served := c != nil && c.SHA256() == x.SHA256 && v.LiveCount(c) > 0
+		listed := slices.ContainsFunc(v.Versions(id), func(y fsm.Version) bool { return y.SHA256 == x.SHA256 })
+		return x.Chain == id && x.SHA256 != "" && w.files[file{id, x.SHA256}] == "" && !served && !listed
+	}
+	return !slices.ContainsFunc(w.machines, func(n *node) bool { return slices.ContainsFunc(n.files, hidden) })
+}
+
+// isWhole reports whether the servers with an id are those of a complete chain that confirms writes.
+func (w *World) isWhole(id placement.ChainID) bool {
 	v := w.Machine.View()
 	c, o, r := v.Chain(id), v.Owner(id), v.Replication(id)
-	// A move waits without end if its victim may not go for lack of nodes (docs/internals/rules.md#s8).
-	settled := len(c.Moves) == 0 || c.Spec.Desired == len(w.nodes)
-	whole := r != nil && !o.Vacant() && w.history(r.ID).at > faulty && w.history(r.ID).last.token == o.Token &&
-		settled && len(c.Holders) == c.Spec.Desired && v.LiveCount(c) == c.Spec.Desired
-	servers := ""
-	for _, n := range w.nodes {
-		copies := 0
-		for _, s := range n.servers {
-			if s.Chain == id {
-				copies++
-				whole = whole && s.ID == r.ID && !s.blank && s.position().Token == o.Token
-				servers += fmt.Sprintf(" %s %s %s %v;", n.id, s.ID, s.role, s.position())
-			}
+	servers := w.servers(id)
+	if c == nil || c.Spec.Acks == nil {
+		return len(servers) == 0
+	}
+	if r == nil || o.Vacant() || w.history(r.ID).at <= faulty || w.history(r.ID).last.token != o.Token {
+		return false
+	}
+	for _, s := range servers {
+		if s.ID != r.ID || s.blank || s.lastToken() != o.Token ||
+			!c.Wanted(s.node.id) || r.Member(s.node.id) == nil {
+			return false
 		}
-		whole = whole && c.Wanted(n.id) == (r.Member(n.id) != nil) && c.Wanted(n.id) == (copies > 0)
 	}
-	if whole {
-		return ""
-	}
-	return fmt.Sprintf("chain %s is %+v with desired %d, its owner %+v with %+v, and its servers are%s\n", id, *c, c.Spec.Desired, *o, r, servers)
+	want := c.Spec.Desired
+	// A move waits without end if its victim may not go for lack of nodes (docs/internals/rules.md#s8).
+	settled := len(c.Moves) == 0 || want == len(w.nodes)
+	return settled && len(c.Holders) == want && v.LiveCount(c) == want &&
+		len(r.Members) == want && len(servers) == want
 }

@@ -6,13 +6,22 @@
 // Package sim moves in steps of seconds, which suits copies. A failover takes less, so this simulation moves in
 // steps of 100 ms. It has no goroutine and no real clock, and a seed repeats a run exactly.
 //
+// In two seeds of three, the state also has stored, external and owned chains and those of pools, and an id
+// changes its kind. Operators delete, undelete, purge, revert and adopt, and every log may be lost.
+//
 // While faults strike, these must hold:
 //
 //   - kept: a new primary has every confirmed write, unless its grant has allowed loss.
 //   - one-primary: no write is confirmed under a token once a later one leads.
 //   - member-stays: no member is dropped while it leads or follows.
+//   - erased: confirmed data that the chain does not go on with is erased only by a purge, at the end of its
+//     grace, by giving way, or by an overwrite that the preview of a grant has named. The exceptions
+//     are a failover with 0 acks, and an external runner's copy of a deleted or reverted chain. The revert
+//     of a file that a recovery loses counts as a write.
+//   - same-state: a server that loads a snapshot knows the same chains, versions and orders.
 //
 // Then the faults end. Every chain must confirm writes again, and its members must be its holders. It may
 // need an operator only after a recovery, or if more members than its acks have lost their data. That grant
-// must keep each confirmed write that a member still has.
+// must keep each confirmed write that a member still has. All other data must be listed: the operator
+// purges only that, and then none may be left.
 package replicas

@@ -1,9 +1,6 @@
 package replicas
 
 import (
-	"bytes"
-	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -19,12 +16,17 @@ type fault struct {
 }
 
 func (w *World) allFaults() []fault {
-	suffer := func(t trouble) func(*node) {
-		return func(n *node) { n.until[t] = w.now + time.Duration(w.rng.Int64N(int64(15*time.Second))) }
-	}
+	suffer := func(t trouble) func(*node) { return func(n *node) { n.suffer(t) } }
 	return []fault{
 		{"power off", 3, func(n *node) { n.stop(); suffer(off)(n) }},
-		{"disk lost", 1, func(n *node) { n.stop(); n.servers, n.disk = nil, n.disk+1; suffer(off)(n) }},
+		{"disk lost", 1, func(n *node) {
+			if n.runs == database {
+				n.stop()
+				n.servers = nil
+				n.disk++
+				n.suffer(off)
+			}
+		}},
 		{"server restarted", 2, func(n *node) {
 			if len(n.servers) > 0 {
 				n.servers[w.rng.IntN(len(n.servers))].restart()
@@ -43,26 +45,55 @@ func (w *World) allFaults() []fault {
 		{"hand-over", 3, func(*node) { w.command(&fsm.HandOver{Chain: w.chain(), Cause: placement.YieldOperator}) }},
 		{"node removed", 1, func(n *node) { w.command(&fsm.RemoveNode{Node: n.id, AllowDataLoss: true}) }},
 		{"desired changed", 2, func(*node) {
-			op := fsm.NewPutChain(w.chain(), placement.Spec{Desired: 1 + w.rng.IntN(len(w.nodes))})
-			if op.KeepOwned = true; w.Machine.View().Chain(op.Chain) != nil {
-				w.command(op)
-			}
+			w.update(w.chain(), func(s *placement.Spec) { s.Desired = 1 + w.rng.IntN(len(w.nodes)) })
 		}},
 		{"chain created again", 1, func(*node) {
 			id := w.chain()
-			w.command(&fsm.DeleteChain{Chain: id})
+			w.remove(id)
 			w.create(id)
 		}},
-		{"operator's grant", 1, func(*node) { w.grant(w.Machine.View().Chain(w.chain())) }},
-		{"snapshot restored", 2, func(*node) { w.restore(false) }},
-		{"raft recover", 1, func(*node) { w.restore(true) }},
+		{"operator's grant", 1, func(*node) { w.grant(w.chain(), "") }},
+		{"snapshot restored", 2, func(*node) { w.restore() }},
+		{"raft recover", 1, func(*node) { w.recoverLog() }},
+	}
+}
+
+// procedures returns the further faults of a mixed world.
+func (w *World) procedures() []fault {
+	each := func(do func(placement.ChainID)) func(*node) { return func(*node) { do(w.chain()) } }
+	return []fault{
+		{"delete", 5, each(w.remove)},
+		{"delete and undelete", 2, each(func(id placement.ChainID) { w.remove(id); w.undelete(id) })},
+		{"undelete that a recovery may lose", 2, each(func(id placement.ChainID) {
+			w.remove(id)
+			w.save()
+			w.undelete(id)
+		})},
+		{"revert", 8, each(w.revert)},
+		{"purge", 1, func(*node) { w.operate("chain purged", &fsm.PurgeChain{Chain: w.chain()}) }},
+		{"purge versions", 2, func(*node) { w.operate("versions purged", &fsm.PurgeVersions{Chain: w.chain()}) }},
+		{"purge orphan", 2, func(n *node) {
+			w.operate("orphan purged", &fsm.PurgeOrphan{Node: n.id, Chain: w.chain()})
+		}},
+		{"grant by name", 8, func(n *node) {
+			for _, id := range w.chains {
+				w.grant(id, n.id)
+			}
+		}},
+		{"raft recover", 2, func(*node) { w.recoverLog() }},
+		{"every log lost", 2, func(*node) { w.loseLogs() }},
+		{"state reloaded", 4, func(*node) { w.reload() }},
 	}
 }
 
 // drawFaults returns the faults of this seed, each as often as it weighs. A third is left out, because one fault
 // can hide the effect of another.
 func (w *World) drawFaults() (list []fault) {
-	for i, f := range w.allFaults() {
+	all := w.allFaults()
+	if w.mixed {
+		all = append(all, w.procedures()...)
+	}
+	for i, f := range all {
 		if i == 0 || w.rng.IntN(3) > 0 {
 			list = append(list, slices.Repeat([]fault{f}, f.weight)...)
 		}
@@ -70,60 +101,41 @@ func (w *World) drawFaults() (list []fault) {
 	return list
 }
 
+func (n *node) suffer(t trouble) {
+	n.until[t] = n.w.now + time.Duration(n.w.rng.Int64N(int64(15*time.Second)))
+}
+
 func (w *World) chain() placement.ChainID { return w.chains[w.rng.IntN(len(w.chains))] }
 
 // victim returns a node, and more often that of a primary.
 func (w *World) victim() *node {
-	if o := w.Machine.View().Owner(w.chain()); !o.Vacant() && w.rng.IntN(3) == 0 {
+	if o := w.Machine.View().Owner(w.chain()); !o.Vacant() && o.Pool == "" && w.rng.IntN(3) == 0 {
 		return w.node(o.Node)
 	}
-	return w.nodes[w.rng.IntN(len(w.nodes))]
+	return pick(w, pick(w, w.nodes, w.machines)...)
 }
 
 func (w *World) node(id placement.NodeID) *node {
-	return w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.id == id })]
+	return w.machines[slices.IndexFunc(w.machines, func(n *node) bool { return n.id == id })]
 }
 
-func (w *World) create(id placement.ChainID) {
-	acks := []int{0, 1, 1, 1, 2}[w.rng.IntN(5)]
-	desired := min(acks+1+w.rng.IntN(3), len(w.nodes))
-	w.note("chain %s has %d copies and %d acks", id, desired, acks)
-	if r := w.command(fsm.NewPutChain(id, placement.Spec{Desired: desired, Acks: &acks})); !r.OK() {
-		w.fail("chain %s is refused: %s", id, r.Detail)
+// servers returns those of all chains that have had an id.
+func (w *World) servers(id placement.ChainID) (list []*server) {
+	for _, n := range w.nodes {
+		for _, s := range n.servers {
+			if s.Chain == id {
+				list = append(list, s)
+			}
+		}
 	}
+	return list
 }
 
-// restore saves a snapshot, or restores the saved one. With recovers, all that followed it is lost, as the end of a
-// log is, and every node starts again.
-func (w *World) restore(recovers bool) {
-	var out bytes.Buffer
-	present := w.Machine.View()
-	if w.saved == nil {
-		_, err := present.WriteTo(&out)
-		w.saved, w.failed = out.Bytes(), cmp.Or(w.failed, err)
-		return
+// update changes the spec of a chain, if it has acks.
+func (w *World) update(id placement.ChainID, change func(*placement.Spec)) {
+	if c := w.Machine.View().Chain(id); c != nil && c.Spec.Acks != nil {
+		spec := *c.Spec
+		change(&spec)
+		w.command(fsm.NewPutChain(id, spec))
 	}
-	lineage := fmt.Sprint("l", w.Index)
-	var err error
-	if recovers {
-		if present, err = fsm.ReadSnapshot(bytes.NewReader(w.saved)); err == nil {
-			present.ClusterID = lineage
-		}
-	}
-	if err == nil {
-		err = fsm.RewriteAt(bytes.NewReader(w.saved), present, lineage, time.Unix(1_900_000_000, 0).Add(w.now), &out)
-	}
-	if err = cmp.Or(err, w.check.Restored(out.Bytes()), w.Machine.Restore(&out)); err != nil {
-		w.fail("restore: %v", err)
-	}
-	w.note("restored as lineage %s", lineage)
-	w.saved = nil
-	if recovers {
-		w.late = nil
-		for _, n := range w.nodes {
-			n.stop()
-			n.view = w.Machine.View()
-		}
-	}
-	w.elect()
 }

@@ -66,11 +66,8 @@ func (w *World) lead() {
 	}
 	v := w.Machine.View()
 	in := primaries.Input{
-		View: &v.View, Now: w.Clock, Listening: w.elected, Standings: w.standing,
+		View: &v.View, Now: w.Clock, Listening: w.elected, Standings: w.believed(&v.View),
 		Renewed: func(n *placement.Node) bool { return w.leases.MayGrant(n, w.Clock, v.LeaseTTL()) },
-	}
-	if w.Tamper != nil {
-		in.Standings = w.Tamper(&v.View, in.Standings)
 	}
 	w.propose(w.primaries.Plan(in).Ops)
 	if !second {
@@ -87,7 +84,7 @@ func (w *World) lead() {
 // observe commits the time, the states of the nodes, and which copies are lost.
 func (w *World) observe() {
 	w.commit(fsm.Batch{})
-	for _, n := range w.nodes {
+	for _, n := range w.machines {
 		v := w.Machine.View()
 		m := v.Node(n.id)
 		if m == nil {
@@ -115,14 +112,36 @@ func (w *World) propose(ops []fsm.Op) {
 	}
 }
 
-// grant is an operator who gives a vacant chain a primary.
-func (w *World) grant(c *placement.Chain) {
-	op, verdict := primaries.OperatorGrant(&w.Machine.View().View, c, "", w.standing, w.Clock)
+// grant is an operator who gives a vacant chain a primary: on a node or, with "", the best one.
+func (w *World) grant(id placement.ChainID, to placement.NodeID) {
+	v := &w.Machine.View().View
+	c := v.Chain(id)
+	if c == nil {
+		return
+	}
+	standings := w.believed(v)
+	op, verdict := primaries.OperatorGrant(v, c, to, standings, w.Clock)
 	if !verdict.OK() {
 		return
 	}
 	if w.healed {
 		w.checkGrant(c, op)
 	}
-	w.command(op)
+	preview := primaries.FatesOf(v, c, op.Node, standings)
+	if w.command(op).OK() {
+		w.notePreview(w.Machine.View().Owner(id), preview)
+		if w.chance(4) { // before it has led
+			w.note("%s fails", op.Node)
+			w.node(op.Node).stop()
+			w.node(op.Node).suffer(off)
+		}
+	}
+}
+
+// believed returns the standings on which the leader acts.
+func (w *World) believed(v *placement.View) placement.Standings {
+	if w.Tamper != nil {
+		return w.Tamper(v, w.standing)
+	}
+	return w.standing
 }

@@ -27,15 +27,22 @@ const (
 	troubles
 )
 
-var errStep = errors.New("the step has failed")
+var (
+	errStep = errors.New("the step has failed")
+	errPort = errors.New("address already in use")
+)
 
-// node is a machine with an adapter.
+// node is a machine.
 type node struct {
 	w     *World
 	id    placement.NodeID
 	disk  int
 	run   int
 	until [troubles]time.Duration
+
+	runs     kind
+	features holder.Features // of its adapter
+	files    []holder.Copy   // if it has none
 
 	servers []*server
 	view    *fsm.View
@@ -51,6 +58,7 @@ type node struct {
 type driven struct {
 	own      steps.Ownership
 	step     *holder.Step // that runs
+	ordered  *fsm.View    // the state that step is based on
 	timeout  time.Duration
 	wake     time.Duration
 	standing *placement.Standing
@@ -83,6 +91,7 @@ func (n *node) stop() {
 	n.set, n.copies, n.lease = nil, nil, 0
 	for _, s := range n.servers {
 		s.restart()
+		s.bound = ""
 	}
 }
 
@@ -94,6 +103,7 @@ func (n *node) start() {
 	}
 	n.run++
 	n.set, n.copies, n.used = steps.NewSet(n.id, held), map[*steps.Copy]*driven{}, map[placement.ChainID]placement.Token{}
+	n.set.Features = n.features
 	n.w.note("%s starts", n.id)
 }
 
@@ -119,6 +129,12 @@ func (n *node) work() {
 		return
 	}
 	news := n.reachable() && n.talk()
+	if n.runs != database {
+		if w.now%steps.Tick == 0 {
+			n.holdFiles()
+		}
+		return
+	}
 	news = n.finishSteps() || news
 	process := n.incarnation(n.view)
 	if news || w.now%steps.Tick == 0 {
@@ -173,9 +189,17 @@ func (n *node) talk() (news bool) {
 
 // announce commits the start of the process. If its name is taken by a disk that is gone, an operator removes that.
 func (n *node) announce() {
+	var can placement.Capabilities
+	if n.runs == database {
+		can = placement.Capabilities{{Key: placement.CapabilityAdapter, Text: "yes"}}
+	}
+	if n.runs == stored {
+		can = placement.Capabilities{{Key: placement.CapabilityEmptyCopies, Text: "ready"}}
+	}
 	a := fsm.NewAnnounce(&placement.Node{
 		ID: n.id, Instance: n.instance(), Process: n.name(), Role: placement.RoleServer, FeatureLevel: fsm.Level,
-		Capabilities: placement.Capabilities{{Key: placement.CapabilityAdapter, Text: "yes"}, {Key: placement.CapabilityOwner, Text: "yes"}},
+		Capabilities: append(can, placement.Capability{Key: placement.CapabilityOwner, Text: "yes"}),
+		Labels:       placement.Labels{{Key: "runs", Value: string(n.runs)}},
 	})
 	if n.w.now%time.Second == 0 && n.w.command(a).Code == placement.NodeIDTaken {
 		n.w.command(&fsm.RemoveNode{Node: n.id, AllowDataLoss: true})
@@ -232,6 +256,7 @@ func (n *node) advance(c *steps.Copy, d *driven) {
 	}
 	if a.Step != nil {
 		d.step, d.timeout = a.Step, n.w.now+a.Timeout
+		d.ordered = n.view
 	}
 }
 
@@ -251,8 +276,9 @@ func (n *node) finishSteps() (news bool) {
 				continue
 			}
 		default:
-			if state = n.do(*d.step); !w.chance(100) {
-				err = nil
+			state, err = n.do(*d.step, d.ordered)
+			if w.chance(100) {
+				err = errStep
 			}
 		}
 		if s := n.server(c.Replica); err != nil && !d.step.Serve && s != nil && s.serving() {
@@ -264,17 +290,38 @@ func (n *node) finishSteps() (news bool) {
 	return news
 }
 
-// do is the adapter.
-func (n *node) do(step holder.Step) holder.CopyState {
+// do is the adapter. Only the checks know the state that has ordered the step.
+func (n *node) do(step holder.Step, ordered *fsm.View) (holder.CopyState, error) {
+	if (step.Role == holder.RoleStopped && !n.features.Stop) || (step.Aside != "" && !n.features.SetAside) {
+		n.w.fail("node %s gets a step that it has not announced: %+v", n.id, step)
+	}
 	s := n.server(step.Replica)
-	switch {
-	case step.Role == holder.RoleDropped:
-		n.w.dropped(n, step.Replica)
-		n.servers = slices.DeleteFunc(n.servers, func(x *server) bool { return x == s })
-		return holder.CopyState{Role: holder.RoleDropped}
-	case s == nil:
+	if s == nil {
+		if step.Role == holder.RoleDropped || step.Role == holder.RoleStopped {
+			return holder.CopyState{Role: step.Role}, nil
+		}
 		s = &server{Replica: step.Replica, node: n, blank: true, role: holder.RoleSealed}
 		n.servers = append(n.servers, s)
 	}
-	return s.do(step)
+	s.ordered = ordered
+	switch {
+	case step.Role == holder.RoleStopped:
+		n.w.Counts["stopped"]++
+		s.stop()
+	case step.Aside != "" && n.server(holder.Replica{Chain: s.Chain, ID: step.Aside}) == nil:
+		n.w.note("%s sets %v aside as %s", n.id, s.Replica, step.Aside)
+		n.w.Counts["set aside"]++
+		s.stop()
+		s.ID = step.Aside
+		s.named = 0
+	case step.Role == holder.RoleDropped:
+		n.w.dropped(n, s.Replica)
+		n.w.judgeDrop(s)
+		n.servers = slices.DeleteFunc(n.servers, func(x *server) bool { return x == s })
+	case s.bind(step.Labels["port"]):
+		return s.do(step), nil
+	default:
+		return holder.CopyState{}, errPort
+	}
+	return holder.CopyState{Role: step.Role}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -18,8 +19,9 @@ type write struct {
 // docs/reference/protocols.md#adapter.
 type server struct {
 	holder.Replica
-	node *node
-	port int
+	node  *node
+	port  int
+	bound string // the port label that it holds
 
 	log    []write
 	blank  bool // it has lost data
@@ -29,6 +31,11 @@ type server struct {
 	role      holder.Role
 	connected bool // to the primary of step
 	answered  int  // the length up to which a primary has answered writes
+
+	// These are for the checks.
+	ordered *fsm.View       // the state that its last step was based on
+	named   placement.Token // of the last grant whose preview called it overwritten
+	forfeit forfeit
 }
 
 func (s *server) address() string { return fmt.Sprintf("%s:%d", s.node.id, s.port) }
@@ -54,6 +61,30 @@ func (s *server) restart() {
 		s.log, s.blank = nil, true
 	}
 	s.port += w.rng.IntN(4) / 3
+}
+
+func (s *server) lastToken() placement.Token {
+	if len(s.log) == 0 {
+		return 0
+	}
+	return s.log[len(s.log)-1].token
+}
+
+// stop ends the server until its next step, and keeps its data.
+func (s *server) stop() {
+	s.role = holder.RoleStopped
+	s.connected = false
+	s.bound = ""
+}
+
+// bind gives the server a port, unless another one holds it. Without a label, it finds a free one.
+func (s *server) bind(port string) bool {
+	holds := func(x *server) bool { return x != s && x.bound == port }
+	if port != "" && slices.ContainsFunc(s.node.servers, holds) {
+		return false
+	}
+	s.bound = port
+	return true
 }
 
 // do carries out a step.
@@ -105,6 +136,7 @@ func (s *server) lead() {
 		w.writes++
 		s.log = append(s.log, write{s.step.Token, w.writes})
 	}
+	w.history(s.ID).logs[s.step.Token] = s.log
 	has := []int{len(s.log)}
 	for _, n := range w.nodes {
 		switch r := n.server(s.Replica); {
@@ -126,6 +158,7 @@ func (s *server) follow(primary *server) {
 	w := s.node.w
 	if !s.connected {
 		if n := len(s.log); n > len(primary.log) || n > 0 && s.log[n-1] != primary.log[n-1] {
+			w.judgeOverwrite(s, primary)
 			s.log, s.blank = nil, true // a full sync destroys the old data first
 		}
 		s.connected, s.fullAt = true, len(primary.log)

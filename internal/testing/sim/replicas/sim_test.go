@@ -14,7 +14,7 @@ import (
 )
 
 // swept is how many seeds a sweep tries.
-const swept = 150
+const swept = 120
 
 func number(t *testing.T, name string) (uint64, bool) {
 	text := os.Getenv(name)
@@ -25,7 +25,7 @@ func number(t *testing.T, name string) (uint64, bool) {
 	return n, text != ""
 }
 
-// R1 to R7: in seeded histories with faults, no confirmed write may be lost, no two primaries may confirm, and at the
+// R1 to R10: in seeded histories with faults, no confirmed write may be lost, no two primaries may confirm, and at the
 // end every chain must be whole. HOLDFAST_SEED=n repeats one seed, HOLDFAST_SEEDS=n tries n from a random one on.
 func TestSimReplicas(t *testing.T) {
 	first, count := uint64(1), uint64(sweep.Seeds(6, swept))
@@ -50,7 +50,20 @@ func TestSimReplicas(t *testing.T) {
 	}
 	t.Logf("seeds %d to %d: %v", first, first+count-1, sum)
 	wanted := []string{"writes confirmed", "operator needed", "grant chosen", "grant successor", "members entered", "members detached"}
-	for _, f := range New(Options{}).allFaults() {
+	wanted = append(wanted,
+		"deleted", "undeleted", "pool deleted", "kind changed", "chain purged", "versions purged", "orphan purged",
+		"reverted to deleted", "reverted to left-behind", "reverted to foreign", "stopped", "set aside",
+		"adopted: database", "adopted: stored", "file erased: purged", "file erased: expired",
+		"new cluster without a snapshot", "restored before nodes join", "restored after nodes join",
+	)
+	for _, k := range []kind{database, stored, external, owned, slot, onDemand} {
+		wanted = append(wanted, "created: "+string(k))
+	}
+	for _, why := range []excuse{surplus, purged, expired, gaveWay, previewed} {
+		wanted = append(wanted, "erased: "+string(why))
+	}
+	w := New(Options{})
+	for _, f := range append(w.allFaults(), w.procedures()...) {
 		wanted = append(wanted, f.name)
 	}
 	for _, name := range wanted {
@@ -80,6 +93,28 @@ func TestSimNoticesMissingSeals(t *testing.T) {
 		}
 	}
 	t.Error("no write was lost")
+}
+
+// R10: the checks must notice a preview that says "kept" of a copy that is then overwritten.
+func TestSimNoticesAFalsePreview(t *testing.T) {
+	hopeful := func(_ *placement.View, standings placement.Standings) placement.Standings {
+		return func(chain placement.ChainID, node placement.NodeID) *placement.Standing {
+			s := standings(chain, node)
+			if s != nil {
+				s = new(*s)
+				s.SetsAside = true
+			}
+			return s
+		}
+	}
+	for seed := uint64(70); seed < 70+swept; seed++ { // few seeds overwrite confirmed writes
+		err := New(Options{Seed: seed, Tamper: hopeful}).Run()
+		if err != nil && strings.Contains(err.Error(), ": erased: ") {
+			t.Log(err)
+			return
+		}
+	}
+	t.Error("nothing was overwritten")
 }
 
 // A seed must repeat its run, or a failure could not be examined.

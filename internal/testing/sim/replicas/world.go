@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -27,7 +28,7 @@ type Options struct {
 	Tamper func(*placement.View, placement.Standings) placement.Standings
 }
 
-// World is a simulated cluster of nodes with adapters.
+// World is a simulated cluster.
 type World struct {
 	Options
 	simcluster.Cluster
@@ -35,17 +36,26 @@ type World struct {
 	rng   *rand.Rand
 	check *invariant.Checker
 
-	now     time.Duration
-	nodes   []*node
-	chains  []placement.ChainID
-	durable bool // a server keeps its data when it restarts
-	healed  bool
-	late    []lateBatch
-	saved   []byte // a snapshot of the past
-	writes  int
-	data    map[string]*history // by the ID of a replication
-	failed  error
-	log     []string
+	ledger
+
+	config   placement.Config
+	mixed    bool    // it has all kinds of chain, and more operators than accidents
+	durable  bool    // a server keeps its data when it restarts
+	nodes    []*node // with an adapter
+	machines []*node // all
+	chains   []placement.ChainID
+
+	now       time.Duration
+	entries   int                        // of all logs
+	kinds     map[placement.ChainID]kind // as which each id was last created
+	healed    bool
+	late      []lateBatch
+	saved     *fsm.View // a snapshot of the past
+	restoreAt time.Duration
+	writes    int
+	data      map[string]*history // by the ID of a replication
+	failed    error
+	log       []string
 
 	// Counts has how often each fault has struck, and some of what has followed.
 	Counts map[string]int
@@ -60,14 +70,25 @@ type lateBatch struct {
 // New returns the cluster of a seed.
 func New(o Options) *World {
 	w := &World{
-		Options: o, Cluster: simcluster.New(), check: invariant.New(), data: map[string]*history{}, Counts: map[string]int{},
-		rng: rand.New(rand.NewPCG(o.Seed, 11)), //nolint:gosec // a seed must repeat
+		Options: o, mixed: o.Seed%3 != 0, data: map[string]*history{}, Counts: map[string]int{},
+		kinds:  map[placement.ChainID]kind{},
+		ledger: ledger{confirmed: map[write]bool{}, files: map[file]excuse{}, listed: map[file]time.Duration{}},
+		rng:    rand.New(rand.NewPCG(o.Seed, 11)), //nolint:gosec // a seed must repeat
 	}
-	w.OnEntry, w.durable = w.check.Entry, w.rng.IntN(2) == 0
-	for i := range 3 + w.rng.IntN(3) {
-		w.nodes = append(w.nodes, &node{w: w, id: placement.NodeID(fmt.Sprint("n", i+1)), view: w.Machine.View()})
-	}
+	w.durable = w.rng.IntN(2) == 0 || (w.mixed && w.rng.IntN(4) > 0)
+	adapters := 3 + w.rng.IntN(3)
+	kinds := slices.Repeat([]kind{database}, adapters)
 	w.chains = []placement.ChainID{"a", "b"}[:1+w.rng.IntN(2)]
+	if w.mixed {
+		kinds = append(kinds, stored, stored, external, external)
+		w.chains = []placement.ChainID{"a", slotID, keyID}
+	}
+	for i, k := range kinds {
+		n := &node{w: w, id: placement.NodeID(fmt.Sprint("n", i+1)), runs: k}
+		n.features = pick(w, []holder.Features{{}, {Stop: true}, {Stop: true, SetAside: true}}...)
+		w.machines = append(w.machines, n)
+	}
+	w.nodes = w.machines[:adapters]
 	return w
 }
 
@@ -77,20 +98,16 @@ func (w *World) Run() error {
 	cfg.RepairDelay = []time.Duration{3 * time.Second, 20 * time.Second}[w.rng.IntN(2)]
 	cfg.BackoffMin, cfg.BackoffMax, cfg.RepairPauseMax = time.Second, 10*time.Second, 20*time.Second
 	cfg.MoveDeadline, cfg.OwnerCooldown = 20*time.Second, 20*time.Second
-	cfg.DeleteGrace = time.Minute
+	cfg.DeleteGrace = pick(w, 15*time.Second, time.Minute)
 	cfg.SwapMode = []placement.SwapMode{placement.PlaceFirst, placement.EvictFirst}[w.rng.IntN(2)]
-	w.command(&fsm.Genesis{ClusterID: "c", Name: "sim", Lineage: "first"})
-	w.command(&fsm.RaiseLevel{Level: fsm.Level})
-	if r := w.command(fsm.NewPutConfig(cfg)); !r.OK() {
-		w.fail("the configuration is refused: %s", r.Detail)
-	}
-	w.elect()
+	w.config = cfg
+	w.bootstrap()
 	for _, id := range w.chains {
 		w.create(id)
 	}
 	faults := w.drawFaults()
 	for w.failed == nil && w.now < faulty {
-		if w.now > 3*time.Second && w.chance(25) {
+		if w.now > 3*time.Second && (w.chance(25) || (w.mixed && w.chance(30))) {
 			f := faults[w.rng.IntN(len(faults))]
 			n := w.victim()
 			w.note("fault: %s (%s)", f.name, n.id)
@@ -98,9 +115,41 @@ func (w *World) Run() error {
 			f.strike(n)
 		}
 		w.step()
+		if w.mixed {
+			w.routine()
+		}
 	}
 	w.heal()
 	return w.failed
+}
+
+// routine is what clients and operators do all the time in a mixed world.
+func (w *World) routine() {
+	if w.now == w.restoreAt {
+		w.restore()
+	}
+	if w.saved == nil && w.chance(50) {
+		w.save()
+	}
+	if w.chance(80) {
+		w.checkSnapshot()
+	}
+	id := w.chain()
+	v := w.Machine.View()
+	switch c, r := v.Chain(id), v.Replication(id); {
+	case !w.chance(8):
+	case c == nil && w.chance(2):
+		pick(w, w.create, w.adopt, w.undelete)(id)
+	case r != nil && r.Doubted:
+		w.grant(id, "")
+	case c != nil && r == nil:
+		w.put(c)
+	}
+}
+
+// wall returns the time of day. It advances with each entry, as a real one does.
+func (w *World) wall() time.Time {
+	return time.Unix(1_900_000_000, 0).Add(w.now + time.Duration(w.entries)*time.Millisecond)
 }
 
 // Log returns what happened, if Trace is set.
@@ -123,9 +172,9 @@ func (w *World) chance(n int) bool { return !w.healed && w.rng.IntN(n) == 0 }
 
 func (w *World) step() {
 	w.now, w.Clock = w.now+step, w.Clock.Add(step)
-	first := w.rng.IntN(len(w.nodes))
-	for i := range w.nodes {
-		w.nodes[(first+i)%len(w.nodes)].work()
+	first := w.rng.IntN(len(w.machines))
+	for i := range w.machines {
+		w.machines[(first+i)%len(w.machines)].work()
 	}
 	w.lead()
 	w.late = slices.DeleteFunc(w.late, func(b lateBatch) bool {
@@ -149,6 +198,12 @@ func (w *World) delay(b fsm.Batch) {
 	}
 }
 
+// after commits an operation when some time has passed.
+func (w *World) after(d time.Duration, body fsm.Body) {
+	b := fsm.Batch{Ops: []fsm.Op{{Actor: "sim", Reason: "sim", Body: body}}}
+	w.late = append(w.late, lateBatch{b, w.now + d})
+}
+
 // command commits an operation now.
 func (w *World) command(body fsm.Body) fsm.Result {
 	return w.commit(fsm.Batch{Ops: []fsm.Op{{Actor: "sim", Reason: "sim", Body: body}}})[0]
@@ -156,19 +211,24 @@ func (w *World) command(body fsm.Body) fsm.Result {
 
 func (w *World) commit(b fsm.Batch) []fsm.Result {
 	b.Now = w.Clock
-	before := w.Machine.View().Revision
+	w.entries++
+	b.Wall = w.wall()
+	before := w.Machine.View()
 	results, err := w.Commit(b)
 	if err != nil {
 		w.fail("%v", err)
 		return make([]fsm.Result, len(b.Ops))
 	}
 	v := w.Machine.View()
+	if v.Revision != before.Revision {
+		w.noteTime(before)
+	}
 	for i, r := range results {
-		if g, grants := b.Ops[i].Body.(*fsm.GrantPrimary); grants && r.OK() && g.AllowLoss {
-			w.forgive(v.Owner(g.Chain))
+		if r.OK() {
+			w.noteOperation(before, b.Ops[i].Body)
 		}
 	}
-	v.ChangedSince(before, func(c fsm.Change) bool {
+	v.ChangedSince(before.Revision, func(c fsm.Change) bool {
 		if r := v.Decision(c.Revision); r != nil && r.Verdict == placement.Accepted {
 			d := &r.Decision
 			w.Counts[string(d.Kind)+" "+string(d.Reason.Name)]++

@@ -1,0 +1,281 @@
+package replicas
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/primaries"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// This file checks erased. It knows what clients were told, what operators ordered and were shown, and what
+// is on the disks. It does not ask the state why a copy is to go.
+
+// excuse is why confirmed data may be erased; "" = it may not.
+type excuse string
+
+const (
+	surplus    excuse = "surplus"    // the primary, or another disk, has it
+	superseded excuse = "superseded" // a client has replaced that content
+	purged     excuse = "purged"
+	expired    excuse = "expired"
+	gaveWay    excuse = "gave way"
+	previewed  excuse = "previewed"
+	noAcks     excuse = "0 acks"    // docs/internals/rules.md#r7
+	discarded  excuse = "discarded" // an external runner keeps no versions
+)
+
+// file is a content or, without a hash, the data of an external runner.
+type file struct {
+	chain placement.ChainID
+	sha   string
+}
+
+// ledger is what the check remembers.
+type ledger struct {
+	confirmed map[write]bool
+	files     map[file]excuse        // those that were confirmed
+	listed    map[file]time.Duration // when each version was first listed
+	changed   time.Duration          // when the state last did
+}
+
+// forfeit is an excuse for one copy. It ends when the copy gets a write under a later token.
+type forfeit struct {
+	why   excuse
+	until placement.Token
+}
+
+// lastConfirmed returns the last confirmed write that s has, if any. A log with it has all before it.
+func (s *server) lastConfirmed() (write, bool) {
+	for _, x := range slices.Backward(s.log) {
+		if s.node.w.confirmed[x] {
+			return x, true
+		}
+	}
+	return write{}, false
+}
+
+// judgeOverwrite is called before a full sync from primary destroys the data of s.
+func (w *World) judgeOverwrite(s, primary *server) {
+	switch x, ok := s.lastConfirmed(); {
+	case !ok || slices.Contains(primary.log, x):
+	case x.token < s.named:
+		w.Counts["erased: "+string(previewed)]++
+	default:
+		w.judge(s, x, "overwrites")
+	}
+}
+
+// judgeDrop is called before s is deleted.
+func (w *World) judgeDrop(s *server) {
+	x, ok := s.lastConfirmed()
+	o := s.ordered.Owner(s.Chain)
+	switch {
+	case !ok:
+	case versionOf(s.ordered, s) == nil && !o.Vacant() && o.Yielding != placement.YieldDeleted &&
+		slices.Contains(w.history(s.ID).logs[o.Token], x):
+		w.Counts["erased: "+string(surplus)]++
+	case w.givesWay(s):
+		w.Counts["erased: "+string(gaveWay)]++
+	case x.token < s.named && versionOf(s.ordered, s) == nil && s.ordered.Replication(s.Chain) != nil:
+		w.Counts["erased: "+string(previewed)]++
+	default:
+		w.judge(s, x, "deletes")
+	}
+}
+
+func (w *World) judge(s *server, x write, does string) {
+	switch {
+	case x.token <= s.forfeit.until:
+		w.Counts["erased: "+string(s.forfeit.why)]++
+	case x.token < w.history(s.ID).unacked && versionOf(s.ordered, s) == nil:
+		w.Counts["erased: "+string(noAcks)]++
+	default:
+		w.fail("erased: node %s %s %v with the confirmed write %v\n%s",
+			s.node.id, does, s.Replica, x, w.dump(s.Chain))
+	}
+}
+
+// givesWay reports whether s may be erased for another copy (docs/operate/backup.md#undo-a-deletion).
+func (w *World) givesWay(s *server) bool {
+	v := s.ordered
+	version := versionOf(v, s)
+	if version == nil || version.Spec == nil || s.node.features.Stop {
+		return false
+	}
+	port, _ := version.Spec.Labels.Get("port")
+	return slices.ContainsFunc(w.chains, func(id placement.ChainID) bool {
+		c := v.Chain(id)
+		sameID := id == s.Chain && version.State == fsm.VersionDeleted
+		return c != nil && c.Holder(s.node.id) != nil && (sameID || (port != "" && port == portOf(c)))
+	})
+}
+
+// versionOf returns the version under which an operator sees s, or nil.
+func versionOf(v *fsm.View, s *server) *fsm.Version {
+	for _, version := range v.Versions(s.Chain) {
+		here := func(at fsm.VersionCopy) bool { return at.Node == s.node.id }
+		if version.Data == s.ID && slices.ContainsFunc(version.Copies, here) {
+			return &version
+		}
+	}
+	return nil
+}
+
+// judgeFile is called when a node without an adapter has deleted c.
+func (w *World) judgeFile(n *node, c holder.Copy) {
+	why, confirmed := w.files[file{c.Chain, c.SHA256}]
+	has := func(x *node) bool { return x.hasFile(c.Chain, c.SHA256) }
+	if !confirmed || (c.SHA256 == "" && n.runs != external) || slices.ContainsFunc(w.machines, has) {
+		return
+	}
+	is := n.view.Chain(c.Chain)
+	if c.SHA256 == "" && is != nil && (is.Content != nil || slices.Contains(is.Spec.Require, "runs=stored")) {
+		return // an operator has made the runner's chain a stored one
+	}
+	w.Counts["file erased: "+string(why)]++
+	if why == "" {
+		w.fail("erased: node %s deletes the last copy of %+v\n%s", n.id, c, w.dump(c.Chain))
+	}
+}
+
+func (w *World) forfeitFile(id placement.ChainID, sha string, why excuse) {
+	if _, confirmed := w.files[file{id, sha}]; confirmed {
+		w.files[file{id, sha}] = why
+	}
+}
+
+// forfeitFiles excuses the erasure of what this cluster has stored for a chain deleted at a revision.
+func (w *World) forfeitFiles(id placement.ChainID, at placement.Revision, why excuse) {
+	for _, n := range w.machines {
+		for _, c := range n.files {
+			if c.Chain == id && !c.Foreign && placement.Revision(c.Epoch) <= at {
+				w.forfeitFile(id, c.SHA256, why)
+			}
+		}
+	}
+}
+
+// forfeitData excuses the erasure of some copies of a chain.
+func (w *World) forfeitData(id placement.ChainID, why excuse, concerns func(*server) bool) {
+	for _, s := range w.servers(id) {
+		if concerns(s) {
+			s.forfeit = forfeit{why, max(placement.Token(w.Machine.View().Revision), s.lastToken())}
+		}
+	}
+}
+
+// forfeitVersion excuses the erasure of a version that v lists. That includes the copies of its data that
+// no node has reported yet, unless the chain goes on with that data.
+func (w *World) forfeitVersion(v *fsm.View, id placement.ChainID, version *fsm.Version, why excuse) {
+	if version.SHA256 != "" {
+		w.forfeitFile(id, version.SHA256, why)
+	}
+	if version.State == fsm.VersionDeleted && version.Spec.Acks == nil {
+		w.forfeitFiles(id, version.Kept, why)
+	}
+	w.forfeitData(id, why, func(s *server) bool {
+		if own := versionOf(v, s); own != nil {
+			return own.SHA256 == version.SHA256
+		}
+		return s.ID == version.Data && !isPresent(v, s)
+	})
+}
+
+// isPresent reports whether s has the data ID of a chain in v.
+func isPresent(v *fsm.View, s *server) bool {
+	r := v.Replication(s.Chain)
+	return r != nil && r.ID == s.ID
+}
+
+// noteTime follows an entry that has changed the state before. A version may end once it has been listed for
+// the whole grace, and the time that it shows has come.
+func (w *World) noteTime(before *fsm.View) {
+	v := w.Machine.View()
+	for _, id := range w.chains {
+		for _, version := range before.Versions(id) {
+			name := file{id, version.SHA256}
+			if _, known := w.listed[name]; !known {
+				w.listed[name] = w.changed
+			}
+			due := version.Expires != placement.Never && version.Expires <= v.Now
+			if due && w.now >= w.listed[name]+w.config.DeleteGrace-time.Second {
+				w.forfeitVersion(before, id, &version, expired)
+			}
+		}
+	}
+	w.changed = w.now
+}
+
+// noteOperation follows an operation that was accepted in the state before.
+func (w *World) noteOperation(before *fsm.View, body fsm.Body) {
+	purgeVersions := func(id placement.ChainID) {
+		for _, version := range before.Versions(id) {
+			if version.State != fsm.VersionForeign {
+				w.forfeitVersion(before, id, &version, purged)
+			}
+		}
+	}
+	switch op := body.(type) {
+	case *fsm.GrantPrimary:
+		w.granted(op)
+	case *fsm.Report:
+		w.noteExternal(before, w.node(op.Node))
+	case *fsm.DeleteChain:
+		w.forfeitExternal(before.Chain(op.Chain))
+	case *fsm.RevertChain:
+		w.forfeitExternal(before.Chain(op.Chain))
+	case *fsm.PurgeVersions:
+		purgeVersions(op.Chain)
+	case *fsm.PurgeChain:
+		purgeVersions(op.Chain)
+		w.forfeitData(op.Chain, purged, func(s *server) bool { return isPresent(before, s) })
+		w.forfeitFiles(op.Chain, before.Revision, purged)
+		if c := before.Chain(op.Chain); c != nil {
+			w.forfeitFile(c.ID, c.SHA256(), purged)
+		}
+	case *fsm.PurgeOrphan:
+		before.UnlistedCopies(op.Node, func(u fsm.UnlistedCopy) bool {
+			if u.Chain == op.Chain && u.Unadopted() {
+				w.forfeitFile(u.Chain, u.SHA256, purged)
+				w.forfeitData(u.Chain, purged, func(s *server) bool { return s.node.id == u.Node && s.ID == u.Data })
+			}
+			return true
+		})
+	}
+}
+
+// forfeitExternal excuses the erasure of what external runners have of c (docs/internals/rules.md#s29).
+func (w *World) forfeitExternal(c *placement.Chain) {
+	if c.Spec.Acks == nil {
+		w.forfeitFile(c.ID, "", discarded)
+	}
+	for _, h := range c.Holders {
+		if w.node(h.Node).runs == external {
+			w.forfeitFile(c.ID, c.SHA256(), discarded)
+		}
+	}
+}
+
+// noteExternal counts the data of an external runner as confirmed when its chain has its first copy.
+func (w *World) noteExternal(before *fsm.View, n *node) {
+	w.Machine.View().ChainsOn(n.id, func(c *placement.Chain, h *placement.Holder) bool {
+		if n.runs == external && h.Phase == placement.Ready && !before.Chain(c.ID).EverReady {
+			w.files[file{c.ID, ""}] = ""
+		}
+		return true
+	})
+}
+
+// notePreview records which copies the preview of the grant that has led to o called overwritten.
+func (w *World) notePreview(o *placement.Owner, f primaries.Fates) {
+	w.note("the preview was %+v", f)
+	for _, s := range w.servers(o.Chain) {
+		unheard := slices.Contains(f.Unheard, s.node.id) && !s.node.features.SetAside
+		if s.ID == o.Replication.ID && (unheard || slices.Contains(f.Overwritten, s.node.id)) {
+			s.named = o.Token
+		}
+	}
+}

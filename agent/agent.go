@@ -262,7 +262,8 @@ func (a *Agent) assemble() (*running, error) {
 		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		CatchingUp: b.catchingUp,
 		LateVoters: r.node.LateVoters,
-		OnError:    func(err error) { a.log.Error("internal error in a request", "error", err) },
+		LastProbed: r.node.LastProbed, FixedHeartbeat: cfg.Profile != "" && cfg.Profile != cluster.ProfileAuto,
+		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
 	}
 	if a.tokens != nil {
 		c.Authenticate = a.tokens.Authenticate

@@ -71,6 +71,10 @@ type Chain struct {
 	// state of a single chain and a list that is filtered by risk have it.
 	Exposure *Exposure `json:"exposure,omitempty"`
 
+	// Stale is set if no leader confirms health, holders and owner: to unconfirmed, expired or continuing.
+	// Only an answer about one chain has it; a list has the header Holdfast-Stale.
+	Stale string `json:"stale,omitempty" required:"false"`
+
 	// Key is the key for which its pool has created the chain on demand.
 	Key string `json:"key,omitempty" required:"false"`
 

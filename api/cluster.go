@@ -27,6 +27,8 @@ type ClusterStatus struct {
 	Recovery     *Recovery    `json:"recovery,omitempty"` // left out if no chain needs attention
 	State        *StateSize   `json:"state,omitempty"`    // left out by an older server
 
+	// Stale is left out while a leader confirms the state of the answering node.
+	Stale *Staleness `json:"stale,omitempty"`
 	// Join is left out once the answering node is in a cluster.
 	Join *JoinStatus `json:"join,omitempty"`
 	// Now is the present cluster time. While there is a leader, every node knows it within 2 s. An older
@@ -179,7 +181,7 @@ type Decision struct {
 	Index       uint64      `json:"index"`
 	Term        uint64      `json:"term"`
 	Chain       string      `json:"chain"`
-	Kind        string      `json:"kind"` // assign, open-move, complete, call-off, drop; grant, hand-over, release, expire; node, leader, worker
+	Kind        string      `json:"kind"` // assign, open-move, complete, call-off, drop; grant, hand-over, release, expire; node, leader, worker, no-leader
 	Cause       string      `json:"cause"`
 	From        NullString  `json:"from"`
 	To          NullString  `json:"to"`
@@ -191,6 +193,16 @@ type Decision struct {
 	Actor       string      `json:"actor"`
 	ClusterTime ClusterTime `json:"cluster_time"`
 	WallTime    time.Time   `json:"wall_time"`
+
+	// ReasonName is the reason for programs, such as first-copy. For a node, it is its new state or
+	// eligibility. An older server leaves out this field and the following ones.
+	ReasonName string `json:"reason_name,omitempty" required:"false"`
+	// Was is the state or eligibility that a node had before.
+	Was string `json:"was,omitempty" required:"false"`
+	// Title says to people what a decision did to its chain.
+	Title string `json:"title,omitempty" required:"false"`
+	// Detail says to people why.
+	Detail string `json:"detail,omitempty" required:"false"`
 }
 
 // DecisionList is the answer to GET /v1/decisions, newest first.

@@ -28,6 +28,9 @@ type Pool struct {
 	Chains  int    `json:"chains"`
 	Vacant  int    `json:"vacant"` // chains without an owner
 	Brake   *Brake `json:"brake"`  // null: it is not engaged
+
+	// Stale is set if no leader confirms these numbers: to unconfirmed, expired or continuing.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // Brake limits what the workers of a pool get, because many others have fallen silent.

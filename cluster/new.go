@@ -143,6 +143,7 @@ func (n *Node) newConsensus() error {
 	n.leader = leader.New(leader.Config{
 		Node: n.cfg.Node, Consensus: n.consensus, Gossip: n.gossip, Ping: n.gossip.Ping,
 		Founders: n.cfg.BootstrapExpect,
+		Contact:  n.askContact,
 		Genesis:  n.genesis, Probe: n.probe, Echo: n.echo, CheckService: n.checkService, Facts: n.Facts, Registry: n.cfg.Registry,
 		Elapsed: n.cfg.Elapsed, Metrics: n.cfg.Metrics, Logger: n.log,
 	})

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -33,6 +34,15 @@ func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, e
 		n.consensus.LearnReceived(node.Instance, answer.Received)
 	}
 	return answer.Index, err
+}
+
+// LastProbed returns when a leader last probed this node, or zero.
+func (n *Node) LastProbed() time.Time { return n.leader.LastProbed() }
+
+func (n *Node) askContact(
+	ctx context.Context, instance string, r rpc.ContactRequest,
+) (rpc.ContactAnswer, error) {
+	return rpc.CallTarget[rpc.ContactAnswer](ctx, n.port, n.consensus.Target(instance), rpc.MethodContact, r)
 }
 
 // answerProbe answers the leader's probe. It checks the holder loop, or the external
@@ -67,13 +77,13 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 
 // explainCheck returns the error of this node's own check, for an operator. If a volume hangs, it names that.
 func (n *Node) explainCheck(err error) error {
-	what, late := strings.CutSuffix(err.Error(), ": "+context.DeadlineExceeded.Error())
+	what := strings.TrimSuffix(err.Error(), ": "+context.DeadlineExceeded.Error())
 	switch {
 	case n.dataTimes.hangs(checkTimeout / 2):
 		what = "a write to the data directory " + n.cfg.DataDir + " does not end"
 	case n.contentTimes.hangs(checkTimeout / 2):
 		what = "a write to the content volume does not end"
-	case !late:
+	case !errors.Is(err, context.DeadlineExceeded):
 		return err
 	}
 	return fmt.Errorf("%s within %v", what, checkTimeout)

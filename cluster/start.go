@@ -182,6 +182,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodEcho:      rpc.Handle(n.answerEcho),
 			rpc.MethodTerm:      rpc.Handle(n.consensus.AnswerTerm),
 			rpc.MethodHeartbeat: rpc.Handle(n.member.AnswerHeartbeat),
+			rpc.MethodContact:   rpc.Handle(n.leader.AnswerContact),
 			rpc.MethodHistory:   rpc.Handle(n.answerHistory),
 			rpc.MethodLease:     rpc.Handle(n.leases.AnswerRenew),
 			rpc.MethodRelease:   rpc.Handle(n.leases.AnswerRelease),

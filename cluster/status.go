@@ -166,7 +166,11 @@ func (n *Node) gauges(ctx context.Context) error {
 			owned = view.Owners.Len()
 		}
 		m.Owned.Set(float64(owned))
-		m.Vacant.Set(float64(view.OwnedOn("").Len()))
+		vacant := float64(view.OwnedOn("").Len())
+		if owned > 0 && n.consensus.Leader() == nil {
+			vacant = math.NaN()
+		}
+		m.Vacant.Set(vacant)
 		next := view.Next()
 		if ready, _ := n.ready.get(); ready {
 			next = nil

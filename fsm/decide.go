@@ -191,7 +191,7 @@ func (t *tx) callOffMove(c *placement.Chain, d placement.Decision) placement.Ver
 		if c.AwaitsContent || sourceless {
 			c.AwaitsContent = false // the client has not come back, which is not the fault of the node
 		} else {
-			t.failedTarget(c, m.To, "no progress until the deadline")
+			t.failedTarget(c, m.To, "no progress until the deadline", false)
 		}
 	}
 	t.callOff(c, m, d.Reason.Name, d.Reason.Detail)

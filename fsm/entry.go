@@ -30,6 +30,7 @@ type Entry struct {
 	Acts    []Act
 	Chains  []Earlier[placement.ChainID, placement.Chain]
 	Nodes   []Earlier[placement.NodeID, placement.Node]
+	Outage  *Outage // that of its record of the kind KindNoLeader, or nil
 
 	actor string // of the operation being applied
 }
@@ -168,6 +169,9 @@ func (e *Entry) Kinds() (all Changed) {
 		if n > 0 {
 			all |= 1 << i
 		}
+	}
+	if e.Outage != nil { // so that it is found among many decisions
+		all |= ChangedNodes
 	}
 	return all
 }

@@ -19,6 +19,8 @@ type entriesRecord struct {
 	Lineage string        `cbor:"5,keyasint"`
 	// Sources has a word for each decision. Blocks of earlier builds lack it.
 	Sources []byte `cbor:"6,keyasint,omitempty"`
+
+	Outages []outageRecord `cbor:"7,keyasint,omitempty"` // level 12
 }
 
 // entryWriter encodes entries. It uses the table and the numbers of a frame.
@@ -43,6 +45,9 @@ func EncodeEntries(entries []*Entry) ([]byte, error) {
 func (w *entryWriter) entry(e *Entry) {
 	w.number(e.After, uint64(e.Base), e.Index, e.Term, uint64(e.Revision), signed(e.At), signed(wallToMs(e.Wall)),
 		uint64(len(e.Records)), uint64(len(e.Acts)), uint64(len(e.Chains)), uint64(len(e.Nodes)))
+	if o := e.Outage; o != nil {
+		w.Outages = append(w.Outages, outageRecord{e.Index, wallToMs(o.From), wallToMs(o.Until)})
+	}
 	for i := range e.Records {
 		r := &e.Records[i]
 		d := &r.Decision
@@ -124,6 +129,10 @@ func (r *entryReader) entry() *Entry {
 		After: r.number(), Base: placement.Revision(r.number()), Index: r.number(), Term: r.number(),
 		Revision: placement.Revision(r.number()), At: placement.Time(r.number()), //nolint:gosec // see signed
 		Wall: wallFromMs(int64(r.number())), Lineage: r.Lineage, //nolint:gosec // see signed
+	}
+	if len(r.Outages) > 0 && r.Outages[0].Index == e.Index {
+		e.Outage = &Outage{From: wallFromMs(r.Outages[0].From), Until: wallFromMs(r.Outages[0].Until)}
+		r.Outages = r.Outages[1:]
 	}
 	records, acts, chains, nodes := r.number(), r.number(), r.number(), r.number()
 	for ; records > 0 && !r.bad; records-- {

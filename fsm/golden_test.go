@@ -55,7 +55,7 @@ func samples() []Body {
 			Items: []placement.ReportItem{{
 				Chain: "c1", Epoch: 9, Phase: placement.ReportReady, SHA256: sha(1), SizeBytes: 10,
 				BytesDone: 11, BytesTotal: 12, Error: "why", Foreign: true, Staged: true, Successor: "n2", Version: 28,
-				Data: "lineage-39", LeftBehind: true,
+				Data: "lineage-39", LeftBehind: true, NoSpace: true,
 			}},
 		},
 		NewDecide(placement.Decision{
@@ -84,6 +84,7 @@ func samples() []Body {
 		&GrantPrimary{"c1", "n1", 7, "n1:6379", 27, []Seal{{"n2", "n2:6379", 27, 37}}, true, true},
 		&ChangeMembers{"c1", 27, 38, []Member{{"n3", "n3:6379"}}, []placement.NodeID{"n2"}, []placement.NodeID{"n4"}},
 		new(RestoreChain(put)),
+		&RecordOutage{"n1", time.Minute, time.Second},
 	}
 }
 
@@ -219,6 +220,7 @@ func withoutKeptData(body Body) bool {
 	case *Report:
 		b.Items[0].Data = ""
 		b.Items[0].LeftBehind = false
+		b.Items[0].NoSpace = false
 	case *GrantPrimary:
 		b.Keep = false
 	case *ChangeMembers:

@@ -63,6 +63,7 @@ const (
 	opGrantPrimary
 	opChangeMembers
 	opRestoreChain
+	opRecordOutage
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -170,6 +171,7 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opResumePools:      applied((*tx).resumePools),
 	opGrantPrimary:     applied((*tx).grantPrimary),
 	opChangeMembers:    applied((*tx).changeMembers),
+	opRecordOutage:     applied((*tx).recordOutage),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

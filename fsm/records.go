@@ -212,6 +212,7 @@ type reportItemRecord struct {
 	Version    placement.Revision    `cbor:"12,keyasint,omitempty"` // level 6
 	Data       string                `cbor:"13,keyasint,omitempty"` // this and the following: level 12
 	LeftBehind bool                  `cbor:"14,keyasint,omitempty"`
+	NoSpace    bool                  `cbor:"15,keyasint,omitempty"`
 }
 
 // MarshalCBOR implements cbor.Marshaler.

@@ -192,7 +192,7 @@ func (t *tx) dropWrong(c *placement.Chain, wrong, right placement.NodeID) {
 		Kind: placement.KindDrop, Cause: placement.CauseRepair, Chain: c.ID, ChainRevision: c.Revision, From: wrong,
 		ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore, Reason: placement.Reason{Name: placement.ReasonWrongBytes, Detail: text},
 	}, placement.Accepted)
-	t.failedTarget(c, wrong, text)
+	t.failedTarget(c, wrong, text, false)
 	t.beginDrop(c, wrong)
 }
 
@@ -212,7 +212,7 @@ func (t *tx) pullFailed(c *placement.Chain, node placement.NodeID, item *placeme
 	text := clip(item.Error)
 	epoch := c.Holder(node).Epoch
 	c.AwaitsContent = false // the node looked for the bytes elsewhere, so no client is about to send them
-	t.failedTarget(c, node, text)
+	t.failedTarget(c, node, text, t.lackedSpace(text, item.NoSpace))
 	if m := moveTo(c, node, epoch); m != nil {
 		t.callOff(c, m, placement.ReasonTargetFailed, text)
 	} else {
@@ -220,14 +220,13 @@ func (t *tx) pullFailed(c *placement.Chain, node placement.NodeID, item *placeme
 	}
 }
 
-func (t *tx) failedTarget(c *placement.Chain, node placement.NodeID, text string) {
+func (t *tx) failedTarget(c *placement.Chain, node placement.NodeID, text string, full bool) {
 	failures := 1
 	for _, b := range c.Backoffs {
 		if b.Node == node {
 			failures = b.Failures + 1
 		}
 	}
-	full := t.lackedSpace(text)
 	if full {
 		failures = min(failures, noSpaceFailuresMax)
 	}

@@ -11,10 +11,17 @@ import (
 // Space may come back without a report of it, as when another program deletes its files.
 const noSpaceFailuresMax = 2
 
-// lackedSpace reports whether a pull failed with that error because the node's disk is full. That is a
-// fault neither of the chain nor of the node, so neither is quarantined.
-func (t *tx) lackedSpace(text string) bool {
-	return t.level >= placement.ConditionsLevel && strings.Contains(text, string(placement.NoSpace)+": ")
+// NoSpaceLevel is the feature level from which a report has [placement.ReportItem.NoSpace].
+const NoSpaceLevel = 12
+
+// lackedSpace reports whether a pull failed because the node's disk is full. That is a fault neither of
+// the chain nor of the node, so neither is quarantined. Entries of earlier levels say it only in words.
+func (t *tx) lackedSpace(text string, reported bool) bool {
+	if t.level >= NoSpaceLevel {
+		return reported
+	}
+	said := strings.Contains(text, string(placement.NoSpace)+": ")
+	return said && t.level >= placement.ConditionsLevel
 }
 
 // retryIfRoomier ends the backoffs from a node that has got more room.

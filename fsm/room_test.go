@@ -53,3 +53,18 @@ func TestRoomEndsBackoff(t *testing.T) {
 	resize(3 << 30)
 	r.do(r.assign("x", "b"))
 }
+
+// From level 12 on, the field of a report says whether the disk was full, and its text does not.
+func TestFullDiskIsTyped(t *testing.T) {
+	for text, full := range map[string]bool{"open /mnt/no-space: permission denied": false, "no room": true} {
+		r := newRigAt(t, NoSpaceLevel, "a", "b")
+		r.chain("x", spec(2), "a")
+		r.do(r.assign("x", "b"))
+		r.report("b", false, placement.ReportItem{
+			Chain: "x", Epoch: r.holder("x", "b").Epoch, Phase: placement.ReportFailed, Error: text, NoSpace: full,
+		})
+		if blamed := len(r.m.View().Node("b").FailedPulls) > 0; blamed == full {
+			t.Errorf("%q: the node is blamed: %v", text, blamed)
+		}
+	}
+}

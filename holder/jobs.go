@@ -252,6 +252,7 @@ func (r *run) finishJob(c *chain, j *job, err error, now time.Time) {
 		t.failed = &placement.ReportItem{
 			Chain: id, Epoch: j.pull.Epoch, Phase: placement.ReportFailed, SHA256: j.pull.SHA256(),
 			BytesDone: j.doneBytes.Load(), BytesTotal: j.totalBytes.Load(), Error: strings.ReplaceAll(err.Error(), "\n", "; "),
+			NoSpace: noSpace,
 		}
 	}
 }

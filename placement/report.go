@@ -62,4 +62,6 @@ type ReportItem struct {
 	Data string `json:",omitempty"`
 	// LeftBehind asks that the copy be kept, because the last [LossyGrant] may lack its writes.
 	LeftBehind bool `json:",omitempty"`
+	// NoSpace says, for ReportFailed, that the disk had no room. Builds below feature level 12 refuse it.
+	NoSpace bool `json:",omitempty"`
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/story"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -80,7 +80,7 @@ func (s *Server) activity(v *fsm.View, w fsm.Walk, from time.Time, step time.Dur
 	a := activity{from: from, step: step, nodes: map[placement.NodeID]map[int][2]int{}}
 	out := &api.Activity{From: from, Step: api.Seconds(step), Intervals: n, Nodes: map[string][]int{}}
 	w.Since, w.Kind = from, fsm.ChangedRecords
-	out.Gaps = newest(s, v, w, decisionsOf(v), func(r *placement.Record) bool {
+	out.Gaps = newest(s, v, w, decisionsOf(v), func(r *story.Record) bool {
 		goesOn, wanted := within(&w, r.Revision, r.Wall)
 		if wanted && r.Verdict == placement.Accepted {
 			a.add(r)
@@ -107,7 +107,7 @@ type activity struct {
 	states []api.StateChange                   // newest first
 }
 
-func (a *activity) add(r *placement.Record) {
+func (a *activity) add(r *story.Record) {
 	d := &r.Decision
 	switch d.Kind {
 	case placement.KindAssign, placement.KindOpenMove:
@@ -117,11 +117,10 @@ func (a *activity) add(r *placement.Record) {
 	case placement.KindComplete, placement.KindDrop:
 		a.count(r.Wall, d.From, 1)
 	case fsm.KindNode:
-		if placement.ConditionKind(d.Reason.Name).Known() || d.Reason.Name == "recovered" {
+		if r.IsCondition() {
 			return // a condition is no state
 		}
-		was, _, _ := strings.Cut(strings.TrimPrefix(d.Reason.Detail, "was "), ";") // the cause follows
-		a.states = append(a.states, api.StateChange{Node: string(d.To), State: string(d.Reason.Name), Was: was, At: api.Seconds(r.Wall.Sub(a.from))})
+		a.states = append(a.states, api.StateChange{Node: string(d.To), State: string(d.Reason.Name), Was: r.Was(), At: api.Seconds(r.Wall.Sub(a.from))})
 	default:
 	}
 }

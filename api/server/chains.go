@@ -61,6 +61,7 @@ type chainPut struct {
 	NeedsRoom         any `json:"needs_room"`
 	Key               any `json:"key"`
 	Replication       any `json:"replication"`
+	Stale             any `json:"stale"`
 	Warnings          any `json:"warnings"`
 }
 
@@ -138,6 +139,7 @@ func (s *Server) getPastChain(ctx context.Context, in *chainAtRead) (*api.Chain,
 func showChain(x *exchange, v *fsm.View, c *placement.Chain) *api.Chain {
 	x.w.Header().Set("ETag", chainResource(c.ID, c).etag())
 	out := renderChain(x.server.present(v), c)
+	out.Stale = x.server.staleState(v, c.Spec.Pool)
 	if c.Spec.Acks != nil {
 		addStandings(&out, v, c, x.server.known(v))
 	}

@@ -91,6 +91,7 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 	out.Unplaced, out.Exposure = s.whyUnplaced(v), s.health.exposed(v)
 	out.Now = api.ClusterTime(s.now(v))
 	out.Scorers = s.scorers()
+	out.Stale = s.staleness(v, &status)
 	out.Replicas, out.OverCapacity = s.replicas(), overCapacity(v)
 	out.CatchingUp = s.catchingUp()
 	if l := status.Leader; l != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/story"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -231,7 +232,7 @@ func (t *eventText) change(v *fsm.View, c fsm.Change) {
 	case fsm.ChangeDecision:
 		if r := v.Decision(c.Revision); r != nil {
 			t.move(v, r)
-			t.write(api.EventDecision, c.Revision, renderDecision(r))
+			t.write(api.EventDecision, c.Revision, renderDecision(story.Record{Record: r}))
 		}
 	case fsm.ChangeLoad, fsm.ChangeVersions, fsm.ChangeSize: // nobody waits for them
 	}

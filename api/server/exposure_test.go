@@ -62,7 +62,7 @@ func (b *backend) put(id placement.ChainID, spec placement.Spec) {
 func gathered(t *testing.T, s *Server) map[string]float64 {
 	t.Helper()
 	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(newStateCollector(s.cfg.State, &s.health))
+	reg.MustRegister(newStateCollector(s))
 	families, err := reg.Gather()
 	if err != nil {
 		t.Fatal(err)

@@ -37,6 +37,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 			return len(in.Ownerless) < findings.NamesMax
 		})
 	}
+	in.FixedHeartbeat = s.cfg.FixedHeartbeat
 	in.LevelHeldBy = levelHeldBy(v)
 	s.health.addExamples(v, in)
 	in.Suspects, in.Pools = s.health.suspects(v), s.poolFindings(v)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/story"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -30,6 +31,7 @@ type (
 )
 
 func (s *Server) addHistoryRoutes() {
+	s.addStoryRoute()
 	handle(s, route{method: http.MethodGet, path: "/v1/moves", id: "list-moves", summary: "List the open moves", kind: read}, s.getMoves)
 	handle(s, route{method: http.MethodGet, path: "/v1/decisions", id: "list-decisions", summary: "List decisions, newest first", kind: read}, s.getDecisions)
 	handle(s, route{method: http.MethodGet, path: "/v1/audit", id: "list-acts", summary: "List what people and programs changed, newest first", kind: read}, s.getAudit)
@@ -96,7 +98,7 @@ func (s *Server) getDecisions(ctx context.Context, in *decisionsRead) (*api.Deci
 		return nil, err
 	}
 	out := &api.DecisionList{Decisions: []api.Decision{}}
-	out.Gaps = newest(s, v, w, decisionsOf(v), func(r *placement.Record) bool {
+	out.Gaps = newest(s, v, w, decisionsOf(v), func(r *story.Record) bool {
 		if goesOn, wanted := within(&w, r.Revision, r.Wall); !wanted || !in.matches(&r.Decision) || !sel.covers(r.Decision.Pool()) {
 			return goesOn
 		}
@@ -104,7 +106,7 @@ func (s *Server) getDecisions(ctx context.Context, in *decisionsRead) (*api.Deci
 			out.Next = api.NullString(strconv.FormatUint(out.Decisions[limit-1].Revision, 10))
 			return false
 		}
-		out.Decisions = append(out.Decisions, renderDecision(r))
+		out.Decisions = append(out.Decisions, renderDecision(*r))
 		return true
 	})
 	return out, nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -66,18 +67,18 @@ func (m *metrics) begin(rt *route, method string) func(status int) {
 type stateCollector struct {
 	chains, nodes, moves *prometheus.Desc
 	exposed, crowded     *prometheus.Desc
-	state                State
+	server               *Server
 	counter              *healthCounter
 }
 
-func newStateCollector(state State, counter *healthCounter) *stateCollector {
+func newStateCollector(s *Server) *stateCollector {
 	return &stateCollector{
 		chains:  prometheus.NewDesc("holdfast_chains_by_health", "Chains by health, according to this node's state.", []string{"health"}, nil),
 		nodes:   prometheus.NewDesc("holdfast_nodes_by_state", "Nodes by state, according to this node's state. A node that is away for maintenance counts as maintenance.", []string{"state"}, nil),
 		moves:   prometheus.NewDesc("holdfast_open_moves", "Open moves by cause, according to this node's state.", []string{"cause"}, nil),
 		exposed: prometheus.NewDesc("holdfast_exposed_chains", "Chains that want several copies and would not survive the loss of one zone, or else of one rack.", []string{"domain"}, nil),
 		crowded: prometheus.NewDesc("holdfast_crowded_chains", "Chains that are not exposed, but have more copies in one zone, or else in one rack, than they should.", []string{"domain"}, nil),
-		state:   state, counter: counter,
+		server:  s, counter: &s.health,
 	}
 }
 
@@ -92,13 +93,21 @@ func (c *stateCollector) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
-	v := c.state.View()
+	v := c.server.cfg.State.View()
+	stale := c.server.staleState(v, "")
 	n := c.counter.counts(v)
 	gauges(out, c.chains, map[placement.Health]int{
-		placement.HealthHealthy: n.Healthy, placement.HealthUnder: n.Under, placement.HealthOver: n.Over,
+		placement.HealthUnder: n.Under, placement.HealthOver: n.Over,
 		placement.HealthUnavailable: n.Unavailable, placement.HealthUnplaceable: n.Unplaceable, placement.HealthQuarantined: n.Quarantined,
 	})
-	gauges(out, c.nodes, nodesByState(v))
+	vouched := func(desc *prometheus.Desc, n int, label string) {
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, confirmed(n, stale), label)
+	}
+	vouched(c.chains, n.Healthy, string(placement.HealthHealthy))
+	nodes := nodesByState(v)
+	vouched(c.nodes, nodes[api.NodeAlive], api.NodeAlive)
+	delete(nodes, api.NodeAlive)
+	gauges(out, c.nodes, nodes)
 	gauges(out, c.moves, c.counter.movesByCause(v))
 	for _, k := range c.counter.exposureCounts(v) {
 		desc := c.crowded

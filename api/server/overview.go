@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -110,7 +111,8 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	young := c.last != nil && c.leader == leader && (time.Now().Before(c.until) || leader != "" && c.last.Status.Index == v.Index)
-	if !young {
+	stale := s.staleness(v, &status)
+	if !young || stateOfStale(stale) != stateOfStale(c.last.Status.Stale) {
 		began := time.Now()
 		s.renewOverview(v, &status)
 		c.leader = leader
@@ -127,6 +129,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	}
 	out.Time, out.Status.LeaderTime, out.Status.Replicas = time.Now().UTC(), s.leaderTime(), s.replicas()
 	out.Status.Now = api.ClusterTime(s.now(v))
+	out.Status.Stale = stale
 	out.Status.Scorers = s.scorers()
 	out.Status.Owned.Down, out.Status.Owned.Stuck, out.Status.Owned.WorkerRenewals = owned.Down, owned.Stuck, owned.WorkerRenewals
 	setReplication(&out.Status, s.replicationStatus(v, c.replication.Load()))
@@ -145,6 +148,8 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	out.Summary = findings.Summarize(&in, out.Nodes, c.singles)
 	return &out
 }
+
+func stateOfStale(s *api.Staleness) string { return cmp.Or(s, &api.Staleness{}).State }
 
 // renewOverview fills the cache, whose lock the caller holds.
 func (s *Server) renewOverview(v *fsm.View, status *Status) {

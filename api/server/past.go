@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/story"
 	"github.com/holdfast-cluster/holdfast/internal/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -25,10 +26,13 @@ type records[T any] struct {
 	revision func(*T) placement.Revision
 }
 
-func decisionsOf(v *fsm.View) records[placement.Record] {
-	return records[placement.Record]{
-		func(e *fsm.Entry) []placement.Record { return e.Records }, v.Decisions,
-		func(r *placement.Record) placement.Revision { return r.Revision },
+func decisionsOf(v *fsm.View) records[story.Record] {
+	return records[story.Record]{
+		entry: story.Records,
+		state: func(before placement.Revision, visit func(*story.Record) bool) {
+			v.Decisions(before, func(r *placement.Record) bool { return visit(&story.Record{Record: r}) })
+		},
+		revision: func(r *story.Record) placement.Revision { return r.Revision },
 	}
 }
 

@@ -268,6 +268,7 @@ func (s *Server) renderPool(v *fsm.View, p *placement.Pool) api.Pool {
 	out := api.Pool{
 		ID: string(p.ID), OnDemand: p.OnDemand, OnSilence: string(p.OnSilence), Deleted: p.Deleted,
 		Workers: members.Workers.Len(), Chains: members.Chains.Len(), Vacant: v.VacantIn(p.ID).Len(),
+		Stale: s.staleState(v, p.ID),
 	}
 	if p.Slots > 0 {
 		out.Slots = new(p.Slots)

@@ -155,8 +155,11 @@ func (c *poolCollector) Collect(out chan<- prometheus.Metric) {
 		if pool.Brake != nil {
 			engaged = 1
 		}
-		for desc, n := range map[*prometheus.Desc]int{c.workers: pool.Workers, c.chains: pool.Chains, c.vacant: pool.Vacant, c.brake: engaged} {
-			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(n), pool.ID)
+		for desc, value := range map[*prometheus.Desc]float64{
+			c.workers: confirmed(pool.Workers, pool.Stale), c.vacant: confirmed(pool.Vacant, pool.Stale),
+			c.chains: float64(pool.Chains), c.brake: float64(engaged),
+		} {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, pool.ID)
 		}
 		return true
 	})

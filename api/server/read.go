@@ -112,6 +112,9 @@ func (s *Server) stamp(x *exchange, v *fsm.View) {
 	h.Set(api.HeaderLineage, v.Lineage)
 	h.Set(api.HeaderKnownLeader, strconv.FormatBool(status.Leader != nil))
 	h.Set(api.HeaderLastContact, status.LastContact.Truncate(time.Millisecond).String())
+	if stale := s.staleness(v, &status); stale != nil {
+		h.Set(api.HeaderStale, stale.State)
+	}
 }
 
 // chainOr404 returns the state and a chain.

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/story"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -199,7 +200,7 @@ func renderSample(out *api.Node, s *placement.Sample) {
 	}
 }
 
-func renderDecision(r *placement.Record) api.Decision {
+func renderDecision(r story.Record) api.Decision {
 	d := &r.Decision
 	verdict := string(r.Verdict)
 	if r.Verdict == placement.Accepted {
@@ -211,6 +212,7 @@ func renderDecision(r *placement.Record) api.Decision {
 		Source: api.NullString(d.Source), Reason: d.Reason.String(), Verdict: verdict,
 		ScoreFrom: renderScore(d.ScoreFrom), ScoreTo: renderScore(d.ScoreTo),
 		Actor: r.Actor, ClusterTime: api.ClusterTime(r.At), WallTime: r.Wall.UTC(),
+		ReasonName: string(d.Reason.Name), Was: r.Was(), Title: r.Title(), Detail: r.Detail(),
 	}
 }
 

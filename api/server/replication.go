@@ -63,7 +63,7 @@ func addStandings(to *api.Chain, v *fsm.View, c *placement.Chain, known acked.Kn
 func (s *Server) replicationStatus(v *fsm.View, told *api.ReplicationStatus) *api.ReplicationStatus {
 	ids, known := s.health.withAcks(v), s.known(v)
 	switch {
-	case len(ids) == 0:
+	case len(ids) == 0 || s.staleState(v, "") != "":
 		return nil
 	case known.Standings == nil:
 		return told

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -292,6 +293,8 @@ func readReport(in *api.Report) (placement.ReportItem, error) {
 		Chain: id, Epoch: placement.Epoch(in.Epoch), Phase: phase, SHA256: string(in.SHA256),
 		SizeBytes: in.SizeBytes, BytesDone: in.BytesDone, BytesTotal: in.BytesTotal, Error: oneLine(string(in.Error)),
 		Successor: placement.NodeID(in.Successor),
+		// The protocol of runners has the code in the error.
+		NoSpace: phase == placement.ReportFailed && strings.Contains(string(in.Error), string(api.NoSpace)+": "),
 	}, nil
 }
 

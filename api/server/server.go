@@ -146,6 +146,10 @@ type Config struct {
 	LeaderTime func() placement.Time
 	// ClusterTime returns the present cluster time as well as this node knows it. Optional.
 	ClusterTime func(*fsm.View) placement.Time
+	// LastProbed returns when a leader last probed this node, or zero. Optional.
+	LastProbed func() time.Time
+	// FixedHeartbeat says that this node's profile sets its heartbeat, and no measurement.
+	FixedHeartbeat bool
 	// Scorers returns the name of each voter's scorer. Optional.
 	Scorers func() map[placement.NodeID]string
 	// Serves returns the token with which this node acts for a chain at this moment. It must not block.
@@ -231,6 +235,8 @@ type Server struct {
 	events      eventTexts
 	overviews   overviewCache
 	activities  activityCache
+	stories     storyCache
+	started     time.Time
 	page        *ui.Page
 
 	decoded, decodedOwn decodedBudget // see exchange.decodedBudget
@@ -252,9 +258,10 @@ func New(cfg Config) (*Server, error) {
 	s.pacer.turn, s.plans = make(chan struct{}, 1), make(chan struct{}, plansMax())
 	s.turns = newTurns()
 	s.stopping = make(chan struct{}, 1)
+	s.started = time.Now()
 	s.decoded.max, s.decodedOwn.max = 2*s.limits.BodyBytes, s.limits.BodyBytes
 	s.clients, s.peers = newPortLimits(s.limits, m, "http"), newPortLimits(s.limits, m, "node")
-	if err := cfg.Metrics.Register(newStateCollector(cfg.State, &s.health)); err != nil {
+	if err := cfg.Metrics.Register(newStateCollector(s)); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}
 	if err := cfg.Metrics.Register(newResourceCollector(&s.cfg)); err != nil {
@@ -262,7 +269,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	if err := errors.Join(
 		cfg.Metrics.Register(newFindingsCollector(s)), cfg.Metrics.Register(newPoolCollector(s)), registerQuotaMetrics(&s.cfg),
-		cfg.Metrics.Register(newReplicationCollector(s)),
+		cfg.Metrics.Register(newReplicationCollector(s)), s.registerStaleMetrics(),
 	); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}

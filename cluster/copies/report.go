@@ -66,6 +66,12 @@ const leaderCallTimeout = 10 * time.Second
 func (d *Service) report(ctx context.Context, part placement.Report) (fsm.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
+	if d.consensus.View().FeatureLevel < fsm.NoSpaceLevel { // older builds reject newer fields
+		part.Items = slices.Clone(part.Items)
+		for i := range part.Items {
+			part.Items[i].NoSpace = false
+		}
+	}
 	result, err := rpc.AskLeader(ctx, d.port, d.consensus, rpc.MethodReport, part, d.acceptReport)
 	if err == nil {
 		err = refusal(result)

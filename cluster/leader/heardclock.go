@@ -34,6 +34,7 @@ func (l *Loop) ReadClock() rpc.ClockReading {
 
 // HearClock records a reading of a leader's clock, unless a newer one is known.
 func (l *Loop) HearClock(r rpc.ClockReading) {
+	l.contacts.add(r.Term, time.Now())
 	h := &l.heard
 	h.mu.Lock()
 	defer h.mu.Unlock()

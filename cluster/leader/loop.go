@@ -45,7 +45,7 @@ type Gossip interface {
 	Changed() <-chan struct{}
 }
 
-// Config is what a Loop needs from its node. All fields but Echo and Ping are required.
+// Config is what a Loop needs from its node. All fields but Echo, Ping and Contact are required.
 type Config struct {
 	Node      placement.NodeID
 	Consensus Consensus
@@ -59,6 +59,8 @@ type Config struct {
 	Probe func(ctx context.Context, node *placement.Node) (index uint64, err error)
 	// Echo asks a node, which may be this one, how it fares. nil = nobody is found to be slow.
 	Echo func(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
+	// Contact asks another voter when it last heard a leader. nil = outages are not recorded.
+	Contact func(ctx context.Context, instance string, request rpc.ContactRequest) (rpc.ContactAnswer, error)
 	// Ping reports whether a node answers a gossip packet.
 	Ping func(ctx context.Context, node, address string) bool
 	// CheckService has one node make the health check of another's service. An error means that the
@@ -79,6 +81,9 @@ type Loop struct {
 	current atomic.Pointer[leadership] // nil while this node does not lead
 	cutOff  time.Time                  // when it last handed over because it could not probe the voters
 	heard   heardClock
+
+	contacts contacts
+	led      uint64 // the last term that this node has led
 }
 
 // New returns a loop. It starts nothing.
@@ -147,6 +152,10 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		t.Logger.Info("no longer leader", "term", term.Number)
 	}()
 	t.loadsCommitted = t.clock.read() // by then, every node has sent its loads
+	if t.Contact != nil && l.led != term.Number && t.Consensus.View().FeatureLevel >= fsm.OutageLevel {
+		parts.Go(func() { t.recordOutage(ctx, l.contacts.before(term.Number)) })
+	}
+	l.led = term.Number
 	parts.Go(func() { t.probe(ctx) })
 	parts.Go(func() { t.runPools(ctx) })
 	parts.Go(func() { t.checkServices(ctx) })

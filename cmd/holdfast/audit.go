@@ -170,5 +170,5 @@ func writePastChain(w io.Writer, c *api.Chain, when string, wide bool) {
 	if c.Content != nil {
 		fmt.Fprintf(w, "content\t%s, sha256 %s\n", formatBytes(c.Content.Size), c.Content.SHA256)
 	}
-	writeHolders(w, c.Holders, wide)
+	writeHolders(w, c.Holders, "", wide)
 }

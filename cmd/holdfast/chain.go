@@ -77,6 +77,9 @@ func chainListCommand(a *access) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		for i := range l.Chains {
+			l.Chains[i].Stale = s.stale()
+		}
 		if len(l.Chains) == 0 && *pool != "" {
 			answer := s.answer.last.Load() // what -o json prints
 			if _, err := s.Pool(cmd.Context(), *pool, at()); isCode(err, api.UnknownPool) {
@@ -91,6 +94,9 @@ func chainListCommand(a *access) *cobra.Command {
 			return s.say("No chain matches.")
 		}
 		defer s.more(l.Next)
+		if *vacant && !s.json && len(l.Chains) == 0 && s.stale() != "" {
+			return s.say("Which chains have an owner is %s.", leaseWords(s.stale()))
+		}
 		if *vacant && !s.json {
 			now := s.now(cmd.Context())
 			return s.print(func(w io.Writer) { writeVacant(w, l.Chains, now) })

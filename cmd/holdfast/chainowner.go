@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,8 @@ func chainOwnerCommand(a *access) *cobra.Command {
 		Short: "Print the address of the owner of a chain",
 		Long: `Prints only the address of the owner, as HOST:PORT: that of the node's service, of the worker, or
 for a chain with acks that of the primary, once it lets clients in. If there is none, the command
-prints why on stderr, and fails.`,
+prints why on stderr, and fails. With --consistency stale and no leader, it prints the last known
+owner with a warning, and fails once that must have stopped.`,
 		Example: "  holdfast chain owner web\n  redis-cli -u \"redis://$(holdfast chain owner tenant-7 --wait 30s)\" ping",
 	}
 	at := level(cmd)
@@ -55,6 +57,7 @@ func (s *session) awaitAddress(ctx context.Context, chain string, patience time.
 		var address string
 		c, err := s.Chain(ctx, chain, at)
 		if err == nil {
+			c.Stale = cmp.Or(c.Stale, s.stale())
 			address, err = servedAt(c)
 		}
 		_, passes := errors.AsType[unserved](err)
@@ -70,6 +73,8 @@ func (s *session) awaitAddress(ctx context.Context, chain string, patience time.
 // servedAt returns the address of the owner of c, or why clients cannot use it.
 func servedAt(c *api.Chain) (string, error) {
 	switch o, r := c.Owner, c.Replication; {
+	case c.Stale == api.StaleExpired && (o != nil || c.Vacant != nil):
+		return "", unserved{fmt.Errorf("without a leader, the owner of chain %s is %s", c.ID, staleOwner(c))}
 	case c.Vacant != nil:
 		return "", unserved{fmt.Errorf("chain %s has no owner: %s", c.ID, c.Vacant.Why)}
 	case o == nil:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -39,7 +40,8 @@ func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Cha
 	head := "CHAIN\tHEALTH\tLIVE COPIES\tSIZE\tOPEN MOVES"
 	var now api.ClusterTime
 	if owned {
-		head, now = head+"\tOWNER\tFOR\tTOKEN", s.now(ctx)
+		head += "\t" + lastTitle(chains[0].Stale, "OWNER") + "\tFOR\tTOKEN"
+		now = s.now(ctx)
 	}
 	fmt.Fprintln(w, head+"\tNODES")
 	for i := range chains {
@@ -48,7 +50,7 @@ func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Cha
 		if c.Content != nil {
 			size = formatBytes(c.Content.Size)
 		}
-		row := fmt.Sprintf("%s\t%s\t%d of %s\t%s\t%d", c.ID, healthWords(c), live(c), number(c.Spec.Desired), size, len(c.Moves))
+		row := fmt.Sprintf("%s\t%s\t%s of %s\t%s\t%d", c.ID, healthWords(c), liveWords(c), number(c.Spec.Desired), size, len(c.Moves))
 		if owned {
 			row += "\t" + ownerCells(c, now)
 		}
@@ -67,6 +69,14 @@ func live(c *api.Chain) int {
 		}
 	}
 	return n
+}
+
+// liveWords returns the number of live copies, if a leader confirms it.
+func liveWords(c *api.Chain) string {
+	if c.Stale != "" {
+		return "?"
+	}
+	return strconv.Itoa(live(c))
 }
 
 // holders lists the nodes of a chain, with the state of copies that are not live.
@@ -108,11 +118,12 @@ func number(n *int) string {
 
 // showChain prints a chain.
 func (s *session) showChain(ctx context.Context, c *api.Chain) error {
+	c.Stale = cmp.Or(c.Stale, s.stale())
 	if c.Spec.Pool != "" {
 		return s.print(func(w io.Writer) { s.writePooledChain(ctx, w, c) })
 	}
 	return s.print(func(w io.Writer) {
-		fmt.Fprintf(w, "chain\t%s, %s: %d of %s live\n", c.ID, healthWords(c), live(c), copies(c.Spec.Desired))
+		fmt.Fprintf(w, "chain\t%s, %s: %s of %s live\n", c.ID, healthWords(c), liveWords(c), copies(c.Spec.Desired))
 		fmt.Fprintf(w, "wanted\t%s\n", strings.Join(specWords(&c.Spec), ", "))
 		if c.Load != nil {
 			fmt.Fprintf(w, "load\t%g, as measured\n", *c.Load)
@@ -123,7 +134,7 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 			fmt.Fprintln(w, "content\tnone")
 		}
 		s.writeOtherVersions(ctx, w, c)
-		s.writeOwner(ctx, w, c.Owner, c.Vacant)
+		s.writeChainOwner(ctx, w, c)
 		writeReplication(w, c)
 		fmt.Fprintf(w, "last move\t%s\n", s.lastMove(ctx, c))
 		writeCooldown(w, c)
@@ -147,7 +158,7 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 		if r := c.Replication; r != nil && len(r.Copies) > 0 {
 			writeStandings(w, c)
 		} else {
-			writeHolders(w, c.Holders, s.wide)
+			writeHolders(w, c.Holders, c.Stale, s.wide)
 		}
 		if len(c.Moves) > 0 {
 			fmt.Fprintln(w)
@@ -257,7 +268,7 @@ func writeTroubles(w io.Writer, c *api.Chain) {
 }
 
 // writeHolders lists the copies of a chain. There are more columns if one has an error.
-func writeHolders(w io.Writer, holders []api.Holder, wide bool) {
+func writeHolders(w io.Writer, holders []api.Holder, stale string, wide bool) {
 	if len(holders) == 0 {
 		return
 	}
@@ -269,7 +280,7 @@ func writeHolders(w io.Writer, holders []api.Holder, wide bool) {
 	fmt.Fprintln(w, head)
 	for i := range holders {
 		h := &holders[i]
-		row := fmt.Sprintf("%s\t%s\t%s", h.Node, copyState(h), dash(h.Address))
+		row := fmt.Sprintf("%s\t%s\t%s", h.Node, lastKnown(stale, copyState(h)), dash(h.Address))
 		if wide {
 			row += fmt.Sprintf("\t%d\t%s\t%s", h.Epoch, dash(h.Source), dash(h.Error))
 		}

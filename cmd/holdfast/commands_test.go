@@ -159,6 +159,10 @@ func exampleAnswers() map[string]any {
 		"GET /v1/chains/pinned": api.Chain{ID: "pinned", Health: "healthy", PinnedUntil: seconds(7325)},
 		"GET /v1/moves":         api.MoveList{Moves: []api.Move{exampleMove()}},
 		"GET /v1/decisions":     api.DecisionList{Decisions: []api.Decision{decision}},
+		"GET /v1/history": api.Story{Episodes: []api.Episode{{
+			Happening: api.Happening{Time: time.Unix(60, 0), Until: new(time.Unix(80, 0)), Title: "No leader for 20 s"},
+			Effects:   []api.Happening{{Time: time.Unix(81, 0), Title: "web gets a new copy", Detail: "on n2"}},
+		}}},
 		"GET /v1/audit": api.ActList{Acts: []api.ActRecord{
 			{
 				Revision: 9, Actor: "ann", Reason: "its disk is slow", Act: "set-weight", Target: "n3",
@@ -219,7 +223,7 @@ func TestCommands(t *testing.T) {
 		"chain move web --from n1 --to n4 --reason why", "chain pin web --reason why", "chain unpin web",
 		"chain cancel-move web --reason why", "chain retry web --reason why", "chain pin web --for 2h --reason why", "chain unpin pinned --reason why", "chain show pinned",
 		"moves", "decisions --chain web --cause balance --node n3 --limit 5",
-		"audit --actor ann --since 24h", "chain show web --at 2h",
+		"audit --actor ann --since 24h", "chain show web --at 2h", "history --since 24h",
 		"config show", "config set cooldown=10m balance_moves_max=8 content_size_max=1GiB swap_mode=evict-first move_bandwidth=100MiB move_horizon=2h --reason why", "config reset cooldown",
 		"freeze --for 1h --reason why", "freeze", "thaw", "repair resume --reason why",
 		"snapshot release --reason why", "raft peers", "raft transfer --to n2 --reason why", "raft transfer n2",

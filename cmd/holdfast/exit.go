@@ -69,8 +69,6 @@ func advise(err error) string {
 		return "interrupted"
 	case errors.As(err, &problem) && problem.Code == api.OutcomeUnknown:
 		return "no answer was received, and the change may have been made: check before you try again (outcome-unknown)"
-	case isCode(err, api.NodeNotEmpty) && !strings.Contains(err.Error(), "holdfast node drain"): // below feature level 8
-		return err.Error() + `. Stop its agent only if "holdfast node can-stop" allows it, and try again when it is dead`
 	case adviseTLS(err) != "":
 		return adviseTLS(err)
 	case errors.As(err, &link):

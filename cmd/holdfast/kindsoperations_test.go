@@ -285,6 +285,10 @@ func clusterColumns() []column {
 			x.do("chain pin CHAIN --for 1h --reason busy")
 			x.do("audit -o wide --limit 1", "pin-chain CHAIN", "busy")
 		}}},
+		{"history", cells{anyKind: func(x *cell) {
+			x.do("chain pin CHAIN --for 1h --reason busy")
+			x.do("history -o wide --since 1h", "Pin chain: CHAIN", "busy")
+		}}},
 		{"config show", cells{anyKind: shows("config show", "score_floor")}},
 		{"config set", blocks("config set score_floor=0.3", "config set score_floor=0.5")},
 		{"config reset", blocks("config set hysteresis_gap=0.9", "config reset hysteresis_gap")},

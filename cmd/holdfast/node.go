@@ -54,7 +54,7 @@ func nodeListCommand(a *access, use string) *cobra.Command {
 			now = s.now(cmd.Context())
 		}
 		var table strings.Builder
-		writeNodes(&table, nodes, now, s.wide)
+		writeNodes(&table, nodes, s.stale(), now, s.wide)
 		text, omitted := table.String(), []string(nil)
 		if !s.wide {
 			text, omitted = narrow(text, cmp.Or(columns(s.p.stdout), widthPiped), "STATE", "API", "ROLE", "CAPACITY", "USED", "OWNS")
@@ -71,7 +71,7 @@ func nodeListCommand(a *access, use string) *cobra.Command {
 }
 
 // writeNodes writes a table of nodes. now is the cluster time, 0 if it is not known.
-func writeNodes(w io.Writer, nodes []api.Node, now api.ClusterTime, wide bool) {
+func writeNodes(w io.Writer, nodes []api.Node, stale string, now api.ClusterTime, wide bool) {
 	owners := slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Owners > 0 })
 	racks := slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Rack != "" })
 	named := slices.ContainsFunc(nodes, func(n api.Node) bool { return len(n.Resources) > 0 })
@@ -99,7 +99,9 @@ func writeNodes(w io.Writer, nodes []api.Node, now api.ClusterTime, wide bool) {
 			row += "\t" + dash(n.Rack)
 		}
 		row += "\t" + strconv.Itoa(n.Holders.Ready)
-		if owners {
+		if owners && stale != "" {
+			row += "\t?"
+		} else if owners {
 			row += "\t" + strconv.Itoa(n.Owners)
 		}
 		row += fmt.Sprintf("\t%s\t%s", formatBytes(n.UsedBytes), capacity(n))
@@ -176,7 +178,7 @@ func nodeShowCommand(a *access) *cobra.Command {
 			return err
 		}
 		return s.print(func(w io.Writer) {
-			writeNode(w, n)
+			writeNode(w, n, s.stale())
 			if n.Drain != nil {
 				fmt.Fprintf(w, "drain\t%s\n%s", drainLine(n.Drain), stuckCauses(n.Drain))
 			}
@@ -191,7 +193,7 @@ func nodeShowCommand(a *access) *cobra.Command {
 	return cmd
 }
 
-func writeNode(w io.Writer, n *api.Node) {
+func writeNode(w io.Writer, n *api.Node, stale string) {
 	fmt.Fprintf(w, "node\t%s, %s\n", n.ID, nodeState(n))
 	for _, t := range troubles(n) {
 		fmt.Fprintf(w, "%s\t%s\n", t.State, t.Why)
@@ -205,7 +207,8 @@ func writeNode(w io.Writer, n *api.Node) {
 	fmt.Fprintf(w, "addresses\tAPI %s, node port %s, service %s\n", dash(n.Addresses.HTTP), dash(n.Addresses.Node), dash(n.Addresses.Service))
 	fmt.Fprintf(w, "copies\t%d ready, %d pulling, %d dropping\n", n.Holders.Ready, n.Holders.Pulling, n.Holders.Dropping)
 	if n.Owners > 0 {
-		fmt.Fprintf(w, "owns\t%s; to list them: holdfast chain list --owner %s\n", plural(n.Owners, "chain"), n.ID)
+		fmt.Fprintf(w, "owns\t%s; to list them: holdfast chain list --owner %s\n",
+			lastKnown(stale, plural(n.Owners, "chain")), n.ID)
 	}
 	fmt.Fprintf(w, "used\t%s of %s\n", formatBytes(n.UsedBytes), capacity(n))
 	writeResources(w, n)
@@ -332,10 +335,23 @@ that chain stays without a primary until "holdfast chain grant".`,
 			return "", usage("--allow-data-loss needs --reason")
 		}
 		_, err := s.RemoveNode(ctx, args[0], api.NodeRemoval{AllowDataLoss: lossy, Reason: api.NullString(why)})
-		return "removed node " + args[0], err
+		return "removed node " + args[0], s.adviseRemoval(ctx, err)
 	})
 	cmd.Flags().BoolVar(&lossy, "allow-data-loss", false, "give up the last copies that the node has; needs --reason")
 	return cmd
+}
+
+// adviseRemoval says what to do if a cluster is too old to remove a node that runs.
+func (s *session) adviseRemoval(ctx context.Context, refusal error) error {
+	if !isCode(refusal, api.NodeNotEmpty) {
+		return refusal
+	}
+	status, err := s.Status(ctx)
+	if err == nil && status.Cluster.FeatureLevel >= placement.ConditionsLevel {
+		return refusal
+	}
+	const advice = `Stop its agent only if "holdfast node can-stop" allows it, and try again when it is dead`
+	return fmt.Errorf("%w. %s", refusal, advice)
 }
 
 func nodeOrphansCommand(a *access) *cobra.Command {

@@ -196,7 +196,7 @@ func (s *session) writeOwner(ctx context.Context, w io.Writer, o *api.Owner, vac
 // ownerCells returns the owner of a chain, for how long, and its token, for a table.
 func ownerCells(c *api.Chain, now api.ClusterTime) string {
 	span := func(since api.ClusterTime) string {
-		if now == 0 {
+		if now == 0 || c.Stale != "" {
 			return "-"
 		}
 		return formatCoarse(time.Duration(now - since))
@@ -225,7 +225,7 @@ func writeVacant(w io.Writer, chains []api.Chain, now api.ClusterTime) {
 		}
 		copies := ""
 		if c.Spec.Pool == "" {
-			copies = fmt.Sprintf("%d of %s", live(c), number(c.Spec.Desired))
+			copies = fmt.Sprintf("%s of %s", liveWords(c), number(c.Spec.Desired))
 		}
 		rows = append(rows, []string{c.ID, string(c.Spec.Pool), copies, span, why})
 	}

@@ -124,6 +124,9 @@ func poolListCommand(a *access) *cobra.Command {
 		if s.json { // there may have been several pages
 			return s.report(api.PoolList{Pools: append([]api.Pool{}, pools...)}, nil)
 		}
+		for i := range pools {
+			pools[i].Stale = cmp.Or(pools[i].Stale, s.stale())
+		}
 		return s.print(func(w io.Writer) { writePools(w, pools) })
 	})
 	return cmd
@@ -148,6 +151,7 @@ most. "-o json" prints the pool, with those workers as worker_list.`, workersSho
 		if err != nil {
 			return err
 		}
+		p.Stale = cmp.Or(p.Stale, s.stale())
 		workers, err := s.allWorkers(cmd.Context(), p.ID, at())
 		if err != nil && !isCode(err, api.Forbidden) { // the role worker may read only the pool
 			return err
@@ -164,7 +168,7 @@ most. "-o json" prints the pool, with those workers as worker_list.`, workersSho
 		return s.print(func(w io.Writer) {
 			writePool(w, p, workers)
 			if len(shown) > 0 {
-				writeWorkers(w, shown, s.now(cmd.Context()), s.wide)
+				writeWorkers(w, shown, p.Stale, s.now(cmd.Context()), s.wide)
 			}
 		})
 	})
@@ -222,7 +226,8 @@ unless you add --create. In a pool with neither slots nor chains on demand, the 
 // ownerOfKey says who owns the chain of a key, or why nobody does.
 func (s *session) ownerOfKey(ctx context.Context, found *api.Lookup) string {
 	if o := found.Owner; o != nil {
-		return fmt.Sprintf("%s, token %d\naddress\t%s", o.Node, o.Token, cmp.Or(o.Address, "none: the worker has named none"))
+		return fmt.Sprintf("%s, token %d\naddress\t%s", lastKnown(s.stale(), o.Node), o.Token,
+			cmp.Or(o.Address, "none: the worker has named none"))
 	}
 	switch c, err := s.Chain(ctx, found.Chain); {
 	case isCode(err, api.UnknownChain):

@@ -193,7 +193,7 @@ func TestPoolShowManyWorkers(t *testing.T) {
 // Many pools must take one line of the status.
 func TestStatusOfManyPools(t *testing.T) {
 	var out strings.Builder
-	writePoolCounts(&out, &api.PoolCounts{Total: 500, Workers: 10_000, Chains: 100_000, Vacant: 3, List: make([]api.Pool, 100)})
+	writePoolCounts(&out, &api.PoolCounts{Total: 500, Workers: 10_000, Chains: 100_000, Vacant: 3, List: make([]api.Pool, 100)}, "")
 	if want := "pools\t500 with 10000 workers, 100000 chains, 3 vacant; to list them: holdfast pool list\n"; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}

@@ -13,7 +13,8 @@ import (
 // writePooled lists chains of pools, which have owners instead of copies.
 func writePooled(w io.Writer, chains []api.Chain, now api.ClusterTime, wide bool) {
 	keyed := slices.ContainsFunc(chains, func(c api.Chain) bool { return c.Key != "" })
-	rows := [][]string{{"CHAIN", "POOL", "OWNER", "FOR", "TOKEN", "LOAD", "NAME", "ADDRESS", "KEY"}}
+	owner := lastTitle(chains[0].Stale, "OWNER")
+	rows := [][]string{{"CHAIN", "POOL", owner, "FOR", "TOKEN", "LOAD", "NAME", "ADDRESS", "KEY"}}
 	for i := range chains {
 		c := &chains[i]
 		var pool, load, name, address string
@@ -43,9 +44,9 @@ func (s *session) writePooledChain(ctx context.Context, w io.Writer, c *api.Chai
 	if c.Load != nil {
 		fmt.Fprintf(w, "load\t%g, as measured\n", *c.Load)
 	}
-	s.writeOwner(ctx, w, c.Owner, c.Vacant)
+	s.writeChainOwner(ctx, w, c)
 	if o := c.Owner; o != nil && o.Address != "" {
-		fmt.Fprintf(w, "address\t%s\n", o.Address)
+		fmt.Fprintf(w, "address\t%s\n", lastKnown(c.Stale, o.Address))
 	}
 	if c.PinnedUntil != 0 {
 		fmt.Fprintf(w, "pinned\tbalance does not move it; ends %s, or with: holdfast chain unpin %s\n",

@@ -44,7 +44,11 @@ func writePools(w io.Writer, pools []api.Pool) {
 		if p.ChainsMax != nil {
 			chains += " of " + number(p.ChainsMax)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\n", p.ID, keys, p.OnSilence, p.Workers, chains, p.Vacant, poolState(p))
+		numbers := fmt.Sprintf("%d\t%s\t%d", p.Workers, chains, p.Vacant)
+		if p.Stale != "" {
+			numbers = "?\t" + chains + "\t?"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", p.ID, keys, p.OnSilence, numbers, poolState(p))
 	}
 }
 
@@ -53,6 +57,8 @@ func poolState(p *api.Pool) string {
 	switch {
 	case p.Deleted:
 		return "deleted"
+	case p.Stale != "":
+		return leaseWords(p.Stale)
 	case p.Workers == 0:
 		return "no worker"
 	case p.Brake != nil:
@@ -67,6 +73,9 @@ func poolState(p *api.Pool) string {
 
 // poolWords says on one line what a pool has.
 func poolWords(p *api.Pool) string {
+	if p.Stale != "" {
+		return plural(p.Chains, "chain") + ", owners " + leaseWords(p.Stale)
+	}
 	text := plural(p.Workers, "worker") + ", " + plural(p.Chains, "chain")
 	if p.Vacant > 0 {
 		text += fmt.Sprintf(", %d vacant", p.Vacant)
@@ -84,15 +93,17 @@ func poolWords(p *api.Pool) string {
 const poolsInStatus = 3
 
 // writePoolCounts writes the lines of the status about pools. The findings name those in trouble.
-func writePoolCounts(w io.Writer, all *api.PoolCounts) {
+func writePoolCounts(w io.Writer, all *api.PoolCounts, stale string) {
 	if all.Total > poolsInStatus {
-		sum := &api.Pool{Workers: all.Workers, Chains: all.Chains, Vacant: all.Vacant}
+		sum := &api.Pool{Workers: all.Workers, Chains: all.Chains, Vacant: all.Vacant, Stale: stale}
 		fmt.Fprintf(w, "pools\t%d with %s; to list them: holdfast pool list\n", all.Total, poolWords(sum))
 		return
 	}
 	title := "pools"
 	for i := range all.List {
-		fmt.Fprintf(w, "%s\t%s: %s\n", title, all.List[i].ID, poolWords(&all.List[i]))
+		p := all.List[i]
+		p.Stale = cmp.Or(p.Stale, stale)
+		fmt.Fprintf(w, "%s\t%s: %s\n", title, p.ID, poolWords(&p))
 		title = ""
 	}
 }
@@ -121,6 +132,10 @@ func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 		chains += " of at most " + number(p.ChainsMax)
 	}
 	fmt.Fprintf(w, "chains\t%s\n", chains)
+	if p.Stale != "" {
+		fmt.Fprintf(w, "workers\t%s; it had %d\n", notKnown, p.Workers)
+		return
+	}
 	if p.Vacant > 0 {
 		fmt.Fprintf(w, "vacant\t%d; to see why: holdfast chain list --pool %s --vacant\n", p.Vacant, p.ID)
 	}
@@ -199,7 +214,7 @@ func workerState(k *api.Worker) string {
 }
 
 // writeWorkers lists workers, without the columns that are empty for all.
-func writeWorkers(w io.Writer, workers []api.Worker, now api.ClusterTime, wide bool) {
+func writeWorkers(w io.Writer, workers []api.Worker, stale string, now api.ClusterTime, wide bool) {
 	rows := [][]string{{"WORKER", "NAME", "ADDRESS", "ZONE", "CHAINS", "LOAD", "JOINED", "RENEWED", "STATE", "LABELS"}}
 	for i := range workers {
 		k := &workers[i]
@@ -213,9 +228,15 @@ func writeWorkers(w io.Writer, workers []api.Worker, now api.ClusterTime, wide b
 		if wide && len(k.Labels) > 0 {
 			labelled = labels(k.Labels)
 		}
+		state := workerState(k)
+		joined := formatUntil(k.Since, now)
+		if stale != "" {
+			state = notKnown
+			joined = "" // cluster time stands still
+		}
 		rows = append(rows, []string{
 			k.Node, string(k.Name), string(k.Address), string(k.Zone), strconv.Itoa(k.Chains), load,
-			formatUntil(k.Since, now), renewed, workerState(k), labelled,
+			joined, renewed, state, labelled,
 		})
 	}
 	fmt.Fprintln(w)

@@ -31,10 +31,18 @@ func (s *session) hintNoLeader() {
 	s.hint("The cluster has no leader. Which nodes answer is what one node hears now; all else is the last\nstate that it knows:\n")
 }
 
-// warnIfStale says that the answer was from a node without a leader, unless the command has said so.
+// warnIfStale says that no leader confirms the answer, unless the command has said so.
 func (s *session) warnIfStale() {
-	if s.answer.leaderless.Load() && !s.saidStale {
+	switch {
+	case s.saidStale:
+		return
+	case s.answer.leaderless.Load():
 		fmt.Fprintln(s.p.stderr, "Warning: the node that answered knows no leader. This is the last state that it knows: nodes and\ncopies may have failed since. To see more: holdfast status")
+	case s.stale() != "":
+		fmt.Fprintln(s.p.stderr, "Warning: the node that answered does not keep up with the leader. Ask another node.")
+	}
+	if s.stale() == api.StaleExpired {
+		fmt.Fprintln(s.p.stderr, "Every lease that it knows of has ended.")
 	}
 }
 

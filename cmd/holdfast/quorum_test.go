@@ -101,3 +101,17 @@ func TestCausesAreShown(t *testing.T) {
 		fits(t, r.out)
 	}
 }
+
+// Without a leader, no table calls a chain healthy, also if the server is too old to mark its answer.
+func TestNothingIsHealthyWithoutLeader(t *testing.T) {
+	c := leaderless(t, hangsUp(t))
+	for _, line := range []string{"status", "chain list --consistency stale", "chain show web --consistency stale"} {
+		r := execute(t, c.environ(), "", append(strings.Fields(line), "--timeout", "0s")...)
+		if strings.Contains(r.out, "healthy") || !strings.Contains(r.out, notKnown) {
+			t.Errorf("holdfast %s:\n%s", line, r.out)
+		}
+	}
+	if at, err := servedAt(&api.Chain{Stale: api.StaleExpired, Owner: &api.Owner{Address: "a:1"}}); err == nil {
+		t.Errorf("an owner without a lease serves at %s", at)
+	}
+}

@@ -89,6 +89,9 @@ func (s *session) grantEach(ctx context.Context, chains []string, request api.Gr
 // healthWords returns the health of a chain. That it takes no writes matters more than how many copies it
 // has, unless it still waits for its first ones.
 func healthWords(c *api.Chain) string {
+	if c.Stale != "" {
+		return notKnown
+	}
 	r := c.Replication
 	if r != nil && (r.NoWrites != "" || c.Vacant != nil) && (c.Health == "healthy" || len(r.Members) > 0) {
 		return "no writes"
@@ -123,6 +126,8 @@ func writeReplication(w io.Writer, c *api.Chain) {
 	}
 	switch {
 	case c.Owner == nil:
+	case c.Stale != "":
+		fmt.Fprintf(w, "writes\t%s; the primary was at %s\n", notKnown, c.Owner.Address)
 	case r.Serving == nil:
 		fmt.Fprintf(w, "writes\tat %s; only the leader knows whether it serves, and the positions\n", c.Owner.Address)
 	case r.NoWrites != "":

@@ -49,7 +49,8 @@ do next.`,
 		{"Run nodes", false, []*cobra.Command{p.devCommand(), p.agentCommand(), p.tlsCommand(), p.tokenCommand()}},
 		{"Run a service", true, []*cobra.Command{runCommand(a), proxyCommand(a)}},
 		{"Inspect a cluster", true, []*cobra.Command{
-			statusCommand(a), topCommand(a), nodeListCommand(a, "nodes"), movesCommand(a), decisionsCommand(a), auditCommand(a), eventsCommand(a),
+			statusCommand(a), topCommand(a), nodeListCommand(a, "nodes"), movesCommand(a),
+			historyCommand(a), decisionsCommand(a), auditCommand(a), eventsCommand(a),
 		}},
 		{"Manage chains, pools and configuration", true, []*cobra.Command{
 			chainCommand(a), poolCommand(a), contentCommand(a), configCommand(a),

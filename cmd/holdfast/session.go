@@ -174,7 +174,8 @@ type recorder struct {
 
 	forTables bool // see [plaintext.SingleLines]
 
-	leaderless atomic.Bool // the last successful answer was from a node that knows no leader
+	leaderless atomic.Bool            // the last successful answer was from a node that knows no leader
+	stale      atomic.Pointer[string] // see [staleOf]
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -185,6 +186,7 @@ func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	if resp.StatusCode < http.StatusBadRequest {
 		r.leaderless.Store(resp.Header.Get(api.HeaderKnownLeader) == "false")
+		r.stale.Store(new(staleOf(resp.Header)))
 	}
 	var body io.Reader = resp.Body
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))

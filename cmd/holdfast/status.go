@@ -164,11 +164,21 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 	if s.Leader != nil {
 		leader = fmt.Sprintf("%s at %s", s.Leader.Node, s.Leader.HTTP)
 	}
+	stale := ""
+	if s.Stale != nil {
+		stale = s.Stale.State
+	} else if s.Leader == nil {
+		stale = api.StaleUnconfirmed
+	}
 	fmt.Fprintf(w, "cluster\t%s\n", s.Cluster.Name)
 	fmt.Fprintf(w, "leader\t%s\n", leader)
+	if s.Stale != nil && s.Stale.Since != nil && s.Leader == nil {
+		fmt.Fprintf(w, "\t%s last heard one at %s (UTC)\n", s.Node, s.Stale.Since.UTC().Format(time.DateTime))
+	}
 	nodes := counts([]count{
 		{s.Nodes.Alive, "alive"}, {s.Nodes.Suspect, "suspect"}, {s.Nodes.Sick, "sick"}, {s.Nodes.Dead, "dead"},
 	})
+	nodes = lastKnown(stale, nodes)
 	if g := s.Gossip; g != nil {
 		nodes = fmt.Sprintf("%s hears %s", s.Node, list(g.Alive))
 		if len(g.Silent) > 0 {
@@ -181,7 +191,7 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 	if s.Pools != nil { // these count as healthy, even without an owner
 		pooled = s.Pools.Chains
 	}
-	fmt.Fprintf(w, "chains\t%s\n", counts([]count{
+	chains := counts([]count{
 		{c.Healthy - pooled, "healthy"},
 		{c.Unwritable, "without writes"},
 		{c.Under, "under"},
@@ -190,10 +200,14 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 		{c.Unplaceable, "unplaceable"},
 		{c.Quarantined, "quarantined"},
 		{pooled, "in pools"},
-	}))
+	})
+	if stale != "" && c.Total > 0 {
+		chains = fmt.Sprintf("%d, whose health is not known", c.Total)
+	}
+	fmt.Fprintf(w, "chains\t%s\n", chains)
 	writeOutage(w, s)
 	if s.Pools != nil {
-		writePoolCounts(w, s.Pools)
+		writePoolCounts(w, s.Pools, stale)
 	}
 	fmt.Fprintf(w, "moves\t%d open\n", s.MovesOpen)
 	if wide {

@@ -20,6 +20,7 @@ func TestTopPiped(t *testing.T) {
 		"GET /v1/config":    api.Config{},
 		"GET /v1/decisions": api.DecisionList{},
 		"GET /v1/audit":     api.ActList{},
+		"GET /v1/history":   api.Story{},
 	})
 	r := execute(t, c.environ(), "", "top")
 	if r.code != exitDone || !strings.Contains(r.out, "lab") || !strings.Contains(r.out, "n1  leads") || strings.Contains(r.out, "\x1b") {

@@ -108,6 +108,14 @@ func (m *many) handler() http.Handler {
 		return o
 	})
 	answer("activity", func() any { return m.activity })
+	answer("history", func() any {
+		restarts := api.Happening{
+			Time: m.activity.From, Until: &m.activity.From, Nodes: []string{}, Chains: []string{},
+			Kind: api.HappeningRestarts, Title: "250 machines of zone b were restarted, 10 at a time",
+		}
+		episodes := []api.Episode{{Happening: restarts, Effects: []api.Happening{}}}
+		return api.Story{Episodes: episodes, Revision: m.overview.Status.Revision}
+	})
 	answer("config", func() any { return config })
 	answer("decisions", func() any { return m.log })
 	answer("audit", func() any { return api.ActList{Acts: []api.ActRecord{}, Gaps: []api.Gap{}} })

@@ -77,4 +77,11 @@ func TestPools(t *testing.T) {
 	tab.sees("as requested")
 	tab.sees("got it from its last owner; it was handed over lately")
 	tab.fits("pool-chain")
+
+	tab.expected = []string{"net::ERR_", "status of 503"}
+	c.kill("n3", "n4", "n5")
+	tab.sees("The owner of rooms-7 is not known.")
+	tab.do(`location.hash = '#/'`)
+	tab.sees("owners not known")
+	tab.sees("has heard none since then")
 }

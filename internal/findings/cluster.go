@@ -154,7 +154,7 @@ func (r *report) halts() {
 func (r *report) lease() {
 	s := r.Status
 	ttl := time.Duration(s.Owned.LeaseTTL)
-	measured := r.Lease > r.LeaseTTL && s.Heartbeat != nil && !strings.Contains(s.Heartbeat.Reason, "profile") && !strings.Contains(s.Heartbeat.Reason, "elected")
+	measured := r.Lease > r.LeaseTTL && s.Heartbeat != nil && !r.FixedHeartbeat
 	if s.Owned.Total == 0 && !measured || r.LeaseTTL == 0 || ttl <= r.LeaseTTL {
 		return
 	}

@@ -30,6 +30,8 @@ type Input struct {
 	Lease       time.Duration // of a lease that is renewed now
 	LeaseTTL    time.Duration // as configured; 0: unknown
 	RepairDelay time.Duration
+
+	FixedHeartbeat bool // a profile sets it, and no measurement
 }
 
 // Of returns the findings, the worst first. The list is empty, but not nil, if all is well.
@@ -37,6 +39,7 @@ func Of(in *Input) []api.Finding {
 	r := &report{Input: in, found: []api.Finding{}}
 	// Within a severity, this is the order: causes come before their effects.
 	r.leader()
+	r.staleLeases()
 	r.replicas()
 	r.unavailable()
 	r.primaries()
@@ -45,6 +48,7 @@ func Of(in *Input) []api.Finding {
 	r.recovery()
 	r.nodes()
 	r.nodesBehind()
+	r.staleState()
 	r.voters()
 	r.zoneQuorum()
 	r.scorers()

@@ -101,6 +101,9 @@ func (n *Node) Troubles() []Trouble {
 		all = append(all, Trouble{state, why, kind, api.SeverityWarning, one, many, advice})
 	}
 	const start = startAgain + " If it is lost for good: holdfast node remove NODE"
+	// One that was killed is sick until gossip misses it too.
+	const mend = "If it is stopped, start it. If it runs, remove the cause, and it is alive again by itself. " +
+		"See its log, and: holdfast node show NODE"
 	const openPort = "Open the node port for TCP in both directions, and check --advertise."
 	failing := ""
 	if i := slices.IndexFunc(n.Conditions, func(c api.Condition) bool { return c.Kind == string(placement.ConditionFailing) }); i >= 0 {
@@ -112,7 +115,7 @@ func (n *Node) Troubles() []Trouble {
 	case placement.NodeDead:
 		add("dead", cmp.Or(failing, "neither gossip nor the leader's probes reach it"), "node-dead", "does not answer", "do not answer", start)
 	case placement.NodeSick:
-		add("sick", cmp.Or(failing, "it runs, but fails the leader's probes; the leader's log says why"), "node-sick", "is sick", "are sick", sickAdvice(failing))
+		add("sick", cmp.Or(failing, "it runs, but fails the leader's probes; the leader's log says why"), "node-sick", "is sick", "are sick", mend)
 	case placement.NodeSuspect:
 		add("suspect", cmp.Or(failing, "the leader's last probe of it failed"), "node-suspect", "does not answer", "do not answer",
 			"If it is stopped, start it. To see what happens to its copies: holdfast node explain NODE")
@@ -161,14 +164,6 @@ func (n *Node) Troubles() []Trouble {
 	default:
 	}
 	return all
-}
-
-// sickAdvice returns what to do about a sick node. One that was killed is sick until gossip misses it too.
-func sickAdvice(why string) string {
-	if strings.HasPrefix(why, "the leader cannot reach it") || strings.HasPrefix(why, "it does not answer the leader") {
-		return "If it is stopped, start it. If it runs, check the network, and see its log."
-	}
-	return "Remove the cause, and it is alive again by itself. See its log, and: holdfast node show NODE"
 }
 
 // troubles is [Node.Troubles] with regard to a maintenance and, without a leader, to gossip.

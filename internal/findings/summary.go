@@ -75,6 +75,8 @@ func (in *Input) safe(singles *Singles) api.Statement {
 		return says("", "None is kept here.", "The chains of pools have no copies: their workers store the data.")
 	case s.Leader == nil:
 		return says(api.SeverityWarning, "Not known.", "Only a leader counts which copies are live. Nothing is deleted meanwhile.")
+	case s.Stale != nil:
+		return says(api.SeverityWarning, "Not known.", s.Node+" does not keep up with the leader. Ask another node.")
 	case in.has("states-differ"):
 		return says(api.SeverityCritical, "Not known.", "The servers do not agree on where the copies are.")
 	case in.unreadable() > 0 && live == 0:
@@ -115,6 +117,9 @@ func (in *Input) stop(briefs []api.NodeBrief) api.Statement {
 	if in.has("states-differ") {
 		return says(api.SeverityWarning, "Not known.", "Make the servers agree first.")
 	}
+	if in.Status.Stale != nil {
+		return says(api.SeverityWarning, "Not known.", "Ask another node.")
+	}
 	var ok []string
 	blocker := ""
 	for i := range briefs {
@@ -154,6 +159,8 @@ func (in *Input) doing() api.Statement {
 	case s.Leader == nil:
 		silent, _ := in.quorum()
 		return says("", "Calling for a vote.", fmt.Sprintf("%d of %d voters answer, and it takes %d.", len(s.Voters)-len(silent), len(s.Voters), len(s.Voters)/2+1))
+	case s.Stale != nil:
+		return says("", "Not known.", "")
 	case s.MovesOpen > 0 && in.lacking() > 0:
 		return says("", "Making "+plural(s.MovesOpen, "copy", "copies")+".", plural(in.lacking(), "chain lacks", "chains lack")+" some.")
 	case s.MovesOpen > 0:

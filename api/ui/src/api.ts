@@ -25,6 +25,7 @@ export interface Status {
   node: string;
   leader: { node: string } | null;
   quorum: boolean;
+  stale?: { state: string; since: string | null; for: number };
   term: number;
   revision: number;
   voters: string[];
@@ -54,6 +55,7 @@ export interface Pool {
   chains: number;
   vacant: number;
   brake: { chains_max: number } | null;
+  stale?: string;
 }
 
 export interface Worker {
@@ -141,9 +143,31 @@ export interface APIDecision {
   to: string | null;
   source: string | null;
   reason: string;
+  // Older nodes send none of these four.
+  reason_name?: string;
+  was?: string;
+  title?: string;
+  detail?: string;
   verdict: string;
-  score_to: number | null;
   wall_time: string;
+}
+
+export interface Happening {
+  kind: string;
+  severity: string | null;
+  time: string;
+  until: string | null;
+  title: string;
+  detail: string;
+  tag: string;
+  nodes: string[];
+  chains: string[];
+}
+
+export interface Story {
+  episodes: (Happening & { effects: Happening[] })[];
+  revision: number;
+  cut: string | null;
 }
 
 export interface APIAct {

@@ -57,7 +57,7 @@ function where(f: Film, w: World, c: Chain): Head {
     return { tone: 'gone', title: `${c.id} cannot be read.`, more: `${lost.length === 1 ? 'Its only copy is' : 'Its copies are'} on ${list(lost)}, which ${lost.length === 1 ? 'does' : 'do'} not answer.` };
   }
   if (!live.length) return { tone: 'blind', title: `${c.id} has no copy yet.`, more: `It wants ${c.desired}.` };
-  if (!w.leader && !w.past) return { tone: 'blind', title: `${c.id} was last known on ${list(live)}.`, more: 'Only a leader counts which copies are live.' };
+  if (w.stale) return { tone: 'blind', title: `${c.id} was last known on ${list(live)}.`, more: 'Only a leader counts which copies are live.' };
   if (c.state !== 'well') {
     return { tone: 'short', title: `${c.id} is on ${list(live)}.`, more: `It wants ${c.desired} copies. ${lost.length ? `The one on ${list(lost)} is out of reach.` : 'Another one is made.'}${owner}` };
   }
@@ -211,7 +211,7 @@ export function Decisions({ f, w, log }: { f: Film; w: World; log: Decision[] })
           <li key={d.revision} class={d.t > w.t ? 'later' : ''}>
             <a class="ev" href={link(page, d.t)} onClick={(e) => open(e, d.t)}>
               <time dateTime={new Date(d.t).toISOString()}>{day(d.t, f.now)}{clock(d.t)}</time>
-              <span class="what"><b>{said(d)}</b><span class="why">{because(f, d)}</span></span><span class="took">#{d.revision}</span>
+              <span class="what"><b>{d.title}</b><span class="why">{d.why}</span></span><span class="took">#{d.revision}</span>
             </a>
           </li>
         ))}
@@ -219,54 +219,3 @@ export function Decisions({ f, w, log }: { f: Film; w: World; log: Decision[] })
     </section>
   );
 }
-
-function said(d: Decision): string {
-  switch (d.kind) {
-    case 'assign':
-      return `Copy to ${d.to}`;
-    case 'open-move':
-      return `Move from ${d.from} to ${d.to}`;
-    case 'complete':
-      return d.from ? `${d.to} has it; ${d.from} drops it` : `${d.to} has it`;
-    case 'drop':
-      return `Copy on ${d.from} given up`;
-    case 'call-off':
-      return `Copy to ${d.to} called off`;
-    case 'grant':
-      return `${d.to} owns it`;
-    case 'members':
-      return d.to ? `${d.to} becomes a member` : `${d.from} is no member any more`;
-    case 'release':
-      return `${d.from ?? 'The owner'} has given it back`;
-    case 'expire':
-      if (d.reason === 'revoked') return `It is taken from ${d.from}`;
-      return `The lease of ${d.from ?? 'the owner'} has ended`;
-    case 'hand-over':
-      if (d.reason === 'revoked') return `It is taken off the list of ${d.from}`;
-      return `${d.from ?? 'The owner'} is asked to give it back`;
-    default:
-      return d.kind;
-  }
-}
-
-function because(f: Film, d: Decision): string {
-  const low = /^below-floor: .*scores ([\d.]+) \((\w+)\)/.exec(d.reason);
-  if (low) {
-    const act = f.acts.findLast((a) => a.act === 'set-weight' && a.target === d.from && a.t <= d.t);
-    const why = low[2] === 'weight' && act ? `. Its weight was set to ${act.after.weight}${act.reason && `: “${act.reason}”`}` : ` (${low[2]})`;
-    return `${d.from} scores ${Number(low[1]).toFixed(2)}, below the floor of ${f.settings.floor}; ${d.to} ${(d.scoreTo ?? 0).toFixed(2)}${why}`;
-  }
-  if (d.reason.startsWith('first-copy')) return 'its first copy';
-  if (d.reason === 'leaving' && d.from?.includes(':')) return 'the worker stops';
-  return NAMES[d.reason] ?? d.reason.replace(/^[a-z-]+: /, '').replace('copies are missing', 'copies missing');
-}
-
-/** Reasons that are names without a text. */
-const NAMES: Record<string, string> = {
-  'target-ready': '', successor: 'the last owner handed over to it', operator: 'as requested', leaving: 'its node stops', move: 'its copy moves',
-  'copy-gone': 'it has no copy any more', balance: 'it owned more than its share', 'not-owned': 'the chain needs no owner any more',
-  'given-back': 'its node stops', 'gave-up': 'nobody had asked for it', 'lease-expired': '', 'process-ended': 'its process has ended',
-  'first-use': 'at the first use of its key', idle: 'it was idle, and is deleted', revoked: 'it was not given back in time',
-  impaired: 'its node is slow, or its service fails the health check',
-};
-

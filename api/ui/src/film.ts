@@ -13,15 +13,33 @@ export interface Decision {
   cause: string;
   from: string | null;
   to: string | null;
-  reason: string;
-  /** Why a node is no longer alive, if that is known. */
-  why?: string;
-  verdict: string;
-  scoreTo: number | null;
+  /** The reason for programs; of a node, its new state or eligibility. */
+  name: string;
+  /** The state or eligibility that a node had before. */
+  was: string;
+  title: string;
+  why: string;
   /** The node that the copy was read from, if known. */
   source: string | null;
   /** When the copy that it opened was complete; null: not yet, or it opened none. */
   done: number | null;
+}
+
+/** Something that happened, with what followed from it. */
+export interface Event {
+  t: number;
+  end: number;
+  /** Nobody led meanwhile. */
+  outage: boolean;
+  title: string;
+  why: string;
+  tone: string;
+  took: string;
+  chains: string[];
+  nodes: string[];
+  kids: Event[];
+  /** A few words for the time line; without them the event is not marked there. */
+  tag: string;
 }
 
 /** What a person or a program changed. */
@@ -55,6 +73,7 @@ export interface Chain {
   owned: boolean;
   acks?: boolean; // its software replicates itself
   owner: string | null;
+  stale?: boolean; // copies and owner are the last known ones
   vacant: string; // why it has no owner
   moved: number | null;
   cooldown?: number; // its own, in place of the cluster's
@@ -102,6 +121,11 @@ export interface Film {
   until: number;
   /** It is frozen, or repair is paused. */
   halted: boolean;
+  /** No leader confirms the present state, or the page has lost its node. */
+  stale: boolean;
+  story: Event[]; // newest first
+  /** The node is too old to tell the story, or what nodes were before. */
+  older: boolean;
   leader: string | null;
   term: number;
   voters: string[];
@@ -122,6 +146,7 @@ export interface Film {
 export interface World {
   t: number;
   past: boolean;
+  stale: boolean;
   nodes: Node[];
   chains: Chain[];
   pools: Pool[]; // none in the past
@@ -145,6 +170,13 @@ export function once<T>(of: (film: Film) => T): (film: Film) => T {
 }
 
 export const isUp = (state: string) => state === 'alive';
+
+/** rises reports whether a decision says that a node is alive, and falls that it no longer is. */
+export const rises = (d: Decision) => d.name === 'alive' || d.name === 'joined';
+export const falls = (d: Decision) => d.was === 'alive';
+
+/** outageAt returns the period without a leader that has a time. */
+export const outageAt = (f: Film, t: number) => f.story.find((e) => e.outage && e.t < t && t <= e.end);
 
 /** opens reports whether a decision begins a copy. */
 export const opens = (d: Decision) => d.kind === 'assign' || d.kind === 'open-move';

@@ -1,8 +1,9 @@
 // The connection to the cluster: one node at a time, and the next one when it is gone.
 import {
-  APIAct, APIChain, APIDecision, Activity, ChainList, Config, NodeBrief, Overview, parseDuration,
+  APIAct, APIChain, APIDecision, Activity, ChainList, Config, NodeBrief, Overview, Story, parseDuration,
 } from './api';
 import { Act, Chain, Copy, Decision, Film, Settings, link } from './model';
+import { eventsOf } from './story';
 import { parse } from './text';
 
 /** More chains than this are shown by node, not one by one. */
@@ -12,6 +13,7 @@ export const NODES_MAX = 40;
 /** So much of the history is loaded. */
 const DECISIONS_MAX = 5000;
 const ACTS_MAX = 500;
+const EPISODES_MAX = 200;
 /** The longest list that one answer has. */
 export const PAGE = 1000;
 /** A node that says nothing for so long is given up. */
@@ -50,7 +52,8 @@ export class Live {
   private settings: Settings = { repairDelay: 6e4, cooldown: 3e5, floor: 0.5, gap: 0.2 };
   private activity: Activity | null = null;
   private asked = 0; // when activity was asked for
-  private silent = new Map<string, number>(); // nodes that only gossip reports as gone, and since when
+  private story: Story | null = null;
+  private older = false; // the node tells no story
   private revision = 0;
   private lineage = '';
 
@@ -108,6 +111,7 @@ export class Live {
     }
     this.current = (this.current + 1) % this.origins.length;
     this.via = { ...this.via, state: 'lost', alone: this.via.alone || this.current === 0 };
+    this.film &&= { ...this.film, stale: true };
     this.draw();
     await sleep(this.current === 0 ? 1000 : 50);
   }
@@ -144,6 +148,7 @@ export class Live {
     this.log = [];
     this.whole = true;
     this.acts = [];
+    this.story = null;
     this.revision = 0;
   }
 
@@ -172,6 +177,7 @@ export class Live {
     };
     if (this.small) await this.list();
     await this.traffic();
+    await this.tell();
     await this.history();
     this.build();
   }
@@ -218,8 +224,24 @@ export class Live {
       await this.changes();
       await this.history();
     }
+    if (now.stale || before?.stale || (this.story?.revision ?? 0) < now.revision) await this.tell();
     await this.traffic();
     this.build();
+  }
+
+  /** Asks what happened. Null: the node is too old to tell. */
+  storyOf(query: string, patience = SILENCE): Promise<Story | null> {
+    return this.call<Story>(`/v1/history?limit=${EPISODES_MAX}${query}`, undefined, 'GET', patience).catch((e: Error) => {
+      if (e instanceof Refused && e.status === 404) return null;
+      throw e;
+    });
+  }
+
+  private async tell() {
+    const wasOlder = this.older;
+    this.story = await this.storyOf('');
+    this.older = !this.story;
+    if (wasOlder && this.story) this.log = []; // it lacks fields
   }
 
   /** Loads what the nodes did, if they are too many for lines. */
@@ -261,14 +283,6 @@ export class Live {
     return out;
   }
 
-  /** Without a leader, the log does not say that a node is gone. */
-  private unheard(o: Overview, now: number): Decision[] {
-    const ids = new Set(o.nodes.filter((n) => n.heard === false && n.state === 'alive').map((n) => n.id));
-    for (const id of this.silent.keys()) if (!ids.has(id)) this.silent.delete(id);
-    for (const id of ids) if (!this.silent.has(id)) this.silent.set(id, now);
-    return [...this.silent].map(([id, t]) => nodeChange(id, t, 'suspect', 'alive'));
-  }
-
   /** Makes the film of what is known. */
   private build() {
     const o = this.overview!;
@@ -276,10 +290,11 @@ export class Live {
     const wall = (clusterTime: number) => Date.parse(o.time) - (clock - clusterTime) * 1000;
     const log = logOf(this.log, this.chains), now = this.now();
     const begin = this.whole ? 0 : Date.parse(this.log.at(-1)!.wall_time) + 1;
-    log.push(...this.unheard(o, now));
+    log.push(...unheard(o, log.at(-1)?.t ?? 0));
     const film: Film = {
       from: this.small || !this.activity ? begin : Date.parse(this.activity.from), until: now,
       halted: !!(o.status.freeze || o.status.repair_pause),
+      stale: !!o.status.stale || !o.status.leader, story: eventsOf(this.story, now), older: this.older,
       now, leader: o.status.leader?.node ?? null, term: o.status.term, voters: o.status.voters,
       members: o.nodes.map((n) => ({
         id: n.id, zone: n.zone, http: n.http, voter: n.voter, eligibility: n.eligibility, weight: n.weight,
@@ -307,10 +322,16 @@ export function logOf(newest: APIDecision[], chains: Map<string, APIChain>): Dec
   return log;
 }
 
+/** Without a leader, the log does not say that a node is gone. Its line ends where a leader last vouched for it. */
+function unheard(o: Overview, logged: number): Decision[] {
+  const since = o.status.stale?.since, t = Math.max(logged, since ? Date.parse(since) : 0);
+  return o.nodes.filter((n) => n.heard === false && n.state === 'alive').map((n) => nodeChange(n.id, t, 'suspect', 'alive'));
+}
+
 function nodeChange(node: string, t: number, state: string, was: string): Decision {
   return {
     revision: 0, t, term: 0, chain: '', kind: 'node', cause: '', from: null, to: node,
-    reason: was ? `${state}: was ${was}` : state, verdict: 'accepted', scoreTo: null, source: null, done: null,
+    name: state, was, title: '', why: '', source: null, done: null,
   };
 }
 
@@ -347,10 +368,10 @@ export function chainOf(c: APIChain, wall: (clusterTime: number) => number): Cha
 }
 
 function decisionOf(d: APIDecision): Decision {
-  const [, change, why] = (d.kind === 'node' && /^(\S+: was \S+); (.*)/.exec(d.reason)) || [];
   return {
     revision: d.revision, t: Date.parse(d.wall_time), term: d.term, chain: d.chain, kind: d.kind, cause: d.cause,
-    from: d.from, to: d.to, reason: change ?? d.reason, why, verdict: d.verdict, scoreTo: d.score_to, source: d.source, done: null,
+    from: d.from, to: d.to, source: d.source, done: null,
+    name: d.reason_name ?? '', was: d.was ?? '', title: d.title ?? d.kind, why: d.title ? d.detail ?? '' : d.reason,
   };
 }
 

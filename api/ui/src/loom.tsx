@@ -1,7 +1,6 @@
 // The loom: machines are rows. Left, what each holds; right, how it came to be so.
 import { h } from 'preact';
-import { Chain, Copy, Decision, Film, Node, Risk, World, moments, nodeLog, opens, risks, terms } from './model';
-import { Event } from './story';
+import { Chain, Copy, Decision, Event, Film, Node, Risk, World, moments, falls, nodeLog, rises, opens, risks, terms } from './model';
 import { Scale, fold } from './time';
 import { clock, due, num, plural, span } from './words';
 
@@ -70,7 +69,7 @@ export function Strands(p: StrandsProps) {
 
 function describe(c: Chain): string {
   const owner = c.owned ? (c.owner ? `, owned by ${c.owner}` : ', without an owner') : '';
-  return `${c.id}: ${c.live} of ${c.desired} copies, on ${[...c.copies.keys()].sort().join(', ')}${owner}`;
+  return `${c.id}${c.stale ? ', when last known' : ''}: ${c.live} of ${c.desired} copies, on ${[...c.copies.keys()].sort().join(', ')}${owner}`;
 }
 
 /** The strands are one stop of the tab key; the arrows go from one to the next. */
@@ -121,7 +120,7 @@ export function about(m: Node): string {
 function Links({ c, x, place, wide, tall }: { c: Chain; x: number; place: Map<string, number>; wide: number; tall: number }) {
   const copies = [...c.copies.values()].filter((k) => place.has(k.node));
   const ys = copies.map((k) => place.get(k.node)!).sort((a, b) => a - b);
-  const ring = c.owned ? (c.owner ?? (copies.find((k) => k.live) ?? copies[0])?.node) : null;
+  const ring = c.owned && !c.stale ? (c.owner ?? (copies.find((k) => k.live) ?? copies[0])?.node) : null;
   return (
     <g>
       {ys.length > 1 && <line class="cord" x1={x} x2={x} y1={ys[0]} y2={ys.at(-1)} />}
@@ -249,11 +248,11 @@ export function lifeOf(f: Film, id: string, from: number, to: number): { from: n
   let at = from, up: boolean | null = null;
   for (const d of nodeLog(f).get(id) ?? []) {
     if (d.t > to) break;
-    const now = /^(alive|joined)/.test(d.reason) ? true : d.reason.endsWith('was alive') ? false : null;
+    const now = rises(d) ? true : falls(d) ? false : null;
     if (now === null) continue;
     if (d.t > from) {
       if (up !== false || !now) {
-        if (!d.reason.startsWith('joined')) out.push({ from: at, to: d.t, up: up ?? !now });
+        if (d.name !== 'joined') out.push({ from: at, to: d.t, up: up ?? !now });
       } else out.push({ from: at, to: d.t, up: false });
       at = d.t;
     }

@@ -41,7 +41,7 @@ function App() {
     return (
       <Fragment>
         <Top w={null} via={live.via} trying={live.trying} />
-        <main>{live.overview && <Says head={headline(live.overview)} w={null} />}</main>
+        <main>{live.overview && <Says head={live.via.state === 'lost' ? disconnected(live.via) : headline(live.overview)} w={null} />}</main>
       </Fragment>
     );
   }
@@ -51,7 +51,8 @@ function App() {
     <Fragment>
       <Top w={w} via={live.via} trying={live.trying} />
       {moment && <PastBar t={moment.t} now={now} exact={!!moment.chains} live={live} />}
-      {!f || !w || (moment && !w.nodes.length) ? <Unknown why={moment?.error ?? (f ? 'the cluster did not exist yet' : '')} />
+      {moment && live.film.older ? <Unknown why={`node ${live.via.node} runs an older version`} />
+        : !f || !w || (moment && !w.nodes.length) ? <Unknown why={moment?.error ?? (f ? 'the cluster did not exist yet' : '')} />
         : view.page && !moment && live.via.state === 'lost' ? <main><Says head={disconnected(live.via)} w={null} /></main>
         : view.page === 'pool' ? <PoolPage key={view.id} f={f} w={w} id={view.id} live={live} />
         : view.page === 'chain' && live.pooled && !w.chains.some((c) => c.id === view.id)

@@ -1,6 +1,6 @@
 // The cluster at any moment: the present state, with the later decisions undone.
 
-import { Chain, Copy, Decision, Film, Member, Node, World, isUp, once, opens } from './film';
+import { Chain, Copy, Decision, Film, Member, Node, World, falls, isUp, once, opens, outageAt, rises } from './film';
 
 export * from './film';
 
@@ -87,8 +87,8 @@ export class Rewind {
   step() {
     const d = this.film.log[--this.next];
     if (d.kind === 'node' && d.to) {
-      const was = /^(?!recovered)\S+: was (\S+)/.exec(d.reason)?.[1]; // recovered: a condition has ended
-      if (d.reason.startsWith('joined')) this.states.delete(d.to);
+      const { was } = d;
+      if (d.name === 'joined') this.states.delete(d.to);
       else if (was && STATES.has(was)) this.states.set(d.to, was);
       else {
         if (was) this.eligibility.set(d.to, was);
@@ -105,7 +105,7 @@ export class Rewind {
     if (d.t <= (this.complete.get(c.id) ?? 0)) this.young.add(c.id);
     if (opens(d)) {
       c.copies.delete(d.to!);
-      if (d.reason.startsWith('first-copy')) this.chains.delete(d.chain);
+      if (d.name === 'first-copy') this.chains.delete(d.chain);
     } else if (d.kind === 'complete') {
       if (d.to) c.copies.set(d.to, { ...copy(d.to, true), from: d.from });
       if (d.from) c.copies.set(d.from, copy(d.from, false));
@@ -133,7 +133,7 @@ export const completions = once((film): Map<string, number> => {
   const out = new Map<string, number>(), left = new Map<string, number>();
   const desired = new Map(film.chains.map((c) => [c.id, c.desired]));
   for (const d of film.log) {
-    if (d.kind === 'assign' && d.reason.startsWith('first-copy')) {
+    if (d.kind === 'assign' && d.name === 'first-copy') {
       left.set(d.chain, desired.get(d.chain) ?? 1);
       out.set(d.chain, Infinity);
     }
@@ -158,22 +158,21 @@ export const terms = once((film): Term[] => {
   for (const d of film.log) {
     if (d.kind !== 'leader' || !d.to) continue;
     const last = out.at(-1), node = last ? null : predecessor(film, d);
-    if (last?.node === d.to) continue; // elected again
-    if (last) last.to = d.t;
-    else if (node && node !== d.to) out.push({ node, term: d.term - 1, from: begin, to: d.t });
+    const outage = film.story.find((e) => e.outage && e.kids.some((k) => k.t === d.t));
+    if (last?.node === d.to && !outage) continue; // elected again
+    if (last) last.to = Math.max(last.from, outage?.t ?? d.t);
+    else if (node && !outage && node !== d.to) out.push({ node, term: d.term - 1, from: begin, to: d.t });
     out.push({ node: d.to, term: d.term, from: d.t, to: film.now });
   }
   if (!out.length && film.leader) out.push({ node: film.leader, term: film.term, from: begin, to: film.now });
   const last = out.at(-1);
-  if (last && !film.leader) { // it has failed, or too many others have
-    last.to = downSince(film, last.node, film.now) || Math.max(...film.members.map((m) => downSince(film, m.id, film.now))) || film.now;
-  }
+  if (last && !film.leader) last.to = Math.max(last.from, outageAt(film, film.now)?.t ?? film.now);
   return out;
 });
 
 /** The first leader of a cluster is not in its log. It is known from its failure. */
 function predecessor(film: Film, next: Decision): string | null {
-  const failed = film.log.find((d) => d.kind === 'node' && d.reason.endsWith('was alive') && Math.abs(d.t - next.t) < 3000);
+  const failed = film.log.find((d) => d.kind === 'node' && falls(d) && Math.abs(d.t - next.t) < 3000);
   return failed?.to ?? null;
 }
 
@@ -187,14 +186,14 @@ export function worldAt(film: Film, t: number, exact?: Chain[]): World {
   if (exact) rewind.replace(exact);
   const lead = past ? terms(film).findLast((l) => l.from <= t && t <= l.to) : null;
   const leader = past ? (lead?.node ?? null) : film.leader;
-  const nodes: Node[] = [];
+  const stale = past ? !!outageAt(film, t) : film.stale, nodes: Node[] = [];
   for (const m of film.members) {
     const state = rewind.states.get(m.id);
     if (state === undefined || (state === 'left' && past)) continue;
     nodes.push({
       ...m, state, up: isUp(state), since: downSince(film, m.id, t), copies: film.counts ? m.copies : 0, owns: 0,
       servesOnly: film.pools.length > 0 && !film.counts && !rewind.chains.size,
-      leads: m.id === leader, weight: weightAt(film, m, t), eligibility: rewind.eligibility.get(m.id) ?? eligibilityAt(film, m, t),
+      leads: m.id === leader && !stale, weight: weightAt(film, m, t), eligibility: rewind.eligibility.get(m.id) ?? eligibilityAt(film, m, t),
     });
   }
   const byID = new Map(nodes.map((n) => [n.id, n]));
@@ -202,6 +201,7 @@ export function worldAt(film: Film, t: number, exact?: Chain[]): World {
   const chains = [...rewind.chains.values()];
   chains.sort((a, b) => (a.id < b.id ? -1 : 1));
   for (const c of chains) {
+    c.stale = stale;
     if (past) {
       c.owner = rewind.ownerAt(c.id, t);
       c.moved = null;
@@ -211,7 +211,7 @@ export function worldAt(film: Film, t: number, exact?: Chain[]): World {
       if (n && !k.pulling) n.copies++;
     }
     const own = c.owner && byID.get(c.owner);
-    if (own) own.owns++;
+    if (own && !stale) own.owns++;
   }
   if (past) {
     for (const d of film.log) {
@@ -223,7 +223,7 @@ export function worldAt(film: Film, t: number, exact?: Chain[]): World {
     }
   }
   return {
-    t, past, nodes, chains, pools: past ? [] : film.pools, leader, term: past ? (lead?.term ?? 0) : film.term, voters: film.voters,
+    t, past, stale, nodes, chains, pools: past ? [] : film.pools, leader, term: past ? (lead?.term ?? 0) : film.term, voters: film.voters,
     short: chains.filter((c) => c.state === 'short'),
     gone: chains.filter((c) => c.state === 'gone'),
     moving: chains.filter((c) => [...c.copies.values()].some((k) => k.pulling)),
@@ -259,8 +259,8 @@ function downSince(film: Film, id: string, t: number): number {
   let since = 0;
   for (const d of nodeLog(film).get(id) ?? []) {
     if (d.t > t) break;
-    if (/^(alive|joined)/.test(d.reason)) since = 0;
-    else if (d.reason.endsWith('was alive')) since = d.t;
+    if (rises(d)) since = 0;
+    else if (falls(d)) since = d.t;
   }
   return since;
 }

@@ -40,7 +40,7 @@ export function NodePage({ f, w, id, live }: { f: Film; w: World; id: string; li
 
 function others(c: Chain, id: string): string {
   const rest = [...c.copies.keys()].filter((k) => k !== id).sort();
-  return (c.owner === id ? 'owner, ' : '') + (rest.length ? `also on ${list(rest)}` : 'only copy');
+  return (c.owner === id ? (c.stale ? 'last known owner, ' : 'owner, ') : '') + (rest.length ? `also on ${list(rest)}` : 'only copy');
 }
 
 function mayStop(f: Film, w: World, id: string, mine: Chain[], asked: ReturnType<typeof useCanStop> | null): Head {
@@ -49,6 +49,7 @@ function mayStop(f: Film, w: World, id: string, mine: Chain[], asked: ReturnType
   if (!n.up) return { tone: 'short', title: `${id} does not answer.`, more: 'Start it again with its old data directory, and its copies count at once.' };
   if (w.past) return { tone: 'well', title: n.servesOnly ? `${id} ran.` : `${id} held ${plural(n.copies, 'copy', 'copies')}.`, more: n.leads ? 'It led the cluster.' : '' };
   if (!w.leader) return { tone: 'short', title: `Do not stop ${id} now.`, more: 'Wait until there is a leader.' };
+  if (w.stale) return { tone: 'blind', title: `It is not known whether ${id} may stop.`, more: 'Ask another node.' };
   if (!can?.ok || blocker) return { tone: 'short', title: `Do not stop ${id} yet.`, more: sentence(blocker ?? can?.why ?? '') };
   if (asked && !asked.data) return { tone: 'blind', title: `Asking the leader whether ${id} may stop.`, more: asked.error && sentence(asked.error) };
   const next = n.leads ? '; another node leads within a second' : '';

@@ -9,8 +9,7 @@ import { Film, World } from './model';
 import { Rich, Says, Story, Transport } from './parts';
 import { Pools } from './pools';
 import { go, set, spanOf, view, visit } from './state';
-import { story } from './story';
-import { Answer, answers, answersThen, disconnected, headline, headlineThen, plural, span, toneOf } from './words';
+import { Answer, answers, answersThen, disconnected, headline, headlineThen, plural, toneOf } from './words';
 
 /** pageWidth returns the width that the page has for drawings. */
 export const pageWidth = () => {
@@ -30,11 +29,11 @@ export function Overview({ f, w, live }: { f: Film; w: World; live: Live }) {
     <main>
       <Says head={lost ? disconnected(live.via) : w.past ? headlineThen(f, w) : headline(o)} w={w} />
       {!w.past && !lost && <Findings o={o} w={w} />}
-      {some && <Answers all={w.past ? answersThen(f, w) : answers(o)} w={w} lost={lost ? live.via.since : 0} />}
+      {some && !lost && <Answers all={w.past ? answersThen(f, w) : answers(o)} w={w} />}
       <Pools w={w} total={o.status.pools?.total ?? 0} />
-      {!some ? !w.past && <First f={f} /> : w.nodes.length <= NODES_MAX || f.until < f.now ? <Loom f={f} w={w} stale={lost} /> : f.activity && <Fragment><Bands f={f} w={w} a={f.activity} /><BandsLegend /></Fragment>}
-      {w.moving.length > 0 && <Way f={f} w={w} />}
-      {some && <Story f={f} w={w} />}
+      {!some ? !w.past && <First f={f} /> : w.nodes.length <= NODES_MAX || f.until < f.now ? <Loom f={f} w={w} /> : f.activity && <Fragment><Bands f={f} w={w} a={f.activity} /><BandsLegend /></Fragment>}
+      {w.moving.length > 0 && !w.stale && <Way f={f} w={w} />}
+      {(some || f.story.some((e) => e.tone)) && <Story f={f} w={w} />}
     </main>
   );
 }
@@ -50,13 +49,13 @@ function Findings({ o, w }: { o: Present; w: World }) {
   );
 }
 
-function Answers({ all, w, lost }: { all: Answer[]; w: World; lost: number }) {
+function Answers({ all, w }: { all: Answer[]; w: World }) {
   if (!all.length) return null;
   return (
     <dl class="answers">
       {all.map((a) => (
         <div class={a.tone}>
-          <dt>{a.question}{lost > 0 && ` As of ${span(Date.now() - lost)} ago:`}</dt>
+          <dt>{a.question}</dt>
           <dd><b><Rich text={a.title} w={w} /></b> <Rich text={a.more} w={w} /></dd>
         </div>
       ))}
@@ -64,22 +63,22 @@ function Answers({ all, w, lost }: { all: Answer[]; w: World; lost: number }) {
   );
 }
 
-function Loom({ f, w, stale }: { f: Film; w: World; stale: boolean }) {
+function Loom({ f, w }: { f: Film; w: World }) {
   const width = pageWidth(), phone = isPhone(), n = w.nodes.length, row = phone ? 34 : width > 1700 ? 56 : 44;
   const left = phone ? width : f.counts ? width * 0.45 : Math.min(width * 0.49, 150 + w.chains.length * (width > 1700 ? 32 : 24)), label = phone ? 34 : 124;
   const focus = { chain: view.chain, lit: view.lit?.chains.length ? new Set(view.lit.chains) : null };
   const bars = w.chains.length > STRANDS_MAX || !!f.counts, rows = rowsOf(n, 84, row), names = !phone ? 84 : w.gone.length || w.chains.length <= 22 ? 70 : 10;
   return (
-    <section class={'loom' + (stale ? ' stale' : '')}>
+    <section class={'loom' + (w.stale ? ' stale' : '')}>
       <div>
         {bars ? <Bars w={w} rows={phone ? rowsOf(n, names, row, 44) : rows} width={left} label={label} focus={focus} onFocus={(chain) => set({ chain })} onOpen={go} />
         : <Strands w={w} rows={phone ? rowsOf(n, names, row, 44) : rows} width={left} label={label} focus={focus} onFocus={(chain) => set({ chain })} onOpen={go} />}
-        {(bars || w.chains.length > 0) && <Legend owners={w.chains.some((c) => c.owned)} bars={bars} />}
+        {(bars || w.chains.length > 0) && <Legend stale={w.stale} owners={!w.stale && w.chains.some((c) => c.owned)} bars={bars} />}
       </div>
       <div class="right">
         <Lanes
           f={f} w={w} rows={rows} width={phone ? width : width - left - 28} label={phone ? 34 : 0}
-          span={spanOf(f, view.at, phone ? 3 : width > 1700 ? 9 : 6)} focus={focus} tags={story(f)} onTime={(t) => { view.playing = false; visit(t); }}
+          span={spanOf(f, view.at, phone ? 3 : width > 1700 ? 9 : 6)} focus={focus} tags={f.story} onTime={(t) => { view.playing = false; visit(t); }}
         />
         <Transport />
       </div>
@@ -87,7 +86,7 @@ function Loom({ f, w, stale }: { f: Film; w: World; stale: boolean }) {
   );
 }
 
-function Legend({ owners, bars }: { owners: boolean; bars: boolean }) {
+function Legend({ stale, owners, bars }: { stale: boolean; owners: boolean; bars: boolean }) {
   const link = (kind: string) => (
     <svg class={'key link ' + kind} width="9" height="18" aria-hidden="true">
       <rect x="1" y="1" width="7" height="16" rx="3.5" />
@@ -103,7 +102,7 @@ function Legend({ owners, bars }: { owners: boolean; bars: boolean }) {
   return (
     <p class="legend">
       <span>{bars ? 'A bar is all copies of a machine. Only chains that lack copies or move have a column:' : 'A row is a machine, a column a chain, a link a copy:'}</span>
-      <span>{link('live')}live</span><span>{link('pulling')}on its way</span><span>{link('lost')}out of reach</span>
+      <span>{link('live')}{stale ? 'last known' : 'live'}</span><span>{link('pulling')}on its way</span><span>{link('lost')}out of reach</span>
       {owners && <Fragment><span>{ring('')}its owner</span><span>{ring(' vacant')}no owner</span></Fragment>}
     </p>
   );

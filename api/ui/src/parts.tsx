@@ -2,9 +2,8 @@
 import { Fragment, h } from 'preact';
 import { useState } from 'preact/hooks';
 import { Live, Via } from './live';
-import { Film, World } from './model';
+import { Event, Film, World } from './model';
 import { go, link, play, set, step, view, visit } from './state';
-import { Event, story } from './story';
 import { Head, clock, day, list, plural, span } from './words';
 
 export function Mark() {
@@ -33,6 +32,9 @@ export function Top({ w, via, trying }: { w: World | null; via: Via; trying: str
   } else if (w && !w.past && !w.leader) {
     says = `${via.node}, without a leader`;
     off = true;
+  } else if (w && !w.past && w.stale) {
+    says = `last state known to ${via.node}`;
+    off = true;
   }
   return (
     <header>
@@ -52,7 +54,7 @@ function Find({ w }: { w: World }) {
   const chains = find ? w.chains.filter((c) => c.id.includes(find)).slice(0, HITS_MAX) : [];
   const hits = [
     ...nodes.map((n) => ({ id: n.id, page: 'node/', says: !n.up ? 'no answer' : n.servesOnly ? 'node' : plural(n.copies, 'copy', 'copies') })),
-    ...w.pools.filter((p) => find && p.id.includes(find)).map((p) => ({ id: p.id, page: 'pool/', says: `pool, ${plural(p.workers, 'worker')}` })),
+    ...w.pools.filter((p) => find && p.id.includes(find)).map((p) => ({ id: p.id, page: 'pool/', says: w.stale ? 'pool' : `pool, ${plural(p.workers, 'worker')}` })),
     ...chains.map((c) => ({ id: c.id, page: 'chain/', says: `on ${list([...c.copies.keys()].sort())}` })),
   ].slice(0, HITS_MAX);
   const open = (page: string) => {
@@ -148,14 +150,14 @@ export function Transport() {
 /** The most events that the list shows. */
 const EVENTS_MAX = 30;
 
-/** Story lists what happened, and why. About limits it to a chain or node. */
+/** Story lists what happened, and why. About limits it to a node. */
 export function Story({ f, w, about }: { f: Film; w: World; about?: string }) {
-  const mentions = (e: Event): boolean => !about || e.nodes.includes(about) || `${e.title} ${e.why}`.split(/[^\w.-]+/).includes(about) || e.kids.some(mentions);
-  const all = story(f).filter(mentions), later = all.filter((e) => e.t > w.t).length, seen = all.slice(later, later + EVENTS_MAX);
+  const mentions = (e: Event): boolean => !about || e.nodes.includes(about) || e.kids.some(mentions);
+  const all = f.story.filter(mentions), later = all.filter((e) => e.t > w.t).length, seen = all.slice(later, later + EVENTS_MAX);
   return (
     <section class="story" aria-label="What happened, and why">
       <h2>What happened, and why</h2>
-      {!all.length && <p class="muted">Nothing that is still in the log.</p>}
+      {!all.length && <p class="muted">{f.older ? 'This node runs an older version. Ask: holdfast decisions' : 'Nothing that is still in the log.'}</p>}
       <ol>
         {later > 0 && <li class="ahead">{plural(later, 'thing')} happened after this moment.</li>}
         {seen.map((e) => (
@@ -176,7 +178,7 @@ function Line({ e, now }: { e: Event; now: number }) {
   };
   const page = view.page ? `${view.page}/${view.id}` : '';
   return (
-    <a class={'ev ' + (e.tone ?? '')} href={link(page, e.end)} onClick={open} onMouseEnter={() => set({ lit: e })} onMouseLeave={() => set({ lit: null })}>
+    <a class={'ev ' + e.tone} href={link(page, e.end)} onClick={open} onMouseEnter={() => set({ lit: e })} onMouseLeave={() => set({ lit: null })}>
       <time dateTime={new Date(e.t).toISOString()}>{day(e.t, now)}{clock(e.t)}</time>
       <span class="what"><b>{e.title}</b>{e.why && <span class="why">{e.why}</span>}</span>
       {e.took && <span class="took">{e.took}</span>}

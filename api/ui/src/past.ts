@@ -2,6 +2,7 @@
 import { APIAct, APIChain, APIDecision, ChainList } from './api';
 import { CHAINS_MAX, Live, PAGE, Refused, actOf, chainOf, logOf } from './live';
 import { Chain, Film } from './model';
+import { eventsOf } from './story';
 
 /** A moment is loaded once the visitor has stayed there for so many milliseconds. */
 const REST = 150;
@@ -76,13 +77,15 @@ export class Past {
   /** Loads the part of the history that ends at a time. */
   private async part(t: number, list: ChainList, chains: Chain[]): Promise<Film> {
     const until = 'until=' + new Date(t).toISOString(), now = this.live.film!;
-    const [{ decisions, next }, { acts }] = await Promise.all([
+    const [{ decisions, next }, { acts }, story] = await Promise.all([
       this.get<{ decisions: APIDecision[]; next: string | null }>('decisions', until), this.get<{ acts: APIAct[] }>('audit', until),
+      this.live.storyOf('&' + until, PATIENCE),
     ]);
     const log = logOf(decisions, new Map(list.chains.map((c) => [c.id, c])));
     return {
       ...now, from: next ? Math.min(t, Date.parse(decisions.at(-1)!.wall_time) + 1) : 0, until: t,
       chains, log, counts: null, activity: null, leader: log.findLast((d) => d.kind === 'leader')?.to ?? null,
+      story: [...now.story.filter((e) => e.t > t), ...eventsOf(story, now.now)],
       acts: [...acts.map(actOf).reverse(), ...now.acts.filter((a) => a.t > t)],
       members: list.nodes.map(({ id, state }) => ({
         zone: '', http: '', voter: false, weight: 1, ...now.members.find((m) => m.id === id),

@@ -22,7 +22,7 @@ interface Props {
 
 /** useFresh asks the node of the page for a path, and again after each change of its state. */
 function useFresh<T>(live: Live, path: string | null): { data: T | null; error: string } {
-  return useAnswer<T>(live, path && `${path}${path.includes('?') ? '&' : '?'}consistency=stale`, live.overview?.status.revision);
+  return useAnswer<T>(live, path && `${path}${path.includes('?') ? '&' : '?'}consistency=stale`, `${live.overview?.status.revision} ${live.overview?.status.stale?.state}`);
 }
 
 const kindOf = (p: Pool): string => (p.slots ? plural(p.slots, 'slot') : p.on_demand ? 'chains on demand' : 'named chains');
@@ -32,6 +32,11 @@ function troubleOf(p: Pool): string {
   if (p.brake) return `the brake is on: at most ${plural(p.brake.chains_max, 'chain')} for each worker`;
   return p.workers ? '' : 'no workers';
 }
+
+/** What the node says of owners that no leader confirms. */
+const LEASES: Record<string, string> = { expired: ': leases have ended', continuing: ': workers may go on' };
+
+const staleOf = (p: Pool): string => `owners not known${LEASES[p.stale ?? ''] ?? ''}`;
 
 /** Pools is the table on the first view. */
 export function Pools({ w, total }: { w: World; total: number }): ComponentChildren {
@@ -45,8 +50,9 @@ export function Pools({ w, total }: { w: World; total: number }): ComponentChild
           {w.pools.map((p) => (
             <tr key={p.id}>
               <th scope="row"><To page={'pool/' + p.id} class="id">{p.id}</To></th>
-              <td class="n">{num(p.workers)}</td><td class="n">{num(p.chains)}</td><td class={p.vacant ? 'n bad' : 'n'}>{num(p.vacant)}</td>
-              <td class={troubleOf(p) ? 'bad' : 'muted'}>{troubleOf(p) || kindOf(p)}</td>
+              <td class="n">{w.stale ? '?' : num(p.workers)}</td><td class="n">{num(p.chains)}</td>
+              <td class={p.vacant ? 'n bad' : 'n'}>{w.stale ? '?' : num(p.vacant)}</td>
+              <td class={w.stale || troubleOf(p) ? 'bad' : 'muted'}>{w.stale ? staleOf(p) : troubleOf(p) || kindOf(p)}</td>
             </tr>
           ))}
         </tbody>
@@ -60,11 +66,12 @@ function Plain({ title, more }: { title: string; more: string }): ComponentChild
   return <main><Says head={{ tone: 'blind', title, more }} w={null} /></main>;
 }
 
-function headOf(p: Pool): Head {
+function headOf(p: Pool, stale: boolean): Head {
   const silence = p.on_silence === 'continue' ? 'go on' : 'stop';
   const max = p.chains_max ? `, at most ${num(p.chains_max)}` : '';
   const more = `It has ${kindOf(p)}${max}. If no server answers, its workers ${silence}. ${p.workers ? sentence(troubleOf(p)) : ''}`;
   if (p.deleted) return { tone: 'blind', title: `Pool ${p.id} is being deleted.`, more: 'Its name is taken until its workers have given back all chains.' };
+  if (stale) return { tone: 'blind', title: `Pool ${p.id}, ${staleOf(p)}.`, more: `The lists are the last known ones. ${more}` };
   const has = `Pool ${p.id} has ${p.workers ? plural(p.workers, 'worker') : 'no workers'}`;
   if (p.vacant) return { tone: 'gone', title: `${has}, and ${num(p.vacant)} of ${plural(p.chains, 'chain')} without an owner.`, more };
   return { tone: p.brake || !p.workers ? 'short' : 'well', title: `${has} and ${plural(p.chains, 'chain')}.`, more };
@@ -78,7 +85,7 @@ export function PoolPage({ w, id, live }: Props): ComponentChildren {
   const filter = owner ? `owner=${encodeURIComponent(owner)}` : '';
   return (
     <main>
-      <Says head={headOf(p)} w={null} />
+      <Says head={headOf(p, w.stale)} w={null} />
       <div class="two">
         <Workers live={live} pool={p} chosen={owner} choose={(node) => setOwner(node === owner ? '' : node)} />
         <div>
@@ -108,7 +115,7 @@ function Workers({ live, pool, chosen, choose }: { live: Live; pool: Pool; chose
   const all = page?.workers ?? [], loads = all.some((x) => x.load !== null);
   return (
     <section class="rows workers">
-      <h2>Workers, oldest first</h2>
+      <h2>{pool.stale ? 'Last known workers' : 'Workers'}, oldest first</h2>
       {!pool.workers && <p class="muted">None. To start one: holdfast run --pool {pool.id} -- COMMAND</p>}
       {all.length > 0 && (
         <table>
@@ -134,7 +141,7 @@ function Chains({ live, pool, title, filter }: { live: Live; pool: Pool; title: 
   const [page, buttons] = usePages<{ owners?: ChainOwner[]; next: string | null }>(live, path, 'chains');
   return (
     <section class="rows">
-      <h2>{title}</h2>
+      <h2>{title}{pool.stale && ', when last known'}</h2>
       {page && !page.owners && <p class="muted">None.</p>}
       <table>
         <tbody>
@@ -155,7 +162,7 @@ export function PoolChainPage({ f, w, id, live, children }: Props & { children: 
   const asks = pool && !w.past && f.leader, { data: e } = useAnswer<Explanation>(live, asks ? `/v1/chains/${at}/explain` : null, `${c?.revision} ${Math.floor(f.now / 5000)}`);
   if (!c && !error) return <Plain title={`Asking about ${id} …`} more="" />;
   if (!c || !pool) return <Fragment>{children}</Fragment>;
-  const head: Head = w.past ? { tone: 'blind', title: `${id} belongs to pool ${pool}.`, more: 'The decisions tell who owned it.' } : ownerOf(c, pool);
+  const head: Head = w.past ? { tone: 'blind', title: `${id} belongs to pool ${pool}.`, more: 'The decisions tell who owned it.' } : ownerOf(c, pool, w.stale);
   return (
     <main class="chain">
       <Says head={head} w={w} />
@@ -175,8 +182,9 @@ export function PoolChainPage({ f, w, id, live, children }: Props & { children: 
   );
 }
 
-function ownerOf(c: APIChain, pool: string): Head {
+function ownerOf(c: APIChain, pool: string, stale: boolean): Head {
   const o = c.owner, belongs = `It belongs to pool ${pool}${c.key ? `, for the key “${c.key}”` : ''}.`;
+  if (stale) return { tone: 'blind', title: `The owner of ${c.id} is not known.`, more: `${o ? `It was ${o.node}.` : 'It had none.'} ${belongs}` };
   if (!o) return { tone: 'gone', title: `${c.id} has no owner.`, more: `${sentence(c.vacant?.why ?? '')} ${belongs}` };
   const who = ['Its owner', o.name, o.address && `at ${o.address}`].filter(Boolean).join(' ');
   const yields = o.state === 'yielding' ? ', and is asked to give the chain back' : '';

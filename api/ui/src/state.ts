@@ -1,6 +1,5 @@
 // What the visitor looks at. It is kept in the address, so that a link shows the same.
-import { Film, moments } from './model';
-import { Event, story } from './story';
+import { Event, Film, moments } from './model';
 import { Span } from './loom';
 import { fold } from './time';
 
@@ -81,7 +80,7 @@ const SHOWN = 6;
 
 /** spanOf returns the part of time that the time line shows: the last events, or those around at. */
 export function spanOf(f: Film, at: number | null, shown = SHOWN): Span {
-  const marked = story(f).filter((e) => e.tag && e.t >= f.from && e.t <= f.until), last = marked[Math.min(shown, marked.length) - 1]; // newest first
+  const marked = f.story.filter((e) => e.tag && e.t >= f.from && e.t <= f.until), last = marked[Math.min(shown, marked.length) - 1]; // newest first
   const edge = (e?: Event) => (e ? e.t - 400 : (moments(f)[0] ?? f.until - 60000));
   if (at === null || at >= edge(last)) return { from: Math.min(edge(last), f.until - 1000), to: f.until };
   const i = marked.findIndex((e) => e.t <= at), k = i < 0 ? marked.length - 1 : i;

@@ -1,7 +1,7 @@
 // What the page says, in whole sentences. The node judges the present: see internal/findings.
 import { Overview, Statement } from './api';
 import { Via } from './live';
-import { Chain, Film, World, cooldownEnd } from './model';
+import { Film, World, cooldownEnd } from './model';
 
 const numbers = new Intl.NumberFormat('en');
 
@@ -94,12 +94,10 @@ export const answers = ({ summary: s }: Overview): Answer[] => (!s ? [] : [
   { question: 'What is it doing?', ...headOf(s.doing) },
 ]);
 
-/** lackOne reports whether no chain lacks more than one copy. */
-export const lackOne = (chains: Chain[]) => chains.every((c) => c.live === c.desired - 1);
-
 /** headlineThen describes a moment of the past. The history knows only of machines and copies. */
 export function headlineThen(f: Film, w: World): Head {
   const who = w.down.length ? `${machines(w.down)} ${w.down.length === 1 ? 'does' : 'do'} not answer. ` : '';
+  if (w.stale) return { tone: 'gone', title: 'Nobody leads.', more: 'Nothing is recorded meanwhile, so this is the last state before.' };
   if (f.counts) {
     const copies = w.nodes.reduce((sum, n) => sum + n.copies, 0);
     return { tone: who ? 'short' : 'well', title: who || 'Every machine answers.', more: `About ${num(copies)} copies on ${plural(w.nodes.length, 'node')}.` };
@@ -119,7 +117,7 @@ export interface Due {
 }
 
 export function due(f: Film, w: World): Due | null {
-  if (!w.leader || w.past || f.halted) return null;
+  if (w.stale || w.past || f.halted) return null;
   const d = w.down.find((n) => n.eligibility !== 'maintenance');
   const n = w.short.filter((c) => ![...c.copies.values()].some((k) => k.pulling)).length;
   if (d && n && d.since + f.settings.repairDelay > w.t) {
@@ -131,7 +129,7 @@ export function due(f: Film, w: World): Due | null {
 
 /** answersThen answers the three questions for a moment of the past. */
 export function answersThen(f: Film, w: World): Answer[] {
-  if (f.counts || !w.chains.length) return [];
+  if (f.counts || w.stale || !w.chains.length) return [];
   const thin = w.chains.filter((c) => c.live === 1), lack = w.short.length + w.gone.length;
   const ok = w.nodes.filter((n) => n.up && !thin.some((c) => c.copies.get(n.id)?.live));
   const coming = w.moving.flatMap((c) => [...c.copies.values()].filter((k) => k.pulling)).length;

@@ -43,7 +43,7 @@ func (w *world) where(id string) says {
 			s.more += " The one on " + list(out) + " is out of reach."
 		}
 	}
-	if w.leader == "" && !w.past {
+	if w.stale != "" {
 		return says{short, id + " was last known on " + list(on) + ".", "Only a leader counts which copies are live."}
 	}
 	if len(to) > 0 {
@@ -77,6 +77,8 @@ func (w *world) mayStop(n *node) says {
 		return says{short, n.ID + " does not answer.", "Start it again with its old data directory, and its copies count at once."}
 	case w.past:
 		return says{bold, n.ID + " held " + plural(n.Copies, "copy", "copies") + ".", ""}
+	case w.leader != "" && w.stale != "":
+		return says{short, "It is not known whether " + n.ID + " may stop.", "What you see may be out of date."}
 	case w.leader == "":
 		return says{short, "Do not stop " + n.ID + " now.", "Wait until there is a leader."}
 	case !stop:
@@ -128,7 +130,7 @@ func (c *chain) others(node string) string {
 		text = "also on " + list(rest)
 	}
 	if c.Owner != nil && c.Owner.Node == node {
-		text = "owned here, " + text
+		text = c.owned() + " here, " + text
 	}
 	return text
 }
@@ -188,47 +190,4 @@ func sentence(text string) string {
 		return ""
 	}
 	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
-}
-
-// decided says what a decision about a chain did.
-func decided(d *api.Decision) string {
-	from, to := string(d.From), string(d.To)
-	switch d.Kind {
-	case "assign":
-		return "Copy to " + to
-	case "open-move":
-		return "Move from " + from + " to " + to
-	case "complete":
-		if from != "" {
-			return to + " has it; " + from + " drops it"
-		}
-		return to + " has it"
-	case "drop":
-		return "Copy on " + from + " given up"
-	case "call-off":
-		return "Copy to " + to + " called off"
-	case "grant":
-		return to + " owns it"
-	case "members":
-		if to != "" {
-			return to + " becomes a member"
-		}
-		return from + " is no member any more"
-	case "release":
-		return from + " has given it back"
-	case "expire":
-		return "The lease of " + from + " has ended"
-	case "hand-over":
-		return from + " is asked to give it back"
-	}
-	return d.Kind
-}
-
-// because returns the reason of a decision, which begins with a code.
-func because(d *api.Decision) string {
-	code, text, _ := strings.Cut(d.Reason, ": ")
-	if code == "first-copy" {
-		return "its first copy"
-	}
-	return text
 }

@@ -18,6 +18,9 @@ const (
 // Draw draws a state.
 func Draw(s *State, v View) *Picture {
 	p := &Picture{}
+	if v.Silent {
+		s = s.unanswered(v.Ask())
+	}
 	w := newWorld(s, v.Now)
 	if !v.At.IsZero() {
 		w = newWorld(s.before(v.At), v.Now)
@@ -81,7 +84,7 @@ func (p *Picture) head(w *world, v *View) {
 		{bold, w.Overview.Status.Cluster.Name},
 		{plain, fmt.Sprintf("   %s, %s", plural(len(w.nodes), "node", "nodes"), plural(w.total+pools.Chains, "chain", "chains"))},
 	}
-	if pools.Total > 0 {
+	if pools.Total > 0 && w.stale == "" {
 		left = append(left, span{plain, ", " + plural(pools.Workers, "worker", "workers")})
 	}
 	right := span{plain, fmt.Sprintf("live from %s  %s", w.Overview.Status.Node, w.now.Format(time.TimeOnly)+zone(w.now))}
@@ -94,6 +97,9 @@ func (p *Picture) head(w *world, v *View) {
 		right = span{inverse, " PAST " + w.now.Format(at) + zone(w.now) + " "}
 	case v.Silent:
 		right = span{short, "no answer for " + length(v.Now.Sub(w.Asked))}
+	case w.stale != "":
+		at := w.now.Format(time.TimeOnly) + zone(w.now)
+		right = span{short, "last state known to " + w.Overview.Status.Node + "  " + at}
 	}
 	p.add(v.Width, append(left.to(max(left.width()+2, v.Width-utf8.RuneCountInString(right.text)-1)), right)...)
 	p.add(v.Width)

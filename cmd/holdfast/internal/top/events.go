@@ -4,47 +4,58 @@ import (
 	"slices"
 	"time"
 	"unicode/utf8"
+
+	"github.com/holdfast-cluster/holdfast/api"
 )
 
 // events writes what happened last to a node or chain, or to all, as far as there is room.
 func (p *Picture) events(w *world, v *View, about string) {
 	most := p.room(v) - 1 // a blank line before the keys
+	concerns := func(h api.Happening) bool {
+		return string(h.Pool) == about || slices.Contains(h.Nodes, about) || slices.Contains(h.Chains, about)
+	}
 	for _, e := range w.story() {
-		if about != "" && !e.isAbout(about) {
+		all := append([]api.Happening{e.Happening}, e.Effects...)
+		if about != "" && !slices.ContainsFunc(all, concerns) {
 			continue
 		}
-		for i, e := range append([]event{e}, e.kids...) {
-			if most--; most < 0 {
+		for i := range all {
+			most--
+			if most < 0 {
 				return
 			}
-			p.event(w, v, e, i > 0)
+			p.event(w, v, &all[i], i > 0)
 		}
 	}
 }
 
-func (e *event) isAbout(id string) bool {
-	return slices.Contains(e.about, id) || slices.ContainsFunc(e.kids, func(k event) bool { return k.isAbout(id) })
-}
-
-// event writes an event. What followed from another event is indented.
-func (p *Picture) event(w *world, v *View, e event, isKid bool) {
+// event writes a line of the history. What followed from another one is indented.
+func (p *Picture) event(w *world, v *View, e *api.Happening, isEffect bool) {
 	indent, took := "  ", ""
-	if isKid {
+	if isEffect {
 		indent = "    "
 	}
 	switch {
-	case e.goes:
+	case e.Until == nil:
 		took = "going on"
-	case e.took >= 10*time.Millisecond:
-		took = seconds(e.took)
+	case e.Kind == api.HappeningNoLeader:
+		took = "until " + clock(e.Until.In(w.now.Location()), w.now)
+	case e.Until.Sub(e.Time) >= 10*time.Millisecond:
+		took = seconds(e.Until.Sub(e.Time))
 	}
-	l := line{{plain, " " + pad(clock(e.at.In(w.now.Location()), w.now), len(time.TimeOnly)) + indent}, {e.tone, e.text}}
+	tone := plain
+	if e.Severity != "" {
+		tone = toneOf(string(e.Severity))
+	} else if e.Until == nil {
+		tone = moving
+	}
+	l := line{{plain, " " + pad(clock(e.Time.In(w.now.Location()), w.now), len(time.TimeOnly)) + indent}, {tone, e.Title}}
 	room := v.Width - 1 - l.width()
 	if took != "" {
 		room -= utf8.RuneCountInString(took) + 2
 	}
-	if n := utf8.RuneCountInString(e.why) + 2; e.why != "" && (n <= room || room > 20) {
-		l = append(l, span{plain, pad(": "+e.why, min(n, room))})
+	if n := utf8.RuneCountInString(e.Detail) + 2; e.Detail != "" && (n <= room || room > 20) {
+		l = append(l, span{plain, pad(": "+e.Detail, min(n, room))})
 	}
 	if took != "" {
 		l = append(l.to(v.Width-1-utf8.RuneCountInString(took)), span{plain, took})

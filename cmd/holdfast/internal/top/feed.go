@@ -14,6 +14,7 @@ import (
 const (
 	patience     = 3 * time.Second // for all answers of one node
 	decisionsMax = 500             // so much of the history is read
+	episodesMax  = 100
 	actsMax      = 50
 	movesMax     = 100
 	lackingMax   = 50 // chains that lack copies, if there are too many to read all
@@ -29,10 +30,12 @@ type State struct {
 	Config    api.Config
 	Decisions []api.Decision  // newest first
 	Acts      []api.ActRecord // newest first
+	Story     *api.Story      // nil: the server is too old
 	Moves     []api.Move
 	Answer    Answer
 
-	past bool // it was wound back
+	silent bool // no node answers any more
+	past   bool // it was wound back
 }
 
 // Answer is the answer to an [Ask].
@@ -70,7 +73,7 @@ func (f *Feed) Load(ctx context.Context, ask Ask) (*State, error) {
 		switch {
 		case err != nil:
 			failed = err
-		case s.Overview.Status.Leader != nil:
+		case s.staleness() == "":
 			f.keep(s)
 			return s, nil
 		case leaderless == nil:
@@ -117,6 +120,12 @@ func (f *Feed) read(ctx context.Context, addr string, ask Ask) (*State, error) {
 	} else if err := s.fill(ctx, c, l); err != nil {
 		return nil, err
 	}
+	same = same && s.staleness() == "" && l.staleness() == ""
+	if same && l.Story != nil && l.Story.Revision >= o.Status.Revision {
+		s.Story = l.Story
+	} else if err := s.readStory(ctx, c); err != nil {
+		return nil, err
+	}
 	if same && l.Answer.Ask == ask && l.Answer.Trouble == "" {
 		s.Answer = l.Answer
 		return s, nil
@@ -129,6 +138,14 @@ func (f *Feed) read(ctx context.Context, addr string, ask Ask) (*State, error) {
 		}
 	}
 	return s, nil
+}
+
+func (s *State) readStory(ctx context.Context, c *client.Client) (err error) {
+	s.Story, err = c.Story(ctx, client.StoryFilter{Limit: episodesMax}, client.At(api.Stale))
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.NotFound {
+		return nil
+	}
+	return err
 }
 
 // countsDown reports whether a chain is in cooldown, so that it changes without the log.
@@ -161,6 +178,7 @@ func (s *State) fill(ctx context.Context, c *client.Client, last *State) error {
 		return err
 	}
 	s.Config, s.Decisions, s.Acts = *config, newer(decisions.Decisions, known), acts.Acts
+	addFields(s.Decisions)
 	if s.Overview.Status.MovesOpen > 0 {
 		moves, err := c.Moves(ctx, client.Page{Limit: movesMax}, stale)
 		if err != nil {

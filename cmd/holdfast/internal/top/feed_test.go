@@ -85,13 +85,13 @@ func TestFeedOfManyChains(t *testing.T) {
 		chains int
 		found  int
 	}{
-		{Ask{}, 0, append([]string{"overview ", "chains under"}, rest...), 1, 0},
+		{Ask{}, 0, append([]string{"overview ", "chains under"}, append(rest, "history ")...), 1, 0},
 		{Ask{}, 0, []string{"overview "}, 1, 0},
 		{Ask{Chain: "web-1"}, 0, []string{"overview ", "chains/web-1 "}, 2, 0},
 		{Ask{Chain: "web-1", Why: true}, 0, []string{"overview ", "chains/web-1/explain "}, 2, 0},
 		{Ask{Chain: "web-1", Why: true}, 0, []string{"overview "}, 2, 0},
 		{Ask{Find: "web"}, 0, []string{"overview ", "chains web"}, 2, 1},
-		{Ask{Node: "n1"}, 1, append(append([]string{"overview ", "chains under"}, rest...), "moves ", "nodes/n1 ", "nodes/n1/can-stop "), 1, 0},
+		{Ask{Node: "n1"}, 1, append(append([]string{"overview ", "chains under"}, rest...), "moves ", "history ", "nodes/n1 ", "nodes/n1/can-stop "), 1, 0},
 	} {
 		asked, moves = nil, c.moves
 		s, err := f.Load(t.Context(), c.ask)

@@ -41,6 +41,7 @@ func (w *world) input() (*findings.Input, *findings.Singles) {
 	}
 	in := &findings.Input{
 		Status: &s, Lease: time.Duration(s.Owned.LeaseTTL), LeaseTTL: time.Duration(w.Config.LeaseTTL), RepairDelay: time.Duration(w.Config.RepairDelay),
+		FixedHeartbeat: true, // or not known
 	}
 	for _, n := range w.nodes {
 		member := findings.Node{ID: n.ID, Zone: n.Zone, State: n.State, Eligibility: n.Eligibility}
@@ -80,27 +81,11 @@ func (w *world) failure(id string) (api.ClusterTime, []api.Condition) {
 	if i < 0 {
 		return 0, nil
 	}
-	_, why := nodeChange(&w.Decisions[i])
-	return w.Decisions[i].ClusterTime, []api.Condition{{Kind: "failing", Why: why}}
-}
-
-// nodeChange returns the state or eligibility that a node had before a decision, and the cause of the
-// change. The reason is like "sick: was alive; the disk is read-only". Other decisions give "".
-func nodeChange(d *api.Decision) (was, why string) {
-	is, rest, _ := strings.Cut(d.Reason, ": ")
-	rest, ok := strings.CutPrefix(rest, "was ")
-	if d.Kind != "node" || !ok || is == "recovered" { // the end of a condition
-		return "", ""
-	}
-	was, why, _ = strings.Cut(rest, "; ")
-	return was, why
+	return w.Decisions[i].ClusterTime, []api.Condition{{Kind: "failing", Why: w.Decisions[i].Detail}}
 }
 
 // fell reports whether a decision says that a node is no longer alive.
-func fell(d *api.Decision) bool {
-	was, _ := nodeChange(d)
-	return was == api.NodeAlive
-}
+func fell(d *api.Decision) bool { return d.Was == api.NodeAlive }
 
 // toneOf returns the style for a severity.
 func toneOf(severity string) style {

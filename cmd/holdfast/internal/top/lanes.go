@@ -73,11 +73,11 @@ func (s *State) skip(next int, t time.Time, state map[string]string, came map[st
 		d := &s.Decisions[next]
 		switch {
 		case d.Verdict != "accepted" || !has(state, string(d.To)):
-		case d.Kind == "node" && strings.HasPrefix(d.Reason, "joined"):
+		case d.Kind == "node" && d.ReasonName == "joined":
 			state[string(d.To)] = ""
 		case d.Kind == "node":
-			if was, _ := nodeChange(d); isState(was) {
-				state[string(d.To)] = was
+			if isState(d.Was) {
+				state[string(d.To)] = d.Was
 			}
 		case came != nil && (d.Kind == "assign" || d.Kind == "open-move"):
 			came[string(d.To)]++
@@ -125,14 +125,14 @@ func (p *Picture) tags(w *world, v *View, l *lanes, start int) {
 		return from >= 0 && to <= width && strings.TrimSpace(string(rows[row][max(0, from-1):min(width, to+1)])) == ""
 	}
 	for _, e := range w.story() {
-		x, _ := slices.BinarySearchFunc(l.steps, e.at, time.Time.Compare)
-		tag := []rune("╷" + printable(e.tag))
+		x, _ := slices.BinarySearchFunc(l.steps, e.Time, time.Time.Compare)
+		tag := []rune("╷" + printable(e.Tag))
 		from := x
 		if x+len(tag) > width {
 			tag, from = append(tag[1:], '╷'), x+1-len(tag)
 		}
 		switch {
-		case e.tag == "" || x == len(l.steps) || len(l.steps) > 0 && e.at.Before(l.steps[0].Add(-together)):
+		case e.Tag == "" || x == len(l.steps) || len(l.steps) > 0 && e.Time.Before(l.steps[0].Add(-together)):
 		case free(1, from, from+len(tag)):
 			copy(rows[1][from:], tag)
 		case free(0, from, from+len(tag)) && free(1, x, x+1):

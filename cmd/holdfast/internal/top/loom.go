@@ -302,7 +302,7 @@ func (c *chain) text() string {
 		text += ", on its way to " + list(to)
 	}
 	if c.Owner != nil {
-		text += ", owned by " + c.Owner.Node
+		text += ", " + c.owned() + " by " + c.Owner.Node
 	}
 	return text
 }

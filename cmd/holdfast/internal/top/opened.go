@@ -63,7 +63,7 @@ func (p *Picture) replicas(v *View, e *api.Explanation) {
 func (p *Picture) decisions(w *world, v *View) {
 	for i := range w.Decisions {
 		if d := &w.Decisions[i]; d.Chain == v.Chain && d.Verdict == "accepted" && p.room(v) > 1 {
-			p.event(w, v, event{at: d.WallTime, text: decided(d), why: because(d)}, false)
+			p.event(w, v, new(decided(d)), false)
 		}
 	}
 }

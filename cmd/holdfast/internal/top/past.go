@@ -2,10 +2,10 @@ package top
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // together is how long a step lasts: what happens within this time is one step.
@@ -114,7 +114,7 @@ func (s *State) undo(d *api.Decision, chains map[string]*api.Chain) {
 	switch d.Kind {
 	case "assign", "open-move":
 		c.Holders = slices.DeleteFunc(c.Holders, func(h api.Holder) bool { return h.Node == to })
-		if strings.HasPrefix(d.Reason, "first-copy") {
+		if d.ReasonName == string(placement.ReasonFirstCopy) {
 			delete(chains, d.Chain)
 		}
 	case "complete":
@@ -146,17 +146,16 @@ func (s *State) undoNode(d *api.Decision) {
 	if i < 0 {
 		return
 	}
-	if strings.HasPrefix(d.Reason, "joined") {
+	if d.ReasonName == "joined" {
 		*nodes = slices.Delete(*nodes, i, i+1)
-	} else if was, _ := nodeChange(d); isState(was) {
-		(*nodes)[i].State = was
-	} else if was != "" {
-		(*nodes)[i].Eligibility = was
+	} else if isState(d.Was) {
+		(*nodes)[i].State = d.Was
+	} else if d.Was != "" {
+		(*nodes)[i].Eligibility = d.Was
 	}
 }
 
-// isState reports whether a word from the reason of a change, such as "dead: was alive", is the
-// state of a node, and not its eligibility.
+// isState reports whether a name is the state of a node, and not its eligibility.
 func isState(word string) bool {
 	return slices.Contains([]string{"alive", "suspect", "sick", "dead", "left"}, word)
 }
@@ -187,6 +186,9 @@ func (s *State) count() {
 
 // leaderAt returns which node led, or "" if the history does not tell.
 func (s *State) leaderAt(t time.Time) string {
+	if s.leaderless(t) {
+		return ""
+	}
 	var next *api.Decision // the first election after t
 	for i := range s.Decisions {
 		d := &s.Decisions[i]

@@ -56,10 +56,13 @@ func (p *Picture) poolsBriefly(w *world, v *View) {
 		most = min(most, max(1, (p.room(v)-len(w.nodes))/3))
 	}
 	pools = pools[:min(len(pools), most)]
-	p.poolRows(v, pools, "")
+	p.poolRows(w, v, pools, "")
 	how := "A bar is the share that has an owner. p shows the workers."
 	if v.Height == 0 {
 		how = "A bar is the share that has an owner. For more: holdfast pool list"
+	}
+	if w.stale != "" {
+		how = "Only a leader knows which workers run."
 	}
 	if more := w.pools().Total - len(pools); more > 0 {
 		how = "And " + plural(more, "more pool", "more pools") + ". " + how
@@ -69,7 +72,7 @@ func (p *Picture) poolsBriefly(w *world, v *View) {
 }
 
 // poolRows draws a row for each pool.
-func (p *Picture) poolRows(v *View, pools []api.Pool, chosen string) {
+func (p *Picture) poolRows(w *world, v *View, pools []api.Pool, chosen string) {
 	var names, workers, chains int // widths
 	for i := range pools {
 		names = min(nameMax, max(names, utf8.RuneCountInString(pools[i].ID)))
@@ -83,6 +86,11 @@ func (p *Picture) poolRows(v *View, pools []api.Pool, chosen string) {
 		pool, mark := &pools[i], " "
 		if pool.ID == chosen {
 			mark = ">"
+		}
+		if w.stale != "" {
+			size := count(pool.Chains, chains, "chain", "chains") + "  owners "
+			p.add(v.Width, span{bold, mark}, span{plain, pad(pool.ID, names) + size}, w.stalePool(pool))
+			continue
 		}
 		state, width := stateOf(pool), v.Width/6
 		owned := (pool.Chains - pool.Vacant) * width / max(1, pool.Chains) // rounded down, so that one vacant chain shows
@@ -125,7 +133,7 @@ func (p *Picture) poolsPage(w *world, v *View) {
 	most := max(1, min(poolsMax, p.room(v)/5))
 	first := max(0, at-most+1)
 	shown := pools[first:min(len(pools), first+most)]
-	p.poolRows(v, shown, v.Pool)
+	p.poolRows(w, v, shown, v.Pool)
 	if more := w.pools().Total - len(shown); more > 0 {
 		p.add(v.Width, span{plain, " And " + num(more) + " more; to list all: holdfast pool list"})
 	}
@@ -138,6 +146,11 @@ func (p *Picture) poolsPage(w *world, v *View) {
 		p.add(v.Width, span{plain, " Asking for the workers of " + v.Pool + "."})
 	case a.Trouble != "":
 		p.wrap(v.Width-1, 1, span{plain, " " + sentence(a.Trouble)})
+	case w.stale != "":
+		p.add(v.Width, span{short, " When last known, it had " + plural(len(a.Workers), "worker", "workers") + "."})
+		if len(a.Workers) > 0 {
+			p.workers(v, a.Workers)
+		}
 	case len(a.Workers) == 0:
 		p.add(v.Width, span{plain, " It has no worker. To start one: holdfast run --pool " + v.Pool + " -- PROGRAM"})
 	default:
@@ -204,6 +217,9 @@ func (p *Picture) pooledChain(w *world, v *View) {
 	s := says{bold, c.ID + " is in pool " + string(c.Spec.Pool) + ".", ""}
 	switch o := c.Owner; {
 	case w.past:
+	case o != nil && w.stale != "":
+		s.tone = short
+		s.more = fmt.Sprintf("Its owner is not known. It was %s, with token %d.", o.Node, o.Token)
 	case o != nil:
 		s.more = fmt.Sprintf("%s owns it, with token %d.", o.Node, o.Token)
 		if about := slices.DeleteFunc([]string{string(o.Name), o.Address}, func(s string) bool { return s == "" }); len(about) > 0 {

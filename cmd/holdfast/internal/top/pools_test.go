@@ -36,6 +36,8 @@ func poolsState(workers int) *State {
 		recent = append(recent, d)
 	}
 	s.Decisions = append(recent, s.Decisions...)
+	s.Story.Episodes[0] = episode(-5*time.Second, 0, api.HappeningWorkers, "300 workers of rooms fell silent", "", "")
+	s.Story.Episodes[0].Pool = "rooms"
 	s.Answer.Ask.Pool = "rooms"
 	for i := range workers {
 		s.Answer.Workers = append(s.Answer.Workers, api.Worker{
@@ -71,17 +73,5 @@ func TestPoolChainsHaveNoCopies(t *testing.T) {
 	s.Overview.Status.Pools = &api.PoolCounts{Total: 1, Chains: 1, Workers: 1, List: []api.Pool{{ID: "a", Chains: 1, Workers: 1}}}
 	if got := machines(); !slices.Equal(got, want) || !strings.Contains(Draw(s, view).Text(), "6 chains on 5 nodes") {
 		t.Errorf("with a pool:\n%s\nwithout:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
-}
-
-// A burst that fills all the decisions that were read must not be given as an exact number.
-func TestCutBurst(t *testing.T) {
-	s := wellState(0)
-	s.Decisions = nil
-	for i := range decisionsMax {
-		s.Decisions = append(s.Decisions, decision(-time.Second, "grant", "owner", fmt.Sprintf("rooms-%d", i), "", "rooms:9"))
-	}
-	if got := newWorld(s, noon()).poolEvents(); len(got) != 1 || got[0].text != "At least 500 chains of rooms got an owner" {
-		t.Errorf("got %+v", got)
 	}
 }

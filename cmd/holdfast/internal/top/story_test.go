@@ -8,58 +8,33 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
-// A repair is told with the loss of the machine that it makes up for, even if something else
-// happened since, but not once that machine is back, and never with an act on another machine.
-func TestCauseOfRepair(t *testing.T) {
-	change := func(at time.Duration, reason string) api.Decision {
-		d := decision(at, "node", "", "", "", "n5")
-		d.Reason = reason
-		return d
-	}
-	repair, back, lost := decision(-5*time.Second, "assign", "repair", "chain-09", "", "n4"), change(-8*time.Second, "alive: was suspect"), change(-20*time.Second, "suspect: was alive")
-	cordon := api.ActRecord{Actor: "ann", Act: "set-eligibility", Target: "n2", After: map[string]any{"eligibility": "cordoned"}, WallTime: noon().Add(-7 * time.Second)}
-	for _, c := range []struct {
-		want string
-		log  []api.Decision
-	}{
-		{"n5 stopped answering", []api.Decision{repair, lost}},
-		{"", []api.Decision{repair, back, lost}},
-	} {
-		s := wellState(28)
-		s.Decisions, s.Acts = append(c.log, s.Decisions...), append([]api.ActRecord{cordon}, s.Acts...)
-		cause := ""
-		for _, e := range newWorld(s, noon()).story() {
-			for _, k := range e.kids {
-				if strings.HasSuffix(k.text, "got a new copy") {
-					cause = e.text
-				}
+// Without a leader or without an answer, no page presents an owner as a fact.
+func TestStaleOwners(t *testing.T) {
+	for _, v := range []View{{}, {Page: Pools, Pool: "rooms"}, {Page: Opened, Chains: true, Chain: "rooms-7"}} {
+		for _, v.Silent = range []bool{false, true} {
+			s := poolsState(3)
+			s.Decisions = nil
+			if !v.Silent {
+				s.Overview.Status.Leader = nil
 			}
-		}
-		if cause != c.want {
-			t.Errorf("the repair follows from %q, want %q", cause, c.want)
+			v.Width = 100
+			got := Draw(s, v).Text()
+			if strings.Contains(got, "all owned") || strings.Contains(got, "owns it") || !strings.Contains(got, "not known") {
+				t.Errorf("%+v:\n%s", v, got)
+			}
 		}
 	}
 }
 
-// Only the last decision to make a copy goes on while the copy is made.
-func TestCopiedAgain(t *testing.T) {
-	s := wellState(28)
-	s.Decisions = append([]api.Decision{
-		decision(-5*time.Second, "assign", "repair", "chain-09", "", "n4"),
-		decision(-50*time.Second, "assign", "repair", "chain-09", "", "n4"),
-	}, s.Decisions...)
-	s.Chains[9].Holders = []api.Holder{{Node: "n4", Phase: "pulling"}}
-	texts := ""
-	for _, e := range newWorld(s, noon()).story() {
-		for _, k := range append(e.kids, e) {
-			if strings.HasSuffix(k.text, "a new copy") {
-				texts += k.text + ". "
-			}
-		}
+// episode returns what a server tells of something that lasted for a time.
+func episode(at, lasted time.Duration, kind, title, detail, tag string, effects ...api.Episode) api.Episode {
+	e := api.Episode{Happening: api.Happening{
+		Kind: kind, Time: noon().Add(at), Until: new(noon().Add(at + lasted)), Title: title, Detail: detail, Tag: tag,
+	}}
+	for _, effect := range effects {
+		e.Effects = append(e.Effects, effect.Happening)
 	}
-	if want := "1 chain gets a new copy. 1 chain got a new copy. "; texts != want { // the newest first
-		t.Errorf("%q, want %q", texts, want)
-	}
+	return e
 }
 
 // No repair may be promised during a maintenance, and without a leader, old numbers prove nothing.

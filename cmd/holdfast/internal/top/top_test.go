@@ -3,6 +3,7 @@ package top
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +59,19 @@ func wellState(chains int) *State {
 	s.Acts = []api.ActRecord{{
 		Actor: "ann", Reason: "slow disk\x1b[2J", Act: "set-weight", Target: "n3", After: map[string]any{"weight": 0.2}, WallTime: noon().Add(-62 * time.Second),
 	}}
+	addFields(s.Decisions)
+	s.Story = &api.Story{Episodes: []api.Episode{
+		episode(-62*time.Second, 0, api.HappeningAct, "Weight of n3 set to 0.2", "by ann: “slow disk\x1b[2J”", "slow disk",
+			episode(-61*time.Second, time.Second, api.HappeningCopies, "2 chains moved to n2", "", "")),
+		episode(-6*time.Minute, time.Minute, api.HappeningNoLeader, "No leader for 1 min", "no quorum", "no leader"),
+	}}
+	return s
+}
+
+// olderState returns what a server sends that does not word the past.
+func olderState() *State {
+	s := failedState()
+	s.Story = nil
 	return s
 }
 
@@ -80,6 +94,10 @@ func failedState() *State {
 	gone := decision(-3*time.Second, "node", "", "", "", "n1")
 	gone.Reason = "suspect: was alive; connection refused"
 	s.Decisions = append([]api.Decision{decision(-2700*time.Millisecond, "leader", "", "", "", "n4"), gone}, s.Decisions...)
+	addFields(s.Decisions)
+	s.Decisions[1].Detail = "connection refused"
+	s.Story.Episodes = slices.Insert(s.Story.Episodes, 0,
+		episode(-3*time.Second, 0, api.HappeningFailure, "n1, the leader, stopped answering", "connection refused", "n1 gone"))
 	return s
 }
 
@@ -124,12 +142,13 @@ func wideState() *State {
 	s.Overview.Status.Chains = api.ChainCounts{Total: 100_000, Under: 60_000}
 	s.Overview.Status.Leader, s.Overview.Unavailable = &api.Leader{Node: "n0007"}, nil
 	s.Overview.Nodes, s.Chains, s.Decisions = nil, nil, nil
+	s.Story.Episodes[0].Title = "200 machines of zone z3 stopped answering"
 	for i := range 1000 {
 		n := api.NodeBrief{ID: fmt.Sprintf("n%04d", i), Zone: fmt.Sprintf("z%d", i/200), State: "alive", Eligibility: "eligible", Copies: 300 + i/200, CanStop: true}
 		if i/200 == 3 {
 			n.State, n.CanStop = "dead", false
 			gone := decision(-3*time.Second, "node", "", "", "", n.ID)
-			gone.Reason = "suspect: was alive"
+			gone.Was = api.NodeAlive
 			s.Decisions = append(s.Decisions, gone)
 		}
 		s.Overview.Nodes = append(s.Overview.Nodes, n)
@@ -230,6 +249,7 @@ func TestDraw(t *testing.T) {
 		{"workers-many", poolsState(10_000), View{Width: 100, Height: 30, Page: Pools, Pool: "rooms"}},
 		{"workers-tiny", poolsState(10_000), View{Width: 5, Height: 2, Page: Pools, Pool: "rooms"}},
 		{"pool-chain", poolsState(0), View{Width: 100, Height: 12, Page: Opened, Chains: true, Chain: "rooms-7"}},
+		{"older", olderState(), View{Width: 100}},
 		{"piped", failedState(), View{Width: 100}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -33,6 +33,7 @@ type chain struct {
 	ready   int // also those out of reach
 	coming  int
 	copies  map[string]sign // by node
+	stale   bool            // no leader confirms it
 }
 
 func (c *chain) isShort() bool { return c.live > 0 && c.live < c.desired }
@@ -43,6 +44,7 @@ type world struct {
 	*State
 	now    time.Time // by the clock of the nodes
 	leader string    // "": none
+	stale  string    // see [State.staleness]
 	nodes  []node
 	member map[string]int // in nodes
 	down   []node
@@ -61,10 +63,12 @@ func newWorld(s *State, now time.Time) *world {
 	if status.Leader != nil {
 		w.leader = status.Leader.Node
 	}
+	w.stale = s.staleness()
 	up := map[string]bool{}
 	for i := range s.Overview.Nodes {
 		b := &s.Overview.Nodes[i]
 		n := node{NodeBrief: b, up: b.State == "alive" && (b.Heard == nil || *b.Heard), leads: b.ID == w.leader}
+		n.leads = n.leads && !s.silent
 		up[b.ID] = n.up
 		w.member[b.ID] = i
 		w.nodes = append(w.nodes, n)
@@ -116,6 +120,7 @@ func judge(c *api.Chain, up map[string]bool) chain {
 }
 
 func (w *world) add(c chain) {
+	c.stale = w.stale != ""
 	w.byID[c.ID] = len(w.chains)
 	w.chains = append(w.chains, c)
 	w.coming += c.coming

@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -263,11 +264,14 @@ func (u *user) serves(node int, id, sha string) error {
 // the decisions.
 func (w *workload) agree() {
 	w.f.t.Helper()
+	// A countdown runs on between two requests. It follows from last_rebalance, which is compared.
+	countdown := regexp.MustCompile(`"cooldown_remaining":[0-9.]+`)
 	for _, path := range []string{"/v1/chains?consistency=stale&limit=1000", "/v1/decisions?consistency=stale&limit=1000"} {
 		w.f.eventually(time.Minute, "all nodes return the same at "+path, func() error {
 			var first []byte
 			for i := 1; i <= w.f.count; i++ {
 				body, err := w.get(i, path)
+				body = countdown.ReplaceAll(body, nil)
 				switch {
 				case err != nil:
 					return err

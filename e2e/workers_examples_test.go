@@ -102,6 +102,7 @@ func (s *stage) printed() string {
 func (s *stage) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+s.http(1), "HOLDFAST_TOKEN=secret", "no_proxy=*")
+	cmd.Env = append(cmd.Env, "PYTHONUNBUFFERED=") // or it writes word by word, and the workers' lines mix
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = s.out, s.out, diesWithTest()
 	cmd.SysProcAttr.Setpgid = true
 	return cmd

@@ -213,6 +213,10 @@ func (r *run) examine(c *chain, now time.Time) {
 	c.plan.compare(c.task, c.discards, c.keep, c.copies, now)
 	c.plan.sort()
 	r.stopObsolete(c)
+	lacks := c.task != nil && c.task.Adopt && len(c.plan.Pulls)+len(c.plan.Reports) == 0
+	if lacks && c.since > c.listed.view.index {
+		r.relist(c) // an upload may have stored the copy since the last listing
+	}
 	older := r.listing.running && r.listing.started.number < c.listed.number // it may still list a copy that is gone
 	if c.task == nil && len(c.discards)+len(c.keep)+len(c.copies) == 0 && c.job == nil && !older {
 		delete(r.chains, c.id)

@@ -216,3 +216,18 @@ func TestLoopAdoptsForeignCopy(t *testing.T) {
 		h.wantCalls("pull a 5, pulled a 5, drop a 5, dropped a 5")
 	})
 }
+
+// A chain goes back to an upload that the node has stored since its last listing. No other node has it.
+func TestLoopAdoptsCopyStoredSinceListing(t *testing.T) {
+	inBubble(t, Config{}, nil, func(h *harness) {
+		h.wantReports("inventory of 7/l1:")
+		h.runner.put(Copy{Chain: "a", Epoch: 40, SHA256: "v1"}, true)
+		adopted := task("a", placement.Pulling, 50, "v1")
+		adopted.Adopt = true
+		adopted.AdoptEpoch = 40
+		adopted.Sources = nil
+		h.state.only(adopted)
+		h.advance(time.Second)
+		h.wantReports("a 50 ready v1")
+	})
+}

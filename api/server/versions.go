@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -191,6 +192,14 @@ func versionNamed(v *fsm.View, id placement.ChainID, prefix string) (string, err
 			return "", api.InvalidField("to", "to: several versions of chain %s begin with %s; give more digits", id, prefix)
 		}
 		found = x.SHA256
+	}
+	if verdict := c.MayHaveCopies(); found == "" && !verdict.OK() {
+		return "", api.NewProblem(api.NotHolder, "%s", verdict.Detail)
+	}
+	external := func(h placement.Holder) bool { return c.Spec.Acks == nil && !v.Node(h.Node).EmptyReady() }
+	if found == "" && slices.ContainsFunc(c.Holders, external) {
+		return "", api.NewProblem(api.NotHolder, "no node is known to have version %s of chain %s: its nodes "+
+			"have a runner of their own, which keeps no versions", prefix, id)
 	}
 	if found == "" {
 		return "", api.NewProblem(api.NotHolder, "no node is known to have version %s of chain %s; to list the versions: holdfast chain versions %[2]s", prefix, id)

@@ -168,7 +168,8 @@ func chainColumns() []column {
 				x.hasData()
 				x.check(x.state().Replication(x.id()).ID == data, "the chain has other data")
 			},
-			isExternal | inPool: refuses("chain revert CHAIN --to abcdef", "no node is known to have version"),
+			isExternal: refuses("chain revert CHAIN --to abcdef", "a runner of their own"),
+			inPool:     refuses("chain revert CHAIN --to abcdef", "pool"),
 		}},
 		{"chain delete --purge", cells{
 			anyKind &^ isSlot: func(x *cell) {

@@ -59,7 +59,9 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 		}
 	}
 	for _, h := range c.Holders {
-		if h.Phase != placement.Pulling && h.SHA256 == c.SHA256() {
+		// A node that went away before it had adopted its copy still has that under the unlisted epoch.
+		adopts := s.level >= placement.KeptDataLevel && s.unlisted.adopted(h.Node, c.ID)
+		if h.Phase != placement.Pulling && h.SHA256 == c.SHA256() && !adopts {
 			add(h.Node, h.Epoch)
 		}
 	}

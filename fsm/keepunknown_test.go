@@ -221,3 +221,17 @@ func TestForeignTombstoneErasesNothing(t *testing.T) {
 		t.Fatalf("the copy has the verdict %q", got)
 	}
 }
+
+// S29: a node goes away before it has taken over its copy of an undeleted chain. When the chain is deleted
+// again, the copy is kept under the epoch that it has on disk.
+func TestS29KeepsWhatIsNotAdoptedYet(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(&DeleteChain{Chain: "x"})
+	want := d.m.View().Tasks("a").Keep
+	d.do(&UndeleteChain{Chain: "x"})
+	d.loses("a")
+	d.do(&DeleteChain{Chain: "x"})
+	if got := d.m.View().Tasks("a").Keep; len(want) == 0 || !slices.Equal(got, want) {
+		t.Errorf("node a keeps %+v, want %+v", got, want)
+	}
+}

@@ -125,5 +125,5 @@ func (t *leadership) lastContact(ctx context.Context, own time.Time) time.Time {
 		})
 	}
 	calls.Wait()
-	return slices.MaxFunc(append(times, own), time.Time.Compare)
+	return slices.MaxFunc(append([]time.Time{own}, times...), time.Time.Compare)
 }

@@ -203,7 +203,7 @@ func (r *chainRestorer) restore(ctx context.Context, old *placement.Chain, spec 
 	_, err = r.put(ctx, replacing(&meanwhile, spec), client.IfGeneration(unowned.Generation), r.why)
 	if isCode(err, api.QuotaExceeded, api.StaleGeneration) && r.ownAgain(ctx, old) {
 		const text = "chain %s has the content of the backup, but not its spec: %v; then repeat the command"
-		return fmt.Errorf(text, id, err) //nolint:errorlint // as above
+		return fmt.Errorf(text, id, err)
 	}
 	if err != nil {
 		return fmt.Errorf("chain %s has the content of the backup, but not its spec, and may have no owner: %v; repeat the command", id, err) //nolint:errorlint // as above

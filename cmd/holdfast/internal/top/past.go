@@ -146,11 +146,12 @@ func (s *State) undoNode(d *api.Decision) {
 	if i < 0 {
 		return
 	}
-	if d.ReasonName == "joined" {
+	switch {
+	case d.ReasonName == "joined":
 		*nodes = slices.Delete(*nodes, i, i+1)
-	} else if isState(d.Was) {
+	case isState(d.Was):
 		(*nodes)[i].State = d.Was
-	} else if d.Was != "" {
+	case d.Was != "":
 		(*nodes)[i].Eligibility = d.Was
 	}
 }

@@ -79,6 +79,9 @@ func (s *state) keepPast(present *View, from origin) {
 	if from == otherCluster {
 		s.past.Imported = s.past.Lost
 	}
+	if s.level >= placement.KeptDataLevel {
+		s.past.Restored = s.nextRevision()
+	}
 }
 
 // keepContents gives each chain the content that the disks have now.
@@ -199,11 +202,13 @@ func PlanRestore(saved, present *View) RestorePlan {
 	return plan
 }
 
-// forgetForeignTombstones keeps the deletions of another cluster from erasing the copies of present chains,
-// whose epochs may be lower.
-func (s *state) forgetForeignTombstones(present *View, from origin) {
+// forgetVoidTombstones keeps saved deletions from erasing copies: the deletions that have been undone since,
+// and those of another cluster, under whose ids present chains may have lower epochs.
+func (s *state) forgetVoidTombstones(present *View, from origin) {
 	for _, id := range s.tombstones.Keys() {
-		if from == otherCluster && present.Chain(id) != nil {
+		_, stillDeleted := present.Tombstone(id)
+		undone := from == ownSnapshot && !stillDeleted && s.level >= placement.KeptDataLevel
+		if undone || (from == otherCluster && present.Chain(id) != nil) {
 			s.forgetTombstone(id)
 		}
 	}

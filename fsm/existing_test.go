@@ -391,9 +391,15 @@ func TestS5ChainCreatedUnderTheGuard(t *testing.T) {
 }
 
 // S1: after a restore, the copies of a chain that is created again may differ, so it adopts
-// none. Naive: it gets an empty copy, and all data is superfluous.
+// none. Naive: it gets an empty copy, and all data is superfluous. From level 12 on, they also outlast
+// a new content, which has not replaced them.
 func TestS1ContentBesideAnEmptyChain(t *testing.T) {
-	r := newRig(t, "a", "b", "c")
+	testContentBesideAnEmptyChain(t, placement.ReplicationLevel, 1)
+	testContentBesideAnEmptyChain(t, Level, 0)
+}
+
+func testContentBesideAnEmptyChain(t *testing.T, level, discards int) {
+	r := newRigAt(t, level, "a", "b", "c")
 	r.restore()
 	r.do(NewPutChain("x", spec(1)))
 	first := placement.ReportItem{Chain: "x", Epoch: 7, Phase: placement.ReportReady, SHA256: sha(1), SizeBytes: 10}
@@ -411,10 +417,10 @@ func TestS1ContentBesideAnEmptyChain(t *testing.T) {
 			t.Errorf("node %s is to discard content that is nowhere else: %+v", n, d)
 		}
 	}
-	r.do(r.stored("x", 3, "c")) // new content replaces the old
+	r.do(r.stored("x", 3, "c"))
 	r.report("a", true, first)
-	if d := r.m.View().Tasks("a").Discard; len(d) != 1 {
-		t.Errorf("replaced content is kept: %+v", d)
+	if d := r.m.View().Tasks("a").Discard; len(d) != discards {
+		t.Errorf("level %d: node a is to discard %+v, want %d copies", level, d, discards)
 	}
 }
 

@@ -300,6 +300,9 @@ func (t *tx) switchTo(p *past, c *placement.Chain, v Version) {
 	if v.SHA256 != c.SHA256() {
 		t.keepContent(p, c, VersionReplaced)
 	}
+	if !c.EverReady {
+		t.keepOrphans(p, v.SHA256)
+	}
 	replaced := c.SHA256()
 	if m := c.Rebalance(); m != nil && m.MayCallOff() { // its victim may have the only copy of v
 		t.callOff(c, m, placement.ReasonSuperseded, "the chain takes another version")

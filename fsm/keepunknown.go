@@ -36,6 +36,36 @@ func (t *tx) keepOrphans(p *past, except string) {
 	}
 }
 
+// keepUndecided is called when c gets its first copy without having adopted one. Nobody has chosen between
+// that and the contents that nodes have under its id, so they stay until an operator does.
+func (t *tx) keepUndecided(c *placement.Chain) {
+	if t.level < placement.KeptDataLevel || t.unlisted.byChain.Len() == 0 || c.Spec.Acks != nil {
+		return
+	}
+	p := t.past.edit(c.ID)
+	known := len(p.versions)
+	t.keepOrphans(p, c.SHA256())
+	for i := known; i < len(p.versions); i++ {
+		p.versions[i].State = VersionFound
+		p.versions[i].Expires = placement.Never
+	}
+	t.past.set(p) // nodes learn of it with the change of the chain
+}
+
+// passOver makes orphans of some copies of a chain that runners have, because those keep no versions.
+func (t *tx) passOver(id placement.ChainID, which func(UnlistedCopy) bool) {
+	if t.level < placement.KeptDataLevel {
+		return
+	}
+	for _, s := range t.unlisted.ofUse(id, t.tombstones) {
+		if !s.Foreign && t.node(s.Node).HasRunner() && which(s) {
+			s.Verdict = CopyOrphan
+			s.PassedOver = true
+			t.unlisted.set(s)
+		}
+	}
+}
+
 // keepUnadopted keeps what a chain that is deleted without content might still have adopted.
 func (t *tx) keepUnadopted(p *past) {
 	t.keepOrphans(p, "")
@@ -44,10 +74,10 @@ func (t *tx) keepUnadopted(p *past) {
 	}
 }
 
-// isPassedOver reports whether n lists a content for the first time since log entries were lost, and an
+// isPassedOver reports whether n lists a content for the first time since a restore or recovery, and an
 // operator has meanwhile deleted its chain, or gone on with other content. c may be nil.
 func (t *tx) isPassedOver(p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem) bool {
-	lost := t.past.Lost
+	lost := t.past.Restored
 	switch {
 	case t.level < placement.KeptDataLevel || n.Surveyed >= lost || placement.Revision(item.Epoch) >= lost:
 		return false
@@ -55,7 +85,7 @@ func (t *tx) isPassedOver(p *past, c *placement.Chain, n *placement.Node, item *
 		i := p.lastDeleted()
 		return i >= 0 && p.versions[i].Kept > lost
 	}
-	return c != nil && c.Content != nil && item.SHA256 != c.SHA256() && placement.Revision(c.Generation) > lost
+	return c != nil && c.EverReady && item.SHA256 != c.SHA256() && placement.Revision(c.Generation) > lost
 }
 
 // keepReported keeps the copies among items of the content that old had before it went forward. The state

@@ -78,6 +78,37 @@ func TestS30KeepsWhatAnOperatorPassesOver(t *testing.T) {
 			d.do(&DeleteChain{Chain: "x"})
 			d.do(&UndeleteChain{Chain: "x"})
 		},
+		"a deletion is restored after its undelete": func(d *disks) {
+			d.do(d.upload(2, "a", "b"))
+			d.do(&DeleteChain{Chain: "x"})
+			saved := d.bytes()
+			d.do(&UndeleteChain{Chain: "x"})
+			d.restoreFrom(saved)
+			d.list("a", "b", "c", "d")
+			d.do(NewPutChain("x", spec(3)))
+			d.do(&DeleteChain{Chain: "x"})
+		},
+		"it begins empty while the node is away": func(d *disks) {
+			d.do(d.upload(2, "a", "b"))
+			d.restoreFrom(beforeX(t))
+			d.do(&ReleaseGuard{})
+			d.list("d")
+			d.chain("x", spec(1), "d")
+		},
+		"it begins empty because the copies differ": func(d *disks) {
+			loseChain(d)
+			d.do(NewPutChain("x", spec(3)))
+			d.inventory("d", foreignFile(7))
+			d.list("a", "b", "c")
+			d.do(d.assign("x", "a"))
+			d.ready("x", "a")
+		},
+		"reverted before it could adopt": func(d *disks) {
+			loseChain(d)
+			d.do(NewPutChain("x", spec(3)))
+			d.list("a")
+			d.do(&RevertChain{Chain: "x", SHA256: sha(1)})
+		},
 		"a foreign copy is adopted": func(d *disks) {
 			loseChain(d)
 			d.list("a", "b", "c")
@@ -234,4 +265,63 @@ func TestS29KeepsWhatIsNotAdoptedYet(t *testing.T) {
 	if got := d.m.View().Tasks("a").Keep; len(want) == 0 || !slices.Equal(got, want) {
 		t.Errorf("node a keeps %+v, want %+v", got, want)
 	}
+}
+
+// S30: a chain waits because the copies under its id differ. It adopts the one that an operator leaves.
+func TestS30AdoptsAfterAPurge(t *testing.T) {
+	d := newDisks(t, Level)
+	d.recoverFrom(beforeX(t))
+	d.do(NewPutChain("x", spec(3)))
+	d.inventory("d", foreignFile(7))
+	d.list("a", "b", "c")
+	d.do(&PurgeOrphan{Node: "d", Chain: "x"})
+	if got := d.is("x").SHA256(); got != sha(1) {
+		t.Errorf("the chain has content %q, want write 1", got)
+	}
+}
+
+// S30: a chain begins empty beside the copies of runners, which keep no versions. They stay until they are purged.
+func TestS30RunnersCopyStaysAnOrphan(t *testing.T) {
+	r := newRig(t, "a", "b", "c")
+	saved := r.bytes()
+	r.chain("x", spec(2), "a", "b")
+	held := map[placement.NodeID]placement.ReportItem{}
+	for _, h := range r.is("x").Holders {
+		held[h.Node] = placement.ReportItem{Chain: "x", Epoch: h.Epoch, Phase: placement.ReportReady, SizeBytes: 9}
+	}
+	verdict := func() CopyVerdict { return answerFor(r.report("a", true, held["a"]), "x") }
+	r.restoreFrom(saved)
+	r.do(NewPutChain("x", spec(1)))
+	verdict()
+	r.report("b", true, held["b"])
+	r.report("c", true)
+	r.refuses(placement.IneligibleTarget, r.assign("x", "a"))
+	r.do(r.assign("x", "c"))
+	r.ready("x", "c")
+	if got := verdict(); got != CopyOrphan {
+		t.Fatalf("the copy has the verdict %q", got)
+	}
+	r.do(&PurgeOrphan{Node: "a", Chain: "x"})
+	if got := verdict(); got != CopyDiscard {
+		t.Errorf("the purged copy has the verdict %q", got)
+	}
+}
+
+// S2: the built-in store would take an empty copy for the data of a runner.
+func TestS2StoreDoesNotReplaceARunner(t *testing.T) {
+	r := newRig(t, "runner", "store", "other")
+	r.emptyReady("store")
+	r.chain("x", spec(1), "runner")
+	r.do(&SetEligibility{Node: "runner", Eligibility: placement.Draining})
+	r.refuses(placement.IneligibleTarget, r.move(placement.CauseDrain, "x", "runner", "store"))
+	r.do(r.move(placement.CauseDrain, "x", "runner", "other"))
+
+	r.chain("y", spec(2), "other", "store")
+	r.do(NewPutChain("y", spec(1)))
+	r.refuses(placement.LastCopy, r.drop("y", "other"))
+	r.do(r.drop("y", "store"))
+
+	r.chain("z", spec(2), "other")
+	r.grows("z", "other", 1<<30)
+	r.refuses(placement.IneligibleTarget, r.assign("z", "store"))
 }

@@ -272,6 +272,7 @@ func (t *tx) purgeOrphan(b *PurgeOrphan) Result {
 		return refuse(placement.UnknownChain, "node %s holds no orphan of chain %s", b.Node, b.Chain)
 	}
 	if t.level >= placement.KeptDataLevel {
+		t.adoptReported(b.Chain) // the copies that are left may agree
 		t.updateForeign(b.Chain)
 	}
 	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})

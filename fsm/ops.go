@@ -278,6 +278,9 @@ type UnlistedCopy struct {
 	Foreign   bool   // not made by this cluster
 	Order     Order  // level 6
 	Data      string // the [placement.Replication].ID, if the chain has acks; level 12
+	// PassedOver means that its chain has gone on without it, and that its runner keeps no versions. It stays
+	// an orphan until an operator decides. Level 12.
+	PassedOver bool
 }
 
 // Tombstone records a deleted chain.

@@ -139,6 +139,9 @@ func (t *tx) copyReady(c *placement.Chain, node placement.NodeID, size int64) {
 
 // confirm marks h as a confirmed copy of the current content.
 func (t *tx) confirm(c *placement.Chain, h *placement.Holder, size int64) {
+	if !c.EverReady {
+		t.keepUndecided(c)
+	}
 	h.Unconfirmed, h.Lost = false, false
 	h.SHA256, h.SizeBytes = c.SHA256(), size
 	if c.Content != nil {

@@ -71,7 +71,7 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	s.keepHistory(present, from)
 	s.keepPast(present, from)
 	s.forgetUnlisted(present)
-	s.forgetForeignTombstones(present, from)
+	s.forgetVoidTombstones(present, from)
 	if s.level >= placement.ReplicationLevel && from != ownLog {
 		s.keepReplicated(present)
 	}
@@ -129,12 +129,17 @@ func (s *state) keepNodes(present *View) {
 	})
 }
 
-// forgetUnlisted keeps only the copies that chains were adopting on present members. The
-// nodes report the others again.
+// forgetUnlisted keeps only the copies that chains were adopting on present members, and those that have
+// been passed over. The nodes report the others again.
 func (s *state) forgetUnlisted(present *View) {
 	for _, x := range s.unlisted.all() {
 		if x.Verdict != CopyAdopt || present.Node(x.Node) == nil {
 			s.unlisted.delete(x)
+		}
+	}
+	for _, x := range present.unlisted.all() {
+		if x.PassedOver {
+			s.unlisted.set(x)
 		}
 	}
 }

@@ -270,6 +270,8 @@ type unlistedRecord struct {
 	Foreign   bool              `cbor:"7,keyasint,omitempty"`
 	Order     Order             `cbor:"8,keyasint,omitempty"` // level 6
 	Data      string            `cbor:"9,keyasint,omitempty"` // level 12
+
+	PassedOver bool `cbor:"10,keyasint,omitempty"` // level 12
 }
 
 type tombstoneRecord struct {

@@ -17,6 +17,8 @@ type recoveries struct {
 	Imported placement.Revision `cbor:"2,keyasint,omitempty"`
 	// Survey is the revision from which on each built-in store must have listed its copies once.
 	Survey placement.Revision `cbor:"3,keyasint,omitempty"`
+	// Restored is the first revision after the last restore or recovery of any kind. Level 12.
+	Restored placement.Revision `cbor:"4,keyasint,omitempty"`
 }
 
 // gap is a part of a chain's history that the state has lost: the versions after one, that were
@@ -155,7 +157,7 @@ func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placemen
 	if t.level >= placement.KeptDataLevel && n.HasAdapter() {
 		return t.surveyData(b, held)
 	}
-	if !t.keepsVersions(b.Node) || t.past.byChain.Len() == 0 && n.Surveyed >= t.past.Lost {
+	if !t.keepsVersions(b.Node) || t.past.byChain.Len() == 0 && n.Surveyed >= max(t.past.Lost, t.past.Restored) {
 		return held
 	}
 	var chains []placement.ChainID

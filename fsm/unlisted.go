@@ -86,6 +86,9 @@ func (s UnlistedCopy) Unadopted() bool {
 	return s.Verdict == CopyOrphan || s.Foreign && s.Verdict == CopyWait
 }
 
+// unrelated reports whether no copy of its chain replaces s.
+func (s UnlistedCopy) unrelated() bool { return s.Foreign || s.PassedOver }
+
 // unlistedIn returns the known unlisted copies that the inventory, or its part, covers.
 func (t *tx) unlistedIn(b *placement.Report) []UnlistedCopy {
 	return slices.DeleteFunc(t.unlisted.on(b.Node, ""), func(s UnlistedCopy) bool { return !b.Covers(s.Chain) })
@@ -140,6 +143,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem) []
 		old := CopyVerdict("")
 		if k.Foreign == s.Foreign {
 			old = k.Verdict
+			s.PassedOver = k.PassedOver
 		}
 		c, v := t.chain(s.Chain), t.live()
 		if c != nil && c.Holder(b.Node) != nil {
@@ -215,7 +219,7 @@ func (t *tx) updateForeign(id placement.ChainID) {
 func (u unlistedCopies) foreign(chain placement.ChainID) []placement.NodeID {
 	var nodes []placement.NodeID
 	for _, s := range u.of(chain) {
-		if s.Foreign && s.Verdict != CopyAdopt && !s.released() && !slices.Contains(nodes, s.Node) {
+		if s.unrelated() && s.Verdict != CopyAdopt && !s.released() && !slices.Contains(nodes, s.Node) {
 			nodes = append(nodes, s.Node)
 		}
 	}

@@ -26,8 +26,10 @@ func judge(v *placement.View, deleted tombstones, c *placement.Chain, s Unlisted
 	}
 	_, wasDeleted := deleted.Get(s.Chain)
 	switch {
-	case old == CopyDiscard && (c == nil || s.Foreign): // an operator purged it
+	case old == CopyDiscard && (c == nil || s.unrelated()): // an operator purged it
 		return CopyDiscard
+	case s.PassedOver && (c == nil || s.SHA256 == "" || s.SHA256 != c.SHA256()):
+		return CopyOrphan
 	case v.RestoreGuard != nil && (c != nil || wasDeleted) && old != CopyAdopt && !s.onlyCurrent(v, c, deleted): // see docs/internals/rules.md#s5
 		return CopyWait
 	case s.deletedWith(deleted):
@@ -57,8 +59,10 @@ func judgeBeside(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdic
 		return ""
 	case old == CopyAdopt && (h.Phase == placement.Pulling || h.Lost || h.Unconfirmed):
 		return CopyAdopt // the node has not taken over the epoch yet
-	case s.Foreign && old == CopyDiscard:
+	case s.unrelated() && old == CopyDiscard:
 		return CopyDiscard // an operator purged it
+	case s.PassedOver:
+		return CopyOrphan
 	case s.Foreign, !c.EverReady:
 		return CopyWait
 	}

@@ -103,6 +103,26 @@ func (n *Node) EmptyReady() bool {
 	return empty.Text == "ready"
 }
 
+// HasRunner reports whether n has neither the built-in store nor an adapter. Its copies may have data although
+// their chain has no content. n may be nil.
+func (n *Node) HasRunner() bool { return n != nil && !n.EmptyReady() && !n.HasAdapter() }
+
+// lacksContent reports whether the built-in store's copies of c are empty, whatever data runners have
+// (docs/internals/rules.md#s2).
+func (v *View) lacksContent(c *Chain) bool {
+	return c.Content == nil && v.FeatureLevel >= KeptDataLevel
+}
+
+// hasRunnersBytes reports whether a runner has said that its copy of c is not empty.
+func (v *View) hasRunnersBytes(c *Chain) bool {
+	for i := range c.Holders {
+		if h := &c.Holders[i]; h.SizeBytes > 0 && h.Phase == Ready && v.Node(h.Node).HasRunner() {
+			return true
+		}
+	}
+	return false
+}
+
 // Small copies are limited by bytes and by node, not by the budgets of moves.
 const (
 	smallCopy     = 1 << 20  // maximum size in bytes

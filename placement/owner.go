@@ -198,14 +198,31 @@ func (v *View) MayOwn(c *Chain, node NodeID) Verdict {
 	return Verdict{}
 }
 
-// MayReplace refuses a move of an owned chain from a node that can own it to one that cannot:
-// the owner could not hand over, and the move would never end. It also refuses what
+// MayReplace refuses a move to a node that is [View.Unable] to take over. It also refuses what
 // [View.MayIsolate] does.
 func (v *View) MayReplace(c *Chain, from, to NodeID) Verdict {
-	if c.Spec.Owned && v.Node(from).CanOwn() && !v.Node(to).CanOwn() {
-		return Refuse(IneligibleTarget, "node %s runs no service that can own chain %s", to, c.ID)
+	if why := v.Unable(c, v.Node(from), v.Node(to)); why != "" {
+		return Refuse(IneligibleTarget, "node %s %s chain %s", to, why, c.ID)
 	}
 	return v.MayIsolate(c, from, to)
+}
+
+// The results of [View.Unable]. Each goes between the names of a node and a chain.
+const (
+	UnableToOwn  = "runs no service that can own"
+	UnableToCopy = "has the built-in store, which cannot copy a runner's data of"
+)
+
+// Unable returns why node to cannot take the place of from as a holder of c, or "". from is nil for a copy that
+// replaces none.
+func (v *View) Unable(c *Chain, from, to *Node) string {
+	switch {
+	case c.Spec.Owned && from.CanOwn() && !to.CanOwn(): // the move would wait for a hand-over for ever
+		return UnableToOwn
+	case v.lacksContent(c) && (from.HasRunner() || v.hasRunnersBytes(c)) && to.EmptyReady():
+		return UnableToCopy
+	}
+	return ""
 }
 
 // NextOwner returns the best node to own c besides the present owner, or nil. It prefers a

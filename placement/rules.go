@@ -91,6 +91,10 @@ func (v *View) MayDrop(c *Chain, node NodeID, mode SwapMode) Verdict {
 	if left < 1 {
 		return Refuse(LastCopy, "chain %s would be left without a live copy", c.ID)
 	}
+	if v.LastWithData(c, node) {
+		return Refuse(LastCopy, "only the runner of node %s has the data of chain %s; its other copies are empty",
+			node, c.ID)
+	}
 	if v.doubted(c) {
 		return Refuse(LastCopy, "chain %s waits for a grant, and any copy may have its last writes", c.ID)
 	}
@@ -101,6 +105,24 @@ func (v *View) MayDrop(c *Chain, node NodeID, mode SwapMode) Verdict {
 		return Refuse(OwnedCopy, "node %s owns chain %s and must hand it over first", node, c.ID)
 	}
 	return Verdict{}
+}
+
+// LastWithData reports whether node has a ready copy of c in a runner, and all other live copies are the empty
+// ones of the built-in store.
+func (v *View) LastWithData(c *Chain, node NodeID) bool {
+	if !v.lacksContent(c) || !v.Node(node).HasRunner() {
+		return false
+	}
+	ready := false
+	for i := range c.Holders {
+		h := &c.Holders[i]
+		if h.Node == node {
+			ready = h.Phase == Ready
+		} else if v.Live(c, h) && v.Node(h.Node).HasRunner() {
+			return false
+		}
+	}
+	return ready
 }
 
 // MayComplete checks whether a move whose target is ready may drop its victim. A drain also
@@ -208,6 +230,9 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 	}
 	if slices.Contains(c.Foreign, node) {
 		return blocker{IneligibleTarget, "has data of its own for chain %s, which an operator must adopt or purge", string(c.ID)}
+	}
+	if v.Unable(c, nil, n) != "" {
+		return blocker{IneligibleTarget, UnableToCopy + " chain %s", string(c.ID)}
 	}
 	if expr := n.unmetRequirement(c); expr != "" {
 		return blocker{IneligibleTarget, "does not satisfy %q", expr}

@@ -14,10 +14,13 @@ func (p *pass) examineExcess(c *placement.Chain) {
 		return
 	}
 	reason := placement.Reason{Name: placement.ReasonReplaced, Detail: fmt.Sprintf("%d live copies exist elsewhere", live)}
-	victim := p.worst(c, func(h *placement.Holder) bool { return replaced(*h) })
+	worst := func(among func(*placement.Holder) bool) *placement.Holder {
+		return p.worst(c, func(h *placement.Holder) bool { return among(h) && !p.view.LastWithData(c, h.Node) })
+	}
+	victim := worst(func(h *placement.Holder) bool { return replaced(*h) })
 	if victim == nil {
 		reason = placement.Reason{Name: placement.ReasonSurplus, Detail: fmt.Sprintf("%d live copies, %d desired", live, c.Spec.Desired)}
-		victim = p.worst(c, settled)
+		victim = worst(settled)
 	}
 	if victim == nil {
 		return
@@ -27,7 +30,7 @@ func (p *pass) examineExcess(c *placement.Chain) {
 		if p.handOver(c, victim.Node, placement.CauseExcess) {
 			return
 		}
-		victim = p.worst(c, func(h *placement.Holder) bool { return settled(h) && !p.view.Owns(c.ID, h.Node) })
+		victim = worst(func(h *placement.Holder) bool { return settled(h) && !p.view.Owns(c.ID, h.Node) })
 		if victim == nil {
 			return
 		}

@@ -104,8 +104,9 @@ func (x *drainExam) seek(c *placement.Chain) StuckCopy {
 		return StuckCopy{}
 	}
 	found, objection := false, ""
-	replaces, unable := c.Rebalance() == nil, false // see View.MayReplace
-	if replaces && c.Spec.Isolate != "" {           // the copy that leaves keeps no other out of its zone
+	unable := "" // see View.MayReplace
+	replaces := c.Rebalance() == nil
+	if replaces && c.Spec.Isolate != "" { // the copy that leaves keeps no other out of its zone
 		c = c.Clone()
 		c.Moves = append(c.Moves, placement.Move{Cause: placement.CauseDrain, Mode: placement.PlaceFirst, From: x.node.ID})
 	}
@@ -114,8 +115,10 @@ func (x *drainExam) seek(c *placement.Chain) StuckCopy {
 		if !x.view.Isolated(c, "", n) {
 			return true
 		}
-		if replaces && c.Spec.Owned && x.node.CanOwn() && !n.CanOwn() {
-			unable = unable || x.view.TargetCode(c, id) == placement.Accepted
+		if why := x.view.Unable(c, x.node, n); replaces && why != "" {
+			if x.view.TargetCode(c, id) == placement.Accepted {
+				unable = why
+			}
 			return true
 		}
 		switch x.view.TargetCode(c, id) {
@@ -136,7 +139,12 @@ func (x *drainExam) seek(c *placement.Chain) StuckCopy {
 	switch {
 	case found:
 		return StuckCopy{}
-	case unable:
+	case unable == placement.UnableToCopy:
+		return StuckCopy{
+			Why:  "the nodes that could take it have the built-in store, which cannot copy a runner's data",
+			Help: "add a node with the same runner",
+		}
+	case unable == placement.UnableToOwn:
 		return StuckCopy{
 			Why:  "the nodes that could take it run no service that can own it",
 			Help: "run the service on another node, or let the chain have no owner: holdfast chain update CHAIN --owned=false",

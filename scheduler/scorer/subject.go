@@ -64,6 +64,9 @@ type subject struct {
 	leaves bool             // it cannot stay there, or is new
 	banned bool             // return bans keep it from some nodes
 
+	fromNode   *placement.Node // nil for a new copy
+	particular bool            // some nodes may be unable to take it
+
 	room   amounts // what a node needs for it
 	takes  amounts // what it really takes, with the copies that would follow it
 	demand demand
@@ -95,12 +98,15 @@ func (b *bound) copyOn(victim int) *subject {
 func (s *subject) set(victim int) {
 	c := &s.current
 	s.victim, s.from, s.leaves, s.searched, s.here = victim, "", true, false, offer{node: none}
+	s.fromNode = nil
 	if victim != none {
 		n := &s.nodes[victim]
+		s.fromNode = n.Node
 		s.from, s.leaves = n.ID, n.Draining() || !c.preferences.suits(victim) || s.refuses(n)
 	}
 	s.banned = !s.leaves && len(c.ReturnBans) > 0 && c.missing <= 0 // else it is not balance that asks
 	weight, bytes := s.view.WeightOn(c.Chain, s.from), c.StoredBytes()
+	s.particular = c.spec.Owned || (c.Content == nil && (bytes > 0 || s.fromNode.HasRunner()))
 	if s.room = s.amountsOf(s.room, c.Chain, weight, s.view.SizeOf(c.Chain)); victim == none {
 		bytes = s.room[resourceBytes]
 	}
@@ -153,7 +159,7 @@ func (s *subject) refuses(n *node) bool {
 func (s *subject) allows(i int) bool {
 	c, n := &s.current, &s.nodes[i]
 	return !c.holds(i) && c.preferences.suits(i) && !c.BackedOff(n.ID, s.view.Now) && !slices.Contains(c.Foreign, n.ID) &&
-		!(c.spec.Owned && s.victim != none && s.nodes[s.victim].CanOwn() && !n.CanOwn()) &&
+		(!s.particular || s.view.Unable(c.Chain, s.fromNode, n.Node) == "") &&
 		s.view.Isolated(c.Chain, s.from, n.Node) && !s.refuses(n)
 }
 

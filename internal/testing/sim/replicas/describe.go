@@ -15,7 +15,7 @@ func describe(v *fsm.View, id placement.ChainID) string {
 		fmt.Fprintf(&b, "chain %s: desired %d, port %q, content %.6q, %d moves, foreign %v, holders",
 			id, c.Spec.Desired, portOf(c), c.SHA256(), len(c.Moves), c.Foreign)
 		for _, h := range c.Holders {
-			fmt.Fprintf(&b, " %s (%s, live %t)", h.Node, h.Phase, v.Live(c, &h))
+			fmt.Fprintf(&b, " %s (%s at %d, live %t)", h.Node, h.Phase, h.Epoch, v.Live(c, &h))
 		}
 	}
 	if o := v.Owner(id); o != nil {
@@ -28,7 +28,8 @@ func describe(v *fsm.View, id placement.ChainID) string {
 	v.Nodes.Ascend("", func(node placement.NodeID, _ *placement.Node) bool {
 		v.UnlistedCopies(node, func(u fsm.UnlistedCopy) bool {
 			if u.Chain == id {
-				fmt.Fprintf(&b, "\n  unlisted on %s: %s%.6s %s, foreign %t", node, u.Data, u.SHA256, u.Verdict, u.Foreign)
+				fmt.Fprintf(&b, "\n  unlisted on %s: %s%.6s of epoch %d, %s, foreign %t",
+					node, u.Data, u.SHA256, u.Epoch, u.Verdict, u.Foreign)
 			}
 			return true
 		})
@@ -61,4 +62,15 @@ func (w *World) dump(id placement.ChainID) string {
 		}
 	}
 	return text + "\n"
+}
+
+// follow logs the chain of Options.Follow if it has changed. b is the last entry.
+func (w *World) follow(b fsm.Batch) {
+	if w.Follow == "" || len(b.Ops) == 0 {
+		return
+	}
+	if now := w.dump(w.Follow); now != w.followed {
+		w.followed = now
+		w.note("after %T, with the guard on %v: %s", b.Ops[0].Body, w.Machine.View().RestoreGuard, now)
+	}
 }

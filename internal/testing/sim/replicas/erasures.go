@@ -127,13 +127,12 @@ func versionOf(v *fsm.View, s *server) *fsm.Version {
 // judgeFile is called when a node without an adapter has deleted c.
 func (w *World) judgeFile(n *node, c holder.Copy) {
 	why, confirmed := w.files[file{c.Chain, c.SHA256}]
-	has := func(x *node) bool { return x.hasFile(c.Chain, c.SHA256) }
+	has := func(x *node) bool { return x.hasFile(c.Chain, c.SHA256) && (c.SHA256 != "" || x.runs == external) }
 	if !confirmed || (c.SHA256 == "" && n.runs != external) || slices.ContainsFunc(w.machines, has) {
 		return
 	}
-	is := n.view.Chain(c.Chain)
-	if c.SHA256 == "" && is != nil && (is.Content != nil || slices.Contains(is.Spec.Require, "runs=stored")) {
-		return // an operator has made the runner's chain a stored one
+	if is := n.view.Chain(c.Chain); c.SHA256 == "" && is != nil && is.Content != nil {
+		why = superseded // by a content
 	}
 	w.Counts["file erased: "+string(why)]++
 	if why == "" {

@@ -82,6 +82,7 @@ func (w *World) procedures() []fault {
 		}},
 		{"raft recover", 2, func(*node) { w.recoverLog() }},
 		{"every log lost", 2, func(*node) { w.loseLogs() }},
+		{"guard released", 2, func(*node) { w.command(&fsm.ReleaseGuard{}) }},
 		{"state reloaded", 4, func(*node) { w.reload() }},
 	}
 }

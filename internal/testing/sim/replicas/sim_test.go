@@ -27,6 +27,7 @@ func number(t *testing.T, name string) (uint64, bool) {
 
 // R1 to R10: in seeded histories with faults, no confirmed write may be lost, no two primaries may confirm, and at the
 // end every chain must be whole. HOLDFAST_SEED=n repeats one seed, HOLDFAST_SEEDS=n tries n from a random one on.
+// With CHAIN=id, the log of a failure has each change of that chain.
 func TestSimReplicas(t *testing.T) {
 	first, count := uint64(1), uint64(sweep.Seeds(6, swept))
 	if n, ok := number(t, "HOLDFAST_SEEDS"); ok {
@@ -39,9 +40,13 @@ func TestSimReplicas(t *testing.T) {
 	for seed := first; seed < first+count && failures < 5; seed++ {
 		w := New(Options{Seed: seed})
 		if w.Run() != nil {
-			w = New(Options{Seed: seed, Trace: true})
+			w = New(Options{Seed: seed, Trace: true, Follow: placement.ChainID(os.Getenv("CHAIN"))})
 			err := w.Run()
-			t.Errorf("%s\n%v\nrepeat with: make sim-replicas SEED=%d", strings.Join(w.Log()[max(len(w.Log())-80, 0):], "\n"), err, seed)
+			log := w.Log()
+			if count > 1 {
+				log = log[max(len(log)-80, 0):]
+			}
+			t.Errorf("%s\n%v\nrepeat with: make sim-replicas SEED=%d", strings.Join(log, "\n"), err, seed)
 			failures++
 		}
 		for name, n := range w.Counts {

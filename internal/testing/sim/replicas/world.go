@@ -24,6 +24,8 @@ const (
 type Options struct {
 	Seed  uint64
 	Trace bool // keep a log of what happens, for people
+	// Follow adds to that log each change of what the state and the disks have under an id.
+	Follow placement.ChainID
 	// Tamper, if set, changes what the leader believes, to show that the checks notice.
 	Tamper func(*placement.View, placement.Standings) placement.Standings
 }
@@ -56,6 +58,7 @@ type World struct {
 	data      map[string]*history // by the ID of a replication
 	failed    error
 	log       []string
+	followed  string // the last dump of Follow
 
 	// Counts has how often each fault has struck, and some of what has followed.
 	Counts map[string]int
@@ -228,6 +231,7 @@ func (w *World) commit(b fsm.Batch) []fsm.Result {
 			w.noteOperation(before, b.Ops[i].Body)
 		}
 	}
+	w.follow(b)
 	v.ChangedSince(before.Revision, func(c fsm.Change) bool {
 		if r := v.Decision(c.Revision); r != nil && r.Verdict == placement.Accepted {
 			d := &r.Decision

@@ -43,10 +43,7 @@ func (t *tx) adoptReported(id placement.ChainID) {
 	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" }
 	all := slices.DeleteFunc(t.unlisted.ofUse(id, t.tombstones), hasAcks)
 	all = without(all, func(s UnlistedCopy) bool { return !s.Foreign && s.SHA256 == "" })
-	copies, verdict := choose(all, id, "")
-	if !verdict.OK() {
-		t.passOver(id, func(s UnlistedCopy) bool { return old.Holder(s.Node) == nil })
-	} else if len(copies) > 0 && t.adapterWith(copies) == "" {
+	if copies, verdict := choose(all, id, ""); verdict.OK() && len(copies) > 0 && t.adapterWith(copies) == "" {
 		c := old.Clone()
 		t.adoptCopies(c, copies)
 		t.noteAdopted(c, copies[0], false)
@@ -149,9 +146,6 @@ func describe(copies []UnlistedCopy) string {
 // unlisted. c must be a writable clone.
 func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	t.endAdoption(c.ID)
-	if !c.EverReady {
-		t.passOver(c.ID, func(s UnlistedCopy) bool { return s.SHA256 != "" && s.SHA256 != copies[0].SHA256 })
-	}
 	c.EverReady, c.Content = true, nil
 	// An external runner may report neither hash nor size for a copy that has data. Only
 	// the file store knows that a copy is empty, and its copies never have epoch 0.
@@ -195,7 +189,6 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 			t.pullAgain(c, h)
 		}
 		s.Verdict = CopyAdopt
-		s.PassedOver = false
 		t.unlisted.set(s)
 	}
 }

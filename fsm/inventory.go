@@ -31,13 +31,15 @@ func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyA
 	if b.Until == "" && !t.outdated(b) {
 		t.markInventoried(b.Node)
 	}
-	if b.Until == "" {
+	n := t.node(b.Node)
+	first := n.Surveyed < t.past.Restored
+	if b.Until == "" && !(n.HasRunner() && t.outdated(b)) {
 		t.surveyed(b)
 	}
 	if t.level < 2 {
 		return t.answerUnlistedLevel1(b, held)
 	}
-	answers := t.answerUnlisted(b, held)
+	answers := t.answerUnlisted(b, held, first)
 	if guarded {
 		t.adoptAfterGuard()
 	}

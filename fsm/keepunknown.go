@@ -52,18 +52,23 @@ func (t *tx) keepUndecided(c *placement.Chain) {
 	t.past.set(p) // nodes learn of it with the change of the chain
 }
 
-// passOver makes orphans of some copies of a chain that runners have, because those keep no versions.
-func (t *tx) passOver(id placement.ChainID, which func(UnlistedCopy) bool) {
-	if t.level < placement.KeptDataLevel {
-		return
+// isDoubted reports whether s is [UnlistedCopy].Doubted. was says whether it has been so far, and first whether
+// its node lists its copies for the first time since a restore or recovery. c may be nil.
+func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, was, first bool) bool {
+	restored := t.past.Restored
+	switch {
+	case s.Foreign || (c != nil && s.SHA256 != "" && s.SHA256 == c.SHA256()):
+		return false
+	case !first || placement.Revision(s.Epoch) >= restored || !t.node(s.Node).HasRunner():
+		return was
 	}
-	for _, s := range t.unlisted.ofUse(id, t.tombstones) {
-		if !s.Foreign && t.node(s.Node).HasRunner() && which(s) {
-			s.Verdict = CopyOrphan
-			s.PassedOver = true
-			t.unlisted.set(s)
-		}
-	}
+	return was || c == nil || !c.EverReady || t.mayBeForgotten(s.Node, c)
+}
+
+// mayBeForgotten reports whether a node that has not listed its copies since the last restore may have one under
+// the id of c that the state knows nothing of.
+func (t *tx) mayBeForgotten(node placement.NodeID, c *placement.Chain) bool {
+	return t.node(node).Surveyed < t.past.Lost || placement.Revision(c.Generation) > t.past.Restored
 }
 
 // keepUnadopted keeps what a chain that is deleted without content might still have adopted.
@@ -74,18 +79,41 @@ func (t *tx) keepUnadopted(p *past) {
 	}
 }
 
-// isPassedOver reports whether n lists a content for the first time since a restore or recovery, and an
-// operator has meanwhile deleted its chain, or gone on with other content. c may be nil.
-func (t *tx) isPassedOver(p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem) bool {
-	lost := t.past.Restored
+// isPassedOver reports whether n lists a content for the first time since a restore or recovery, and nothing
+// proves that a write has replaced it: lost entries may have deleted, created or reverted its chain. all are
+// the copies on n under that id. c may be nil.
+func (t *tx) isPassedOver(
+	p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem, all []placement.ReportItem,
+) bool {
+	restored := t.past.Restored
 	switch {
-	case t.level < placement.KeptDataLevel || n.Surveyed >= lost || placement.Revision(item.Epoch) >= lost:
+	case n.Surveyed >= restored || placement.Revision(item.Epoch) >= restored || isOverwritten(item, all):
 		return false
 	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.deletedWith(t.tombstones):
-		i := p.lastDeleted()
-		return i >= 0 && p.versions[i].Kept > lost
+		return p.lastDeleted() >= 0 && n.Surveyed < t.past.Lost
+	case c == nil || !c.EverReady || item.SHA256 == c.SHA256():
+		return false
 	}
-	return c != nil && c.EverReady && item.SHA256 != c.SHA256() && placement.Revision(c.Generation) > lost
+	h := c.Holder(n.ID)
+	lags := h != nil && h.Epoch == item.Epoch && c.Content != nil && orderOf(item) < committed(c.Content.Version)
+	return !lags && t.mayBeForgotten(n.ID, c)
+}
+
+// isOverwritten reports whether two later writes have followed a copy under its epoch. One is no proof, because
+// its commit may have failed.
+func isOverwritten(item *placement.ReportItem, all []placement.ReportItem) bool {
+	var later placement.Revision
+	for i := range all {
+		x := &all[i]
+		if x.Foreign || x.Epoch != item.Epoch || x.Version <= item.Version {
+			continue
+		}
+		if later != 0 && later != x.Version {
+			return true
+		}
+		later = x.Version
+	}
+	return false
 }
 
 // keepReported keeps the copies among items of the content that old had before it went forward. The state

@@ -103,6 +103,13 @@ func TestS30KeepsWhatAnOperatorPassesOver(t *testing.T) {
 			d.do(d.assign("x", "a"))
 			d.ready("x", "a")
 		},
+		"created again in the lost entries": func(d *disks) {
+			saved := d.bytes()
+			d.do(&DeleteChain{Chain: "x"})
+			d.chain("x", spec(1), "a")
+			d.do(d.upload(2, "a"))
+			d.recoverFrom(saved)
+		},
 		"reverted before it could adopt": func(d *disks) {
 			loseChain(d)
 			d.do(NewPutChain("x", spec(3)))
@@ -298,7 +305,7 @@ func TestS30RunnersCopyStaysAnOrphan(t *testing.T) {
 	r.refuses(placement.IneligibleTarget, r.assign("x", "a"))
 	r.do(r.assign("x", "c"))
 	r.ready("x", "c")
-	if got := verdict(); got != CopyOrphan {
+	if got := verdict(); got != CopyWait {
 		t.Fatalf("the copy has the verdict %q", got)
 	}
 	r.do(&PurgeOrphan{Node: "a", Chain: "x"})

@@ -278,9 +278,9 @@ type UnlistedCopy struct {
 	Foreign   bool   // not made by this cluster
 	Order     Order  // level 6
 	Data      string // the [placement.Replication].ID, if the chain has acks; level 12
-	// PassedOver means that its chain has gone on without it, and that its runner keeps no versions. It stays
-	// an orphan until an operator decides. Level 12.
-	PassedOver bool
+	// Doubted marks a copy that a restore or recovery has found in a runner, which keeps no versions. No other
+	// copy is known to replace it, so it stays until it is adopted or purged. Level 12.
+	Doubted bool
 }
 
 // Tombstone records a deleted chain.

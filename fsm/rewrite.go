@@ -129,8 +129,8 @@ func (s *state) keepNodes(present *View) {
 	})
 }
 
-// forgetUnlisted keeps only the copies that chains were adopting on present members, and those that have
-// been passed over. The nodes report the others again.
+// forgetUnlisted keeps only the copies that chains were adopting on present members, and the doubted
+// ones. The nodes report the others again.
 func (s *state) forgetUnlisted(present *View) {
 	for _, x := range s.unlisted.all() {
 		if x.Verdict != CopyAdopt || present.Node(x.Node) == nil {
@@ -138,7 +138,7 @@ func (s *state) forgetUnlisted(present *View) {
 		}
 	}
 	for _, x := range present.unlisted.all() {
-		if x.PassedOver {
+		if x.Doubted {
 			s.unlisted.set(x)
 		}
 	}

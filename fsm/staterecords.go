@@ -271,7 +271,7 @@ type unlistedRecord struct {
 	Order     Order             `cbor:"8,keyasint,omitempty"` // level 6
 	Data      string            `cbor:"9,keyasint,omitempty"` // level 12
 
-	PassedOver bool `cbor:"10,keyasint,omitempty"` // level 12
+	Doubted bool `cbor:"10,keyasint,omitempty"` // level 12
 }
 
 type tombstoneRecord struct {

@@ -207,7 +207,7 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 			}), true
 		case k >= 0 && placement.Revision(item.Epoch) <= p.versions[k].Kept && !t.hasVerdict(n.ID, item, CopyDiscard):
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
-		case t.isPassedOver(p, c, n, item):
+		case t.isPassedOver(p, c, n, item, items):
 			t.keepUnknown(p, item.SHA256, item.SizeBytes, at)
 			changed = true
 		}
@@ -337,7 +337,8 @@ func (v *Version) latest() VersionCopy {
 // surveyed records that a node has listed all copies that it had at a revision.
 func (t *tx) surveyed(b *placement.Report) {
 	old := t.node(b.Node)
-	if !t.keepsVersions(b.Node) || b.Revision <= old.Surveyed {
+	runner := t.level >= placement.KeptDataLevel && old.HasRunner() && old.Surveyed < t.past.Restored
+	if (!t.keepsVersions(b.Node) && !runner) || b.Revision <= old.Surveyed {
 		return
 	}
 	n := *old

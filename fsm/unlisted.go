@@ -83,11 +83,11 @@ func (s UnlistedCopy) key(first, second string) string {
 // Unadopted reports whether only an operator can decide about the copy: its chain does not
 // exist, or this cluster neither made nor adopted it.
 func (s UnlistedCopy) Unadopted() bool {
-	return s.Verdict == CopyOrphan || s.Foreign && s.Verdict == CopyWait
+	return s.Verdict == CopyOrphan || (s.unrelated() && s.Verdict == CopyWait)
 }
 
 // unrelated reports whether no copy of its chain replaces s.
-func (s UnlistedCopy) unrelated() bool { return s.Foreign || s.PassedOver }
+func (s UnlistedCopy) unrelated() bool { return s.Foreign || s.Doubted }
 
 // unlistedIn returns the known unlisted copies that the inventory, or its part, covers.
 func (t *tx) unlistedIn(b *placement.Report) []UnlistedCopy {
@@ -116,8 +116,8 @@ func (t *tx) dropUnlisted(node placement.NodeID, chain placement.ChainID, epoch 
 
 // answerUnlisted replaces what the state knows of the node's unlisted copies by the
 // reported ones, and returns a verdict on each. A chain that has never had a copy adopts
-// the existing ones.
-func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem) []CopyAnswer {
+// the existing ones. first says that the node has not listed its copies since the last restore.
+func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, first bool) []CopyAnswer {
 	if t.outdated(b) {
 		return nil
 	}
@@ -143,9 +143,9 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem) []
 		old := CopyVerdict("")
 		if k.Foreign == s.Foreign {
 			old = k.Verdict
-			s.PassedOver = k.PassedOver
 		}
 		c, v := t.chain(s.Chain), t.live()
+		s.Doubted = t.isDoubted(s, c, k.Doubted, first)
 		if c != nil && c.Holder(b.Node) != nil {
 			if s.Verdict = judgeBeside(c, s, old); s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
 				s.Verdict = CopyDiscard

@@ -28,8 +28,6 @@ func judge(v *placement.View, deleted tombstones, c *placement.Chain, s Unlisted
 	switch {
 	case old == CopyDiscard && (c == nil || s.unrelated()): // an operator purged it
 		return CopyDiscard
-	case s.PassedOver && (c == nil || s.SHA256 == "" || s.SHA256 != c.SHA256()):
-		return CopyOrphan
 	case v.RestoreGuard != nil && (c != nil || wasDeleted) && old != CopyAdopt && !s.onlyCurrent(v, c, deleted): // see docs/internals/rules.md#s5
 		return CopyWait
 	case s.deletedWith(deleted):
@@ -41,7 +39,7 @@ func judge(v *placement.View, deleted tombstones, c *placement.Chain, s Unlisted
 	}
 	live := v.LiveCount(c)
 	switch {
-	case live >= c.Spec.Desired && !s.Foreign && !s.onlyData(v, c):
+	case live >= c.Spec.Desired && !s.unrelated() && !s.onlyData(v, c):
 		return CopyDiscard
 	case live < c.Spec.Desired && s.contentOf(c, old) && (live == 0 || mayStay(v, c, s.Node)):
 		return CopyAdopt
@@ -61,9 +59,7 @@ func judgeBeside(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdic
 		return CopyAdopt // the node has not taken over the epoch yet
 	case s.unrelated() && old == CopyDiscard:
 		return CopyDiscard // an operator purged it
-	case s.PassedOver:
-		return CopyOrphan
-	case s.Foreign, !c.EverReady:
+	case s.unrelated(), !c.EverReady:
 		return CopyWait
 	}
 	return ""

@@ -120,6 +120,16 @@ func (z Size) with(chains, kept int64) Size {
 	return z
 }
 
+// Reserve reports whether the quota has room for a new chain, and if so adds it to z. spec is normalized.
+func (z *Size) Reserve(id placement.ChainID, spec *placement.Spec) bool {
+	bytes := z.Bytes + memoryOfChain(id, spec)
+	if z.Enforced && bytes > z.QuotaBytes {
+		return false
+	}
+	z.Bytes = bytes
+	return true
+}
+
 // Refusal returns the text of a refusal with the code [placement.QuotaExceeded].
 func (z Size) Refusal() string { return z.refusal("this chain or spec") }
 

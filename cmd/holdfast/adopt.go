@@ -11,6 +11,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 const (
@@ -115,10 +117,15 @@ func (s *session) adopt(ctx context.Context, r api.AdoptRequest, dry bool) error
 
 // findAdoptions asks what would be adopted, and what the cluster would do then.
 func (s *session) findAdoptions(ctx context.Context, d *adoption) error {
+	size, err := s.stateSize(ctx)
+	if err != nil {
+		return err
+	}
 	nodes := map[string]bool{}
-	err := s.eachAdoption(ctx, d.asked, true, func(page *api.Adoption) {
+	err = s.eachAdoption(ctx, d.asked, true, func(page *api.Adoption) {
 		d.Afterwards = cmp.Or(d.Afterwards, page.Afterwards)
 		for i := range page.Chains {
+			reserveAdopted(&size, &page.Chains[i])
 			d.find(&page.Chains[i], nodes)
 		}
 	})
@@ -136,6 +143,20 @@ func (s *session) findAdoptions(ctx context.Context, d *adoption) error {
 			}
 		}
 	})
+}
+
+// reserveAdopted adds a chain that would be adopted to size, or gives it the refusal of the quota.
+func reserveAdopted(size *fsm.Size, c *api.AdoptedChain) {
+	if c.Code != "" {
+		return
+	}
+	spec, err := placement.Spec{Desired: c.Desired, Acks: c.Acks}.Normalize()
+	if err != nil || size.Reserve(placement.ChainID(c.ID), &spec) {
+		return
+	}
+	c.Code = api.NullString(api.QuotaExceeded)
+	c.Detail = api.NullString(size.Refusal())
+	c.Desired = 0
 }
 
 // eachAdoption calls take with each page of an adoption.

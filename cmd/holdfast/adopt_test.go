@@ -25,6 +25,11 @@ type takeovers struct {
 }
 
 func (o *takeovers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/v1/status" { // without a quota
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, "{}")
+		return
+	}
 	body, err := io.ReadAll(r.Body)
 	var in api.AdoptRequest
 	if err == nil {

@@ -54,7 +54,23 @@ func (d *adoption) writeNothing(w io.Writer) {
 }
 
 // writeRefused lists chains that cannot be adopted, and what to do about them.
-func writeRefused(w io.Writer, refused []api.AdoptedChain) {
+func writeRefused(w io.Writer, all []api.AdoptedChain) {
+	var full, refused []api.AdoptedChain
+	for _, c := range all {
+		if api.Code(c.Code) == api.QuotaExceeded {
+			full = append(full, c)
+		} else {
+			refused = append(refused, c)
+		}
+	}
+	if len(full) > 0 {
+		fmt.Fprintf(w, "left out\t%s above the quota:\n", plural(len(full), "chain"))
+		writeCopies(w, full)
+		fmt.Fprintln(w, "\tMake room, or raise the quota: holdfast config set state_quota=SIZE")
+	}
+	if len(refused) == 0 {
+		return
+	}
 	fmt.Fprintf(w, "left out\t%s with copies that differ, or have no hash to compare:\n", plural(len(refused), "chain"))
 	writeCopies(w, refused)
 	fmt.Fprintln(w, "\tDecide which copy is right. The others are kept, but not used.")

@@ -216,7 +216,7 @@ func (b *bulk) print() error {
 	})
 }
 
-// outcome returns the error of the command, or nil if all chains exist.
+// outcome returns the error of the command, or nil if all chains exist, or after a dry run.
 func (b *bulk) outcome() error {
 	n := 0
 	for _, f := range b.done.Refused {
@@ -225,7 +225,7 @@ func (b *bulk) outcome() error {
 	switch {
 	case b.sent != nil:
 		return fmt.Errorf("%w; some chains were not created: run the command again, existing chains do not change", b.sent)
-	case n > 0:
+	case n > 0 && !b.done.DryRun:
 		all := n + b.done.Created + b.done.Existing + b.done.Reserved
 		return api.NewProblem(api.Code(b.done.Refused[0].Code), "%d of %d chains were refused", n, all)
 	}

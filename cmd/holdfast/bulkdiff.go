@@ -32,13 +32,14 @@ type bulkDifference struct {
 // bulkRow is a row that is to be compared with the cluster.
 type bulkRow struct {
 	id   string
+	at   int                   // position among the remembered rows
 	spec unique.Handle[string] // as JSON; most rows of a long list share theirs
 }
 
 // remember keeps a row for [bulk.compare].
 func (b *bulk) remember(item *api.BatchItem) {
 	text, _ := json.Marshal(&item.Spec) //nolint:errchkjson // its numbers are finite
-	b.rows = append(b.rows, bulkRow{item.ID, unique.Make(string(text))})
+	b.rows = append(b.rows, bulkRow{item.ID, len(b.rows), unique.Make(string(text))})
 }
 
 // compare counts the remembered rows that differ from their chains. It reads only those pages of the
@@ -49,6 +50,7 @@ func (b *bulk) compare(ctx context.Context) error {
 	slices.SortFunc(b.rows, func(x, y bulkRow) int { return strings.Compare(x.id, y.id) })
 	var page *api.ChainList
 	var next string
+	var absent []bulkRow
 	for _, row := range b.rows {
 		for page == nil || (next != "" && next < row.id) {
 			var err error
@@ -63,6 +65,7 @@ func (b *bulk) compare(ctx context.Context) error {
 		})
 		if !found {
 			b.missing(row.id)
+			absent = append(absent, row)
 			continue
 		}
 		fields, err := b.differingFields(row, &page.Chains[i].Spec, cluster)
@@ -78,7 +81,52 @@ func (b *bulk) compare(ctx context.Context) error {
 			b.done.Differences = append(b.done.Differences, bulkDifference{row.id, fields})
 		}
 	}
+	if !b.done.DryRun {
+		return nil
+	}
+	return b.checkQuota(ctx, absent, cluster)
+}
+
+// checkQuota counts the new chains of a dry run that the quota would refuse, in the order of the list.
+func (b *bulk) checkQuota(ctx context.Context, rows []bulkRow, cluster func() *condition.Cluster) error {
+	size, err := b.s.stateSize(ctx)
+	if err != nil || !size.Enforced {
+		return err
+	}
+	slices.SortFunc(rows, func(x, y bulkRow) int { return x.at - y.at })
+	full := sync.OnceValue(func() string { return size.Refusal() })
+	var spec placement.Spec
+	for i, row := range rows {
+		if i == 0 || row.spec != rows[i-1].spec {
+			_, spec, err = row.read(nil, cluster)
+			if err != nil {
+				return fmt.Errorf("chain %s: %w", row.id, err)
+			}
+		}
+		if !size.Reserve(placement.ChainID(row.id), &spec) {
+			b.done.Created--
+			b.refused(&api.BatchResult{
+				ID: row.id, Code: api.NullString(api.QuotaExceeded), Detail: api.NullString(full()),
+			})
+		}
+	}
 	return nil
+}
+
+// read returns the spec of a row as it is given, and as a chain with the spec old would get it. old
+// may be nil.
+func (row bulkRow) read(old *placement.Spec, cluster func() *condition.Cluster) (api.Spec, placement.Spec, error) {
+	var given api.Spec
+	if err := json.Unmarshal([]byte(row.spec.Value()), &given); err != nil {
+		return given, placement.Spec{}, err
+	}
+	wanted, err := specs.Read(&given, func(spec *placement.Spec) error {
+		if !condition.In(spec) {
+			return nil
+		}
+		return cluster().ReadSpec(spec, old)
+	})
+	return given, wanted, err
 }
 
 // missing corrects the count for a row that has no chain. The cluster also answers "exists" for an id
@@ -96,20 +144,11 @@ func (b *bulk) missing(id string) {
 // differingFields compares the settings that a row or a flag gives, and those that have a column.
 // Both specs are normalized first, so that another spelling is no difference.
 func (b *bulk) differingFields(row bulkRow, has *api.Spec, cluster func() *condition.Cluster) ([]string, error) {
-	var given api.Spec
-	if err := json.Unmarshal([]byte(row.spec.Value()), &given); err != nil {
-		return nil, err
-	}
 	old, err := specs.Read(has, func(*placement.Spec) error { return nil })
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := specs.Read(&given, func(spec *placement.Spec) error {
-		if !condition.In(spec) {
-			return nil
-		}
-		return cluster().ReadSpec(spec, &old)
-	})
+	given, wanted, err := row.read(&old, cluster)
 	if err != nil || wanted.Equal(&old) {
 		return nil, err
 	}

@@ -55,6 +55,9 @@ func (s *state) fitAcks(c *placement.Chain, last *placement.Spec) {
 	c.Spec = s.specs.share(&spec)
 }
 
+// CheckRestore returns the error with which [Rewrite] would refuse saved because of the chains of present.
+func CheckRestore(saved, present *View) error { return checkReserved(&saved.View, &present.View) }
+
 // checkReserved returns an error if a chain would outlast a restore, although a saved pool needs its id.
 func checkReserved(saved, present *placement.View) (err error) {
 	present.Chains.Ascend("", func(id placement.ChainID, is *placement.Chain) bool {

@@ -133,6 +133,9 @@ func (r *Runtime) checkSaved(file *os.File, saved io.Reader, opts RestoreOptions
 		return invalid("the snapshot has feature level %d, but the cluster has %d; %s first",
 			view.FeatureLevel, r.View().FeatureLevel, levelcap.Advice(&r.View().View, view.FeatureLevel))
 	}
+	if err := fsm.CheckRestore(view, r.View()); err != nil {
+		return invalid("%v", err)
+	}
 	return nil
 }
 

@@ -229,6 +229,9 @@ func (s *session) contentPlan(ctx context.Context, saved *fsm.View) string {
 	if err != nil { // such as without the role admin
 		return fmt.Sprintf("\nThe chains written since the snapshot cannot be counted: %v.", err)
 	}
+	if err := fsm.CheckRestore(saved, present); err != nil {
+		return fmt.Sprintf("\nBut the restore would be refused: %v.", err)
+	}
 	p, text := fsm.PlanRestore(saved, present), ""
 	if saved.ClusterID != present.ClusterID {
 		text = "\nA chain of which a node has a newer content than the snapshot knows would get that."

@@ -97,7 +97,7 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 		return refuse(placement.StaleGeneration, "chain %s does not exist, and so is not at generation %d", b.Chain, b.IfGeneration)
 	case old != nil && b.IfGeneration != 0 && old.Generation != b.IfGeneration:
 		return refuse(placement.StaleGeneration, "chain %s is at generation %d, not %d; read it again", b.Chain, old.Generation, b.IfGeneration)
-	case old != nil && old.Spec.Equal(&spec) && b.From == "":
+	case old != nil && old.Spec.Equal(&spec) && b.From == "" && !t.restoresChain():
 		return Result{Chain: old}
 	case old == nil:
 		if r := t.mayCreate(b.Chain, &spec); !r.OK() {

@@ -18,6 +18,13 @@ func (t *tx) restoreChain(b *RestoreChain) Result {
 	return t.putSpec((*PutChain)(b))
 }
 
+// restoresChain reports whether the present operation is a [RestoreChain]. That gives the chain a new
+// generation even if its spec stays, so that the audit shows the end of a restore.
+func (t *tx) restoresChain() bool {
+	_, restores := t.op.Body.(*RestoreChain)
+	return restores
+}
+
 // growthByRestore returns by how many bytes a [RestoreChain] grows a spec, as the quota counts it.
 func growthByRestore(id placement.ChainID, old, spec *placement.Spec) int64 {
 	more := memoryOfChain(id, spec) - memoryOfChain(id, old)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -39,9 +40,38 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	}
 	in.FixedHeartbeat = s.cfg.FixedHeartbeat
 	in.LevelHeldBy = levelHeldBy(v)
+	in.Restoring = unfinishedRestores(v)
 	s.health.addExamples(v, in)
 	in.Suspects, in.Pools = s.health.suspects(v), s.poolFindings(v)
 	return in
+}
+
+// unfinishedRestores returns the chains, sorted by id, whose spec is that of the first step of a restore
+// from a backup. That step creates the chain, or ends its ownership.
+func unfinishedRestores(v *fsm.View) (ids []string) {
+	v.Acts(0, func(a *fsm.Act) bool {
+		if a.Act != "restore-chain" {
+			return a.Act != "restore-snapshot" && a.Act != "recover-cluster" // these replace the specs
+		}
+		c := v.Chain(placement.ChainID(a.Target))
+		if c == nil || c.Spec.Owned || placement.Revision(c.Generation) > a.Revision {
+			return true
+		}
+		var before, after struct {
+			Owned   bool
+			Desired int
+		}
+		if json.Unmarshal([]byte(a.Before), &before) != nil || json.Unmarshal([]byte(a.After), &after) != nil {
+			return true
+		}
+		created := before.Desired == 0 && after.Desired > 0
+		if created || before.Owned {
+			ids = append(ids, a.Target)
+		}
+		return true
+	})
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // ownedByDead returns how many chains a node owns, if it is dead.

@@ -63,6 +63,9 @@ func (r *report) unavailable() {
 		f.Advice = api.NullString("To see more: holdfast chain show " + c.ID)
 	}
 	switch h := r.holdersOf(c); {
+	case len(h.checking) > 0 && r.Status.RestoreGuard != nil:
+		f.Nodes = h.checking
+		f.Cause = fmt.Sprintf("%s has not confirmed its copy of %s since the restore.", h.checking[0], c.ID)
 	case len(h.checking) > 0:
 		f.Nodes, f.Cause = h.checking, fmt.Sprintf("%s has restarted, and is still checking its copy of %s.", h.checking[0], c.ID)
 	case len(h.away) > 0:
@@ -129,6 +132,19 @@ func (r *report) recovery() {
 		add(api.SeverityWarning, "versions-found", plural(v.Found, "chain", "chains")+" may serve an old version.",
 			"A node has a version on disk that may be newer.", v.Examples[min(v.Lost, len(v.Examples)-1)])
 	}
+}
+
+// restoring finds the chains that "backup restore --chain" has not finished.
+func (r *report) restoring() {
+	if len(r.Restoring) == 0 {
+		return
+	}
+	first := r.Restoring[0]
+	which := pick(len(r.Restoring), first, plural(len(r.Restoring), "chain", "chains"))
+	f := r.add(api.SeverityWarning, "restore-unfinished", "The restore of "+which+" has not finished.",
+		"Until it does, a chain has no owner, and may lack the content of the backup.",
+		"If the command no longer runs, repeat it: holdfast backup restore DIR --chain "+first)
+	f.Chain = api.NullString(first)
 }
 
 // unplaceable finds the chains for which no node qualifies, and other new ones.

@@ -22,6 +22,8 @@ type Input struct {
 
 	LevelHeldBy []string // the nodes whose --feature-level-max keeps the level from rising
 
+	Restoring []string // the chains whose restore from a backup has begun, and not ended
+
 	Suspects []Suspect
 	Pools    []Pool // all, sorted by name
 
@@ -46,6 +48,7 @@ func Of(in *Input) []api.Finding {
 	r.ownerless()
 	r.pools()
 	r.recovery()
+	r.restoring()
 	r.nodes()
 	r.nodesBehind()
 	r.staleState()

@@ -161,6 +161,9 @@ func chainExamples() []example {
 			s.Orphans, s.RestoreGuard, s.Recovery = 2, &api.Guard{Missing: []string{"n3"}}, &api.Recovery{Lost: 1, Found: 1, Examples: []string{"a", "b"}}
 			s.RepairPause = &api.RepairPause{Nodes: []string{"n2", "n3"}, Until: now + now/2}
 		}, "content-lost versions-found restore-guard repair-paused orphans"},
+		{"the restore of a chain was killed", 3, func(in *Input, _ *api.ClusterStatus) {
+			in.Restoring = []string{"shop"}
+		}, "restore-unfinished"},
 		{"badly spread", 3, func(_ *Input, s *api.ClusterStatus) {
 			reasons := []api.ExposureReason{{Chains: 2, Example: "web", Hindrance: api.Hindrance{Why: "zone b has no room", Advice: "add a node in zone b"}}}
 			s.Exposure = []api.ExposedChains{{Risk: "exposed", Domain: "zone", Chains: 2, Reasons: reasons}, {Risk: "crowded", Domain: "rack", Chains: 2, Reasons: reasons}}

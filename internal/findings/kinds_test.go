@@ -67,6 +67,7 @@ var kindRows = map[string][]kindRow{
 		{"lease-short", "workers renew more than 5,000 times a second; it names the `lease_ttl` to set"},
 		{"renewals-many", "workers renew that often only because their `wait_ms` is short"},
 		{"restore-guard", "after a restore, nothing moves until all nodes have listed their copies"},
+		{"restore-unfinished", "`backup restore --chain` is running, or was killed"},
 		{"repair-paused", "repair waits because many nodes were lost at once"},
 		{"chains-new", "new chains wait for their first copy"},
 		{"chains-under", "chains have fewer live copies than desired"},

@@ -1,6 +1,10 @@
 package findings
 
-import "github.com/holdfast-cluster/holdfast/api"
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
 
 // replication returns the status of the chains with acks. It is empty if that is not known.
 func (in *Input) replication() *api.ReplicationStatus {
@@ -31,8 +35,13 @@ func (r *report) affected(a *api.Affected, severity, kind, one, many, advice str
 func (r *report) primaries() {
 	s := r.replication()
 	advice := `If that lasts, "holdfast chain grant CHAIN" says what a new primary would lack.`
-	if len(s.Sealing.Nodes) > 0 {
-		advice = "Bring " + list(s.Sealing.Nodes, "or") + ` back. If that fails, "holdfast chain grant CHAIN" says what a new primary would lack.`
+	away := slices.DeleteFunc(slices.Clone(s.Sealing.Nodes), func(id string) bool {
+		n := r.node(id)
+		return n != nil && !r.down(n) // it may only have to report, as after a restore
+	})
+	if len(away) > 0 {
+		advice = "Bring " + list(away, "or") + " back. " +
+			`If that fails, "holdfast chain grant CHAIN" says what a new primary would lack.`
 	}
 	r.affected(&s.Sealing, api.SeverityCritical, "seals-missing", "has no primary", "have no primary", advice)
 	r.affected(&s.NoWrites, api.SeverityCritical, "no-writes", "takes no writes", "take no writes",

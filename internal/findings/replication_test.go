@@ -23,5 +23,9 @@ func replicationExamples() []example {
 				{ID: "web", Vacant: &api.Vacancy{Why: "no copy is live"}},
 			}
 		}, "seals-missing chains-ownerless"},
+		{"a seal is missing from a node that is alive, and from a dead one", 3, func(in *Input, s *api.ClusterStatus) {
+			in.Nodes[2].State = "dead"
+			s.Replication = &api.ReplicationStatus{Sealing: one("it waits for the seal of n2, n3", "n2", "n3")}
+		}, "seals-missing node-dead quorum-at-risk"},
 	}
 }

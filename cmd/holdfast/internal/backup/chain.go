@@ -179,7 +179,11 @@ func (r *chainRestorer) restore(ctx context.Context, old *placement.Chain, spec 
 	meanwhile.Owned = new(false)
 	// Without the answer to this step, it could not be undone.
 	first, answered := context.WithTimeout(context.WithoutCancel(ctx), undoMax)
-	unowned, err := r.put(first, meanwhile, unchanged, r.why)
+	put := r.put
+	if old != nil && !old.Spec.Owned {
+		put = r.putPlain // as a step of a restore, it would count as the end of an interrupted one
+	}
+	unowned, err := put(first, meanwhile, unchanged, r.why)
 	answered()
 	if isCode(err, api.QuotaExceeded) {
 		return fmt.Errorf("nothing was changed: %w", err)
@@ -225,11 +229,16 @@ func (r *chainRestorer) ownAgain(ctx context.Context, old *placement.Chain) bool
 	return err == nil
 }
 
-// put sets the spec of the chain. Its conditions are not new input, and must keep their meaning.
+// put sets the spec of the chain as a step of a restore.
 func (r *chainRestorer) put(ctx context.Context, spec api.Spec, opts ...client.CallOption) (*api.Chain, error) {
 	if r.level >= fsm.RestoreChainLevel {
 		opts = append(opts, client.Restoring())
 	}
+	return r.putPlain(ctx, spec, opts...)
+}
+
+// putPlain sets the spec of the chain. Its conditions are not new input, and must keep their meaning.
+func (r *chainRestorer) putPlain(ctx context.Context, spec api.Spec, opts ...client.CallOption) (*api.Chain, error) {
 	c, err := r.cluster.PutChain(ctx, r.entry.ID, spec, append(opts, client.Verbatim())...)
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Field == "verbatim" { // an older server
 		return r.cluster.PutChain(ctx, r.entry.ID, spec, opts...)

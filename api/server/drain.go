@@ -59,7 +59,7 @@ func (s *Server) forecastDrain(ctx context.Context, in *nodeRead) (*api.DrainFor
 	if err != nil {
 		return nil, err //nolint:wrapcheck // a defect
 	}
-	stuck, members := addStuckMembers(list(p.Examples, renderStuck), &v.View, n.ID)
+	stuck, members := addStuckMembers(renderStuck(&v.View, n.ID, p.Examples), &v.View, n.ID)
 	return &api.DrainForecast{
 		Copies: p.Left, Bytes: v.Usage(n.ID).UsedBytes, More: more,
 		Stuck: stuck, StuckAll: min(p.Stuck+members, p.Left),
@@ -92,8 +92,22 @@ func addStuckMembers(stuck []api.StuckCopy, v *placement.View, node placement.No
 	return stuck, added
 }
 
-func renderStuck(c scheduler.StuckCopy) api.StuckCopy {
-	return api.StuckCopy{Chain: string(c.Chain), Why: c.Why, Help: c.Help}
+// renderStuck returns the stuck copies of a node. A copy that an upload leaves out must be pulled again,
+// and a draining node pulls nothing. So the copy is removed, although it has no replacement.
+func renderStuck(v *placement.View, node placement.NodeID, stuck []scheduler.StuckCopy) []api.StuckCopy {
+	ended := v.Node(node).Eligibility == placement.DrainFailed
+	return list(stuck, func(s scheduler.StuckCopy) api.StuckCopy {
+		out := api.StuckCopy{Chain: string(s.Chain), Why: s.Why, Help: s.Help}
+		c := v.Chain(s.Chain)
+		if c == nil || c.Holder(node) == nil { // it exists only in a forecast
+			return out
+		}
+		stored := c.Spec.Acks == nil && v.Node(node).EmptyReady()
+		if stored && !ended && v.Live(c, c.Holder(node)) && v.LiveCount(c) > v.Config.WriteCopiesFor(c.Spec) {
+			out.Why += "; but an upload may remove it, and the chain then lacks a copy"
+		}
+		return out
+	})
 }
 
 // drainOf returns the progress or the result of a node's drain. For other nodes it returns nil.
@@ -105,7 +119,7 @@ func (s *Server) drainOf(v *fsm.View, n *placement.Node) *api.Drain {
 	}
 	p := scheduler.ExamineDrain(s.cfg.Decider.DecideInput(v), n.ID)
 	out := &api.Drain{
-		Left: p.Left, Moving: p.Moving, Stuck: list(p.Examples, renderStuck), StuckAll: p.Stuck,
+		Left: p.Left, Moving: p.Moving, Stuck: renderStuck(&v.View, n.ID, p.Examples), StuckAll: p.Stuck,
 		Total: n.Drain.Copies, Began: api.ClusterTime(n.Drain.Began), Deadline: api.ClusterTime(n.DrainDeadline),
 	}
 	s.addWaiting(out, v, n.ID)

@@ -39,7 +39,7 @@ func renderPlan(out *api.Plan, v *fsm.View, before *whatif.Findings, f *whatif.F
 		if u := end.Usage(id); n.Draining() || n.Eligibility == placement.DrainFailed {
 			d := api.PlanDrain{Node: string(id), Left: u.Pulling + u.Ready + u.Dropping, Stuck: []api.StuckCopy{}}
 			if len(out.Drains) < planDrainsMax {
-				d.Stuck = list(scheduler.ExamineDrain(f.After, id).Examples, renderStuck)
+				d.Stuck = renderStuck(end, id, scheduler.ExamineDrain(f.After, id).Examples)
 				d.Stuck, _ = addStuckMembers(d.Stuck, end, id)
 			}
 			out.Drains = append(out.Drains, d)

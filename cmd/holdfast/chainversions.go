@@ -169,7 +169,7 @@ cannot stop the servers of the replaced data, they give way to copies that need 
 		if err != nil {
 			return err
 		}
-		if c.Content == nil {
+		if c.Content == nil || c.Spec.Acks != nil {
 			defer s.hintGrant(c.ID)
 			return s.say("chain %s has version %.12s, with %s", c.ID, *to, copies(new(len(c.Holders))))
 		}

@@ -162,7 +162,10 @@ func chainColumns() []column {
 				x.serves()
 				versions := x.state().Versions(x.id())
 				x.check(len(versions) == 1, "the versions are %+v", versions)
-				x.do("chain revert CHAIN --to " + versions[0].SHA256)
+				var answer api.Chain
+				x.decode("chain revert CHAIN --to "+versions[0].SHA256[:8], &answer)
+				x.check(answer.Content != nil, "the command line of 0.2.0 crashes without a content")
+				x.check(answer.Content.SHA256 == versions[0].SHA256, "the answer names %+v", answer.Content)
 				x.standingsArrive()
 				x.do(grant)
 				x.hasData()

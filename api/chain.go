@@ -202,6 +202,8 @@ type ChainList struct {
 	Nodes    []NodeState  `json:"nodes"`
 	Revision uint64       `json:"revision"`
 	Reset    bool         `json:"reset"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // FieldsOwners is the value of the parameter fields for which a [ChainList] has Owners.
@@ -273,6 +275,8 @@ type PinRequest struct {
 type MoveList struct {
 	Moves []Move     `json:"moves"`
 	Next  NullString `json:"next"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // ContentPut is the answer to PUT /v1/chains/{id}/content.

@@ -210,6 +210,8 @@ type DecisionList struct {
 	Decisions []Decision `json:"decisions"`
 	Next      NullString `json:"next"`
 	Gaps      []Gap      `json:"gaps"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // Explanation is the answer to GET /v1/chains/{id}/explain: what the scheduler would do

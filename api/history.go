@@ -20,6 +20,8 @@ type ActList struct {
 	Acts []ActRecord `json:"acts"`
 	Next NullString  `json:"next"`
 	Gaps []Gap       `json:"gaps"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // Gap is a period of which the answering node does not have the whole history, so that

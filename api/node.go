@@ -91,6 +91,8 @@ type HolderCounts struct {
 type NodeList struct {
 	Nodes []Node     `json:"nodes"`
 	Next  NullString `json:"next"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // Act is the body of requests that need only a reason.
@@ -226,6 +228,8 @@ type CopyAnswer struct {
 type OrphanList struct {
 	Orphans []Orphan   `json:"orphans"`
 	Next    NullString `json:"next"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // Orphan is a copy whose chain does not exist, or that this cluster did not create.

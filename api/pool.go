@@ -54,6 +54,8 @@ type PoolCounts struct {
 type PoolList struct {
 	Pools []Pool     `json:"pools"`
 	Next  NullString `json:"next"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // Worker is the session of a process that owns chains of a pool.
@@ -79,6 +81,8 @@ type Worker struct {
 type WorkerList struct {
 	Workers []Worker   `json:"workers"`
 	Next    NullString `json:"next"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // Lookup is the chain of a key.

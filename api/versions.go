@@ -34,6 +34,8 @@ type VersionList struct {
 	Awaited     []string    `json:"awaited"`
 	Versions    []Version   `json:"versions"` // the probably newest first
 	ClusterTime ClusterTime `json:"cluster_time"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // DeletedChain is a chain whose deletion can be undone.
@@ -47,6 +49,8 @@ type DeletedList struct {
 	Chains      []DeletedChain `json:"chains"`
 	Next        NullString     `json:"next"`
 	ClusterTime ClusterTime    `json:"cluster_time"`
+	// Stale is set if no leader confirms the list: to unconfirmed or expired.
+	Stale string `json:"stale,omitempty" required:"false"`
 }
 
 // Revert is the body of POST /v1/chains/{id}/revert.

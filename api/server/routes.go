@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"github.com/holdfast-cluster/holdfast/api"
 	"net/http"
 	"reflect"
 	"slices"
@@ -65,6 +66,7 @@ func handle[I, O any](s *Server, rt route, h func(context.Context, *I) (*O, erro
 		if status := exchangeOf(r.Context()).status; status == http.StatusNotModified {
 			w.WriteHeader(status)
 		} else {
+			markStale(out, w.Header().Get(api.HeaderStale))
 			writeJSON(w, status, "application/json", out)
 		}
 		return nil

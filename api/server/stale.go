@@ -61,6 +61,32 @@ func (s *Server) staleState(v *fsm.View, pool placement.PoolID) string {
 	return stale.State
 }
 
+// markStale repeats the header [api.HeaderStale] in the body of an answer, if that is a list.
+func markStale(answer any, stale string) {
+	switch list := answer.(type) {
+	case *api.ActList:
+		list.Stale = stale
+	case *api.ChainList:
+		list.Stale = stale
+	case *api.DecisionList:
+		list.Stale = stale
+	case *api.DeletedList:
+		list.Stale = stale
+	case *api.MoveList:
+		list.Stale = stale
+	case *api.NodeList:
+		list.Stale = stale
+	case *api.OrphanList:
+		list.Stale = stale
+	case *api.PoolList:
+		list.Stale = stale
+	case *api.VersionList:
+		list.Stale = stale
+	case *api.WorkerList:
+		list.Stale = stale
+	}
+}
+
 // confirmed returns the value of a gauge that only a leader can vouch for.
 func confirmed(n int, stale string) float64 {
 	if stale != "" {

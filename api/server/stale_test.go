@@ -22,6 +22,11 @@ func TestMetricsWithoutLeader(t *testing.T) {
 	if h := ask(t, s, http.MethodGet, "/v1/chains?consistency=stale", "").Header(); h.Get(api.HeaderStale) == "" {
 		t.Errorf("a list is not marked: %v", h)
 	}
+	for _, list := range []string{"chains", "nodes", "moves", "pools", "audit", "decisions", "nodes/n1/orphans"} {
+		if fetch[struct{ Stale string }](t, s, "/v1/"+list+"?consistency=stale").Stale == "" {
+			t.Errorf("the body of the list of %s is not marked", list)
+		}
+	}
 	if got := fetch[api.Story](t, s, "/v1/history").Episodes; len(got) != 1 || got[0].Until != nil {
 		t.Errorf("the history has %+v, want an outage that goes on", got)
 	}

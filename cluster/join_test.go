@@ -42,6 +42,11 @@ func TestJoinAgainAndRefused(t *testing.T) {
 		if refused, ok := errors.AsType[*rpc.RefusedError](err); !ok || refused.Code != placement.Unsupported {
 			t.Errorf("a process without a feature level: got %v", err)
 		}
+		peer := transport.Identity{Node: string(old.Node), Instance: old.Instance, Process: old.Process}
+		answer, err := leader.member.AnswerJoin(t.Context(), peer, rpc.JoinRequest{Announce: old, ReadsLevel: true})
+		if err != nil || answer != (rpc.JoinAnswer{LevelNeeded: fsm.Level}) {
+			t.Errorf("a process that reads the level: got %+v, %v", answer, err)
+		}
 		if servers := term.Servers(); len(servers) != 4 {
 			t.Errorf("there are %d servers, want 4: %v", len(servers), servers)
 		}

@@ -60,7 +60,7 @@ func (m *Member) announcement() rpc.JoinRequest {
 	a := m.description()
 	a.Instance, a.Process, a.Ended = m.Instance(), m.process, m.cfg.Ended()
 	a.SetAddresses(m.addresses())
-	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage(), Key: m.keyProof()}
+	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage(), Key: m.keyProof(), ReadsLevel: true}
 	if a.NeedsQuotaLevel() {
 		req.Announce, req.Whole = *a.AtLevel(placement.QuotaLevel - 1), &a
 	}
@@ -197,7 +197,8 @@ func (m *Member) askToJoin(ctx context.Context) (rpc.JoinAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	if m.cfg.Consensus.IsLeader() || m.cfg.Consensus.Leader() != nil {
-		return rpc.AskLeader(ctx, m.cfg.Port, m.cfg.Consensus, rpc.MethodJoin, m.announcement(), m.acceptJoin)
+		answer, err := rpc.AskLeader(ctx, m.cfg.Port, m.cfg.Consensus, rpc.MethodJoin, m.announcement(), m.acceptJoin)
+		return m.checkLevel(answer, err)
 	}
 	err := m.cfg.Consensus.NotLeader()
 	for _, addr := range m.othersToAsk(ctx) {
@@ -229,9 +230,9 @@ func (m *Member) joinVia(ctx context.Context, addr string) (rpc.JoinAnswer, erro
 	answer, err := rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, addr, method, m.announcement())
 	if hint := rpc.LeaderHint(err); hint != "" && hint != addr {
 		answer, err = rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, hint, method, m.announcement())
-		return answer, rpc.DecodeLeaderError(explainOlderBuild(method, err), hint)
+		return m.checkLevel(answer, rpc.DecodeLeaderError(explainOlderBuild(method, err), hint))
 	}
-	return answer, rpc.DecodeError(explainOlderBuild(method, err))
+	return m.checkLevel(answer, rpc.DecodeError(explainOlderBuild(method, err)))
 }
 
 // othersToAsk returns a few random addresses of other members.

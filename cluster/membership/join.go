@@ -67,8 +67,12 @@ func (m *Member) admitProcess(
 		return rpc.JoinAnswer{}, err
 	}
 	defer term.Unlock()
-	if err := refuseLevel(state.View(), &a); err != nil {
-		return rpc.JoinAnswer{}, err
+	// The state machine checks the level too, but only after the raft configuration has changed.
+	if level := state.View().FeatureLevel; a.FeatureLevel < level {
+		if req.ReadsLevel {
+			return rpc.JoinAnswer{LevelNeeded: level}, nil
+		}
+		return rpc.JoinAnswer{}, refuseLevel(level, &a)
 	}
 	if a.Addresses.Node == "" {
 		return rpc.JoinAnswer{}, &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("node %s has announced no node address", a.Node)}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
@@ -9,25 +10,42 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// levelRefusal is how the leaders of all builds begin to refuse a node whose level is too low.
+// levelRefusal is how leaders that send no [rpc.JoinAnswer.LevelNeeded] begin to refuse a node whose
+// level is too low.
 const levelRefusal = "the cluster is at feature level %d,"
 
-// refuseLevel refuses a node whose feature level is too low. The state machine does that too, but only
-// after the raft configuration has changed.
-func refuseLevel(view *fsm.View, a *fsm.Announce) error {
-	if a.FeatureLevel >= view.FeatureLevel {
-		return nil
+// levelError is the refusal of a node whose feature level is below that of the cluster.
+type levelError struct {
+	level   int
+	refused *rpc.RefusedError
+}
+
+func (e *levelError) Error() string { return e.refused.Error() }
+func (e *levelError) Unwrap() error { return e.refused }
+
+// refuseLevel returns the refusal of a node by a cluster at that level.
+func refuseLevel(level int, a *fsm.Announce) error {
+	detail := fmt.Sprintf(levelRefusal+" node %s supports up to %d; upgrade it", level, a.Node, a.FeatureLevel)
+	return &levelError{level, &rpc.RefusedError{Code: placement.Unsupported, Detail: detail}}
+}
+
+// checkLevel turns an answer that refuses this node's level into an error.
+func (m *Member) checkLevel(answer rpc.JoinAnswer, err error) (rpc.JoinAnswer, error) {
+	if err != nil || answer.LevelNeeded == 0 {
+		return answer, err
 	}
-	detail := fmt.Sprintf(levelRefusal+" node %s supports up to %d; upgrade it",
-		view.FeatureLevel, a.Node, a.FeatureLevel)
-	return &rpc.RefusedError{Code: placement.Unsupported, Detail: detail}
+	return rpc.JoinAnswer{}, refuseLevel(answer.LevelNeeded, new(m.description()))
 }
 
 // explainLimit replaces err if the cause of the refusal is this node's limit, and not its build.
 func (m *Member) explainLimit(err error, refused *rpc.RefusedError) error {
 	level := 0
-	_, other := fmt.Sscanf(refused.Detail, levelRefusal, &level)
-	if other != nil || m.cfg.FeatureLevelMax == 0 || level > fsm.Level {
+	if low, ok := errors.AsType[*levelError](err); ok {
+		level = low.level
+	} else if _, other := fmt.Sscanf(refused.Detail, levelRefusal, &level); other != nil {
+		return err
+	}
+	if m.cfg.FeatureLevelMax == 0 || level > fsm.Level {
 		return err
 	}
 	return levelcap.TooLow(m.cfg.FeatureLevelMax, level)

@@ -86,6 +86,8 @@ type JoinRequest struct {
 	// older build would refuse the node.
 	Whole *fsm.Announce `json:"whole,omitempty"`
 	Key   *KeyProof     `json:"key,omitempty"` // nil = an older build
+	// ReadsLevel says that the process understands [JoinAnswer.LevelNeeded].
+	ReadsLevel bool `json:"reads_level,omitempty"`
 }
 
 // JoinAnswer admits the node. It is sent after two changes of the raft configuration are
@@ -98,6 +100,8 @@ type JoinAnswer struct {
 	Incarnation placement.Incarnation `json:"incarnation"`
 	Index       uint64                `json:"index"`               // views from this index on include the incarnation
 	Heartbeat   time.Duration         `json:"heartbeat,omitempty"` // current heartbeat of the cluster; 0 = unknown
+	// LevelNeeded refuses a node whose feature level is lower. The other fields are empty then.
+	LevelNeeded int `json:"level_needed,omitempty"`
 }
 
 // LeaveRequest removes the sending node from the cluster permanently.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
-	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -168,8 +167,7 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 		}
 	}
 	if err := cfg.Validate(); err != nil {
-		field, _, _ := strings.Cut(err.Error(), ":")
-		return cfg, api.InvalidField(field, "%v", err)
+		return cfg, api.InvalidField(fieldOf(err), "%v", err)
 	}
 	return cfg, nil
 }

@@ -175,8 +175,8 @@ func (s *Server) putPool(ctx context.Context, in *poolWrite) (*api.Pool, error) 
 	}
 	if !r.OK() {
 		p := refusal(r.Code, r.Detail)
-		if m := fieldName.FindStringSubmatch(r.Detail); m != nil && r.Code == placement.Exists {
-			p.Field = api.NullString(m[1]) // the setting that cannot change
+		if r.Code == placement.Exists {
+			p.Field = fixedSetting(s.cfg.State.View().Pool(id), op)
 		}
 		return nil, p
 	}
@@ -301,4 +301,20 @@ func renderWorker(v *fsm.View, w *placement.Worker) api.Worker {
 		out.Load = new(sum / 1000)
 	}
 	return out
+}
+
+// fixedSetting returns the first setting that op would change in old, and that never changes, or "".
+// old may be nil.
+func fixedSetting(old *placement.Pool, op *fsm.PutPool) api.NullString {
+	switch {
+	case old == nil || old.Deleted || op.CreateOnly:
+		return ""
+	case op.Slots != old.Slots:
+		return "slots"
+	case op.OnDemand != old.OnDemand:
+		return "on_demand"
+	case op.OnSilence != old.OnSilence:
+		return "on_silence"
+	}
+	return ""
 }

@@ -106,6 +106,16 @@ func writeJSON(w http.ResponseWriter, status int, contentType string, body any) 
 // fieldName matches the field at the start of a refusal.
 var fieldName = regexp.MustCompile(`^([a-z][a-z0-9_]*): `)
 
+// fieldOf returns the field that the error of a spec or a configuration is about. An error that is no
+// [placement.FieldError] begins with it.
+func fieldOf(err error) string {
+	if invalid, ok := errors.AsType[*placement.FieldError](err); ok {
+		return invalid.Field
+	}
+	field, _, _ := strings.Cut(err.Error(), ":")
+	return field
+}
+
 // refusal returns the problem for a refusal of the state machine.
 func refusal(code placement.Code, detail string) *api.Problem {
 	p := api.NewProblem(api.Code(code), "%s", detail)

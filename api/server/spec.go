@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -26,8 +25,7 @@ func (r *expressionReader) readSpec(prefix string, id placement.ChainID, in *api
 	if err == nil {
 		return out, nil
 	}
-	field, _, _ := strings.Cut(err.Error(), ":")
-	return out, api.InvalidField(prefix+field, "%s%v", prefix, err)
+	return out, api.InvalidField(prefix+fieldOf(err), "%s%v", prefix, err)
 }
 
 // keepAcks gives a new spec of the chain c, which may be nil, the acks that it has. The state machine

@@ -67,10 +67,10 @@ func (c *Cluster) ReadSpec(s, old *placement.Spec) error {
 			}
 			exprs, err := c.read(text, l.Peers)
 			if err != nil {
-				return fmt.Errorf("%s: %.80q: %w", l.Field, text, err)
+				return placement.FieldErrorf(l.Field, "%.80q: %w", text, err)
 			}
 			if all = append(all, exprs...); len(all) > placement.ExpressionsMax {
-				return fmt.Errorf("%s: %w", l.Field, errTooMany)
+				return placement.FieldErrorf(l.Field, "%w", errTooMany)
 			}
 		}
 		*l.Exprs = all

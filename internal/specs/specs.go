@@ -3,8 +3,6 @@
 package specs
 
 import (
-	"errors"
-	"fmt"
 	"math"
 	"time"
 
@@ -23,23 +21,23 @@ func Read(in *api.Spec, conditions func(*placement.Spec) error) (placement.Spec,
 		Owned: in.Owned != nil && *in.Owned, Pool: placement.PoolID(in.Pool), Acks: in.Acks,
 	}
 	if in.Pool != "" && in.Owned != nil && !*in.Owned {
-		return out, errors.New("owned: a chain of a pool always has an owner")
+		return out, placement.FieldErrorf("owned", "a chain of a pool always has an owner")
 	}
 	if in.Acks != nil && in.Owned != nil && !*in.Owned {
-		return out, errors.New("owned: a chain with acks always has an owner, its primary")
+		return out, placement.FieldErrorf("owned", "a chain with acks always has an owner, its primary")
 	}
 	switch isolate := placement.Isolation(in.Isolate); isolate {
 	case "", api.IsolateNone:
 	case placement.IsolateZone, placement.IsolateRack:
 		out.Isolate = isolate
 	default:
-		return out, fmt.Errorf("isolate: %.40q is not zone, rack or none", isolate)
+		return out, placement.FieldErrorf("isolate", "%.40q is not zone, rack or none", isolate)
 	}
 	err := readNumbers(&out, in)
 	if err == nil {
 		var labels placement.Labels
 		if labels, err = placement.LabelsOf(in.Labels); err != nil {
-			err = fmt.Errorf("labels: %w", err)
+			err = placement.FieldErrorf("labels", "%w", err)
 		}
 		out.Labels = labels
 	}
@@ -57,17 +55,17 @@ func Read(in *api.Spec, conditions func(*placement.Spec) error) (placement.Spec,
 func readNumbers(out *placement.Spec, in *api.Spec) error {
 	if in.Desired != nil {
 		if out.Desired = *in.Desired; out.Desired == 0 && in.Pool == "" {
-			return fmt.Errorf("desired: 0 is not within %d..%d", placement.DesiredMin, placement.DesiredMax)
+			return placement.FieldErrorf("desired", "0 is not within %d..%d", placement.DesiredMin, placement.DesiredMax)
 		}
 	}
 	if in.MinReady != nil {
 		if out.MinReady = *in.MinReady; out.MinReady == 0 {
-			return errors.New("min_ready: 0 is not within 1..desired")
+			return placement.FieldErrorf("min_ready", "0 is not within 1..desired")
 		}
 	}
 	if in.MaxPerZone != nil {
 		if out.MaxPerZone = *in.MaxPerZone; out.MaxPerZone == 0 {
-			return fmt.Errorf("max_per_zone: 0 is not within 1..%d", placement.DesiredMax)
+			return placement.FieldErrorf("max_per_zone", "0 is not within 1..%d", placement.DesiredMax)
 		}
 	}
 	if in.SizeBytes != nil {
@@ -75,12 +73,12 @@ func readNumbers(out *placement.Spec, in *api.Spec) error {
 	}
 	var err error
 	if out.Uses, err = placement.ResourcesOf(in.Uses); err != nil {
-		return fmt.Errorf("uses: %w", err)
+		return placement.FieldErrorf("uses", "%w", err)
 	}
 	if in.Weight != nil {
 		w := *in.Weight
 		if w*float64(placement.ScoreOne) < 1 || w > placement.WeightMax {
-			return fmt.Errorf("weight: %v is not within 0.000001..%d", w, placement.WeightMax)
+			return placement.FieldErrorf("weight", "%v is not within 0.000001..%d", w, placement.WeightMax)
 		}
 		out.Weight = int64(math.Round(w * float64(placement.ScoreOne)))
 	}

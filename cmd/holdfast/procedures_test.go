@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -226,5 +228,107 @@ func TestHoldsOutlastForeignSnapshot(t *testing.T) {
 		v := x.state()
 		x.check(v.Freeze != nil && v.RepairPause != nil, "freeze %v, pause %v", v.Freeze, v.RepairPause)
 		x.check(v.Node("n3").Absent() && x.chain().PinnedUntil > v.Now, "the maintenance or the pin has ended")
+	})
+}
+
+// The previews of an adoption and of a list must leave out the chains that the quota then refuses.
+func TestPreviewsCheckQuota(t *testing.T) {
+	roomForOne := func(x *cell) {
+		x.do(fmt.Sprint("config set state_quota=", x.state().Size().Bytes*(2*x.count()+3)/(2*x.count())))
+	}
+	withShop(t, 0, func(x *cell) {
+		roomForOne(x)
+		const list = " --desired 1 --file - < c1\nz\ny\nx"
+		x.do("chain create --dry-run"+list, "new 1 ", "existing 1 ", "refused 2 quota-exceeded: y, x", "state_quota")
+		x.expect(false, "chain create"+list, []string{"created 1 ", "refused 2 quota-exceeded: y, x"})
+	})
+	withShop(t, 0, func(x *cell) {
+		x.all("content put a1 - --desired 1 < one", "content put a2 - --desired 1 < two")
+		x.Settle()
+		x.restore()
+		roomForOne(x)
+		x.do("chain adopt --dry-run", "left out 1 chain above the quota", "a2 on n1", "1 chain would be created")
+		x.expect(false, "chain adopt", []string{"Created 1 chain", "left out 1 of 2", "quota-exceeded"})
+	})
+}
+
+func (x *cell) count() int64 { return int64(x.state().Chains.Len()) }
+
+// A database has the id of a slot of the snapshot. The preview must name the refusal, and the refusal
+// must not cost the leader its term.
+func TestRestoreRefusesDatabaseInSlotFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startRow(t, isAcked)
+		x.words["CHAIN"] = "p-0"
+		x.all("pool create p --slots 1", "snapshot save FILE", "pool delete p --reason test")
+		x.until("the pool is gone", func() bool { return x.state().Pool("p") == nil })
+		x.do("chain create CHAIN --acks 1")
+		x.serves()
+		x.fails("snapshot restore FILE", "would be refused: chain p-0 has acks")
+		x.fails(restoreSnapshot, "pool p of the snapshot reserves", "(invalid)")
+	})
+}
+
+// The restore of a chain is killed after each write. Status must name the chain until it is repeated.
+func TestStatusFindsUnfinishedRestore(t *testing.T) {
+	const finding = "The restore of shop has not finished"
+	for name, before := range map[string][]string{
+		"owned":          {},
+		"deleted":        {"chain delete CHAIN --reason test"},
+		"owned only now": {"chain update CHAIN --owned=false", "backup save DIR", "chain update CHAIN --owned"},
+		"never owned":    {"chain update CHAIN --owned=false", "backup save DIR", "chain delete CHAIN --reason test"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for writes, cut := 1, true; cut && !t.Failed(); writes++ {
+				withShop(t, 0, func(x *cell) {
+					x.all(before...)
+					cut = x.killAfter(writes, restoreChain)
+					if cut {
+						x.do("status", finding, "--chain shop")
+						x.killAfter(1, restoreChain)
+						x.do("status", finding)
+						x.do(restoreChain)
+					}
+					x.check(!strings.Contains(x.do("status").out, finding), "the finding stays")
+				})
+			}
+		})
+	}
+}
+
+// A freeze keeps a restore only from storing contents, so it is no obstacle to a backup without any.
+func TestFrozenClusterTakesBackupWithoutContents(t *testing.T) {
+	dir := t.TempDir() + "/backup"
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 1})
+		c.all("pool create p --slots 2", "chain create empty --desired 1", "backup save "+dir)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 1})
+		c.all("freeze", "backup restore "+dir+" --confirm CLUSTER")
+		c.check(c.state().Chains.Len() == 3, "there are %d chains", c.state().Chains.Len())
+		c.check(c.state().Freeze != nil, "the freeze has ended")
+	})
+}
+
+// An upload removes a stuck copy that it does not need. The drain must say so, and only of such a copy.
+func TestDrainSaysWhatUploadRemoves(t *testing.T) {
+	const warning = "an upload may remove it"
+	synctest.Test(t, func(t *testing.T) {
+		x := &cell{console: startConsole(t, testcluster.Options{NonVoters: 2, Zones: []string{"a"}})}
+		x.words["CHAIN"] = "shop"
+		x.all("content put CHAIN - --desired 3 < first", "content put other - --desired 1 < first")
+		x.serves()
+		x.do("config set write_copies=3")
+		said := x.try(t.Context(), "plan --drain n3").out
+		x.check(!strings.Contains(said, "upload"), "every upload needs the copy: %s", said)
+		x.do("config set write_copies=2")
+		x.do("plan --drain n3", warning)
+		x.do("chain move other --to n3")
+		x.Settle()
+		x.do("node drain n3", warning)
+		x.do("node show n3", warning)
+		x.write("second")
+		x.until("the copy leaves", func() bool { return !x.on("n3") })
 	})
 }

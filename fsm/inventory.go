@@ -32,14 +32,13 @@ func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyA
 		t.markInventoried(b.Node)
 	}
 	n := t.node(b.Node)
-	first := n.Surveyed < t.past.Restored
-	if b.Until == "" && !(n.HasRunner() && t.outdated(b)) {
+	if b.Until == "" && (!n.HasRunner() || !t.outdated(b)) {
 		t.surveyed(b)
 	}
 	if t.level < 2 {
 		return t.answerUnlistedLevel1(b, held)
 	}
-	answers := t.answerUnlisted(b, held, first)
+	answers := t.answerUnlisted(b, held, n)
 	if guarded {
 		t.adoptAfterGuard()
 	}

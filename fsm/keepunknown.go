@@ -52,23 +52,23 @@ func (t *tx) keepUndecided(c *placement.Chain) {
 	t.past.set(p) // nodes learn of it with the change of the chain
 }
 
-// isDoubted reports whether s is [UnlistedCopy].Doubted. was says whether it has been so far, and first whether
-// its node lists its copies for the first time since a restore or recovery. c may be nil.
-func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, was, first bool) bool {
+// isDoubted reports whether s is [UnlistedCopy].Doubted. was says whether it has been so far. n is its node
+// before the inventory, and c may be nil.
+func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, n *placement.Node, was bool) bool {
 	restored := t.past.Restored
 	switch {
 	case s.Foreign || (c != nil && s.SHA256 != "" && s.SHA256 == c.SHA256()):
 		return false
-	case !first || placement.Revision(s.Epoch) >= restored || !t.node(s.Node).HasRunner():
+	case n.Surveyed >= restored || placement.Revision(s.Epoch) >= restored || !n.HasRunner():
 		return was
 	}
-	return was || c == nil || !c.EverReady || t.mayBeForgotten(s.Node, c)
+	return was || c == nil || !c.EverReady || t.mayBeForgotten(n, c)
 }
 
 // mayBeForgotten reports whether a node that has not listed its copies since the last restore may have one under
 // the id of c that the state knows nothing of.
-func (t *tx) mayBeForgotten(node placement.NodeID, c *placement.Chain) bool {
-	return t.node(node).Surveyed < t.past.Lost || placement.Revision(c.Generation) > t.past.Restored
+func (t *tx) mayBeForgotten(n *placement.Node, c *placement.Chain) bool {
+	return n.Surveyed < t.past.Lost || placement.Revision(c.Generation) > t.past.Restored
 }
 
 // keepUnadopted keeps what a chain that is deleted without content might still have adopted.
@@ -87,16 +87,19 @@ func (t *tx) isPassedOver(
 ) bool {
 	restored := t.past.Restored
 	switch {
-	case n.Surveyed >= restored || placement.Revision(item.Epoch) >= restored || isOverwritten(item, all):
+	case t.level < placement.KeptDataLevel || isOverwritten(item, all):
 		return false
 	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.deletedWith(t.tombstones):
-		return p.lastDeleted() >= 0 && n.Surveyed < t.past.Lost
+		lost := n.Surveyed < t.past.Lost && placement.Revision(item.Epoch) < t.past.Lost
+		return p.lastDeleted() >= 0 && (lost || p.inGap(n, VersionCopy{n.ID, item.Epoch, orderOf(item)}))
+	case n.Surveyed >= restored || placement.Revision(item.Epoch) >= restored:
+		return false
 	case c == nil || !c.EverReady || item.SHA256 == c.SHA256():
 		return false
 	}
 	h := c.Holder(n.ID)
 	lags := h != nil && h.Epoch == item.Epoch && c.Content != nil && orderOf(item) < committed(c.Content.Version)
-	return !lags && t.mayBeForgotten(n.ID, c)
+	return !lags && t.mayBeForgotten(n, c)
 }
 
 // isOverwritten reports whether two later writes have followed a copy under its epoch. One is no proof, because
@@ -114,6 +117,18 @@ func isOverwritten(item *placement.ReportItem, all []placement.ReportItem) bool 
 		later = x.Version
 	}
 	return false
+}
+
+// searchAgain forgets the copies on a node that keepUnknown has kept, if their chain has lost its content since.
+// The search then finds them, and they no longer expire.
+func (t *tx) searchAgain(p *past, on placement.NodeID) bool {
+	if p.search == 0 || t.level < placement.KeptDataLevel {
+		return false
+	}
+	return p.forget(func(v *Version, at VersionCopy) bool {
+		deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.deletedWith(t.tombstones)
+		return at.Node == on && v.State == VersionReplaced && v.Actor == "" && !deleted
+	})
 }
 
 // keepReported keeps the copies among items of the content that old had before it went forward. The state
@@ -139,7 +154,6 @@ func (t *tx) mayShareID(c *placement.Chain) bool {
 	}
 	v := t.live()
 	orphan := func(s UnlistedCopy) bool { return !s.Foreign && s.ofOtherKind(&v, c) }
-	awaited := func(node placement.NodeID) bool { return !t.node(node).HasAdapter() }
 	return slices.ContainsFunc(t.unlisted.ofUse(c.ID, t.tombstones), orphan) ||
-		slices.ContainsFunc(t.guard, awaited)
+		slices.ContainsFunc(t.nodes.Values(), t.past.awaits)
 }

@@ -332,3 +332,21 @@ func TestS2StoreDoesNotReplaceARunner(t *testing.T) {
 	r.grows("z", "other", 1<<30)
 	r.refuses(placement.IneligibleTarget, r.assign("z", "store"))
 }
+
+// S30: a recovery loses the first write of a chain, which is then deleted. The order to discard its empty copy
+// must wait until the node has listed that write.
+func TestS30NoOrderBeforeTheFirstListing(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(&PurgeChain{Chain: "x"})
+	d.chain("x", spec(1), "d")
+	saved := d.bytes()
+	d.do(d.upload(2, "d"))
+	d.recoverFrom(saved)
+	d.do(&ReleaseGuard{})
+	d.do(&DeleteChain{Chain: "x"})
+	if orders := d.m.View().Tasks("d").Discard; len(orders) > 0 {
+		t.Errorf("node d is to discard %+v", orders)
+	}
+	d.list("d")
+	d.wantKept("d", 2)
+}

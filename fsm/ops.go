@@ -234,8 +234,8 @@ type PurgeOrphan struct {
 
 // Result is the result of one operation.
 type Result struct {
-	Code        placement.Code // empty = accepted
-	Detail      string
+	Code        placement.Code        // empty = accepted
+	Detail      string                // with Invalid, "field: " leads if one is at fault; snapshots store this form
 	Revision    placement.Revision    // the counter after the operation
 	Created     bool                  // PutChain, PutPool, JoinPool: it did not exist before
 	Chain       *placement.Chain      // the chain after this operation, if it concerns one

@@ -76,6 +76,7 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 		s.keepReplicated(present)
 	}
 	s.keepContents(present, from)
+	s.keepDoubted(present)
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
 	s.forced = nil
@@ -129,16 +130,21 @@ func (s *state) keepNodes(present *View) {
 	})
 }
 
-// forgetUnlisted keeps only the copies that chains were adopting on present members, and the doubted
-// ones. The nodes report the others again.
+// forgetUnlisted keeps only the copies that chains were adopting on present members. The
+// nodes report the others again.
 func (s *state) forgetUnlisted(present *View) {
 	for _, x := range s.unlisted.all() {
 		if x.Verdict != CopyAdopt || present.Node(x.Node) == nil {
 			s.unlisted.delete(x)
 		}
 	}
+}
+
+// keepDoubted keeps what the present state knows of the copies that an earlier restore has found.
+func (s *state) keepDoubted(present *View) {
 	for _, x := range present.unlisted.all() {
-		if x.Doubted {
+		if x.Doubted && x.Verdict != CopyDiscard {
+			x.Verdict = CopyWait
 			s.unlisted.set(x)
 		}
 	}

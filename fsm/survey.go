@@ -21,6 +21,10 @@ type recoveries struct {
 	Restored placement.Revision `cbor:"4,keyasint,omitempty"`
 }
 
+// awaits reports whether n may have files that the state does not know, because it has not listed its copies
+// since the last restore or recovery.
+func (r recoveries) awaits(n *placement.Node) bool { return n.Surveyed < r.Restored && !n.HasAdapter() }
+
 // gap is a part of a chain's history that the state has lost: the versions after one, that were
 // made before a revision. A node that has not listed its copies since may have one of them.
 type gap struct {
@@ -185,6 +189,7 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 		return at.Node == n.ID && !slices.ContainsFunc(items, func(x placement.ReportItem) bool { return !x.Foreign && x.Epoch == at.Epoch && x.SHA256 == v.SHA256 })
 	}
 	changed := p.forget(func(v *Version, at VersionCopy) bool { return v.Kept <= b.Revision && missing(v, at) })
+	changed = t.searchAgain(p, n.ID) || changed
 	var foreign []Version
 	for i := range items {
 		item := &items[i]
@@ -342,8 +347,8 @@ func (t *tx) surveyed(b *placement.Report) {
 		return
 	}
 	n := *old
-	if n.Surveyed = min(b.Revision, t.rev); old.Surveyed < t.past.Survey {
-		t.putNode(&n) // it is no longer asked for an inventory
+	if n.Surveyed = min(b.Revision, t.rev); old.Surveyed < max(t.past.Survey, t.past.Restored) {
+		t.putNode(&n) // its tasks change
 	} else {
 		t.nodes.Set(n.ID, &n)
 	}
@@ -358,4 +363,14 @@ func (v *View) Imported() placement.Revision { return v.past.Imported }
 func (v *View) Surveyed(node placement.NodeID) bool {
 	n := v.Node(node)
 	return n != nil && n.Surveyed >= v.past.Lost
+}
+
+// Awaited reports whether node has yet to list its files after a restore or recovery. Its tasks delete nothing
+// until then, and all of them may change afterwards.
+func (v *View) Awaited(node placement.NodeID) bool {
+	if v.past.Restored == 0 {
+		return false
+	}
+	n := v.Node(node)
+	return n != nil && v.past.awaits(n)
 }

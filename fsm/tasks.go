@@ -39,7 +39,7 @@ func (v *View) TasksFor(node placement.NodeID, chains []placement.ChainID) place
 // hasTask reports whether a node has anything to do for its copy h. An owner's copy is
 // deleted only after its process has given the chain back (docs/concepts/ownership.md).
 func (v *View) hasTask(tasks *placement.Tasks, c *placement.Chain, h *placement.Holder) bool {
-	if h.Phase == placement.Dropping && v.Owns(c.ID, h.Node) {
+	if h.Phase == placement.Dropping && (v.Owns(c.ID, h.Node) || v.Awaited(h.Node)) {
 		return false
 	}
 	return !tasks.EmptyReady || !isEmpty(c, h)
@@ -64,6 +64,9 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	tasks.WantInventory = !n.Inventoried || n.State == placement.NodeAlive && u.Lost+u.Unconfirmed > 0
 	if n.EmptyReady() && n.Surveyed < v.past.Survey {
 		tasks.WantInventory, tasks.InventoryFrom = true, v.past.Survey
+	}
+	if v.Awaited(node) {
+		return tasks
 	}
 	// A discard order covers all versions under an epoch. So it is sent only if each of
 	// them is superfluous, and requires a proof if one of them does.
@@ -109,9 +112,10 @@ func (v *View) onlySuccessor(s UnlistedCopy) placement.Source {
 func (v *View) task(c *placement.Chain, h *placement.Holder) placement.Task {
 	t := placement.Task{
 		Chain: c.ID, Epoch: h.Epoch, Phase: h.Phase, Content: c.Content, Spec: *c.Spec,
-		First:   !c.EverReady && h.Source == "",
-		Settled: v.RestoreGuard == nil && v.LiveCount(c) >= v.Config.WriteCopiesFor(c.Spec),
+		First: !c.EverReady && h.Source == "",
 	}
+	unlisted := v.RestoreGuard != nil || v.Awaited(h.Node)
+	t.Settled = !unlisted && v.LiveCount(c) >= v.Config.WriteCopiesFor(c.Spec)
 	for i := range c.Moves {
 		if m := &c.Moves[i]; m.To == h.Node && m.ToEpoch == h.Epoch {
 			t.Deadline = m.Deadline

@@ -116,8 +116,8 @@ func (t *tx) dropUnlisted(node placement.NodeID, chain placement.ChainID, epoch 
 
 // answerUnlisted replaces what the state knows of the node's unlisted copies by the
 // reported ones, and returns a verdict on each. A chain that has never had a copy adopts
-// the existing ones. first says that the node has not listed its copies since the last restore.
-func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, first bool) []CopyAnswer {
+// the existing ones. n is the node before this inventory.
+func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n *placement.Node) []CopyAnswer {
 	if t.outdated(b) {
 		return nil
 	}
@@ -145,7 +145,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, fi
 			old = k.Verdict
 		}
 		c, v := t.chain(s.Chain), t.live()
-		s.Doubted = t.isDoubted(s, c, k.Doubted, first)
+		s.Doubted = t.isDoubted(s, c, n, k.Doubted)
 		if c != nil && c.Holder(b.Node) != nil {
 			if s.Verdict = judgeBeside(c, s, old); s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
 				s.Verdict = CopyDiscard

@@ -2,7 +2,6 @@ package placement
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"time"
 )
@@ -170,7 +169,7 @@ func (c Config) Validate() error {
 		v    float64
 	}{{"score_floor", c.ScoreFloor}, {"lazy_floor", c.LazyFloor}, {"hysteresis_gap", c.HysteresisGap}} {
 		if math.IsNaN(f.v) || f.v < 0 || f.v > 1 {
-			return fmt.Errorf("%s: %v is not within 0..1", f.name, f.v)
+			return FieldErrorf(f.name, "%v is not within 0..1", f.v)
 		}
 	}
 	for _, f := range []struct {
@@ -199,11 +198,11 @@ func (c Config) Validate() error {
 		{"owner_cooldown", owners.OwnerCooldown, time.Second, DurationMax},
 	} {
 		if f.v < f.at || f.v > f.end {
-			return fmt.Errorf("%s: %v is not within %v..%v", f.name, f.v, f.at, f.end)
+			return FieldErrorf(f.name, "%v is not within %v..%v", f.v, f.at, f.end)
 		}
 	}
 	if c.SwapMode != PlaceFirst && c.SwapMode != EvictFirst {
-		return fmt.Errorf("swap_mode: %q is neither place-first nor evict-first", c.SwapMode)
+		return FieldErrorf("swap_mode", "%q is neither place-first nor evict-first", c.SwapMode)
 	}
 	if err := c.validateGoals(); err != nil {
 		return err
@@ -229,11 +228,11 @@ func (c Config) validateCounts() error {
 		{"move_bandwidth", c.MoveBandwidth, 0, SizeBytesMax},
 	} {
 		if f.v < f.at || f.v > f.end {
-			return fmt.Errorf("%s: %d is not within %d..%d", f.name, f.v, f.at, f.end)
+			return FieldErrorf(f.name, "%d is not within %d..%d", f.v, f.at, f.end)
 		}
 	}
 	if c.MaxVoters%2 == 0 {
-		return fmt.Errorf("max_voters: %d is even; give 1, 3, 5, 7 or 9", c.MaxVoters)
+		return FieldErrorf("max_voters", "%d is even; give 1, 3, 5, 7 or 9", c.MaxVoters)
 	}
 	return nil
 }

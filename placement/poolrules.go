@@ -2,7 +2,6 @@ package placement
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -25,15 +24,15 @@ func (p *Pool) Check() error {
 	}
 	switch {
 	case p.Slots < 0 || p.Slots > SlotsMax:
-		return fmt.Errorf("slots: %d is not within 1..%d", p.Slots, SlotsMax)
+		return FieldErrorf("slots", "%d is not within 1..%d", p.Slots, SlotsMax)
 	case p.Slots > 0 && p.OnDemand:
-		return errors.New("on_demand: a pool has slots or chains on demand, not both")
+		return FieldErrorf("on_demand", "a pool has slots or chains on demand, not both")
 	case p.OnSilence != SilenceStop && p.OnSilence != SilenceContinue:
-		return fmt.Errorf("on_silence: %.40q is none of stop, continue", p.OnSilence)
+		return FieldErrorf("on_silence", "%.40q is none of stop, continue", p.OnSilence)
 	case p.ChainsMax < 0:
-		return fmt.Errorf("chains_max: %d is below 1", p.ChainsMax)
+		return FieldErrorf("chains_max", "%d is below 1", p.ChainsMax)
 	case p.ChainsMax > 0 && p.ChainsMax < p.Slots:
-		return fmt.Errorf("chains_max: %d is below the pool's %d slots", p.ChainsMax, p.Slots)
+		return FieldErrorf("chains_max", "%d is below the pool's %d slots", p.ChainsMax, p.Slots)
 	}
 	return nil
 }
@@ -41,7 +40,7 @@ func (p *Pool) Check() error {
 // Check returns an error that starts with the name of the invalid field, if there is one.
 func (w *Worker) Check() error {
 	if err := w.Labels.Check(); err != nil {
-		return fmt.Errorf("labels: %w", err)
+		return FieldErrorf("labels", "%w", err)
 	}
 	return cmp.Or(CheckText("name", w.Name), CheckText("address", w.Address), CheckText("zone", w.Zone))
 }
@@ -69,7 +68,7 @@ func (v *View) ReservedBy(id ChainID) *Pool {
 // checkPooled returns an error if the spec of a pool's chain says anything about copies.
 func (s *Spec) checkPooled() error {
 	if _, err := ParsePoolID(string(s.Pool)); err != nil {
-		return fmt.Errorf("pool: %w", err)
+		return FieldErrorf("pool", "%w", err)
 	}
 	for _, field := range []struct {
 		name string
@@ -93,7 +92,7 @@ func (s *Spec) checkPooled() error {
 		{"isolate", s.Isolate != ""},
 	} {
 		if field.set {
-			return fmt.Errorf("%s: it is about copies, and a chain of pool %s has none; leave it out", field.name, s.Pool)
+			return FieldErrorf(field.name, "it is about copies, and a chain of pool %s has none; leave it out", s.Pool)
 		}
 	}
 	return nil

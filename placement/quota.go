@@ -62,7 +62,7 @@ func (q Quota) String() string {
 
 func (q Quota) validate() error {
 	if q < QuotaWarn || q > 0 && q < QuotaMin || q > SizeBytesMax {
-		return fmt.Errorf("state_quota: %d is not within %s..%s", int64(q), units.FormatSize(QuotaMin), units.FormatSize(SizeBytesMax))
+		return FieldErrorf("state_quota", "%d is not within %s..%s", int64(q), units.FormatSize(QuotaMin), units.FormatSize(SizeBytesMax))
 	}
 	return nil
 }

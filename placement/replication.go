@@ -2,7 +2,6 @@ package placement
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 )
@@ -43,11 +42,11 @@ func (v *View) unsuited(c *Chain, n *Node) string {
 func (s *Spec) checkAcks() error {
 	switch acks := *s.Acks; {
 	case s.Pool != "":
-		return errors.New("acks: it is about copies, and a chain of a pool has none; leave it out")
+		return FieldErrorf("acks", "it is about copies, and a chain of a pool has none; leave it out")
 	case acks < 0 || acks >= DesiredMax:
-		return fmt.Errorf("acks: %d is not within 0..%d", acks, DesiredMax-1)
+		return FieldErrorf("acks", "%d is not within 0..%d", acks, DesiredMax-1)
 	case s.Desired <= acks:
-		return fmt.Errorf("acks: %d needs at least %d copies, the primary included, but desired is %d", acks, acks+1, s.Desired)
+		return FieldErrorf("acks", "%d needs at least %d copies, the primary included, but desired is %d", acks, acks+1, s.Desired)
 	}
 	return nil
 }
@@ -58,9 +57,9 @@ func (c *Chain) MayHaveAcks(acks *int) error {
 	case acks == nil || sameValue(acks, c.Spec.Acks):
 		return nil
 	case c.Spec.Acks == nil:
-		return fmt.Errorf("acks: chain %s was created without acks, and that never changes; create another chain", c.ID)
+		return FieldErrorf("acks", "chain %s was created without acks, and that never changes; create another chain", c.ID)
 	}
-	return fmt.Errorf("acks: chain %s was created with acks %d, and that never changes; create another chain", c.ID, *c.Spec.Acks)
+	return FieldErrorf("acks", "chain %s was created with acks %d, and that never changes; create another chain", c.ID, *c.Spec.Acks)
 }
 
 // MayHaveContent refuses a chain of a pool or with acks, for a request about content. c may be nil.

@@ -260,21 +260,21 @@ const BalanceResourcesDefault = ResourceLoad + "," + ResourceBytes + "," + Balan
 // validateGoals checks the settings of the placement goals.
 func (c Config) validateGoals() error {
 	if c.DiskFull != 0 && !(c.DiskFull >= 0.1 && c.DiskFull <= 1) {
-		return fmt.Errorf("disk_full: %v is not within 0.1..1", c.DiskFull)
+		return FieldErrorf("disk_full", "%v is not within 0.1..1", c.DiskFull)
 	}
 	if c.BalanceResources == "" {
 		return nil
 	}
 	names := strings.Split(c.BalanceResources, ",")
 	if len(names) > 2*ResourcesMax {
-		return fmt.Errorf("balance_resources: %d names given, at most %d are allowed", len(names), 2*ResourcesMax)
+		return FieldErrorf("balance_resources", "%d names given, at most %d are allowed", len(names), 2*ResourcesMax)
 	}
 	for i, name := range names {
 		if err := checkID("resource name", name, ResourceNameLengthMax); err != nil && name != BalanceNamed {
-			return fmt.Errorf("balance_resources: %w", err)
+			return FieldErrorf("balance_resources", "%w", err)
 		}
 		if slices.Contains(names[:i], name) {
-			return fmt.Errorf("balance_resources: %q is given twice", name)
+			return FieldErrorf("balance_resources", "%q is given twice", name)
 		}
 	}
 	return nil

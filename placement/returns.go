@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -35,7 +34,7 @@ func ParseBanLength(text string) (BanLength, error) {
 	n, err := strconv.Atoi(text)
 	switch {
 	case err != nil || n < 0 || n > banLengthMax:
-		return 0, fmt.Errorf("return_ban_cooldowns: %.20s is not a whole number within 0..%d", text, banLengthMax)
+		return 0, FieldErrorf("return_ban_cooldowns", "%.20s is not a whole number within 0..%d", text, banLengthMax)
 	case n == 0:
 		return NoReturnBan, nil
 	}
@@ -55,7 +54,7 @@ func (b BanLength) String() string { return strconv.Itoa(b.Cooldowns()) }
 
 func (b BanLength) validate() error {
 	if b < NoReturnBan || b > banLengthMax {
-		return fmt.Errorf("return_ban_cooldowns: %d is not within 0..%d", int(b), banLengthMax)
+		return FieldErrorf("return_ban_cooldowns", "%d is not within 0..%d", int(b), banLengthMax)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -96,21 +95,21 @@ func (s Spec) Normalize() (Spec, error) {
 	}
 	switch {
 	case s.Pool == "" && (s.Desired < DesiredMin || s.Desired > DesiredMax):
-		return s, fmt.Errorf("desired: %d is not within %d..%d", s.Desired, DesiredMin, DesiredMax)
+		return s, FieldErrorf("desired", "%d is not within %d..%d", s.Desired, DesiredMin, DesiredMax)
 	case s.MinReady < 0 || s.MinReady > s.Desired:
-		return s, fmt.Errorf("min_ready: %d is not within 1..desired (%d)", s.MinReady, s.Desired)
+		return s, FieldErrorf("min_ready", "%d is not within 1..desired (%d)", s.MinReady, s.Desired)
 	case s.SizeBytes < 0 || s.SizeBytes > SizeBytesMax:
-		return s, fmt.Errorf("size_bytes: %d is not within 0..%d", s.SizeBytes, int64(SizeBytesMax))
+		return s, FieldErrorf("size_bytes", "%d is not within 0..%d", s.SizeBytes, int64(SizeBytesMax))
 	case s.Weight < 1 || s.Weight > WeightMax*int64(ScoreOne):
-		return s, fmt.Errorf("weight: must be above 0 and at most %d", int64(WeightMax))
+		return s, FieldErrorf("weight", "must be above 0 and at most %d", int64(WeightMax))
 	case s.Spread != SpreadEven && s.Spread != SpreadNone:
-		return s, fmt.Errorf("spread: %q is none of even, none", s.Spread)
+		return s, FieldErrorf("spread", "%q is none of even, none", s.Spread)
 	case s.MaxPerZone < 0 || s.MaxPerZone > DesiredMax:
-		return s, fmt.Errorf("max_per_zone: %d is not within 1..%d", s.MaxPerZone, DesiredMax)
+		return s, FieldErrorf("max_per_zone", "%d is not within 1..%d", s.MaxPerZone, DesiredMax)
 	case s.Isolate != "" && s.Isolate != IsolateZone && s.Isolate != IsolateRack:
-		return s, fmt.Errorf("isolate: %q is none of zone, rack", s.Isolate)
+		return s, FieldErrorf("isolate", "%q is none of zone, rack", s.Isolate)
 	case s.Policy != PolicyEager && s.Policy != PolicyLazy && s.Policy != PolicyPinned:
-		return s, fmt.Errorf("policy: %q is none of eager, lazy, pinned", s.Policy)
+		return s, FieldErrorf("policy", "%q is none of eager, lazy, pinned", s.Policy)
 	}
 	if s.Acks != nil {
 		if err := s.checkAcks(); err != nil {
@@ -131,10 +130,10 @@ func (s Spec) Normalize() (Spec, error) {
 		return s, err
 	}
 	if err := s.Labels.Check(); err != nil {
-		return s, fmt.Errorf("labels: %w", err)
+		return s, FieldErrorf("labels", "%w", err)
 	}
 	if err := s.Uses.Check(); err != nil {
-		return s, fmt.Errorf("uses: %w", err)
+		return s, FieldErrorf("uses", "%w", err)
 	}
 	return s, checkExpressions(s)
 }
@@ -172,11 +171,11 @@ func checkExpressions(s Spec) error {
 		{"colocate", s.Colocate, CheckPeer},
 	} {
 		if len(list.exprs) > ExpressionsMax {
-			return fmt.Errorf("%s: %d expressions given, at most %d are allowed", list.field, len(list.exprs), ExpressionsMax)
+			return FieldErrorf(list.field, "%d expressions given, at most %d are allowed", len(list.exprs), ExpressionsMax)
 		}
 		for _, e := range list.exprs {
 			if err := list.check(e); err != nil {
-				return fmt.Errorf("%s: %w", list.field, err)
+				return FieldErrorf(list.field, "%w", err)
 			}
 		}
 	}
@@ -185,7 +184,7 @@ func checkExpressions(s Spec) error {
 
 func checkFraction(field string, f *float64) error {
 	if f != nil && (math.IsNaN(*f) || *f < 0 || *f > 1) {
-		return fmt.Errorf("%s: %v is not within 0..1", field, *f)
+		return FieldErrorf(field, "%v is not within 0..1", *f)
 	}
 	return nil
 }
@@ -195,7 +194,7 @@ const DurationMax = 365 * 24 * time.Hour
 
 func checkDuration(field string, d *time.Duration) error {
 	if d != nil && (*d < 0 || *d > DurationMax) {
-		return fmt.Errorf("%s: %v is not within 0s..%v", field, *d, DurationMax)
+		return FieldErrorf(field, "%v is not within 0s..%v", *d, DurationMax)
 	}
 	return nil
 }

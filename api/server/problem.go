@@ -103,17 +103,15 @@ func writeJSON(w http.ResponseWriter, status int, contentType string, body any) 
 	_, _ = b.WriteTo(w) // the client is gone if this fails
 }
 
-// fieldName matches the field at the start of a refusal.
+// fieldName matches the field at the start of a refusal; see [fsm.Result].
 var fieldName = regexp.MustCompile(`^([a-z][a-z0-9_]*): `)
 
-// fieldOf returns the field that the error of a spec or a configuration is about. An error that is no
-// [placement.FieldError] begins with it.
+// fieldOf returns the field that the error of a spec or a configuration is about, or "".
 func fieldOf(err error) string {
 	if invalid, ok := errors.AsType[*placement.FieldError](err); ok {
 		return invalid.Field
 	}
-	field, _, _ := strings.Cut(err.Error(), ":")
-	return field
+	return ""
 }
 
 // refusal returns the problem for a refusal of the state machine.

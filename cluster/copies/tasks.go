@@ -56,7 +56,7 @@ func (d *Service) changedTasks(view *fsm.View, own placement.Incarnation, first 
 	if !now.member {
 		return placement.Tasks{Index: view.Index, Revision: view.Revision, Lineage: view.Lineage}, all
 	}
-	if !all {
+	if !all && view.Awaited(d.node) == last.view.Awaited(d.node) {
 		chains, self, known := changes(d.node, last.view, view)
 		if known && !self && len(chains) == 0 {
 			return placement.Tasks{}, false

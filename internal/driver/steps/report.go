@@ -54,7 +54,7 @@ func (c *Copy) news() (item placement.ReportItem, ok bool) {
 		item.Phase = placement.ReportReady
 	case phase == placement.Pulling && c.failsFor(failedAfter):
 		item.Phase, item.Error = placement.ReportFailed, placement.CleanWhy(c.err.Error())
-	case phase == placement.Ready && c.failsFor(lostAfter) && c.mayFollow():
+	case c.isGone(), phase == placement.Ready && c.failsFor(lostAfter) && c.mayFollow():
 		item.Phase = placement.ReportLost
 	case phase == placement.Dropping && !c.exists && !c.isMember():
 		item.Phase = placement.ReportDropped

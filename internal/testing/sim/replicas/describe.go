@@ -28,8 +28,8 @@ func describe(v *fsm.View, id placement.ChainID) string {
 	v.Nodes.Ascend("", func(node placement.NodeID, _ *placement.Node) bool {
 		v.UnlistedCopies(node, func(u fsm.UnlistedCopy) bool {
 			if u.Chain == id {
-				fmt.Fprintf(&b, "\n  unlisted on %s: %s%.6s of epoch %d, %s, foreign %t",
-					node, u.Data, u.SHA256, u.Epoch, u.Verdict, u.Foreign)
+				fmt.Fprintf(&b, "\n  unlisted on %s: %s%.6s of epoch %d, %s, foreign %t, doubted %t",
+					node, u.Data, u.SHA256, u.Epoch, u.Verdict, u.Foreign, u.Doubted)
 			}
 			return true
 		})

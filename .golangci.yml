@@ -1,5 +1,5 @@
 # Linters that find defects, with few false positives, and those that keep the structure. The rules
-# that no linter can check are a test, internal/tidy. A nolint comment needs the name of the linter
+# that no linter can check are a test, internal/testing/tidy. A nolint comment needs the name of the linter
 # and a reason.
 version: "2"
 
@@ -60,7 +60,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
-            - github.com/holdfast-cluster/holdfast/internal/units
+            - github.com/holdfast-cluster/holdfast/internal/text/units
         core:
           files:
             - "${config-path}/fsm/**"
@@ -70,7 +70,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
-            - github.com/holdfast-cluster/holdfast/internal/units
+            - github.com/holdfast-cluster/holdfast/internal/text/units
             - github.com/holdfast-cluster/holdfast/placement
             - github.com/holdfast-cluster/holdfast/scheduler
             - github.com/fxamacker/cbor/v2
@@ -86,9 +86,9 @@ linters:
             - $gostd
             - github.com/holdfast-cluster/holdfast/api$
             - github.com/holdfast-cluster/holdfast/api/client
-            - github.com/holdfast-cluster/holdfast/internal/resolve
-            - github.com/holdfast-cluster/holdfast/internal/textfile
-            - github.com/holdfast-cluster/holdfast/internal/units
+            - github.com/holdfast-cluster/holdfast/internal/sys/resolve
+            - github.com/holdfast-cluster/holdfast/internal/text/textfile
+            - github.com/holdfast-cluster/holdfast/internal/text/units
             - github.com/holdfast-cluster/holdfast/placement
         workers: # the keeper sees its cluster only through a session
           files:
@@ -100,10 +100,10 @@ linters:
             - $gostd
             - github.com/holdfast-cluster/holdfast/api$
             - github.com/holdfast-cluster/holdfast/holder$
-            - github.com/holdfast-cluster/holdfast/internal/awake
+            - github.com/holdfast-cluster/holdfast/internal/sys/awake
             - github.com/holdfast-cluster/holdfast/internal/keeper
-            - github.com/holdfast-cluster/holdfast/internal/resolve
-            - github.com/holdfast-cluster/holdfast/internal/textfile
+            - github.com/holdfast-cluster/holdfast/internal/sys/resolve
+            - github.com/holdfast-cluster/holdfast/internal/text/textfile
             - github.com/holdfast-cluster/holdfast/placement
         holder:
           files:

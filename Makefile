@@ -75,7 +75,7 @@ needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-di
 TOOL     := $(GO) tool -modfile=tools/go.mod
 
 # These packages cannot have data races: they start no goroutines.
-SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/sessions/steward|internal/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|internal/testing/sim/replicas|cmd/holdfast/internal/simulator|internal/tidy
+SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/pools/leases|internal/replicas/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|internal/testing/sim/replicas|cmd/holdfast/internal/simulator|internal/testing/tidy
 RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$'))
 
 # An empty package list would make `go test` test the root package.
@@ -249,7 +249,7 @@ rival: build ## measure writes beside etcd, through the Go client of each; needs
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) $(GO) test -C e2e/rival -run '^$$' -bench . -benchtime 5x -count=$(COUNT)
 
 handovers: ## count the hand-overs of simulated pools with up to 10,000 workers, and time the leader's rules
-	$(GO) test -tags $(TAGS) ./internal/sessions/steward -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x
+	$(GO) test -tags $(TAGS) ./internal/pools/leases -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x
 
 gobench: ## run the Go benchmarks; BENCH=regexp, PKGS=./fsm/...
 	$(GO) test -tags $(TAGS) -run '^$$' -bench '$(BENCH)' -benchmem -count=$(COUNT) -timeout 30m $(PKGS)
@@ -313,7 +313,7 @@ golden: ## rewrite the golden files; read the diff before you commit it
 	@git --no-pager diff --stat
 
 tidy: ## check the rules that no linter can: pure packages, links and names in the docs
-	$(GO) test -tags $(TAGS) -count=1 ./internal/tidy
+	$(GO) test -tags $(TAGS) -count=1 ./internal/testing/tidy
 
 compat: ## check that no Go name, command, flag, route, JSON field or metric of a release changed
 	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./compat

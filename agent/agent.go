@@ -18,8 +18,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/content"
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
-	"github.com/holdfast-cluster/holdfast/internal/dispatch"
+	"github.com/holdfast-cluster/holdfast/internal/pools/dispatch"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )

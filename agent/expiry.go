@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/cluster"
-	"github.com/holdfast-cluster/holdfast/internal/secure"
+	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 )
 
 // How long before its end a certificate causes warnings, and how often it does. One that signs others

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
-	"github.com/holdfast-cluster/holdfast/internal/secure"
+	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 

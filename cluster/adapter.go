@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/driver"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/driver"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
 )
 
 // AwakeClock returns a clock that also runs while the machine sleeps. Only Linux and macOS have one;

@@ -3,7 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -7,7 +7,7 @@ import (
 )
 
 // Verdicts on copies that the state does not list (docs/internals/rules.md#s1). Feature level 1
-// judged them differently, see level1.go.
+// judged them differently, see apply_unlisted_level1.go.
 
 type tombstones = *btree.Map[placement.ChainID, Tombstone]
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // Capability is a property of a node that rarely changes: a number or a text.

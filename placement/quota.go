@@ -3,7 +3,7 @@ package placement
 import (
 	"fmt"
 
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // QuotaLevel is the feature level from which the state has a quota, and label keys may have a

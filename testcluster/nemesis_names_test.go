@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/agent"
-	"github.com/holdfast-cluster/holdfast/internal/secure"
+	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 )

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/resolve"
-	"github.com/holdfast-cluster/holdfast/internal/textfile"
+	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
 const (

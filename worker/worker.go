@@ -15,9 +15,9 @@ import (
 	"unicode"
 
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/awake"
 	"github.com/holdfast-cluster/holdfast/internal/keeper"
-	"github.com/holdfast-cluster/holdfast/internal/textfile"
+	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

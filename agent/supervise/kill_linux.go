@@ -4,8 +4,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/awake"
-	"github.com/holdfast-cluster/holdfast/internal/proctree"
+	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/proctree"
 )
 
 // alarmFile is the supervisor's descriptor of the timer from newAlarm.

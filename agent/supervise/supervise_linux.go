@@ -20,8 +20,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
-	"github.com/holdfast-cluster/holdfast/internal/awake"
-	"github.com/holdfast-cluster/holdfast/internal/proctree"
+	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/proctree"
 )
 
 // pollEvery is how often the supervisor looks for processes that are left.

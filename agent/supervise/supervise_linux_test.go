@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
-	"github.com/holdfast-cluster/holdfast/internal/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
 )
 
 // superviseName makes the test binary a supervisor.

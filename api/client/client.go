@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/resolve"
-	"github.com/holdfast-cluster/holdfast/internal/textfile"
+	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
 // DefaultRetry is how long a call is retried without [WithRetry].

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
-	"github.com/holdfast-cluster/holdfast/internal/story"
+	"github.com/holdfast-cluster/holdfast/internal/text/story"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

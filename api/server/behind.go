@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/outage"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -59,7 +59,7 @@ func (s *Server) whyBehind(v *fsm.View, n *placement.Node) (why string) {
 	if !n.HasAdapter() {
 		return ""
 	}
-	s.eachAcked(v, func(c *acked.Chain) {
+	s.eachAcked(v, func(c *status.Chain) {
 		if fault := c.WhyUnfit(n.ID); why == "" && fault != "" && c.Wanted(n.ID) {
 			why = fmt.Sprintf("in chain %s, %s", c.ID, fault)
 		}

@@ -12,9 +12,9 @@ import (
 	"unicode/utf16"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/internal/testing/allocated"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -126,8 +126,8 @@ func TestPagesEndAtTheirBytes(t *testing.T) {
 	}
 	_, s := b.serve("n1")
 	v := b.m.View()
-	page := listChains(v, acked.Known{}, &chainsRead{}, chainFilter{}, api.LimitMax, "", false)
-	rest := listChains(v, acked.Known{}, &chainsRead{PageParams: PageParams{After: string(page.Next)}}, chainFilter{}, api.LimitMax, "", false)
+	page := listChains(v, status.Known{}, &chainsRead{}, chainFilter{}, api.LimitMax, "", false)
+	rest := listChains(v, status.Known{}, &chainsRead{PageParams: PageParams{After: string(page.Next)}}, chainFilter{}, api.LimitMax, "", false)
 	changes := s.collect(&exchange{}, v, true, chainFilter{}, "", uint64(since), api.LimitMax)
 	later := s.collect(&exchange{}, v, true, chainFilter{}, "", changes.Revision, api.LimitMax)
 	if got := [4]int{len(page.Chains), len(rest.Chains), len(changes.Chains), len(later.Chains)}; got != [4]int{fit, 2, fit, 2} {

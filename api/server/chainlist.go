@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -51,7 +51,7 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 
 // listChains returns a page of the chains that pass the filters. by and owned are the result of ownedOnly.
 func listChains(
-	v *fsm.View, known acked.Known, in *chainsRead, sel chainFilter, limit int, by placement.NodeID, owned bool,
+	v *fsm.View, known status.Known, in *chainsRead, sel chainFilter, limit int, by placement.NodeID, owned bool,
 ) *api.ChainList {
 	var domains *placement.Domains
 	if in.Risk != "" {

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -118,7 +118,7 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, sel chainFilter, 
 		chain := v.Chain(placement.ChainID(c.ID))
 		room.take(chain, fields)
 		if sel.has(chain) { // another pool may have reused the id
-			addChain(out, present, chain, fields, acked.Known{}) // as every node would tell this revision
+			addChain(out, present, chain, fields, status.Known{}) // as every node would tell this revision
 		} else {
 			out.Deleted = append(out.Deleted, c.ID)
 		}
@@ -128,7 +128,7 @@ func (s *Server) collect(x *exchange, v *fsm.View, leads bool, sel chainFilter, 
 }
 
 // addChain adds a chain to an answer, or only the given fields of it.
-func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string, known acked.Known) {
+func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string, known status.Known) {
 	if fields != api.FieldsOwners {
 		chain := renderChain(v, c)
 		if x := known.Of(&v.View, c); x != nil && known.Standings != nil {

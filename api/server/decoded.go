@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // decodedFree is the cost up to which a body needs no reservation: the number of requests is limited.

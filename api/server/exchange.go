@@ -17,7 +17,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/textfile"
+	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
 // exchange is a request being served, with its parsed parameters and the state of the answer. Only

@@ -9,7 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/story"
+	"github.com/holdfast-cluster/holdfast/internal/text/story"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/outage"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -55,7 +55,7 @@ func (s *Server) getCanStop(ctx context.Context, in *canStopRead) (*api.CanStop,
 // stopOf returns the stop of some members, with all that this node knows besides its state.
 func (s *Server) stopOf(v *fsm.View, voters outage.Voters, nodes ...placement.NodeID) *outage.Stop {
 	stop := &outage.Stop{View: &v.View, Nodes: nodes, Voters: voters, Down: s.serviceDown}
-	s.eachAcked(v, func(c *acked.Chain) { stop.Databases = append(stop.Databases, c) })
+	s.eachAcked(v, func(c *status.Chain) { stop.Databases = append(stop.Databases, c) })
 	return stop
 }
 

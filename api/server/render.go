@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/story"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
+	"github.com/holdfast-cluster/holdfast/internal/text/story"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -49,7 +49,7 @@ func renderChainAs(v *fsm.View, c *placement.Chain, health placement.Health) api
 	if v.Now < c.PinnedUntil {
 		out.PinnedUntil = api.ClusterTime(c.PinnedUntil)
 	}
-	out.Owner, out.Vacant = renderOwner(v, c, acked.Known{})
+	out.Owner, out.Vacant = renderOwner(v, c, status.Known{})
 	if c.Spec.Acks != nil {
 		out.Replication = renderReplication(v.Replication(c.ID))
 	}
@@ -98,7 +98,7 @@ func serviceOn(n *placement.Node) (address string, zone api.NullString) {
 	return cmp.Or(n.Addresses.Service, n.Addresses.HTTP), api.NullString(n.Zone)
 }
 
-func renderOwner(v *fsm.View, c *placement.Chain, known acked.Known) (*api.Owner, *api.Vacancy) {
+func renderOwner(v *fsm.View, c *placement.Chain, known status.Known) (*api.Owner, *api.Vacancy) {
 	o := v.Owner(c.ID)
 	switch {
 	case o == nil:

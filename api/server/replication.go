@@ -7,18 +7,18 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/primaries"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // known returns what this node knows about the copies of chains with acks: nothing, unless it leads.
-func (s *Server) known(v *fsm.View) acked.Known {
+func (s *Server) known(v *fsm.View) status.Known {
 	if s.cfg.Standings == nil || v.FeatureLevel < placement.ReplicationLevel || !s.cfg.Leadership.Status().IsLeader {
-		return acked.Known{}
+		return status.Known{}
 	}
-	return acked.Known{Standings: s.cfg.Standings(), Now: s.now(v)}
+	return status.Known{Standings: s.cfg.Standings(), Now: s.now(v)}
 }
 
 // withAcks returns the chains with acks, sorted by id. They are few: each copy is a server of its own.
@@ -30,7 +30,7 @@ func (h *healthCounter) withAcks(v *fsm.View) []placement.ChainID {
 }
 
 // eachAcked visits the chains with acks by id.
-func (s *Server) eachAcked(v *fsm.View, visit func(*acked.Chain)) {
+func (s *Server) eachAcked(v *fsm.View, visit func(*status.Chain)) {
 	known := s.known(v)
 	for _, id := range s.health.withAcks(v) {
 		if c := known.Of(&v.View, v.Chain(id)); c != nil {
@@ -51,7 +51,7 @@ func renderReplication(r *placement.Replication) *api.Replication {
 }
 
 // addStandings adds what only the leader knows to an answer about one chain.
-func addStandings(to *api.Chain, v *fsm.View, c *placement.Chain, known acked.Known) {
+func addStandings(to *api.Chain, v *fsm.View, c *placement.Chain, known status.Known) {
 	if x := known.Of(&v.View, c); x != nil && known.Standings != nil {
 		x.Render(to.Replication)
 		to.Owner, to.Vacant = renderOwner(v, c, known)
@@ -68,9 +68,9 @@ func (s *Server) replicationStatus(v *fsm.View, told *api.ReplicationStatus) *ap
 	case known.Standings == nil:
 		return told
 	}
-	status := known.Survey(&v.View, ids).Status
-	status.LeftBehind = acked.LeftBehind(v, ids)
-	return &status
+	out := known.Survey(&v.View, ids).Status
+	out.LeftBehind = status.LeftBehind(v, ids)
+	return &out
 }
 
 // setReplication completes a status that has none yet. r may be nil.
@@ -92,7 +92,7 @@ func (s *Server) checkRemoval(ctx context.Context, node placement.NodeID, allowL
 	if !runs && n.State != placement.NodeDead && n.State != placement.NodeLeft {
 		return nil // the state machine refuses it
 	}
-	s.eachAcked(v, func(c *acked.Chain) {
+	s.eachAcked(v, func(c *status.Chain) {
 		switch why := c.WhySealNeeded(node); {
 		case err != nil:
 		case runs && c.IsMember(node):
@@ -109,7 +109,7 @@ func (s *Server) checkRemoval(ctx context.Context, node placement.NodeID, allowL
 
 // addWaiting adds the copies to a drain that wait for replication.
 func (s *Server) addWaiting(to *api.Drain, v *fsm.View, node placement.NodeID) {
-	s.eachAcked(v, func(c *acked.Chain) {
+	s.eachAcked(v, func(c *status.Chain) {
 		if c.IsMember(node) {
 			to.Members++
 		}
@@ -120,7 +120,7 @@ func (s *Server) addWaiting(to *api.Drain, v *fsm.View, node placement.NodeID) {
 }
 
 // explainPrimary adds why a chain with acks has its primary, and what waits for its replicas.
-func explainPrimary(to *api.Explanation, v *fsm.View, c *placement.Chain, known acked.Known) {
+func explainPrimary(to *api.Explanation, v *fsm.View, c *placement.Chain, known status.Known) {
 	x, o := known.Of(&v.View, c), v.Owner(c.ID)
 	if x == nil {
 		return

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -40,8 +40,9 @@ func (c *replicationCollector) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c *replicationCollector) Collect(out chan<- prometheus.Metric) {
 	s := c.server
-	v, status := s.cfg.State.View(), s.cfg.Leadership.Status()
-	if !status.IsLeader {
+	v := s.cfg.State.View()
+	self := s.cfg.Leadership.Status()
+	if !self.IsLeader {
 		return
 	}
 	survey := s.known(v).Survey(&v.View, s.health.withAcks(v))
@@ -50,7 +51,7 @@ func (c *replicationCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge(c.sealing, float64(survey.Status.Sealing.Chains))
 	gauge(c.noWrites, float64(survey.Status.NoWrites.Chains))
-	nodes := map[placement.NodeID]acked.NodeSurvey{status.Node: {}} // so that the metrics always exist
+	nodes := map[placement.NodeID]status.NodeSurvey{self.Node: {}} // so that the metrics always exist
 	maps.Copy(nodes, survey.Nodes)
 	for id, n := range nodes {
 		gauge(c.lag, n.Lag.Seconds(), string(id))

@@ -2,12 +2,13 @@ package server
 
 import (
 	"context"
-	"github.com/holdfast-cluster/holdfast/api"
 	"net/http"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
 )
 
 // kind says which node answers a route.

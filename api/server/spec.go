@@ -5,7 +5,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/specs"
+	"github.com/holdfast-cluster/holdfast/internal/text/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/condition"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/internal/text/condition"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/dispatch"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/pools/dispatch"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -6,7 +6,7 @@
 // reconciles until the term ends: it turns observations that contradict the state into
 // operations, proposes the scheduler's plan as one batch, and advances cluster time.
 // Concurrently, it probes all nodes, applies the voter plan to the raft configuration and
-// tunes the heartbeat. Pools have passes of their own, by the rules of package steward.
+// tunes the heartbeat. Pools have passes of their own, by the rules of package leases.
 // Chains with acks get their primaries and members by the rules of package primaries.
 // Wake-ups carry no data; they only mean that something may have changed.
 //

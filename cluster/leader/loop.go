@@ -11,14 +11,14 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
-	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/primaries"
-	"github.com/holdfast-cluster/holdfast/internal/sessions/steward"
+	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/standings"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -100,7 +100,7 @@ type leadership struct {
 	leases              *lessor.Leases
 	loads               *loads
 	observationsChanged chan struct{} // size 1: there are new observations
-	steward             *steward.Steward
+	steward             *leases.Steward
 	workersChanged      chan struct{} // size 1: another worker can get chains
 	standings           standings.Table
 	standingsChanged    chan struct{} // size 1: they have news

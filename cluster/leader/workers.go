@@ -9,14 +9,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/sessions"
-	"github.com/holdfast-cluster/holdfast/internal/sessions/steward"
+	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
+	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // newSteward returns the rules for pools of a term that begins.
-func (t *leadership) newSteward() *steward.Steward {
-	return steward.New(steward.Config{
+func (t *leadership) newSteward() *leases.Steward {
+	return leases.New(leases.Config{
 		Actor: fsm.NodeActor(t.Node),
 		View:  t.Consensus.View,
 		Clock: func() (now, steady placement.Time) { return t.clock.read(), t.clock.steadySince() },
@@ -31,21 +31,21 @@ func (t *leadership) newSteward() *steward.Steward {
 // Sync answers a server's batch of requests of workers. It records their arrival, commits what they change,
 // and then confirms the term once (docs/internals/rules.md#w1). After an error, the server sends the
 // batch again.
-func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
+func (l *Loop) Sync(ctx context.Context, batch wire.Batch) (wire.Answer, error) {
 	t := l.current.Load()
 	if t == nil {
-		return sessions.Answer{}, errors.New("this node does not lead")
+		return wire.Answer{}, errors.New("this node does not lead")
 	}
 	round := t.steward.Record(batch)
 	results, err := t.commitRound(ctx, consensus.Fence{}, round) // unfenced, so that batches share entries
 	if t.steward.Settle(round, results); err != nil {
-		return sessions.Answer{}, err
+		return wire.Answer{}, err
 	}
 	// A committed entry is the confirmation: a majority has written it in this term, after the arrival.
 	view := t.Consensus.View()
 	if len(results) == 0 {
 		if view, err = t.term.ConfirmOnDisk(ctx); err != nil {
-			return sessions.Answer{}, err
+			return wire.Answer{}, err
 		}
 	}
 	answer, wake := t.steward.Answer(round, view)
@@ -57,7 +57,7 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 	}
 	renewed := 0
 	for _, verdict := range answer.Syncs {
-		if verdict == (sessions.Verdict{}) {
+		if verdict == (wire.Verdict{}) {
 			renewed++
 		}
 	}
@@ -66,7 +66,7 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 }
 
 // commitRound proposes the entries of a round in order. With an error, it returns the results before it.
-func (t *leadership) commitRound(ctx context.Context, f consensus.Fence, round *steward.Round) ([]fsm.Result, error) {
+func (t *leadership) commitRound(ctx context.Context, f consensus.Fence, round *leases.Round) ([]fsm.Result, error) {
 	var results []fsm.Result
 	for _, ops := range round.Entries() {
 		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
@@ -105,9 +105,9 @@ func (t *leadership) runPools(ctx context.Context) {
 // awaitPools waits until a pass may find something to do. Without a pool, only a new state can cause that.
 func (t *leadership) awaitPools(ctx context.Context, view *fsm.View) {
 	var due <-chan time.Time
-	if !steward.Idle(view) {
+	if !leases.Idle(view) {
 		wait.Sleep(ctx, passGap)
-		timer := time.NewTimer(steward.PassEvery - passGap)
+		timer := time.NewTimer(leases.PassEvery - passGap)
 		defer timer.Stop()
 		due = timer.C
 	}
@@ -160,11 +160,11 @@ func count(c metrics.Counter, n int) {
 }
 
 // Workers returns what only the leader knows about workers. On other nodes, it returns the zero value.
-func (l *Loop) Workers() sessions.Status {
+func (l *Loop) Workers() wire.Status {
 	if t := l.current.Load(); t != nil {
 		return t.steward.Status()
 	}
-	return sessions.Status{}
+	return wire.Status{}
 }
 
 // WhyPoolChain returns, in one sentence, why a chain of a pool is vacant, or why it stays with its owner. It

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-cluster/holdfast/internal/boltcheck"
+	"github.com/holdfast-cluster/holdfast/internal/sys/boltcheck"
 )
 
 // Buckets of raft-boltdb.

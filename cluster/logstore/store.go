@@ -18,7 +18,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 )
 
 // Config configures a Store.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
-	"github.com/holdfast-cluster/holdfast/internal/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 )
 
 // report prints a result that is not a response of the API. No cell is shortened.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/internal/condition"
-	"github.com/holdfast-cluster/holdfast/internal/specs"
+	"github.com/holdfast-cluster/holdfast/internal/text/condition"
+	"github.com/holdfast-cluster/holdfast/internal/text/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
-	"github.com/holdfast-cluster/holdfast/internal/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 )
 
 // ownerPoll is how often "chain owner --wait" asks. A primary begins to serve without a new revision, so a

@@ -16,7 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/internal/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 )
 
 // nodeTimeoutMax is the longest ?timeout= that a node accepts.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/runner"
-	"github.com/holdfast-cluster/holdfast/internal/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 )
 
 // version is set by the linker; use [buildVersion].

@@ -11,8 +11,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
-	"github.com/holdfast-cluster/holdfast/internal/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

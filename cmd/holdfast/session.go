@@ -16,8 +16,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/internal/plaintext"
-	"github.com/holdfast-cluster/holdfast/internal/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 )
 
 // addrDefault is where `holdfast dev` and a node with default flags listen.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
+	"github.com/holdfast-cluster/holdfast/internal/text/yamlfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

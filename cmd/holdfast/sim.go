@@ -14,7 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/simulator"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
+	"github.com/holdfast-cluster/holdfast/internal/text/yamlfile"
 )
 
 func (p *program) simCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/holdfast-cluster/holdfast/internal/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

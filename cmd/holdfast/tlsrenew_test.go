@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/secure"
+	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 )
 
 // A client must name the certificate that has expired and the command that renews it. After that command, it

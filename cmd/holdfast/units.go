@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // formatBytes formats a number of bytes with about three digits.

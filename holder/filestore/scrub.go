@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 )
 
 // DefaultReserve returns how many bytes content leaves free by default on a volume of that

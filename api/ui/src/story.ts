@@ -1,4 +1,4 @@
-// What happened, and what followed from it. The node words it: see internal/story.
+// What happened, and what followed from it. The node words it: see internal/text/story.
 import { Happening, Story } from './api';
 import { Event } from './film';
 import { clock, day, span, toneOf } from './words';

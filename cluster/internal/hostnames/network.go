@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
-	"github.com/holdfast-cluster/holdfast/internal/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 

@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // database returns whether a chain with acks would take writes. That needs a primary, and acks replicas
 // that confirm them (docs/internals/rules.md#r3).
-func (p *Plan) database(c *acked.Chain) (outcome, why string) {
+func (p *Plan) database(c *status.Chain) (outcome, why string) {
 	vacancy, vacant := p.Vacant[c.ID]
 	switch {
 	case p.NoQuorum:
@@ -54,7 +54,7 @@ func (p *Plan) database(c *acked.Chain) (outcome, why string) {
 
 // members returns how many members that c has in v would confirm writes, and what is wrong with the others
 // on live nodes. A fault of the present lasts.
-func (p *Plan) members(c *acked.Chain, v *placement.View) (fit int, faults []string) {
+func (p *Plan) members(c *status.Chain, v *placement.View) (fit int, faults []string) {
 	for _, m := range v.Replication(c.ID).Members {
 		switch why := c.WhyUnfit(m.Node); {
 		case !alive(v.Node(m.Node)):

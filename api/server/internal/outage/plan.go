@@ -2,8 +2,8 @@ package outage
 
 import (
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/whatif"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -16,7 +16,7 @@ const (
 type Plan struct {
 	*whatif.Forecast
 	Present  *placement.View
-	Known    acked.Known
+	Known    status.Known
 	Loss     Loss
 	NoQuorum bool
 }

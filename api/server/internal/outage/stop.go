@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -16,7 +16,7 @@ type Stop struct {
 	Nodes     []placement.NodeID // members; at least one
 	Voters    Voters
 	Down      placement.ServiceDown
-	Databases []*acked.Chain
+	Databases []*status.Chain
 }
 
 // Check returns whether the nodes may stop (docs/internals/rules.md#s26).

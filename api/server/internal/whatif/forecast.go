@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/api/server/internal/acked"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -27,7 +27,7 @@ type Options struct {
 
 	NoQuorum bool // nothing can be committed after the change, so the forecast ends there
 	// Known has the standings of the copies of chains with acks. Without any, all count as caught up.
-	Known acked.Known
+	Known status.Known
 }
 
 // Limit is why a forecast stopped before the cluster was at rest.

@@ -7,7 +7,7 @@ import (
 	"unicode"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // How surely a name is that of the column with the ids.

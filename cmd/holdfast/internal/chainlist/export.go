@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/condition"
+	"github.com/holdfast-cluster/holdfast/internal/text/condition"
 )
 
 // This file reads what `chain list -o json` and `chain show -o json` print around the specs.

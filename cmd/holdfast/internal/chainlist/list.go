@@ -16,8 +16,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
-	"github.com/holdfast-cluster/holdfast/internal/textfile"
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // faultsMax is the number of invalid lines after which the check stops.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
+	"github.com/holdfast-cluster/holdfast/internal/text/yamlfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
+	"github.com/holdfast-cluster/holdfast/internal/text/yamlfile"
 )
 
 // yamlLine matches a line that begins with an item or a key.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holdfast-cluster/holdfast/internal/proctree"
+	"github.com/holdfast-cluster/holdfast/internal/sys/proctree"
 )
 
 // The first argument with which this executable is started as a child.

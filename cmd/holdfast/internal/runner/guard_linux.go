@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/awake"
-	"github.com/holdfast-cluster/holdfast/internal/proctree"
+	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/proctree"
 )
 
 // sweepEvery is how often the guard looks again for processes that it has killed, if none has ended.

@@ -3,7 +3,7 @@ package simulator
 import (
 	"fmt"
 
-	"github.com/holdfast-cluster/holdfast/internal/condition"
+	"github.com/holdfast-cluster/holdfast/internal/text/condition"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

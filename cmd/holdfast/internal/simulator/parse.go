@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/condition"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
-	"github.com/holdfast-cluster/holdfast/internal/units"
-	"github.com/holdfast-cluster/holdfast/internal/yamlfile"
+	"github.com/holdfast-cluster/holdfast/internal/text/condition"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/yamlfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

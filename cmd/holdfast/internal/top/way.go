@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/units"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // onTheWay writes how far the largest copies are that are being made.

@@ -11,7 +11,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 )
 
 // bucket has a name of eight bytes. With another length, bbolt would copy the values of a tiny

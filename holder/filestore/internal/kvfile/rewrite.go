@@ -12,8 +12,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/holdfast-cluster/holdfast/internal/boltcheck"
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/sys/boltcheck"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 )
 
 const (

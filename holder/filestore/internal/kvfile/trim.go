@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/holdfast-cluster/holdfast/internal/boltcheck"
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/sys/boltcheck"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 )
 
 // Spare returns the bytes in free pages that still take space on the volume. Writes can use them, if

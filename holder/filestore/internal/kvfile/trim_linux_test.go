@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/holdfast-cluster/holdfast/internal/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 	"github.com/holdfast-cluster/holdfast/internal/testing/filelimit"
 )
 

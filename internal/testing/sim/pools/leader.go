@@ -5,8 +5,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/sessions"
-	"github.com/holdfast-cluster/holdfast/internal/sessions/steward"
+	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
+	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -21,7 +21,7 @@ const (
 type leader struct {
 	process
 	term    uint64
-	steward *steward.Steward
+	steward *leases.Steward
 	lessor  *lessor.Leases // decides when longer leases have ended
 	last    *fsm.View      // its state when it was deposed; nil = it leads
 	notices time.Duration  // when it learns that it was deposed, and ends
@@ -52,7 +52,7 @@ func (w *World) elect() {
 	w.log.Term++
 	now := w.state().Now
 	l := &leader{process: process{w: w}, term: w.log.Term, rate: w.clockRate(), base: now, steady: now, since: w.now}
-	l.steward = steward.New(steward.Config{Actor: "leader", View: l.view, Clock: l.clock})
+	l.steward = leases.New(leases.Config{Actor: "leader", View: l.view, Clock: l.clock})
 	l.lessor = lessor.New(lessor.Config{View: l.view, Clock: l.clock, Unreachable: func(*placement.Node) bool { return false }})
 	w.leader = l
 	w.note("term %d begins, with a clock of rate %v", l.term, l.rate)
@@ -134,7 +134,7 @@ func (l *leader) commitNext() {
 }
 
 // commitRound proposes and settles the operations of a round. Pools are small, so they fit one entry.
-func (l *leader) commitRound(r *steward.Round, term uint64, then func(known bool)) {
+func (l *leader) commitRound(r *leases.Round, term uint64, then func(known bool)) {
 	if len(r.Ops) == 0 {
 		then(true)
 		return
@@ -151,7 +151,7 @@ func (l *leader) pass() {
 		return
 	}
 	r, _ := l.steward.Pass()
-	next := steward.PassEvery
+	next := leases.PassEvery
 	if len(r.Ops) > 0 {
 		next /= 10
 	}
@@ -168,7 +168,7 @@ func (l *leader) settleLeases() {
 }
 
 // sync answers a server's batch, or calls done with nil.
-func (l *leader) sync(b sessions.Batch, done func(*sessions.Answer)) {
+func (l *leader) sync(b wire.Batch, done func(*wire.Answer)) {
 	r := l.steward.Record(b)
 	l.commitRound(r, 0, func(known bool) {
 		l.soon(func() {

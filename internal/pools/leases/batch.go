@@ -1,0 +1,210 @@
+package leases
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// recorded is what a round remembers of its batch.
+type recorded struct {
+	wire.Batch
+	arrived     placement.Time
+	ttl         time.Duration
+	syncs, uses []outcome
+}
+
+// outcome is what became of one item of a batch when it was recorded.
+type outcome struct {
+	verdict  wire.Verdict
+	proposed bool
+	op, item int // its position, if it was proposed
+	renewed  bool
+}
+
+func refusal(code placement.Code, format string, args ...any) wire.Verdict {
+	return wire.Verdict{Code: code, Detail: fmt.Sprintf(format, args...)}
+}
+
+// Record notes the arrival of a batch's renewals, and returns the operations that it needs. Renewals need
+// none, nor does anything that the state already shows.
+func (s *Steward) Record(b wire.Batch) *Round {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.follow()
+	r := &Round{actor: s.cfg.Actor, batch: recorded{
+		Batch: b, arrived: s.now, ttl: s.view.LeaseTTL(),
+		syncs: make([]outcome, len(b.Syncs)), uses: make([]outcome, len(b.Uses)),
+	}}
+	for i := range b.Syncs {
+		if x := &b.Syncs[i]; x.Session == 0 {
+			r.batch.syncs[i] = s.join(r, x)
+		} else {
+			r.batch.syncs[i] = s.sync(r, x)
+		}
+	}
+	for i := range b.Syncs { // after all stops, so that no successor is one that stops in the same batch
+		if x := &b.Syncs[i]; r.batch.syncs[i].renewed || r.batch.syncs[i].verdict.Unrenewed {
+			s.release(r, s.sessions[x.Session], x.Released)
+		}
+	}
+	s.use(r)
+	return r
+}
+
+// missing refuses a request for a pool that does not exist.
+func missing(v *fsm.View, id placement.PoolID) wire.Verdict {
+	switch p := v.Pool(id); {
+	case v.FeatureLevel < placement.PoolsLevel:
+		return refusal(placement.Unsupported, "pools need feature level %d, but the cluster has %d; %s",
+			placement.PoolsLevel, v.FeatureLevel, levelcap.Advice(&v.View, placement.PoolsLevel))
+	case p == nil || p.Deleted:
+		return refusal(placement.UnknownPool, "pool %s does not exist", id)
+	}
+	return wire.Verdict{}
+}
+
+func (s *Steward) join(r *Round, asked *wire.Sync) outcome {
+	if verdict := missing(s.view, asked.Pool); verdict.Code != "" {
+		return outcome{verdict: verdict}
+	}
+	if x := s.processes[process{asked.Pool, asked.Process}]; x != nil {
+		return outcome{verdict: wire.Verdict{Session: x.id}}
+	}
+	var j wire.Join
+	if asked.Join != nil {
+		j = *asked.Join
+	}
+	op := fsm.JoinPool{Pool: asked.Pool, Process: asked.Process, Name: j.Name, Address: j.Address, Zone: j.Zone}
+	return outcome{proposed: true, op: r.add("", op.WithLabels(j.Labels))}
+}
+
+// sync records the renewal, the stop and the loads of a session.
+func (s *Steward) sync(r *Round, asked *wire.Sync) outcome {
+	x := s.sessions[asked.Session]
+	if x == nil || x.process != (process{asked.Pool, asked.Process}) || x.expired() {
+		return outcome{} // only the confirmed state can tell that it has ended
+	}
+	s.renew(x, asked.Revision)
+	if asked.Stopping && !s.view.Worker(x.id).Stopping {
+		x.stop()
+		s.withhold(x)
+		r.add("the worker stops", &fsm.StopWorker{Session: x.id})
+	}
+	for _, l := range asked.Loads {
+		if owns(s.view, x.id, l.Chain) != nil {
+			s.measure(x.pool, l)
+		}
+	}
+	return outcome{renewed: !x.unrenewed, verdict: wire.Verdict{Unrenewed: x.unrenewed}}
+}
+
+// owns returns the ownership of a chain if it is that of a session (docs/internals/rules.md#w8).
+func owns(v *fsm.View, session placement.Incarnation, chain placement.ChainID) *placement.Owner {
+	if o := v.Owner(chain); !o.Vacant() && o.Pool != "" && o.Incarnation == session {
+		return o
+	}
+	return nil
+}
+
+// release gives back the chains that a session owns, each with its successor.
+func (s *Steward) release(r *Round, x *session, released []fsm.WorkerRelease) {
+	var items []fsm.WorkerRelease
+	for _, item := range released {
+		o := owns(s.view, x.id, item.Chain)
+		if o == nil || o.Token != item.Token {
+			continue
+		}
+		c, chooser := s.view.Chain(item.Chain), s.chooser(x.pool)
+		item.To = 0
+		if c != nil && (!item.Idle || c.Key == "") && s.unread == nil {
+			if o.Yielding == "" && !x.stopping && !item.Idle {
+				chooser.GaveUp(&s.view.View, o, s.now)
+			}
+			item.To = chooser.Successor(&s.view.View, o, s.now)
+			r.chosen = append(r.chosen, item.Chain)
+		}
+		items = append(items, item)
+	}
+	addItems(r, "", items, func(part []fsm.WorkerRelease) fsm.Body {
+		return &fsm.ReleaseChains{Session: x.id, Items: part}
+	})
+}
+
+// use creates the chains of the batch's keys (docs/internals/rules.md#w10).
+func (s *Steward) use(r *Round) {
+	open := map[placement.PoolID]int{} // the operation that takes the next keys of each pool
+	known := map[wire.Use]outcome{}
+	for i, u := range r.batch.Uses {
+		out, repeated := known[u]
+		if !repeated {
+			var to placement.Incarnation
+			if to, out.verdict = s.firstOwner(r, u); to != 0 {
+				op, ok := open[u.Pool]
+				if !ok || len(usesOf(r, op).Items) == opItemsMax {
+					op = r.add("first use", &fsm.UseKeys{Pool: u.Pool})
+					open[u.Pool] = op
+				}
+				body := usesOf(r, op)
+				out = outcome{proposed: true, op: op, item: len(body.Items)}
+				body.Items = append(body.Items, fsm.Use{Key: u.Key, To: to})
+			}
+			known[u] = out
+		}
+		r.batch.uses[i] = out
+	}
+}
+
+func usesOf(r *Round, op int) *fsm.UseKeys {
+	body, _ := r.Ops[op].Body.(*fsm.UseKeys)
+	return body
+}
+
+// firstOwner chooses the owner of a key's chain. It returns 0 if the chain exists, or is refused.
+func (s *Steward) firstOwner(r *Round, u wire.Use) (placement.Incarnation, wire.Verdict) {
+	if verdict := missing(s.view, u.Pool); verdict.Code != "" {
+		return 0, verdict
+	}
+	p := s.view.Pool(u.Pool)
+	id, err := p.ChainOf(u.Key)
+	switch {
+	case err != nil:
+		return 0, refusal(placement.Invalid, "%v", err)
+	case s.view.Chain(id) != nil:
+		return 0, wire.Verdict{}
+	case !p.OnDemand:
+		return 0, refusal(placement.Invalid, "pool %s creates no chains on demand", p.ID)
+	case p.ChainsMax > 0 && s.view.MembersOf(p.ID).Chains.Len() >= p.ChainsMax:
+		return 0, useRefusal(p, placement.PoolFull)
+	case s.unread != nil:
+		return 0, refusal(placement.NotReady, "a new leader is reading the chains of pool %s; retry", p.ID)
+	}
+	chooser := s.chooser(s.pool(p.ID))
+	to, why := chooser.First(&s.view.View, id, s.now)
+	switch {
+	case to != 0:
+		r.chosen = append(r.chosen, id)
+		return to, wire.Verdict{}
+	case chooser.Expects(&s.view.View, s.now):
+		return 0, refusal(placement.NotReady, "the workers of pool %s are about to renew their leases; retry", p.ID)
+	}
+	return 0, refusal(placement.NoWorker, "no worker of pool %s can own a new chain: %s", p.ID, why)
+}
+
+// useRefusal explains the code of a first use.
+func useRefusal(p *placement.Pool, code placement.Code) wire.Verdict {
+	switch code {
+	case placement.Accepted:
+		return wire.Verdict{}
+	case placement.PoolFull:
+		return refusal(code, "pool %s is full: its chains_max is %d", p.ID, p.ChainsMax)
+	case placement.NoWorker, placement.UnknownSession, placement.IneligibleTarget:
+		return refusal(placement.NotReady, "the chosen worker of pool %s can no longer own a new chain; retry", p.ID)
+	default:
+		return refusal(code, "pool %s cannot create the chain of this key: %s", p.ID, code)
+	}
+}

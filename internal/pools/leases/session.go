@@ -1,0 +1,134 @@
+package leases
+
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/pools/assign"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// process identifies a session by its secret.
+type process struct {
+	pool placement.PoolID
+	hash placement.ProcessHash
+}
+
+// session is the lease of a worker (docs/internals/rules.md#w4).
+type session struct {
+	id      placement.Incarnation
+	process process
+	pool    *pool
+
+	renewed   placement.Time // arrival of the last renewal, or when this leader first saw the session
+	confirmed placement.Time // arrival of the last one that was answered; Never = none was
+	stopping  bool
+
+	outdated      placement.Revision // that it names instead of the present one
+	outdatedSince placement.Time     // Never = it names the present one
+	unrenewed     bool               // it has done so for a whole lease
+
+	counts bool // for the brake: it has renewed, and does not stop
+	among  int  // how many sessions counted at its last renewal; 0 = it has not renewed with this leader
+}
+
+// readSession follows a session, which may have ended.
+func (s *Steward) readSession(id placement.Incarnation) {
+	w, x := s.view.Worker(id), s.sessions[id]
+	if w == nil {
+		if x != nil {
+			s.index.Pool(x.pool.id).Remove(id, s.now)
+			x.stop()
+			x.pool.arrivals.Delete(id)
+			x.pool.fresh.Delete(id)
+			x.pool.expired.Delete(id)
+			delete(s.sessions, id)
+			if s.processes[x.process] == x {
+				delete(s.processes, x.process)
+			}
+		}
+		return
+	}
+	if x == nil {
+		x = &session{id: id, process: process{w.Pool, w.Process}, pool: s.pool(w.Pool), renewed: s.now}
+		s.sessions[id], s.processes[x.process] = x, x
+		x.pool.arrivals.Put(id, s.now)
+		s.index.Pool(w.Pool).Add(w, s.now)
+	}
+	if w.Stopping {
+		x.stop()
+		s.withhold(x)
+	}
+}
+
+// count makes a session count for the brake, unless it stops.
+func (x *session) count() {
+	if !x.counts && !x.stopping {
+		x.counts = true
+		x.pool.brake.members++
+	}
+}
+
+func (x *session) stop() {
+	if x.stopping = true; x.counts {
+		x.counts = false
+		x.pool.brake.members--
+	}
+}
+
+func (x *session) expired() bool { return x.pool.expired.Has(x.id) }
+
+// withhold gives a session no chains until its next confirmed renewal.
+func (s *Steward) withhold(x *session) {
+	x.pool.fresh.Delete(x.id)
+	s.index.Pool(x.pool.id).Allow(x.id, false, s.now)
+}
+
+// renew records the arrival of a renewal that names a revision, unless the worker has named the same outdated
+// one for a whole lease: then it does not hear the answers.
+func (s *Steward) renew(x *session, named placement.Revision) {
+	switch {
+	case named == s.view.Worker(x.id).Revision:
+		x.outdatedSince = placement.Never
+	case x.outdatedSince == placement.Never || named != x.outdated:
+		x.outdated, x.outdatedSince = named, s.now
+	}
+	x.unrenewed = x.outdatedSince != placement.Never && s.now.Sub(max(x.outdatedSince, s.steady)) >= s.view.LeaseTTL()
+	if x.unrenewed {
+		s.withhold(x)
+		return
+	}
+	x.count()
+	x.renewed, x.among = s.now, x.pool.brake.members
+	x.pool.arrivals.Put(x.id, s.now)
+}
+
+// confirm records that a renewal is being answered. It reports whether the worker can now get chains,
+// and could not before.
+func (s *Steward) confirm(x *session, arrived placement.Time) bool {
+	s.rate.add(s.now)
+	if x.confirmed = max(x.confirmed, arrived); x.stopping || x.unrenewed || x.expired() {
+		return false
+	}
+	x.pool.fresh.Put(x.id, x.confirmed)
+	return s.index.Pool(x.pool.id).Allow(x.id, true, s.now)
+}
+
+// chooser returns what chooses among those workers of a pool that have renewed within half a lease.
+func (s *Steward) chooser(p *pool) *assign.Pool {
+	for _, id := range p.fresh.UpTo(s.now.Add(-s.view.LeaseTTL()/2), p.fresh.Len()) {
+		s.withhold(s.sessions[id])
+	}
+	return s.index.Pool(p.id)
+}
+
+// leaseAgo returns the latest time from which on this leader has waited for longer than any lease. If it has
+// not run steadily for so long, that is before all times.
+func (s *Steward) leaseAgo() placement.Time { return s.ago(s.view.LeaseMax) }
+
+// ago is like leaseAgo for any duration.
+func (s *Steward) ago(d time.Duration) placement.Time {
+	if s.now.Sub(s.steady) <= d {
+		return placement.Never
+	}
+	return s.now.Add(-d - 1)
+}

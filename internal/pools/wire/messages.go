@@ -1,0 +1,71 @@
+// Package wire has what a server and the leader tell each other about workers
+// (docs/internals/rules.md#w1). The messages travel as JSON.
+package wire
+
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Batch is one call of a server to the leader. Repeating it does no harm.
+type Batch struct {
+	Syncs []Sync `json:"syncs,omitempty"`
+	Uses  []Use  `json:"uses,omitempty"`
+}
+
+// Sync is one request of a worker. The server has checked its form.
+type Sync struct {
+	Pool     placement.PoolID      `json:"pool"`
+	Process  placement.ProcessHash `json:"process"`
+	Session  placement.Incarnation `json:"session,omitempty"` // 0 = it joins
+	Revision placement.Revision    `json:"revision,omitempty"`
+	Join     *Join                 `json:"join,omitempty"`
+	Released []fsm.WorkerRelease   `json:"released,omitempty"` // without To
+	Loads    []Load                `json:"loads,omitempty"`
+	Stopping bool                  `json:"stopping,omitempty"`
+}
+
+// Join describes a new worker.
+type Join struct {
+	Name    string           `json:"name,omitempty"`
+	Address string           `json:"address,omitempty"`
+	Zone    string           `json:"zone,omitempty"`
+	Labels  placement.Labels `json:"labels,omitempty"`
+}
+
+// Load is the measured load of a chain, in thousandths.
+type Load struct {
+	Chain placement.ChainID `json:"chain"`
+	Value int64             `json:"value"`
+}
+
+// Use asks for the chain of a key, in a pool with chains on demand.
+type Use struct {
+	Pool placement.PoolID `json:"pool"`
+	Key  string           `json:"key"`
+}
+
+// Answer is the word of a leader that has confirmed its term after it recorded the batch and committed
+// its changes. A server may pass it on only with a state of Lineage, at Index or later.
+type Answer struct {
+	Lineage string        `json:"lineage"`
+	Index   uint64        `json:"index"`
+	TTL     time.Duration `json:"ttl"` // of the leases
+	Syncs   []Verdict     `json:"syncs,omitempty"`
+	Uses    []Verdict     `json:"uses,omitempty"`
+}
+
+// Verdict answers one item of a batch. The zero value accepts it, and renews the lease of a session.
+type Verdict struct {
+	Code    placement.Code        `json:"code,omitempty"`
+	Detail  string                `json:"detail,omitempty"`
+	Session placement.Incarnation `json:"session,omitempty"` // of a join
+	// Unrenewed says that the worker gets its list, but no time: it keeps naming an outdated revision.
+	Unrenewed bool `json:"unrenewed,omitempty"`
+}
+
+// ValidFor returns how long a worker may act after it asked. Its clock may be slow, it may look at
+// that only every 100 ms, and it needs a moment to stop (docs/internals/rules.md#o3).
+func ValidFor(ttl time.Duration) time.Duration { return ttl*9/10 - 200*time.Millisecond }

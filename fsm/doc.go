@@ -17,5 +17,14 @@
 // (docs/internals/rules.md#s13). Apply and Restore must not be called concurrently. All other
 // methods may be called from any goroutine.
 //
+// The files are in groups:
+//
+//   - ops*: the operations of the log.
+//   - apply*: what each operation checks and changes.
+//   - state*: the tables of the state, and what readers ask of them.
+//   - codec*: the bytes of log and snapshot.
+//   - restore*: how a saved state is joined with the present one, and with what the disks have.
+//   - audit*, entry: the records of what has happened.
+//
 // This package is a part of a node. To run a node in your program, use package agent.
 package fsm

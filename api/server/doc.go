@@ -6,7 +6,7 @@
 // [Leadership], [Decider], [Operator] and [Content].
 //
 // A request that needs the leader is answered here if this node is the leader. Otherwise it
-// is forwarded, at most once, over the node port (see forward.go). Contents are the
+// is forwarded, at most once, over the node port (see http_forward.go). Contents are the
 // exception: their bytes never pass through the leader.
 //
 // JSON is decoded strictly: unknown fields, parameters and types are refused by name. Every
@@ -15,6 +15,9 @@
 // All functions may be called from any goroutine. The package logs nothing; defects are
 // reported to [Config.OnError]. The tests run the real handlers over a real state machine;
 // one golden file per type pins the JSON (update them with -update).
+//
+// The files routes_* have the handlers, http_* what all requests share, and metrics* the collectors. The
+// others compute what several routes show.
 //
 // This package is a part of a node. To run a node in your program, use package agent.
 package server

@@ -4,6 +4,8 @@
 // [session]. [layout] formats all tables. `holdfast dev` runs each node as a process.
 // Errors are one line on stderr that says what to do; exit.go has the exit codes.
 //
+// The files cmd_* have the commands, flags_* read their arguments, and print_* write their output.
+//
 // # Concurrency
 //
 // A command runs on one goroutine, and waits for the goroutines and processes that it

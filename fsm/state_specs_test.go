@@ -68,7 +68,7 @@ func TestSpecFields(t *testing.T) {
 			}
 		}
 		if got := specToRecord(*with(one)).spec(); !reflect.DeepEqual(&got, with(one)) {
-			t.Errorf("specRecord in fsm/records.go lacks %s", all.Field(i).Name)
+			t.Errorf("specRecord in fsm/codec_records.go lacks %s", all.Field(i).Name)
 		}
 		again, _ := filled(t, all.Field(i).Type)
 		if !with(one).Equal(with(again)) {

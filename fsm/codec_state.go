@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Records that only the snapshot has. Those shared with the log are in records.go.
+// Records that only the snapshot has. Those shared with the log are in codec_records.go.
 
 type contentRecord struct {
 	Version placement.Revision `cbor:"1,keyasint"`

@@ -21,7 +21,7 @@ func TestSpecFields(t *testing.T) {
 		cmd := new(cobra.Command)
 		flags := specFlags(cmd)
 		if cmd.Flags().Lookup(name) == nil {
-			t.Errorf("specFlags in cmd/holdfast/spec.go forgets --%s", name)
+			t.Errorf("specFlags in cmd/holdfast/flags_spec.go forgets --%s", name)
 			continue
 		}
 		value := values[name]
@@ -36,10 +36,10 @@ func TestSpecFields(t *testing.T) {
 			t.Fatal(err)
 		}
 		if reflect.ValueOf(spec).Field(i).IsZero() {
-			t.Errorf("specFlags in cmd/holdfast/spec.go binds --%s to another field", name)
+			t.Errorf("specFlags in cmd/holdfast/flags_spec.go binds --%s to another field", name)
 		}
 		if reflect.DeepEqual(specWords(&spec), specWords(new(api.Spec))) {
-			t.Errorf("specWords in cmd/holdfast/spec.go forgets --%s", name)
+			t.Errorf("specWords in cmd/holdfast/flags_spec.go forgets --%s", name)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // A content that was deleted or replaced on purpose stays on its disks for Config.DeleteGrace,
 // so that the step can be undone (docs/internals/rules.md#s29). Only the built-in store keeps contents;
-// keepacks.go has the versions of chains with acks.
+// apply_versions_replicas.go has the versions of chains with acks.
 
 // UndeleteChain brings back a deleted chain with its spec and content. Level 6.
 type UndeleteChain struct {

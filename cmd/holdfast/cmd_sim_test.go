@@ -54,7 +54,7 @@ func TestSimRefuses(t *testing.T) {
 		{"", []string{"sim", "--scenario", "-", "-o", "png"}, `--output: "png"`},
 		{"", []string{"sim", "--snapshot", "no-such-file"}, "--snapshot: open no-such-file"},
 		{"", []string{"sim", "--snapshot", "testdata"}, "testdata is a directory"},
-		{"", []string{"sim", "--snapshot", "sim_test.go"}, "it is not a snapshot"},
+		{"", []string{"sim", "--snapshot", "cmd_sim_test.go"}, "it is not a snapshot"},
 		{"name: x\nnode: []", []string{"sim", "--scenario", "-"}, `unknown field "node"`},
 	} {
 		got := execute(t, nil, c.stdin, c.args...)

@@ -18,7 +18,7 @@ import (
 // A snapshot consists of a magic number with the format version, records, an end record,
 // and the SHA-256 of everything before. A record has a kind, a length and a body in
 // deterministic CBOR. The first record is the header, which counts the others. One record
-// holds many chains (see frames.go).
+// holds many chains (see codec_frames.go).
 const (
 	snapshotMagic   = "HOLDFAST-STATE\x00\x01"
 	recordBytesMax  = 64 << 20

@@ -1,0 +1,310 @@
+package fsm
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"hash"
+	"io"
+	"time"
+
+	"github.com/tidwall/btree"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Restore replaces the state by that of a snapshot. If the snapshot is damaged, of another
+// format or newer than this build, Restore returns an error that wraps [ErrFatal] and keeps
+// the old state.
+func (m *Machine) Restore(in io.Reader) error {
+	s, err := readSnapshot(in, 0)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrFatal, err)
+	}
+	before := m.View()
+	m.s = s
+	m.publish(before)
+	return nil
+}
+
+// hashingReader hashes everything that is read through it.
+type hashingReader struct {
+	r   *bufio.Reader
+	sum hash.Hash
+}
+
+func (r *hashingReader) full(p []byte) error {
+	if _, err := io.ReadFull(r.r, p); err != nil {
+		return fmt.Errorf("%w: unexpected end", errSnapshot)
+	}
+	r.sum.Write(p)
+	return nil
+}
+
+// ReadByte implements io.ByteReader for varints.
+func (r *hashingReader) ReadByte() (byte, error) {
+	var one [1]byte
+	err := r.full(one[:])
+	return one[0], err
+}
+
+// next returns the next record. It may store the body in buf, which must no longer be in
+// use.
+func (r *hashingReader) next(buf []byte) (recordKind, []byte, error) {
+	kind, err := r.ReadByte()
+	if err != nil || recordKind(kind) == recEnd {
+		return recordKind(kind), nil, err
+	}
+	size, err := binary.ReadUvarint(r)
+	if err != nil || size > recordBytesMax {
+		return 0, nil, fmt.Errorf("%w: invalid record length", errSnapshot)
+	}
+	if uint64(cap(buf)) < size {
+		// Read in steps, so that a damaged length does not allocate its full size.
+		var grown bytes.Buffer
+		if _, err := io.CopyN(&grown, r.r, int64(size)); err != nil {
+			return 0, nil, fmt.Errorf("%w: unexpected end", errSnapshot)
+		}
+		r.sum.Write(grown.Bytes())
+		return recordKind(kind), grown.Bytes(), nil
+	}
+	buf = buf[:size]
+	return recordKind(kind), buf, r.full(buf)
+}
+
+// readSnapshot reads a state. It gives up as soon as that takes more than bytesMax of memory, unless that is 0.
+func readSnapshot(in io.Reader, bytesMax int64) (*state, error) {
+	r := &hashingReader{r: bufio.NewReaderSize(in, snapshotBufSize), sum: sha256.New()}
+	magic := make([]byte, len(snapshotMagic))
+	if err := r.full(magic); err != nil {
+		return nil, err
+	}
+	if string(magic) != snapshotMagic {
+		return nil, fmt.Errorf("%w: it is not a snapshot of this format", errSnapshot)
+	}
+	l := &loader{state: newState(), names: map[placement.NodeID]placement.NodeID{}, at: map[placement.NodeID]*nodeEntry{}}
+	buf := make([]byte, 0, 64<<10)
+	for first := true; ; first = false {
+		kind, body, err := r.next(buf)
+		if err != nil {
+			return nil, err
+		}
+		if cap(body) > cap(buf) {
+			buf = body
+		}
+		if first != (kind == recHeader) {
+			return nil, fmt.Errorf("%w: its records are out of order", errSnapshot)
+		}
+		if kind == recEnd {
+			break
+		}
+		if err := l.load(kind, body); err != nil {
+			return nil, err
+		}
+		if bytesMax > 0 && l.chainMemory+keptMemory(l.tombstones.Len(), l.past) > bytesMax {
+			return nil, fmt.Errorf("%w: its state takes more than %s, the limit for these servers; give them more memory, "+
+				"or first run holdfast config set state_quota=off", errSnapshot, units.FormatSize(bytesMax))
+		}
+	}
+	sum := r.sum.Sum(nil)
+	got := make([]byte, len(sum))
+	if err := r.full(got); err != nil {
+		return nil, err
+	}
+	if !bytes.Equal(got, sum) {
+		return nil, fmt.Errorf("%w: its checksum does not match", errSnapshot)
+	}
+	if _, err := r.r.ReadByte(); err != io.EOF {
+		return nil, fmt.Errorf("%w: unexpected data after its end", errSnapshot)
+	}
+	return l.state, l.complete()
+}
+
+// loader is a state being read from a snapshot.
+type loader struct {
+	*state
+	head  headerRecord
+	names map[placement.NodeID]placement.NodeID // interned node ids
+	at    map[placement.NodeID]*nodeEntry       // entries of state.on
+}
+
+// load adds one record of a snapshot to the state.
+func (s *loader) load(kind recordKind, body []byte) error {
+	switch kind {
+	case recHeader:
+		if err := decodeRecord(body, &s.head); err != nil {
+			return err
+		}
+		return s.setHeader(&s.head)
+	case recNode:
+		return decodeInto(body, func(r *nodeRecord) { s.nodes.Set(s.intern(r.ID), r.node()) })
+	case recChains:
+		return s.loadChains(body)
+	case recTombstone:
+		return decodeInto(body, func(r *tombstoneRecord) { s.addTombstone(Tombstone(*r)) })
+	case recUnlisted:
+		return decodeInto(body, func(r *unlistedRecord) { s.loadUnlisted(UnlistedCopy(*r)) })
+	case recRequest:
+		return decodeInto(body, func(r *requestRecord) {
+			s.setRequest(&request{key: r.Key, hash: r.Hash, expires: r.Expires, answer: r.Answer})
+		})
+	case recDecision:
+		return decodeInto(body, func(r *historyRecord) { s.decisions.push(r.Revision, *r.record()) })
+	case recAct:
+		return decodeInto(body, func(r *actRecord) { s.addAct(r.act()) })
+	case recOwner:
+		return decodeInto(body, func(r *ownerRecord) {
+			r.Node, r.To, r.Pool = s.intern(r.Node), s.intern(r.To), s.internPool(r.Pool)
+			s.owners.set(r.Chain, r.owner())
+		})
+	case recLease:
+		return decodeInto(body, func(r *leaseRecord) {
+			if lease, ok := s.owners.leases.Get(r.Incarnation); ok {
+				lease.Superseded = r.Superseded
+				s.owners.leases.Set(r.Incarnation, lease)
+			}
+		})
+	case recLoads:
+		return decodeInto(body, s.loadLoads)
+	case recPast:
+		return decodeInto(body, s.loadPast)
+	case recPool:
+		return s.loadPool(body)
+	case recWorker:
+		return decodeInto(body, s.loadWorker)
+	case recFormer:
+		return decodeInto(body, func(id *placement.ChainID) { s.pools.former.Set(*id, struct{}{}) })
+	default:
+		return fmt.Errorf("%w: it has a record of unknown kind %d; upgrade this node", errSnapshot, kind)
+	}
+}
+
+// loadUnlisted adds an unlisted copy and updates its chain, which must have been loaded
+// before.
+func (s *loader) loadUnlisted(x UnlistedCopy) {
+	s.unlisted.set(x)
+	if c := s.withCopies(x.Chain); c != nil && s.level >= 2 {
+		c.Foreign = s.unlisted.foreign(c.ID) // this state is not shared yet
+	}
+}
+
+// loadChains adds the chains of one frame.
+func (s *loader) loadChains(body []byte) error {
+	var f frameReader
+	if err := decodeRecord(body, &f.frameRecord); err != nil {
+		return err
+	}
+	for i, name := range f.Nodes {
+		f.Nodes[i] = s.intern(name)
+	}
+	for _, r := range f.Rest {
+		for i := range r.ReturnBans {
+			r.ReturnBans[i].Node, r.ReturnBans[i].Copy = s.intern(r.ReturnBans[i].Node), s.intern(r.ReturnBans[i].Copy)
+		}
+	}
+	for _, r := range f.Specs {
+		spec := r.spec()
+		f.specs = append(f.specs, s.specs.share(&spec))
+	}
+	for range f.IDs {
+		c, err := f.next()
+		if err != nil {
+			return err
+		}
+		s.add(c)
+	}
+	if !f.done() {
+		return fmt.Errorf("%w: unexpected data in a frame", errSnapshot)
+	}
+	return nil
+}
+
+// add adds a chain. Chains arrive in id order, so every list grows at its end. That is
+// faster than state.account.
+func (s *loader) add(c *placement.Chain) {
+	s.chains.Load(c.ID, c)
+	s.addMember(c)
+	s.chainMemory += memoryOfChain(c.ID, c.Spec)
+	for i := range c.Holders {
+		h := &c.Holders[i]
+		n := s.at[h.Node]
+		if n == nil {
+			n = s.on.writable(h.Node)
+			s.at[h.Node] = n
+		}
+		n.chains.Load(c.ID, struct{}{})
+		n.usage, n.uses = n.usage.Add(holderUsage(c, h)), n.uses.Add(c.Spec.Uses, +1)
+	}
+	s.countMoves(c, +1)
+	s.timers = max(s.timers, timersOf(c, &s.config))
+}
+
+// compact copies a tree to free unused memory: loading in order leaves half-empty nodes.
+func compact[K cmp.Ordered, V any](m *btree.Map[K, V]) *btree.Map[K, V] {
+	m = m.Copy()
+	m.ScanMut(func(K, V) bool { return true })
+	return m
+}
+
+// intern returns the shared copy of a node id.
+func (s *loader) intern(id placement.NodeID) placement.NodeID {
+	if known, ok := s.names[id]; ok {
+		return known
+	}
+	s.names[id] = id
+	return id
+}
+
+func decodeInto[T any](body []byte, set func(*T)) error {
+	var rec T
+	if err := decodeRecord(body, &rec); err != nil {
+		return err
+	}
+	set(&rec)
+	return nil
+}
+
+func decodeRecord(body []byte, rec any) error {
+	if err := modes.dec.Unmarshal(body, rec); err != nil {
+		return fmt.Errorf("%w: a record cannot be read: %w", errSnapshot, err)
+	}
+	return nil
+}
+
+func (s *state) setHeader(h *headerRecord) error {
+	if h.Level < 1 || h.Level > Level {
+		return fmt.Errorf("%w: it has feature level %d, but this build supports at most %d; upgrade this node", errSnapshot, h.Level, Level)
+	}
+	s.clusterID, s.name, s.lineage, s.level = h.ClusterID, h.Name, h.Lineage, h.Level
+	s.rev, s.index, s.term, s.now = h.Revision, h.Index, h.Term, h.Now
+	s.config, s.configGen = placement.Config(h.Config), h.ConfigGen
+	s.freezing, s.pause = (*placement.Freeze)(h.Freeze), (*placement.RepairPause)(h.Pause)
+	s.guard, s.past.recoveries = h.Guard, h.Recovered
+	s.heartbeat = h.Heartbeat.heartbeat()
+	s.owners.ttlMax, s.loads.unit, s.pools.held = h.LeaseMax, h.LoadUnit, h.Pools.Held
+	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
+	s.changes = ring[Change]{}
+	s.changesCut = s.rev // changes before a snapshot are not kept: readers must list again
+	s.swept = s.now / placement.Time(time.Second)
+	return nil
+}
+
+// complete checks that the snapshot had all records that its header counts.
+func (s *loader) complete() error {
+	s.chains = compact(s.chains)
+	s.on.nodes.Scan(func(_ placement.NodeID, n *nodeEntry) bool {
+		n.chains = compact(n.chains)
+		return true
+	})
+	got := [5]int{s.nodes.Len(), s.chains.Len(), s.tombstones.Len(), s.unlisted.byNode.Len(), s.requests.Len()}
+	if got != s.head.Counts || s.decisions.len() != s.head.History || s.acts.len() != s.head.Acts ||
+		s.owners.all.Len() != s.head.Owners || s.loads.chains.Len()+s.loads.pooled.Len() != s.head.Loads ||
+		s.past.byChain.Len() != s.head.Pasts || s.pools.header(s.pools.held) != s.head.Pools || s.pools.members.Len() != s.pools.all.Len() {
+		return fmt.Errorf("%w: it has fewer records than its header says", errSnapshot)
+	}
+	return nil
+}

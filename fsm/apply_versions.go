@@ -70,8 +70,11 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 			add(x.Node, x.Epoch)
 		}
 	}
-	for _, h := range c.Holders { // it may have taken over a foreign copy, and not have said so yet
-		if s.level >= placement.KeptDataLevel && s.unlisted.adopted(h.Node, c.ID) {
+	// Without a known copy, the holders that pull can only be copying bytes of their own.
+	unknown := len(v.Copies) == 0 && why == VersionDeleted
+	for _, h := range c.Holders { // it may have taken over a copy, and not have said so yet
+		pulls := unknown && h.Phase == placement.Pulling
+		if s.level >= placement.KeptDataLevel && (pulls || s.unlisted.adopted(h.Node, c.ID)) {
 			add(h.Node, h.Epoch)
 		}
 	}

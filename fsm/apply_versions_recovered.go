@@ -85,16 +85,13 @@ func (t *tx) keepUnadopted(p *past) {
 func (t *tx) isPassedOver(
 	p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem, all []placement.ReportItem,
 ) bool {
-	restored := t.past.Restored
+	first := n.Surveyed < t.past.Restored && placement.Revision(item.Epoch) < t.past.Restored
 	switch {
 	case t.level < placement.KeptDataLevel || isOverwritten(item, all):
 		return false
 	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.deletedWith(t.tombstones):
-		lost := n.Surveyed < t.past.Lost && placement.Revision(item.Epoch) < t.past.Lost
-		return p.lastDeleted() >= 0 && (lost || p.inGap(n, VersionCopy{n.ID, item.Epoch, orderOf(item)}))
-	case n.Surveyed >= restored || placement.Revision(item.Epoch) >= restored:
-		return false
-	case c == nil || !c.EverReady || item.SHA256 == c.SHA256():
+		return p.lastDeleted() >= 0 && (first || p.inGap(n, VersionCopy{n.ID, item.Epoch, orderOf(item)}))
+	case !first || c == nil || !c.EverReady || item.SHA256 == c.SHA256():
 		return false
 	}
 	h := c.Holder(n.ID)

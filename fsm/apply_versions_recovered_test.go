@@ -350,3 +350,17 @@ func TestS30NoOrderBeforeTheFirstListing(t *testing.T) {
 	d.list("d")
 	d.wantKept("d", 2)
 }
+
+// S29: a chain is deleted while its only holder copies bytes that it has under an earlier epoch.
+func TestS29DeletedWhileItsHolderPulls(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(&DeleteChain{Chain: "x"})
+	d.do(&UndeleteChain{Chain: "x"})
+	for _, n := range []placement.NodeID{"a", "b", "c"} {
+		d.held[n][0].Epoch++ // as if an adoption had been lost
+		d.list(n)
+	}
+	d.do(&DeleteChain{Chain: "x"})
+	d.list("a")
+	d.wantKept("a", 1)
+}

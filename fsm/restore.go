@@ -163,7 +163,9 @@ func (s *state) rewriteChains() {
 		c.Moves, c.LastRebalance, c.LastDecision, c.ReturnBans, c.Foreign, c.AwaitsContent = nil, s.now, 0, nil, nil, false
 		var kept []placement.Holder
 		for _, h := range c.Holders {
-			if h.Phase == placement.Pulling || s.node(h.Node) == nil {
+			// A copy of a database that its node may be deleting must not become a member again.
+			goes := h.Phase == placement.Dropping && c.Spec.Acks != nil && s.level >= placement.KeptDataLevel
+			if goes || h.Phase == placement.Pulling || s.node(h.Node) == nil {
 				continue
 			}
 			h.Phase, h.Unconfirmed, h.Since = placement.Ready, true, s.now

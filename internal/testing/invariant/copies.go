@@ -170,7 +170,9 @@ func (s *step) existing() error {
 		var lost *fsm.UnlistedCopy
 		s.after.UnlistedCopies(body.Node, func(c fsm.UnlistedCopy) bool {
 			versioned := s.before.ReleasedData(c.Node, c.Chain, c.Data) || s.before.KeptData(c.Node, c.Chain, c.Data) != nil
-			if c.Foreign && c.Verdict == fsm.CopyDiscard && !versioned && !s.k.purged[fsm.PurgeOrphan{Node: c.Node, Chain: c.Chain}] {
+			r := s.before.Replication(c.Chain)
+			empty := r != nil && r.ID == c.Data && len(r.Members) == 0 && !r.Doubted // it has had no primary
+			if c.Foreign && c.Verdict == fsm.CopyDiscard && !versioned && !empty && !s.k.purged[fsm.PurgeOrphan{Node: c.Node, Chain: c.Chain}] {
 				lost = &c
 			}
 			return lost == nil

@@ -251,8 +251,8 @@ func (w *World) forfeitExternal(c *placement.Chain) {
 	if c.Spec.Acks == nil {
 		w.forfeitFile(c.ID, "", discarded)
 	}
-	for _, h := range c.Holders {
-		if w.node(h.Node).runs == external {
+	for _, n := range w.machines {
+		if n.runs == external && n.hasFile(c.ID, c.SHA256()) {
 			w.forfeitFile(c.ID, c.SHA256(), discarded)
 		}
 	}

@@ -13,7 +13,7 @@ func TestRunRefuses(t *testing.T) {
 		"--pool jobs":                      "COMMAND is missing",
 		"--pool jobs -- no-such-program":   `cannot run "no-such-program": executable file not found`,
 		"--pool jobs ./no-such-file --now": `cannot run "./no-such-file": no such file`,
-		"--pool jobs -- ./run.go":          `cannot run "./run.go": permission denied`,
+		"--pool jobs -- ./doc.go":          `cannot run "./doc.go": permission denied`,
 		"--pool jobs --label x -- true":    `--label: "x" is not KEY=VALUE`,
 		"--pool jobs --address x -- true":  "--address: ",
 		"--pool a/b -- true":               "--pool: ",

@@ -14,7 +14,7 @@ type tombstones = *btree.Map[placement.ChainID, Tombstone]
 // deletedWith reports whether the copy belongs to a deleted chain.
 func (s UnlistedCopy) deletedWith(all tombstones) bool {
 	tomb, deleted := all.Get(s.Chain)
-	return deleted && !s.Foreign && s.Epoch <= tomb.Epoch
+	return deleted && !s.unrelated() && s.Epoch <= tomb.Epoch
 }
 
 // judge returns the verdict on an unlisted copy on a node that is not a holder of c. c is

@@ -56,11 +56,14 @@ func (t *tx) keepUndecided(c *placement.Chain) {
 // before the inventory, and c may be nil.
 func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, n *placement.Node, was bool) bool {
 	restored := t.past.Restored
+	tomb, deleted := t.tombstones.Get(s.Chain)
 	switch {
 	case s.Foreign || (c != nil && s.SHA256 != "" && s.SHA256 == c.SHA256()):
 		return false
 	case n.Surveyed >= restored || placement.Revision(s.Epoch) >= restored || !n.HasRunner():
 		return was
+	case deleted && s.Epoch <= tomb.Epoch && placement.Revision(tomb.Epoch) < restored:
+		return was // the state knew the copy when its chain was deleted
 	}
 	return was || c == nil || !c.EverReady || t.mayBeForgotten(n, c)
 }

@@ -364,3 +364,21 @@ func TestS29DeletedWhileItsHolderPulls(t *testing.T) {
 	d.list("a")
 	d.wantKept("a", 1)
 }
+
+// S30: a restore forgets a runner's chain. Another chain with its id is deleted before the runner has listed its
+// copy, which that deletion must not erase.
+func TestS30DeletionSparesAForgottenCopy(t *testing.T) {
+	r := newRig(t, "a", "b")
+	saved := r.bytes()
+	r.chain("x", spec(1), "a")
+	held := placement.ReportItem{Chain: "x", Epoch: r.is("x").Holders[0].Epoch, Phase: placement.ReportReady}
+	r.restoreFrom(saved)
+	r.do(NewPutChain("x", spec(1)))
+	r.do(&DeleteChain{Chain: "x"})
+	r.report("b", true)
+	for range 2 {
+		if got := answerFor(r.report("a", true, held), "x"); got != CopyOrphan {
+			t.Fatalf("the copy has the verdict %q", got)
+		}
+	}
+}

@@ -21,7 +21,6 @@ type clock struct {
 	now     placement.Time
 	last    time.Duration  // elapsed at the last reading
 	clamped placement.Time // when the clock last discarded time, or started
-	clamps  int            // how often it has discarded time
 }
 
 // newClock returns a clock that starts at now.
@@ -31,13 +30,13 @@ func newClock(elapsed func() time.Duration, now placement.Time) *clock {
 
 // read advances the clock and returns the time.
 func (c *clock) read() placement.Time {
-	now, _ := c.readClamps()
+	now, _ := c.readSteady()
 	return now
 }
 
-// readClamps also returns how often the clock has discarded time. Failed probes from
-// before the last time are no evidence that a node was unreachable.
-func (c *clock) readClamps() (now placement.Time, clamps int) {
+// readSteady also returns when the clock last discarded time, or started. Failed probes from
+// before then are no evidence that a node was unreachable.
+func (c *clock) readSteady() (now, steady placement.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	at := c.elapsed()
@@ -45,27 +44,10 @@ func (c *clock) readClamps() (now placement.Time, clamps int) {
 	c.last = at
 	if step > clockStepMax {
 		step = clockStepMax
-		c.clamps++
 		c.clamped = c.now + placement.Time(step)
 	}
 	c.now += placement.Time(step)
-	return c.now, c.clamps
-}
-
-// steadySince returns when the clock last discarded time, or started.
-func (c *clock) steadySince() placement.Time {
-	c.read()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.clamped
-}
-
-// steadyFor returns how long the clock has run since it last discarded time.
-func (c *clock) steadyFor() time.Duration {
-	now := c.read()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return now.Sub(c.clamped)
+	return c.now, c.clamped
 }
 
 // Now returns the cluster time by the leader's clock, or Never if this node does not lead. The time

@@ -7,28 +7,23 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// condition returns the operation that gives a node a condition, or ends it if why is "". It returns
-// none if that changes nothing, or if the cluster's feature level lacks the kind.
+// condition returns the operation of [reconcile.Condition], if there is one, and logs it.
 func (t *leadership) condition(view *fsm.View, n *placement.Node, kind placement.ConditionKind, why string) []fsm.Op {
-	why, was := placement.CleanWhy(why), ""
-	if c := n.Condition(kind); c != nil {
-		was = c.Why
-	}
-	if view.FeatureLevel < kind.Level() || why == was {
-		return nil
-	}
+	change := reconcile.Condition(view, n, kind, why)
 	switch {
-	case kind == placement.ConditionFailing: // logged with the state
-	case why == "":
+	case change == nil:
+		return nil
+	case change.Why == "":
 		t.Logger.Info("a condition of a node has ended", "member", n.ID, "condition", kind)
 	default:
-		t.Logger.Warn("a node has a condition", "member", n.ID, "condition", kind, "why", why)
+		t.Logger.Warn("a node has a condition", "member", n.ID, "condition", kind, "why", change.Why)
 	}
-	return []fsm.Op{t.operation(string(kind), &fsm.SetCondition{Node: n.ID, Incarnation: n.Incarnation, Kind: kind, Why: why})}
+	return []fsm.Op{t.operation(string(kind), change)}
 }
 
 // probeFailure returns why a probe failed, for an operator. replied reports whether the node itself said so.

@@ -1,13 +1,10 @@
-// Package leader implements what only the leader does: it observes the nodes, runs the scheduler
-// and proposes its decisions. The rules are elsewhere: package scheduler plans, package fsm accepts
-// or refuses, and package voters chooses the voters.
+// Package leader runs what only the leader does: its goroutines, probes and proposals. The rules are
+// elsewhere: package reconcile decides about nodes and their chains, package leases about pools, package
+// voters chooses the voters, and package fsm accepts or refuses.
 //
-// [Loop.Lead] leads one term. After the barrier, it commits a first entry and then
-// reconciles until the term ends: it turns observations that contradict the state into
-// operations, proposes the scheduler's plan as one batch, and advances cluster time.
-// Concurrently, it probes all nodes, applies the voter plan to the raft configuration and
-// tunes the heartbeat. Pools have passes of their own, by the rules of package leases.
-// Chains with acks get their primaries and members by the rules of package primaries.
+// [Loop.Lead] leads one term. After the barrier, it commits a first entry and then makes
+// passes until the term ends (pass.go). Concurrently, it probes all nodes, makes the passes for
+// pools, applies the voter plan to the raft configuration and tunes the heartbeat.
 // Wake-ups carry no data; they only mean that something may have changed.
 //
 // This package does not know how nodes join, what a probe checks, or how entries are

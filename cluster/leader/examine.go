@@ -155,14 +155,14 @@ var errPaused = errors.New("this process was paused")
 
 // echo starts an echo. The goroutine of examine calls done with the outcome.
 func (e *examiner) echo(ctx context.Context, instance string, request rpc.EchoRequest, done func(rpc.EchoAnswer, time.Duration, error)) {
-	_, clamps := e.clock.readClamps()
+	_, steady := e.clock.readSteady()
 	e.inFlight.Go(func() {
 		asking, cancel := context.WithTimeout(ctx, echoTimeout)
 		defer cancel()
 		began := time.Now()
 		answer, err := e.Echo(asking, instance, request)
 		took := time.Since(began)
-		if _, after := e.clock.readClamps(); after != clamps {
+		if _, after := e.clock.readSteady(); after != steady {
 			err = errPaused
 		}
 		select {
@@ -234,14 +234,14 @@ const conditionOpsMax = min(fsm.BatchOpsMax, fsm.BatchBytesMax/(4*placement.WhyM
 // usualTimes returns the worst recent time of a usual disk and of a usual link.
 func (e *examiner) usualTimes(view *fsm.View) (disk, link time.Duration) {
 	var disks, links []time.Duration
-	_, clamps := e.clock.readClamps()
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		r := e.nodes[id]
 		if r == nil {
 			return true
 		}
-		seen := e.health.of(id, n.Incarnation, clamps)
-		if r.silent = seen.silent; seen.silent && seen.failures > 1 {
+		seen := e.leader.Probes.Of(n)
+		r.silent = seen.Silent
+		if seen.Silent && seen.Failures > 1 {
 			r.link.forgetUnanswered()
 		}
 		if !r.answered.IsZero() {

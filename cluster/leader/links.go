@@ -106,7 +106,6 @@ func connected(n *placement.Node) bool {
 // replies reports whether a node has answered its last probe, if only with an error. A process that
 // cannot call the leader to announce itself does so, and stays dead.
 func (t *leadership) replies(n *placement.Node) bool {
-	_, clamps := t.clock.readClamps()
-	last := t.health.of(n.ID, n.Incarnation, clamps)
-	return last.seen && !last.silent
+	last := t.leader.Probes.Of(n)
+	return last.Seen && !last.Silent
 }

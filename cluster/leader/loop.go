@@ -11,13 +11,12 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
-	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
-	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/standings"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -95,30 +94,14 @@ type leadership struct {
 	term                *consensus.Term
 	clock               *clock
 	lineage             string // of the state to which the clock belongs
-	health              *health
+	leader              *reconcile.Leader
 	linkReports         linkReports
-	leases              *lessor.Leases
-	loads               *loads
 	observationsChanged chan struct{} // size 1: there are new observations
 	steward             *leases.Steward
 	workersChanged      chan struct{} // size 1: another worker can get chains
 	standings           standings.Table
 	standingsChanged    chan struct{} // size 1: they have news
-
-	// The fields below belong to the loop's goroutine.
-	planning        planning
-	observed        placement.Time     // when observations were last compared with the state
-	newObservations bool               // there are new observations since then
-	copiesSearched  placement.Time     // when all copies on unreachable nodes were last examined
-	ticked          placement.Time     // when cluster time was last committed
-	revision        placement.Revision // last seen revision of the state
-	changed         placement.Time     // when the revision last changed
-	cooldowns       cooldownWatch
-	ownerTimes      ownerTimes
-	ownersBalanced  placement.Time // when owners were last checked for balance
-	loadsCommitted  placement.Time // when loads were last committed, or the term began
-	primaries       primaries.Planner
-	primariesDue    placement.Time // when a chain with acks needs the next pass; Never = none does
+	ownerTimes          ownerTimes    // belongs to the goroutine of the passes
 }
 
 // Lead leads one term, from the election to its end. The consensus runtime calls it.
@@ -129,16 +112,18 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		return
 	}
 	t := &leadership{
-		Config: &l.cfg, term: term, health: newHealth(), loads: newLoads(),
+		Config: &l.cfg, term: term,
 		clock:               newClock(l.cfg.Elapsed, l.resumeTime(l.cfg.Consensus.View())),
-		observationsChanged: make(chan struct{}, 1), planning: planning{planner: scheduler.NewPlanner()},
-		standingsChanged: make(chan struct{}, 1),
+		observationsChanged: make(chan struct{}, 1),
+		workersChanged:      make(chan struct{}, 1),
+		standingsChanged:    make(chan struct{}, 1),
 	}
-	t.leases, t.steward, t.workersChanged = t.newLeases(), t.newSteward(), make(chan struct{}, 1)
+	t.steward = t.newSteward()
 	defer term.Start(ctx, t.clock.read)()
 	if !t.commitFirstEntry(ctx) {
 		return
 	}
+	t.leader = t.newLeader()
 	t.lineage = t.Consensus.View().Lineage
 	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
 		"scorer", t.Registry.Name())
@@ -151,7 +136,6 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		l.current.Store(nil)
 		t.Logger.Info("no longer leader", "term", term.Number)
 	}()
-	t.loadsCommitted = t.clock.read() // by then, every node has sent its loads
 	if t.Contact != nil && l.led != term.Number && t.Consensus.View().FeatureLevel >= fsm.OutageLevel {
 		parts.Go(func() { t.recordOutage(ctx, l.contacts.before(term.Number)) })
 	}
@@ -183,7 +167,6 @@ func (t *leadership) commitFirstEntry(ctx context.Context) bool {
 		results, err := t.term.Propose(proposing, consensus.Fence{}, ops...)
 		cancel()
 		if err == nil && (len(results) == 0 || results[0].OK()) {
-			t.ticked = t.clock.read()
 			return true
 		}
 		if ctx.Err() == nil {
@@ -194,90 +177,7 @@ func (t *leadership) commitFirstEntry(ctx context.Context) bool {
 	return false
 }
 
-// run reconciles until ctx ends.
-func (t *leadership) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		view := t.Consensus.View()
-		began, gap := time.Now(), passGap
-		if !t.reconcile(ctx, view) {
-			gap = min(max(gap, idleShare*time.Since(began)), passGapMax)
-		}
-		ended := time.Now()
-		urgent := !t.planning.more && t.await(ctx, view)
-		if urgent || t.Consensus.View().OwnedOn("").Len() > view.OwnedOn("").Len() {
-			gap = passGap // chains have just lost their owner, or may get one
-		}
-		wait.Sleep(ctx, gap-time.Since(ended))
-	}
-}
-
-// await waits until there may be something to reconcile: a newer state than view, an
-// observation, news of a standing, or a timeout. It reports whether a vacant chain may wait for the next pass.
-func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
-	timeout := min(view.Config.TickInterval, clockStepMax/4)
-	if t.primariesDue != placement.Never {
-		timeout = min(timeout, t.primariesDue.Sub(t.clock.read()))
-	}
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-view.Next():
-	case <-t.observationsChanged:
-		t.newObservations = true
-	case <-t.Gossip.Changed():
-		t.newObservations = true
-	case <-t.standingsChanged:
-		return view.OwnedOn("").Len() > 0
-	case <-timer.C:
-	}
-	return false
-}
-
-// reconcile makes one pass: observations, plan, cluster time. It reports whether it has
-// changed something or soon may.
-func (t *leadership) reconcile(ctx context.Context, view *fsm.View) (busy bool) {
-	now := t.clock.read()
-	if interval := view.Config.TickInterval; t.newObservations || now.Sub(t.observed) >= interval {
-		t.newObservations, t.observed = false, now
-		if ops := t.observations(view, t.voterHealth(view).silent > 0); len(ops) > 0 {
-			t.propose(ctx, t.term.Fence(view), ops)
-			return true // the next pass uses the changed state
-		}
-	}
-	if t.commitLoads(ctx, view, now) {
-		return true // the next pass uses the changed state
-	}
-	view, busy = t.ownersFirst(ctx, view, now)
-	if t.planDue(view, now) {
-		busy = t.plan(ctx, view) || t.planning.more || busy
-	}
-	if t.leases.HasUndecided() || t.tickDue(t.Consensus.View(), t.clock.read()) {
-		t.propose(ctx, consensus.Fence{}, nil)
-	}
-	return busy
-}
-
-// propose commits operations of the loop. It only logs a failure, because the next pass
-// decides again.
-func (t *leadership) propose(ctx context.Context, f consensus.Fence, ops []fsm.Op) []fsm.Result {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	undecided := t.leases.TakeUndecided()
-	results, err := t.term.Propose(ctx, f, ops...)
-	t.leases.Decide(undecided, err == nil)
-	if err != nil {
-		if ctx.Err() == nil {
-			t.Logger.Warn("a proposal of the leader failed", "operations", len(ops), "error", err)
-		}
-		wait.Sleep(ctx, proposeRetry)
-		return nil
-	}
-	t.ticked = t.clock.read()
-	return results
-}
-
 // operation returns an operation with the leader as its actor.
 func (t *leadership) operation(reason string, body fsm.Body) fsm.Op {
-	return fsm.Op{Actor: fsm.NodeActor(t.Node), Reason: reason[:min(len(reason), fsm.ReasonMax)], Body: body}
+	return reconcile.Op(fsm.NodeActor(t.Node), reason, body)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -77,26 +78,40 @@ func (p *prober) start(ctx context.Context, n *placement.Node) {
 func (p *prober) probeNode(ctx context.Context, n *placement.Node) {
 	t := p.term
 	committed := t.term.CommitIndex()
-	_, clamps := t.clock.readClamps()
+	began := t.clock.read()
 	asking, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	index, err := t.Probe(asking, n)
 	if ctx.Err() != nil {
 		return // the term has ended
 	}
-	now, after := t.clock.readClamps()
-	switch {
-	case err == nil:
-		t.health.succeeded(n.ID, n.Incarnation, after, index, index+behindMax < committed, time.Now())
-		t.Metrics.Probe(true)
-	case after != clamps:
-		return // this process was paused during the probe, so the failure is no evidence
-	default:
-		t.health.failed(n.ID, n.Incarnation, now, after, err)
-		t.Metrics.Probe(false)
+	if err == nil {
+		caughtUp := index+behindMax >= committed
+		t.leader.Probes.Succeeded(n, reconcile.Progress{Index: index, Answered: time.Now(), CaughtUp: caughtUp})
+	} else {
+		why, replied := probeFailure(err)
+		counts := t.leader.Probes.Failed(n, began, why, !replied)
+		if !counts {
+			return
+		}
 	}
+	t.Metrics.Probe(err == nil)
 	select {
 	case t.observationsChanged <- struct{}{}:
 	default:
 	}
+}
+
+// Progress returns the last log index that a node has reported to the leader, and how
+// long ago. It is known only on the leader, once the node has answered a probe.
+func (l *Loop) Progress(node *placement.Node) (index uint64, ago time.Duration, known bool) {
+	t := l.current.Load()
+	if t == nil {
+		return 0, 0, false
+	}
+	seen := t.leader.Probes.Of(node)
+	if seen.Answered.IsZero() {
+		return 0, 0, false
+	}
+	return seen.Index, time.Since(seen.Answered), true
 }

@@ -92,10 +92,9 @@ func (t *leadership) transferForRemoval(ctx context.Context, self *placement.Nod
 
 // probedAll reports whether this leader has probed the present process of every live node.
 func (t *leadership) probedAll() bool {
-	_, clamps := t.clock.readClamps()
 	all := true
 	t.Consensus.View().Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		all = n.State != placement.NodeAlive || t.health.of(id, n.Incarnation, clamps).seen
+		all = n.State != placement.NodeAlive || t.leader.Probes.Of(n).Seen
 		return all
 	})
 	return all

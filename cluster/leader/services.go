@@ -75,7 +75,7 @@ func (t *leadership) serviceCases(view *fsm.View, records serviceRecords) (cases
 	}
 	unused := !view.NodesOwn()
 	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		last, r := t.leases.Last(n), records[n.Incarnation]
+		last, r := t.leader.Leases.Last(n), records[n.Incarnation]
 		switch {
 		case unused || !n.CanOwn() || last.Node != "" && last.Check == "":
 			ops = append(ops, t.condition(view, n, placement.ConditionService, "")...)

@@ -124,7 +124,7 @@ func (t *leadership) configuredAddress(id raft.ServerID) string {
 
 // voterInput returns the input of the voter plan, without the floor.
 func (t *leadership) voterInput(view *fsm.View, seen seenServers) voters.Input {
-	now, clamps := t.clock.readClamps()
+	now := t.clock.read()
 	in := voters.Input{
 		Leader: t.Consensus.Instance(), MaxVoters: view.Config.MaxVoters,
 		StabilizationTime: stabilization, DeadServerTimeout: view.Config.DeadServerTimeout,
@@ -135,7 +135,7 @@ func (t *leadership) voterInput(view *fsm.View, seen seenServers) voters.Input {
 		if n := nodes[e.ID]; n != nil {
 			seen.nodeIDs[e.ID] = n.ID
 			delete(seen.unknown, e.ID)
-			t.assess(&e, n, now, clamps)
+			t.assess(&e, n, now)
 		} else {
 			e.Healthy = e.ID == in.Leader
 			e.Unannounced = true
@@ -150,17 +150,17 @@ func (t *leadership) voterInput(view *fsm.View, seen seenServers) voters.Input {
 }
 
 // assess fills in what the state and the probes say about a server.
-func (t *leadership) assess(e *voters.Server, n *placement.Node, now placement.Time, clamps int) {
+func (t *leadership) assess(e *voters.Server, n *placement.Node, now placement.Time) {
 	e.Zone, e.Unfit, e.Away, e.Slow = n.Zone, n.WhyNoVote(), n.Absent(), n.Slow()
 	e.LastResort = n.Eligibility == placement.Draining || n.Eligibility == placement.NodeQuarantined
 	if n.State == placement.NodeLeft {
 		e.Remove = "it has left the cluster"
 		return
 	}
-	seen := t.health.of(n.ID, n.Incarnation, clamps)
+	seen := t.leader.Probes.Of(n)
 	self := e.ID == t.Consensus.Instance()
-	e.Healthy = self || n.State == placement.NodeAlive && seen.failures == 0
-	e.CaughtUp = self || (!seen.caughtUp.IsZero() && connected(n))
+	e.Healthy = self || n.State == placement.NodeAlive && seen.Failures == 0
+	e.CaughtUp = self || (seen.CaughtUp && connected(n))
 	if e.Healthy {
 		e.StableFor = now.Sub(n.Since)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/voters"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -20,7 +21,8 @@ func (self) AddressOf(string) string { return "" }
 // its maintenance ends without it, it counts as dead from then on.
 func TestVoterInMaintenance(t *testing.T) {
 	at := func(d time.Duration) placement.Time { return placement.Time(d) }
-	l := &leadership{Config: &Config{Consensus: self("a")}, health: newHealth()}
+	l := &leadership{Config: &Config{Consensus: self("a")}, clock: newClock(func() time.Duration { return 0 }, 0)}
+	l.leader = reconcile.New(reconcile.Config{Clock: l.clock.readSteady})
 	for _, c := range []struct {
 		name string
 		node placement.Node
@@ -32,7 +34,7 @@ func TestVoterInMaintenance(t *testing.T) {
 	} {
 		c.node.State, c.node.Since = placement.NodeDead, at(time.Minute)
 		var s voters.Server
-		if l.assess(&s, &c.node, at(10*time.Minute), 0); s.DeadFor != c.want {
+		if l.assess(&s, &c.node, at(10*time.Minute)); s.DeadFor != c.want {
 			t.Errorf("%s: dead for %v, want %v", c.name, s.DeadFor, c.want)
 		}
 	}

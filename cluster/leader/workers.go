@@ -19,7 +19,7 @@ func (t *leadership) newSteward() *leases.Steward {
 	return leases.New(leases.Config{
 		Actor: fsm.NodeActor(t.Node),
 		View:  t.Consensus.View,
-		Clock: func() (now, steady placement.Time) { return t.clock.read(), t.clock.steadySince() },
+		Clock: t.clock.readSteady,
 		Yielding: func(cause placement.YieldCause) {
 			if t.Metrics.WorkerHandOver != nil {
 				t.Metrics.WorkerHandOver(string(cause))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -22,7 +23,7 @@ const (
 
 // voterHealth is what the probes say about the voters.
 type voterHealth struct {
-	own record
+	own reconcile.Probed
 	fit []raft.Server // the others that could lead
 	// silent is for how many probes in a row no majority has answered. raft still hears one, or
 	// the term would end, so the fault is probably here.
@@ -31,7 +32,6 @@ type voterHealth struct {
 
 func (t *leadership) voterHealth(view *fsm.View) (v voterHealth) {
 	nodes := consensus.NodesByInstance(view)
-	_, clamps := t.clock.readClamps()
 	voters, silent, failures := 0, 0, 0
 	for _, s := range t.term.Servers() {
 		if s.Suffrage != raft.Voter {
@@ -42,14 +42,14 @@ func (t *leadership) voterHealth(view *fsm.View) (v voterHealth) {
 		if n == nil {
 			continue
 		}
-		switch seen := t.health.of(n.ID, n.Incarnation, clamps); {
+		switch seen := t.leader.Probes.Of(n); {
 		case n.ID == t.Node:
 			v.own = seen
-		case seen.silent && seen.failures > 0:
-			if silent++; silent == 1 || seen.failures < failures {
-				failures = seen.failures
+		case seen.Silent && seen.Failures > 0:
+			if silent++; silent == 1 || seen.Failures < failures {
+				failures = seen.Failures
 			}
-		case seen.successes > 0 && n.State == placement.NodeAlive && !n.Slow() && connected(n):
+		case seen.Successes > 0 && n.State == placement.NodeAlive && !n.Slow() && connected(n):
 			v.fit = append(v.fit, s)
 		}
 	}
@@ -71,8 +71,8 @@ func (e *examiner) yield(ctx context.Context, view *fsm.View, slow string) bool 
 		why, *e.cutOff = "no majority of the voters answers its probes", time.Now()
 	case len(v.fit) == 0:
 		return false
-	case v.own.failures >= yieldFailures:
-		why = v.own.err
+	case v.own.Failures >= yieldFailures:
+		why = v.own.Why
 	case why == "" && self != nil && self.Slow():
 		why = "it was slow a moment ago"
 	case why == "":

@@ -49,7 +49,7 @@ func House() Rules {
 		Pure: []string{
 			"placement", "scheduler", "fsm", "holder/diff.go", "cluster/lessor", "cluster/tuning", "cluster/voters",
 			"internal/replicas/status", "api/server/internal/whatif", "cmd/holdfast/internal/simulator",
-			"internal/text/condition", "internal/replicas/steps",
+			"internal/text/condition", "internal/reconcile", "internal/replicas/steps",
 			"internal/findings", "internal/limits", "internal/text/plaintext", "internal/replicas/primaries",
 			"internal/levelcap", "internal/simcluster",
 			"internal/pools/assign", "internal/pools/ranked", "internal/pools/leases", "internal/smooth",

@@ -1,13 +1,10 @@
-package leader
+package reconcile
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/go-hclog"
 
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -15,56 +12,71 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// state is a Consensus with a fixed state.
-type state struct{ view fsm.View }
+// noEvidence is that of a leader who hears nobody.
+type noEvidence struct{}
 
-func (s *state) View() *fsm.View         { return &s.view }
-func (s *state) Instance() string        { return "" }
-func (s *state) AddressOf(string) string { return "" }
+func (noEvidence) Gossiping() map[string]bool                    { return nil }
+func (noEvidence) CutOff(*fsm.View) bool                         { return false }
+func (noEvidence) Facts() placement.Facts                        { return placement.Facts{} }
+func (noEvidence) Standings(*placement.View) placement.Standings { return nil }
 
 // process owns chains in these tests, on node "a".
 const process placement.Incarnation = 7
 
 // leaseRig is a term that began at second 100, with leases of 5 s and a clock that the test sets.
 type leaseRig struct {
-	*leadership
-	state *state
-	node  *placement.Node
-	at    time.Duration
+	*Leader
+	view   fsm.View
+	node   *placement.Node
+	at     placement.Time
+	steady placement.Time
 }
 
 func newLeaseRig() *leaseRig {
-	r := &leaseRig{state: new(state), node: &placement.Node{ID: "a", Incarnation: process, State: placement.NodeAlive}}
-	v := &r.state.view
+	r := &leaseRig{at: seconds(100), steady: seconds(100)}
+	r.node = &placement.Node{ID: "a", Incarnation: process, State: placement.NodeAlive}
+	v := &r.view
 	v.Config, v.LeaseMax = placement.DefaultConfig(), 5*time.Second
 	v.Config.LeaseTTL = 5 * time.Second
 	v.Nodes = placement.TableOf(map[placement.NodeID]*placement.Node{"a": r.node})
 	r.owns(placement.Lease{Node: "a", Chains: 3, Superseded: placement.Never})
-	r.leadership = &leadership{
-		Config: &Config{Consensus: r.state, Logger: hclog.NewNullLogger()}, health: newHealth(),
-		clock: newClock(func() time.Duration { return r.at }, seconds(100)),
-	}
-	r.leases = r.newLeases()
+	r.Leader = New(Config{
+		View:     func() *fsm.View { return v },
+		Clock:    func() (now, steady placement.Time) { return r.at, r.steady },
+		Evidence: noEvidence{},
+	})
 	return r
 }
 
 func seconds(n int) placement.Time { return placement.Time(n) * placement.Time(time.Second) }
 
 func (r *leaseRig) owns(lease placement.Lease) {
-	r.state.view.Leases = placement.TableOf(map[placement.Incarnation]placement.Lease{process: lease})
+	r.view.Leases = placement.TableOf(map[placement.Incarnation]placement.Lease{process: lease})
 }
 
-// pass lets time pass while the leader reads its clock regularly.
-func (r *leaseRig) pass(d time.Duration) {
-	for ; d > 0; d -= 100 * time.Millisecond {
-		r.at += 100 * time.Millisecond
-		r.clock.read()
+func (r *leaseRig) pass(d time.Duration) { r.at = r.at.Add(d) }
+
+// pause lets the leader's clock discard time.
+func (r *leaseRig) pause() {
+	r.pass(2 * time.Second)
+	r.steady = r.at
+}
+
+func (r *leaseRig) failProbe() {
+	r.Probes.Failed(r.node, r.at, "down", true)
+	r.Notify()
+}
+
+func (r *leaseRig) expiries() []lessor.Expiry {
+	if p := r.endLeases(&r.view); p != nil {
+		return p.Expiries
 	}
+	return nil
 }
 
 func (r *leaseRig) renew(t *testing.T) time.Duration {
 	t.Helper()
-	ttl, err := r.leases.Record(lessor.Renewal{Node: "a", Incarnation: process})
+	ttl, err := r.Leases.Record(lessor.Renewal{Node: "a", Incarnation: process})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +89,7 @@ func (r *leaseRig) renew(t *testing.T) time.Duration {
 func TestExpiry(t *testing.T) {
 	failed := func(r *leaseRig, as placement.NodeState, since int) {
 		r.node.State, r.node.Unreachable = as, seconds(since)
-		r.health.failed("a", process, r.clock.read(), 0, errors.New("down"))
+		r.failProbe()
 	}
 	for _, c := range []struct {
 		name string
@@ -88,8 +100,15 @@ func TestExpiry(t *testing.T) {
 		{"never renewed", func(_ *testing.T, r *leaseRig) { r.pass(5100 * time.Millisecond) }, true},
 		{"renewed", func(t *testing.T, r *leaseRig) { r.pass(4 * time.Second); r.renew(t); r.pass(4900 * time.Millisecond) }, false},
 		{"renewed long ago", func(t *testing.T, r *leaseRig) { r.renew(t); r.pass(5100 * time.Millisecond) }, true},
-		{"the leader was paused", func(_ *testing.T, r *leaseRig) { r.pass(4 * time.Second); r.at += time.Minute; r.pass(4 * time.Second) }, false},
-		{"longer leases may be left", func(_ *testing.T, r *leaseRig) { r.state.view.LeaseMax = 30 * time.Second; r.pass(29 * time.Second) }, false},
+		{"the leader was paused", func(_ *testing.T, r *leaseRig) {
+			r.pass(4 * time.Second)
+			r.pause()
+			r.pass(4 * time.Second)
+		}, false},
+		{"longer leases may be left", func(_ *testing.T, r *leaseRig) {
+			r.view.LeaseMax = 30 * time.Second
+			r.pass(29 * time.Second)
+		}, false},
 		{"dead since an earlier term", func(_ *testing.T, r *leaseRig) { failed(r, placement.NodeDead, 94) }, true},
 		{"dead for less than a lease", func(_ *testing.T, r *leaseRig) { failed(r, placement.NodeDead, 96) }, false},
 		{"dead, but it answers this leader", func(_ *testing.T, r *leaseRig) { r.node.State, r.node.Unreachable = placement.NodeDead, seconds(90) }, false},
@@ -104,7 +123,7 @@ func TestExpiry(t *testing.T) {
 			r.owns(placement.Lease{Node: "a", Chains: 3, Superseded: seconds(94)})
 		}, true},
 		{"the node was removed", func(_ *testing.T, r *leaseRig) {
-			r.state.view.Nodes = placement.TableOf(map[placement.NodeID]*placement.Node{})
+			r.view.Nodes = placement.TableOf(map[placement.NodeID]*placement.Node{})
 			r.pass(4 * time.Second)
 		}, false},
 	} {
@@ -128,7 +147,7 @@ func TestNoRenewalDuringExpiry(t *testing.T) {
 	}
 	refused := func(when string) {
 		t.Helper()
-		if _, err := r.leases.Record(lessor.Renewal{Node: "a", Incarnation: process}); err == nil {
+		if _, err := r.Leases.Record(lessor.Renewal{Node: "a", Incarnation: process}); err == nil {
 			t.Errorf("renewed %s", when)
 		}
 		if len(r.expiries()) != 0 {
@@ -136,21 +155,21 @@ func TestNoRenewalDuringExpiry(t *testing.T) {
 		}
 	}
 	refused("while the expiry is proposed")
-	r.leases.Decide(r.leases.TakeUndecided(), false)
+	r.Leases.Decide(r.Leases.TakeUndecided(), false)
 	refused("while the outcome is unknown")
-	r.leases.Decide(r.leases.TakeUndecided(), true)
+	r.Leases.Decide(r.Leases.TakeUndecided(), true)
 	r.renew(t)
 }
 
 // A process must not get chains before a renewal was confirmed: it has no lease, and cannot act for them.
 func TestNoGrantWithoutLease(t *testing.T) {
 	r := newLeaseRig()
-	may := func() bool { return r.leases.MayGrant(r.node, r.clock.read(), 5*time.Second) }
+	may := func() bool { return r.Leases.MayGrant(r.node, r.at, 5*time.Second) }
 	r.renew(t)
 	if may() {
 		t.Error("it may get chains although no majority has confirmed its renewal")
 	}
-	r.leases.Confirm(process, r.clock.read())
+	r.Leases.Confirm(process, r.at)
 	if !may() {
 		t.Error("it may get no chains although it has a lease")
 	}
@@ -169,7 +188,7 @@ func TestLeaseLengthAtArrival(t *testing.T) {
 	if ttl := r.renew(t); ttl != 5*time.Second {
 		t.Errorf("the lease lasts %v", ttl)
 	}
-	r.state.view.Config.LeaseTTL, r.state.view.LeaseMax = 30*time.Second, 30*time.Second
+	r.view.Config.LeaseTTL, r.view.LeaseMax = 30*time.Second, 30*time.Second
 	if ttl := r.renew(t); ttl != 30*time.Second {
 		t.Errorf("the next lease lasts %v", ttl)
 	}
@@ -179,9 +198,10 @@ func TestLeaseLengthAtArrival(t *testing.T) {
 // change there and back that the loop has not seen starts the time again.
 func TestSettled(t *testing.T) {
 	r := newLeaseRig()
-	v := &r.state.view
+	v := &r.view
 	v.LeaseMax = 30 * time.Second
-	settled := func() bool { return len(r.settled(v)) > 0 }
+	v.Leases = nil
+	settled := func() bool { return r.endLeases(v) != nil }
 	settled()
 	r.pass(29 * time.Second)
 	if settled() {
@@ -219,11 +239,11 @@ func TestGrantsComeFirst(t *testing.T) {
 		return chains
 	}
 	vacant(10)
-	if ops, more := r.ownerOps(plan); granted(ops) != 10 || more || len(ops) != fsm.BatchOpsMax {
+	if ops, more := OwnerOps("leader", plan); granted(ops) != 10 || more || len(ops) != fsm.BatchOpsMax {
 		t.Errorf("%d operations grant %d of 10 chains, and more is %t", len(ops), granted(ops), more)
 	}
 	vacant(4000)
-	if ops, more := r.ownerOps(plan); granted(ops) < 2000 || granted(ops) >= 4000 || !more || len(ops) != 1 {
+	if ops, more := OwnerOps("leader", plan); granted(ops) < 2000 || granted(ops) >= 4000 || !more || len(ops) != 1 {
 		t.Errorf("%d operations grant %d of 4000 chains, and more is %t", len(ops), granted(ops), more)
 	}
 }

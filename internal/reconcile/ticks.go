@@ -1,4 +1,4 @@
-package leader
+package reconcile
 
 import (
 	"time"
@@ -15,18 +15,37 @@ const (
 	tickDoubles       = 8 * time.Second // from this long after the last change, ticks become rarer
 )
 
+// ticking tracks when cluster time was committed.
+type ticking struct {
+	committed placement.Time     // when the leader's last entry was
+	revision  placement.Revision // last seen revision of the state
+	changed   placement.Time     // when the revision last changed
+	cooldowns cooldownWatch
+}
+
+// tick proposes an empty entry if one is due, or to learn the outcome of earlier proposals.
+func (l *Leader) tick(view *fsm.View, now placement.Time) *Proposal {
+	if l.Leases.HasUndecided() || l.ticking.tickDue(view, now) {
+		return new(Proposal)
+	}
+	return nil
+}
+
 // tickDue reports whether cluster time must be committed now. A deadline, such as the end of
 // a freeze, takes effect through a log entry, so while there is one, a tick is committed
 // every second. Other timers only need to survive a restart of all nodes, which forget the
-// [heardClock] (docs/internals/rules.md#s13). A cooldown then loses cooldownTickEvery. For
+// leader's clock (docs/internals/rules.md#s13). A cooldown then loses cooldownTickEvery. For
 // the rest, a tick each time their age has doubled loses at most half of it. If nothing waits
 // for time, nothing is committed.
-func (t *leadership) tickDue(view *fsm.View, now placement.Time) bool {
+func (t *ticking) tickDue(view *fsm.View, now placement.Time) bool {
 	if view.Revision != t.revision {
-		t.revision, t.changed = view.Revision, now
+		t.revision = view.Revision
+		t.changed = now
 	}
 	versionsKept, versionsDue := view.VersionsExpire(now)
-	switch age, doubled := now.Sub(t.ticked), t.ticked.Sub(t.changed); {
+	age := now.Sub(t.committed)
+	doubled := t.committed.Sub(t.changed)
+	switch {
 	case hasDeadline(view) || versionsDue:
 		return age >= tickEvery
 	case timerRunning(view, now) && doubled < tickDoubles: // the leader may not live for longer

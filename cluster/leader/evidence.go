@@ -1,0 +1,85 @@
+package leader
+
+import (
+	"errors"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/standings"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+)
+
+// evidence implements [reconcile.Evidence].
+type evidence struct{ *leadership }
+
+func (e evidence) Facts() placement.Facts     { return e.Config.Facts() }
+func (e evidence) CutOff(view *fsm.View) bool { return e.voterHealth(view).silent > 0 }
+
+func (e evidence) Gossiping() map[string]bool {
+	alive := map[string]bool{}
+	for _, m := range e.Gossip.Members() {
+		if m.Alive {
+			alive[m.Instance] = true
+		}
+	}
+	return alive
+}
+
+func (e evidence) Standings(view *placement.View) placement.Standings {
+	if e.standings.Empty() {
+		return nil
+	}
+	return e.standings.In(view)
+}
+
+// Measured stores the loads of chains on a node, and returns the leader's term.
+func (l *Loop) Measured(node placement.NodeID, measured map[placement.ChainID]int64) (term uint64, err error) {
+	t := l.current.Load()
+	if t == nil {
+		return 0, errors.New("this node does not lead")
+	}
+	view := t.Consensus.View()
+	for id, load := range measured {
+		t.leader.Loads.Record(view, node, id, load)
+	}
+	return t.term.Number, nil
+}
+
+// Hear stores the standings of a node's copies.
+func (l *Loop) Hear(r standings.Request) (standings.Answer, error) {
+	t := l.current.Load()
+	if t == nil {
+		return standings.Answer{}, errors.New("this node does not lead")
+	}
+	answer, news, err := t.standings.Hear(&t.Consensus.View().View, t.clock.read(), r)
+	if news {
+		select {
+		case t.standingsChanged <- struct{}{}:
+		default:
+		}
+	}
+	return answer, err
+}
+
+// Standings returns the standings in the present state, or nil if this node does not lead.
+func (l *Loop) Standings() placement.Standings {
+	if t := l.current.Load(); t != nil {
+		return t.standings.In(&t.Consensus.View().View)
+	}
+	return nil
+}
+
+// Input returns the current input of a scheduler pass over the view. Any node can use it
+// to compute what the leader would plan.
+func (l *Loop) Input(view *fsm.View) scheduler.Input {
+	in := scheduler.Input{
+		View: &view.View, Facts: l.cfg.Facts(), Now: l.ClusterTime(view), Config: view.Config,
+		Scorer: l.cfg.Registry.Current(),
+		Down:   func(n *placement.Node) bool { return l.LastRenewal(n).Down },
+	}
+	if t := l.current.Load(); t != nil {
+		in.Now = max(t.clock.read(), view.Now)
+		in.Lag = t.leader.Lag(view, in.Now)
+	}
+	return in
+}

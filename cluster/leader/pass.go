@@ -1,0 +1,141 @@
+package leader
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+)
+
+// newLeader returns the rules for nodes and their chains of a term that begins.
+func (t *leadership) newLeader() *reconcile.Leader {
+	planner := scheduler.NewPlanner()
+	return reconcile.New(reconcile.Config{
+		Node:     t.Node,
+		Term:     t.term.Number,
+		View:     t.Consensus.View,
+		Clock:    t.clock.readSteady,
+		Evidence: evidence{t},
+		Registry: t.Registry,
+		Plan: func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
+			began := time.Now()
+			plan := planner.Plan(in, changes)
+			t.Metrics.PassSeconds.Observe(time.Since(began).Seconds())
+			return plan
+		},
+	})
+}
+
+// run makes passes until ctx ends.
+func (t *leadership) run(ctx context.Context) {
+	for first := true; ctx.Err() == nil; first = false {
+		view := t.Consensus.View()
+		began := time.Now()
+		busy := t.pass(ctx)
+		ended := time.Now()
+		if first && ctx.Err() == nil {
+			t.Metrics.FirstDecisionSeconds.Set(ended.Sub(t.term.Elected).Seconds())
+		}
+		urgent := t.await(ctx, view)
+		vacated := t.Consensus.View().OwnedOn("").Len() > view.OwnedOn("").Len()
+		gap := passGap
+		if !busy && !urgent && !vacated {
+			gap = min(max(gap, idleShare*ended.Sub(began)), passGapMax)
+		}
+		wait.Sleep(ctx, gap-time.Since(ended))
+	}
+}
+
+// pass proposes the entries of one pass. It reports whether any had operations.
+func (t *leadership) pass(ctx context.Context) (busy bool) {
+	for ctx.Err() == nil {
+		t.ownerTimes.observe(t.Consensus.View(), t.Metrics)
+		p := t.leader.Next()
+		if p == nil {
+			break
+		}
+		busy = busy || len(p.Ops) > 0
+		t.propose(ctx, p)
+	}
+	return busy
+}
+
+// await waits until there may be something to reconcile: a newer state than view, an observation, news of a
+// standing, or a timeout. It reports whether work is waiting for the next pass.
+func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
+	timeout := min(t.leader.Wake().Sub(t.clock.read()), clockStepMax/4)
+	if timeout <= 0 {
+		return true
+	}
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-view.Next():
+	case <-t.observationsChanged:
+		t.leader.Notify()
+	case <-t.Gossip.Changed():
+		t.leader.Notify()
+	case <-t.standingsChanged:
+		return view.OwnedOn("").Len() > 0 // a vacant chain may get a primary
+	case <-timer.C:
+	}
+	return false
+}
+
+// propose commits an entry. It only logs a failure, because the next pass decides again.
+func (t *leadership) propose(ctx context.Context, p *reconcile.Proposal) {
+	t.reportNodes(p)
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	results, err := t.term.Propose(ctx, consensus.Fence{Term: p.Term, ConfigAt: p.ConfigAt}, p.Ops...)
+	pause := t.leader.Settle(p, results, err)
+	switch {
+	case err == nil && pause:
+		t.Logger.Info("a change of primaries or members was refused",
+			"code", results[0].Code, "detail", results[0].Detail)
+	case err == nil:
+		t.Metrics.LeasesExpired.Add(float64(len(p.Expiries)))
+		t.reportDecisions(p.Decisions, results)
+	case ctx.Err() == nil:
+		t.Logger.Warn("a proposal of the leader failed", "operations", len(p.Ops), "error", err)
+	}
+	if pause {
+		wait.Sleep(ctx, proposeRetry)
+	}
+}
+
+// reportNodes logs what a proposal says about nodes, with the evidence.
+func (t *leadership) reportNodes(p *reconcile.Proposal) {
+	gossiping := sync.OnceValue(evidence{t}.Gossiping)
+	for i := range p.Ops {
+		if o, ok := p.Ops[i].Body.(*fsm.Observe); ok {
+			n := p.View.Node(o.Node)
+			seen := t.leader.Probes.Of(n)
+			t.Logger.Info("observation", "member", n.ID, "was", n.State, "is", o.State,
+				"failures", seen.Failures, "gossips", gossiping()[n.Instance], "error", seen.Why)
+		}
+	}
+	for _, e := range p.Expiries {
+		t.Logger.Info("lease expired", "member", e.Lease.Node, "incarnation", e.Incarnation, "chains", e.Lease.Chains)
+	}
+}
+
+// reportDecisions logs and counts each decision of the scheduler with its verdict.
+func (t *leadership) reportDecisions(decisions []placement.Decision, results []fsm.Result) {
+	for i, d := range decisions {
+		verdict := string(results[i].Code)
+		if results[i].OK() {
+			verdict = "accepted"
+		}
+		t.Metrics.Decision(string(d.Cause), verdict)
+		t.Logger.Info("decision", "chain", d.Chain, "kind", d.Kind, "cause", d.Cause, "from", d.From, "to", d.To,
+			"reason", d.Reason.String(), "verdict", verdict, "detail", results[i].Detail)
+	}
+}

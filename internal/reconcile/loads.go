@@ -1,0 +1,118 @@
+package reconcile
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+)
+
+// LoadsEvery is the minimum time between two log entries with loads.
+const LoadsEvery = 10 * time.Second
+
+// Loads are the loads that nodes have sent in this term (docs/concepts/scoring.md#measured-load). Only
+// what the leader commits of them counts. They are safe for concurrent use.
+type Loads struct {
+	mu     sync.Mutex
+	chains map[placement.ChainID]nodeLoads
+	fresh  map[placement.ChainID]bool // chains with loads that were not yet compared with the state
+}
+
+// nodeLoads is what each node has said about one chain.
+type nodeLoads map[placement.NodeID]int64
+
+func newLoads() *Loads {
+	return &Loads{chains: map[placement.ChainID]nodeLoads{}, fresh: map[placement.ChainID]bool{}}
+}
+
+// Record stores the load of a chain on a node, unless it is out of range or the node does not hold the chain.
+func (l *Loads) Record(view *fsm.View, node placement.NodeID, id placement.ChainID, load int64) {
+	if !view.Holds(node, id) || load < 0 || load > placement.LoadMax {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.chains[id] == nil {
+		l.chains[id] = nodeLoads{}
+	}
+	l.chains[id][node] = load
+	l.fresh[id] = true
+}
+
+// take returns the loads of the chains that have fresh ones.
+func (l *Loads) take(view *fsm.View) map[placement.ChainID]int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	measured := map[placement.ChainID]int64{}
+	for _, id := range slices.Sorted(maps.Keys(l.fresh)) {
+		if c := view.Chain(id); c != nil {
+			if load, ok := loadOf(c, view.Owner(id), l.chains[id]); ok {
+				measured[id] = load
+			}
+		}
+	}
+	clear(l.fresh)
+	if len(l.chains) > 1000 && (view.Loads.Chains == nil || len(l.chains) > 2*view.Loads.Chains.Len()) {
+		maps.DeleteFunc(l.chains, func(id placement.ChainID, _ nodeLoads) bool { return view.Chain(id) == nil })
+	}
+	return measured
+}
+
+// loadOf returns the load of c: what its owner says or, if it needs none, the mean of what the
+// holders say. It deletes what other nodes have said.
+func loadOf(c *placement.Chain, o *placement.Owner, from nodeLoads) (load int64, ok bool) {
+	maps.DeleteFunc(from, func(node placement.NodeID, _ int64) bool { return c.Holder(node) == nil })
+	if len(from) == 0 || (c.Spec.Owned && o.Vacant()) {
+		return 0, false
+	}
+	if c.Spec.Owned {
+		load, ok = from[o.Node]
+		return load, ok
+	}
+	for i := range c.Holders {
+		load += from[c.Holders[i].Node] / int64(len(from))
+	}
+	return load, true
+}
+
+// again marks chains whose load must be compared again.
+func (l *Loads) again(chains []placement.ChainID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range chains {
+		l.fresh[id] = true
+	}
+}
+
+// commitLoads proposes the loads that have changed enough, in at most one entry per [LoadsEvery].
+func (l *Leader) commitLoads(view *fsm.View, now placement.Time) *Proposal {
+	if view.FeatureLevel < 4 || now.Sub(l.loadsAt) < LoadsEvery {
+		return nil
+	}
+	measured := l.Loads.take(view)
+	if len(measured) == 0 {
+		return nil
+	}
+	changed := scheduler.ChangedLoads(&view.View, measured)
+	if len(changed) == 0 {
+		return nil
+	}
+	body := &fsm.SetLoads{}
+	bytes := 0
+	for _, id := range changed {
+		bytes += len(id) + 12
+		if bytes > fsm.BatchBytesMax/2 || len(body.Chains) == fsm.ItemsMax {
+			break
+		}
+		body.Chains = append(body.Chains, id)
+		body.Loads = append(body.Loads, measured[id])
+	}
+	l.Loads.again(changed[len(body.Chains):])
+	l.loadsAt = now
+	l.owning.balanced = 0 // hand-overs come before moves
+	return &Proposal{Batch: fsm.Batch{Term: l.cfg.Term, Ops: []fsm.Op{l.op("measured", body)}}, measured: body.Chains}
+}

@@ -1,5 +1,5 @@
 // Package sim simulates clusters with random faults, and checks every safety invariant
-// on every operation. The state machine, the scheduler, the leader's rules for leases and
+// on every operation. The state machine, the scheduler, the leader's pass and
 // each node's Diff are the real ones. Disks, the network and the order of the log are simulated.
 //
 // A simulation is one loop without goroutines or a real clock, and all random numbers

@@ -59,11 +59,17 @@ func (w *World) breakNode(n *node) {
 		n.crash()
 		n.start()
 	case !n.cut && w.chance("node cut off", 80):
-		n.cut, n.down = true, w.now
+		n.cut = true
 		w.note("cut %s", n.id)
 	case n.cut && w.rng.IntN(12) == 0:
 		n.cut = false
 		w.note("join %s", n.id)
+	case !n.deaf && w.chance("probes fail", 60):
+		n.deaf = true
+		w.note("%s answers no probes", n.id)
+	case n.deaf && w.rng.IntN(8) == 0:
+		n.deaf = false
+		w.note("%s answers probes", n.id)
 	}
 }
 

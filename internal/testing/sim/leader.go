@@ -6,44 +6,100 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sim/simleader"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// lead is one turn of the leader's loop: it commits the time and what it has observed of
-// the nodes, and then a plan.
+// beginTerm starts the real leader's pass, with no memory of earlier terms.
+func (w *World) beginTerm() {
+	w.planner = scheduler.NewPlanner()
+	w.steady = w.Clock
+	w.dead = map[placement.Incarnation]placement.Time{}
+	w.waiting = map[placement.ChainID]int{}
+	w.leader = simleader.New(reconcile.Config{
+		Node:     "leader",
+		Term:     w.Term,
+		View:     func() *fsm.View { return w.Machine.View() },
+		Clock:    func() (now, steady placement.Time) { return w.Clock, w.steady },
+		Evidence: evidence{w},
+		Registry: &w.scorers,
+		Plan:     w.plan,
+	}, simleader.Log{Commit: w.commitProposal, Late: w.delay, Chance: w.chance})
+}
+
+// evidence implements [reconcile.Evidence].
+type evidence struct{ *World }
+
+func (e evidence) CutOff(*fsm.View) bool                         { return false }
+func (e evidence) Facts() placement.Facts                        { return e.facts }
+func (e evidence) Standings(*placement.View) placement.Standings { return nil }
+
+func (e evidence) Gossiping() map[string]bool {
+	alive := map[string]bool{}
+	for _, n := range e.nodes {
+		alive[n.instanceName()] = n.reachable()
+	}
+	return alive
+}
+
+// lead probes all nodes, and gives the leader a turn.
 func (w *World) lead() error {
-	if err := w.apply(append(w.observations(), w.loads()...)...); err != nil {
-		return err
-	}
-	if err := w.manageOwners(); err != nil {
-		return err
-	}
-	if w.chance("pass skipped", 8) {
-		return nil // the next plan has more changes to follow
+	if ops := w.loads(); ops != nil {
+		w.keepError(w.apply(ops...))
 	}
 	v := w.Machine.View()
-	in := w.leader.Input(v)
-	in.Work = w.work()
-	plan, blind := w.planWithoutHolds(in)
-	if !blind {
-		plan = w.leader.Plan(in, w.changes(v))
-		if err := w.compare(in, plan); err != nil {
-			return err
+	for _, n := range w.nodes {
+		// A process with another data directory does not answer for the old one.
+		if m := v.Node(n.id); m != nil {
+			w.leader.Probe(m, n.reachable() && !n.deaf && m.Instance == n.instanceName())
 		}
 	}
-	batch := w.Proposal(plan.Decisions)
-	switch {
-	case len(batch.Ops) == 0:
-		return nil
-	case w.holds || w.chance("plan late", 20):
-		w.note("the leader's plan of %d decisions is late", len(batch.Ops))
-		w.late = append(w.late, batch)
-		return nil
-	case w.chance("plan repeated", 50): // raft lets a leader append twice what it is not sure of
-		w.late = append(w.late, batch)
+	w.leader.HoldPlans = w.holds
+	if !w.chance("pass skipped", 8) && w.leader.Turn() {
+		w.keepError(w.noOrphans(v.LeaseMax))
 	}
-	return w.commit(batch)
+	return w.failed
+}
+
+// commitProposal commits an entry of the leader.
+func (w *World) commitProposal(b fsm.Batch) []fsm.Result {
+	for _, op := range b.Ops {
+		switch body := op.Body.(type) {
+		case *fsm.Observe:
+			w.note("the leader sees %s as %s", body.Node, body.State)
+		case *fsm.MarkCopiesLost:
+			w.note("the leader gives up copies on %s", body.Node)
+		case *fsm.ExpireLease:
+			w.Faults["lease expired"]++
+			w.keepError(w.leaseHasEnded(body.Incarnation))
+		}
+	}
+	results, err := w.commitWithResults(b)
+	w.keepError(err)
+	return results
+}
+
+func (w *World) delay(b fsm.Batch) {
+	w.note("the leader's plan of %d decisions is late", len(b.Ops))
+	w.late = append(w.late, b)
+}
+
+// plan is a pass of the real planner, which faults may cut short or deceive.
+func (w *World) plan(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
+	if w.chance("short pass", 8) {
+		in.Work = []int{0, 1, 3}[w.rng.IntN(3)]
+	}
+	if plan, blind := w.planWithoutHolds(in); blind {
+		return plan
+	}
+	if w.chance("changes forgotten", 50) {
+		changes = func(placement.Revision, func(placement.ChainID), func(placement.NodeID)) bool { return false }
+	}
+	plan := w.planner.Plan(in, changes)
+	w.keepError(w.compare(in, plan))
+	return plan
 }
 
 // planWithoutHolds returns, now and then, the plan of a leader that ignores a restore
@@ -61,7 +117,7 @@ func (w *World) planWithoutHolds(in scheduler.Input) (scheduler.Plan, bool) {
 
 // compare checks some plans against the full Decide (rule S25).
 func (w *World) compare(in scheduler.Input, plan scheduler.Plan) error {
-	if _, random := w.leader.Scorer.(noise); random || w.sampled == 0 || w.rng.IntN(w.sampled) != 0 {
+	if _, random := in.Scorer.(noise); random || w.sampled == 0 || w.rng.IntN(w.sampled) != 0 {
 		return nil // a random scorer gives other scores the second time
 	}
 	if full := scheduler.Decide(in); !reflect.DeepEqual(plan, full) {
@@ -74,6 +130,7 @@ func (w *World) compare(in scheduler.Input, plan scheduler.Plan) error {
 // from the last committed time, and its wall clock may be wrong by hours. It may commit
 // what the old leader appended, under its own term (rule S11).
 func (w *World) elect() error {
+	w.leader = nil // its slow entry is lost
 	for _, b := range w.late {
 		if b.Term != w.Term || !w.chance("entry of an older term", 2) {
 			continue
@@ -84,60 +141,13 @@ func (w *World) elect() error {
 	}
 	w.Term++
 	w.note("leader of term %d", w.Term)
-	w.leader.Planner, w.Clock, w.skew = scheduler.NewPlanner(), w.Machine.View().Now, 0
-	w.beginLeases()
+	w.Clock = w.Machine.View().Now
+	w.skew = 0
+	w.beginTerm()
 	if w.chance("wall clock wrong", 2) {
 		w.skew = time.Duration(w.rng.IntN(48)-24) * time.Hour
 	}
 	return nil
-}
-
-// observations returns what the leader commits about nodes that it cannot reach.
-func (w *World) observations() []fsm.Op {
-	v := w.Machine.View()
-	var ops []fsm.Op
-	for _, n := range w.nodes {
-		m := v.Node(n.id)
-		if m == nil {
-			continue
-		}
-		state := n.seenAs(m, w.now)
-		if state != m.State {
-			w.note("the leader sees %s as %s", n.id, state)
-			ops = append(ops, fsm.Op{Actor: "leader", Reason: "probe", Body: &fsm.Observe{Node: n.id, Incarnation: m.Incarnation, State: state}})
-		}
-		if u := v.Usage(n.id); m.State == placement.NodeAlive && u.Unconfirmed == 0 {
-			continue
-		}
-		due := false
-		v.ChainsOn(n.id, func(c *placement.Chain, h *placement.Holder) bool {
-			due = fsm.Due(&v.View, m, c, h)
-			return !due
-		})
-		if due {
-			w.note("the leader gives up copies on %s", n.id)
-			ops = append(ops, fsm.Op{Actor: "leader", Reason: "out of reach", Body: &fsm.MarkCopiesLost{Node: n.id, Incarnation: m.Incarnation}})
-		}
-	}
-	return ops
-}
-
-// work returns how much a pass may examine: as much as in production, or in the safety
-// phase sometimes hardly anything.
-func (w *World) work() int {
-	if w.chance("short pass", 8) {
-		return []int{0, 1, 3}[w.rng.IntN(3)]
-	}
-	return scheduler.WorkUsual
-}
-
-// changes returns what the planner is told of: the changes that the state remembers, or
-// that there were too many.
-func (w *World) changes(v *fsm.View) scheduler.Changes {
-	if !w.chance("changes forgotten", 50) {
-		return v.Touched
-	}
-	return func(placement.Revision, func(placement.ChainID), func(placement.NodeID)) bool { return false }
 }
 
 // tell logs the decisions that were accepted since the last call.

@@ -19,8 +19,8 @@ type node struct {
 	instance int
 	process  int
 	up       bool
-	cut      bool // off the network
-	down     placement.Time
+	cut      bool          // off the network
+	deaf     bool          // it answers no probes, although its own calls reach the leader
 	skew     time.Duration // by how much its clock is wrong
 	disk     []holder.Copy
 	pulls    []pull
@@ -69,7 +69,8 @@ func (n *node) start() {
 // crash ends the process. The disk stays, and reports that it has sent still arrive.
 func (n *node) crash() {
 	n.w.note("crash %s", n.id)
-	n.up, n.down, n.pulls = false, n.w.now, nil
+	n.up = false
+	n.pulls = nil
 	if m := n.view.Node(n.id); m != nil && m.Process == n.name() && !n.w.chance("end of a process not proven", 2) {
 		n.ended = m.Incarnation
 	}
@@ -89,23 +90,6 @@ func (n *node) wipe() {
 }
 
 func (n *node) reachable() bool { return n.up && !n.cut }
-
-// seenAs returns the state that the leader's probes and gossip give the node. A process
-// with another data directory does not answer for the old one.
-func (n *node) seenAs(m *placement.Node, now placement.Time) placement.NodeState {
-	before := m.State
-	switch {
-	case before == placement.NodeLeft:
-		return before
-	case n.reachable() && m.Instance == n.instanceName():
-		return placement.NodeAlive
-	case before == placement.NodeAlive:
-		return placement.NodeSuspect
-	case now.Sub(n.down) >= 2*time.Second:
-		return placement.NodeDead
-	}
-	return before
-}
 
 // has reports whether a copy with that hash is on the disk. Without a hash, a copy that
 // this cluster did not make does not count.

@@ -8,24 +8,23 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/placement"
-	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 // This file simulates services that own chains. What a process does with its lease is simpler than
-// in package internal/keeper. The leader's rules for leases, its plan and the operations are real.
+// in package internal/keeper. The leader's side is real.
 
 // clockError is by how much a process's clock may be slow. The leader's is as much too fast.
 const clockError = 0.05
 
 // service owns chains in one process of a node.
 type service struct {
-	runs  bool
-	slow  float64        // how slow its clock is, 0 to clockError
-	until placement.Time // the true time at which its lease ends
-	calls map[placement.ChainID]*ownCall
-	used  map[placement.ChainID]placement.Token // the last token that was used or given back
+	runs    bool
+	slow    float64               // how slow its clock is, 0 to clockError
+	process placement.Incarnation // under which it got its lease
+	until   placement.Time        // the true time at which its lease ends
+	calls   map[placement.ChainID]*ownCall
+	used    map[placement.ChainID]placement.Token // the last token that was used or given back
 }
 
 // ownCall is a running call of Own.
@@ -38,26 +37,6 @@ type ownCall struct {
 // restart begins a new process without ownership.
 func (s *service) restart() {
 	s.until, s.calls, s.used = placement.Never, map[placement.ChainID]*ownCall{}, map[placement.ChainID]placement.Token{}
-}
-
-// leases is what the leader of a term knows about leases, and what the checker has seen in it.
-type leases struct {
-	*lessor.Leases
-	steady  placement.Time                           // since when the leader's clock has discarded no time
-	dead    map[placement.Incarnation]placement.Time // processes that have ended, and when that was first seen
-	waiting map[placement.ChainID]int                // how many turns a vacant chain has had a candidate
-}
-
-// beginLeases begins the leases of a new term.
-func (w *World) beginLeases() {
-	w.leases = leases{
-		Leases: lessor.New(lessor.Config{
-			View:        func() *fsm.View { return w.Machine.View() },
-			Clock:       func() (now, steady placement.Time) { return w.Clock, w.leases.steady },
-			Unreachable: func(n *placement.Node) bool { return !w.node(n.ID).reachable() },
-		}),
-		steady: w.Clock, dead: map[placement.Incarnation]placement.Time{}, waiting: map[placement.ChainID]int{},
-	}
 }
 
 // serve does what a process has done since the last step: it has renewed its lease, unless it
@@ -85,12 +64,13 @@ func (n *node) serve() error {
 // answer may be lost.
 func (n *node) renew(process placement.Incarnation) {
 	s, w := &n.service, n.w
-	ttl, err := w.leases.Record(lessor.Renewal{Node: n.id, Incarnation: process})
+	ttl, err := w.leader.Leases.Record(lessor.Renewal{Node: n.id, Incarnation: process})
 	if err != nil || w.chance("renewal not confirmed", 12) {
 		return
 	}
-	w.leases.Confirm(process, w.Clock)
+	w.leader.Leases.Confirm(process, w.Clock)
 	if !w.chance("renewal lost", 12) {
+		s.process = process
 		s.until = w.now.Add(time.Duration(float64(ttl*9/10-100*time.Millisecond) * (1 + s.slow)))
 	}
 }
@@ -165,61 +145,18 @@ func (w *World) oneOwner(n *node, id placement.ChainID, token placement.Token) e
 	return nil
 }
 
-// manageOwners is the leader's turn for owners: it expires leases, or proposes a plan.
-func (w *World) manageOwners() error {
-	v := w.Machine.View()
-	if v.FeatureLevel < 4 {
-		return nil
-	}
-	w.decideLeases()
-	ops := w.leaseOps(v)
-	if len(ops) == 0 {
-		ops = simcluster.OwnerOps(scheduler.Owners(scheduler.OwnerInput{
-			View: &v.View, Now: w.Clock, Balance: true,
-			Renewed: func(n *placement.Node) bool { return w.renewedLately(v, n) },
-		}))
-	}
-	if len(ops) > 0 {
-		b := fsm.Batch{Now: w.Clock, Term: w.Term, ConfigAt: v.ConfigGeneration, Ops: ops}
-		if w.chance("owners late", 20) {
-			w.late = append(w.late, b)
-			return nil
+// leaseHasEnded checks that no process still relies on a lease that the leader expires.
+func (w *World) leaseHasEnded(process placement.Incarnation) error {
+	for _, n := range w.nodes {
+		if s := &n.service; n.up && s.process == process && w.now < s.until {
+			return fmt.Errorf("one-owner: the lease of node %s expires %v before its end", n.id, s.until.Sub(w.now))
 		}
-		if err := w.commit(b); err != nil {
-			return err
-		}
-		w.decideLeases()
 	}
-	return w.noOrphans(v.LeaseMax)
-}
-
-// decideLeases tells the leader whether the outcome of its expiries is known. It is not while one
-// may still reach the log.
-func (w *World) decideLeases() {
-	late := slices.ContainsFunc(w.late, func(b fsm.Batch) bool {
-		return b.Term == w.Term && slices.ContainsFunc(b.Ops, func(op fsm.Op) bool {
-			_, expires := op.Body.(*fsm.ExpireLease)
-			return expires
-		})
-	})
-	w.leases.Decide(w.leases.TakeUndecided(), !late)
-}
-
-// leaseOps returns the operations for leases that have ended.
-func (w *World) leaseOps(v *fsm.View) []fsm.Op {
-	var ops []fsm.Op
-	if w.leases.Settled(v) {
-		ops = append(ops, fsm.Op{Actor: "leader", Reason: "longer leases have ended", Body: &fsm.SettleLeases{TTL: v.LeaseTTL()}})
-	}
-	for _, e := range w.leases.Expire(fsm.BatchOpsMax - 1) {
-		w.Faults["lease expired"]++
-		ops = append(ops, fsm.Op{Actor: "leader", Reason: "lease expired", Body: &fsm.ExpireLease{Incarnation: e.Incarnation}})
-	}
-	return ops
+	return nil
 }
 
 func (w *World) renewedLately(v *fsm.View, n *placement.Node) bool {
-	return w.leases.MayGrant(n, w.Clock, v.LeaseTTL())
+	return w.leader.Leases.MayGrant(n, w.Clock, v.LeaseTTL())
 }
 
 // turnsMax is how many turns a vacant chain may have a candidate.
@@ -231,21 +168,22 @@ const turnsMax = 20
 // itself may have shortened it. What a leader has proposed may be late, so the turns count from
 // the last proposal that was not.
 func (w *World) noOrphans(leaseMax time.Duration) error {
-	v, l := w.Machine.View(), &w.leases
+	v := w.Machine.View()
 	if v.Owners == nil || len(w.late) > 0 {
-		l.waiting = map[placement.ChainID]int{}
+		w.waiting = map[placement.ChainID]int{}
 		return nil
 	}
 	v.OwnedOn("").Ascend("", func(id placement.ChainID, _ struct{}) bool {
-		if l.waiting[id]++; !w.hasCandidate(v, id) {
-			delete(l.waiting, id)
+		w.waiting[id]++
+		if !w.hasCandidate(v, id) {
+			delete(w.waiting, id)
 		}
 		return true
 	})
-	for _, id := range slices.Sorted(maps.Keys(l.waiting)) {
+	for _, id := range slices.Sorted(maps.Keys(w.waiting)) {
 		if !v.Owner(id).Vacant() {
-			delete(l.waiting, id)
-		} else if l.waiting[id] > turnsMax {
+			delete(w.waiting, id)
+		} else if w.waiting[id] > turnsMax {
 			return fmt.Errorf("no-orphaned-chain: chain %s has had a candidate for %d turns and no owner: %s", id, turnsMax, v.WhyVacant(v.Chain(id)))
 		}
 	}
@@ -253,13 +191,13 @@ func (w *World) noOrphans(leaseMax time.Duration) error {
 	v.Leases.Ascend(0, func(process placement.Incarnation, lease placement.Lease) bool {
 		n, m := w.node(lease.Node), v.Node(lease.Node)
 		if n.up && m != nil && m.Process == n.name() && m.Incarnation == process {
-			delete(l.dead, process)
+			delete(w.dead, process)
 			return true
 		}
-		if _, seen := l.dead[process]; !seen {
-			l.dead[process] = w.Clock
+		if _, seen := w.dead[process]; !seen {
+			w.dead[process] = w.Clock
 		}
-		if gone := w.Clock.Sub(max(l.dead[process], l.steady)); gone > leaseMax {
+		if gone := w.Clock.Sub(max(w.dead[process], w.steady)); gone > leaseMax {
 			failed = fmt.Errorf("no-orphaned-chain: process %d of node %s ended %v ago and owns %d chains", process, lease.Node, gone, lease.Chains)
 		}
 		return failed == nil

@@ -109,10 +109,10 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) error {
 			}
 			scores[placement.NodeID(a.Key)] = f
 		}
-		s.leader.Scorer = &scheduler.Custom{Score: func(_ *placement.Chain, n *placement.Node) (float64, bool) {
+		s.scorers.Install(&scheduler.Custom{Score: func(_ *placement.Chain, n *placement.Node) (float64, bool) {
 			score, ok := scores[n.ID]
 			return score, ok
-		}}
+		}})
 		return nil
 	}
 	if n := s.node(placement.NodeID(name)); n != nil {
@@ -129,7 +129,9 @@ func (s *script) begin(t *testing.T, d *datadriven.TestData) error {
 	d.MaybeScanArgs(t, "zones", &zones)
 	d.MaybeScanArgs(t, "capacity", &capacity)
 	s.World = New(Options{Nodes: nodes, Quiet: true, Trace: true})
-	s.sampled, s.leader.Scorer, s.read = 1, nil, 0
+	s.sampled = 1
+	s.scorers.Install(nil)
+	s.read = 0
 	for i, n := range s.nodes {
 		n.hardware.capacity = int64(capacity)
 		n.service.runs = d.HasArg("services")
@@ -184,7 +186,7 @@ func (s *script) toNode(d *datadriven.TestData, n *node) error {
 		}
 		n.start()
 	case "cut":
-		n.cut, n.down = true, s.now
+		n.cut = true
 	case "join":
 		n.cut = false
 	case "reports":

@@ -13,13 +13,13 @@ import (
 func (w *World) changeScorer() {
 	switch {
 	case w.chance("no scorer", 6):
-		w.leader.Scorer = nil
+		w.scorers.Install(nil)
 	case w.chance("random scorer", 3):
-		w.leader.Scorer = w.noise()
+		w.scorers.Install(w.noise())
 	case w.chance("scorer that refuses", 3):
-		w.leader.Scorer = picky()
+		w.scorers.Install(picky())
 	default:
-		w.leader.Scorer = scorer.New()
+		w.scorers.Install(scorer.New())
 	}
 }
 

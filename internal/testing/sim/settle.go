@@ -26,11 +26,16 @@ const (
 
 // heal ends all faults, and makes every node eligible with full weight.
 func (w *World) heal() {
-	w.healed, w.late, w.saved, w.leader.Scorer, w.skew = true, nil, nil, scorer.New(), 0
+	w.healed = true
+	w.late = nil
+	w.saved = nil
+	w.skew = 0
+	w.scorers.Install(scorer.New())
 	w.note("heal")
 	w.keepError(w.raise())
 	for _, n := range w.nodes {
 		n.cut = false
+		n.deaf = false
 		if !n.up {
 			n.start()
 		}

@@ -82,6 +82,7 @@ func TestSeedRepeats(t *testing.T) {
 var kinds = []string{
 	"crash", "restart", "disk replaced", "node cut off", "node left", "node changed",
 	"leader change", "pass skipped", "leader paused", "plan late", "plan repeated", "hold ignored",
+	"probes fail", "proposal lost", "commit slow", "proposal timed out",
 	"batch of a deposed leader", "entry of an older term", "wall clock wrong", "node's clock wrong",
 	"report lost", "report late", "report repeated", "reports reordered", "inventory in parts", "view stale", "node busy",
 	"pull slow", "pull stalled", "pull failed", "put", "put lost", "put late",
@@ -91,7 +92,7 @@ var kinds = []string{
 	"maintenance", "maintenance ended", "planned stop",
 	"node removed", "data loss allowed", "chain created", "chain changed", "chain deleted", "chain created again", "orphan purged",
 	"restored replica leads", "snapshot restored", "founded at level 1", "level raised",
-	"hand-over", "lease ended", "lease expired", "owners late", "release lost", "release late", "service gave up",
+	"hand-over", "lease ended", "lease expired", "release lost", "release late", "service gave up",
 	"owner's view stale", "renewal not confirmed", "renewal lost", "end of a process not proven", "put without the owner's token",
 	"existing data", "existing data found late", "false ready", "wrong successor", "copy chosen", "put without a live copy",
 	"chain undeleted", "chain reverted", "versions purged", "grace changed", "last copies lost", "end of the log lost",

@@ -168,5 +168,5 @@ func (w *World) gossip() {
 		}
 		samples[n.id] = s
 	}
-	w.leader.Facts = placement.Facts{Samples: placement.TableOf(samples)}
+	w.facts = placement.Facts{Samples: placement.TableOf(samples)}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sim/simleader"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
@@ -28,7 +29,10 @@ type Options struct {
 type World struct {
 	Options
 	simcluster.Cluster // Clock is the leader's cluster time (rule S13)
-	leader             simcluster.Leader
+	leader             *simleader.Leader
+	planner            *scheduler.Planner // of the present leader
+	scorers            scheduler.Registry
+	facts              placement.Facts
 	rng                *rand.Rand
 	check              *invariant.Checker
 	base               []byte  // a snapshot of the past
@@ -66,8 +70,10 @@ type World struct {
 	undoing undoing
 	goals   *rand.Rand // see newGoals
 
-	leases leases                                // of the present leader
-	tokens map[placement.ChainID]placement.Token // the largest that a process has used
+	steady  placement.Time                           // since when the leader's clock has discarded no time
+	dead    map[placement.Incarnation]placement.Time // processes that have ended, and when this term first saw that
+	waiting map[placement.ChainID]int                // how many turns a vacant chain has had a candidate
+	tokens  map[placement.ChainID]placement.Token    // the largest that a process has used
 
 	// Faults counts what was injected, by kind.
 	Faults map[string]int
@@ -84,13 +90,14 @@ type entry struct {
 // New returns the cluster of a seed.
 func New(o Options) *World {
 	w := &World{
-		Options: o, Cluster: simcluster.New(), leader: simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New()},
+		Options: o, Cluster: simcluster.New(),
 		rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), check: invariant.New(),
 		rates: map[string]int{}, Faults: map[string]int{}, lostDisks: map[placement.ChainID]bool{}, givenUp: map[placement.ChainID]bool{},
 		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o), goals: newGoals(o),
 		start: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
-	w.beginLeases()
+	w.scorers.Install(scorer.New())
+	w.beginTerm()
 	w.OnEntry = func(index, term uint64, data []byte) error {
 		if w.base != nil {
 			w.tail = append(w.tail, entry{index, term, data})
@@ -186,10 +193,16 @@ func (w *World) apply(ops ...fsm.Op) error {
 
 // commit applies a batch as the next entry.
 func (w *World) commit(b fsm.Batch) error {
+	_, err := w.commitWithResults(b)
+	return err
+}
+
+func (w *World) commitWithResults(b fsm.Batch) ([]fsm.Result, error) {
+	w.leader.Flush()
 	b.Wall = w.start.Add(w.Elapsed() + w.skew)
 	results, err := w.Cluster.Commit(b)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i, r := range results {
 		if !r.OK() {
@@ -200,7 +213,7 @@ func (w *World) commit(b fsm.Batch) error {
 		}
 	}
 	w.tell()
-	return nil
+	return results, nil
 }
 
 // pass lets time pass. The leader's clock discards what exceeds two seconds, except in the
@@ -216,7 +229,7 @@ func (w *World) pass(d time.Duration) {
 		w.Clock += placement.Time(clockError * float64(counted))
 	}
 	if counted < d {
-		w.leases.steady = w.Clock
+		w.steady = w.Clock
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package replicas simulates chains with acks under random faults (docs/internals/rules.md#replicas). The
-// state machine, the scheduler, the leader's rules for leases and primaries, each node's steps and the
+// state machine, the scheduler, the leader's pass, each node's steps and the
 // invariants of every log entry are the real ones. Servers, their adapters, disks and the network are
 // simulated.
 //

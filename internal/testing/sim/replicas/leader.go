@@ -3,10 +3,10 @@ package replicas
 import (
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
-	"github.com/holdfast-cluster/holdfast/internal/simcluster"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sim/simleader"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
@@ -14,11 +14,8 @@ import (
 
 // leader is what the leader of one term knows besides the state.
 type leader struct {
-	copies    simcluster.Leader
-	primaries primaries.Planner
-	leases    *lessor.Leases
-	heard     map[placement.NodeID]heard
-	elected   placement.Time
+	*simleader.Leader
+	heard map[placement.NodeID]heard
 }
 
 // heard is what a process has last said about its copies.
@@ -31,16 +28,28 @@ type heard struct {
 func (w *World) elect() {
 	w.Term++
 	w.Clock = w.Machine.View().Now
-	w.leader = leader{
-		copies: simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New()},
-		heard:  map[placement.NodeID]heard{}, elected: w.Clock,
-		leases: lessor.New(lessor.Config{
-			View:        func() *fsm.View { return w.Machine.View() },
-			Clock:       func() (now, steady placement.Time) { return w.Clock, w.elected },
-			Unreachable: func(*placement.Node) bool { return false },
-		}),
-	}
+	elected := w.Clock
+	scorers := new(scheduler.Registry)
+	scorers.Install(scorer.New())
+	w.heard = map[placement.NodeID]heard{}
+	w.Leader = simleader.New(reconcile.Config{
+		Node:     "leader",
+		Term:     w.Term,
+		View:     func() *fsm.View { return w.Machine.View() },
+		Clock:    func() (now, steady placement.Time) { return w.Clock, elected },
+		Evidence: evidence{w},
+		Registry: scorers,
+		Plan:     scheduler.NewPlanner().Plan,
+	}, simleader.Log{Commit: w.commit, Late: w.delay, Chance: func(_ string, n int) bool { return w.chance(n) }})
 }
+
+// evidence implements [reconcile.Evidence]. A node that answers no probes does not gossip either.
+type evidence struct{ *World }
+
+func (e evidence) Gossiping() map[string]bool                      { return nil }
+func (e evidence) CutOff(*fsm.View) bool                           { return false }
+func (e evidence) Facts() placement.Facts                          { return placement.Facts{} }
+func (e evidence) Standings(v *placement.View) placement.Standings { return e.believed(v) }
 
 // standing implements [placement.Standings].
 func (w *World) standing(chain placement.ChainID, node placement.NodeID) *placement.Standing {
@@ -54,62 +63,16 @@ func (w *World) standing(chain placement.ChainID, node placement.NodeID) *placem
 	return nil
 }
 
-// lead is one turn of the leader.
+// lead gives the leader a turn. It probes the nodes once a second.
 func (w *World) lead() {
-	for _, e := range w.leases.Expire(fsm.BatchOpsMax) {
-		w.command(&fsm.ExpireLease{Incarnation: e.Incarnation})
-	}
-	w.leases.Decide(w.leases.TakeUndecided(), true)
-	second := w.now%time.Second == 0
-	if second {
-		w.observe()
-	}
-	v := w.Machine.View()
-	in := primaries.Input{
-		View: &v.View, Now: w.Clock, Listening: w.elected, Standings: w.believed(&v.View),
-		Renewed: func(n *placement.Node) bool { return w.leases.MayGrant(n, w.Clock, v.LeaseTTL()) },
-	}
-	w.propose(w.primaries.Plan(in).Ops)
-	if !second {
-		return
-	}
-	lag := w.primaries.Lag(in, nil)
-	w.propose(simcluster.OwnerOps(scheduler.Owners(scheduler.OwnerInput{View: &v.View, Now: w.Clock, Renewed: in.Renewed, Balance: true, Lag: lag})))
-	v = w.Machine.View()
-	pass := w.copies.Input(v)
-	pass.Renewed, pass.Lag = in.Renewed, lag
-	w.propose(w.Proposal(w.copies.Plan(pass, v.Touched).Decisions).Ops)
-}
-
-// observe commits the time, the states of the nodes, and which copies are lost.
-func (w *World) observe() {
-	w.commit(fsm.Batch{})
-	for _, n := range w.machines {
-		v := w.Machine.View()
-		m := v.Node(n.id)
-		if m == nil {
-			continue
-		}
-		state := placement.NodeDead
-		if n.reachable() && m.Instance == n.instance() {
-			state = placement.NodeAlive
-		} else if m.State == placement.NodeAlive {
-			state = placement.NodeSuspect
-		}
-		if state != m.State {
-			w.command(&fsm.Observe{Node: n.id, Incarnation: m.Incarnation, State: state})
-		}
-		v.ChainsOn(n.id, func(c *placement.Chain, h *placement.Holder) bool {
-			return !fsm.Due(&v.View, m, c, h) || !w.command(&fsm.MarkCopiesLost{Node: n.id, Incarnation: m.Incarnation}).OK()
+	if w.now%time.Second == 0 {
+		w.Machine.View().Nodes.Ascend("", func(id placement.NodeID, m *placement.Node) bool {
+			n := w.node(id)
+			w.Probe(m, n.reachable() && m.Instance == n.instance())
+			return true
 		})
 	}
-}
-
-// propose commits the leader's operations, now or later.
-func (w *World) propose(ops []fsm.Op) {
-	if len(ops) > 0 {
-		w.delay(fsm.Batch{Term: w.Term, ConfigAt: w.Machine.View().ConfigGeneration, Ops: ops})
-	}
+	w.Turn()
 }
 
 // grant is an operator who gives a vacant chain a primary: on a node or, with "", the best one.

@@ -169,8 +169,8 @@ func (n *node) talk() (news bool) {
 		news, n.view = n.view.Revision != v.Revision, v
 	}
 	if renews {
-		if ttl, err := w.leases.Record(lessor.Renewal{Node: n.id, Incarnation: process}); err == nil {
-			w.leases.Confirm(process, w.Clock)
+		if ttl, err := w.Leases.Record(lessor.Renewal{Node: n.id, Incarnation: process}); err == nil {
+			w.Leases.Confirm(process, w.Clock)
 			n.renewed, n.lease, news = w.now, w.now+ttl*9/10-step, true
 		}
 	}

@@ -20,6 +20,7 @@ func (w *World) newName() string { return fmt.Sprintf("%08x", w.entries) }
 // bootstrap begins a cluster without nodes.
 func (w *World) bootstrap() {
 	w.entries++ // for a new name
+	w.Leader = nil
 	w.Cluster = simcluster.New()
 	w.check = invariant.New()
 	w.OnEntry = w.check.Entry

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -190,15 +191,17 @@ func (w *World) step() {
 
 // send commits the operation of a node, now or later.
 func (w *World) send(actor string, body fsm.Body) {
-	w.delay(fsm.Batch{Ops: []fsm.Op{{Actor: actor, Reason: "sim", Body: body}}})
-}
-
-func (w *World) delay(b fsm.Batch) {
+	b := fsm.Batch{Ops: []fsm.Op{{Actor: actor, Reason: "sim", Body: body}}}
 	if w.chance(5) {
-		w.late = append(w.late, lateBatch{b, w.now + time.Duration(w.rng.Int64N(int64(8*time.Second)))})
+		w.delay(b)
 	} else {
 		w.commit(b)
 	}
+}
+
+// delay commits a batch some seconds later.
+func (w *World) delay(b fsm.Batch) {
+	w.late = append(w.late, lateBatch{b, w.now + time.Duration(w.rng.Int64N(int64(8*time.Second)))})
 }
 
 // after commits an operation when some time has passed.
@@ -213,7 +216,8 @@ func (w *World) command(body fsm.Body) fsm.Result {
 }
 
 func (w *World) commit(b fsm.Batch) []fsm.Result {
-	b.Now = w.Clock
+	w.Flush()
+	b.Now = cmp.Or(b.Now, w.Clock)
 	w.entries++
 	b.Wall = w.wall()
 	before := w.Machine.View()

@@ -1,0 +1,123 @@
+// Package simleader drives the real leader's pass in a simulation, over a log with faults: an entry may be
+// slow, lost, late or repeated, and its outcome unknown. It starts no goroutine.
+package simleader
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+var errUnknown = errors.New("the outcome is unknown")
+
+// Log is a simulation's log.
+type Log struct {
+	// Commit applies an entry. Like every other way into the log, it must call [Leader.Flush] first.
+	Commit func(fsm.Batch) []fsm.Result
+	// Late applies an entry at any later time, in any term, or never.
+	Late func(fsm.Batch)
+	// Chance is true about once in n calls. It counts the fault, if that has a name.
+	Chance func(fault string, n int) bool
+}
+
+// Leader leads one term.
+type Leader struct {
+	*reconcile.Leader
+	HoldPlans bool // all plans of the scheduler are late
+
+	log      Log
+	clock    reconcile.Clock
+	appended *reconcile.Proposal // in the log, and not yet committed
+	awaited  bool                // the leader has not given up on appended
+	inPass   bool                // the last turn has ended before its pass
+}
+
+// New returns the leader of a term that begins.
+func New(cfg reconcile.Config, log Log) *Leader {
+	return &Leader{Leader: reconcile.New(cfg), log: log, clock: cfg.Clock}
+}
+
+// Probe records whether a node answers now.
+func (l *Leader) Probe(n *placement.Node, answers bool) {
+	l.Notify()
+	if answers {
+		l.Probes.Succeeded(n, reconcile.Progress{})
+		return
+	}
+	now, _ := l.clock()
+	l.Probes.Failed(n, now, "it does not answer", true)
+}
+
+// Turn lets the leader work until a whole pass has ended, or a fault interrupts it. It reports whether the
+// pass has ended.
+func (l *Leader) Turn() bool {
+	if l.appended != nil && l.log.Chance("", 2) {
+		return false
+	}
+	l.Flush()
+	if l.inPass && !l.finishPass() {
+		return false
+	}
+	l.inPass = !l.finishPass()
+	return !l.inPass
+}
+
+func (l *Leader) finishPass() bool {
+	for p := l.Next(); p != nil; p = l.Next() {
+		if !l.propose(p) {
+			return false
+		}
+	}
+	return true
+}
+
+// propose sends an entry to the log, and reports whether it is committed.
+func (l *Leader) propose(p *reconcile.Proposal) bool {
+	p.Now, _ = l.clock()
+	anyTime := len(p.Ops) > 0 && !slices.ContainsFunc(p.Ops, reliesOnOrder)
+	switch {
+	case l.HoldPlans && len(p.Decisions) > 0, anyTime && l.log.Chance("plan late", 10):
+		l.log.Late(p.Batch)
+	case l.log.Chance("proposal lost", 40):
+	case l.log.Chance("commit slow", 10):
+		l.appended = p
+		l.awaited = !l.log.Chance("proposal timed out", 4)
+		if l.awaited {
+			return false
+		}
+	default:
+		l.Settle(p, l.log.Commit(p.Batch), nil)
+		if anyTime && l.log.Chance("plan repeated", 50) {
+			l.log.Late(p.Batch)
+		}
+		return true
+	}
+	l.Settle(p, nil, errUnknown)
+	return false
+}
+
+// reliesOnOrder reports whether an operation is safe only because raft commits entries in order: renewals go on
+// once a later entry is committed. Apply checks the others itself.
+func reliesOnOrder(op fsm.Op) bool {
+	switch op.Body.(type) {
+	case *fsm.Observe, *fsm.ExpireLease:
+		return true
+	}
+	return false
+}
+
+// Flush commits the leader's slow entry, if there is one. l may be nil.
+func (l *Leader) Flush() {
+	if l == nil || l.appended == nil {
+		return
+	}
+	p := l.appended
+	l.appended = nil
+	results := l.log.Commit(p.Batch)
+	if l.awaited {
+		l.Settle(p, results, nil)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -72,11 +73,8 @@ func (c *Cluster) Do(ops ...fsm.Op) ([]fsm.Result, error) {
 // Proposal returns the batch with which the leader proposes a plan, bound to the term
 // and the configuration (docs/internals/rules.md#s11).
 func (c *Cluster) Proposal(decisions []placement.Decision) fsm.Batch {
-	b := fsm.Batch{Now: c.Clock, Term: c.Term, ConfigAt: c.Machine.View().ConfigGeneration}
-	for _, d := range decisions {
-		b.Ops = append(b.Ops, fsm.Op{Actor: "scheduler", Reason: d.Reason.String(), Body: fsm.NewDecide(d)})
-	}
-	return b
+	ops := reconcile.DecisionOps(decisions)
+	return fsm.Batch{Now: c.Clock, Term: c.Term, ConfigAt: c.Machine.View().ConfigGeneration, Ops: ops}
 }
 
 // reportItems is how many copies fit one report.

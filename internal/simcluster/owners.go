@@ -4,21 +4,15 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// OwnerOps returns the operations with which the leader proposes a plan of owners.
+// OwnerOps returns the operations with which the leader proposes a plan of owners, as far as it fits
+// one entry.
 func OwnerOps(plan scheduler.OwnerPlan) []fsm.Op {
-	var ops []fsm.Op
-	for _, h := range plan.HandOvers {
-		ops = append(ops, fsm.Op{Actor: "leader", Reason: string(h.Cause), Body: &fsm.HandOver{Chain: h.Chain, To: h.To, Cause: h.Cause}})
-	}
-	for _, g := range plan.Grants {
-		for part := range slices.Chunk(g.Chains, fsm.ItemsMax) {
-			ops = append(ops, fsm.Op{Actor: "leader", Reason: "grant", Body: &fsm.GrantOwners{Node: g.Node.ID, Incarnation: g.Node.Incarnation, Chains: part}})
-		}
-	}
+	ops, _ := reconcile.OwnerOps("leader", plan)
 	return ops
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -153,8 +154,8 @@ func (w *nodes) next() placement.Time {
 	next, wave := placement.Never, placement.Never
 	for i := range w.tasks {
 		t := &w.tasks[i]
-		if next = earlier(next, t.done); w.waves && t.phase == placement.Pulling {
-			wave = earlier(wave, t.done)
+		if next = reconcile.Earlier(next, t.done); w.waves && t.phase == placement.Pulling {
+			wave = reconcile.Earlier(wave, t.done)
 		}
 	}
 	return cmp.Or(wave, next)

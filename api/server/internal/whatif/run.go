@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -105,9 +106,9 @@ func (r *run) plan() {
 			r.wake, idle = placement.Never, 0
 			r.planOwners()
 		case len(plan.Decisions) > 0: // all were refused: the leader tries again
-			r.wake = earlier(r.wake, r.in.Now.Add(r.fork.View().Config.TickInterval))
+			r.wake = reconcile.Earlier(r.wake, r.in.Now.Add(r.fork.View().Config.TickInterval))
 		default:
-			r.wake = earlier(r.wake, plan.Wake)
+			r.wake = reconcile.Earlier(r.wake, plan.Wake)
 		}
 		r.nodes.follow(r.fork.View(), r.in.Now)
 		if r.nodes.waves && len(r.nodes.tasks) > 0 && len(plan.Decisions) < scheduler.DecisionsMax/2 {
@@ -175,24 +176,16 @@ func (r *run) losses(v *fsm.View) []fsm.Body {
 		return nil
 	}
 	r.loss = placement.Never
-	later := v.View
-	later.Now = r.in.Now
 	var bodies []fsm.Body
-	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
 		if alive(n) {
 			return true
 		}
-		due := false
-		v.ChainsOn(id, func(c *placement.Chain, h *placement.Holder) bool {
-			if fsm.Due(&later, n, c, h) {
-				due = true
-			} else if !h.Lost {
-				r.loss = earlier(r.loss, n.Unreachable.Add(v.Config.RepairDelayFor(c.Spec)))
-			}
-			return true
-		})
-		if due {
-			bodies, r.active = append(bodies, &fsm.MarkCopiesLost{Node: id, Incarnation: n.Incarnation}), r.in.Now
+		lost, next := reconcile.LostCopies(&v.View, n, r.in.Now)
+		r.loss = reconcile.Earlier(r.loss, next)
+		if lost != nil {
+			bodies = append(bodies, lost)
+			r.active = r.in.Now
 		}
 		return true
 	})
@@ -225,7 +218,7 @@ func (r *run) next() placement.Time {
 	next := r.nodes.next()
 	at := func(t placement.Time) {
 		if t > now {
-			next = earlier(next, t)
+			next = reconcile.Earlier(next, t)
 		}
 	}
 	// No timer is longer than DurationMax. After that, the scheduler only polls for something that
@@ -253,12 +246,4 @@ func (r *run) next() placement.Time {
 		return true
 	})
 	return next
-}
-
-// earlier returns the earlier of two times. Never is the latest.
-func earlier(a, b placement.Time) placement.Time {
-	if a == placement.Never || b != placement.Never && b < a {
-		return b
-	}
-	return a
 }

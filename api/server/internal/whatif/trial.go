@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -157,9 +158,7 @@ func (t *Trial) pass(out *Outlook) (plan scheduler.Plan, accepted bool) {
 		return plan, false
 	}
 	batch := fsm.Batch{Now: t.in.Now, Term: v.Term, ConfigAt: v.ConfigGeneration}
-	for _, d := range plan.Decisions {
-		batch.Ops = append(batch.Ops, fsm.Op{Actor: actor, Body: fsm.NewDecide(d)})
-	}
+	batch.Ops = reconcile.DecisionOps(plan.Decisions)
 	for i, r := range t.fork.Apply(batch) {
 		if !r.OK() {
 			continue

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -41,9 +41,6 @@ func (w *world) pickChains(p *PickChains) ([]placement.ChainID, error) {
 	}
 	return list, nil
 }
-
-// loadsEvery is the least time between two entries with loads, as on a real leader.
-const loadsEvery = 10 * time.Second
 
 // loads is what the services measure. The leader commits only changes that matter.
 type loads struct {
@@ -92,7 +89,7 @@ func (w *world) commitLoads() error {
 	for _, id := range l.fresh {
 		measured[id], _ = placement.LoadOf(l.values[id]) // setLoad keeps it in range
 	}
-	l.fresh, l.next = nil, w.Clock.Add(loadsEvery)
+	l.fresh, l.next = nil, w.Clock.Add(reconcile.LoadsEvery)
 	var ops []fsm.Op
 	for part := range slices.Chunk(scheduler.ChangedLoads(&w.Machine.View().View, measured), fsm.ItemsMax) {
 		body := &fsm.SetLoads{Chains: part}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -18,8 +19,8 @@ const (
 
 // How the leader treats a node that does not answer.
 const (
-	deadAfter = 2 * time.Second // until a suspect node is dead
-	loseEvery = 10 * time.Second
+	deadAfter   = 2 * time.Second  // until a suspect node is dead
+	absentEvery = 10 * time.Second // between two looks at a node in maintenance
 )
 
 // happen does an event of the scenario.
@@ -32,7 +33,7 @@ func (w *world) happen(e *Event) error {
 	w.mark(e.Name)
 	w.sample()
 	w.planBy(w.Clock)
-	return nil
+	return each(w.nodes, w.markLost) // the event may have changed a repair delay
 }
 
 func (w *world) change(e *Event) error {
@@ -122,9 +123,18 @@ func (p *Pick) matches(n *node) bool {
 func (w *world) lose(n *node) error {
 	n.crash()
 	w.expireLater(n.incarnation)
-	w.later(n, w.Clock.Add(deadAfter), func() error { return w.observe(n, placement.NodeDead) })
-	w.later(n, w.Clock.Add(w.Machine.View().Config.RepairDelay), func() error { return w.markLost(n) })
+	w.dieLater(n)
 	return w.observe(n, placement.NodeSuspect)
+}
+
+// dieLater lets the leader find a suspect node dead. Only then may its copies be lost.
+func (w *world) dieLater(n *node) {
+	w.later(n, w.Clock.Add(deadAfter), func() error {
+		if err := w.observe(n, placement.NodeDead); err != nil {
+			return err
+		}
+		return w.markLost(n)
+	})
 }
 
 func (w *world) observe(n *node, state placement.NodeState) error {
@@ -136,20 +146,26 @@ func (w *world) observe(n *node, state placement.NodeState) error {
 // markLost marks the copies of a dead node lost whose repair delay is over, and
 // returns for the others.
 func (w *world) markLost(n *node) error {
+	v := w.Machine.View()
+	m := v.Node(n.id)
+	if n.up || m == nil || m.State == placement.NodeSuspect {
+		return nil
+	}
+	lost, next := reconcile.LostCopies(&v.View, m, w.Clock)
+	if m.Absent() {
+		next = w.Clock.Add(absentEvery)
+		w.planBy(w.Clock) // an entry ends the maintenance
+	}
+	if next != placement.Never {
+		w.later(n, next, func() error { return w.markLost(n) })
+	}
+	if lost == nil {
+		return nil
+	}
 	w.measured.moving = w.Clock
 	w.planBy(w.Clock)
-	if _, err := w.Do(fsm.Op{Actor: "leader", Reason: "unreachable", Body: &fsm.MarkCopiesLost{Node: n.id, Incarnation: n.incarnation}}); err != nil {
-		return err
-	}
-	left := false
-	w.Machine.View().ChainsOn(n.id, func(_ *placement.Chain, h *placement.Holder) bool {
-		left = !h.Lost
-		return !left
-	})
-	if left {
-		w.later(n, w.Clock.Add(loseEvery), func() error { return w.markLost(n) })
-	}
-	return nil
+	_, err := w.Do(reconcile.Op("leader", "unreachable", lost))
+	return err
 }
 
 // deleteChains deletes chains of a group, and their copies.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -90,16 +91,21 @@ func (w *world) expireLater(process placement.Incarnation) {
 
 // grantAll gives the chains their first owners: the given ones, or those that the leader chooses.
 func (w *world) grantAll(given map[placement.NodeID][]placement.ChainID) error {
-	var plan scheduler.OwnerPlan
+	var ops []fsm.Op
 	for _, id := range sortedKeys(given) {
-		plan.Grants = append(plan.Grants, scheduler.OwnerGrant{Node: w.Machine.View().Node(id), Chains: given[id]})
+		for part := range slices.Chunk(given[id], fsm.ItemsMax) {
+			grant := &fsm.GrantOwners{Node: id, Incarnation: w.byID[id].incarnation, Chains: part}
+			ops = append(ops, reconcile.Op("scenario", "grant", grant))
+		}
 	}
 	for {
-		if err := w.commitOwners(simcluster.OwnerOps(plan)); err != nil {
+		if err := w.commitOwners(ops); err != nil {
 			return err
 		}
-		if plan = w.planOwners(false); len(plan.Grants) == 0 {
+		plan := w.planOwners(false)
+		if len(plan.Grants) == 0 {
 			return nil
 		}
+		ops = simcluster.OwnerOps(plan)
 	}
 }

@@ -50,3 +50,28 @@ func TestNotQuietBeforeARepair(t *testing.T) {
 		}
 	}
 }
+
+// A repair begins after the delay that applies to the chain, whichever is shorter, and also if it changes while
+// the node is down.
+func TestRepairDelay(t *testing.T) {
+	for _, c := range []struct {
+		name, chain, event string
+		seconds            float64 // after the last event
+	}{
+		{"the cluster's", "", "", 600},
+		{"shorter", ", spec: {repair_delay: 5s}", "", 5},
+		{"none", ", spec: {repair_delay: 0s}", "", 2}, // once the node is dead
+		{"longer", ", spec: {repair_delay: 1201s}", "", 1201},
+		{"shortened meanwhile", "", ", {at: 2m, config: {repair_delay: 90s}}", 30},
+	} {
+		r := play(t, fmt.Sprintf(`
+name: delay
+config: {repair_delay: 10m}
+nodes: [{count: 4}]
+chains: [{count: 2, desired: 3, size: {fixed: 1kB}%s}]
+events: [{at: 1m, lose: {nodes: [n1]}}%s]`, c.chain, c.event))
+		if got := *r.RefillSeconds; got < c.seconds || got > c.seconds+3 {
+			t.Errorf("%s: repaired after %v s, want %v s", c.name, got, c.seconds)
+		}
+	}
+}

@@ -163,7 +163,7 @@ func (w *world) resumeNode(n *node) error {
 	case n.up:
 		return w.inventory(n)
 	case n.self.State == placement.NodeSuspect:
-		w.later(n, w.Clock.Add(deadAfter), func() error { return w.observe(n, placement.NodeDead) })
+		w.dieLater(n)
 	}
 	w.later(n, w.Clock, func() error { return w.markLost(n) })
 	return nil

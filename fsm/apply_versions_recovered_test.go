@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -381,4 +382,19 @@ func TestS30DeletionSparesAForgottenCopy(t *testing.T) {
 			t.Fatalf("the copy has the verdict %q", got)
 		}
 	}
+}
+
+// S30: a node returns with a lost write shortly before the grace of its deleted chain ends. Nobody could see that
+// version so far, so its own grace begins then.
+func TestS30LateFindGetsTheWholeGrace(t *testing.T) {
+	d := newDisks(t, Level)
+	saved := d.bytes()
+	d.do(d.upload(2, "a", "b"))
+	d.recoverFrom(saved)
+	d.do(&DeleteChain{Chain: "x"})
+	grace := d.m.View().Config.DeleteGrace
+	d.pass(grace - time.Minute)
+	d.list("a")
+	d.pass(2 * time.Minute)
+	d.wantKept("a", 2)
 }

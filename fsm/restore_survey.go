@@ -206,10 +206,15 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 			t.keepFound(p, c, item, at, items)
 			changed = true
 		case c == nil && p.lastDeleted() >= 0 && k < 0 && p.inGap(n, at): // it goes with the deleted chain
-			p.versions, changed = append(p.versions, Version{
+			expires := p.versions[p.lastDeleted()].Expires
+			if t.level >= placement.KeptDataLevel {
+				expires = max(expires, t.now.Add(t.config.DeleteGrace))
+			}
+			p.versions = append(p.versions, Version{
 				State: VersionFound, SHA256: item.SHA256, SizeBytes: item.SizeBytes, Copies: []VersionCopy{at},
-				Kept: t.rev, Expires: p.versions[p.lastDeleted()].Expires, Wall: t.batch.Wall,
-			}), true
+				Kept: t.rev, Expires: expires, Wall: t.batch.Wall,
+			})
+			changed = true
 		case k >= 0 && placement.Revision(item.Epoch) <= p.versions[k].Kept && !t.hasVerdict(n.ID, item, CopyDiscard):
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
 		case t.isPassedOver(p, c, n, item, items):

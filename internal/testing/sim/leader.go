@@ -16,6 +16,7 @@ import (
 func (w *World) beginTerm() {
 	w.planner = scheduler.NewPlanner()
 	w.steady = w.Clock
+	w.ticked = w.Clock
 	w.dead = map[placement.Incarnation]placement.Time{}
 	w.waiting = map[placement.ChainID]int{}
 	w.leader = simleader.New(reconcile.Config{
@@ -59,8 +60,25 @@ func (w *World) lead() error {
 	w.leader.HoldPlans = w.holds
 	if !w.chance("pass skipped", 8) && w.leader.Turn() {
 		w.keepError(w.noOrphans(v.LeaseMax))
+		w.keepError(w.holdsEnd())
 	}
 	return w.failed
+}
+
+// holdsEnd checks after a pass that the leader has committed the time at which a freeze or a repair pause ends.
+func (w *World) holdsEnd() error {
+	v := w.Machine.View()
+	end := placement.Never
+	if v.Freeze != nil {
+		end = v.Freeze.Until
+	}
+	if v.RepairPause != nil {
+		end = reconcile.Earlier(end, v.RepairPause.Until)
+	}
+	if end != placement.Never && w.Clock.Sub(max(end, w.ticked)) > time.Second {
+		return fmt.Errorf("holds-end: a freeze or repair pause is %v overdue", w.Clock.Sub(end))
+	}
+	return nil
 }
 
 // commitProposal commits an entry of the leader.
@@ -76,6 +94,7 @@ func (w *World) commitProposal(b fsm.Batch) []fsm.Result {
 			w.keepError(w.leaseHasEnded(body.Incarnation))
 		}
 	}
+	w.ticked = w.Clock
 	results, err := w.commitWithResults(b)
 	w.keepError(err)
 	return results

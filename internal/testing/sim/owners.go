@@ -65,6 +65,9 @@ func (n *node) serve() error {
 func (n *node) renew(process placement.Incarnation) {
 	s, w := &n.service, n.w
 	ttl, err := w.leader.Leases.Record(lessor.Renewal{Node: n.id, Incarnation: process})
+	if err == nil && w.leader.Judges(process) {
+		w.keepError(fmt.Errorf("one-owner: node %s is renewed while an entry about it is undecided", n.id))
+	}
 	if err != nil || w.chance("renewal not confirmed", 12) {
 		return
 	}

@@ -71,6 +71,7 @@ type World struct {
 	goals   *rand.Rand // see newGoals
 
 	steady  placement.Time                           // since when the leader's clock has discarded no time
+	ticked  placement.Time                           // when the leader last committed an entry
 	dead    map[placement.Incarnation]placement.Time // processes that have ended, and when this term first saw that
 	waiting map[placement.ChainID]int                // how many turns a vacant chain has had a candidate
 	tokens  map[placement.ChainID]placement.Token    // the largest that a process has used

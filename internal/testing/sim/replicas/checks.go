@@ -75,7 +75,10 @@ func (w *World) confirm(s *server, x write) {
 func (w *World) dropped(n *node, copied holder.Replica) {
 	w.note("%s drops %v", n.id, copied)
 	r, s := w.Machine.View().Replication(copied.Chain), n.server(copied)
-	if r.Member(n.id) != nil && r.ID == copied.ID && s != nil && (s.connected || s.role == holder.RolePrimary) {
+	if s.forfeit.why == purged && s.ordered.Lineage != w.Machine.View().Lineage {
+		return // a restore cannot call back the step that a purge has ordered
+	}
+	if r.Member(n.id) != nil && r.ID == copied.ID && (s.connected || s.role == holder.RolePrimary) {
 		w.fail("member-stays: node %s drops chain %s, whose members are %v", n.id, copied.Chain, r.Members)
 	}
 }

@@ -161,6 +161,9 @@ func (s *server) follow(primary *server) {
 			w.judgeOverwrite(s, primary)
 			s.log, s.blank = nil, true // a full sync destroys the old data first
 		}
+		if len(s.log) == 0 && s.forfeit.why == "" {
+			s.forfeit = primary.forfeit // its node may not know yet that the data was purged
+		}
 		s.connected, s.fullAt = true, len(primary.log)
 	}
 	if !s.node.has(lagging) && !w.chance(4) {

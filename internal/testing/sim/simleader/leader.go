@@ -99,14 +99,25 @@ func (l *Leader) propose(p *reconcile.Proposal) bool {
 	return false
 }
 
+// judged returns the process whose state or lease an operation changes, or 0.
+func judged(op fsm.Op) placement.Incarnation {
+	switch body := op.Body.(type) {
+	case *fsm.Observe:
+		return body.Incarnation
+	case *fsm.ExpireLease:
+		return body.Incarnation
+	}
+	return 0
+}
+
 // reliesOnOrder reports whether an operation is safe only because raft commits entries in order: renewals go on
 // once a later entry is committed. Apply checks the others itself.
-func reliesOnOrder(op fsm.Op) bool {
-	switch op.Body.(type) {
-	case *fsm.Observe, *fsm.ExpireLease:
-		return true
-	}
-	return false
+func reliesOnOrder(op fsm.Op) bool { return judged(op) != 0 }
+
+// Judges reports whether an entry that changes the state or lease of a process waits for its commit.
+func (l *Leader) Judges(process placement.Incarnation) bool {
+	about := func(op fsm.Op) bool { return judged(op) == process }
+	return l.appended != nil && slices.ContainsFunc(l.appended.Ops, about)
 }
 
 // Flush commits the leader's slow entry, if there is one. l may be nil.

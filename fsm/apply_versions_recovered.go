@@ -65,7 +65,13 @@ func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, n *placement.Node, wa
 	case deleted && s.Epoch <= tomb.Epoch && placement.Revision(tomb.Epoch) < restored:
 		return was // the state knew the copy when its chain was deleted
 	}
-	return was || c == nil || !c.EverReady || t.mayBeForgotten(n, c)
+	return was || c == nil || !c.EverReady || t.mayBeForgotten(n, c) || t.onlyInStores(c)
+}
+
+// onlyInStores reports whether c has copies, and none of them in a runner.
+func (t *tx) onlyInStores(c *placement.Chain) bool {
+	inRunner := func(h placement.Holder) bool { return !t.node(h.Node).EmptyReady() }
+	return len(c.Holders) > 0 && !slices.ContainsFunc(c.Holders, inRunner)
 }
 
 // mayBeForgotten reports whether a node that has not listed its copies since the last restore may have one under

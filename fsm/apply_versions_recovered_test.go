@@ -398,3 +398,22 @@ func TestS30LateFindGetsTheWholeGrace(t *testing.T) {
 	d.pass(2 * time.Minute)
 	d.wantKept("a", 2)
 }
+
+// S30: a restore brings back an empty chain of the built-in store, whose id a runner's chain has taken since. The
+// empty copy must not replace the runner's.
+func TestS30RestoredStoreSparesARunner(t *testing.T) {
+	r := newRig(t, "runner", "store")
+	r.emptyReady("store")
+	r.chain("x", spec(1), "store")
+	saved := r.bytes()
+	r.do(&PurgeChain{Chain: "x"})
+	r.chain("x", spec(1), "runner")
+	held := placement.ReportItem{Chain: "x", Epoch: r.is("x").Holders[0].Epoch, Phase: placement.ReportReady}
+	r.restoreFrom(saved)
+	r.report("store", true)
+	for range 2 {
+		if got := answerFor(r.report("runner", true, held), "x"); got != CopyWait {
+			t.Fatalf("the copy has the verdict %q", got)
+		}
+	}
+}

@@ -75,8 +75,9 @@ func (w *World) confirm(s *server, x write) {
 func (w *World) dropped(n *node, copied holder.Replica) {
 	w.note("%s drops %v", n.id, copied)
 	r, s := w.Machine.View().Replication(copied.Chain), n.server(copied)
-	if s.forfeit.why == purged && s.ordered.Lineage != w.Machine.View().Lineage {
-		return // a restore cannot call back the step that a purge has ordered
+	wasUnused := s.ordered.Chain(s.Chain) == nil || !isPresent(s.ordered, s)
+	if wasUnused && r != nil && r.Doubted {
+		return // a restore or revert cannot call back a running step; judgeDrop checks its order
 	}
 	if r.Member(n.id) != nil && r.ID == copied.ID && (s.connected || s.role == holder.RolePrimary) {
 		w.fail("member-stays: node %s drops chain %s, whose members are %v", n.id, copied.Chain, r.Members)

@@ -60,6 +60,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/holdfast-cluster/holdfast/internal/feature$
             - github.com/holdfast-cluster/holdfast/internal/text/units
         core:
           files:
@@ -70,6 +71,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/holdfast-cluster/holdfast/internal/feature$
             - github.com/holdfast-cluster/holdfast/internal/text/units
             - github.com/holdfast-cluster/holdfast/placement
             - github.com/holdfast-cluster/holdfast/scheduler

@@ -8,12 +8,9 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
-
-// sharedFileLevel is the feature level from which small contents share a file. An older build would
-// miss these copies, but cannot run in the cluster any more.
-const sharedFileLevel = 5
 
 // takeRole checks and records the node's role. It returns the built-in store, or nil in another role.
 func (r *running) takeRole() (*filestore.Store, error) {
@@ -77,7 +74,7 @@ func (r *running) storeConfig(stored []string) filestore.Config {
 			}
 			return stored
 		},
-		ShareSmall: func() bool { return node.View().FeatureLevel >= sharedFileLevel },
+		ShareSmall: func() bool { return node.View().FeatureLevel >= feature.SharedFile },
 		Lost:       a.store.NoteLoss,
 		Expendable: func(visit func(placement.Kept) bool) { node.View().Expendable(placement.NodeID(a.cfg.Node), visit) },
 		Fetch:      filestore.Client{HTTP: &http.Client{Transport: node.PullTransport()}},

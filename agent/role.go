@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -72,9 +73,6 @@ func announcedRole(n *placement.Node) role {
 	return roleRunner
 }
 
-// announcesRoleLevel is the feature level of the oldest builds that all show their role.
-const announcesRoleLevel = 3
-
 // lastRun is what a data directory knows of the node's previous run.
 type lastRun struct {
 	data     *datadir.Dir
@@ -122,7 +120,7 @@ func (l *lastRun) role(now role, capabilities placement.Capabilities) role {
 		return now
 	}
 	self := l.self()
-	if self == nil || self.FeatureLevel < announcesRoleLevel {
+	if self == nil || self.FeatureLevel < feature.AnnouncedRole {
 		if recorded == "" && l.storePath() != "" {
 			return roleStore
 		}

@@ -5,12 +5,10 @@ import (
 	"fmt"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
-
-// ownersLevel is the feature level from which chains can have owners.
-const ownersLevel = 4
 
 // featureLevel returns the highest feature level that the node announces.
 func (c Config) featureLevel() int { return cmp.Or(c.FeatureLevelMax, fsm.Level) }
@@ -21,7 +19,7 @@ func (c Config) validateLevel() error {
 	_, marked := c.Capabilities.Get(levelcap.Capability)
 	const needs = "feature-level-max: %d is too low for %s, which needs feature level %d"
 	switch {
-	case level < 1 || level > fsm.Level:
+	case level < feature.Base || level > fsm.Level:
 		return fmt.Errorf("feature-level-max: %d is not within 1..%d, the levels of this build", level, fsm.Level)
 	case marked:
 		return fmt.Errorf("capability: %s is reserved: use --feature-level-max", levelcap.Capability)
@@ -60,7 +58,7 @@ func (n *Node) warnOfHeldSettings(limit int) {
 		given bool
 		level int
 	}{
-		{"service", n.cfg.Own != nil, ownersLevel},
+		{"service", n.cfg.Own != nil, feature.Owners},
 		{"rack", n.cfg.Rack != "", placement.GoalsLevel},
 		{"resource", len(n.cfg.Resources) > 0, placement.GoalsLevel},
 		{"load-capacity", n.cfg.LoadCapacity != 0, placement.GoalsLevel},

@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/standings"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -160,7 +161,7 @@ func (n *Node) gossipMeta() gossip.Meta {
 	}
 	return gossip.Meta{
 		ClusterID: n.member.ClusterID(), Instance: n.member.Instance(), Node: n.Address(), HTTP: http,
-		Role: gossip.Server, FeatureMin: 1, FeatureMax: fsm.Level,
+		Role: gossip.Server, FeatureMin: feature.Base, FeatureMax: fsm.Level,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -67,7 +68,7 @@ func newPut(ctx context.Context, c *Service, w server.ContentWrite, base placeme
 		changed: make(chan struct{}, 1), over: make(chan struct{}), refusals: map[placement.NodeID]refusal{},
 	}
 	p.window.changed = make(chan struct{})
-	if view := c.node.View(); view.FeatureLevel >= 2 {
+	if view := c.node.View(); view.FeatureLevel >= feature.Uploads {
 		p.lineage = view.Lineage
 	}
 	p.ctx, p.cancel = context.WithCancel(ctx)

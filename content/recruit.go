@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -127,7 +128,7 @@ func (p *put) awaitHolders(view *fsm.View, c *placement.Chain, want int) error {
 			able++
 		}
 	}
-	if p.holdersAwaited || able >= want || c.AwaitsContent || view.FeatureLevel < 2 {
+	if p.holdersAwaited || able >= want || c.AwaitsContent || view.FeatureLevel < feature.Uploads {
 		return nil
 	}
 	switch isNew := c.Content == nil; {

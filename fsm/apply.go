@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -218,7 +219,7 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 	if b.Level <= t.level {
 		return refuse(placement.Invalid, "level: the state is at feature level %d already", t.level)
 	}
-	if t.level < 2 && b.Level >= 2 {
+	if t.level < feature.Adoption && b.Level >= feature.Adoption {
 		for _, s := range t.unlisted.all() { // level 1 did not record who made a copy
 			if s.Epoch == 0 && s.Verdict == CopyDiscard {
 				t.unlisted.delete(s) // if the copy still exists, its node reports it again

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -24,7 +25,7 @@ func (t *tx) adopt(old *placement.Chain, node placement.NodeID) {
 
 // drainAgain sets a drained node back to draining because it has adopted a copy.
 func (s *state) drainAgain(id placement.NodeID) {
-	if old := s.node(id); old != nil && old.Eligibility == placement.Drained && s.level >= 2 {
+	if old := s.node(id); old != nil && old.Eligibility == placement.Drained && s.level >= feature.Adoption {
 		n := *old
 		n.Eligibility = placement.Draining
 		s.putNode(&n)
@@ -66,7 +67,7 @@ func (t *tx) adapterWith(copies []UnlistedCopy) placement.NodeID {
 // that nodes have reported, once the guard has ended. This happens before any chain gets an
 // empty first copy, which would make the real ones superfluous.
 func (t *tx) adoptAfterGuard() {
-	if t.guard != nil || t.level < 2 {
+	if t.guard != nil || t.level < feature.Adoption {
 		return
 	}
 	for _, s := range t.unlisted.all() {
@@ -207,7 +208,7 @@ func (t *tx) endAdoption(id placement.ChainID) {
 // having reported it, and then drops it, so the node must send a new inventory.
 func (t *tx) forgetAdoption(c *placement.Chain) {
 	for _, s := range t.unlisted.of(c.ID) {
-		if s.Verdict != CopyAdopt || t.level < 2 {
+		if s.Verdict != CopyAdopt || t.level < feature.Adoption {
 			continue
 		}
 		t.unlisted.delete(s)
@@ -243,7 +244,7 @@ func (t *tx) forgetSuperseded(c *placement.Chain, node placement.NodeID) {
 		if s.Verdict == CopyDiscard && t.hasNoTask(c, node) {
 			continue
 		}
-		if t.level >= 2 && (s.Verdict == CopyAdopt || !s.unrelated()) {
+		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.unrelated()) {
 			t.unlisted.delete(s)
 		}
 	}
@@ -252,5 +253,5 @@ func (t *tx) forgetSuperseded(c *placement.Chain, node placement.NodeID) {
 // hasNoTask reports whether node has no task for its empty copy of c, and so does not drop
 // older copies by itself.
 func (t *tx) hasNoTask(c *placement.Chain, node placement.NodeID) bool {
-	return t.level >= 2 && c.Content == nil && t.node(node).EmptyReady()
+	return t.level >= feature.EmptyReady && c.Content == nil && t.node(node).EmptyReady()
 }

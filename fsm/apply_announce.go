@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -51,7 +52,7 @@ func (a *Announce) AtLevel(level int) *Announce {
 	if level < placement.GoalsLevel {
 		known.Rack, known.Resources, known.LoadCapacity = "", nil, 0
 	}
-	if level < 4 {
+	if level < feature.Owners {
 		known.Ended = 0
 	}
 	return &known

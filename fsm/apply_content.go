@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // commitContent makes stored bytes the current content if enough disks have them
 // (docs/internals/rules.md#s3).
@@ -60,7 +63,7 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 	if old.SHA256() != b.SHA256 {
 		t.noteCommit(old, b, keep)
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: b.SHA256, Size: b.Size}
-		if t.level >= 2 {
+		if t.level >= feature.Adoption {
 			t.endAdoption(c.ID)
 			c.Foreign = t.unlisted.foreign(c.ID)
 		}
@@ -124,7 +127,7 @@ func (t *tx) refresh(c *placement.Chain, stored []placement.NodeID) {
 		h := &c.Holders[i]
 		switch {
 		case h.Phase == placement.Dropping || h.Lost || contains(stored, h.Node):
-		case t.guard != nil && t.level >= 2 && h.Phase == placement.Ready:
+		case t.guard != nil && t.level >= feature.Adoption && h.Phase == placement.Ready:
 			h.Unconfirmed, h.Since = true, t.now // nothing is pulled under a restore guard (docs/internals/rules.md#s5); the node's inventory decides later
 		default:
 			t.pullAgain(c, h)

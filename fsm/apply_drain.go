@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // A drain ends as drained when the node holds nothing any more, or as drain-failed at its
 // deadline. A drain-failed node gets no new copies and keeps those that it has. Moves that
@@ -10,7 +13,7 @@ import "github.com/holdfast-cluster/holdfast/placement"
 // A drain that is already running keeps its start.
 func (t *tx) drainOf(old *placement.Node, to placement.Eligibility) placement.Drain {
 	switch {
-	case t.level < 3 || to != placement.Draining:
+	case t.level < feature.Drains || to != placement.Draining:
 		return placement.Drain{}
 	case old.Eligibility == placement.Draining && old.Drain != placement.Drain{}:
 		return old.Drain
@@ -24,7 +27,8 @@ func (t *tx) drainOf(old *placement.Node, to placement.Eligibility) placement.Dr
 // also applies if the last copies leave after the deadline.
 func (s *state) endDrain(id placement.NodeID) {
 	n := s.node(id)
-	if n == nil || n.Eligibility != placement.Draining && (n.Eligibility != placement.DrainFailed || s.level < 3) {
+	if n == nil ||
+		n.Eligibility != placement.Draining && (n.Eligibility != placement.DrainFailed || s.level < feature.Drains) {
 		return
 	}
 	v := s.live()
@@ -44,7 +48,7 @@ func (s *state) endDrain(id placement.NodeID) {
 // without a report of the node: a lost one, or one that was still being pulled.
 func (t *tx) endDrainWithoutReport(nodes ...placement.NodeID) {
 	for _, id := range nodes {
-		if t.level >= 3 {
+		if t.level >= feature.Drains {
 			t.endDrain(id)
 		}
 	}

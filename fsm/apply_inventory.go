@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -35,7 +36,7 @@ func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyA
 	if b.Until == "" && (!n.HasRunner() || !t.outdated(b)) {
 		t.surveyed(b)
 	}
-	if t.level < 2 {
+	if t.level < feature.Adoption {
 		return t.answerUnlistedLevel1(b, held)
 	}
 	answers := t.answerUnlisted(b, held, n)
@@ -88,7 +89,7 @@ func (t *tx) confirmListed(b *placement.Report, old *placement.Chain, held []*pl
 		}
 		t.confirm(c, h, 0) // the node does not list empty copies
 	case h.Phase == placement.Ready && same != nil && old.Revision <= b.Revision:
-		if t.guard != nil && t.level >= 2 {
+		if t.guard != nil && t.level >= feature.Adoption {
 			return // nothing is pulled under a restore guard (docs/internals/rules.md#s5)
 		}
 		t.pullAgain(c, h) // it has an older version of the content

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -97,7 +98,7 @@ func (t *tx) callOff(c *placement.Chain, m *placement.Move, name placement.Reaso
 	to := m.To
 	h := c.Holder(to)
 	unready := h != nil && h.Phase == placement.Pulling && h.Epoch == m.ToEpoch
-	if m.Mode == placement.EvictFirst && c.Holder(m.From) == nil && t.level >= 2 {
+	if m.Mode == placement.EvictFirst && c.Holder(m.From) == nil && t.level >= feature.VictimBackoff {
 		// The victim is already gone and should be the last to get the copy back
 		// (docs/internals/rules.md#s8).
 		c.Backoffs = append(withoutBackoff(c.Backoffs, m.From), placement.Backoff{Node: m.From, Until: t.now.Add(victimBackoff)})

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -45,7 +46,7 @@ func (t *tx) announce(b *Announce) Result {
 	if old == nil || !sameNode(old, &n) {
 		t.putNode(&n)
 	}
-	if t.level >= roleChangeLevel && changesRole(old, &n) {
+	if t.level >= feature.RoleChange && changesRole(old, &n) {
 		t.forgetVersionsOn(n.ID)
 	}
 	t.retryIfRoomier(old, &n)
@@ -53,9 +54,6 @@ func (t *tx) announce(b *Announce) Result {
 	t.endPause()
 	return Result{Incarnation: n.Incarnation}
 }
-
-// roleChangeLevel is the feature level from which a node's kept versions end with its role.
-const roleChangeLevel = 12
 
 // changesRole reports whether something else manages the node's copies from now on
 // (docs/internals/rules.md#s31). old may be nil.
@@ -110,7 +108,8 @@ func mayTakeName(v *placement.View, unlisted unlistedCopies, id placement.NodeID
 		return placement.Verdict{}
 	case reachable(old.State):
 		return placement.Refuse(placement.NodeIDTaken, "node id %s belongs to another data directory whose node is %s; choose another --node-id", id, old.State)
-	case v.FeatureLevel < 2 || placement.WasInstance(instance, old.Instance): // the same directory, reset together with its copies
+	case v.FeatureLevel < feature.Adoption || placement.WasInstance(instance, old.Instance):
+		// The same directory, reset together with its copies.
 		return placement.Verdict{}
 	}
 	held := slices.ContainsFunc(unlisted.on(id, ""), func(s UnlistedCopy) bool { return s.Verdict != CopyDiscard })

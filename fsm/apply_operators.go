@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -87,7 +88,7 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	case t.level < placement.QuotaLevel && spec.PrefixedKey() != "":
 		return refuse(placement.Unsupported, "key %s has a prefix: every server must first be upgraded; the cluster is at feature level %d",
 			spec.PrefixedKey(), t.level)
-	case spec.Owned && t.level < 4:
+	case spec.Owned && t.level < feature.Owners:
 		return refuse(placement.Unsupported, "owned: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	case spec.Pool != "" && b.From != "":
 		return refuse(placement.Invalid, "from: a chain of pool %s has no copies to adopt", spec.Pool)
@@ -134,7 +135,7 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 		t.adoptCopies(c, existing)
 		t.noteAdopted(c, existing[0], b.From != "")
 	}
-	if t.level >= 2 && spec.Pool == "" {
+	if t.level >= feature.Adoption && spec.Pool == "" {
 		c.Foreign = t.unlisted.foreign(c.ID)
 	}
 	t.putChain(c)
@@ -161,7 +162,8 @@ func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([
 	if spec.Acks != nil && old == nil && t.level >= placement.KeptDataLevel {
 		return t.unlisted.dataToAdopt(b.Chain, b.From)
 	}
-	if t.level < 2 || spec.Pool != "" || spec.Acks != nil || b.From == "" && (old != nil || t.guard != nil) {
+	if t.level < feature.Adoption || spec.Pool != "" || spec.Acks != nil ||
+		b.From == "" && (old != nil || t.guard != nil) {
 		return nil, placement.Verdict{} // under a restore guard not all copies are known: see adoptAfterGuard
 	}
 	v := t.live()
@@ -226,7 +228,8 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	if c.Spec.Pool != "" {
 		return t.deletePoolChain(c)
 	}
-	if b.IfEmpty && t.level >= 2 && (c.Content != nil || slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.SizeBytes > 0 })) {
+	if b.IfEmpty && t.level >= feature.IfEmpty &&
+		(c.Content != nil || slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.SizeBytes > 0 })) {
 		return refuse(placement.StaleContent, "chain %s is not empty", b.Chain)
 	}
 	if r := new(t.live()).Replication(c.ID); b.IfEmpty && r != nil && (len(r.Members) > 0 || r.Doubted) {

@@ -3,11 +3,12 @@ package fsm
 import (
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // OutageLevel is the feature level from which the history has the periods without a leader.
-const OutageLevel = 12
+const OutageLevel = feature.Outages
 
 // KindNoLeader is the kind of a record in the history that says that nobody has led for a while. To is
 // the leader that ended that.

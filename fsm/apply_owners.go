@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -333,7 +334,7 @@ func (t *tx) backedOff(o *placement.Owner) []placement.Backoff {
 
 // leaseChanged records that leases may be longer, or will be shorter, than before.
 func (t *tx) leaseChanged() {
-	if t.level >= 4 {
+	if t.level >= feature.Owners {
 		v := t.live()
 		t.owners.ttlMax = max(t.owners.ttlMax, v.LeaseTTL())
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -130,7 +131,7 @@ func (t *tx) chainsWithDataOn(node placement.NodeID) []placement.ChainID {
 		}
 		return true
 	})
-	if t.level >= 2 {
+	if t.level >= feature.Adoption {
 		for _, s := range t.unlisted.on(node, "") {
 			if s.Verdict != CopyDiscard && t.withCopies(s.Chain) != nil {
 				list = append(list, s.Chain)
@@ -150,5 +151,6 @@ func (t *tx) onlyCopy(c *placement.Chain, node placement.NodeID) bool {
 	unlisted := func(s UnlistedCopy) bool {
 		return s.Node != node && s.Verdict != CopyDiscard && s.contentOf(c, s.Verdict)
 	}
-	return !slices.ContainsFunc(c.Holders, listed) && (t.level < 2 || !slices.ContainsFunc(t.unlisted.of(c.ID), unlisted))
+	return !slices.ContainsFunc(c.Holders, listed) &&
+		(t.level < feature.Adoption || !slices.ContainsFunc(t.unlisted.of(c.ID), unlisted))
 }

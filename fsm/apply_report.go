@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -55,7 +56,8 @@ func (t *tx) report(body *Report) Result {
 func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 	node := b.Node
 	if item.Phase == placement.ReportDropped {
-		if t.dropUnlisted(node, item.Chain, item.Epoch, t.level >= 2 && (item.Foreign || item.Epoch == 0)) {
+		foreign := t.level >= feature.Adoption && (item.Foreign || item.Epoch == 0)
+		if t.dropUnlisted(node, item.Chain, item.Epoch, foreign) {
 			t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(node)})
 			t.listedAt(node, t.rev)
 			t.updateForeign(item.Chain)
@@ -263,7 +265,8 @@ const failedPullsMax = 3
 // of several chains fail is quarantined.
 func (t *tx) pullFailedOn(id placement.NodeID, chain placement.ChainID) {
 	old := t.node(id)
-	if t.level < 2 || old == nil || old.NoSpace || old.Eligibility != placement.Eligible || slices.Contains(old.FailedPulls, chain) {
+	if t.level < feature.FailedPulls || old == nil || old.NoSpace || old.Eligibility != placement.Eligible ||
+		slices.Contains(old.FailedPulls, chain) {
 		return
 	}
 	n := *old
@@ -296,7 +299,7 @@ func checkItem(r *placement.ReportItem, level int) error {
 	switch r.Phase {
 	case placement.ReportPulling, placement.ReportReady, placement.ReportFailed, placement.ReportDropped, placement.ReportLost:
 	case placement.ReportKept:
-		if level < 2 {
+		if level < feature.Adoption {
 			return fmt.Errorf("phase: %q is not known at feature level %d", r.Phase, level)
 		}
 	default:

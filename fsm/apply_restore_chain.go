@@ -1,9 +1,12 @@
 package fsm
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // RestoreChainLevel is the feature level that [RestoreChain] needs.
-const RestoreChainLevel = 12
+const RestoreChainLevel = feature.RestoreChain
 
 // RestoreChain is a [PutChain] that is a step of restoring one chain from a backup. The chain has no
 // owner while its content is replaced, and gets it back even above the quota (docs/internals/rules.md#s34).

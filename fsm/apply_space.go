@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -12,7 +13,7 @@ import (
 const noSpaceFailuresMax = 2
 
 // NoSpaceLevel is the feature level from which a report has [placement.ReportItem.NoSpace].
-const NoSpaceLevel = 12
+const NoSpaceLevel = feature.NoSpace
 
 // lackedSpace reports whether a pull failed because the node's disk is full. That is a fault neither of
 // the chain nor of the node, so neither is quarantined. Entries of earlier levels say it only in words.

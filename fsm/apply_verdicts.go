@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -75,7 +76,7 @@ func (s UnlistedCopy) onlyCurrent(v *placement.View, c *placement.Chain, deleted
 // onlyData reports whether the copy has content while its chain has none, so that nothing
 // could replace it.
 func (s UnlistedCopy) onlyData(v *placement.View, c *placement.Chain) bool {
-	return v.FeatureLevel >= 2 && s.SHA256 != "" && c.Content == nil
+	return v.FeatureLevel >= feature.Adoption && s.SHA256 != "" && c.Content == nil
 }
 
 // contentOf reports whether the copy has the current content of c. A copy without a hash
@@ -92,7 +93,7 @@ func mayStay(v *placement.View, c *placement.Chain, node placement.NodeID) bool 
 	case n.Draining():
 		return false
 	case n.Eligibility == placement.Drained:
-		return v.FeatureLevel < 2
+		return v.FeatureLevel < feature.Adoption
 	}
 	_, ok := v.EligibleHolder(c, node)
 	return ok
@@ -102,7 +103,7 @@ func mayStay(v *placement.View, c *placement.Chain, node placement.NodeID) bool 
 // An external runner sends an inventory only when asked.
 func (v *View) wanted(s UnlistedCopy) bool {
 	c := v.Chain(s.Chain)
-	return c != nil && v.FeatureLevel >= 2 && v.RestoreGuard == nil && s.Verdict != CopyDiscard &&
+	return c != nil && v.FeatureLevel >= feature.Adoption && v.RestoreGuard == nil && s.Verdict != CopyDiscard &&
 		c.Holder(s.Node) == nil && !c.BackedOff(s.Node, v.Now) && v.Missing(c) > 0 &&
 		judge(&v.View, v.tombstones, c, s, s.Verdict) == CopyAdopt
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -106,7 +107,7 @@ func (t *tx) recordAct(old *subject) {
 
 // noteAct adds an act to the state and to the history of the entry.
 func (t *tx) noteAct(a Act) {
-	if t.level >= 3 {
+	if t.level >= feature.Audit {
 		t.addAct(a)
 	}
 	if t.entry != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -139,7 +140,7 @@ func EncodeEntry(b Batch, ops []Encoded) ([]byte, error) {
 	for _, e := range ops {
 		size += len(e.record)
 	}
-	w := writer{append(make([]byte, 0, size), byte(max(b.Level, 1)))}
+	w := writer{append(make([]byte, 0, size), byte(max(b.Level, feature.Base)))}
 	w.batch(&b, ops)
 	if len(w.data) > BatchBytesMax {
 		return nil, fmt.Errorf("the entry has %d bytes, at most %d are allowed", len(w.data), BatchBytesMax)
@@ -171,7 +172,7 @@ func DecodeBatch(data []byte) (Batch, error) {
 		return Batch{}, fmt.Errorf("%w: the entry is empty", ErrFatal)
 	}
 	level := int(data[0])
-	if level < 1 || level > Level {
+	if level < feature.Base || level > Level {
 		return Batch{}, fmt.Errorf("%w: the entry has feature level %d, but this build supports at most %d; upgrade this node", ErrFatal, level, Level)
 	}
 	b, ok := decodeFast(data[1:])

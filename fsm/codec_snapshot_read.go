@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -187,7 +188,7 @@ func (s *loader) load(kind recordKind, body []byte) error {
 // before.
 func (s *loader) loadUnlisted(x UnlistedCopy) {
 	s.unlisted.set(x)
-	if c := s.withCopies(x.Chain); c != nil && s.level >= 2 {
+	if c := s.withCopies(x.Chain); c != nil && s.level >= feature.Adoption {
 		c.Foreign = s.unlisted.foreign(c.ID) // this state is not shared yet
 	}
 }
@@ -276,7 +277,7 @@ func decodeRecord(body []byte, rec any) error {
 }
 
 func (s *state) setHeader(h *headerRecord) error {
-	if h.Level < 1 || h.Level > Level {
+	if h.Level < feature.Base || h.Level > Level {
 		return fmt.Errorf("%w: it has feature level %d, but this build supports at most %d; upgrade this node", errSnapshot, h.Level, Level)
 	}
 	s.clusterID, s.name, s.lineage, s.level = h.ClusterID, h.Name, h.Lineage, h.Level

@@ -2,10 +2,13 @@
 
 package fsm
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // Level is one above the released level: this build is for upgrade tests.
-const Level = 13
+const Level = feature.Latest + 1
 
 // opNote is far above the numbers of real operations.
 const opNote opKind = 200

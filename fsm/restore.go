@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -64,7 +65,7 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	from := originOf(s.clusterID, s.lineage, present)
 	s.clusterID, s.name, s.lineage = present.ClusterID, present.ClusterName, lineage
 	s.config, s.level = raisedConfig(s.config, s.level, present.FeatureLevel), present.FeatureLevel
-	if s.rev = max(s.rev, present.Revision); s.level >= 4 {
+	if s.rev = max(s.rev, present.Revision); s.level >= feature.Owners {
 		s.rev = skipToClock(s.rev, act.Wall)
 	}
 	s.now = max(s.now, present.Now)
@@ -85,13 +86,13 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	s.keepHolds(present)
 	s.rewriteChains()
 	s.endSessions(present)
-	if s.level >= 4 {
+	if s.level >= feature.Owners {
 		savedOwners := s.owners
 		s.keepOwners(present)
 		s.doubtMembers(&savedOwners, present, from)
 	}
 	s.configGen = placement.Generation(s.nextRevision())
-	if act.Act != "" && s.level >= 3 {
+	if act.Act != "" && s.level >= feature.Audit {
 		act.Revision = s.rev
 		act.At = s.now
 		act.Before, act.After = changedSettings(present.Config, s.config)

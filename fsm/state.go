@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -67,7 +68,7 @@ type state struct {
 
 func newState() *state {
 	return &state{
-		level: 1, config: placement.DefaultConfig().AtLevel(1),
+		level: feature.Base, config: placement.DefaultConfig().AtLevel(feature.Base),
 		chains:            new(btree.Map[placement.ChainID, *placement.Chain]),
 		nodes:             new(btree.Map[placement.NodeID, *placement.Node]),
 		unlisted:          newUnlistedCopies(),

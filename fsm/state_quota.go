@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -207,7 +208,7 @@ func nextQuota(present, wanted placement.Quota) placement.Quota {
 // foundedWithQuota reports whether a build that knows the quota has founded the cluster: its lineage is then
 // a UUID of version 8. Genesis has no field for this, because builds of every level must be able to read it.
 func (s *state) foundedWithQuota() bool {
-	return s.level == 1 && len(s.lineage) == 36 && s.lineage[13:15] == "-8"
+	return s.level == feature.Base && len(s.lineage) == 36 && s.lineage[13:15] == "-8"
 }
 
 // restoreBytesMax returns the size of the largest state that may be restored over v, or 0 if there is no limit.

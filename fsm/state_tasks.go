@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // Tasks returns the tasks of a node, in chain order. For a node that is not a member it
 // returns no tasks and incarnation 0.
@@ -59,7 +62,7 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	if n == nil {
 		return tasks
 	}
-	tasks.Incarnation, tasks.EmptyReady = n.Incarnation, v.FeatureLevel >= 2 && n.EmptyReady()
+	tasks.Incarnation, tasks.EmptyReady = n.Incarnation, v.FeatureLevel >= feature.EmptyReady && n.EmptyReady()
 	u := v.Usage(node)
 	tasks.WantInventory = !n.Inventoried || n.State == placement.NodeAlive && u.Lost+u.Unconfirmed > 0
 	if n.EmptyReady() && n.Surveyed < v.past.Survey {
@@ -100,7 +103,8 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 // would be the only live one left.
 func (v *View) onlySuccessor(s UnlistedCopy) placement.Source {
 	c := v.Chain(s.Chain)
-	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || s.Foreign || s.deletedWith(v.tombstones) || v.FeatureLevel < 2 {
+	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || s.Foreign || s.deletedWith(v.tombstones) ||
+		v.FeatureLevel < feature.Adoption {
 		return placement.Source{}
 	}
 	if live := v.LiveSources(c, s.Node); len(live) == 1 {
@@ -130,7 +134,7 @@ func (v *View) task(c *placement.Chain, h *placement.Holder) placement.Task {
 			}
 		}
 	case placement.Dropping:
-		if v.FeatureLevel >= 2 {
+		if v.FeatureLevel >= feature.Adoption {
 			t.Successors = v.LiveSources(c, h.Node)
 			t.Prove = c.Content != nil && h.SHA256 == c.SHA256() && len(t.Successors) < 2
 		}

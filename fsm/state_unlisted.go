@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -178,13 +179,13 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 // outdated reports whether unlisted copies have been adopted or dropped since the inventory
 // was taken. The node must then list them again.
 func (t *tx) outdated(b *placement.Report) bool {
-	return t.level >= 2 && b.Revision < t.node(b.Node).Listed
+	return t.level >= feature.Adoption && b.Revision < t.node(b.Node).Listed
 }
 
 // listedAt makes the state ignore inventories older than that revision when they concern
 // unlisted copies. It needs no new revision, because no reader waits for it.
 func (s *state) listedAt(id placement.NodeID, at placement.Revision) {
-	if old := s.node(id); s.level >= 2 && old.Listed < at {
+	if old := s.node(id); s.level >= feature.Adoption && old.Listed < at {
 		n := *old
 		n.Listed = at
 		s.nodes.Set(id, &n)
@@ -205,7 +206,7 @@ func (t *tx) answersFor(copies []UnlistedCopy) []CopyAnswer {
 // made nor adopted.
 func (t *tx) updateForeign(id placement.ChainID) {
 	old := t.withCopies(id)
-	if old == nil || t.level < 2 {
+	if old == nil || t.level < feature.Adoption {
 		return
 	}
 	if nodes := t.unlisted.foreign(id); !slices.Equal(nodes, old.Foreign) {

@@ -8,12 +8,13 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // VersionsLevel is the feature level from which the state keeps versions of a chain besides
 // its current content (docs/internals/rules.md#s29).
-const VersionsLevel = 6
+const VersionsLevel = feature.Versions
 
 // versionsMax is how many versions of one chain are kept. Beyond it, the oldest one that would
 // expire anyway is given up.

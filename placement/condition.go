@@ -7,11 +7,13 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
 // ConditionsLevel is the feature level from which the state has the conditions of nodes, and knows
 // which nodes must not vote.
-const ConditionsLevel = 8
+const ConditionsLevel = feature.Conditions
 
 // ConditionKind says what is wrong with a node.
 type ConditionKind string
@@ -33,13 +35,10 @@ const (
 	ConditionCalls  ConditionKind = "calls"
 )
 
-// channelsLevel is the feature level from which the state has these.
-const channelsLevel = 12
-
 // Level returns the feature level from which the state has conditions of a known kind.
 func (k ConditionKind) Level() int {
 	if k == ConditionGossip || k == ConditionRaft || k == ConditionCalls {
-		return channelsLevel
+		return feature.Channels
 	}
 	return ConditionsLevel
 }

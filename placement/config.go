@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
 // Config is the replicated configuration, which can change at run time. A chain may
@@ -151,10 +153,10 @@ func (c Config) AtLevel(level int) Config {
 	if level < GoalsLevel {
 		c.BalanceResources, c.DiskFull = "", 0
 	}
-	if level < 6 {
+	if level < feature.Versions {
 		c.DeleteGrace = 0
 	}
-	if level < 4 {
+	if level < feature.Owners {
 		return c.WithoutOwnership()
 	}
 	return c.WithOwnership()

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
 // KeptDataLevel is the feature level from which the data of a chain with acks is kept after a deletion or
 // an operator's grant, and found again after a recovery (docs/internals/rules.md#r9).
-const KeptDataLevel = 12
+const KeptDataLevel = feature.KeptData
 
 // DataIDMax is the length of the longest [Replication].ID, in bytes.
 const DataIDMax = 64

@@ -1,6 +1,10 @@
 package placement
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+)
 
 // The rules for decisions. The state machine refuses a decision that breaks one; the
 // scheduler checks them before it decides.
@@ -88,7 +92,7 @@ func (v *View) MayAssign(c *Chain, d *Decision) Verdict {
 // ReadyAtOnce reports whether a new copy of c on node is ready as soon as the state lists
 // it, because there are no bytes to copy and the node needs no task.
 func (v *View) ReadyAtOnce(c *Chain, node NodeID) bool {
-	if c.Content != nil || len(c.Foreign) > 0 || v.FeatureLevel < 2 {
+	if c.Content != nil || len(c.Foreign) > 0 || v.FeatureLevel < feature.EmptyReady {
 		return false
 	}
 	return v.Node(node).EmptyReady()
@@ -132,7 +136,8 @@ const (
 
 // IsSmall reports whether a copy of c is small.
 func (v *View) IsSmall(c *Chain) bool {
-	return v.FeatureLevel >= 2 && c.Content != nil && c.Content.SHA256 != "" && c.Content.Size <= smallCopy
+	return v.FeatureLevel >= feature.SmallCopies &&
+		c.Content != nil && c.Content.SHA256 != "" && c.Content.Size <= smallCopy
 }
 
 // TakesSmall reports whether node may get another small copy.
@@ -207,7 +212,7 @@ func (v *View) MayMove(c *Chain, d *Decision) Verdict {
 	case d.Mode == EvictFirst && c.Spec.Acks != nil:
 		return Refuse(BelowMinReady, "a copy of a chain with acks is deleted only after it has been replaced")
 	}
-	if d.Mode == EvictFirst && d.Cause == CauseDrain && v.FeatureLevel >= 3 {
+	if d.Mode == EvictFirst && d.Cause == CauseDrain && v.FeatureLevel >= feature.Drains {
 		return Refuse(BelowMinReady, "a drain deletes a copy only after it has been replaced")
 	}
 	if d.Mode == PlaceFirst {
@@ -247,7 +252,8 @@ func (v *View) mayMoveFor(c *Chain, d *Decision) Verdict {
 		}
 		// The objections of a custom scorer are not in the state, so they cannot be
 		// checked.
-		if _, may := v.EligibleHolder(c, d.From); may && v.FeatureLevel >= 2 && d.Reason.Name != ReasonScorerObjects {
+		_, may := v.EligibleHolder(c, d.From)
+		if may && v.FeatureLevel >= feature.MoveChecks && d.Reason.Name != ReasonScorerObjects {
 			return Refuse(StaleDecision, "node %s satisfies what chain %s requires", d.From, c.ID)
 		}
 	case CauseDrain:

@@ -8,10 +8,12 @@ import (
 	"strconv"
 	"time"
 	"unicode/utf8"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
 // PoolsLevel is the feature level that adds pools and workers (docs/internals/rules.md#workers).
-const PoolsLevel = 10
+const PoolsLevel = feature.Pools
 
 // Refusals about pools.
 const (

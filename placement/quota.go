@@ -3,12 +3,13 @@ package placement
 import (
 	"fmt"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // QuotaLevel is the feature level from which the state has a quota, and label keys may have a
 // prefix, as in app.kubernetes.io/name.
-const QuotaLevel = 9
+const QuotaLevel = feature.Quota
 
 // QuotaExceeded refuses a new chain or a larger spec, because the state has reached its quota.
 const QuotaExceeded Code = "quota-exceeded"

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
 // ReplicationLevel is the feature level of chains with [Spec].Acks (docs/internals/rules.md#replicas).
-const ReplicationLevel = 11
+const ReplicationLevel = feature.Replication
 
 // CapabilityAdapter has the value "yes" on a node with an adapter. Such nodes hold the chains with
 // acks, and no others.

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
 // GoalsLevel is the feature level from which the state has racks, isolation, named resources and
 // load capacities, and a copy that grows in place counts with its real size.
-const GoalsLevel = 7
+const GoalsLevel = feature.Goals
 
 // Names of the resources that every cluster has. No named resource may have one of them.
 const (

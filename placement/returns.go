@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
 // After balance has moved a copy off a node, it may not return the copy for ReturnCooldowns
@@ -18,7 +20,7 @@ const (
 )
 
 // ReturnBanLevel is the feature level from which Config.ReturnBanCooldowns can be set.
-const ReturnBanLevel = 12
+const ReturnBanLevel = feature.ReturnBan
 
 // BanLength is the length of a first return ban, in cooldowns: 1..100, or [NoReturnBan]. Zero means
 // [ReturnCooldowns] in the state, and "as before" in a change of the configuration.

@@ -3,6 +3,8 @@ package placement
 import (
 	"fmt"
 	"slices"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
 // Live reports whether h is a live copy of c (docs/internals/rules.md#s2): ready, not lost,
@@ -128,7 +130,7 @@ func (v *View) LastWithData(c *Chain, node NodeID) bool {
 // MayComplete checks whether a move whose target is ready may drop its victim. A drain also
 // leaves at least as many live copies as desired, whatever min_ready allows.
 func (v *View) MayComplete(c *Chain, m *Move) Verdict {
-	if m.Cause == CauseDrain && v.FeatureLevel >= 3 {
+	if m.Cause == CauseDrain && v.FeatureLevel >= feature.Drains {
 		victim, left := c.Holder(m.From), v.liveWithout(c, m.From)
 		if victim != nil && v.Live(c, victim) && left < c.Spec.Desired {
 			return Refuse(BelowMinReady, "chain %s would be left with %d live copies of %d", c.ID, left, c.Spec.Desired)
@@ -287,7 +289,8 @@ func (v *View) Budget(cause Cause, from, to NodeID) Verdict {
 		return Refuse(BudgetCluster, "%d balance moves are open, balance_moves_max is %d", open.Balance, cfg.BalanceMovesMax)
 	case cause == CauseDrain && open.Drain >= cfg.DrainMovesMax:
 		return Refuse(BudgetCluster, "%d drain moves are open, drain_moves_max is %d", open.Drain, cfg.DrainMovesMax)
-	case from != "" && v.FeatureLevel >= 3 && open.Total-open.Repair >= cfg.MovesMax-cfg.repairReserve():
+	case from != "" && v.FeatureLevel >= feature.RepairReserve &&
+		open.Total-open.Repair >= cfg.MovesMax-cfg.repairReserve():
 		return Refuse(BudgetCluster, "%d moves are open besides repairs, for which %d of moves_max (%d) are reserved",
 			open.Total-open.Repair, cfg.repairReserve(), cfg.MovesMax)
 	}
@@ -299,7 +302,7 @@ func (v *View) Budget(cause Cause, from, to NodeID) Verdict {
 		return Verdict{}
 	}
 	movesIn := cfg.NodeMovesInMax
-	if cause == CauseDrain && v.FeatureLevel >= 3 {
+	if cause == CauseDrain && v.FeatureLevel >= feature.Drains {
 		movesIn++ // so that long balance moves do not keep a drain waiting
 	}
 	if in.MovesIn >= movesIn {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 )
 
 // reasonOf returns the reason of a write from the body or the query.

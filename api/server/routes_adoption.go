@@ -9,23 +9,25 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/whatif"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 const (
-	adoptionLevel    = 2       // feature level that can adopt existing copies
 	adoptionPageMax  = 8 << 20 // approximate size limit of an answer in bytes
 	forecastMovesMax = 10_000  // limit of counted moves
 )
 
 // mayAdopt returns an error if the feature level does not support adoption.
-func (s *Server) mayAdopt() error { return s.requireLevel(adoptionLevel, "adopting existing copies") }
+func (s *Server) mayAdopt() error {
+	return s.requireLevel(feature.Adoption, "adopting existing copies")
+}
 
 // mayCreate refuses to create a chain if a node already has its data and the feature level does
 // not support adoption: the data would be deleted.
 func (s *Server) mayCreate(id placement.ChainID) error {
 	v := s.cfg.State.View()
-	if v.FeatureLevel >= adoptionLevel || v.Chain(id) != nil {
+	if v.FeatureLevel >= feature.Adoption || v.Chain(id) != nil {
 		return nil
 	}
 	var node placement.NodeID
@@ -39,7 +41,8 @@ func (s *Server) mayCreate(id placement.ChainID) error {
 	if node == "" {
 		return nil
 	}
-	return s.requireLevel(adoptionLevel, "creating chain "+string(id)+", whose data is already on node "+string(node)+",")
+	return s.requireLevel(feature.Adoption,
+		"creating chain "+string(id)+", whose data is already on node "+string(node)+",")
 }
 
 // adoptedFrom returns the node whose copy is to be adopted, or "" if not given.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -249,7 +250,7 @@ func (s *Server) deleteChain(ctx context.Context, in *chainWrite) (*api.Done, er
 		return nil, err
 	}
 	if body.IfEmpty {
-		if err := s.requireLevel(2, "if_empty"); err != nil {
+		if err := s.requireLevel(feature.IfEmpty, "if_empty"); err != nil {
 			return nil, err
 		}
 	}

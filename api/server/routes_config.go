@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -207,7 +208,7 @@ func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (place
 	if level < placement.ReturnBanLevel {
 		cfg.ReturnBanCooldowns = 0 // older builds do not know the field
 	}
-	if level < ownersLevel {
+	if level < feature.Owners {
 		var err error
 		if cfg, err = s.withoutOwnership(cfg); err != nil {
 			return cfg, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -127,7 +128,7 @@ func (s *Server) commitContent(ctx context.Context, in *chainWrite) (*api.Conten
 // commitStored makes bytes that holders have on disk the current content.
 func (s *Server) commitStored(ctx context.Context, id placement.ChainID, reason string, body api.ContentCommit) (*api.ContentPut, error) {
 	op := &fsm.CommitContent{Chain: id, Base: placement.Revision(body.Base), SHA256: body.SHA256, Size: body.Size, Lineage: body.Lineage}
-	if s.cfg.State.View().FeatureLevel >= ownersLevel { // older builds do not know the field
+	if s.cfg.State.View().FeatureLevel >= feature.Owners { // older builds do not know the field
 		op.Token = body.Token
 	}
 	out := &api.ContentPut{SHA256: body.SHA256, Size: body.Size, Holders: []string{}}

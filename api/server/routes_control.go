@@ -7,11 +7,9 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
-
-// controlLevel is the feature level that the operations of this file need.
-const controlLevel = 3
 
 // addControlRoutes adds the routes with which operators override the scheduler for a chain.
 func (s *Server) addControlRoutes() {
@@ -67,7 +65,7 @@ func (s *Server) control(ctx context.Context, chain, what string, why api.NullSt
 	if err != nil {
 		return nil, err
 	}
-	if err := s.requireLevel(controlLevel, what); err != nil {
+	if err := s.requireLevel(feature.Control, what); err != nil {
 		return nil, err
 	}
 	return s.commit(ctx, reason, op(id))

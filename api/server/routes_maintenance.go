@@ -9,12 +9,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/outage"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
-
-// maintenanceLevel is the feature level from which maintenance is a planned absence.
-const maintenanceLevel = 3
 
 // canStopRead has the parameters of can-stop.
 type canStopRead struct {
@@ -108,7 +106,7 @@ func (s *Server) startMaintenance(ctx context.Context, in *nodeWrite) (*api.Node
 	if length <= 0 || length > placement.DurationMax {
 		return nil, api.InvalidField("for", "for: %v is not above 0s and at most %v", length, placement.DurationMax)
 	}
-	if err := s.requireLevel(maintenanceLevel, "maintenance"); err != nil {
+	if err := s.requireLevel(feature.Maintenance, "maintenance"); err != nil {
 		return nil, err
 	}
 	voters := s.askVoters(ctx, new(s.cfg.Leadership.Status()))

@@ -7,13 +7,11 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
-
-// ownersLevel is the feature level from which chains can have owners.
-const ownersLevel = 4
 
 func (s *Server) addOwnerRoutes() {
 	handle(s, route{
@@ -38,7 +36,7 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := s.requireLevel(ownersLevel, "a hand-over"); err != nil {
+	if err := s.requireLevel(feature.Owners, "a hand-over"); err != nil {
 		return nil, err
 	}
 	v, err := s.cfg.State.Read(ctx, false)
@@ -169,12 +167,12 @@ func ownedOnly(in *chainsRead) (by placement.NodeID, only bool, err error) {
 	return by, only, nil
 }
 
-// withoutOwnership returns cfg for a cluster at a level below ownersLevel, whose older builds do not
+// withoutOwnership returns cfg for a cluster at a level below feature.Owners, whose older builds do not
 // know the keys about owners. These may only have their defaults.
 func (s *Server) withoutOwnership(cfg placement.Config) (placement.Config, error) {
 	plain := cfg.WithoutOwnership()
 	if cfg.WithOwnership() != plain.WithOwnership() {
-		return cfg, s.requireLevel(ownersLevel, "setting lease_ttl, handover_timeout or owner_cooldown")
+		return cfg, s.requireLevel(feature.Owners, "setting lease_ttl, handover_timeout or owner_cooldown")
 	}
 	return plain, nil
 }

@@ -14,15 +14,19 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // newOwners returns a cluster of three nodes, each with a service that can own chains.
 func newOwners(t *testing.T) *backend {
 	b := newBackend(t)
-	b.must(&fsm.RaiseLevel{Level: ownersLevel})
+	b.must(&fsm.RaiseLevel{Level: feature.Owners})
 	for _, id := range []placement.NodeID{"n1", "n2", "n3"} {
-		a := &fsm.Announce{Node: id, Instance: "instance-" + string(id), Process: "service-" + string(id), Role: placement.RoleServer, FeatureLevel: ownersLevel}
+		a := &fsm.Announce{
+			Node: id, Instance: "instance-" + string(id), Process: "service-" + string(id),
+			Role: placement.RoleServer, FeatureLevel: feature.Owners,
+		}
 		a.SetAddresses(placement.Addresses{Node: string(id) + ":7400", HTTP: string(id) + ":7401"})
 		a.SetCapabilities(placement.Capabilities{{Key: placement.CapabilityOwner, Text: "yes"}})
 		b.must(&fsm.Report{Node: id, Lineage: lineage, Incarnation: b.must(a).Incarnation, Inventory: true})
@@ -184,7 +188,7 @@ func TestOwnerConfig(t *testing.T) {
 	proposed(ask(t, s, "PATCH", "/v1/config", `{"lease_ttl":null,"moves_max":66}`), "reset at level 1")
 	refusedWith(t, ask(t, s, "PATCH", "/v1/config", `{"lease_ttl":"7s"}`), api.Unsupported, "")
 
-	b.must(&fsm.RaiseLevel{Level: ownersLevel})
+	b.must(&fsm.RaiseLevel{Level: feature.Owners})
 	is(ask(t, s, "PATCH", "/v1/config", `{"lease_ttl":"7s"}`), "PATCH", 7*time.Second, 30*time.Second, time.Minute)
 	is(ask(t, s, "PATCH", "/v1/config", `{"owner_cooldown":"2m","lease_ttl":"0s"}`), "PATCH with 0", 5*time.Second, 30*time.Second, 2*time.Minute)
 	is(ask(t, s, "PATCH", "/v1/config", `{"owner_cooldown":null}`), "reset", 5*time.Second, 30*time.Second, time.Minute)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -44,7 +45,7 @@ func (s *Server) runnerOf(x *exchange, text string) (placement.NodeID, Runner, e
 	if err != nil {
 		return "", nil, err
 	}
-	if fromPeer(x.r) && s.cfg.State.View().FeatureLevel < 2 {
+	if fromPeer(x.r) && s.cfg.State.View().FeatureLevel < feature.LocalRunner {
 		return id, oldRunner{s}, nil
 	}
 	if id != s.cfg.Leadership.Status().Node {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/text/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -57,7 +58,7 @@ func newPutChain(id placement.ChainID, spec placement.Spec, in *api.Spec) *fsm.P
 // keepAtLevel clears the flags that the builds of a cluster at that feature level may not know. Its
 // chains have nothing that they would keep.
 func keepAtLevel(op *fsm.PutChain, level int) {
-	if level < ownersLevel {
+	if level < feature.Owners {
 		op.KeepOwned = false
 	}
 	if level < placement.GoalsLevel {
@@ -80,7 +81,7 @@ func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
 	case len(in.Uses) > 0:
 		return s.awaitLevel(ctx, placement.GoalsLevel, "uses")
 	case in.Owned != nil && *in.Owned:
-		return s.awaitLevel(ctx, ownersLevel, "owned")
+		return s.awaitLevel(ctx, feature.Owners, "owned")
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -78,7 +79,7 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 // spareStandbys makes the leader send fewer heartbeats to servers that do not vote. With
 // an older build, they would lose their leader between two heartbeats.
 func (t *Term) spareStandbys() {
-	if t.runtime.View().FeatureLevel < 2 {
+	if t.runtime.View().FeatureLevel < feature.Standbys {
 		return
 	}
 	trips := &t.runtime.server.Load().trans.trips

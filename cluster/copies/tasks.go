@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -145,7 +146,9 @@ func (d *Service) Report(ctx context.Context, r placement.Report) error {
 		r.Items = slices.Clone(r.Items)
 		for i := range r.Items {
 			item := &r.Items[i]
-			item.Foreign, item.Staged, item.Version = item.Foreign && level >= 2, item.Staged && level >= 2, 0
+			item.Foreign = item.Foreign && level >= feature.Adoption
+			item.Staged = item.Staged && level >= feature.Adoption
+			item.Version = 0
 		}
 	}
 	_, err := sendInParts(r, func(part placement.Report) (fsm.Result, error) { return d.report(ctx, part) })

@@ -6,7 +6,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

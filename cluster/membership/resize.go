@@ -2,7 +2,7 @@ package membership
 
 import (
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 

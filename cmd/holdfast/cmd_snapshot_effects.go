@@ -6,10 +6,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
-
-// keepsHoldsLevel is the feature level from which every leader leaves holds in force at a restore.
-const keepsHoldsLevel = 12
 
 // effectsPlan says what a restore would do to settings, specs, owners, moves and holds.
 func effectsPlan(saved, present *fsm.View) string {
@@ -42,7 +40,7 @@ func effectsPlan(saved, present *fsm.View) string {
 		holds = append(holds, "the pin of "+plural(e.Pinned, "chain"))
 	}
 	say(len(holds) > 0, "These would stay in force: %s", list(holds))
-	say(len(holds) > 0 && present.FeatureLevel < keepsHoldsLevel,
+	say(len(holds) > 0 && present.FeatureLevel < feature.KeptHolds,
 		"But a leader of version 0.2.0 or older ends them: check them afterwards")
 	say(saved.Freeze != nil && present.Freeze == nil, "The freeze in the snapshot would not come back")
 	return text.String()

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster"
-	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 )
 
 // Exit codes.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
 	"github.com/holdfast-cluster/holdfast/placement"
 )

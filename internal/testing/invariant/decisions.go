@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -209,7 +210,7 @@ func (s *step) budgets(d placement.Decision) error {
 	cfg, open := s.before.Config, s.after.OpenMoves
 	opened := open.Total > s.before.OpenMoves.Total
 	u, movesIn := s.after.Usage(d.To), cfg.NodeMovesInMax
-	if d.Cause == placement.CauseDrain && s.before.FeatureLevel >= 3 {
+	if d.Cause == placement.CauseDrain && s.before.FeatureLevel >= feature.Drains {
 		movesIn++
 	}
 	switch {
@@ -217,7 +218,8 @@ func (s *step) budgets(d placement.Decision) error {
 		return nil
 	case open.Total > cfg.MovesMax:
 		return fmt.Errorf("budgets: %d moves are open, moves_max is %d", open.Total, cfg.MovesMax)
-	case d.From != "" && cfg.MovesMax > 1 && open.Total-open.Repair == cfg.MovesMax && s.before.FeatureLevel >= 3:
+	case d.From != "" && cfg.MovesMax > 1 && open.Total-open.Repair == cfg.MovesMax &&
+		s.before.FeatureLevel >= feature.RepairReserve:
 		return fmt.Errorf("budgets: moves with a victim use up moves_max (%d), repair has no room", cfg.MovesMax)
 	case d.Cause == placement.CauseBalance && open.Balance > cfg.BalanceMovesMax:
 		return fmt.Errorf("budgets: %d balance moves are open, balance_moves_max is %d", open.Balance, cfg.BalanceMovesMax)

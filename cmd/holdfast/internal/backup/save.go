@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -170,7 +171,9 @@ func isExternal(v *fsm.View, c *placement.Chain) bool {
 }
 
 // storesContent reports whether a node has a file store. Below feature level 2 nodes do not say.
-func storesContent(v *fsm.View, n *placement.Node) bool { return v.FeatureLevel < 2 || n.EmptyReady() }
+func storesContent(v *fsm.View, n *placement.Node) bool {
+	return v.FeatureLevel < feature.EmptyReady || n.EmptyReady()
+}
 
 func hasFileStores(v *fsm.View) (found bool) {
 	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {

@@ -1,0 +1,52 @@
+package feature
+
+// The level from which a cluster has each feature.
+const (
+	Base = 1 // every build supports it
+
+	Adoption      = 2 // copies that the state does not list are judged by their origin, and can be adopted
+	IfEmpty       = 2 // a deletion can require that the chain has no data
+	EmptyReady    = 2 // the state tells which nodes store content, and are ready without any
+	SmallCopies   = 2 // copies of small contents have limits of their own
+	FailedPulls   = 2 // a node's record lists the chains that it failed to pull
+	MoveChecks    = 2 // a constraint move is refused if its source satisfies the chain
+	VictimBackoff = 2 // the victim of an evict-first move that is called off gets the copy back last
+	Standbys      = 2 // servers that do not vote get fewer heartbeats
+	LocalRunner   = 2 // a node does not forward the requests of its runner
+	Uploads       = 2 // an upload names its lineage, and can ask for holders
+
+	Maintenance   = 3 // maintenance is a planned absence
+	Control       = 3 // operators cancel moves, and retry and pin chains
+	Audit         = 3 // the state records what operators do
+	Drains        = 3 // a drain has a record, and rules of its own for moves
+	RepairReserve = 3 // a part of the budget of moves is kept for repairs
+	AnnouncedRole = 3 // every node shows its role
+
+	Owners = 4 // chains can have owners, and nodes leases
+	Loads  = 4 // the state has the measured loads of chains
+
+	SharedFile = 5 // small contents share a file that older builds do not read; the log is unchanged
+
+	Versions = 6 // the state keeps versions of a chain besides its current content
+
+	Goals = 7 // racks, isolation, named resources and load capacities
+
+	Conditions = 8 // the conditions of nodes, and nodes that must not vote
+
+	Quota = 9 // a quota for the state, and label keys with a prefix
+
+	Pools = 10 // pools and workers
+
+	Replication = 11 // chains with acks
+
+	Channels     = 12 // conditions name a broken channel between nodes
+	KeptData     = 12 // the data of a chain with acks is kept after a deletion or an operator's grant
+	KeptHolds    = 12 // a restore leaves holds in force
+	NoSpace      = 12 // a report can say that a node is out of space
+	Outages      = 12 // the history has the periods without a leader
+	RestoreChain = 12 // an operation restores a single chain
+	ReturnBan    = 12 // the length of the return ban can be set
+	RoleChange   = 12 // a node's kept versions end with its role
+
+	Latest = 12 // the highest level in this table
+)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -38,7 +39,7 @@ func BenchmarkStatus(b *testing.B) {
 	b.Run("first", func(b *testing.B) {
 		v := k.m.View()
 		for b.Loop() {
-			new(healthCounter).counts(v)
+			new(chainindex.Index).Counts(v)
 		}
 	})
 	b.Run("one-change", func(b *testing.B) {
@@ -63,32 +64,4 @@ func BenchmarkList(b *testing.B) {
 			}
 		})
 	}
-}
-
-// BenchmarkExposure counts chains that have both copies in one zone.
-func BenchmarkExposure(b *testing.B) {
-	k := newBackend(b)
-	k.announce("n4", "a")
-	v := *k.m.View()
-	spec := &placement.Spec{Desired: 2, Spread: placement.SpreadEven}
-	holders := []placement.Holder{{Node: "n1", Phase: placement.Ready}, {Node: "n4", Phase: placement.Ready}}
-	chains := map[placement.ChainID]*placement.Chain{}
-	for i := range benchChains {
-		id := placement.ChainID(fmt.Sprintf("chain-%07d", i))
-		chains[id] = &placement.Chain{ID: id, Spec: spec, Holders: holders}
-	}
-	v.Chains = placement.TableOf(chains)
-	var h healthCounter
-	h.counts(&v)
-	b.Run("zone-joins", func(b *testing.B) {
-		for b.Loop() {
-			h.exposure.rebuild(&v)
-		}
-	})
-	b.Run("reasons", func(b *testing.B) {
-		for b.Loop() {
-			h.exposure.result = nil
-			h.exposed(&v)
-		}
-	})
 }

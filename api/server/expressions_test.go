@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -111,10 +112,10 @@ func BenchmarkSuspects(b *testing.B) {
 		}
 		back.must(&fsm.PutChains{Items: items})
 	}
-	h, v := new(healthCounter), back.m.View()
-	h.counts(v)
+	h, v := new(chainindex.Index), back.m.View()
+	h.Counts(v)
 	for b.Loop() {
-		if got := h.suspects(v); len(got) != 1 {
+		if got := h.Suspects(v); len(got) != 1 {
 			b.Fatal(got)
 		}
 	}

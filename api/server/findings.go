@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
@@ -41,8 +39,9 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	in.FixedHeartbeat = s.cfg.FixedHeartbeat
 	in.LevelHeldBy = levelHeldBy(v)
 	in.Restoring = unfinishedRestores(v)
-	s.health.addExamples(v, in)
-	in.Suspects, in.Pools = s.health.suspects(v), s.poolFindings(v)
+	s.health.AddExamples(v, in, renderChainAs)
+	in.Suspects = s.health.Suspects(v)
+	in.Pools = s.poolFindings(v)
 	return in
 }
 
@@ -99,76 +98,4 @@ func (s *Server) conditionsOf(n *placement.Node, self placement.NodeID) []api.Co
 		out[i].Why = own.Why
 	}
 	return out
-}
-
-// comingKey is the key of the group of chains that are under, and for which [allComing] holds.
-const comingKey = "coming"
-
-// allComing reports whether every copy that c lacks is being pulled by a node that is alive, as after a write.
-func allComing(v *fsm.View, c *placement.Chain) bool {
-	copies := v.LiveCount(c)
-	for i := range c.Holders {
-		if h := &c.Holders[i]; h.Phase == placement.Pulling && !h.Lost && factsOf(v.Node(h.Node)).alive {
-			copies++
-		}
-	}
-	return copies >= c.Spec.Desired
-}
-
-// exampleIndex is the part of a [healthCounter] that keeps the chains that findings name in order.
-type exampleIndex struct {
-	unreadable  btree.Set[placement.ChainID] // unavailable, and not new
-	lacking     btree.Set[placement.ChainID] // under or unplaceable
-	quarantined btree.Set[placement.ChainID]
-}
-
-// of returns the set for the chains of a group, or nil.
-func (x *exampleIndex) of(g *chainGroup) *btree.Set[placement.ChainID] {
-	switch g.health {
-	case placement.HealthUnavailable:
-		return &x.unreadable
-	case placement.HealthUnder, "":
-		return &x.lacking
-	case placement.HealthQuarantined:
-		return &x.quarantined
-	default:
-		return nil
-	}
-}
-
-func (x *exampleIndex) add(c *placement.Chain, g *chainGroup) {
-	if set := x.of(g); set != nil && (c.EverReady || set != &x.unreadable) {
-		set.Insert(c.ID)
-	}
-}
-
-func (x *exampleIndex) remove(id placement.ChainID, g *chainGroup) {
-	if set := x.of(g); set != nil {
-		set.Delete(id)
-	}
-}
-
-// addExamples adds the first chains of each health to the input of the findings.
-func (h *healthCounter) addExamples(v *fsm.View, in *findings.Input) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	first := func(set *btree.Set[placement.ChainID], health placement.Health, limit int) (chains []api.Chain) {
-		if limit == 0 {
-			return nil
-		}
-		for _, id := range firstOf(set) {
-			if c := v.Chain(id); c != nil && len(chains) < limit && v.HealthOf(c) == health {
-				chains = append(chains, renderChainAs(v, c, health))
-			}
-		}
-		return chains
-	}
-	x := &h.examples
-	in.New = max(0, in.Status.Chains.Unavailable-x.unreadable.Len()) // the counter may have seen a later view
-	g := h.groups[comingKey]
-	in.AllComing = h.result.Under == 0 || g != nil && g.n == h.result.Under
-	in.Unreadable = first(&x.unreadable, placement.HealthUnavailable, findings.NamesMax)
-	in.Under = first(&x.lacking, placement.HealthUnder, min(h.result.Under, 1))
-	in.Quarantined = first(&x.quarantined, placement.HealthQuarantined, findings.NamesMax)
 }

@@ -10,11 +10,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// countChains returns the expected result of the healthCounter, by examining every chain.
+// countChains returns the expected result of the index, by examining every chain.
 func countChains(v *fsm.View) (out api.ChainCounts, moving []placement.ChainID) {
 	counts := map[placement.Health]*int{
 		placement.HealthHealthy: &out.Healthy, placement.HealthUnder: &out.Under, placement.HealthOver: &out.Over,
@@ -44,9 +45,9 @@ func countExposure(v *fsm.View) map[string]int {
 }
 
 // checkExposure compares the counter with countExposure, and adds the result to seen.
-func (p past) checkExposure(h *healthCounter, v *fsm.View, seen map[string]int) {
+func (p past) checkExposure(h *chainindex.Index, v *fsm.View, seen map[string]int) {
 	got := map[string]int{}
-	for _, k := range h.exposed(v) {
+	for _, k := range h.Exposed(v) {
 		got[k.Risk+" "+k.Domain] = k.Chains
 		seen[k.Risk] += k.Chains
 		explained := 0
@@ -58,7 +59,7 @@ func (p past) checkExposure(h *healthCounter, v *fsm.View, seen map[string]int) 
 		}
 	}
 	if diff := cmp.Diff(countExposure(v), got); diff != "" {
-		p.Fatalf("-counted +healthCounter\n%s", diff)
+		p.Fatalf("-counted +index\n%s", diff)
 	}
 }
 
@@ -184,7 +185,7 @@ func (p past) commit(id placement.ChainID) {
 	p.b.apply(fsm.Batch{Ops: []fsm.Op{{Actor: "test", Body: op}}})
 }
 
-// The healthCounter returns the same as counting all chains, in random histories with failing, full, cordoned
+// The index returns the same as counting all chains, in random histories with failing, full, cordoned
 // and relocated nodes, calls at random times, older views and a restore.
 func TestHealthCounter(t *testing.T) {
 	seen := map[string]int{}
@@ -203,7 +204,7 @@ func TestHealthCounter(t *testing.T) {
 			p.b.must(fsm.NewPutChain(id, placement.Spec{Desired: 2, Weight: 1, Policy: placement.PolicyEager, Spread: placement.SpreadEven}))
 		}
 		p.b.settle()
-		var got healthCounter
+		var got chainindex.Index
 		old := p.b.m.View()
 		p.b.apply(fsm.Batch{Ops: []fsm.Op{{Actor: "test", Reason: "test", Body: &fsm.Force{Chain: "c1", From: "n1"}}}}) // few histories would open a move by chance
 		p.b.decide()
@@ -215,16 +216,16 @@ func TestHealthCounter(t *testing.T) {
 			if draw(p, "ask", true, true, false) {
 				v := p.b.m.View()
 				want, moving := countChains(v)
-				if diff := cmp.Diff(want, got.counts(v)); diff != "" {
-					rt.Fatalf("-counted +healthCounter\n%s", diff)
+				if diff := cmp.Diff(want, got.Counts(v)); diff != "" {
+					rt.Fatalf("-counted +index\n%s", diff)
 				}
-				if !slices.Equal(got.moving(v), moving) {
-					rt.Fatalf("moves of %v, want %v", got.moving(v), moving)
+				if !slices.Equal(got.Moving(v), moving) {
+					rt.Fatalf("moves of %v, want %v", got.Moving(v), moving)
 				}
 				note(seen, &want, moving)
 				p.checkExposure(&got, v, seen)
-				if old.Lineage == v.Lineage && got.counts(old) != want {
-					rt.Fatalf("an older view returned %+v, want %+v", got.counts(old), want)
+				if old.Lineage == v.Lineage && got.Counts(old) != want {
+					rt.Fatalf("an older view returned %+v, want %+v", got.Counts(old), want)
 				}
 				old = v
 			}
@@ -252,15 +253,15 @@ func TestQuarantineEndsByTime(t *testing.T) {
 	b.decide()
 	past{nil, b}.fail()
 
-	var got healthCounter
-	if n := got.counts(b.m.View()); n.Quarantined != 1 {
+	var got chainindex.Index
+	if n := got.Counts(b.m.View()); n.Quarantined != 1 {
 		t.Fatalf("%+v, want one quarantined", n)
 	}
 	b.now = b.now.Add(time.Hour)
 	b.must(&fsm.Thaw{})
 	v := b.m.View()
 	want, _ := countChains(v)
-	if n := got.counts(v); n != want || n.Quarantined != 0 {
+	if n := got.Counts(v); n != want || n.Quarantined != 0 {
 		t.Errorf("after an hour %+v, counted %+v", n, want)
 	}
 }

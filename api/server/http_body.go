@@ -1,133 +1,109 @@
 package server
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"reflect"
-	"strings"
+	"sync"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
 // decode decodes the JSON body strictly: it refuses unknown fields, wrong types and trailing
 // data, and names them. It first waits until the node has the memory for the result.
 func (x *exchange) decode(into any, emptyAllowed bool) error {
-	body, err := checkBody(x.body, into, emptyAllowed, x.fields)
+	body, err := strictjson.Check(x.body, into, emptyAllowed, x.fields)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(x.r.Context(), x.timeout/3) // a forwarding node waits for half
 	defer cancel()
-	if p := x.reserveDecoded(ctx, body.cost); p != nil {
+	if p := x.reserveDecoded(ctx, body.Cost); p != nil {
 		return p
 	}
-	return body.decode(into, x.fields)
+	return body.Decode(into, x.fields)
 }
 
-// decodeStrict is decode for a body that needs little memory, whatever it contains.
-func decodeStrict(text []byte, into any, emptyAllowed bool, fields *fieldTable) error {
-	body, err := checkBody(text, into, emptyAllowed, fields)
-	if err != nil {
-		return err
+// decodedFree is the cost up to which a body needs no reservation: the number of requests is limited.
+const decodedFree = 32 << 10
+
+// decodedBudget limits the memory of the bodies that are being processed. Unlike at a [limit], requests
+// wait, because their turn comes soon. A body that exceeds the whole budget is processed alone.
+type decodedBudget struct {
+	max int64
+
+	mu    sync.Mutex
+	used  int64
+	freed chan struct{} // closed at the next release; nil: nobody waits
+}
+
+// acquire adds n when there is room for it. It returns false if the context ends first.
+func (b *decodedBudget) acquire(ctx context.Context, n int64) bool {
+	for {
+		freed := b.try(n)
+		if freed == nil {
+			return true
+		}
+		select {
+		case <-freed:
+		case <-ctx.Done():
+			return false
+		}
 	}
-	return body.decode(into, fields)
 }
 
-// checkedBody is a JSON object that has only known fields and is within the limits.
-type checkedBody struct {
-	text []byte // nil: the request has no body
-	cost int64  // estimated bytes of memory that its handler needs
-}
-
-// checkBody checks a body for the type of into without decoding it. Decoding can take hundreds of
-// times the size of the text: each {} in a list becomes a whole struct.
-func checkBody(text []byte, into any, emptyAllowed bool, fields *fieldTable) (checkedBody, error) {
-	text = bytes.TrimSpace(text)
-	switch {
-	case len(text) == 0 && emptyAllowed:
-		return checkedBody{}, nil
-	case len(text) == 0:
-		return checkedBody{}, api.InvalidField("body", "a JSON object is required as the body")
-	case text[0] != '{':
-		return checkedBody{}, api.InvalidField("body", "the body must be a JSON object")
-	case !json.Valid(text):
-		return checkedBody{}, syntaxProblem(text)
-	}
-	s := newBodyScanner(text, into, fields)
-	if err := s.value(reflect.TypeOf(into), false); err != nil {
-		return checkedBody{}, err
-	}
-	if s.cost > limits.DecodedBytes {
-		return checkedBody{}, api.NewProblem(api.TooLarge, "the body would take %s of memory, at most %s are allowed: split it",
-			units.FormatSize(s.cost), units.FormatSize(limits.DecodedBytes))
-	}
-	return checkedBody{s.rewritten(), s.cost}, nil
-}
-
-// syntaxProblem says why text is not valid JSON.
-func syntaxProblem(text []byte) *api.Problem {
-	why := json.Unmarshal(text, new(struct{})).Error()
-	switch {
-	case strings.HasSuffix(why, "exceeded max depth"):
-		return api.InvalidField("body", "body: %s", tooDeep())
-	case strings.HasSuffix(why, "after top-level value"):
-		why = "unexpected data after the object"
-	}
-	return api.InvalidField("body", "the body is not valid JSON: %s", why)
-}
-
-func tooDeep() string {
-	return fmt.Sprintf("nested too deeply: at most %d levels are allowed", limits.JSONDepth)
-}
-
-// decode decodes the body. Its error names the first value that does not fit its field.
-func (b checkedBody) decode(into any, fields *fieldTable) error {
-	if b.text == nil {
+// try adds n, or returns a channel that is closed when there is more room.
+func (b *decodedBudget) try(n int64) <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.used == 0 || b.used+n <= b.max {
+		b.used += n
 		return nil
 	}
-	err := json.Unmarshal(b.text, into)
-	if err == nil {
+	if b.freed == nil {
+		b.freed = make(chan struct{})
+	}
+	return b.freed
+}
+
+func (b *decodedBudget) release(n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.used -= n; b.freed != nil {
+		close(b.freed)
+		b.freed = nil
+	}
+}
+
+// decodedBudget returns the budget of a request. The node's own program has one for itself, so that its
+// reports and leases never wait for a client's batch.
+func (x *exchange) decodedBudget() *decodedBudget {
+	if x.route.kind == local && x.route.path != syncPath {
+		return &x.server.decodedOwn
+	}
+	return &x.server.decoded
+}
+
+// reserveDecoded reserves the memory of the decoded body until release, in place of that of an earlier attempt.
+func (x *exchange) reserveDecoded(ctx context.Context, cost int64) *api.Problem {
+	x.releaseDecoded()
+	if cost <= decodedFree {
 		return nil
 	}
-	s := newBodyScanner(b.text, into, fields)
-	s.blame = true
-	if named := s.value(reflect.TypeOf(into), false); named != nil {
-		return named
+	budget := x.decodedBudget()
+	if !budget.acquire(ctx, cost) {
+		x.bodies.refused.Inc()
+		return api.NewProblem(api.Overloaded,
+			"this node has reached its limit of %s for the bodies that it processes at once: retry in a moment",
+			units.FormatSize(budget.max))
 	}
-	return api.InvalidField("body", "body: %s", errorText(err))
+	x.decoded = cost
+	return nil
 }
 
-// errorText returns a readable text for an error of encoding/json.
-func errorText(err error) string {
-	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Sprintf("expected %s, got a JSON %.60s", kindName(kind.Type), kind.Value)
-	}
-	return strings.TrimPrefix(err.Error(), "json: ")
-}
-
-func kindName(t reflect.Type) string {
-	if t == reflect.TypeFor[json.Number]() {
-		return "a number"
-	}
-	switch t.Kind() {
-	case reflect.String:
-		return "a string"
-	case reflect.Bool:
-		return "true or false"
-	case reflect.Slice:
-		return "a list"
-	case reflect.Struct, reflect.Map:
-		return "an object"
-	case reflect.Float64:
-		return "a number"
-	case reflect.Uint64:
-		return "a non-negative integer"
-	default:
-		return "an integer"
+func (x *exchange) releaseDecoded() {
+	if x.decoded > 0 {
+		x.decodedBudget().release(x.decoded)
+		x.decoded = 0
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
@@ -87,7 +88,7 @@ func TestLimitsComeBeforeDecoding(t *testing.T) {
 	} {
 		var err error
 		body := []byte(c.body)
-		used := allocated.Bytes(func() { err = decodeStrict(body, c.into, false, new(fieldTable)) })
+		used := allocated.Bytes(func() { err = strictjson.Decode(body, c.into, false, new(strictjson.Fields)) })
 		if err == nil || !strings.Contains(err.Error(), c.want) || used > uint64(4*len(body)) {
 			t.Errorf("%.40s: %v, after allocating %d bytes; want %q", body, err, used, c.want)
 		}

@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
@@ -44,7 +45,7 @@ type exchange struct {
 	conditions conditions
 
 	body    []byte
-	fields  *fieldTable
+	fields  *strictjson.Fields
 	request fsm.Request // of a write
 
 	slot     *limit // that the request counts in; nil: none

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -68,7 +69,7 @@ type stateCollector struct {
 	chains, nodes, moves *prometheus.Desc
 	exposed, crowded     *prometheus.Desc
 	server               *Server
-	counter              *healthCounter
+	counter              *chainindex.Index
 }
 
 func newStateCollector(s *Server) *stateCollector {
@@ -95,7 +96,7 @@ func (c *stateCollector) Describe(out chan<- *prometheus.Desc) {
 func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 	v := c.server.cfg.State.View()
 	stale := c.server.staleState(v, "")
-	n := c.counter.counts(v)
+	n := c.counter.Counts(v)
 	gauges(out, c.chains, map[placement.Health]int{
 		placement.HealthUnder: n.Under, placement.HealthOver: n.Over,
 		placement.HealthUnavailable: n.Unavailable, placement.HealthUnplaceable: n.Unplaceable, placement.HealthQuarantined: n.Quarantined,
@@ -108,8 +109,8 @@ func (c *stateCollector) Collect(out chan<- prometheus.Metric) {
 	vouched(c.nodes, nodes[api.NodeAlive], api.NodeAlive)
 	delete(nodes, api.NodeAlive)
 	gauges(out, c.nodes, nodes)
-	gauges(out, c.moves, c.counter.movesByCause(v))
-	for _, k := range c.counter.exposureCounts(v) {
+	gauges(out, c.moves, c.counter.MovesByCause(v))
+	for _, k := range c.counter.ExposureCounts(v) {
 		desc := c.crowded
 		if k.Risk == string(placement.RiskExposed) {
 			desc = c.exposed
@@ -142,21 +143,5 @@ func nodesByState(v *fsm.View) map[string]int {
 		}
 		return true
 	})
-	return counts
-}
-
-// movesByCause counts the open moves. Its cost depends on their number.
-func (h *healthCounter) movesByCause(v *fsm.View) map[placement.Cause]int {
-	counts := map[placement.Cause]int{
-		placement.CauseForced: 0, placement.CauseRepair: 0, placement.CauseDrain: 0,
-		placement.CauseConstraint: 0, placement.CauseExcess: 0, placement.CauseBalance: 0,
-	}
-	for _, id := range h.moving(v) {
-		if c := v.Chain(id); c != nil { // else deleted in a later view
-			for i := range c.Moves {
-				counts[c.Moves[i].Cause]++
-			}
-		}
-	}
 	return counts
 }

@@ -45,7 +45,7 @@ func (c *replicationCollector) Collect(out chan<- prometheus.Metric) {
 	if !self.IsLeader {
 		return
 	}
-	survey := s.known(v).Survey(&v.View, s.health.withAcks(v))
+	survey := s.known(v).Survey(&v.View, s.health.WithAcks(v))
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}

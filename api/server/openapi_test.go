@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 )
 
 // bareServer returns a server that can only describe itself.
@@ -111,8 +112,8 @@ func TestOpenAPIRequiredBodies(t *testing.T) {
 
 // The body of a PUT may have every field of the chain that a GET returns.
 func TestChainPutTakesChain(t *testing.T) {
-	accepted := sortedNames(fieldsOf(reflect.TypeFor[chainPut]()))
-	for name := range fieldsOf(reflect.TypeFor[api.Chain]()) {
+	accepted := sortedNames(new(strictjson.Fields).Of(reflect.TypeFor[chainPut]()))
+	for name := range new(strictjson.Fields).Of(reflect.TypeFor[api.Chain]()) {
 		if !slices.Contains(accepted, name) {
 			t.Errorf("chainPut lacks the field %s", name)
 		}

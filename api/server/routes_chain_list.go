@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -77,7 +78,7 @@ func listChains(
 		}
 		addChain(out, v, c, in.Fields, known)
 		if in.Risk != "" && in.Fields == "" {
-			out.Chains[len(out.Chains)-1].Exposure = renderExposure(v, domains, c)
+			out.Chains[len(out.Chains)-1].Exposure = chainindex.ExposureOf(v, domains, c)
 		}
 		room.take(c, in.Fields)
 		last = c.ID
@@ -116,4 +117,15 @@ func firstAfter(prefix, after string) string {
 		return prefix
 	}
 	return max(prefix, after+"\x00")
+}
+
+func checkRisk(in *chainsRead) error {
+	switch risk := placement.Risk(in.Risk); {
+	case risk == "":
+	case risk != placement.RiskExposed && risk != placement.RiskCrowded:
+		return api.InvalidField("risk", "risk: %.40q is unknown: use exposed or crowded", in.Risk)
+	case in.Since+in.At != "":
+		return api.InvalidField("risk", "risk: cannot be combined with since or at")
+	}
+	return nil
 }

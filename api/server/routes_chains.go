@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -112,7 +113,7 @@ func (s *Server) getChain(ctx context.Context, in *chainAtRead) (*api.Chain, err
 		return nil, p
 	}
 	out := showChain(x, v, c)
-	out.Exposure = renderExposure(v, v.Domains(), c)
+	out.Exposure = chainindex.ExposureOf(v, v.Domains(), c)
 	return out, nil
 }
 

@@ -63,7 +63,7 @@ func (s *Server) getStatus(ctx context.Context, _ *ReadParams) (*api.ClusterStat
 	if err != nil {
 		return nil, err
 	}
-	if len(s.health.withAcks(v)) > 0 && !exchangeOf(ctx).forwarded {
+	if len(s.health.WithAcks(v)) > 0 && !exchangeOf(ctx).forwarded {
 		s.askLeader(ctx)
 	}
 	return s.status(v), nil
@@ -84,11 +84,13 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 		Cluster: api.Cluster{ID: v.ClusterID, Name: v.ClusterName, Lineage: v.Lineage, FeatureLevel: v.FeatureLevel},
 		Node:    string(status.Node), Version: s.cfg.Version, Term: status.Term, Index: v.Index,
 		Revision: uint64(v.Revision), ClusterTime: api.ClusterTime(v.Now), LeaderTime: s.leaderTime(), Nodes: countNodes(v),
-		Voters: texts(status.Voters), Chains: s.health.counts(v), Pools: s.countPools(v), MovesOpen: v.OpenMoves.Total, Orphans: v.OrphanCount(),
+		Voters: texts(status.Voters), Chains: s.health.Counts(v), Pools: s.countPools(v),
+		MovesOpen: v.OpenMoves.Total, Orphans: v.OrphanCount(),
 	}
 	out.Owned, out.Recovery, out.State = s.countOwned(v, out.Pools), recoveryOf(v), renderSize(v)
 	out.SpentBudgets, out.StuckMoves, out.Unplaceable = spentBudgets(v), s.stuckMoves(v), s.whyUnplaceable(v, out.Chains.Unplaceable)
-	out.Unplaced, out.Exposure = s.whyUnplaced(v), s.health.exposed(v)
+	out.Unplaced = s.whyUnplaced(v)
+	out.Exposure = s.health.Exposed(v)
 	out.Now = api.ClusterTime(s.now(v))
 	out.Scorers = s.scorers()
 	out.Stale = s.staleness(v, &status)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -117,7 +118,7 @@ func (s *Server) patchConfig(ctx context.Context, _ *WriteParams) (*api.Config, 
 // merge returns base with the keys of a JSON object replaced. null restores the default.
 func merge(body []byte, base placement.Config) (placement.Config, error) {
 	out := renderConfig(&base)
-	if err := decodeStrict(body, out, false, new(fieldTable)); err != nil {
+	if err := strictjson.Decode(body, out, false, new(strictjson.Fields)); err != nil {
 		return base, err
 	}
 	var keys map[string]json.RawMessage
@@ -147,7 +148,7 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 	if err != nil {
 		return base, errorf("encode the defaults: %w", err)
 	}
-	if err := decodeStrict(reset, out, false, new(fieldTable)); err != nil {
+	if err := strictjson.Decode(reset, out, false, new(strictjson.Fields)); err != nil {
 		return base, err
 	}
 	if out.DiskFull == 0 { // which means the default in the state

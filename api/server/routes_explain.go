@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -65,7 +66,7 @@ func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*a
 	} else {
 		e.Text = strings.TrimSuffix(fmt.Sprintf("worker %s %s; %s", o.Node, whyGranted(v, o), why), "; ")
 	}
-	if n := givenUp(v.Owner(c.ID), s.now(v)); n > 1 {
+	if n := chainindex.GivenUp(v.Owner(c.ID), s.now(v)); n > 1 {
 		e.Text += fmt.Sprintf("; it was given up %d times lately: see the logs of the workers", n)
 	}
 	out := s.explanationOf(v, c, &e)

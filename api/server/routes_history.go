@@ -52,7 +52,7 @@ func (s *Server) getMoves(ctx context.Context, in *movesRead) (*api.MoveList, er
 		return nil, err
 	}
 	out := &api.MoveList{Moves: []api.Move{}}
-	for _, id := range s.health.moving(v) {
+	for _, id := range s.health.Moving(v) {
 		c := v.Chain(id)
 		if c == nil {
 			continue // deleted in a later view

@@ -154,7 +154,11 @@ func stateOfStale(s *api.Staleness) string { return cmp.Or(s, &api.Staleness{}).
 // renewOverview fills the cache, whose lock the caller holds.
 func (s *Server) renewOverview(v *fsm.View, status *Status) {
 	c := &s.overviews
-	c.last = &api.Overview{Status: *s.bareStatus(v), Nodes: []api.NodeBrief{}, Unavailable: texts(s.health.unavailable(v, unavailableMax))}
+	c.last = &api.Overview{
+		Status:      *s.bareStatus(v),
+		Nodes:       []api.NodeBrief{},
+		Unavailable: texts(s.health.Unavailable(v, unavailableMax)),
+	}
 	c.input, c.singles = s.findingsInput(v, &c.last.Status), singlesOf(v)
 	heard := s.heard()
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
@@ -198,21 +202,4 @@ func briefOf(v *fsm.View, n *placement.Node, status *Status, heard map[placement
 		out.Blocker = api.NullString(check.Blockers[0].Text)
 	}
 	return out
-}
-
-// unavailable returns up to limit chains without a live copy, sorted by id.
-func (h *healthCounter) unavailable(v *fsm.View, limit int) []placement.ChainID {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	var ids []placement.ChainID
-	if h.result.Unavailable > 0 {
-		for id, g := range h.chains {
-			if g.health == placement.HealthUnavailable {
-				ids = append(ids, id)
-			}
-		}
-	}
-	slices.Sort(ids)
-	return ids[:min(len(ids), limit)]
 }

@@ -66,7 +66,7 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	known := s.known(v).Snapshot(&v.View, s.health.withAcks(v))
+	known := s.known(v).Snapshot(&v.View, s.health.WithAcks(v))
 	status := s.cfg.Leadership.Status()
 	lost := func(n *placement.Node) bool { return slices.Contains(change.Lose, n.ID) }
 	votersLeft, whyNoQuorum := s.askVoters(ctx, &status).Without(&v.View, lost)

@@ -1,12 +1,10 @@
 package server
 
 import (
-	"cmp"
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -37,7 +35,8 @@ func (s *Server) countPools(v *fsm.View) *api.PoolCounts {
 // poolFindings returns what the findings need to know of each pool.
 func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 	now := s.now(v)
-	revoked, failing := s.health.revokedByPool(v), s.health.failingByPool(v, now)
+	revoked := s.health.RevokedByPool(v)
+	failing := s.health.FailingByPool(v, now)
 	ascendPools(v, "", func(p *placement.Pool) bool {
 		pool := findings.Pool{Pool: s.renderPool(v, p)}
 		if c := longestVacant(v, p.ID); c != nil {
@@ -47,7 +46,7 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 			pool.Revoked = new(renderChain(v, c))
 		}
 		if id, ok := failing[p.ID]; ok {
-			pool.Failing, pool.GivenUp = string(id), givenUp(v.Owner(id), now)
+			pool.Failing, pool.GivenUp = string(id), chainindex.GivenUp(v.Owner(id), now)
 		}
 		all = append(all, pool)
 		return true
@@ -55,7 +54,7 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 	return all
 }
 
-// longestVacant returns which of the first explainedMax vacant chains of a pool has waited longest, or nil.
+// longestVacant returns which of the first chainindex.ExplainedMax vacant chains of a pool has waited longest, or nil.
 func longestVacant(v *fsm.View, pool placement.PoolID) (longest *placement.Chain) {
 	seen := 0
 	ascendSets(v, vacantSets(v, pool), "", func(c *placement.Chain) bool {
@@ -63,63 +62,9 @@ func longestVacant(v *fsm.View, pool placement.PoolID) (longest *placement.Chain
 			longest = c
 		}
 		seen++
-		return seen < explainedMax
+		return seen < chainindex.ExplainedMax
 	})
 	return longest
-}
-
-func isRevoked(o *placement.Owner) bool { return !o.Vacant() && o.Revoked }
-
-// revokedByPool returns one chain of each pool that a worker has not given back in time. It looks at
-// the first explainedMax of all.
-func (h *healthCounter) revokedByPool(v *fsm.View) map[placement.PoolID]*placement.Chain {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	first := map[placement.PoolID]*placement.Chain{}
-	for _, id := range firstOf(&h.revoked) {
-		// The counter may have seen a later view.
-		if c := v.Chain(id); c != nil && isRevoked(v.Owner(id)) && first[c.Spec.Pool] == nil {
-			first[c.Spec.Pool] = c
-		}
-	}
-	return first
-}
-
-const (
-	failingFrom = 3           // times that a chain was given up
-	failingFor  = time.Minute // after the end of a backoff
-)
-
-// givenUp returns how often workers have lately given a chain up without having been asked. o may be nil.
-func givenUp(o *placement.Owner, now placement.Time) (times int) {
-	if o == nil {
-		return 0
-	}
-	for _, b := range o.Backoffs {
-		if now < b.Until.Add(failingFor) {
-			times += b.Failures
-		}
-	}
-	return times
-}
-
-// failingByPool returns one chain of each pool that workers give up again and again. It looks at the
-// first explainedMax of all, and forgets those that have recovered.
-func (h *healthCounter) failingByPool(v *fsm.View, now placement.Time) map[placement.PoolID]placement.ChainID {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	first := map[placement.PoolID]placement.ChainID{}
-	for _, id := range firstOf(&h.failing) {
-		switch o := v.Owner(id); {
-		case givenUp(o, now) >= failingFrom:
-			first[o.Pool] = cmp.Or(first[o.Pool], id)
-		case v.Index == h.index: // else the counter has seen a later view
-			h.failing.Delete(id)
-		}
-	}
-	return first
 }
 
 // poolCollector exports the pools. No series is about a worker: they are many, and come and go.

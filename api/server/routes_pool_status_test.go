@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -99,13 +100,13 @@ func TestFailingPool(t *testing.T) {
 		}
 	}
 	w := b.enlist("rooms", "pod-0", "rooms-0")
-	for range failingFrom {
+	for range chainindex.FailingFrom {
 		check(false)
 		b.giveBack("rooms-0")
 		b.mustAll(&fsm.GrantChains{Items: []fsm.Grant{{Chain: "rooms-0", To: w.ID}}})
 	}
 	check(true)
-	idle = 2 * failingFor
+	idle = 2 * chainindex.FailingFor
 	check(false)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
@@ -21,18 +22,10 @@ func (s *Server) known(v *fsm.View) status.Known {
 	return status.Known{Standings: s.cfg.Standings(), Now: s.now(v)}
 }
 
-// withAcks returns the chains with acks, sorted by id. They are few: each copy is a server of its own.
-func (h *healthCounter) withAcks(v *fsm.View) []placement.ChainID {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	return h.acked.Keys()
-}
-
 // eachAcked visits the chains with acks by id.
 func (s *Server) eachAcked(v *fsm.View, visit func(*status.Chain)) {
 	known := s.known(v)
-	for _, id := range s.health.withAcks(v) {
+	for _, id := range s.health.WithAcks(v) {
 		if c := known.Of(&v.View, v.Chain(id)); c != nil {
 			visit(c)
 		}
@@ -61,7 +54,8 @@ func addStandings(to *api.Chain, v *fsm.View, c *placement.Chain, known status.K
 // replicationStatus returns the status of the chains with acks, or nil if there is none. A follower has
 // what the leader last told it: see askLeader.
 func (s *Server) replicationStatus(v *fsm.View, told *api.ReplicationStatus) *api.ReplicationStatus {
-	ids, known := s.health.withAcks(v), s.known(v)
+	ids := s.health.WithAcks(v)
+	known := s.known(v)
 	switch {
 	case len(ids) == 0 || s.staleState(v, "") != "":
 		return nil
@@ -113,7 +107,7 @@ func (s *Server) addWaiting(to *api.Drain, v *fsm.View, node placement.NodeID) {
 		if c.IsMember(node) {
 			to.Members++
 		}
-		if why := c.WhyStays(node); why != "" && len(to.Waiting) < explainedMax {
+		if why := c.WhyStays(node); why != "" && len(to.Waiting) < chainindex.ExplainedMax {
 			to.Waiting = append(to.Waiting, api.WaitingCopy{Chain: string(c.ID), Why: why})
 		}
 	})

@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/api/ui"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -219,8 +221,8 @@ type Server struct {
 	handler http.Handler      // serve; tests wrap it
 	routes  map[string]*route // by ServeMux pattern
 	metrics *metrics
-	health  healthCounter
-	fields  fieldTable
+	health  chainindex.Index
+	fields  strictjson.Fields
 	limits  Limits
 	clients *portLimits // of the HTTP port
 	peers   *portLimits // of the node port

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -33,7 +34,7 @@ const (
 // stuckMoves returns the open moves that make no progress, the oldest first.
 func (s *Server) stuckMoves(v *fsm.View) []api.StuckMove {
 	stuck := []api.StuckMove{}
-	for _, id := range s.health.moving(v) {
+	for _, id := range s.health.Moving(v) {
 		c := v.Chain(id)
 		if c == nil {
 			continue // deleted in a later view
@@ -66,26 +67,24 @@ func lastProgress(v *fsm.View, c *placement.Chain, m *placement.Move) placement.
 	return since
 }
 
-// explainedMax is how many chains with one kind of problem the status examines.
-const explainedMax = 100
-
 // whyUnplaceable returns the most common obstacles of unplaceable chains. all is their
 // number.
 func (s *Server) whyUnplaceable(v *fsm.View, all int) []api.WhyNowhere {
 	if all == 0 {
 		return []api.WhyNowhere{}
 	}
-	return whyNowhere(v, s.health.lacking(v), func(c *placement.Chain) bool { return v.HealthOf(c) == placement.HealthUnplaceable })
+	return whyNowhere(v, s.health.Lacking(v),
+		func(c *placement.Chain) bool { return v.HealthOf(c) == placement.HealthUnplaceable })
 }
 
 // whyUnplaced returns the most common obstacles of new chains whose first copy no node can take.
 func (s *Server) whyUnplaced(v *fsm.View) []api.WhyNowhere {
-	return whyNowhere(v, s.health.unplaced(v), v.Hopeless)
+	return whyNowhere(v, s.health.Unplaced(v), v.Hopeless)
 }
 
-// whyNowhere groups the first explainedMax of the chains that are stuck by their most common obstacle.
+// whyNowhere groups the first chainindex.ExplainedMax of the chains that are stuck by their most common obstacle.
 func whyNowhere(v *fsm.View, ids []placement.ChainID, stuck func(*placement.Chain) bool) []api.WhyNowhere {
-	reasons, left := []api.WhyNowhere{}, explainedMax
+	reasons, left := []api.WhyNowhere{}, chainindex.ExplainedMax
 	for _, id := range ids {
 		c := v.Chain(id)
 		if left == 0 || c == nil || !stuck(c) {

@@ -1,4 +1,4 @@
-package server
+package chainindex
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ type exposureKind struct {
 	chains btree.Set[placement.ChainID]
 }
 
-// exposureIndex is the part of a [healthCounter] that knows the exposed and crowded chains.
+// exposureIndex is the part of an [Index] that knows the exposed and crowded chains.
 type exposureIndex struct {
 	domains *placement.Domains
 	kinds   []exposureKind      // worst first
@@ -60,26 +60,26 @@ func (x *exposureIndex) update(v *fsm.View, id placement.ChainID, c *placement.C
 	}
 }
 
-// exposureCounts returns the number of chains of every kind, without reasons.
-func (h *healthCounter) exposureCounts(v *fsm.View) []api.ExposedChains {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	out := make([]api.ExposedChains, len(h.exposure.kinds))
+// ExposureCounts returns the number of chains of every kind, without reasons.
+func (ix *Index) ExposureCounts(v *fsm.View) []api.ExposedChains {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
+	out := make([]api.ExposedChains, len(ix.exposure.kinds))
 	for i := range out {
-		k := &h.exposure.kinds[i]
+		k := &ix.exposure.kinds[i]
 		out[i] = api.ExposedChains{Risk: string(k.risk), Domain: string(k.domain), Chains: k.chains.Len()}
 	}
 	return out
 }
 
-// exposed returns the kinds of exposure that chains have, with the reasons of the first explainedMax
+// Exposed returns the kinds of exposure that chains have, with the reasons of the first ExplainedMax
 // chains of each. The caller must not change the result.
-func (h *healthCounter) exposed(v *fsm.View) []api.ExposedChains {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	x := &h.exposure
+func (ix *Index) Exposed(v *fsm.View) []api.ExposedChains {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
+	x := &ix.exposure
 	if x.result != nil {
 		return x.result
 	}
@@ -91,18 +91,18 @@ func (h *healthCounter) exposed(v *fsm.View) []api.ExposedChains {
 			})
 		}
 	}
-	if v.Index == h.index { // else the reasons are those of an older view
+	if v.Index == ix.index { // else the reasons are those of an older view
 		x.result = out
 	}
 	return out
 }
 
-// firstOf returns the first explainedMax chains of a set.
+// firstOf returns the first ExplainedMax chains of a set.
 func firstOf(set *btree.Set[placement.ChainID]) []placement.ChainID {
 	var ids []placement.ChainID
 	set.Scan(func(id placement.ChainID) bool {
 		ids = append(ids, id)
-		return len(ids) < explainedMax
+		return len(ids) < ExplainedMax
 	})
 	return ids
 }
@@ -111,7 +111,7 @@ func firstOf(set *btree.Set[placement.ChainID]) []placement.ChainID {
 func exposureReasons(v *fsm.View, ids []placement.ChainID) []api.ExposureReason {
 	reasons, domains := []api.ExposureReason{}, v.Domains()
 	for _, id := range ids {
-		e := renderExposure(v, domains, v.Chain(id))
+		e := ExposureOf(v, domains, v.Chain(id))
 		if e == nil {
 			continue // changed in a later view
 		}
@@ -125,8 +125,8 @@ func exposureReasons(v *fsm.View, ids []placement.ChainID) []api.ExposureReason 
 	return reasons
 }
 
-// renderExposure returns the exposure of c, or nil if it has none or is nil.
-func renderExposure(v *fsm.View, domains *placement.Domains, c *placement.Chain) *api.Exposure {
+// ExposureOf returns the exposure of c, or nil if it has none or is nil.
+func ExposureOf(v *fsm.View, domains *placement.Domains, c *placement.Chain) *api.Exposure {
 	if c == nil {
 		return nil
 	}
@@ -140,15 +140,4 @@ func renderExposure(v *fsm.View, domains *placement.Domains, c *placement.Chain)
 		Copies: e.Copies, Allowed: e.Allowed,
 		Hindrance: api.Hindrance{Code: h.Code, Why: h.Why, Advice: api.NullString(h.Advice)},
 	}
-}
-
-func checkRisk(in *chainsRead) error {
-	switch risk := placement.Risk(in.Risk); {
-	case risk == "":
-	case risk != placement.RiskExposed && risk != placement.RiskCrowded:
-		return api.InvalidField("risk", "risk: %.40q is unknown: use exposed or crowded", in.Risk)
-	case in.Since+in.At != "":
-		return api.InvalidField("risk", "risk: cannot be combined with since or at")
-	}
-	return nil
 }

@@ -1,4 +1,4 @@
-package server
+package chainindex
 
 import (
 	"maps"
@@ -16,7 +16,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// healthCounter counts the chains by health and lists those with open moves. Its cost depends on what has
+// ExplainedMax is how many chains with one kind of problem the status examines.
+const ExplainedMax = 100
+
+// Index counts the chains by health and lists those with open moves. Its cost depends on what has
 // changed since the last call: it stores only the chains that are not healthy, and checks again those that
 // changed, that have a copy on a node that failed or returned, or whose quarantine has ended. Chains that
 // lack copies are checked in groups, because any change of a node may affect them. All chains are checked
@@ -25,7 +28,7 @@ import (
 // The zero value is ready to use; its first call checks every chain. It may be used by several goroutines.
 // An older view than the last one gets the same answer as that one. It keeps no view, which would keep old
 // state in memory.
-type healthCounter struct {
+type Index struct {
 	mu       sync.Mutex
 	lineage  string
 	index    uint64
@@ -73,111 +76,152 @@ type chainGroup struct {
 	holdersMax       int
 }
 
-// counts returns the number of chains by health.
-func (h *healthCounter) counts(v *fsm.View) api.ChainCounts {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	return h.result
+// Counts returns the number of chains by health.
+func (ix *Index) Counts(v *fsm.View) api.ChainCounts {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
+	return ix.result
 }
 
-// moving returns the chains with open moves, sorted by id.
-func (h *healthCounter) moving(v *fsm.View) []placement.ChainID {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	return slices.Sorted(maps.Keys(h.withMoves))
+// Moving returns the chains with open moves, sorted by id.
+func (ix *Index) Moving(v *fsm.View) []placement.ChainID {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
+	return slices.Sorted(maps.Keys(ix.withMoves))
 }
 
-// lacking returns up to explainedMax chains of each group that lacks copies, sorted by id. Some of
+// Lacking returns up to ExplainedMax chains of each group that lacks copies, sorted by id. Some of
 // them may be unplaceable.
-func (h *healthCounter) lacking(v *fsm.View) []placement.ChainID {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
+func (ix *Index) Lacking(v *fsm.View) []placement.ChainID {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
 	var ids []placement.ChainID
-	for _, g := range h.groups {
+	for _, g := range ix.groups {
 		if g.health == "" {
-			ids = append(ids, slices.Sorted(maps.Keys(g.chains))[:min(len(g.chains), explainedMax)]...)
+			ids = append(ids, slices.Sorted(maps.Keys(g.chains))[:min(len(g.chains), ExplainedMax)]...)
 		}
 	}
 	slices.Sort(ids)
 	return ids
 }
 
-// unplaced returns the first explainedMax chains that wait for their first holder.
-func (h *healthCounter) unplaced(v *fsm.View) []placement.ChainID {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	return firstOf(&h.empty)
+// Unplaced returns the first ExplainedMax chains that wait for their first holder.
+func (ix *Index) Unplaced(v *fsm.View) []placement.ChainID {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
+	return firstOf(&ix.empty)
+}
+
+// Unavailable returns up to limit chains without a live copy, sorted by id.
+func (ix *Index) Unavailable(v *fsm.View, limit int) []placement.ChainID {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
+	var ids []placement.ChainID
+	if ix.result.Unavailable > 0 {
+		for id, g := range ix.chains {
+			if g.health == placement.HealthUnavailable {
+				ids = append(ids, id)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return ids[:min(len(ids), limit)]
+}
+
+// WithAcks returns the chains with acks, sorted by id. They are few: each copy is a server of its own.
+func (ix *Index) WithAcks(v *fsm.View) []placement.ChainID {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
+	return ix.acked.Keys()
+}
+
+// MovesByCause counts the open moves. Its cost depends on their number.
+func (ix *Index) MovesByCause(v *fsm.View) map[placement.Cause]int {
+	counts := map[placement.Cause]int{
+		placement.CauseForced: 0, placement.CauseRepair: 0, placement.CauseDrain: 0,
+		placement.CauseConstraint: 0, placement.CauseExcess: 0, placement.CauseBalance: 0,
+	}
+	for _, id := range ix.Moving(v) {
+		if c := v.Chain(id); c != nil { // else deleted in a later view
+			for i := range c.Moves {
+				counts[c.Moves[i].Cause]++
+			}
+		}
+	}
+	return counts
 }
 
 // advance processes the changes since the last view.
-func (h *healthCounter) advance(v *fsm.View) {
-	if v.Lineage == h.lineage && v.Index <= h.index && h.chains != nil {
+func (ix *Index) advance(v *fsm.View) {
+	if v.Lineage == ix.lineage && v.Index <= ix.index && ix.chains != nil {
 		return
 	}
 	touched, nodesChanged := map[placement.ChainID]struct{}{}, false
-	known := h.chains != nil && v.Lineage == h.lineage && v.Touched(h.revision,
+	known := ix.chains != nil && v.Lineage == ix.lineage && v.Touched(ix.revision,
 		func(id placement.ChainID) { touched[id] = struct{}{} },
 		func(id placement.NodeID) {
 			nodesChanged = true
-			h.node(v, id, touched)
+			ix.node(v, id, touched)
 		})
 	if !known {
-		h.restart(v)
+		ix.restart(v)
 	}
-	if q := h.groups[string(placement.HealthQuarantined)]; q != nil && v.Now >= h.quarantineEnd {
-		h.quarantineEnd = math.MaxInt64
+	if q := ix.groups[string(placement.HealthQuarantined)]; q != nil && v.Now >= ix.quarantineEnd {
+		ix.quarantineEnd = math.MaxInt64
 		maps.Copy(touched, q.chains)
 	}
-	if !known || nodesChanged && h.exposure.domains.Update(&v.View) {
-		h.exposure.rebuild(v)
+	if !known || nodesChanged && ix.exposure.domains.Update(&v.View) {
+		ix.exposure.rebuild(v)
 	}
-	h.exposure.result = nil
+	ix.exposure.result = nil
 	for id := range touched {
 		c := v.Chain(id)
-		h.update(v, id, c)
-		h.exposure.update(v, id, c)
+		ix.update(v, id, c)
+		ix.exposure.update(v, id, c)
 	}
-	if len(h.chains) < h.most/8 {
-		h.chains = maps.Collect(maps.All(h.chains)) // because maps do not shrink
-		h.most = len(h.chains)
+	if len(ix.chains) < ix.most/8 {
+		ix.chains = maps.Collect(maps.All(ix.chains)) // because maps do not shrink
+		ix.most = len(ix.chains)
 	}
-	h.lineage, h.index, h.revision = v.Lineage, v.Index, v.Revision
-	h.count(v)
+	ix.lineage, ix.index, ix.revision = v.Lineage, v.Index, v.Revision
+	ix.count(v)
 }
 
 // restart checks all chains, because the changes are not known.
-func (h *healthCounter) restart(v *fsm.View) {
-	h.groups, h.chains, h.most = map[string]*chainGroup{}, map[placement.ChainID]*chainGroup{}, 0
-	h.withMoves, h.nodes = map[placement.ChainID]struct{}{}, map[placement.NodeID]nodeFacts{}
-	h.empty.Clear()
-	h.revoked.Clear()
-	h.failing.Clear()
-	h.acked.Clear()
-	h.examples = exampleIndex{}
-	h.conditions.reset()
-	h.quarantineEnd = math.MaxInt64
+func (ix *Index) restart(v *fsm.View) {
+	ix.groups, ix.chains, ix.most = map[string]*chainGroup{}, map[placement.ChainID]*chainGroup{}, 0
+	ix.withMoves, ix.nodes = map[placement.ChainID]struct{}{}, map[placement.NodeID]nodeFacts{}
+	ix.empty.Clear()
+	ix.revoked.Clear()
+	ix.failing.Clear()
+	ix.acked.Clear()
+	ix.examples = exampleIndex{}
+	ix.conditions.reset()
+	ix.quarantineEnd = math.MaxInt64
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		h.nodes[id] = factsOf(n)
+		ix.nodes[id] = factsOf(n)
 		return true
 	})
 	v.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
-		h.update(v, id, c)
+		ix.update(v, id, c)
 		return true
 	})
 }
 
 // node adds the chains with a copy on a node to touched, if the facts about the node have changed.
-func (h *healthCounter) node(v *fsm.View, id placement.NodeID, touched map[placement.ChainID]struct{}) {
+func (ix *Index) node(v *fsm.View, id placement.NodeID, touched map[placement.ChainID]struct{}) {
 	facts := factsOf(v.Node(id))
-	if facts == h.nodes[id] {
+	if facts == ix.nodes[id] {
 		return
 	}
-	h.nodes[id] = facts
-	maps.Copy(touched, h.withMoves) // a copy counts at the source of its move even if it has gone
+	ix.nodes[id] = facts
+	maps.Copy(touched, ix.withMoves) // a copy counts at the source of its move even if it has gone
 	v.ChainsOn(id, func(c *placement.Chain, _ *placement.Holder) bool {
 		touched[c.ID] = struct{}{}
 		return true
@@ -185,46 +229,46 @@ func (h *healthCounter) node(v *fsm.View, id placement.NodeID, touched map[place
 }
 
 // update stores the present health of a chain; c is nil if it was deleted.
-func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.Chain) {
-	if g := h.chains[id]; g != nil {
-		h.examples.remove(id, g)
+func (ix *Index) update(v *fsm.View, id placement.ChainID, c *placement.Chain) {
+	if g := ix.chains[id]; g != nil {
+		ix.examples.remove(id, g)
 		g.n--
 		delete(g.chains, id)
-		delete(h.chains, id)
+		delete(ix.chains, id)
 		if g.n == 0 {
-			delete(h.groups, g.key)
+			delete(ix.groups, g.key)
 		}
 	}
-	delete(h.withMoves, id)
+	delete(ix.withMoves, id)
 	if c != nil && len(c.Holders) == 0 && !c.EverReady && c.Spec.Pool == "" {
-		h.empty.Insert(id)
+		ix.empty.Insert(id)
 	} else {
-		h.empty.Delete(id)
+		ix.empty.Delete(id)
 	}
-	h.revoked.Delete(id)
-	h.failing.Delete(id)
-	h.acked.Delete(id)
+	ix.revoked.Delete(id)
+	ix.failing.Delete(id)
+	ix.acked.Delete(id)
 	if c == nil {
 		return
 	}
 	if c.Spec.Acks != nil {
-		h.acked.Insert(id)
+		ix.acked.Insert(id)
 	}
 	if c.Spec.Pool != "" && isRevoked(v.Owner(id)) {
-		h.revoked.Insert(id)
+		ix.revoked.Insert(id)
 	}
-	if c.Spec.Pool != "" && givenUp(v.Owner(id), v.Now) >= failingFrom {
-		h.failing.Insert(id)
+	if c.Spec.Pool != "" && GivenUp(v.Owner(id), v.Now) >= FailingFrom {
+		ix.failing.Insert(id)
 	}
-	h.conditions.add(c)
+	ix.conditions.add(c)
 	if len(c.Moves) > 0 {
-		h.withMoves[id] = struct{}{}
+		ix.withMoves[id] = struct{}{}
 	}
-	if g := h.groupOf(v, c); g != nil {
-		h.examples.add(c, g)
+	if g := ix.groupOf(v, c); g != nil {
+		ix.examples.add(c, g)
 		g.n++
-		h.chains[id] = g
-		h.most = max(h.most, len(h.chains))
+		ix.chains[id] = g
+		ix.most = max(ix.most, len(ix.chains))
 		if g.chains != nil {
 			g.chains[id] = struct{}{}
 		}
@@ -232,25 +276,25 @@ func (h *healthCounter) update(v *fsm.View, id placement.ChainID, c *placement.C
 }
 
 // groupOf returns the group of a chain, or nil if it is healthy.
-func (h *healthCounter) groupOf(v *fsm.View, c *placement.Chain) *chainGroup {
+func (ix *Index) groupOf(v *fsm.View, c *placement.Chain) *chainGroup {
 	if !needsNodes(v, c) {
 		health := v.HealthOf(c)
 		if health == placement.HealthHealthy {
 			return nil
 		}
 		if health == placement.HealthUnder && allComing(v, c) {
-			return h.group(comingKey, health)
+			return ix.group(comingKey, health)
 		}
-		g := h.group(string(health), health)
+		g := ix.group(string(health), health)
 		if health == placement.HealthQuarantined {
 			if g.chains == nil {
 				g.chains = map[placement.ChainID]struct{}{}
 			}
-			h.quarantineEnd = min(h.quarantineEnd, c.Quarantine.Until)
+			ix.quarantineEnd = min(ix.quarantineEnd, c.Quarantine.Until)
 		}
 		return g
 	}
-	g, size := h.group(needsOf(v, c), ""), v.SizeOf(c)
+	g, size := ix.group(needsOf(v, c), ""), v.SizeOf(c)
 	if g.chains == nil {
 		g.chains, g.sizeMin = map[placement.ChainID]struct{}{}, size
 	}
@@ -283,11 +327,11 @@ func needsOf(v *fsm.View, c *placement.Chain) string {
 	return key + "\x02" + strconv.Itoa(s.MaxPerZone) + "\x02" + strings.Join(zones, "\x02")
 }
 
-func (h *healthCounter) group(key string, health placement.Health) *chainGroup {
-	g := h.groups[key]
+func (ix *Index) group(key string, health placement.Health) *chainGroup {
+	g := ix.groups[key]
 	if g == nil {
 		g = &chainGroup{key: key, health: health}
-		h.groups[key] = g
+		ix.groups[key] = g
 	}
 	return g
 }
@@ -302,10 +346,10 @@ func needsNodes(v *fsm.View, c *placement.Chain) bool {
 }
 
 // count adds up the groups.
-func (h *healthCounter) count(v *fsm.View) {
+func (ix *Index) count(v *fsm.View) {
 	out := api.ChainCounts{Total: v.Chains.Len()}
-	out.Healthy = out.Total - len(h.chains)
-	for _, g := range h.groups {
+	out.Healthy = out.Total - len(ix.chains)
+	for _, g := range ix.groups {
 		switch g.health {
 		case placement.HealthUnder:
 			out.Under += g.n
@@ -321,7 +365,7 @@ func (h *healthCounter) count(v *fsm.View) {
 			out.Under += g.n - stuck
 		}
 	}
-	h.result = out
+	ix.result = out
 }
 
 // unplaceable returns how many chains of a group that lacks copies are unplaceable. Its chains have the same

@@ -1,4 +1,4 @@
-package server
+package chainindex
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 // examinedMax is how many different conditions the status examines.
 const examinedMax = 10_000
 
-// suspectIndex is the part of a [healthCounter] that finds stored conditions that look wrong. It has an
+// suspectIndex is the part of an [Index] that finds stored conditions that look wrong. It has an
 // entry for each different condition, and nothing for each chain. So it does not notice when the last chain
 // gives a condition up; it looks for another chain only if it would report that condition.
 type suspectIndex struct {
@@ -103,18 +103,18 @@ func (x *suspectIndex) confirm(v *fsm.View, entries map[conditionKey]*conditionE
 	}
 }
 
-// suspects returns the stored conditions that look wrong, in the order of their first chains.
-func (h *healthCounter) suspects(v *fsm.View) []findings.Suspect {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.advance(v)
-	if v.Index < h.index { // this view may lack chains that the index has
-		return h.lastSuspects
+// Suspects returns the stored conditions that look wrong, in the order of their first chains.
+func (ix *Index) Suspects(v *fsm.View) []findings.Suspect {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.advance(v)
+	if v.Index < ix.index { // this view may lack chains that the index has
+		return ix.lastSuspects
 	}
 	var all []findings.Suspect
-	if len(h.conditions.entries) > 0 {
-		wrong, lists := h.conditions.examine(v), condition.Lists(new(placement.Spec))
-		h.conditions.confirm(v, wrong)
+	if len(ix.conditions.entries) > 0 {
+		wrong, lists := ix.conditions.examine(v), condition.Lists(new(placement.Spec))
+		ix.conditions.confirm(v, wrong)
 		for key, e := range wrong {
 			all = append(all, findings.Suspect{Chain: string(e.first), Field: lists[key.list].Field, Why: e.why})
 		}
@@ -122,6 +122,6 @@ func (h *healthCounter) suspects(v *fsm.View) []findings.Suspect {
 	slices.SortFunc(all, func(a, b findings.Suspect) int {
 		return cmp.Or(cmp.Compare(a.Chain, b.Chain), cmp.Compare(a.Field, b.Field), cmp.Compare(a.Why, b.Why))
 	})
-	h.lastSuspects = all
+	ix.lastSuspects = all
 	return all
 }

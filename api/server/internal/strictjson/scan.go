@@ -1,4 +1,4 @@
-package server
+package strictjson
 
 import (
 	"bytes"
@@ -24,13 +24,13 @@ const (
 	mapEntryCost  = 160 // of an entry of a map, or a value of any type, without its text
 )
 
-// bodyScanner walks valid JSON beside the type that it is meant for, and builds none of its values.
+// scanner walks valid JSON beside the type that it is meant for, and builds none of its values.
 // It refuses what is past a limit, and what encoding/json would silently misread: keys in another
 // letter case, duplicate keys, null in a list or map, and half of a surrogate pair.
-type bodyScanner struct {
+type scanner struct {
 	text       []byte
 	at         int
-	fields     *fieldTable
+	fields     *Fields
 	entriesMax int  // of a list or object
 	blame      bool // also decode each value by itself, to find one that does not fit
 
@@ -49,8 +49,8 @@ type pathStep struct {
 	inMap bool
 }
 
-func newBodyScanner(text []byte, into any, fields *fieldTable) *bodyScanner {
-	s := &bodyScanner{text: text, fields: fields, entriesMax: limits.JSONEntries, cost: int64(len(text))}
+func newScanner(text []byte, into any, fields *Fields) *scanner {
+	s := &scanner{text: text, fields: fields, entriesMax: limits.JSONEntries, cost: int64(len(text))}
 	switch into.(type) {
 	case *api.Reports, *api.OwnershipRequest, *api.AdapterRequest, *api.SyncRequest: // they list all chains of a node or worker
 		s.entriesMax = math.MaxInt
@@ -59,7 +59,7 @@ func newBodyScanner(text []byte, into any, fields *fieldTable) *bodyScanner {
 }
 
 // rewritten returns the text to decode.
-func (s *bodyScanner) rewritten() []byte {
+func (s *scanner) rewritten() []byte {
 	if s.out == nil {
 		return s.text
 	}
@@ -67,7 +67,7 @@ func (s *bodyScanner) rewritten() []byte {
 }
 
 // refuse returns an error with the present position.
-func (s *bodyScanner) refuse(format string, args ...any) error {
+func (s *scanner) refuse(format string, args ...any) error {
 	var at strings.Builder
 	for i, step := range s.path {
 		switch {
@@ -86,7 +86,7 @@ func (s *bodyScanner) refuse(format string, args ...any) error {
 }
 
 // next skips white space and separators, and returns the byte that follows.
-func (s *bodyScanner) next() byte {
+func (s *scanner) next() byte {
 	for s.text[s.at] <= ' ' || s.text[s.at] == ',' || s.text[s.at] == ':' {
 		s.at++
 	}
@@ -95,7 +95,7 @@ func (s *bodyScanner) next() byte {
 
 // value checks the next value. t is its type, or nil if it is not decoded. element is true in a list
 // or map.
-func (s *bodyScanner) value(t reflect.Type, element bool) (err error) {
+func (s *scanner) value(t reflect.Type, element bool) (err error) {
 	if len(s.path) > limits.JSONDepth {
 		return s.refuse("%s", tooDeep())
 	}
@@ -134,7 +134,7 @@ func (s *bodyScanner) value(t reflect.Type, element bool) (err error) {
 }
 
 // try decodes one value. The keys of a map are no fields, so the error then names the map.
-func (s *bodyScanner) try(t reflect.Type, value []byte) error {
+func (s *scanner) try(t reflect.Type, value []byte) error {
 	err := json.Unmarshal(value, reflect.New(t).Interface())
 	if err == nil {
 		return nil
@@ -147,7 +147,7 @@ func (s *bodyScanner) try(t reflect.Type, value []byte) error {
 
 // rewriteWhole replaces a whole number such as 2.0 or 1e9, which has just been read, by its digits.
 // Many programs write numbers so, and JSON does not tell them from integers.
-func (s *bodyScanner) rewriteWhole(t reflect.Type, begin int) {
+func (s *scanner) rewriteWhole(t reflect.Type, begin int) {
 	number := s.text[begin:s.at]
 	exponent := bytes.IndexAny(number, "eE")
 	if !bytes.ContainsAny(number, ".eE") || len(number) > 64 || exponent >= 0 && len(number)-exponent > len("e+000") ||
@@ -160,7 +160,7 @@ func (s *bodyScanner) rewriteWhole(t reflect.Type, begin int) {
 }
 
 // quoted reads a string, and returns it with its quotes.
-func (s *bodyScanner) quoted() ([]byte, error) {
+func (s *scanner) quoted() ([]byte, error) {
 	begin := s.at
 	for s.at++; s.text[s.at] != '"'; s.at++ {
 		if s.text[s.at] != '\\' {
@@ -181,7 +181,7 @@ func (s *bodyScanner) quoted() ([]byte, error) {
 }
 
 // escaped returns the code of the escape \uXXXX at that position, or 0 if there is none.
-func (s *bodyScanner) escaped(at int) rune {
+func (s *scanner) escaped(at int) rune {
 	if s.text[at] != '\\' || s.text[at+1] != 'u' {
 		return 0
 	}
@@ -189,7 +189,7 @@ func (s *bodyScanner) escaped(at int) rune {
 	return rune(code)
 }
 
-func (s *bodyScanner) list(t reflect.Type, kind reflect.Kind) error {
+func (s *scanner) list(t reflect.Type, kind reflect.Kind) error {
 	var each int64
 	switch kind {
 	case reflect.Slice:
@@ -214,7 +214,7 @@ func (s *bodyScanner) list(t reflect.Type, kind reflect.Kind) error {
 }
 
 // leave ends a list or object of n entries.
-func (s *bodyScanner) leave(depth, n int) error {
+func (s *scanner) leave(depth, n int) error {
 	s.at, s.path = s.at+1, s.path[:depth]
 	if n > s.entriesMax {
 		return s.refuse("%d given, at most %d are allowed", n, s.entriesMax)
@@ -222,11 +222,11 @@ func (s *bodyScanner) leave(depth, n int) error {
 	return nil
 }
 
-func (s *bodyScanner) object(t reflect.Type, kind reflect.Kind) error {
+func (s *scanner) object(t reflect.Type, kind reflect.Kind) error {
 	var fields map[string]reflect.Type
 	switch kind {
 	case reflect.Struct:
-		fields = s.fields.of(t)
+		fields = s.fields.Of(t)
 	case reflect.Map:
 		t = t.Elem()
 	case reflect.Interface:
@@ -266,7 +266,7 @@ func (s *bodyScanner) object(t reflect.Type, kind reflect.Kind) error {
 }
 
 // key reads the key of a field.
-func (s *bodyScanner) key() ([]byte, error) {
+func (s *scanner) key() ([]byte, error) {
 	quoted, err := s.quoted()
 	if err != nil {
 		return nil, err
@@ -279,10 +279,11 @@ func (s *bodyScanner) key() ([]byte, error) {
 	return []byte(key), nil
 }
 
-// fieldTable caches the JSON fields of types.
-type fieldTable struct{ known sync.Map } // reflect.Type to map[string]reflect.Type
+// Fields caches the JSON fields of types. The zero value is ready to use.
+type Fields struct{ known sync.Map } // reflect.Type to map[string]reflect.Type
 
-func (f *fieldTable) of(t reflect.Type) map[string]reflect.Type {
+// Of returns the types of a struct's fields by their names in JSON. The caller must not change the result.
+func (f *Fields) Of(t reflect.Type) map[string]reflect.Type {
 	known, ok := f.known.Load(t)
 	if !ok {
 		known, _ = f.known.LoadOrStore(t, fieldsOf(t))
@@ -290,7 +291,6 @@ func (f *fieldTable) of(t reflect.Type) map[string]reflect.Type {
 	return known.(map[string]reflect.Type) //nolint:errcheck,forcetypeassert // it has no other values
 }
 
-// fieldsOf returns the types of a struct's fields by their names in JSON.
 func fieldsOf(t reflect.Type) map[string]reflect.Type {
 	out := map[string]reflect.Type{}
 	for _, f := range reflect.VisibleFields(t) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -208,18 +209,6 @@ func (r *run) post(event func()) {
 	}
 }
 
-// sleep waits for d and returns true, or returns false if ctx ends first.
-func (r *run) sleep(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-r.ctx.Done():
-		return false
-	}
-}
-
 // backoff returns the wait after a number of failures in a row.
 func (r *run) backoff(failures int) time.Duration {
 	d := r.cfg.RetryMin
@@ -241,10 +230,10 @@ func (r *run) watch() {
 			if failures++; r.ctx.Err() == nil {
 				r.cfg.Logger.Warn("cannot read this node's tasks", "error", err)
 			}
-			r.sleep(min(r.backoff(failures), clusterRetryMax))
+			_ = sleep.For(r.ctx, min(r.backoff(failures), clusterRetryMax))
 			continue
 		}
-		if d.Index <= after && !r.sleep(r.cfg.RetryMin) {
+		if d.Index <= after && sleep.For(r.ctx, r.cfg.RetryMin) != nil {
 			return // the sleep avoids a busy loop if State does not block
 		}
 		failures, after = 0, max(after, d.Index)

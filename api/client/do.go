@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // Waits between two rounds over the addresses.
@@ -121,7 +122,7 @@ func (c *Client) tryAll(ctx context.Context, try func(ctx context.Context, at in
 		if isTLSMismatch(err) || !time.Now().Add(backoff).Before(until) {
 			return best
 		}
-		if !sleep(ctx, backoff) {
+		if sleep.For(ctx, backoff) != nil {
 			return ended(ctx, err)
 		}
 		backoff = min(2*backoff, backoffMax)
@@ -141,18 +142,6 @@ func ended(ctx context.Context, last error) error {
 		return last
 	}
 	return fmt.Errorf("%w; last error: %w", context.Cause(ctx), last)
-}
-
-// sleep waits for d. It returns false if the context ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }
 
 // send sends the call to one address. It returns an error answer as an [*api.Problem].

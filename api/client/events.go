@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // eventBytesMax limits a line of the stream and the data of an event.
@@ -53,7 +54,7 @@ func (c *Client) events(ctx context.Context, filter, value, after string) iter.S
 			if after != before {
 				backoff = backoffMin
 			}
-			if !sleep(ctx, backoff) {
+			if sleep.For(ctx, backoff) != nil {
 				yield(Event{}, ended(ctx, err))
 				return
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // watchWait is how long a request waits for changes, without [Heartbeat].
@@ -124,7 +125,7 @@ func (w *watch) retry(ctx context.Context, step func(context.Context) error) err
 		if err == nil || !retryable(err) || ctx.Err() != nil {
 			return err
 		}
-		if !sleep(ctx, backoff) {
+		if sleep.For(ctx, backoff) != nil {
 			return ended(ctx, err)
 		}
 		backoff = min(2*backoff, backoffMax)

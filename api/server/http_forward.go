@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -87,7 +88,7 @@ func (s *Server) retry(w http.ResponseWriter, x *exchange, here func(context.Con
 				x.until = end
 			}
 		}
-		if time.Until(x.until) <= backoff || !sleep(x.r.Context(), backoff) {
+		if time.Until(x.until) <= backoff || sleep.For(x.r.Context(), backoff) != nil {
 			break
 		}
 	}
@@ -317,7 +318,7 @@ func (s *Server) catchUp(x *exchange) (*fsm.View, error) {
 		if err == nil || !errors.Is(err, ErrNotLeader) {
 			return v, err
 		}
-		if !sleep(ctx, backoff) {
+		if sleep.For(ctx, backoff) != nil {
 			return nil, x.noAnswer(false)
 		}
 	}
@@ -380,17 +381,5 @@ func (s *Server) reach(ctx context.Context, at uint64, lineage string) (*fsm.Vie
 		case <-ctx.Done():
 			return nil, ErrNotLeader
 		}
-	}
-}
-
-// sleep waits for d. It returns false if the context ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/internal/text/story"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -89,7 +90,7 @@ func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 		}
 		select {
 		case <-v.Next():
-			sleep(r.Context(), min(time.Duration(s.streams.Load())*streamPause, time.Second))
+			_ = sleep.For(r.Context(), min(time.Duration(s.streams.Load())*streamPause, time.Second))
 		case <-lag.C:
 			st.late = true
 		case <-beat.C:

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -240,7 +241,7 @@ func (s *Server) awaitGrant(ctx context.Context, id placement.ChainID, to placem
 		}
 		op, verdict := primaries.OperatorGrant(&v.View, c, to, known.Standings, known.Now)
 		switch {
-		case verdict.Code == placement.NotReady && time.Now().Before(until) && sleep(ctx, sealsEvery):
+		case verdict.Code == placement.NotReady && time.Now().Before(until) && sleep.For(ctx, sealsEvery) == nil:
 		case !verdict.OK():
 			return nil, refusal(verdict.Code, verdict.Detail)
 		case !allowLoss:

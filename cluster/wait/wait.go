@@ -5,9 +5,10 @@ package wait
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // Notifier wakes all goroutines that wait for a change. To avoid missing one, a waiter
@@ -39,20 +40,8 @@ func (n *Notifier) Notify() {
 }
 
 // Sleep waits for d and returns true. If ctx ends first, it returns false.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func Sleep(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d) == nil }
 
 // Backoff returns how long to wait after a number of consecutive failures: 50 ms,
 // doubling up to about 5 s, with jitter so that nodes do not retry at the same time.
-func Backoff(failures int) time.Duration {
-	pause := min(50*time.Millisecond<<min(failures-1, 7), 5*time.Second)
-	return pause/2 + rand.N(pause)
-}
+func Backoff(failures int) time.Duration { return sleep.Backoff(failures) }

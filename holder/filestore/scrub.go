@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -116,23 +117,13 @@ func (s *Store) readSlowly(ctx context.Context, b blobName) (sha string, err err
 	_, err = copyAndHash(ctx, f, size, sum, func(b []byte) error {
 		read += int64(len(b))
 		due := time.Duration(float64(read) / float64(s.cfg.ScrubRate) * float64(time.Second))
-		return sleep(ctx, due-time.Since(began))
+		ahead := due - time.Since(began)
+		if ahead <= 0 {
+			return nil
+		}
+		return sleep.For(ctx, ahead)
 	})
 	return hex.EncodeToString(sum.Sum(nil)), err
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // Tidy removes unfinished pulls and content without a record, if they have not changed for

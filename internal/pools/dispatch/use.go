@@ -2,11 +2,11 @@ package dispatch
 
 import (
 	"context"
-	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -67,7 +67,7 @@ func (d *Dispatcher) Use(ctx context.Context, pool placement.PoolID, key string)
 			t.use = &wire.Use{Pool: pool, Key: key}
 		}
 		if err := d.submit(ctx, d.uses, t, true, nil); err != nil {
-			if t.granted.Load() && t.verdict.Code == placement.NotReady && sleep(ctx, batchEvery) {
+			if t.granted.Load() && t.verdict.Code == placement.NotReady && sleep.For(ctx, batchEvery) == nil {
 				continue // a new leader does not know yet which workers live
 			}
 			return nil, err
@@ -79,15 +79,6 @@ func (d *Dispatcher) Use(ctx context.Context, pool placement.PoolID, key string)
 			return found, err
 		}
 	}
-}
-
-// sleep waits for d, and reports whether ctx is still alive.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // mustCreate reports whether the chain that a lookup has found has yet to be created.

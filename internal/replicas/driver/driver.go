@@ -12,10 +12,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/steps"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -101,7 +101,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		d.mu.Lock()
 		view, process := d.look()
 		d.mu.Unlock()
-		if !wait.Sleep(ctx, lookGap) || !d.awaitChange(ctx, view, process, ticker.C) {
+		if sleep.For(ctx, lookGap) != nil || !d.awaitChange(ctx, view, process, ticker.C) {
 			return nil
 		}
 	}
@@ -146,7 +146,7 @@ func (d *Driver) list(ctx context.Context) bool {
 			return err == nil
 		}
 		d.cfg.Logger.Warn("the adapter has not listed its copies; asking again", "failures", failures, "error", err)
-		wait.Sleep(ctx, wait.Backoff(failures))
+		_ = sleep.For(ctx, sleep.Backoff(failures))
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -41,7 +41,7 @@ func (d *Driver) report(ctx context.Context) {
 		} else if ctx.Err() == nil {
 			d.cfg.Logger.Warn("report not accepted; it will be sent again", "error", err)
 		}
-		again = time.After(wait.Backoff(repeats))
+		again = time.After(sleep.Backoff(repeats))
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // DefaultWait is long enough for an election, and for a node to be found dead or to restart.
@@ -163,7 +164,7 @@ func (t transfers) run(ctx context.Context, todo []*entry) ([]Problem, error) {
 		if len(todo) == 0 || isFinal(err) || time.Since(stalled) >= t.wait {
 			return problems(failed), err
 		}
-		if err := sleep(ctx, retryPause); err != nil {
+		if err := sleep.For(ctx, retryPause); err != nil {
 			return nil, err
 		}
 	}
@@ -179,17 +180,6 @@ func problems(why map[string]string) []Problem {
 	return all
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // pollEvery is the interval at which a condition is checked.
 const pollEvery = 100 * time.Millisecond
 
@@ -200,7 +190,7 @@ func persist(ctx context.Context, most time.Duration, try func() error) error {
 		if err == nil || isFinal(err) || !time.Now().Before(until) {
 			return err
 		}
-		if err := sleep(ctx, pollEvery); err != nil {
+		if err := sleep.For(ctx, pollEvery); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -55,7 +56,7 @@ func (p *processes) newCallers(ctx context.Context) (*callers, error) {
 
 // run is one caller. It starts after delay, and ends with ctx.
 func (c *callers) run(ctx context.Context, delay time.Duration) {
-	for leader := c.leader; pause(ctx, delay) == nil; {
+	for leader := c.leader; sleep.For(ctx, delay) == nil; {
 		began := time.Now()
 		asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewEvery)
 		_, err := rpc.Call[rpc.LeaseAnswer](asking, c.port, leader, rpc.MethodLease, c.request)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // etcdOpening is how many clients of etcd register at the same time. It refuses writes when too many wait.
@@ -52,7 +54,7 @@ func etcdWorkers(ctx context.Context, cfg WorkersConfig) (_ workersCost, version
 	}
 	err = until(ctx, "all clients of etcd have a lease", func() bool { return ready.Load() == int64(cfg.Workers) })
 	if err == nil {
-		err = pause(ctx, cfg.Lease/2)
+		err = sleep.For(ctx, cfg.Lease/2)
 	}
 	if err == nil {
 		cost.with, err = measureUsage(ctx, addresses, cfg.Length)
@@ -93,7 +95,7 @@ func (c etcdConn) hold(ctx context.Context, id int64, lease time.Duration, ready
 		if ttl, err := alive.receive(ttlField); ttl == 0 {
 			return errors.Join(errors.New("a lease was lost"), err)
 		}
-		if err = pause(ctx, lease/3); err == nil {
+		if err = sleep.For(ctx, lease/3); err == nil {
 			err = alive.send(renewal)
 		}
 	}

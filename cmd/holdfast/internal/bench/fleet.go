@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/worker"
 )
@@ -209,7 +210,7 @@ func await(ctx context.Context, what string, ok func() bool) error {
 		if time.Since(began) > workersPatience {
 			return fmt.Errorf("not within %v: %s", workersPatience, what)
 		}
-		if pause(ctx, 10*time.Millisecond) != nil {
+		if sleep.For(ctx, 10*time.Millisecond) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // IdleConfig configures [Idle].
@@ -101,7 +102,7 @@ func (p *processes) idleLog(ctx context.Context, length time.Duration, r *Report
 	}
 	var index [2]uint64
 	for i, d := range []time.Duration{quietAfter, length} {
-		if err := pause(ctx, d); err != nil {
+		if err := sleep.For(ctx, d); err != nil {
 			return err
 		}
 		status, err := p.all[0].patient.Status(ctx)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 const (
@@ -27,7 +28,7 @@ func (p *processes) uploadDuring(ctx context.Context, copies int, r *Report, wor
 	for n := 0; n == 0 || len(worked) == 0; n++ {
 		took, err := timed(func() error { return p.all[n%len(p.all)].putNew(ctx, fmt.Sprintf("u%d", n), copies) })
 		if err == nil {
-			err = pause(ctx, meanwhileGap)
+			err = sleep.For(ctx, meanwhileGap)
 		}
 		if err != nil {
 			cancel()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // Limits of workers.
@@ -160,7 +161,7 @@ func (r *poolRun) rest(ctx context.Context) error {
 			return err
 		}
 		last = index
-		if err := pause(ctx, r.cfg.Lease/4); err != nil {
+		if err := sleep.For(ctx, r.cfg.Lease/4); err != nil {
 			return err
 		}
 	}
@@ -198,7 +199,7 @@ func (r *poolRun) kill(ctx context.Context) error {
 		r.cfg.progress("kill %d of %d: %s, %s; %d ownerships lost so far", i+1, r.cfg.Kills, victim.name, role, r.fleet.count().lost-lost)
 		victim.running.Kill()
 		<-victim.running.Ended()
-		if err := pause(ctx, r.cfg.Lease*2/5); err != nil {
+		if err := sleep.For(ctx, r.cfg.Lease*2/5); err != nil {
 			return err
 		}
 		if err := r.servers.start(victim); err != nil {
@@ -208,7 +209,7 @@ func (r *poolRun) kill(ctx context.Context) error {
 	if _, err := r.servers.whole(ctx); err != nil {
 		return err
 	}
-	if err := pause(ctx, r.cfg.Lease); err != nil { // a lease that was not renewed has ended by then
+	if err := sleep.For(ctx, r.cfg.Lease); err != nil { // a lease that was not renewed has ended by then
 		return err
 	}
 	r.report.add(

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 const (
@@ -59,7 +61,7 @@ func (o *owners) renewals(ctx context.Context, cfg OwnersConfig, report *Report)
 // cost measures a cluster with one leader.
 func (p *processes) cost(ctx context.Context) (cost, error) {
 	for {
-		if err := pause(ctx, costSettle); err != nil {
+		if err := sleep.For(ctx, costSettle); err != nil {
 			return cost{}, err
 		}
 		leader, err := p.whole(ctx)
@@ -67,7 +69,7 @@ func (p *processes) cost(ctx context.Context) (cost, error) {
 			return cost{}, err
 		}
 		before, began := p.used(ctx, leader), time.Now()
-		if err := pause(ctx, costLength); err != nil {
+		if err := sleep.For(ctx, costLength); err != nil {
 			return cost{}, err
 		}
 		after, seconds := p.used(ctx, leader), time.Since(began).Seconds()
@@ -98,14 +100,4 @@ func (p *processes) used(ctx context.Context, leader *process) (sum cost) {
 		}
 	}
 	return sum
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

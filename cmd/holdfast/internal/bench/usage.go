@@ -9,6 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
 // usage is what the servers of a cluster use together.
@@ -33,7 +35,7 @@ func measureUsage(ctx context.Context, addresses []string, length time.Duration)
 	}
 	read() // the first time, a server counts all its chains
 	began, before := time.Now(), read()
-	if err := pause(ctx, length); err != nil {
+	if err := sleep.For(ctx, length); err != nil {
 		return usage{}, err
 	}
 	seconds, after := time.Since(began).Seconds(), read()

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -29,7 +30,7 @@ func (p *put) tooFew(view *fsm.View, c *placement.Chain, want int) error {
 	code, able := api.TooFewHolders, p.count((*upload).accepted)
 	switch nodes := view.Nodes.Len(); {
 	case nodes < want:
-		causes = append(causes, cause{text: "the cluster has only " + plural(nodes, "node")})
+		causes = append(causes, cause{text: "the cluster has only " + plural.Of(nodes, "node")})
 		advice = fmt.Sprintf("add nodes, or ask for fewer copies: desired is %d (holdfast chain update %s --desired %d)", c.Spec.Desired, c.ID, nodes)
 	case len(c.Holders) < want:
 		causes = append(causes, targetCauses(view, c)...)
@@ -45,10 +46,10 @@ func (p *put) tooFew(view *fsm.View, c *placement.Chain, want int) error {
 		texts = append(texts, c.text)
 	}
 	if more := len(causes) - causesMax; more > 0 {
-		texts = append(texts, plural(more, "other node")+" cannot either")
+		texts = append(texts, plural.Of(more, "other node")+" cannot either")
 	}
 	return api.NewProblem(code, "the content of chain %s must be stored on %s, and %d can store it: %s; nothing was changed: %s",
-		c.ID, plural(want, "node"), min(able, want-1), strings.Join(texts, "; "), advice)
+		c.ID, plural.Of(want, "node"), min(able, want-1), strings.Join(texts, "; "), advice)
 }
 
 // holderCauses returns what is wrong with the holders that have not accepted the content.
@@ -107,11 +108,4 @@ func targetCauses(view *fsm.View, c *placement.Chain) (causes []cause) {
 		}
 	}
 	return append(causes, others...)
-}
-
-func plural(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }

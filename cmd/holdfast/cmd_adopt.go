@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -108,9 +109,10 @@ func (s *session) adopt(ctx context.Context, r api.AdoptRequest, dry bool) error
 	}
 	switch {
 	case failed != nil:
-		return fmt.Errorf("%w; %s adopted so far, run it again for the rest", failed, plural(done.Adopted, "chain"))
+		return fmt.Errorf("%w; %s adopted so far, run it again for the rest", failed, plural.Of(done.Adopted, "chain"))
 	case !dry && len(done.Refused) > 0:
-		return api.NewProblem(api.Code(done.Refused[0].Code), "left out %d of %s", len(done.Refused), plural(done.Chains, "chain"))
+		return api.NewProblem(api.Code(done.Refused[0].Code), "left out %d of %s", len(done.Refused),
+			plural.Of(done.Chains, "chain"))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 func chainDeleteCommand(a *access) *cobra.Command {
@@ -203,7 +204,7 @@ func (s *session) undeleteMany(ctx context.Context, prefix string, since time.Du
 			}
 		}
 		all.Wait()
-		shown.show(fmt.Sprintf("brought back %s", plural(u.Undeleted, "chain")))
+		shown.show(fmt.Sprintf("brought back %s", plural.Of(u.Undeleted, "chain")))
 		if page.After = string(l.Next); l.Next == "" {
 			break
 		}
@@ -215,7 +216,7 @@ func (s *session) undeleteMany(ctx context.Context, prefix string, since time.Du
 	if err := u.print(s); err != nil || u.failed != nil || len(u.Refused) == 0 {
 		return cmp.Or(u.failed, err)
 	}
-	return api.NewProblem(u.Refused[0].Code, "%s could not be brought back", plural(len(u.Refused), "chain"))
+	return api.NewProblem(u.Refused[0].Code, "%s could not be brought back", plural.Of(len(u.Refused), "chain"))
 }
 
 func (u *undeletion) undelete(ctx context.Context, s *session, id, why string) {
@@ -245,7 +246,7 @@ func (u *undeletion) print(s *session) error {
 		return json.NewEncoder(s.p.stdout).Encode(u)
 	}
 	return s.print(func(w io.Writer) {
-		fmt.Fprintf(w, "brought back %s with %s of content", plural(u.Undeleted, "chain"), formatBytes(u.Bytes))
+		fmt.Fprintf(w, "brought back %s with %s of content", plural.Of(u.Undeleted, "chain"), formatBytes(u.Bytes))
 		if u.WithoutContent > 0 {
 			fmt.Fprintf(w, "; %d of them without any", u.WithoutContent)
 		}

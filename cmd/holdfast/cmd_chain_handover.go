@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 func chainHandoverCommand(a *access) *cobra.Command {
@@ -160,9 +161,9 @@ func (s *session) waitOwnsNothing(ctx context.Context, n *api.Node) error {
 			left, since = now.Owners, time.Now()
 		case time.Since(since) > limit:
 			return "", fmt.Errorf("node %s still owns %s that no other node takes over, and which would have no owner while it is stopped; to see them: holdfast chain list --owner %s",
-				n.ID, plural(left, "chain"), n.ID)
+				n.ID, plural.Of(left, "chain"), n.ID)
 		}
-		return fmt.Sprintf("node %s is handing over %s", n.ID, plural(left, "chain")), nil
+		return fmt.Sprintf("node %s is handing over %s", n.ID, plural.Of(left, "chain")), nil
 	})
 }
 

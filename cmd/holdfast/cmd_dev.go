@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 const (
@@ -90,11 +91,11 @@ func (d *dev) run(ctx context.Context) (err error) {
 	defer d.spawner.close()
 	defer func() {
 		if ctx.Err() != nil {
-			fmt.Fprintf(d.p.stdout, "\nStopping %s; %s.\n", plural(len(d.children), "node"), d.dataAfter)
+			fmt.Fprintf(d.p.stdout, "\nStopping %s; %s.\n", plural.Of(len(d.children), "node"), d.dataAfter)
 		}
 		d.stop()
 	}()
-	fmt.Fprintf(d.p.stdout, "Starting %s ...\n", plural(d.nodes, "node"))
+	fmt.Fprintf(d.p.stdout, "Starting %s ...\n", plural.Of(d.nodes, "node"))
 	for i := 1; i <= d.nodes; i++ {
 		if err := d.start(i); err != nil {
 			return err
@@ -121,9 +122,11 @@ func (d *dev) check() error {
 	case d.nodes < 1 || d.nodes > devNodesMax:
 		return usage("--nodes: %d is not within 1..%d", d.nodes, devNodesMax)
 	case d.nodes > devNodesCPU*runtime.NumCPU():
-		return usage("--nodes: %d is too many for %s: give %d or less", d.nodes, plural(runtime.NumCPU(), "processor"), devNodesCPU*runtime.NumCPU())
+		return usage("--nodes: %d is too many for %s: give %d or less", d.nodes,
+			plural.Of(runtime.NumCPU(), "processor"), devNodesCPU*runtime.NumCPU())
 	case d.basePort < 1 || last > portMax:
-		return usage("--base-port: %s would use the ports %d to %d, which are not all within 1..65535", plural(d.nodes, "node"), d.basePort, last)
+		return usage("--base-port: %s would use the ports %d to %d, which are not all within 1..65535",
+			plural.Of(d.nodes, "node"), d.basePort, last)
 	}
 	for port := d.basePort; port <= last; port++ {
 		if err := checkPort(port); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
@@ -230,7 +231,8 @@ func eventText(e client.Event) string {
 	case api.EventWorker:
 		var k api.Worker
 		err = json.Unmarshal(e.Data, &k)
-		text = fmt.Sprintf("%s%s: %s, owns %s", k.Node, inParentheses(string(k.Name)), workerState(&k), plural(k.Chains, "chain"))
+		text = fmt.Sprintf("%s%s: %s, owns %s", k.Node, inParentheses(string(k.Name)), workerState(&k),
+			plural.Of(k.Chains, "chain"))
 	default:
 		text = string(e.Data)
 	}

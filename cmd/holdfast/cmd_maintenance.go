@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -164,7 +165,8 @@ the node is still away when the time is over, it counts as failed, and its copie
 		}
 		text := ""
 		if !*wait && n.Owners > 0 {
-			text = fmt.Sprintf("\nit owns %s, which other nodes are taking over; --wait waits for that", plural(n.Owners, "chain"))
+			text = fmt.Sprintf("\nit owns %s, which other nodes are taking over; --wait waits for that",
+				plural.Of(n.Owners, "chain"))
 		}
 		return s.say("node %s may be stopped; its copies stay for %s%s", node, formatCoarse(*length), text)
 	})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -208,7 +209,7 @@ func writeNode(w io.Writer, n *api.Node, stale string) {
 	fmt.Fprintf(w, "copies\t%d ready, %d pulling, %d dropping\n", n.Holders.Ready, n.Holders.Pulling, n.Holders.Dropping)
 	if n.Owners > 0 {
 		fmt.Fprintf(w, "owns\t%s; to list them: holdfast chain list --owner %s\n",
-			lastKnown(stale, plural(n.Owners, "chain")), n.ID)
+			lastKnown(stale, plural.Of(n.Owners, "chain")), n.ID)
 	}
 	fmt.Fprintf(w, "used\t%s of %s\n", formatBytes(n.UsedBytes), capacity(n))
 	writeResources(w, n)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -268,7 +269,7 @@ workers rely on them: create another pool instead.`,
 		case p.ChainsMax == nil:
 			return fmt.Sprintf("pool %s may have any number of chains; it has %d", p.ID, p.Chains), nil
 		}
-		return fmt.Sprintf("pool %s may have %s; it has %d", p.ID, plural(*p.ChainsMax, "chain"), p.Chains), nil
+		return fmt.Sprintf("pool %s may have %s; it has %d", p.ID, plural.Of(*p.ChainsMax, "chain"), p.Chains), nil
 	})
 }
 
@@ -291,12 +292,12 @@ of its owner has ended. It needs --reason.`,
 		}
 		if dryRun {
 			return fmt.Sprintf("would delete pool %s with %s for good, and stop %s",
-				p.ID, plural(p.Chains, "chain"), plural(p.Workers, "worker")), nil
+				p.ID, plural.Of(p.Chains, "chain"), plural.Of(p.Workers, "worker")), nil
 		}
 		_, err = s.DeletePool(ctx, p.ID, why)
-		done := fmt.Sprintf("deleted pool %s with %s", p.ID, plural(p.Chains, "chain"))
+		done := fmt.Sprintf("deleted pool %s with %s", p.ID, plural.Of(p.Chains, "chain"))
 		if p.Workers > 0 {
-			done += fmt.Sprintf("; %s must stop", plural(p.Workers, "worker"))
+			done += fmt.Sprintf("; %s must stop", plural.Of(p.Workers, "worker"))
 		}
 		return done, err
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/simulator"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/yamlfile"
 )
 
@@ -129,26 +130,29 @@ func writeSim(w io.Writer, r *simulator.Result, took time.Duration) {
 	for _, note := range r.Notes {
 		fmt.Fprintf(w, "note\t%s\n", note)
 	}
-	fmt.Fprintf(w, "cluster\t%s, %s, %d copies\n", plural(r.Nodes, "node"), plural(r.Chains, "chain"), r.Copies)
+	fmt.Fprintf(w, "cluster\t%s, %s, %d copies\n", plural.Of(r.Nodes, "node"), plural.Of(r.Chains, "chain"), r.Copies)
 	fmt.Fprintf(w, "simulated\t%s in %s (%.3g s per simulated hour)\n", formatSpan(seconds64(r.SimulatedSeconds)), formatSpan(took), took.Seconds()/r.SimulatedSeconds*3600)
 	for _, e := range r.Events {
-		fmt.Fprintf(w, "event\tat %s %s: %s until the next event; all copies there %s\n", formatSpan(seconds64(e.Seconds)), e.Name, plural(e.Moves, "move"), after(e.RefillSeconds, "the event"))
+		fmt.Fprintf(w, "event\tat %s %s: %s until the next event; all copies there %s\n",
+			formatSpan(seconds64(e.Seconds)), e.Name, plural.Of(e.Moves, "move"), after(e.RefillSeconds, "the event"))
 	}
 	fmt.Fprintf(w, "all copies there\t%s\n", after(r.RefillSeconds, "the last event"))
 	fmt.Fprintf(w, "quiet\t%s\n", after(r.RestSeconds, "the last event"))
 	fmt.Fprintf(w, "utilisation\tmax %.3f, min %.3f, standard deviation %.3f, relative to the mean\n", last.Max, last.Min, last.StdDev)
 	fmt.Fprintf(w, "moves\t%d: %s; %s\n", r.Moves.Total, causeCounts(r.Moves), formatBytes(r.Bytes))
 	fmt.Fprintf(w, "cancelled\t%d: %s\n", r.CalledOff.Total, causeCounts(r.CalledOff))
-	fmt.Fprintf(w, "at worst\t%d below desired, %d unavailable, %s open\n", r.Peak.Under, r.Peak.Unavailable, plural(r.Peak.Open, "move"))
+	fmt.Fprintf(w, "at worst\t%d below desired, %d unavailable, %s open\n", r.Peak.Under, r.Peak.Unavailable,
+		plural.Of(r.Peak.Open, "move"))
 	has := func(is func(n simulator.NodeResult) bool) bool { return slices.ContainsFunc(r.PerNode, is) }
 	if r.Vacant > 0 || has(func(n simulator.NodeResult) bool { return n.Owned > 0 }) {
-		fmt.Fprintf(w, "owners\t%s; %s without an owner in the end\n", plural(r.HandOvers, "hand-over"), plural(r.Vacant, "chain"))
+		fmt.Fprintf(w, "owners\t%s; %s without an owner in the end\n", plural.Of(r.HandOvers, "hand-over"),
+			plural.Of(r.Vacant, "chain"))
 	}
 	if has(func(n simulator.NodeResult) bool { return n.Zone != "" }) {
-		fmt.Fprintf(w, "sharing a zone\t%s with two or more copies in one\n", plural(r.Sharing.Zone, "chain"))
+		fmt.Fprintf(w, "sharing a zone\t%s with two or more copies in one\n", plural.Of(r.Sharing.Zone, "chain"))
 	}
 	if has(func(n simulator.NodeResult) bool { return n.Rack != "" }) {
-		fmt.Fprintf(w, "sharing a rack\t%s with two or more copies in one\n", plural(r.Sharing.Rack, "chain"))
+		fmt.Fprintf(w, "sharing a rack\t%s with two or more copies in one\n", plural.Of(r.Sharing.Rack, "chain"))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 func snapshotCommand(a *access) *cobra.Command {
@@ -114,7 +115,7 @@ func (i *snapshotInfo) write(w io.Writer) {
 	fmt.Fprintf(w, "chains\t%d\n", i.Chains)
 	fmt.Fprintf(w, "nodes\t%d\n", i.Nodes)
 	if p := i.Pools; p.Total > 0 {
-		fmt.Fprintf(w, "pools\t%d, with %d of the chains and %s\n", p.Total, p.Chains, plural(p.Workers, "worker"))
+		fmt.Fprintf(w, "pools\t%d, with %d of the chains and %s\n", p.Total, p.Chains, plural.Of(p.Workers, "worker"))
 	}
 	fmt.Fprintln(w, "checksum\tcorrect")
 }
@@ -208,7 +209,7 @@ func restorePlan(name string, saved *fsm.View, now *api.ClusterStatus) string {
 		present := cmp.Or(now.Pools, &api.PoolCounts{})
 		text += fmt.Sprintf("\nIts %s would replace the cluster's %d. The sessions of %s would end, "+
 			"and no chain of a pool would get an owner for one lease.",
-			plural(pools, "pool"), present.Total, plural(present.Workers, "worker"))
+			plural.Of(pools, "pool"), present.Total, plural.Of(present.Workers, "worker"))
 	}
 	return text + "\nEvery node would then have to say what it holds before anything is moved, repaired or deleted."
 }
@@ -245,7 +246,7 @@ func (s *session) contentPlan(ctx context.Context, saved *fsm.View) string {
 		{p.Doubted, `with acks would come back without a primary, and wait for "holdfast chain grant"`},
 	} {
 		if c.n > 0 {
-			text += fmt.Sprintf("\n%s %s.", plural(c.n, "chain"), c.name)
+			text += fmt.Sprintf("\n%s %s.", plural.Of(c.n, "chain"), c.name)
 		}
 	}
 	return text + effectsPlan(saved, present)

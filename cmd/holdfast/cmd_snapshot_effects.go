@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // effectsPlan says what a restore would do to settings, specs, owners, moves and holds.
@@ -22,12 +23,12 @@ func effectsPlan(saved, present *fsm.View) string {
 		}
 	}
 	say(len(e.Settings.After) > 0, "Settings would change: %s", changes(e.Settings.Before, e.Settings.After))
-	say(e.Specs > 0, "The spec of %s would change, in: %s", plural(e.Specs, "chain"), list(e.Fields))
-	say(e.Shrunk > 0, "%s would want fewer copies, and the surplus would be deleted", plural(e.Shrunk, "chain"))
-	say(e.Yields > 0, "%s would have to yield", plural(e.Yields, "owner"))
+	say(e.Specs > 0, "The spec of %s would change, in: %s", plural.Of(e.Specs, "chain"), list(e.Fields))
+	say(e.Shrunk > 0, "%s would want fewer copies, and the surplus would be deleted", plural.Of(e.Shrunk, "chain"))
+	say(e.Yields > 0, "%s would have to yield", plural.Of(e.Yields, "owner"))
 	say(len(e.Pools) > 0, "These pools would be deleted, and their workers stopped: %s", list(e.Pools))
-	say(e.Pooled > 0, "%s of pools would be deleted", plural(e.Pooled, "chain"))
-	say(e.Moves > 0, "%s would be cancelled", plural(e.Moves, "open or queued move"))
+	say(e.Pooled > 0, "%s of pools would be deleted", plural.Of(e.Pooled, "chain"))
+	say(e.Moves > 0, "%s would be cancelled", plural.Of(e.Moves, "open or queued move"))
 	say(e.Full, "The state would be above its quota, so new chains would be refused")
 	var holds []string
 	if present.Freeze != nil {
@@ -37,7 +38,7 @@ func effectsPlan(saved, present *fsm.View) string {
 		holds = append(holds, "the repair pause")
 	}
 	if e.Pinned > 0 {
-		holds = append(holds, "the pin of "+plural(e.Pinned, "chain"))
+		holds = append(holds, "the pin of "+plural.Of(e.Pinned, "chain"))
 	}
 	say(len(holds) > 0, "These would stay in force: %s", list(holds))
 	say(len(holds) > 0 && present.FeatureLevel < feature.KeptHolds,

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // leaderPatience is how long status waits for a leader before it shows what one node knows.
@@ -231,7 +232,7 @@ func writeDetails(w io.Writer, s *api.ClusterStatus) {
 	fmt.Fprintf(w, "id\t%s, lineage %s\n", dash(s.Cluster.ID), s.Cluster.Lineage)
 	fmt.Fprintf(w, "state\tterm %d, index %d, revision %d, feature level %d\n", s.Term, s.Index, s.Revision, s.Cluster.FeatureLevel)
 	if r := s.Replicas; r != nil {
-		fmt.Fprintf(w, "compared\tthe states of %s, at index %d\n", plural(r.Compared, "server"), r.Index)
+		fmt.Fprintf(w, "compared\tthe states of %s, at index %d\n", plural.Of(r.Compared, "server"), r.Index)
 	}
 	fmt.Fprintf(w, "answered by\t%s, version %s\n", s.Node, s.Version)
 	if h := s.Heartbeat; h != nil {

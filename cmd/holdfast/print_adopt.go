@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -18,14 +19,15 @@ func (d *adoption) writeFound(w io.Writer) {
 		bytes = "" // adapters report no sizes
 	}
 	fmt.Fprintf(w, "found\t%s with %s on %s%s\n",
-		plural(d.Chains, "chain"), copies(&d.Copies), plural(d.Nodes, "node"), bytes)
+		plural.Of(d.Chains, "chain"), copies(&d.Copies), plural.Of(d.Nodes, "node"), bytes)
 	if n := len(d.WithAcks); n > 0 {
-		fmt.Fprintf(w, "databases\t%s, to be created with acks %d and no labels:\n", plural(n, "chain"), *d.WithAcks[0].Acks)
+		fmt.Fprintf(w, "databases\t%s, to be created with acks %d and no labels:\n", plural.Of(n, "chain"),
+			*d.WithAcks[0].Acks)
 		writeCopies(w, d.WithAcks)
 		fmt.Fprintln(w, "\tCopies record no settings. For others: holdfast chain create CHAIN --acks K …")
 	}
 	if len(d.Conflicts) > 0 {
-		fmt.Fprintf(w, "conflicts\tthe copy on %s wins for %s:\n", d.asked.Node, plural(len(d.Conflicts), "chain"))
+		fmt.Fprintf(w, "conflicts\tthe copy on %s wins for %s:\n", d.asked.Node, plural.Of(len(d.Conflicts), "chain"))
 		writeCopies(w, d.Conflicts)
 		fmt.Fprintln(w, "\tTheir copies differ, or have no hash to compare. The others are kept, but not used.")
 	}
@@ -64,14 +66,15 @@ func writeRefused(w io.Writer, all []api.AdoptedChain) {
 		}
 	}
 	if len(full) > 0 {
-		fmt.Fprintf(w, "left out\t%s above the quota:\n", plural(len(full), "chain"))
+		fmt.Fprintf(w, "left out\t%s above the quota:\n", plural.Of(len(full), "chain"))
 		writeCopies(w, full)
 		fmt.Fprintln(w, "\tMake room, or raise the quota: holdfast config set state_quota=SIZE")
 	}
 	if len(refused) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "left out\t%s with copies that differ, or have no hash to compare:\n", plural(len(refused), "chain"))
+	fmt.Fprintf(w, "left out\t%s with copies that differ, or have no hash to compare:\n",
+		plural.Of(len(refused), "chain"))
 	writeCopies(w, refused)
 	fmt.Fprintln(w, "\tDecide which copy is right. The others are kept, but not used.")
 	fmt.Fprintln(w, "\t  one chain:            holdfast chain create CHAIN --from NODE")
@@ -102,7 +105,8 @@ func writeForecast(w io.Writer, f *api.Forecast) {
 	if f.More {
 		more = "more than "
 	}
-	fmt.Fprintf(w, "afterwards\tthe cluster would make %s%s%s:\n", more, plural(f.Moves, "change"), size(", and copy ", f.Bytes))
+	fmt.Fprintf(w, "afterwards\tthe cluster would make %s%s%s:\n", more, plural.Of(f.Moves, "change"),
+		size(", and copy ", f.Bytes))
 	for i := range f.Causes {
 		fmt.Fprintf(w, "\t%s\n", forecastLine(&f.Causes[i]))
 	}
@@ -110,7 +114,7 @@ func writeForecast(w io.Writer, f *api.Forecast) {
 
 // forecastLine describes the changes of one cause, with examples.
 func forecastLine(c *api.ForecastCause) string {
-	what := plural(c.Moves, "move")
+	what := plural.Of(c.Moves, "move")
 	switch c.Cause {
 	case string(placement.CauseRepair):
 		what = copies(&c.Moves) + " to make"
@@ -144,14 +148,14 @@ func (d *adoption) writeDone(w io.Writer) {
 	case d.DryRun && found == 0:
 		fmt.Fprintln(w, "Nothing has been changed.")
 	case d.DryRun:
-		fmt.Fprintf(w, "Nothing has been changed. Without --dry-run, %s would be created.\n", plural(found, "chain"))
+		fmt.Fprintf(w, "Nothing has been changed. Without --dry-run, %s would be created.\n", plural.Of(found, "chain"))
 		if changes {
 			fmt.Fprintln(w, `To hold back what the cluster would do afterwards, run "holdfast freeze" first.`)
 		}
 	case d.Adopted == 0:
 		fmt.Fprintln(w, "No chain has been created.")
 	default:
-		fmt.Fprintf(w, "Created %s from the existing copies.\n", plural(d.Adopted, "chain"))
+		fmt.Fprintf(w, "Created %s from the existing copies.\n", plural.Of(d.Adopted, "chain"))
 		if len(d.WithAcks) > 0 {
 			fmt.Fprintln(w, "A database has no primary until you grant one: holdfast chain grant", d.WithAcks[0].ID)
 		}

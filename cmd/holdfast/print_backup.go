@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // report prints a result that is not a response of the API. No cell is shortened.
@@ -45,7 +46,8 @@ func writeBackup(w io.Writer, b *backup.Info) {
 	fmt.Fprintf(w, "backup\t%s of cluster %s, revision %d\n", b.ID, plaintext.Line(b.ClusterName), b.Revision)
 	fmt.Fprintf(w, "chains\t%d, of which %d have content: %s\n", b.Chains, b.Contents, formatBytes(b.Bytes))
 	if b.External > 0 {
-		fmt.Fprintf(w, "external\tthe data of %s is in external runners and NOT in the backup: save it there\n", plural(b.External, "chain"))
+		fmt.Fprintf(w, "external\tthe data of %s is in external runners and NOT in the backup: save it there\n",
+			plural.Of(b.External, "chain"))
 	}
 	writeUnread(w, b)
 }
@@ -65,9 +67,9 @@ func writeSaved(w io.Writer, s *backup.Saved) {
 	if p := s.Pools; p.Total > 0 {
 		fmt.Fprintf(w, "pools\t%d, with %d of the chains; what their workers store is NOT in the backup\n", p.Total, p.Chains)
 	}
-	fmt.Fprintf(w, "copied\t%s, %s\n", plural(int(s.Copied), "content"), formatBytes(s.CopiedBytes))
+	fmt.Fprintf(w, "copied\t%s, %s\n", plural.Of(int(s.Copied), "content"), formatBytes(s.CopiedBytes))
 	if s.Repaired > 0 {
-		fmt.Fprintf(w, "repaired\t%s in the directory; check its disk\n", plural(int(s.Repaired), "damaged file"))
+		fmt.Fprintf(w, "repaired\t%s in the directory; check its disk\n", plural.Of(int(s.Repaired), "damaged file"))
 	}
 }
 
@@ -80,9 +82,9 @@ func writeBackups(w io.Writer, all []backup.Info) {
 			fmt.Fprintf(w, "%s\t-\t-\t-\t-\t%s\n", b.ID, b.Error)
 			continue
 		case len(b.Unread) > 0:
-			state = fmt.Sprintf("incomplete: %s not read", plural(len(b.Unread), "chain"))
+			state = fmt.Sprintf("incomplete: %s not read", plural.Of(len(b.Unread), "chain"))
 		case b.External > 0:
-			state = fmt.Sprintf("without the data of %s", plural(b.External, "external chain"))
+			state = fmt.Sprintf("without the data of %s", plural.Of(b.External, "external chain"))
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s (%.8s)\t%d\t%s\t%s\n", b.ID, formatCoarse(max(time.Since(b.Time), 0)), plaintext.Line(b.ClusterName), b.ClusterID, b.Chains, formatBytes(b.Bytes), state)
 	}
@@ -94,7 +96,7 @@ func writeVerified(w io.Writer, all []backup.Verified) {
 		case v.Error != "":
 			fmt.Fprintf(w, "unusable\t%s: %s\n", v.ID, v.Error)
 		case len(v.Damaged) == 0:
-			fmt.Fprintf(w, "correct\t%s: %s, %s\n", v.ID, plural(v.Chains, "chain"), formatBytes(v.Bytes))
+			fmt.Fprintf(w, "correct\t%s: %s, %s\n", v.ID, plural.Of(v.Chains, "chain"), formatBytes(v.Bytes))
 		}
 		for _, p := range v.Damaged {
 			fmt.Fprintf(w, "damaged\t%s: chain %s: %s\n", v.ID, p.Chain, p.Why)
@@ -127,16 +129,20 @@ func writeRestored(w io.Writer, r *backup.Restored) {
 	if p := r.Pools; p.Total > 0 {
 		fmt.Fprintf(w, "pools\t%d, with %d of the chains; workers join again, and get them after one lease\n", p.Total, p.Chains)
 	}
-	fmt.Fprintf(w, "%s\t%s, %s\n", tense(r.DryRun, "upload", "uploaded"), plural(r.Uploaded, "content"), formatBytes(r.UploadedBytes))
+	fmt.Fprintf(w, "%s\t%s, %s\n", tense(r.DryRun, "upload", "uploaded"), plural.Of(r.Uploaded, "content"),
+		formatBytes(r.UploadedBytes))
 	if r.Changed > 0 {
-		fmt.Fprintf(w, "%s\t%s written or deleted since the restore began\n", tense(r.DryRun, "leave", "left"), plural(r.Changed, "chain"))
+		fmt.Fprintf(w, "%s\t%s written or deleted since the restore began\n", tense(r.DryRun, "leave", "left"),
+			plural.Of(r.Changed, "chain"))
 	}
 	writeChange(w, r.DryRun, "settings", r.Replaced)
 	for _, key := range slices.Sorted(maps.Keys(r.Settings)) {
 		fmt.Fprintf(w, "%s\t%s to %d until the restore is finished\n", tense(r.DryRun, "set", "set"), key, r.Settings[key])
 	}
 	if nodes := r.Settings["write_copies"]; nodes > 0 {
-		fmt.Fprintf(w, "few nodes\tsome chains cannot be written with %s: add nodes, or lower their desired or write_copies\n", plural(int(nodes), "node"))
+		fmt.Fprintf(w,
+			"few nodes\tsome chains cannot be written with %s: add nodes, or lower their desired or write_copies\n",
+			plural.Of(int(nodes), "node"))
 	}
 	for _, p := range r.Failed {
 		fmt.Fprintf(w, "unavailable\t%s: %s\n", p.Chain, p.Why)
@@ -187,8 +193,10 @@ func writePruned(w io.Writer, p *backup.Pruned, keep int, dryRun bool) {
 	for _, id := range p.Dropped {
 		fmt.Fprintf(w, "%s\t%s\n", tense(dryRun, "drop", "dropped"), id)
 	}
-	fmt.Fprintf(w, "%s\t%s, %s\n", tense(dryRun, "free", "freed"), plural(p.Contents, "content"), formatBytes(p.Bytes))
-	fmt.Fprintf(w, "%s\t%s, the oldest is %s\n", tense(dryRun, "keep", "kept"), plural(len(p.Kept), "backup"), p.Kept[0])
+	fmt.Fprintf(w, "%s\t%s, %s\n", tense(dryRun, "free", "freed"), plural.Of(p.Contents, "content"),
+		formatBytes(p.Bytes))
+	fmt.Fprintf(w, "%s\t%s, the oldest is %s\n", tense(dryRun, "keep", "kept"), plural.Of(len(p.Kept), "backup"),
+		p.Kept[0])
 	if len(p.Kept) > keep {
 		fmt.Fprintln(w, "why\tthe newer ones are incomplete or lack files")
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // writeChains lists chains: first those with copies, and then, in a table of their own, those of pools.
@@ -146,7 +147,8 @@ func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 			fmt.Fprintf(w, "pinned\tbalance does not move it; ends %s, or with: holdfast chain unpin %s\n", formatUntil(c.PinnedUntil, now), c.ID)
 		}
 		if q := c.Quarantine; q != nil {
-			fmt.Fprintf(w, "quarantine\tends %s; %s in a row failed: %s\n", formatUntil(q.Until, now), plural(q.Failures, "attempt"), dash(q.Error))
+			fmt.Fprintf(w, "quarantine\tends %s; %s in a row failed: %s\n", formatUntil(q.Until, now),
+				plural.Of(q.Failures, "attempt"), dash(q.Error))
 		}
 		s.writeUnreachable(ctx, w, c)
 		s.writeMissing(ctx, w, c)
@@ -294,7 +296,7 @@ func obstacle(o *api.Obstacle) string {
 	if o.Nodes > len(o.Examples) {
 		names += ", …"
 	}
-	return fmt.Sprintf("%s (%s): %s", plural(o.Nodes, "node"), names, o.Why)
+	return fmt.Sprintf("%s (%s): %s", plural.Of(o.Nodes, "node"), names, o.Why)
 }
 
 func yes(b bool) string {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // Limits of the text of a plan, unless it is wide.
@@ -54,10 +55,10 @@ func writePlanTotals(w io.Writer, p *api.Plan, wide bool) {
 		fmt.Fprint(w, "moves\tnone\n")
 	}
 	if p.OpenMoves > 0 {
-		fmt.Fprintf(w, "open now\t%s, not counted\n", plural(p.OpenMoves, "move"))
+		fmt.Fprintf(w, "open now\t%s, not counted\n", plural.Of(p.OpenMoves, "move"))
 	}
 	if p.OwnerChanges > 0 {
-		fmt.Fprintf(w, "owners\t%s\n", plural(p.OwnerChanges, "change"))
+		fmt.Fprintf(w, "owners\t%s\n", plural.Of(p.OwnerChanges, "change"))
 	}
 	if p.Moves+p.OwnerChanges > 0 || (p.OpenMoves > 0 && !p.NoQuorum) {
 		from := map[string]string{"default": " (change it with --bandwidth)", "move_bandwidth": " (move_bandwidth)"}[p.BandwidthFrom]
@@ -104,13 +105,13 @@ func writePlanProblems(w io.Writer, p *api.Plan, wide bool) {
 		{"no live copy", p.Unavailable}, {short, p.Short}, {"on a wrong node", p.Misplaced}, {"in one zone or rack", p.Exposed}, {"unevenly spread", p.Crowded},
 	} {
 		if k.chains.Before+k.chains.After > 0 {
-			fmt.Fprintf(&text, "%s\t%s (now %d)\n", k.title, plural(k.chains.After, "chain"), k.chains.Before)
+			fmt.Fprintf(&text, "%s\t%s (now %d)\n", k.title, plural.Of(k.chains.After, "chain"), k.chains.Before)
 			writeReasons(&text, k.chains.First, k.chains.After, wide)
 		}
 	}
 	for i, d := range p.Drains {
 		if i == planReasonsShown && !wide {
-			fmt.Fprintf(&text, "%s\t%s more\n", stuck, plural(len(p.Drains)-i, "node"))
+			fmt.Fprintf(&text, "%s\t%s more\n", stuck, plural.Of(len(p.Drains)-i, "node"))
 			break
 		}
 		fmt.Fprintf(&text, "%s\tnode %s keeps %s\n", stuck, d.Node, countCopies(d.Left))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // writeNewPool says what a new pool has, and what to run next.
@@ -18,7 +19,7 @@ func writeNewPool(w io.Writer, p *api.Pool) {
 		"  holdfast run --pool " + p.ID + " -- PROGRAM\n"
 	switch {
 	case p.Slots != nil:
-		fmt.Fprintf(w, "created pool %s with %s\n%s", p.ID, plural(*p.Slots, "chain"), start)
+		fmt.Fprintf(w, "created pool %s with %s\n%s", p.ID, plural.Of(*p.Slots, "chain"), start)
 	case p.OnDemand:
 		fmt.Fprintf(w, "created pool %s, which gives each key a chain at its first use\n%s", p.ID, start)
 		fmt.Fprintf(w, "Then, to use a key:\n  holdfast pool lookup %s KEY --create\n", p.ID)
@@ -74,9 +75,9 @@ func poolState(p *api.Pool) string {
 // poolWords says on one line what a pool has.
 func poolWords(p *api.Pool) string {
 	if p.Stale != "" {
-		return plural(p.Chains, "chain") + ", owners " + leaseWords(p.Stale)
+		return plural.Of(p.Chains, "chain") + ", owners " + leaseWords(p.Stale)
 	}
-	text := plural(p.Workers, "worker") + ", " + plural(p.Chains, "chain")
+	text := plural.Of(p.Workers, "worker") + ", " + plural.Of(p.Chains, "chain")
 	if p.Vacant > 0 {
 		text += fmt.Sprintf(", %d vacant", p.Vacant)
 	}
@@ -116,7 +117,7 @@ func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 	}
 	switch {
 	case p.Slots != nil:
-		fmt.Fprintf(w, "keys\tdivided among %s\n", plural(*p.Slots, "slot"))
+		fmt.Fprintf(w, "keys\tdivided among %s\n", plural.Of(*p.Slots, "slot"))
 	case p.OnDemand:
 		fmt.Fprintln(w, "keys\teach gets a chain at its first use")
 	default:
@@ -144,7 +145,7 @@ func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 			formatCoarse(time.Duration(b.Left)))
 	} else if b != nil {
 		fmt.Fprintf(w, "brake\tmany workers have fallen silent, so none gets more than %s for another %s\n",
-			plural(b.ChainsMax, "chain"), formatCoarse(time.Duration(b.Left)))
+			plural.Of(b.ChainsMax, "chain"), formatCoarse(time.Duration(b.Left)))
 	}
 	if workers == nil {
 		fmt.Fprintf(w, "workers\t%d; this token may not list them\n", p.Workers)

@@ -60,11 +60,3 @@ func inParentheses(detail string) string {
 
 // list joins names, or returns a dash for none.
 func list(names []string) string { return dash(strings.Join(names, ", ")) }
-
-// plural formats a number of things.
-func plural(n int, one string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %ss", n, one)
-}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // nodesBehind adds a finding for each node whose log is behind the leader's.
@@ -34,7 +35,7 @@ func (in *Input) votersBehind(down []string) (behind []string) {
 }
 
 func progressOf(c api.CatchUp) string {
-	entries := plural(int(c.EntriesBehind), "entry", "entries")
+	entries := plural.Grouped(int(c.EntriesBehind), "entry", "entries")
 	text := "It is " + entries + " behind."
 	if c.SnapshotBytes > 0 {
 		text = fmt.Sprintf("It has %s of a snapshot of %s, which is %s behind.",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -16,7 +17,7 @@ const reasonsMax = 3
 // chains names n chains if they are few and all known, and else counts them.
 func chains(n int, first []api.Chain) string {
 	if n > NamesMax || n > len(first) {
-		return plural(n, "chain", "chains")
+		return plural.Grouped(n, "chain", "chains")
 	}
 	var ids []string
 	for i := range first[:n] {
@@ -69,7 +70,9 @@ func (r *report) unavailable() {
 	case len(h.checking) > 0:
 		f.Nodes, f.Cause = h.checking, fmt.Sprintf("%s has restarted, and is still checking its copy of %s.", h.checking[0], c.ID)
 	case len(h.away) > 0:
-		f.Nodes, f.Cause = h.away, fmt.Sprintf("%s is only on %s, which %s down.", c.ID, list(h.away, "and"), pick(len(h.away), "is", "are"))
+		f.Nodes = h.away
+		f.Cause = fmt.Sprintf("%s is only on %s, which %s down.", c.ID, list(h.away, "and"),
+			plural.Form(len(h.away), "is", "are"))
 		f.Advice = api.NullString("Bring "+list(h.away, "or")+" back. ") + f.Advice
 	default:
 		f.Cause = "No node has an intact copy of " + c.ID + "."
@@ -92,11 +95,13 @@ func (r *report) ownerless() {
 		r.add(api.SeverityCritical, "chains-ownerless", "Chains lose their owners if nobody leads for "+span(time.Duration(o.LeaseTTL))+".",
 			"Only a leader renews leases.", "")
 	case o.Vacant > 0:
-		f := r.add(api.SeverityCritical, "chains-ownerless", chains(o.Vacant, ownerless)+pick(o.Vacant, " has", " have")+" no owner.",
+		f := r.add(api.SeverityCritical, "chains-ownerless",
+			chains(o.Vacant, ownerless)+plural.Form(o.Vacant, " has", " have")+" no owner.",
 			"No service has taken over yet.", "To see each with its cause: holdfast chain list --vacant")
 		if len(ownerless) > 0 && ownerless[0].Vacant != nil {
 			c := &ownerless[0]
-			f.Chain, f.Cause = api.NullString(c.ID), pick(o.Vacant, sentence(c.Vacant.Why), "For example "+c.ID+": "+c.Vacant.Why+".")
+			f.Chain = api.NullString(c.ID)
+			f.Cause = plural.Form(o.Vacant, sentence(c.Vacant.Why), "For example "+c.ID+": "+c.Vacant.Why+".")
 		}
 	}
 	r.lostOwners()
@@ -110,7 +115,8 @@ func (r *report) lostOwners() {
 		n += r.node(id).Owners
 	}
 	if n > 0 && r.Status.Leader != nil {
-		r.add(api.SeverityCritical, "owner-lost", plural(n, "chain has an owner that does", "chains have an owner that does")+" not answer.",
+		r.add(api.SeverityCritical, "owner-lost",
+			plural.Grouped(n, "chain has an owner that does", "chains have an owner that does")+" not answer.",
 			fmt.Sprintf("Others take over when the lease of %s has ended, after %s.", list(ids, "and"), span(time.Duration(r.Status.Owned.LeaseTTL))),
 			"To see which: holdfast chain list --owner "+ids[0]).Nodes = ids
 	}
@@ -125,11 +131,13 @@ func (r *report) recovery() {
 		r.add(severity, kind, title, cause, "To see one of them: holdfast chain versions "+chain).Chain = api.NullString(chain)
 	}
 	if v.Lost > 0 {
-		add(api.SeverityCritical, "content-lost", plural(v.Lost, "chain has lost its", "chains have lost their")+" last content.",
+		add(api.SeverityCritical, "content-lost",
+			plural.Grouped(v.Lost, "chain has lost its", "chains have lost their")+" last content.",
 			"No node has it, and no other version is chosen yet.", v.Examples[0])
 	}
 	if v.Found > 0 {
-		add(api.SeverityWarning, "versions-found", plural(v.Found, "chain", "chains")+" may serve an old version.",
+		add(api.SeverityWarning, "versions-found",
+			plural.Grouped(v.Found, "chain", "chains")+" may serve an old version.",
 			"A node has a version on disk that may be newer.", v.Examples[min(v.Lost, len(v.Examples)-1)])
 	}
 }
@@ -140,7 +148,7 @@ func (r *report) restoring() {
 		return
 	}
 	first := r.Restoring[0]
-	which := pick(len(r.Restoring), first, plural(len(r.Restoring), "chain", "chains"))
+	which := plural.Form(len(r.Restoring), first, plural.Grouped(len(r.Restoring), "chain", "chains"))
 	f := r.add(api.SeverityWarning, "restore-unfinished", "The restore of "+which+" has not finished.",
 		"Until it does, a chain has no owner, and may lack the content of the backup.",
 		"If the command no longer runs, repeat it: holdfast backup restore DIR --chain "+first)
@@ -156,17 +164,19 @@ func (r *report) unplaceable() {
 			f.Cause = join(f.Cause, fmt.Sprintf("No node can take a copy of %s, mostly because %s.", u.Example, u.Why))
 			f.Chain = cmp.Or(f.Chain, api.NullString(u.Example))
 		}
-		f.Cause = cmp.Or(f.Cause, r.halted(), pick(s.MovesOpen, "A copy is", "Copies are")+" being placed.")
+		f.Cause = cmp.Or(f.Cause, r.halted(), plural.Form(s.MovesOpen, "A copy is", "Copies are")+" being placed.")
 	}
 	unplaced := 0
 	for _, u := range s.Unplaced {
 		unplaced += u.Chains
 	}
 	if n := max(r.New, unplaced); n > 0 {
-		add("chains-new", plural(n, "new chain waits for its", "new chains wait for their")+" first copy.", "unavailable", s.Unplaced)
+		add("chains-new", plural.Grouped(n, "new chain waits for its", "new chains wait for their")+" first copy.",
+			"unavailable", s.Unplaced)
 	}
 	if n := s.Chains.Unplaceable; n > 0 {
-		add("chains-unplaceable", plural(n, "chain lacks", "chains lack")+" a copy that fits on no node.", "unplaceable", s.Unplaceable)
+		add("chains-unplaceable", plural.Grouped(n, "chain lacks", "chains lack")+" a copy that fits on no node.",
+			"unplaceable", s.Unplaceable)
 	}
 }
 
@@ -193,7 +203,8 @@ func (r *report) under() {
 	if n == 0 {
 		return
 	}
-	f := r.add(api.SeverityWarning, "chains-under", plural(n, "chain has", "chains have")+" fewer copies than wanted.", "",
+	f := r.add(api.SeverityWarning, "chains-under",
+		plural.Grouped(n, "chain has", "chains have")+" fewer copies than wanted.", "",
 		"To see which: holdfast chain list --health under")
 	if r.catchingUp() {
 		f.Severity, f.Cause = api.SeverityNotice, "All missing copies are being made."
@@ -201,7 +212,7 @@ func (r *report) under() {
 	}
 	coming := ""
 	if m := r.Status.MovesOpen; m > 0 {
-		coming = plural(m, "copy is", "copies are") + " on the way."
+		coming = plural.Grouped(m, "copy is", "copies are") + " on the way."
 	}
 	if len(r.Under) == 0 {
 		f.Cause = cmp.Or(coming, r.halted(), "Copies on nodes that are down do not count.")
@@ -213,7 +224,8 @@ func (r *report) under() {
 	f.Advice = api.NullString("To see more of one of them: holdfast chain explain " + c.ID)
 	switch {
 	case len(h.away) > 0:
-		f.Cause = fmt.Sprintf("%s lacks the %s on %s.", c.ID, pick(len(h.away), "one", "ones"), list(h.away, "and"))
+		f.Cause = fmt.Sprintf("%s lacks the %s on %s.", c.ID, plural.Form(len(h.away), "one", "ones"),
+			list(h.away, "and"))
 	case len(h.checking) > 0:
 		f.Cause = h.checking[0] + " has restarted, and is still checking its copies."
 		return
@@ -231,13 +243,15 @@ func (r *report) under() {
 func (in *Input) repair(c *api.Chain, away []string) string {
 	i := slices.IndexFunc(away, in.unplanned)
 	if len(away) > 0 && i < 0 {
-		return fmt.Sprintf("No new ones are made while %s %s in maintenance.", list(away, "and"), pick(len(away), "is", "are"))
+		return fmt.Sprintf("No new ones are made while %s %s in maintenance.", list(away, "and"),
+			plural.Form(len(away), "is", "are"))
 	}
 	open := in.names(func(n *Node) bool {
 		return n.State == api.NodeAlive && (n.Eligibility == string(placement.Eligible) || slices.ContainsFunc(c.Holders, func(h api.Holder) bool { return h.Node == n.ID }))
 	})
 	if d := c.Spec.Desired; d != nil && *d > len(open) {
-		return fmt.Sprintf("%s wants %d copies, but only %s alive and eligible.", c.ID, *d, plural(len(open), "node is", "nodes are"))
+		return fmt.Sprintf("%s wants %d copies, but only %s alive and eligible.", c.ID, *d,
+			plural.Grouped(len(open), "node is", "nodes are"))
 	}
 	if i >= 0 {
 		delay := cmp.Or(c.Spec.RepairDelay, new(api.Duration(in.RepairDelay)))
@@ -255,22 +269,26 @@ func (r *report) quarantined() {
 	if n == 0 {
 		return
 	}
-	f := r.add(api.SeverityWarning, "chains-quarantined", chains(n, r.Quarantined)+pick(n, " is", " are")+" quarantined, and not moved or repaired.",
+	f := r.add(api.SeverityWarning, "chains-quarantined",
+		chains(n, r.Quarantined)+plural.Form(n, " is", " are")+" quarantined, and not moved or repaired.",
 		"Several moves have failed.", "To see which: holdfast chain list --health quarantined")
 	if len(r.Quarantined) > 0 && r.Quarantined[0].Quarantine != nil {
 		c := &r.Quarantined[0]
 		q := c.Quarantine
 		f.Chain = api.NullString(c.ID)
-		f.Cause = fmt.Sprintf("%s of %s failed: %s. The next try is within %s.", plural(q.Failures, "move", "moves"), c.ID, cmp.Or(q.Error, "no error is known"), span(r.left(q.Until)))
+		f.Cause = fmt.Sprintf("%s of %s failed: %s. The next try is within %s.",
+			plural.Grouped(q.Failures, "move", "moves"), c.ID, cmp.Or(q.Error, "no error is known"),
+			span(r.left(q.Until)))
 	}
 }
 
 func (r *report) exposure() {
 	for _, k := range r.Status.Exposure {
-		title := plural(k.Chains, "chain", "chains") + " would not survive the loss of a " + k.Domain + "."
+		title := plural.Grouped(k.Chains, "chain", "chains") + " would not survive the loss of a " + k.Domain + "."
 		severity := api.SeverityWarning
 		if k.Risk == string(placement.RiskCrowded) {
-			severity, title = api.SeverityNotice, plural(k.Chains, "chain has", "chains have")+" too many copies in one "+k.Domain+"."
+			severity = api.SeverityNotice
+			title = plural.Grouped(k.Chains, "chain has", "chains have") + " too many copies in one " + k.Domain + "."
 		}
 		f := r.add(severity, "chains-"+k.Risk, title, "", "")
 		advice := ""

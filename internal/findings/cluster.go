@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // quorum returns the voters that are down, and how many more may fail. That is negative if too few
@@ -58,8 +59,11 @@ func (r *report) leader() {
 	if -spare < len(down) {
 		who = fmt.Sprintf("%d of %s", -spare, who)
 	}
-	r.add(api.SeverityCritical, "no-leader", fmt.Sprintf("Nobody leads: %d of %d voters %s not answer.", len(down), len(s.Voters), pick(len(down), "does", "do")),
-		fmt.Sprintf("Nothing is written, moved or deleted until %s %s back. %s", who, pick(-spare, "is", "are"), stale),
+	r.add(api.SeverityCritical, "no-leader",
+		fmt.Sprintf("Nobody leads: %d of %d voters %s not answer.", len(down), len(s.Voters),
+			plural.Form(len(down), "does", "do")),
+		fmt.Sprintf("Nothing is written, moved or deleted until %s %s back. %s", who, plural.Form(-spare, "is", "are"),
+			stale),
 		"Start the voters that are stopped. If they run, check the network, names and certificates.").Nodes = down
 }
 
@@ -74,10 +78,10 @@ func (r *report) voters() {
 		}
 		cause := ""
 		if len(down) > 0 {
-			cause = list(down, "and") + pick(len(down), " is", " are") + " down, "
+			cause = list(down, "and") + plural.Form(len(down), " is", " are") + " down, "
 		}
 		if len(behind) > 0 {
-			cause += list(behind, "and") + pick(len(behind), " is", " are") + " far behind the leader, "
+			cause += list(behind, "and") + plural.Form(len(behind), " is", " are") + " far behind the leader, "
 		}
 		r.add(severity, "quorum-at-risk", "One more failure of a voter stops the cluster.",
 			fmt.Sprintf("%sand %d of the %d voters are needed.", cause, voters/2+1, voters),
@@ -87,7 +91,9 @@ func (r *report) voters() {
 			"There are two voters, and both are needed.", "Add a third node, or drain and remove one of the two.")
 	}
 	if ids := r.names(func(n *Node) bool { return n.NonVoter && slices.Contains(r.Status.Voters, n.ID) }); len(ids) > 0 {
-		r.add(api.SeverityNotice, "vote-kept", fmt.Sprintf("%s still %s, despite --voter=false.", list(ids, "and"), pick(len(ids), "votes", "vote")),
+		r.add(api.SeverityNotice, "vote-kept",
+			fmt.Sprintf("%s still %s, despite --voter=false.", list(ids, "and"),
+				plural.Form(len(ids), "votes", "vote")),
 			"A vote is only handed to a standby that may vote, and none has taken it yet.", "If this lasts, add a node without that flag.").Nodes = ids
 	}
 }
@@ -179,7 +185,8 @@ func (r *report) stuckMoves() {
 		m := &moves[i]
 		causes = append(causes, fmt.Sprintf("%s to %s has been %s for %s without any.", m.Chain, m.To, m.Phase, span(time.Duration(r.now()-m.Since))))
 	}
-	f := r.add(api.SeverityWarning, "moves-stuck", plural(len(moves), "move makes", "moves make")+" no progress.", join(causes...),
+	f := r.add(api.SeverityWarning, "moves-stuck",
+		plural.Grouped(len(moves), "move makes", "moves make")+" no progress.", join(causes...),
 		fmt.Sprintf("See the log of %s. To call it off: holdfast chain cancel-move %s", moves[0].To, moves[0].Chain))
 	f.Nodes, f.Chain = []string{moves[0].To}, api.NullString(moves[0].Chain)
 }
@@ -194,7 +201,7 @@ func (r *report) leftovers() {
 		if s.RestoreGuard != nil {
 			adopt = "They can be adopted once the restore guard has ended."
 		}
-		r.add(api.SeverityNotice, "orphans", plural(s.Orphans, "copy belongs", "copies belong")+" to no chain.",
+		r.add(api.SeverityNotice, "orphans", plural.Grouped(s.Orphans, "copy belongs", "copies belong")+" to no chain.",
 			"Nodes keep such orphans until you adopt or delete them.",
 			"To list or delete them, run `holdfast node orphans NODE`. "+adopt)
 	}

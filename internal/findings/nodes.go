@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -259,7 +260,7 @@ func (r *report) nodes() {
 		}
 		switch t := &all[0]; {
 		case kind == "node-silent":
-			r.add(t.severity, kind, r.machines(ids)+" "+pick(len(ids), t.one, t.many)+".",
+			r.add(t.severity, kind, r.machines(ids)+" "+plural.Form(len(ids), t.one, t.many)+".",
 				fmt.Sprintf("%s does not hear %s by gossip.", r.Status.Node, list(ids, "and")), "").Nodes = ids
 		case len(all) > NamesMax:
 			r.add(t.severity, kind, r.machines(ids)+" "+t.many+".",
@@ -271,7 +272,8 @@ func (r *report) nodes() {
 		}
 	}
 	if n := r.Status.Nodes; len(r.Nodes) == 0 && n.Suspect+n.Sick+n.Dead+n.Full > 0 {
-		r.add(api.SeverityWarning, "nodes-unknown", plural(n.Suspect+n.Sick+n.Dead+n.Full, "node is", "nodes are")+" down or full.",
+		r.add(api.SeverityWarning, "nodes-unknown",
+			plural.Grouped(n.Suspect+n.Sick+n.Dead+n.Full, "node is", "nodes are")+" down or full.",
 			"The list of nodes could not be read.", "To see which: holdfast node list")
 	}
 }
@@ -293,6 +295,7 @@ func (r *report) overCapacity() {
 		}
 	}
 	ids = slices.Compact(ids)
-	r.add(api.SeverityWarning, "over-capacity", list(ids, "and")+pick(len(ids), " is over its capacity.", " are over their capacity."), join(causes...),
+	r.add(api.SeverityWarning, "over-capacity",
+		list(ids, "and")+plural.Form(len(ids), " is over its capacity.", " are over their capacity."), join(causes...),
 		join(sentence(all[0].Advice), "To see what keeps the copies there: holdfast node explain "+ids[0])).Nodes = ids
 }

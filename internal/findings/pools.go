@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 const (
@@ -67,7 +68,8 @@ func (r *report) pools() {
 			r.found = append(r.found, *f)
 		}
 		if n := len(others); n > 0 {
-			r.add(last.Severity, last.Kind, plural(n, "more pool has", "more pools have")+" the finding "+last.Kind+".",
+			r.add(last.Severity, last.Kind,
+				plural.Grouped(n, "more pool has", "more pools have")+" the finding "+last.Kind+".",
 				"That is "+list(others, "and")+".", "To see all: holdfast pool list")
 		}
 	}
@@ -84,7 +86,8 @@ func (r *report) poolEmpty(p *Pool) *api.Finding {
 	}
 	switch {
 	case p.Vacant > 0:
-		f.Severity, f.Cause = api.SeverityCritical, "So "+plural(p.Vacant, "chain has", "chains have")+" no owner."
+		f.Severity = api.SeverityCritical
+		f.Cause = "So " + plural.Grouped(p.Vacant, "chain has", "chains have") + " no owner."
 	case p.OnDemand:
 		f.Severity, f.Cause = api.SeverityWarning, "So the first use of a key fails."
 	}
@@ -97,7 +100,8 @@ func (r *report) poolBrake(p *Pool) *api.Finding {
 	}
 	f := &api.Finding{
 		Kind: "pool-brake", Severity: api.SeverityWarning, Title: "Many workers of pool " + p.ID + " have fallen silent at once.",
-		Cause: "For up to a minute, the brake lets none of the others get more than " + plural(p.Brake.ChainsMax, "chain", "chains") +
+		Cause: "For up to a minute, the brake lets none of the others get more than " +
+			plural.Grouped(p.Brake.ChainsMax, "chain", "chains") +
 			", so that they are not overloaded.",
 		Advice: "Find out why they are gone, and start new ones.",
 	}
@@ -118,8 +122,9 @@ func (r *report) poolVacant(p *Pool) *api.Finding {
 	}
 	return &api.Finding{
 		Kind: "pool-vacant", Severity: api.SeverityCritical, Chain: api.NullString(c.ID),
-		Title:  plural(p.Vacant, "chain", "chains") + " of pool " + p.ID + pick(p.Vacant, " has", " have") + " no owner.",
-		Cause:  pick(p.Vacant, "", "For example ") + c.ID + ": " + c.Vacant.Why + ".",
+		Title: plural.Grouped(p.Vacant, "chain", "chains") + " of pool " + p.ID +
+			plural.Form(p.Vacant, " has", " have") + " no owner.",
+		Cause:  plural.Form(p.Vacant, "", "For example ") + c.ID + ": " + c.Vacant.Why + ".",
 		Advice: api.NullString("See the logs of its workers, or start more. To see which chains: holdfast chain list --vacant --pool " + p.ID),
 	}
 }
@@ -159,7 +164,8 @@ func (r *report) poolFull(p *Pool) *api.Finding {
 	}
 	return &api.Finding{
 		Kind: "pool-full", Severity: api.SeverityWarning, Title: "Pool " + p.ID + " is full.",
-		Cause:  fmt.Sprintf("It has %s, and chains_max is %s, so the first use of a key fails.", plural(p.Chains, "chain", "chains"), num(*p.ChainsMax)),
+		Cause: fmt.Sprintf("It has %s, and chains_max is %s, so the first use of a key fails.",
+			plural.Grouped(p.Chains, "chain", "chains"), num(*p.ChainsMax)),
 		Advice: api.NullString("Let its workers release idle chains, or raise the limit: holdfast pool update " + p.ID + " --chains-max N"),
 	}
 }
@@ -172,7 +178,8 @@ func (r *report) renewals() {
 		return
 	}
 	needed := time.Duration((perLease+renewalsMax-1)/renewalsMax) * time.Second
-	r.add(api.SeverityWarning, "lease-short", "The lease is too short for "+plural(r.pooled().Workers, "worker", "workers")+".",
+	r.add(api.SeverityWarning, "lease-short",
+		"The lease is too short for "+plural.Grouped(r.pooled().Workers, "worker", "workers")+".",
 		fmt.Sprintf("With %s, they renew it %s times a second. Above %s, the servers may fall behind, and owners lose their chains.",
 			span(r.Lease), num(int(float64(perLease)/r.Lease.Seconds())), num(renewalsMax)),
 		"A longer lease also makes failovers that much slower. To set it: holdfast config set lease_ttl="+needed.String())

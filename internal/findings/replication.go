@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // replication returns the status of the chains with acks. It is empty if that is not known.
@@ -19,15 +20,16 @@ func (r *report) affected(a *api.Affected, severity, kind, one, many, advice str
 	if a.Chains == 0 || len(a.Examples) == 0 {
 		return
 	}
-	names, first := plural(a.Chains, "chain", "chains"), a.Examples[0]
+	names, first := plural.Grouped(a.Chains, "chain", "chains"), a.Examples[0]
 	if a.Chains <= min(NamesMax, len(a.Examples)) {
 		names = list(a.Examples, "and")
 	}
-	cause := pick(a.Chains, "In ", "For example in ") + first + ", " + a.Why + "."
+	cause := plural.Form(a.Chains, "In ", "For example in ") + first + ", " + a.Why + "."
 	if severity == api.SeverityCritical { // these causes are about the chain, not about a replica
-		cause = pick(a.Chains, sentence(a.Why), "For example "+first+": "+a.Why+".")
+		cause = plural.Form(a.Chains, sentence(a.Why), "For example "+first+": "+a.Why+".")
 	}
-	f := r.add(severity, kind, names+" "+pick(a.Chains, one, many)+".", cause, advice+" To see more: holdfast chain show "+first)
+	f := r.add(severity, kind, names+" "+plural.Form(a.Chains, one, many)+".", cause,
+		advice+" To see more: holdfast chain show "+first)
 	f.Chain, f.Nodes = api.NullString(first), append(f.Nodes, a.Nodes...)
 }
 
@@ -68,7 +70,8 @@ func (r *report) leftBehind(a *api.Affected) {
 	}
 	first := a.Examples[0]
 	f := r.add(api.SeverityWarning, "copies-left-behind",
-		"A grant has left copies of "+pick(a.Chains, first, plural(a.Chains, "chain", "chains"))+" behind.",
+		"A grant has left copies of "+plural.Form(a.Chains, first, plural.Grouped(a.Chains, "chain", "chains"))+
+			" behind.",
 		"The data on "+list(a.Nodes, "and")+" may have writes that the primary lacks. It is erased after delete_grace.",
 		"To use or erase it, see: holdfast chain versions "+first)
 	f.Chain = api.NullString(first)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // scorers finds voters that would place chains differently if they led.
@@ -23,7 +24,8 @@ func (r *report) scorers() {
 	var groups []string
 	for _, name := range slices.Sorted(maps.Keys(byScorer)) {
 		nodes := byScorer[name]
-		groups = append(groups, fmt.Sprintf("%s %s %q", list(nodes, "and"), pick(len(nodes), "has", "have"), name))
+		groups = append(groups,
+			fmt.Sprintf("%s %s %q", list(nodes, "and"), plural.Form(len(nodes), "has", "have"), name))
 	}
 	r.add(api.SeverityWarning, "scorers-differ", "The voters have different scorers.",
 		strings.Join(groups, "; ")+". Only the leader's is used, so a failover can move chains.",

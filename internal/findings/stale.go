@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // expired reports whether every lease that the node knows of has run out.
@@ -25,10 +26,10 @@ func (r *report) staleLeases() {
 	if n := s.Owned.Total - r.continuing(); n > 0 {
 		severity = api.SeverityCritical
 		cause += fmt.Sprintf(" Unless it is cut off from one, %s no owner, and %s not served.",
-			plural(n, "chain has", "chains have"), pick(n, "is", "are"))
+			plural.Grouped(n, "chain has", "chains have"), plural.Form(n, "is", "are"))
 	}
 	if n := r.continuing(); n > 0 {
-		cause += " Workers with on_silence continue may still serve " + plural(n, "chain", "chains") + "."
+		cause += " Workers with on_silence continue may still serve " + plural.Grouped(n, "chain", "chains") + "."
 	}
 	r.add(severity, "chains-ownerless", "Every lease that "+s.Node+" knows of has ended.", cause, "")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -49,10 +50,11 @@ func (in *Input) onlyPools() bool { return in.Status.Pools != nil && in.copied()
 func (in *Input) lacking() int { return in.Status.Chains.Under + in.Status.Chains.Unplaceable }
 
 func (in *Input) headline() api.Statement {
-	s, nodes := in.Status, plural(len(in.Nodes), "node", "nodes")
+	s, nodes := in.Status, plural.Grouped(len(in.Nodes), "node", "nodes")
 	pools := ""
 	if p := s.Pools; p != nil {
-		pools = fmt.Sprintf("%s with %s and %s.", plural(p.Total, "pool", "pools"), plural(p.Workers, "worker", "workers"), plural(p.Chains, "chain", "chains"))
+		pools = fmt.Sprintf("%s with %s and %s.", plural.Grouped(p.Total, "pool", "pools"),
+			plural.Grouped(p.Workers, "worker", "workers"), plural.Grouped(p.Chains, "chain", "chains"))
 	}
 	switch {
 	case len(s.Findings) > 0:
@@ -63,7 +65,9 @@ func (in *Input) headline() api.Statement {
 	case s.Chains.Total == 0:
 		return says("", nodes+", and nothing to hold yet.", "Give it a file, and watch where its copies go: holdfast content put web /etc/hosts")
 	}
-	return says("", "All is well.", join(fmt.Sprintf("%s on %s, each with all its copies.", plural(in.copied(), "chain", "chains"), nodes), pools))
+	return says("", "All is well.",
+		join(fmt.Sprintf("%s on %s, each with all its copies.", plural.Grouped(in.copied(), "chain", "chains"), nodes),
+			pools))
 }
 
 func (in *Input) safe(singles *Singles) api.Statement {
@@ -82,30 +86,40 @@ func (in *Input) safe(singles *Singles) api.Statement {
 	case in.unreadable() > 0 && live == 0:
 		return says(api.SeverityCritical, "No.", "No chain has a live copy.")
 	case in.unreadable() > min(NamesMax, len(in.Unreadable)):
-		return says(api.SeverityCritical, "Not all of it.", plural(in.unreadable(), "chain", "chains")+" cannot be read, and "+num(live)+" can.")
+		return says(api.SeverityCritical, "Not all of it.",
+			plural.Grouped(in.unreadable(), "chain", "chains")+" cannot be read, and "+num(live)+" can.")
 	case in.unreadable() > 0:
-		return says(api.SeverityCritical, "Not "+chains(in.unreadable(), in.Unreadable)+".", plural(live, "other chain", "other chains")+" can be read.")
+		return says(api.SeverityCritical, "Not "+chains(in.unreadable(), in.Unreadable)+".",
+			plural.Grouped(live, "other chain", "other chains")+" can be read.")
 	case in.has("content-lost"):
-		return says(api.SeverityCritical, "Not all of it.", "The last content of "+plural(s.Recovery.Lost, "chain", "chains")+" is lost.")
+		return says(api.SeverityCritical, "Not all of it.",
+			"The last content of "+plural.Grouped(s.Recovery.Lost, "chain", "chains")+" is lost.")
 	case in.has("seals-missing"):
-		return says(api.SeverityCritical, "Not known.", "No copy of "+plural(in.replication().Sealing.Chains, "chain", "chains")+" is proven to have every confirmed write.")
+		return says(api.SeverityCritical, "Not known.",
+			"No copy of "+plural.Grouped(in.replication().Sealing.Chains, "chain", "chains")+
+				" is proven to have every confirmed write.")
 	case live == 0:
 		return says("", "There is none yet.", "")
 	case singles != nil && singles.Unwanted:
-		return says(api.SeverityWarning, "Yes, but thinly.", list(singles.Chains, "and")+pick(len(singles.Chains), " has", " have")+" one copy.")
+		return says(api.SeverityWarning, "Yes, but thinly.",
+			list(singles.Chains, "and")+plural.Form(len(singles.Chains), " has", " have")+" one copy.")
 	case exposed >= 0:
 		k := &s.Exposure[exposed]
-		return says(api.SeverityWarning, "Not if a "+k.Domain+" is lost.", plural(k.Chains, "chain has", "chains have")+" all copies in one "+k.Domain+".")
+		return says(api.SeverityWarning, "Not if a "+k.Domain+" is lost.",
+			plural.Grouped(k.Chains, "chain has", "chains have")+" all copies in one "+k.Domain+".")
 	case in.has("replica-empty") || in.has("replica-disconnected") || in.has("replica-lags"):
 		return says(api.SeverityWarning, "Yes, but thinly.", "Some replicas do not have the latest writes.")
 	case singles == nil && in.catchingUp() && s.Chains.Unplaceable == 0:
 		return says("", "Yes.", "All data can be read, and the missing copies are being made.")
 	case singles == nil && in.lacking() > 0:
-		return says(api.SeverityWarning, "Yes.", "All data can be read, and "+plural(live-in.lacking(), "chain has all its", "chains have all their")+" copies.")
+		return says(api.SeverityWarning, "Yes.",
+			"All data can be read, and "+
+				plural.Grouped(live-in.lacking(), "chain has all its", "chains have all their")+" copies.")
 	case singles == nil:
 		return says("", "Yes.", "Every chain with data has all its copies.")
 	case len(singles.Chains) > 0:
-		return says("", "Yes.", list(singles.Chains, "and")+pick(len(singles.Chains), " has", " have")+" one copy, as set.")
+		return says("", "Yes.",
+			list(singles.Chains, "and")+plural.Form(len(singles.Chains), " has", " have")+" one copy, as set.")
 	}
 	return says("", "Yes.", "Every chain survives the loss of any one machine.")
 }
@@ -136,11 +150,12 @@ func (in *Input) stop(briefs []api.NodeBrief) api.Statement {
 		why = cmp.Or(blocker, "Workers go on with the other servers.")
 	}
 	if n := in.unreadable(); n > 0 {
-		why = join(chains(n, in.Unreadable)+pick(n, " has", " have")+" no live copy even now.", blocker)
+		why = join(chains(n, in.Unreadable)+plural.Form(n, " has", " have")+" no live copy even now.", blocker)
 	}
 	switch {
 	case len(ok) == 0 && in.lacking() > 0:
-		return says(api.SeverityWarning, "Not yet.", plural(in.lacking(), "chain has", "chains have")+" copies missing. Wait until they are complete.")
+		return says(api.SeverityWarning, "Not yet.",
+			plural.Grouped(in.lacking(), "chain has", "chains have")+" copies missing. Wait until they are complete.")
 	case len(ok) == 0:
 		return says(api.SeverityWarning, "No.", why)
 	case len(ok) == 1:
@@ -162,11 +177,12 @@ func (in *Input) doing() api.Statement {
 	case s.Stale != nil:
 		return says("", "Not known.", "")
 	case s.MovesOpen > 0 && in.lacking() > 0:
-		return says("", "Making "+plural(s.MovesOpen, "copy", "copies")+".", plural(in.lacking(), "chain lacks", "chains lack")+" some.")
+		return says("", "Making "+plural.Grouped(s.MovesOpen, "copy", "copies")+".",
+			plural.Grouped(in.lacking(), "chain lacks", "chains lack")+" some.")
 	case s.MovesOpen > 0:
-		return says("", "Making "+plural(s.MovesOpen, "copy", "copies")+".", "")
+		return says("", "Making "+plural.Grouped(s.MovesOpen, "copy", "copies")+".", "")
 	case in.catchingUp():
-		return says("", "Making copies.", plural(s.Chains.Under, "chain lacks", "chains lack")+" some.")
+		return says("", "Making copies.", plural.Grouped(s.Chains.Under, "chain lacks", "chains lack")+" some.")
 	case s.Freeze != nil:
 		return says(api.SeverityNotice, "Nothing: it is frozen.", "To end that: holdfast thaw")
 	case s.RepairPause != nil:
@@ -174,7 +190,8 @@ func (in *Input) doing() api.Statement {
 	case s.RestoreGuard != nil:
 		return says(api.SeverityWarning, "Waiting for "+list(s.RestoreGuard.Missing, "and")+".", "After a restore, every node reports what it holds.")
 	case in.has("seals-missing"):
-		return says(api.SeverityWarning, "Waiting for seals.", plural(in.replication().Sealing.Chains, "chain needs", "chains need")+" a primary.")
+		return says(api.SeverityWarning, "Waiting for seals.",
+			plural.Grouped(in.replication().Sealing.Chains, "chain needs", "chains need")+" a primary.")
 	case in.lacking()+in.unreadable() > 0 && len(down) > 0:
 		return says("", "Waiting for "+in.machines(down)+".", "A machine that is back soon saves copying everything.")
 	case in.unreadable() > 0:
@@ -184,7 +201,8 @@ func (in *Input) doing() api.Statement {
 	case in.has("pools-held"):
 		return says(api.SeverityWarning, "Waiting for earlier leases to end.", "")
 	case in.pooled().Vacant > 0:
-		return says("", "Looking for workers.", plural(in.pooled().Vacant, "chain needs", "chains need")+" an owner.")
+		return says("", "Looking for workers.",
+			plural.Grouped(in.pooled().Vacant, "chain needs", "chains need")+" an owner.")
 	case in.onlyPools():
 		return says("", "Renewing leases.", "")
 	case len(down) > 0 && s.Chains.Quarantined == 0:

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // suspectsMax is how many conditions get a finding.
@@ -24,7 +25,7 @@ func (r *report) suspects() {
 			cause += "."
 		}
 		if more := len(r.Suspects) - suspectsMax; i == suspectsMax-1 && more > 0 {
-			cause = join(cause, plural(more, "other condition looks", "other conditions look")+" wrong, too.")
+			cause = join(cause, plural.Grouped(more, "other condition looks", "other conditions look")+" wrong, too.")
 		}
 		advice := fmt.Sprintf("Other chains may have it too. To replace the list: holdfast chain update %s --%s CONDITION",
 			s.Chain, strings.ReplaceAll(s.Field, "_", "-"))

@@ -17,16 +17,6 @@ const NamesMax = 4
 // num formats a number with a comma after each group of three digits.
 func num(n int) string { return units.FormatInt(n) }
 
-// pick returns the form of a word that goes with the number n.
-func pick(n int, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return many
-}
-
-func plural(n int, one, many string) string { return num(n) + " " + pick(n, one, many) }
-
 // list joins names with commas and a word, and counts those after the first few.
 func list(names []string, word string) string {
 	last := len(names) - 1

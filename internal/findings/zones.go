@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -33,7 +34,7 @@ func (r *report) zoneQuorum() {
 			title = "The loss of the nodes without a zone would stop the cluster."
 		}
 		cause := fmt.Sprintf("Without %s, %d of %s would be left, and a majority is %d.",
-			list(ids, "and"), live-len(ids), plural(len(voters), "voter", "voters"), needed)
+			list(ids, "and"), live-len(ids), plural.Grouped(len(voters), "voter", "voters"), needed)
 		r.add(api.SeverityNotice, "zone-quorum", title, cause, r.zoneAdvice(zone)).Nodes = ids
 	}
 }

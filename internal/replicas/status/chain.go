@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -223,9 +224,10 @@ func (c *Chain) WhyNoWrites() string {
 	switch {
 	case prompt < c.set.Acks && !primary.Serving:
 		return because(fmt.Sprintf("clients are locked out, also from reading, until %s can confirm a write, and %d can",
-			plural(c.set.Acks, "replica"), prompt), faults)
+			plural.Of(c.set.Acks, "replica"), prompt), faults)
 	case prompt < c.set.Acks:
-		return because(fmt.Sprintf("a write needs %s, and %d can confirm it", plural(c.set.Acks, "replica"), prompt), faults)
+		return because(fmt.Sprintf("a write needs %s, and %d can confirm it", plural.Of(c.set.Acks, "replica"), prompt),
+			faults)
 	case primary.Serving:
 		return ""
 	case c.owner.Yielding != "":
@@ -240,13 +242,6 @@ func because(clause string, causes []string) string {
 		return clause
 	}
 	return clause + ": " + strings.Join(causes, ", ")
-}
-
-func plural(n int, word string) string {
-	if n != 1 {
-		word += "s"
-	}
-	return fmt.Sprintf("%d %s", n, word)
 }
 
 func span(d time.Duration) string { return units.FormatDurationRough(d) }

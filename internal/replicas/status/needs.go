@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -40,7 +41,8 @@ func (c *Chain) WhyNeeded(nodes ...placement.NodeID) string {
 	case fit == 0:
 		return because(fmt.Sprintf("chain %s would have no member that is caught up", c.ID), faults)
 	case fit <= k:
-		return because(fmt.Sprintf("chain %s would have %s caught up, and a write needs %d", c.ID, plural(fit-1, "replica"), k), faults)
+		return because(fmt.Sprintf("chain %s would have %s caught up, and a write needs %d", c.ID,
+			plural.Of(fit-1, "replica"), k), faults)
 	case k > 0 && seals < c.set.SealsNeeded(): // with 0 acks, the leader grants the best seal
 		return because(fmt.Sprintf("chain %s could not fail over, with %d of %d seals", c.ID, seals, c.set.SealsNeeded()), faults)
 	}
@@ -71,7 +73,8 @@ func (c *Chain) WhySealNeeded(node placement.NodeID) string {
 		slices.ContainsFunc(seals, func(s placement.Seal) bool { return c.set.MayLead(s.Node, seals) }) {
 		return ""
 	}
-	return because(fmt.Sprintf("a failover needs %s, and the others can give %d", plural(c.set.SealsNeeded(), "seal"), len(seals)), faults)
+	return because(fmt.Sprintf("a failover needs %s, and the others can give %d",
+		plural.Of(c.set.SealsNeeded(), "seal"), len(seals)), faults)
 }
 
 // WhyUnfit returns why the member on a node does not confirm writes in time, as a clause that begins with
@@ -107,16 +110,10 @@ func (c *Chain) WhyStays(node placement.NodeID) string {
 	case leaves:
 		_, faults := c.replicas(func(id placement.NodeID) bool { return id == node })
 		return because(fmt.Sprintf("%s stays a member until the primary has detached it, and %s confirmed all writes",
-			node, pick(c.set.Acks, "another replica has", fmt.Sprint(c.set.Acks, " other replicas have"))), faults)
+			node, plural.Form(c.set.Acks, "another replica has", fmt.Sprint(c.set.Acks, " other replicas have"))),
+			faults)
 	}
 	return ""
-}
-
-func pick(n int, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return many
 }
 
 func (c *Chain) whyFilling(node placement.NodeID) string {

@@ -53,7 +53,7 @@ func House() Rules {
 			"internal/findings", "internal/limits", "internal/text/plaintext", "internal/replicas/primaries",
 			"internal/feature", "internal/simcluster",
 			"internal/pools/assign", "internal/pools/ranked", "internal/pools/leases", "internal/smooth",
-			"internal/text/specs", "internal/text/textfile", "internal/text/units",
+			"internal/text/plural", "internal/text/specs", "internal/text/textfile", "internal/text/units",
 		},
 		compiled: newCompiledTypes(),
 	}

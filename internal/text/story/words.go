@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -50,7 +51,7 @@ func (n names) nameOrCount(noun string) string {
 }
 
 func count(n int, noun string) string {
-	return units.FormatInt(n) + " " + either(n == 1, noun, noun+"s")
+	return plural.Grouped(n, noun, noun+"s")
 }
 
 func either(first bool, a, b string) string {

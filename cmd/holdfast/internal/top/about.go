@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // where says where a chain is.
@@ -24,7 +25,7 @@ func (w *world) where(id string) says {
 		return says{short, "There is no chain " + id + ".", "It may have been deleted."}
 	}
 	on, out, to := c.on(live), c.on(lost), c.on(coming)
-	wants := "It wants " + plural(c.desired, "copy", "copies")
+	wants := "It wants " + plural.Grouped(c.desired, "copy", "copies")
 	switch {
 	case c.isGone() && len(out) == 1:
 		return says{gone, id + " cannot be read.", "Its only copy is on " + out[0] + ", which does not answer."}
@@ -76,7 +77,7 @@ func (w *world) mayStop(n *node) says {
 	case !n.up:
 		return says{short, n.ID + " does not answer.", "Start it again with its old data directory, and its copies count at once."}
 	case w.past:
-		return says{bold, n.ID + " held " + plural(n.Copies, "copy", "copies") + ".", ""}
+		return says{bold, n.ID + " held " + plural.Grouped(n.Copies, "copy", "copies") + ".", ""}
 	case w.leader != "" && w.stale != "":
 		return says{short, "It is not known whether " + n.ID + " may stop.", "What you see may be out of date."}
 	case w.leader == "":
@@ -88,7 +89,7 @@ func (w *world) mayStop(n *node) says {
 	}
 	more := "No chain needs it"
 	if n.Copies > 0 {
-		more = "Its " + plural(n.Copies, "chain", "chains") + " can be read elsewhere meanwhile"
+		more = "Its " + plural.Grouped(n.Copies, "chain", "chains") + " can be read elsewhere meanwhile"
 	}
 	if n.leads {
 		more += "; another node leads within a second"
@@ -107,7 +108,11 @@ func draining(n *api.Node) says {
 	if d.Left == 0 {
 		return says{bold, "It is drained.", "Nothing is left on it."}
 	}
-	s := says{moving, plural(d.Left, "copy is", "copies are") + " still on it.", num(d.Moving) + " of them " + be(d.Moving) + " being replaced or deleted."}
+	s := says{
+		moving,
+		plural.Grouped(d.Left, "copy is", "copies are") + " still on it.",
+		num(d.Moving) + " of them " + be(d.Moving) + " being replaced or deleted.",
+	}
 	if d.Estimate != nil {
 		s.more += " That takes about " + length(time.Duration(*d.Estimate)) + "."
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 const (
@@ -82,10 +84,11 @@ func (p *Picture) head(w *world, v *View) {
 	left := line{
 		{plain, " "},
 		{bold, w.Overview.Status.Cluster.Name},
-		{plain, fmt.Sprintf("   %s, %s", plural(len(w.nodes), "node", "nodes"), plural(w.total+pools.Chains, "chain", "chains"))},
+		{plain, fmt.Sprintf("   %s, %s", plural.Grouped(len(w.nodes), "node", "nodes"),
+			plural.Grouped(w.total+pools.Chains, "chain", "chains"))},
 	}
 	if pools.Total > 0 && w.stale == "" {
-		left = append(left, span{plain, ", " + plural(pools.Workers, "worker", "workers")})
+		left = append(left, span{plain, ", " + plural.Grouped(pools.Workers, "worker", "workers")})
 	}
 	right := span{plain, fmt.Sprintf("live from %s  %s", w.Overview.Status.Node, w.now.Format(time.TimeOnly)+zone(w.now))}
 	switch {

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // row is a row of the picture: a machine, or all of a zone.
@@ -85,11 +87,11 @@ func (w *world) zones(most int, at map[string]int) []row {
 		}
 	}
 	if more := len(names) - last; more > 1 {
-		rows[last].name = plural(more, "zone", "zones")
+		rows[last].name = plural.Grouped(more, "zone", "zones")
 	}
 	for i := range rows {
 		r := &rows[i]
-		r.about = plural(r.nodes, "node", "nodes")
+		r.about = plural.Grouped(r.nodes, "node", "nodes")
 		if r.down > 0 {
 			r.about, r.tone = fmt.Sprintf("%s of %s gone", num(r.down), num(r.nodes)), short
 		}
@@ -249,11 +251,12 @@ func (w *world) others(shown []chain, n int) string {
 	}
 	switch {
 	case lack > 0:
-		return fmt.Sprintf("%s not drawn; %s of them lack copies", plural(n, "chain is", "chains are"), num(lack))
+		return fmt.Sprintf("%s not drawn; %s of them lack copies", plural.Grouped(n, "chain is", "chains are"),
+			num(lack))
 	case n == w.total:
 		return "A bar is the number of copies. To see where a chain is, press / and type its name."
 	}
-	return plural(n, "other chain has all its copies", "other chains have all their copies")
+	return plural.Grouped(n, "other chain has all its copies", "other chains have all their copies")
 }
 
 // left returns how many copies are left of a chain that lacks some.

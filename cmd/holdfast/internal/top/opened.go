@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // say writes a sentence and what follows it.
@@ -143,7 +144,8 @@ func (p *Picture) machine(w *world, v *View) {
 				p.wrap(v.Width-1, 3, span{plain, " · " + sentence(b.Text)})
 			}
 			if more := a.Stop.BlockersTotal - 5; more > 0 {
-				p.add(v.Width, span{plain, " · and " + plural(more, "more reason", "more reasons") + " like these"})
+				reasons := plural.Grouped(more, "more reason", "more reasons")
+				p.add(v.Width, span{plain, " · and " + reasons + " like these"})
 			}
 			p.add(v.Width)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 const (
@@ -65,7 +66,7 @@ func (p *Picture) poolsBriefly(w *world, v *View) {
 		how = "Only a leader knows which workers run."
 	}
 	if more := w.pools().Total - len(pools); more > 0 {
-		how = "And " + plural(more, "more pool", "more pools") + ". " + how
+		how = "And " + plural.Grouped(more, "more pool", "more pools") + ". " + how
 	}
 	p.add(v.Width, span{plain, " " + how})
 	p.add(v.Width)
@@ -79,7 +80,7 @@ func (p *Picture) poolRows(w *world, v *View, pools []api.Pool, chosen string) {
 		workers, chains = max(workers, len(num(pools[i].Workers))), max(chains, len(num(pools[i].Chains)))
 	}
 	count := func(n, width int, one, many string) string {
-		number, word, _ := strings.Cut(plural(n, one, many), " ")
+		number, word, _ := strings.Cut(plural.Grouped(n, one, many), " ")
 		return fmt.Sprintf("  %*s %-*s", width, number, len(many), word)
 	}
 	for i := range pools {
@@ -147,7 +148,8 @@ func (p *Picture) poolsPage(w *world, v *View) {
 	case a.Trouble != "":
 		p.wrap(v.Width-1, 1, span{plain, " " + sentence(a.Trouble)})
 	case w.stale != "":
-		p.add(v.Width, span{short, " When last known, it had " + plural(len(a.Workers), "worker", "workers") + "."})
+		workers := plural.Grouped(len(a.Workers), "worker", "workers")
+		p.add(v.Width, span{short, " When last known, it had " + workers + "."})
 		if len(a.Workers) > 0 {
 			p.workers(v, a.Workers)
 		}
@@ -176,7 +178,7 @@ func (p *Picture) workers(v *View, all []api.Worker) {
 	}
 	for i := range shown {
 		k := &shown[i]
-		owns := span{plain, plural(k.Chains, "chain", "chains")}
+		owns := span{plain, plural.Grouped(k.Chains, "chain", "chains")}
 		if k.Load != nil {
 			owns.text += ", load " + strconv.FormatFloat(*k.Load, 'g', 4, 64)
 		}
@@ -202,12 +204,13 @@ func (p *Picture) shares(v *View, all []api.Worker) {
 	largest, width, label := slices.Max(workers), v.Width/2, 2*len(num(most))+len(" to  chains")
 	for i, n := range slices.Backward(workers) {
 		from := least + i*step
-		owns := plural(from, "chain", "chains")
+		owns := plural.Grouped(from, "chain", "chains")
 		if to := min(most, from+step-1); to > from {
 			owns = num(from) + " to " + num(to) + " chains"
 		}
 		filled := strings.Repeat("━", (n*width+largest-1)/largest)
-		p.add(v.Width, span{plain, fmt.Sprintf(" %*s  %s %s", label, owns, filled, plural(n, "worker", "workers"))})
+		workers := plural.Grouped(n, "worker", "workers")
+		p.add(v.Width, span{plain, fmt.Sprintf(" %*s  %s %s", label, owns, filled, workers)})
 	}
 }
 

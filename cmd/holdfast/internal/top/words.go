@@ -11,13 +11,6 @@ import (
 // num writes a number with a comma after each group of three digits.
 func num(n int) string { return units.FormatInt(n) }
 
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return num(n) + " " + many
-}
-
 // list joins names, and counts those after the first few.
 func list(names []string) string {
 	const most = 4

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clipperhouse/displaywidth"
+
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
@@ -247,7 +249,9 @@ func writePlanNodes(w io.Writer, all []api.PlanNode, wide bool) {
 	nameWidth, zoneWidth := len("highest"), len("ZONE")
 	for i := range shown {
 		name, zone := planNodeName(&shown[i]), dash(shown[i].Zone)
-		names, nameWidth, zoneWidth = append(names, name+"\t"+zone), max(nameWidth, len(name)), max(zoneWidth, len(zone))
+		names = append(names, name+"\t"+zone)
+		nameWidth = max(nameWidth, displaywidth.String(name))
+		zoneWidth = max(zoneWidth, displaywidth.String(zone))
 	}
 	if len(shown) < len(all) {
 		names = append(names, "highest\t")
@@ -262,7 +266,7 @@ func writePlanNodes(w io.Writer, all []api.PlanNode, wide bool) {
 		}
 		cells = append(cells, c.highest(all))[:len(names)]
 		for _, cell := range cells {
-			longest = max(longest, len([]rune(cell)))
+			longest = max(longest, displaywidth.String(cell))
 		}
 		if rows != nil && !wide && width+cellGap+longest > widthPiped {
 			flush()

@@ -5,8 +5,8 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/clipperhouse/displaywidth"
 	"golang.org/x/term"
 
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
@@ -61,7 +61,7 @@ func narrow(table string, width int, keep string, spare ...string) (text string,
 	for line := range strings.Lines(table) {
 		rows = append(rows, strings.Split(strings.TrimSuffix(line, "\n"), "\t"))
 	}
-	tooWide := func(line string) bool { return utf8.RuneCountInString(line) > width }
+	tooWide := func(line string) bool { return displaywidth.String(line) > width }
 	for _, title := range spare {
 		k, column := slices.Index(rows[0], keep), slices.Index(rows[0], title)
 		whole := cellWidths(rows, width, true)[k] == cellWidths(rows, 0, false)[k]
@@ -86,7 +86,7 @@ func cellWidths(rows [][]string, width int, shorten bool) []int {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+			widths[i] = max(widths[i], displaywidth.String(cell))
 		}
 	}
 	if width == 0 || !shorten || len(widths) == 0 {
@@ -94,7 +94,7 @@ func cellWidths(rows [][]string, width int, shorten bool) []int {
 	}
 	last := 0
 	for _, cells := range rows {
-		last = max(last, utf8.RuneCountInString(cells[len(cells)-1]))
+		last = max(last, displaywidth.String(cells[len(cells)-1]))
 	}
 	widest, total := 0, min(last, lastMin)
 	for i, w := range widths {
@@ -113,9 +113,9 @@ func writeRow(out *strings.Builder, cells []string, widths []int, width int) {
 	row := ""
 	for i, cell := range cells[:len(cells)-1] {
 		cell = clip(cell, widths[i])
-		row += cell + strings.Repeat(" ", widths[i]+cellGap-utf8.RuneCountInString(cell))
+		row += cell + strings.Repeat(" ", widths[i]+cellGap-displaywidth.String(cell))
 	}
-	start := utf8.RuneCountInString(row)
+	start := displaywidth.String(row)
 	if width > 0 {
 		width = max(width-start, lastMin)
 	}
@@ -127,14 +127,17 @@ func writeRow(out *strings.Builder, cells []string, widths []int, width int) {
 
 // clip shortens a text that is longer than width. The ids of workers differ at their end, so that stays.
 func clip(text string, width int) string {
-	if utf8.RuneCountInString(text) <= width {
+	if displaywidth.String(text) <= width {
 		return text
 	}
-	runes, end := []rune(text), 0
+	end := ""
 	if _, _, worker := placement.ParseWorkerNode(placement.NodeID(text)); worker {
-		end = width / 2
+		end = text
+		for g := displaywidth.StringGraphemes(text); displaywidth.String(end) > width/2 && g.Next(); {
+			end = end[len(g.Value()):]
+		}
 	}
-	return string(runes[:width-1-end]) + "…" + string(runes[len(runes)-end:])
+	return displaywidth.TruncateString(text, width, "…"+end)
 }
 
 // fold breaks a text into lines of at most width, if its words allow that. All lines have
@@ -142,8 +145,8 @@ func clip(text string, width int) string {
 func fold(text string, width int) []string {
 	indent := text[:len(text)-len(strings.TrimLeft(text, " "))]
 	var lines []string
-	for width > 0 && utf8.RuneCountInString(text) > width {
-		head := string([]rune(text)[:width+1])
+	for width > 0 && displaywidth.String(text) > width {
+		head := displaywidth.TruncateString(text, width+1, "")
 		cut := strings.LastIndexByte(head, ' ')
 		if cut <= len(indent) { // the first word is longer than the line
 			next := strings.IndexByte(text[len(indent):], ' ')

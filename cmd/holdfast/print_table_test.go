@@ -50,3 +50,21 @@ func TestTimes(t *testing.T) {
 		}
 	}
 }
+
+// Cells must be aligned, shortened and folded by the columns that a terminal gives them: two for CJK
+// and emoji, none for a combining accent.
+func TestLayoutByDisplayWidth(t *testing.T) {
+	for _, c := range []struct{ got, want string }{
+		{
+			layout("LABELS\tN\ncity=東京\t1\nteam=🚀\t2\nat=cafe\u0301\t3\n", 0, false),
+			"LABELS     N\ncity=東京  1\nteam=🚀    2\nat=cafe\u0301    3\n",
+		},
+		{layout("東京都千代田区丸の内\t1\nweb\t2\n", 15, true), "東京都千代…   1\nweb           2\n"},
+		{clip("東京都千代田区:80", 12), "東京都…区:80"},
+		{strings.Join(fold("東京 大阪 京都 名古屋市中村区 🚀", 9), "|"), "東京 大阪|京都|名古屋市中村区|🚀"},
+	} {
+		if diff := cmp.Diff(c.want, c.got); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+	}
+}

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode/utf8"
+
+	"github.com/clipperhouse/displaywidth"
 
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
@@ -104,7 +105,7 @@ func (p *Picture) head(w *world, v *View) {
 		at := w.now.Format(time.TimeOnly) + zone(w.now)
 		right = span{short, "last state known to " + w.Overview.Status.Node + "  " + at}
 	}
-	p.add(v.Width, append(left.to(max(left.width()+2, v.Width-utf8.RuneCountInString(right.text)-1)), right)...)
+	p.add(v.Width, append(left.to(max(left.width()+2, v.Width-displaywidth.String(right.text)-1)), right)...)
 	p.add(v.Width)
 }
 
@@ -156,7 +157,7 @@ func (p *Picture) sentences(w *world, v *View) {
 // fitting returns as many of the further sentences as fit on the same line.
 func (s *says) fitting(width int) string {
 	more := s.more
-	for more != "" && utf8.RuneCountInString(s.title+" "+more) > width {
+	for more != "" && displaywidth.String(s.title+" "+more) > width {
 		i := strings.LastIndex(strings.TrimSuffix(more, "."), ". ")
 		more = more[:i+1]
 	}

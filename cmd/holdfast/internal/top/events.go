@@ -3,7 +3,8 @@ package top
 import (
 	"slices"
 	"time"
-	"unicode/utf8"
+
+	"github.com/clipperhouse/displaywidth"
 
 	"github.com/holdfast-cluster/holdfast/api"
 )
@@ -52,13 +53,13 @@ func (p *Picture) event(w *world, v *View, e *api.Happening, isEffect bool) {
 	l := line{{plain, " " + pad(clock(e.Time.In(w.now.Location()), w.now), len(time.TimeOnly)) + indent}, {tone, e.Title}}
 	room := v.Width - 1 - l.width()
 	if took != "" {
-		room -= utf8.RuneCountInString(took) + 2
+		room -= displaywidth.String(took) + 2
 	}
-	if n := utf8.RuneCountInString(e.Detail) + 2; e.Detail != "" && (n <= room || room > 20) {
+	if n := displaywidth.String(e.Detail) + 2; e.Detail != "" && (n <= room || room > 20) {
 		l = append(l, span{plain, pad(": "+e.Detail, min(n, room))})
 	}
 	if took != "" {
-		l = append(l.to(v.Width-1-utf8.RuneCountInString(took)), span{plain, took})
+		l = append(l.to(v.Width-1-displaywidth.String(took)), span{plain, took})
 	}
 	p.add(v.Width, l...)
 }

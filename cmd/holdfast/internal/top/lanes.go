@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/clipperhouse/displaywidth"
 )
 
 // lanes show what happened to each node. Each column is a step, so that quiet time costs no room.
@@ -120,16 +122,18 @@ func (l *lanes) of(id string) line {
 // tags writes above the lanes what happened, the newest first, as far as two rows have room.
 func (p *Picture) tags(w *world, v *View, l *lanes, start int) {
 	width := v.Width - start
-	rows := [2][]rune{[]rune(strings.Repeat(" ", width)), []rune(strings.Repeat(" ", width))}
+	rows := [2][]string{cellsOf(strings.Repeat(" ", width)), cellsOf(strings.Repeat(" ", width))}
 	free := func(row, from, to int) bool {
-		return from >= 0 && to <= width && strings.TrimSpace(string(rows[row][max(0, from-1):min(width, to+1)])) == ""
+		taken := func(cell string) bool { return cell != " " }
+		return from >= 0 && to <= width && !slices.ContainsFunc(rows[row][max(0, from-1):min(width, to+1)], taken)
 	}
 	for _, e := range w.story() {
 		x, _ := slices.BinarySearchFunc(l.steps, e.Time, time.Time.Compare)
-		tag := []rune("╷" + printable(e.Tag))
+		tag := cellsOf("╷" + printable(e.Tag))
 		from := x
 		if x+len(tag) > width {
-			tag, from = append(tag[1:], '╷'), x+1-len(tag)
+			tag = append(tag[1:], "╷")
+			from = x + 1 - len(tag)
 		}
 		switch {
 		case e.Tag == "" || x == len(l.steps) || len(l.steps) > 0 && e.Time.Before(l.steps[0].Add(-together)):
@@ -137,12 +141,26 @@ func (p *Picture) tags(w *world, v *View, l *lanes, start int) {
 			copy(rows[1][from:], tag)
 		case free(0, from, from+len(tag)) && free(1, x, x+1):
 			copy(rows[0][from:], tag)
-			rows[1][x] = '│'
+			rows[1][x] = "│"
 		}
 	}
 	for _, row := range rows {
-		if strings.TrimSpace(string(row)) != "" {
-			p.add(v.Width, span{plain, strings.Repeat(" ", start) + string(row)})
+		if text := strings.Join(row, ""); strings.TrimSpace(text) != "" {
+			p.add(v.Width, span{plain, strings.Repeat(" ", start) + text})
 		}
 	}
+}
+
+// cellsOf returns one string for each column of a text. The second column of a wide character is "".
+func cellsOf(text string) []string {
+	var cells []string
+	for g := displaywidth.StringGraphemes(text); g.Next(); {
+		switch g.Width() {
+		case 1:
+			cells = append(cells, g.Value())
+		case 2:
+			cells = append(cells, g.Value(), "")
+		}
+	}
+	return cells
 }

@@ -5,7 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/clipperhouse/displaywidth"
 
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
@@ -125,9 +126,9 @@ func columnsOf(rows []row) columns {
 	c := columns{2, 6, 2} // with room for "no answer"
 	for i := range rows {
 		r := &rows[i]
-		c.name = min(nameMax, max(c.name, utf8.RuneCountInString(r.name)))
+		c.name = min(nameMax, max(c.name, displaywidth.String(r.name)))
 		if r.node == nil || r.node.up {
-			c.about = min(nameMax, max(c.about, utf8.RuneCountInString(r.about)))
+			c.about = min(nameMax, max(c.about, displaywidth.String(r.about)))
 		}
 		c.copies = max(c.copies, len(num(r.copies)))
 	}
@@ -151,13 +152,11 @@ func (r *row) label(c columns, chosen bool) line {
 
 // pad makes a text exactly so many columns wide.
 func pad(text string, width int) string {
-	if n := utf8.RuneCountInString(text); n <= width {
-		return text + strings.Repeat(" ", width-n)
-	}
 	if width < 1 {
 		return ""
 	}
-	return string([]rune(text)[:width-1]) + "…"
+	text = displaywidth.TruncateString(text, width, "…")
+	return text + strings.Repeat(" ", max(0, width-displaywidth.String(text)))
 }
 
 // bar draws a part of a whole.
@@ -281,7 +280,7 @@ func (p *Picture) caption(shown []chain, v *View, start int) {
 	}
 	text := shown[at].text()
 	start += 2 * at
-	if n := utf8.RuneCountInString(text) + 2; start+n <= v.Width {
+	if n := displaywidth.String(text) + 2; start+n <= v.Width {
 		p.add(v.Width, span{plain, strings.Repeat(" ", start)}, span{bold, "▲ " + text})
 	} else {
 		p.add(v.Width, span{plain, strings.Repeat(" ", max(1, start-n+1))}, span{bold, text + " ▲"})

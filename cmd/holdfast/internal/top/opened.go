@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/clipperhouse/displaywidth"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
@@ -44,7 +45,7 @@ func (p *Picture) replicas(v *View, e *api.Explanation) {
 	p.add(v.Width, span{bold, " How far each copy is"})
 	names := 2
 	for i := range r.Copies {
-		names = min(nameMax, max(names, utf8.RuneCountInString(r.Copies[i].Node)))
+		names = min(nameMax, max(names, displaywidth.String(r.Copies[i].Node)))
 	}
 	for i := range r.Copies {
 		c := &r.Copies[i]
@@ -90,7 +91,7 @@ func (p *Picture) why(w *world, v *View) {
 	all := slices.Concat(e.Holders, e.Candidates)
 	names := 2
 	for i := range all {
-		names = min(nameMax, max(names, utf8.RuneCountInString(all[i].Node)))
+		names = min(nameMax, max(names, displaywidth.String(all[i].Node)))
 	}
 	width := min(48, v.Width/3)
 	floor := min(width-1, int(w.floor(v.Chain)*float64(width)))
@@ -100,7 +101,7 @@ func (p *Picture) why(w *world, v *View) {
 	}
 	scale := strings.Repeat(" ", names+5+floor) + fmt.Sprintf("floor %v", w.floor(v.Chain))
 	rule := fmt.Sprintf("   a copy moves when its machine is below, and another is better by %v", w.gap(v.Chain))
-	if utf8.RuneCountInString(scale+rule) < v.Width {
+	if displaywidth.String(scale+rule) < v.Width {
 		scale += rule
 	}
 	p.add(v.Width, span{plain, scale})
@@ -164,7 +165,7 @@ func (p *Picture) holds(w *world, v *View, n *node) {
 	for i := range w.chains {
 		if c := &w.chains[i]; c.copies[n.ID] != 0 {
 			mine = append(mine, c)
-			width = min(30, max(width, utf8.RuneCountInString(c.ID)))
+			width = min(30, max(width, displaywidth.String(c.ID)))
 		}
 	}
 	if w.Some || len(mine) == 0 {

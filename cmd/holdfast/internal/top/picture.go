@@ -3,7 +3,8 @@ package top
 import (
 	"strings"
 	"unicode"
-	"unicode/utf8"
+
+	"github.com/clipperhouse/displaywidth"
 )
 
 // style is how text looks. Only exceptions have a colour, which is the terminal's own.
@@ -46,7 +47,7 @@ type line []span
 func (l line) width() int {
 	n := 0
 	for _, s := range l {
-		n += utf8.RuneCountInString(s.text)
+		n += displaywidth.String(s.text)
 	}
 	return n
 }
@@ -64,7 +65,7 @@ func (p *Picture) add(width int, l ...span) {
 	left := width
 	for i := range l {
 		l[i].text = printable(l[i].text)
-		n := utf8.RuneCountInString(l[i].text)
+		n := displaywidth.String(l[i].text)
 		if n > left {
 			if left <= 0 {
 				l = l[:i]
@@ -89,12 +90,12 @@ func (p *Picture) wrap(width, indent int, l ...span) {
 			if i > 0 {
 				gap = " "
 			}
-			if n := utf8.RuneCountInString(gap + word); at+n > width && at > indent {
+			if n := displaywidth.String(gap + word); at+n > width && at > indent {
 				p.add(width, now...)
 				now, at, gap = line{{plain, strings.Repeat(" ", indent)}}, indent, ""
 			}
 			now = append(now, span{s.style, gap + word})
-			at += utf8.RuneCountInString(gap + word)
+			at += displaywidth.String(gap + word)
 		}
 	}
 	p.add(width, now...)

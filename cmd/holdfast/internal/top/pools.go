@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/clipperhouse/displaywidth"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
@@ -76,7 +77,7 @@ func (p *Picture) poolsBriefly(w *world, v *View) {
 func (p *Picture) poolRows(w *world, v *View, pools []api.Pool, chosen string) {
 	var names, workers, chains int // widths
 	for i := range pools {
-		names = min(nameMax, max(names, utf8.RuneCountInString(pools[i].ID)))
+		names = min(nameMax, max(names, displaywidth.String(pools[i].ID)))
 		workers, chains = max(workers, len(num(pools[i].Workers))), max(chains, len(num(pools[i].Chains)))
 	}
 	count := func(n, width int, one, many string) string {
@@ -173,7 +174,8 @@ func (p *Picture) workers(v *View, all []api.Worker) {
 	var ids, names, addresses int // widths
 	for i := range shown {
 		k := &shown[i]
-		ids, names = max(ids, len(k.Node)), min(2*nameMax, max(names, utf8.RuneCountInString(string(k.Name))))
+		ids = max(ids, len(k.Node))
+		names = min(2*nameMax, max(names, displaywidth.String(string(k.Name))))
 		addresses = min(2*nameMax, max(addresses, len(k.Address)))
 	}
 	for i := range shown {

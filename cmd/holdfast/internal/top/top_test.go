@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf8"
 
+	"github.com/clipperhouse/displaywidth"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -262,7 +262,7 @@ func TestDraw(t *testing.T) {
 				t.Errorf("%d rows, want %d", len(rows), c.view.Height)
 			}
 			for _, row := range rows {
-				if n := utf8.RuneCountInString(row); n > c.view.Width {
+				if n := displaywidth.String(row); n > c.view.Width {
 					t.Errorf("%d columns, want at most %d: %s", n, c.view.Width, row)
 				}
 			}

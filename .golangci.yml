@@ -1,6 +1,6 @@
 # Linters that find defects, with few false positives, and those that keep the structure. The rules
-# that no linter can check are a test, internal/testing/tidy. A nolint comment needs the name of the linter
-# and a reason.
+# that no linter can check are a test, internal/testing/tidy. A nolint comment needs the name
+# of the linter and a reason.
 version: "2"
 
 run:
@@ -41,7 +41,7 @@ linters:
     - reassign      # changes of another package's variables
     - nolintlint
     # Structure.
-    - depguard         # imports point down
+    - depguard         # imports that the picture of the packages would allow
     - funlen
     - gochecknoglobals # all nodes of a test process would share a package variable
     - gochecknoinits
@@ -108,29 +108,6 @@ linters:
             - github.com/holdfast-cluster/holdfast/internal/sys/resolve
             - github.com/holdfast-cluster/holdfast/internal/text/textfile
             - github.com/holdfast-cluster/holdfast/placement
-        holder:
-          files:
-            - "${config-path}/holder/**"
-            - "!$test"
-          list-mode: lax
-          deny:
-            - pkg: github.com/holdfast-cluster/holdfast/agent
-            - pkg: github.com/holdfast-cluster/holdfast/api
-            - pkg: github.com/holdfast-cluster/holdfast/cluster
-            - pkg: github.com/holdfast-cluster/holdfast/content
-            - pkg: github.com/holdfast-cluster/holdfast/fsm
-            - pkg: github.com/holdfast-cluster/holdfast/scheduler
-        cluster:
-          files:
-            - "${config-path}/cluster/**"
-            - "!$test"
-          list-mode: lax
-          deny:
-            - pkg: github.com/holdfast-cluster/holdfast/agent
-            - pkg: github.com/holdfast-cluster/holdfast/api
-            - pkg: github.com/holdfast-cluster/holdfast/content
-            - pkg: github.com/holdfast-cluster/holdfast/holder/filestore
-            - pkg: github.com/holdfast-cluster/holdfast/route
         api: # it sees the node through interfaces
           files:
             - "${config-path}/api/**"
@@ -138,7 +115,6 @@ linters:
             - "!$test"
           list-mode: lax
           deny:
-            - pkg: github.com/holdfast-cluster/holdfast/agent
             - pkg: github.com/holdfast-cluster/holdfast/cluster
             - pkg: github.com/hashicorp/memberlist
             - pkg: github.com/hashicorp/raft
@@ -151,18 +127,6 @@ linters:
           deny:
             - pkg: github.com/holdfast-cluster/holdfast/cluster$
             - pkg: github.com/holdfast-cluster/holdfast/fsm
-        product: # no test tool is in the binary
-          files:
-            - "${config-path}/**"
-            - "!${config-path}/internal/testing/**"
-            - "!${config-path}/testcluster/**"
-            - "!${config-path}/e2e/**"
-            - "!$test"
-          list-mode: lax
-          deny:
-            - pkg: github.com/holdfast-cluster/holdfast/internal/testing
-            - pkg: github.com/holdfast-cluster/holdfast/scheduler/internal/scene
-            - pkg: github.com/holdfast-cluster/holdfast/testcluster
     errcheck:
       check-type-assertions: true
       exclude-functions:

@@ -5,5 +5,6 @@
 // It parses the Go source and reports each violation with a reason. Only the rule against map
 // iteration needs type information.
 //
-// testdata has cases for each rule; TestHouse applies the rules to this repository.
+// testdata has cases for each rule; TestHouse applies the rules to this repository. Two more tests
+// check its product code: imports follow the picture of the packages, and feature levels have names.
 package tidy

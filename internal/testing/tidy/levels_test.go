@@ -25,6 +25,9 @@ func TestLevelsAreNamed(t *testing.T) {
 	}
 }
 
+// forTests matches the paths in folders that only tests may import.
+var forTests = regexp.MustCompile(`^(e2e|internal/testing|scheduler/internal/scene|testcluster)/`)
+
 // productFiles returns the Go files of this repository that are neither tests nor tools for tests.
 func productFiles(t *testing.T) (*token.FileSet, []*goFile) {
 	t.Helper()
@@ -32,7 +35,6 @@ func productFiles(t *testing.T) (*token.FileSet, []*goFile) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	forTests := regexp.MustCompile(`^(e2e|internal/testing|scheduler/internal/scene|testcluster)/`)
 	var files []*goFile
 	for _, p := range source.packages {
 		for _, f := range p.files {

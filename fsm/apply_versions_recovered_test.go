@@ -104,13 +104,6 @@ func TestS30KeepsWhatAnOperatorPassesOver(t *testing.T) {
 			d.do(d.assign("x", "a"))
 			d.ready("x", "a")
 		},
-		"created again in the lost entries": func(d *disks) {
-			saved := d.bytes()
-			d.do(&DeleteChain{Chain: "x"})
-			d.chain("x", spec(1), "a")
-			d.do(d.upload(2, "a"))
-			d.recoverFrom(saved)
-		},
 		"reverted before it could adopt": func(d *disks) {
 			loseChain(d)
 			d.do(NewPutChain("x", spec(3)))
@@ -416,4 +409,17 @@ func TestS30RestoredStoreSparesARunner(t *testing.T) {
 			t.Fatalf("the copy has the verdict %q", got)
 		}
 	}
+}
+
+// S30: lost entries have deleted a chain, created it again and written it once. That upload follows no version,
+// and is still the newest.
+func TestS30GoesForwardToAFirstWrite(t *testing.T) {
+	d := newDisks(t, Level)
+	saved := d.bytes()
+	d.do(&DeleteChain{Chain: "x"})
+	d.chain("x", spec(1), "a")
+	d.do(d.upload(2, "a"))
+	d.recoverFrom(saved)
+	d.list("a", "b", "c", "d")
+	d.wantVersions("2 1:replaced")
 }

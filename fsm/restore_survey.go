@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -193,7 +194,7 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 	var foreign []Version
 	for i := range items {
 		item := &items[i]
-		at := VersionCopy{n.ID, item.Epoch, orderOf(item)}
+		at := t.copyAt(p, c, n, item)
 		switch k := p.index(item.SHA256); {
 		case item.SHA256 == "" || item.Epoch == 0:
 		case item.Foreign:
@@ -237,6 +238,22 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 	})
 }
 
+// copyAt returns the place of a reported copy among the versions of c, which may be nil. The first upload of a
+// chain follows no version. If its epoch is later than the last content that the state knew, lost entries have
+// created the chain again, and the upload follows that epoch.
+func (t *tx) copyAt(p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem) VersionCopy {
+	at := VersionCopy{n.ID, item.Epoch, orderOf(item)}
+	if t.level < feature.KeptData || c == nil || !item.Staged || item.Version != 0 {
+		return at
+	}
+	g, open := t.openGap(p, c)
+	assigned := placement.Revision(item.Epoch)
+	if known := g.Order.version(); open && known != 0 && known < assigned && assigned < g.Before {
+		at.Order = committed(assigned) + 1
+	}
+	return at
+}
+
 // hasVerdict reports whether the state has that verdict on a reported copy.
 func (t *tx) hasVerdict(node placement.NodeID, item *placement.ReportItem, verdict CopyVerdict) bool {
 	s, ok := t.unlisted.has(UnlistedCopy{Node: node, Chain: item.Chain, Epoch: item.Epoch, SHA256: item.SHA256})
@@ -252,7 +269,7 @@ func (t *tx) isNews(p *past, c *placement.Chain, n *placement.Node, item *placem
 	if p.search != 0 {
 		return true
 	}
-	at := VersionCopy{n.ID, item.Epoch, orderOf(item)}
+	at := t.copyAt(p, c, n, item)
 	g, open := t.openGap(p, c)
 	return item.SHA256 != c.SHA256() && (open && g.has(n, at) || p.inGap(n, at))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/standings"
@@ -160,7 +161,7 @@ func (t *leadership) commitFirstEntry(ctx context.Context) bool {
 		var ops []fsm.Op
 		if v := t.Consensus.View(); v.ClusterID == "" {
 			ops = []fsm.Op{genesis}
-		} else if v.FeatureLevel >= 3 {
+		} else if v.FeatureLevel >= feature.Audit {
 			ops = []fsm.Op{t.operation("elected", &fsm.Elected{Node: t.Node})}
 		}
 		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -90,7 +91,7 @@ func (l *Loads) again(chains []placement.ChainID) {
 
 // commitLoads proposes the loads that have changed enough, in at most one entry per [LoadsEvery].
 func (l *Leader) commitLoads(view *fsm.View, now placement.Time) *Proposal {
-	if view.FeatureLevel < 4 || now.Sub(l.loadsAt) < LoadsEvery {
+	if view.FeatureLevel < feature.Loads || now.Sub(l.loadsAt) < LoadsEvery {
 		return nil
 	}
 	measured := l.Loads.take(view)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -40,7 +41,7 @@ func (l *Leader) ownersFirst() bool {
 
 // manageOwners ends leases or, if none has ended, gives vacant chains an owner and asks for hand-overs.
 func (l *Leader) manageOwners(view *fsm.View, now placement.Time) *Proposal {
-	if view.FeatureLevel < 4 {
+	if view.FeatureLevel < feature.Owners {
 		return nil
 	}
 	if p := l.endLeases(view); p != nil {

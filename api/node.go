@@ -40,6 +40,9 @@ type Node struct {
 	QuarantineWhy string `json:"quarantine_why,omitempty" required:"false"`
 
 	Drain *Drain `json:"drain"` // null: the node is not draining, drained or drain-failed
+	// KeptChains counts the chains of which a node that can be removed keeps deleted or replaced data. A drain
+	// does not move that, and a removal gives it up. It is left out for other nodes.
+	KeptChains int `json:"kept_chains,omitempty" required:"false"`
 	// Capabilities that it announced at its start: numbers (float64) and strings.
 	Capabilities map[string]any `json:"capabilities"`
 	// Spellings has the capabilities that are numbers and also match as they were typed, such as 10G.

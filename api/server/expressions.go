@@ -1,11 +1,13 @@
 package server
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/steps"
 	"github.com/holdfast-cluster/holdfast/internal/text/condition"
 	"github.com/holdfast-cluster/holdfast/internal/text/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -52,6 +54,10 @@ func (r *expressionReader) warnings(id placement.ChainID, spec *placement.Spec) 
 	all := specs.Ignored(spec, r.view.Chain(id))
 	if r.cluster != nil {
 		all = append(all, r.cluster.Warnings(spec)...)
+	}
+	for _, other := range steps.GivingWay(r.view, id, spec) {
+		all = append(all, fmt.Sprintf("a new copy of chain %s erases the kept data of chain %s on its node, "+
+			"unless the adapter can stop servers: they have the same id or port label", id, other))
 	}
 	if len(all) > 0 {
 		r.warned++

@@ -161,6 +161,9 @@ func (s *Server) renderNode(v *fsm.View, n *placement.Node, status *Status, fact
 		Rack: n.Rack, Resources: renderResources(n.Resources), UsedResources: renderResources(v.Used(n.ID)), LoadCapacity: n.LoadCapacity.Float(),
 		Conditions: s.conditionsOf(n, status.Node), NonVoter: n.NonVoter, QuarantineWhy: fsm.WhyQuarantined(n),
 	}
+	if n.Eligibility == placement.Drained || n.State != placement.NodeAlive {
+		out.KeptChains = len(v.KeptOn(n.ID))
+	}
 	if heard != nil {
 		out.Heard = new(heard[n.ID])
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 const (
@@ -209,6 +210,11 @@ func drainBar(d *api.Drain) string {
 func (s *session) sayDrain(ctx context.Context, n *api.Node) error {
 	switch n.Eligibility {
 	case "drained":
+		if n.KeptChains > 0 {
+			return s.say("node %s is drained, but keeps deleted or replaced data of %s\n"+
+				"A removal gives up those copies. To keep them, wait for delete_grace, or undelete the chains.\n"+
+				"next: %s", n.ID, plural.Of(n.KeptChains, "chain"), s.afterDrain(ctx, n))
+		}
 		return s.say("node %s is drained: it has no copies left\nnext: %s", n.ID, s.afterDrain(ctx, n))
 	case "draining":
 		return s.say("draining node %s: %s\nto follow it: holdfast node drain %s --wait", n.ID, drainLine(n.Drain), n.ID)

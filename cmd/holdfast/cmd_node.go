@@ -335,8 +335,12 @@ that chain stays without a primary until "holdfast chain grant".`,
 		if lossy && why == "" {
 			return "", usage("--allow-data-loss needs --reason")
 		}
+		done := "removed node " + args[0]
+		if n, err := s.Node(ctx, args[0]); err == nil && n.KeptChains > 0 { // the removal reports any error
+			done += ", with its deleted or replaced data of " + plural.Of(n.KeptChains, "chain")
+		}
 		_, err := s.RemoveNode(ctx, args[0], api.NodeRemoval{AllowDataLoss: lossy, Reason: api.NullString(why)})
-		return "removed node " + args[0], s.adviseRemoval(ctx, err)
+		return done, s.adviseRemoval(ctx, err)
 	})
 	cmd.Flags().BoolVar(&lossy, "allow-data-loss", false, "give up the last copies that the node has; needs --reason")
 	return cmd

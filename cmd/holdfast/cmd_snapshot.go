@@ -196,8 +196,9 @@ Without --confirm it only says what it would do.`,
 
 // restorePlan says what a restore would do.
 func restorePlan(name string, saved *fsm.View, now *api.ClusterStatus) string {
-	text := fmt.Sprintf("The state of cluster %s (%d chains, revision %d) would be replaced by that of %s (%d chains, revision %d).",
-		now.Cluster.Name, now.Chains.Total, now.Revision, name, saved.Chains.Len(), saved.Revision)
+	text := fmt.Sprintf("The state of cluster %s (%s, revision %d) would be replaced by that of %s (%s, revision %d).",
+		now.Cluster.Name, plural.Of(now.Chains.Total, "chain"), now.Revision,
+		name, plural.Of(saved.Chains.Len(), "chain"), saved.Revision)
 	if saved.ClusterID != now.Cluster.ID {
 		text += fmt.Sprintf("\nIt is of another cluster, %s with id %s: that needs --foreign.", plaintext.Line(saved.ClusterName), saved.ClusterID)
 	}

@@ -25,6 +25,10 @@ func effectsPlan(saved, present *fsm.View) string {
 	say(len(e.Settings.After) > 0, "Settings would change: %s", changes(e.Settings.Before, e.Settings.After))
 	say(e.Specs > 0, "The spec of %s would change, in: %s", plural.Of(e.Specs, "chain"), list(e.Fields))
 	say(e.Shrunk > 0, "%s would want fewer copies, and the surplus would be deleted", plural.Of(e.Shrunk, "chain"))
+	say(len(e.Replaced) > 0, "These chains were created again, and would get the deleted content back; "+
+		"the present one would be kept for delete_grace: %s", list(e.Replaced))
+	say(len(e.GiveWay) > 0, "Unless the adapter can stop servers, the kept data of these chains would be erased, "+
+		"because a restored chain has their id or port label: %s", list(e.GiveWay))
 	say(e.Yields > 0, "%s would have to yield", plural.Of(e.Yields, "owner"))
 	say(len(e.Pools) > 0, "These pools would be deleted, and their workers stopped: %s", list(e.Pools))
 	say(e.Pooled > 0, "%s of pools would be deleted", plural.Of(e.Pooled, "chain"))

@@ -332,3 +332,35 @@ func TestDrainSaysWhatUploadRemoves(t *testing.T) {
 		x.until("the copy leaves", func() bool { return !x.on("n3") })
 	})
 }
+
+// A restore gives a chain that was created again its deleted content. The preview must say so.
+func TestPreviewNamesReplacedContent(t *testing.T) {
+	withShop(t, 0, func(x *cell) {
+		x.all("chain delete CHAIN --reason test", "content put CHAIN - --desired 1 < second")
+		x.fails("snapshot restore FILE", "the present one would be kept for delete_grace: shop")
+	})
+}
+
+// Whatever may cost a deleted database its copies must say so: a restore or a new chain that needs its
+// port, and the removal of a node.
+func TestCommandsNameKeptDataThatTheyEndanger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := startRow(t, isAcked)
+		create := func(id string) {
+			x.words["CHAIN"] = id
+			x.do("chain create CHAIN --acks 1 --label port=6402")
+			x.serves()
+		}
+		create("old")
+		x.all("snapshot save FILE", "chain delete old --purge --reason test")
+		x.Settle()
+		create("new")
+		x.words["HOLDER"] = string(x.chain().Holders[0].Node)
+		x.do("chain delete new --reason test")
+		x.Settle()
+		x.fails("snapshot restore FILE", "a restored chain has their id or port label: new")
+		x.do("node drain HOLDER --wait", "keeps deleted or replaced data of 1 chain")
+		x.do("node remove HOLDER", "with its deleted or replaced data of 1 chain")
+		x.do("chain create third --acks 1 --label port=6402", "erases the kept data of chain new")
+	})
+}

@@ -44,12 +44,34 @@ func (s *Set) makeWay(c *Copy) {
 
 // obstructs reports whether the server of the kept copy c may be in the way of a new copy.
 func (c *Copy) obstructs(next *Copy) bool {
-	if c.isStopped() {
-		return false
+	return !c.isStopped() && clashes(c.Chain, c.kept, next.Chain, next.chain.Spec)
+}
+
+// clashes reports whether a version of the chain "of" has the port or the name of another chain's servers.
+func clashes(of placement.ChainID, kept *fsm.Version, id placement.ChainID, spec *placement.Spec) bool {
+	port, _ := kept.Spec.Labels.Get(portLabel)
+	wanted, _ := spec.Labels.Get(portLabel)
+	return (port != "" && port == wanted) || (of == id && kept.State == fsm.VersionDeleted)
+}
+
+// GivingWay returns the chains whose kept data is erased where a chain with this id and spec gets a new copy,
+// unless the adapter can stop servers.
+func GivingWay(v *fsm.View, id placement.ChainID, spec *placement.Spec) (chains []placement.ChainID) {
+	if spec.Acks == nil {
+		return nil
 	}
-	port := c.kept.Spec.Labels.Map()[portLabel]
-	samePort := port != "" && port == next.chain.Spec.Labels.Map()[portLabel]
-	return samePort || (c.Chain == next.Chain && c.kept.State == fsm.VersionDeleted)
+	v.Nodes.Ascend("", func(node placement.NodeID, n *placement.Node) bool {
+		if n.HasAdapter() {
+			chains = append(chains, v.KeptOn(node)...)
+		}
+		return true
+	})
+	slices.Sort(chains)
+	return slices.DeleteFunc(slices.Compact(chains), func(of placement.ChainID) bool {
+		return !slices.ContainsFunc(v.Versions(of), func(kept fsm.Version) bool {
+			return kept.Data != "" && kept.Spec != nil && len(kept.Copies) > 0 && clashes(of, &kept, id, spec)
+		})
+	})
 }
 
 // lossyGrant returns the chain's last lossy grant if the copy may have data from before it, and else nil.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/steps"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -49,6 +50,8 @@ type Effects struct {
 	Specs    int      // chains that get another spec
 	Fields   []string // in which those differ
 	Shrunk   int      // of those, chains that should have fewer copies afterwards
+	Replaced []string // chains whose present content becomes a version
+	GiveWay  []string // chains whose kept data may be erased for the copies of a restored one
 	Pinned   int      // chains that stay pinned
 	Yields   int      // owners on nodes that must give their chain back
 	Moves    int      // open and queued ones, which end
@@ -82,6 +85,9 @@ func EffectsOf(saved, present *fsm.View) (Effects, error) {
 			}
 			return true
 		}
+		if c.SHA256() != "" && next.SHA256() != c.SHA256() {
+			e.Replaced = append(e.Replaced, string(id))
+		}
 		if isPinned(present, c) {
 			e.Pinned++
 		}
@@ -97,6 +103,7 @@ func EffectsOf(saved, present *fsm.View) (Effects, error) {
 		return err == nil
 	})
 	e.Fields = slices.Sorted(maps.Keys(fields))
+	e.GiveWay = givingWay(present, after)
 	if present.Pools != nil {
 		present.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool {
 			if next := after.Pool(id); !p.Deleted && (next == nil || next.Deleted) {
@@ -106,6 +113,20 @@ func EffectsOf(saved, present *fsm.View) (Effects, error) {
 		})
 	}
 	return e, err
+}
+
+// givingWay returns the chains whose kept data is in the way of a chain that the restore brings back or changes.
+func givingWay(present, after *fsm.View) (chains []string) {
+	after.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
+		if was := present.Chain(id); was == nil || !was.Spec.Equal(c.Spec) {
+			for _, other := range steps.GivingWay(after, id, c.Spec) {
+				chains = append(chains, string(other))
+			}
+		}
+		return true
+	})
+	slices.Sort(chains)
+	return slices.Compact(chains)
 }
 
 func rehearse(saved, present *fsm.View) (*fsm.View, error) {

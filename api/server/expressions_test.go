@@ -112,7 +112,8 @@ func BenchmarkSuspects(b *testing.B) {
 		}
 		back.must(&fsm.PutChains{Items: items})
 	}
-	h, v := new(chainindex.Index), back.m.View()
+	h := new(chainindex.Index)
+	v := back.m.View()
 	h.Counts(v)
 	for b.Loop() {
 		if got := h.Suspects(v); len(got) != 1 {

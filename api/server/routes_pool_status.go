@@ -46,7 +46,8 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 			pool.Revoked = new(renderChain(v, c))
 		}
 		if id, ok := failing[p.ID]; ok {
-			pool.Failing, pool.GivenUp = string(id), chainindex.GivenUp(v.Owner(id), now)
+			pool.Failing = string(id)
+			pool.GivenUp = chainindex.GivenUp(v.Owner(id), now)
 		}
 		all = append(all, pool)
 		return true

@@ -84,7 +84,8 @@ func (s *Server) whyUnplaced(v *fsm.View) []api.WhyNowhere {
 
 // whyNowhere groups the first chainindex.ExplainedMax of the chains that are stuck by their most common obstacle.
 func whyNowhere(v *fsm.View, ids []placement.ChainID, stuck func(*placement.Chain) bool) []api.WhyNowhere {
-	reasons, left := []api.WhyNowhere{}, chainindex.ExplainedMax
+	reasons := []api.WhyNowhere{}
+	left := chainindex.ExplainedMax
 	for _, id := range ids {
 		c := v.Chain(id)
 		if left == 0 || c == nil || !stuck(c) {

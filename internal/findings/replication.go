@@ -20,7 +20,8 @@ func (r *report) affected(a *api.Affected, severity, kind, one, many, advice str
 	if a.Chains == 0 || len(a.Examples) == 0 {
 		return
 	}
-	names, first := plural.Grouped(a.Chains, "chain", "chains"), a.Examples[0]
+	names := plural.Grouped(a.Chains, "chain", "chains")
+	first := a.Examples[0]
 	if a.Chains <= min(NamesMax, len(a.Examples)) {
 		names = list(a.Examples, "and")
 	}

@@ -50,7 +50,8 @@ func (in *Input) onlyPools() bool { return in.Status.Pools != nil && in.copied()
 func (in *Input) lacking() int { return in.Status.Chains.Under + in.Status.Chains.Unplaceable }
 
 func (in *Input) headline() api.Statement {
-	s, nodes := in.Status, plural.Grouped(len(in.Nodes), "node", "nodes")
+	s := in.Status
+	nodes := plural.Grouped(len(in.Nodes), "node", "nodes")
 	pools := ""
 	if p := s.Pools; p != nil {
 		pools = fmt.Sprintf("%s with %s and %s.", plural.Grouped(p.Total, "pool", "pools"),

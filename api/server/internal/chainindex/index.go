@@ -189,14 +189,19 @@ func (ix *Index) advance(v *fsm.View) {
 		ix.chains = maps.Collect(maps.All(ix.chains)) // because maps do not shrink
 		ix.most = len(ix.chains)
 	}
-	ix.lineage, ix.index, ix.revision = v.Lineage, v.Index, v.Revision
+	ix.lineage = v.Lineage
+	ix.index = v.Index
+	ix.revision = v.Revision
 	ix.count(v)
 }
 
 // restart checks all chains, because the changes are not known.
 func (ix *Index) restart(v *fsm.View) {
-	ix.groups, ix.chains, ix.most = map[string]*chainGroup{}, map[placement.ChainID]*chainGroup{}, 0
-	ix.withMoves, ix.nodes = map[placement.ChainID]struct{}{}, map[placement.NodeID]nodeFacts{}
+	ix.groups = map[string]*chainGroup{}
+	ix.chains = map[placement.ChainID]*chainGroup{}
+	ix.most = 0
+	ix.withMoves = map[placement.ChainID]struct{}{}
+	ix.nodes = map[placement.NodeID]nodeFacts{}
 	ix.empty.Clear()
 	ix.revoked.Clear()
 	ix.failing.Clear()
@@ -294,7 +299,8 @@ func (ix *Index) groupOf(v *fsm.View, c *placement.Chain) *chainGroup {
 		}
 		return g
 	}
-	g, size := ix.group(needsOf(v, c), ""), v.SizeOf(c)
+	g := ix.group(needsOf(v, c), "")
+	size := v.SizeOf(c)
 	if g.chains == nil {
 		g.chains, g.sizeMin = map[placement.ChainID]struct{}{}, size
 	}

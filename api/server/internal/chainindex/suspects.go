@@ -113,7 +113,8 @@ func (ix *Index) Suspects(v *fsm.View) []findings.Suspect {
 	}
 	var all []findings.Suspect
 	if len(ix.conditions.entries) > 0 {
-		wrong, lists := ix.conditions.examine(v), condition.Lists(new(placement.Spec))
+		wrong := ix.conditions.examine(v)
+		lists := condition.Lists(new(placement.Spec))
 		ix.conditions.confirm(v, wrong)
 		for key, e := range wrong {
 			all = append(all, findings.Suspect{Chain: string(e.first), Field: lists[key.list].Field, Why: e.why})

@@ -16,19 +16,20 @@ WHAT     ?= plan state apply write copy
 COUNT    ?= 1
 # For make compat, make e2e and make runbooks: a regular expression for the tests to run.
 RUN      ?= .
-# For make linear and make tenants: the duration of a run. For make linear: the number of
+# For make linearizability and make tenants-faults: the duration of a run. For make linearizability: the number of
 # runs per nemesis, and the kinds of nemesis. Without NODES, runs alternate between 3 and 5
 # nodes.
 DURATION ?= 60s
 RUNS     ?= 20
 NEMESIS  ?= none kill stop netns mixed
 NODES    ?=
-# For make rollout and make outage: the worker processes, with ten chains each, and how long no server runs.
+# For make workers-rollout and make workers-outage: the worker processes, with ten chains each,
+# and how long no server runs.
 WORKERS  ?= 200
 OUTAGE   ?= 2m
-# For make workers.
+# For make workers-faults.
 FAULTS   ?= 200
-# For make sick: a regular expression for rows such as 3-leader-hung, how long each fault lasts, how
+# For make bench-sick-node: a regular expression for rows such as 3-leader-hung, how long each fault lasts, how
 # many rows run at once, and other builds of holdfast and of examples/tenants to measure.
 CELLS    ?= .
 FAULT    ?= 18s
@@ -86,7 +87,7 @@ some = $(or $(strip $(1)),$(error no package has such tests))
 tests_with = $(shell grep -rlF --include='*_test.go' '$(1)' . | xargs -r -n1 dirname | sort -u)
 
 # `make test` and `make race` use a fixed seed for property tests, so that their results do
-# not change. `make prop` uses new seeds. Commit the failures that it finds, as files in
+# not change. `make properties` uses new seeds. Commit the failures that it finds, as files in
 # testdata/rapid: every later run tries them first.
 PROP_SEED ?= 1
 ALL_PKGS  = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS)))
@@ -107,28 +108,41 @@ SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t
 
 .DEFAULT_GOAL := help
 
-.PHONY: help build builds debian dev test race race-short sweep sim sim-pools sim-replicas forecasts model prop e2e linear tenants workers replicas replicas-rivals replicas-short disaster runbooks rollout outage sick busy bench rival handovers gobench fuzz browser pictures figures ui alerts client release packages reference golden tidy compat lint fmt fmt-check check clean
+# A target with ## and a text is listed by make help, under the last heading with ##@.
+.PHONY: $(shell awk -F : '/^[a-z0-9-]+:/ {print $$1}' Makefile)
 
-help: ## list the targets
+help:
 	@echo "usage: make TARGET [VARIABLE=value]"
-	@echo
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} \
+		/^[a-z0-9-]+:.*## / {printf "  %-19s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+##@ Build
 
 build: ## build bin/holdfast
 	@echo building $(BINARY)
 	@$(GO) build -tags $(TAGS) -ldflags '-X main.version=$(VERSION)' -o $(BINARY) ./cmd/holdfast
 
-debian: ## install the Debian packages that the tests need; needs root
+dev: build ## build, then run a cluster of three on this machine
+	@./$(BINARY) dev
+
+release: ## build archives and Debian packages of VERSION in bin/release
+	deploy/release.sh $(VERSION) bin/release
+
+debian: ## install the Debian packages that the tests need (root)
 	@[ "$$(dpkg-query -W -f '$${db:Status-Status}\n' $(DEBIAN) 2>&1 | sort -u)" = installed ] || { \
 	apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $(DEBIAN) >/dev/null; }
 
-dev: build ## build, then run a cluster of three on this machine
-	@./$(BINARY) dev
+clean: ## remove the files that building and testing create
+	rm -rf bin coverage .dev
+
+##@ Test and check
 
 # make lint runs vet. Here it would analyze all dependencies again.
 test: ## run the tests, without the long ones (make sweep has all)
 	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -vet=off -tags $(TAGS) -p 4 -timeout 10m $(call some,$(ALL_PKGS))
 	$(QUICK) $(GO) test -vet=off -tags $(TAGS),nextlevel -run NextLevel ./fsm
+
+check: fmt-check lint tidy compat race-short sweep e2e alerts openapi-client browser ## run what CI runs, except try-package and replicas-short
 
 # With -short, tests skip long parts that have no goroutines. By default, the race detector
 # waits a second at the end of each package.
@@ -160,23 +174,56 @@ race-short: ## the same, with a sample of the tests of cluster and testcluster
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
 	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -vet=off -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
 
-sim: ## simulate clusters with faults; SEED=n repeats a run, SEEDS=n tries n new ones
+lint: ## run the linters for Go, Python and TypeScript, and check line widths
+	tools/scripts/check.sh
+	$(TOOL) golangci-lint run ./...
+	$(GO) tool -C tools golangci-lint run ./...
+	cd e2e/rival && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
+	cd e2e/replicas && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
+	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
+	$(GO) vet -C examples/tenants -tags $(TAGS) .
+	$(GO) vet -C examples/rooms .
+	GOOS=darwin $(GO) vet -tags $(TAGS),e2e ./...
+
+fmt-check: ## list the Go files that are not formatted
+	@bad=$$($(TOOL) gofumpt -modpath $(MODULE) -l .) || exit 1; \
+	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
+
+tidy: ## check what no linter can: pure packages, links and names in the docs
+	$(GO) test -tags $(TAGS) -count=1 ./internal/testing/tidy
+
+compat: ## check that no name, flag, route, field or metric of a release changed
+	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./compat
+
+##@ Search for bugs (SEED=n repeats a simulation)
+
+sim: ## simulate clusters with faults; SEEDS=n tries n new histories
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 12h -v -run 'Sim$$' ./internal/testing/sim
 
-model: ## check the model of chains with acks: new schedules for DURATION, and larger worlds
-	GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Schedules|EveryState' ./internal/testing/replicamodel -long $(DURATION)
-
-sim-pools: ## simulate pools of workers with faults for DAYS=10 days; SEED=n repeats a run
+sim-pools: ## simulate pools of workers with faults for DAYS=10 days
 	HOLDFAST_SEED=$(SEED) HOLDFAST_DAYS=$(or $(DAYS),10) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimPools ./internal/testing/sim/pools
 
-sim-replicas: ## simulate chains with acks with faults; SEED=n repeats a run, SEEDS=n tries n new ones
+sim-replicas: ## simulate chains with acks with faults; SEEDS=n tries n new histories
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimReplicas ./internal/testing/sim/replicas
 
-forecasts: ## compare plan and can-stop with what happens in 200 random clusters, or SEEDS=n
+model-check: ## check the model of chains with acks for DURATION, in larger worlds
+	GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Schedules|EveryState' ./internal/testing/replicamodel -long $(DURATION)
+
+forecasts: ## compare plan and can-stop with what happens in SEEDS=200 clusters
 	HOLDFAST_FORECASTS=$(or $(SEEDS),200) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -v -run ForecastsComeTrue ./testcluster
 
-prop: ## try each property CHECKS times (default 2000), with new seeds
+properties: ## try each property CHECKS times (default 2000), with new seeds
 	$(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(call tests_with,pgregory.net/rapid)) -rapid.checks=$(CHECKS)
+
+fuzz: ## run each fuzz target for FUZZTIME (default 10s)
+	@set -e; for pkg in $(call tests_with,*testing.F); do \
+		for target in $$($(GO) test -tags $(TAGS) -list '^Fuzz' $$pkg | grep '^Fuzz'); do \
+			echo "$$pkg $$target"; \
+			$(GO) test -tags $(TAGS) -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$pkg; \
+		done; \
+	done
+
+##@ Test real processes
 
 e2e: build builds ## test the built binary with real processes, sockets and kills; RUN=regexp
 	@$(call needs,pg_createcluster)
@@ -195,72 +242,42 @@ $(OLD_BINS): $(BINARY)-%:
 	git archive -o "$$dir/source.tar" $* && tar -xf "$$dir/source.tar" -C "$$dir" && \
 	$(GO) build -C "$$dir" -tags $(TAGS) -buildvcs=false -o $(CURDIR)/$@ ./cmd/holdfast
 
-linear: build ## check linearizability: RUNS of DURATION under each NEMESIS
+linearizability: build ## check for stale reads and lost writes: RUNS of DURATION per NEMESIS
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_LINEAR=$(DURATION) HOLDFAST_LINEAR_RUNS=$(RUNS) HOLDFAST_LINEAR_NEMESIS="$(NEMESIS)" \
 		HOLDFAST_LINEAR_NODES=$(NODES) HOLDFAST_LINEAR_SEED=$(SEED) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestLinear$$' ./e2e
 
-tenants: build ## run examples/tenants with random faults for DURATION
+tenants-faults: build ## run examples/tenants with random faults for DURATION
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_TENANTS=$(DURATION) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsExample$$' ./e2e
 
-workers: build ## cause FAULTS faults among servers and workers, and count double owners; needs root
+tenants-restore: build ## restart examples/tenants at shuffled addresses, then wipe and restore it
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e
+
+workers-faults: build ## cause FAULTS faults among servers and workers; count double owners (root)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_FAULTS=$(FAULTS) HOLDFAST_SEED=$(SEED) \
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestWorkersUnderFaults$$' ./e2e
 
-replicas: build ## cause FAULTS faults among Redis and PostgreSQL TENANTS, and count lost writes; needs root
+workers-rollout: build ## replace WORKERS workers twice, under requests through holdfast proxy
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestRollout$$' ./e2e
+
+workers-outage: build ## kill all servers for OUTAGE, under requests through holdfast proxy
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) HOLDFAST_OUTAGE=$(OUTAGE) \
+		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestOutage$$' ./e2e
+
+replicas: build ## cause FAULTS faults among Redis and PostgreSQL; count lost writes (root)
 	$(REPLICAS) -tenants $(call given,TENANTS,20) -faults $(call given,FAULTS,100) -seed $(or $(SEED),0)
 
-replicas-rivals: build ## the same, and then with Sentinel and Patroni; prints both side by side
+replicas-rivals: build ## the same, side by side with Sentinel and Patroni (root)
 	$(REPLICAS) -tenants $(call given,TENANTS,20) -faults $(call given,FAULTS,100) -seed $(or $(SEED),0) -rivals
 
-replicas-short: build ## cause each of these faults once, and try the examples with HAProxy; needs root
+replicas-short: build ## cause each of these faults once; try the examples with HAProxy (root)
 	@$(call needs,haproxy)
 	$(GO) test -C e2e/replicas .
 	$(REPLICAS) -lease 3s -tenants 3 -faults 10 -seed $(or $(SEED),1) -examples
 
-disaster: build ## restart examples/tenants at shuffled addresses ten times, then wipe and restore it
-	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_SHUFFLES=10 $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestTenantsDisaster$$' ./e2e
-
-runbooks: build ## follow each runbook under writes to files, a pool and PostgreSQL; RUN=regexp
+runbooks: build ## follow each runbook while clients write; RUN=regexp
 	@$(call needs,pg_createcluster)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_RUNBOOKS=1 \
 		$(GO) test -C e2e -tags $(TAGS),e2e -count=$(COUNT) -timeout 1h -run '^TestRunbooks$$/($(RUN))'
-
-rollout: build ## replace WORKERS workers twice, under requests through holdfast proxy
-	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestRollout$$' ./e2e
-
-outage: build ## kill all servers for OUTAGE, under requests through holdfast proxy
-	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) HOLDFAST_OUTAGE=$(OUTAGE) \
-		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestOutage$$' ./e2e
-
-sick: build ## measure one sick node beside etcd, and print a table; needs root; CELLS=regexp
-	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
-	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_SICK=$(FAULT) \
-		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -parallel $(AT_ONCE) -run '^TestSick$$/($(CELLS))'
-
-busy: build ## count elections while processors and disk are busy for BUSY; needs root
-	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
-	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_BUSY=$(BUSY) \
-		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -run '^TestBusy$$'
-
-bench: build ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only these
-	@for what in $(WHAT); do echo "== holdfast bench $$what"; ./$(BINARY) bench $$what || exit 1; done
-
-rival: build ## measure writes beside etcd, through the Go client of each; needs etcd
-	HOLDFAST_BIN=$(CURDIR)/$(BINARY) $(GO) test -C e2e/rival -run '^$$' -bench . -benchtime 5x -count=$(COUNT)
-
-handovers: ## count the hand-overs of simulated pools with up to 10,000 workers, and time the leader's rules
-	$(GO) test -tags $(TAGS) ./internal/pools/leases -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x
-
-gobench: ## run the Go benchmarks; BENCH=regexp, PKGS=./fsm/...
-	$(GO) test -tags $(TAGS) -run '^$$' -bench '$(BENCH)' -benchmem -count=$(COUNT) -timeout 30m $(PKGS)
-
-fuzz: ## run each fuzz target for FUZZTIME (default 10s)
-	@set -e; for pkg in $(call tests_with,*testing.F); do \
-		for target in $$($(GO) test -tags $(TAGS) -list '^Fuzz' $$pkg | grep '^Fuzz'); do \
-			echo "$$pkg $$target"; \
-			$(GO) test -tags $(TAGS) -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$pkg; \
-		done; \
-	done
 
 browser: build ## test the web page in Chromium; PICTURES=dir keeps pictures of it
 	@$(call needs,chromium)
@@ -268,40 +285,55 @@ browser: build ## test the web page in Chromium; PICTURES=dir keeps pictures of 
 	@mkdir -p $(or $(PICTURES),bin)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_PICTURES=$(abspath $(PICTURES)) $(GO) test -C e2e/browser -tags browser -count=1 -timeout 15m .
 
-pictures: ## make pictures of all views of the web page in bin/pictures, and renew that of the docs
-	@$(MAKE) --no-print-directory browser PICTURES=bin/pictures
-	cp bin/pictures/killed-1280-light.png docs/page.png
-
-figures: build ## measure the web page: weight, first sentence, 100 open pages, winding back
-	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_FIGURES=1 $(GO) test -C e2e/browser -tags browser -count=1 -timeout 10m -v -run '^(TestFigures|TestWinding)$$' .
-
-ui: ## build the web page of api/ui from its sources
-	$(GO) test -count=1 -run '^TestBuilt$$' ./api/ui -update
-
-alerts: build ## check the alert rules with promtool, and with a Prometheus that watches a cluster
+alerts: build ## check the alert rules with promtool, and with a real Prometheus
 	@$(call needs,promtool)
 	@if command -v promtool >/dev/null; then \
 		(cd deploy/prometheus && promtool check rules alerts.yaml && promtool test rules alerts_test.yaml) && \
 		HOLDFAST_ALERTS=1 HOLDFAST_BIN=$(CURDIR)/$(BINARY) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 5m -run '^TestAlerts$$' ./e2e; \
 	else echo "alerts: promtool is not installed; Debian has it in the package prometheus"; fi
 
-client: build ## validate the OpenAPI document, and try a client that is generated from it; needs npm
+openapi-client: build ## validate the OpenAPI document, and try a generated client; needs npm
 	@mkdir -p bin/generator && cp e2e/testdata/generator/package*.json bin/generator
 	cd bin/generator && npm ci --ignore-scripts --no-audit --no-fund --silent
 	HOLDFAST_NODE_MODULES=$(CURDIR)/bin/generator/node_modules HOLDFAST_BIN=$(CURDIR)/$(BINARY) \
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 5m -v -run '^TestGeneratedClient$$' ./e2e
 
-release: ## build archives and Debian packages of VERSION in bin/release
-	deploy/release.sh $(VERSION) bin/release
-
-packages: ## build the Debian package of this machine, and try it on a bare system
+try-package: ## build the Debian package, and try it on a bare system (root)
 	@$(call needs,systemd-nspawn)
 	deploy/release.sh 0.0.1 bin/packages linux/$(shell $(GO) env GOARCH)
 	$(QUICK) deploy/deb/try.sh bin/packages/*.deb
 
-reference: ## write docs/reference anew from the code; make test fails if it is outdated
-	$(GO) test -tags $(TAGS) -count=1 -run '^Test(Reference|MetricsPage)$$' \
-		./cmd/holdfast ./agent ./internal/findings -update
+##@ Measure
+
+bench: build ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only these
+	@for what in $(WHAT); do echo "== holdfast bench $$what"; ./$(BINARY) bench $$what || exit 1; done
+
+bench-go: ## run the Go benchmarks; BENCH=regexp, PKGS=./fsm/...
+	$(GO) test -tags $(TAGS) -run '^$$' -bench '$(BENCH)' -benchmem -count=$(COUNT) -timeout 30m $(PKGS)
+
+bench-etcd: build ## measure writes beside etcd, through the Go client of each; needs etcd
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) $(GO) test -C e2e/rival -run '^$$' -bench . -benchtime 5x -count=$(COUNT)
+
+bench-sick-node: build ## measure what one faulty node costs, beside etcd; CELLS=regexp (root)
+	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
+	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_SICK=$(FAULT) \
+		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -parallel $(AT_ONCE) -run '^TestSick$$/($(CELLS))'
+
+bench-busy-machine: build ## count elections while processors and disk are busy for BUSY=10m (root)
+	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
+	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_BUSY=$(BUSY) \
+		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -run '^TestBusy$$'
+
+bench-handovers: ## count and time hand-overs in simulated pools of up to 10,000 workers
+	$(GO) test -tags $(TAGS) ./internal/pools/leases -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x
+
+bench-ui: build ## measure the web page: weight, first sentence, 100 open pages, winding back
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_FIGURES=1 $(GO) test -C e2e/browser -tags browser -count=1 -timeout 10m -v -run '^(TestFigures|TestWinding)$$' .
+
+##@ Rewrite files
+
+fmt: ## format all Go files
+	$(TOOL) gofumpt -modpath $(MODULE) -w .
 
 golden: ## rewrite the golden files; read the diff before you commit it
 	@set -e; for pkg in $(call tests_with,"update"); do \
@@ -312,31 +344,31 @@ golden: ## rewrite the golden files; read the diff before you commit it
 	done
 	@git --no-pager diff --stat
 
-tidy: ## check the rules that no linter can: pure packages, links and names in the docs
-	$(GO) test -tags $(TAGS) -count=1 ./internal/testing/tidy
+reference: ## write docs/reference anew from the code; make test fails if it is outdated
+	$(GO) test -tags $(TAGS) -count=1 -run '^Test(Reference|MetricsPage)$$' \
+		./cmd/holdfast ./agent ./internal/findings -update
 
-compat: ## check that no Go name, command, flag, route, JSON field or metric of a release changed
-	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./compat
+ui: ## build the web page of api/ui from its sources
+	$(GO) test -count=1 -run '^TestBuilt$$' ./api/ui -update
 
-lint: ## run the linters of .golangci.yml, and those for Python and TypeScript
-	tools/scripts/check.sh
-	$(TOOL) golangci-lint run ./...
-	$(GO) tool -C tools golangci-lint run ./...
-	cd e2e/rival && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
-	cd e2e/replicas && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
-	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
-	$(GO) vet -C examples/tenants -tags $(TAGS) .
-	$(GO) vet -C examples/rooms .
-	GOOS=darwin $(GO) vet -tags $(TAGS),e2e ./...
+pictures: ## take pictures of the web page in bin/pictures; renew that of the docs
+	@$(MAKE) --no-print-directory browser PICTURES=bin/pictures
+	cp bin/pictures/killed-1280-light.png docs/page.png
 
-fmt: ## format all Go files
-	$(TOOL) gofumpt -modpath $(MODULE) -w .
-
-fmt-check: ## list the Go files that are not formatted
-	@bad=$$($(TOOL) gofumpt -modpath $(MODULE) -l .) || exit 1; \
-	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
-
-check: fmt-check lint tidy compat race-short sweep e2e alerts client browser ## what CI runs, except what needs root: packages, replicas-short
-
-clean: ## remove the files that building and testing create
-	rm -rf bin coverage .dev
+# Short names, which make help does not list.
+busy: bench-busy-machine
+client: openapi-client
+disaster: tenants-restore
+figures: bench-ui
+gobench: bench-go
+handovers: bench-handovers
+linear: linearizability
+model: model-check
+outage: workers-outage
+packages: try-package
+prop: properties
+rival: bench-etcd
+rollout: workers-rollout
+sick: bench-sick-node
+tenants: tenants-faults
+workers: workers-faults

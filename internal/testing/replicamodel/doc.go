@@ -5,5 +5,5 @@
 // the leader may use a message however late. The primary is chosen by the code of package placement. Nodes,
 // adapters and the replicating software are modelled; operators, 0 acks and R8 are not.
 //
-// `make model DURATION=1h` tries new schedules for an hour, and searches larger worlds.
+// `make model-check DURATION=1h` tries new schedules for an hour, and searches larger worlds.
 package replicamodel

@@ -175,6 +175,7 @@ sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a p
 	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -vet=off -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
 
 lint: ## run the linters for Go, Python and TypeScript, and check line widths
+	tools/scripts/width.sh
 	tools/scripts/check.sh
 	$(TOOL) golangci-lint run ./...
 	$(GO) tool -C tools golangci-lint run ./...

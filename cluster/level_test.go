@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/hex"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,9 +18,6 @@ import (
 // A node whose newest snapshot has a feature level that its build does not know must
 // refuse to start, say why, and change nothing.
 func TestSnapshotOfTheNextLevel(t *testing.T) {
-	if fsm.Level > 1 {
-		t.Skip("this build knows that level")
-	}
 	inBubble(t, func(t *testing.T, w *world) {
 		w.start(1, 1)
 		m := w.settle(1)
@@ -51,7 +49,9 @@ func TestSnapshotOfTheNextLevel(t *testing.T) {
 		}
 		w.start(1, 1)
 		<-m.done
-		if m.err == nil || !strings.Contains(m.err.Error(), "feature level 2, but this build supports at most 1; upgrade this node") {
+		want := fmt.Sprintf("feature level %d, but this build supports at most %d; upgrade this node",
+			fsm.Level+1, fsm.Level)
+		if m.err == nil || !strings.Contains(m.err.Error(), want) {
 			t.Errorf("it ended with %v", m.err)
 		}
 	})

@@ -186,6 +186,9 @@ lint: ## run the linters for Go, Python and TypeScript, and check line widths
 	$(GO) vet -C examples/rooms .
 	GOOS=darwin $(GO) vet -tags $(TAGS),e2e ./...
 
+bin/strictgo: $(wildcard tools/strictgo/*)
+	$(GO) build -C tools -o $(CURDIR)/$@ ./strictgo
+
 fmt-check: ## list the Go files that are not formatted
 	@bad=$$($(TOOL) gofumpt -modpath $(MODULE) -l .) || exit 1; \
 	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
@@ -194,7 +197,7 @@ tidy: ## check what no linter can: pure packages, links and names in the docs
 	$(GO) test -tags $(TAGS) -count=1 ./internal/testing/tidy
 
 compat: ## check that no name, flag, route, field or metric of a release changed
-	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./compat
+	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./...
 
 ##@ Search for bugs (SEED=n repeats a simulation)
 

@@ -11,12 +11,20 @@ import (
 	"strings"
 )
 
-// Each pattern is written so that it does not match its own source.
+// Each pattern is written so that it does not match its own source. A new one needs a part in
+// mayBeForbidden.
 var (
 	markers = regexp.MustCompile(`\b(TO[D]O|FIX[M]E|X[X]X)\b`)
 	places  = regexp.MustCompile(`(^|[^A-Za-z0-9_.)/-])/(work|root)/` +
 		`|\b(proxy|sum|index)[.]golang[.]org\b|\bgoproxy[.](io|cn)\b|\bregistry[.]npmjs[.]org\b|\bdeb[.]debian[.]org\b|\b(ghcr|docker|quay)[.]io\b`)
 )
+
+// mayBeForbidden is a prefilter for markers and places, which are slow. Each of their matches has
+// one of these parts.
+func mayBeForbidden(line string) bool {
+	parts := []string{"TOD", "FIXM", "XX", "work/", "root/", ".org", ".io", ".cn"}
+	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(line, part) })
+}
 
 // checkText checks all text files for forbidden words, except this package's testdata and checksum
 // files.
@@ -33,7 +41,9 @@ func (c *checker) checkText() error {
 			continue
 		}
 		for i, line := range strings.Split(string(text), "\n") {
-			c.checkLine(rel, i+1, line)
+			if mayBeForbidden(line) {
+				c.checkLine(rel, i+1, line)
+			}
 			c.checkDial(rel, i+1, line)
 			c.checkReferences(rel, i+1, line)
 		}

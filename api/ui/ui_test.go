@@ -18,7 +18,10 @@ var update = flag.Bool("update", false, "write what the sources give to dist")
 func build(t *testing.T) map[string][]byte {
 	t.Helper()
 	out := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "go", "tool", "-modfile=../../tools/go.mod", "esbuild",
+	// Unlike "go tool", "go run" heeds GOFLAGS, and so reuses the standard library of this test.
+	// Without inlining, esbuild compiles faster.
+	cmd := exec.CommandContext(t.Context(), "go", "run", "-modfile=../../tools/go.mod",
+		"-gcflags=github.com/evanw/esbuild/...=-l -dwarf=false -c=1", "github.com/evanw/esbuild/cmd/esbuild",
 		"src/main.tsx", "src/ui.css", "--outdir="+out, "--outbase=src", "--entry-names=[name]",
 		"--bundle", "--minify", "--target=es2022", "--charset=utf8", "--log-level=warning", "--legal-comments=none",
 		"--jsx-factory=h", "--jsx-fragment=Fragment", "--external:hf.woff2",

@@ -64,16 +64,29 @@ OLD_BINS := $(LEVELS:%=$(BINARY)-%)
 # The releases 0.1.0 and 0.2.0. make compat checks that this tree keeps what they offered.
 RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11 b1c0e2f8992d4d3757c22ab36cb50a0f14ebdc7a
 
-# Programs, tests and linters are compiled like a release, so that all share the build cache.
+# Programs, tests and linters are compiled with the same flags, so that all share the build cache.
+# Like a release, they have no information for debuggers, unless DEBUG=1. With few processors, the
+# threads of a compiler only compete with the other compilers. Tests leave vet to make lint, because
+# it would analyze all dependencies again.
+PROCESSORS := $(shell nproc 2>/dev/null)
+GCFLAGS    := $(if $(DEBUG),,-dwarf=false) $(if $(filter 1 2 3 4,$(PROCESSORS)),-c=1)
+NO_DWARF   := $(if $(DEBUG),,-w)
+# For code that hardly runs: it compiles in half the time.
+NO_INLINE  := $(strip $(GCFLAGS) -l)
+ifndef PLAIN_GOFLAGS
+export PLAIN_GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+endif
 export CGO_ENABLED := 0
-export GOFLAGS     := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
+export GOFLAGS     := '-gcflags=all=$(strip $(GCFLAGS))' -ldflags=$(NO_DWARF) -vet=off $(PLAIN_GOFLAGS)
 
 # CI installs what some targets need, when the first of them lacks a program.
 DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql redis-server haproxy iproute2 python3-psycopg2
 needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-directory debian
 
-# The tools have their own module, so that their dependencies are not ours.
-TOOL     := $(GO) tool -modfile=tools/go.mod
+# The tools have their own module, so that their dependencies are not ours. They are built into
+# bin, because `go tool` ignores the flags above, and would compile the standard library again.
+BUILD_TOOL = $(GO) build -C tools -buildvcs=false '-gcflags=github.com/...=$(NO_INLINE)' -o $(CURDIR)/bin/
+GOLANGCI   = GOGC=200 $(CURDIR)/bin/golangci-lint run ./...
 
 # These packages cannot have data races: they start no goroutines.
 SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/pools/leases|internal/replicas/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|internal/testing/sim/replicas|cmd/holdfast/internal/simulator|internal/testing/tidy
@@ -118,15 +131,15 @@ help:
 
 ##@ Build
 
-build: ## build bin/holdfast
+build: ## build bin/holdfast; DEBUG=1 keeps the information for debuggers
 	@echo building $(BINARY)
-	@$(GO) build -tags $(TAGS) -ldflags '-X main.version=$(VERSION)' -o $(BINARY) ./cmd/holdfast
+	@$(GO) build -tags $(TAGS) -ldflags '$(NO_DWARF) -X main.version=$(VERSION)' -o $(BINARY) ./cmd/holdfast
 
 dev: build ## build, then run a cluster of three on this machine
 	@./$(BINARY) dev
 
 release: ## build archives and Debian packages of VERSION in bin/release
-	deploy/release.sh $(VERSION) bin/release
+	GOFLAGS="$$PLAIN_GOFLAGS" deploy/release.sh $(VERSION) bin/release
 
 debian: ## install the Debian packages that the tests need (root)
 	@[ "$$(dpkg-query -W -f '$${db:Status-Status}\n' $(DEBIAN) 2>&1 | sort -u)" = installed ] || { \
@@ -137,10 +150,9 @@ clean: ## remove the files that building and testing create
 
 ##@ Test and check
 
-# make lint runs vet. Here it would analyze all dependencies again.
 test: ## run the tests, without the long ones (make sweep has all)
-	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -vet=off -tags $(TAGS) -p 4 -timeout 10m $(call some,$(ALL_PKGS))
-	$(QUICK) $(GO) test -vet=off -tags $(TAGS),nextlevel -run NextLevel ./fsm
+	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -tags $(TAGS) -p 4 -timeout 10m $(call some,$(ALL_PKGS))
+	$(QUICK) $(GO) test -tags $(TAGS),nextlevel '-gcflags=$(NO_INLINE)' -run NextLevel ./fsm
 
 check: fmt-check lint tidy compat race-short sweep e2e alerts openapi-client browser ## run what CI runs, except try-package and replicas-short
 
@@ -151,7 +163,7 @@ check: fmt-check lint tidy compat race-short sweep e2e alerts openapi-client bro
 # crashes when two threads fire timers at once (https://go.dev/issue/78156). The detector looks
 # for missing synchronization, so it also finds races on one thread.
 RACE = RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
-	$(GO) test -vet=off -tags $(TAGS) -race -short -cpu 1 -p=2 -timeout 25m
+	$(GO) test -tags $(TAGS) -race -short -cpu 1 -p=2 -timeout 25m
 
 race: ## run the tests of everything concurrent under the race detector
 	@$(RACE) $(call some,$(RACE_PKGS))
@@ -172,25 +184,32 @@ race-short: ## the same, with a sample of the tests of cluster and testcluster
 	@$(RACE) $(call some,$(filter-out $(SLOWEST),$(RACE_PKGS)))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
-	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -vet=off -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
+	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
 
-lint: ## run the linters for Go, Python and TypeScript, and check line widths
+lint: linters ## run the linters for Go, Python and TypeScript, and check line widths
 	tools/scripts/width.sh
 	tools/scripts/check.sh
-	$(TOOL) golangci-lint run ./...
-	$(GO) tool -C tools golangci-lint run ./...
-	cd e2e/rival && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
-	cd e2e/replicas && "$$($(GO) tool -C ../../tools -n golangci-lint)" run ./...
+	$(GOLANGCI)
+	cd tools && $(GOLANGCI)
+	cd e2e/rival && $(GOLANGCI)
+	cd e2e/replicas && $(GOLANGCI)
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
-	$(GO) vet -C examples/tenants -tags $(TAGS) .
-	$(GO) vet -C examples/rooms .
-	GOOS=darwin $(GO) vet -tags $(TAGS),e2e ./...
+	bin/crossvet -os linux -C examples/tenants -tags $(TAGS) .
+	bin/crossvet -os linux -C examples/rooms .
+	bin/crossvet -os linux -C e2e/browser -tags browser .
+	bin/crossvet -os darwin -tags $(TAGS),e2e ./...
+
+linters:
+	$(BUILD_TOOL) github.com/golangci/golangci-lint/v2/cmd/golangci-lint ./crossvet
+
+gofumpt:
+	@$(BUILD_TOOL) mvdan.cc/gofumpt
 
 bin/strictgo: $(wildcard tools/strictgo/*)
 	$(GO) build -C tools -o $(CURDIR)/$@ ./strictgo
 
-fmt-check: ## list the Go files that are not formatted
-	@bad=$$($(TOOL) gofumpt -modpath $(MODULE) -l .) || exit 1; \
+fmt-check: gofumpt ## list the Go files that are not formatted
+	@bad=$$(bin/gofumpt -modpath $(MODULE) -l .) || exit 1; \
 	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
 
 tidy: ## check what no linter can: pure packages, links and names in the docs
@@ -336,8 +355,8 @@ bench-ui: build ## measure the web page: weight, first sentence, 100 open pages,
 
 ##@ Rewrite files
 
-fmt: ## format all Go files
-	$(TOOL) gofumpt -modpath $(MODULE) -w .
+fmt: gofumpt ## format all Go files
+	bin/gofumpt -modpath $(MODULE) -w .
 
 golden: ## rewrite the golden files; read the diff before you commit it
 	@set -e; for pkg in $(call tests_with,"update"); do \

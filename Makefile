@@ -89,7 +89,7 @@ BUILD_TOOL = $(GO) build -C tools -buildvcs=false '-gcflags=github.com/...=$(NO_
 GOLANGCI   = GOGC=200 $(CURDIR)/bin/golangci-lint run ./...
 
 # These packages cannot have data races: they start no goroutines.
-SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/pools/leases|internal/replicas/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|internal/testing/sim/replicas|cmd/holdfast/internal/simulator|internal/testing/tidy
+SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/reconcile|internal/pools/leases|internal/replicas/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|internal/testing/sim/replicas|cmd/holdfast/internal/simulator|internal/testing/tidy
 RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$'))
 
 # An empty package list would make `go test` test the root package.

@@ -19,8 +19,11 @@ func TestPlanOfDatabase(t *testing.T) {
 		spare(f)
 		f.said["m3"].Position = nil
 	}
-	away := func(f *replicated) {
+	announced := func(f *replicated) {
 		f.must(&fsm.StartMaintenance{Node: "m3", For: time.Hour, Voters: f.Server.cfg.Leadership.Status().Voters})
+	}
+	away := func(f *replicated) {
+		announced(f)
 		f.kill("m3")
 	}
 	for _, c := range []struct {
@@ -40,6 +43,8 @@ func TestPlanOfDatabase(t *testing.T) {
 		{"the other lags", 1, lags, `"m2"`, api.ServiceWaits, "m3 lags", 0},
 		{"the other is empty", 1, empty, `"m1"`, api.ServiceStops, "lost its data", 0},
 		{"the other is in maintenance", 1, away, `"m1"`, api.ServiceWaits, "m3", 0},
+		{"a replica, and the other may have stopped", 1, announced, `"m2"`, api.ServiceWaits, "maintenance", 0},
+		{"the primary, and a replica may have stopped", 1, announced, `"m1"`, api.ServiceWaits, "no primary", 0},
 		{"the quorum", 1, spare, `"n2","n3","m3"`, api.ServiceStops, "quorum", 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -88,4 +93,12 @@ func TestCanStopSeveral(t *testing.T) {
 	if n := fetch[api.Node](t, f.Server, "/v1/nodes/m3"); !strings.Contains(n.Behind, "lags by 5s") {
 		t.Errorf("behind: %q", n.Behind)
 	}
+}
+
+// A plan must not rely on a voter in maintenance, although that still counts as alive.
+func TestPlanWithVoterInMaintenance(t *testing.T) {
+	f := newReplicated(t, 3, 1)
+	f.must(&fsm.StartMaintenance{Node: "n3", For: time.Hour, Voters: f.Server.cfg.Leadership.Status().Voters})
+	p := askPlan(t, f.Server, `{"lose":["n2"]}`)
+	f.says(string(p.Service.WhyNoQuorum), "n3 is in maintenance")
 }

@@ -60,6 +60,8 @@ func (p *Plan) members(c *status.Chain, v *placement.View) (fit int, faults []st
 		case !alive(v.Node(m.Node)):
 		case why != "":
 			faults = append(faults, why)
+		case p.Present.Node(m.Node).Absent():
+			faults = append(faults, inMaintenance(m.Node))
 		default:
 			fit++
 		}
@@ -91,10 +93,10 @@ func (p *Plan) owned(c *placement.Chain) (outcome, why string) {
 	return api.ServiceRepair, "no node with a live copy runs a service that can own it"
 }
 
-// keeps reports whether the process that owns a chain outlives the change.
+// keeps reports whether the process that owns a chain outlives the change. One in maintenance hands over.
 func (p *Plan) keeps(o *placement.Owner) bool {
 	n := p.Start.Node(o.Node)
-	return alive(n) && n.Incarnation == o.Incarnation
+	return alive(n) && !n.Absent() && n.Incarnation == o.Incarnation
 }
 
 // whyNoService returns why the service of a node does not work at present, or "".
@@ -103,6 +105,8 @@ func (p *Plan) whyNoService(id placement.NodeID) string {
 	case n == nil: // the plan adds it
 	case !alive(n):
 		return fmt.Sprintf("node %s is %s", id, n.State)
+	case n.Absent():
+		return "node " + inMaintenance(id)
 	case p.After.Down.On(n):
 		return fmt.Sprintf("the service on node %s is not running", id)
 	case n.Condition(placement.ConditionService) != nil:
@@ -112,3 +116,6 @@ func (p *Plan) whyNoService(id placement.NodeID) string {
 }
 
 func alive(n *placement.Node) bool { return n != nil && n.State == placement.NodeAlive }
+
+// inMaintenance is the fault of a node that counts as alive, but may have been stopped a moment ago.
+func inMaintenance(id placement.NodeID) string { return string(id) + " is in maintenance" }

@@ -23,6 +23,8 @@ func (q Voters) Without(v *placement.View, gone func(*placement.Node) bool) (lef
 		case n == nil || gone(n):
 		case n.State != placement.NodeAlive:
 			faults = append(faults, fmt.Sprintf("%s is %s", id, n.State))
+		case n.Absent():
+			faults = append(faults, inMaintenance(id))
 		case slices.Contains(q.Late, id):
 			faults = append(faults, fmt.Sprintf("%s is behind the leader or does not answer", id))
 		default:

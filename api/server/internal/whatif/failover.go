@@ -82,6 +82,8 @@ func (r *run) seals(present, v *placement.View, recovered bool) placement.Standi
 		switch {
 		case s == nil || !v.Owner(chain).Vacant():
 			return nil
+		case !recovered && present.Node(node).Absent(): // it may have stopped since it was heard
+			return nil
 		case said.Fresh(known.Now) && said.Error == "":
 			s.Position = said.Position
 		case recovered, known.Standings == nil && alive(present.Node(node)):

@@ -108,6 +108,8 @@ func (r *run) begin(change *Change) error {
 				bodies = append(bodies, &fsm.EndMaintenance{Node: id})
 			}
 			bodies = append(bodies, &fsm.Observe{Node: id, Incarnation: n.Incarnation, State: placement.NodeDead})
+		case alive(n) && n.Absent(): // it may have stopped a moment ago
+			r.out.Returning = append(r.out.Returning, id)
 		case alive(n):
 		case n.Absent():
 			r.out.Returning = append(r.out.Returning, id)

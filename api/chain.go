@@ -81,7 +81,7 @@ type Chain struct {
 	// Replication is left out unless the chain has acks.
 	Replication *Replication `json:"replication,omitempty"`
 
-	// Warnings name the conditions that match no node, or exclude none. Only the answer to a PUT has them.
+	// Warnings of a PUT name the conditions that match no node, or exclude none; those of a grant, an empty copy.
 	Warnings []string `json:"warnings,omitempty" required:"false"`
 }
 

@@ -214,41 +214,49 @@ func (s *Server) grantChain(ctx context.Context, in *chainWrite) (*api.Chain, er
 	if err := s.requireLevel(placement.ReplicationLevel, "a grant"); err != nil {
 		return nil, err
 	}
-	op, err := s.awaitGrant(ctx, id, to, body.AllowDataLoss)
+	op, warnings, err := s.awaitGrant(ctx, id, to, body.AllowDataLoss)
 	if err != nil {
 		return nil, err
 	}
-	return s.changeChain(ctx, id, reason, op)
+	out, err := s.changeChain(ctx, id, reason, op)
+	if err != nil {
+		return nil, err
+	}
+	out.Warnings = warnings
+	return out, nil
 }
 
 // sealsEvery is the pause between two looks at the seals, which arrive without a log entry.
 const sealsEvery = 50 * time.Millisecond
 
-// awaitGrant returns the operation of a grant. It waits for a while for the seals of live nodes.
-func (s *Server) awaitGrant(ctx context.Context, id placement.ChainID, to placement.NodeID, allowLoss bool) (*fsm.GrantPrimary, error) {
+// awaitGrant returns the operation of a grant, and warnings. It waits for a while for the seals of live nodes.
+func (s *Server) awaitGrant(
+	ctx context.Context, id placement.ChainID, to placement.NodeID, allowLoss bool,
+) (*fsm.GrantPrimary, []string, error) {
 	x := exchangeOf(ctx)
 	for until := time.Now().Add(min(x.timeout/3, placement.LagSmall)); ; {
 		v, err := s.cfg.State.Read(ctx, false)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		c, known := v.Chain(id), s.known(v)
 		switch {
 		case v.Answered(x.request.Key): // the state machine has the answer
-			return &fsm.GrantPrimary{Chain: id}, nil
+			return &fsm.GrantPrimary{Chain: id}, nil, nil
 		case c == nil:
-			return nil, unknownChain(id)
+			return nil, nil, unknownChain(id)
 		}
 		op, verdict := primaries.OperatorGrant(&v.View, c, to, known.Standings, known.Now)
 		switch {
 		case verdict.Code == placement.NotReady && time.Now().Before(until) && sleep.For(ctx, sealsEvery) == nil:
 		case !verdict.OK():
-			return nil, refusal(verdict.Code, verdict.Detail)
+			return nil, nil, refusal(verdict.Code, verdict.Detail)
 		case !allowLoss:
-			return nil, api.NewProblem(api.SealsMissing, "chain %s is unchanged: %s. To accept that, add --allow-data-loss and a reason",
+			return nil, nil, api.NewProblem(api.SealsMissing,
+				"chain %s is unchanged: %s. To accept that, add --allow-data-loss and a reason",
 				id, known.Of(&v.View, c).Risk(op.Node))
 		default:
-			return op, nil
+			return op, known.Of(&v.View, c).GrantWarnings(op.Node), nil
 		}
 	}
 }

@@ -61,6 +61,7 @@ func (s *session) grant(ctx context.Context, chain string, request api.GrantRequ
 	case c.Owner == nil:
 		return fmt.Errorf("chain %s has lost its new primary again; to see why: holdfast chain show %[1]s", chain)
 	}
+	defer s.warn(c.Warnings)
 	return s.say("node %s is the primary of chain %s now, with token %d", c.Owner.Node, c.ID, c.Owner.Token)
 }
 

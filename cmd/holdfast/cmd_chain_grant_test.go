@@ -96,3 +96,15 @@ func TestOutageOfChainThatLacksCopies(t *testing.T) {
 		}
 	}
 }
+
+// A grant must print the warnings of its answer.
+func TestGrantWarns(t *testing.T) {
+	chain := withAcks()
+	chain.Warnings = []string{"an empty copy"}
+	answers := exampleAnswers()
+	answers["POST /v1/chains/db/grant"] = chain
+	r := execute(t, newCluster(t, answers).environ(), "", "chain", "grant", "db", "--allow-data-loss", "--reason", "x")
+	if !strings.Contains(r.err, chain.Warnings[0]) {
+		t.Errorf("got %q and %q", r.out, r.err)
+	}
+}

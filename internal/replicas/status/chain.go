@@ -24,6 +24,9 @@ type Known struct {
 
 // WhyVacant returns why c, which needs an owner, has none. c need not have acks.
 func (k Known) WhyVacant(v *placement.View, c *placement.Chain) string {
+	if r := v.Replication(c.ID); r != nil && r.Doubted && c.Spec.Acks != nil {
+		return k.Of(v, c).whyDoubted()
+	}
 	return v.WhyNoPrimary(c, k.Standings, k.Now)
 }
 

@@ -52,3 +52,40 @@ func (c *Chain) Risk(node placement.NodeID) string {
 	}
 	return text + c.fates(node)
 }
+
+// whyDoubted says why the chain waits for an operator's grant, and what must come first. The state may not
+// know the nodes that have the data.
+func (c *Chain) whyDoubted() string {
+	text := "its members may be outdated after a recovery or a restore"
+	if c.onlyEmpty() {
+		text += ", and all its known copies are empty, so a grant now would lose every write"
+	}
+	return fmt.Sprintf("%s; first let every old node that still has its disk join, and only then run: "+
+		"holdfast chain grant %s --allow-data-loss --reason TEXT", text, c.ID)
+}
+
+// onlyEmpty reports whether the chain has copies, and none of them may have its data.
+func (c *Chain) onlyEmpty() bool {
+	some := false
+	for i := range c.copies {
+		switch x := &c.copies[i]; {
+		case x.standing != nil && primaries.IsEmpty(c.Chain, x.node, x.heard):
+			some = true
+		case x.standing != nil || c.mayReturn(x):
+			return false
+		}
+	}
+	return some
+}
+
+// heard is the [placement.Standings] of this copy alone. Unlike the leader's, it does not change.
+func (x *copyState) heard(placement.ChainID, placement.NodeID) *placement.Standing { return x.standing }
+
+// GrantWarnings returns what an operator must know after making node the primary.
+func (c *Chain) GrantWarnings(node placement.NodeID) []string {
+	if !primaries.IsEmpty(c.Chain, node, c.known.Standings) {
+		return nil
+	}
+	return []string{fmt.Sprintf("node %s leads with an empty copy, so chain %s has none of its earlier data. "+
+		"If an old node has that, let it join, and see: holdfast chain versions %[2]s", node, c.ID)}
+}

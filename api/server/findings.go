@@ -39,6 +39,9 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	in.FixedHeartbeat = s.cfg.FixedHeartbeat
 	in.LevelHeldBy = levelHeldBy(v)
 	in.Restoring = unfinishedRestores(v)
+	if status.Orphans > 0 && v.RestoreGuard == nil {
+		in.Unused = unusedData(v)
+	}
 	s.health.AddExamples(v, in, renderChainAs)
 	in.Suspects = s.health.Suspects(v)
 	in.Pools = s.poolFindings(v)
@@ -71,6 +74,47 @@ func unfinishedRestores(v *fsm.View) (ids []string) {
 	})
 	slices.Sort(ids)
 	return slices.Compact(ids)
+}
+
+// unusedData returns the orphans that are foreign versions of existing chains.
+func unusedData(v *fsm.View) (out findings.Unused) {
+	v.ReportedChains("", func(id placement.ChainID, copies []fsm.UnlistedCopy) bool {
+		c := v.Chain(id)
+		if c == nil {
+			return true
+		}
+		var nodes []string
+		for i := range copies {
+			if isForeignVersion(v, c, &copies[i]) {
+				nodes = append(nodes, string(copies[i].Node))
+			}
+		}
+		if len(nodes) == 0 {
+			return true
+		}
+		out.Copies += len(nodes)
+		out.Chains++
+		if out.Example == "" || (c.Content == nil && !out.Missed) {
+			out.Example = string(id)
+			out.Nodes = slices.Compact(nodes)
+			out.Database = c.Spec.Acks != nil
+			out.Missed = c.Content == nil
+		}
+		return true
+	})
+	return out
+}
+
+// isForeignVersion reports whether x is data that this cluster has not made, and to which c can revert.
+func isForeignVersion(v *fsm.View, c *placement.Chain, x *fsm.UnlistedCopy) bool {
+	switch {
+	case !x.Foreign || !x.Unadopted():
+		return false
+	case c.Spec.Acks != nil:
+		return x.Data != ""
+	}
+	n := v.Node(x.Node)
+	return n != nil && !n.HasRunner() && x.SHA256 != "" && x.SHA256 != c.SHA256()
 }
 
 // ownedByDead returns how many chains a node owns, if it is dead.

@@ -196,12 +196,12 @@ func (r *report) leftovers() {
 	if len(s.SpentBudgets) > 0 {
 		r.add(api.SeverityNotice, "moves-limited", "Further moves have to wait.", "A limit is reached: "+strings.Join(s.SpentBudgets, "; ")+".", "")
 	}
-	if s.Orphans > 0 {
+	if n := s.Orphans - r.Unused.Copies; n > 0 {
 		adopt := "To create chains for them: holdfast chain adopt --dry-run"
 		if s.RestoreGuard != nil {
 			adopt = "They can be adopted once the restore guard has ended."
 		}
-		r.add(api.SeverityNotice, "orphans", plural.Grouped(s.Orphans, "copy belongs", "copies belong")+" to no chain.",
+		r.add(api.SeverityNotice, "orphans", plural.Grouped(n, "copy belongs", "copies belong")+" to no chain.",
 			"Nodes keep such orphans until you adopt or delete them.",
 			"To list or delete them, run `holdfast node orphans NODE`. "+adopt)
 	}

@@ -24,6 +24,8 @@ type Input struct {
 
 	Restoring []string // the chains whose restore from a backup has begun, and not ended
 
+	Unused Unused
+
 	Suspects []Suspect
 	Pools    []Pool // all, sorted by name
 
@@ -49,6 +51,7 @@ func Of(in *Input) []api.Finding {
 	r.pools()
 	r.recovery()
 	r.restoring()
+	r.unused()
 	r.nodes()
 	r.nodesBehind()
 	r.staleState()

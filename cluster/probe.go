@@ -50,9 +50,11 @@ func (n *Node) askContact(
 // was meant for another instance or incarnation of this node.
 func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.ProbeRequest) (rpc.ProbeAnswer, error) {
 	n.links.Probed()
-	own := n.member.Incarnation()
-	if asked.Instance != n.member.Instance() || asked.Incarnation != own {
-		return rpc.ProbeAnswer{}, fmt.Errorf("this is instance %s, incarnation %d", n.member.Instance(), own)
+	switch {
+	case asked.Instance != n.member.Instance():
+		return rpc.ProbeAnswer{}, errors.New("a node with another data directory answers at its address")
+	case asked.Incarnation != n.member.Incarnation():
+		return rpc.ProbeAnswer{}, errors.New("it has restarted, and its new process has not joined yet")
 	}
 	n.consensus.LearnCommitted(asked.Committed)
 	n.leader.HearClock(asked.Clock)

@@ -16,12 +16,14 @@ import (
 func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings.Input {
 	in := &findings.Input{Status: status, Lease: v.LeaseTTL(), LeaseTTL: v.Config.LeaseTTL, RepairDelay: v.Config.RepairDelay}
 	self := placement.NodeID(status.Node)
+	recovery := lastRecovery(v)
 	add := func(id placement.NodeID, n *placement.Node) bool {
 		if n.State != placement.NodeLeft {
 			in.Nodes = append(in.Nodes, findings.Node{
 				ID: string(id), Zone: n.Zone, State: string(n.State), Eligibility: string(n.Eligibility), NoSpace: n.NoSpace,
 				Conditions: s.conditionsOf(n, self), QuarantineWhy: fsm.WhyQuarantined(n), Maintenance: renderMaintenance(n),
 				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n), NonVoter: n.NonVoter, CanOwn: n.CanOwn(),
+				MustRejoin: mustRejoin(n, recovery),
 			})
 		}
 		return true
@@ -46,6 +48,24 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	in.Suspects = s.health.Suspects(v)
 	in.Pools = s.poolFindings(v)
 	return in
+}
+
+// lastRecovery returns the act of the last recovery of this cluster, or nil.
+func lastRecovery(v *fsm.View) (last *fsm.Act) {
+	v.Acts(0, func(a *fsm.Act) bool {
+		own := a.Revision >= v.Imported()
+		if own && a.Act == "recover-cluster" {
+			last = a
+		}
+		return own && last == nil
+	})
+	return last
+}
+
+// mustRejoin reports whether n has not announced itself since another node was recovered. recovery may be nil.
+func mustRejoin(n *placement.Node, recovery *fsm.Act) bool {
+	return recovery != nil && recovery.Actor != fsm.NodeActor(n.ID) &&
+		placement.Revision(n.Incarnation) < recovery.Revision
 }
 
 // unfinishedRestores returns the chains, sorted by id, whose spec is that of the first step of a restore

@@ -135,15 +135,18 @@ func (r *report) services() {
 // halts finds what keeps the whole cluster from moving copies.
 func (r *report) halts() {
 	if g := r.Status.RestoreGuard; g != nil {
+		advice := "Start them, or remove those that are lost for good."
+		if slices.ContainsFunc(r.Nodes, func(n Node) bool { return n.MustRejoin }) {
+			advice = "Remove those that are lost for good. For each other one, " + rejoinSteps
+		}
 		f := r.add(api.SeverityWarning, "restore-guard", "Nothing is moved or deleted after the restore.",
 			"The restore guard waits until these nodes have reported what they hold: "+strings.Join(g.Missing, ", ")+".",
-			"Start them, or remove those that are lost for good. To go on without them: holdfast snapshot release")
+			advice+" To go on without them: holdfast snapshot release")
 		f.Nodes = append(f.Nodes, g.Missing...)
 	}
 	if p := r.Status.RepairPause; p != nil {
 		f := r.add(api.SeverityWarning, "repair-paused", "Repair is paused, except for last copies.",
-			fmt.Sprintf("These nodes were lost at once: %s. It goes on when half of them are back, or within %s.", list(p.Nodes, "and"), span(r.left(p.Until))),
-			"To go on now: holdfast repair resume")
+			r.whyPaused(p), "To go on now: holdfast repair resume")
 		f.Nodes = append(f.Nodes, p.Nodes...)
 	}
 	if f := r.Status.Freeze; f != nil {
@@ -153,6 +156,22 @@ func (r *report) halts() {
 		}
 		r.add(api.SeverityNotice, "frozen", "The cluster is frozen.", cause, "To end it now: holdfast thaw")
 	}
+}
+
+// whyPaused says what a repair pause waits for.
+func (in *Input) whyPaused(p *api.RepairPause) string {
+	away := slices.DeleteFunc(slices.Clone(p.Nodes), func(id string) bool {
+		n := in.node(id)
+		return len(in.Nodes) > 0 && (n == nil || n.State == api.NodeAlive)
+	})
+	needed := len(away) - len(p.Nodes)/2
+	within := span(in.left(p.Until))
+	if len(away) == len(p.Nodes) || needed <= 0 {
+		return fmt.Sprintf("These nodes were lost at once: %s. It goes on when half of them are back, or within %s.",
+			list(p.Nodes, "and"), within)
+	}
+	return fmt.Sprintf("These nodes were lost at once, and are still away: %s. It goes on when %s back, or within %s.",
+		list(away, "and"), plural.Grouped(needed, "of them is", "of them are"), within)
 }
 
 // lease is a notice, because a profile may cause it. Without owned chains nobody has a lease, so then only

@@ -19,6 +19,7 @@ type Node struct {
 	NoSpace       bool
 	NonVoter      bool
 	CanOwn        bool // it runs a service
+	MustRejoin    bool // its data directory is of the cluster before a recovery
 	Owners        int
 	Conditions    []api.Condition
 	QuarantineWhy string
@@ -93,7 +94,12 @@ type Trouble struct {
 	advice         string // NODE stands for its name
 }
 
-const startAgain = "Start it with its old data directory."
+const (
+	startAgain   = "Start it with its old data directory."
+	removeIfLost = "If it is lost for good: holdfast node remove NODE"
+	rejoinSteps  = "run `holdfast raft recover --rejoin --data-dir DIR` on its machine while it is stopped, " +
+		"and then start it with --join."
+)
 
 // Troubles returns what is unusual about a node, the worst first.
 func (n *Node) Troubles() []Trouble {
@@ -101,7 +107,7 @@ func (n *Node) Troubles() []Trouble {
 	add := func(state, why, kind, one, many, advice string) {
 		all = append(all, Trouble{state, why, kind, api.SeverityWarning, one, many, advice})
 	}
-	const start = startAgain + " If it is lost for good: holdfast node remove NODE"
+	const start = startAgain + " " + removeIfLost
 	// One that was killed is sick until gossip misses it too.
 	const mend = "If it is stopped, start it. If it runs, remove the cause, and it is alive again by itself. " +
 		"See its log, and: holdfast node show NODE"
@@ -170,9 +176,14 @@ func (n *Node) Troubles() []Trouble {
 // troubles is [Node.Troubles] with regard to a maintenance and, without a leader, to gossip.
 func (in *Input) troubles(n *Node) []Trouble {
 	all, down := n.Troubles(), in.down(n)
+	start := startAgain
+	if n.MustRejoin && n.State != api.NodeAlive && len(all) > 0 {
+		start = "It must rejoin after the recovery: " + rejoinSteps
+		all[0].advice = start
+	}
 	if placement.NodeState(n.State) == placement.NodeDead {
-		if why := in.whyNeeded(n.ID); why != "" {
-			all[0].advice = join(startAgain, why)
+		if why := in.whyNeeded(n.ID); why != "" || n.MustRejoin {
+			all[0].advice = join(start, cmp.Or(why, removeIfLost))
 		}
 	}
 	if n.State != api.NodeAlive && len(all) > 0 && (n.inMaintenance() || in.Status.Gossip != nil) {

@@ -39,12 +39,37 @@ func (t *teller) acts() {
 	}
 }
 
+// restores tells of the restores and recoveries of a period. They replace the state without an entry, so
+// only the state has their acts.
+func (t *teller) restores(since, until time.Time) {
+	t.view.Acts(0, func(a *fsm.Act) bool {
+		if a.Revision < t.view.Imported() {
+			return false
+		}
+		recovery := a.Act == "recover-cluster"
+		inPeriod := !a.Wall.Before(since) && (until.IsZero() || !a.Wall.After(until))
+		if inPeriod && (recovery || a.Act == "restore-snapshot") {
+			e := newEvent(api.HappeningAct, a.Wall)
+			e.title = either(recovery, "The cluster was recovered", "A snapshot was restored")
+			e.tag = either(recovery, "recovery", "restore")
+			e.detail = byWhom(a)
+			e.restore = true
+			t.add(e, nil)
+		}
+		return true
+	})
+}
+
+func byWhom(a *fsm.Act) string {
+	return "by " + a.Actor + either(a.Reason == "", "", ": “"+a.Reason+"”")
+}
+
 // act words one act. The verb is set if it has created or deleted chains.
 func (t *teller) act(from *fsm.Entry, a *fsm.Act) (e *event, verb string) {
 	e = newEvent(api.HappeningAct, a.Wall)
 	fresh := len(fields(a.Before)) == 0
 	e.title = actTitle(a, either(fresh, "created", "changed"))
-	e.detail = "by " + a.Actor + either(a.Reason == "", "", ": “"+a.Reason+"”")
+	e.detail = byWhom(a)
 	puts := a.Act == "put-chain" || a.Act == "put-chains"
 	switch {
 	case a.Act == "put-chains": // its target only counts them

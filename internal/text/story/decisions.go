@@ -179,7 +179,7 @@ func (g *grouper) concerns(e *event, d *placement.Decision) bool {
 		return false
 	}
 	switch {
-	case e.chains[string(d.Chain)]:
+	case e.restore || e.chains[string(d.Chain)]:
 		return true
 	case grant:
 		return e.nodes[owner] || (e.pool != "" && e.pool == d.Pool())

@@ -60,6 +60,9 @@ func (t *teller) outages() {
 			// Cluster time passes only under a leader, so it proves how long there was one at least.
 			e.at = before.Wall.Add(one.At.Sub(before.At) - one.Wall.Sub(o.Until))
 			e.at = o.Until.Add(-max(0, min(o.Until.Sub(e.at), o.Until.Sub(before.Wall))))
+			if o.Until.Sub(e.at) < time.Second { // only an election, as when a new cluster hands over
+				continue
+			}
 			e.title = "No leader for up to " + length(o.Until.Sub(e.at))
 			e.detail = "no voter remembers since when"
 		}

@@ -24,6 +24,7 @@ type event struct {
 	nodes, chains      names
 	pool               placement.PoolID
 	global             bool // it may concern any chain
+	restore            bool // it has replaced the state
 	effects            []*event
 }
 
@@ -45,6 +46,7 @@ func Tell(in *Input) *api.Story {
 	slices.Reverse(r.entries)
 	t := &teller{view: in.View, entries: r.entries, cut: r.cut}
 	t.acts()
+	t.restores(in.Since, in.Until)
 	t.outages()
 	t.nodes()
 	t.elections()

@@ -106,3 +106,13 @@ func TestRollingRestart(t *testing.T) {
 	}
 	s.expect(t, "6 machines of zone a were restarted, 1 at a time; each was back within 20 s")
 }
+
+// The first leader of a cluster may hand over before it has probed anybody. That is no outage.
+func TestNoOutageWithoutLength(t *testing.T) {
+	s := newScript(2)
+	s.add(10, placement.Decision{})
+	e := s.add(10, placement.Decision{Kind: fsm.KindLeader, To: "n1"})
+	e.Term = 1
+	e.Outage = &fsm.Outage{Until: e.Wall}
+	s.expect(t, "n1 leads; term 0")
+}

@@ -65,10 +65,8 @@ func writeVersions(w io.Writer, l *api.VersionList, wide bool) {
 		fmt.Fprintf(w, "chain\t%s, deleted; that cannot be undone any more\n", l.Chain)
 	case !l.Exists:
 		fmt.Fprintf(w, "chain\t%s, deleted; to bring it back: holdfast chain undelete %[1]s\n", l.Chain)
-	case l.Content == nil && len(l.Versions) > 0 && l.Versions[0].Data != "":
+	case l.Content == nil: // an adapter or a runner may have its data
 		fmt.Fprintf(w, "chain\t%s\n", l.Chain)
-	case l.Content == nil:
-		fmt.Fprintf(w, "chain\t%s\ncontent\tnone\n", l.Chain)
 	default:
 		fmt.Fprintf(w, "chain\t%s\ncontent\t%s, %s\n", l.Chain, short(l.Content.SHA256), formatBytes(l.Content.Size))
 	}

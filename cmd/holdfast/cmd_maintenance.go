@@ -52,9 +52,9 @@ nobody else stops another one at the same time.`,
 		if !s.json && len(check.Blockers) > 0 && check.Blockers[0].Code == api.NoQuorum {
 			status, _ = s.Status(cmd.Context()) // only for the advice
 		}
-		help := quorumHelp(status, check.VotersLeft)
+		help := func(code api.Code) string { return stopHelp(code, quorumHelp(status, check.VotersLeft)) }
 		if len(args) > 1 {
-			help = "stop fewer voters at a time"
+			help = stopSeveralHelp
 		}
 		if err := s.print(func(w io.Writer) { writeCanStop(w, who, check, help) }); err != nil || check.OK {
 			return err
@@ -64,16 +64,18 @@ nobody else stops another one at the same time.`,
 	return cmd
 }
 
-func writeCanStop(w io.Writer, who string, check *api.CanStop, forQuorum string) {
+func writeCanStop(w io.Writer, who string, check *api.CanStop, help func(api.Code) string) {
 	if check.OK {
 		fmt.Fprintf(w, "yes\t%s may be stopped for a while\n", who)
 	}
 	writeBlockers(w, "no", check.Blockers, check.BlockersTotal)
-	title, helped := "to help", map[api.Code]bool{}
+	title := "to help"
+	helped := map[string]bool{}
 	for _, b := range check.Blockers {
-		if text := stopHelp(b.Code, forQuorum); text != "" && !helped[b.Code] {
+		if text := help(b.Code); text != "" && !helped[text] {
 			fmt.Fprintf(w, "%s\t%s\n", title, text)
-			title, helped[b.Code] = "", true
+			title = ""
+			helped[text] = true
 		}
 	}
 	writeBlockers(w, "note", check.ReadOnly, check.ReadOnlyTotal)
@@ -125,6 +127,14 @@ func stopHelp(code api.Code, forQuorum string) string {
 	default:
 		return ""
 	}
+}
+
+// stopSeveralHelp is [stopHelp] for several nodes, which even a healthy chain may not be able to do without.
+func stopSeveralHelp(code api.Code) string {
+	if code == api.BelowMinReady || code == api.LastCopy || code == api.ReplicaNeeded {
+		return `stop fewer nodes at a time; to check one: "holdfast node can-stop NODE"`
+	}
+	return stopHelp(code, "stop fewer voters at a time")
 }
 
 func nodeMaintenanceCommand(a *access) *cobra.Command {

@@ -16,7 +16,8 @@ import (
 )
 
 // writeChains lists chains: first those with copies, and then, in a table of their own, those of pools.
-func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Chain) {
+// It returns the titles of the columns for which there is no room.
+func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Chain) (omitted []string) {
 	var copied, pooled []api.Chain
 	for i := range chains {
 		if chains[i].Spec.Pool == "" {
@@ -26,7 +27,7 @@ func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Cha
 		}
 	}
 	if copied != nil || pooled == nil {
-		s.writeCopied(ctx, w, copied)
+		omitted = s.writeCopied(ctx, w, copied)
 	}
 	if copied != nil && pooled != nil {
 		fmt.Fprintln(w)
@@ -34,9 +35,10 @@ func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Cha
 	if pooled != nil {
 		writePooled(w, pooled, s.now(ctx), s.wide)
 	}
+	return omitted
 }
 
-func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Chain) {
+func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Chain) (omitted []string) {
 	owned := slices.ContainsFunc(chains, func(c api.Chain) bool { return c.Owner != nil || c.Vacant != nil })
 	head := "CHAIN\tHEALTH\tLIVE COPIES\tSIZE\tOPEN MOVES"
 	var now api.ClusterTime
@@ -44,7 +46,8 @@ func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Cha
 		head += "\t" + lastTitle(chains[0].Stale, "OWNER") + "\tFOR\tTOKEN"
 		now = s.now(ctx)
 	}
-	fmt.Fprintln(w, head+"\tNODES")
+	var table strings.Builder
+	fmt.Fprintln(&table, head+"\tNODES")
 	for i := range chains {
 		c := &chains[i]
 		size := "-"
@@ -55,8 +58,14 @@ func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Cha
 		if owned {
 			row += "\t" + ownerCells(c, now)
 		}
-		fmt.Fprintln(w, row+"\t"+holders(c))
+		fmt.Fprintln(&table, row+"\t"+holders(c))
 	}
+	text := table.String()
+	if owned && !s.wide {
+		text, omitted = narrow(text, cmp.Or(columns(s.p.stdout), widthPiped), "TOKEN", "OPEN MOVES", "FOR", "SIZE")
+	}
+	fmt.Fprint(w, text)
+	return omitted
 }
 
 // stuck reports whether a chain lacks copies that may never be made.

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // rule is an alert rule, as the API of Prometheus shows it.
@@ -86,15 +88,7 @@ rule_files: [alerts.yaml]
 	}
 	cmd := exec.Command("prometheus", "--config.file", filepath.Join(dir, "prometheus.yaml"),
 		"--storage.tsdb.path", filepath.Join(dir, "data"), "--web.listen-address", address, "--log.level", "warn")
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.SysProcAttr = diesWithTest()
-	if err := cmd.Start(); err != nil {
-		m.t.Fatal(err)
-	}
-	m.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
+	procs.Start(m.t, procs.Spec{Cmd: cmd})
 	return func() ([]rule, error) {
 		answer, err := http.Get("http://" + address + "/api/v1/rules")
 		if err != nil {

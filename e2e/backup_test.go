@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // TestTenantsDisaster: the example service runs on five nodes, while clients write to its tenants.
@@ -186,28 +188,26 @@ func TestBackupSurvives(t *testing.T) {
 
 	// during causes a fault when the save has shown its first line of progress. It cannot end
 	// before, because the only holder of a chain is paused.
-	during := func(fault func(*os.Process)) error {
-		_ = m.procs[holder].Process.Signal(syscall.SIGSTOP)
+	during := func(fault func(*procs.Process)) error {
+		m.process(holder).Signal(syscall.SIGSTOP)
 		cmd := exec.Command(save[0], save[1:]...)
 		progress, err := cmd.StderrPipe()
-		if err == nil {
-			err = cmd.Start()
-		}
 		if err != nil {
 			t.Fatal(err)
 		}
+		saving := procs.Start(t, procs.Spec{Cmd: cmd})
 		if line, _ := bufio.NewReader(progress).ReadString('\n'); !strings.HasPrefix(line, "saving: 0 of 2") {
 			t.Errorf("progress: %q", line)
 		}
-		fault(cmd.Process)
-		_ = m.procs[holder].Process.Signal(syscall.SIGCONT)
-		return cmd.Wait()
+		fault(saving)
+		m.process(holder).Signal(syscall.SIGCONT)
+		return saving.Wait(2 * time.Minute)
 	}
-	if during(func(p *os.Process) { _ = p.Kill() }) == nil {
+	if during((*procs.Process).Kill) == nil {
 		t.Fatal("the save has ended before it was killed")
 	}
 	wantBackups(1)
-	if err := during(func(*os.Process) { m.kill(asked) }); err != nil {
+	if err := during(func(*procs.Process) { m.kill(asked) }); err != nil {
 		t.Fatal(err)
 	}
 	wantBackups(2)

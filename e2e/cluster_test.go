@@ -4,25 +4,31 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // firstPort is random, so that two checkouts can be tested on one machine at once. It is
@@ -32,14 +38,14 @@ var firstPort = 10_000 + rand.IntN(20_000)
 // usedPorts makes each cluster of a test run use its own ports.
 var usedPorts atomic.Int32
 
-// machines is a cluster of real processes on this machine.
+// machines is a cluster of real processes on this machine. Its nodes are numbered from 1. Different
+// nodes may be started and stopped concurrently.
 type machines struct {
 	t     *testing.T
 	bin   string
 	dir   string
 	base  int
 	count int
-	procs map[int]*exec.Cmd
 	extra []string
 	newer []string // flags for the nodes that run this build
 	// founder is a node that starts a new cluster without looking for one; 0 = none.
@@ -52,6 +58,11 @@ type machines struct {
 
 	expect int              // how many nodes bootstrap the cluster; 0 = as many as can
 	own    map[int][]string // flags of single nodes
+
+	group     *procs.Group
+	running   *sync.Map    // the *procs.Process of each node
+	web       *http.Client // see retrying
+	mayDiffer bool         // the test makes replicas differ
 }
 
 func binary(t *testing.T) string {
@@ -106,24 +117,22 @@ func bootIn(t *testing.T, dir string, count int, extra ...string) *machines {
 // prepare returns a cluster whose nodes have not been started.
 func prepare(t *testing.T, dir string, count int, extra ...string) *machines {
 	t.Helper()
-	m := &machines{t: t, bin: binary(t), dir: dir, base: ports(count + 2), count: count, procs: map[int]*exec.Cmd{}, extra: extra}
-	t.Cleanup(func() {
-		for i := range m.procs {
-			m.kill(i)
-		}
-		m.awaitSupervisors()
-		for i := 1; i <= count; i++ {
-			if log, _ := os.ReadFile(m.log(i)); strings.Contains(string(log), "replicas differ") {
-				t.Errorf("n%d has logged that replicas differ", i)
-			}
-		}
-		if t.Failed() {
-			for i := 1; i <= count; i++ {
-				log, _ := os.ReadFile(m.log(i))
-				t.Logf("--- n%d\n%s", i, log[max(0, len(log)-6000):])
-			}
-		}
-	})
+	m := &machines{t: t, bin: binary(t), dir: dir, base: ports(count + 2), count: count, extra: extra}
+	t.Cleanup(m.awaitSupervisors)
+	m.group = procs.NewGroup(t)
+	m.running = new(sync.Map)
+	m.web = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8, IdleConnTimeout: 5 * time.Second}}
+	t.Cleanup(m.web.CloseIdleConnections)
+	return m
+}
+
+// bootVoters is boot for nodes that all vote, in a network; nil = on the loopback interface.
+func bootVoters(t *testing.T, count int, w *network) *machines {
+	t.Helper()
+	m := prepare(t, t.TempDir(), count, "--insecure")
+	m.network = w
+	m.expect = count
+	m.startAll()
 	return m
 }
 
@@ -133,9 +142,24 @@ func (m *machines) startAll() {
 	for i := 1; i <= m.count; i++ {
 		m.start(i)
 	}
-	for i := 1; i <= m.count; i++ {
-		m.eventually(time.Minute, fmt.Sprintf("n%d is ready", i), func() error { return m.client(i).Ready(m.t.Context(), true) })
+	m.awaitReady()
+}
+
+// awaitReady waits until all nodes have replayed their logs and know a leader.
+func (m *machines) awaitReady() {
+	m.t.Helper()
+	for _, i := range m.all() {
+		c := m.client(i)
+		m.eventually(time.Minute, fmt.Sprintf("n%d is ready", i), func() error { return c.Ready(m.t.Context(), true) })
 	}
+}
+
+func (m *machines) all() []int {
+	var list []int
+	for i := 1; i <= m.count; i++ {
+		list = append(list, i)
+	}
+	return list
 }
 
 // place returns which of the addresses on the loopback interface node i has.
@@ -168,11 +192,30 @@ func (m *machines) log(i int) string  { return m.data(i) + ".log" }
 // start starts node i with its existing data.
 func (m *machines) start(i int) {
 	m.t.Helper()
-	cmd := m.command(i)
-	if err := cmd.Start(); err != nil {
-		m.t.Fatal(err)
+	m.startAs(i, procs.Spec{Cmd: m.command(i)})
+}
+
+// startAs starts a process as node i.
+func (m *machines) startAs(i int, spec procs.Spec) {
+	m.t.Helper()
+	spec.Log = m.log(i)
+	spec.MayDiffer = m.mayDiffer
+	m.running.Store(i, m.group.Start(spec))
+}
+
+// process returns the process of node i, or nil if the test has not started it, or has seen it end.
+func (m *machines) process(i int) *procs.Process {
+	value, _ := m.running.Load(i)
+	p, _ := value.(*procs.Process)
+	return p
+}
+
+// processNumber tells the processes of node i apart. It returns 0 if none runs.
+func (m *machines) processNumber(i int) int {
+	if p := m.process(i); p != nil {
+		return p.Number
 	}
-	m.procs[i] = cmd
+	return 0
 }
 
 // command returns the command that runs node i.
@@ -205,19 +248,9 @@ func (m *machines) command(i int) *exec.Cmd {
 	}
 	args = append(args, m.own[i]...)
 	args = append(args, m.tls.flags(i)...)
-	log, err := os.OpenFile(m.log(i), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	m.t.Cleanup(func() { log.Close() })
-	bin := m.bin
-	if other := m.bins[i]; other != "" {
-		bin = other
-	}
-	cmd := exec.Command(bin, append(args, m.extra...)...)
-	cmd.Stdout, cmd.Stderr = log, log
+	bin := cmp.Or(m.bins[i], m.bin)
+	cmd := procs.Command(m.network.namespace(i), slices.Concat([]string{bin}, args, m.extra)...)
 	cmd.Env = append(os.Environ(), "HOST_PROC="+m.idle())
-	cmd.SysProcAttr = diesWithTest()
 	return cmd
 }
 
@@ -244,13 +277,33 @@ func (m *machines) idle() string {
 
 // kill sends SIGKILL and waits until the process has ended.
 func (m *machines) kill(i int) {
-	cmd := m.procs[i]
-	if cmd == nil {
-		return
+	if p := m.process(i); p != nil {
+		m.running.Delete(i)
+		p.Kill()
 	}
-	delete(m.procs, i)
-	_ = cmd.Process.Kill()
-	_ = cmd.Wait()
+}
+
+// terminate sends SIGTERM, as a supervisor does. The process must end without an error.
+func (m *machines) terminate(i int) {
+	m.t.Helper()
+	p := m.process(i)
+	m.eventually(time.Minute, fmt.Sprintf("n%d handles signals", i), func() error {
+		if p.Output() == "" {
+			return errors.New("it has logged nothing yet")
+		}
+		return nil
+	})
+	m.running.Delete(i)
+	p.Stop(syscall.SIGTERM)
+}
+
+// ends waits until node i has stopped itself, and returns what its process has logged.
+func (m *machines) ends(i int) string {
+	m.t.Helper()
+	p := m.process(i)
+	m.running.Delete(i)
+	_ = p.Wait(2 * time.Minute)
+	return p.Output()
 }
 
 // awaitSupervisors waits until no supervisor of a --service runs. One outlives its killed agent,
@@ -287,11 +340,24 @@ func (m *machines) clients(nodes ...int) *client.Client {
 	return c
 }
 
+// retrying is like clients, but repeats requests for the given time. All such clients share their connections.
+func (m *machines) retrying(retry time.Duration, nodes ...int) *client.Client {
+	var addrs []string
+	for _, i := range nodes {
+		addrs = append(addrs, "http://"+m.http(i))
+	}
+	c, err := client.New(addrs, client.WithRetry(retry), client.WithHTTPClient(m.web))
+	if err != nil {
+		panic(err) // all addresses are valid
+	}
+	return c
+}
+
 // alive returns the running nodes.
 func (m *machines) alive() []int {
 	var list []int
 	for i := 1; i <= m.count; i++ {
-		if m.procs[i] != nil {
+		if m.process(i) != nil {
 			list = append(list, i)
 		}
 	}
@@ -314,11 +380,34 @@ func (m *machines) leader() int {
 			return fmt.Errorf("status names no leader")
 		}
 		_, err = fmt.Sscanf(s.Leader.Node, "n%d", &leader)
-		if err == nil && m.procs[leader] == nil {
+		if err == nil && m.process(leader) == nil {
 			err = fmt.Errorf("the leader is said to be n%d, which is dead", leader)
 		}
 		return err
 	})
+	return leader
+}
+
+// leads returns the leader of the newest term that any node reports, or 0.
+func (m *machines) leads(ctx context.Context) int {
+	ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+	defer cancel()
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	var leader int
+	var term uint64
+	for i := 1; i <= m.count; i++ {
+		all.Go(func() {
+			s, err := m.retrying(0, i).Status(ctx)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil && s.Leader != nil && s.Term > term {
+				term = s.Term
+				_, _ = fmt.Sscanf(s.Leader.Node, "n%d", &leader)
+			}
+		})
+	}
+	all.Wait()
 	return leader
 }
 

@@ -3,10 +3,9 @@
 package e2e
 
 import (
-	"bufio"
 	"bytes"
-	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -15,79 +14,52 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
-// output collects what a program prints, line by line.
-type output struct {
-	mu    sync.Mutex
-	lines []string
-}
-
-func (o *output) text() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return strings.Join(o.lines, "\n")
-}
-
-// find returns the first match of a pattern in the output so far.
-func (o *output) find(pattern string) ([]string, error) {
-	if m := regexp.MustCompile(pattern).FindStringSubmatch(o.text()); m != nil {
+// printed returns the first match of a pattern in the output of a process so far.
+func printed(p *procs.Process, pattern string) ([]string, error) {
+	text := p.Output()
+	if m := regexp.MustCompile(pattern).FindStringSubmatch(text); m != nil {
 		return m, nil
 	}
-	return nil, fmt.Errorf("no line matches %q in:\n%s", pattern, o.text())
+	return nil, fmt.Errorf("no line matches %q in:\n%s", pattern, text)
 }
 
 // TestDev: `holdfast dev` starts three processes and prints how to use, kill and restart
 // them, and how to start a pool and a worker. The cluster survives the death of the leader, and the
 // printed command restarts the node. Ctrl-C stops everything and leaves no files.
 func TestDev(t *testing.T) {
-	base, tmp := ports(4), t.TempDir()
-	m := &machines{t: t, bin: binary(t), base: base, count: 3, procs: map[int]*exec.Cmd{}}
-	cmd := exec.Command(m.bin, "dev", "--nodes", "3", "--base-port", strconv.Itoa(base))
+	m := prepare(t, t.TempDir(), 3)
+	tmp := t.TempDir()
+	cmd := exec.Command(m.bin, "dev", "--nodes", "3", "--base-port", strconv.Itoa(m.base))
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
-	pipe, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	out, read := &output{}, make(chan struct{})
-	go func() {
-		defer close(read)
-		for s := bufio.NewScanner(pipe); s.Scan(); {
-			out.mu.Lock()
-			out.lines = append(out.lines, s.Text())
-			out.mu.Unlock()
-		}
-	}()
-	t.Cleanup(func() { _ = cmd.Process.Kill() })
+	dev := procs.Start(t, procs.Spec{Cmd: cmd, EndSignal: syscall.SIGINT})
 
 	m.eventually(time.Minute, "dev prints how to kill the leader", func() error {
-		_, err := out.find(`kill -9 \d+\n`)
+		_, err := printed(dev, `kill -9 \d+\n`)
 		return err
 	})
-	if _, err := out.find(fmt.Sprintf(`export HOLDFAST_ADDR=http://127\.0\.0\.1:%d,`, base+1)); err != nil {
+	if _, err := printed(dev, fmt.Sprintf(`export HOLDFAST_ADDR=http://127\.0\.0\.1:%d,`, m.base+1)); err != nil {
 		t.Error(err)
 	}
 	var pids []int
-	for _, match := range regexp.MustCompile(`(?m)^n\d+\s+(\d+)\s`).FindAllStringSubmatch(out.text(), -1) {
+	for _, match := range regexp.MustCompile(`(?m)^n\d+\s+(\d+)\s`).FindAllStringSubmatch(dev.Output(), -1) {
 		pid, _ := strconv.Atoi(match[1])
 		pids = append(pids, pid)
 	}
 	if len(pids) != 3 {
-		t.Fatalf("dev lists processes %v, want three:\n%s", pids, out.text())
+		t.Fatalf("dev lists processes %v, want three:\n%s", pids, dev.Output())
 	}
 	m.eventually(time.Minute, "dev has printed everything", func() error {
-		_, err := out.find(`Ctrl-C stops everything`)
+		_, err := printed(dev, `Ctrl-C stops everything`)
 		return err
 	})
-	hints, rest, _ := strings.Cut(out.text(), "in a terminal of its own:\n")
+	hints, rest, _ := strings.Cut(dev.Output(), "in a terminal of its own:\n")
 	join, _, _ := strings.Cut(rest, "\n\n")
 	var pasted strings.Builder // the commands that dev prints, including the kill of the leader
 	for _, match := range regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(hints, -1) {
@@ -96,19 +68,14 @@ func TestDev(t *testing.T) {
 	m.paste(pasted.String(), `chain +web`, `jobs-0 is mine`, `jobs-3 is mine`)
 	var restart []string
 	m.eventually(30*time.Second, "dev prints how to restart the dead node", func() (err error) {
-		restart, err = out.find(`(?m)in another terminal:\s*(\S+ agent --node-id n\d .*)$`)
+		restart, err = printed(dev, `(?m)in another terminal:\s*(\S+ agent --node-id n\d .*)\n`)
 		return err
 	})
-	m.procs = map[int]*exec.Cmd{1: nil, 2: nil, 3: nil}
 	m.eventually(30*time.Second, "the remaining nodes accept a write", func() error {
 		_, err := m.clients(1, 2, 3).PutChain(t.Context(), "after", chainSpec(3))
 		return err
 	})
-	again := exec.Command("sh", "-c", "exec "+restart[1])
-	again.SysProcAttr = diesWithTest()
-	if err := again.Start(); err != nil {
-		t.Fatal(err)
-	}
+	again := procs.Start(t, procs.Spec{Cmd: exec.Command("sh", "-c", "exec "+restart[1])})
 	m.eventually(time.Minute, "the chain has three live copies again", func() error {
 		c, err := m.clients(1, 2, 3).Chain(t.Context(), "after")
 		if err == nil && c.Health != "healthy" {
@@ -118,10 +85,7 @@ func TestDev(t *testing.T) {
 	})
 	fourth := exec.Command("sh", "-c", "exec "+join)
 	fourth.Env = append(os.Environ(), "PATH="+filepath.Dir(m.bin))
-	fourth.SysProcAttr = diesWithTest()
-	if err := fourth.Start(); err != nil {
-		t.Fatal(err)
-	}
+	m.startAs(4, procs.Spec{Cmd: fourth})
 	m.eventually(time.Minute, "the printed command joins a node that gets a copy", func() error {
 		if _, err := m.clients(1, 2, 3).PutChain(t.Context(), "four", chainSpec(4)); err != nil {
 			return err
@@ -132,18 +96,10 @@ func TestDev(t *testing.T) {
 		}
 		return err
 	})
-	_ = fourth.Process.Kill()
-	_ = fourth.Wait()
-	_ = again.Process.Kill()
-	_ = again.Wait()
+	m.kill(4)
+	again.Kill()
 
-	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
-	<-read
-	if err := cmd.Wait(); err != nil {
-		t.Errorf("dev ended with %v after Ctrl-C:\n%s", err, out.text())
-	}
+	dev.Stop(syscall.SIGINT)
 	for _, pid := range pids {
 		if err := syscall.Kill(pid, 0); err == nil {
 			t.Errorf("process %d is still running after dev has ended", pid)
@@ -158,31 +114,19 @@ func TestDev(t *testing.T) {
 // last command goes on until Ctrl-C.
 func (m *machines) paste(commands string, patterns ...string) {
 	m.t.Helper()
-	printed := filepath.Join(m.t.TempDir(), "printed")
-	f, err := os.Create(printed)
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	defer f.Close()
 	last := strings.LastIndexByte(strings.TrimSpace(commands), '\n') + 1
 	shell := exec.Command("sh", "-ec", commands[:last]+"exec "+commands[last:])
-	shell.Dir, shell.Stdout, shell.Stderr, shell.SysProcAttr = m.t.TempDir(), f, f, diesWithTest()
-	if err := shell.Start(); err != nil {
-		m.t.Fatal(err)
-	}
-	m.t.Cleanup(func() { _ = shell.Process.Kill() })
+	shell.Dir = m.t.TempDir()
+	p := procs.Start(m.t, procs.Spec{Cmd: shell})
 	m.eventually(time.Minute, "the pasted commands work", func() error {
-		text, err := os.ReadFile(printed)
 		for _, pattern := range patterns {
-			if err == nil && !regexp.MustCompile(pattern).Match(text) {
-				err = fmt.Errorf("pasted into a shell:\n%s\nprinted nothing like %q:\n%s", commands, pattern, text)
+			if _, err := printed(p, pattern); err != nil {
+				return fmt.Errorf("pasted into a shell:\n%s\n%w", commands, err)
 			}
 		}
-		return err
+		return nil
 	})
-	if err := errors.Join(shell.Process.Signal(syscall.SIGINT), shell.Wait()); err != nil {
-		m.t.Errorf("after Ctrl-C: %v", err)
-	}
+	p.Stop(syscall.SIGINT)
 }
 
 // refused runs the binary. It must end soon, with that exit code and a last line on stderr
@@ -190,23 +134,12 @@ func (m *machines) paste(commands string, patterns ...string) {
 func refused(t *testing.T, code int, words string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(binary(t), args...)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	done := make(chan error, 1)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { done <- cmd.Wait() }()
-	select {
-	case <-done:
-	case <-time.After(20 * time.Second):
-		_ = cmd.Process.Kill()
-		<-done
-		t.Fatalf("%v: still running after 20 s:\n%s", args, stderr.String())
-	}
-	last := strings.TrimSpace(stderr.String())
+	cmd.Stdout = io.Discard
+	p := procs.Start(t, procs.Spec{Cmd: cmd})
+	_ = p.Wait(20 * time.Second)
+	last := strings.TrimSpace(p.Output())
 	last = last[strings.LastIndexByte(last, '\n')+1:]
-	if got := cmd.ProcessState.ExitCode(); got != code || !strings.Contains(last, words) {
+	if got := p.ExitCode(); got != code || !strings.Contains(last, words) {
 		t.Errorf("%v: exit %d with %q, want exit %d and the words %q", args, got, last, code, words)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 	"github.com/holdfast-cluster/holdfast/internal/testing/powercut"
 )
 
@@ -53,14 +54,13 @@ func (m *machines) restartOn(i int, d *disk) {
 	m.t.Helper()
 	m.kill(i)
 	cmd := m.command(i)
-	_, err := powercut.Start(cmd, d.watch)
-	if errors.Is(err, powercut.ErrUnsupported) {
-		m.t.Skipf("cannot trace system calls: %v", err)
-	}
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	m.procs[i] = cmd
+	m.startAs(i, procs.Spec{Cmd: cmd, Launch: func() error {
+		_, err := powercut.Start(cmd, d.watch)
+		if errors.Is(err, powercut.ErrUnsupported) {
+			m.t.Skipf("cannot trace system calls: %v", err)
+		}
+		return err
+	}})
 	m.eventually(time.Minute, fmt.Sprintf("n%d is ready again", i), func() error { return m.client(i).Ready(m.t.Context(), true) })
 }
 
@@ -80,23 +80,11 @@ func mount(t *testing.T, dir, size string) {
 // line of its log must contain the texts.
 func (m *machines) ended(i int, limit time.Duration, texts ...string) {
 	m.t.Helper()
-	cmd := m.procs[i]
-	done := make(chan error, 1)
-	go func() { done <- cmd.Wait() }()
-	select {
-	case err := <-done:
-		if err == nil {
-			m.t.Errorf("n%d ended with exit code 0", i)
-		}
-	case <-time.After(limit):
-		m.t.Fatalf("n%d is still running after %v", i, limit)
+	if err := m.process(i).Wait(limit); err == nil {
+		m.t.Errorf("n%d ended with exit code 0", i)
 	}
-	delete(m.procs, i)
-	log, err := os.ReadFile(m.log(i))
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	lines := strings.Split(strings.TrimSpace(string(log)), "\n")
+	log := m.ends(i)
+	lines := strings.Split(strings.TrimSpace(log), "\n")
 	last := lines[len(lines)-1]
 	m.t.Logf("n%d: %s", i, last)
 	for _, text := range texts {
@@ -104,7 +92,7 @@ func (m *machines) ended(i int, limit time.Duration, texts ...string) {
 			m.t.Errorf("n%d ended with %q, want %q in it", i, last, text)
 		}
 	}
-	if strings.Contains(string(log), "goroutine ") {
+	if strings.Contains(log, "goroutine ") {
 		m.t.Errorf("n%d panicked", i)
 	}
 }
@@ -202,7 +190,7 @@ func fullDiskUnderTheLog(t *testing.T, leads bool) {
 			return err
 		}
 		acked = append(acked, id)
-		if err := m.procs[victim].Process.Signal(syscall.Signal(0)); err == nil && !m.hasLogged(victim, "node stopped") {
+		if !m.hasLogged(victim, "node stopped") {
 			return errors.New("it is still running")
 		}
 		return nil

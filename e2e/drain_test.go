@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // TestDrain: the leader's own node is drained with `holdfast node drain --wait`. In the
@@ -31,11 +32,7 @@ func TestDrain(t *testing.T) {
 		addrs = append(addrs, "http://"+m.http(i))
 	}
 	cmd := exec.Command(m.bin, "node", "drain", name, "--wait", "--reason", "old machine", "--addr", strings.Join(addrs, ","))
-	said := make(chan string, 1)
-	go func() {
-		out, err := cmd.CombinedOutput()
-		said <- fmt.Sprintf("%s%v", out, err)
-	}()
+	drain := procs.Start(t, procs.Spec{Cmd: cmd})
 	// reaches waits until the drain is in that state, with at most that many copies left.
 	reaches := func(eligibility string, left int) {
 		t.Helper()
@@ -62,7 +59,9 @@ func TestDrain(t *testing.T) {
 		m.start(leader)
 	}
 	reaches("drained", 0)
-	if text := <-said; !strings.Contains(text, "is drained") || !strings.Contains(text, "holdfast node remove "+name) || !strings.HasSuffix(text, "<nil>") {
+	drain.Succeeds()
+	text := drain.Output()
+	if !strings.Contains(text, "is drained") || !strings.Contains(text, "holdfast node remove "+name) {
 		t.Errorf("the command said:\n%s", text)
 	}
 	m.eventually(time.Minute, "all chains are healthy", m.healthy)

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // TestEmbedExample: the example program runs a node with TLS, creates the copy of a new
@@ -21,11 +23,8 @@ func TestEmbedExample(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	cmd := exec.Command(program, "-listen", m.node(1), "-http", m.http(1))
-	cmd.Dir, cmd.Stdout, cmd.Stderr = m.dir, t.Output(), t.Output()
-	cmd.SysProcAttr = diesWithTest()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	cmd.Dir = m.dir
+	m.startAs(1, procs.Spec{Cmd: cmd})
 	client := []string{"HOLDFAST_ADDR=https://" + m.http(1), "HOLDFAST_CACERT=" + filepath.Join(m.dir, "holdfast-tls", "ca.pem")}
 	m.eventually(time.Minute, "the chain is created", func() error {
 		_, errs, err := run(t, client, "chain", "create", "lobby", "--desired", "1")
@@ -40,10 +39,5 @@ func TestEmbedExample(t *testing.T) {
 		}
 		return nil
 	})
-	if err := cmd.Process.Signal(os.Interrupt); err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Wait(); err != nil {
-		t.Error(err)
-	}
+	m.process(1).Stop(os.Interrupt)
 }

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // postgres is a server that a test has started. It listens only on a socket in its directory.
@@ -43,19 +45,8 @@ func startPostgres(t *testing.T) *postgres {
 	if out, err := unprivileged(p.command("initdb", "-D", data, "-U", "postgres", "-A", "trust", "--no-sync", "--no-locale")).CombinedOutput(); err != nil {
 		t.Fatalf("initdb: %v: %s", err, out)
 	}
-	var log strings.Builder
 	server := unprivileged(p.command("postgres", "-D", data, "-k", p.dir, "-F", "-c", "listen_addresses="))
-	server.Stderr = &log
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = server.Process.Signal(syscall.SIGINT)
-		_ = server.Wait()
-		if t.Failed() {
-			t.Log(log.String())
-		}
-	})
+	procs.Start(t, procs.Spec{Cmd: server, EndSignal: syscall.SIGINT})
 	(&machines{t: t}).eventually(time.Minute, "PostgreSQL accepts a role without privileges", func() error {
 		return p.command("psql", "-X", "-h", p.dir, "-U", "postgres", "-c", "CREATE ROLE service LOGIN", "-c", "CREATE DATABASE service OWNER service").Run()
 	})
@@ -71,10 +62,10 @@ func (p *postgres) command(name string, args ...string) *exec.Cmd {
 
 // sqlOwner is a connection of the owner of a tenant.
 type sqlOwner struct {
-	t   *testing.T
-	cmd *exec.Cmd
-	in  io.Writer
-	out *os.File
+	t    *testing.T
+	psql *procs.Process
+	in   io.Writer
+	out  *os.File
 }
 
 func (p *postgres) owner(t *testing.T, tenant string, token uint64) *sqlOwner {
@@ -87,18 +78,11 @@ func (p *postgres) owner(t *testing.T, tenant string, token uint64) *sqlOwner {
 	defer w.Close()
 	cmd.Stdout, cmd.Stderr = w, w
 	in, err := cmd.StdinPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		out.Close()
-	})
-	return &sqlOwner{t, cmd, in, out}
+	t.Cleanup(func() { out.Close() })
+	return &sqlOwner{t, procs.Start(t, procs.Spec{Cmd: cmd}), in, out}
 }
 
 // try runs statements. It returns the last line of their output, and whether all have succeeded.
@@ -136,13 +120,6 @@ func (o *sqlOwner) acquire(sql string) {
 		}
 	}
 	o.t.Fatal("the tenant cannot be acquired")
-}
-
-func (o *sqlOwner) signal(s syscall.Signal) {
-	o.t.Helper()
-	if err := o.cmd.Process.Signal(s); err != nil {
-		o.t.Fatal(err)
-	}
 }
 
 // recipe returns the block of SQL in docs/concepts/ownership.md#fencing whose comment begins with these
@@ -186,7 +163,7 @@ func TestSQLRecipe(t *testing.T) {
 			neighbour.acquire(acquire)
 			neighbour.want(begin+write, "5")
 			pause(old)
-			old.signal(syscall.SIGSTOP)
+			old.psql.Signal(syscall.SIGSTOP)
 			if _, insert, _ := strings.Cut(acquire, ";\n"); tenant == "after the check" {
 				// As if the transaction had begun between the two statements.
 				if _, ok := successor.try(insert); ok {
@@ -206,7 +183,7 @@ func TestSQLRecipe(t *testing.T) {
 			}
 			late.want(begin+"ROLLBACK;", nextText)
 
-			old.signal(syscall.SIGCONT)
+			old.psql.Signal(syscall.SIGCONT)
 			if tenant == "between transactions" {
 				old.want(begin+"ROLLBACK;", nextText)
 			} else if _, ok := old.try(write + "COMMIT;"); ok {

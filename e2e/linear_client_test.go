@@ -32,7 +32,7 @@ const (
 // workload is what the clients share. They use the last answers of each other, so that
 // enough conditional writes succeed.
 type workload struct {
-	f       *fleet
+	m       *machines
 	history *lincheck.History
 	began   time.Time
 
@@ -176,14 +176,14 @@ func (u *user) one(r *request) {
 	op.Call = u.now()
 	switch {
 	case op.Key == "" && way < 7 || op.After != 0 || op.Level == api.Stale:
-		u.attempt(r, 1+u.rng.IntN(u.f.count), time.Duration(1+u.rng.IntN(2))*time.Second+r.wait)
+		u.attempt(r, 1+u.rng.IntN(u.m.count), time.Duration(1+u.rng.IntN(2))*time.Second+r.wait)
 	case op.Key == "" || way < 3:
 		u.library(r)
 	case way < 5: // once, half of the time without a key
 		if u.rng.IntN(2) == 0 {
 			op.Key = ""
 		}
-		u.attempt(r, 1+u.rng.IntN(u.f.count), time.Duration(300+u.rng.IntN(2500))*time.Millisecond)
+		u.attempt(r, 1+u.rng.IntN(u.m.count), time.Duration(300+u.rng.IntN(2500))*time.Millisecond)
 	case way < 6:
 		u.twice(r)
 	default:
@@ -208,7 +208,7 @@ func (u *user) untilKnown(r *request) {
 	until := time.Now().Add(retryTimeout)
 	maybe := false
 	for {
-		u.attempt(r, 1+u.rng.IntN(u.f.count), time.Duration(500+u.rng.IntN(2500))*time.Millisecond)
+		u.attempt(r, 1+u.rng.IntN(u.m.count), time.Duration(500+u.rng.IntN(2500))*time.Millisecond)
 		switch maybe = maybe || r.op.Result == lincheck.Unknown; {
 		case r.op.Result == lincheck.OK, r.op.Result == lincheck.Refused, time.Now().After(until):
 			if r.op.Result == lincheck.Failed && maybe {
@@ -272,7 +272,7 @@ func (u *user) compareAnswers(a, b *request) {
 // attempt sends a request once, to one node, and reads the answer.
 func (u *user) attempt(r *request, node int, timeout time.Duration) {
 	op := &r.op
-	process := u.f.processNumber(node)
+	process := u.m.processNumber(node)
 	op.Sent++
 	op.Node, op.Answer = fmt.Sprintf("n%d", node), lincheck.Answer{}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -280,7 +280,7 @@ func (u *user) attempt(r *request, node int, timeout time.Duration) {
 	connected := false // http may send a request with a key twice; the second error says nothing about the first
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected = true }})
 	began := time.Now()
-	resp, err := u.f.http.Do(u.http(ctx, r, node))
+	resp, err := u.m.web.Do(u.http(ctx, r, node))
 	if err != nil {
 		op.Result, op.Code = lincheck.Unknown, "no answer"
 		if !connected || op.Kind == lincheck.Read || op.Kind == lincheck.ReadContent {
@@ -291,7 +291,7 @@ func (u *user) attempt(r *request, node int, timeout time.Duration) {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	op.Answer.InTime = time.Since(began) < r.wait*9/10
-	if op.Life = process; u.f.processNumber(node) != process {
+	if op.Life = process; u.m.processNumber(node) != process {
 		op.Life = 0
 	}
 	u.recordResponse(r, resp, body, err)
@@ -320,7 +320,7 @@ func (u *user) http(ctx context.Context, r *request, node int) *http.Request {
 		query.Set("revision", strconv.FormatUint(op.After, 10))
 		query.Set("wait", r.wait.String())
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+u.f.api(node)+path+"?"+query.Encode(), bytes.NewReader(r.body))
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+u.m.http(node)+path+"?"+query.Encode(), bytes.NewReader(r.body))
 	if err != nil {
 		panic(err) // all parts are valid
 	}
@@ -427,11 +427,11 @@ func (u *user) recordError(op *lincheck.Op, code api.Code) {
 // library sends an operation through package client, which retries it.
 func (u *user) library(r *request) {
 	op := &r.op
-	nodes := u.rng.Perm(u.f.count)
+	nodes := u.rng.Perm(u.m.count)
 	for i := range nodes {
 		nodes[i]++
 	}
-	c := u.f.client(5*time.Second, nodes...)
+	c := u.m.retrying(5*time.Second, nodes...)
 	op.Sent, op.Node = 2, "any" // at least one
 	var at client.Meta
 	opts := []client.CallOption{client.Within(leaderWait), client.WithMeta(&at)}

@@ -13,10 +13,11 @@ import (
 	"time"
 )
 
-// nemesis causes faults in a fleet, one after the other, and ends each of them.
+// nemesis causes faults in a cluster, one after the other, and ends each of them.
 type nemesis struct {
-	f     *fleet
-	kinds []string // kill, stop, netns
+	m       *machines
+	kinds   []string // kill, stop, netns
+	claimed sync.Map // has the nodes with a fault
 
 	mu     sync.Mutex
 	faults map[string]int
@@ -68,19 +69,19 @@ func (n *nemesis) String() string {
 
 // victims claims up to count nodes, in two of three cases including the leader.
 func (n *nemesis) victims(ctx context.Context, rng *rand.Rand, count int) (list []int, leader bool) {
-	order := rng.Perm(n.f.count)
+	order := rng.Perm(n.m.count)
 	for i := range order {
 		order[i]++
 	}
 	first := 0
 	if rng.IntN(3) > 0 {
-		first = n.f.leads(ctx)
+		first = n.m.leads(ctx)
 		if first != 0 {
 			order = append([]int{first}, order...)
 		}
 	}
 	for _, i := range order {
-		if len(list) < count && n.f.claim(i) {
+		if len(list) < count && n.claim(i) {
 			list = append(list, i)
 			leader = leader || i == first
 		}
@@ -88,9 +89,15 @@ func (n *nemesis) victims(ctx context.Context, rng *rand.Rand, count int) (list 
 	return list, leader
 }
 
+// claim reserves a node for one run. It returns false if another one has it.
+func (n *nemesis) claim(i int) bool {
+	_, taken := n.claimed.LoadOrStore(i, true)
+	return !taken
+}
+
 func (n *nemesis) release(list []int) {
 	for _, i := range list {
-		n.f.release(i)
+		n.claimed.Delete(i)
 	}
 }
 
@@ -99,13 +106,15 @@ func (n *nemesis) kill(ctx context.Context, rng *rand.Rand) {
 	count := 1
 	switch {
 	case rng.IntN(8) == 0:
-		count = n.f.count
-	case n.f.count > 3 && rng.IntN(3) == 0:
+		count = n.m.count
+	case n.m.count > 3 && rng.IntN(3) == 0:
 		count = 2
 	}
-	what, endProcess := "kill", n.f.kill
+	what := "kill"
+	endProcess := n.m.kill
 	if count == 1 && rng.IntN(4) == 0 {
-		what, endProcess = "end", n.f.end
+		what = "end"
+		endProcess = n.m.terminate
 	}
 	list, leader := n.victims(ctx, rng, count)
 	defer n.release(list)
@@ -115,10 +124,10 @@ func (n *nemesis) kill(ctx context.Context, rng *rand.Rand) {
 	for _, i := range list {
 		endProcess(i)
 	}
-	n.did(name(what, len(list), n.f.count, leader))
+	n.did(name(what, len(list), n.m.count, leader))
 	wait(ctx, rng, 100, 2500)
 	for _, i := range list {
-		n.f.start(i)
+		n.m.start(i)
 	}
 }
 
@@ -131,12 +140,12 @@ func (n *nemesis) stop(ctx context.Context, rng *rand.Rand) {
 		return
 	}
 	for _, i := range list {
-		n.f.signal(i, syscall.SIGSTOP)
+		n.m.process(i).Signal(syscall.SIGSTOP)
 	}
-	n.did(name("stop", len(list), n.f.count, leader))
+	n.did(name("stop", len(list), n.m.count, leader))
 	wait(ctx, rng, 300, 5000)
 	for _, i := range list {
-		n.f.signal(i, syscall.SIGCONT)
+		n.m.process(i).Signal(syscall.SIGCONT)
 	}
 }
 
@@ -158,7 +167,7 @@ func (n *nemesis) partition(ctx context.Context, rng *rand.Rand) {
 	if len(list) == 0 {
 		return
 	}
-	w, victim := n.f.network, list[0]
+	w, victim := n.m.network, list[0]
 	in, out := true, true
 	what := "isolate"
 	side := []int{victim}
@@ -171,14 +180,14 @@ func (n *nemesis) partition(ctx context.Context, rng *rand.Rand) {
 		what = "unplug"
 	case 3:
 		what = "split"
-		if other := 1 + rng.IntN(n.f.count); n.f.count > 3 && other != victim {
+		if other := 1 + rng.IntN(n.m.count); n.m.count > 3 && other != victim {
 			side = append(side, other)
 		}
 	}
 	if what == "unplug" {
 		w.unplug(victim)
 	} else {
-		for i := 1; i <= n.f.count; i++ {
+		for i := 1; i <= n.m.count; i++ {
 			for _, v := range side {
 				if slices.Contains(side, i) {
 					continue
@@ -192,7 +201,7 @@ func (n *nemesis) partition(ctx context.Context, rng *rand.Rand) {
 			}
 		}
 	}
-	n.did(name(what, 1, n.f.count, leader))
+	n.did(name(what, 1, n.m.count, leader))
 	wait(ctx, rng, 500, 5000)
 	w.heal()
 }

@@ -103,8 +103,13 @@ func (w *network) claim() net.Listener {
 
 func (w *network) link() string { return fmt.Sprintf("hf%d", w.number) }
 
-// namespace returns the name of node i's namespace; 0 is the router.
-func (w *network) namespace(i int) string { return fmt.Sprintf("hf%d-%d", w.number, i) }
+// namespace returns the name of node i's namespace; 0 is the router. Without a network, it returns "".
+func (w *network) namespace(i int) string {
+	if w == nil {
+		return ""
+	}
+	return fmt.Sprintf("hf%d-%d", w.number, i)
+}
 
 // address returns the address of one end of the link to node i: 1 = router, 2 = node.
 func (w *network) address(i, end int) string { return fmt.Sprintf("198.18.%d.%d", w.number, 4*i+end) }

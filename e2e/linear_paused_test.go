@@ -33,9 +33,7 @@ func TestPausedLeader(t *testing.T) {
 	m.putAll(m.any(), first)
 
 	paused := m.leader()
-	if err := m.procs[paused].Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	m.process(paused).Signal(syscall.SIGSTOP)
 	m.putAll(m.clients(1+paused%3, 1+(paused+1)%3), second)
 
 	var sent atomic.Int32
@@ -67,9 +65,7 @@ func TestPausedLeader(t *testing.T) {
 		}
 		return nil
 	})
-	if err := m.procs[paused].Process.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	m.process(paused).Signal(syscall.SIGCONT)
 	all.Wait()
 }
 

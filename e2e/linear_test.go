@@ -102,8 +102,12 @@ func (l linear) nemeses() (kinds []string, atOnce int) {
 func (l linear) run(t *testing.T, number int) {
 	t.Run(strconv.Itoa(number), func(t *testing.T) {
 		t.Logf("seed %d", l.seed)
-		f := launch(t, l.nodes, l.netns)
-		w := &workload{f: f, history: new(lincheck.History), began: time.Now(), last: map[string]lincheck.Answer{}}
+		var wires *network
+		if l.netns {
+			wires = newNetwork(t, l.nodes)
+		}
+		m := bootVoters(t, l.nodes, wires)
+		w := &workload{m: m, history: new(lincheck.History), began: time.Now(), last: map[string]lincheck.Answer{}}
 		t.Cleanup(func() { l.keep(t, w) })
 		rng := func(i uint64) *rand.Rand { return rand.New(rand.NewPCG(l.seed, i)) }
 		first := &user{workload: w, id: linearClients, rng: rng(linearClients)}
@@ -112,7 +116,7 @@ func (l linear) run(t *testing.T, number int) {
 		ctx, cancel := context.WithTimeout(t.Context(), l.span)
 		defer cancel()
 		kinds, atOnce := l.nemeses()
-		n := &nemesis{f: f, kinds: kinds, faults: map[string]int{}}
+		n := &nemesis{m: m, kinds: kinds, faults: map[string]int{}}
 		var all sync.WaitGroup
 		for i := range atOnce {
 			all.Go(func() { n.run(ctx, rng(uint64(100+i))) })
@@ -126,7 +130,7 @@ func (l linear) run(t *testing.T, number int) {
 		sees, states := w.watch(watching), w.compare(watching)
 		all.Wait()
 
-		f.ready()
+		m.awaitReady()
 		first.rest()
 		w.agree()
 		sees.all()
@@ -164,14 +168,14 @@ func (l linear) keep(t *testing.T, w *workload) {
 	}
 	t.Logf("the history, a picture of it, and the files of the nodes are in %s", dir)
 	for i := 1; i <= l.nodes; i++ {
-		w.f.kill(i)
+		w.m.kill(i)
 	}
 	ops := w.history.Ops()
 	v := lincheck.Check(ops, lincheck.Options{Timeout: time.Minute})
 	for _, err := range []error{
 		lincheck.Save(filepath.Join(dir, "history.json"), ops),
 		v.Draw(filepath.Join(dir, "history.html")),
-		os.CopyFS(filepath.Join(dir, "nodes"), os.DirFS(w.f.dir)),
+		os.CopyFS(filepath.Join(dir, "nodes"), os.DirFS(w.m.dir)),
 	} {
 		if err != nil {
 			t.Error(err)
@@ -181,8 +185,9 @@ func (l linear) keep(t *testing.T, w *workload) {
 
 // fill creates the blobs with their first content.
 func (u *user) fill() {
-	u.f.t.Helper()
-	m, c := u.f, u.f.client(time.Minute, u.f.all()...)
+	u.m.t.Helper()
+	m := u.m
+	c := m.retrying(time.Minute, m.all()...)
 	for _, id := range u.blobs() {
 		op := lincheck.Op{Client: u.id, Kind: lincheck.Put, Chain: id, Key: client.NewKey(), Call: u.now(), Node: "any"}
 		r := u.request(op)
@@ -211,23 +216,15 @@ func (u *user) fill() {
 	}
 }
 
-func (f *fleet) all() []int {
-	var list []int
-	for i := 1; i <= f.count; i++ {
-		list = append(list, i)
-	}
-	return list
-}
-
 // rest reads every chain at the end, so that the history contains the result of all writes,
 // and every content through every node.
 func (u *user) rest() {
-	u.f.t.Helper()
+	u.m.t.Helper()
 	for _, id := range append(u.registers(), u.blobs()...) {
 		r := &request{op: lincheck.Op{Client: u.id, Kind: lincheck.Read, Chain: id, Level: api.Linearizable}}
-		u.f.eventually(time.Minute, "a linearizable read of "+id+" is answered", func() error {
+		u.m.eventually(time.Minute, "a linearizable read of "+id+" is answered", func() error {
 			r.op.Call = u.now()
-			u.attempt(r, 1+u.rng.IntN(u.f.count), 10*time.Second)
+			u.attempt(r, 1+u.rng.IntN(u.m.count), 10*time.Second)
 			if r.op.Return = u.now(); r.op.Result != lincheck.OK {
 				return fmt.Errorf("%v", &r.op)
 			}
@@ -237,15 +234,15 @@ func (u *user) rest() {
 		if r.op.Answer.Content == "" {
 			continue
 		}
-		for i := 1; i <= u.f.count; i++ {
-			u.f.eventually(time.Minute, fmt.Sprintf("n%d serves the content of %s", i, id), func() error { return u.serves(i, id, r.op.Answer.Content) })
+		for i := 1; i <= u.m.count; i++ {
+			u.m.eventually(time.Minute, fmt.Sprintf("n%d serves the content of %s", i, id), func() error { return u.serves(i, id, r.op.Answer.Content) })
 		}
 	}
 }
 
 // serves checks that a node serves content with that hash.
 func (u *user) serves(node int, id, sha string) error {
-	content, err := u.f.client(0, node).Content(u.f.t.Context(), id, client.At(api.Linearizable))
+	content, err := u.m.retrying(0, node).Content(u.m.t.Context(), id, client.At(api.Linearizable))
 	if err != nil {
 		return err
 	}
@@ -255,7 +252,7 @@ func (u *user) serves(node int, id, sha string) error {
 		return err
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != sha {
-		u.f.t.Errorf("acked-is-kept: n%d serves the content %s of %s, the state names %s", node, got, id, sha)
+		u.m.t.Errorf("acked-is-kept: n%d serves the content %s of %s, the state names %s", node, got, id, sha)
 	}
 	return nil
 }
@@ -263,13 +260,13 @@ func (u *user) serves(node int, id, sha string) error {
 // agree waits until all nodes return the same chains and decisions, and checks the order of
 // the decisions.
 func (w *workload) agree() {
-	w.f.t.Helper()
+	w.m.t.Helper()
 	// A countdown runs on between two requests. It follows from last_rebalance, which is compared.
 	countdown := regexp.MustCompile(`"cooldown_remaining":[0-9.]+`)
 	for _, path := range []string{"/v1/chains?consistency=stale&limit=1000", "/v1/decisions?consistency=stale&limit=1000"} {
-		w.f.eventually(time.Minute, "all nodes return the same at "+path, func() error {
+		w.m.eventually(time.Minute, "all nodes return the same at "+path, func() error {
 			var first []byte
-			for i := 1; i <= w.f.count; i++ {
+			for i := 1; i <= w.m.count; i++ {
 				body, err := w.get(i, path)
 				body = countdown.ReplaceAll(body, nil)
 				switch {
@@ -284,9 +281,9 @@ func (w *workload) agree() {
 			return nil
 		})
 	}
-	list, err := w.f.client(retryTimeout, w.f.all()...).Decisions(w.f.t.Context(), client.DecisionFilter{Limit: 1000})
+	list, err := w.m.retrying(retryTimeout, w.m.all()...).Decisions(w.m.t.Context(), client.DecisionFilter{Limit: 1000})
 	if err != nil {
-		w.f.t.Fatal(err)
+		w.m.t.Fatal(err)
 	}
 	for i := 1; i < len(list.Decisions); i++ {
 		newer, older := list.Decisions[i-1], list.Decisions[i]
@@ -299,11 +296,11 @@ func (w *workload) agree() {
 
 // get returns the response of a node.
 func (w *workload) get(node int, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(w.f.t.Context(), http.MethodGet, "http://"+w.f.api(node)+path, http.NoBody)
+	req, err := http.NewRequestWithContext(w.m.t.Context(), http.MethodGet, "http://"+w.m.http(node)+path, http.NoBody)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := w.f.http.Do(req)
+	resp, err := w.m.web.Do(req)
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ func (w *workload) watch(ctx context.Context) *watcher {
 	s := &watcher{workload: w, done: make(chan struct{}), stop: cancel, chains: map[string]api.Chain{}}
 	go func() {
 		defer close(s.done)
-		for update, err := range w.f.client(retryTimeout, w.f.all()...).Watch(ctx, "", client.Position{}) {
+		for update, err := range w.m.retrying(retryTimeout, w.m.all()...).Watch(ctx, "", client.Position{}) {
 			if err != nil {
 				if ctx.Err() == nil {
 					w.violation("watch: ended with %v", err)
@@ -68,10 +68,10 @@ func (s *watcher) take(u *client.Update) {
 
 // all waits until the watcher has all chains of a linearizable list, and stops it.
 func (s *watcher) all() {
-	s.f.t.Helper()
-	c := s.f.client(retryTimeout, s.f.all()...)
-	s.f.eventually(time.Minute, "the watcher is up to date", func() error {
-		list, err := c.Chains(s.f.t.Context(), client.Page{Limit: api.LimitMax}, client.At(api.Linearizable))
+	s.m.t.Helper()
+	c := s.m.retrying(retryTimeout, s.m.all()...)
+	s.m.eventually(time.Minute, "the watcher is up to date", func() error {
+		list, err := c.Chains(s.m.t.Context(), client.Page{Limit: api.LimitMax}, client.At(api.Linearizable))
 		if err != nil {
 			return err
 		}
@@ -101,8 +101,8 @@ func (w *workload) compare(ctx context.Context) (done <-chan struct{}) {
 	var mu sync.Mutex
 	seen := map[uint64]state{}
 	var all sync.WaitGroup
-	for i := 1; i <= w.f.count; i++ {
-		c := w.f.client(0, i)
+	for i := 1; i <= w.m.count; i++ {
+		c := w.m.retrying(0, i)
 		all.Go(func() {
 			for ctx.Err() == nil {
 				asking, cancel := context.WithTimeout(ctx, time.Second)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 const ownerExample = "../examples/owner/owner.py"
@@ -61,9 +62,7 @@ func TestOwnerExampleWithPausedAgent(t *testing.T) {
 		})
 	}
 	nextOwner(1, 2, 3)
-	if err := m.procs[owner].Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	m.process(owner).Signal(syscall.SIGSTOP)
 	nextOwner(owner%3+1, (owner+1)%3+1)
 	if len(slices.Compact(slices.Clone(words))) != len(words) {
 		t.Errorf("two owners have acted at once: %q", words)
@@ -117,14 +116,12 @@ func TestOwnerExampleWithBadAnswers(t *testing.T) {
 			cmd := exec.Command("python3", ownerExample)
 			cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+agent.URL, "HOLDFAST_NODE_ID=n1", "no_proxy=*")
 			out, err := cmd.StdoutPipe()
-			if err == nil {
-				err = cmd.Start()
-			}
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
-			defer time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() }).Stop()
+			example := procs.Start(t, procs.Spec{Cmd: cmd})
+			defer example.Kill()
+			defer time.AfterFunc(20*time.Second, example.Kill).Stop()
 			lines := bufio.NewScanner(out)
 			for _, want := range append([]string{started + "1"}, c.want...) {
 				if lines.Scan(); lines.Text() != want {

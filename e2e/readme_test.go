@@ -10,11 +10,13 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // codeBlocks returns the code blocks below a heading of a page, up to the next section.
@@ -51,7 +53,6 @@ func (r tour) shell(line string) *exec.Cmd {
 	}
 	cmd := exec.Command("sh", "-c", line)
 	cmd.Dir = r.dir
-	cmd.SysProcAttr = diesWithTest()
 	cmd.Env = append(os.Environ(), "TMPDIR="+r.dir, "PATH="+filepath.Dir(r.bin)+":"+os.Getenv("PATH"),
 		"HOLDFAST_ADDR="+r.http(1)+","+r.http(2)+","+r.http(3))
 	return cmd
@@ -59,14 +60,7 @@ func (r tour) shell(line string) *exec.Cmd {
 
 // background runs a command until the test ends.
 func (r tour) background(line string) {
-	cmd := r.shell("exec " + line)
-	if err := cmd.Start(); err != nil {
-		r.t.Fatal(err)
-	}
-	r.t.Cleanup(func() {
-		_ = cmd.Process.Signal(os.Interrupt)
-		_ = cmd.Wait()
-	})
+	procs.Start(r.t, procs.Spec{Cmd: r.shell("exec " + line), EndSignal: syscall.SIGINT})
 }
 
 // until repeats a command until its output matches, and returns the submatches.
@@ -95,7 +89,7 @@ type shownCooldown struct {
 // The commands of the README's tour print what it shows. The next leader has the same last_rebalance and
 // goes on with the countdown, and nothing critical remains.
 func TestReadmeTour(t *testing.T) {
-	r := tour{&machines{t: t, bin: binary(t), base: ports(4), count: 4, dir: t.TempDir()}}
+	r := tour{prepare(t, t.TempDir(), 4)}
 	r.background("holdfast dev --base-port " + strconv.Itoa(r.base) + " >dev.out 2>&1")
 	r.until("cat dev.out", regexp.MustCompile(`Ctrl-C stops everything`))
 	c := r.clients(4)

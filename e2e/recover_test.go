@@ -43,23 +43,6 @@ func (m *machines) must(args ...string) string {
 	return out
 }
 
-// ends waits until a node has stopped itself, and returns its log.
-func (m *machines) ends(i int) string {
-	m.t.Helper()
-	cmd := m.procs[i]
-	delete(m.procs, i)
-	late := time.AfterFunc(2*time.Minute, func() { _ = cmd.Process.Kill() })
-	_ = cmd.Wait()
-	if !late.Stop() {
-		m.t.Fatalf("n%d did not stop", i)
-	}
-	log, err := os.ReadFile(m.log(i))
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	return string(log)
-}
-
 // lastEntry is what `raft recover` prints about a stopped node.
 type lastEntry struct {
 	node, term, index int

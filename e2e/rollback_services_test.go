@@ -20,6 +20,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 const jobSlots = 4
@@ -79,14 +80,7 @@ func (s *services) startWorker(bin string) {
 	m := s.m
 	servers := strings.Join([]string{m.http(1), m.http(2), m.http(3)}, ",")
 	cmd := exec.Command(bin, "run", "--addr", servers, "--pool", "jobs", "--", "sh", "-c", jobScript, s.jobs)
-	cmd.SysProcAttr = diesWithTest()
-	if err := cmd.Start(); err != nil {
-		m.t.Fatal(err)
-	}
-	m.t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
-	})
+	procs.Start(m.t, procs.Spec{Cmd: cmd, EndSignal: syscall.SIGTERM})
 }
 
 // redis sends commands to the primary of a chain, and returns the words of the replies.

@@ -121,10 +121,10 @@ func TestOldDataOfServices(t *testing.T) {
 	m.terminate(2)
 	m.own[2] = limit
 	m.start(2)
-	late := m.procs[2]
+	late := m.process(2)
 	log := m.ends(2)
-	if late.ProcessState.ExitCode() != 2 || !strings.Contains(log, "--feature-level-max is 11, but") {
-		t.Errorf("a limit below the level: %v", late.ProcessState)
+	if late.ExitCode() != 2 || !strings.Contains(log, "--feature-level-max is 11, but") {
+		t.Errorf("a limit below the level: exit code %d", late.ExitCode())
 	}
 }
 

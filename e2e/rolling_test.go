@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"fmt"
-	"syscall"
 	"testing"
 	"time"
 
@@ -41,21 +40,6 @@ func TestRollingRestart(t *testing.T) {
 	}
 	m.served(files)
 	t.Log(len(acked), "chains written during the restarts")
-}
-
-// terminate sends SIGTERM, as a supervisor does. The process must end without an error.
-func (m *machines) terminate(i int) {
-	m.t.Helper()
-	cmd := m.procs[i]
-	delete(m.procs, i)
-	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		m.t.Fatal(err)
-	}
-	late := time.AfterFunc(2*time.Minute, func() { _ = cmd.Process.Kill() })
-	err := cmd.Wait()
-	if late.Stop(); err != nil {
-		m.t.Errorf("n%d ended with %v", i, err)
-	}
 }
 
 // live checks that the chains of all files are healthy, so that the next node may stop.

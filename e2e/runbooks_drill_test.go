@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // The nodes of a drill. Servers vote and store files, the other nodes run PostgreSQL. The zones are a, b
@@ -39,7 +40,7 @@ type drill struct {
 	began   time.Time
 	pgBin   string
 	slots   string // the directory of slotScript
-	workers []*exec.Cmd
+	workers []*procs.Process
 	writers sync.WaitGroup
 	ledgers map[string]*ledger // by chain
 	values  map[string]string  // for the placeholders in an advice
@@ -217,7 +218,7 @@ func (d *drill) damageLog(i int) {
 // powerOff kills nodes at once, and with them their database servers.
 func (d *drill) powerOff(nodes ...int) {
 	for _, i := range nodes {
-		d.check(d.procs[i].Process.Kill())
+		d.process(i).Signal(syscall.SIGKILL)
 	}
 	for _, i := range nodes {
 		d.kill(i)
@@ -233,17 +234,15 @@ func (d *drill) startWorker(command string) {
 	args := strings.Fields(strings.TrimSuffix(command, "COMMAND"))
 	cmd := exec.Command(d.bin, append(args, "sh", "-c", slotScript, d.slots)...)
 	cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+strings.Join(addrs, ","))
-	cmd.SysProcAttr = diesWithTest()
-	d.check(cmd.Start())
-	d.workers = append(d.workers, cmd)
+	d.workers = append(d.workers, d.group.Start(procs.Spec{Cmd: cmd, Log: filepath.Join(d.dir, "workers.log")}))
 }
 
 func (d *drill) stopWorkers(signal syscall.Signal) {
-	for _, cmd := range d.workers {
-		_ = cmd.Process.Signal(signal)
+	for _, p := range d.workers {
+		p.Signal(signal)
 	}
-	for _, cmd := range d.workers {
-		_ = cmd.Wait()
+	for _, p := range d.workers {
+		_ = p.Wait(drillPatience)
 	}
 	d.workers = nil
 }

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // runnerExample is the program that docs/reference/protocols.md#runner describes.
@@ -27,26 +29,16 @@ func TestRunnerExample(t *testing.T) {
 	}
 	m := prepare(t, t.TempDir(), 3)
 	service := map[string]string{"n1": m.node(4), "n2": m.http(4), "n3": m.node(5)}
-	runners := map[string]*exec.Cmd{}
+	runners := map[string]*procs.Process{}
 	run := func(i int) {
 		id := fmt.Sprintf("n%d", i)
 		cmd := exec.Command(python, runnerExample, id, "http://"+m.http(i), m.copies(i), service[id])
-		cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
-		cmd.SysProcAttr = diesWithTest()
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		runners[id] = cmd
-	}
-	stop := func(id string) {
-		_ = runners[id].Process.Kill()
-		_ = runners[id].Wait()
+		runners[id] = procs.Start(t, procs.Spec{Cmd: cmd})
 	}
 	for i := 1; i <= 3; i++ {
 		m.extra = []string{"--runner", "external", "--service-addr", service[fmt.Sprintf("n%d", i)]}
 		m.start(i)
 		run(i)
-		t.Cleanup(func() { stop(fmt.Sprintf("n%d", i)) })
 	}
 	c := m.clients(1, 2, 3)
 	m.eventually(time.Minute, "the shard is created", func() error {
@@ -95,7 +87,7 @@ func TestRunnerExample(t *testing.T) {
 	if _, err := fmt.Sscanf(free, "n%d", &i); err != nil {
 		t.Fatal(err)
 	}
-	stop(free)
+	runners[free].Kill()
 	if err := os.RemoveAll(m.copies(i)); err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // Times of one row of the table.
@@ -165,24 +167,10 @@ func (c *sickCell) must(args ...string) {
 // to HOLDFAST_SICK_LOGS, if that is set.
 func (c *sickCell) spawn(i int, name string, args ...string) int {
 	path := filepath.Join(cmp.Or(os.Getenv("HOLDFAST_SICK_LOGS"), c.dir), fmt.Sprintf("%s-%s-%d.log", filepath.Base(c.t.Name()), name, i))
-	log, err := os.Create(path)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	defer log.Close()
-	cmd := exec.Command("ip", append([]string{"netns", "exec", c.network.namespace(i)}, args...)...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"PATH=" + os.Getenv("PATH")}, log, log
-	if err := cmd.Start(); err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if text, _ := os.ReadFile(path); c.t.Failed() && c.ctx.Err() == nil {
-			c.t.Logf("%s ends with:\n%s", path, text[max(len(text)-1000, 0):])
-		}
-	})
-	return cmd.Process.Pid
+	os.Remove(path) // of an earlier run
+	cmd := procs.Command(c.network.namespace(i), args...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	return procs.Start(c.t, procs.Spec{Cmd: cmd, Log: path}).Pid
 }
 
 // machineDir returns the directory for the data of machine i.

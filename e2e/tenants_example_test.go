@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // TestTenantsExample: the example service runs on four nodes, while clients write to its tenants.
@@ -123,26 +123,13 @@ func (s *tenantsService) launch(i int) {
 	if i > expect {
 		expect = 0
 	}
-	log, err := os.OpenFile(s.log(i), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer log.Close()
 	args := []string{
 		s.program, "-node", fmt.Sprintf("n%d", i), "-data", s.data(i), "-listen", s.node(i), "-http", s.http(i),
 		"-serve", s.address(i), "-expect", strconv.Itoa(expect), "-join", strings.Join(join, ","), "-insecure",
 	}
-	if s.network != nil {
-		args = append([]string{"ip", "netns", "exec", s.network.namespace(i)}, args...)
-	}
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd := procs.Command(s.network.namespace(i), args...)
 	cmd.Env = append(os.Environ(), "HOST_PROC="+s.idle(), "TENANTS_RECORDS="+s.records())
-	cmd.SysProcAttr = diesWithTest()
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
-	s.procs[i] = cmd
+	s.startAs(i, procs.Spec{Cmd: cmd})
 }
 
 // ready waits until node i serves tenants.
@@ -189,16 +176,12 @@ func (s *tenantsService) owner(tenant int) (i int) {
 // pause stops the process for longer than its lease.
 func (s *tenantsService) pause(i int) {
 	s.clients.isUp(i, "")
-	if err := s.procs[i].Process.Signal(syscall.SIGSTOP); err != nil {
-		s.t.Fatal(err)
-	}
+	s.process(i).Signal(syscall.SIGSTOP)
 	s.pass(s.lease + faultFor)
 	s.clients.isUp(i, s.address(i)) // the first requests may arrive before it knows that its lease has ended
 	s.clients.resumes()
 	s.resumed = append(s.resumed, resumption{fmt.Sprintf("n%d", i), awake()})
-	if err := s.procs[i].Process.Signal(syscall.SIGCONT); err != nil {
-		s.t.Fatal(err)
-	}
+	s.process(i).Signal(syscall.SIGCONT)
 }
 
 // cut drops for some time the packets that node i sends to the other nodes, or those that they send

@@ -46,11 +46,8 @@ func olderBinary(t *testing.T, level int) string {
 // test.
 func (m *machines) replace(i int, bin string) {
 	m.t.Helper()
-	if err := m.procs[i].Process.Signal(syscall.SIGTERM); err != nil {
-		m.t.Fatal(err)
-	}
-	_ = m.procs[i].Wait()
-	delete(m.procs, i)
+	m.process(i).Signal(syscall.SIGTERM)
+	m.ends(i)
 	m.bins[i] = bin
 	m.start(i)
 	m.eventually(time.Minute, fmt.Sprintf("n%d is ready again", i), func() error { return m.client(i).Ready(m.t.Context(), true) })

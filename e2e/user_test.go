@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // nobody is the id of a user without privileges.
@@ -37,9 +38,8 @@ func openTempDir(t *testing.T) string {
 
 // unprivileged makes a command run as nobody if the test runs as root.
 func unprivileged(cmd *exec.Cmd) *exec.Cmd {
-	cmd.SysProcAttr = diesWithTest()
 	if os.Geteuid() == 0 {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	}
 	cmd.Dir = "/"
 	return cmd
@@ -60,11 +60,7 @@ func servedByNobody(t *testing.T) (m *machines, serves func()) {
 	}
 	start := func() {
 		t.Helper()
-		cmd := unprivileged(m.command(1))
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		m.procs[1] = cmd
+		m.startAs(1, procs.Spec{Cmd: unprivileged(m.command(1))})
 		m.eventually(time.Minute, "the node is ready", func() error { return m.client(1).Ready(t.Context(), true) })
 	}
 	f := newFile("file", 100_000, 1)
@@ -97,18 +93,11 @@ func listing(t *testing.T, dir string) (lines []string) {
 // fails runs a command that must fail by itself, and returns its output.
 func fails(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
-	var out strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+	p := procs.Start(t, procs.Spec{Cmd: cmd})
+	if err := p.Wait(30 * time.Second); err == nil {
+		t.Fatalf("%v has not failed", cmd.Args)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })
-	if err := cmd.Wait(); !stop() || err == nil {
-		t.Fatalf("%v has not failed:\n%s", cmd.Args, &out)
-	}
-	return out.String()
+	return p.Output()
 }
 
 // Root must not leave its files in the directory of a node that runs as another user: the agent and

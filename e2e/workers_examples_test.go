@@ -27,6 +27,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 const pythonWorker = "../examples/worker/worker.py"
@@ -56,7 +57,7 @@ func createPool(m *machines, c *client.Client, pool string, put api.PoolPut) {
 type stage struct {
 	machines
 	pool string
-	out  *os.File
+	out  string // the file
 }
 
 // onStages runs scenes at the same time, each with a pool of its own. They mostly wait, so they are not
@@ -77,16 +78,8 @@ func onStages(t *testing.T, scenes map[string]func(*stage)) {
 		all.Go(func() {
 			t.Run(pool, func(t *testing.T) {
 				s := &stage{machines: *m, pool: pool}
-				var err error
 				s.t = t
-				if s.out, err = os.OpenFile(filepath.Join(t.TempDir(), "out"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600); err != nil {
-					t.Fatal(err)
-				}
-				t.Cleanup(func() {
-					if s.out.Close(); t.Failed() {
-						t.Log(s.printed())
-					}
-				})
+				s.out = filepath.Join(t.TempDir(), "out")
 				scene(s)
 			})
 		})
@@ -94,7 +87,7 @@ func onStages(t *testing.T, scenes map[string]func(*stage)) {
 }
 
 func (s *stage) printed() string {
-	text, _ := os.ReadFile(s.out.Name())
+	text, _ := os.ReadFile(s.out)
 	return string(text)
 }
 
@@ -103,20 +96,16 @@ func (s *stage) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+s.http(1), "HOLDFAST_TOKEN=secret", "no_proxy=*")
 	cmd.Env = append(cmd.Env, "PYTHONUNBUFFERED=") // or it writes word by word, and the workers' lines mix
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = s.out, s.out, diesWithTest()
-	cmd.SysProcAttr.Setpgid = true
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	return cmd
 }
 
 // join starts a worker, and waits until the pool has that many.
-func (s *stage) join(cmd *exec.Cmd, workers int) *exec.Cmd {
+func (s *stage) join(cmd *exec.Cmd, workers int) *procs.Process {
 	s.t.Helper()
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	p := procs.Start(s.t, procs.Spec{Cmd: cmd, Log: s.out})
 	s.awaitWorkers(workers)
-	return cmd
+	return p
 }
 
 func (s *stage) awaitWorkers(count int) {
@@ -154,15 +143,6 @@ func (s *stage) expect(acts string) {
 	want := strings.Fields(acts)
 	if got := s.await("(started|stopped|overlap) ", len(want)); !slices.Equal(got[:len(want)], want) {
 		s.t.Fatalf("the workers have %q, want %q", got, want)
-	}
-}
-
-// end sends SIGTERM, after which a worker must exit with status 0.
-func (s *stage) end(cmd *exec.Cmd) {
-	s.t.Helper()
-	_ = cmd.Process.Signal(syscall.SIGTERM)
-	if err := cmd.Wait(); err != nil {
-		s.t.Errorf("after SIGTERM: %v", err)
 	}
 }
 
@@ -230,11 +210,11 @@ func TestWorkerExamples(t *testing.T) {
 			first := s.join(example(s), 1)
 			s.expect("started")
 			second := s.join(example(s), 2)
-			s.end(first)
+			first.Stop(syscall.SIGTERM)
 			s.expect("started stopped started")
 			s.awaitWorkers(1)
 			s.join(example(s), 2)
-			_ = second.Process.Kill()
+			second.Kill()
 			s.expect("started stopped started started")
 		}
 		hang := func(s *stage) {
@@ -265,7 +245,7 @@ const guarded = `exec 9>"$0.lock"; flock -n 9 || echo "overlap with an earlier o
 echo "started with $HOLDFAST_TOKEN." >>"$0"; eval "$1"; exec sleep 600`
 
 func (s *stage) runGuarded(then string) *exec.Cmd {
-	return s.command(s.bin, "run", "--pool", s.pool, "--", "sh", "-c", guarded, s.out.Name(), then)
+	return s.command(s.bin, "run", "--pool", s.pool, "--", "sh", "-c", guarded, s.out, then)
 }
 
 // failsBy returns a scene in which holdfast run fails, and another one must take over without an overlap.
@@ -274,7 +254,7 @@ func failsBy(fail func(s *stage, pid int)) func(*stage) {
 		first := s.join(s.runGuarded(""), 1)
 		s.await(`(daemon) `, 1)
 		s.join(s.runGuarded(""), 2)
-		fail(s, first.Process.Pid)
+		fail(s, first.Pid)
 		s.expect("started started")
 	}
 }
@@ -312,10 +292,10 @@ func runWithBlockedOutput(s *stage) {
 	_, _ = full.Write(make([]byte, 4<<20))
 	cmd := s.runGuarded("yes")
 	cmd.Stdout, cmd.Stderr = full, full
-	s.join(cmd, 1)
+	first := s.join(cmd, 1)
 	s.await(`(daemon) `, 1)
 	s.join(s.runGuarded(""), 2)
-	s.end(cmd)
+	first.Stop(syscall.SIGTERM)
 	s.expect("started started")
 }
 
@@ -327,9 +307,9 @@ func runForLeases(s *stage) {
 
 // A process that ignores SIGTERM must not keep holdfast run from handing over, even without a deadline.
 func runWithDeafProcess(s *stage) {
-	cmd := s.join(s.runGuarded(`trap "" TERM; echo "ready now"`), 1)
+	first := s.join(s.runGuarded(`trap "" TERM; echo "ready now"`), 1)
 	s.await("(ready) ", 1)
-	s.end(cmd)
+	first.Stop(syscall.SIGTERM)
 	if strings.Contains(s.printed(), "not given back") {
 		s.t.Error("the chain was not released")
 	}
@@ -337,13 +317,14 @@ func runWithDeafProcess(s *stage) {
 
 // A second signal must kill a process that ignores the first. The process does not get the access token.
 func runWithSecondSignal(s *stage) {
-	cmd := s.join(s.runGuarded(`trap 'echo "ignored it"' TERM; echo "ready now"; while :; do sleep 1; done`), 1)
+	first := s.join(s.runGuarded(`trap 'echo "ignored it"' TERM; echo "ready now"; while :; do sleep 1; done`), 1)
 	daemon := s.await(`daemon (\d+)`, 1)[0]
 	s.await("(ready) ", 1)
-	_ = cmd.Process.Signal(syscall.SIGTERM)
+	first.Signal(syscall.SIGTERM)
 	s.await("(ignored) ", 1)
-	_ = cmd.Process.Signal(syscall.SIGTERM)
-	if err := cmd.Wait(); err == nil || lives(daemon) || s.await(`started with (.*)\.`, 1)[0] != "" {
+	first.Signal(syscall.SIGTERM)
+	err := first.Wait(procs.Patience)
+	if err == nil || lives(daemon) || s.await(`started with (.*)\.`, 1)[0] != "" {
 		s.t.Errorf("it ended with %v; the daemon lives: %t", err, lives(daemon))
 	}
 }
@@ -354,19 +335,17 @@ func runAsFirstProcess(s *stage) {
 	if out, err := exec.Command(container[0], append(container[1:], "true")...).CombinedOutput(); err != nil {
 		s.t.Skipf("no PID namespaces: %v: %s", err, out)
 	}
-	cmd := s.join(s.command(append(container, s.runGuarded("").Args...)...), 1)
+	first := s.join(s.command(append(container, s.runGuarded("").Args...)...), 1)
 	s.await(`(daemon) `, 1)
 	s.join(s.runGuarded(""), 2)
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, file := range stats {
-		if stat, _ := os.ReadFile(file); regexp.MustCompile(fmt.Sprintf(`\) . %d `, cmd.Process.Pid)).Match(stat) {
+		if stat, _ := os.ReadFile(file); regexp.MustCompile(fmt.Sprintf(`\) . %d `, first.Pid)).Match(stat) {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 			_ = syscall.Kill(pid, syscall.SIGTERM)
 		}
 	}
-	if err := cmd.Wait(); err != nil {
-		s.t.Errorf("after SIGTERM: %v", err)
-	}
+	first.Succeeds()
 	s.expect("started started")
 }
 
@@ -382,7 +361,7 @@ func runUntilIdle(s *stage) {
 		return err
 	})
 	s.await("key (ann & bob)$", 1)
-	if err := os.WriteFile(s.out.Name()+".idle", nil, 0o600); err != nil {
+	if err := os.WriteFile(s.out+".idle", nil, 0o600); err != nil {
 		s.t.Fatal(err)
 	}
 	s.eventually(time.Minute, "the chain is deleted", func() error {

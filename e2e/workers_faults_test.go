@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 const (
@@ -28,7 +29,7 @@ const (
 // crowd is three servers, and workers that record when they act. The pool "stop" has two workers of
 // each kind, and the pool "continue" has one. Servers and workers are numbered together, from 1.
 type crowd struct {
-	*fleet
+	*machines
 	records string
 	workers map[int]*crowdWorker
 
@@ -40,7 +41,7 @@ type crowd struct {
 
 type crowdWorker struct {
 	name, pool, kind string
-	cmd              *exec.Cmd
+	process          *procs.Process
 }
 
 // TestWorkersUnderFaults: servers and workers of all three kinds are killed, paused, and cut off in one
@@ -91,20 +92,12 @@ func TestWorkersUnderFaults(t *testing.T) {
 func gather(t *testing.T, w *network) *crowd {
 	t.Helper()
 	c := &crowd{
-		fleet: launchIn(t, servers, w), records: t.TempDir(),
+		machines: bootVoters(t, servers, w), records: t.TempDir(),
 		workers: map[int]*crowdWorker{}, busy: map[int]bool{}, faults: map[string]int{},
 	}
-	admin := c.client(time.Minute, 1, 2, 3)
+	admin := c.retrying(time.Minute, 1, 2, 3)
 	createPool(c.machines, admin, api.OnSilenceStop, api.PoolPut{Slots: new(2 * poolSlots)})
 	createPool(c.machines, admin, api.OnSilenceContinue, api.PoolPut{Slots: new(poolSlots), OnSilence: api.OnSilenceContinue})
-	t.Cleanup(func() {
-		for i, w := range c.workers {
-			if c.killWorker(i); t.Failed() {
-				log, _ := os.ReadFile(c.log(i))
-				t.Logf("--- %s\n%s", w.name, log[max(0, len(log)-2000):])
-			}
-		}
-	})
 	for _, pool := range []string{api.OnSilenceStop, api.OnSilenceStop, api.OnSilenceContinue} {
 		for _, kind := range []string{"go", "python", "run"} {
 			i := servers + 1 + len(c.workers)
@@ -123,42 +116,24 @@ func (c *crowd) startWorker(i int) {
 		"python": {"python3", "testdata/recorded_test.py", pythonWorker, w.pool},
 		"run":    {c.bin, "run", "--pool", w.pool, "--", os.Args[0], recorderArg, asCommand},
 	}[w.kind]
-	if c.network != nil {
-		args = append([]string{"ip", "netns", "exec", c.network.namespace(i)}, args...)
-	}
 	var urls []string
 	for j := range servers {
-		urls = append(urls, "http://"+c.api((i+j)%servers+1))
+		urls = append(urls, "http://"+c.http((i+j)%servers+1))
 	}
-	log, err := os.OpenFile(c.log(i), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		c.t.Error(err)
-		return
-	}
-	defer log.Close()
-	cmd := exec.Command(args[0], args[1:]...)
+	cmd := procs.Command(c.network.namespace(i), args...)
 	cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+strings.Join(urls, ","), "WORKER_NAME="+w.name, "WORKER_RECORDS="+c.records,
 		"no_proxy=*", "NO_PROXY=*")
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, diesWithTest()
-	cmd.SysProcAttr.Setpgid = true
-	if err := cmd.Start(); err != nil {
-		c.t.Error(err)
-		return
-	}
-	w.cmd = cmd
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	w.process = c.group.Start(procs.Spec{Cmd: cmd, Log: filepath.Join(c.dir, w.name+".log")})
 }
 
 // killWorker kills a worker, which must not have ended by itself.
 func (c *crowd) killWorker(i int) {
 	w := c.workers[i]
-	if w.cmd == nil {
-		return
+	w.process.Kill()
+	if code := w.process.ExitCode(); code >= 0 {
+		c.t.Errorf("%s has ended by itself, with exit code %d", w.name, code)
 	}
-	_ = w.cmd.Process.Kill()
-	if _ = w.cmd.Wait(); w.cmd.ProcessState.Exited() {
-		c.t.Errorf("%s has ended by itself: %v", w.name, w.cmd.ProcessState)
-	}
-	w.cmd = nil
 }
 
 // allOwned checks that every chain has an owner that acts for it, and that nobody else does.
@@ -172,7 +147,7 @@ func (c *crowd) allOwned() error {
 	if len(acting) != 3*poolSlots {
 		return fmt.Errorf("workers act only for %v", acting)
 	}
-	admin := c.client(0, 1, 2, 3)
+	admin := c.retrying(0, 1, 2, 3)
 	for id, tokens := range acting {
 		chain, err := admin.Chain(c.t.Context(), id)
 		if err != nil {
@@ -252,9 +227,9 @@ func (c *crowd) fault(rng *rand.Rand, kind string, server bool) {
 		last()
 		c.startWorker(i)
 	case kind == "pause" && server:
-		c.signal(i, syscall.SIGSTOP)
+		c.process(i).Signal(syscall.SIGSTOP)
 		last()
-		c.signal(i, syscall.SIGCONT)
+		c.process(i).Signal(syscall.SIGCONT)
 	case kind == "pause":
 		c.pauseWorker(c.workers[i], last)
 	default:
@@ -271,14 +246,14 @@ func (c *crowd) fault(rng *rand.Rand, kind string, server bool) {
 
 // pauseWorker stops the process group of a worker for a while.
 func (c *crowd) pauseWorker(w *crowdWorker, last func()) {
-	_ = syscall.Kill(-w.cmd.Process.Pid, syscall.SIGSTOP)
+	_ = syscall.Kill(-w.process.Pid, syscall.SIGSTOP)
 	last()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if w.kind != "run" || w.pool == api.OnSilenceContinue {
 		c.resumed = append(c.resumed, resumption{w.name, awake()})
 	}
-	_ = syscall.Kill(-w.cmd.Process.Pid, syscall.SIGCONT)
+	_ = syscall.Kill(-w.process.Pid, syscall.SIGCONT)
 }
 
 // partition changes the links from a server or worker to all its peers, or those from them.

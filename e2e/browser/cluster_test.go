@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // cluster is a cluster of five real nodes.
@@ -45,13 +46,7 @@ func start(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGINT)
-		_ = cmd.Wait()
-	})
+	procs.Start(t, procs.Spec{Cmd: cmd, EndSignal: syscall.SIGINT})
 	line := regexp.MustCompile(`^(n\d)\s+(\d+)\s+(\w+)\s+(http://\S+)`)
 	lines := bufio.NewScanner(out)
 	for len(c.pids) < 5 && lines.Scan() {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // startRedis runs examples/redis with one tenant until the test ends, and returns the address of a server.
@@ -16,18 +18,12 @@ func startRedis(t *testing.T) string {
 	t.Helper()
 	const network = "127.0.85"
 	cmd := exec.Command("../../examples/redis/cluster.sh", t.TempDir()) //nolint:noctx // it ends with the signal below
-	cmd.Env, cmd.Stderr = append(os.Environ(), "TENANTS=1", "NET="+network), os.Stderr
+	cmd.Env = append(os.Environ(), "TENANTS=1", "NET="+network)
 	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
-	})
+	procs.Start(t, procs.Spec{Cmd: cmd, EndSignal: syscall.SIGTERM})
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if strings.HasPrefix(lines.Text(), "The tenants serve.") {
 			return "http://" + network + ".1:7401"

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // write stores a value under a key, and returns when it is committed.
@@ -127,11 +128,7 @@ func startEtcd(b *testing.B) write {
 
 // start runs a program until the benchmark ends.
 func start(b *testing.B, program string, args ...string) {
-	cmd := exec.CommandContext(b.Context(), program, args...)
-	if err := cmd.Start(); err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { cmd.Wait() })
+	procs.Start(b, procs.Spec{Cmd: exec.Command(program, args...)})
 }
 
 // addresses returns two free addresses on loopback for each of three servers.

@@ -14,15 +14,16 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // proxied is a pool with worker processes behind `holdfast proxy`.
 type proxied struct {
 	*machines
 	pool    string
-	program []string    // of a worker
-	workers []*exec.Cmd // oldest first
-	proxy   *exec.Cmd
+	program []string         // of a worker
+	workers []*procs.Process // oldest first
+	proxy   *procs.Process
 	front   string // address of the proxy
 }
 
@@ -38,13 +39,6 @@ func bootProxied(t *testing.T, servers int, source, pool string, put api.PoolPut
 		_, err := p.any().PutPool(t.Context(), pool, put)
 		return err
 	})
-	t.Cleanup(func() {
-		for _, name := range []string{"proxy.err", "workers.err"} {
-			if log, _ := os.ReadFile(filepath.Join(p.dir, name)); t.Failed() {
-				t.Logf("--- %s\n%s", name, log[max(0, len(log)-6000):])
-			}
-		}
-	})
 	p.front = fmt.Sprintf("127.0.0.1:%d", ports(1))
 	p.proxy = p.launch("proxy", p.bin, "proxy", "--pool", pool, "--key", "path:2", "--listen", p.front)
 	p.eventually(time.Minute, "the proxy listens", func() error {
@@ -58,30 +52,21 @@ func bootProxied(t *testing.T, servers int, source, pool string, put api.PoolPut
 }
 
 // launch starts a process that knows the servers. It appends its output to NAME.out and NAME.err.
-func (p *proxied) launch(name string, args ...string) *exec.Cmd {
+func (p *proxied) launch(name string, args ...string) *procs.Process {
 	p.t.Helper()
-	open := func(suffix string) *os.File {
-		f, err := os.OpenFile(filepath.Join(p.dir, name+suffix), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-		if err != nil {
-			p.t.Fatal(err)
-		}
-		return f
+	out, err := os.OpenFile(filepath.Join(p.dir, name+".out"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		p.t.Fatal(err)
 	}
-	out, errs := open(".out"), open(".err")
 	defer out.Close()
-	defer errs.Close()
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, errs, diesWithTest()
+	cmd.Stdout = out
 	var servers []string
 	for i := range p.count {
 		servers = append(servers, p.http(i+1))
 	}
 	cmd.Env = append(os.Environ(), "HOLDFAST_ADDR="+strings.Join(servers, ","))
-	if err := cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-	p.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
-	return cmd
+	return p.group.Start(procs.Spec{Cmd: cmd, Log: filepath.Join(p.dir, name+".err")})
 }
 
 // addWorkers starts workers, and waits until they have joined.
@@ -101,22 +86,13 @@ func (p *proxied) stopWorkers(count int) {
 }
 
 // terminate sends SIGTERM to processes. Each must end with exit code 0.
-func (p *proxied) terminate(all ...*exec.Cmd) {
+func (p *proxied) terminate(all ...*procs.Process) {
 	p.t.Helper()
-	for _, cmd := range all {
-		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-			p.t.Fatal(err)
-		}
+	for _, one := range all {
+		one.Signal(syscall.SIGTERM)
 	}
-	defer time.AfterFunc(time.Minute, func() {
-		for _, cmd := range all {
-			_ = cmd.Process.Kill()
-		}
-	}).Stop()
-	for _, cmd := range all {
-		if err := cmd.Wait(); err != nil {
-			p.t.Fatalf("%s after SIGTERM: %v", filepath.Base(cmd.Path), err)
-		}
+	for _, one := range all {
+		one.Succeeds()
 	}
 }
 

@@ -64,18 +64,6 @@ func (m *machines) restartOn(i int, d *disk) {
 	m.eventually(time.Minute, fmt.Sprintf("n%d is ready again", i), func() error { return m.client(i).Ready(m.t.Context(), true) })
 }
 
-// mount mounts a small file system on the directory.
-func mount(t *testing.T, dir, size string) {
-	t.Helper()
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "mode=700,size="+size); err != nil {
-		t.Skipf("cannot mount a file system of %s: %v", size, err)
-	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-}
-
 // ended waits until node i has stopped itself. Its exit code must not be 0, and the last
 // line of its log must contain the texts.
 func (m *machines) ended(i int, limit time.Duration, texts ...string) {
@@ -205,21 +193,6 @@ func fullDiskUnderTheLog(t *testing.T, leads bool) {
 	for _, id := range acked {
 		if _, err := m.client(victim).Chain(t.Context(), id); err != nil {
 			t.Errorf("acknowledged chain %s: %v", id, err)
-		}
-	}
-}
-
-// fill writes a file until the disk is full.
-func fill(t *testing.T, path string) {
-	t.Helper()
-	f, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	for chunk := make([]byte, 1<<20); len(chunk) > 0; {
-		if _, err := f.Write(chunk); err != nil {
-			chunk = chunk[:len(chunk)/2]
 		}
 	}
 }
@@ -463,18 +436,5 @@ func TestSavedFilesSurvivePowerCut(t *testing.T) {
 		if got, err := os.ReadFile(filepath.Join(dir, "file")); err != nil || !bytes.Equal(got, f.data) {
 			t.Errorf("%d bytes of the content are left (%v), want all", len(got), err)
 		}
-	}
-}
-
-// moveToVolume mounts a volume of that size at a directory, and moves its files there.
-func moveToVolume(t *testing.T, dir, size string) {
-	t.Helper()
-	old := filepath.Join(t.TempDir(), "old")
-	if err := os.CopyFS(old, os.DirFS(dir)); err != nil {
-		t.Fatal(err)
-	}
-	mount(t, dir, size)
-	if err := os.CopyFS(dir, os.DirFS(old)); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -10,20 +11,24 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"text/tabwriter"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 )
 
 // TestRunbooks follows docs/operate/runbooks.md and backup.md while clients write to files, a pool and
 // PostgreSQL in one cluster. Afterwards everything takes writes, no confirmed write is lost, and no
 // command that status has advised was refused. `make runbooks` runs all rows.
 //
-// These have no row: exposed chains, full disk, damaged disk, lagging replicas, the brake of a pool,
-// versions, and the wrong owner of a data directory.
+// The wrong owner of a data directory has no row; see TestWrongOwnerIsNoDamage.
 func TestRunbooks(t *testing.T) {
 	runbooks := []struct {
 		name   string
@@ -35,27 +40,38 @@ func TestRunbooks(t *testing.T) {
 		{name: "a node does not start", follow: (*drill).nodeDoesNotStart},
 		{name: "lost zone", follow: (*drill).lostZone},
 		{name: "lost quorum", follow: (*drill).lostQuorum},
+		{name: "replicas differ", follow: (*drill).replicasDiffer},
+		{name: "exposed chains", follow: (*drill).exposedChains},
+		{name: "full disk", follow: (*drill).fullDisk},
+		{name: "damaged disk", follow: (*drill).damagedDisk},
 		{name: "state at its quota", follow: (*drill).stateAtQuota},
 		{name: "stuck drain", follow: (*drill).stuckDrain},
 		{name: "missing seals", follow: (*drill).missingSeals},
+		{name: "lagging replicas", follow: (*drill).laggingReplica},
 		{name: "vacant pool", follow: (*drill).vacantPool},
+		{name: "the brake of a pool", follow: (*drill).poolBrake},
 		{name: "bad configuration", follow: (*drill).badConfiguration},
 		{name: "restore a snapshot", follow: (*drill).restoreSnapshot},
 		{name: "every log is lost", follow: (*drill).everyLogIsLost, always: true},
 		{name: "undo a deletion", follow: (*drill).undoDeletion},
+		{name: "versions", follow: (*drill).versions},
 		{name: "restore one chain", follow: (*drill).restoreOneChain},
 		{name: "restore a cluster", follow: (*drill).restoreCluster},
 	}
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	defer table.Flush()
+	var printing sync.Mutex
+	t.Cleanup(func() { table.Flush() })
 	fmt.Fprintln(table, "RUNBOOK\tFILES\tPOOL\tPOSTGRES\tLOST\tGIVEN UP\tADVISED\tRUN\tACCEPTED\tPASSED")
 	for _, runbook := range runbooks {
 		if !runbook.always && os.Getenv("HOLDFAST_RUNBOOKS") == "" {
 			continue
 		}
 		t.Run(runbook.name, func(t *testing.T) {
+			t.Parallel()
 			var result drillResult
 			t.Cleanup(func() {
+				printing.Lock()
+				defer printing.Unlock()
 				fmt.Fprintf(table, "%s\t%s\t%t\n", runbook.name, result.cells(), !t.Failed())
 			})
 			d := newDrill(t, &result)
@@ -91,7 +107,6 @@ func (d *drill) deadMachine() {
 }
 
 // nodeDoesNotStart damages the logs of the leader and of the primary, and takes a content volume away.
-// The rejoin is also the cure of "Replicas differ".
 func (d *drill) nodeDoesNotStart() {
 	id := d.clusterID()
 	for _, i := range []int{d.leader(), d.holders("shop")[0]} {
@@ -153,6 +168,120 @@ func (d *drill) lostQuorum() {
 	d.join(best.node, 8, 9)
 	d.do("audit --actor recovery")
 	d.grant("shop")
+}
+
+// replicasDiffer changes an entry in the log of a server, which then leads. A restart cannot repair that.
+func (d *drill) replicasDiffer() {
+	d.mayDiffer = true
+	id := d.clusterID()
+	d.lead(2)
+	d.do("chain create marked --label team=original")
+	d.powerOff(2)
+	d.forgeLog(2, "original", "tampered")
+	d.up(2)
+	d.lead(2)
+	d.follow(d.seesOne("that the leader differs", func(f *api.Finding) bool {
+		return f.Kind == "states-differ" && strings.Contains(string(f.Advice), "raft transfer")
+	}), "raft transfer")
+	d.terminate(2)
+	d.up(2)
+	d.sees("states-differ", 2)
+	d.terminate(2)
+	d.rejoin(2, id)
+	d.up(2)
+	d.settles()
+	d.says(d.do("chain show marked --consistency stale -o json --addr", d.http(2)), `(original)`)
+}
+
+// forgeLog replaces a text in the log of a stopped node, with valid checksums.
+func (d *drill) forgeLog(i int, text, forged string) {
+	path := filepath.Join(d.data(i), "raft", "log.db")
+	log, err := logstore.Open(logstore.Config{Path: path, WriteLimit: drillPatience})
+	d.check(err)
+	defer log.Close()
+	index, err := log.LastIndex()
+	d.check(err)
+	var entry raft.Log
+	for ; !bytes.Contains(entry.Data, []byte(text)); index-- {
+		entry = raft.Log{}
+		d.check(log.GetLog(index, &entry))
+	}
+	entry.Data = bytes.ReplaceAll(entry.Data, []byte(text), []byte(forged))
+	d.check(log.StoreLog(&entry))
+}
+
+// exposedChains creates a file while only the servers of one zone take copies.
+func (d *drill) exposedChains() {
+	d.up(8)
+	d.do("node cordon n1")
+	d.do("node cordon n3")
+	d.put(d.c, newFile("local", 0, 0), 2)
+	d.do("chain update local --cooldown 5s")
+	d.keepWriting("local", numberFile{d.c, "local"})
+	d.sees("chains-exposed")
+	d.says(d.do("chain list --risk exposed"), `(local)`)
+	d.do("chain show local")
+	d.do("node uncordon n1")
+	d.do("node uncordon n3")
+}
+
+// fullDisk lets another program fill the content volume of one server, and then the only volume of another.
+func (d *drill) fullDisk() {
+	content := filepath.Join(d.data(2), "content")
+	d.terminate(2)
+	moveToVolume(d.t, content, "64m")
+	d.own[2] = []string{"--disk-reserve", "1MiB"}
+	d.up(2)
+	d.settles()
+	ballast := filepath.Join(content, "ballast")
+	fill(d.t, ballast)
+	d.put(d.c, newFile("archive", 1<<20, 1), 3)
+	d.sees("node-full", 2)
+	d.takesWrites()
+	d.check(os.Remove(ballast))
+	d.settles()
+
+	mount(d.t, d.data(8), "64m")
+	d.own[8] = d.own[2]
+	d.up(8)
+	ballast = filepath.Join(d.data(8), "ballast")
+	fill(d.t, ballast)
+	d.says(d.ends(8), `(no space left on device)`)
+	d.sees("node-dead", 8)
+	d.check(os.Remove(ballast))
+	d.up(8)
+}
+
+// damagedDisk overwrites a large content and the file of the small ones on a server.
+func (d *drill) damagedDisk() {
+	find := func(pattern string) (paths []string) {
+		d.watch("n2 has "+pattern, func() error {
+			paths, _ = filepath.Glob(filepath.Join(d.data(2), "content", pattern))
+			if paths == nil {
+				return os.ErrNotExist
+			}
+			return nil
+		})
+		return paths
+	}
+	archive := newFile("archive", 1<<20, 1)
+	noise := newFile("noise", 1<<20, 2).data
+	d.put(d.c, archive, 3)
+	d.settles()
+	d.check(os.WriteFile(find("chains/*/*.blob")[0], noise, 0o600))
+	d.watch("the content is served", func() error { return d.readable(2, archive) })
+	bad := find("chains/*/*.bad-1")
+	d.settles()
+
+	d.powerOff(2)
+	d.check(os.WriteFile(find("small.db")[0], noise, 0o600))
+	d.up(2)
+	bad = append(bad, find("small.db.bad-1")...)
+	d.settles()
+	for _, path := range bad {
+		d.check(os.RemoveAll(path))
+	}
+	d.watch("the content is served", func() error { return d.readable(2, archive) })
 }
 
 func (d *drill) stateAtQuota() {
@@ -227,6 +356,75 @@ func (d *drill) missingSeals() {
 	d.up(nodes[0], nodes[1])
 }
 
+// laggingReplica pauses the process with which a replica receives the log, and replaces that copy.
+func (d *drill) laggingReplica() {
+	replica := d.holders("shop")[1]
+	d.zones[7-1] = d.zones[replica-1]
+	d.up(7)
+	receiver := d.walReceiver(replica)
+	d.check(receiver.Signal(syscall.SIGSTOP))
+	d.t.Cleanup(func() { _ = receiver.Kill() })
+	d.seesOne("a replica that is behind", func(f *api.Finding) bool {
+		return strings.HasPrefix(f.Kind, "replica-") && slices.Contains(f.Nodes, nodeID(replica))
+	})
+	d.takesWrites()
+	d.do("chain move shop --from", nodeID(replica))
+	d.watch("the copy is replaced", func() error {
+		if now := d.holders("shop"); slices.Contains(now, replica) {
+			return fmt.Errorf("the database is on %v", now)
+		}
+		return nil
+	})
+}
+
+// walReceiver returns that process of the PostgreSQL on node i.
+func (d *drill) walReceiver(i int) (receiver *os.Process) {
+	d.watch("the replica receives the log", func() (err error) {
+		all, _ := filepath.Glob("/proc/[0-9]*")
+		for _, process := range all {
+			dir, _ := os.Readlink(process + "/cwd") // the process may have ended
+			if !strings.HasPrefix(dir, d.copies(i)+"/") {
+				continue
+			}
+			title, _ := os.ReadFile(process + "/cmdline")
+			if bytes.Contains(title, []byte("walreceiver")) {
+				pid, _ := strconv.Atoi(filepath.Base(process))
+				receiver, err = os.FindProcess(pid)
+				return err
+			}
+		}
+		return errors.New("it has no walreceiver")
+	})
+	return receiver
+}
+
+// poolBrake kills half of ten workers, which is the least that a brake needs, and starts new ones.
+func (d *drill) poolBrake() {
+	const workers = 10
+	refill := func() {
+		for len(d.workers) < workers {
+			d.startWorker("run --pool jobs -- COMMAND")
+		}
+		d.watch("the workers have joined", func() error {
+			pool, err := d.c.Pool(d.t.Context(), "jobs")
+			if err == nil && pool.Workers != workers {
+				err = fmt.Errorf("there are %d", pool.Workers)
+			}
+			return err
+		})
+		d.takesWrites()
+	}
+	refill()
+	for _, p := range d.workers[:workers/2] {
+		p.Kill()
+	}
+	d.workers = d.workers[workers/2:]
+	d.sees("pool-brake")
+	d.says(d.do("pool list"), `(braking)`)
+	d.do("decisions")
+	refill()
+}
+
 func (d *drill) vacantPool() {
 	d.stopWorkers(syscall.SIGKILL)
 	command := d.advised(d.sees("pool-no-workers"), "run --pool")
@@ -297,6 +495,29 @@ func (d *drill) undoDeletion() {
 	})
 	d.do("chain undelete web")
 	d.do("chain undelete shop")
+}
+
+// versions gives up the node with the only copy of a file. It returns after the file was written again, and
+// the operator chooses its version.
+func (d *drill) versions() {
+	id := d.clusterID()
+	d.up(8)
+	d.do("chain create notes --desired 1 --require node=n8")
+	d.settles()
+	notes := newFile("notes", 1000, 1)
+	_, err := d.c.PutContent(d.t.Context(), notes.id, bytes.NewReader(notes.data), int64(len(notes.data)))
+	d.check(err)
+	d.powerOff(8)
+	d.sees("node-dead", 8)
+	d.do("node remove n8 --allow-data-loss --reason drill")
+	d.put(d.c, newFile(notes.id, 1000, 2), 1)
+
+	d.rejoin(8, id)
+	d.up(8)
+	listed := d.do(d.advised(d.sees("versions-found"), "chain versions"))
+	d.do("chain revert notes --reason drill --to", d.says(listed, "("+notes.sha[:12]+")"))
+	d.settles()
+	d.watch("the version is served", func() error { return d.readable(1, notes) })
 }
 
 // restoreOneChain takes a file back to its backup, after a program has saved bad data.

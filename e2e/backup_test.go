@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bufio"
 	"encoding/json"
 	"maps"
 	"math/rand/v2"
@@ -190,15 +189,11 @@ func TestBackupSurvives(t *testing.T) {
 	// before, because the only holder of a chain is paused.
 	during := func(fault func(*procs.Process)) error {
 		m.process(holder).Signal(syscall.SIGSTOP)
-		cmd := exec.Command(save[0], save[1:]...)
-		progress, err := cmd.StderrPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		saving := procs.Start(t, procs.Spec{Cmd: cmd})
-		if line, _ := bufio.NewReader(progress).ReadString('\n'); !strings.HasPrefix(line, "saving: 0 of 2") {
-			t.Errorf("progress: %q", line)
-		}
+		saving := procs.Start(t, procs.Spec{Cmd: exec.Command(save[0], save[1:]...)})
+		m.eventually(time.Minute, "the save shows its progress", func() error {
+			_, err := printed(saving, `^saving: 0 of 2`)
+			return err
+		})
 		fault(saving)
 		m.process(holder).Signal(syscall.SIGCONT)
 		return saving.Wait(2 * time.Minute)

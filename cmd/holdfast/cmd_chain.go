@@ -107,12 +107,7 @@ func chainListCommand(a *access) *cobra.Command {
 		if i := slices.IndexFunc(l.Chains, stuck); i >= 0 {
 			defer s.hint("To see why %s is %s: holdfast chain show %[1]s", l.Chains[i].ID, l.Chains[i].Health)
 		}
-		var omitted []string
-		err = s.print(func(w io.Writer) { omitted = s.writeChains(cmd.Context(), w, l.Chains) })
-		if len(omitted) > 0 {
-			s.hint("No room for %s; to see all columns: -o wide", list(omitted))
-		}
-		return err
+		return s.print(func(w io.Writer) { s.writeChains(cmd.Context(), w, l.Chains) })
 	})
 	return cmd
 }

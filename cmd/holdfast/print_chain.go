@@ -16,8 +16,7 @@ import (
 )
 
 // writeChains lists chains: first those with copies, and then, in a table of their own, those of pools.
-// It returns the titles of the columns for which there is no room.
-func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Chain) (omitted []string) {
+func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Chain) {
 	var copied, pooled []api.Chain
 	for i := range chains {
 		if chains[i].Spec.Pool == "" {
@@ -27,7 +26,7 @@ func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Cha
 		}
 	}
 	if copied != nil || pooled == nil {
-		omitted = s.writeCopied(ctx, w, copied)
+		s.writeCopied(ctx, w, copied)
 	}
 	if copied != nil && pooled != nil {
 		fmt.Fprintln(w)
@@ -35,10 +34,9 @@ func (s *session) writeChains(ctx context.Context, w io.Writer, chains []api.Cha
 	if pooled != nil {
 		writePooled(w, pooled, s.now(ctx), s.wide)
 	}
-	return omitted
 }
 
-func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Chain) (omitted []string) {
+func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Chain) {
 	owned := slices.ContainsFunc(chains, func(c api.Chain) bool { return c.Owner != nil || c.Vacant != nil })
 	head := "CHAIN\tHEALTH\tLIVE COPIES\tSIZE\tOPEN MOVES"
 	var now api.ClusterTime
@@ -46,8 +44,7 @@ func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Cha
 		head += "\t" + lastTitle(chains[0].Stale, "OWNER") + "\tFOR\tTOKEN"
 		now = s.now(ctx)
 	}
-	var table strings.Builder
-	fmt.Fprintln(&table, head+"\tNODES")
+	fmt.Fprintln(w, head+"\tNODES")
 	for i := range chains {
 		c := &chains[i]
 		size := "-"
@@ -58,14 +55,8 @@ func (s *session) writeCopied(ctx context.Context, w io.Writer, chains []api.Cha
 		if owned {
 			row += "\t" + ownerCells(c, now)
 		}
-		fmt.Fprintln(&table, row+"\t"+holders(c))
+		fmt.Fprintln(w, row+"\t"+holders(c))
 	}
-	text := table.String()
-	if owned && !s.wide {
-		text, omitted = narrow(text, cmp.Or(columns(s.p.stdout), widthPiped), "TOKEN", "OPEN MOVES", "FOR", "SIZE")
-	}
-	fmt.Fprint(w, text)
-	return omitted
 }
 
 // stuck reports whether a chain lacks copies that may never be made.

@@ -18,6 +18,7 @@ import (
 // end with a drained node, which can then be stopped and removed as it says. Some chains
 // have a copy on every node at first, so that the drain cannot end before.
 func TestDrain(t *testing.T) {
+	t.Parallel()
 	m := boot(t, 5)
 	files, everywhere := m.files(), []file{newFile("everywhere-1", 1000, 1), newFile("everywhere-2", 1000, 2)}
 	for _, f := range everywhere {

@@ -16,6 +16,7 @@ func chainSpec(desired int) api.Spec { return api.Spec{Desired: &desired} }
 // copies over HTTP. This test is such a program: it reads the assignments and reports the
 // copies until the chain is healthy.
 func TestExternalRunner(t *testing.T) {
+	t.Parallel()
 	m := boot(t, 1, "--runner", "external")
 	c := m.client(1)
 	if _, err := c.PutChain(t.Context(), "shard-1", chainSpec(1)); err != nil {

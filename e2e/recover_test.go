@@ -67,6 +67,7 @@ func (m *machines) lastEntry(i int) lastEntry {
 // chains are repaired. When the three lost nodes, a majority of the old configuration,
 // return after all, they stop themselves until they are told to rejoin.
 func TestQuorumLost(t *testing.T) {
+	t.Parallel()
 	m := boot(t, 5)
 	m.set(map[string]any{"repair_delay": "2s"})
 	var files []file

@@ -23,6 +23,7 @@ const runnerExample = "../examples/runner/runner.py"
 // shard that is moved arrives with its bytes and leaves the old node. If a killed runner
 // has lost a copy, it is replaced.
 func TestRunnerExample(t *testing.T) {
+	t.Parallel()
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("no python3 on this machine")

@@ -19,6 +19,7 @@ import (
 // Nothing is repaired until the missing node has reported or the operator releases the
 // guard. Snapshots that are damaged, from another cluster, or not confirmed are refused.
 func TestSnapshotRestore(t *testing.T) {
+	t.Parallel()
 	m := boot(t, 3)
 	m.set(map[string]any{"repair_delay": "2s"})
 	kept := newFile("kept", 200_000, 1)
@@ -111,6 +112,7 @@ func (m *machines) leaderStatus() *api.ClusterStatus {
 // snapshot and the contents exist. A new node founds a cluster, the old ones join it under
 // their names, and after the snapshot is restored, the contents are used again.
 func TestAllLogsLost(t *testing.T) {
+	t.Parallel()
 	m := boot(t, 3)
 	var files []file
 	for i := range 3 {

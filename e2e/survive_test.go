@@ -160,6 +160,7 @@ func (m *machines) balanceMoves(from int) []api.Decision {
 // TestWipedDisk: the data directory of a node is deleted while the node is down. After its
 // return, nothing is lost, and the node gets new copies.
 func TestWipedDisk(t *testing.T) {
+	t.Parallel()
 	m := boot(t, 3)
 	m.set(map[string]any{"repair_delay": "2s"})
 	files := m.files()
@@ -201,6 +202,7 @@ func TestWipedDisk(t *testing.T) {
 // TestRestartOfAll: all nodes are killed at once and restarted. Everything that was
 // acknowledged is still there.
 func TestRestartOfAll(t *testing.T) {
+	t.Parallel()
 	m := boot(t, 3)
 	files := m.files()
 	for _, i := range m.alive() {

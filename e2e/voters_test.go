@@ -14,6 +14,7 @@ import (
 // then removes two dead nodes and adds two new ones, while chains are written. All
 // acknowledged writes stay.
 func TestShrinkAndGrow(t *testing.T) {
+	t.Parallel()
 	m := boot(t, 5)
 	m.eventually(time.Minute, "there are five voters", func() error { return m.voters(5) })
 	stop := m.writer("early")

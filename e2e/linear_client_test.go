@@ -320,7 +320,8 @@ func (u *user) http(ctx context.Context, r *request, node int) *http.Request {
 		query.Set("revision", strconv.FormatUint(op.After, 10))
 		query.Set("wait", r.wait.String())
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+u.m.http(node)+path+"?"+query.Encode(), bytes.NewReader(r.body))
+	target := "http://" + u.m.http(node) + path + "?" + query.Encode()
+	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(r.body))
 	if err != nil {
 		panic(err) // all parts are valid
 	}

@@ -235,7 +235,9 @@ func (u *user) rest() {
 			continue
 		}
 		for i := 1; i <= u.m.count; i++ {
-			u.m.eventually(time.Minute, fmt.Sprintf("n%d serves the content of %s", i, id), func() error { return u.serves(i, id, r.op.Answer.Content) })
+			u.m.eventually(time.Minute, fmt.Sprintf("n%d serves the content of %s", i, id), func() error {
+				return u.serves(i, id, r.op.Answer.Content)
+			})
 		}
 	}
 }

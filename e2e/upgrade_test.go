@@ -29,15 +29,19 @@ func nextBinary(t *testing.T) string {
 	return bin
 }
 
-// olderBinaries returns the paths of the last builds of the feature levels 1, 2 and so on.
-func olderBinaries() []string { return filepath.SplitList(os.Getenv("HOLDFAST_OLD_BINS")) }
+// released reports whether a release has that feature level.
+func released(level int) bool { return level == level010 || level == level020 }
 
-// olderBinary returns the path of the last build of an earlier feature level.
+// olderBinary returns the path of the last build of an earlier feature level. Unless that was released,
+// it skips the test in `make e2e`.
 func olderBinary(t *testing.T, level int) string {
 	t.Helper()
-	bins := olderBinaries()
+	if !released(level) && os.Getenv("HOLDFAST_UNRELEASED") == "" {
+		t.Skip("needs the build of an unreleased level: run `make e2e-unreleased`")
+	}
+	bins := filepath.SplitList(os.Getenv("HOLDFAST_OLD_BINS"))
 	if level > len(bins) {
-		t.Fatalf("HOLDFAST_OLD_BINS has no build of feature level %d: add its last commit to LEVELS in the Makefile, and run `make e2e`", level)
+		t.Fatalf("HOLDFAST_OLD_BINS has no build of level %d: add its last commit to LEVELS in the Makefile", level)
 	}
 	return bins[level-1]
 }

@@ -52,8 +52,8 @@ VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev
 BINARY   := bin/holdfast
 MODULE   := github.com/holdfast-cluster/holdfast
 
-# The last commits of the feature levels 1, 2 and so on. The end-to-end tests open the data of
-# their builds, and upgrade clusters from them.
+# The last commits of the feature levels 1, 2 and so on. make e2e builds only the releases.
+# The data of the others is in e2e/testdata/olddata.
 LEVELS   := a64941d92af28f9536fddf64ca23598de7edae0e b6b566128fe5c53b2d182c8b3e566b94c52c0e98 \
 	2b53c68d5aa8e9a6b93010e91d0be2e946c4eaa1 82eb9e15b6252b6f0294fb72f2348276a5f174b9 \
 	0a9424fa53d7ceb4f94b795db5253e004010da11 1173e33f5f9497b00dc53a7bf711f9a8b1ae33c9 \
@@ -256,7 +256,11 @@ e2e: build builds ## test the built binary with real processes, sockets and kill
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 30m -run '$(RUN)' ./e2e/...
 	$(GO) test -C examples/tenants -tags $(TAGS) -run '$(RUN)' .
 
-builds: $(OLD_BINS) ## build the programs of all earlier feature levels, and of the next one
+.PHONY: e2e-unreleased
+e2e-unreleased: $(OLD_BINS) ## upgrade from unreleased levels, and write their missing test data
+	HOLDFAST_UNRELEASED=1 $(MAKE) e2e RUN='OldData|UpgradeFromLevel'
+
+builds: $(RELEASED:%=$(BINARY)-%) ## build the programs of the releases, and of the next feature level
 	$(GO) build -tags $(TAGS),nextlevel -o $(BINARY)-next ./cmd/holdfast
 
 $(OLD_BINS): $(BINARY)-%:

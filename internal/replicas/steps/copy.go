@@ -152,7 +152,7 @@ func (c *Copy) want() (s holder.Step, ok bool) {
 	switch {
 	case c.lead != nil && c.lead.token > c.seal:
 		return c.lead.step(c, s), true
-	case c.serving:
+	case c.serving, c.mayDrop() && c.sealsBeforeDrop():
 		return s, true
 	case c.asideID() != "", c.mayDrop():
 		s.Role = holder.RoleDropped
@@ -167,6 +167,12 @@ func (c *Copy) want() (s holder.Step, ok bool) {
 		c.nameOwner(&s)
 	}
 	return s, true
+}
+
+// sealsBeforeDrop reports whether the copy must first stop following. It may enter the members again while its
+// drop runs, and must confirm no write then. A step that follows is cancelled for the drop as usual.
+func (c *Copy) sealsBeforeDrop() bool {
+	return c.listed && c.last.Role == holder.RoleReplica && (c.running == nil || c.running.Role == holder.RoleSealed)
 }
 
 // sealedStep returns the step that seals the copy. Other steps add to it.

@@ -148,3 +148,14 @@ func TestOrphan(t *testing.T) {
 		t.Errorf("after %d steps, the report is %+v, and the standing %+v", r.count, report, r.standing)
 	}
 }
+
+// R1: a replica learns at once that it has left the members and is to be dropped. It may enter again while the
+// drop runs, so it must stop following first.
+func TestR1ReplicaIsSealedBeforeItsDrop(t *testing.T) {
+	r := newRig(t, db)
+	r.grant("b", 20)
+	r.expect(time.Second, "sealed 10", "replica 20 of b:1")
+	r.holders[0].Phase = placement.Dropping
+	r.repl.Members = r.repl.Members[1:]
+	r.expect(time.Second, "sealed 10 outside", "dropped 10 outside")
+}

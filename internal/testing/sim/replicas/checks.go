@@ -75,11 +75,14 @@ func (w *World) confirm(s *server, x write) {
 func (w *World) dropped(n *node, copied holder.Replica) {
 	w.note("%s drops %v", n.id, copied)
 	r, s := w.Machine.View().Replication(copied.Chain), n.server(copied)
-	wasUnused := s.ordered.Chain(s.Chain) == nil || !isPresent(s.ordered, s)
-	if wasUnused && r != nil && r.Doubted {
-		return // a restore or revert cannot call back a running step; judgeDrop checks its order
+	if r.Member(n.id) == nil || r.ID != copied.ID || (!s.connected && s.role != holder.RolePrimary) {
+		return
 	}
-	if r.Member(n.id) != nil && r.ID == copied.ID && (s.connected || s.role == holder.RolePrimary) {
+	// Nothing calls back a step that runs, so the copy may have become a member since the order. Under a token
+	// that has ended it confirms nothing, and judgeDrop checks its data.
+	was := s.ordered
+	wasMember := was.Chain(s.Chain) != nil && isPresent(was, s) && was.Replication(s.Chain).Member(n.id) != nil
+	if wasMember || s.step.Token > r.Seal {
 		w.fail("member-stays: node %s drops chain %s, whose members are %v", n.id, copied.Chain, r.Members)
 	}
 }
@@ -96,6 +99,9 @@ func (w *World) checkGrant(c *placement.Chain, op *fsm.GrantPrimary) {
 	}
 	for _, s := range w.servers(c.ID) {
 		counts := s.ID == r.ID && !s.blank && (r.Member(s.node.id) != nil || r.Doubted) && versionOf(v, s) == nil
+		if said := w.standing(c.ID, s.node.id); said != nil && said.Error != "" && s.bound == "" {
+			continue // another server has its port; erased checks that the preview names it
+		}
 		if counts && h.keeps(s) && !h.keeps(w.node(op.Node).server(copied)) {
 			w.fail("kept: an operator grants chain %s to node %s, but only node %s has write %v",
 				c.ID, op.Node, s.node.id, h.last)

@@ -13,7 +13,7 @@
 //
 //   - kept: a new primary has every confirmed write, unless its grant has allowed loss.
 //   - one-primary: no write is confirmed under a token once a later one leads.
-//   - member-stays: no member is dropped while it leads or follows.
+//   - member-stays: no member that leads or follows is ordered to be dropped, or dropped under the present token.
 //   - erased: confirmed data that the chain does not go on with is erased only by a purge, at the end of its
 //     grace, by giving way, or by an overwrite that the preview of a grant has named. The exceptions
 //     are a failover with 0 acks, and an external runner's copy of a deleted or reverted chain. The revert

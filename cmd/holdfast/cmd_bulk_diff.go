@@ -94,7 +94,7 @@ func (b *bulk) checkQuota(ctx context.Context, rows []bulkRow, cluster func() *c
 		return err
 	}
 	slices.SortFunc(rows, func(x, y bulkRow) int { return x.at - y.at })
-	full := sync.OnceValue(func() string { return size.Refusal() })
+	full := "" // the first refusal
 	var spec placement.Spec
 	for i, row := range rows {
 		if i == 0 || row.spec != rows[i-1].spec {
@@ -104,9 +104,12 @@ func (b *bulk) checkQuota(ctx context.Context, rows []bulkRow, cluster func() *c
 			}
 		}
 		if !size.Reserve(placement.ChainID(row.id), &spec) {
+			if full == "" {
+				full = size.Refusal()
+			}
 			b.done.Created--
 			b.refused(&api.BatchResult{
-				ID: row.id, Code: api.NullString(api.QuotaExceeded), Detail: api.NullString(full()),
+				ID: row.id, Code: api.NullString(api.QuotaExceeded), Detail: api.NullString(full),
 			})
 		}
 	}

@@ -3,8 +3,8 @@ package cluster
 import (
 	"context"
 
+	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
-	"github.com/holdfast-cluster/holdfast/internal/replicas/standings"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -17,12 +17,12 @@ import (
 type poolWorld struct {
 	*world
 	leading *member
-	worker  wire.Sync
+	worker  sessions.Sync
 }
 
 func (w *world) withWorker(servers int, change ...func(*Config)) *poolWorld {
 	w.startAll(servers, servers, change...)
-	p := &poolWorld{world: w, leading: w.settle(servers), worker: wire.Sync{Pool: "p"}}
+	p := &poolWorld{world: w, leading: w.settle(servers), worker: sessions.Sync{Pool: "p"}}
 	w.until("pools are supported", time.Minute, func() bool { return p.leading.node.View().FeatureLevel >= placement.PoolsLevel })
 	p.commit(&fsm.PutPool{Pool: "p", OnDemand: true})
 	p.worker.Session = p.renew().Session
@@ -37,18 +37,18 @@ func (p *poolWorld) commit(body fsm.Body) {
 	}
 }
 
-func (p *poolWorld) send(b wire.Batch) (wire.Answer, error) {
+func (p *poolWorld) send(b sessions.Batch) (sessions.Answer, error) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), 5*time.Second)
 	defer cancel()
 	return p.leading.node.SyncWorkers(ctx, b)
 }
 
-func (p *poolWorld) renew() wire.Verdict {
+func (p *poolWorld) renew() sessions.Verdict {
 	p.t.Helper()
 	if w := p.leading.node.View().Worker(p.worker.Session); w != nil {
 		p.worker.Revision = w.Revision
 	}
-	answer, err := p.send(wire.Batch{Syncs: []wire.Sync{p.worker}})
+	answer, err := p.send(sessions.Batch{Syncs: []sessions.Sync{p.worker}})
 	if err != nil || answer.Syncs[0].Code != "" {
 		p.t.Fatal(answer, err)
 	}
@@ -66,7 +66,7 @@ func TestLeaderConfirmsBatches(t *testing.T) {
 				w.net.Cut(old.name, name)
 			}
 		}
-		if answer, err := p.send(wire.Batch{Syncs: []wire.Sync{p.worker, {Pool: "p", Session: 1}}}); err == nil {
+		if answer, err := p.send(sessions.Batch{Syncs: []sessions.Sync{p.worker, {Pool: "p", Session: 1}}}); err == nil {
 			t.Errorf("a leader that is cut off answered %+v", answer)
 		}
 		old.kill()
@@ -87,8 +87,8 @@ func TestEntryConfirmsBatch(t *testing.T) {
 				w.net.Cut(p.leading.name, name)
 			}
 		}
-		join := wire.Sync{Pool: "p", Process: placement.ProcessHash{0xff}}
-		if answer, err := p.send(wire.Batch{Syncs: []wire.Sync{p.worker, join}}); err == nil {
+		join := sessions.Sync{Pool: "p", Process: placement.ProcessHash{0xff}}
+		if answer, err := p.send(sessions.Batch{Syncs: []sessions.Sync{p.worker, join}}); err == nil {
 			t.Errorf("a leader that is cut off answered %+v", answer)
 		}
 	})
@@ -115,7 +115,7 @@ func TestBatchesShareEntries(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range batches {
 			all.Go(func() {
-				answer, err := p.send(wire.Batch{Uses: []wire.Use{{Pool: "p", Key: strconv.Itoa(i)}}})
+				answer, err := p.send(sessions.Batch{Uses: []sessions.Use{{Pool: "p", Key: strconv.Itoa(i)}}})
 				if err != nil || answer.Uses[0].Code != "" || answer.Index <= before {
 					t.Errorf("answer %+v, error %v", answer, err)
 				}

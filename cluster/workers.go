@@ -5,29 +5,29 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // SyncWorkers sends the leader a batch of requests of workers, once (docs/internals/rules.md#w1). It is
 // for package agent.
-func (n *Node) SyncWorkers(ctx context.Context, batch wire.Batch) (wire.Answer, error) {
+func (n *Node) SyncWorkers(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
 	switch leader := n.consensus.Leader(); {
 	case leader == nil:
-		return wire.Answer{}, n.consensus.NotLeader()
+		return sessions.Answer{}, n.consensus.NotLeader()
 	case leader.Instance == n.consensus.Instance():
 		return n.answerSync(ctx, transport.Identity{}, batch)
 	default:
 		to := transport.Target{Instance: leader.Instance, Address: leader.Address}
-		return rpc.CallTargetOften[wire.Answer](ctx, n.batches, to, rpc.MethodSync, batch)
+		return rpc.CallTargetOften[sessions.Answer](ctx, n.batches, to, rpc.MethodSync, batch)
 	}
 }
 
 // answerSync answers a server's batch. Only the leader can do this.
-func (n *Node) answerSync(ctx context.Context, _ transport.Identity, batch wire.Batch) (wire.Answer, error) {
+func (n *Node) answerSync(ctx context.Context, _ transport.Identity, batch sessions.Batch) (sessions.Answer, error) {
 	if n.consensus.Serving(ctx) == nil {
-		return wire.Answer{}, n.consensus.NotLeader()
+		return sessions.Answer{}, n.consensus.NotLeader()
 	}
 	return n.leader.Sync(ctx, batch)
 }

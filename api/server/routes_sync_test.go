@@ -13,15 +13,18 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/dispatch"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 const aProcess = "5ec2e7aa-1111-4222-8333-444455556666"
 
 // SyncWorkers commits joins and accepts all else. The tests of package dispatch have a real leader.
-func (n *node) SyncWorkers(_ context.Context, batch wire.Batch) (wire.Answer, error) {
-	out := wire.Answer{Syncs: make([]wire.Verdict, len(batch.Syncs)), Uses: make([]wire.Verdict, len(batch.Uses))}
+func (n *node) SyncWorkers(_ context.Context, batch sessions.Batch) (sessions.Answer, error) {
+	out := sessions.Answer{
+		Syncs: make([]sessions.Verdict, len(batch.Syncs)),
+		Uses:  make([]sessions.Verdict, len(batch.Uses)),
+	}
 	for i, s := range batch.Syncs {
 		if s.Join != nil {
 			out.Syncs[i].Session = n.must(&fsm.JoinPool{Pool: s.Pool, Process: s.Process, Address: s.Join.Address}).Incarnation

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -31,21 +31,21 @@ func (t *leadership) newSteward() *leases.Steward {
 // Sync answers a server's batch of requests of workers. It records their arrival, commits what they change,
 // and then confirms the term once (docs/internals/rules.md#w1). After an error, the server sends the
 // batch again.
-func (l *Loop) Sync(ctx context.Context, batch wire.Batch) (wire.Answer, error) {
+func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
 	t := l.current.Load()
 	if t == nil {
-		return wire.Answer{}, errors.New("this node does not lead")
+		return sessions.Answer{}, errors.New("this node does not lead")
 	}
 	round := t.steward.Record(batch)
 	results, err := t.commitRound(ctx, consensus.Fence{}, round) // unfenced, so that batches share entries
 	if t.steward.Settle(round, results); err != nil {
-		return wire.Answer{}, err
+		return sessions.Answer{}, err
 	}
 	// A committed entry is the confirmation: a majority has written it in this term, after the arrival.
 	view := t.Consensus.View()
 	if len(results) == 0 {
 		if view, err = t.term.ConfirmOnDisk(ctx); err != nil {
-			return wire.Answer{}, err
+			return sessions.Answer{}, err
 		}
 	}
 	answer, wake := t.steward.Answer(round, view)
@@ -57,7 +57,7 @@ func (l *Loop) Sync(ctx context.Context, batch wire.Batch) (wire.Answer, error) 
 	}
 	renewed := 0
 	for _, verdict := range answer.Syncs {
-		if verdict == (wire.Verdict{}) {
+		if verdict == (sessions.Verdict{}) {
 			renewed++
 		}
 	}
@@ -160,11 +160,11 @@ func count(c metrics.Counter, n int) {
 }
 
 // Workers returns what only the leader knows about workers. On other nodes, it returns the zero value.
-func (l *Loop) Workers() wire.Status {
+func (l *Loop) Workers() sessions.Status {
 	if t := l.current.Load(); t != nil {
 		return t.steward.Status()
 	}
-	return wire.Status{}
+	return sessions.Status{}
 }
 
 // WhyPoolChain returns, in one sentence, why a chain of a pool is vacant, or why it stays with its owner. It

@@ -56,16 +56,11 @@ func lookup(all []*packages.Package, name string) types.Object {
 	return nil
 }
 
-// find returns the package that 0.2.0 has in a directory, or nil. 0.1.0 has the internal packages of the program
+// find returns the package in a directory, or nil. 0.1.0 has the internal packages of the program
 // in its root.
 func find(all []*packages.Package, dir string) *packages.Package {
-	today := map[string]string{
-		"cluster/internal/standings": "internal/replicas/standings",
-		"internal/sessions":          "internal/pools/wire",
-	}
-	places := []string{dir, strings.TrimPrefix(dir, "cmd/holdfast/"), today[dir]}
 	for _, p := range all {
-		if slices.Contains(places, strings.TrimPrefix(p.PkgPath, module+"/")) {
+		if p.PkgPath == module+"/"+dir || p.PkgPath == module+"/"+strings.TrimPrefix(dir, "cmd/holdfast/") {
 			return p
 		}
 	}

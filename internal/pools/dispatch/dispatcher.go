@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -22,7 +22,7 @@ type Node interface {
 	// LeaderChanged returns a channel that is closed when the leader may have changed.
 	LeaderChanged() <-chan struct{}
 	// SyncWorkers makes one attempt to get the leader's answer.
-	SyncWorkers(context.Context, wire.Batch) (wire.Answer, error)
+	SyncWorkers(context.Context, sessions.Batch) (sessions.Answer, error)
 }
 
 // Dispatcher answers the requests of workers, and the first uses of keys.

@@ -10,13 +10,13 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // parse checks the form of a request, and returns what the leader needs of it. No error quotes the
 // process, which is a secret (docs/internals/rules.md#w8).
-func parse(pool placement.PoolID, in *api.SyncRequest) (*wire.Sync, error) {
+func parse(pool placement.PoolID, in *api.SyncRequest) (*sessions.Sync, error) {
 	process, err := uuid.Parse(in.Process)
 	switch {
 	case in.Process == "":
@@ -26,7 +26,7 @@ func parse(pool placement.PoolID, in *api.SyncRequest) (*wire.Sync, error) {
 	case in.WaitMS < 0:
 		return nil, api.InvalidField("wait_ms", "wait_ms: %d is negative", in.WaitMS)
 	}
-	out := &wire.Sync{Pool: pool, Process: sha256.Sum256(process[:])}
+	out := &sessions.Sync{Pool: pool, Process: sha256.Sum256(process[:])}
 	released, loads, err := parseLists(in)
 	if err != nil {
 		return nil, err
@@ -40,12 +40,12 @@ func parse(pool placement.PoolID, in *api.SyncRequest) (*wire.Sync, error) {
 	return out, nil
 }
 
-func parseLists(in *api.SyncRequest) ([]fsm.WorkerRelease, []wire.Load, error) {
+func parseLists(in *api.SyncRequest) ([]fsm.WorkerRelease, []sessions.Load, error) {
 	invalid := func(list string, i int, name, format string, args ...any) error {
 		field := list + "[" + strconv.Itoa(i) + "]." + name
 		return api.InvalidField(field, field+": "+format, args...)
 	}
-	released, loads := make([]fsm.WorkerRelease, len(in.Released)), make([]wire.Load, len(in.Load))
+	released, loads := make([]fsm.WorkerRelease, len(in.Released)), make([]sessions.Load, len(in.Load))
 	for i, r := range in.Released {
 		chain, err := placement.ParseChainID(r.Chain)
 		if err != nil {
@@ -65,12 +65,12 @@ func parseLists(in *api.SyncRequest) ([]fsm.WorkerRelease, []wire.Load, error) {
 		if !ok {
 			return nil, nil, invalid("load", i, "value", "%v is not from 0 to 10^12", l.Value)
 		}
-		loads[i] = wire.Load{Chain: chain, Value: value}
+		loads[i] = sessions.Load{Chain: chain, Value: value}
 	}
 	return released, loads, nil
 }
 
-func parseJoin(in *api.SyncRequest) (*wire.Join, error) {
+func parseJoin(in *api.SyncRequest) (*sessions.Join, error) {
 	for _, f := range [][2]string{{"name", in.Name}, {"address", in.Address}, {"zone", in.Zone}} {
 		if err := placement.CheckText(f[0], f[1]); err != nil {
 			return nil, api.InvalidField(f[0], "%v", err)
@@ -86,7 +86,7 @@ func parseJoin(in *api.SyncRequest) (*wire.Join, error) {
 	if err != nil {
 		return nil, api.InvalidField("labels", "labels: %v", err)
 	}
-	return &wire.Join{Name: in.Name, Address: in.Address, Zone: in.Zone, Labels: labels}, nil
+	return &sessions.Join{Name: in.Name, Address: in.Address, Zone: in.Zone, Labels: labels}, nil
 }
 
 // isHostPort reports whether callers can put an address into a URL and dial it.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 )
 
 // Times and sizes of the calls to the leader.
@@ -28,14 +28,14 @@ const (
 // ticket is an item on its way to the leader. With neither sync nor use, it only asks for a state
 // that is as new as the leader's.
 type ticket struct {
-	sync *wire.Sync
-	use  *wire.Use
+	sync *sessions.Sync
+	use  *sessions.Use
 
 	gone    atomic.Bool   // nobody waits for it any more
 	granted atomic.Bool   // the leader has answered
 	done    chan struct{} // closed when the local state has reached the answer, which is then set
-	answer  *wire.Answer
-	verdict wire.Verdict
+	answer  *sessions.Answer
+	verdict sessions.Verdict
 }
 
 // bytes returns an upper bound of the encoded size. JSON may take six bytes for one of a text.
@@ -152,8 +152,8 @@ func (q *queue) take() []*ticket {
 
 // call sends one batch. It gives up when the leader changes, because the old one may never answer
 // (docs/internals/rules.md#w14).
-func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan struct{}) (*wire.Answer, error) {
-	var batch wire.Batch
+func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan struct{}) (*sessions.Answer, error) {
+	var batch sessions.Batch
 	for _, t := range tickets {
 		if t.sync != nil {
 			batch.Syncs = append(batch.Syncs, *t.sync)
@@ -181,7 +181,7 @@ func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan stru
 
 // deliver hands out the verdicts once the local state has reached the answer
 // (docs/internals/rules.md#w2). If that takes too long, the requests have given up.
-func (q *queue) deliver(ctx context.Context, tickets []*ticket, answer *wire.Answer) {
+func (q *queue) deliver(ctx context.Context, tickets []*ticket, answer *sessions.Answer) {
 	syncs, uses := answer.Syncs, answer.Uses
 	for _, t := range tickets {
 		if t.sync != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/dispatch"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
@@ -41,14 +41,14 @@ type server struct {
 	node *cluster.Node
 
 	views atomic.Int64
-	gate  func(wire.Batch) // called before each call to the leader
+	gate  func(sessions.Batch) // called before each call to the leader
 
 	mu      sync.Mutex
-	batches []wire.Batch
+	batches []sessions.Batch
 }
 
 func serve(t *testing.T, c *testcluster.Cluster, node int) *server {
-	s := &server{node: c.Node(node).Node(), gate: func(wire.Batch) {}}
+	s := &server{node: c.Node(node).Node(), gate: func(sessions.Batch) {}}
 	s.Dispatcher = dispatch.New(s)
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(t.Context()) })
@@ -63,7 +63,7 @@ func (s *server) View() *fsm.View {
 
 func (s *server) LeaderChanged() <-chan struct{} { return s.node.LeaderChanged() }
 
-func (s *server) SyncWorkers(ctx context.Context, b wire.Batch) (wire.Answer, error) {
+func (s *server) SyncWorkers(ctx context.Context, b sessions.Batch) (sessions.Answer, error) {
 	s.mu.Lock()
 	s.batches = append(s.batches, b)
 	s.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -61,7 +61,7 @@ func (d *Dispatcher) Sync(ctx context.Context, pool placement.PoolID, in *api.Sy
 	}
 }
 
-func (d *Dispatcher) join(ctx context.Context, asked *wire.Sync) (*api.SyncAnswer, error) {
+func (d *Dispatcher) join(ctx context.Context, asked *sessions.Sync) (*api.SyncAnswer, error) {
 	if err := d.pace.admit(ctx); err != nil {
 		return nil, err
 	}
@@ -80,7 +80,9 @@ func (d *Dispatcher) join(ctx context.Context, asked *wire.Sync) (*api.SyncAnswe
 }
 
 // renew submits the request of a session, a long one in parts, and returns the ticket of the last.
-func (d *Dispatcher) renew(ctx context.Context, asked *wire.Sync, wait time.Duration, changed <-chan struct{}) (*ticket, error) {
+func (d *Dispatcher) renew(
+	ctx context.Context, asked *sessions.Sync, wait time.Duration, changed <-chan struct{},
+) (*ticket, error) {
 	view := d.node.View()
 	w := view.Worker(asked.Session)
 	urgent := wait < 2*batchEvery || asked.Stopping || len(asked.Released) > 0 || len(asked.Loads) > partItems ||
@@ -107,7 +109,7 @@ func (d *Dispatcher) answer(view *fsm.View, w *placement.Worker, t *ticket) *api
 		Session: uint64(w.ID), Revision: uint64(w.Revision), OnSilence: onSilence(view, w.Pool), Servers: *d.servers.Load(),
 	}
 	if !t.verdict.Unrenewed {
-		out.ValidMS = wire.ValidFor(t.answer.TTL).Milliseconds()
+		out.ValidMS = sessions.ValidFor(t.answer.TTL).Milliseconds()
 	}
 	if w.Revision == t.sync.Revision {
 		return out

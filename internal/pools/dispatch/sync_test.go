@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
@@ -41,7 +41,8 @@ func TestBatches(t *testing.T) {
 		lease := c.View(1).LeaseTTL()
 		for _, done := range open {
 			o := <-done
-			if o.err != nil || o.took != lease/5 || o.answer.Owned != nil || o.answer.ValidMS != wire.ValidFor(lease).Milliseconds() {
+			if o.err != nil || o.took != lease/5 || o.answer.Owned != nil ||
+				o.answer.ValidMS != sessions.ValidFor(lease).Milliseconds() {
 				t.Fatalf("after %v: %+v, %v", o.took, o.answer, o.err)
 			}
 		}
@@ -191,7 +192,7 @@ func TestRenewalsBeforeJoins(t *testing.T) {
 		w := join(t, s.sync)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		s.gate = func(b wire.Batch) {
+		s.gate = func(b sessions.Batch) {
 			if b.Syncs[0].Join != nil {
 				<-ctx.Done() // the leader is slow to commit them
 			}

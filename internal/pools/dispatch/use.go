@@ -5,7 +5,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -64,7 +64,7 @@ func (d *Dispatcher) Use(ctx context.Context, pool placement.PoolID, key string)
 			return nil, err
 		}
 		if found, err := Lookup(view, pool, key); err == nil && mustCreate(view, pool, found) {
-			t.use = &wire.Use{Pool: pool, Key: key}
+			t.use = &sessions.Use{Pool: pool, Key: key}
 		}
 		if err := d.submit(ctx, d.uses, t, true, nil); err != nil {
 			if t.granted.Load() && t.verdict.Code == placement.NotReady && sleep.For(ctx, batchEvery) == nil {

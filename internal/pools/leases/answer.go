@@ -2,18 +2,18 @@ package leases
 
 import (
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Answer returns the verdicts on a batch. All operations of its round must be settled with their results,
 // and the term confirmed afterwards, with that state (docs/internals/rules.md#o2). wake says that a
 // worker can now get chains that could not before, so a pass may find something to do.
-func (s *Steward) Answer(r *Round, confirmed *fsm.View) (answer wire.Answer, wake bool) {
+func (s *Steward) Answer(r *Round, confirmed *fsm.View) (answer sessions.Answer, wake bool) {
 	b := &r.batch
-	answer = wire.Answer{
+	answer = sessions.Answer{
 		Lineage: confirmed.Lineage, Index: confirmed.Index, TTL: b.ttl,
-		Syncs: make([]wire.Verdict, len(b.Syncs)), Uses: make([]wire.Verdict, len(b.Uses)),
+		Syncs: make([]sessions.Verdict, len(b.Syncs)), Uses: make([]sessions.Verdict, len(b.Uses)),
 	}
 	for i := range b.Syncs {
 		if asked := &b.Syncs[i]; asked.Session == 0 {
@@ -37,15 +37,15 @@ func (s *Steward) Answer(r *Round, confirmed *fsm.View) (answer wire.Answer, wak
 }
 
 // overtaken is the verdict on a request that the state has overtaken since it was recorded.
-func overtaken() wire.Verdict {
+func overtaken() sessions.Verdict {
 	return refusal(placement.NotReady, "the state changed while the request was handled; retry")
 }
 
-func (r *Round) joinVerdict(asked *wire.Sync, out outcome, confirmed *fsm.View) wire.Verdict {
+func (r *Round) joinVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.View) sessions.Verdict {
 	verdict := out.verdict
 	if out.proposed {
 		result := r.results[out.op]
-		return wire.Verdict{Code: result.Code, Detail: result.Detail, Session: result.Incarnation}
+		return sessions.Verdict{Code: result.Code, Detail: result.Detail, Session: result.Incarnation}
 	}
 	ended := verdict.Code == "" && confirmed.Worker(verdict.Session) == nil
 	if ended || verdict.Code != missing(confirmed, asked.Pool).Code {
@@ -56,7 +56,7 @@ func (r *Round) joinVerdict(asked *wire.Sync, out outcome, confirmed *fsm.View) 
 
 // syncVerdict judges the request of a session. Whether that has ended, only the confirmed state can tell
 // (docs/internals/rules.md#w6). A wrong process or pool gets the same answer, and so learns nothing.
-func syncVerdict(asked *wire.Sync, out outcome, confirmed *fsm.View) wire.Verdict {
+func syncVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.View) sessions.Verdict {
 	w := confirmed.Worker(asked.Session)
 	switch {
 	case w == nil || w.Pool != asked.Pool || w.Process != asked.Process:
@@ -76,7 +76,7 @@ func syncVerdict(asked *wire.Sync, out outcome, confirmed *fsm.View) wire.Verdic
 	return out.verdict
 }
 
-func (r *Round) useVerdict(u wire.Use, out outcome, confirmed *fsm.View) wire.Verdict {
+func (r *Round) useVerdict(u sessions.Use, out outcome, confirmed *fsm.View) sessions.Verdict {
 	switch gone := missing(confirmed, u.Pool); {
 	case gone.Code != "":
 		return gone
@@ -87,7 +87,7 @@ func (r *Round) useVerdict(u wire.Use, out outcome, confirmed *fsm.View) wire.Ve
 	}
 	result := r.results[out.op]
 	if !result.OK() {
-		return wire.Verdict{Code: result.Code, Detail: result.Detail}
+		return sessions.Verdict{Code: result.Code, Detail: result.Detail}
 	}
 	return useRefusal(confirmed.Pool(u.Pool), result.Items[out.item])
 }

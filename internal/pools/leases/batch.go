@@ -6,13 +6,13 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // recorded is what a round remembers of its batch.
 type recorded struct {
-	wire.Batch
+	sessions.Batch
 	arrived     placement.Time
 	ttl         time.Duration
 	syncs, uses []outcome
@@ -20,19 +20,19 @@ type recorded struct {
 
 // outcome is what became of one item of a batch when it was recorded.
 type outcome struct {
-	verdict  wire.Verdict
+	verdict  sessions.Verdict
 	proposed bool
 	op, item int // its position, if it was proposed
 	renewed  bool
 }
 
-func refusal(code placement.Code, format string, args ...any) wire.Verdict {
-	return wire.Verdict{Code: code, Detail: fmt.Sprintf(format, args...)}
+func refusal(code placement.Code, format string, args ...any) sessions.Verdict {
+	return sessions.Verdict{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
 // Record notes the arrival of a batch's renewals, and returns the operations that it needs. Renewals need
 // none, nor does anything that the state already shows.
-func (s *Steward) Record(b wire.Batch) *Round {
+func (s *Steward) Record(b sessions.Batch) *Round {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
@@ -57,7 +57,7 @@ func (s *Steward) Record(b wire.Batch) *Round {
 }
 
 // missing refuses a request for a pool that does not exist.
-func missing(v *fsm.View, id placement.PoolID) wire.Verdict {
+func missing(v *fsm.View, id placement.PoolID) sessions.Verdict {
 	switch p := v.Pool(id); {
 	case v.FeatureLevel < placement.PoolsLevel:
 		return refusal(placement.Unsupported, "pools need feature level %d, but the cluster has %d; %s",
@@ -65,17 +65,17 @@ func missing(v *fsm.View, id placement.PoolID) wire.Verdict {
 	case p == nil || p.Deleted:
 		return refusal(placement.UnknownPool, "pool %s does not exist", id)
 	}
-	return wire.Verdict{}
+	return sessions.Verdict{}
 }
 
-func (s *Steward) join(r *Round, asked *wire.Sync) outcome {
+func (s *Steward) join(r *Round, asked *sessions.Sync) outcome {
 	if verdict := missing(s.view, asked.Pool); verdict.Code != "" {
 		return outcome{verdict: verdict}
 	}
 	if x := s.processes[process{asked.Pool, asked.Process}]; x != nil {
-		return outcome{verdict: wire.Verdict{Session: x.id}}
+		return outcome{verdict: sessions.Verdict{Session: x.id}}
 	}
-	var j wire.Join
+	var j sessions.Join
 	if asked.Join != nil {
 		j = *asked.Join
 	}
@@ -84,7 +84,7 @@ func (s *Steward) join(r *Round, asked *wire.Sync) outcome {
 }
 
 // sync records the renewal, the stop and the loads of a session.
-func (s *Steward) sync(r *Round, asked *wire.Sync) outcome {
+func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 	x := s.sessions[asked.Session]
 	if x == nil || x.process != (process{asked.Pool, asked.Process}) || x.expired() {
 		return outcome{} // only the confirmed state can tell that it has ended
@@ -100,7 +100,7 @@ func (s *Steward) sync(r *Round, asked *wire.Sync) outcome {
 			s.measure(x.pool, l)
 		}
 	}
-	return outcome{renewed: !x.unrenewed, verdict: wire.Verdict{Unrenewed: x.unrenewed}}
+	return outcome{renewed: !x.unrenewed, verdict: sessions.Verdict{Unrenewed: x.unrenewed}}
 }
 
 // owns returns the ownership of a chain if it is that of a session (docs/internals/rules.md#w8).
@@ -138,7 +138,7 @@ func (s *Steward) release(r *Round, x *session, released []fsm.WorkerRelease) {
 // use creates the chains of the batch's keys (docs/internals/rules.md#w10).
 func (s *Steward) use(r *Round) {
 	open := map[placement.PoolID]int{} // the operation that takes the next keys of each pool
-	known := map[wire.Use]outcome{}
+	known := map[sessions.Use]outcome{}
 	for i, u := range r.batch.Uses {
 		out, repeated := known[u]
 		if !repeated {
@@ -165,7 +165,7 @@ func usesOf(r *Round, op int) *fsm.UseKeys {
 }
 
 // firstOwner chooses the owner of a key's chain. It returns 0 if the chain exists, or is refused.
-func (s *Steward) firstOwner(r *Round, u wire.Use) (placement.Incarnation, wire.Verdict) {
+func (s *Steward) firstOwner(r *Round, u sessions.Use) (placement.Incarnation, sessions.Verdict) {
 	if verdict := missing(s.view, u.Pool); verdict.Code != "" {
 		return 0, verdict
 	}
@@ -175,7 +175,7 @@ func (s *Steward) firstOwner(r *Round, u wire.Use) (placement.Incarnation, wire.
 	case err != nil:
 		return 0, refusal(placement.Invalid, "%v", err)
 	case s.view.Chain(id) != nil:
-		return 0, wire.Verdict{}
+		return 0, sessions.Verdict{}
 	case !p.OnDemand:
 		return 0, refusal(placement.Invalid, "pool %s creates no chains on demand", p.ID)
 	case p.ChainsMax > 0 && s.view.MembersOf(p.ID).Chains.Len() >= p.ChainsMax:
@@ -188,7 +188,7 @@ func (s *Steward) firstOwner(r *Round, u wire.Use) (placement.Incarnation, wire.
 	switch {
 	case to != 0:
 		r.chosen = append(r.chosen, id)
-		return to, wire.Verdict{}
+		return to, sessions.Verdict{}
 	case chooser.Expects(&s.view.View, s.now):
 		return 0, refusal(placement.NotReady, "the workers of pool %s are about to renew their leases; retry", p.ID)
 	}
@@ -196,10 +196,10 @@ func (s *Steward) firstOwner(r *Round, u wire.Use) (placement.Incarnation, wire.
 }
 
 // useRefusal explains the code of a first use.
-func useRefusal(p *placement.Pool, code placement.Code) wire.Verdict {
+func useRefusal(p *placement.Pool, code placement.Code) sessions.Verdict {
 	switch code {
 	case placement.Accepted:
-		return wire.Verdict{}
+		return sessions.Verdict{}
 	case placement.PoolFull:
 		return refusal(code, "pool %s is full: its chains_max is %d", p.ID, p.ChainsMax)
 	case placement.NoWorker, placement.UnknownSession, placement.IneligibleTarget:

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -94,7 +94,7 @@ func TestGrantsNeedConfirmedRenewal(t *testing.T) {
 	if granted() {
 		t.Error("a worker that has only joined got a chain")
 	}
-	round := r.s.Record(wire.Batch{Syncs: []wire.Sync{w.Sync}})
+	round := r.s.Record(sessions.Batch{Syncs: []sessions.Sync{w.Sync}})
 	if granted() {
 		t.Error("a worker got a chain before its renewal was confirmed")
 	}
@@ -130,7 +130,7 @@ func TestOutdatedRevision(t *testing.T) {
 	for i := range 2 * int(lease/time.Second) {
 		w.Revision = r.view().Worker(w.Session).Revision
 		r.use("p", strconv.Itoa(i))
-		if r.run(time.Second); w.verdict != (wire.Verdict{}) {
+		if r.run(time.Second); w.verdict != (sessions.Verdict{}) {
 			t.Fatalf("a worker that is one change behind is told %+v", w.verdict)
 		}
 	}
@@ -156,7 +156,7 @@ func TestShorterLease(t *testing.T) {
 	w.silent = true
 	r.ask(w.Sync)
 	r.configure(func(c *placement.Config) { c.LeaseTTL = time.Second })
-	if ttl := r.batch(wire.Batch{}).TTL; ttl != time.Second {
+	if ttl := r.batch(sessions.Batch{}).TTL; ttl != time.Second {
 		t.Errorf("new leases last %v", ttl)
 	}
 	justAfter(t, "expired", r.until("expired", time.Minute, r.gone(w)), lease)
@@ -182,9 +182,9 @@ func TestUnknownSession(t *testing.T) {
 	})
 	justAfter(t, "expired", took, lease)
 
-	next := wire.Sync{Pool: "p", Session: placement.Incarnation(r.view().Revision + 1)}
-	round := r.s.Record(wire.Batch{Syncs: []wire.Sync{next}}) // the leader has not applied the join yet
-	if joined := r.ask(wire.Sync{Pool: "p"}); joined.Session != next.Session {
+	next := sessions.Sync{Pool: "p", Session: placement.Incarnation(r.view().Revision + 1)}
+	round := r.s.Record(sessions.Batch{Syncs: []sessions.Sync{next}}) // the leader has not applied the join yet
+	if joined := r.ask(sessions.Sync{Pool: "p"}); joined.Session != next.Session {
 		t.Fatalf("joined as %+v, want %d", joined, next.Session)
 	}
 	if answer, _ := r.s.Answer(round, r.view()); answer.Syncs[0].Code != placement.NotReady {
@@ -219,7 +219,7 @@ func TestOwnChainsOnly(t *testing.T) {
 	own, foreign := r.first(r.workers[0]), r.first(r.workers[1])
 	s := release(r.workers[0], foreign)
 	s.Released = append(s.Released, fsm.WorkerRelease{Chain: own.Chain, Token: own.Token + 1}, fsm.WorkerRelease{Chain: "none"})
-	s.Loads = []wire.Load{{Chain: foreign.Chain, Value: 7}, {Chain: own.Chain, Value: 9}, {Chain: "none", Value: 1}}
+	s.Loads = []sessions.Load{{Chain: foreign.Chain, Value: 7}, {Chain: own.Chain, Value: 9}, {Chain: "none", Value: 1}}
 	index := r.Index
 	if verdict := r.ask(s); verdict.Code != "" || r.Index != index {
 		t.Errorf("verdict %+v, %d entries", verdict, r.Index-index)
@@ -240,7 +240,7 @@ func TestReleaseBeforeGrant(t *testing.T) {
 	r.run(time.Second)
 	chain, _ := r.view().Pool("p").ChainOf("k")
 	o := &placement.Owner{Chain: chain, Token: placement.Token(r.view().Revision + 1)}
-	round := r.s.Record(wire.Batch{Syncs: []wire.Sync{release(w, o)}})
+	round := r.s.Record(sessions.Batch{Syncs: []sessions.Sync{release(w, o)}})
 	if r.use("p", "k"); r.first(w).Token != o.Token {
 		t.Fatalf("the token is %d, not %d", r.first(w).Token, o.Token)
 	}
@@ -256,7 +256,7 @@ func TestNoNeedlessEntries(t *testing.T) {
 	if r.run(time.Minute); r.Index != index {
 		t.Errorf("%d entries while idle", r.Index-index)
 	}
-	if status := r.s.Status(); status != (wire.Status{RenewalsPerSecond: 3, Sessions: 3, Ready: 3}) {
+	if status := r.s.Status(); status != (sessions.Status{RenewalsPerSecond: 3, Sessions: 3, Ready: 3}) {
 		t.Errorf("status %+v", status)
 	}
 	if ago, ok := r.s.Renewed(r.workers[0].Session); !ok || ago != r.Clock.Sub(r.workers[0].asked) {
@@ -267,7 +267,7 @@ func TestNoNeedlessEntries(t *testing.T) {
 	r.run(time.Second)
 	stop(r.workers[1:2])
 	b := usesOfKeys("d", "k")
-	b.Syncs = []wire.Sync{release(r.workers[0], r.first(r.workers[0])), r.workers[1].Sync, {Pool: "p"}}
+	b.Syncs = []sessions.Sync{release(r.workers[0], r.first(r.workers[0])), r.workers[1].Sync, {Pool: "p"}}
 	first := r.batch(b)
 	index = r.Index
 	if again := r.batch(b); r.Index != index || again.Syncs[2] != first.Syncs[2] || again.Syncs[0].Code+again.Uses[0].Code != "" {

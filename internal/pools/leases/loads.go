@@ -6,7 +6,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/ranked"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/internal/smooth"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -42,7 +42,7 @@ func (l *loads) forget(id placement.ChainID) {
 }
 
 // measure adds a reading of a chain's owner.
-func (s *Steward) measure(p *pool, reading wire.Load) {
+func (s *Steward) measure(p *pool, reading sessions.Load) {
 	if reading.Value < 0 || reading.Value > placement.LoadMax {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -31,9 +31,9 @@ type rig struct {
 
 // worker is a process that syncs five times per lease, and at once when its list has changed.
 type worker struct {
-	wire.Sync // its next request
-	asked     placement.Time
-	verdict   wire.Verdict
+	sessions.Sync // its next request
+	asked         placement.Time
+	verdict       sessions.Verdict
 
 	silent   bool
 	deaf     bool                         // it hears no answer
@@ -139,7 +139,7 @@ func (r *rig) pass() {
 	}
 }
 
-func (r *rig) batch(b wire.Batch) wire.Answer {
+func (r *rig) batch(b sessions.Batch) sessions.Answer {
 	r.t.Helper()
 	round := r.s.Record(b)
 	r.s.Settle(round, r.propose(round))
@@ -147,17 +147,17 @@ func (r *rig) batch(b wire.Batch) wire.Answer {
 	return answer
 }
 
-func (r *rig) ask(s wire.Sync) wire.Verdict {
-	return r.batch(wire.Batch{Syncs: []wire.Sync{s}}).Syncs[0]
+func (r *rig) ask(s sessions.Sync) sessions.Verdict {
+	return r.batch(sessions.Batch{Syncs: []sessions.Sync{s}}).Syncs[0]
 }
 
-func (r *rig) use(pool placement.PoolID, keys ...string) []wire.Verdict {
+func (r *rig) use(pool placement.PoolID, keys ...string) []sessions.Verdict {
 	return r.batch(usesOfKeys(pool, keys...)).Uses
 }
 
-func usesOfKeys(pool placement.PoolID, keys ...string) (b wire.Batch) {
+func usesOfKeys(pool placement.PoolID, keys ...string) (b sessions.Batch) {
 	for _, key := range keys {
-		b.Uses = append(b.Uses, wire.Use{Pool: pool, Key: key})
+		b.Uses = append(b.Uses, sessions.Use{Pool: pool, Key: key})
 	}
 	return b
 }
@@ -165,7 +165,7 @@ func usesOfKeys(pool placement.PoolID, keys ...string) (b wire.Batch) {
 // start starts workers, which join in the next step.
 func (r *rig) start(pool placement.PoolID, n int) []*worker {
 	for range n {
-		w := &worker{Sync: wire.Sync{Pool: pool}}
+		w := &worker{Sync: sessions.Sync{Pool: pool}}
 		binary.BigEndian.PutUint64(w.Process[:], uint64(len(r.workers)+1))
 		r.workers = append(r.workers, w)
 	}
@@ -176,7 +176,7 @@ func (r *rig) start(pool placement.PoolID, n int) []*worker {
 func (r *rig) step() {
 	r.t.Helper()
 	r.Clock = r.Clock.Add(step)
-	var b wire.Batch
+	var b sessions.Batch
 	var asking []*worker
 	v := r.view()
 	for _, w := range r.workers {
@@ -208,7 +208,7 @@ func (w *worker) due(v *fsm.View, now placement.Time) bool {
 		if o := v.Owner(id); w.fails != nil && w.fails(id) || o.Yielding != "" && !w.stubborn {
 			w.Released = append(w.Released, fsm.WorkerRelease{Chain: id, Token: o.Token})
 		} else if w.load != nil {
-			w.Loads = append(w.Loads, wire.Load{Chain: id, Value: w.load(id)})
+			w.Loads = append(w.Loads, sessions.Load{Chain: id, Value: w.load(id)})
 		}
 		return true
 	})
@@ -290,7 +290,7 @@ func stop(workers []*worker) {
 	}
 }
 
-func release(w *worker, o *placement.Owner) wire.Sync {
+func release(w *worker, o *placement.Owner) sessions.Sync {
 	s := w.Sync
 	s.Released = []fsm.WorkerRelease{{Chain: o.Chain, Token: o.Token}}
 	return s

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -80,7 +80,7 @@ func TestNewLeaderReadsInParts(t *testing.T) {
 	r := started(t, readMax+2, 2)
 	r.s = New(r.s.cfg)
 	w := r.workers[0]
-	if r.ask(r.workers[1].Sync) != (wire.Verdict{}) || r.ask(release(w, r.first(w))).Code != "" || r.vacant() != 1 {
+	if r.ask(r.workers[1].Sync) != (sessions.Verdict{}) || r.ask(release(w, r.first(w))).Code != "" || r.vacant() != 1 {
 		t.Errorf("while the leader reads, %d chains are vacant", r.vacant())
 	}
 	if r.run(2 * time.Second); r.s.index.Len() != 1+readMax+2 || !r.allOwned() {
@@ -103,13 +103,13 @@ func BenchmarkLeader(b *testing.B) {
 				}
 			})
 		}
-		syncs := make([]wire.Sync, 100)
+		syncs := make([]sessions.Sync, 100)
 		run("100 renewals", func() {
 			for i := range syncs {
 				syncs[i], next = r.workers[next%workers].Sync, next+1
 			}
 			r.Clock++
-			r.batch(wire.Batch{Syncs: syncs})
+			r.batch(sessions.Batch{Syncs: syncs})
 		})
 		run("idle pass", r.pass)
 		run("hand-over and pass", func() {

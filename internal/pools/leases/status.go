@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -42,11 +42,11 @@ func (r *rate) perSecond(now placement.Time) float64 {
 }
 
 // Status returns what only the leader knows about all workers.
-func (s *Steward) Status() wire.Status {
+func (s *Steward) Status() sessions.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
-	status := wire.Status{RenewalsPerSecond: s.rate.perSecond(s.now), Sessions: len(s.sessions)}
+	status := sessions.Status{RenewalsPerSecond: s.rate.perSecond(s.now), Sessions: len(s.sessions)}
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
 		s.chooser(p)
 		status.Ready += p.fresh.Len()

@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -168,7 +168,7 @@ func (l *leader) settleLeases() {
 }
 
 // sync answers a server's batch, or calls done with nil.
-func (l *leader) sync(b wire.Batch, done func(*wire.Answer)) {
+func (l *leader) sync(b sessions.Batch, done func(*sessions.Answer)) {
 	r := l.steward.Record(b)
 	l.commitRound(r, 0, func(known bool) {
 		l.soon(func() {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -26,19 +26,19 @@ type server struct {
 	lagging, mute, deaf time.Duration // until then it gets no entries, reaches no leader, or hears none
 
 	queue   []*request
-	uses    []wire.Use
+	uses    []sessions.Use
 	busy    bool       // a batch is being collected, or is on its way
 	waiting []*request // confirmed by the leader
 }
 
 // request is a request of a worker at a server.
 type request struct {
-	wire.Sync
+	sessions.Sync
 	arrived, wait time.Duration
 	reply         func(answer)
 
-	confirmed *wire.Answer
-	verdict   wire.Verdict
+	confirmed *sessions.Answer
+	verdict   sessions.Verdict
 }
 
 // answer is what a worker hears.
@@ -82,12 +82,12 @@ func (s *server) collect() {
 func (s *server) call() {
 	w, l, over := s.w, s.leader, false
 	requests := slices.DeleteFunc(s.queue, func(r *request) bool { return w.now > r.arrived+patience })
-	b := wire.Batch{Uses: s.uses}
+	b := sessions.Batch{Uses: s.uses}
 	for _, r := range requests {
 		b.Syncs = append(b.Syncs, r.Sync)
 	}
 	s.queue, s.uses = nil, nil
-	done := func(a *wire.Answer) {
+	done := func(a *sessions.Answer) {
 		if over {
 			return
 		}
@@ -106,7 +106,7 @@ func (s *server) call() {
 	w.after(callTimeout, func() { done(nil) })
 	w.send("batch", func() {
 		l.run(func() {
-			l.sync(b, func(a *wire.Answer) {
+			l.sync(b, func(a *sessions.Answer) {
 				if w.now >= s.deaf {
 					w.send("leader's answer", func() { done(a) })
 				}
@@ -115,7 +115,7 @@ func (s *server) call() {
 	})
 }
 
-func (s *server) confirm(requests []*request, a *wire.Answer) {
+func (s *server) confirm(requests []*request, a *sessions.Answer) {
 	for i, r := range requests {
 		r.confirmed, r.verdict, r.wait = a, a.Syncs[i], min(r.wait, a.TTL/5)
 		s.w.after(r.arrived+r.wait-s.w.now, s.answer)
@@ -153,7 +153,7 @@ func (s *server) answer() {
 func list(v *fsm.View, x *placement.Worker, r *request) answer {
 	a := answer{session: x.ID, revision: x.Revision, slots: v.Pool(x.Pool).Slots}
 	if !r.verdict.Unrenewed {
-		a.valid = wire.ValidFor(r.confirmed.TTL)
+		a.valid = sessions.ValidFor(r.confirmed.TTL)
 	}
 	if x.Revision != r.Revision {
 		a.owned = []*placement.Owner{}
@@ -173,7 +173,7 @@ func (w *World) use() {
 		return
 	}
 	if p, s := pick(w, w.pools...), pick(w, w.servers[:]...); p.OnDemand {
-		s.uses = append(s.uses, wire.Use{Pool: p.Pool, Key: fmt.Sprint("key-", w.rng.IntN(12))})
+		s.uses = append(s.uses, sessions.Use{Pool: p.Pool, Key: fmt.Sprint("key-", w.rng.IntN(12))})
 		s.collect()
 	}
 	w.after(w.upTo(3*time.Second), w.use)

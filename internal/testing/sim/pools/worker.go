@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/pools/wire"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -80,13 +80,13 @@ func (x *worker) ask(wait time.Duration) {
 	x.lapse()
 	x.newest++
 	w, s, number, asked := x.w, x.server, x.newest, x.w.now
-	r := request{wait: wait, Sync: wire.Sync{
+	r := request{wait: wait, Sync: sessions.Sync{
 		Pool: x.pool.Pool, Process: x.secret, Session: x.session, Revision: x.revision,
 		Released: slices.Clone(x.released), Stopping: x.stopping,
 	}}
 	for i := 0; x.measures && i < len(x.calls); i++ {
 		id := x.calls[i].chain
-		r.Loads = append(r.Loads, wire.Load{Chain: id, Value: 1000 * int64(id[len(id)-1]%8)})
+		r.Loads = append(r.Loads, sessions.Load{Chain: id, Value: 1000 * int64(id[len(id)-1]%8)})
 	}
 	told := len(r.Released)
 	r.reply = func(a answer) {

@@ -1,6 +1,8 @@
-// Package wire has what a server and the leader tell each other about workers
+// Package sessions has what a server and the leader tell each other about workers
 // (docs/internals/rules.md#w1). The messages travel as JSON.
-package wire
+//
+// Released methods of package cluster name its types, so it keeps its path.
+package sessions
 
 import (
 	"time"

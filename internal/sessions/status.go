@@ -1,4 +1,4 @@
-package wire
+package sessions
 
 // Status is what only the leader knows about the workers of all pools.
 type Status struct {

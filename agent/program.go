@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -181,5 +182,24 @@ func (a *Agent) programEnviron() []string {
 	if a.ports.http != nil {
 		address = a.ports.announced(a.HTTPAddr()) // for which there is a certificate
 	}
+	if ca := a.programCA(); ca != "" {
+		environ = append(environ, "HOLDFAST_CACERT="+ca)
+	}
+	if self, err := os.Executable(); err == nil {
+		environ = append(environ, "HOLDFAST_EXECUTABLE="+self)
+	}
 	return append(environ, "HOLDFAST_ADDR="+address, "HOLDFAST_NODE_ID="+a.cfg.Node)
+}
+
+// programCA returns the file of the CA that has signed the certificate of the API, or "". The path is
+// absolute, because the program may change its directory.
+func (a *Agent) programCA() string {
+	ca := os.Getenv("HOLDFAST_CACERT")
+	if a.cfg.TLSCA != "" && a.cfg.HTTPTLSCert == "" {
+		ca = a.cfg.TLSCA
+	}
+	if absolute, err := filepath.Abs(ca); err == nil && ca != "" {
+		return absolute
+	}
+	return ca
 }

@@ -29,6 +29,21 @@ type CopyState struct {
 	Position *Position  `json:"position" required:"false"` // null: it has lost data
 	// Confirmed has the offset that each connected replica has confirmed to this primary, by node.
 	Confirmed map[string]uint64 `json:"confirmed" required:"false"`
+
+	// Unproven is where the data of a copy without a position ends. It only ranks the copies for a grant.
+	Unproven *Position `json:"unproven,omitempty" required:"false"`
+	// Busy says that a primary's server works on a slow command. The state is the one that was read last.
+	Busy bool `json:"busy,omitempty" required:"false"`
+	// FreeBytes is what the copy can still use on its volume.
+	FreeBytes *uint64 `json:"free_bytes,omitempty" required:"false"`
+	// SizeBytes is what the copy takes there.
+	SizeBytes *uint64 `json:"size_bytes,omitempty" required:"false"`
+	// Applied is the offset up to which a replica has replayed what it has received.
+	Applied *uint64 `json:"applied,omitempty" required:"false"`
+	// Progress changes while a copy is being filled and advances, as the bytes of a base backup do.
+	Progress uint64 `json:"progress,omitempty" required:"false"`
+	// Warning says what an operator must know, such as a setting that the adapter has undone.
+	Warning string `json:"warning,omitempty" required:"false"`
 }
 
 // Position says how much a copy has. Positions compare by token first. A new, empty copy is at 0 and 0.
@@ -67,4 +82,7 @@ type Step struct {
 
 	// Aside comes with the role dropped: do not delete the data, but keep it as a stopped copy with this id.
 	Aside string `json:"aside,omitempty" required:"false"`
+	// TimeoutMS is how long the step may take. A server that has not locked its clients out by then
+	// must be killed, or else the node kills all servers.
+	TimeoutMS int64 `json:"timeout_ms,omitempty" required:"false"`
 }

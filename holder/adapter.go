@@ -98,4 +98,26 @@ type CopyState struct {
 	Position *placement.Position
 	// Confirmed has the offset that each connected replica has confirmed to this primary.
 	Confirmed map[placement.NodeID]uint64
+
+	// The other fields are optional.
+
+	// Unproven is where the data of a copy without a Position ends, as far as the adapter can tell. It
+	// proves nothing, and only ranks the copies for an operator's grant.
+	Unproven *placement.Position
+	// Busy says that a primary's server works, but not for the adapter, as during a slow command. The
+	// state is the one that was read last. It is only for a step with Serve that changes nothing.
+	Busy bool
+	Health
+}
+
+// Health is what the software says about a copy, besides its position. All fields are optional.
+type Health struct {
+	FreeBytes *uint64 // that the copy can still use on its volume
+	SizeBytes *uint64 // that it takes there
+	// Applied is the offset up to which a replica has replayed what it has received.
+	Applied *uint64
+	// Progress changes while a copy is being filled and advances, as the bytes of a base backup do.
+	Progress uint64
+	// Warning says what an operator must know, such as a setting that the adapter has undone.
+	Warning string
 }

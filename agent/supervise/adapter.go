@@ -56,8 +56,9 @@ type replica struct {
 // step is one call of Do.
 type step struct {
 	holder.Step
-	number uint64
-	done   chan result // size 1; nil once it has a result
+	number   uint64
+	deadline time.Time   // of the call; zero = none
+	done     chan result // size 1; nil once it has a result
 }
 
 type result struct {
@@ -101,6 +102,7 @@ func (a *Adapter) Features() holder.Features {
 func (a *Adapter) Do(ctx context.Context, s holder.Step) (holder.CopyState, error) {
 	done := make(chan result, 1)
 	next := &step{Step: s, done: done}
+	next.deadline, _ = ctx.Deadline()
 	a.begin(next)
 	select {
 	case r := <-done:

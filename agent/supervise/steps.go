@@ -219,6 +219,9 @@ func (s *step) render() api.Step {
 		Primary: api.NullString(s.Primary), Promote: s.Promote, Attach: names(s.Attach),
 		Successor: api.NullString(s.Successor), Serve: s.Serve, Aside: s.Aside,
 	}
+	if !s.deadline.IsZero() {
+		out.TimeoutMS = max(time.Until(s.deadline).Milliseconds(), 1)
+	}
 	if out.Labels == nil {
 		out.Labels = map[string]string{}
 	}

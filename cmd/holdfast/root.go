@@ -46,7 +46,9 @@ do next.`,
 		remote   bool // talks to a cluster
 		commands []*cobra.Command
 	}{
-		{"Run nodes", false, []*cobra.Command{p.devCommand(), p.agentCommand(), p.tlsCommand(), p.tokenCommand()}},
+		{"Run nodes", false, []*cobra.Command{
+			p.devCommand(), p.agentCommand(), p.adapterCommand(), p.tlsCommand(), p.tokenCommand(),
+		}},
 		{"Run a service", true, []*cobra.Command{runCommand(a), proxyCommand(a)}},
 		{"Inspect a cluster", true, []*cobra.Command{
 			statusCommand(a), topCommand(a), nodeListCommand(a, "nodes"), movesCommand(a),

@@ -1,0 +1,145 @@
+package adapter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/shirou/gopsutil/v4/disk"
+
+	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// A copy is a directory that is named after its id.
+const (
+	chainFile     = "chain"    // in it, with the name of the chain
+	droppedPrefix = ".dropped" // of its name while it is being deleted
+)
+
+// list returns the copies in a directory, and finishes the deletions that were interrupted.
+func list(dir string) ([]holder.Replica, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var held []holder.Replica
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if dropped, _ := filepath.Match(droppedPrefix+"-*", e.Name()); dropped {
+			os.RemoveAll(path)
+			continue
+		}
+		if info, err := os.Stat(path); err != nil || !info.IsDir() || e.Name() == "lost+found" {
+			continue
+		}
+		chain, err := os.ReadFile(filepath.Join(path, chainFile))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil { // to leave the copy out would say that it is lost
+			return nil, err
+		}
+		held = append(held, holder.Replica{Chain: placement.ChainID(chain), ID: e.Name()})
+	}
+	return held, nil
+}
+
+// copyDir is the directory and the server of one copy. It is not safe for concurrent use.
+type copyDir struct {
+	path     string
+	database Database
+	server   Server // nil until a step needs it
+}
+
+// do carries out a step of any role.
+func (c *copyDir) do(ctx context.Context, s holder.Step) (holder.CopyState, error) {
+	switch {
+	case s.Role == holder.RoleStopped:
+		return holder.CopyState{Role: s.Role}, c.stop(ctx)
+	case s.Role == holder.RoleDropped && s.Aside != "":
+		return holder.CopyState{Role: s.Role}, c.setAside(ctx, s.Aside)
+	case s.Role == holder.RoleDropped:
+		return holder.CopyState{Role: s.Role}, c.drop()
+	}
+	if c.server == nil {
+		if err := c.create(s.Chain); err != nil {
+			return holder.CopyState{}, err
+		}
+		c.server = c.database(c.path)
+	}
+	state, err := c.server.Do(ctx, s)
+	if err == nil && state.FreeBytes == nil {
+		if usage, err := disk.Usage(c.path); err == nil {
+			state.FreeBytes = &usage.Free
+		}
+	}
+	return state, err
+}
+
+// create makes the directory, unless it exists.
+func (c *copyDir) create(chain placement.ChainID) error {
+	name := filepath.Join(c.path, chainFile)
+	if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := datadir.MakeDirs(c.path); err != nil {
+		return err
+	}
+	return datadir.WriteFile(name, []byte(chain))
+}
+
+func (c *copyDir) stop(ctx context.Context) error {
+	if c.server == nil {
+		return nil
+	}
+	return c.server.Stop(ctx)
+}
+
+// setAside gives the data another id. If that exists, the step is a repetition, and what is here is newer.
+func (c *copyDir) setAside(ctx context.Context, id string) error {
+	aside := filepath.Join(filepath.Dir(c.path), id)
+	switch _, err := os.Stat(aside); {
+	case err == nil:
+		return c.drop()
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if err := c.stop(ctx); err != nil {
+		return err
+	}
+	return c.move(aside)
+}
+
+// drop deletes the copy. It is renamed first, so that a crash never leaves a part of its data.
+func (c *copyDir) drop() error {
+	if c.server != nil {
+		c.server.Kill()
+	}
+	dropped := filepath.Join(filepath.Dir(c.path), droppedPrefix+"-"+filepath.Base(c.path))
+	if err := os.RemoveAll(dropped); err != nil {
+		return err
+	}
+	if err := c.move(dropped); err != nil {
+		return err
+	}
+	return os.RemoveAll(dropped)
+}
+
+// move renames the directory durably, if it exists. Its server must have ended.
+func (c *copyDir) move(to string) error {
+	c.server = nil
+	if err := os.Rename(c.path, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("cannot move the copy: %w", err)
+	}
+	return datadir.SyncDir(filepath.Dir(c.path))
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

@@ -35,7 +35,9 @@ type dev struct {
 	basePort int
 	dir      string
 	extra    []string // flags for all agents
+	database string   // postgres or redis; "" = none
 
+	keeps     bool   // the data stays at the end
 	dataAfter string // what happens to the data at the end
 	exe       string
 	spawner   *spawner
@@ -51,9 +53,12 @@ func (p *program) devCommand() *cobra.Command {
 		Long: `Runs a cluster on this machine until you press Ctrl-C. Each node is a process. If a node ends, dev
 prints the command that starts it again. It also prints one that joins a further node.
 
+With --database, four more nodes run the servers of a replicated database.
+
 Each node uses two ports: one for the other nodes and, one above it, one for the API. Flags after
 "--" are passed to "holdfast agent"; {i} in them stands for the number of the node.`,
 		Example: `  holdfast dev
+  holdfast dev --database postgres
   holdfast dev --nodes 5 --base-port 8400 --data-dir ./try
   holdfast dev --nodes 3 -- --zone z{i} --log-level debug`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -66,6 +71,7 @@ Each node uses two ports: one for the other nodes and, one above it, one for the
 	cmd.Flags().IntVar(&d.nodes, "nodes", 3, fmt.Sprintf("`NUMBER` of nodes, at most %d per CPU", devNodesCPU))
 	cmd.Flags().IntVar(&d.basePort, "base-port", devBasePort, "first `PORT`; the cluster uses two ports for each node")
 	cmd.Flags().StringVar(&d.dir, "data-dir", "", "`DIRECTORY` that keeps the data (default: a temporary one, which is deleted at the end)")
+	cmd.Flags().StringVar(&d.database, "database", "", "also run a replicated database of this `KIND`: postgres or redis")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		d.extra = args
 		return d.run(cmd.Context())
@@ -75,6 +81,12 @@ Each node uses two ports: one for the other nodes and, one above it, one for the
 
 // run starts the cluster, reports nodes that end, and stops it when ctx is done.
 func (d *dev) run(ctx context.Context) (err error) {
+	if d.database != "" {
+		if _, known := devDatabases()[d.database]; !known {
+			return usage("--database: %q is not postgres or redis", d.database)
+		}
+		d.nodes += devDatabaseNodes
+	}
 	if err := d.check(); err != nil {
 		return err
 	}
@@ -96,15 +108,13 @@ func (d *dev) run(ctx context.Context) (err error) {
 		d.stop()
 	}()
 	fmt.Fprintf(d.p.stdout, "Starting %s ...\n", plural.Of(d.nodes, "node"))
+	earlier, _ := os.ReadFile(d.logFile(d.nodes))
 	for i := 1; i <= d.nodes; i++ {
 		if err := d.start(i); err != nil {
 			return err
 		}
 	}
-	nodes, err := d.wait(ctx)
-	if err == nil {
-		err = d.welcome(nodes)
-	}
+	err = d.welcome(ctx, len(earlier))
 	if ctx.Err() != nil {
 		return nil // interrupted before it was ready
 	}
@@ -118,12 +128,14 @@ func (d *dev) run(ctx context.Context) (err error) {
 // check returns an error for invalid flags and for ports that are in use.
 func (d *dev) check() error {
 	last := d.basePort + 2*d.nodes - 1
+	asked := d.servers()
+	added := d.nodes - asked
 	switch {
-	case d.nodes < 1 || d.nodes > devNodesMax:
-		return usage("--nodes: %d is not within 1..%d", d.nodes, devNodesMax)
+	case asked < 1 || d.nodes > devNodesMax:
+		return usage("--nodes: %d is not within 1..%d", asked, devNodesMax-added)
 	case d.nodes > devNodesCPU*runtime.NumCPU():
-		return usage("--nodes: %d is too many for %s: give %d or less", d.nodes,
-			plural.Of(runtime.NumCPU(), "processor"), devNodesCPU*runtime.NumCPU())
+		return usage("--nodes: %d is too many for %s: give %d or less", asked,
+			plural.Of(runtime.NumCPU(), "processor"), devNodesCPU*runtime.NumCPU()-added)
 	case d.basePort < 1 || last > portMax:
 		return usage("--base-port: %s would use the ports %d to %d, which are not all within 1..65535",
 			plural.Of(d.nodes, "node"), d.basePort, last)
@@ -140,6 +152,7 @@ func (d *dev) check() error {
 func (d *dev) openDir() (remove func(), err error) {
 	d.dataAfter = "the data is deleted"
 	if d.dir != "" {
+		d.keeps = true
 		d.dataAfter = "the data stays in " + d.dir
 		if d.dir, err = filepath.Abs(d.dir); err == nil {
 			err = os.MkdirAll(d.dir, 0o755)
@@ -151,6 +164,12 @@ func (d *dev) openDir() (remove func(), err error) {
 	}
 	if d.dir, err = os.MkdirTemp("", "holdfast-dev-"); err != nil {
 		return nil, fmt.Errorf("creating a temporary directory: %w", err)
+	}
+	if d.database == "postgres" && os.Getuid() == 0 { // its servers run as another user
+		if err := os.Chmod(d.dir, 0o711); err != nil {
+			d.remove()
+			return nil, err
+		}
 	}
 	return d.remove, nil
 }
@@ -199,9 +218,9 @@ func (d *dev) users() ([]string, error) {
 // expect returns how many nodes found the cluster: 1, 3 or 5.
 func (d *dev) expect() int {
 	switch {
-	case d.nodes >= 5:
+	case d.servers() >= 5:
 		return 5
-	case d.nodes >= 3:
+	case d.servers() >= 3:
 		return 3
 	}
 	return 1
@@ -233,6 +252,7 @@ func (d *dev) agentArgsAt(i, port int) []string {
 			args = append(args, "--join", d.nodeAddr(j))
 		}
 	}
+	args = append(args, d.adapterArgs(i)...)
 	for _, word := range d.extra {
 		args = append(args, strings.ReplaceAll(word, "{i}", strconv.Itoa(i)))
 	}
@@ -244,8 +264,13 @@ func (d *dev) start(i int) error {
 	if err := os.MkdirAll(d.nodeDir(i), 0o755); err != nil {
 		return fmt.Errorf("creating the directory of node n%d: %w", i, err)
 	}
+	environ := d.p.childEnviron()
+	if token, ok := d.p.env("HOLDFAST_TOKEN"); ok && i > d.servers() {
+		environ = append(environ, "HOLDFAST_TOKEN="+token) // for its adapter
+	}
 	c, err := d.spawner.start(childConfig{
-		name: fmt.Sprintf("n%d", i), exe: d.exe, args: d.agentArgs(i), log: d.logFile(i), environ: d.p.childEnviron(), deaths: d.deaths,
+		name: fmt.Sprintf("n%d", i), exe: d.exe, args: d.agentArgs(i), log: d.logFile(i),
+		environ: environ, deaths: d.deaths,
 	})
 	if err != nil {
 		return fmt.Errorf("starting node n%d: %w", i, err)

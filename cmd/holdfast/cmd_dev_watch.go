@@ -18,15 +18,9 @@ import (
 )
 
 // wait waits until all nodes have joined the cluster, and returns them.
-func (d *dev) wait(ctx context.Context) ([]api.Node, error) {
+func (d *dev) wait(ctx context.Context, c *client.Client) ([]api.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, devReadyIn)
 	defer cancel()
-	token, _ := d.p.env("HOLDFAST_TOKEN")
-	c, err := client.New(d.apis(d.nodes), client.WithToken(token), client.WithRetry(0))
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
 	for {
 		nodes, err := c.Nodes(ctx)
 		if err == nil && len(nodes) >= d.nodes {
@@ -66,10 +60,28 @@ func lastLine(path string) string {
 	return lines[len(lines)-1]
 }
 
-// welcome lists the nodes and suggests commands.
-func (d *dev) welcome(nodes []api.Node) error {
+// welcome waits until the cluster is ready, lists the nodes and suggests commands. logged is the size that
+// the log of the last node had before its start.
+func (d *dev) welcome(ctx context.Context, logged int) error {
+	token, _ := d.p.env("HOLDFAST_TOKEN")
+	c, err := client.New(d.apis(d.nodes), client.WithToken(token), client.WithRetry(0))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	nodes, err := d.wait(ctx, c)
+	if err != nil {
+		return err
+	}
+	primary := ""
+	if d.database != "" {
+		primary, err = d.awaitTenant(ctx, c, logged)
+		if err != nil {
+			return err
+		}
+	}
 	leader := 0
-	err := d.p.print(func(w io.Writer) {
+	err = d.p.print(func(w io.Writer) {
 		fmt.Fprintln(w, "\nNODE\tPID\tROLE\tAPI\tNODE PORT")
 		for i, child := range d.children {
 			at := slices.IndexFunc(nodes, func(n api.Node) bool { return n.ID == child.name })
@@ -82,12 +94,12 @@ func (d *dev) welcome(nodes []api.Node) error {
 			fmt.Fprintf(w, "%s\t%d\t%s\thttp://%s\t%s\n", child.name, child.pid, raftRole(nodes[at].Leader, nodes[at].Voter), d.httpAddr(i+1), d.nodeAddr(i+1))
 		}
 	}, false)
-	d.hints(d.p.stdout, leader, nodes)
+	d.hints(d.p.stdout, leader, primary, nodes)
 	return err
 }
 
 // hints suggests commands, which can be pasted into any shell.
-func (d *dev) hints(w io.Writer, leader int, nodes []api.Node) {
+func (d *dev) hints(w io.Writer, leader int, primary string, nodes []api.Node) {
 	fmt.Fprintf(w, "\nSee the cluster in a browser: http://%s/\n", d.httpAddr(1))
 	fmt.Fprintln(w, "Or try this in another terminal.")
 	program := "holdfast"
@@ -101,7 +113,17 @@ func (d *dev) hints(w io.Writer, leader int, nodes []api.Node) {
 	if d.basePort != devBasePort {
 		fmt.Fprintf(w, "Let the program find the cluster:\n  export HOLDFAST_ADDR=%s\n", strings.Join(d.apis(min(d.nodes, 3)), ","))
 	}
-	fmt.Fprintf(w, `Store a file, and see which nodes have a copy of it:
+	if d.database != "" {
+		d.databaseHints(w, program, primary)
+	} else {
+		fmt.Fprintf(w, chainHints, program, leader)
+	}
+	fmt.Fprintf(w, "\nJoin a further node through a seed, in a terminal of its own:\n%s\n", d.joinCommand(program, nodes))
+	fmt.Fprintf(w, "\nThe logs are %s.\nCtrl-C stops everything; %s.\n", d.logFiles(), d.dataAfter)
+}
+
+// chainHints takes the program, and the pid of the leader.
+const chainHints = `Store a file, and see which nodes have a copy of it:
   %[1]s content put web /etc/hosts
   %[1]s chain show web
 Kill the leader, and see which node leads now:
@@ -110,14 +132,7 @@ Kill the leader, and see which node leads now:
 Create a pool, and start a worker, which runs a process for each chain that it owns:
   %[1]s pool create jobs --slots 4
   %[1]s run --pool jobs -- sh -c 'echo "$HOLDFAST_CHAIN is mine"; exec sleep 86400'
-
-Join a further node through a seed, in a terminal of its own:
-%[5]s
-
-The logs are %[3]s.
-Ctrl-C stops everything; %[4]s.
-`, program, leader, d.logFiles(), d.dataAfter, d.joinCommand(program, nodes))
-}
+`
 
 func sameFile(a, b string) bool {
 	x, err := os.Stat(a)
@@ -143,6 +158,9 @@ func (d *dev) watch(ctx context.Context) {
 // stop kills the nodes, which is safe. A graceful stop would only take longer: each leader
 // would look for a successor among nodes that are stopping, too.
 func (d *dev) stop() {
+	if d.keeps {
+		d.stopDatabases()
+	}
 	for _, c := range d.children {
 		c.Kill()
 	}

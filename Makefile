@@ -24,7 +24,7 @@ RUNS     ?= 20
 NEMESIS  ?= none kill stop netns mixed
 NODES    ?=
 # For make workers-rollout and make workers-outage: the worker processes, with ten chains each,
-# and how long no server runs.
+# and how long no server runs, also in make replicas-outage.
 WORKERS  ?= 200
 OUTAGE   ?= 2m
 # For make workers-faults.
@@ -42,11 +42,13 @@ TENANTS  ?= bin/tenants
 STORE    ?= redis,postgres
 LEASE    ?= 5s
 KINDS    ?=
-# The runs have a high priority, because a Redis that stalls for a lease is killed, and has lost its data.
+# With LOSSY=1, a machine that loses power also loses what it has not synced.
+LOSSY    ?=
+# The runs have a high priority, because a Redis that stalls for a lease is killed, and has lost its position.
 given     = $(if $(filter file,$(origin $(1))),$(2),$($(1)))
 REPLICAS  = $(GO) build -C e2e/replicas -o $(CURDIR)/bin/replicas . && \
 	$(if $(MEMORY),TMPDIR=$(MEMORY)) nice -n -10 bin/replicas -root . -holdfast $(HOLDFAST) \
-	-store $(STORE) -lease $(LEASE) -kinds '$(KINDS)'
+	-store $(STORE) -lease $(LEASE) -kinds '$(KINDS)' $(if $(LOSSY),-lossy)
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 BINARY   := bin/holdfast
@@ -295,7 +297,15 @@ replicas: build ## cause FAULTS faults among Redis and PostgreSQL; count lost wr
 replicas-rivals: build ## the same, side by side with Sentinel and Patroni (root)
 	$(REPLICAS) -tenants $(call given,TENANTS,20) -faults $(call given,FAULTS,100) -seed $(or $(SEED),0) -rivals
 
-replicas-short: build ## cause each of these faults once; try the examples with HAProxy (root)
+replicas-outage: build ## write through HAProxy while no server and one replica run for OUTAGE (root)
+	$(REPLICAS) -outage $(OUTAGE)
+
+replicas-change: build ## change from the Python adapters of 0.2.0 to the built-in ones, under writes (root)
+	mkdir -p bin/python-adapters
+	git archive $(word 2,$(RELEASED)) examples/postgres examples/redis | tar -x -C bin/python-adapters
+	$(REPLICAS) -tenants $(call given,TENANTS,20) -faults $(call given,FAULTS,4) -python $(CURDIR)/bin/python-adapters
+
+replicas-short: build ## cause ten of these faults; try the examples with HAProxy (root)
 	@$(call needs,haproxy)
 	$(GO) test -C e2e/replicas .
 	$(REPLICAS) -lease 3s -tenants 3 -faults 10 -seed $(or $(SEED),1) -examples

@@ -51,7 +51,7 @@ type user struct {
 // tryExample starts an example as its README says, and types the commands that it prints. One of them kills
 // the machine of a primary. Stock clients must reach the primary through HAProxy before and after that.
 func tryExample(ctx context.Context, o options, store, dir string) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute+o.outage)
 	defer cancel()
 	began := time.Now()
 	u := &user{options: o, example: exampleOf(store), store: systems(store)[0].store, dir: dir}
@@ -79,6 +79,11 @@ func tryExample(ctx context.Context, o options, store, dir string) error {
 	if err := u.failOver(ctx); err != nil {
 		shown, _ := u.shell(context.WithoutCancel(ctx), "holdfast chain show t1")
 		return fmt.Errorf("%w\n%s", err, shown)
+	}
+	if o.outage > 0 {
+		if err := u.endureOutage(ctx); err != nil {
+			return err
+		}
 	}
 	if err := errors.Join(proxy.Process.Kill(), script.Process.Signal(os.Interrupt)); err != nil {
 		return err

@@ -20,7 +20,7 @@ type fault struct {
 }
 
 func allFaults() []fault {
-	return []fault{
+	return append([]fault{
 		{"power-off", (*scene).powerOffWithLag, nil},
 		{"planned-stop", (*scene).stopWithLag, nil},
 		{"replica-returns", (*scene).returnAtDeath, nil},
@@ -28,10 +28,10 @@ func allFaults() []fault {
 		{"pause", (*scene).pause, nil},
 		{"hung-adapter", (*scene).hangAdapter, func(m manager) bool { _, ok := m.(adapted); return ok }},
 		{"partition", (*scene).partition, nil},
-		{"no-replicas", (*scene).cutReplicas, func(m manager) bool { _, ok := m.(*holdfast); return ok }},
+		{"no-replicas", (*scene).cutReplicas, holdfastWith("")},
 		{"drain", (*scene).drain, nil},
 		{"leader-killed", (*scene).killLeader, func(m manager) bool { _, ok := m.(led); return ok }},
-	}
+	}, everydayFaults()...)
 }
 
 // chosenFaults returns the faults that the options ask for, and that apply to all of some managers.
@@ -90,6 +90,10 @@ func (s *scene) stopWithLag(ctx context.Context) error {
 	if _, err := s.lag(ctx, s.victim); err != nil {
 		return err
 	}
+	return s.stopVictim(ctx)
+}
+
+func (s *scene) stopVictim(ctx context.Context) error {
 	s.strike(ctx)
 	if err := s.manager.stop(ctx, s.victim); err != nil {
 		return err

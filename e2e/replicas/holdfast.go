@@ -23,7 +23,7 @@ const (
 	reason   = "a test of faults"
 )
 
-// holdfast has servers on the control machines, and agents with an example's adapter on the data machines.
+// holdfast has servers on the control machines, and agents with an adapter on the data machines.
 type holdfast struct {
 	*site
 	servers []*client.Client // one for each control machine
@@ -42,6 +42,9 @@ func (h *holdfast) start(ctx context.Context) error {
 			return err
 		}
 		h.servers = append(h.servers, server)
+	}
+	if err := h.writeSettings(); err != nil {
+		return err
 	}
 	for _, m := range h.machines() {
 		if err := h.boot(ctx, m); err != nil {
@@ -63,8 +66,12 @@ func (h *holdfast) start(ctx context.Context) error {
 		return err
 	}
 	for _, t := range h.tenants {
+		spec := api.Spec{Acks: new(1)}
+		if t.continues() {
+			spec.OnSilence = new(api.OnSilenceContinue)
+		}
 		if err := await(ctx, func() error {
-			_, err := h.servers[0].PutChain(ctx, t.name, api.Spec{Acks: new(1)})
+			_, err := h.servers[0].PutChain(ctx, t.name, spec)
 			return err
 		}); err != nil {
 			return err
@@ -76,20 +83,20 @@ func (h *holdfast) start(ctx context.Context) error {
 func (h *holdfast) boot(_ context.Context, m *machine) error {
 	// The profile allows short leases: one lasts at least six heartbeat timeouts.
 	args := []string{
-		h.holdfast, "agent", "--node-id", m.name, "--data-dir", filepath.Join(m.dir, "agent"), "--insecure",
+		h.holdfast, "agent", "--node-id", m.name, "--data-dir", filepath.Join(m.disk, "agent"), "--insecure",
 		"--listen", m.address(nodePort), "--http", m.address(httpPort), "--profile", "local",
 	}
 	for _, server := range h.control {
 		args = append(args, "--join", server.address(nodePort))
 	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if slices.Contains(h.control, m) {
 		args = append(args, "--bootstrap-expect", "3")
 	} else {
-		args = append(args, "--voter=false", "--adapter", h.adapterCommand(m))
+		args = append(args, "--voter=false", "--adapter", h.adapterCommand(m, h.agents[m] == nil))
 	}
 	agent, err := m.spawn("agent", args...)
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	h.agents[m] = agent
 	return err
 }

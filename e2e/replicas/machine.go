@@ -20,7 +20,9 @@ type machine struct {
 	name   string // c1 to c3, d1 to d4
 	host   string // its address
 	dir    string // for the manager's files and all logs
-	copies string // the directory for the servers' data; a fault may empty it
+	disk   string // dir, or the path of volume
+	copies string // the directory for the servers' data, on disk; a fault may empty it
+	volume *volume
 }
 
 // The addresses are from a range that is reserved for network tests.
@@ -29,14 +31,21 @@ const (
 	router = "198.18.0.1"
 )
 
-// newMachine creates a machine that is on. Every user may write to its directories.
-func newMachine(ctx context.Context, dir, name string, number int) (*machine, error) {
+// newMachine creates a machine that is on. Every user may write to its directories. If it is lossy, its
+// disk is a [volume].
+func newMachine(ctx context.Context, dir, name string, number int, lossy bool) (*machine, error) {
 	m := &machine{name: name, host: fmt.Sprint("198.18.0.", number), dir: filepath.Join(dir, name)}
-	m.copies = filepath.Join(m.dir, "copies")
-	if err := errors.Join(os.MkdirAll(m.dir, 0o777), os.Chmod(m.dir, 0o777), m.wipe()); err != nil {
+	err := errors.Join(os.MkdirAll(m.dir, 0o777), os.Chmod(m.dir, 0o777))
+	m.disk = m.dir
+	if err == nil && lossy {
+		m.disk = filepath.Join(m.dir, "disk")
+		m.volume, err = newVolume(ctx, m.disk)
+	}
+	if err != nil {
 		return nil, err
 	}
-	if err := m.powerOn(ctx); err != nil {
+	m.copies = filepath.Join(m.disk, "copies")
+	if err := errors.Join(m.wipe(), m.powerOn(ctx)); err != nil {
 		return nil, err
 	}
 	return m, nil
@@ -100,15 +109,28 @@ func (m *machine) powerOn(ctx context.Context) error {
 
 // powerOff ends all processes at once. No packet tells the other machines.
 func (m *machine) powerOff(ctx context.Context) error {
-	m.signal(syscall.SIGSTOP, anyProcess)
+	m.freeze()
 	if err := ip(ctx, "", "link del dev "+m.name); err != nil {
 		return err
+	}
+	if m.volume != nil {
+		if err := m.volume.cutPower(); err != nil {
+			return err
+		}
 	}
 	if err := await(ctx, func() error { m.signal(syscall.SIGKILL, anyProcess); return m.idle() }); err != nil {
 		return err
 	}
+	if m.volume != nil {
+		if err := m.volume.recover(ctx); err != nil {
+			return err
+		}
+	}
 	return ip(ctx, "", "netns del "+m.name)
 }
+
+// freeze stops all processes.
+func (m *machine) freeze() { m.signal(syscall.SIGSTOP, anyProcess) }
 
 // idle fails if the machine has a process.
 func (m *machine) idle() error {
@@ -120,7 +142,15 @@ func (m *machine) idle() error {
 
 // wipe leaves m.copies empty.
 func (m *machine) wipe() error {
-	return errors.Join(os.RemoveAll(m.copies), os.Mkdir(m.copies, 0o777), os.Chmod(m.copies, 0o777))
+	if err := errors.Join(os.RemoveAll(m.copies), os.Mkdir(m.copies, 0o777), os.Chmod(m.copies, 0o777)); err != nil {
+		return err
+	}
+	dir, err := os.Open(m.copies)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return dir.Sync()
 }
 
 // A process runs on a machine.

@@ -31,6 +31,10 @@ type options struct {
 	tenantCount, faults    int
 	seed                   uint64
 	rivals, examples, keep bool
+
+	lossy  bool          // a power-off loses what was not synced
+	python string        // a tree with the Python adapters, with which the machines start; "" = none
+	outage time.Duration // for which the examples run without their servers
 }
 
 // A job runs in a sandbox.
@@ -56,6 +60,9 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 0, "chooses the faults; 0 for a new one")
 	flag.BoolVar(&o.rivals, "rivals", false, "run the store's rival after Holdfast, with the faults that apply to both")
 	flag.BoolVar(&o.examples, "examples", false, "also try each example's cluster.sh, with HAProxy")
+	flag.DurationVar(&o.outage, "outage", 0, "only try the examples, and then kill their servers for this time")
+	flag.BoolVar(&o.lossy, "lossy", false, "let a power-off lose what was not synced; needs loop devices")
+	flag.StringVar(&o.python, "python", "", "start with the Python adapters in this tree, and change them under writes")
 	flag.BoolVar(&o.keep, "keep", false, "keep the logs, also if all went well")
 	inside := flag.Bool("inside", false, "for the program itself: run the job STORE SYSTEM DIRECTORY")
 	flag.Parse()
@@ -93,10 +100,10 @@ func (o options) plan() ([][]job, error) {
 		if systems(store) == nil {
 			return nil, fmt.Errorf("unknown store %q: use redis or postgres", store)
 		}
-		if o.examples {
+		if o.examples || o.outage > 0 {
 			lists = append(lists, []job{{store, exampleJob}})
 		}
-		if len(list) > 0 {
+		if len(list) > 0 && o.outage == 0 {
 			lists = append(lists, list)
 		}
 	}

@@ -29,7 +29,7 @@ func newRun(ctx context.Context, o options, sys system, dir string) (*run, error
 		if i >= 3 {
 			list, name = &s.data, fmt.Sprint("d", i-2)
 		}
-		m, err := newMachine(ctx, dir, name, 11+i)
+		m, err := newMachine(ctx, dir, name, 11+i, o.lossy)
 		if err != nil {
 			return nil, err
 		}
@@ -68,6 +68,11 @@ func (r *run) perform(ctx context.Context) error {
 	defer r.count()
 	if err := r.begin(ctx); err != nil {
 		return fmt.Errorf("at the start: %w", err)
+	}
+	if r.python != "" {
+		if err := r.changeAdapters(ctx); err != nil {
+			return err
+		}
 	}
 	r.result.Manager, r.result.Servers = r.footprint()
 	for i, f := range schedule(kinds, r.faults, r.seed) {

@@ -16,6 +16,8 @@ import (
 type store interface {
 	// name is that of its directory in examples.
 	name() string
+	// settingsName is that of the file with the settings there.
+	settingsName() string
 	dial(ctx context.Context, e endpoint) (session, error)
 	// isServer tells the store's processes from those of its manager.
 	isServer(p process) bool
@@ -35,6 +37,8 @@ type session interface {
 	// between the promotion of a server and the end of its role, and for no others.
 	write(ctx context.Context, value int64) (term string, err error)
 	read(ctx context.Context) ([]int64, error)
+	// do runs the words of a Redis command, or one text of SQL.
+	do(ctx context.Context, command ...string) error
 	close()
 }
 
@@ -54,6 +58,8 @@ func readFrom(ctx context.Context, st store, e endpoint) ([]int64, error) {
 type redisStore struct{}
 
 func (redisStore) name() string { return "redis" }
+
+func (redisStore) settingsName() string { return "redis.conf" }
 
 func (redisStore) isServer(p process) bool { return p.name == "redis-server" }
 
@@ -107,11 +113,18 @@ func (s redisSession) read(ctx context.Context) ([]int64, error) {
 	return redis.Int64s(redis.DoContext(s.conn, ctx, "LRANGE", "writes", 0, -1))
 }
 
+func (s redisSession) do(ctx context.Context, command ...string) error {
+	_, err := redis.DoContext(s.conn, ctx, command[0], redis.Args{}.AddFlat(command[1:])...)
+	return err
+}
+
 func (s redisSession) close() { s.conn.Close() }
 
 type postgresStore struct{}
 
 func (postgresStore) name() string { return "postgres" }
+
+func (postgresStore) settingsName() string { return "postgresql.conf" }
 
 func (postgresStore) isServer(p process) bool { return p.name == "postgres" }
 
@@ -160,6 +173,11 @@ func (s *postgresSession) write(ctx context.Context, value int64) (string, error
 func (s *postgresSession) read(ctx context.Context) ([]int64, error) {
 	rows, _ := s.conn.Query(ctx, "SELECT value FROM writes") // CollectRows returns the error
 	return pgx.CollectRows(rows, pgx.RowTo[int64])
+}
+
+func (s *postgresSession) do(ctx context.Context, command ...string) error {
+	_, err := s.conn.Exec(ctx, command[0])
+	return err
 }
 
 // close does not say goodbye, which could block.

@@ -238,8 +238,10 @@ func TestOrdinaryFailuresBreakNoChannel(t *testing.T) {
 		}
 		w.logs.mu.Lock()
 		defer w.logs.mu.Unlock()
-		if strings.Contains(w.logs.text.String(), "channel=") {
-			t.Error("a node has logged a broken channel")
+		for line := range strings.Lines(w.logs.text.String()) {
+			if strings.Contains(line, "channel=") {
+				t.Errorf("a node has logged a broken channel: %s", line)
+			}
 		}
 	})
 }

@@ -86,6 +86,28 @@ func TestStandbyHeartbeats(t *testing.T) {
 	})
 }
 
+// A voter that lost its vote while it was down returns with the heartbeat of a voter. It must keep its
+// leader until it has switched to that of a standby.
+func TestReturningStandbyKeepsItsLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.startAll(3, 3)
+		w.settle(3)
+		w.makeLeader(w.members["n1"])
+		w.start(4, 0, joinOnly)
+		w.settle(4)
+		w.members["n3"].kill()
+		advance(time.Minute)
+		standby := w.start(3, 3).node.consensus
+		advance(2 * time.Second)
+		for range 500 {
+			if standby.Leader() == nil {
+				t.Fatalf("the standby has no leader, with a heartbeat of %v", standby.Heartbeat())
+			}
+			advance(10 * time.Millisecond)
+		}
+	})
+}
+
 // A standby that does not answer must not stop the other changes of the configuration for
 // long. It is cut off when it is about to vote.
 func TestSilentStandby(t *testing.T) {

@@ -121,6 +121,8 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		if err == nil {
 			t.trips.add(id, took)
 			t.behind.Heard(id)
+		} else {
+			t.trips.miss(id)
 		}
 		if _, down := errors.AsType[dialError](err); err == nil || down || took > t.interval {
 			return err

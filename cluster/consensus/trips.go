@@ -29,6 +29,7 @@ type answers struct {
 	due  time.Time       // when the next heartbeat is to be sent
 	// standby is the number of rounds in a row in which the server was no voter.
 	standby int
+	missed  bool // the last heartbeat has failed
 }
 
 // of returns the answers of a server. The caller must hold t.mu.
@@ -43,9 +44,23 @@ func (t *roundTrips) add(id raft.ServerID, took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.of(id)
+	if a.missed {
+		// The server may have restarted, or lost its vote while it was away. Then it still runs with the
+		// heartbeat of a voter, and needs its time to switch.
+		a.missed = false
+		a.standby = 0
+		a.due = time.Time{}
+	}
 	a.took = append(a.took, took)
 	a.took = a.took[max(len(a.took)-tripsKept, 0):]
 	a.next.Notify()
+}
+
+// miss records that a heartbeat has failed.
+func (t *roundTrips) miss(id raft.ServerID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.of(id).missed = true
 }
 
 // pause returns how long to wait before the next heartbeat to a server, so that one is

@@ -32,6 +32,7 @@ type service struct {
 	token placement.Token // of the last call
 	calls []*ownCall      // without those that are over
 	ended time.Time       // when the last of them was seen to be over, or could first begin
+	lease time.Duration   // the longest that may have run since then
 	// overlaps says that an owner that is cut off goes on (docs/internals/rules.md#w13).
 	overlaps bool
 }
@@ -161,12 +162,15 @@ func (s *Services) Check(v *placement.View, may func(placement.NodeID) bool) {
 		}
 		return
 	}
-	most := v.LeaseMax*20/19 + orphanedMax
 	v.Owners.Ascend("", func(id placement.ChainID, o *placement.Owner) bool {
 		is := s.of(id)
-		if is.ended.IsZero() || !candidate(v, id, o, may) {
+		if is.ended.IsZero() || len(is.calls) > 0 || !candidate(v, id, o, may) {
 			is.ended = time.Now()
+			is.lease = 0
 		}
+		// The leader shortens LeaseMax when the long leases end, a moment before it grants their chains.
+		is.lease = max(is.lease, v.LeaseMax)
+		most := is.lease*20/19 + orphanedMax
 		if vacant := time.Since(is.ended); len(is.calls) == 0 && vacant > most {
 			s.fail(fmt.Errorf("no-orphaned-chain: nobody has owned chain %s for %v; in the state, its owner is %q", id, vacant, o.Node))
 			is.ended = time.Now()

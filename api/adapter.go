@@ -32,7 +32,7 @@ type CopyState struct {
 
 	// Unproven is where the data of a copy without a position ends. It only ranks the copies for a grant.
 	Unproven *Position `json:"unproven,omitempty" required:"false"`
-	// Busy says that a primary's server works on a slow command. The state is the one that was read last.
+	// Busy says that a server that serves or follows works on a slow command. The state is the one read last.
 	Busy bool `json:"busy,omitempty" required:"false"`
 	// FreeBytes is what the copy can still use on its volume.
 	FreeBytes *uint64 `json:"free_bytes,omitempty" required:"false"`

@@ -25,6 +25,21 @@ type CopyStand struct {
 	LagTime  *Seconds   `json:"lag_seconds"` // for how long the primary has had the oldest of that
 	Error    NullString `json:"error"`
 	Trouble  NullString `json:"trouble"` // why it does not confirm writes in time, such as "lags by 5s"
+
+	// Unproven is where the data of a copy without a position seems to end. It ranks the copies for a grant.
+	Unproven *Position `json:"unproven,omitempty" required:"false"`
+	// BusyTime is for how long its server has worked on a slow command.
+	BusyTime *Seconds `json:"busy_seconds,omitempty" required:"false"`
+	// FreeBytes is what the copy can still use on its volume, to within 1 %.
+	FreeBytes *uint64 `json:"free_bytes,omitempty" required:"false"`
+	// SizeBytes is what the copy takes there, to within 1 %.
+	SizeBytes *uint64 `json:"size_bytes,omitempty" required:"false"`
+	// Applied is the offset up to which a replica has replayed what it has received.
+	Applied *uint64 `json:"applied,omitempty" required:"false"`
+	// Health says what is wrong with its server or volume, such as "has a full volume (0 B free)".
+	Health NullString `json:"health,omitempty" required:"false"`
+	// Warning is what its adapter wants an operator to know.
+	Warning NullString `json:"warning,omitempty" required:"false"`
 }
 
 // GrantRequest is the body of POST /v1/chains/{id}/grant, which gives a vacant chain with acks a primary
@@ -49,6 +64,15 @@ type ReplicationStatus struct {
 
 	// LeftBehind are the chains of which nodes keep copies that an operator's grant has left behind.
 	LeftBehind Affected `json:"left_behind,omitzero" required:"false"`
+
+	// Full are the chains with a copy on a volume that is full, or nearly full.
+	Full Affected `json:"full,omitzero" required:"false"`
+	// NotApplying are the chains with a replica that has stopped applying what it receives.
+	NotApplying Affected `json:"not_applying,omitzero" required:"false"`
+	// Busy are the chains with a server that has worked on a slow command for 10 s or more.
+	Busy Affected `json:"busy,omitzero" required:"false"`
+	// Warned are the chains about which an adapter has a warning.
+	Warned Affected `json:"warned,omitzero" required:"false"`
 
 	// Needed has the nodes that some chain cannot do without now, each with the first reason.
 	Needed map[string]string `json:"needed"`

@@ -44,7 +44,12 @@ func (d drivenNode) Promise(chain placement.ChainID, token placement.Token, limi
 	return d.n.PromiseOwned(chain, token, limit)
 }
 
-func (d drivenNode) Tell(chain placement.ChainID, s *placement.Standing) { d.n.tellStanding(chain, s) }
+func (d drivenNode) Tell(chain placement.ChainID, s *placement.Standing) {
+	d.n.tellStanding(chain, s)
+	if s != nil && s.Vitals.SizeBytes != nil {
+		d.n.ReportSize(chain, int64(*s.Vitals.SizeBytes))
+	}
+}
 
 func (d drivenNode) Report(ctx context.Context, r placement.Report) (fsm.Result, error) {
 	return d.n.Report(ctx, r, reportTimeout)

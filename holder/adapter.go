@@ -105,12 +105,14 @@ type CopyState struct {
 	// proves nothing, and only ranks the copies for an operator's grant.
 	Unproven *placement.Position
 	// Busy says that a primary's server works, but not for the adapter, as during a slow command. The
-	// state is the one that was read last. It is only for a step with Serve that changes nothing.
+	// state is the one that was read last. It is only for a step with Serve that changes nothing. A replica
+	// may say the same while it follows the primary of the step. Any other step fails with it.
 	Busy bool
 	Health
 }
 
-// Health is what the software says about a copy, besides its position. All fields are optional.
+// Health is what the software says about a copy, besides its position. All fields are optional. They
+// count even if the step fails.
 type Health struct {
 	FreeBytes *uint64 // that the copy can still use on its volume
 	SizeBytes *uint64 // that it takes there

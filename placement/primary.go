@@ -113,6 +113,9 @@ func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) 
 	case own.Position.Token != o.Token:
 		return unfit("it does not have the primary's first write yet")
 	}
+	if why := own.Vitals.whyNoSuccessor(&primary.Vitals); why != "" {
+		return unfit(why)
+	}
 	return primary.Lags[i].Time, Verdict{}
 }
 
@@ -179,6 +182,8 @@ func (v *View) whySilent(node NodeID, s *Standing, seal Token, now Time) (why st
 	switch n := v.Node(node); {
 	case n == nil || n.State == NodeLeft:
 		return "has left the cluster", true
+	case s != nil && s.Sealed >= seal && s.HasUnprovenData():
+		return "has only unproven data", true
 	case s != nil && s.Sealed >= seal && s.Position == nil:
 		return "has lost its data", true
 	case n.State == NodeSick:

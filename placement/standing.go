@@ -18,6 +18,9 @@ type Standing struct {
 	// Checked is the token of the last [LossyGrant], once the copy has nothing that the grant left behind.
 	Checked   Token
 	SetsAside bool // the adapter can keep the copy's data when it must be refilled
+	// Unproven is where the data of a copy without a Position seems to end; nil = unknown.
+	Unproven *Position
+	Vitals   Vitals
 
 	// These are only set by a primary.
 	Leads   Token

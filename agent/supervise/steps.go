@@ -125,6 +125,7 @@ func (a *Adapter) takeResult(r holder.Replica, s *api.CopyState) (invalid error)
 		return nil
 	case s.Error != "":
 		out.err = errors.New(oneLine(string(s.Error)))
+		out.state.Health = healthOf(s) // a full volume may be the cause
 	default:
 		if out.state, invalid = stateOf(s); invalid != nil {
 			out.err = invalidState(invalid)
@@ -134,7 +135,7 @@ func (a *Adapter) takeResult(r holder.Replica, s *api.CopyState) (invalid error)
 	if c == nil || s.Step > c.sent { // a step of an earlier agent
 		return invalid
 	}
-	if c.claim != nil && c.claim.by == a.asking && s.Error == "" {
+	if c.claim != nil && c.claim.by == a.asking && s.Error == "" && !s.Busy {
 		if s.Step > c.served || s.Step == c.served && out.state.Role == holder.RoleSealed {
 			a.release(c) // also if Do no longer waits
 		}
@@ -205,10 +206,24 @@ func (a *Adapter) send() []api.Step {
 		if c.sent = c.step.number; c.step.Role == holder.RolePrimary {
 			c.led = c.step.Token
 		}
-		steps = append(steps, c.step.render())
+		step := c.step.render()
+		if c.claim != nil && !c.step.Serve {
+			step.TimeoutMS = max(a.lockOutTime(c, now).Milliseconds(), 1)
+		}
+		steps = append(steps, step)
 	}
 	slices.SortFunc(steps, func(a, b api.Step) int { return cmp.Or(cmp.Compare(a.Chain, b.Chain), cmp.Compare(a.ID, b.ID)) })
 	return steps
+}
+
+// lockOutTime returns how long the program may try to lock the clients of c out. It then has the margin to kill
+// that one server and to say so, before the step fails or the supervisor kills all servers.
+func (a *Adapter) lockOutTime(c *replica, now time.Duration) time.Duration {
+	left := c.claim.until - now
+	if !c.step.deadline.IsZero() {
+		left = min(left, time.Until(c.step.deadline))
+	}
+	return left - a.margin()
 }
 
 // render returns the step as it is sent. No list or map is null.
@@ -268,12 +283,30 @@ func stateOf(s *api.CopyState) (holder.CopyState, error) {
 	}
 	if p := s.Position; p != nil {
 		out.Position = &placement.Position{Token: p.Token, Offset: p.Offset}
+	} else if p := s.Unproven; p != nil {
+		out.Unproven = &placement.Position{Token: p.Token, Offset: p.Offset}
 	}
+	out.Busy = s.Busy
+	out.Health = healthOf(s)
 	out.Confirmed = make(map[placement.NodeID]uint64, len(s.Confirmed))
 	for node, offset := range s.Confirmed {
 		out.Confirmed[placement.NodeID(node)] = offset
 	}
 	return out, nil
+}
+
+// healthOf returns the health of a copy within the limits. It fails no step, because it proves nothing.
+func healthOf(s *api.CopyState) holder.Health {
+	bounded := func(bytes *uint64) *uint64 {
+		if bytes == nil {
+			return nil
+		}
+		return new(min(*bytes, placement.SizeBytesMax))
+	}
+	return holder.Health{
+		FreeBytes: bounded(s.FreeBytes), SizeBytes: bounded(s.SizeBytes),
+		Applied: s.Applied, Progress: s.Progress, Warning: oneLine(s.Warning),
+	}
 }
 
 func isAddress(text string) bool {

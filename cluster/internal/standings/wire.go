@@ -41,6 +41,8 @@ type record struct {
 	DetachedAt placement.Revision `json:"detached_at,omitempty"`
 	Checked    placement.Token    `json:"checked,omitempty"`
 	SetsAside  bool               `json:"sets_aside,omitempty"`
+	Unproven   *[2]uint64         `json:"unproven,omitempty"`
+	Vitals     vitalsRecord       `json:"vitals,omitzero"`
 }
 
 type lagRecord struct {
@@ -76,6 +78,11 @@ func recordOf(chain placement.ChainID, s *placement.Standing) record {
 	if p := s.Position; p != nil {
 		r.Position = &[2]uint64{p.Token, p.Offset}
 	}
+	if p := s.Unproven; p != nil {
+		r.Unproven = &[2]uint64{p.Token, p.Offset}
+	}
+	r.Vitals = vitalsRecord(s.Vitals)
+	r.Vitals.Warning = placement.CleanWhy(s.Vitals.Warning)
 	for _, l := range s.Lags[:min(len(s.Lags), nodesMax)] {
 		r.Lags = append(r.Lags, lagRecord(l))
 	}
@@ -90,6 +97,10 @@ func (r *record) standing() *placement.Standing {
 	if p := r.Position; p != nil {
 		s.Position = &placement.Position{Token: p[0], Offset: p[1]}
 	}
+	if p := r.Unproven; p != nil {
+		s.Unproven = &placement.Position{Token: p[0], Offset: p[1]}
+	}
+	s.Vitals = placement.Vitals(r.Vitals)
 	for _, l := range r.Lags {
 		s.Lags = append(s.Lags, placement.Lag(l))
 	}
@@ -99,6 +110,7 @@ func (r *record) standing() *placement.Standing {
 // bytes returns a bound of the size of r in JSON, where a byte of free text may take six.
 func (r *record) bytes() int {
 	size := 320 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
+	size += vitalsBytes + 6*len(r.Vitals.Warning)
 	for _, l := range r.Lags {
 		size += 72 + len(l.Node)
 	}
@@ -119,13 +131,13 @@ func news(a, b *placement.Standing) bool {
 		return true
 	}
 	return a.ID != b.ID || a.Address != b.Address || a.Sealed != b.Sealed || (a.Error == "") != (b.Error == "") ||
-		a.Checked != b.Checked || a.SetsAside != b.SetsAside ||
+		a.Checked != b.Checked || a.SetsAside != b.SetsAside || vitalNews(a, b) ||
 		a.Leads != b.Leads || a.Serving != b.Serving || a.DetachedAt != b.DetachedAt || !slices.Equal(a.Detached, b.Detached) ||
 		!slices.EqualFunc(a.Lags, b.Lags, func(x, y placement.Lag) bool { return x.Node == y.Node })
 }
 
 // same reports whether nothing at all has changed from a to b.
 func same(a, b *placement.Standing) bool {
-	return !news(a, b) && (a == nil || a.Error == b.Error && slices.Equal(a.Lags, b.Lags) &&
+	return !news(a, b) && (a == nil || a.Error == b.Error && slices.Equal(a.Lags, b.Lags) && sameVitals(a, b) &&
 		(a.Position == nil || *a.Position == *b.Position))
 }

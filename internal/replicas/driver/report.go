@@ -28,7 +28,8 @@ func (d *Driver) report(ctx context.Context) {
 		d.mu.Lock()
 		r, due := d.set.Report()
 		d.mu.Unlock()
-		same := r.Lineage == last.Lineage && r.Inventory == last.Inventory && slices.Equal(r.Items, last.Items)
+		same := r.Lineage == last.Lineage && r.Inventory == last.Inventory && slices.Equal(r.Items, last.Items) &&
+			r.NoSpace == last.NoSpace
 		if !due || same && again != nil {
 			continue
 		}

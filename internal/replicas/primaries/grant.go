@@ -57,16 +57,6 @@ func (x *pass) grant(c *placement.Chain, o *placement.Owner) {
 	x.planner.noteGrant(o, best.Node, x.Now)
 }
 
-// nextPrimary returns the seal of the best primary for c that is not on the node except, or nil.
-func (x *pass) nextPrimary(c *placement.Chain, seals []placement.Seal, except placement.NodeID) *placement.Seal {
-	return x.View.NextPrimary(c, seals, func(n *placement.Node) int {
-		if n.ID == except || !x.canOwn(c, n.ID) {
-			return -1
-		}
-		return x.View.OwnedOn(n.ID).Len() + x.granted[n.ID] + 1
-	})
-}
-
 // canOwn reports whether a node with a seal of c could promote its copy now.
 func (x *pass) canOwn(c *placement.Chain, node placement.NodeID) bool {
 	n, s := x.View.Node(node), x.Standings.Of(c.ID, node)

@@ -106,7 +106,7 @@ func isReady(c *placement.Chain, node placement.NodeID) bool {
 // IsEmpty reports whether the copy of c on node, which has a standing, has never had the chain's data. A
 // former copy without a position may still have it, like a server that is starting.
 func IsEmpty(c *placement.Chain, node placement.NodeID, standings placement.Standings) bool {
-	if p := standings.Of(c.ID, node).Position; p != nil {
+	if p := standings.Of(c.ID, node).DataEnd(); p != nil {
 		return *p == placement.Position{}
 	}
 	h := c.Holder(node)
@@ -118,7 +118,11 @@ func better(c *placement.Chain, standings placement.Standings, a, b placement.No
 	if empty := IsEmpty(c, a, standings); empty != IsEmpty(c, b, standings) {
 		return !empty
 	}
-	return higher(standings.Of(c.ID, a).Position, standings.Of(c.ID, b).Position)
+	x, y := standings.Of(c.ID, a), standings.Of(c.ID, b)
+	if higher(y.DataEnd(), x.DataEnd()) {
+		return false
+	}
+	return higher(x.DataEnd(), y.DataEnd()) || higher(x.Position, y.Position) // proof breaks a tie
 }
 
 // higher reports whether p is above q. Every position is above none.

@@ -55,6 +55,7 @@ func (p *Planner) Plan(in Input) Plan {
 		if !x.plan.More && n.HasAdapter() {
 			x.each(id, x.changeMembers)
 			x.each(id, x.watchStall)
+			x.each(id, x.watchSpace)
 		}
 		return true
 	})
@@ -191,10 +192,12 @@ func (p *Planner) noteGrant(o *placement.Owner, node placement.NodeID, now place
 }
 
 // Lag returns the function with which package scheduler finds successors (docs/internals/rules.md#r5). For a
-// while after a hand-over has missed its successor, there is none, unless the owner's process is stopping.
+// while after a hand-over has missed its successor, and while the primary is busy, there is none, unless the
+// owner's process is stopping.
 func (p *Planner) Lag(in Input, stopping map[placement.Incarnation]bool) func(*placement.Chain, placement.NodeID) (time.Duration, bool) {
 	return func(c *placement.Chain, node placement.NodeID) (time.Duration, bool) {
-		if in.Now < p.missed[c.ID].until && !stopping[in.View.Owner(c.ID).Incarnation] {
+		waits := in.Now < p.missed[c.ID].until || isBusy(&in, c)
+		if waits && !stopping[in.View.Owner(c.ID).Incarnation] {
 			return 0, false
 		}
 		lag, verdict := in.View.MaySucceed(c, node, in.Standings, in.Now)

@@ -9,7 +9,7 @@ import (
 
 // A primary that serves may stall for one lease, and a new one for more, because its replicas must
 // first connect. The time doubles with each primary in a row that has stalled, so that in the end it
-// outlasts a full sync, whose progress no position shows.
+// outlasts a full sync whose adapter reports no progress.
 const (
 	newPrimaryLeases = 3
 	doublingsMax     = 12
@@ -19,7 +19,7 @@ const (
 // the leader and not them, so it keeps its lease.
 type stall struct {
 	token    placement.Token // of that primary; 0 = the present one has not stalled
-	offsets  uint64          // the sum of the replicas' offsets
+	offsets  uint64          // the sum of the replicas' offsets and progress
 	since    placement.Time  // when that last changed
 	replaced int             // primaries that were asked to yield since one confirmed writes
 }
@@ -39,7 +39,7 @@ func (x *pass) watchStall(c *placement.Chain, o *placement.Owner) {
 	s := x.planner.stalls[c.ID]
 	defer func() { x.planner.stalls[c.ID] = s }()
 	next, offsets := x.rescuer(c, o)
-	if !starved || next == "" {
+	if !starved || next == "" || primary.Vitals.Busy > 0 {
 		s.token = 0
 		return
 	}
@@ -57,17 +57,20 @@ func (x *pass) watchStall(c *placement.Chain, o *placement.Owner) {
 }
 
 // rescuer returns the best successor of a primary, if enough replicas are sound to go on without it, and
-// the sum of their offsets.
+// the sum of their offsets and of the progress of all replicas.
 func (x *pass) rescuer(c *placement.Chain, o *placement.Owner) (best placement.NodeID, offsets uint64) {
 	r := o.Replication
 	sound, most := 0, placement.Position{}
 	for _, m := range r.Members {
 		s := x.Standings.Of(c.ID, m.Node)
-		if m.Node == o.Node || !x.canOwn(c, m.Node) || s.Position == nil {
+		if m.Node != o.Node && s != nil {
+			offsets += s.Vitals.Progress
+		}
+		if m.Node == o.Node || !x.canOwn(c, m.Node) || s.Position == nil || s.Vitals.Busy > 0 {
 			continue
 		}
 		sound, offsets = sound+1, offsets+s.Position.Offset
-		if x.View.MayOwn(c, m.Node).OK() && (best == "" || s.Position.Compare(most) > 0) {
+		if x.View.MayOwn(c, m.Node).OK() && !s.Vitals.Unwell() && (best == "" || s.Position.Compare(most) > 0) {
 			best, most = m.Node, *s.Position
 		}
 	}

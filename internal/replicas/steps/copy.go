@@ -65,6 +65,8 @@ type facts struct {
 	owner *placement.Owner
 	lease time.Duration
 
+	moveDeadline time.Duration
+
 	listed  bool // the present state has the chain
 	current bool // that state is from after the start of this process (docs/internals/rules.md#r4)
 	runs    bool // the copy needs a server
@@ -107,6 +109,9 @@ type Copy struct {
 	failing  time.Duration // when the first of those steps began
 	failedAt time.Duration // when the last one ended
 	down     bool
+
+	vitals vitals
+	fill   fill
 
 	standing *placement.Standing
 }
@@ -266,7 +271,7 @@ func (c *Copy) watch(now time.Duration, want holder.Step, a *Action) {
 func (c *Copy) Done(now time.Duration, state holder.CopyState, err error) (news bool) {
 	s, before := *c.running, c.last
 	if err == nil {
-		err = checkRole(s.Role, state.Role)
+		err = cmp.Or(checkRole(s.Role, state.Role), checkBusy(s.Step, state))
 	}
 	c.running, c.last, c.err = nil, s, err
 	if err != nil {
@@ -278,12 +283,14 @@ func (c *Copy) Done(now time.Duration, state holder.CopyState, err error) (news 
 	} else {
 		c.succeeded(now, s, state)
 	}
+	space := c.vitals.Space
+	c.observe(now, state)
 	if c.lead != nil && s.Role == holder.RolePrimary && s.Token == c.lead.token {
 		c.lead.done(c, now)
 	}
 	_, reports := c.news()
 	ends := s.Role == holder.RoleDropped || s.Role == holder.RoleStopped
-	return reports || s.Role != before.Role || ends || c.staysBehind()
+	return reports || s.Role != before.Role || ends || c.staysBehind() || c.vitals.Space != space
 }
 
 func checkRole(asked, has holder.Role) error {
@@ -303,9 +310,15 @@ func checkRole(asked, has holder.Role) error {
 func (c *Copy) succeeded(now time.Duration, s call, state holder.CopyState) {
 	if p := state.Position; p != nil {
 		state.Position = new(*p) // the adapter may go on using its own
+		state.Unproven = nil
+	} else if p := state.Unproven; p != nil {
+		state.Unproven = new(*p)
 	}
 	state.Address = cmp.Or(state.Address, c.state.Address)
 	c.state, c.stated, c.serving, c.due = state, s, s.Serve, nextTick(now)
+	if state.Busy { // the adapter has waited for its server, and the result must not get stale
+		c.due = min(c.due, s.began+Tick)
+	}
 	if s.Role != holder.RoleSealed || !c.mayFollow() { // a replica is sealed after each failure
 		c.failures = 0
 	}
@@ -345,6 +358,8 @@ func (c *Copy) stand(now time.Duration) *placement.Standing {
 	case c.stated.Role == "" || c.stated.Role == holder.RoleStopped:
 		return nil
 	}
+	s.Unproven = c.state.Unproven
+	s.Vitals = c.vitals.Vitals
 	s.Checked = c.checked()
 	s.SetsAside = c.keepsData && c.features.SetsAside()
 	if c.stated.Role == holder.RoleSealed && c.state.Role == holder.RoleSealed {

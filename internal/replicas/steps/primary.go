@@ -166,6 +166,9 @@ func (p *primary) step(c *Copy, s holder.Step) holder.Step {
 	if p.phase == granted {
 		return s
 	}
+	if p.serves(c) && c.state.Busy {
+		return c.stated.Step // a busy server could carry out no change
+	}
 	s.Role, s.Promote, s.Serve = holder.RolePrimary, p.phase == promoting, p.serve
 	c.nameOwner(&s)
 	s.Attach = slices.DeleteFunc(slices.Clone(s.Members), func(n placement.NodeID) bool {
@@ -197,6 +200,10 @@ func (p *primary) done(c *Copy, now time.Duration) {
 		p.phase, p.since, p.alive = leading, now, now
 	}
 	if c.err != nil {
+		return
+	}
+	if c.state.Busy { // the state is old, so it confirms nothing
+		p.alive = now
 		return
 	}
 	at := c.state.Position

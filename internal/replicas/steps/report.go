@@ -40,7 +40,8 @@ func (s *Set) Report() (r placement.Report, due bool) {
 			}
 		}
 	}
-	return r, r.Inventory || len(r.Items) > 0
+	r.NoSpace = s.lacksSpace()
+	return r, r.Inventory || len(r.Items) > 0 || r.NoSpace != s.view.Node(s.node).NoSpace
 }
 
 // news returns the item that moves the copy's holder on.
@@ -50,10 +51,18 @@ func (c *Copy) news() (item placement.ReportItem, ok bool) {
 	}
 	item = placement.ReportItem{Chain: c.Chain, Epoch: c.epoch}
 	switch phase := c.chain.Holder(c.node).Phase; {
+	case phase == placement.Pulling && c.whyNoRoom() != "":
+		item.Phase = placement.ReportFailed
+		item.Error = c.whyNoRoom()
+		item.NoSpace = true
 	case phase == placement.Pulling && c.isReady():
 		item.Phase = placement.ReportReady
 	case phase == placement.Pulling && c.failsFor(failedAfter):
 		item.Phase, item.Error = placement.ReportFailed, placement.CleanWhy(c.err.Error())
+	case phase == placement.Pulling && c.hasProgress():
+		item.Phase = placement.ReportPulling
+		item.BytesDone = c.fill.bytesDone
+		item.BytesTotal = c.chain.StoredBytes()
 	case c.isGone(), phase == placement.Ready && c.failsFor(lostAfter) && c.mayFollow():
 		item.Phase = placement.ReportLost
 	case phase == placement.Dropping && !c.exists && !c.isMember():

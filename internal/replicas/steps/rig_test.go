@@ -32,6 +32,7 @@ type rig struct {
 	// The state, and the lease.
 	process placement.Incarnation
 	holders []placement.Holder // none: the chain does not exist
+	moves   []placement.Move
 	owner   placement.Owner
 	repl    placement.Replication
 	own     steps.Ownership // without Until, the lease is renewed
@@ -46,6 +47,8 @@ type rig struct {
 	ends      time.Duration            // when the running step does
 	running   *holder.Step
 	result    error
+	busy      bool
+	health    holder.Health
 
 	standing *placement.Standing
 	count    int // of steps
@@ -90,6 +93,7 @@ func (r *rig) view() *fsm.View {
 		return &v
 	}
 	chain, owner, repl := &placement.Chain{ID: db.Chain, Spec: new(placement.Spec), Holders: slices.Clone(r.holders)}, r.owner, r.repl
+	chain.Moves = slices.Clone(r.moves)
 	owner.Replication, repl.Members = &repl, slices.Clone(repl.Members)
 	v.Chains = placement.TableOf(map[placement.ChainID]*placement.Chain{db.Chain: chain})
 	v.Owners = placement.TableOf(map[placement.ChainID]*placement.Owner{db.Chain: &owner})
@@ -172,6 +176,8 @@ func (r *rig) finish(c *steps.Copy) {
 		r.at = &placement.Position{Token: s.Token, Offset: 101}
 	}
 	state := holder.CopyState{Role: s.Role, Address: "a:1", Position: r.at, Confirmed: r.confirmed}
+	state.Busy = r.busy
+	state.Health = r.health
 	if r.restarted && s.Role == holder.RolePrimary {
 		state.Role = holder.RoleSealed
 	}

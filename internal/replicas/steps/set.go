@@ -125,6 +125,7 @@ func (s *Set) inform(c *Copy) {
 	r, chain := v.Replication(c.Chain), v.Chain(c.Chain)
 	c.current = s.current
 	c.lease = v.LeaseTTL()
+	c.moveDeadline = v.Config.MoveDeadline
 	c.features = s.Features
 	c.keepsData = v.FeatureLevel >= placement.KeptDataLevel
 	c.kept = v.KeptData(s.node, c.Chain, c.ID)
@@ -144,6 +145,7 @@ func (s *Set) inform(c *Copy) {
 	}
 	if epoch != c.epoch {
 		c.epoch, c.failures = epoch, 0
+		c.fill = fill{}
 	}
 	c.fresh = c.fresh && !c.isMember()
 	owns := c.owner.Node == s.node && c.owner.Token > r.Seal

@@ -60,11 +60,12 @@ func TestHealthIsPassedOn(t *testing.T) {
 // R8: a program that kills one server when the timeout of its lock-out has passed, and says so, is not killed, and
 // its step succeeds.
 func TestLockOutLeavesTimeToKill(t *testing.T) {
-	const killing = 400 * time.Millisecond
+	const killing = 300 * time.Millisecond
 	for name, c := range map[string]struct{ leaseLeft, timeout time.Duration }{
 		"the lease is renewed":   {0, lease * 2 / 5},
 		"the lease ends":         {lease / 4, lease / 4},
 		"the step may take long": {0, time.Minute},
+		"the node stops":         {0, time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onMachine(t, func(t *testing.T, m *machine) {

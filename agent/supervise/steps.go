@@ -223,7 +223,7 @@ func (a *Adapter) lockOutTime(c *replica, now time.Duration) time.Duration {
 	if !c.step.deadline.IsZero() {
 		left = min(left, time.Until(c.step.deadline))
 	}
-	return left - a.margin()
+	return max(left-a.margin(), left/2) // a short step must not kill a sound server
 }
 
 // render returns the step as it is sent. No list or map is null.

@@ -141,6 +141,7 @@ func writeReplication(w io.Writer, c *api.Chain) {
 	} else {
 		fmt.Fprintf(w, "members\t%s\n", list(r.Members))
 	}
+	writeCopyHealth(w, r.Copies)
 }
 
 // writeStandings lists the copies of a chain with acks.
@@ -154,6 +155,8 @@ func writeStandings(w io.Writer, c *api.Chain) {
 		}
 		if p := x.Position; p != nil {
 			position = fmt.Sprintf("%d/%d", p.Token, p.Offset)
+		} else if p := x.Unproven; p != nil {
+			position = fmt.Sprintf("%d/%d?", p.Token, p.Offset)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", x.Node, state, x.Role, dash(x.Address), position, lagWords(x))
 	}

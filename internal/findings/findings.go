@@ -59,6 +59,7 @@ func Of(in *Input) []api.Finding {
 	r.zoneQuorum()
 	r.scorers()
 	r.services()
+	r.databases()
 	r.members()
 	r.halts()
 	r.quota()

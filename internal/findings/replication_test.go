@@ -15,6 +15,14 @@ func replicationExamples() []example {
 				Lagging:      api.Affected{Chains: 20, Examples: []string{"a", "b", "c", "d"}, Why: "n2 lags by 9s", Nodes: []string{"n2", "n3"}},
 			}
 		}, "no-writes replica-empty replica-disconnected replica-lags"},
+		{"databases in trouble", 3, func(_ *Input, s *api.ClusterStatus) {
+			s.Replication = &api.ReplicationStatus{
+				Full:        one("n1 has a full volume (0 B free)", "n1"),
+				NotApplying: one("n2 has stopped applying at offset 50 of 100", "n2"),
+				Busy:        one("n1 has been busy with a slow command for 12s", "n1"),
+				Warned:      one("n3 warns: fsync was off, and is on again", "n3"),
+			}
+		}, "volume-full replica-not-applying database-busy adapter-warning"},
 		{"seals are missing, and a service", 3, func(in *Input, s *api.ClusterStatus) {
 			s.Owned.Vacant = 2
 			s.Replication = &api.ReplicationStatus{Sealing: one("it waits for the seal of n1 (unreachable), n2 (unreachable)", "n1", "n2")}

@@ -51,6 +51,7 @@ const (
 	empty          // it has no position
 	detached       // it is not connected to the primary
 	lagging        // by more than LagSmall
+	unwell         // it confirms writes, but cannot take over
 )
 
 // copyState is the state of a copy on one node.
@@ -118,6 +119,8 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return failing, "fails its step (" + x.standing.Error + ")"
 	case x.standing.Position == nil && (c.filling(x.node) || c.isNew()):
 		return empty, "is being filled"
+	case x.standing.HasUnprovenData():
+		return empty, "has only unproven data"
 	case x.standing.Position == nil:
 		return empty, "has lost its data"
 	case x.node == c.owner.Node:
@@ -128,6 +131,8 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return detached, "is not connected to the primary"
 	case x.lag.Time > placement.LagSmall:
 		return lagging, "lags by " + span(x.lag.Time)
+	case x.standing.Vitals.Unwell():
+		return unwell, whyUnwell(x.standing)
 	}
 	return sound, "is caught up"
 }
@@ -166,6 +171,7 @@ func (c *Chain) Render(to *api.Replication) {
 			if s.Address != "" {
 				out.Address = api.NullString(s.Address)
 			}
+			renderHealth(&out, s)
 			if s.Position != nil {
 				out.Position = &api.Position{Token: s.Position.Token, Offset: s.Position.Offset}
 			}

@@ -36,9 +36,14 @@ func (c *Chain) Risk(node placement.NodeID) string {
 	case len(missing) > 0:
 		text = because("too few copies have sealed", missing)
 	}
+	chosen := c.known.Standings.Of(c.ID, node)
 	switch {
 	case primaries.IsEmpty(c.Chain, node, c.known.Standings):
 		text += fmt.Sprintf("; %s would lead with an empty copy, and every write would be lost", node)
+	case chosen.HasUnprovenData():
+		own = chosen.Unproven
+		text += fmt.Sprintf("; %s has no position, and would lead with data that seems to end at %s: "+
+			"any write may be lost", node, own)
 	case own == nil:
 		text += fmt.Sprintf("; %s has no position, and would lead with whatever data it has: any write may be lost", node)
 	default:
@@ -47,6 +52,7 @@ func (c *Chain) Risk(node placement.NodeID) string {
 	if best != nil && (own == nil || best.Compare(*own) > 0) {
 		text += fmt.Sprintf("; %s has more, up to %s", bestOn, best)
 	}
+	text += c.unprovenRisk(own)
 	if len(c.Foreign) > 0 {
 		text += fmt.Sprintf("; %s has other data under this id, see: holdfast chain versions %s", c.Foreign[0], c.ID)
 	}

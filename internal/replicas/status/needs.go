@@ -31,7 +31,7 @@ func (c *Chain) WhyNeeded(nodes ...placement.NodeID) string {
 			faults = append(faults, fmt.Sprintf("%s is in maintenance", x.node))
 		case x.fault == sound:
 			fit, seals = fit+1, seals+1
-		case x.fault == lagging || x.fault == detached:
+		case x.fault == lagging || x.fault == detached || x.fault == unwell:
 			seals, faults = seals+1, append(faults, x.why)
 		default:
 			faults = append(faults, x.why)
@@ -63,7 +63,7 @@ func (c *Chain) WhySealNeeded(node placement.NodeID) string {
 	for i := range c.copies {
 		switch x := &c.copies[i]; {
 		case !x.member || x.node == node:
-		case x.fault == sound || x.fault == lagging || x.fault == detached:
+		case x.fault == sound || x.fault == lagging || x.fault == detached || x.fault == unwell:
 			seals = append(seals, placement.Seal{Node: x.node, Position: *x.standing.Position})
 		default:
 			faults = append(faults, x.why)
@@ -128,6 +128,9 @@ func (c *Chain) whyFilling(node placement.NodeID) string {
 
 // whyNoHandOver returns what a hand-over waits for (docs/internals/rules.md#r5), or "".
 func (c *Chain) whyNoHandOver() string {
+	if s := c.leading(); s != nil && s.Vitals.Busy > 0 && c.owner.Yielding == "" {
+		return fmt.Sprintf("the primary %s hands over once its slow command has ended", c.owner.Node)
+	}
 	if fit, faults := c.replicas(nil); fit == 0 && c.owner.Yielding == "" {
 		return because(fmt.Sprintf("the primary %s hands over once a replica has caught up", c.owner.Node), faults)
 	}

@@ -36,6 +36,7 @@ func (k Known) Survey(v *placement.View, chains []placement.ChainID) Survey {
 		if c := k.Of(v, v.Chain(id)); c != nil {
 			s.addChain(c)
 			s.addMembers(c)
+			s.addHealth(c)
 		}
 	}
 	return s

@@ -73,7 +73,7 @@ func (c *copyDir) do(ctx context.Context, s holder.Step) (holder.CopyState, erro
 		c.server = c.database(c.path)
 	}
 	state, err := c.server.Do(ctx, s)
-	if err == nil && state.FreeBytes == nil {
+	if state.FreeBytes == nil {
 		if usage, err := disk.Usage(c.path); err == nil {
 			state.FreeBytes = &usage.Free
 		}

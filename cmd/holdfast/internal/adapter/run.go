@@ -247,6 +247,11 @@ func nodesOf(names []string) []placement.NodeID {
 // report returns the result of a step as it is sent.
 func report(s api.Step, state holder.CopyState, err error) api.CopyState {
 	out := api.CopyState{Chain: s.Chain, ID: s.ID, Step: s.Step}
+	out.FreeBytes = state.FreeBytes
+	out.SizeBytes = state.SizeBytes
+	out.Applied = state.Applied
+	out.Progress = state.Progress
+	out.Warning = state.Warning
 	if err != nil {
 		out.Error = api.NullString(err.Error())
 		return out
@@ -256,11 +261,6 @@ func report(s api.Step, state holder.CopyState, err error) api.CopyState {
 	out.Position = positionOf(state.Position)
 	out.Unproven = positionOf(state.Unproven)
 	out.Busy = state.Busy
-	out.FreeBytes = state.FreeBytes
-	out.SizeBytes = state.SizeBytes
-	out.Applied = state.Applied
-	out.Progress = state.Progress
-	out.Warning = state.Warning
 	out.Confirmed = make(map[string]uint64, len(state.Confirmed))
 	for node, offset := range state.Confirmed {
 		out.Confirmed[string(node)] = offset

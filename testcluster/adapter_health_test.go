@@ -1,0 +1,117 @@
+package testcluster_test
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/agent"
+	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/testing/memstore"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/testcluster"
+)
+
+// editedAdapter lets a test change what an adapter reports.
+type editedAdapter struct {
+	holder.Adapter
+	node  int
+	edits *sync.Map // of node number to func(*holder.CopyState)
+}
+
+func (a editedAdapter) Do(ctx context.Context, s holder.Step) (holder.CopyState, error) {
+	state, err := a.Adapter.Do(ctx, s)
+	stored, _ := a.edits.Load(a.node)
+	if edit, ok := stored.(func(*holder.CopyState)); ok {
+		edit(&state)
+	}
+	return state, err
+}
+
+// withEdits runs a test on four nodes, of which three have the chain.
+func withEdits(t *testing.T, test func(s *stores, edits *sync.Map, spare int)) {
+	skipShort(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		edits := new(sync.Map)
+		s := &stores{t: t, fleet: memstore.New(func(err error) { t.Error(err) })}
+		s.Cluster = testcluster.Start(t, testcluster.Options{
+			Nodes: 4, NonVoters: 1, Seed: 1,
+			Config: func(i int, cfg *agent.Config) {
+				cfg.Adapter = editedAdapter{s.fleet.Adapter(placement.NodeID(cfg.Node)), i, edits}
+				cfg.Profile = cluster.ProfileLocal
+			},
+		})
+		s.must(s.Client().PatchConfig(t.Context(), map[string]any{
+			"lease_ttl": storeLease.String(), "move_deadline": "10s",
+		}))
+		s.create(3, 1)
+		members := s.members()
+		spare := slices.DeleteFunc(s.Nodes(), func(i int) bool { return slices.Contains(members, i) })[0]
+		test(s, edits, spare)
+	})
+}
+
+func volume(free, size uint64) func(*holder.CopyState) {
+	return func(state *holder.CopyState) {
+		state.FreeBytes = &free
+		state.SizeBytes = &size
+	}
+}
+
+// S8: a copy that advances outlasts the deadline of its move, and is given up once it stands still.
+func TestAdvancingCopyIsNotCancelled(t *testing.T) {
+	withEdits(t, func(s *stores, edits *sync.Map, spare int) {
+		edits.Store(spare, func(state *holder.CopyState) {
+			state.Position = nil
+			state.Progress = uint64(time.Now().UnixNano())
+		})
+		from := s.members(s.Owner(db))[0]
+		s.must(s.Client().Move(s.t.Context(), db, string(s.ID(from)), string(s.ID(spare)), "test"))
+		s.Advance(time.Second)
+		move := s.View(s.Leader()).Chain(db).Moves[0].ID
+		isOpen := func() bool {
+			moves := s.View(s.Leader()).Chain(db).Moves
+			return len(moves) > 0 && moves[0].ID == move
+		}
+		s.Advance(25 * time.Second)
+		if !isOpen() {
+			s.t.Fatal("the move was cancelled")
+		}
+		edits.Store(spare, func(state *holder.CopyState) { state.Position = nil })
+		s.WaitFor("the move is cancelled", 15*time.Second, func() bool { return !isOpen() })
+	})
+}
+
+// R5: a primary on a full volume hands over, and its node gets no copies until it has room. Nor does a node keep a
+// new copy that does not fit.
+func TestFullVolumes(t *testing.T) {
+	withEdits(t, func(s *stores, edits *sync.Map, spare int) {
+		const size = 1 << 30
+		old := s.Owner(db)
+		s.write()
+		edits.Store(old, volume(0, size))
+		s.next(old)
+		closed := func() bool { return s.View(s.Leader()).Node(s.ID(old)).NoSpace }
+		s.WaitFor("the state knows of the volume and the size", 10*time.Second, func() bool {
+			return closed() && s.View(s.Leader()).Chain(db).StoredBytes() == size
+		})
+
+		edits.Store(spare, volume(size/2, 0))
+		s.must(s.Client().Move(s.t.Context(), db, string(s.ID(old)), string(s.ID(spare)), "test"))
+		s.Advance(5 * time.Second)
+		v := s.View(s.Leader())
+		if c := v.Chain(db); c.Wanted(s.ID(spare)) || !c.BackedOff(s.ID(spare), v.Now) || c.Failures > 0 {
+			s.t.Errorf("the chain is %+v", c)
+		}
+
+		edits.Store(old, volume(size, size))
+		s.WaitFor("the node has room again", 5*time.Second, func() bool { return !closed() })
+		s.whole(3)
+		s.write()
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -87,6 +88,7 @@ func TestLockOutLeavesTimeToKill(t *testing.T) {
 				m.askFor(timeout + killing)
 				m.carryOut(step)
 				m.askFor(lease)
+				synctest.Wait()
 				if r := <-done; r.err != nil || len(m.killed) > 0 {
 					t.Errorf("after %v: %v; the program was killed %d times", timeout, r.err, len(m.killed))
 				}

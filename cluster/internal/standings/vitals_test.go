@@ -2,6 +2,7 @@ package standings
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -31,6 +32,7 @@ func TestVitalsArrive(t *testing.T) {
 			c.change()
 			l.Tell("c", new(s))
 			time.Sleep(sendEvery)
+			synctest.Wait()
 			l.expect("c", &s)
 			if _, news := l.counts(); news != c.news {
 				l.t.Errorf("change %d: %d requests with news, want %d", i, news, c.news)

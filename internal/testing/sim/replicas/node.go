@@ -319,6 +319,9 @@ func (n *node) do(step holder.Step, ordered *fsm.View) (holder.CopyState, error)
 		n.w.judgeDrop(s)
 		n.servers = slices.DeleteFunc(n.servers, func(x *server) bool { return x == s })
 	case s.bind(step.Labels["port"]):
+		if n.w.Health {
+			return s.doWithHealth(step)
+		}
 		return s.do(step), nil
 	default:
 		return holder.CopyState{}, errPort

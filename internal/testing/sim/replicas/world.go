@@ -27,6 +27,8 @@ type Options struct {
 	Trace bool // keep a log of what happens, for people
 	// Follow adds to that log each change of what the state and the disks have under an id.
 	Follow placement.ChainID
+	// Health makes adapters report their servers' health, and lets that get bad.
+	Health bool
 	// Tamper, if set, changes what the leader believes, to show that the checks notice.
 	Tamper func(*placement.View, placement.Standings) placement.Standings
 }

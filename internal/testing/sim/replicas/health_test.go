@@ -1,0 +1,31 @@
+package replicas
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
+)
+
+// R1 to R10 must also hold while servers are busy, stop applying, and run out of space.
+func TestSimReplicasWithHealth(t *testing.T) {
+	count := uint64(sweep.Seeds(3, swept/4))
+	if n, ok := number(t, "HOLDFAST_SEEDS"); ok {
+		count = n
+	}
+	var busy, full int
+	for seed := range count {
+		w := New(Options{Seed: seed, Health: true})
+		if w.Run() != nil {
+			w = New(Options{Seed: seed, Health: true, Trace: true})
+			err := w.Run()
+			log := w.Log()
+			t.Fatalf("%s\n%v", strings.Join(log[max(len(log)-80, 0):], "\n"), err)
+		}
+		busy += w.Counts["busy"]
+		full += w.Counts["full"]
+	}
+	if busy == 0 || full == 0 {
+		t.Errorf("%d steps found a busy server, and %d a full volume", busy, full)
+	}
+}

@@ -25,7 +25,7 @@ func (p *program) adapterCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(
-	// postgres
+		p.postgresAdapterCommand(),
 
 	// redis
 	)

@@ -1,0 +1,234 @@
+package postgres
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// stopMax is how long a shutdown may take when no failover waits for it.
+const stopMax = 30 * time.Second
+
+// controller carries out the steps of one copy.
+type controller struct {
+	machine  *machine
+	log      *slog.Logger
+	warnings *warnings
+	progress progress
+	size     sizeCache
+
+	// The job does not use these.
+	job      *job
+	follows  placement.Token   // for which it was last a replica; 0 = none
+	mayServe bool              // no step has succeeded since the last one with Serve
+	last     *holder.CopyState // of the last step, if that had Serve
+
+	mu       sync.Mutex
+	server   *server
+	promoted bool            // a step has told the running server to end its recovery
+	leads    placement.Token // with which that has succeeded; 0 = none
+	settled  bool            // the work that follows a promotion is done
+}
+
+func newController(m *machine, home string) *controller {
+	if resolved, err := filepath.EvalSymlinks(home); err == nil { // as /proc names it
+		home = resolved
+	}
+	log := m.Logger.With("copy", filepath.Base(home))
+	w := &warnings{log: log}
+	return &controller{
+		machine:  m,
+		log:      log,
+		warnings: w,
+		server: &server{
+			machine: m, home: home, data: filepath.Join(home, "data"), warnings: w, limits: m.settings.limits,
+		},
+	}
+}
+
+// Do implements adapter.Server.
+func (c *controller) Do(ctx context.Context, s holder.Step) (state holder.CopyState, err error) {
+	if s.Role != holder.RoleReplica || s.Token != c.follows {
+		c.stopFollowing()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case s.Serve:
+		c.mayServe = true
+		state, err = c.serve(ctx, s)
+	case c.mayServe:
+		state = c.stopServing(ctx, s)
+		c.mayServe = false
+		c.last = nil
+	default:
+		state, err = c.carryOut(ctx, s)
+	}
+	if err != nil {
+		return holder.CopyState{}, err
+	}
+	state.Address = net.JoinHostPort(c.machine.Host, strconv.Itoa(c.server.port))
+	state.SizeBytes = c.size.get(c.server.data)
+	state.Progress = c.progress.count.Load()
+	state.Warning = c.warnings.String()
+	return state, nil
+}
+
+// Stop implements adapter.Server. It never fails: a server that is killed keeps its data and position.
+func (c *controller) Stop(ctx context.Context) error {
+	c.stopFollowing()
+	c.size.stop()
+	ctx, cancel := early(ctx)
+	defer cancel()
+	c.server.stop(ctx, stopMax)
+	return nil
+}
+
+// Kill implements adapter.Server.
+func (c *controller) Kill() {
+	c.stopFollowing()
+	c.server.kill()
+	c.size.stop()
+}
+
+// early returns a context that ends when a third of the time is left, which is for the answer or a kill.
+func early(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithTimeout(ctx, stopMax)
+	}
+	return context.WithTimeout(ctx, time.Until(deadline)*2/3)
+}
+
+// serve carries out a step with Serve. If that changes nothing, a server that works need not answer.
+func (c *controller) serve(ctx context.Context, s holder.Step) (holder.CopyState, error) {
+	last := c.last
+	c.last = nil
+	wanted := primaryLinks(s)
+	unchanged := last != nil && c.leads == s.Token && c.server.hasLinks(wanted)
+	if unchanged {
+		var cancel context.CancelFunc
+		ctx, cancel = early(ctx)
+		defer cancel()
+	}
+	state, err := c.carryOut(ctx, s)
+	if err == nil {
+		c.last = &state
+		return state, nil
+	}
+	if !unchanged || !c.server.hasLinks(wanted) || !c.server.isBusy(err) {
+		return state, err
+	}
+	c.last = last
+	state = *last
+	state.Busy = true
+	return state, nil
+}
+
+// isBusy reports whether a query has failed although the server works. One that waits for its disk does not.
+func (s *server) isBusy(err error) bool {
+	if !s.isRunning() || s.isPaused() {
+		return false
+	}
+	return hasCode(err, codeTooManyConnections, codeLockNotAvailable) || (isTimeout(err) && s.isComputing())
+}
+
+// stopServing carries out the step that locks clients out. That must succeed in time, or the supervisor kills the
+// servers of all tenants (docs/internals/rules.md#r8). So it kills this one instead of failing.
+func (c *controller) stopServing(ctx context.Context, s holder.Step) holder.CopyState {
+	ctx, cancel := early(ctx)
+	defer cancel()
+	var state holder.CopyState
+	err := c.server.lockOut(ctx)
+	if err == nil {
+		state, err = c.carryOut(ctx, s)
+	}
+	if err == nil {
+		return state
+	}
+	if c.promoted {
+		c.server.kill()
+		c.warnings.add("killed the server, which did not stop serving in time: " + err.Error())
+	}
+	return holder.CopyState{Role: holder.RoleSealed}
+}
+
+// lockOut disconnects the clients, and keeps the replicas.
+func (s *server) lockOut(ctx context.Context) error {
+	switch {
+	case !s.open:
+		return nil
+	case s.isPaused():
+		return errPaused
+	case !s.isRunning():
+		s.kill() // its sessions
+		return nil
+	}
+	l := s.links
+	l.clients = false
+	return s.link(ctx, l)
+}
+
+// carryOut gives the copy its role. Clients are locked out already, unless the step has Serve.
+func (c *controller) carryOut(ctx context.Context, s holder.Step) (holder.CopyState, error) {
+	isUp := c.server.isRunning() && exists(c.server.data)
+	isRefilled := c.server.postmaster == nil && c.job.isRunning()
+	if !isUp && !isRefilled {
+		if err := c.start(ctx, s); err != nil {
+			return holder.CopyState{}, err
+		}
+	}
+	if err := c.audit(ctx, s); err != nil {
+		return holder.CopyState{}, err
+	}
+	if s.Role == holder.RolePrimary && s.Promote && c.leads != s.Token {
+		if err := c.promote(ctx, s); err != nil {
+			return holder.CopyState{}, err
+		}
+	}
+	switch {
+	case s.Role == holder.RolePrimary && c.leads != 0 && c.leads == s.Token:
+		return c.lead(ctx, s)
+	case s.Role == holder.RoleReplica:
+		return c.follow(ctx, s)
+	}
+	at, err := c.seal(ctx)
+	if err != nil {
+		return holder.CopyState{}, err
+	}
+	return c.report(holder.RoleSealed, at)
+}
+
+// start starts the server, if there is data. Only a copy that is no member may begin empty
+// (docs/internals/rules.md#r6), or one that an operator has granted the chain.
+func (c *controller) start(ctx context.Context, s holder.Step) (err error) {
+	c.interruptJob()
+	c.server.kill()
+	c.promoted = false
+	c.leads = 0
+	c.server.chain = s.Chain
+	c.server.port, err = c.machine.port(ctx, c.server.home, s.Labels["port"])
+	if err != nil {
+		return err
+	}
+	if err := c.server.install(); err != nil {
+		return err
+	}
+	forced := s.Promote && s.From == nil
+	if c.server.lacksData() && (forced || !s.Member) {
+		if err := c.create(ctx); err != nil {
+			return err
+		}
+	}
+	if c.server.lacksData() {
+		return nil
+	}
+	return c.server.start(ctx, "")
+}

@@ -1,0 +1,169 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// stuckMax is how long a server may refuse connections without replaying anything, before it is copied anew.
+const stuckMax = time.Minute
+
+// follow carries out the step of a replica.
+func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyState, error) {
+	if c.follows != step.Token {
+		if _, err := c.seal(ctx); err != nil {
+			return holder.CopyState{}, err
+		}
+		c.follows = step.Token
+	}
+	failure := c.takeFailure()
+	at, streams, err := c.observe(ctx)
+	if err != nil {
+		return holder.CopyState{}, err
+	}
+	switch {
+	case streams, c.job != nil:
+	case c.server.hasRoom(reserveBytes):
+		c.startJob(func(ctx context.Context) error { return c.catchUp(ctx, step) })
+	default: // with the last of its space used up, it could not be sealed
+		c.warnings.add("the volume is full: the replica waits for room")
+	}
+	if failure != nil {
+		c.warnings.add("cannot follow the primary: " + failure.Error())
+		return holder.CopyState{}, failure
+	}
+	state, err := c.report(holder.RoleReplica, at)
+	if state.Position != nil {
+		state.Applied = new(at.Offset)
+	}
+	return state, err
+}
+
+// observe returns where the data of a replica ends, if it can tell, and whether it streams. It keeps the replay
+// going.
+func (c *controller) observe(ctx context.Context) (at *placement.Position, streams bool, err error) {
+	s := c.server
+	if ok, err := s.answers(ctx); !ok {
+		return nil, false, err
+	}
+	at, err = s.position(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	r, err := s.queryRow(ctx, `SELECT pg_get_wal_replay_pause_state() <> 'not paused',
+		EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
+		EXISTS (SELECT FROM pg_stat_wal_receiver WHERE latest_end_lsn > pg_last_wal_replay_lsn())`)
+	if err != nil {
+		return nil, false, err
+	}
+	if r.isTrue(2) {
+		c.progress.replayed(at.Offset)
+	}
+	if !r.isTrue(0) || c.job.isRunning() {
+		return at, r.isTrue(1), nil
+	}
+	if s.restartIfOutgrown(ctx) {
+		c.log.Info("restarted the replica, because the primary has higher limits")
+		at, err = c.seal(ctx)
+		return at, false, err
+	}
+	c.warnings.add("resumed the replay, which somebody had paused")
+	return at, r.isTrue(1), s.exec(ctx, "SELECT pg_wal_replay_resume()")
+}
+
+// catchUp is the job that makes the copy stream from the primary, but never onto WAL that the primary lacks.
+func (c *controller) catchUp(ctx context.Context, step holder.Step) error {
+	s := c.server
+	if err := c.awaitStart(ctx); err != nil {
+		return err
+	}
+	var p *primary
+	err := c.unlocked(ctx, func() (err error) {
+		p, err = c.askPrimary(ctx, step)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	at, err := c.positionFor(ctx, p)
+	if err != nil {
+		return err
+	}
+	if at != nil {
+		h, _, err := readHistory(s.data)
+		if err != nil {
+			return err
+		}
+		fork, ok := h.sharedWith(p.history)
+		switch {
+		case !ok || min(at.Offset, fork) < p.oldest:
+		case at.Offset <= fork:
+			return s.link(ctx, links{source: p.source()})
+		default:
+			c.log.Info("rewinding, because the primary lacks the copy's last writes")
+			err := c.rewind(ctx, p)
+			if err == nil || ctx.Err() != nil {
+				return err
+			}
+			c.log.Warn("cannot rewind", "error", err)
+		}
+	}
+	if !s.isRunning() && !s.lacksData() {
+		if err := s.start(ctx, ""); err != nil {
+			return err
+		}
+	}
+	if _, err := c.seal(ctx); err != nil { // it must confirm nothing that the backup lacks
+		return err
+	}
+	c.log.Info("copying the primary")
+	return c.backUp(ctx, p)
+}
+
+// positionFor returns where the data ends, or nil. Only WAL of this primary can arrive afterwards.
+func (c *controller) positionFor(ctx context.Context, p *primary) (*placement.Position, error) {
+	if ok, err := c.server.answers(ctx); !ok {
+		return nil, err
+	}
+	if c.server.hasLinks(links{source: p.source()}) {
+		return c.server.position(ctx)
+	}
+	return c.seal(ctx)
+}
+
+// awaitStart waits for a server that has no position yet, for as long as its replay advances. One whose rewind
+// has lost its source never gets one.
+func (c *controller) awaitStart(ctx context.Context) error {
+	s := c.server
+	if ok, err := s.answers(ctx); ok || err != nil || !s.isRunning() {
+		return err
+	}
+	if s.hasLinks(links{}) {
+		fields, err := s.control(ctx)
+		if err != nil || fields["Backup start location"] != "0/0" {
+			return err
+		}
+	}
+	seen := c.progress.count.Load()
+	for advanced := time.Now(); time.Since(advanced) < stuckMax; {
+		if err := c.unlocked(ctx, func() error { return sleep.For(ctx, 50*time.Millisecond) }); err != nil {
+			return err
+		}
+		if !s.isRunning() { // the next step starts it, perhaps with higher limits
+			return errors.New("postgres has ended; see " + s.file("log"))
+		}
+		if ok, err := s.answers(ctx); ok || err != nil {
+			return err
+		}
+		if now := c.progress.count.Load(); now != seen {
+			seen = now
+			advanced = time.Now()
+		}
+	}
+	return nil
+}

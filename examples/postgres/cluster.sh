@@ -12,5 +12,5 @@ if [ $UID = 0 ]; then # the servers run as the user postgres
 	runuser -u postgres -- test -x "$(realpath -- "$dir")" ||
 		fail "the user postgres cannot reach $dir: choose another directory"
 fi
-start "$dir" 5500 holdfast adapter postgres --settings "$examples/postgres/postgresql.conf"
+start "$dir" 5500 "$(command -v holdfast)" adapter postgres --settings "$examples/postgres/postgresql.conf"
 stay "psql -h \$host -p \$port -U app postgres -c \"CREATE TABLE greeting AS SELECT 'hello'\""

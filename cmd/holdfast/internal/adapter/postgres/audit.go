@@ -41,7 +41,7 @@ func (c *controller) audit(ctx context.Context, step holder.Step) error {
 		return s.start(ctx, "") // report tells of it, also after a restart
 	}
 	if s.linked && (r[1] != s.links.standbyNames() || r[2] != s.links.source || s.isEdited()) {
-		c.warnings.add("undid a change of the files in " + s.home + ": use the adapter's --settings")
+		c.warnings.event("undid a change of the files in " + s.home + ": use the adapter's --settings")
 		s.linked = false
 	}
 	return s.link(ctx, s.links)
@@ -76,7 +76,7 @@ func (s *server) guardAutoConf() (changed bool, err error) {
 	if len(removed) == 0 {
 		return false, nil
 	}
-	s.warnings.add("removed from postgresql.auto.conf: " + strings.Join(removed, ", "))
+	s.warnings.event("removed from postgresql.auto.conf: " + strings.Join(removed, ", "))
 	return true, replaceFile(file, kept, true)
 }
 
@@ -95,18 +95,18 @@ func (c *controller) auditPrimary(ctx context.Context) error {
 		return err
 	}
 	if r.number(0) != c.leads {
-		c.warnings.add("undid a change of the table holdfast.token")
+		c.warnings.event("undid a change of the table holdfast.token")
 		if err := s.writeToken(ctx, c.leads); err != nil {
 			return err
 		}
 	}
 	if r.isTrue(1) {
-		c.warnings.add("archive_command has failed, so WAL piles up; see " + s.file("log"))
+		c.warnings.condition("archive_command has failed, so WAL piles up; see " + s.file("log"))
 	}
 	if r[2] == "" {
 		return nil
 	}
-	c.warnings.add("commits may not have waited for a replica: ran " + r[2] + ", and ended the sessions of app")
+	c.warnings.event("commits may not have waited for a replica: ran " + r[2] + ", and ended the sessions of app")
 	// Sessions keep the value with which they began. One that holds a lock ends too, so the next step succeeds.
 	if err := s.exec(ctx, r[2]); err != nil && !hasCode(err, codeLockNotAvailable) {
 		return err

@@ -39,7 +39,8 @@ func grantAndLock(a, b *node) {
 	a.handOver(b)
 	b.wantKept("1")
 	b.want("SELECT has_table_privilege('"+login+"', 'kept', 'SELECT')", "t")
-	b.want("SELECT rolcanlogin OR pg_has_role(oid, 'replicas', 'MEMBER') FROM pg_roles WHERE rolname = '"+login+"'", "f")
+	b.want("SELECT rolcanlogin FROM pg_roles WHERE rolname = '"+login+"'", "f")
+	b.want("SELECT pg_has_role('"+login+"', 'replicas', 'MEMBER')", "f")
 	b.want("SELECT tableowner FROM pg_tables WHERE tablename = 'owned'", login)
 	b.client("ROLLBACK PREPARED 'for ever'")
 }

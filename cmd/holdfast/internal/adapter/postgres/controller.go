@@ -26,6 +26,8 @@ type controller struct {
 
 	// The job does not use these.
 	job      *job
+	failures int               // of jobs, in a row
+	failure  error             // the last of them
 	follows  placement.Token   // for which it was last a replica; 0 = none
 	mayServe bool              // no step has succeeded since the last one with Serve
 	last     *holder.CopyState // of the last step, if that had Serve
@@ -137,7 +139,10 @@ func (s *server) isBusy(err error) bool {
 	if !s.isRunning() || s.isPaused() {
 		return false
 	}
-	return hasCode(err, codeTooManyConnections, codeLockNotAvailable) || (isTimeout(err) && s.isComputing())
+	if isTimeout(err) {
+		return s.isComputing()
+	}
+	return hasCode(err, codeOutOfMemory, codeTooManyConnections, codeLockNotAvailable)
 }
 
 // stopServing carries out the step that locks clients out. That must succeed in time, or the supervisor kills the
@@ -155,7 +160,7 @@ func (c *controller) stopServing(ctx context.Context, s holder.Step) holder.Copy
 	}
 	if c.promoted {
 		c.server.kill()
-		c.warnings.add("killed the server, which did not stop serving in time: " + err.Error())
+		c.warnings.event("killed the server, which did not stop serving in time: " + err.Error())
 	}
 	return holder.CopyState{Role: holder.RoleSealed}
 }
@@ -208,16 +213,17 @@ func (c *controller) carryOut(ctx context.Context, s holder.Step) (holder.CopySt
 
 // start starts the server, if there is data. Only a copy that is no member may begin empty
 // (docs/internals/rules.md#r6), or one that an operator has granted the chain.
-func (c *controller) start(ctx context.Context, s holder.Step) (err error) {
+func (c *controller) start(ctx context.Context, s holder.Step) error {
 	c.interruptJob()
 	c.server.kill()
 	c.promoted = false
 	c.leads = 0
-	c.server.chain = s.Chain
-	c.server.port, err = c.machine.port(ctx, c.server.home, s.Labels["port"])
+	port, err := c.machine.port(ctx, c.server.home, s.Labels["port"])
 	if err != nil {
 		return err
 	}
+	c.server.port = port
+	c.server.chain = s.Chain
 	if err := c.server.install(); err != nil {
 		return err
 	}

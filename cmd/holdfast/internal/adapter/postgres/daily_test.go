@@ -152,7 +152,8 @@ func TestBackups(t *testing.T) {
 	dir, err := os.MkdirTemp(top, "backups-")
 	check(t, err)
 	archive := filepath.Join(dir, "archive")
-	local := strings.NewReplacer("/mnt/archive", archive)
+	local := strings.NewReplacer("/mnt/archive", archive, "/etc/holdfast", dir)
+	check(t, os.WriteFile(dir+"/archive-wal", []byte(local.Replace(block(t, "Store one file"))), 0o600))
 	nodes := newTenant(t, "ab", local.Replace(block(t, "Archive the WAL")))
 	a, b := nodes[0], nodes[1]
 	fresh := newTenant(t, "cd", "")
@@ -198,4 +199,5 @@ func TestBackups(t *testing.T) {
 	b.client("INSERT INTO kept VALUES (4)")
 	b.admin("SELECT pg_switch_wal()")
 	b.until(b.servingStep(a), warns("archive_command has failed"))
+	check(t, os.Chmod(filepath.Join(archive, filepath.Base(b.home)), 0o700))
 }

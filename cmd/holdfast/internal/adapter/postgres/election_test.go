@@ -59,7 +59,8 @@ func beginEmpty(t *testing.T, a, b, c *node) {
 	state := b.until(a.replicaStep(), func(s holder.CopyState) bool {
 		return b.Server.(*controller).job == nil && s.SizeBytes != nil
 	})
-	if *state.SizeBytes < 1<<20 || *state.Applied != state.Position.Offset || state.Progress == 0 || state.Warning != "" {
+	if *state.SizeBytes < 1<<20 || *state.Applied != state.Position.Offset ||
+		state.Progress == 0 || state.Warning != "" {
 		t.Fatalf("a new replica at %v has %d bytes, has applied %d, and reports %+v",
 			state.Position, *state.SizeBytes, *state.Applied, state.Health)
 	}
@@ -198,4 +199,28 @@ func TestRewind(t *testing.T) {
 	a.promote(3)
 	a.serve()
 	a.wantKept("1")
+}
+
+// TestFailingBackup: once several base backups in a row have failed, every step fails, also during the next
+// attempt. When one succeeds, the replica follows.
+func TestFailingBackup(t *testing.T) {
+	t.Parallel()
+	a := newNodes(t, "a")[0]
+	a.restart()
+	a.until(holder.Step{Role: holder.RoleSealed}, hasPosition)
+	a.promote(1)
+	b := newNodes(t, "b")[0]
+	b.env["POSTGRES_BIN"] = wrapPrograms(t, map[string]string{"pg_basebackup": `cd ` + b.home + `
+		echo >>attempts; [ $(wc -l <attempts) -gt 3 ] || { echo "error: no luck" >&2; exit 1; }
+		touch waits; until [ -e go ]; do sleep 0.05; done; exec $REAL "$@"`})
+	b.restart()
+	a.do(a.servingStep(b))
+	eventually(t, func() error {
+		_, err := b.doWithin(patience, a.replicaStep())
+		return unless(exists(b.file("waits")), "there is no fourth attempt; the step ends with %v", err)
+	})
+	_, err := b.doWithin(patience, a.replicaStep())
+	wantError(t, err, "no luck")
+	check(t, os.WriteFile(b.file("go"), nil, 0o600))
+	a.serve(b)
 }

@@ -59,8 +59,20 @@ func (s *server) hasRoom(bytes uint64) bool {
 
 // keepReserve sets space aside, if there is plenty.
 func (s *server) keepReserve() {
-	if file := s.file("reserve"); !exists(file) && s.hasRoom(4*reserveBytes) {
-		_ = replaceFile(file, string(make([]byte, reserveBytes)), false) // the next step tries again
+	path := s.file("reserve")
+	if exists(path) || !s.hasRoom(4*reserveBytes) {
+		return
+	}
+	file, err := os.Create(path)
+	if err != nil {
+		return // the next step tries again
+	}
+	block := make([]byte, 64<<10)
+	for written := 0; written < reserveBytes && err == nil; written += len(block) {
+		_, err = file.Write(block)
+	}
+	if errors.Join(err, file.Close()) != nil {
+		os.Remove(path)
 	}
 }
 

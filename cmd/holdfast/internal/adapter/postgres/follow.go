@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// stuckMax is how long a server may refuse connections without replaying anything, before it is copied anew.
-const stuckMax = time.Minute
+const (
+	stuckMax   = time.Minute            // a server that neither answers nor replays for so long is copied anew
+	retryDelay = 500 * time.Millisecond // for each failed job, since a backup costs the primary a checkpoint
+)
 
 // follow carries out the step of a replica.
 func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyState, error) {
@@ -21,20 +22,27 @@ func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyS
 		}
 		c.follows = step.Token
 	}
-	failure := c.takeFailure()
+	failure := c.collectJob()
 	at, streams, err := c.observe(ctx)
 	if err != nil {
 		return holder.CopyState{}, err
 	}
 	switch {
-	case streams, c.job != nil:
+	case streams:
+		c.failures = 0
+	case c.job != nil:
 	case c.server.hasRoom(reserveBytes):
-		c.startJob(func(ctx context.Context) error { return c.catchUp(ctx, step) })
+		delay := time.Duration(min(c.failures, 10)) * retryDelay
+		c.startJob(func(ctx context.Context) error {
+			if err := c.pause(ctx, delay); err != nil {
+				return err
+			}
+			return c.catchUp(ctx, step)
+		})
 	default: // with the last of its space used up, it could not be sealed
-		c.warnings.add("the volume is full: the replica waits for room")
+		c.warnings.condition("the volume is full: the replica waits for room")
 	}
 	if failure != nil {
-		c.warnings.add("cannot follow the primary: " + failure.Error())
 		return holder.CopyState{}, failure
 	}
 	state, err := c.report(holder.RoleReplica, at)
@@ -67,12 +75,13 @@ func (c *controller) observe(ctx context.Context) (at *placement.Position, strea
 	if !r.isTrue(0) || c.job.isRunning() {
 		return at, r.isTrue(1), nil
 	}
-	if s.restartIfOutgrown(ctx) {
+	restarted := s.restartIfOutgrown(ctx)
+	if restarted {
 		c.log.Info("restarted the replica, because the primary has higher limits")
 		at, err = c.seal(ctx)
 		return at, false, err
 	}
-	c.warnings.add("resumed the replay, which somebody had paused")
+	c.warnings.event("resumed the replay, which somebody had paused")
 	return at, r.isTrue(1), s.exec(ctx, "SELECT pg_wal_replay_resume()")
 }
 
@@ -151,7 +160,7 @@ func (c *controller) awaitStart(ctx context.Context) error {
 	}
 	seen := c.progress.count.Load()
 	for advanced := time.Now(); time.Since(advanced) < stuckMax; {
-		if err := c.unlocked(ctx, func() error { return sleep.For(ctx, 50*time.Millisecond) }); err != nil {
+		if err := c.pause(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 		if !s.isRunning() { // the next step starts it, perhaps with higher limits

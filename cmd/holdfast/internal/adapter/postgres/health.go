@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	warnFor     = 10 * time.Minute // so that an operator sees what was undone at once
-	warningsMax = 3
-	sizeEvery   = 15 * time.Second
+	eventFor     = 10 * time.Minute // so that an operator sees what was undone at once
+	conditionFor = 5 * time.Second  // steps find a condition again for as long as it lasts
+	warningsMax  = 3
+	sizeEvery    = 15 * time.Second
 )
 
 // warnings has what an operator must know about a copy. It is safe for concurrent use.
@@ -31,12 +32,18 @@ type warning struct {
 	until time.Time
 }
 
+// event warns of something that has happened.
+func (w *warnings) event(text string) { w.add(text, eventFor) }
+
+// condition warns of something that is still wrong.
+func (w *warnings) condition(text string) { w.add(text, conditionFor) }
+
 // add logs a warning unless it is known, and keeps it for a while.
-func (w *warnings) add(text string) {
+func (w *warnings) add(text string, keep time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	text = oneLine(text)
-	until := time.Now().Add(warnFor)
+	until := time.Now().Add(keep)
 	if i := slices.IndexFunc(w.recent, func(old warning) bool { return old.text == text }); i >= 0 {
 		w.recent[i].until = until
 		return

@@ -1,6 +1,14 @@
 package postgres
 
-import "context"
+import (
+	"context"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+)
+
+// failuresMax is after how many failed jobs in a row all steps fail, until one succeeds.
+const failuresMax = 3
 
 // job is work in the background. It holds the controller's mutex, except within [controller.unlocked].
 type job struct {
@@ -41,6 +49,11 @@ func (c *controller) unlocked(ctx context.Context, wait func() error) error {
 	return err
 }
 
+// pause makes the job wait.
+func (c *controller) pause(ctx context.Context, d time.Duration) error {
+	return c.unlocked(ctx, func() error { return sleep.For(ctx, d) })
+}
+
 // stopFollowing ends the job, and forgets its result. The caller must not hold the mutex.
 func (c *controller) stopFollowing() {
 	if c.job != nil {
@@ -48,6 +61,7 @@ func (c *controller) stopFollowing() {
 		<-c.job.done
 	}
 	c.job = nil
+	c.failures = 0
 	c.follows = 0
 }
 
@@ -61,12 +75,22 @@ func (c *controller) interruptJob() {
 	}
 }
 
-// takeFailure returns the error of a job that has ended, once.
-func (c *controller) takeFailure() error {
-	if c.job == nil || c.job.isRunning() {
-		return nil
+// collectJob takes the result of a job that has ended, and returns the error for the step. That is a new failure,
+// or the last of several in a row: a backup that always fails must not look like one that advances.
+func (c *controller) collectJob() error {
+	if c.job != nil && !c.job.isRunning() {
+		err := c.job.err
+		c.job = nil
+		if err == nil {
+			c.failures = 0
+			return nil
+		}
+		c.failure = err
+		c.failures++
+		return err
 	}
-	err := c.job.err
-	c.job = nil
-	return err
+	if c.failures >= failuresMax {
+		return c.failure
+	}
+	return nil
 }

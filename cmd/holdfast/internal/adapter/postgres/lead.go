@@ -152,6 +152,6 @@ func (c *controller) settle(ctx context.Context) {
 	}
 	c.settled = err == nil
 	if err != nil {
-		c.warnings.add("cannot update the logins, and tries again: " + err.Error())
+		c.warnings.condition("cannot update the logins, and tries again: " + err.Error())
 	}
 }

@@ -89,7 +89,7 @@ func (s *server) setPassword(ctx context.Context, token placement.Token) error {
 	}
 	if age := slices.IndexFunc(known, func(r row) bool { return r[0] == digest }); age >= 0 {
 		if age > 0 {
-			s.warnings.add("POSTGRES_PASSWORD has an earlier value on this machine, which is not set again")
+			s.warnings.event("POSTGRES_PASSWORD has an earlier value on this machine, which is not set again")
 		}
 		return nil
 	}

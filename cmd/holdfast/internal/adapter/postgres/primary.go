@@ -58,7 +58,7 @@ func (c *controller) askPrimary(ctx context.Context, step holder.Step) (*primary
 			return p, err
 		}
 		if hasCode(err, codeWrongPassword) {
-			c.warnings.add("the primary refuses the replica's password: POSTGRES_SECRET differs between the machines")
+			c.warnings.condition("the primary refuses the login: POSTGRES_SECRET differs between the machines")
 		}
 		if err := sleep.For(ctx, 20*time.Millisecond+min(500*time.Millisecond, time.Since(began)/10)); err != nil {
 			return nil, err

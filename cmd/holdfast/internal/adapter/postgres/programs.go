@@ -40,7 +40,8 @@ func findPrograms(ctx context.Context, named string) (programs, error) {
 		}
 		found = append(found, v)
 	}
-	if found = found.installed(); len(found) > 0 {
+	found = found.installed()
+	if len(found) > 0 {
 		return found, nil
 	}
 	v, err := versionIn(ctx, "/usr/bin")

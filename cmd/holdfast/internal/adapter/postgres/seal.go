@@ -49,10 +49,10 @@ func (c *controller) report(role holder.Role, at *placement.Position) (holder.Co
 	}
 	switch {
 	case h != "" && !h.isSigned() && !exists(c.server.file(promotingFile)):
-		c.warnings.add("the server was promoted by hand: the copy has no position until it is copied anew")
+		c.warnings.event("the server was promoted by hand: the copy has no position until it is copied anew")
 		state.Unproven = at
 	case at.Token != 0 && !h.has(at.Token):
-		c.warnings.add("the table holdfast.token was changed by hand: the copy has no position while it is wrong")
+		c.warnings.condition("the table holdfast.token was changed by hand: the copy has no position while it is wrong")
 	default:
 		state.Position = at
 	}
@@ -79,11 +79,13 @@ func (c *controller) seal(ctx context.Context) (*placement.Position, error) {
 		if ok {
 			err = s.finishReplay(ctx)
 		}
-		if err != nil && s.restartIfOutgrown(ctx) {
-			continue
-		}
-		if err != nil || !ok {
-			return nil, err
+		if err != nil {
+			restarted := s.restartIfOutgrown(ctx)
+			if !restarted {
+				return nil, err
+			}
+		} else if !ok {
+			return nil, nil
 		}
 	}
 	return s.position(ctx)

@@ -42,7 +42,8 @@ func TestSettingsAreRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.limits != (limits{30, 8, 12, 0, 64}) || s.commit != "remote_apply" || !slices.Equal(s.ignored, []string{"port"}) {
+	if s.limits != (limits{30, 8, 12, 0, 64}) || s.commit != "remote_apply" ||
+		!slices.Equal(s.ignored, []string{"port"}) {
 		t.Errorf("got limits %v, synchronous_commit %s, and ignored %v", s.limits, s.commit, s.ignored)
 	}
 }

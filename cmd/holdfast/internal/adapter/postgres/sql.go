@@ -20,6 +20,7 @@ const answerMax = 10 * time.Second
 // Error codes of PostgreSQL.
 const (
 	codeWrongPassword      = "28P01"
+	codeOutOfMemory        = "53200" // also if clients have filled the table of locks
 	codeTooManyConnections = "53300"
 	codeLockNotAvailable   = "55P03"
 )

@@ -146,21 +146,31 @@ func changeBySQL(t *testing.T, a, b *node) {
 	a.serve(b)
 }
 
-// fillVolume: a replica that has crashed on a full volume gives its reserve up for a seal, and not for more WAL.
+// fillVolume: a replica that has crashed on a full volume follows with one half of its reserve, and uses the other
+// only for a seal.
 func fillVolume(t *testing.T, a, b *node) {
 	if !exists(b.file("reserve")) {
 		t.Fatal("the copy has no reserve")
 	}
 	b.crash()
-	var free atomic.Uint64
+	var used atomic.Uint64 // of what the reserve has freed
 	b.Server.(*controller).machine.usage = func(string) (*disk.UsageStat, error) {
-		return &disk.UsageStat{Free: free.Load()}, nil
+		usage := &disk.UsageStat{Free: reserveBytes}
+		if info, err := os.Stat(b.file("reserve")); err == nil {
+			usage.Free -= uint64(info.Size())
+		}
+		usage.Free -= used.Load()
+		return usage, nil
 	}
+	a.client("SET synchronous_commit = local; UPDATE kept SET v = v")
+	a.serve(b)
+	b.crash()
+	used.Store(reserveBytes / 2)
 	state := b.until(a.replicaStep(), hasPosition)
 	if exists(b.file("reserve")) || !strings.Contains(state.Warning, "full") || b.Server.(*controller).job != nil {
 		t.Fatalf("the copy keeps its reserve, or follows: %+v", state)
 	}
-	free.Store(1 << 30)
+	used.Store(0)
 	a.serve(b)
 }
 

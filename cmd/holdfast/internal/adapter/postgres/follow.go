@@ -31,7 +31,7 @@ func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyS
 	case streams:
 		c.failures = 0
 	case c.job != nil:
-	case c.server.hasRoom(reserveBytes):
+	case c.server.mayReceive():
 		delay := time.Duration(min(c.failures, 10)) * retryDelay
 		c.startJob(func(ctx context.Context) error {
 			if err := c.pause(ctx, delay); err != nil {
@@ -39,7 +39,7 @@ func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyS
 			}
 			return c.catchUp(ctx, step)
 		})
-	default: // with the last of its space used up, it could not be sealed
+	default:
 		c.warnings.condition("the volume is full: the replica waits for room")
 	}
 	if failure != nil {

@@ -84,7 +84,9 @@ func check(t *testing.T, err error) {
 // eventually repeats try until it returns nil.
 func eventually(t *testing.T, try func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	poll := time.NewTicker(20 * time.Millisecond) // a server announces no change
+	defer poll.Stop()
+	for deadline := time.Now().Add(patience); ; <-poll.C {
 		err := try()
 		if err == nil {
 			return
@@ -425,7 +427,7 @@ func shell(t *testing.T, dir, script string, variables ...string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir = dir
-	cmd.Env = append(variables, "PATH="+needPostgres(t).dir+":/usr/bin:/bin")
+	cmd.Env = append([]string{"PATH=" + needPostgres(t).dir + ":/usr/bin:/bin"}, variables...)
 	cmd.WaitDelay = time.Second
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s\n%v\n%s", script, err, out)

@@ -48,7 +48,7 @@ func (m *machines) serve(old string) *services {
 		t.Fatal("redis-server is missing: run `make debian`")
 	}
 	s := &services{m: m, c: m.any(), jobs: t.TempDir(), acked: map[string][]string{}}
-	adapter, err := filepath.Abs("../examples/redis/adapter.py")
+	adapter, err := filepath.Abs("testdata/redis-0.2.0/adapter.py") // the older build has none of its own
 	if err != nil {
 		t.Fatal(err)
 	}

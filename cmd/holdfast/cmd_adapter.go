@@ -25,9 +25,9 @@ func (p *program) adapterCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(
-	// postgres
+		// postgres
 
-	// redis
+		p.adapterRedisCommand(),
 	)
 	return cmd
 }

@@ -4,6 +4,5 @@
 . "$(dirname "$0")/../machines.sh"
 need redis-server 'run "apt install redis-server"'
 [[ $(redis-server --version) != *\ v=[1-6].* ]] || fail "redis-server must be version 7 or later"
-[ -z "${1:-}" ] || [ ! -e "$1/s1" ] || fail "$1 was used before, and Redis kept no data: use a new one"
-start "${1:-}" 6400 python3 "$examples/redis/adapter.py"
+start "${1:-}" 6400 holdfast adapter redis --settings "$examples/redis/redis.conf"
 stay "printf 'SET greeting hello\nWAIT 1 1000\n' | redis-cli -h \$host -p \$port"

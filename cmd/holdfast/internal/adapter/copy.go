@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 
 	"github.com/shirou/gopsutil/v4/disk"
 
@@ -21,6 +23,27 @@ const (
 	droppedPrefix = ".dropped" // of its name while it is being deleted
 )
 
+// lock keeps other adapters out of a directory until the file is closed. Two of them would run two servers on
+// the same data.
+func lock(dir string) (*os.File, error) {
+	file, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if err == nil {
+		return file, nil
+	}
+	file.Close()
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, fmt.Errorf("another adapter uses %s: give each agent a directory of its own", dir)
+	}
+	return nil, fmt.Errorf("cannot lock %s: %w", dir, err)
+}
+
+// isID reports whether an id is safe as the name of a directory.
+func isID(id string) bool { return id != "" && !strings.ContainsAny(id, "./") }
+
 // list returns the copies in a directory, and finishes the deletions that were interrupted.
 func list(dir string) ([]holder.Replica, error) {
 	entries, err := os.ReadDir(dir)
@@ -34,17 +57,19 @@ func list(dir string) ([]holder.Replica, error) {
 			os.RemoveAll(path)
 			continue
 		}
-		if info, err := os.Stat(path); err != nil || !info.IsDir() || e.Name() == "lost+found" {
+		if e.Name() == "lost+found" {
 			continue
 		}
 		chain, err := os.ReadFile(filepath.Join(path, chainFile))
-		if errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 			continue
 		}
 		if err != nil { // to leave the copy out would say that it is lost
 			return nil, err
 		}
-		held = append(held, holder.Replica{Chain: placement.ChainID(chain), ID: e.Name()})
+		if len(chain) > 0 { // the adapters of release 0.2.0 did not sync the file
+			held = append(held, holder.Replica{Chain: placement.ChainID(chain), ID: e.Name()})
+		}
 	}
 	return held, nil
 }
@@ -59,6 +84,8 @@ type copyDir struct {
 // do carries out a step of any role.
 func (c *copyDir) do(ctx context.Context, s holder.Step) (holder.CopyState, error) {
 	switch {
+	case !isID(s.ID) || (s.Aside != "" && !isID(s.Aside)):
+		return holder.CopyState{}, fmt.Errorf("the step has an invalid id: %.80q, or aside %.80q", s.ID, s.Aside)
 	case s.Role == holder.RoleStopped:
 		return holder.CopyState{Role: s.Role}, c.stop(ctx)
 	case s.Role == holder.RoleDropped && s.Aside != "":
@@ -84,7 +111,8 @@ func (c *copyDir) do(ctx context.Context, s holder.Step) (holder.CopyState, erro
 // create makes the directory, unless it exists.
 func (c *copyDir) create(chain placement.ChainID) error {
 	name := filepath.Join(c.path, chainFile)
-	if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+	text, err := os.ReadFile(name)
+	if len(text) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 		return err
 	}
 	if err := datadir.MakeDirs(c.path); err != nil {
@@ -98,6 +126,15 @@ func (c *copyDir) stop(ctx context.Context) error {
 		return nil
 	}
 	return c.server.Stop(ctx)
+}
+
+// end stops the server for good, gracefully if it can.
+func (c *copyDir) end(ctx context.Context) error {
+	err := c.stop(ctx)
+	if err != nil {
+		c.server.Kill()
+	}
+	return err
 }
 
 // setAside gives the data another id. If that exists, the step is a repetition, and what is here is newer.

@@ -34,19 +34,19 @@ type Node interface {
 type loop struct {
 	cfg      Config
 	database Database
-	working  sync.WaitGroup
 
 	mu     sync.Mutex
 	copies map[string]*slot // by id
 }
 
-// slot has the steps and results of one copy. Except for dir, loop.mu guards its fields.
+// slot has the steps and results of one copy. Except for dir and working, loop.mu guards its fields.
 type slot struct {
-	dir    copyDir // only the goroutine that works for the copy uses it
-	state  api.CopyState
-	newest uint64             // the number of the last step that has arrived
-	next   *order             // not yet begun
-	cancel context.CancelFunc // of the running step; nil = no goroutine works for the copy
+	dir     copyDir        // only the goroutine that works for the copy uses it
+	working sync.WaitGroup // that goroutine
+	state   api.CopyState
+	newest  uint64             // the number of the last step that has arrived
+	next    *order             // not yet begun
+	cancel  context.CancelFunc // of the running step; nil = no goroutine works for the copy
 }
 
 // order is a step that has arrived.
@@ -58,6 +58,11 @@ type order struct {
 // Run asks a node for steps and carries them out, until ctx ends or another adapter has replaced this
 // one. Then it stops all servers gracefully.
 func Run(ctx context.Context, node Node, cfg Config, database Database) error {
+	locked, err := lock(cfg.Dir)
+	if err != nil {
+		return err
+	}
+	defer locked.Close()
 	held, err := list(cfg.Dir)
 	if err != nil {
 		return fmt.Errorf("cannot list the copies: %w", err)
@@ -149,7 +154,7 @@ func (l *loop) offer(c *slot, s api.Step) {
 		return
 	}
 	c.cancel = func() {}
-	l.working.Go(func() { l.work(c) })
+	c.working.Go(func() { l.work(c) })
 }
 
 // work carries out the steps of a copy until none is left.
@@ -177,8 +182,12 @@ func (l *loop) work(c *slot) {
 
 // addAside lists a copy that was set aside, unless there was nothing to move.
 func (l *loop) addAside(chain, id string) {
-	if exists(filepath.Join(l.cfg.Dir, id, chainFile)) {
-		l.add(chain, id)
+	if !exists(filepath.Join(l.cfg.Dir, id, chainFile)) {
+		return
+	}
+	c := l.add(chain, id)
+	if holder.Role(c.state.Role) == holder.RoleDropped { // an earlier copy with that id
+		c.state = api.CopyState{Chain: chain, ID: id}
 	}
 }
 
@@ -187,27 +196,26 @@ func (l *loop) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	l.mu.Lock()
+	count := len(l.copies)
+	failures := make(chan error, count)
 	for _, c := range l.copies {
 		c.next = nil
 		if c.cancel != nil {
 			c.cancel()
 		}
-	}
-	l.mu.Unlock()
-	l.working.Wait()
-
-	failures := make(chan error, len(l.copies))
-	for _, c := range l.copies {
+		chain := c.state.Chain
 		go func() {
-			err := c.dir.stop(ctx)
+			c.working.Wait()
+			err := c.dir.end(ctx)
 			if err != nil {
-				err = fmt.Errorf("cannot stop the copy of chain %s gracefully: %w", c.state.Chain, err)
+				err = fmt.Errorf("cannot stop the copy of chain %s gracefully: %w", chain, err)
 			}
 			failures <- err
 		}()
 	}
+	l.mu.Unlock()
 	var all error
-	for range l.copies {
+	for range count {
 		all = errors.Join(all, <-failures)
 	}
 	return all

@@ -32,7 +32,8 @@ type Server interface {
 	// adds the free space of the volume, unless the state has it.
 	Do(ctx context.Context, s holder.Step) (holder.CopyState, error)
 	// Stop locks clients out, and ends the server and all background work, so that data and position
-	// stay. If ctx ends first, it kills them. It does nothing if nothing runs. Do may follow.
+	// stay. After an error, as when ctx ends first, they may still run; an adapter that is ending then
+	// calls Kill. Stop does nothing if nothing runs. Do may follow.
 	Stop(ctx context.Context) error
 	// Kill ends the server and all background work at once.
 	Kill()

@@ -13,8 +13,7 @@ import (
 const (
 	busyAfter  = 500 * time.Millisecond // without an answer; the node calls a step hung after 1.5 s
 	lockOutMin = 50 * time.Millisecond
-	lockOutMax = 5 * time.Second       // if there is no deadline
-	deathWait  = 50 * time.Millisecond // for the end of a killed server, which runs no command any more
+	lockOutMax = 5 * time.Second // if there is no deadline
 )
 
 // errBusy ends a step whose server works for a client.
@@ -110,10 +109,7 @@ func (s *server) lockOut(ctx context.Context) (killed bool, err error) {
 		}
 		s.process.kill()
 		s.warn("the server was killed, because it did not lock clients out in time: %v", err)
-		select {
-		case <-s.process.done:
-		case <-time.After(deathWait):
-		}
+		s.process.endsSoon() // if it takes longer, it is freeing memory, and runs no command
 		break
 	}
 	s.open = false

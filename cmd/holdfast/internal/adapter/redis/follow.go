@@ -50,7 +50,7 @@ func (s *server) follow(ctx context.Context, v view, step holder.Step) (holder.C
 	if err != nil {
 		return holder.CopyState{}, err
 	}
-	return s.state(role, v), s.saveAfterSync(ctx, v)
+	return s.state(role, v), nil
 }
 
 func (s *server) followNobody() command { return words("REPLICAOF", s.Host, "0") }
@@ -116,26 +116,4 @@ func (s *server) isRefused(ctx context.Context) (bool, error) {
 	}
 	role := texts(replies[0])
 	return len(role) > 3 && role[3] == "connect", nil
-}
-
-// saveAfterSync takes a snapshot when a replica has reached its primary. A full sync counts as no change, so
-// Redis would leave the data of an idle tenant off the disk.
-func (s *server) saveAfterSync(ctx context.Context, v view) error {
-	synced := v.info["master_link_status"] == "up"
-	news := synced && !s.synced
-	s.synced = synced
-	if !news || v.number("rdb_changes_since_last_save") > 0 || v.info["rdb_bgsave_in_progress"] == "1" {
-		return nil
-	}
-	replies, err := s.link.ask(ctx, words("CONFIG GET save"))
-	if err != nil {
-		return err
-	}
-	if setting := texts(replies[0]); len(setting) < 2 || setting[1] == "" {
-		return nil
-	}
-	if err := s.link.tell(ctx, words("BGSAVE")); err != nil {
-		s.Logger.Warn("cannot take a snapshot after a sync", "dir", s.dir, "error", err)
-	}
-	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // process is one run of redis-server.
@@ -52,6 +53,16 @@ func (p *process) ended() bool {
 	case <-p.done:
 		return true
 	default:
+		return false
+	}
+}
+
+// endsSoon waits a moment for the end of the process, and reports whether it has come.
+func (p *process) endsSoon() bool {
+	select {
+	case <-p.done:
+		return true
+	case <-time.After(50 * time.Millisecond):
 		return false
 	}
 }

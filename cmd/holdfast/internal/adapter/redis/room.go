@@ -2,6 +2,8 @@ package redis
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -49,13 +51,18 @@ func (s *server) closeNewest(ctx context.Context, count uint64) error {
 		return err
 	}
 	list, _ := replies[0].(string)
-	var kills []command
-	for line := range strings.Lines(list) { // the oldest comes first
-		id, _, _ := strings.Cut(strings.TrimPrefix(line, "id="), " ")
-		if strings.Contains(line, " user="+clientUser+" ") {
-			kills = append(kills, words("CLIENT KILL ID", id))
+	var ids []uint64 // they grow
+	for line := range strings.Lines(list) {
+		var id uint64
+		if _, err := fmt.Sscanf(line, "id=%d", &id); err == nil && strings.Contains(line, " user="+clientUser+" ") {
+			ids = append(ids, id)
 		}
 	}
-	keep := uint64(len(kills)) - min(count, uint64(len(kills)))
-	return s.link.tell(ctx, kills[keep:]...)
+	slices.Sort(ids)
+	slices.Reverse(ids)
+	var kills []command
+	for _, id := range ids[:min(count, uint64(len(ids)))] {
+		kills = append(kills, command{"CLIENT", "KILL", "ID", id})
+	}
+	return s.link.tell(ctx, kills...)
 }

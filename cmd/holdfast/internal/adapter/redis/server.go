@@ -38,7 +38,6 @@ type run struct {
 	source  source           // that it may follow
 	follows bool             // it does
 	tries   int              // to log in at a primary
-	synced  bool             // the last step found it in touch with its primary
 
 	open   bool      // clients may be in
 	lockBy time.Time // when it is killed unless it has locked them out; zero = nobody has asked for that
@@ -78,8 +77,10 @@ func (s *server) insist(ctx context.Context, step holder.Step) (holder.CopyState
 		switch {
 		case runsScript(err):
 			s.killScript(ctx)
+		case err == nil:
+			return state, nil
 		case !loads(err):
-			return state, err
+			return state, s.explain(err)
 		case s.follows && s.source == sourceOf(step):
 			return s.filling(ctx, holder.RoleReplica)
 		case !s.adopted && !step.Promote && time.Since(began) >= loadWait:
@@ -89,6 +90,14 @@ func (s *server) insist(ctx context.Context, step holder.Step) (holder.CopyState
 			return holder.CopyState{}, err
 		}
 	}
+}
+
+// explain returns why the server has ended, if that has broken a call.
+func (s *server) explain(err error) error {
+	if !isReply(err) && s.process.endsSoon() {
+		return s.process.failure()
+	}
+	return err
 }
 
 // apply carries out a step once.
@@ -133,7 +142,6 @@ func (s *server) filling(ctx context.Context, role holder.Role) (holder.CopyStat
 	if err != nil {
 		return holder.CopyState{}, err
 	}
-	s.synced = false
 	state := holder.CopyState{Role: role, Address: s.address, Health: s.health(i)}
 	if s.mark != nil {
 		state.Unproven = &placement.Position{Token: s.mark.Token, Offset: s.mark.Offset}

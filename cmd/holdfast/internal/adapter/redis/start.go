@@ -73,7 +73,7 @@ func (s *server) bury() error {
 
 // blamesDump reports whether a log says that the server has ended because its file is damaged, or too new.
 func blamesDump(log string) bool {
-	return strings.Contains(log, "rdb file reading failure") || strings.Contains(log, "Fatal error loading the DB")
+	return strings.Contains(log, "Internal error in RDB reading") || strings.Contains(log, "Fatal error loading the DB")
 }
 
 func (s *server) launch(portLabel string) error {

@@ -16,24 +16,27 @@ const (
 	lockOutMax = 5 * time.Second // if there is no deadline
 )
 
-// errBusy ends a step whose server works for a client.
+// errBusy ends a step whose server works on a slow command.
 var errBusy = errors.New("it is busy")
 
-// served is a step that has let clients in, with its result.
-type served struct {
+// steady is a step that has let clients in, or has found a replica in touch with its primary, and its result.
+type steady struct {
 	step  holder.Step
 	state holder.CopyState
 }
 
 // repeats reports whether a step changes nothing. s may be nil.
-func (s *served) repeats(step holder.Step) bool {
-	return s != nil && step.Serve && step.Token == s.step.Token && slices.Equal(step.Attach, s.step.Attach)
+func (s *steady) repeats(step holder.Step) bool {
+	if s == nil || step.Role != s.step.Role || step.Serve != s.step.Serve {
+		return false
+	}
+	return step.Token == s.step.Token && step.Primary == s.step.Primary && slices.Equal(step.Attach, s.step.Attach)
 }
 
 // applyUnlessBusy carries out a step that changes nothing. If the server is working on a slow command, it
 // returns the last state instead. A server that is stopped, or waits for something, fails the step.
 func (s *server) applyUnlessBusy(ctx context.Context, step holder.Step) (holder.CopyState, error) {
-	last := s.served.state
+	last := s.steady.state
 	watching, cancel := context.WithCancelCause(ctx)
 	watched := make(chan struct{})
 	p := s.process
@@ -46,7 +49,7 @@ func (s *server) applyUnlessBusy(ctx context.Context, step holder.Step) (holder.
 	state, err := s.apply(watching, step)
 	cancel(nil)
 	<-watched
-	if s.served != nil && (runsScript(err) || errors.Is(err, errBusy)) {
+	if s.steady != nil && (runsScript(err) || errors.Is(err, errBusy)) {
 		last.Busy = true
 		return last, nil
 	}
@@ -77,7 +80,6 @@ func awaitWork(ctx context.Context, p *process) bool {
 // when a quarter of the time is left, because after the deadline the supervisor kills all servers of the
 // machine (docs/internals/rules.md#r8).
 func (s *server) lockOut(ctx context.Context) (killed bool, err error) {
-	s.served = nil
 	if !s.open {
 		return false, nil
 	}
@@ -119,6 +121,7 @@ func (s *server) lockOut(ctx context.Context) (killed bool, err error) {
 
 // closeClients turns their user off, and closes their connections.
 func (s *server) closeClients(ctx context.Context) error {
+	s.steady = nil
 	s.granted[clientUser] = grant{}
 	err := s.link.tell(ctx, words("ACL SETUSER", clientUser, "off"), words("CLIENT KILL USER", clientUser))
 	if err == nil {

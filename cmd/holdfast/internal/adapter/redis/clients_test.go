@@ -135,6 +135,21 @@ func TestBusyPrimaryIsKilledForFailover(t *testing.T) {
 	}
 }
 
+// A replica that works on a slow command is busy. It keeps its server and its data.
+func TestBusyReplica(t *testing.T) {
+	t.Parallel()
+	x := newTenant(t, "busy-reply-threshold 10", nil)
+	x.a.dial().write("k", "v")
+	x.b.following(x.a, 5)
+	server := x.b.process
+	x.b.operator().send(`EVAL "while true do end" 0`)
+	until(t, "the replica is busy", func() bool { return x.b.following(x.a, 5).Busy })
+	if state := x.b.sealed(); state.Busy || state.Position == nil || server.ended() {
+		t.Errorf("after the seal, the state is %+v; the server has ended: %t", state, server.ended())
+	}
+	x.b.operator().want("GET k", "v")
+}
+
 func (n *node) pause() {
 	n.t.Helper()
 	n.process.cmd.Process.Signal(syscall.SIGSTOP)

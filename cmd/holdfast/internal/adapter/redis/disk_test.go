@@ -141,10 +141,10 @@ func TestMarkWithOtherFiles(t *testing.T) {
 // A server that takes long to read its file reports progress, and gets its position at the end.
 func TestSlowLoad(t *testing.T) {
 	t.Parallel()
-	x := newTenant(t, "", nil)
-	x.a.dial().want(`EVAL "for i=1,9999 do redis.call('SET', i, 'x') end" 0`, "$-1")
+	x := newTenant(t, "rdbcompression no", nil)
+	x.a.dial().want(`EVAL "for i=1,9999 do redis.call('SET', i, string.rep('x', 999)) end" 0`, "$-1")
 	seal := x.a.sealed().Position
-	x.a.restart("key-load-delay 20000\nloading-process-events-interval-bytes 1024\nrdbcompression no", nil)
+	x.a.restart("key-load-delay 20000\nloading-process-events-interval-bytes 1024", nil)
 	var state holder.CopyState
 	until(t, "there is progress", func() bool {
 		state, _ = x.a.attempt(patience, holder.Step{Role: holder.RoleSealed})

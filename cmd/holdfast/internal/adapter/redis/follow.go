@@ -50,7 +50,12 @@ func (s *server) follow(ctx context.Context, v view, step holder.Step) (holder.C
 	if err != nil {
 		return holder.CopyState{}, err
 	}
-	return s.state(role, v), nil
+	state := s.state(role, v)
+	s.steady = nil
+	if v.info["master_link_status"] == "up" {
+		s.steady = &steady{step: step, state: state}
+	}
+	return state, nil
 }
 
 func (s *server) followNobody() command { return words("REPLICAOF", s.Host, "0") }
@@ -58,7 +63,7 @@ func (s *server) followNobody() command { return words("REPLICAOF", s.Host, "0")
 // seal ends all replication, and leaves no login to clients or replicas.
 func (s *server) seal(ctx context.Context) error {
 	s.follows = false
-	s.served = nil
+	s.steady = nil
 	if err := s.link.tell(ctx, s.followNobody()); err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (s *server) warn(format string, args ...any) {
 	s.notes = s.notes[:min(len(s.notes), notesMax)]
 }
 
-// health returns the health of the copy. i is nil if no server runs.
+// health returns the health of the copy. i is nil if the server has not answered.
 func (s *server) health(i info) holder.Health {
 	var warnings []string
 	if i["rdb_last_bgsave_status"] == "err" {

@@ -50,7 +50,7 @@ func (s *server) lead(ctx context.Context, v view, step holder.Step) (holder.Cop
 	state := s.state(holder.RolePrimary, v)
 	state.Confirmed = confirmed
 	if step.Serve {
-		s.served = &served{step: step, state: state}
+		s.steady = &steady{step: step, state: state}
 	}
 	return state, nil
 }

@@ -41,13 +41,21 @@ type run struct {
 
 	open   bool      // clients may be in
 	lockBy time.Time // when it is killed unless it has locked them out; zero = nobody has asked for that
-	served *served   // nil = the last step did not let them in
 
+	steady   *steady // the last step; nil = it was of another kind
 	progress uint64
 }
 
 // Do implements [adapter.Server].
 func (s *server) Do(ctx context.Context, step holder.Step) (holder.CopyState, error) {
+	state, err := s.do(ctx, step)
+	if err != nil {
+		return holder.CopyState{Health: s.health(nil)}, err
+	}
+	return state, nil
+}
+
+func (s *server) do(ctx context.Context, step holder.Step) (holder.CopyState, error) {
 	if step.Serve && step.Role == holder.RolePrimary && step.Token == s.led {
 		s.lockBy = time.Time{}
 	} else {
@@ -62,10 +70,13 @@ func (s *server) Do(ctx context.Context, step holder.Step) (holder.CopyState, er
 	if err := s.start(ctx, step); err != nil {
 		return holder.CopyState{}, err
 	}
-	if s.served.repeats(step) {
-		return s.applyUnlessBusy(ctx, step)
+	if s.steady.repeats(step) {
+		state, err := s.applyUnlessBusy(ctx, step)
+		if !loads(err) { // as a replica does that has fallen too far behind
+			return state, err
+		}
 	}
-	s.served = nil
+	s.steady = nil
 	return s.insist(ctx, step)
 }
 

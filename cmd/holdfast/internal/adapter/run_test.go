@@ -121,7 +121,8 @@ func same[T any](t *testing.T, want, got T) {
 }
 
 func step(id string, role holder.Role, does string) holder.Step {
-	return holder.Step{Replica: holder.Replica{Chain: "shop", ID: id}, Role: role, Labels: map[string]string{"do": does}}
+	labels := map[string]string{"do": does}
+	return holder.Step{Replica: holder.Replica{Chain: "shop", ID: id}, Role: role, Labels: labels}
 }
 
 type fake struct {
@@ -135,7 +136,7 @@ func (f *fake) Do(ctx context.Context, s holder.Step) (holder.CopyState, error) 
 	f.mu.Unlock()
 	switch does := s.Labels["do"]; does {
 	case "fail":
-		return holder.CopyState{}, errors.New("no server")
+		return holder.CopyState{Health: holder.Health{Warning: "no program"}}, errors.New("no server")
 	case "wait":
 		<-ctx.Done()
 		f.record(s.ID + ": " + ctx.Err().Error())
@@ -185,19 +186,11 @@ func TestStepAndResult(t *testing.T) {
 		same(t, map[placement.NodeID]uint64{"m2": 7}, state.Confirmed)
 		same(t, []string{"shop/a"}, r.held())
 		same(t, []holder.Step{s}, r.steps)
-		if _, err := r.try(step("a", holder.RoleSealed, "fail")); err == nil || err.Error() != "no server" {
-			t.Errorf("got %v", err)
+		state, err := r.try(step("a", holder.RoleSealed, "fail"))
+		if err == nil || err.Error() != "no server" || state.Warning != "no program" || state.FreeBytes == nil {
+			t.Errorf("got %+v, %v", state, err)
 		}
 	})
-}
-
-// A state gets the free space of the volume.
-func TestFreeSpace(t *testing.T) {
-	c := copyDir{path: filepath.Join(t.TempDir(), "a"), database: new(rig).database}
-	state, err := c.do(t.Context(), step("a", holder.RoleSealed, ""))
-	if err != nil || state.FreeBytes == nil || *state.FreeBytes == 0 {
-		t.Errorf("got %+v, %v", state, err)
-	}
 }
 
 // A step ends at its deadline or when another replaces it, and delays no other copy.
@@ -268,7 +261,8 @@ func TestAsideNeedsStop(t *testing.T) {
 func TestList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		for path, text := range map[string]string{"a/chain": "shop", "b/chain": "", ".dropped-c/chain": "shop", "d/x": ""} {
+		files := map[string]string{"a/chain": "shop", "b/chain": "", ".dropped-c/chain": "shop", "d/x": "", "e": ""}
+		for path, text := range files {
 			os.Mkdir(filepath.Join(dir, filepath.Dir(path)), 0o700)
 			os.WriteFile(filepath.Join(dir, path), []byte(text), 0o600)
 		}

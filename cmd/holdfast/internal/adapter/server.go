@@ -29,7 +29,7 @@ type Database func(dir string) Server
 type Server interface {
 	// Do carries out a step with the role sealed, replica or primary, as [holder.Adapter] describes.
 	// The deadline of ctx is that of the step; ctx also ends when a newer step replaces it. The caller
-	// adds the free space of the volume, unless the state has it.
+	// adds the free space of the volume, unless the state has it. After an error, only Health counts.
 	Do(ctx context.Context, s holder.Step) (holder.CopyState, error)
 	// Stop locks clients out, and ends the server and all background work, so that data and position
 	// stay. After an error, as when ctx ends first, they may still run; an adapter that is ending then

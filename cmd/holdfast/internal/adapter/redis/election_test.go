@@ -151,7 +151,8 @@ func TestAlteredReplicaLosesItsPosition(t *testing.T) {
 	x := newTenant(t, "", nil)
 	other := newNode(t, "c", rand.Text(), "", nil)
 	host, port, _ := net.SplitHostPort(other.address)
-	for _, change := range []string{"CONFIG SET replica-read-only no", "REPLICAOF NO ONE", "REPLICAOF " + host + " " + port} {
+	changes := []string{"CONFIG SET replica-read-only no", "REPLICAOF NO ONE", "REPLICAOF " + host + " " + port}
+	for _, change := range changes {
 		x.b.operator().want(change, "+OK").ask("SET stray 1")
 		state := x.b.sealed()
 		if state.Position != nil || state.Unproven == nil || state.Warning == "" {

@@ -128,5 +128,6 @@ func (m *machine) trySettings(ctx context.Context) error {
 	if !found {
 		reason = string(out)
 	}
-	return fmt.Errorf("%s: redis-server refuses %s", m.Settings, strings.ReplaceAll(strings.TrimSpace(reason), "\n", ": "))
+	reason = strings.ReplaceAll(strings.TrimSpace(reason), "\n", ": ")
+	return fmt.Errorf("%s: redis-server refuses %s", m.Settings, reason)
 }

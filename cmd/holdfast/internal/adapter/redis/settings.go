@@ -161,11 +161,12 @@ func (s *settings) addUser(words []string) error {
 		return errors.New("the only user can be default: the adapter could not lock another one out")
 	}
 	want := strings.Fields("default off " + clientRules)
+	more := words[min(len(want), len(words)):]
 	grants := func(rule string) bool { return !strings.HasPrefix(rule, "-") }
-	if len(words) < len(want) || !slices.Equal(words[:len(want)], want) || slices.ContainsFunc(words[len(want):], grants) {
-		return fmt.Errorf(`this line must be "user default off %s", and may go on with rules such as -flushall`, clientRules)
+	if !slices.Equal(words[:len(words)-len(more)], want) || slices.ContainsFunc(more, grants) {
+		return fmt.Errorf(`this line must be "user default off %s", and may end with rules like -keys`, clientRules)
 	}
-	s.denied = append(s.denied, words[len(want):]...)
+	s.denied = append(s.denied, more...)
 	return nil
 }
 

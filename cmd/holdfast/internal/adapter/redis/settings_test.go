@@ -52,9 +52,9 @@ func TestReleasedSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := "\n" + s.text()
-	for part, want := range map[string]int{"\nsave ": 1, "\nsave \"\"\n": 1, "\nuser ": 1, "\nbusy-reply-threshold ": 1} {
-		if got := strings.Count(text, part); got != want {
-			t.Errorf("%q occurs %d times, want %d, in:%s", part, got, want, text)
+	for _, part := range []string{"\nsave ", "\nsave \"\"\n", "\nuser ", "\nbusy-reply-threshold "} {
+		if got := strings.Count(text, part); got != 1 {
+			t.Errorf("%q occurs %d times, want once, in:%s", part, got, text)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestOpenRefuses(t *testing.T) {
 		{"192.0.2.1", "set REDIS_PASSWORD and REDIS_SECRET", map[string]string{"REDIS_PASSWORD": "p"}},
 		{"2001:db8::1", "set REDIS_PASSWORD and REDIS_SECRET", map[string]string{"REDIS_SECRET": "s"}},
 		{"127.0.0.1", "without REDIS_PASSWORD", map[string]string{"REDIS_PREVIOUS_PASSWORD": "p"}},
-		{"127.0.0.1", "apt install redis-server", map[string]string{"REDIS_SERVER": filepath.Join(t.TempDir(), "none")}},
+		{"127.0.0.1", "apt install redis-server", map[string]string{"REDIS_SERVER": t.TempDir() + "/none"}},
 	} {
 		lookUp := func(name string) (string, bool) { return test.variables[name], true }
 		_, err := Open(adapter.Config{Dir: t.TempDir(), Host: test.host, Env: lookUp})

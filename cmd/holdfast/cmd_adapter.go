@@ -24,11 +24,7 @@ func (p *program) adapterCommand() *cobra.Command {
 		Args: unknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(
-		p.postgresAdapterCommand(),
-
-	// redis
-	)
+	cmd.AddCommand(p.postgresAdapterCommand(), p.adapterRedisCommand())
 	return cmd
 }
 

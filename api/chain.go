@@ -36,6 +36,10 @@ type Spec struct {
 	// Acks says that the chain's software replicates itself, and answers a write only when so many replicas
 	// besides the primary have it. It never changes, so null means: as it was.
 	Acks *int `json:"acks,omitempty" required:"false" minimum:"0" maximum:"8"`
+
+	// OnSilence says what the primary of a chain with acks does when no server answers. With continue, it serves
+	// while acks replicas renew its lease. Null means: as it was. Answers have it if it is continue.
+	OnSilence NullString `json:"on_silence,omitempty" required:"false"` // stop (default), continue
 }
 
 // IsolateNone is the value of [Spec].Isolate that ends a chain's isolation.

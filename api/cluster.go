@@ -136,6 +136,8 @@ type ChainCounts struct {
 type OwnedCounts struct {
 	Total  int `json:"total"`
 	Vacant int `json:"vacant"` // without an owner now
+	// Continuing is how many chains with acks have a primary that may serve without a leader.
+	Continuing int `json:"continuing,omitempty" required:"false"`
 	// LeaseTTL is how long the chains of a lost machine wait until others may own them: the
 	// configured lease_ttl, or longer if writes to the disks are slow.
 	LeaseTTL Duration `json:"lease_ttl"`

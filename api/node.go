@@ -126,6 +126,8 @@ type NodeRemoval struct {
 // Done is the answer to a write that returns nothing else.
 type Done struct {
 	Revision uint64 `json:"revision"` // revision after the write
+	// Warning of a deletion or of a node's removal names the machines on which a primary may still serve.
+	Warning string `json:"warning,omitempty" required:"false"`
 }
 
 // Assignments is the answer to GET /v1/nodes/{id}/assignments: all copies that a node must

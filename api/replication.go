@@ -33,6 +33,8 @@ type GrantRequest struct {
 	To            NullString `json:"to" required:"false"`
 	AllowDataLoss bool       `json:"allow_data_loss" required:"false"`
 	Reason        NullString `json:"reason" required:"false"`
+	// MachinesOff states that the machines are off on which, by a refusal, the last primary may still serve.
+	MachinesOff bool `json:"machines_off,omitempty" required:"false"`
 }
 
 // ReplicationStatus adds up the chains with acks.

@@ -11,7 +11,7 @@ func SpecOf(s *placement.Spec) Spec {
 		Require: copyOf(s.Require), Prefer: copyOf(s.Prefer),
 		Spread: NullString(s.Spread), AntiAffinity: copyOf(s.AntiAffinity), Colocate: copyOf(s.Colocate), Near: copyOf(s.Near),
 		Owned: new(s.Owned), Uses: s.Uses.Map(), Isolate: NullString(s.Isolate), Pool: NullString(s.Pool),
-		Acks: s.Acks,
+		Acks: s.Acks, OnSilence: NullString(s.OnSilence),
 	}
 	if s.MinReady != 0 {
 		out.MinReady = new(s.MinReady)

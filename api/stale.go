@@ -14,7 +14,7 @@ const (
 	// StaleExpired also says that every lease that the node knows of has run out. Unless a leader
 	// elsewhere has renewed them, their owners have stopped.
 	StaleExpired = "expired"
-	// StaleContinuing replaces StaleExpired for a pool with on_silence continue: its workers may go on.
+	// StaleContinuing replaces StaleExpired for a pool or chain with on_silence continue: its owners may go on.
 	StaleContinuing = "continuing"
 )
 

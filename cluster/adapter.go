@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/driver"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // reportTimeout is how long a part of the driver's report may wait for a leader and the commit.
@@ -20,6 +21,7 @@ func (n *Node) newDriver() error {
 	n.driver = driver.New(driver.Config{
 		ID: n.cfg.Node, Node: drivenNode{n}, Adapter: n.cfg.Adapter, Down: n.cfg.OwnDown,
 		Awake: n.cfg.Awake, Logger: n.log.Named("adapter"),
+		Peers: drivenPeers{n, transport.NewCaller(n.port)}, Ended: func() placement.Incarnation { return n.ended },
 	})
 	n.cfg.Own, n.cfg.OwnDown = n.driver.Own, n.driver.Down
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/driver"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
@@ -191,6 +192,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodLoad:      rpc.Handle(n.answerLoads),
 			rpc.MethodSync:      rpc.Handle(n.answerSync),
 			standings.Method:    rpc.Handle(n.answerStandings),
+			driver.RenewMethod:  rpc.Handle(n.answerRenewals),
 			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),
 			digest.MethodSum:    rpc.Handle(n.digests.AnswerSum),
 			digest.MethodTell:   rpc.Handle(n.digests.AnswerTell),

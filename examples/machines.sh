@@ -84,7 +84,6 @@ serving() {
 start() {
 	local port=$2 i
 	need holdfast 'run "make build"'
-	need python3 'run "apt install python3"'
 	need setsid 'this example needs Linux'
 	[[ $tenants =~ ^[1-9][0-9]{0,2}$ ]] || fail "TENANTS is \"$tenants\", but must be 1 to 999"
 	[[ $net =~ ^127\.[0-9]+\.[0-9]+$ ]] || fail "NET is \"$net\", but must be like 127.0.1"
@@ -109,7 +108,8 @@ start() {
 	await "the machines to join" joined
 	for ((i = 1; i <= tenants; i++)); do
 		holdfast chain show t$i >/dev/null 2>&1 ||
-			await "the creation of t$i" holdfast chain create t$i --acks 1 --label port=$((port + i))
+			await "the creation of t$i" \
+				holdfast chain create t$i --acks 1 --on-silence continue --label port=$((port + i))
 	done
 	for ((i = 1; i <= tenants; i++)); do
 		await "t$i to serve" serving t$i

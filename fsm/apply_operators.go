@@ -78,6 +78,8 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	switch {
 	case spec.Acks != nil && t.level < placement.ReplicationLevel:
 		return t.tooEarly("acks")
+	case spec.OnSilence != "" && t.level < placement.ContinuingLevel:
+		return t.tooEarly("on_silence")
 	case spec.Acks != nil && b.From != "" && old != nil && t.level >= placement.KeptDataLevel:
 		return refuse(placement.Invalid, "from: chain %s has acks, and exists; to choose its primary: "+
 			"holdfast chain grant %[1]s; for other data, see: holdfast chain versions %[1]s", b.Chain)
@@ -152,6 +154,9 @@ func (b *PutChain) keep(spec, old *placement.Spec) {
 	}
 	if b.KeepIsolate {
 		spec.Isolate = old.Isolate
+	}
+	if b.KeepOnSilence {
+		spec.OnSilence = old.OnSilence
 	}
 }
 

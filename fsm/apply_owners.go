@@ -122,6 +122,7 @@ func (t *tx) ownerChanged(id placement.ChainID) {
 func (t *tx) putChain(c *placement.Chain) {
 	t.adjustOwner(c.ID, c)
 	if c.Spec.Acks != nil {
+		t.raiseDirectTTL(c)
 		t.timeMoves(c)
 	}
 	t.state.putChain(c)
@@ -337,6 +338,7 @@ func (t *tx) leaseChanged() {
 	if t.level >= feature.Owners {
 		v := t.live()
 		t.owners.ttlMax = max(t.owners.ttlMax, v.LeaseTTL())
+		t.raiseDirectTTLs()
 	}
 }
 

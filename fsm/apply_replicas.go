@@ -101,6 +101,7 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 		}
 	}
 	r.Members = withMember(r.Members, placement.Member{Node: n.ID, Address: b.Address})
+	r.DirectTTL = t.directTTL(t.chain(b.Chain))
 	token := t.nextRevision()
 	if len(r.Members) != len(old.Replication.Members) {
 		r.Revision = token

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // The records of owners, which only the snapshot has.
 
@@ -47,6 +51,8 @@ type replicationRecord struct {
 	Doubted  bool               `cbor:"8,keyasint,omitempty"`
 	Lossy    *lossyGrantRecord  `cbor:"9,keyasint,omitempty"` // this and the following: level 12
 	Retained []placement.NodeID `cbor:"10,keyasint,omitempty"`
+
+	DirectTTL time.Duration `cbor:"11,keyasint,omitempty"`
 }
 
 type lossyGrantRecord struct {
@@ -71,7 +77,7 @@ func replicationToRecord(r *placement.Replication) *replicationRecord {
 	}
 	return &replicationRecord{
 		r.ID, r.Acks, members, r.Revision, r.Seal, r.Primary, (*positionRecord)(r.From), r.Doubted,
-		lossy, r.Retained,
+		lossy, r.Retained, r.DirectTTL,
 	}
 }
 
@@ -86,7 +92,7 @@ func (r *replicationRecord) replication() *placement.Replication {
 	return &placement.Replication{
 		ID: r.ID, Acks: r.Acks, Members: convert(r.Members, func(m Member) placement.Member { return placement.Member(m) }),
 		Revision: r.Revision, Seal: r.Seal, Primary: r.Primary, From: (*placement.Position)(r.From), Doubted: r.Doubted,
-		Lossy: lossy, Retained: r.Retained,
+		Lossy: lossy, Retained: r.Retained, DirectTTL: r.DirectTTL,
 	}
 }
 

@@ -120,6 +120,8 @@ type specRecord struct {
 	Isolate placement.Isolation `cbor:"20,keyasint,omitempty"` // level 7
 	Pool    placement.PoolID    `cbor:"21,keyasint,omitempty"` // level 10
 	Acks    *int                `cbor:"22,keyasint,omitempty"` // level 11
+
+	OnSilence placement.Silence `cbor:"23,keyasint,omitempty"` // level 12
 }
 
 func specToRecord(s placement.Spec) specRecord {
@@ -127,7 +129,7 @@ func specToRecord(s placement.Spec) specRecord {
 		s.Desired, s.MinReady, s.SizeBytes, s.Weight, labelsToRecords(s.Labels), s.Policy,
 		s.Floor, s.Gap, s.Cooldown, s.RepairDelay, s.Require, s.Prefer,
 		s.Spread, s.MaxPerZone, s.AntiAffinity, s.Colocate, s.Near, s.Owned,
-		resourcesToRecords(s.Uses), s.Isolate, s.Pool, s.Acks,
+		resourcesToRecords(s.Uses), s.Isolate, s.Pool, s.Acks, s.OnSilence,
 	}
 }
 
@@ -140,6 +142,7 @@ func (r specRecord) spec() placement.Spec {
 		Spread: r.Spread, MaxPerZone: r.MaxPerZone, AntiAffinity: convert(r.AntiAffinity, identity[string]),
 		Colocate: convert(r.Colocate, identity[string]), Near: convert(r.Near, identity[string]),
 		Owned: r.Owned, Uses: resourcesFromRecords(r.Uses), Isolate: r.Isolate, Pool: r.Pool, Acks: r.Acks,
+		OnSilence: r.OnSilence,
 	}
 }
 

@@ -29,9 +29,10 @@ func samples() []Body {
 		Require: []string{"ssd"}, Prefer: []string{"zone=a"},
 		Spread: placement.SpreadEven, MaxPerZone: 2, AntiAffinity: []string{"team=red"}, Colocate: []string{"chain=c2"}, Near: []string{"zone=b"},
 		Owned: true, Uses: placement.Resources{{Name: "cpu", Amount: 1500}}, Isolate: placement.IsolateRack, Pool: "p",
-		Acks: new(1),
+		Acks: new(1), OnSilence: placement.SilenceContinue,
 	}
 	put := PutChain{Chain: "c1", Spec: specToRecord(spec), IfGeneration: 5, CreateOnly: true, From: "n1", KeepOwned: true, KeepUses: true, KeepIsolate: true}
+	put.KeepOnSilence = true
 	announce := &Announce{
 		Node: "n1", Instance: "i1", Process: "p1", Role: placement.RoleServer, Zone: "a", CapacityBytes: 6,
 		Version: "v1.0.0", FeatureLevel: 1, Ended: 6, Rack: "r1", LoadCapacity: 2500, NonVoter: true,
@@ -214,9 +215,14 @@ func TestGoldenLevel5Ops(t *testing.T) {
 	}
 }
 
-// withoutKeptData clears the fields of placement.KeptDataLevel, and reports whether body has any.
+// withoutKeptData clears the fields that level 12 has added, and reports whether body has any.
 func withoutKeptData(body Body) bool {
 	switch b := body.(type) {
+	case *PutChain:
+		b.KeepOnSilence = false
+		b.Spec.OnSilence = ""
+	case *PutChains:
+		withoutKeptData(&b.Items[0])
 	case *Report:
 		b.Items[0].Data = ""
 		b.Items[0].LeftBehind = false
@@ -318,6 +324,7 @@ func goldenConfigOps(t *testing.T, level int) {
 // The same for the field that level 10 has added.
 func TestGoldenLevel9Ops(t *testing.T) {
 	for _, body := range samples() {
+		withoutKeptData(body)
 		switch b := body.(type) {
 		case *PutChain:
 			b.Spec.Pool, b.Spec.Acks = "", nil
@@ -337,6 +344,7 @@ func TestGoldenLevel9Ops(t *testing.T) {
 // The same for the field that level 11 has added.
 func TestGoldenLevel10Ops(t *testing.T) {
 	for _, body := range samples() {
+		withoutKeptData(body)
 		switch b := body.(type) {
 		case *PutChain:
 			b.Spec.Acks = nil

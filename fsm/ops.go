@@ -133,6 +133,8 @@ type PutChain struct {
 	// does not know these fields cannot clear them. Level 7.
 	KeepUses    bool `cbor:"7,keyasint,omitempty"`
 	KeepIsolate bool `cbor:"8,keyasint,omitempty"`
+	// KeepOnSilence does the same for Spec.OnSilence. Level 12.
+	KeepOnSilence bool `cbor:"9,keyasint,omitempty"`
 }
 
 // PutChains creates or updates up to [ItemsMax] chains, with one result code per item.

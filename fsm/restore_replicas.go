@@ -51,6 +51,7 @@ func (s *state) keepReplicated(present *View) {
 func (s *state) fitAcks(c *placement.Chain, last *placement.Spec) {
 	spec := *c.Spec
 	spec.Acks = last.Acks
+	spec.OnSilence = last.OnSilence // its primary goes on as it does
 	spec.Desired = max(spec.Desired, *last.Acks+1)
 	c.Spec = s.specs.share(&spec)
 }

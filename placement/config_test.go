@@ -173,6 +173,7 @@ func TestSpecNormalize(t *testing.T) {
 		"isolate":       {func(s *Spec) { s.Isolate = "room" }},
 		"pool":          {func(s *Spec) { s.Pool = "a:b" }},
 		"acks":          {func(s *Spec) { s.Acks = new(-1) }, func(s *Spec) { s.Acks = new(3) }, func(s *Spec) { s.Acks, s.Desired = new(9), 9 }},
+		"on_silence":    {func(s *Spec) { s.OnSilence = "go" }, func(s *Spec) { s.OnSilence = SilenceContinue }},
 		"owned":         nil, // every value is valid
 	}
 	if got, want := len(fields), reflect.TypeFor[Spec]().NumField(); got != want {

@@ -106,6 +106,10 @@ func (v *View) LeaseTTL() time.Duration {
 	return max(v.Config.LeaseTTL, leaseHeartbeats*v.Heartbeat.Timeout)
 }
 
+// LeaseValidFor returns how long a process may act after it began to renew a lease of length ttl. Its clock may be
+// slow, and after a sleep of the machine it takes 100 ms to notice (docs/internals/rules.md#o3).
+func LeaseValidFor(ttl time.Duration) time.Duration { return ttl*9/10 - 100*time.Millisecond }
+
 // Owner returns the ownership of a chain, or nil if the chain needs no owner.
 func (v *View) Owner(chain ChainID) *Owner {
 	if v.Owners == nil {

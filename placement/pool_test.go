@@ -50,7 +50,11 @@ func TestW9Vectors(t *testing.T) {
 // The spec of a pool's chain may have labels, a weight and a policy. Every other field, also a future one,
 // is about copies and must be refused by name.
 func TestSpecOfPool(t *testing.T) {
-	allowed := []string{"Pool", "Owned", "Labels", "Weight", "Policy"}
+	allowed := []string{"Pool", "Owned", "Labels", "Weight", "Policy", "OnSilence"}
+	_, err := Spec{Pool: "p", OnSilence: SilenceContinue}.Normalize()
+	if err == nil || !strings.HasPrefix(err.Error(), "on_silence: a chain of a pool has that of its pool") {
+		t.Errorf("OnSilence: %v", err)
+	}
 	got, err := Spec{Pool: "p", Labels: Labels{{"a", "b"}}, Weight: 5, Policy: PolicyPinned}.Normalize()
 	if again, _ := got.Normalize(); err != nil || !got.Owned || got.Desired != 0 || !again.Equal(&got) {
 		t.Errorf("%+v, %v", got, err)

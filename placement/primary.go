@@ -18,7 +18,8 @@ func (v *View) Seals(c *Chain, standings Standings) []Seal {
 	r := v.Replication(c.ID)
 	var seals []Seal
 	for _, node := range r.Asked(c) {
-		if s := standings.Of(c.ID, node); s != nil && s.Sealed >= r.Seal && s.Position != nil {
+		s := standings.Of(c.ID, node)
+		if s != nil && s.Sealed >= r.Seal && s.Position != nil && (!s.Renewing || r.primaryHasSealed(c.ID, standings)) {
 			seals = append(seals, Seal{Node: node, Address: s.Address, Position: *s.Position})
 		}
 	}
@@ -189,6 +190,8 @@ func (v *View) whySilent(node NodeID, s *Standing, seal Token, now Time) (why st
 		return "runs no adapter", false
 	case s != nil && s.Error != "":
 		return "its step fails: " + s.Error, false
+	case s != nil && s.Renewing:
+		return "may have renewed the last primary's lease, which must run out", false
 	}
 	return "", false
 }

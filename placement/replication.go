@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
@@ -115,6 +116,10 @@ type Replication struct {
 	Lossy *LossyGrant // the last one; nil = none
 	// Retained are the nodes that keep a version under this ID. They can hold no other copy of the chain.
 	Retained []NodeID
+
+	// DirectTTL is the longest that a direct renewal of the present or last token can last. It never shrinks
+	// before the next grant. 0 = that token gets none (docs/internals/rules.md#r11).
+	DirectTTL time.Duration
 }
 
 // Replication returns that of a chain. It is nil if the chain has no acks, or while the owner of a

@@ -61,6 +61,9 @@ type Spec struct {
 	// Acks says that the software replicates itself, and answers a write only when so many replicas have it.
 	// Owned is set, and it never changes. nil = it does not; level 11.
 	Acks *int
+	// OnSilence is [SilenceContinue] if the primary goes on without the leader while its replicas renew its
+	// lease. "" = it stops; level 12.
+	OnSilence Silence
 }
 
 // Spread says how the copies of a chain should spread over the zones.
@@ -117,6 +120,12 @@ func (s Spec) Normalize() (Spec, error) {
 		}
 		s.Owned = true
 	}
+	if s.OnSilence == SilenceStop {
+		s.OnSilence = ""
+	}
+	if err := s.checkOnSilence(); err != nil {
+		return s, err
+	}
 	if err := checkFraction("floor", s.Floor); err != nil {
 		return s, err
 	}
@@ -143,7 +152,7 @@ func (s *Spec) Equal(t *Spec) bool {
 	return s == t || s.Desired == t.Desired && s.MinReady == t.MinReady && s.SizeBytes == t.SizeBytes && s.Weight == t.Weight &&
 		s.Policy == t.Policy && s.Spread == t.Spread && s.MaxPerZone == t.MaxPerZone && s.Owned == t.Owned &&
 		s.Isolate == t.Isolate && s.Pool == t.Pool && sameValue(s.Acks, t.Acks) && slices.Equal(s.Uses, t.Uses) &&
-		sameFloat(s.Floor, t.Floor) && sameFloat(s.Gap, t.Gap) &&
+		s.OnSilence == t.OnSilence && sameFloat(s.Floor, t.Floor) && sameFloat(s.Gap, t.Gap) &&
 		sameValue(s.Cooldown, t.Cooldown) && sameValue(s.RepairDelay, t.RepairDelay) &&
 		slices.Equal(s.Labels, t.Labels) && slices.Equal(s.Require, t.Require) && slices.Equal(s.Prefer, t.Prefer) &&
 		slices.Equal(s.AntiAffinity, t.AntiAffinity) && slices.Equal(s.Colocate, t.Colocate) && slices.Equal(s.Near, t.Near)

@@ -14,7 +14,10 @@ type Standing struct {
 	// Sealed is the highest token under which the copy neither leads nor follows, if it was sealed when
 	// Position was read. Otherwise it is 0.
 	Sealed Token
-	Error  string // why the last step failed or hangs; the other fields are then from before
+	// Renewing says that a direct renewal by this sealed copy may not have run out (docs/internals/rules.md#r11).
+	Renewing bool
+
+	Error string // why the last step failed or hangs; the other fields are then from before
 	// Checked is the token of the last [LossyGrant], once the copy has nothing that the grant left behind.
 	Checked   Token
 	SetsAside bool // the adapter can keep the copy's data when it must be refilled

@@ -40,12 +40,18 @@ func withStores(t *testing.T, nodes int, test func(s *stores)) {
 	synctest.Test(t, func(t *testing.T) { test(startStores(t, nodes, 1)) })
 }
 
-func startStores(t *testing.T, nodes int, seed int64) *stores {
+func startStores(t *testing.T, nodes int, seed int64) *stores { return startStoresFrom(t, 1, nodes, seed) }
+
+// startStoresFrom gives no adapter to the nodes before first.
+func startStoresFrom(t *testing.T, first, nodes int, seed int64) *stores {
 	s := &stores{t: t, fleet: memstore.New(func(err error) { t.Error(err) })}
 	s.Cluster = testcluster.Start(t, testcluster.Options{
 		Nodes: nodes, NonVoters: nodes - 3, Seed: seed,
-		Config: func(_ int, cfg *agent.Config) {
-			cfg.Adapter, cfg.Profile = s.fleet.Adapter(placement.NodeID(cfg.Node)), cluster.ProfileLocal
+		Config: func(i int, cfg *agent.Config) {
+			cfg.Profile = cluster.ProfileLocal
+			if i >= first {
+				cfg.Adapter = s.fleet.Adapter(placement.NodeID(cfg.Node))
+			}
 		},
 	})
 	s.must(s.Client().PatchConfig(t.Context(), map[string]any{"lease_ttl": storeLease.String()}))

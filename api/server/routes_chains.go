@@ -142,6 +142,9 @@ func showChain(x *exchange, v *fsm.View, c *placement.Chain) *api.Chain {
 	x.w.Header().Set("ETag", chainResource(c.ID, c).etag())
 	out := renderChain(x.server.present(v), c)
 	out.Stale = x.server.staleState(v, c.Spec.Pool)
+	if out.Stale == api.StaleExpired && continues(v, c) {
+		out.Stale = api.StaleContinuing
+	}
 	if c.Spec.Acks != nil {
 		addStandings(&out, v, c, x.server.known(v))
 	}
@@ -255,6 +258,7 @@ func (s *Server) deleteChain(ctx context.Context, in *chainWrite) (*api.Done, er
 			return nil, err
 		}
 	}
+	warning := s.warnOfChain(id)
 	r, err := s.writeIf(ctx, guardedWrite{chainIn(id), false, func(req fsm.Request, g guard) (fsm.Result, error) {
 		op := &fsm.DeleteChain{Chain: id, IfGeneration: g.generation, IfEmpty: body.IfEmpty}
 		if body.Purge && s.cfg.State.View().FeatureLevel >= fsm.VersionsLevel { // before, every deletion is final
@@ -265,7 +269,7 @@ func (s *Server) deleteChain(ctx context.Context, in *chainWrite) (*api.Done, er
 	if err != nil {
 		return nil, err
 	}
-	return &api.Done{Revision: uint64(r.Revision)}, refused(r)
+	return &api.Done{Revision: uint64(r.Revision), Warning: warning}, refused(r)
 }
 
 func (s *Server) moveChain(ctx context.Context, in *chainWrite) (*api.Done, error) {

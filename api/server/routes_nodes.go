@@ -187,7 +187,12 @@ func (s *Server) removeNode(ctx context.Context, in *nodeWrite) (*api.Done, erro
 	if err := s.takeVote(ctx, nid); err != nil {
 		return nil, err
 	}
-	return s.commit(ctx, reason, &fsm.RemoveNode{Node: nid, AllowDataLoss: body.AllowDataLoss})
+	warning := s.warnOfNode(nid)
+	done, err := s.commit(ctx, reason, &fsm.RemoveNode{Node: nid, AllowDataLoss: body.AllowDataLoss})
+	if err == nil {
+		done.Warning = warning
+	}
+	return done, err
 }
 
 // takeVote takes the vote of a running node that is about to be removed, so that the cluster does not

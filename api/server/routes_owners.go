@@ -120,6 +120,7 @@ func (s *Server) countOwned(v *fsm.View, pools *api.PoolCounts) api.OwnedCounts 
 		return out
 	}
 	out.Total, out.Vacant, out.LeaseTTL = v.Owners.Len(), v.OwnedOn("").Len(), api.Duration(v.LeaseMax)
+	out.Continuing = s.countContinuing(v)
 	if pools != nil {
 		out.Vacant += pools.Vacant
 	}

@@ -214,7 +214,7 @@ func (s *Server) grantChain(ctx context.Context, in *chainWrite) (*api.Chain, er
 	if err := s.requireLevel(placement.ReplicationLevel, "a grant"); err != nil {
 		return nil, err
 	}
-	op, warnings, err := s.awaitGrant(ctx, id, to, body.AllowDataLoss)
+	op, warnings, err := s.awaitGrant(ctx, id, to, &body)
 	if err != nil {
 		return nil, err
 	}
@@ -231,7 +231,7 @@ const sealsEvery = 50 * time.Millisecond
 
 // awaitGrant returns the operation of a grant, and warnings. It waits for a while for the seals of live nodes.
 func (s *Server) awaitGrant(
-	ctx context.Context, id placement.ChainID, to placement.NodeID, allowLoss bool,
+	ctx context.Context, id placement.ChainID, to placement.NodeID, asked *api.GrantRequest,
 ) (*fsm.GrantPrimary, []string, error) {
 	x := exchangeOf(ctx)
 	for until := time.Now().Add(min(x.timeout/3, placement.LagSmall)); ; {
@@ -247,11 +247,14 @@ func (s *Server) awaitGrant(
 			return nil, nil, unknownChain(id)
 		}
 		op, verdict := primaries.OperatorGrant(&v.View, c, to, known.Standings, known.Now)
+		if verdict.OK() && asked.AllowDataLoss {
+			verdict = primaries.MayForce(&v.View, c, known.Standings, known.Now, asked.MachinesOff)
+		}
 		switch {
 		case verdict.Code == placement.NotReady && time.Now().Before(until) && sleep.For(ctx, sealsEvery) == nil:
 		case !verdict.OK():
 			return nil, nil, refusal(verdict.Code, verdict.Detail)
-		case !allowLoss:
+		case !asked.AllowDataLoss:
 			return nil, nil, api.NewProblem(api.SealsMissing,
 				"chain %s is unchanged: %s. To accept that, add --allow-data-loss and a reason",
 				id, known.Of(&v.View, c).Risk(op.Node))

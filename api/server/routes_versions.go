@@ -169,7 +169,11 @@ func (s *Server) revertChain(ctx context.Context, in *chainWrite) (*api.Chain, e
 	if err != nil && !v.Answered(x.request.Key) { // the name of a version with acks ends with the revert
 		return nil, err
 	}
+	warning := s.warnOfChain(id)
 	out, err := s.changeChain(ctx, id, reason, &fsm.RevertChain{Chain: id, SHA256: sum})
+	if err == nil && warning != "" {
+		out.Warnings = append(out.Warnings, warning)
+	}
 	if err == nil && out.Content == nil {
 		// A chain with acks has no content, but clients of 0.2.0 read the version from it without a check.
 		out.Content = &api.Content{Version: out.Revision, SHA256: cmp.Or(sum, strings.ToLower(body.To))}

@@ -52,6 +52,7 @@ func inPool(pool placement.PoolID) string {
 func newPutChain(id placement.ChainID, spec placement.Spec, in *api.Spec) *fsm.PutChain {
 	op := fsm.NewPutChain(id, spec)
 	op.KeepOwned, op.KeepUses, op.KeepIsolate = in.Owned == nil, in.Uses == nil, in.Isolate == ""
+	op.KeepOnSilence = in.OnSilence == "" && spec.Acks != nil
 	return op
 }
 
@@ -64,12 +65,17 @@ func keepAtLevel(op *fsm.PutChain, level int) {
 	if level < placement.GoalsLevel {
 		op.KeepUses, op.KeepIsolate = false, false
 	}
+	if level < placement.ContinuingLevel {
+		op.KeepOnSilence = false
+	}
 }
 
 // mayStore refuses a spec while a server may have an older build, which would stop when it reads
 // the spec in the log.
 func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
 	switch {
+	case in.OnSilence == api.OnSilenceContinue:
+		return s.awaitLevel(ctx, placement.ContinuingLevel, "on_silence")
 	case in.Acks != nil:
 		return s.awaitLevel(ctx, placement.ReplicationLevel, "acks")
 	case in.Pool != "":

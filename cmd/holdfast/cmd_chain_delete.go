@@ -38,18 +38,22 @@ they stay sealed, and give way to a chain with the same id or port label.
 			return usage("--reason is missing: it is required to delete a chain")
 		}
 		if *purge {
-			if _, err := s.PurgeChain(cmd.Context(), args[0], *why); err != nil {
+			done, err := s.PurgeChain(cmd.Context(), args[0], *why)
+			if err != nil {
 				return err
 			}
+			s.warnOfMachines(done)
 			return s.say("deleted chain %s for good; nodes that are away erase their copies when they return", args[0])
 		}
 		var was *api.Chain
 		if !s.json {
 			was, _ = s.Chain(cmd.Context(), args[0]) // only for the hint; the deletion reports any error
 		}
-		if _, err := s.DeleteChain(cmd.Context(), args[0], *why); err != nil {
+		done, err := s.DeleteChain(cmd.Context(), args[0], *why)
+		if err != nil {
 			return err
 		}
+		s.warnOfMachines(done)
 		if !s.json {
 			defer s.hintUndelete(cmd.Context(), args[0], was)
 		}

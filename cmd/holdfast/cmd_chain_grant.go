@@ -28,13 +28,17 @@ But a member is overwritten if its adapter cannot set it aside.
 
 Without --allow-data-loss, it changes nothing: it says what is missing, what may be lost and what
 would be overwritten, and the exit code is 3. If one of several chains is refused, it goes on with
-the others.`,
+the others.
+
+With --on-silence continue, the last primary may still serve if it and --acks of its replicas do not
+answer. Then the grant is refused, and names their machines. Turn them off, and add --machines-off.`,
 		Example: "  holdfast chain grant shop\n  holdfast chain grant shop --allow-data-loss --to n2 --reason \"n1 and n3 have burnt\"\n" +
 			"  holdfast chain grant shop blog wiki --allow-data-loss --reason \"power cut\"",
 	}
 	why := reason(cmd)
 	to := cmd.Flags().String("to", "", "`NODE` whose copy should lead (default: that with the highest position)")
 	lossy := cmd.Flags().Bool("allow-data-loss", false, "accept that confirmed writes may be lost; needs --reason")
+	off := cmd.Flags().Bool("machines-off", false, "state that the machines on which the last primary may serve are off")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) (err error) {
 		if *lossy && *why == "" {
 			return usage("--allow-data-loss needs --reason")
@@ -45,6 +49,7 @@ the others.`,
 			}
 		}
 		request := api.GrantRequest{To: api.NullString(*to), AllowDataLoss: *lossy, Reason: api.NullString(*why)}
+		request.MachinesOff = *off
 		if len(args) == 1 {
 			return s.grant(cmd.Context(), args[0], request)
 		}

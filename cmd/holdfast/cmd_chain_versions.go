@@ -169,6 +169,7 @@ cannot stop the servers of the replaced data, they give way to copies that need 
 		}
 		if c.Content == nil || c.Spec.Acks != nil {
 			defer s.hintGrant(c.ID)
+			s.warnAlways(c.Warnings...)
 			return s.say("chain %s has version %.12s, with %s", c.ID, *to, copies(new(len(c.Holders))))
 		}
 		return s.say("chain %s has version %.12s, %s", c.ID, c.Content.SHA256, formatBytes(c.Content.Size))

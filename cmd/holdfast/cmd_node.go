@@ -339,7 +339,10 @@ that chain stays without a primary until "holdfast chain grant".`,
 		if n, err := s.Node(ctx, args[0]); err == nil && n.KeptChains > 0 { // the removal reports any error
 			done += ", with its deleted or replaced data of " + plural.Of(n.KeptChains, "chain")
 		}
-		_, err := s.RemoveNode(ctx, args[0], api.NodeRemoval{AllowDataLoss: lossy, Reason: api.NullString(why)})
+		answer, err := s.RemoveNode(ctx, args[0], api.NodeRemoval{AllowDataLoss: lossy, Reason: api.NullString(why)})
+		if err == nil {
+			s.warnOfMachines(answer)
+		}
 		return done, s.adviseRemoval(ctx, err)
 	})
 	cmd.Flags().BoolVar(&lossy, "allow-data-loss", false, "give up the last copies that the node has; needs --reason")

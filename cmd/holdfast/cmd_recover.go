@@ -89,6 +89,7 @@ func (p *program) recover(ctx context.Context, v *recoverFlags) (err error) {
 		for _, s := range running {
 			fmt.Fprintf(p.stdout, "A program answers at %s, the address of node %s: stop it first.\n", s.Address, dash(string(s.Node)))
 		}
+		p.warnOfRecovery(found.View)
 		fmt.Fprintln(p.stdout, "Writes that only other nodes have would be lost.\nIf a majority of the voters can come back, start them instead.")
 		fmt.Fprintf(p.stdout, "To make node %s the only server, with a new cluster id and lineage, add:\n  --confirm %s\n", found.Node, found.ClusterID)
 		return nil
@@ -103,6 +104,7 @@ func (p *program) recover(ctx context.Context, v *recoverFlags) (err error) {
 	if err != nil {
 		return err
 	}
+	p.warnOfRecovery(found.View)
 	fmt.Fprintf(p.stdout, "Node %s is now the only server. The new cluster id is %s.\nStart it. Then run on each other node, while it is stopped:\n  holdfast raft recover --rejoin --data-dir … --confirm %s\n", found.Node, id, found.ClusterID)
 	return nil
 }

@@ -250,7 +250,7 @@ func (s *session) contentPlan(ctx context.Context, saved *fsm.View) string {
 			text += fmt.Sprintf("\n%s %s.", plural.Of(c.n, "chain"), c.name)
 		}
 	}
-	return text + effectsPlan(saved, present)
+	return text + effectsPlan(saved, present) + servingAfterRestore(saved, present)
 }
 
 func snapshotReleaseCommand(a *access) *cobra.Command {

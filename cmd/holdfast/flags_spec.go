@@ -48,6 +48,8 @@ func specFlags(cmd *cobra.Command) *specValues {
 	f.StringVar((*string)(&v.Pool), "pool", "", "a worker of this `POOL` owns the chain, which then has no copies; it cannot change later")
 	optional(f.IntVar, &v.Acks, "acks", 0,
 		"its software replicates itself, and answers a write when this `NUMBER` of replicas have it; it cannot change later")
+	f.StringVar((*string)(&v.OnSilence), "on-silence", api.OnSilenceStop,
+		"`POLICY`: what the primary of a chain with --acks does when no server answers: stop or continue")
 	return v
 }
 
@@ -123,6 +125,8 @@ func resetSpec(spec *api.Spec, keys []string) error {
 					spec.Uses = map[string]float64{}
 				case "isolate":
 					spec.Isolate = api.IsolateNone
+				case "on_silence":
+					spec.OnSilence = api.OnSilenceStop
 				case "pool":
 					return usage("--reset: the pool of a chain cannot change")
 				case "acks":
@@ -199,6 +203,9 @@ func specWords(s *api.Spec) []string {
 		add("acks %d", *s.Acks)
 	} else if s.Owned != nil && *s.Owned && s.Pool == "" {
 		add("has an owner")
+	}
+	if s.OnSilence != "" {
+		add("on_silence %s", s.OnSilence)
 	}
 	if len(s.Labels) > 0 {
 		add("labels %s", labels(s.Labels))

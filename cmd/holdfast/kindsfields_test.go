@@ -122,6 +122,18 @@ func fieldColumns() []column {
 			anyKind &^ isAcked: refuses("chain update CHAIN --acks 2", "without acks, and that never changes"),
 			isAcked:            refuses("chain update CHAIN --acks 2", "with acks 1, and that never changes"),
 		}},
+		{"spec on_silence", cells{
+			withCopies &^ isAcked: refuses("chain update CHAIN --on-silence continue", "--on-silence", "needs acks"),
+			inPool:                refuses("chain update CHAIN --on-silence continue", "has that of its pool"),
+			isAcked: func(x *cell) {
+				x.do("chain update CHAIN --on-silence continue")
+				x.do("chain update CHAIN --label team=blue")
+				x.do("chain show CHAIN", "on_silence continue")
+				x.check(x.owner().Replication.DirectTTL > 0, "its primary gets no direct renewals")
+				x.do("chain update CHAIN --reset on-silence")
+				x.check(!x.chain().Spec.Continues(), "the setting stays after a reset")
+			},
+		}},
 	}
 }
 

@@ -62,6 +62,9 @@ func staleOwner(c *api.Chain) string {
 	case api.StaleExpired:
 		return text + ", whose last known lease has ended"
 	case api.StaleContinuing:
+		if c.Replication != nil {
+			return text + ", which goes on while its replicas renew its lease"
+		}
 		return text + ", which may go on without a lease"
 	}
 	return text

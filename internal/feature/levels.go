@@ -40,6 +40,7 @@ const (
 	Replication = 11 // chains with acks
 
 	Channels     = 12 // conditions name a broken channel between nodes
+	Continuing   = 12 // a chain with acks can serve without the leader
 	KeptData     = 12 // the data of a chain with acks is kept after a deletion or an operator's grant
 	KeptHolds    = 12 // a restore leaves holds in force
 	NoSpace      = 12 // a report can say that a node is out of space

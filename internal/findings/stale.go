@@ -23,13 +23,16 @@ func (r *report) staleLeases() {
 	severity := api.SeverityWarning
 	cause := fmt.Sprintf("Only a leader renews leases, and %s has heard none for %s.",
 		s.Node, span(time.Duration(s.Stale.For)))
-	if n := s.Owned.Total - r.continuing(); n > 0 {
+	if n := s.Owned.Total - r.continuing() - s.Owned.Continuing; n > 0 {
 		severity = api.SeverityCritical
 		cause += fmt.Sprintf(" Unless it is cut off from one, %s no owner, and %s not served.",
 			plural.Grouped(n, "chain has", "chains have"), plural.Form(n, "is", "are"))
 	}
 	if n := r.continuing(); n > 0 {
 		cause += " Workers with on_silence continue may still serve " + plural.Grouped(n, "chain", "chains") + "."
+	}
+	if n := s.Owned.Continuing; n > 0 {
+		cause += " Primaries with on_silence continue may still serve " + plural.Grouped(n, "chain", "chains") + "."
 	}
 	r.add(severity, "chains-ownerless", "Every lease that "+s.Node+" knows of has ended.", cause, "")
 }

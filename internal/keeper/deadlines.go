@@ -41,7 +41,7 @@ func (k *Keeper) onTimer() {
 		return
 	}
 	now, next, late, unused := k.now(), Forever, 0, 0
-	k.checkLease(now)
+	extended := k.checkLease(now)
 	for p := range k.timed {
 		switch {
 		case now < p.deadline:
@@ -64,6 +64,7 @@ func (k *Keeper) onTimer() {
 	if now < k.end {
 		k.wakeAt(k.end)
 	}
+	k.wakeAt(extended)
 	if late > 0 && k.unhealthy {
 		k.hangs = true
 		k.hurry()
@@ -72,18 +73,31 @@ func (k *Keeper) onTimer() {
 	k.warn("gave back new chains: this process got no lease, or their earlier calls have not returned", unused)
 }
 
-// checkLease gives up everything if the lease has ended. The leader may have recorded renewals whose
-// answers did not arrive in time, so it would not free the chains by itself.
-func (k *Keeper) checkLease(now time.Duration) {
+// checkLease gives up everything that is not extended if the lease has ended. The leader may have recorded
+// renewals whose answers did not arrive in time, so it would not free the chains by itself. It returns when the
+// first of the remaining calls ends, or Forever.
+func (k *Keeper) checkLease(now time.Duration) (next time.Duration) {
+	next = Forever
 	if now < k.end || len(k.calls) == len(k.over) {
-		return
+		return next
 	}
-	k.warn("gave up all chains: the lease has ended without a renewal", len(k.calls)-len(k.over))
+	ended := 0
 	for _, p := range k.calls {
-		if p.live {
+		switch {
+		case !p.live:
+		case now < p.extended:
+			next = min(next, p.extended)
+		default:
 			k.giveUp(p, now)
+			ended++
 		}
 	}
+	if next == Forever {
+		k.warn("gave up all chains: the lease has ended without a renewal", ended)
+	} else {
+		k.warn("gave up the chains whose replicas have not renewed the lease", ended)
+	}
+	return next
 }
 
 // giveUp ends the context of a call, and gives its chain back whether Own returns or not. No promise

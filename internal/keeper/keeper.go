@@ -63,6 +63,7 @@ type pair struct {
 	released bool
 	deadline time.Duration // of the wait for a start, for the yield, or for the return of Own
 	promised time.Duration // see Keeper.Promise
+	extended time.Duration // see Keeper.Extend
 }
 
 // New returns a keeper. It starts nothing.
@@ -106,7 +107,7 @@ func (k *Keeper) Owned(chain placement.ChainID) (token placement.Token, ok bool)
 
 // owned reads the clock itself, because the timer is late after a pause of the process.
 func (k *Keeper) owned(chain placement.ChainID) *pair {
-	if p := k.calls[chain]; p != nil && p.live && k.now() < k.end {
+	if p := k.calls[chain]; p != nil && p.live && k.now() < k.endOf(p) {
 		return p
 	}
 	return nil
@@ -125,13 +126,26 @@ func (k *Keeper) Promise(chain placement.ChainID, token placement.Token, limit t
 	if p == nil || p.Token != token {
 		return 0
 	}
-	until := min(limit, k.end)
+	until := min(limit, k.endOf(p))
 	if p.asked {
 		until = min(until, p.deadline)
 	}
 	p.promised = max(p.promised, until)
 	return until
 }
+
+// Extend lets the call of Own for a chain and token go on until then, even if the lease of the process ends
+// before (docs/internals/rules.md#r11). It does nothing unless the process owns the chain now.
+func (k *Keeper) Extend(chain placement.ChainID, token placement.Token, until time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if p := k.owned(chain); p != nil && p.Token == token {
+		p.extended = max(p.extended, until)
+	}
+}
+
+// endOf returns until when a call may go on.
+func (k *Keeper) endOf(p *pair) time.Duration { return max(k.end, p.extended) }
 
 // Stuck returns how many calls of Own have not returned, although their context ended a second ago.
 func (k *Keeper) Stuck() (calls int) {

@@ -135,7 +135,7 @@ func (s *Session) answer(view *fsm.View, self rpc.LeaseRequest) keeper.Answer {
 	}
 	if r := s.pending; r != nil && view.Index >= r.Index {
 		if view.Lineage == r.Lineage {
-			a.Until = r.asked + validFor(r.TTL)
+			a.Until = r.asked + placement.LeaseValidFor(r.TTL)
 		}
 		s.pending = nil
 		s.counted <- struct{}{}
@@ -163,10 +163,6 @@ func (s *Session) add(a *keeper.Answer, view *fsm.View, chain placement.ChainID)
 		a.Gone = append(a.Gone, chain)
 	}
 }
-
-// validFor returns how long a process may act after it began to renew. Its clock may be slow, and after
-// a sleep of the machine it takes 100 ms to notice (docs/internals/rules.md#o3).
-func validFor(ttl time.Duration) time.Duration { return ttl*9/10 - 100*time.Millisecond }
 
 // owned returns how many chains of a process the state lists.
 func owned(view *fsm.View, process placement.Incarnation) int {

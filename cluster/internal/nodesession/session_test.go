@@ -398,7 +398,7 @@ func TestLeaseEndsWithManyChains(t *testing.T) {
 	withChains(t, count, func(r *rig) {
 		r.owns("with a lease", count, count)
 		r.setAway(true)
-		time.Sleep(validFor(r.Machine.View().LeaseTTL()) + checkEvery)
+		time.Sleep(placement.LeaseValidFor(r.Machine.View().LeaseTTL()) + checkEvery)
 		r.owns("after the lease", 0, 0)
 		r.mu.Lock()
 		r.away, r.calls = false, 0

@@ -41,6 +41,7 @@ type record struct {
 	DetachedAt placement.Revision `json:"detached_at,omitempty"`
 	Checked    placement.Token    `json:"checked,omitempty"`
 	SetsAside  bool               `json:"sets_aside,omitempty"`
+	Renewing   bool               `json:"renewing,omitempty"`
 }
 
 type lagRecord struct {
@@ -65,7 +66,7 @@ func recordOf(chain placement.ChainID, s *placement.Standing) record {
 	r := record{
 		Chain: chain, ID: s.ID, Address: s.Address, Sealed: s.Sealed, Error: s.Error, Leads: s.Leads, Serving: s.Serving,
 		Detached: s.Detached[:min(len(s.Detached), nodesMax)], DetachedAt: s.DetachedAt,
-		Checked: s.Checked, SetsAside: s.SetsAside,
+		Checked: s.Checked, SetsAside: s.SetsAside, Renewing: s.Renewing,
 	}
 	if err := placement.CheckText("address", s.Address); err != nil {
 		r.Address, r.Error = "", err.Error()
@@ -86,6 +87,7 @@ func (r *record) standing() *placement.Standing {
 	s := &placement.Standing{
 		ID: r.ID, Address: r.Address, Sealed: r.Sealed, Error: r.Error, Leads: r.Leads, Serving: r.Serving,
 		Detached: r.Detached, DetachedAt: r.DetachedAt, Checked: r.Checked, SetsAside: r.SetsAside,
+		Renewing: r.Renewing,
 	}
 	if p := r.Position; p != nil {
 		s.Position = &placement.Position{Token: p[0], Offset: p[1]}
@@ -98,7 +100,7 @@ func (r *record) standing() *placement.Standing {
 
 // bytes returns a bound of the size of r in JSON, where a byte of free text may take six.
 func (r *record) bytes() int {
-	size := 320 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
+	size := 336 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
 	for _, l := range r.Lags {
 		size += 72 + len(l.Node)
 	}
@@ -119,7 +121,7 @@ func news(a, b *placement.Standing) bool {
 		return true
 	}
 	return a.ID != b.ID || a.Address != b.Address || a.Sealed != b.Sealed || (a.Error == "") != (b.Error == "") ||
-		a.Checked != b.Checked || a.SetsAside != b.SetsAside ||
+		a.Checked != b.Checked || a.SetsAside != b.SetsAside || a.Renewing != b.Renewing ||
 		a.Leads != b.Leads || a.Serving != b.Serving || a.DetachedAt != b.DetachedAt || !slices.Equal(a.Detached, b.Detached) ||
 		!slices.EqualFunc(a.Lags, b.Lags, func(x, y placement.Lag) bool { return x.Node == y.Node })
 }

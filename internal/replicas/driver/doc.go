@@ -4,5 +4,5 @@
 // node's [holder.Own]. Package steps makes all decisions; this one adds time, goroutines and the calls.
 //
 // The methods of a Driver are safe for concurrent use. Run has one goroutine that follows the state, one that
-// reports, and one for each step that runs.
+// reports, one that renews leases directly, and one for each step or call that runs.
 package driver

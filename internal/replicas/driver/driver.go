@@ -40,7 +40,7 @@ type Node interface {
 	Report(context.Context, placement.Report) (fsm.Result, error)
 }
 
-// Config describes a Driver. All fields but Down are required.
+// Config describes a Driver. All fields but Down and Ended are required.
 type Config struct {
 	ID      placement.NodeID
 	Node    Node
@@ -48,6 +48,10 @@ type Config struct {
 	Down    func() bool          // reports whether the program behind Adapter does not answer
 	Awake   func() time.Duration // the clock of the lease
 	Logger  hclog.Logger
+
+	Peers Peers
+	// Ended returns the process before this one, if that is known to have ended. It is called by Run.
+	Ended func() placement.Incarnation
 }
 
 // Driver runs the copies of one node.
@@ -56,12 +60,14 @@ type Driver struct {
 	listed  atomic.Bool   // Held has succeeded
 	relook  chan struct{} // size 1: a step has ended in a way that may change the set
 	reports chan struct{} // size 1: a report may be due
+	asked   chan struct{} // size 1: asks has grown
 	calls   sync.WaitGroup
 
 	mu       sync.Mutex
 	set      *steps.Set // nil until Held has succeeded
 	runs     map[*steps.Copy]*run
 	told     map[placement.ChainID]*placement.Standing
+	asks     map[*steps.Copy]*steps.Ask // that are to be sent
 	down     bool
 	answered time.Duration // when the adapter was last known to answer
 	heldErr  error
@@ -83,6 +89,7 @@ func New(cfg Config) *Driver {
 	return &Driver{
 		cfg: cfg, relook: make(chan struct{}, 1), reports: make(chan struct{}, 1), answered: cfg.Awake(),
 		runs: map[*steps.Copy]*run{}, told: map[placement.ChainID]*placement.Standing{},
+		asked: make(chan struct{}, 1), asks: map[*steps.Copy]*steps.Ask{},
 	}
 }
 
@@ -95,6 +102,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	defer reporting.Wait()
 	defer d.stop()
 	reporting.Go(func() { d.report(ctx) })
+	reporting.Go(func() { d.renew(ctx) })
 	ticker := time.NewTicker(lookEvery)
 	defer ticker.Stop()
 	for {
@@ -131,6 +139,7 @@ func (d *Driver) awaitChange(ctx context.Context, view *fsm.View, process placem
 // list asks the adapter for its copies until it answers. A failure does not mean that there are none
 // (docs/internals/rules.md#s1).
 func (d *Driver) list(ctx context.Context) bool {
+	started := d.cfg.Awake()
 	for failures := 1; ; failures++ {
 		asking, cancel := context.WithTimeout(ctx, heldTimeout)
 		held, err := d.cfg.Adapter.Held(asking)
@@ -138,6 +147,10 @@ func (d *Driver) list(ctx context.Context) bool {
 		d.mu.Lock()
 		if d.heldErr = err; err == nil {
 			d.set = steps.NewSet(d.cfg.ID, slices.DeleteFunc(slices.Clone(held), d.isInvalid))
+			d.set.Started = started
+			if d.cfg.Ended != nil {
+				d.set.Ended = d.cfg.Ended()
+			}
 			d.listed.Store(true)
 			d.noteDown()
 		}
@@ -221,6 +234,10 @@ func (d *Driver) advance(c *steps.Copy) {
 	if a.GiveBack {
 		r.own.over <- a.Cause
 		r.own = nil
+	}
+	if a.Ask != nil {
+		d.asks[c] = a.Ask
+		signal(d.asked)
 	}
 	if a.Cancel {
 		r.cancel()

@@ -50,7 +50,7 @@ func (c *Chain) Risk(node placement.NodeID) string {
 	if len(c.Foreign) > 0 {
 		text += fmt.Sprintf("; %s has other data under this id, see: holdfast chain versions %s", c.Foreign[0], c.ID)
 	}
-	return text + c.fates(node)
+	return text + c.fates(node) + c.stillServing()
 }
 
 // whyDoubted says why the chain waits for an operator's grant, and what must come first. The state may not

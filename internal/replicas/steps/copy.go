@@ -54,6 +54,8 @@ type Action struct {
 	// GiveBack makes Own return Cause, after the standing is told.
 	GiveBack bool
 	Cause    error
+	// Ask is to be sent to other members; nil = nothing is.
+	Ask *Ask
 	// Wake is when Advance must be called again, unless something changes before.
 	Wake time.Duration
 }
@@ -75,6 +77,8 @@ type facts struct {
 	kept      *fsm.Version // that the copy belongs to; nil = none
 	released  bool         // it was purged, or its version has ended
 	hasAside  bool         // what the last lossy grant left behind here is set aside
+
+	forgotten time.Duration // see Set.forgottenUntil
 }
 
 // call is a step that was started.
@@ -93,6 +97,8 @@ type Copy struct {
 
 	seal placement.Token // it never again leads or follows under this token or a lower one
 	lead *primary        // nil = it does not act as the owner
+
+	renewed time.Duration // when the last direct renewal that it has given runs out
 
 	running *call
 	last    call             // that has ended
@@ -131,7 +137,9 @@ func (c *Copy) Advance(in Input) Action {
 	case ok && a.reached(in.Now, c.startAt(want)):
 		c.start(in, want, &a)
 	}
-	if s := c.stand(in.Now); !reflect.DeepEqual(s, c.standing) {
+	s := c.stand(in.Now)
+	c.noteRenewing(in.Now, s, &a)
+	if !reflect.DeepEqual(s, c.standing) {
 		c.standing = s
 	}
 	a.Standing = c.standing

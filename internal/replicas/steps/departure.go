@@ -35,7 +35,8 @@ func (d *departure) steer(c *Copy, p *primary, now time.Duration, a *Action) {
 	if d.waits() && a.reached(now, d.since+confirmMax) {
 		*d = departure{revision: r.Revision, retry: now + detachRetry}
 	}
-	if len(d.nodes) == 0 && now >= d.retry {
+	// A member whose renewal the lease rests on must stay (docs/internals/rules.md#r11).
+	if len(d.nodes) == 0 && now >= max(d.retry, p.direct.until) {
 		d.nodes, d.since = dispensable(c, p.lags), now
 	}
 }

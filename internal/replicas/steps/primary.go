@@ -53,6 +53,7 @@ type primary struct {
 	offsets offsets
 	lags    []placement.Lag
 	leave   departure
+	direct  renewals
 }
 
 // steer moves the ownership on as far as it can.
@@ -87,6 +88,7 @@ func (p *primary) steer(c *Copy, in Input, a *Action) {
 	if p.phase == stopping && p.hasStopped(c, in.Now, a) {
 		p.phase, p.since, c.seal = sealing, in.Now, max(c.seal, p.token)
 	}
+	p.ask(c, in, a)
 	if p.phase == sealing {
 		tried := c.running == nil && c.last.Role == holder.RoleSealed && c.last.Seal >= p.token && c.err != nil
 		if p.cause != nil || !c.listed || c.isSealed() || tried || a.reached(in.Now, p.since+sealWaitMax) {

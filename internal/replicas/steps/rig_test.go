@@ -36,6 +36,8 @@ type rig struct {
 	repl    placement.Replication
 	own     steps.Ownership // without Until, the lease is renewed
 	down    bool
+	spec    placement.Spec
+	ask     *steps.Ask // the last one
 
 	// What the adapter does.
 	at        *placement.Position
@@ -89,7 +91,7 @@ func (r *rig) view() *fsm.View {
 	if len(r.holders) == 0 {
 		return &v
 	}
-	chain, owner, repl := &placement.Chain{ID: db.Chain, Spec: new(placement.Spec), Holders: slices.Clone(r.holders)}, r.owner, r.repl
+	chain, owner, repl := &placement.Chain{ID: db.Chain, Spec: new(r.spec), Holders: slices.Clone(r.holders)}, r.owner, r.repl
 	owner.Replication, repl.Members = &repl, slices.Clone(repl.Members)
 	v.Chains = placement.TableOf(map[placement.ChainID]*placement.Chain{db.Chain: chain})
 	v.Owners = placement.TableOf(map[placement.ChainID]*placement.Owner{db.Chain: &owner})
@@ -120,6 +122,7 @@ func (r *rig) advance(c *steps.Copy) (wake time.Duration) {
 	own.Until = cmp.Or(own.Until, r.now+lease*4/5)
 	a := c.Advance(steps.Input{Now: r.now, Own: own, Down: r.down})
 	r.standing = a.Standing
+	r.ask = cmp.Or(a.Ask, r.ask)
 	if a.GiveBack {
 		r.own = steps.Ownership{}
 		r.note(strings.TrimSuffix(fmt.Sprint("give back: ", a.Cause), ": <nil>"))

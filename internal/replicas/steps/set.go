@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -13,6 +14,10 @@ import (
 // Set has the copies of one process of a node.
 type Set struct {
 	Features holder.Features // of the adapter; See reads them
+	// Started is a time at which this process had the data directory, by the clock of [Input].Now.
+	Started time.Duration
+	// Ended is the process before this one, if that is known to have ended (docs/internals/rules.md#o5).
+	Ended placement.Incarnation
 
 	node   placement.NodeID
 	copies []*Copy // sorted by chain and ID
@@ -138,6 +143,7 @@ func (s *Set) inform(c *Copy) {
 		return x.ID == r.Lossy.AsideID()
 	})
 	c.chain, c.owner, c.lineage, c.deleted = chain, v.Owner(c.Chain), v.Lineage, false
+	c.forgotten = s.forgottenUntil(c)
 	var epoch placement.Epoch
 	if h := chain.Holder(s.node); h != nil {
 		epoch = h.Epoch

@@ -19,6 +19,10 @@ func Read(in *api.Spec, conditions func(*placement.Spec) error) (placement.Spec,
 		Require: in.Require, Prefer: in.Prefer,
 		Spread: placement.Spread(in.Spread), AntiAffinity: in.AntiAffinity, Colocate: in.Colocate, Near: in.Near,
 		Owned: in.Owned != nil && *in.Owned, Pool: placement.PoolID(in.Pool), Acks: in.Acks,
+		OnSilence: placement.Silence(in.OnSilence),
+	}
+	if in.Pool != "" && in.OnSilence != "" {
+		return out, placement.FieldErrorf("on_silence", "a chain of a pool has that of its pool; leave it out")
 	}
 	if in.Pool != "" && in.Owned != nil && !*in.Owned {
 		return out, placement.FieldErrorf("owned", "a chain of a pool always has an owner")

@@ -14,6 +14,8 @@ import (
 func (p *Plan) database(c *status.Chain) (outcome, why string) {
 	vacancy, vacant := p.Vacant[c.ID]
 	switch {
+	case p.NoQuorum && p.continues(c):
+		return "", ""
 	case p.NoQuorum:
 		return api.ServiceStops, whyNoLease
 	case vacancy.Final:
@@ -50,6 +52,16 @@ func (p *Plan) database(c *status.Chain) (outcome, why string) {
 		return api.ServiceStops, "no primary: " + end.WhyNoPrimary(end.Chain(c.ID), nil, 0)
 	}
 	return api.ServiceStops, lack + "; too few other nodes with an adapter can take one"
+}
+
+// continues reports whether the primary of c would take writes without a leader (docs/internals/rules.md#r11).
+func (p *Plan) continues(c *status.Chain) bool {
+	owner := p.Present.Owner(c.ID)
+	if !c.Spec.Continues() || !p.keeps(owner) || c.WhyUnfit(owner.Node) != "" {
+		return false
+	}
+	fit, _ := p.members(c, p.Start)
+	return fit > *c.Spec.Acks
 }
 
 // members returns how many members that c has in v would confirm writes, and what is wrong with the others

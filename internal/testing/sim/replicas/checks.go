@@ -124,6 +124,7 @@ const settleTime = 10 * time.Second
 func (w *World) heal() {
 	w.note("heal")
 	w.healed = true
+	w.outageEnd = min(w.outageEnd, w.now+step)
 	for _, n := range w.machines {
 		n.until = [troubles]time.Duration{}
 	}

@@ -9,10 +9,13 @@
 // In two seeds of three, the state also has stored, external and owned chains and those of pools, and an id
 // changes its kind. Operators delete, undelete, purge, revert and adopt, and every log may be lost.
 //
+// In one seed of four, chains have on_silence continue, all servers fail for a while, and settings change.
+//
 // While faults strike, these must hold:
 //
 //   - kept: a new primary has every confirmed write, unless its grant has allowed loss.
 //   - one-primary: no write is confirmed under a token once a later one leads.
+//   - one-serves: no two nodes let clients in to the same data while their leases last.
 //   - member-stays: no member that leads or follows is ordered to be dropped, or dropped under the present token.
 //   - erased: confirmed data that the chain does not go on with is erased only by a purge, at the end of its
 //     grace, by giving way, or by an overwrite that the preview of a grant has named. The exceptions

@@ -94,12 +94,25 @@ func (w *World) drawFaults() (list []fault) {
 	if w.mixed {
 		all = append(all, w.procedures()...)
 	}
+	if w.continuing {
+		all = append(all, w.silences()...)
+	}
 	for i, f := range all {
 		if i == 0 || w.rng.IntN(3) > 0 {
 			list = append(list, slices.Repeat([]fault{f}, f.weight)...)
 		}
 	}
 	return list
+}
+
+// strike lets a fault happen. Without servers, operators can do nothing.
+func (w *World) strike(f fault, n *node) {
+	if w.leaderless() && !slices.Contains(ofMachines(), f.name) {
+		return
+	}
+	w.note("fault: %s (%s)", f.name, n.id)
+	w.Counts[f.name]++
+	f.strike(n)
 }
 
 func (n *node) suffer(t trouble) {

@@ -63,6 +63,9 @@ func (w *World) createAs(id placement.ChainID, k kind, from placement.NodeID) {
 		if port := strconv.Itoa(6401 + w.rng.IntN(2)); !w.portTaken(port, id) && w.rng.IntN(4) > 0 {
 			spec.Labels = placement.Labels{{Key: "port", Value: port}}
 		}
+		if w.continuing && acks > 0 && w.rng.IntN(5) > 0 {
+			spec.OnSilence = placement.SilenceContinue
+		}
 		w.note("chain %s gets %d copies, %d acks and %v", id, spec.Desired, acks, spec.Labels)
 	case external:
 		spec.Require = []string{"runs=external"}

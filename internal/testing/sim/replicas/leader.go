@@ -84,7 +84,7 @@ func (w *World) grant(id placement.ChainID, to placement.NodeID) {
 	}
 	standings := w.believed(v)
 	op, verdict := primaries.OperatorGrant(v, c, to, standings, w.Clock)
-	if !verdict.OK() {
+	if !verdict.OK() || !w.mayForce(c, standings) {
 		return
 	}
 	if w.healed {

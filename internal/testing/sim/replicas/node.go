@@ -24,6 +24,7 @@ const (
 	hanging           // its adapter ends no step
 	frozen            // its agent does nothing, and its servers go on
 	stale             // it learns nothing from the log
+	unheard           // its agent reaches no other agents directly
 	troubles
 )
 
@@ -62,10 +63,12 @@ type driven struct {
 	timeout  time.Duration
 	wake     time.Duration
 	standing *placement.Standing
+	extended time.Duration // until when members have renewed the lease of own
 }
 
 func (n *node) has(t trouble) bool { return n.w.now < n.until[t] }
-func (n *node) reachable() bool    { return n.set != nil && !n.has(cut) && !n.has(frozen) }
+func (n *node) reachable() bool    { return n.acts() && !n.has(cut) && !n.w.leaderless() }
+func (n *node) acts() bool         { return n.set != nil && !n.has(frozen) }
 func (n *node) name() string       { return fmt.Sprintf("%s-%d", n.id, n.run) }
 func (n *node) instance() string   { return fmt.Sprintf("%s-disk-%d", n.id, n.disk) }
 
@@ -104,6 +107,7 @@ func (n *node) start() {
 	n.run++
 	n.set, n.copies, n.used = steps.NewSet(n.id, held), map[*steps.Copy]*driven{}, map[placement.ChainID]placement.Token{}
 	n.set.Features = n.features
+	n.set.Started = n.w.now
 	n.w.note("%s starts", n.id)
 }
 
@@ -117,7 +121,8 @@ func (n *node) work() {
 		return
 	}
 	for _, s := range n.servers {
-		if s.serving() && w.now >= n.lease && (!n.has(frozen) || s.step.Acks == 0) { // with acks, the seals alone must fence it
+		// With acks, the seals alone must fence the writes of a frozen node.
+		if s.serving() && w.now >= s.promised() && (!n.has(frozen) || s.step.Acks == 0) {
 			w.note("the supervisor kills the server of %s on %s", s.Chain, n.id) // docs/internals/rules.md#r8
 			s.restart()
 		}
@@ -217,10 +222,10 @@ func (n *node) driven(c *steps.Copy) *driven {
 func (n *node) keep(process placement.Incarnation) {
 	for _, c := range n.set.Copies() {
 		d, o := n.driven(c), n.view.Owner(c.Chain)
-		if d.own.Token != 0 && (o.Vacant() || o.Token != d.own.Token || n.w.now >= n.lease) {
+		if d.own.Token != 0 && (o.Vacant() || o.Token != d.own.Token || n.w.now >= max(n.lease, d.extended)) {
 			d.own = steps.Ownership{}
 		} else if d.own.Token != 0 {
-			d.own.Yield, d.own.Until = o.Yielding != "", n.lease
+			d.own.Yield, d.own.Until = o.Yielding != "", max(n.lease, d.extended)
 		}
 	}
 	n.view.OwnedOn(n.id).Ascend("", func(id placement.ChainID, _ struct{}) bool {
@@ -231,6 +236,7 @@ func (n *node) keep(process placement.Incarnation) {
 			n.release(id, o.Token, false)
 		case n.w.now < n.lease:
 			n.used[id], n.driven(c).own = o.Token, steps.Ownership{Token: o.Token, Until: n.lease}
+			n.driven(c).extended = 0
 		}
 		return true
 	})
@@ -250,6 +256,12 @@ func (n *node) advance(c *steps.Copy, d *driven) {
 		n.w.note("%s gives %s back: %v", n.id, c.Chain, a.Cause)
 		n.release(c.Chain, d.own.Token, a.Cause != nil)
 		d.own, d.wake = steps.Ownership{}, 0
+	}
+	if a.Ask != nil {
+		n.ask(c, a.Ask)
+	}
+	if s := n.server(c.Replica); s != nil && d.own.Token != 0 {
+		s.claim = claim{d.own.Token, d.own.Until}
 	}
 	if a.Cancel {
 		d.timeout = 0

@@ -32,6 +32,8 @@ type server struct {
 	connected bool // to the primary of step
 	answered  int  // the length up to which a primary has answered writes
 
+	claim claim // the last promise of its node
+
 	// These are for the checks.
 	ordered *fsm.View       // the state that its last step was based on
 	named   placement.Token // of the last grant whose preview called it overwritten

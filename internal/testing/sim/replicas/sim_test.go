@@ -25,7 +25,7 @@ func number(t *testing.T, name string) (uint64, bool) {
 	return n, text != ""
 }
 
-// R1 to R10: in seeded histories with faults, no confirmed write may be lost, no two primaries may confirm, and at the
+// R1 to R11: in seeded histories with faults, no confirmed write may be lost, no two primaries may confirm, and at the
 // end every chain must be whole. HOLDFAST_SEED=n repeats one seed, HOLDFAST_SEEDS=n tries n from a random one on.
 // With CHAIN=id, the log of a failure has each change of that chain.
 func TestSimReplicas(t *testing.T) {
@@ -61,6 +61,7 @@ func TestSimReplicas(t *testing.T) {
 		"adopted: database", "adopted: stored", "file erased: purged", "file erased: expired",
 		"new cluster without a snapshot", "restored before nodes join", "restored after nodes join",
 	)
+	wanted = append(wanted, "renewed directly", "machines turned off")
 	for _, k := range []kind{database, stored, external, owned, slot, onDemand} {
 		wanted = append(wanted, "created: "+string(k))
 	}
@@ -68,7 +69,7 @@ func TestSimReplicas(t *testing.T) {
 		wanted = append(wanted, "erased: "+string(why))
 	}
 	w := New(Options{})
-	for _, f := range append(w.allFaults(), w.procedures()...) {
+	for _, f := range slices.Concat(w.allFaults(), w.procedures(), w.silences()) {
 		wanted = append(wanted, f.name)
 	}
 	for _, name := range wanted {
@@ -112,7 +113,7 @@ func TestSimNoticesAFalsePreview(t *testing.T) {
 			return s
 		}
 	}
-	for seed := uint64(70); seed < 70+swept; seed++ { // few seeds overwrite confirmed writes
+	for seed := uint64(110); seed < 110+swept; seed++ { // few seeds overwrite confirmed writes
 		err := New(Options{Seed: seed, Tamper: hopeful}).Run()
 		if err != nil && strings.Contains(err.Error(), ": erased: ") {
 			t.Log(err)

@@ -40,6 +40,7 @@ type World struct {
 	check *invariant.Checker
 
 	ledger
+	silence
 
 	config   placement.Config
 	mixed    bool    // it has all kinds of chain, and more operators than accidents
@@ -79,6 +80,7 @@ func New(o Options) *World {
 		ledger: ledger{confirmed: map[write]bool{}, files: map[file]excuse{}, listed: map[file]time.Duration{}},
 		rng:    rand.New(rand.NewPCG(o.Seed, 11)), //nolint:gosec // a seed must repeat
 	}
+	w.continuing = o.Seed%4 == 1
 	w.durable = w.rng.IntN(2) == 0 || (w.mixed && w.rng.IntN(4) > 0)
 	adapters := 3 + w.rng.IntN(3)
 	kinds := slices.Repeat([]kind{database}, adapters)
@@ -98,6 +100,27 @@ func New(o Options) *World {
 
 // Run lets faults strike, and then the cluster heal. The error names what does not hold.
 func (w *World) Run() error {
+	w.begin()
+	for _, id := range w.chains {
+		w.create(id)
+	}
+	faults := w.drawFaults()
+	for w.failed == nil && w.now < faulty {
+		if w.now > 3*time.Second && (w.chance(25) || (w.mixed && w.chance(30))) {
+			f := faults[w.rng.IntN(len(faults))]
+			w.strike(f, w.victim())
+		}
+		w.step()
+		if w.mixed && !w.leaderless() {
+			w.routine()
+		}
+	}
+	w.heal()
+	return w.failed
+}
+
+// begin draws a configuration, and starts the cluster.
+func (w *World) begin() {
 	cfg := placement.DefaultConfig()
 	cfg.RepairDelay = []time.Duration{3 * time.Second, 20 * time.Second}[w.rng.IntN(2)]
 	cfg.BackoffMin, cfg.BackoffMax, cfg.RepairPauseMax = time.Second, 10*time.Second, 20*time.Second
@@ -106,25 +129,6 @@ func (w *World) Run() error {
 	cfg.SwapMode = []placement.SwapMode{placement.PlaceFirst, placement.EvictFirst}[w.rng.IntN(2)]
 	w.config = cfg
 	w.bootstrap()
-	for _, id := range w.chains {
-		w.create(id)
-	}
-	faults := w.drawFaults()
-	for w.failed == nil && w.now < faulty {
-		if w.now > 3*time.Second && (w.chance(25) || (w.mixed && w.chance(30))) {
-			f := faults[w.rng.IntN(len(faults))]
-			n := w.victim()
-			w.note("fault: %s (%s)", f.name, n.id)
-			w.Counts[f.name]++
-			f.strike(n)
-		}
-		w.step()
-		if w.mixed {
-			w.routine()
-		}
-	}
-	w.heal()
-	return w.failed
 }
 
 // routine is what clients and operators do all the time in a mixed world.
@@ -179,6 +183,14 @@ func (w *World) step() {
 	first := w.rng.IntN(len(w.machines))
 	for i := range w.machines {
 		w.machines[(first+i)%len(w.machines)].work()
+	}
+	w.deliver()
+	w.checkServing()
+	if w.leaderless() {
+		return
+	}
+	if w.now == w.outageEnd {
+		w.elect()
 	}
 	w.lead()
 	w.late = slices.DeleteFunc(w.late, func(b lateBatch) bool {

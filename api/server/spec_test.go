@@ -21,6 +21,7 @@ func TestSpecFields(t *testing.T) {
 		Require: []string{"ssd"}, Prefer: []string{"gpu"}, Spread: "none", MaxPerZone: new(4),
 		AntiAffinity: []string{"chain=x"}, Colocate: []string{"chain=y"}, Near: []string{"zone=a"},
 		Owned: new(true), Uses: map[string]float64{"cpu": 0.5}, Isolate: "rack", Pool: "rooms", Acks: new(1),
+		OnSilence: api.OnSilenceContinue,
 	}
 	standard, err := (&expressionReader{view: fsm.New().View()}).readSpec("", "c", new(api.Spec))
 	if err != nil {
@@ -38,6 +39,9 @@ func TestSpecFields(t *testing.T) {
 		}
 		var in api.Spec
 		reflect.ValueOf(&in).Elem().FieldByName(field.Name).Set(want)
+		if in.OnSilence != "" { // it is refused without
+			in.Acks = sent.Acks
+		}
 		spec, err := (&expressionReader{view: fsm.New().View()}).readSpec("", "c", &in)
 		if err != nil || spec.Equal(&standard) {
 			t.Errorf("readSpec in api/server/spec.go ignores %s (%v)", field.Name, err)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -48,4 +49,18 @@ func TestDirectTTLOnlyGrowsUnderAToken(t *testing.T) {
 	wants(20 * time.Second)
 	r.do(r.primary("b", "b 7/1", "c 7/1"))
 	wants(0)
+}
+
+// R11: a restore leaves the primary as it is, and so must leave what that does without a leader.
+func TestRestoreKeepsOnSilence(t *testing.T) {
+	r := primaryRig(t)
+	var saved bytes.Buffer
+	if _, err := r.m.View().WriteTo(&saved); err != nil {
+		t.Fatal(err)
+	}
+	r.do(NewPutChain("db", continuing(3, 1)))
+	r.restoreOver(saved.Bytes(), r.m.View().ClusterID)
+	if spec := r.is("db").Spec; !spec.Continues() || r.replication().DirectTTL == 0 {
+		t.Errorf("the chain has %+v and %+v", spec, r.replication())
+	}
 }

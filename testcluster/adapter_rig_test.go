@@ -40,7 +40,9 @@ func withStores(t *testing.T, nodes int, test func(s *stores)) {
 	synctest.Test(t, func(t *testing.T) { test(startStores(t, nodes, 1)) })
 }
 
-func startStores(t *testing.T, nodes int, seed int64) *stores { return startStoresFrom(t, 1, nodes, seed) }
+func startStores(t *testing.T, nodes int, seed int64) *stores {
+	return startStoresFrom(t, 1, nodes, seed)
+}
 
 // startStoresFrom gives no adapter to the nodes before first.
 func startStoresFrom(t *testing.T, first, nodes int, seed int64) *stores {

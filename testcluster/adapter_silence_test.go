@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
 )
 
 // withContinuing runs a test on three servers and three data machines, 4 to 6, on which db has on_silence continue.
@@ -36,12 +38,27 @@ func (s *stores) keepsWriting(primary int, d time.Duration) {
 // owns returns the status with which a node answers a load balancer.
 func (s *stores) owns(i int) int {
 	s.t.Helper()
-	client := http.Client{Transport: s.Transport()}
-	defer client.CloseIdleConnections()
-	answer, err := client.Get(s.URL(i) + "/v1/nodes/" + string(s.ID(i)) + "/owns/" + db)
+	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet,
+		s.URL(i)+"/v1/nodes/"+string(s.ID(i))+"/owns/"+db, nil)
+	s.must(nil, err)
+	answer, err := s.Transport().RoundTrip(request)
 	s.must(nil, err)
 	defer answer.Body.Close()
 	return answer.StatusCode
+}
+
+// saysItContinues checks that a node without a leader does not call db unserved.
+func (s *stores) saysItContinues(i int) {
+	s.t.Helper()
+	chain, err := s.Client(i).Chain(s.t.Context(), db, client.At(api.Stale))
+	s.must(nil, err)
+	o, err := s.Client(i).Overview(s.t.Context())
+	s.must(nil, err)
+	findings := fmt.Sprint(o.Status.Findings)
+	said := strings.Contains(findings, "may still serve 1 chain") && !strings.Contains(findings, "not served")
+	if chain.Stale != api.StaleContinuing || !said {
+		s.t.Errorf("the chain is %q, and the findings are %s", chain.Stale, findings)
+	}
 }
 
 // R11: with all servers and one replica down for two minutes, no write fails, and the servers keep the token when
@@ -56,6 +73,7 @@ func TestR11ServesWithoutServers(t *testing.T) {
 		if status := s.owns(primary); status != http.StatusOK {
 			s.t.Errorf("the primary answers %d to a load balancer", status)
 		}
+		s.saysItContinues(primary)
 		for _, i := range []int{1, 2, 3} {
 			s.powerOn(i)
 		}

@@ -67,3 +67,13 @@ func TestRemovalsNameMachines(t *testing.T) {
 		}
 	}
 }
+
+// A forecast without a quorum must count a chain as served while it has its primary and enough replicas.
+func TestForecastWithoutQuorum(t *testing.T) {
+	for lose, stops := range map[string]bool{`"m3"`: false, `"m2","m3"`: true, `"m1"`: true} {
+		p := askPlan(t, newContinuing(t).Server, `{"lose":["n2","n3",`+lose+`]}`)
+		if got := p.Service.Databases.First; (len(got) > 0) != stops {
+			t.Errorf("without %s: %+v", lose, got)
+		}
+	}
+}

@@ -91,7 +91,7 @@ func (r *report) ownerless() {
 	}
 	switch {
 	case r.expired(): // see staleLeases
-	case r.Status.Leader == nil && o.Total > 0:
+	case r.Status.Leader == nil && o.Total > o.Continuing:
 		r.add(api.SeverityCritical, "chains-ownerless", "Chains lose their owners if nobody leads for "+span(time.Duration(o.LeaseTTL))+".",
 			"Only a leader renews leases.", "")
 	case o.Vacant > 0:

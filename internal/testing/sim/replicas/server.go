@@ -33,6 +33,7 @@ type server struct {
 	answered  int  // the length up to which a primary has answered writes
 
 	health health
+	claim  claim // the last promise of its node
 
 	// These are for the checks.
 	ordered *fsm.View       // the state that its last step was based on

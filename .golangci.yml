@@ -118,6 +118,15 @@ linters:
             - pkg: github.com/holdfast-cluster/holdfast/cluster
             - pkg: github.com/hashicorp/memberlist
             - pkg: github.com/hashicorp/raft
+        drivers: # packages that users import link no driver of a database
+          files:
+            - "!${config-path}/cmd/holdfast/internal/adapter/**"
+            - "!${config-path}/e2e/**"
+            - "$all"
+          list-mode: lax
+          deny:
+            - pkg: github.com/jackc
+            - pkg: github.com/redis
         supervisors: # they serve agents and workers alike
           files:
             - "${config-path}/agent/supervise/**"

@@ -257,6 +257,7 @@ e2e: build builds ## test the built binary with real processes, sockets and kill
 		HOLDFAST_OLD_BINS=$(subst $() ,:,$(abspath $(OLD_BINS))) \
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 30m -run '$(RUN)' ./e2e/...
 	$(GO) test -C examples/tenants -tags $(TAGS) -run '$(RUN)' .
+	$(GO) test -tags $(TAGS),e2e -count=1 -timeout 10m -run '$(RUN)' ./cmd/holdfast/internal/adapter/*/
 
 e2e-unreleased: $(OLD_BINS) ## upgrade from unreleased levels, and write their missing test data
 	HOLDFAST_UNRELEASED=1 $(MAKE) e2e RUN='OldData|UpgradeFromLevel'

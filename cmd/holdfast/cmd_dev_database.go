@@ -64,7 +64,7 @@ func (d *dev) awaitTenant(ctx context.Context, c *client.Client, logged int) (pr
 		chain, err := c.Chain(ctx, devTenant)
 		switch {
 		case isCode(err, api.UnknownChain):
-			_, err = c.PutChain(ctx, devTenant, api.Spec{Acks: new(1)})
+			_, err = c.PutChain(ctx, devTenant, api.Spec{Acks: new(1), OnSilence: api.OnSilenceContinue})
 		case err != nil:
 		case chain.Replication == nil:
 			return "", fmt.Errorf("chain %s in %s is no database: choose another --data-dir", devTenant, d.dir)
@@ -107,7 +107,7 @@ func (d *dev) databaseHints(w io.Writer, program, primary string) {
 		fmt.Fprintf(w, "  kill -9 %d\n", d.children[i].pid)
 		fmt.Fprintf(w, "  "+commands.read+"\n", address)
 	}
-	fmt.Fprintf(w, "Create another database:\n  %s chain create shop --acks 1\n", program)
+	fmt.Fprintf(w, "Create another database:\n  %s chain create shop --acks 1 --on-silence continue\n", program)
 }
 
 // stopDatabases lets the databases save their positions, so that they serve again at the next start.

@@ -152,15 +152,12 @@ func (s *scene) grantToAll(ctx context.Context) error {
 	return s.powerOffWithLag(ctx)
 }
 
-// alterSystem lets the superuser turn synchronous replication off. Later, both replicas are cut off, and
-// the primary's machine loses power.
+// alterSystem lets the superuser try to turn synchronous replication off. Then both replicas are cut off,
+// and the primary's machine loses power.
 func (s *scene) alterSystem(ctx context.Context) error {
 	_, err := superuser(ctx, s.hit[0].primaryCopy(),
 		"ALTER SYSTEM SET synchronous_standby_names = ''", "SELECT pg_reload_conf()")
-	if err != nil {
-		return fmt.Errorf("%w: %w", errMissed, err)
-	}
-	sleep(ctx, s.lease)
+	s.notef("refused: %t", err != nil)
 	s.strike(ctx)
 	if _, err := s.cut(ctx, s.victim, s.data...); err != nil {
 		return err

@@ -68,7 +68,7 @@ func (h *holdfast) start(ctx context.Context) error {
 	for _, t := range h.tenants {
 		spec := api.Spec{Acks: new(1)}
 		if t.continues() {
-			spec.OnSilence = new(api.OnSilenceContinue)
+			spec.OnSilence = api.OnSilenceContinue
 		}
 		if err := await(ctx, func() error {
 			_, err := h.servers[0].PutChain(ctx, t.name, spec)

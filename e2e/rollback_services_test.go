@@ -48,10 +48,12 @@ func (m *machines) serve(old string) *services {
 		t.Fatal("redis-server is missing: run `make debian`")
 	}
 	s := &services{m: m, c: m.any(), jobs: t.TempDir(), acked: map[string][]string{}}
-	adapter, err := filepath.Abs("testdata/redis-0.2.0/adapter.py") // the older build has none of its own
-	if err != nil {
-		t.Fatal(err)
+	source := t.TempDir() // the older build has no adapter of its own, so it gets the example of 0.2.0
+	extract := exec.Command("sh", "-c", `git -C .. archive b1c0e2f8 examples/redis | tar -x -C "$0"`, source)
+	if out, err := extract.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
+	adapter := filepath.Join(source, "examples", "redis", "adapter.py")
 	m.must("pool", "create", "jobs", "--slots", strconv.Itoa(jobSlots))
 	s.startWorker(old)
 	s.startWorker(m.bin)

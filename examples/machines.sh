@@ -57,15 +57,17 @@ halt() {
 }
 
 # await WHAT COMMAND... repeats a command until it succeeds. It ends the script after two minutes, or
-# when an agent has ended.
+# when an agent has ended or the adapter does not start.
 await() {
-	local what=$1 deadline=$((SECONDS + 120)) node
+	local what=$1 deadline=$((SECONDS + 120)) node refusal
 	shift
 	until "$@" >/dev/null 2>&1; do
 		sleep 0.2
 		for node in s1 s2 s3 m1 m2 m3 m4; do
 			running $node || fail "$node has ended: $(tail -n 3 "$dir/$node/log")"
 		done
+		refusal=$(tail -c +$((logged + 1)) "$dir/m1/log" | grep -m 1 '^holdfast: ' || true)
+		[ -z "$refusal" ] || fail "the adapter does not start: ${refusal#holdfast: }"
 		((SECONDS < deadline)) || fail "gave up waiting for $what; the logs are $dir/*/log"
 	done
 }
@@ -97,6 +99,7 @@ start() {
 
 	trap 'trap "" INT TERM HUP; halt m1 m2 m3 m4; halt s1 s2 s3' EXIT
 	trap exit INT TERM HUP
+	logged=$(stat -c %s "$dir/m1/log" 2>/dev/null || echo 0) # by earlier runs
 	echo "Starting three servers and four data machines in $dir"
 	for i in 1 2 3; do
 		agent s$i --bootstrap-expect 3 --listen "$net.1:$((7398 + 2 * i))" --http "$net.1:$((7399 + 2 * i))"

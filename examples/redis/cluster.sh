@@ -4,5 +4,5 @@
 . "$(dirname "$0")/../machines.sh"
 need redis-server 'run "apt install redis-server"'
 [[ $(redis-server --version) != *\ v=[1-6].* ]] || fail "redis-server must be version 7 or later"
-start "${1:-}" 6400 holdfast adapter redis --settings "$examples/redis/redis.conf"
+start "${1:-}" 6400 "$(command -v holdfast)" adapter redis --settings "$examples/redis/redis.conf"
 stay "printf 'SET greeting hello\nWAIT 1 1000\n' | redis-cli -h \$host -p \$port"

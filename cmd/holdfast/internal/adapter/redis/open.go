@@ -77,13 +77,13 @@ func readSecrets(cfg adapter.Config) (secrets, error) {
 	if !host.IsLoopback() && (s.clients[0] == "" || s.replicas[0] == "") {
 		return s, fmt.Errorf("other machines can reach %s: set REDIS_PASSWORD and REDIS_SECRET", host)
 	}
-	if previous := variable(cfg, "REDIS_PREVIOUS_PASSWORD"); previous != "" {
+	if previous := variable(cfg, "REDIS_PASSWORD_FALLBACK"); previous != "" {
 		if s.clients[0] == "" {
-			return s, errors.New("REDIS_PREVIOUS_PASSWORD is set without REDIS_PASSWORD: set both, or neither")
+			return s, errors.New("REDIS_PASSWORD_FALLBACK is set without REDIS_PASSWORD: set both, or neither")
 		}
 		s.clients = append(s.clients, previous)
 	}
-	if previous := variable(cfg, "REDIS_PREVIOUS_SECRET"); previous != "" {
+	if previous := variable(cfg, "REDIS_SECRET_FALLBACK"); previous != "" {
 		s.replicas = append(s.replicas, previous)
 	}
 	return s, nil

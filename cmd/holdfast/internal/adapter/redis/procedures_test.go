@@ -47,8 +47,8 @@ func TestRotateSecrets(t *testing.T) {
 	x := newTenant(t, "", env{"REDIS_SECRET": "s1", "REDIS_PASSWORD": "p1"})
 	x.a.dial().want("GET k", "-NOAUTH").want("AUTH p1", "+OK").write("k", "v")
 	x.roll(5, "", env{
-		"REDIS_SECRET": "s2", "REDIS_PREVIOUS_SECRET": "s1",
-		"REDIS_PASSWORD": "p2", "REDIS_PREVIOUS_PASSWORD": "p1",
+		"REDIS_SECRET": "s2", "REDIS_SECRET_FALLBACK": "s1",
+		"REDIS_PASSWORD": "p2", "REDIS_PASSWORD_FALLBACK": "p1",
 	})
 	x.a.dial().want("AUTH p1", "+OK").want("AUTH p2", "+OK")
 	x.roll(7, "", env{"REDIS_SECRET": "s2", "REDIS_PASSWORD": "p2"})

@@ -47,7 +47,7 @@ func TestRefusedSettings(t *testing.T) {
 
 // The settings file of release 0.2.0 is accepted. Its lines replace the defaults, since those of save add up.
 func TestReleasedSettings(t *testing.T) {
-	s, err := readSettings("../../../../../e2e/testdata/redis-0.2.0/redis.conf")
+	s, err := readSettings("testdata/redis-0.2.0.conf")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestOpenRefuses(t *testing.T) {
 	}{
 		{"192.0.2.1", "set REDIS_PASSWORD and REDIS_SECRET", map[string]string{"REDIS_PASSWORD": "p"}},
 		{"2001:db8::1", "set REDIS_PASSWORD and REDIS_SECRET", map[string]string{"REDIS_SECRET": "s"}},
-		{"127.0.0.1", "without REDIS_PASSWORD", map[string]string{"REDIS_PREVIOUS_PASSWORD": "p"}},
+		{"127.0.0.1", "without REDIS_PASSWORD", map[string]string{"REDIS_PASSWORD_FALLBACK": "p"}},
 		{"127.0.0.1", "apt install redis-server", map[string]string{"REDIS_SERVER": t.TempDir() + "/none"}},
 	} {
 		lookUp := func(name string) (string, bool) { return test.variables[name], true }

@@ -65,7 +65,8 @@ func (s *stores) saysItContinues(i int) {
 // they return. Without any replica, the primary stops for good.
 func TestR11ServesWithoutServers(t *testing.T) {
 	withContinuing(t, func(s *stores, primary int) {
-		token, replicas := s.owner().Token, s.members(primary)
+		token := s.owner().Token
+		replicas := s.members(primary)
 		for _, i := range []int{1, 2, 3, replicas[0]} {
 			s.powerOff(i)
 		}
@@ -128,4 +129,26 @@ func TestR11CrashCostsNoMore(t *testing.T) {
 			s.t.Errorf("the chain was vacant for %v", took)
 		}
 	})
+}
+
+// R11: a process that cannot write to its data directory neither asks for a renewal nor gives one.
+func TestR11NeedsTheDataDirectory(t *testing.T) {
+	for _, stalled := range []string{"primary", "replicas"} {
+		t.Run(stalled, func(t *testing.T) {
+			withContinuing(t, func(s *stores, primary int) {
+				nodes := s.members(primary)
+				if stalled == "primary" {
+					nodes = []int{primary}
+				}
+				s.Partition([]int{1, 2, 3})
+				for _, i := range nodes {
+					s.StallDisk(i)
+				}
+				s.Advance(storeLease)
+				if s.Owner(db) != 0 {
+					s.t.Error("the primary still serves")
+				}
+			})
+		})
+	}
 }

@@ -24,7 +24,9 @@ func servedByThree(directTTL time.Duration) *fsm.View {
 
 // R11: a recovery, and a restore that brings a chain back, must name the machines that may still serve it.
 func TestRecoveriesNameMachines(t *testing.T) {
-	continuing, stopping, empty := servedByThree(time.Second), servedByThree(0), fsm.New().View()
+	continuing := servedByThree(time.Second)
+	stopping := servedByThree(0)
+	empty := fsm.New().View()
 	recovery := func(v *fsm.View) string {
 		var out strings.Builder
 		(&program{stdout: &out}).warnOfRecovery(v)

@@ -16,7 +16,8 @@ const chainsNamed = 3
 // MayServe returns the machines that may go on serving a chain without hearing from the cluster
 // (docs/internals/rules.md#r11), sorted. Without standings, no machine is known to hear it.
 func (k Known) MayServe(v *placement.View, id placement.ChainID) []placement.NodeID {
-	c, r := v.Chain(id), v.Replication(id)
+	c := v.Chain(id)
+	r := v.Replication(id)
 	switch {
 	case c == nil || !r.MayContinue(c.Spec):
 		return nil

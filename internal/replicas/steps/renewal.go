@@ -102,8 +102,8 @@ func (c *Copy) Renewed(ask *Ask, node placement.NodeID, ttl time.Duration) time.
 	return until
 }
 
-// Renew answers the primary on the node from. It returns the length of the lease; 0 = it is refused. First
-// write to the data directory, and refuse if that fails. Afterwards, call [Copy.Advance].
+// Renew answers the primary on the node from. It returns the length of the lease; 0 = it is refused. The caller
+// first writes to the data directory, and refuses if that fails. Afterwards, it calls [Copy.Advance].
 func (c *Copy) Renew(now time.Duration, from placement.NodeID, r Renewal) time.Duration {
 	if r.ID != c.ID || !c.continues(r.Token) || !c.mayFollow() || c.owner.Node != from {
 		return 0

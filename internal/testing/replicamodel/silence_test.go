@@ -16,7 +16,9 @@ func newLeaseWorld(machines, copies, acks int, events uint8, l lapse) leaseWorld
 
 // search visits all states in which the primary may serve, until a second one can have the chain too.
 func (w leaseWorld) search() (states int, overlap bool) {
-	seed, seen, all := maphash.MakeSeed(), map[uint64]bool{}, leaseSteps()
+	seed := maphash.MakeSeed()
+	seen := map[uint64]bool{}
+	all := leaseSteps()
 	for open := []leaseState{w.first()}; len(open) > 0; open = open[1:] {
 		from := &open[0]
 		if w.overlaps(from) {

@@ -95,7 +95,9 @@ func TestSimCrashCostsNoMore(t *testing.T) {
 		w.powerOff(true)
 		return w.longestPause(t, 20*time.Second)
 	}
-	if with, without := pause(placement.SilenceContinue), pause(placement.SilenceStop); with > without {
+	with := pause(placement.SilenceContinue)
+	without := pause(placement.SilenceStop)
+	if with > without {
 		t.Errorf("the failover takes %v with the setting, and %v without", with, without)
 	}
 }

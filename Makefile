@@ -301,7 +301,7 @@ replicas-rivals: build ## the same, side by side with Sentinel and Patroni (root
 replicas-outage: build ## write through HAProxy while no server and one replica run for OUTAGE (root)
 	$(REPLICAS) -outage $(OUTAGE)
 
-replicas-change: build ## change from the Python adapters of 0.2.0 to the built-in ones, under writes (root)
+replicas-change: build ## change from the Python adapters to the built-in ones, under writes (root)
 	mkdir -p bin/python-adapters
 	git archive $(word 2,$(RELEASED)) examples/postgres examples/redis | tar -x -C bin/python-adapters
 	$(REPLICAS) -tenants $(call given,TENANTS,20) -faults $(call given,FAULTS,4) -python $(CURDIR)/bin/python-adapters

@@ -19,4 +19,14 @@
 // Decide and Explain may be called concurrently, so a scorer must be safe for concurrent
 // use, as a [Registry] is. The [Scores] that it returns for a pass are used by one
 // goroutine.
+//
+// # Files
+//
+//	pass, plan, planner                                         a pass; start with pass.go
+//	forced, ending, repair, leave, excess, balance, swap, room  its stages
+//	target, gate, crowding, reservations                        where a copy may go
+//	index, copyindex, wait, stuck                               which chains need work
+//	scorer, simple, registry, ranker                            scorers
+//	owners, nextowner, successor, ownerload                     which copy owns a chain
+//	explain, explainnode, gatetext, nodetext                    the reasons, in words
 package scheduler

@@ -13,5 +13,13 @@
 // New starts nothing. Lead returns when all its goroutines have ended. The other methods
 // are safe for concurrent use.
 //
+// # Files
+//
+//	loop, pass, evidence                     a term, and the calls of package reconcile
+//	probe, examine, slow, links, conditions  what the leader observes of nodes
+//	leases, yield, workers, ownertimes       renewals and hand-overs
+//	clock, heardclock, outage                cluster time, and the times without a leader
+//	voters, removal, level                   changes of the membership and the feature level
+//
 // This package is a part of a node. To run a node in your program, use package agent.
 package leader

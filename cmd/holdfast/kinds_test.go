@@ -65,7 +65,7 @@ var (
 		"backup list", "backup prune", "backup verify", "snapshot inspect",
 		"bench", "completion", "help", "sim", "tls", "token", "version",
 		// They run until they are stopped.
-		"agent", "dev", "events", "proxy", "run", "top",
+		"adapter", "agent", "dev", "events", "proxy", "run", "top",
 		// It concerns the consensus. A recovery treats chains as a snapshot restore does.
 		"raft",
 	}

@@ -136,11 +136,11 @@ func TestUsage(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"bogus"}, `unknown command "bogus" for "holdfast"; use one of agent`},
+		{[]string{"bogus"}, `unknown command "bogus" for "holdfast"; use one of adapter, agent`},
 		{[]string{"node"}, `missing command after "holdfast node": use one of can-stop, cordon, drain`},
 		{[]string{"node", "bogus"}, `unknown command "bogus" for "holdfast node"; use one of can-stop`},
 		{[]string{"statsu"}, `unknown command "statsu"; did you mean "status"?`},
-		{[]string{"help", "bogus"}, `unknown command "bogus" for "holdfast"; use one of agent`},
+		{[]string{"help", "bogus"}, `unknown command "bogus" for "holdfast"; use one of adapter, agent`},
 		{[]string{"help", "chain", "shwo"}, `unknown command "shwo"; did you mean "show"?`},
 		{[]string{"chain", "move", "x"}, "--from or --to is missing"},
 		{[]string{"proxy"}, "--key is missing"},

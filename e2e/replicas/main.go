@@ -154,7 +154,7 @@ func delegate(ctx context.Context, o options, j job) (*result, error) {
 		return nil, err
 	}
 	args := slices.Concat(os.Args[1:], []string{fmt.Sprint("-seed=", o.seed), "-inside", j.store, j.system, dir})
-	failure := sandbox(ctx, args)
+	failure := errors.Join(sandbox(ctx, args), checkLogs(dir))
 	var r *result
 	if text, missing := os.ReadFile(filepath.Join(dir, resultFile)); missing == nil {
 		failure = errors.Join(failure, json.Unmarshal(text, &r))

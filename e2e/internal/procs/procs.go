@@ -3,6 +3,7 @@ package procs
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -103,21 +104,16 @@ func (g *Group) end() {
 		p.Signal(cmp.Or(p.spec.EndSignal, syscall.SIGKILL))
 	}
 	var logs []string
-	alarming := `^panic: |^fatal error: |http: panic serving`
 	for _, p := range g.all {
 		_ = p.Wait(Patience)
 		if !slices.Contains(logs, p.spec.Log) {
 			logs = append(logs, p.spec.Log)
 		}
 	}
-	if !slices.ContainsFunc(g.all, func(p *Process) bool { return p.spec.MayDiffer }) {
-		alarming += `|replicas differ`
-	}
-	alarm := regexp.MustCompile("(?m)" + alarming)
+	mayDiffer := slices.ContainsFunc(g.all, func(p *Process) bool { return p.spec.MayDiffer })
 	for _, log := range logs {
-		text := read(log)
-		if at := alarm.FindStringIndex(text); at != nil {
-			g.t.Errorf("%s has: %.3000s", filepath.Base(log), text[at[0]:])
+		if alarm := Alarm(read(log), mayDiffer); alarm != "" {
+			g.t.Errorf("%s has: %s", filepath.Base(log), alarm)
 		}
 	}
 	if !g.t.Failed() {
@@ -127,6 +123,20 @@ func (g *Group) end() {
 		text := read(log)
 		g.t.Logf("--- %s\n%s", filepath.Base(log), text[max(0, len(text)-6000):])
 	}
+}
+
+// Alarm returns the part of a log that begins with a panic, or with the news that replicas differ; "" = it
+// has neither.
+func Alarm(log string, mayDiffer bool) string {
+	alarming := `(?m)^panic: |^fatal error: |http: panic serving`
+	if !mayDiffer {
+		alarming += `|replicas differ`
+	}
+	at := regexp.MustCompile(alarming).FindStringIndex(log)
+	if at == nil {
+		return ""
+	}
+	return fmt.Sprintf("%.3000s", log[at[0]:])
 }
 
 func read(log string) string {

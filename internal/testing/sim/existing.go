@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -44,7 +45,7 @@ func (n *node) hasForeign(id placement.ChainID) bool {
 // keepsExisting checks that a piece of existing data that is removed from a disk is on
 // another one, unless somebody gave it up.
 func (w *World) keepsExisting(n *node, c holder.Copy) error {
-	if c.SizeBytes < existingMin || w.givenUp[c.Chain] || w.Machine.View().FeatureLevel < 2 {
+	if c.SizeBytes < existingMin || w.givenUp[c.Chain] || w.Machine.View().FeatureLevel < feature.Adoption {
 		return nil
 	}
 	same := func(x holder.Copy) bool { return x.Chain == c.Chain && x.SizeBytes == c.SizeBytes }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -153,7 +154,8 @@ func (w *World) put() {
 		return
 	}
 	c := chains[w.rng.IntN(len(chains))]
-	if v := w.Machine.View(); v.FeatureLevel >= 2 && v.LiveCount(c) == 0 && w.chance("put without a live copy", 2) {
+	v := w.Machine.View()
+	if v.FeatureLevel >= feature.Adoption && v.LiveCount(c) == 0 && w.chance("put without a live copy", 2) {
 		w.keepError(w.apply(fsm.Op{Actor: "client", Reason: "put", Body: &fsm.AwaitContent{Chain: c.ID}}))
 		return // the bytes come when there are holders: with another put
 	}
@@ -177,7 +179,7 @@ func (w *World) stage(c *placement.Chain) fsm.Op {
 	if c.Content != nil {
 		body.Base = c.Content.Version
 	}
-	if v.FeatureLevel >= 2 {
+	if v.FeatureLevel >= feature.Uploads {
 		body.Lineage = v.Lineage
 	}
 	if o := v.Owner(c.ID); !o.Vacant() && !w.chance("put without the owner's token", 10) {

@@ -2,13 +2,14 @@ package sim
 
 import (
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // loads returns, now and then, an entry with new loads of some chains. Unlike a leader, it
 // commits changes of any size, and a few of them let the mean load jump.
 func (w *World) loads() []fsm.Op {
-	if w.Machine.View().FeatureLevel < 4 || !w.chance("load measured", 10) {
+	if w.Machine.View().FeatureLevel < feature.Loads || !w.chance("load measured", 10) {
 		return nil
 	}
 	body := &fsm.SetLoads{}

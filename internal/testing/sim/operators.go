@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -44,7 +45,7 @@ func (w *World) drawOperation() fsm.Body {
 	case kind < 3 && w.chance("node drained or cordoned", 1):
 		list := []placement.Eligibility{placement.Cordoned, placement.Draining, placement.Maintenance, placement.Eligible, placement.Eligible}
 		return &fsm.SetEligibility{Node: n.id, Eligibility: list[w.rng.IntN(len(list))], Deadline: time.Duration(w.rng.IntN(2)) * time.Minute}
-	case kind == 3 && w.Machine.View().FeatureLevel >= 3 && w.chance("maintenance", 1):
+	case kind == 3 && w.Machine.View().FeatureLevel >= feature.Maintenance && w.chance("maintenance", 1):
 		return w.maintain(n)
 	case kind == 4 && w.chance("freeze", 1):
 		return &fsm.SetFreeze{For: time.Duration(1+w.rng.IntN(60)) * time.Second}
@@ -109,7 +110,7 @@ func (w *World) drawChainOperation(n placement.NodeID) fsm.Body {
 		if w.chance("chain created again", 1) { // if it was deleted
 			nth := 1 + w.rng.IntN(w.made)
 			body := fsm.NewPutChain(chainID(nth), w.spec(nth))
-			if w.Machine.View().FeatureLevel >= 2 && w.chance("copy chosen", 2) { // of several that differ
+			if w.Machine.View().FeatureLevel >= feature.Adoption && w.chance("copy chosen", 2) { // of several that differ
 				body.From = n
 			}
 			return body
@@ -123,7 +124,7 @@ func (w *World) drawChainOperation(n placement.NodeID) fsm.Body {
 			return &fsm.Force{Chain: c.ID, To: n}
 		}
 	case 5:
-		if w.Machine.View().FeatureLevel >= 3 && w.chance("move cancelled, chain retried or pinned", 1) {
+		if w.Machine.View().FeatureLevel >= feature.Control && w.chance("move cancelled, chain retried or pinned", 1) {
 			return []fsm.Body{
 				&fsm.CancelMove{Chain: c.ID}, &fsm.RetryChain{Chain: c.ID},
 				&fsm.PinChain{Chain: c.ID, For: time.Duration(w.rng.IntN(120)) * time.Second},

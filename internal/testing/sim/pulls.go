@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -145,7 +146,8 @@ func (n *node) transfer(a *placement.Task) bool {
 		made.Version = a.Content.Version
 	}
 	n.store(made)
-	if sha != "" && !here && n.view.FeatureLevel >= 2 && w.allTrue(a.Chain) && w.chance("false ready", 40) {
+	checked := n.view.FeatureLevel >= feature.Adoption
+	if sha != "" && !here && checked && w.allTrue(a.Chain) && w.chance("false ready", 40) {
 		n.wrong[made] = true
 	}
 	w.note("%s has a copy of %s of epoch %d", n.id, a.Chain, a.Epoch)

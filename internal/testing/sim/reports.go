@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -31,7 +32,8 @@ func (n *node) send(d placement.Tasks, inventory bool, items []placement.ReportI
 	w := n.w
 	body := placement.Report{Node: n.id, Lineage: d.Lineage, Incarnation: d.Incarnation, Inventory: inventory, Revision: d.Revision}
 	for _, x := range items {
-		x.Foreign, x.Staged = x.Foreign && n.view.FeatureLevel >= 2, x.Staged && n.view.FeatureLevel >= 2
+		x.Foreign = x.Foreign && n.view.FeatureLevel >= feature.Adoption
+		x.Staged = x.Staged && n.view.FeatureLevel >= feature.Adoption
 		if n.view.FeatureLevel < fsm.VersionsLevel {
 			x.Version = 0
 		}

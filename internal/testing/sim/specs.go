@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -43,7 +44,7 @@ func (w *World) spec(nth int) placement.Spec {
 	spec.Prefer = w.pick(6, "zone=z1", "disk=ssd", "cores<8", "rack!="+w.word())
 	spec.Near = w.pick(8, "zone=z2", "node=n1", "disk", "zone=nowhere")
 	w.company(nth, &spec)
-	spec.Owned = w.serves && w.Machine.View().FeatureLevel >= 4 && w.rng.IntN(3) > 0
+	spec.Owned = w.serves && w.Machine.View().FeatureLevel >= feature.Owners && w.rng.IntN(3) > 0
 	w.demand(&spec)
 	return spec
 }

@@ -88,7 +88,10 @@ needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-di
 # The tools have their own module, so that their dependencies are not ours. They are built into
 # bin, because `go tool` ignores the flags above, and would compile the standard library again.
 BUILD_TOOL = $(GO) build -C tools -buildvcs=false '-gcflags=github.com/...=$(NO_INLINE)' -o $(CURDIR)/bin/
-GOLANGCI   = GOGC=200 $(CURDIR)/bin/golangci-lint run ./...
+# CI takes golangci-lint from conda-forge, because it takes minutes to compile.
+GOLANGCI_VERSION := 2.12.2
+GOLANGCI_DIR     := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
+GOLANGCI          = GOGC=200 $(GOLANGCI_DIR)/bin/golangci-lint run ./...
 
 # These packages cannot have data races: they start no goroutines.
 SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/reconcile|internal/pools/leases|internal/replicas/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|internal/testing/sim/replicas|cmd/holdfast/internal/simulator|internal/testing/tidy
@@ -201,8 +204,15 @@ lint: linters ## run the linters for Go, Python and TypeScript, and check line w
 	bin/crossvet -os linux -C e2e/browser -tags browser .
 	bin/crossvet -os darwin -tags $(TAGS),e2e ./...
 
-linters:
-	$(BUILD_TOOL) github.com/golangci/golangci-lint/v2/cmd/golangci-lint ./crossvet
+linters: $(GOLANGCI_DIR)/bin/golangci-lint
+	$(BUILD_TOOL) ./crossvet
+
+$(GOLANGCI_DIR)/bin/golangci-lint:
+ifdef CI
+	micromamba create -q -y -p $(GOLANGCI_DIR) -c conda-forge golangci-lint=$(GOLANGCI_VERSION)
+else
+	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
+endif
 
 gofumpt:
 	@$(BUILD_TOOL) mvdan.cc/gofumpt

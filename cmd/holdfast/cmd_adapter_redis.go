@@ -13,8 +13,8 @@ func (p *program) adapterRedisCommand() *cobra.Command {
 		Long: `Run a redis-server, version 7 or later, for each copy on this machine. DIR gets a directory for each
 copy. The servers listen at the IP address HOST, and at the port in their chain's label "port".
 
-Unless HOST is a loopback address, set REDIS_PASSWORD, the password of clients, and REDIS_SECRET, from
-which the logins of replicas are derived. Both are the same on all machines.`,
+Unless HOST is a loopback address, set REDIS_PASSWORD, the password of clients, and REDIS_SECRET,
+from which the logins of replicas are derived. Both are the same on all machines.`,
 		Example: `  holdfast agent --config holdfast.yaml --voter=false \
     --adapter 'holdfast adapter redis /var/lib/tenants 10.0.0.11'`,
 		Args: arguments("redis DIR HOST"),

@@ -94,8 +94,11 @@ GOLANGCI_DIR     := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
 GOLANGCI          = GOGC=200 $(GOLANGCI_DIR)/bin/golangci-lint run ./...
 
 # These packages cannot have data races: they start no goroutines.
-SINGLE_THREADED := placement|scheduler|scheduler/scorer|cluster/voters|internal/reconcile|internal/pools/leases|internal/replicas/primaries|internal/testing/replicamodel|internal/testing/sim|internal/testing/sim/pools|internal/testing/sim/replicas|cmd/holdfast/internal/simulator|internal/testing/tidy
-RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(SINGLE_THREADED))$$'))
+SINGLE_THREADED := api api/server/internal/(openapi|outage|whatif) api/ui cluster/(pledge|voters) \
+	cmd/holdfast/internal/(chainlist|reference|simulator) internal/(findings|reconcile) internal/pools/leases \
+	internal/replicas/(primaries|steps) internal/testing/(replicamodel|sim|sim/pools|sim/replicas|tidy) \
+	internal/text/.* placement scheduler scheduler/scorer
+RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(subst $() ,|,$(strip $(SINGLE_THREADED))))$$'))
 
 # An empty package list would make `go test` test the root package.
 some = $(or $(strip $(1)),$(error no package has such tests))

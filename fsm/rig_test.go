@@ -150,6 +150,7 @@ func (r *rig) holder(id placement.ChainID, n placement.NodeID) placement.Holder 
 	h := r.is(id).Holder(n)
 	if h == nil {
 		r.Fatalf("node %s does not hold chain %s: %s", n, id, r.picture(id))
+		return placement.Holder{}
 	}
 	return *h
 }

@@ -98,10 +98,18 @@ type leaseStep struct {
 
 func leaseSteps() []leaseStep {
 	return []leaseStep{
-		{leaseWorld.tick, false}, {leaseWorld.learn, false}, {leaseWorld.renew, false}, {leaseWorld.expire, false},
-		{leaseWorld.commitLeave, false}, {leaseWorld.beginLeave, true}, {leaseWorld.join, true},
-		{leaseWorld.reboot, true}, {leaseWorld.moveVolume, true}, {leaseWorld.loseDisk, true},
-		{leaseWorld.changeLease, true}, {leaseWorld.changeSetting, true},
+		{leaseWorld.tick, false},
+		{leaseWorld.learn, false},
+		{leaseWorld.renew, false},
+		{leaseWorld.expire, false},
+		{leaseWorld.commitLeave, false},
+		{leaseWorld.beginLeave, true},
+		{leaseWorld.join, true},
+		{leaseWorld.reboot, true},
+		{leaseWorld.moveVolume, true},
+		{leaseWorld.loseDisk, true},
+		{leaseWorld.changeLease, true},
+		{leaseWorld.changeSetting, true},
 	}
 }
 

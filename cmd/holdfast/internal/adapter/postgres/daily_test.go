@@ -149,7 +149,7 @@ func block(t *testing.T, title string) string {
 func TestBackups(t *testing.T) {
 	t.Parallel()
 	needPostgres(t)
-	dir, err := os.MkdirTemp(top, "backups-")
+	dir, err := os.MkdirTemp(top, "backups-") //nolint:usetesting // the user postgres can write there
 	check(t, err)
 	archive := filepath.Join(dir, "archive")
 	local := strings.NewReplacer("/mnt/archive", archive, "/etc/holdfast", dir)

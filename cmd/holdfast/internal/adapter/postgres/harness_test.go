@@ -402,7 +402,7 @@ func (n *node) awaitAdmin(sql, want string) {
 // stock one in $REAL.
 func wrapPrograms(t *testing.T, scripts map[string]string) string {
 	v := needPostgres(t)
-	dir, err := os.MkdirTemp(top, "bin-")
+	dir, err := os.MkdirTemp(top, "bin-") //nolint:usetesting // the user postgres can write there
 	check(t, err)
 	entries, err := os.ReadDir(v.dir)
 	check(t, err)

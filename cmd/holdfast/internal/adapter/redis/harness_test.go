@@ -24,10 +24,7 @@ import (
 // patience is how long a test waits for anything that must happen.
 const patience = time.Minute
 
-type (
-	env   = map[string]string
-	nodes = []placement.NodeID
-)
+type env = map[string]string
 
 // node is a machine with one copy.
 type node struct {

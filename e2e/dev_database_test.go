@@ -40,8 +40,8 @@ func TestDevDatabase(t *testing.T) {
 				return dev, regexp.MustCompile(`(?m)^  \S.*$`).FindAllString(hints, -1)
 			}
 			read := func(commands []string) {
-				exports := regexp.MustCompile(`(?m)^  export .*\n`).FindAllString(strings.Join(commands, "\n"), -1)
-				script := strings.Join(exports, "") + commands[len(commands)-1]
+				setUp := regexp.MustCompile(`(?m)^  (export|primary).*\n`).FindAllString(strings.Join(commands, "\n"), -1)
+				script := strings.Join(setUp, "") + commands[len(commands)-1]
 				m.eventually(time.Minute, "the printed command reads the value", func() error {
 					out, err := exec.Command("sh", "-c", script).CombinedOutput()
 					if err != nil || !strings.Contains(string(out), "hello") {

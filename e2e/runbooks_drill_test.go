@@ -121,14 +121,12 @@ func drillDir(t *testing.T) string {
 }
 
 func (d *drill) configureNodes() {
-	adapter, err := filepath.Abs("../examples/postgres/adapter.py")
-	d.check(err)
 	d.expect = 3
 	d.own = map[int][]string{}
 	for i := 1; i <= drillNodes; i++ {
 		d.zones = append(d.zones, []string{"a", "b", "c"}[(i-1)%3])
 		if !slices.Contains(drillServers, i) {
-			command := fmt.Sprintf("exec /usr/bin/python3 -B %q %q 127.0.0.%d", adapter, d.copies(i), 10+i)
+			command := fmt.Sprintf("exec %q adapter postgres %q 127.0.0.%d", d.bin, d.copies(i), 10+i)
 			d.own[i] = []string{"--voter=false", "--adapter", command}
 		}
 	}

@@ -21,18 +21,18 @@ const (
 	devSavesIn       = 30 * time.Second // for the databases to stop gracefully
 )
 
-// devDatabase has the shell commands with which a user tries a database. %s is the primary's address.
+// devDatabase has the shell commands with which a user tries a database.
 type devDatabase struct{ write, read string }
 
 func devDatabases() map[string]devDatabase {
 	return map[string]devDatabase{
 		"postgres": {
-			write: `psql postgres://app@%s/postgres -c "CREATE TABLE t AS SELECT 'hello'"`,
-			read:  `psql postgres://app@%s/postgres -c "TABLE t"`,
+			write: `psql postgres://app@$(primary)/postgres -c "CREATE TABLE t AS SELECT 'hello'"`,
+			read:  `psql postgres://app@$(primary)/postgres -c "TABLE t"`,
 		},
 		"redis": {
-			write: `printf 'SET greeting hello\nWAIT 1 1000\n' | redis-cli -u redis://%s`,
-			read:  `redis-cli -u redis://%s GET greeting`,
+			write: `printf 'SET greeting hello\nWAIT 1 1000\n' | redis-cli -u redis://$(primary)`,
+			read:  `redis-cli -u redis://$(primary) GET greeting`,
 		},
 	}
 }
@@ -98,14 +98,14 @@ func adapterFailure(log string, offset int) string {
 // databaseHints suggests a write, a failover and a read.
 func (d *dev) databaseHints(w io.Writer, program, primary string) {
 	commands := devDatabases()[d.database]
-	address := fmt.Sprintf("$(%s chain owner %s --wait 1m)", program, devTenant)
 	fmt.Fprintf(w, "Write to the database %s, and see its primary and replicas:\n", devTenant)
-	fmt.Fprintf(w, "  "+commands.write+"\n", address)
+	fmt.Fprintf(w, "  primary() { %s chain owner %s --wait 1m; }\n", program, devTenant)
+	fmt.Fprintf(w, "  %s\n", commands.write)
 	fmt.Fprintf(w, "  %s chain show %s\n", program, devTenant)
 	if i := slices.IndexFunc(d.children, func(c *child) bool { return c.name == primary }); i >= 0 {
 		fmt.Fprintf(w, "Kill the node of the primary, and read from the next one, after about 6 s:\n")
 		fmt.Fprintf(w, "  kill -9 %d\n", d.children[i].pid)
-		fmt.Fprintf(w, "  "+commands.read+"\n", address)
+		fmt.Fprintf(w, "  %s\n", commands.read)
 	}
 	fmt.Fprintf(w, "Create another database:\n  %s chain create shop --acks 1 --on-silence continue\n", program)
 }

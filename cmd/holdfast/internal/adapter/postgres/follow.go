@@ -46,8 +46,12 @@ func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyS
 		return holder.CopyState{}, failure
 	}
 	state, err := c.report(holder.RoleReplica, at)
-	if state.Position != nil {
-		state.Applied = new(at.Offset)
+	if state.Position == nil {
+		return state, err
+	}
+	state.Applied = new(at.Offset)
+	if at.Token != 0 { // an empty database stays at zero
+		state.Position.Offset, err = c.server.backlogEnd(ctx, at.Offset)
 	}
 	return state, err
 }

@@ -127,6 +127,10 @@ func (s *server) restartIfOutgrown(ctx context.Context) bool {
 // restarted and must be sealed again.
 func (s *server) finishReplay(ctx context.Context) error {
 	end, err := s.replay(ctx)
+	if errors.Is(err, errHeld) { // the WAL stays on the disk, and the next server replays it all
+		s.warnings.event("restarted the server to seal it, because its replay was held up")
+		return s.start(ctx, "")
+	}
 	if err != nil {
 		return err
 	}
@@ -164,7 +168,11 @@ func (s *server) replay(ctx context.Context) (uint64, error) {
 	if err := s.exec(ctx, "SELECT pg_wal_replay_pause()"); err != nil {
 		return 0, err
 	}
-	if err := s.untilTrue(ctx, "the replay", "SELECT pg_get_wal_replay_pause_state() = 'paused'"); err != nil {
+	err = s.untilReplay(ctx, func() (bool, error) {
+		r, err := s.queryRow(ctx, "SELECT pg_get_wal_replay_pause_state() = 'paused'")
+		return err == nil && r.isTrue(0), err
+	})
+	if err != nil {
 		return 0, err
 	}
 	if err := s.exec(ctx, "SELECT pg_wal_replay_resume()"); err != nil {
@@ -183,7 +191,7 @@ func (s *server) replay(ctx context.Context) (uint64, error) {
 // untilIdle waits until the replay finds no more WAL, and none can arrive. It fails if the replay pauses, as it
 // does at WAL that needs higher limits.
 func (s *server) untilIdle(ctx context.Context) error {
-	return s.until(ctx, "the replay", func() (bool, error) {
+	return s.untilReplay(ctx, func() (bool, error) {
 		r, err := s.queryRow(ctx, `SELECT pg_get_wal_replay_pause_state() = 'paused',
 			wait_event = 'RecoveryRetrieveRetryInterval' AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver)`+fromStartup)
 		if err != nil {

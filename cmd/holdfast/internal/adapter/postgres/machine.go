@@ -54,6 +54,9 @@ func Open(cfg adapter.Config) (adapter.Database, error) {
 	if runtime.GOOS != "linux" {
 		return nil, errors.New("the PostgreSQL adapter needs Linux")
 	}
+	if err := adapter.CheckKind(cfg.Dir, adapter.Postgres); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkMax)
 	defer cancel()
 	m := &machine{

@@ -34,6 +34,9 @@ type machine struct {
 
 // Open checks the variables, the program and the settings, and creates the directory.
 func Open(cfg adapter.Config) (adapter.Database, error) {
+	if err := adapter.CheckKind(cfg.Dir, adapter.Redis); err != nil {
+		return nil, err
+	}
 	m := &machine{Config: cfg}
 	var err error
 	m.secrets, err = readSecrets(cfg)

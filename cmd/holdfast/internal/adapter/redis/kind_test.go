@@ -1,0 +1,25 @@
+package redis
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
+)
+
+// TestOpenRefusesOtherDatabase: the adapter does not start in a directory with a copy of PostgreSQL.
+func TestOpenRefusesOtherDatabase(t *testing.T) {
+	for _, name := range []string{"data/PG_VERSION", "hba.conf"} {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, fstest.MapFS{"a-1/chain": {Data: []byte("shop")}, "a-1/" + name: {}}); err != nil {
+			t.Fatal(err)
+		}
+		unset := func(string) (string, bool) { return "", false }
+		_, err := Open(adapter.Config{Dir: dir, Host: "127.0.0.1", Env: unset})
+		if err == nil || !strings.Contains(err.Error(), "holds copies of PostgreSQL") {
+			t.Errorf("with %s: got %v", name, err)
+		}
+	}
+}

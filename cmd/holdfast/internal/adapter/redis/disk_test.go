@@ -4,6 +4,7 @@ package redis
 
 import (
 	"context"
+	"errors"
 	"os"
 	"syscall"
 	"testing"
@@ -166,7 +167,7 @@ func TestSavingFails(t *testing.T) {
 	})
 	x.a.operator().want("BGSAVE SCHEDULE", "+")
 	until(t, "there is a warning", func() bool { return x.a.serving(5, "b").Warning != "" })
-	wantWarning(t, x.a.serving(5, "b"), "cannot save")
+	wantWarning(t, x.a.serving(5, "b"), "stopping the agent now loses the copy's data")
 	x.a.dial().write("k", "v")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -176,6 +177,32 @@ func TestSavingFails(t *testing.T) {
 	x.a.dial().want("GET k", "-NOAUTH")
 	x.a.takeOver(6, x.a.sealed().Position, x.b)
 	x.a.dial().want("GET k", "v")
+}
+
+// A server starts with its data and position, again and again, although its volume has no room for a new file.
+func TestStartOnFullVolume(t *testing.T) {
+	t.Parallel()
+	if _, err := os.Stat("/dev/full"); err != nil {
+		t.Skip(err)
+	}
+	x := newTenant(t, "", nil)
+	x.a.dial().write("k", "v")
+	seal := x.a.sealed().Position
+	x.a.stop()
+	for _, settings := range []string{"maxmemory-policy allkeys-random", ""} {
+		x.a.Kill()
+		x.a.reopen(settings, nil)
+		until(t, "the server has started", func() bool {
+			os.Symlink("/dev/full", x.a.path(".tmp-"+configFile))
+			state, err := x.a.attempt(patience, holder.Step{Role: holder.RoleSealed})
+			if errors.Is(err, syscall.ENOSPC) {
+				t.Fatal(err)
+			}
+			return state.Position != nil
+		})
+		wantPosition(t, x.a.sealed().Position, seal)
+		x.a.operator().want("GET k", "v")
+	}
 }
 
 // The supervisor's SIGTERM to the adapter's process group does not reach a server, which must be sealed first.

@@ -35,7 +35,8 @@ func (s *server) warn(format string, args ...any) {
 func (s *server) health(i info) holder.Health {
 	var warnings []string
 	if i["rdb_last_bgsave_status"] == "err" {
-		warnings = append(warnings, "redis-server cannot save its data; see "+s.path(logFile))
+		warnings = append(warnings,
+			"redis-server cannot save, so stopping the agent now loses the copy's data; see "+s.path(logFile))
 	}
 	for _, n := range s.notes {
 		if time.Since(n.at) < noteLife {

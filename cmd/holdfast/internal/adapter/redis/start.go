@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -89,11 +91,32 @@ func (s *server) launch(portLabel string) error {
 	if err := s.readMark(); err != nil {
 		return err
 	}
-	if err := datadir.WriteFile(s.path(configFile), s.config(port)); err != nil {
+	if err := writeConfig(s.path(configFile), s.config(port)); err != nil {
 		return err
 	}
 	s.process, err = spawn(s.program, s.dir)
 	return err
+}
+
+// writeConfig replaces a server's configuration. On a full volume, it overwrites the old file, which needs no new
+// block. That is not atomic, but every start writes the file again.
+func writeConfig(path string, text []byte) error {
+	full := datadir.WriteFile(path, text)
+	if !errors.Is(full, syscall.ENOSPC) && !errors.Is(full, syscall.EDQUOT) {
+		return full
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return full
+	}
+	defer file.Close()
+	if _, err := file.Write(text); err != nil {
+		return err
+	}
+	if err := file.Truncate(int64(len(text))); err != nil {
+		return err
+	}
+	return file.Sync()
 }
 
 // freePort returns the port in a label if nothing listens there, or any free one for "0".

@@ -114,14 +114,21 @@ func TestUpgrade(t *testing.T) {
 func TestOpenRefuses(t *testing.T) {
 	t.Parallel()
 	n := newNodes(t, "a")[0]
-	for settings, want := range map[string]string{
-		"\nfsync = off":       "line 2: fsync",
-		"shared_bufers = 1GB": "shared_bufers",
-		"work_mem = much":     "work_mem",
+	for _, c := range []struct{ settings, line, want string }{
+		{"\nfsync = off", "2", "fsync"},
+		{"\ufefffsync = off", "1", "must be on"},
+		{"\xff\xfef\x00s\x00y\x00n\x00c\x00=\x000\x00", "1", "must be on"},
+		{"\nshared_bufers = 1GB", "2", `unrecognized configuration parameter "shared_bufers"`},
+		{"work_mem = 1MB\n\nWork_Mem = 8mb", "3", `invalid value for parameter "Work_Mem": "8mb"; Valid units`},
+		{"work_mem = 8MB;", "1", `syntax error, near token ";"`},
 	} {
-		n.settings = settings
+		n.settings = c.settings
 		_, err := n.open()
-		wantError(t, err, want)
+		wantError(t, err, n.file("settings")+": line "+c.line+": ")
+		wantError(t, err, c.want)
+		if strings.Contains(err.Error(), "postgresql.conf") {
+			t.Errorf("the error names a temporary file: %v", err)
+		}
 	}
 	n.settings = ""
 	n.env["POSTGRES_BIN"] = n.home

@@ -24,6 +24,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
+	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
 const (
@@ -113,6 +114,10 @@ func (m *machine) readSettings() (err error) {
 			return err
 		}
 	}
+	text, err = textfile.Decode(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", m.Settings, err)
+	}
 	m.settings, err = newSettings(string(text))
 	if err != nil {
 		return fmt.Errorf("%s: %w", m.Settings, err)
@@ -141,7 +146,12 @@ func (m *machine) trySettings(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if refusal == nil {
+		if refusal != nil {
+			continue
+		}
+		if line, why := m.settings.blame(string(out)); line > 0 {
+			refusal = fmt.Errorf("%s: line %d: PostgreSQL %d refuses it: %s", m.Settings, line, v.major, why)
+		} else {
 			refusal = fmt.Errorf("PostgreSQL %d refuses the settings: %w: %s", v.major, err, oneLine(string(out)))
 		}
 	}

@@ -17,6 +17,12 @@ var defaults string
 var settingLine = regexp.MustCompile(`^\s*(?:([\pL_][\pL\d_.]*)(?:\s*=\s*|\s+|\b)('(?:[^'\\]|\\.|'')*'|[^\s'#=]+))?` +
 	`\s*(?:#.*)?$`)
 
+// complaint matches a message of PostgreSQL, and the detail or hint that may follow it.
+var complaint = regexp.MustCompile(`(?:LOG|FATAL):  (.*)(?:\n.*(?:DETAIL|HINT):  (.*))?`)
+
+// complaintPlace matches the part of such a message that names a line.
+var complaintPlace = regexp.MustCompile(` in file ".*" line (\d+)`)
+
 // setting is a line of postgresql.conf. Both fields are in lower case, and empty if it has no setting.
 type setting struct{ name, value string }
 
@@ -150,6 +156,40 @@ func (s *settings) add(line string) error {
 		s.ignored = append(s.ignored, one.name)
 	}
 	return nil
+}
+
+// blame returns the line of the operator's file at which PostgreSQL's output first complains, and the complaint
+// with its hint. The line is 0 if the output names none.
+func (s *settings) blame(output string) (line int, why string) {
+	for _, found := range complaint.FindAllStringSubmatch(output, -1) {
+		why = found[1]
+		line = s.lastLineOf(why)
+		if place := complaintPlace.FindStringSubmatch(why); place != nil {
+			line, _ = strconv.Atoi(place[1])
+			why = strings.Replace(why, place[0], "", 1)
+		}
+		if found[2] != "" {
+			why += "; " + strings.TrimSuffix(found[2], ".")
+		}
+		line -= strings.Count(defaults, "\n")
+		if line > 0 {
+			return line, why
+		}
+	}
+	return 0, ""
+}
+
+// lastLineOf returns the last line of the text that sets a parameter which a message names, or 0. PostgreSQL
+// ignores the earlier ones.
+func (s *settings) lastLineOf(message string) int {
+	message = strings.ToLower(message)
+	for i, line := range slices.Backward(strings.Split(s.text, "\n")) {
+		one, _ := parseSetting(line) // newSettings has checked it
+		if one.name != "" && strings.Contains(message, `parameter "`+one.name+`"`) {
+			return i + 1
+		}
+	}
+	return 0
 }
 
 // withoutUnsafe returns the lines of a postgresql.auto.conf that may stay, and the names in the others.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
 // clientRules are the rights of clients. They cannot pose as replicas, change the server's role, or replace
@@ -27,6 +29,9 @@ sanitize-dump-payload clients
 
 // defaultMaxClients is that of Redis.
 const defaultMaxClients = 10000
+
+// trailingComment matches a line in which a word that begins with # follows a value, outside of quotes.
+var trailingComment = regexp.MustCompile(`^\S+(?:\s+(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^\s"']+))+\s+#`)
 
 // fixed is a setting that must have one value.
 type fixed struct {
@@ -102,6 +107,10 @@ func readSettings(path string) (settings, error) {
 	if err != nil {
 		return s, err
 	}
+	text, err = textfile.Decode(text)
+	if err != nil {
+		return s, fmt.Errorf("%s: %w", path, err)
+	}
 	for i, line := range strings.Split(string(text), "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
@@ -124,6 +133,9 @@ func (s *settings) add(line string) error {
 	}
 	if why := whyRefused(name); why != "" {
 		return fmt.Errorf("%s cannot be set: %s", name, why)
+	}
+	if trailingComment.MatchString(line) {
+		return fmt.Errorf("%s has a trailing comment: a comment must be on a line of its own", name)
 	}
 	for _, f := range fixedSettings() {
 		if f.name == name && !strings.EqualFold(value, f.value) {

@@ -22,25 +22,41 @@ func parse(t *testing.T, text string) (settings, error) {
 // A setting that would break the proof is refused with its line, however it is spelled.
 func TestRefusedSettings(t *testing.T) {
 	for line, want := range map[string]string{
-		"appendonly yes":                                  "appendonly must be no",
-		"  AppendOnly\t\"yes\"\r":                         "appendonly must be no",
-		`"appendonly" yes`:                                "not the name of a setting",
-		"slave-ignore-maxmemory no":                       "replica-ignore-maxmemory must be yes",
-		"min-slaves-to-write 1":                           "min-replicas-to-write must be 0",
-		"repl-diskless-load disabled":                     "must be swapdb",
-		"slaveof 127.0.0.1 1":                             "replicaof cannot be set",
-		"include other.conf":                              "include cannot be set",
-		"requirepass x":                                   "set REDIS_PASSWORD",
-		"maxclients many":                                 "must be a positive number",
-		"user":                                            "the only user can be default",
-		"user app on >x +@all":                            "the only user can be default",
-		"user default on nopass":                          "this line must be",
+		"appendonly yes":              "appendonly must be no",
+		"  AppendOnly\t\"yes\"\r":     "appendonly must be no",
+		`"appendonly" yes`:            "not the name of a setting",
+		"slave-ignore-maxmemory no":   "replica-ignore-maxmemory must be yes",
+		"min-slaves-to-write 1":       "min-replicas-to-write must be 0",
+		"repl-diskless-load disabled": "must be swapdb",
+		"slaveof 127.0.0.1 1":         "replicaof cannot be set",
+		"appendonly no # x":           "a comment must be on a line of its own",
+		`save "" #x`:                  "a comment must be on a line of its own",
+		"include other.conf":          "include cannot be set",
+		"requirepass x":               "set REDIS_PASSWORD",
+		"maxclients many":             "must be a positive number",
+		"user":                        "the only user can be default",
+		"user app on >x +@all":        "the only user can be default",
+		"user default on nopass":      "this line must be",
 		"user default off " + clientRules + " +config":    "this line must be",
 		"user default off " + clientRules + " (+@all ~*)": "this line must be",
 	} {
 		_, err := parse(t, "# a comment\n\n"+line+"\n")
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "redis.conf:3: ") {
 			t.Errorf("%q: got %v, want %q", line, err, want)
+		}
+	}
+}
+
+// A file is read as editors save it, and a # in a value begins no comment.
+func TestSettingsText(t *testing.T) {
+	for text, want := range map[string]string{
+		"\ufeffhz 5\r\n":                   "hz 5",
+		"\xff\xfeh\x00z\x00 \x005\x00":     "hz 5",
+		`proc-title-template "{title} #1"`: `proc-title-template "{title} #1"`,
+	} {
+		s, err := parse(t, text)
+		if err != nil || len(s.lines) != 1 || s.lines[0] != want {
+			t.Errorf("%q: got %q and %v", text, s.lines, err)
 		}
 	}
 }

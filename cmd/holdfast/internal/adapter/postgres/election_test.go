@@ -57,7 +57,7 @@ func beginEmpty(t *testing.T, a, b, c *node) {
 	a.serve(b, c)
 	// A replica that streams leaves the primary alone.
 	state := b.until(a.replicaStep(), func(s holder.CopyState) bool {
-		return b.Server.(*controller).job == nil && s.SizeBytes != nil
+		return b.Server.(*controller).job == nil && s.SizeBytes != nil && hasAppliedAll(s)
 	})
 	if *state.SizeBytes < 1<<20 || *state.Applied != state.Position.Offset ||
 		state.Progress == 0 || state.Warning != "" {

@@ -250,6 +250,10 @@ func (n *node) do(s holder.Step) holder.CopyState {
 
 func hasPosition(s holder.CopyState) bool { return s.Position != nil }
 
+func hasAppliedAll(s holder.CopyState) bool {
+	return s.Position != nil && (s.Applied == nil || *s.Applied == s.Position.Offset)
+}
+
 func warns(part string) func(holder.CopyState) bool {
 	return func(s holder.CopyState) bool { return strings.Contains(s.Warning, part) }
 }
@@ -294,7 +298,7 @@ func (n *node) serve(replicas ...*node) {
 	}
 	for _, r := range replicas {
 		r.until(n.replicaStep(), func(s holder.CopyState) bool {
-			return s.Position != nil && s.Position.Token == n.token && s.Position.Offset >= goal.Offset
+			return hasAppliedAll(s) && s.Position.Token == n.token && s.Position.Offset >= goal.Offset
 		})
 		n.until(step, func(s holder.CopyState) bool { return s.Confirmed[r.id] >= goal.Offset })
 	}

@@ -187,9 +187,12 @@ RACE_SAMPLE := Nemesis Failover FailoverKeepsUnwrittenTime RetryAcrossFailover T
 	LogIsBoundedInBytes FollowerCatchesUpWithOneSnapshot MemberWithAnotherKeyIsNamed HeartbeatFollowsDisk \
 	SlowNodeStepsBack ServiceHangs MeasuredLoads VotersComeAndGo BatchesShareEntries LongHostNames
 
-race-short: ## the same, with a sample of the tests of cluster and testcluster
+# These take minutes under the detector, and their own code is mostly sequential.
+RACE_LATER := $(MODULE)/fsm $(MODULE)/cmd/holdfast $(MODULE)/cmd/holdfast/internal/backup
+
+race-short: ## the same, with only a sample of the slowest packages
 	@$(RACE) -run '^Test($(subst $() ,|,$(RACE_SAMPLE)))$$' $(SLOWEST)
-	@$(RACE) $(call some,$(filter-out $(SLOWEST),$(RACE_PKGS)))
+	@$(RACE) $(call some,$(filter-out $(SLOWEST) $(RACE_LATER),$(RACE_PKGS)))
 
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
 	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))

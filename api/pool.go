@@ -6,13 +6,41 @@ const (
 	OnSilenceContinue = "continue"
 )
 
-// PoolPut is the body of PUT /v1/pools/{pool}. Only ChainsMax can change later.
+// PoolPut is the body of PUT /v1/pools/{pool}. Only ChainsMax and Settings can change later.
 type PoolPut struct {
 	Slots     *int       `json:"slots" required:"false" minimum:"1" maximum:"250000"` // keys are divided among this many chains
 	OnDemand  bool       `json:"on_demand" required:"false"`                          // each key gets a chain at its first use
 	OnSilence NullString `json:"on_silence" required:"false"`                         // stop (default), continue: what workers do when no server answers
 	ChainsMax *int       `json:"chains_max" required:"false" minimum:"1"`             // null: no limit
 	Reason    NullString `json:"reason" required:"false"`
+
+	// Settings replaces all of them. If it is null, they stay as they are.
+	Settings *PoolSettings `json:"settings,omitempty" required:"false"`
+}
+
+// Values of PoolSettings.Placement.
+const (
+	PlacementEven   = "even"
+	PlacementScorer = "scorer"
+)
+
+// PoolSettings are the settings of a pool that can change while it runs. Null is the default.
+type PoolSettings struct {
+	// WorkerChainsMax limits each worker that names no maximum of its own.
+	WorkerChainsMax *int `json:"worker_chains_max" required:"false" minimum:"1"`
+	// WorkersMin is for how many workers the first grants wait.
+	WorkersMin *int `json:"workers_min" required:"false" minimum:"1"`
+
+	// These are the defaults of its chains. A chain that has the old default follows a change.
+	Weight  *float64 `json:"weight" required:"false"`
+	Require []string `json:"require" required:"false" nullable:"true"`
+	Prefer  []string `json:"prefer" required:"false" nullable:"true"`
+
+	Placement       NullString `json:"placement" required:"false"`        // even (default), scorer
+	Cooldown        *Duration  `json:"cooldown" required:"false"`         // null: that of the cluster
+	HandoverTimeout *Duration  `json:"handover_timeout" required:"false"` // null: that of the cluster
+	// Quarantine says whether a chain whose owners keep crashing is held back. Default true.
+	Quarantine *bool `json:"quarantine" required:"false"`
 }
 
 // Pool is one service: its workers and its chains.
@@ -28,6 +56,9 @@ type Pool struct {
 	Chains  int    `json:"chains"`
 	Vacant  int    `json:"vacant"` // chains without an owner
 	Brake   *Brake `json:"brake"`  // null: it is not engaged
+
+	// Settings is left out if all are the defaults.
+	Settings *PoolSettings `json:"settings,omitempty" required:"false"`
 
 	// Stale is set if no leader confirms these numbers: to unconfirmed, expired or continuing.
 	Stale string `json:"stale,omitempty" required:"false"`

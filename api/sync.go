@@ -16,6 +16,13 @@ type SyncRequest struct {
 	Zone    string            `json:"zone,omitempty" required:"false"`
 	Labels  map[string]string `json:"labels,omitempty" required:"false"`
 
+	// These may be sent, in any request, once an answer offers [OfferHealth]. One that is left out stays
+	// as it is.
+	Weight      *float64 `json:"weight,omitempty" required:"false"`                 // its share relative to the others; default 1
+	ChainsMax   *int     `json:"chains_max,omitempty" required:"false" minimum:"0"` // 0: that of its pool
+	Ready       *bool    `json:"ready,omitempty" required:"false"`                  // false: it gets no further chains
+	NotReadyWhy string   `json:"not_ready_why,omitempty" required:"false"`          // for operators, with ready false
+
 	// Released lists what the worker has stopped or will not start. Repeat it until it is answered.
 	Released []Released  `json:"released,omitempty" required:"false"`
 	Load     []ChainLoad `json:"load,omitempty" required:"false"`
@@ -29,10 +36,25 @@ type Released struct {
 	Token uint64 `json:"token"`
 	Idle  bool   `json:"idle,omitempty" required:"false"` // delete the chain if it was created on demand
 
+	// Reason says why the worker gives back a chain that it was not asked for: failed or lease. Error is
+	// the failure, for operators. Both may be sent once an answer offers [OfferHealth].
+	Reason string `json:"reason,omitempty" required:"false"`
+	Error  string `json:"error,omitempty" required:"false"`
+
 	// These are ignored, so that an entry of owned can be sent back as it is.
 	Key   NullString `json:"key,omitempty" required:"false"`
 	Yield bool       `json:"yield,omitempty" required:"false"`
 }
+
+// Values of Released.Reason.
+const (
+	ReleasedFailed = "failed" // the service has failed at the chain
+	ReleasedLease  = "lease"  // no server renewed the lease in time; the worker wants the chain again
+)
+
+// OfferHealth says that the servers accept a worker's weight, chains_max and readiness, and the reasons of
+// releases. It holds for the rest of the session.
+const OfferHealth = "health"
 
 // SyncAnswer tells a worker what it owns, until ValidMS milliseconds after it asked.
 type SyncAnswer struct {
@@ -43,6 +65,13 @@ type SyncAnswer struct {
 	// Owned is complete, or null if the request named exactly this revision.
 	Owned   []Assigned `json:"owned" nullable:"true"`
 	Servers []string   `json:"servers"` // URLs at which the servers say that they can be reached
+
+	// Offers names the optional parts of a request that the servers accept. Older ones leave it out.
+	Offers []string `json:"offers,omitempty" required:"false"`
+	// HandoverMS is how long the worker may take to give a chain back. PoolHandover says that its pool sets
+	// this time, and not the cluster. Older servers leave both out.
+	HandoverMS   int64 `json:"handover_ms,omitempty" required:"false"`
+	PoolHandover bool  `json:"pool_handover,omitempty" required:"false"`
 }
 
 // Assigned is a chain for which a worker may act alone.

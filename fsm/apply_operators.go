@@ -67,6 +67,10 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 		err = b.keepAcks(&spec, old)
 	}
 	if err == nil {
+		err = t.checkPooledLevel(&spec)
+	}
+	if err == nil {
+		t.pool(spec.Pool).Policy().Fill(&spec)
 		spec, err = spec.Normalize()
 	}
 	if err != nil {

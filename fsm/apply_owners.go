@@ -169,6 +169,7 @@ func (t *tx) handOver(b *HandOver) Result {
 	case b.Cause == placement.YieldOperator, b.Cause == placement.YieldLeaving, b.Cause == placement.YieldBalance:
 	case b.Cause == placement.YieldImpaired && t.level >= placement.ConditionsLevel:
 	case b.Cause == placement.YieldCopyGone && c.Spec.Acks != nil:
+	case b.Cause == placement.YieldConstraint && c.Spec.Pool != "" && t.level >= placement.PoolSettingsLevel:
 	default:
 		return refuse(placement.Invalid, "cause: %q does not begin a hand-over", b.Cause)
 	}
@@ -306,6 +307,9 @@ func (t *tx) vacate(o *placement.Owner, kind placement.Kind, why placement.Reaso
 		vacant.To, vacant.Replication = o.To, sealed(o)
 	}
 	vacant.Backoffs = o.Backoffs
+	if o.Yielding != placement.YieldDeleted {
+		vacant.Suspicion = o.Suspicion
+	}
 	if failed {
 		vacant.Backoffs = t.backedOff(o)
 	}

@@ -36,9 +36,12 @@ func (t *tx) putPool(b *PutPool) Result {
 	if t.level < placement.PoolsLevel {
 		return t.tooEarly("pool")
 	}
+	if b.Settings != nil && t.level < placement.PoolSettingsLevel {
+		return t.tooEarly("settings")
+	}
 	p := &placement.Pool{
 		ID: b.Pool, Slots: b.Slots, OnDemand: b.OnDemand, OnSilence: cmp.Or(b.OnSilence, placement.SilenceStop),
-		ChainsMax: b.ChainsMax, Created: t.now,
+		ChainsMax: b.ChainsMax, Settings: b.settings(t.pool(b.Pool)), Created: t.now,
 	}
 	if err := p.Check(); err != nil {
 		return refuse(placement.Invalid, "%v", err)
@@ -56,7 +59,10 @@ func (t *tx) putPool(b *PutPool) Result {
 }
 
 func (t *tx) updatePool(old, wanted *placement.Pool) Result {
-	const fixed = "%s: pool %s has %v, not %v, and only chains_max can change; create another pool"
+	fixed := "%s: pool %s has %v, not %v, and that never changes; create another pool"
+	if t.level < placement.PoolSettingsLevel { // remembered answers are part of the state
+		fixed = "%s: pool %s has %v, not %v, and only chains_max can change; create another pool"
+	}
 	switch {
 	case wanted.Slots != old.Slots:
 		return refuse(placement.Exists, fixed, "slots", old.ID, old.Slots, wanted.Slots)
@@ -64,10 +70,11 @@ func (t *tx) updatePool(old, wanted *placement.Pool) Result {
 		return refuse(placement.Exists, fixed, "on_demand", old.ID, old.OnDemand, wanted.OnDemand)
 	case wanted.OnSilence != old.OnSilence:
 		return refuse(placement.Exists, fixed, "on_silence", old.ID, old.OnSilence, wanted.OnSilence)
-	case wanted.ChainsMax != old.ChainsMax:
+	case wanted.ChainsMax != old.ChainsMax || !wanted.Policy().Equal(old.Policy()):
 		p := *old
-		p.ChainsMax, p.Generation = wanted.ChainsMax, placement.Generation(t.rev+1)
-		t.storePool(&p)
+		p.ChainsMax = wanted.ChainsMax
+		p.Settings = wanted.Settings
+		return t.changeSettings(old, &p)
 	}
 	return Result{}
 }
@@ -90,6 +97,7 @@ func (t *tx) createPool(p *placement.Pool) Result {
 		return Result{Code: placement.QuotaExceeded, Detail: size.refusal("this pool")}
 	}
 	p.Generation = placement.Generation(t.rev + 1)
+	p.Starting = p.Policy().WorkersMin > 0
 	t.storePool(p)
 	for i := range p.Slots {
 		t.putChain(&placement.Chain{ID: p.Slot(i), Spec: spec, Generation: p.Generation})
@@ -99,9 +107,11 @@ func (t *tx) createPool(p *placement.Pool) Result {
 
 // defaultSpec returns the spec of the chains that a pool creates itself.
 func (t *tx) defaultSpec(p *placement.Pool) *placement.Spec {
-	spec, err := placement.Spec{Pool: p.ID}.Normalize()
+	spec := placement.Spec{Pool: p.ID}
+	p.Policy().Fill(&spec)
+	spec, err := spec.Normalize()
 	if err != nil {
-		panic(err) // the name of the pool has been checked
+		panic(err) // the name and the settings of the pool have been checked
 	}
 	return t.specs.share(&spec)
 }
@@ -255,7 +265,7 @@ func (t *tx) useKeys(b *UseKeys) Result {
 			return placement.NoWorker
 		}
 		if t.owners.of(id).Vacant() { // else the owner of a deleted chain with this id has yet to give it back
-			t.setWorkerOwner(id, w, placement.Reason{Name: placement.ReasonFirstUse}, nil)
+			t.setWorkerOwner(id, w, placement.Reason{Name: placement.ReasonFirstUse}, new(placement.Owner))
 		}
 		c.Generation = placement.Generation(t.nextRevision())
 		t.state.putChain(c)

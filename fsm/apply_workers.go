@@ -29,6 +29,13 @@ func (t *tx) joinPool(b *JoinPool) Result {
 	w := &placement.Worker{
 		Pool: p.ID, Process: b.Process, Name: b.Name, Address: b.Address, Zone: b.Zone,
 		Labels: labelsFromRecords(b.Labels), Since: t.now,
+		Weight: b.Weight, ChainsMax: b.ChainsMax, Eligibility: p.Holds.Of(b.Name),
+	}
+	if b.NotReady != "" {
+		w.Conditions = []placement.Condition{{Kind: placement.WorkerNotReady, Why: b.NotReady, Since: t.now}}
+	}
+	if (b.Weight != 0 || b.ChainsMax != 0 || b.NotReady != "") && t.level < placement.PoolSettingsLevel {
+		return t.tooEarly("weight, chains_max, ready")
 	}
 	if err := w.Check(); err != nil {
 		return refuse(placement.Invalid, "%v", err)
@@ -89,6 +96,9 @@ func (t *tx) endSession(w *placement.Worker, why placement.ReasonName) {
 	t.dropWorker(w)
 	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeWorker, ID: string(node), Deleted: true, Pool: w.Pool})
 	t.entry.worker(w, why, t.rev)
+	if t.pools.membersOf(w.Pool).workers.Len() == 0 {
+		t.setStarting(w.Pool, true)
+	}
 	t.finishDeletion(w.Pool)
 }
 
@@ -153,7 +163,7 @@ func (t *tx) grantChains(b *GrantChains) Result {
 		}
 		verdict := v.MayGrant(c, w)
 		if verdict.OK() {
-			t.setWorkerOwner(c.ID, w, why, o.Backoffs)
+			t.setWorkerOwner(c.ID, w, why, o)
 			t.ownerChanged(c.ID)
 		}
 		return verdict.Code
@@ -161,16 +171,20 @@ func (t *tx) grantChains(b *GrantChains) Result {
 }
 
 // setWorkerOwner makes a worker the owner of a vacant chain. The caller gives the chain a new revision.
-func (t *tx) setWorkerOwner(id placement.ChainID, w *placement.Worker, why placement.Reason, backoffs []placement.Backoff) {
+func (t *tx) setWorkerOwner(id placement.ChainID, w *placement.Worker, why placement.Reason, vacant *placement.Owner) {
 	lease, owns := t.owners.leases.Get(w.ID) // all its chains share one copy of its name
 	if !owns {
 		lease.Node = w.Node()
 	}
 	o := &placement.Owner{
 		Chain: id, Node: lease.Node, Incarnation: w.ID, Token: placement.Token(t.nextRevision()), Since: t.now,
-		Backoffs: backoffs, Pool: w.Pool, Moved: why.Name == placement.ReasonSuccessor,
+		Backoffs: vacant.Backoffs, Pool: w.Pool, Moved: why.Name == placement.ReasonSuccessor,
+	}
+	if vacant.Suspicion.Current(t.pool(w.Pool)) {
+		o.Suspicion = vacant.Suspicion
 	}
 	t.owners.set(id, o)
+	t.setStarting(w.Pool, false)
 	t.touchWorker(o)
 	t.recordOwner(placement.KindGrant, id, "", o.Node, why)
 }
@@ -199,7 +213,7 @@ func (t *tx) releaseChains(b *ReleaseChains) Result {
 		why := placement.Reason{Name: cmp.Or(placement.ReasonName(o.Yielding), placement.ReasonGaveUp)}
 		vacant := t.vacate(o, placement.KindRelease, why, o.Yielding == "")
 		if next := t.worker(x.To); vacant != nil && next != nil && next.ID != b.Session && v.MayGrant(c, next).OK() {
-			t.setWorkerOwner(c.ID, next, placement.Reason{Name: placement.ReasonSuccessor}, vacant.Backoffs)
+			t.setWorkerOwner(c.ID, next, placement.Reason{Name: placement.ReasonSuccessor}, vacant)
 		}
 		t.ownerChanged(o.Chain)
 		return placement.Accepted
@@ -222,15 +236,23 @@ func (t *tx) revokeChains(b *RevokeChains) Result {
 			return placement.StaleToken
 		case o.Yielding == "":
 			return placement.StaleDecision
-		case !o.Revoked:
-			t.touchWorker(o)
-			next := *o
-			next.Revoked = true
-			t.recordOwner(placement.KindHandOver, o.Chain, o.Node, o.To, placement.Reason{Name: placement.ReasonRevoked})
-			t.putOwner(&next)
+		default:
+			t.revoke(o, placement.Reason{Name: placement.ReasonRevoked})
+			return placement.Accepted
 		}
-		return placement.Accepted
 	})
+}
+
+// revoke takes a chain that its owner must yield off its list, unless that has been done.
+func (t *tx) revoke(o *placement.Owner, why placement.Reason) {
+	if o.Revoked {
+		return
+	}
+	t.touchWorker(o)
+	next := *o
+	next.Revoked = true
+	t.recordOwner(placement.KindHandOver, o.Chain, o.Node, o.To, why)
+	t.putOwner(&next)
 }
 
 // freeChains is the second step. Other workers are then preferred, as if this one had given up.
@@ -256,7 +278,7 @@ func (t *tx) handOverInPool(c *placement.Chain, to placement.NodeID, cause place
 		to = w.Node() // in its usual spelling
 	}
 	switch {
-	case cause != placement.YieldOperator && cause != placement.YieldBalance:
+	case cause != placement.YieldOperator && cause != placement.YieldBalance && t.level < placement.PoolSettingsLevel:
 		return placement.Refuse(placement.Invalid, "cause: %q does not begin a hand-over in a pool", cause)
 	case o.Vacant():
 		return placement.Refuse(placement.NoOwner, "chain %s has no owner", c.ID)
@@ -275,11 +297,12 @@ func (t *tx) handOverInPool(c *placement.Chain, to placement.NodeID, cause place
 	return placement.Verdict{}
 }
 
-// hasOtherWorker reports whether the pool of o has another worker that is not stopping. It begins with
-// the newest, because a rollout stops the oldest.
+// hasOtherWorker reports whether the pool of o has another worker that may own its chain. It begins
+// with the newest, because a rollout stops the oldest.
 func (t *tx) hasOtherWorker(o *placement.Owner) (found bool) {
 	t.pools.membersOf(o.Pool).workers.Reverse(func(id placement.Incarnation, _ struct{}) bool {
-		found = id != o.Incarnation && !t.worker(id).Stopping
+		w := t.worker(id)
+		found = id != o.Incarnation && w.Open() && w.Unmet(t.chain(o.Chain).Spec.Require) == ""
 		return !found
 	})
 	return found

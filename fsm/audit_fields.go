@@ -46,7 +46,7 @@ func (d *difference) compare(before, after reflect.Value, created, removed bool)
 		if internalField(before.Type(), name) || reflect.DeepEqual(x.Interface(), y.Interface()) {
 			continue
 		}
-		if name == "Config" || name == "Spec" {
+		if name == "Config" || name == "Spec" || name == "Settings" {
 			d.compare(target(x), target(y), created, removed)
 			continue
 		}
@@ -98,7 +98,8 @@ func internalField(of reflect.Type, name string) bool {
 		"Instance", "Incarnation", "Process", "Inventoried", "Since", "Unreachable", "OperatorChangedAt", "Falls",
 		"FailedPulls", "Listed", "Addresses", "Capabilities", "NoSpace", "Version", "FeatureLevel",
 		"Absence", "Drain", "Surveyed",
-		"Pools", "Members", "Workers", "PoolsHeld", "FormerPoolChains", "PoolOwners", "NodeProcesses", "Created":
+		"Pools", "Members", "Workers", "PoolsHeld", "FormerPoolChains", "PoolOwners", "NodeProcesses", "Created",
+		"Starting", "Holds", "Crashes":
 		return true
 	}
 	return false

@@ -64,6 +64,12 @@ const (
 	opChangeMembers
 	opRestoreChain
 	opRecordOutage
+	opResizeWorker
+	opSetWorkerCondition
+	opSetWorkerEligibility
+	opEvictWorker
+	opRegrantChains
+	opRecordCrash
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -172,6 +178,13 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opGrantPrimary:     applied((*tx).grantPrimary),
 	opChangeMembers:    applied((*tx).changeMembers),
 	opRecordOutage:     applied((*tx).recordOutage),
+
+	opResizeWorker:         applied((*tx).resizeWorker),
+	opSetWorkerCondition:   applied((*tx).setWorkerCondition),
+	opSetWorkerEligibility: applied((*tx).setWorkerEligibility),
+	opEvictWorker:          applied((*tx).evictWorker),
+	opRegrantChains:        applied((*tx).regrantChains),
+	opRecordCrash:          applied((*tx).recordCrash),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

@@ -22,13 +22,20 @@ type ownerRecord struct {
 	Moved       bool                  `cbor:"11,keyasint,omitempty"`
 
 	Replication *replicationRecord `cbor:"12,keyasint,omitempty"` // level 11
+	Suspicion   *suspicionRecord   `cbor:"13,keyasint,omitempty"` // level 12
+}
+
+type suspicionRecord struct {
+	Last    int   `cbor:"1,keyasint"`
+	Crashes int   `cbor:"2,keyasint"`
+	Chance  int64 `cbor:"3,keyasint"`
 }
 
 func ownerToRecord(o *placement.Owner) ownerRecord {
 	return ownerRecord{
 		o.Chain, o.Node, o.Incarnation, o.Token, o.Since, o.Yielding, o.To,
 		convert(o.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
-		o.Pool, o.Revoked, o.Moved, replicationToRecord(o.Replication),
+		o.Pool, o.Revoked, o.Moved, replicationToRecord(o.Replication), (*suspicionRecord)(o.Suspicion),
 	}
 }
 
@@ -37,6 +44,7 @@ func (r *ownerRecord) owner() *placement.Owner {
 		Chain: r.Chain, Node: r.Node, Incarnation: r.Incarnation, Token: r.Token, Since: r.Since, Yielding: r.Yielding, To: r.To,
 		Backoffs: convert(r.Backoffs, func(b backoffRecord) placement.Backoff { return placement.Backoff(b) }),
 		Pool:     r.Pool, Revoked: r.Revoked, Moved: r.Moved, Replication: r.Replication.replication(),
+		Suspicion: (*placement.Suspicion)(r.Suspicion),
 	}
 }
 

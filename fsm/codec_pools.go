@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -19,6 +20,59 @@ type poolRecord struct {
 	Deleted        bool                 `cbor:"8,keyasint,omitempty"`
 	BrakeUntil     placement.Time       `cbor:"9,keyasint,omitempty"`
 	BrakeChainsMax int                  `cbor:"10,keyasint,omitempty"`
+
+	Settings *poolSettingsRecord `cbor:"11,keyasint,omitempty"` // this and the following: level 12
+	Starting bool                `cbor:"12,keyasint,omitempty"`
+	Holds    []holdRecord        `cbor:"13,keyasint,omitempty"`
+	Crashes  *crashesRecord      `cbor:"14,keyasint,omitempty"`
+}
+
+// poolSettingsRecord is also part of [PutPool].
+type poolSettingsRecord struct {
+	WorkerChainsMax int           `cbor:"1,keyasint,omitempty"`
+	WorkersMin      int           `cbor:"2,keyasint,omitempty"`
+	Weight          int64         `cbor:"3,keyasint,omitempty"`
+	Require         []string      `cbor:"4,keyasint,omitempty"`
+	Prefer          []string      `cbor:"5,keyasint,omitempty"`
+	Scored          bool          `cbor:"6,keyasint,omitempty"`
+	Cooldown        time.Duration `cbor:"7,keyasint,omitempty"`
+	HandoverTimeout time.Duration `cbor:"8,keyasint,omitempty"`
+	NoQuarantine    bool          `cbor:"9,keyasint,omitempty"`
+}
+
+type holdRecord struct {
+	Name        string                `cbor:"1,keyasint"`
+	Eligibility placement.Eligibility `cbor:"2,keyasint"`
+}
+
+type crashesRecord struct {
+	Count  int                   `cbor:"1,keyasint"`
+	Last   placement.Incarnation `cbor:"2,keyasint"`
+	Recent []crashRecord         `cbor:"3,keyasint,omitempty"`
+	Blamed []placement.ChainID   `cbor:"4,keyasint,omitempty"`
+}
+
+type crashRecord struct {
+	Number  int                   `cbor:"1,keyasint"`
+	Session placement.Incarnation `cbor:"2,keyasint"`
+	Name    string                `cbor:"3,keyasint"`
+	At      placement.Time        `cbor:"4,keyasint"`
+}
+
+func crashesToRecord(c *placement.Crashes) *crashesRecord {
+	if c == nil {
+		return nil
+	}
+	recent := convert(c.Recent, func(x placement.Crash) crashRecord { return crashRecord(x) })
+	return &crashesRecord{c.Count, c.Last, recent, c.Blamed}
+}
+
+func (r *crashesRecord) crashes() *placement.Crashes {
+	if r == nil {
+		return nil
+	}
+	recent := convert(r.Recent, func(x crashRecord) placement.Crash { return placement.Crash(x) })
+	return &placement.Crashes{Count: r.Count, Last: r.Last, Recent: recent, Blamed: r.Blamed}
 }
 
 type workerRecord struct {
@@ -32,6 +86,11 @@ type workerRecord struct {
 	Since    placement.Time        `cbor:"8,keyasint"`
 	Stopping bool                  `cbor:"9,keyasint,omitempty"`
 	Revision placement.Revision    `cbor:"10,keyasint"`
+
+	Weight      int64                 `cbor:"11,keyasint,omitempty"` // this and the following: level 12
+	ChainsMax   int                   `cbor:"12,keyasint,omitempty"`
+	Eligibility placement.Eligibility `cbor:"13,keyasint,omitempty"`
+	Conditions  []conditionRecord     `cbor:"14,keyasint,omitempty"`
 }
 
 // poolsRecord is the part of the header about pools.
@@ -58,11 +117,16 @@ func (w *recordWriter) pools(t *poolTable) {
 	t.all.Scan(func(_ placement.PoolID, p *placement.Pool) bool {
 		return w.record(recPool, poolRecord{
 			p.ID, p.Slots, p.OnDemand, p.OnSilence, p.ChainsMax, p.Generation, p.Created, p.Deleted, p.Brake.Until, p.Brake.ChainsMax,
+			(*poolSettingsRecord)(p.Settings), p.Starting,
+			convert(p.Holds.List(), func(h placement.Hold) holdRecord { return holdRecord(h) }),
+			crashesToRecord(p.Crashes),
 		})
 	})
 	t.workers.Scan(func(_ placement.Incarnation, x *placement.Worker) bool {
 		return w.record(recWorker, workerRecord{
 			x.ID, x.Pool, x.Process, x.Name, x.Address, x.Zone, labelsToRecords(x.Labels), x.Since, x.Stopping, x.Revision,
+			x.Weight, x.ChainsMax, x.Eligibility,
+			convert(x.Conditions, func(c placement.Condition) conditionRecord { return conditionRecord(c) }),
 		})
 	})
 	t.former.Scan(func(id placement.ChainID, _ struct{}) bool { return w.record(recFormer, id) })
@@ -77,6 +141,11 @@ func (s *loader) loadPool(body []byte) error {
 		ID: r.ID, Slots: r.Slots, OnDemand: r.OnDemand, OnSilence: r.OnSilence, ChainsMax: r.ChainsMax,
 		Generation: r.Generation, Created: r.Created, Deleted: r.Deleted,
 		Brake: placement.Brake{Until: r.BrakeUntil, ChainsMax: r.BrakeChainsMax},
+
+		Settings: (*placement.PoolSettings)(r.Settings), Starting: r.Starting, Crashes: r.Crashes.crashes(),
+	}
+	for _, h := range r.Holds {
+		p.Holds = p.Holds.With(h.Name, h.Eligibility)
 	}
 	if err := p.Check(); err != nil {
 		return fmt.Errorf("%w: a pool cannot be read: %w", errSnapshot, err)
@@ -89,6 +158,8 @@ func (s *loader) loadWorker(r *workerRecord) {
 	s.addWorker(&placement.Worker{
 		ID: r.ID, Pool: s.internPool(r.Pool), Process: r.Process, Name: r.Name, Address: r.Address, Zone: r.Zone,
 		Labels: labelsFromRecords(r.Labels), Since: r.Since, Stopping: r.Stopping, Revision: r.Revision,
+		Weight: r.Weight, ChainsMax: r.ChainsMax, Eligibility: r.Eligibility,
+		Conditions: convert(r.Conditions, func(c conditionRecord) placement.Condition { return placement.Condition(c) }),
 	})
 }
 
@@ -106,6 +177,7 @@ func (s *state) endSessions(present *View) {
 	for _, old := range s.pools.all.Values() {
 		p := *old
 		p.Brake = placement.Brake{}
+		p.Starting = p.Policy().WorkersMin > 0
 		if s.setPool(&p); p.Deleted {
 			s.dropPool(p.ID)
 		}

@@ -11,7 +11,7 @@ import (
 // ends a session and frees its chains. [HandOver] asks a worker to yield, and [SetLoads] commits its
 // loads.
 
-// PutPool creates a pool with the chains of its slots, or changes its ChainsMax.
+// PutPool creates a pool with the chains of its slots, or changes its ChainsMax and its settings.
 type PutPool struct {
 	Pool       placement.PoolID  `cbor:"1,keyasint"`
 	Slots      int               `cbor:"2,keyasint,omitempty"`
@@ -19,6 +19,8 @@ type PutPool struct {
 	OnSilence  placement.Silence `cbor:"4,keyasint"`
 	ChainsMax  int               `cbor:"5,keyasint,omitempty"`
 	CreateOnly bool              `cbor:"6,keyasint,omitempty"`
+	// Settings is nil if they stay as they are; see [PutPool.WithSettings].
+	Settings *poolSettingsRecord `cbor:"7,keyasint,omitempty"`
 }
 
 // DeletePool deletes a pool and its chains, and stops its workers.
@@ -34,6 +36,11 @@ type JoinPool struct {
 	Address string                `cbor:"4,keyasint,omitempty"`
 	Zone    string                `cbor:"5,keyasint,omitempty"`
 	Labels  []labelRecord         `cbor:"6,keyasint,omitempty"`
+
+	// These need [placement.PoolSettingsLevel].
+	Weight    int64  `cbor:"7,keyasint,omitempty"`
+	ChainsMax int    `cbor:"8,keyasint,omitempty"`
+	NotReady  string `cbor:"9,keyasint,omitempty"` // why; "" = it is ready
 }
 
 // StopWorker asks a worker for all its chains. Its session ends as soon as it owns none.

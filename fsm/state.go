@@ -112,6 +112,7 @@ func (s *state) live() placement.View {
 		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.on}, Held: heldTable{s.on}, Uses: usesTable{s.on.nodes},
 		Owners: s.owners.all, Leases: s.owners.leases, LeaseMax: s.owners.ttlMax,
 		Pools: s.pools.all, Workers: s.pools.workers, PoolsHeld: s.pools.held, FormerPoolChains: s.pools.former,
+		Members: membersTable{s.pools.members},
 	}
 }
 

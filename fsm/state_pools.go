@@ -22,9 +22,14 @@ type poolTable struct {
 
 // members is what belongs to one pool.
 type members struct {
-	age     uint64 // if it is not that of the table, a view shares the entry
-	chains  *btree.Map[placement.ChainID, struct{}]
-	workers *btree.Map[placement.Incarnation, struct{}]
+	age      uint64 // if it is not that of the table, a view shares the entry
+	chains   *btree.Map[placement.ChainID, struct{}]
+	workers  *btree.Map[placement.Incarnation, struct{}]
+	troubled *btree.Map[placement.Incarnation, struct{}]
+}
+
+func (m *members) show() placement.PoolMembers {
+	return placement.PoolMembers{Chains: m.chains, Workers: m.workers, Troubled: m.troubled}
 }
 
 func newPoolTable() poolTable {
@@ -78,9 +83,10 @@ func (p *poolTable) edit(id placement.PoolID) *members {
 	m := p.membersOf(id)
 	switch {
 	case m == nil:
-		m = &members{p.age, new(btree.Map[placement.ChainID, struct{}]), new(btree.Map[placement.Incarnation, struct{}])}
+		type sessions = btree.Map[placement.Incarnation, struct{}]
+		m = &members{p.age, new(btree.Map[placement.ChainID, struct{}]), new(sessions), new(sessions)}
 	case m.age != p.age:
-		m = &members{p.age, fork(m.chains), fork(m.workers)}
+		m = &members{p.age, fork(m.chains), fork(m.workers), fork(m.troubled)}
 	default:
 		return m
 	}
@@ -131,6 +137,9 @@ func (s *state) addWorker(w *placement.Worker) {
 	s.pools.workers.Set(w.ID, w)
 	s.pools.sessions.Set(sessionKey(w.Pool, w.Process), w.ID)
 	s.pools.edit(w.Pool).workers.Set(w.ID, struct{}{})
+	if w.Eligibility != "" || len(w.Conditions) > 0 {
+		s.pools.edit(w.Pool).troubled.Set(w.ID, struct{}{})
+	}
 	s.countWorker(memoryOfWorker(w))
 }
 
@@ -139,6 +148,7 @@ func (s *state) dropWorker(w *placement.Worker) {
 	s.pools.workers.Delete(w.ID)
 	s.pools.sessions.Delete(sessionKey(w.Pool, w.Process))
 	s.pools.edit(w.Pool).workers.Delete(w.ID)
+	s.pools.edit(w.Pool).troubled.Delete(w.ID)
 	s.countWorker(-memoryOfWorker(w))
 }
 
@@ -177,13 +187,13 @@ func (t membersTable) Get(id placement.PoolID) (placement.PoolMembers, bool) {
 	if !ok {
 		return placement.PoolMembers{}, false
 	}
-	return placement.PoolMembers{Chains: m.chains, Workers: m.workers}, true
+	return m.show(), true
 }
 
 func (t membersTable) Len() int { return t.all.Len() }
 
 func (t membersTable) Ascend(pivot placement.PoolID, visit func(placement.PoolID, placement.PoolMembers) bool) {
 	t.all.Ascend(pivot, func(id placement.PoolID, m *members) bool {
-		return visit(id, placement.PoolMembers{Chains: m.chains, Workers: m.workers})
+		return visit(id, m.show())
 	})
 }

@@ -29,6 +29,8 @@ type Owner struct {
 	Pool    PoolID // of the worker, or of the chain if that is vacant
 	Revoked bool   // the worker has not yielded in time, so its list no longer has the chain
 	Moved   bool   // a worker has handed the chain over: its cooldown runs from Since
+	// Suspicion is nil unless the chain's owner has crashed; level 12.
+	Suspicion *Suspicion
 
 	// Replication is only for chains with acks, whose To outlasts the ownership; level 11.
 	Replication *Replication
@@ -87,6 +89,8 @@ const (
 	YieldDeleted  YieldCause = "chain-gone" // the chain was deleted
 	YieldReverted YieldCause = "reverted"   // the chain's content was replaced by another version
 	YieldRestored YieldCause = "restored"   // the members of a chain with acks may be outdated; level 11
+	// YieldConstraint says that a worker has more than its maximum, or lacks what the chain requires; level 12.
+	YieldConstraint YieldCause = "constraint"
 )
 
 // Lease is what the state knows of a process that owns chains. The leader extends leases in

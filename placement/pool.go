@@ -57,12 +57,18 @@ type Pool struct {
 	Slots     int  // keys are divided among this many chains; 0 = they are not
 	OnDemand  bool // each key gets a chain at its first use
 	OnSilence Silence
-	ChainsMax int // 0 = no limit
+	ChainsMax int           // 0 = no limit
+	Settings  *PoolSettings // nil = the defaults; see [Pool.Policy]; level 12
 
 	Generation Generation // last change of the fields above
 	Created    Time
 	Deleted    bool // it only keeps its name taken until its last chain is freed
 	Brake      Brake
+
+	// These are known from level 12 on.
+	Starting bool     // it has a minimum of workers, and has made no grant since it had none
+	Holds    *Holds   // nil = none
+	Crashes  *Crashes // nil = none
 }
 
 // Brake limits what the remaining workers get after many have fallen silent
@@ -112,18 +118,20 @@ func (v *View) Pool(id PoolID) *Pool {
 
 // PoolMembers is what belongs to a pool.
 type PoolMembers struct {
-	Chains  ChainSet
-	Workers Table[Incarnation, struct{}]
+	Chains   ChainSet
+	Workers  Table[Incarnation, struct{}]
+	Troubled Table[Incarnation, struct{}] // the workers with a condition or a hold
 }
 
-// MembersOf returns the chains and workers of a pool. Both are empty if there is no such pool.
+// MembersOf returns the chains and workers of a pool. They are empty if there is no such pool.
 func (v *View) MembersOf(id PoolID) PoolMembers {
 	if v.Members != nil {
 		if m, ok := v.Members.Get(id); ok {
 			return m
 		}
 	}
-	return PoolMembers{TableOf(map[ChainID]struct{}(nil)), TableOf(map[Incarnation]struct{}(nil))}
+	none := TableOf(map[Incarnation]struct{}(nil))
+	return PoolMembers{TableOf(map[ChainID]struct{}(nil)), none, none}
 }
 
 // VacantIn returns the chains of a pool that have no owner. They are not among OwnedOn("").

@@ -2,7 +2,6 @@ package placement
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 	"strings"
 )
@@ -15,6 +14,10 @@ const (
 	ReasonJoined      ReasonName = "joined"       // a session has begun
 	ReasonStopped     ReasonName = "stopped"      // a stopping worker has given back its last chain
 	ReasonPoolDeleted ReasonName = "pool-deleted" // so has a worker of a deleted pool
+	ReasonEvicted     ReasonName = "evicted"      // an operator has taken all chains from the worker
+	ReasonLeaseLapsed ReasonName = "lease-lapsed" // the worker had to stop, because no server renewed its lease
+	ReasonRegranted   ReasonName = "regranted"    // it gets the chain again after that
+	ReasonCrashes     ReasonName = "crashes"      // the owners of the chain keep crashing
 )
 
 // Check returns an error that starts with the name of the invalid setting, if there is one.
@@ -34,7 +37,7 @@ func (p *Pool) Check() error {
 	case p.ChainsMax > 0 && p.ChainsMax < p.Slots:
 		return FieldErrorf("chains_max", "%d is below the pool's %d slots", p.ChainsMax, p.Slots)
 	}
-	return nil
+	return p.Policy().Check()
 }
 
 // Check returns an error that starts with the name of the invalid field, if there is one.
@@ -42,7 +45,19 @@ func (w *Worker) Check() error {
 	if err := w.Labels.Check(); err != nil {
 		return FieldErrorf("labels", "%w", err)
 	}
-	return cmp.Or(CheckText("name", w.Name), CheckText("address", w.Address), CheckText("zone", w.Zone))
+	if w.ChainsMax < 0 {
+		return FieldErrorf("chains_max", "%d is below 1", w.ChainsMax)
+	}
+	for _, c := range w.Conditions {
+		if c.Kind != WorkerNotReady && c.Kind != WorkerFailing && c.Kind != WorkerUnreachable {
+			return FieldErrorf("condition", "%.40q is none that a worker can have", c.Kind)
+		}
+		if err := CheckWhy(c.Why); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(CheckText("name", w.Name), CheckText("address", w.Address), CheckText("zone", w.Zone),
+		checkWeight(w.Weight))
 }
 
 // Reserves reports whether some key maps to that chain (docs/internals/rules.md#w9).
@@ -77,12 +92,7 @@ func (s *Spec) checkPooled() error {
 		{"desired", s.Desired != 0},
 		{"min_ready", s.MinReady != 0},
 		{"size_bytes", s.SizeBytes != 0},
-		{"floor", s.Floor != nil},
-		{"gap", s.Gap != nil},
-		{"cooldown", s.Cooldown != nil},
 		{"repair_delay", s.RepairDelay != nil},
-		{"require", len(s.Require) > 0},
-		{"prefer", len(s.Prefer) > 0},
 		{"spread", s.Spread != "" && s.Spread != SpreadEven},
 		{"max_per_zone", s.MaxPerZone != 0},
 		{"anti_affinity", len(s.AntiAffinity) > 0},
@@ -98,6 +108,24 @@ func (s *Spec) checkPooled() error {
 	return nil
 }
 
+// PoolSettingsField returns the first field of the spec that a chain of a pool can have only from
+// [PoolSettingsLevel] on, or "".
+func (s *Spec) PoolSettingsField() string {
+	switch {
+	case s.Floor != nil:
+		return "floor"
+	case s.Gap != nil:
+		return "gap"
+	case s.Cooldown != nil:
+		return "cooldown"
+	case len(s.Require) > 0:
+		return "require"
+	case len(s.Prefer) > 0:
+		return "prefer"
+	}
+	return ""
+}
+
 // MayHaveCopies refuses a chain of a pool, for a request about copies or content. c may be nil.
 func (c *Chain) MayHaveCopies() Verdict {
 	if c == nil || c.Spec.Pool == "" {
@@ -106,78 +134,12 @@ func (c *Chain) MayHaveCopies() Verdict {
 	return Refuse(Invalid, "chain %s belongs to pool %s, and so has neither copies nor content", c.ID, c.Spec.Pool)
 }
 
-// MayGrant checks whether a worker may become the owner of c, as far as the state can tell: only the
-// leader knows whether it has a lease. w is nil if its session has ended.
-func (v *View) MayGrant(c *Chain, w *Worker) Verdict {
-	switch {
-	case w == nil:
-		return Refuse(UnknownSession, "the session of the worker has ended")
-	case w.Pool != c.Spec.Pool:
-		return Refuse(IneligibleTarget, "chain %s does not belong to pool %s", c.ID, w.Pool)
-	case w.Stopping:
-		return Refuse(IneligibleTarget, "worker %s is stopping", w.Node())
-	case v.PoolsHeld:
-		return Refuse(RestoreGuard, whyHeld)
-	}
-	if brake := v.Pool(w.Pool).Brake; brake.Engaged(v.Now) {
-		var lease Lease
-		if v.Leases != nil {
-			lease, _ = v.Leases.Get(w.ID)
-		}
-		if lease.Chains >= brake.ChainsMax {
-			return Refuse(OverCapacity, "worker %s owns %d chains, and the brake of its pool allows %d",
-				w.Node(), lease.Chains, brake.ChainsMax)
-		}
-	}
-	return Verdict{}
-}
-
-const whyHeld = "the state was restored, and the leases of earlier workers may still run"
-
-// mayOwnInPool is [View.MayOwn] for a chain of a pool.
-func (v *View) mayOwnInPool(c *Chain, node NodeID) Verdict {
-	w := v.WorkerAt(node)
-	if w == nil {
-		return Refuse(UnknownNode, "%.80s is no worker of pool %s; to list them: holdfast pool show %[2]s", node, c.Spec.Pool)
-	}
-	return v.MayGrant(c, w)
-}
-
 // formerlyPooled reports whether a worker from before a restore may still act for a chain with that id.
 func (v *View) formerlyPooled(id ChainID) (ok bool) {
 	if v.FormerPoolChains != nil {
 		_, ok = v.FormerPoolChains.Get(id)
 	}
 	return ok
-}
-
-// whyVacantInPool is [View.WhyVacant] for a chain of a pool.
-func (v *View) whyVacantInPool(c *Chain) string {
-	p, o := v.Pool(c.Spec.Pool), v.Owner(c.ID)
-	if v.PoolsHeld {
-		return whyHeld
-	}
-	why := fmt.Sprintf("pool %s has no worker", c.Spec.Pool)
-	if v.MembersOf(c.Spec.Pool).Workers.Len() > 0 && p.Brake.Engaged(v.Now) {
-		return fmt.Sprintf("many workers of pool %s fell silent, so its brake allows each of the others %d chains",
-			p.ID, p.Brake.ChainsMax)
-	}
-	gaveUp := ""
-	v.MembersOf(c.Spec.Pool).Workers.Ascend(0, func(id Incarnation, _ struct{}) bool {
-		w := v.Worker(id)
-		if w.Stopping {
-			why = fmt.Sprintf("all workers of pool %s are stopping", w.Pool)
-			return true
-		}
-		b := o.BackedOff(w.Node(), v.Now)
-		if b == nil {
-			why, gaveUp = "a new owner is being chosen", ""
-			return false
-		}
-		gaveUp = fmt.Sprintf("worker %s gave it up %s", b.Node, times(b.Failures))
-		return true
-	})
-	return cmp.Or(gaveUp, why)
 }
 
 // NodesOwn reports whether any chain needs a node as its owner, or has one. Chains of pools do not count.

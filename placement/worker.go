@@ -3,8 +3,10 @@ package placement
 import (
 	"cmp"
 	"crypto/sha256"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // ProcessHash is the SHA-256 of the 16 bytes of a worker's process, which is the secret of its session.
@@ -23,6 +25,50 @@ type Worker struct {
 
 	Stopping bool     // it gets no chains, and its session ends with its last release
 	Revision Revision // of the last change to the list that it is told; never 0
+
+	// These are known from level 12 on.
+	Weight      int64       // its share relative to the others, in millionths; 0 = 1.0
+	ChainsMax   int         // 0 = that of its pool; see [Pool.ChainsMaxOf]
+	Eligibility Eligibility // cordoned or draining; "" = it is eligible
+	Conditions  []Condition // sorted by kind
+}
+
+// Kinds of the conditions of workers (docs/internals/rules.md#w16).
+const (
+	WorkerNotReady    ConditionKind = "not-ready"   // it says so, and gets no chains
+	WorkerFailing     ConditionKind = "failing"     // it keeps giving up chains that others can run
+	WorkerUnreachable ConditionKind = "unreachable" // a caller cannot connect to it; this moves nothing
+)
+
+// UnreachableFor is how long a caller's report lasts. A caller that still fails repeats it earlier.
+const UnreachableFor = time.Minute
+
+// Condition returns the worker's condition of that kind, or nil.
+func (w *Worker) Condition(kind ConditionKind) *Condition {
+	if i := slices.IndexFunc(w.Conditions, func(c Condition) bool { return c.Kind == kind }); i >= 0 {
+		return &w.Conditions[i]
+	}
+	return nil
+}
+
+// Size returns the weight of the worker as a number.
+func (w *Worker) Size() float64 { return Score(cmp.Or(w.Weight, int64(ScoreOne))).Float() }
+
+// Matches reports whether the worker satisfies an expression, as [Node.Matches] does. The key "node" is
+// its name.
+func (w *Worker) Matches(expr string) bool {
+	n := Node{ID: NodeID(w.Name), Zone: w.Zone, Labels: w.Labels}
+	return n.Matches(expr)
+}
+
+// Unmet returns the first of the expressions that the worker does not satisfy, or "".
+func (w *Worker) Unmet(exprs []string) string {
+	for _, expr := range exprs {
+		if !w.Matches(expr) {
+			return expr
+		}
+	}
+	return ""
 }
 
 // Node returns the name by which [Owner] and [Lease] know the worker: POOL:ID. No node can have it.

@@ -45,6 +45,7 @@ const (
 	KeptHolds    = 12 // a restore leaves holds in force
 	NoSpace      = 12 // a report can say that a node is out of space
 	Outages      = 12 // the history has the periods without a leader
+	PoolSettings = 12 // pools have settings and remember crashes; workers have sizes and conditions
 	RestoreChain = 12 // an operation restores a single chain
 	ReturnBan    = 12 // the length of the return ban can be set
 	RoleChange   = 12 // a node's kept versions end with its role

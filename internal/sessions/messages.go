@@ -27,6 +27,15 @@ type Sync struct {
 	Released []fsm.WorkerRelease   `json:"released,omitempty"` // without To
 	Loads    []Load                `json:"loads,omitempty"`
 	Stopping bool                  `json:"stopping,omitempty"`
+
+	// These need [placement.PoolSettingsLevel]. nil = as before.
+	Weight    *int64  `json:"weight,omitempty"` // in millionths
+	ChainsMax *int    `json:"chains_max,omitempty"`
+	NotReady  *string `json:"not_ready,omitempty"` // why; "" = it is ready
+	// Lapsed has the chains that it gives back because its lease was not renewed. Failure says why it
+	// has failed at one of Released; "" = it does not say.
+	Lapsed  []fsm.Ownership `json:"lapsed,omitempty"`
+	Failure string          `json:"failure,omitempty"`
 }
 
 // Join describes a new worker.

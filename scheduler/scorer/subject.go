@@ -212,7 +212,7 @@ type offer struct {
 // prefer the same half of the nodes.
 const (
 	unfitPrice       = 2
-	unpreferredPrice = (flat + steep) * 2 / band
+	unpreferredPrice = (flat + steep) * placement.PreferenceCharge / band
 )
 
 func surcharge(fitness, unpreferred float64) float64 {

@@ -149,13 +149,16 @@ func (d *Dispatcher) listServers(view *fsm.View) {
 	d.servers.Store(&urls)
 }
 
-// checkLevel refuses a request while the cluster has no pools. A node without a state cannot tell.
-func checkLevel(view *fsm.View) error {
-	if view.Lineage == "" || view.FeatureLevel >= placement.PoolsLevel {
+// checkLevel refuses a request while the cluster has no pools.
+func checkLevel(view *fsm.View) error { return needLevel(view, placement.PoolsLevel, "pools") }
+
+// needLevel refuses some things while the cluster is below their level. A node without a state cannot tell.
+func needLevel(view *fsm.View, level int, what string) error {
+	if view.Lineage == "" || view.FeatureLevel >= level {
 		return nil
 	}
-	return api.NewProblem(api.Unsupported, "pools need feature level %d, and the cluster is at level %d: %s",
-		placement.PoolsLevel, view.FeatureLevel, levelcap.Advice(&view.View, placement.PoolsLevel))
+	return api.NewProblem(api.Unsupported, "%s need feature level %d, and the cluster is at level %d: %s",
+		what, level, view.FeatureLevel, levelcap.Advice(&view.View, level))
 }
 
 func stopping() error {

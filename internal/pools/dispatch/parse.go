@@ -1,7 +1,9 @@
 package dispatch
 
 import (
+	"cmp"
 	"crypto/sha256"
+	"math"
 	"net"
 	"strconv"
 	"strings"
@@ -27,47 +29,85 @@ func parse(pool placement.PoolID, in *api.SyncRequest) (*sessions.Sync, error) {
 		return nil, api.InvalidField("wait_ms", "wait_ms: %d is negative", in.WaitMS)
 	}
 	out := &sessions.Sync{Pool: pool, Process: sha256.Sum256(process[:])}
-	released, loads, err := parseLists(in)
-	if err != nil {
+	if err := cmp.Or(parseHealth(out, in), parseLists(out, in)); err != nil {
 		return nil, err
 	}
 	if in.Session == nil || *in.Session == 0 {
+		out.Released, out.Lapsed, out.Loads = nil, nil, nil
 		out.Join, err = parseJoin(in)
 		return out, err
 	}
 	out.Session, out.Revision = placement.Incarnation(*in.Session), placement.Revision(in.Revision)
-	out.Released, out.Loads, out.Stopping = released, loads, in.Stopping
+	out.Stopping = in.Stopping
 	return out, nil
 }
 
-func parseLists(in *api.SyncRequest) ([]fsm.WorkerRelease, []sessions.Load, error) {
+// parseHealth reads what a worker says of its size and its readiness.
+func parseHealth(out *sessions.Sync, in *api.SyncRequest) error {
+	if w := in.Weight; w != nil {
+		millionths := *w * float64(placement.ScoreOne)
+		if millionths < 1 || *w > placement.WeightMax {
+			return api.InvalidField("weight", "weight: %v is not within 0.000001..%d", *w, placement.WeightMax)
+		}
+		out.Weight = new(int64(math.Round(millionths)))
+	}
+	if in.ChainsMax != nil && *in.ChainsMax < 0 {
+		return api.InvalidField("chains_max", "chains_max: %d is negative; 0 means that of the pool", *in.ChainsMax)
+	}
+	out.ChainsMax = in.ChainsMax
+	switch {
+	case in.Ready != nil && !*in.Ready:
+		out.NotReady = new(cmp.Or(placement.CleanWhy(in.NotReadyWhy), "it gives no reason"))
+	case in.NotReadyWhy != "":
+		return api.InvalidField("not_ready_why", "not_ready_why: it needs ready: false")
+	case in.Ready != nil:
+		out.NotReady = new("")
+	}
+	return nil
+}
+
+// needsHealth reports whether a request has anything that only [api.OfferHealth] allows.
+func needsHealth(s *sessions.Sync) bool {
+	return s.Weight != nil || s.ChainsMax != nil || s.NotReady != nil || len(s.Lapsed) > 0 || s.Failure != ""
+}
+
+func parseLists(out *sessions.Sync, in *api.SyncRequest) error {
 	invalid := func(list string, i int, name, format string, args ...any) error {
 		field := list + "[" + strconv.Itoa(i) + "]." + name
 		return api.InvalidField(field, field+": "+format, args...)
 	}
-	released, loads := make([]fsm.WorkerRelease, len(in.Released)), make([]sessions.Load, len(in.Load))
 	for i, r := range in.Released {
 		chain, err := placement.ParseChainID(r.Chain)
 		if err != nil {
-			return nil, nil, invalid("released", i, "chain", "%v", err)
+			return invalid("released", i, "chain", "%v", err)
 		}
 		if r.Token == 0 {
-			return nil, nil, invalid("released", i, "token", "it is required: give the token with which the chain was listed")
+			return invalid("released", i, "token", "it is required: give the token with which the chain was listed")
 		}
-		released[i] = fsm.WorkerRelease{Chain: chain, Token: r.Token, Idle: r.Idle}
+		switch r.Reason {
+		case "":
+		case api.ReleasedFailed:
+			out.Failure = cmp.Or(placement.CleanWhy(r.Error), "it gives no reason")
+		case api.ReleasedLease:
+			out.Lapsed = append(out.Lapsed, fsm.Ownership{Chain: chain, Token: r.Token})
+			continue
+		default:
+			return invalid("released", i, "reason", "%.40q is none of failed, lease", r.Reason)
+		}
+		out.Released = append(out.Released, fsm.WorkerRelease{Chain: chain, Token: r.Token, Idle: r.Idle})
 	}
 	for i, l := range in.Load {
 		chain, err := placement.ParseChainID(l.Chain)
 		if err != nil {
-			return nil, nil, invalid("load", i, "chain", "%v", err)
+			return invalid("load", i, "chain", "%v", err)
 		}
 		value, ok := placement.LoadOf(l.Value)
 		if !ok {
-			return nil, nil, invalid("load", i, "value", "%v is not from 0 to 10^12", l.Value)
+			return invalid("load", i, "value", "%v is not from 0 to 10^12", l.Value)
 		}
-		loads[i] = sessions.Load{Chain: chain, Value: value}
+		out.Loads = append(out.Loads, sessions.Load{Chain: chain, Value: value})
 	}
-	return released, loads, nil
+	return nil
 }
 
 func parseJoin(in *api.SyncRequest) (*sessions.Join, error) {

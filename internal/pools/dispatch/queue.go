@@ -40,21 +40,29 @@ type ticket struct {
 
 // bytes returns an upper bound of the encoded size. JSON may take six bytes for one of a text.
 func (t *ticket) bytes() int {
-	const fixed, item = 512, 200
+	const item = 200
+	const fixed = 512
 	switch {
 	case t.use != nil:
 		return item + 6*len(t.use.Key)
 	case t.sync == nil:
 		return 0
 	case t.sync.Join == nil:
-		return fixed + item*(len(t.sync.Released)+len(t.sync.Loads))
+		return fixed + t.textBytes() + item*(len(t.sync.Released)+len(t.sync.Lapsed)+len(t.sync.Loads))
 	}
 	join := t.sync.Join
 	text := len(join.Name) + len(join.Address) + len(join.Zone)
 	for _, l := range join.Labels {
 		text += len(l.Key) + len(l.Value) + 4
 	}
-	return fixed + 6*text
+	return fixed + t.textBytes() + 6*text
+}
+
+func (t *ticket) textBytes() int {
+	if t.sync.NotReady == nil {
+		return 6 * len(t.sync.Failure)
+	}
+	return 6 * (len(t.sync.Failure) + len(*t.sync.NotReady))
 }
 
 // queue sends tickets to the leader, with one call at a time, so those that arrive meanwhile share

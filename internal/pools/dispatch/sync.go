@@ -21,6 +21,9 @@ func (d *Dispatcher) Sync(ctx context.Context, pool placement.PoolID, in *api.Sy
 	if err == nil {
 		err = checkLevel(d.node.View())
 	}
+	if err == nil && needsHealth(asked) {
+		err = needLevel(d.node.View(), placement.PoolSettingsLevel, "weight, chains_max, ready and reason")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -73,10 +76,10 @@ func (d *Dispatcher) join(ctx context.Context, asked *sessions.Sync) (*api.SyncA
 	if view.Lineage != t.answer.Lineage {
 		return nil, restored()
 	}
-	return &api.SyncAnswer{
-		Session: uint64(t.verdict.Session), OnSilence: onSilence(view, asked.Pool),
-		Owned: []api.Assigned{}, Servers: *d.servers.Load(),
-	}, nil
+	out := d.terms(view, asked.Pool)
+	out.Session = uint64(t.verdict.Session)
+	out.Owned = []api.Assigned{}
+	return out, nil
 }
 
 // renew submits the request of a session, a long one in parts, and returns the ticket of the last.
@@ -85,14 +88,16 @@ func (d *Dispatcher) renew(
 ) (*ticket, error) {
 	view := d.node.View()
 	w := view.Worker(asked.Session)
-	urgent := wait < 2*batchEvery || asked.Stopping || len(asked.Released) > 0 || len(asked.Loads) > partItems ||
-		w == nil || w.Revision != asked.Revision
-	for released, loads := asked.Released, asked.Loads; ; {
+	urgent := wait < 2*batchEvery || asked.Stopping || len(asked.Released)+len(asked.Lapsed) > 0 ||
+		len(asked.Loads) > partItems || w == nil || w.Revision != asked.Revision
+	for rest := *asked; ; {
 		part := *asked
-		part.Released, released = cut(released)
-		part.Loads, loads = cut(loads)
+		part.Released, rest.Released = cut(rest.Released)
+		part.Lapsed, rest.Lapsed = cut(rest.Lapsed)
+		part.Loads, rest.Loads = cut(rest.Loads)
 		t := &ticket{sync: &part}
-		if err := d.submit(ctx, d.renewals, t, urgent, changed); err != nil || len(released)+len(loads) == 0 {
+		err := d.submit(ctx, d.renewals, t, urgent, changed)
+		if err != nil || len(rest.Released)+len(rest.Lapsed)+len(rest.Loads) == 0 {
 			return t, err
 		}
 	}
@@ -105,9 +110,9 @@ func cut[T any](all []T) (part, rest []T) {
 
 // answer returns what a view tells a worker whose request the leader has accepted.
 func (d *Dispatcher) answer(view *fsm.View, w *placement.Worker, t *ticket) *api.SyncAnswer {
-	out := &api.SyncAnswer{
-		Session: uint64(w.ID), Revision: uint64(w.Revision), OnSilence: onSilence(view, w.Pool), Servers: *d.servers.Load(),
-	}
+	out := d.terms(view, w.Pool)
+	out.Session = uint64(w.ID)
+	out.Revision = uint64(w.Revision)
 	if !t.verdict.Unrenewed {
 		out.ValidMS = sessions.ValidFor(t.answer.TTL).Milliseconds()
 	}
@@ -129,9 +134,17 @@ func (d *Dispatcher) answer(view *fsm.View, w *placement.Worker, t *ticket) *api
 	return out
 }
 
-func onSilence(view *fsm.View, id placement.PoolID) string {
-	if pool := view.Pool(id); pool != nil {
-		return string(pool.OnSilence)
+// terms returns the part of an answer that is the same for all workers of a pool.
+func (d *Dispatcher) terms(view *fsm.View, id placement.PoolID) *api.SyncAnswer {
+	out := &api.SyncAnswer{
+		OnSilence: api.OnSilenceStop, Servers: *d.servers.Load(), HandoverMS: view.HandoverTimeout(id).Milliseconds(),
 	}
-	return api.OnSilenceStop
+	if pool := view.Pool(id); pool != nil {
+		out.OnSilence = string(pool.OnSilence)
+		out.PoolHandover = pool.Policy().HandoverTimeout > 0
+	}
+	if view.FeatureLevel >= placement.PoolSettingsLevel {
+		out.Offers = []string{api.OfferHealth}
+	}
+	return out
 }

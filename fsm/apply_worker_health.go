@@ -1,0 +1,210 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// The operations of this file are of [placement.PoolSettingsLevel].
+
+// ResizeWorker changes how much a worker takes. Zero values are the defaults.
+type ResizeWorker struct {
+	Session   placement.Incarnation `cbor:"1,keyasint"`
+	Weight    int64                 `cbor:"2,keyasint,omitempty"` // in millionths
+	ChainsMax int                   `cbor:"3,keyasint,omitempty"`
+}
+
+// SetWorkerCondition gives a worker a condition, which begins anew. With Why "", it ends the condition.
+type SetWorkerCondition struct {
+	Session placement.Incarnation   `cbor:"1,keyasint"`
+	Kind    placement.ConditionKind `cbor:"2,keyasint"`
+	Why     string                  `cbor:"3,keyasint,omitempty"`
+}
+
+// SetWorkerEligibility cordons, drains or uncordons one session, or else all present and later sessions
+// with a name.
+type SetWorkerEligibility struct {
+	Pool        placement.PoolID      `cbor:"1,keyasint"`
+	Session     placement.Incarnation `cbor:"2,keyasint,omitempty"`
+	Name        string                `cbor:"3,keyasint,omitempty"`
+	Eligibility placement.Eligibility `cbor:"4,keyasint"` // eligible, cordoned or draining
+}
+
+// EvictWorker revokes all chains of a worker at once. Its session ends when they are free
+// (docs/internals/rules.md#w3).
+type EvictWorker struct {
+	Pool    placement.PoolID      `cbor:"1,keyasint"`
+	Session placement.Incarnation `cbor:"2,keyasint"`
+}
+
+// RegrantChains gives a worker new tokens for the chains that it had to stop because no server renewed
+// its lease. One that it may no longer get is left vacant. Nothing counts against the worker.
+type RegrantChains struct {
+	Session placement.Incarnation `cbor:"1,keyasint"`
+	Items   []Ownership           `cbor:"2,keyasint"`
+}
+
+func (*ResizeWorker) kind() opKind         { return opResizeWorker }
+func (*SetWorkerCondition) kind() opKind   { return opSetWorkerCondition }
+func (*SetWorkerEligibility) kind() opKind { return opSetWorkerEligibility }
+func (*EvictWorker) kind() opKind          { return opEvictWorker }
+func (*RegrantChains) kind() opKind        { return opRegrantChains }
+
+// KindWorkerCondition is the kind of a record in the history that says that a condition of the worker To
+// has begun: its reason has the kind and the cause. With no detail, the condition has ended.
+const KindWorkerCondition placement.Kind = "worker-condition"
+
+// editWorker returns a writable copy of a session, or else nil and the refusal.
+func (t *tx) editWorker(session placement.Incarnation) (*placement.Worker, Result) {
+	switch w := t.worker(session); {
+	case t.level < placement.PoolSettingsLevel:
+		return nil, t.tooEarly("worker")
+	case w == nil:
+		return nil, unknownSession(session)
+	default:
+		return new(*w), Result{}
+	}
+}
+
+// putWorker stores a change of a session that leaves its list as it is.
+func (t *tx) putWorker(w *placement.Worker) {
+	t.dropWorker(t.worker(w.ID))
+	t.addWorker(w)
+	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeWorker, ID: string(w.Node()), Pool: w.Pool})
+}
+
+func (t *tx) resizeWorker(b *ResizeWorker) Result {
+	w, refusal := t.editWorker(b.Session)
+	if w == nil || (w.Weight == b.Weight && w.ChainsMax == b.ChainsMax) {
+		return refusal
+	}
+	w.Weight = b.Weight
+	w.ChainsMax = b.ChainsMax
+	if err := w.Check(); err != nil {
+		return refuse(placement.Invalid, "%v", err)
+	}
+	t.putWorker(w)
+	return Result{}
+}
+
+func (t *tx) setWorkerCondition(b *SetWorkerCondition) Result {
+	w, refusal := t.editWorker(b.Session)
+	if w == nil {
+		return refusal
+	}
+	old := w.Condition(b.Kind)
+	if old == nil && b.Why == "" {
+		return Result{}
+	}
+	others := func(c placement.Condition) bool { return c.Kind == b.Kind }
+	w.Conditions = slices.DeleteFunc(slices.Clone(w.Conditions), others)
+	if b.Why != "" {
+		w.Conditions = append(w.Conditions, placement.Condition{Kind: b.Kind, Why: b.Why, Since: t.now})
+	}
+	slices.SortFunc(w.Conditions, func(a, b placement.Condition) int { return cmp.Compare(a.Kind, b.Kind) })
+	if err := w.Check(); err != nil {
+		return refuse(placement.Invalid, "%v", err)
+	}
+	t.putWorker(w)
+	if t.entry != nil && (old == nil || b.Why == "") {
+		why := placement.Reason{Name: placement.ReasonName(b.Kind), Detail: b.Why}
+		t.entry.record(t.rev, KindWorkerCondition, w.Node(), why)
+	}
+	return Result{}
+}
+
+func (t *tx) setWorkerEligibility(b *SetWorkerEligibility) Result {
+	p, refusal := t.openPool(b.Pool)
+	hold := b.Eligibility
+	switch {
+	case t.level < placement.PoolSettingsLevel:
+		return t.tooEarly("worker")
+	case p == nil:
+		return refusal
+	case hold != placement.Eligible && hold != placement.Cordoned && hold != placement.Draining:
+		return refuse(placement.Invalid, "eligibility: %.40q is none of eligible, cordoned, draining", hold)
+	case (b.Session == 0) == (b.Name == ""):
+		return refuse(placement.Invalid, "worker: give a session or a name")
+	case hold == placement.Eligible:
+		hold = ""
+	}
+	if b.Name != "" {
+		return t.holdName(p, b.Name, hold)
+	}
+	w := t.worker(b.Session)
+	if w == nil || w.Pool != p.ID {
+		return unknownSession(b.Session)
+	}
+	t.hold(w, hold)
+	return Result{}
+}
+
+// holdName sets the eligibility of a name, and of the sessions that have it. "" ends their holds.
+func (t *tx) holdName(old *placement.Pool, name string, hold placement.Eligibility) Result {
+	if err := placement.CheckText("name", name); err != nil {
+		return refuse(placement.Invalid, "%v", err)
+	}
+	if old.Holds.Of(name) != hold {
+		p := *old
+		p.Holds = p.Holds.With(name, hold)
+		if len(p.Holds.List()) > placement.HoldsMax {
+			return refuse(placement.Invalid,
+				"name: pool %s has %d cordoned or draining names already; uncordon some, or give a session",
+				p.ID, placement.HoldsMax)
+		}
+		t.storePool(&p)
+	}
+	for _, id := range t.pools.membersOf(old.ID).workers.Keys() {
+		if w := t.worker(id); w.Name == name {
+			t.hold(w, hold)
+		}
+	}
+	return Result{}
+}
+
+func (t *tx) hold(old *placement.Worker, hold placement.Eligibility) {
+	if old.Eligibility != hold {
+		w := *old
+		w.Eligibility = hold
+		t.putWorker(&w)
+	}
+}
+
+func (t *tx) evictWorker(b *EvictWorker) Result {
+	w, refusal := t.editWorker(b.Session)
+	switch {
+	case w == nil:
+		return refusal
+	case w.Pool != b.Pool:
+		return unknownSession(b.Session)
+	}
+	t.stop(w)
+	for _, o := range t.owners.ownedBy(w.Node(), w.ID) {
+		t.revoke(o, placement.Reason{Name: placement.ReasonEvicted, Detail: t.op.Reason})
+	}
+	t.settleWorkers() // so that the audit sees a change, also if it owned nothing
+	return Result{}
+}
+
+func (t *tx) regrantChains(b *RegrantChains) Result {
+	w, refusal := t.editWorker(b.Session)
+	if w == nil {
+		return refusal
+	}
+	v := t.live()
+	return eachItem("chains", b.Items, func(x Ownership) placement.Code {
+		o := t.workerOwner(x)
+		if o == nil || o.Incarnation != w.ID {
+			return placement.StaleToken
+		}
+		why := placement.Reason{Name: placement.ReasonLeaseLapsed}
+		vacant := t.vacate(o, placement.KindRelease, why, false)
+		if vacant != nil && o.Yielding == "" && v.MayGrant(t.chain(o.Chain), w).OK() {
+			t.setWorkerOwner(o.Chain, w, placement.Reason{Name: placement.ReasonRegranted}, vacant)
+		}
+		t.ownerChanged(o.Chain)
+		return placement.Accepted
+	})
+}

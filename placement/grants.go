@@ -1,0 +1,180 @@
+package placement
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// PreferenceCharge is what a node or a worker that misses all of a chain's preferences is charged, in
+// multiples of the mean use. So all chains may prefer the same half of them.
+const PreferenceCharge = 2
+
+const whyHeld = "the state was restored, and the leases of earlier workers may still run"
+
+// MayGrant checks whether a worker may become the owner of c, as far as the state can tell: only the
+// leader knows whether it has a lease. w is nil if its session has ended.
+func (v *View) MayGrant(c *Chain, w *Worker) Verdict {
+	switch {
+	case w == nil:
+		return Refuse(UnknownSession, "the session of the worker has ended")
+	case w.Pool != c.Spec.Pool:
+		return Refuse(IneligibleTarget, "chain %s does not belong to pool %s", c.ID, w.Pool)
+	case w.Stopping:
+		return Refuse(IneligibleTarget, "worker %s is stopping", w.Node())
+	case v.PoolsHeld:
+		return Refuse(RestoreGuard, whyHeld)
+	case c.Quarantined(v.Now):
+		return Refuse(Cooling, "%s", whyQuarantined(c))
+	}
+	p := v.Pool(w.Pool)
+	if why := p.WhyStarting(v.MembersOf(p.ID).Workers.Len()); why != "" {
+		return Refuse(NoWorker, "%s", why)
+	}
+	owns := v.ChainsOf(w)
+	if p.Brake.Engaged(v.Now) && owns >= p.Brake.ChainsMax {
+		return Refuse(OverCapacity, "worker %s owns %d chains, and the brake of its pool allows %d",
+			w.Node(), owns, p.Brake.ChainsMax)
+	}
+	if b := w.blocker(p, c, owns); b.code != Accepted {
+		return Refuse(b.code, "worker %s %s", w.Node(), b)
+	}
+	return Verdict{}
+}
+
+// ChainsOf returns how many chains a worker owns, also those that it is giving back.
+func (v *View) ChainsOf(w *Worker) int {
+	if v.Leases == nil {
+		return 0
+	}
+	lease, _ := v.Leases.Get(w.ID)
+	return lease.Chains
+}
+
+// Open reports whether the worker may get chains at all, not considering its room.
+func (w *Worker) Open() bool { return w.closed().code == Accepted }
+
+func (w *Worker) closed() blocker {
+	switch {
+	case w.Stopping:
+		return blocker{IneligibleTarget, "is stopping", ""}
+	case w.Eligibility != "":
+		return blocker{IneligibleTarget, "is %s", string(w.Eligibility)}
+	case w.Condition(WorkerNotReady) != nil:
+		return blocker{IneligibleTarget, "is not ready", ""}
+	}
+	return blocker{}
+}
+
+// blocker returns why a worker of p, which owns so many chains, may not get c.
+func (w *Worker) blocker(p *Pool, c *Chain, owns int) blocker {
+	if b := w.closed(); b.code != Accepted {
+		return b
+	}
+	if expr := w.Unmet(c.Spec.Require); expr != "" {
+		return blocker{IneligibleTarget, "does not satisfy %q", expr}
+	}
+	if most := p.ChainsMaxOf(w); most > 0 && owns >= most {
+		return blocker{OverCapacity, "has its maximum of chains", ""}
+	}
+	return blocker{}
+}
+
+// ChainsMaxOf returns how many chains a worker of the pool may own; 0 = no limit.
+func (p *Pool) ChainsMaxOf(w *Worker) int {
+	if w.ChainsMax > 0 || p.Settings == nil {
+		return w.ChainsMax
+	}
+	return p.Settings.WorkerChainsMax
+}
+
+// WhyStarting returns why a pool with so many workers makes no grant yet, or "".
+func (p *Pool) WhyStarting(workers int) string {
+	if !p.Starting || workers >= p.Policy().WorkersMin {
+		return ""
+	}
+	return fmt.Sprintf("pool %s waits for %d workers before its first grants, and has %d",
+		p.ID, p.Policy().WorkersMin, workers)
+}
+
+func whyQuarantined(c *Chain) string {
+	return fmt.Sprintf("chain %s is quarantined: %s", c.ID, c.Quarantine.Error)
+}
+
+// mayOwnInPool is [View.MayOwn] for a chain of a pool.
+func (v *View) mayOwnInPool(c *Chain, node NodeID) Verdict {
+	w := v.WorkerAt(node)
+	if w == nil {
+		return Refuse(UnknownNode, "%.80s is no worker of pool %s; to list them: holdfast pool show %[2]s", node, c.Spec.Pool)
+	}
+	return v.MayGrant(c, w)
+}
+
+// whyVacantInPool is [View.WhyVacant] for a chain of a pool.
+func (v *View) whyVacantInPool(c *Chain) string {
+	p := v.Pool(c.Spec.Pool)
+	workers := v.MembersOf(c.Spec.Pool).Workers.Len()
+	switch {
+	case v.PoolsHeld:
+		return whyHeld
+	case c.Quarantined(v.Now):
+		return "it is quarantined: " + c.Quarantine.Error
+	case workers == 0:
+		return fmt.Sprintf("pool %s has no worker", c.Spec.Pool)
+	case p.Brake.Engaged(v.Now):
+		return fmt.Sprintf("many workers of pool %s fell silent, so its brake allows each of the others %d chains",
+			p.ID, p.Brake.ChainsMax)
+	}
+	return cmp.Or(p.WhyStarting(workers), v.WhyNoWorker(c), "a new owner is being chosen")
+}
+
+// workersAsked is at how many workers an explanation looks, because a list may need one for each chain.
+const workersAsked = 500
+
+// WhyNoWorker returns why no worker of its pool can get a chain, besides its owner. It returns "" if one
+// can, or there is none. The chain need not exist yet.
+func (v *View) WhyNoWorker(c *Chain) string {
+	p, o := v.Pool(c.Spec.Pool), v.Owner(c.ID)
+	var blockers []blocker
+	var counts []int
+	asked, gaveUp, fits := 0, "", false
+	v.MembersOf(c.Spec.Pool).Workers.Ascend(0, func(id Incarnation, _ struct{}) bool {
+		if !o.Vacant() && o.Incarnation == id {
+			return true
+		}
+		w := v.Worker(id)
+		if b := w.blocker(p, c, v.ChainsOf(w)); b.code != Accepted {
+			if !slices.Contains(blockers, b) {
+				blockers = append(blockers, b)
+				counts = append(counts, 0)
+			}
+			counts[slices.Index(blockers, b)]++
+		} else if backoff := o.BackedOff(w.Node(), v.Now); backoff != nil {
+			gaveUp = fmt.Sprintf("worker %s gave it up %s", backoff.Node, times(backoff.Failures))
+		} else {
+			fits = true
+		}
+		asked++
+		return !fits && asked < workersAsked
+	})
+	switch {
+	case fits:
+		return ""
+	case gaveUp != "" || len(blockers) == 0:
+		return gaveUp
+	case len(blockers) == 1 && blockers[0].form == "is stopping":
+		return fmt.Sprintf("all workers of pool %s are stopping", p.ID)
+	}
+	parts := make([]string, len(blockers))
+	for i, b := range blockers {
+		parts[i] = fmt.Sprintf("each of %d %s", counts[i], b)
+		if counts[i] == 1 {
+			parts[i] = "one " + b.String()
+		}
+	}
+	if asked == workersAsked {
+		return fmt.Sprintf("it fits on none of the %d oldest workers: %s", asked, strings.Join(parts, "; "))
+	}
+	return "it fits on no worker: " + strings.Join(parts, "; ")
+}

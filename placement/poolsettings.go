@@ -1,0 +1,157 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+)
+
+// PoolSettingsLevel is the feature level from which pools have settings, workers sizes and conditions,
+// and the state remembers crashes.
+const PoolSettingsLevel = feature.PoolSettings
+
+// PoolSettings are the settings of a pool that can change while it runs. Zero values are the defaults.
+// They are immutable.
+type PoolSettings struct {
+	WorkerChainsMax int // for each worker that names no maximum of its own; 0 = no limit
+	WorkersMin      int // the first grants wait for so many workers
+
+	// These are for the chains that have none of their own. Weight is in millionths; 0 = 1.0.
+	Weight  int64
+	Require []string
+	Prefer  []string
+
+	Scored          bool          // the installed scorer places the chains
+	Cooldown        time.Duration // 0 = that of the cluster
+	HandoverTimeout time.Duration // 0 = that of the cluster
+	NoQuarantine    bool          // no chain is blamed for crashes
+}
+
+// Policy returns the settings of the pool. p may be nil.
+func (p *Pool) Policy() PoolSettings {
+	if p == nil || p.Settings == nil {
+		return PoolSettings{}
+	}
+	return *p.Settings
+}
+
+// Equal reports whether the settings are the same.
+func (s PoolSettings) Equal(t PoolSettings) bool {
+	return s.WorkerChainsMax == t.WorkerChainsMax && s.WorkersMin == t.WorkersMin &&
+		s.Weight == t.Weight && slices.Equal(s.Require, t.Require) && slices.Equal(s.Prefer, t.Prefer) &&
+		s.Scored == t.Scored && s.Cooldown == t.Cooldown && s.HandoverTimeout == t.HandoverTimeout &&
+		s.NoQuarantine == t.NoQuarantine
+}
+
+// Check returns an error that starts with the name of the invalid setting, if there is one.
+func (s PoolSettings) Check() error {
+	switch {
+	case s.WorkerChainsMax < 0:
+		return FieldErrorf("worker_chains_max", "%d is below 1", s.WorkerChainsMax)
+	case s.WorkersMin < 0:
+		return FieldErrorf("workers_min", "%d is below 1", s.WorkersMin)
+	case s.Cooldown != 0 && (s.Cooldown < time.Second || s.Cooldown > DurationMax):
+		return FieldErrorf("cooldown", "%v is not within 1s..%v", s.Cooldown, DurationMax)
+	case s.HandoverTimeout != 0 && (s.HandoverTimeout < time.Second || s.HandoverTimeout > time.Hour):
+		return FieldErrorf("handover_timeout", "%v is not within 1s..1h", s.HandoverTimeout)
+	}
+	return cmp.Or(checkWeight(s.Weight), checkExpressions(Spec{Require: s.Require, Prefer: s.Prefer}))
+}
+
+// checkWeight accepts 0, which stands for the default.
+func checkWeight(millionths int64) error {
+	if millionths < 0 || millionths > WeightMax*int64(ScoreOne) {
+		return FieldErrorf("weight", "must be above 0 and at most %d", int64(WeightMax))
+	}
+	return nil
+}
+
+// Fill gives a spec that is not normalized yet the pool's defaults for what it leaves out.
+func (s PoolSettings) Fill(spec *Spec) {
+	spec.Weight = cmp.Or(spec.Weight, s.Weight)
+	if len(spec.Require) == 0 {
+		spec.Require = s.Require
+	}
+	if len(spec.Prefer) == 0 {
+		spec.Prefer = s.Prefer
+	}
+}
+
+// Follow returns a normalized spec after the pool's defaults have changed from old to s: each field that
+// has the old default gets the new one.
+func (s PoolSettings) Follow(old PoolSettings, spec Spec) Spec {
+	if spec.Weight == cmp.Or(old.Weight, int64(ScoreOne)) {
+		spec.Weight = cmp.Or(s.Weight, int64(ScoreOne))
+	}
+	if slices.Equal(spec.Require, old.Require) {
+		spec.Require = s.Require
+	}
+	if slices.Equal(spec.Prefer, old.Prefer) {
+		spec.Prefer = s.Prefer
+	}
+	return spec
+}
+
+// PoolCooldown returns how long balance leaves a chain of a pool alone after it has moved it.
+func (v *View) PoolCooldown(spec *Spec) time.Duration {
+	if spec.Cooldown != nil {
+		return *spec.Cooldown
+	}
+	s := v.Pool(spec.Pool).Policy()
+	if s.Scored {
+		return cmp.Or(s.Cooldown, v.Config.Cooldown)
+	}
+	return cmp.Or(s.Cooldown, v.Config.OwnerCooldown)
+}
+
+// HandoverTimeout returns how long a worker of a pool may take to give a chain back. With pool "", it
+// returns that time for nodes.
+func (v *View) HandoverTimeout(pool PoolID) time.Duration {
+	return cmp.Or(v.Pool(pool).Policy().HandoverTimeout, v.Config.HandoverTimeout)
+}
+
+// HoldsMax is how many names of workers a pool can have cordoned or draining.
+const HoldsMax = 256
+
+// Holds are the names of a pool's workers that an operator has cordoned or drains, sorted. They apply
+// to later sessions, too. They are immutable.
+type Holds struct{ Names []Hold }
+
+// Hold is the eligibility of all workers with one name.
+type Hold struct {
+	Name        string
+	Eligibility Eligibility
+}
+
+// List returns the holds. h may be nil.
+func (h *Holds) List() []Hold {
+	if h == nil {
+		return nil
+	}
+	return h.Names
+}
+
+// Of returns the eligibility of a name, or "" if it has no hold. h may be nil.
+func (h *Holds) Of(name string) Eligibility {
+	for _, hold := range h.List() {
+		if hold.Name == name {
+			return hold.Eligibility
+		}
+	}
+	return ""
+}
+
+// With returns the holds after a name has got an eligibility, or nil if none is left. "" ends its hold.
+func (h *Holds) With(name string, e Eligibility) *Holds {
+	list := slices.DeleteFunc(slices.Clone(h.List()), func(hold Hold) bool { return hold.Name == name })
+	if e != "" {
+		list = append(list, Hold{name, e})
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	slices.SortFunc(list, func(a, b Hold) int { return cmp.Compare(a.Name, b.Name) })
+	return &Holds{list}
+}

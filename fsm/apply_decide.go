@@ -14,15 +14,8 @@ func (t *tx) decide(b *Decide) Result {
 	if old == nil {
 		return unknownChain(d.Chain)
 	}
-	if len(d.Kind)+len(d.Cause)+len(d.Mode)+len(d.Reason.Name)+len(d.Reason.Detail) > ReasonMax ||
-		max(len(d.From), len(d.To), len(d.Source)) > placement.NodeIDMax {
-		return refuse(placement.Invalid, "decision: its words are longer than %d bytes, or its node ids than %d", ReasonMax, placement.NodeIDMax)
-	}
-	if t.batch.ConfigAt != 0 && t.batch.ConfigAt != t.configGen {
-		return refuse(placement.StaleConfig, "made at configuration %d, it is at %d now", t.batch.ConfigAt, t.configGen)
-	}
-	if d.ChainRevision != old.Revision {
-		return refuse(placement.StaleDecision, "made at revision %d of chain %s, it is at %d now", d.ChainRevision, d.Chain, old.Revision)
+	if r := t.checkDecision(old, &d); !r.OK() {
+		return r
 	}
 	c := old.Clone()
 	d = t.internIDs(c, d)
@@ -50,6 +43,22 @@ func (t *tx) decide(b *Decide) Result {
 	t.putChain(c)
 	t.endDrainWithoutReport(d.From, d.To)
 	return Result{Chain: c}
+}
+
+// checkDecision refuses a decision about c that is too large, or was made in another state.
+func (t *tx) checkDecision(c *placement.Chain, d *placement.Decision) Result {
+	if len(d.Kind)+len(d.Cause)+len(d.Mode)+len(d.Reason.Name)+len(d.Reason.Detail) > ReasonMax ||
+		max(len(d.From), len(d.To), len(d.Source)) > placement.NodeIDMax {
+		return refuse(placement.Invalid, "decision: its words are longer than %d bytes, or its node ids than %d", ReasonMax, placement.NodeIDMax)
+	}
+	if t.batch.ConfigAt != 0 && t.batch.ConfigAt != t.configGen {
+		return refuse(placement.StaleConfig, "made at configuration %d, it is at %d now", t.batch.ConfigAt, t.configGen)
+	}
+	if d.ChainRevision != c.Revision {
+		return refuse(placement.StaleDecision, "made at revision %d of chain %s, it is at %d now",
+			d.ChainRevision, d.Chain, c.Revision)
+	}
+	return Result{}
 }
 
 // internIDs replaces the ids in a decision by the state's own copies, so that the state

@@ -70,6 +70,7 @@ const (
 	opEvictWorker
 	opRegrantChains
 	opRecordCrash
+	opEvictChain
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -185,6 +186,7 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opEvictWorker:          applied((*tx).evictWorker),
 	opRegrantChains:        applied((*tx).regrantChains),
 	opRecordCrash:          applied((*tx).recordCrash),
+	opEvictChain:           applied((*tx).evictChain),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

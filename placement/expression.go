@@ -120,7 +120,7 @@ func (n *Node) lookup(key string) (Capability, bool) {
 	case "zone":
 		return Capability{Text: n.Zone}, n.Zone != ""
 	case "node":
-		return Capability{Text: string(n.ID)}, true
+		return Capability{Text: n.Name()}, true
 	}
 	if text, ok := n.Labels.Get(key); ok {
 		return Capability{Text: text}, true

@@ -247,8 +247,8 @@ func (v *View) mayMoveFor(c *Chain, d *Decision) Verdict {
 	case CauseBalance:
 		return v.mayBalance(c, d)
 	case CauseConstraint:
-		if v.Now < v.ConstraintCoolingUntil(c) {
-			return Refuse(Cooling, "chain %s had a constraint move a while ago", c.ID)
+		if verdict := v.mayConstrain(c); !verdict.OK() {
+			return verdict
 		}
 		// The objections of a custom scorer are not in the state, so they cannot be
 		// checked.
@@ -290,22 +290,39 @@ func (c *Chain) BalanceBlocker(live, missing int) Code {
 
 // mayBalance checks the conditions of a balance move (docs/internals/rules.md#s9).
 func (v *View) mayBalance(c *Chain, d *Decision) Verdict {
-	blocker, until := c.BalanceBlocker(v.LiveCount(c), v.Missing(c)), v.CoolingUntil(c)
+	blocker, rests := c.BalanceBlocker(v.LiveCount(c), v.Missing(c)), v.mayDisturb(c)
 	switch {
 	case v.Node(d.From).Absent():
 		return Refuse(StaleDecision, "node %s is in maintenance", d.From)
-	case blocker == PinnedChain:
-		return Refuse(blocker, "chain %s is pinned", c.ID)
-	case v.Now < c.PinnedUntil:
-		return Refuse(PinnedChain, "chain %s is pinned for another %v", c.ID, c.PinnedUntil.Sub(v.Now))
-	case v.Now < until:
-		return Refuse(Cooling, "chain %s cools for another %v", c.ID, until.Sub(v.Now))
+	case !rests.OK():
+		return rests
 	case blocker == MoveOpen:
 		return Refuse(blocker, "chain %s has an open move", c.ID)
 	case blocker == BelowMinReady:
 		return Refuse(blocker, "chain %s has fewer live copies than desired", c.ID)
 	}
 	return v.MayReturn(c, d.From, d.To)
+}
+
+// mayDisturb refuses a balance move of a chain that is pinned, or in its cooldown.
+func (v *View) mayDisturb(c *Chain) Verdict {
+	switch until := v.CoolingUntil(c); {
+	case c.Spec.Policy == PolicyPinned:
+		return Refuse(PinnedChain, "chain %s is pinned", c.ID)
+	case v.Now < c.PinnedUntil:
+		return Refuse(PinnedChain, "chain %s is pinned for another %v", c.ID, c.PinnedUntil.Sub(v.Now))
+	case v.Now < until:
+		return Refuse(Cooling, "chain %s cools for another %v", c.ID, until.Sub(v.Now))
+	}
+	return Verdict{}
+}
+
+// mayConstrain refuses a constraint move that follows the last one too soon.
+func (v *View) mayConstrain(c *Chain) Verdict {
+	if v.Now < v.ConstraintCoolingUntil(c) {
+		return Refuse(Cooling, "chain %s had a constraint move a while ago", c.ID)
+	}
+	return Verdict{}
 }
 
 // ConstraintCoolingUntil returns when the next constraint move of c may open, or [Never] if

@@ -109,7 +109,8 @@ func (v *View) BanReturn(c *Chain, from, to NodeID) {
 	remembered := max(v.Config.ReturnBanCooldowns.Cooldowns(), ReturnCooldowns)
 	left := ReturnBan{from, to, v.Now, 0}
 	for _, d := range c.ReturnBans {
-		gone := d.Copy != to && c.Holder(d.Copy) == nil
+		held := c.Holder(d.Copy) != nil || (c.Spec.Pool != "" && d.Copy == from)
+		gone := d.Copy != to && !held
 		if gone || v.Now >= d.At.Add(4*v.banDuration(c, d, remembered)) {
 			continue
 		}
@@ -137,6 +138,6 @@ func (v *View) returnable(c *Chain, d ReturnBan) Time {
 // rely on the records to come to an end.
 func (v *View) banDuration(c *Chain, d ReturnBan, cooldowns int) time.Duration {
 	const longest = ReturnCooldowns * DurationMax // more would overflow
-	first := time.Duration(cooldowns) * max(v.Config.CooldownFor(c.Spec), ReturnUnit)
+	first := time.Duration(cooldowns) * max(v.cooldownOf(c.Spec), ReturnUnit)
 	return min(first, longest>>d.Again) << d.Again
 }

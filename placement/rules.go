@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
@@ -275,7 +276,25 @@ func (n *Node) blocker() blocker {
 
 // CoolingUntil returns when balance may move c again, or [Never] if it has not been moved.
 func (v *View) CoolingUntil(c *Chain) Time {
-	return c.LastRebalance.Add(v.Config.CooldownFor(c.Spec))
+	return v.CoolingSince(c).Add(v.cooldownOf(c.Spec))
+}
+
+// CoolingSince returns when the cooldown of c began. In a pool that the scorer places, it begins again when
+// a worker has handed the chain over, as that of a copy does when its victim drops.
+func (v *View) CoolingSince(c *Chain) Time {
+	if c.Spec.Pool != "" && v.Pool(c.Spec.Pool).Policy().Scored {
+		if o := v.Owner(c.ID); !o.Vacant() && o.Moved {
+			return max(c.LastRebalance, o.Since)
+		}
+	}
+	return c.LastRebalance
+}
+
+func (v *View) cooldownOf(s *Spec) time.Duration {
+	if s.Pool != "" {
+		return v.PoolCooldown(s)
+	}
+	return v.Config.CooldownFor(s)
 }
 
 // Budget checks whether another move of that cause between those nodes fits the budgets.

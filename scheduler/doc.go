@@ -16,6 +16,8 @@
 // Scores come from package scorer, or from the user's own [Simple] or [Custom]. Only a
 // [Planner] keeps state between passes. No pass assumes that its decisions will be accepted.
 //
+// Chains of pools are no concern of Decide. [DecidePool] runs the same stages for one pool.
+//
 // Decide and Explain may be called concurrently, so a scorer must be safe for concurrent
 // use, as a [Registry] is. The [Scores] that it returns for a pass are used by one
 // goroutine.
@@ -28,5 +30,6 @@
 //	index, copyindex, wait, stuck                               which chains need work
 //	scorer, simple, registry, ranker                            scorers
 //	owners, nextowner, successor, ownerload                     which copy owns a chain
+//	pool, projection, byname                                    pools that the scorer places
 //	explain, explainnode, gatetext, nodetext                    the reasons, in words
 package scheduler

@@ -121,6 +121,10 @@ func (p *pass) trial(c *placement.Chain, node placement.NodeID) Explanation {
 
 // explain runs the stages on c in Decide's order until one makes a decision.
 func (p *pass) explain(c *placement.Chain) {
+	if p.pool != nil {
+		p.explainInPool(c)
+		return
+	}
 	if !p.gate(GateRestoreGuard, p.view.RestoreGuard == nil, p.guardText) {
 		return
 	}

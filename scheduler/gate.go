@@ -27,6 +27,7 @@ const (
 	GateRoom               = "room"
 	GateGap                = "gap"
 	GateCost               = "cost"
+	GatePool               = "pool"
 )
 
 // Gate is a checked condition.

@@ -22,6 +22,7 @@ type pass struct {
 	waits     int               // chains of the present stage that wait for a busy node
 	returning placement.ChainID // the first chain of the present donor whose copy could only return; "" = none
 	trace     *trace            // nil unless explaining
+	pool      *projection       // nil unless the nodes stand for the workers of a pool
 	full      map[string]fullness
 	cooled    bool // balance has left a copy alone that might move after its cooldown
 
@@ -197,15 +198,20 @@ type fullness struct {
 // decide adds a decision about c to the plan.
 func (p *pass) decide(c *placement.Chain, d placement.Decision) {
 	d.Chain, d.ChainRevision = c.ID, c.Revision
-	if n := len(d.Reason.Detail); n > detailMax {
-		d.Reason.Detail = strings.ToValidUTF8(d.Reason.Detail[:detailMax], "") + " …"
-	}
+	d.Reason.Detail = clipDetail(d.Reason.Detail)
 	p.textBytes += 256 + len(d.Chain) + len(d.From) + len(d.To) + len(d.Source) + 2*len(d.Reason.Detail)
 	if p.trace == nil { // an explanation only asks what would be decided
 		p.r.reserve(c, &d)
 	}
 	p.touched[c.ID] = true
 	p.plan.Decisions = append(p.plan.Decisions, d)
+}
+
+func clipDetail(detail string) string {
+	if len(detail) > detailMax {
+		return strings.ToValidUTF8(detail[:detailMax], "") + " …"
+	}
+	return detail
 }
 
 // wake requests a pass at t.

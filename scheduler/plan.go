@@ -43,6 +43,8 @@ type Input struct {
 	// Lag returns how far the copy of a chain with acks on a node is behind its primary, and whether it is
 	// fit to take over; see [placement.View.MaySucceed]. nil = no member lags.
 	Lag func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
+	// Pools returns what only the leader knows about a pool; nil = nothing. [Decide] does not call it.
+	Pools func(placement.PoolID) PoolFacts
 }
 
 // Cursor says where each stage continues if the last pass could not examine all of its

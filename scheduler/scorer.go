@@ -72,6 +72,9 @@ const (
 // the highest scores, and among these to the least loaded. To keep balancing load, space,
 // health and zones as well, combine it with the production scorer, see scorer.With.
 //
+// In a pool that the scorer places, each node stands for a worker, and has its zone and labels.
+// [placement.Node.Name] returns the worker's name, and the chain's Spec.Pool is set.
+//
 // The functions may be called concurrently, and must not change their arguments.
 type Custom struct {
 	// Score returns how good node is for chain, from 0 to 1. A copy on a node that scores

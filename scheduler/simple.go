@@ -21,6 +21,9 @@ type (
 // The methods may be called concurrently. They should be fast, because the leader asks about
 // every copy on every tick.
 //
+// In a pool that the scorer places, the nodes are workers, POOL:SESSION. If Score has no opinion of
+// one, it is asked about the worker's name. BestAlternative may return either, and exclude has both.
+//
 // It may have a third method, Name() string; see [Traits]. Otherwise it is named after its type.
 type Simple interface {
 	// Score returns how good node is for chain, or false if it has no opinion. A copy
@@ -44,8 +47,14 @@ func FromSimple(s Simple) PlacementScorer {
 		return nil
 	}
 	return &simpleScorer{simple: s, Custom: Custom{
-		Name:  nameOf(s, ""),
-		Score: func(c *placement.Chain, n *placement.Node) (float64, bool) { return s.Score(c.ID, n.ID) },
+		Name: nameOf(s, ""),
+		Score: func(c *placement.Chain, n *placement.Node) (float64, bool) {
+			score, ok := s.Score(c.ID, n.ID)
+			if !ok && c.Spec.Pool != "" && n.Name() != "" {
+				return s.Score(c.ID, NodeID(n.Name()))
+			}
+			return score, ok
+		},
 	}}
 }
 
@@ -56,7 +65,7 @@ type simpleScorer struct {
 }
 
 func (s *simpleScorer) Bind(view *placement.View, _ placement.Facts, r *Reservations) Scores {
-	return simpleScores{customScores{&s.Custom, view, r}, s.simple}
+	return simpleScores{customScores{&s.Custom, view, r}, withNames(s.simple, view)}
 }
 
 // simpleScores are the scores of a [Simple] for one pass.

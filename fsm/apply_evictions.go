@@ -1,0 +1,57 @@
+package fsm
+
+import "github.com/holdfast-cluster/holdfast/placement"
+
+// EvictChain asks a worker for a chain because the scorer prefers another one, and starts the chain's
+// cooldown. It is of [placement.PoolSettingsLevel] (docs/internals/rules.md#w18).
+type EvictChain struct {
+	Token    placement.Token `cbor:"1,keyasint"` // of the present owner
+	Decision decisionRecord  `cbor:"2,keyasint"`
+}
+
+func (*EvictChain) kind() opKind { return opEvictChain }
+
+// NewEvictChain returns the operation for a decision about a chain that is owned with that token.
+func NewEvictChain(d placement.Decision, token placement.Token) *EvictChain {
+	return &EvictChain{Token: token, Decision: decisionToRecord(d)}
+}
+
+func (t *tx) evictChain(b *EvictChain) Result {
+	d := b.Decision.decision()
+	old, o := t.chain(d.Chain), t.workerOwner(Ownership{d.Chain, b.Token})
+	switch {
+	case t.level < placement.PoolSettingsLevel:
+		return t.tooEarly("eviction")
+	case d.Kind != placement.KindHandOver:
+		return refuse(placement.Invalid, "kind: %.40q evicts no chain from a worker", d.Kind)
+	case old == nil:
+		return unknownChain(d.Chain)
+	case o == nil:
+		return refuse(placement.StaleToken, "no worker owns chain %s with token %d", d.Chain, b.Token)
+	}
+	if r := t.checkDecision(old, &d); !r.OK() {
+		return r
+	}
+	v := t.live()
+	if verdict := v.MayEvict(old, &d); !verdict.OK() {
+		t.recordRefusal(d, verdict.Code)
+		return refused(verdict)
+	}
+	d.Chain, d.From, d.To = old.ID, o.Node, v.WorkerAt(d.To).Node()
+
+	next := *o
+	next.To = d.To
+	next.Yielding = placement.YieldBalance
+	if d.Cause == placement.CauseConstraint {
+		next.Yielding = placement.YieldConstraint
+	}
+	t.touchWorker(o)
+	t.owners.set(o.Chain, &next)
+
+	c := old.Clone()
+	t.stamp(c, d.Cause, d.From, d.To)
+	t.timers = max(t.timers, v.CoolingUntil(c)) // the pool's cooldown may be longer than the cluster's
+	t.record(c, d, placement.Accepted)
+	t.putChain(c)
+	return Result{Chain: c}
+}

@@ -1,0 +1,56 @@
+package placement
+
+import "cmp"
+
+// capabilityWorker has the name of the worker for which a node stands. It is not a valid key, so no real
+// node has it, and no expression reads it.
+const capabilityWorker = "worker name"
+
+// AsNode returns an eligible node that stands for the worker before a scorer. Its load capacity is the
+// worker's weight.
+func (w *Worker) AsNode() *Node {
+	return &Node{
+		ID: w.Node(), Incarnation: w.ID, Inventoried: true, State: NodeAlive, Since: w.Since, Eligibility: Eligible,
+		Zone: w.Zone, Labels: w.Labels, Addresses: Addresses{Service: w.Address},
+		Capabilities: Capabilities{{Key: capabilityWorker, Text: w.Name}},
+		Weight:       ScoreOne,
+		LoadCapacity: max(Amount(cmp.Or(w.Weight, int64(ScoreOne)))*AmountOne/Amount(ScoreOne), 1),
+	}
+}
+
+// Name returns the id of a node or, if it stands for a worker, the name of that, which may be empty.
+func (n *Node) Name() string {
+	if name, ok := n.Capabilities.Get(capabilityWorker); ok {
+		return name.Text
+	}
+	return string(n.ID)
+}
+
+// MayEvict checks a decision of the scorer to take a chain of a pool from the worker that owns it
+// (docs/internals/rules.md#w18).
+func (v *View) MayEvict(c *Chain, d *Decision) Verdict {
+	o := v.Owner(c.ID)
+	switch {
+	case !v.Pool(c.Spec.Pool).Policy().Scored:
+		return Refuse(StaleDecision, "chain %s belongs to no pool that the scorer places", c.ID)
+	case o.Vacant() || o.Node != d.From:
+		return Refuse(NotHolder, "worker %s does not own chain %s", d.From, c.ID)
+	case o.Yielding != "":
+		return Refuse(MoveOpen, "worker %s is giving chain %s back already", o.Node, c.ID)
+	case v.Freeze != nil:
+		return Refuse(Frozen, "frozen: %s", v.Freeze.Reason)
+	}
+	to := v.WorkerAt(d.To)
+	if verdict := v.MayGrant(c, to); !verdict.OK() {
+		return verdict
+	}
+	switch {
+	case to.ID == o.Incarnation:
+		return Refuse(AlreadyHolder, "worker %s owns chain %s already", o.Node, c.ID)
+	case d.Cause == CauseConstraint:
+		return v.mayConstrain(c)
+	case d.Cause != CauseBalance:
+		return Refuse(Invalid, "cause: %q evicts no chain from a worker", d.Cause)
+	}
+	return cmp.Or(v.mayDisturb(c), v.MayReturn(c, o.Node, to.Node()))
+}

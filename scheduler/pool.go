@@ -1,0 +1,192 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// PoolFacts is what only the leader knows about a pool.
+type PoolFacts struct {
+	Closed map[placement.Incarnation]bool // workers that get no chain for balance now
+	Silent map[placement.Incarnation]bool // workers that have not renewed their lease lately
+	Paused string                         // why nothing is handed over for balance now, or ""
+}
+
+// DecidePool returns the evictions for a pool that the scorer places (docs/internals/rules.md#w18). It runs
+// the stages constraint, for what the scorer refuses, and balance, as if the workers were nodes and each
+// chain a copy on its owner. Each decision is a hand-over. It is pure, and takes time in proportion to the
+// pool.
+func DecidePool(in Input, id placement.PoolID) Plan {
+	if in.Scorer == nil || !in.View.Pool(id).Policy().Scored {
+		return Plan{Passes: 1}
+	}
+	x := project(&in, id)
+	p := x.pass(in, true)
+	if p.frozen() || x.facts.Paused != "" {
+		return p.plan
+	}
+	p.run(stageConstraint, &p.index.constraint, p.examineRefused)
+	p.balanceStage()
+	for i := range p.plan.Decisions {
+		x.handOver(&p.plan.Decisions[i])
+	}
+	return p.plan
+}
+
+// examineRefused moves a chain off a worker that the scorer refuses. Unmet requirements are not the
+// scorer's concern: they move chains in every pool.
+func (p *pass) examineRefused(c *placement.Chain) {
+	if _, met := p.view.EligibleHolder(c, c.Holders[0].Node); met {
+		p.examineConstraint(c)
+	}
+}
+
+// ExplainInPool is [Explain] for a chain of a pool that the scorer places, or [ExplainPair] if worker,
+// POOL:SESSION, is not "". ok is false if there is no such chain, or no such worker in its pool.
+func ExplainInPool(in Input, id ChainID, worker NodeID) (e Explanation, ok bool) {
+	pooled := in.View.Chain(id)
+	if pooled == nil || !in.View.Pool(pooled.Spec.Pool).Policy().Scored {
+		return Explanation{}, false
+	}
+	x := project(&in, pooled.Spec.Pool)
+	p, c := x.pass(in, false), x.view.Chain(id)
+	switch {
+	case worker == "":
+		e = p.trial(c, "")
+		e.Holders, e.Candidates = p.holders(c), p.candidates(c)
+	case x.nodes[worker] == nil:
+		return Explanation{}, false
+	default:
+		e = p.pair(c, worker)
+		p.trace.node = ""
+	}
+	e.Goal = p.decidingGoal(c, e.Decision, worker)
+	x.reword(&e)
+	return e, true
+}
+
+// explainInPool runs the stages of [DecidePool] on c. None concerns a chain that is vacant, or on its way.
+func (p *pass) explainInPool(c *placement.Chain) {
+	if len(c.Holders) == 0 || len(c.Moves) > 0 {
+		return
+	}
+	paused := p.pool.facts.Paused
+	if !p.view.Live(c, &c.Holders[0]) {
+		paused = "its owner has not renewed its lease lately, and keeps it until that expires"
+	}
+	switch {
+	case p.scores == nil:
+		p.gate(GateScorer, false, func() gateText {
+			w := scorerText()
+			w.text = "no scorer is installed, so no chain of the pool is evicted"
+			return w
+		})
+	case p.frozen():
+		p.gate(GateFreeze, false, p.freezeText)
+	case paused != "":
+		p.gate(GatePool, false, func() gateText { return gateText{text: paused, value: "paused", limit: "not paused"} })
+	default:
+		p.trace.cause = placement.CauseConstraint
+		p.examineRefused(c)
+		if !p.touched[c.ID] {
+			p.trace.cause = placement.CauseBalance
+			p.examineBalance(c)
+		}
+	}
+}
+
+// reword makes an explanation one about workers.
+func (x *projection) reword(e *Explanation) {
+	e.Text = x.words(e.Text)
+	e.Gates = slices.DeleteFunc(e.Gates, func(g Gate) bool {
+		return g.Pass && (g.Name == GateDesired || g.Name == GateCopies) // a chain of a pool has no copies to count
+	})
+	for i := range e.Gates {
+		g := &e.Gates[i]
+		g.Text, g.Value = x.words(g.Text), x.words(g.Value)
+	}
+	for i, change := range e.WouldChange {
+		e.WouldChange[i] = x.words(change)
+	}
+	if e.Decision != nil {
+		x.handOver(e.Decision)
+	}
+}
+
+// Placer chooses owners for the chains of a pool, as repair chooses a node for a missing copy. Each choice
+// counts for the next ones. Creating one takes time in proportion to the pool, and a choice in proportion to
+// its workers. It must be used by one goroutine.
+type Placer struct {
+	p      *pass
+	chains *oneMore
+}
+
+// oneMore is a table of chains in which Get also finds one that is about to be created.
+type oneMore struct {
+	placement.Table[ChainID, *placement.Chain]
+	chain *placement.Chain
+}
+
+func (t *oneMore) Get(id ChainID) (*placement.Chain, bool) {
+	if t.chain != nil && t.chain.ID == id {
+		return t.chain, true
+	}
+	return t.Table.Get(id)
+}
+
+// NewPlacer returns the placer for a pool, which must exist. It ignores in.Pools.
+func NewPlacer(in Input, id placement.PoolID) *Placer {
+	in.Pools = nil
+	x := project(&in, id)
+	chains := &oneMore{Table: x.view.Chains}
+	x.view.Chains = chains
+	return &Placer{x.pass(in, false), chains}
+}
+
+// Place returns the scorer's choice for c among the workers that admit accepts or, if it has none, the one
+// that owns least for its weight. It returns 0 if none can take the chain, or the scorer refuses all. The chain
+// need not exist.
+func (l *Placer) Place(c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation {
+	p := l.p
+	c = p.pool.vacant(c)
+	l.chains.chain = c
+	takes := func(id NodeID) bool {
+		n := p.view.Node(id)
+		return n != nil && admit(n.Incarnation) && p.admit(c, targetQuery{booked: true}, id).OK()
+	}
+	var to *placement.Node
+	if p.scores != nil {
+		if id, _, ok := p.scores.Choose(c.ID, "", placement.NoScore, takes); ok {
+			to = p.view.Node(id)
+		}
+	}
+	if to == nil {
+		to = p.emptiest(c, takes)
+	}
+	if to == nil {
+		return 0
+	}
+	l.Reserve(c, to.Incarnation)
+	return to.Incarnation
+}
+
+// Reserve counts a chain for a worker that the state does not show as its owner yet.
+func (l *Placer) Reserve(c *placement.Chain, worker placement.Incarnation) {
+	node := placement.WorkerNode(l.p.pool.pool.ID, worker)
+	l.p.r.place(c, node, node, 1)
+	l.p.r.occupy(node, Holdings{Uses: l.p.pool.uses}, 1)
+}
+
+// emptiest returns the node that would have the least load for its capacity with c, or nil if none takes it.
+func (p *pass) emptiest(c *placement.Chain, takes func(NodeID) bool) (best *placement.Node) {
+	least := 0.0
+	p.view.Nodes.Ascend("", func(id NodeID, n *placement.Node) bool {
+		load := float64(p.r.Load(id)+p.view.WeightOn(c, id)) / float64(n.LoadCapacity)
+		if (best == nil || load < least) && takes(id) {
+			best, least = n, load
+		}
+		return true
+	})
+	return best
+}

@@ -232,8 +232,14 @@ type Explanation struct {
 
 	Goal *DecidingGoal `json:"goal"` // null: the scorer ranks no goals, or no copy is in question
 
-	// Pool is that of the chain. The explanation is then about its owner, and has no holders or candidates.
+	// Pool is that of the chain. The explanation is then about its owner. It has gates, holders and candidates
+	// only if the scorer places the pool.
 	Pool NullString `json:"pool,omitempty" required:"false"`
+
+	// Only a chain of a pool has these; they are as in [Chain].
+	Spec       *Spec       `json:"spec,omitempty" required:"false"`
+	Load       *float64    `json:"load,omitempty" required:"false"`
+	Quarantine *Quarantine `json:"quarantine,omitempty" required:"false"`
 
 	// Only a chain with acks has these.
 	Primary NullString `json:"primary,omitempty" required:"false"` // why the owner was chosen
@@ -271,6 +277,8 @@ type Candidate struct {
 	Score    *float64   `json:"score"` // null: no score
 	Limiting NullString `json:"limiting"`
 	Axes     []Axis     `json:"axes"`
+
+	Name string `json:"name,omitempty" required:"false"` // of a worker
 }
 
 // Axis is one part of a score.

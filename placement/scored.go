@@ -26,6 +26,11 @@ func (n *Node) Name() string {
 	return string(n.ID)
 }
 
+// OnProbation reports whether a worker of the pool is failing, or its name has crashed too often.
+func (p *Pool) OnProbation(w *Worker, now Time) bool {
+	return now < p.Probation(w) || w.Condition(WorkerFailing) != nil
+}
+
 // MayEvict checks a decision of the scorer to take a chain of a pool from the worker that owns it
 // (docs/internals/rules.md#w18).
 func (v *View) MayEvict(c *Chain, d *Decision) Verdict {

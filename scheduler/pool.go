@@ -13,6 +13,13 @@ type PoolFacts struct {
 	Paused string                         // why nothing is handed over for balance now, or ""
 }
 
+func (in *Input) poolFacts(id placement.PoolID) *PoolFacts {
+	if in.Pools == nil {
+		return new(PoolFacts)
+	}
+	return new(in.Pools(id))
+}
+
 // DecidePool returns the evictions for a pool that the scorer places (docs/internals/rules.md#w18). It runs
 // the stages constraint, for what the scorer refuses, and balance, as if the workers were nodes and each
 // chain a copy on its owner. Each decision is a hand-over. It is pure, and takes time in proportion to the
@@ -21,11 +28,12 @@ func DecidePool(in Input, id placement.PoolID) Plan {
 	if in.Scorer == nil || !in.View.Pool(id).Policy().Scored {
 		return Plan{Passes: 1}
 	}
-	x := project(&in, id)
-	p := x.pass(in, true)
-	if p.frozen() || x.facts.Paused != "" {
-		return p.plan
+	facts := in.poolFacts(id)
+	if in.View.Freeze != nil || facts.Paused != "" {
+		return Plan{Passes: 1}
 	}
+	x := project(&in, id, facts)
+	p := x.pass(in, true)
 	p.run(stageConstraint, &p.index.constraint, p.examineRefused)
 	p.balanceStage()
 	for i := range p.plan.Decisions {
@@ -49,7 +57,7 @@ func ExplainInPool(in Input, id ChainID, worker NodeID) (e Explanation, ok bool)
 	if pooled == nil || !in.View.Pool(pooled.Spec.Pool).Policy().Scored {
 		return Explanation{}, false
 	}
-	x := project(&in, pooled.Spec.Pool)
+	x := project(&in, pooled.Spec.Pool, in.poolFacts(pooled.Spec.Pool))
 	p, c := x.pass(in, false), x.view.Chain(id)
 	switch {
 	case worker == "":
@@ -62,6 +70,9 @@ func ExplainInPool(in Input, id ChainID, worker NodeID) (e Explanation, ok bool)
 		p.trace.node = ""
 	}
 	e.Goal = p.decidingGoal(c, e.Decision, worker)
+	if m := c.Rebalance(); m != nil { // the successor is no owner yet
+		e.Holders = slices.DeleteFunc(e.Holders, func(r NodeRating) bool { return r.Node == m.To })
+	}
 	x.reword(&e)
 	return e, true
 }
@@ -71,9 +82,8 @@ func (p *pass) explainInPool(c *placement.Chain) {
 	if len(c.Holders) == 0 || len(c.Moves) > 0 {
 		return
 	}
-	paused := p.pool.facts.Paused
-	if !p.view.Live(c, &c.Holders[0]) {
-		paused = "its owner has not renewed its lease lately, and keeps it until that expires"
+	waits := func(why string) bool {
+		return why != "" && !p.gate(GatePool, false, func() gateText { return gateText{text: why} })
 	}
 	switch {
 	case p.scores == nil:
@@ -84,12 +94,11 @@ func (p *pass) explainInPool(c *placement.Chain) {
 		})
 	case p.frozen():
 		p.gate(GateFreeze, false, p.freezeText)
-	case paused != "":
-		p.gate(GatePool, false, func() gateText { return gateText{text: paused, value: "paused", limit: "not paused"} })
+	case waits(p.pool.facts.Paused):
 	default:
 		p.trace.cause = placement.CauseConstraint
 		p.examineRefused(c)
-		if !p.touched[c.ID] {
+		if !p.touched[c.ID] && !waits(p.pool.whyKept(c)) {
 			p.trace.cause = placement.CauseBalance
 			p.examineBalance(c)
 		}
@@ -100,7 +109,7 @@ func (p *pass) explainInPool(c *placement.Chain) {
 func (x *projection) reword(e *Explanation) {
 	e.Text = x.words(e.Text)
 	e.Gates = slices.DeleteFunc(e.Gates, func(g Gate) bool {
-		return g.Pass && (g.Name == GateDesired || g.Name == GateCopies) // a chain of a pool has no copies to count
+		return g.Pass && (g.Name == GateDesired || g.Name == GateCopies || g.Name == GateSource) // they count copies
 	})
 	for i := range e.Gates {
 		g := &e.Gates[i]
@@ -137,8 +146,7 @@ func (t *oneMore) Get(id ChainID) (*placement.Chain, bool) {
 
 // NewPlacer returns the placer for a pool, which must exist. It ignores in.Pools.
 func NewPlacer(in Input, id placement.PoolID) *Placer {
-	in.Pools = nil
-	x := project(&in, id)
+	x := project(&in, id, nil)
 	chains := &oneMore{Table: x.view.Chains}
 	x.view.Chains = chains
 	return &Placer{x.pass(in, false), chains}

@@ -13,8 +13,9 @@ import (
 // and a hand-over is an open move.
 type projection struct {
 	state *placement.View
+	now   placement.Time
 	pool  *placement.Pool
-	facts PoolFacts
+	facts *PoolFacts // nil for a Placer, whose caller says who may get a chain
 
 	view   placement.View
 	nodes  map[NodeID]*placement.Node
@@ -27,14 +28,13 @@ type projection struct {
 const resourceChains = "chains"
 
 // project returns the projection of a pool, which must exist.
-func project(in *Input, id placement.PoolID) *projection {
+func project(in *Input, id placement.PoolID, facts *PoolFacts) *projection {
 	v := in.View
 	x := &projection{
-		state: v, pool: v.Pool(id), nodes: map[NodeID]*placement.Node{}, usages: map[NodeID]placement.Usage{},
-		specs: map[*placement.Spec]*placement.Spec{},
-	}
-	if in.Pools != nil {
-		x.facts = in.Pools(id)
+		state: v, now: in.Now, pool: v.Pool(id), facts: facts,
+		nodes:  map[NodeID]*placement.Node{},
+		usages: map[NodeID]placement.Usage{},
+		specs:  map[*placement.Spec]*placement.Spec{},
 	}
 	x.view = placement.View{
 		Lineage: v.Lineage, FeatureLevel: v.FeatureLevel, Revision: v.Revision, Index: v.Index, Now: v.Now,
@@ -76,11 +76,16 @@ func (x *projection) addWorkers() {
 		w := x.state.Worker(id)
 		n := w.AsNode()
 		n.Eligibility = x.eligibility(w)
-		if x.facts.Silent[id] {
+		most := x.pool.ChainsMaxOf(w)
+		switch {
+		case x.facts == nil:
+		case x.facts.Silent[id]:
 			n.State = placement.NodeSuspect
+		case !x.facts.Closed[id] && x.pool.OnProbation(w, x.now):
+			most = max(placement.ProbationChains, x.state.ChainsOf(w))
 		}
 		room := placement.AmountMax
-		if most := x.pool.ChainsMaxOf(w); most > 0 {
+		if most > 0 {
 			room = placement.Amount(min(most, math.MaxInt32)) * placement.AmountOne
 			x.uses = placement.Resources{{Name: resourceChains, Amount: placement.AmountOne}}
 		}
@@ -101,14 +106,16 @@ func (x *projection) eligibility(w *placement.Worker) placement.Eligibility {
 		return w.Eligibility
 	case !w.Open():
 		return "not ready"
-	case !x.facts.Closed[w.ID]:
+	case x.facts == nil || !x.facts.Closed[w.ID]:
 		return placement.Eligible
 	case w.Condition(placement.WorkerFailing) != nil:
 		return "failing"
 	case most > 0 && x.state.ChainsOf(w) >= most:
 		return "at its maximum of chains"
+	case x.pool.OnProbation(w, x.now):
+		return "on probation"
 	}
-	return "on probation"
+	return "paused"
 }
 
 func (x *projection) addChains() {
@@ -168,6 +175,9 @@ func (x *projection) own(c *placement.Chain) {
 	weight := x.view.WeightOn(c, o.Node)
 	x.use(o.Node, placement.Usage{Ready: 1, Weight: weight})
 	if o.Yielding == "" {
+		if x.whyKept(c) != "" {
+			c.PinnedUntil = x.now.Add(placement.DurationMax)
+		}
 		return
 	}
 	m := placement.Move{Cause: placement.CauseOwner, Mode: placement.PlaceFirst, Phase: placement.MovePulling, From: o.Node}
@@ -184,6 +194,19 @@ func (x *projection) own(c *placement.Chain) {
 		x.use(o.To, placement.Usage{Pulling: 1, Weight: weight, MovesIn: 1})
 	}
 	c.Moves = []placement.Move{m}
+}
+
+// whyKept returns why balance leaves a chain with its owner whatever the scores, or "".
+func (x *projection) whyKept(c *placement.Chain) string {
+	switch owner := x.nodes[c.Holders[0].Node]; {
+	case owner.State != placement.NodeAlive:
+		return "its owner has not renewed its lease lately, and keeps it until that expires"
+	case !x.state.Worker(owner.Incarnation).Open():
+		return "its owner is " + string(owner.Eligibility)
+	case c.Quarantine != nil:
+		return "it was blamed for crashes, and stays where it is on trial"
+	}
+	return ""
 }
 
 func (x *projection) use(node NodeID, u placement.Usage) { x.usages[node] = x.usages[node].Add(u) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -53,25 +54,63 @@ func (s *Server) explanationOf(v *fsm.View, c *placement.Chain, e *scheduler.Exp
 
 // explainInPool says why a chain of a pool has its owner and keeps it, or why it has none.
 func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*api.Explanation, error) {
-	if node != "" {
-		return nil, api.InvalidField("node", "node: chain %s belongs to pool %s, and has no copy on any node", c.ID, c.Spec.Pool)
+	e, err := s.scoresInPool(v, c, node)
+	if err != nil {
+		return nil, err
 	}
 	why := ""
 	if s.cfg.PoolLeader != nil {
 		why = s.cfg.PoolLeader.WhyPoolChain(c.ID)
 	}
-	e := scheduler.Explanation{Chain: c.ID, Action: scheduler.ActionNone}
-	if o := v.Owner(c.ID); o.Vacant() {
+	o := v.Owner(c.ID)
+	switch {
+	case o.Vacant():
 		e.Text = "it has no owner: " + cmp.Or(why, v.WhyVacant(c))
-	} else {
+	case scorerDecides(&e) || (why == "" && len(e.Gates) > 0):
+		e.Text = fmt.Sprintf("worker %s %s; %s", o.Node, whyGranted(v, o), e.Text)
+	default:
 		e.Text = strings.TrimSuffix(fmt.Sprintf("worker %s %s; %s", o.Node, whyGranted(v, o), why), "; ")
 	}
-	if n := chainindex.GivenUp(v.Owner(c.ID), s.now(v)); n > 1 {
+	if n := chainindex.GivenUp(o, s.now(v)); n > 1 {
 		e.Text += fmt.Sprintf("; it was given up %d times lately: see the logs of the workers", n)
 	}
-	out := s.explanationOf(v, c, &e)
+	out, chain := s.explanationOf(v, c, &e), renderChain(v, c)
 	out.Pool = api.NullString(c.Spec.Pool)
+	out.Spec, out.Load, out.Quarantine = &chain.Spec, chain.Load, chain.Quarantine
+	for _, rated := range [][]api.Candidate{out.Holders, out.Candidates} {
+		for i := range rated {
+			rated[i].Name = v.WorkerAt(placement.NodeID(rated[i].Node)).Name
+		}
+	}
 	return out, nil
+}
+
+// scoresInPool returns the scheduler's explanation if the scorer places the chain's pool, or else an empty one.
+func (s *Server) scoresInPool(v *fsm.View, c *placement.Chain, node string) (scheduler.Explanation, error) {
+	none := scheduler.Explanation{Chain: c.ID, Action: scheduler.ActionNone}
+	switch scored := v.Pool(c.Spec.Pool).Policy().Scored; {
+	case !scored && node != "":
+		return none, api.InvalidField("node", "node: chain %s belongs to pool %s, and has no copy on any node",
+			c.ID, c.Spec.Pool)
+	case !scored:
+		return none, nil
+	}
+	e, ok := scheduler.ExplainInPool(s.cfg.Decider.DecideInput(v), c.ID, placement.NodeID(node))
+	if !ok {
+		return none, api.InvalidField("node",
+			"node: %.80q is no session of pool %s; to list them: holdfast pool show %[2]s", node, c.Spec.Pool)
+	}
+	return e, nil
+}
+
+// scorerDecides reports whether the scheduler's gates say why a chain of a pool stays or moves. Otherwise the
+// rules for all pools do, and the leader knows better.
+func scorerDecides(e *scheduler.Explanation) bool {
+	i := slices.IndexFunc(e.Gates, func(g scheduler.Gate) bool { return !g.Pass })
+	if i < 0 {
+		return len(e.Gates) > 0
+	}
+	return e.Gates[i].Name != scheduler.GatePool && e.Gates[i].Name != scheduler.GateLeaving
 }
 
 // whyGranted says how a worker came by a chain, if the state still has that decision. It directly
@@ -84,6 +123,10 @@ func whyGranted(v *fsm.View, o *placement.Owner) string {
 		return "got it at the first use of its key"
 	case r.Decision.Reason.Name == placement.ReasonSuccessor:
 		return "got it from its last owner"
+	case r.Decision.Reason.Name == placement.ReasonRegranted:
+		return "got it back after its lease had lapsed"
+	case v.Pool(o.Pool).Policy().Scored:
+		return "got it when it was vacant"
 	}
 	return "got it when it was vacant, as the worker that owned least"
 }

@@ -24,7 +24,8 @@ names the first in which the node in question differs from the best other one. N
 from 0 to 1. The table shows what lowers it; "-o wide" shows all axes of the score.
 
 With --node, it explains why the copy on that node stays or leaves or, if the node has none, why it
-gets one or not. For a chain of a pool, it explains why that has its owner, or none.`,
+gets one or not. For a chain of a pool, it explains why that has its owner, or none. If the scorer
+places the pool, it also shows the checks and the workers' scores, and --node takes POOL:SESSION.`,
 		Example:     "  holdfast chain explain web\n  holdfast chain explain web --node n4\n  holdfast chain explain web -o wide",
 		Annotations: map[string]string{staleCommand: "holdfast chain show CHAIN"},
 	}
@@ -45,6 +46,7 @@ gets one or not. For a chain of a pool, it explains why that has its owner, or n
 			if e.Pool != "" {
 				fmt.Fprintf(w, "pool\t%s\n", e.Pool)
 			}
+			writeDemands(w, e)
 			s.writeOwner(cmd.Context(), w, e.Owner, e.Vacant)
 			if e.Primary != "" {
 				fmt.Fprintf(w, "primary\t%s\n", e.Primary)
@@ -58,6 +60,19 @@ gets one or not. For a chain of a pool, it explains why that has its owner, or n
 	return cmd
 }
 
+// writeDemands writes what decides where a chain of a pool can go. Older servers send none of it.
+func writeDemands(w io.Writer, e *api.Explanation) {
+	if e.Spec != nil {
+		fmt.Fprintf(w, "wanted\t%s\n", strings.Join(specWords(e.Spec), ", "))
+	}
+	if e.Load != nil {
+		fmt.Fprintf(w, "load\t%g, as measured\n", *e.Load)
+	}
+	if q := e.Quarantine; q != nil {
+		fmt.Fprintf(w, "quarantine\t%s\n\tto release it: holdfast chain retry %s\n", q.Error, e.Chain)
+	}
+}
+
 func writeExplanation(w io.Writer, e *api.Explanation, wide bool) {
 	action := map[string]string{
 		"none": "leave it as it is", "move": "move a copy", "repair": "make a missing copy", "drop": "delete a copy",
@@ -67,6 +82,8 @@ func writeExplanation(w io.Writer, e *api.Explanation, wide bool) {
 		action = "give it to a worker"
 	case e.Pool != "" && e.Owner.State == "yielding":
 		action = "take it from its owner"
+	case e.Pool != "" && e.Action == "move":
+		action = "hand it over"
 	case action == "":
 		action = e.Action
 	}
@@ -87,11 +104,14 @@ func writeExplanation(w io.Writer, e *api.Explanation, wide bool) {
 		}
 	}
 	if len(e.Holders)+len(e.Candidates) > 0 {
-		head := "\nNODE\tCOPY\tSCORE\tLOWERED BY"
-		if wide {
-			head = "\nNODE\tCOPY\tSCORE\tAXES"
+		first, last := "NODE\tCOPY", "LOWERED BY"
+		if e.Pool != "" {
+			first = "WORKER\tOWNER"
 		}
-		fmt.Fprintln(w, head)
+		if wide {
+			last = "AXES"
+		}
+		fmt.Fprintf(w, "\n%s\tSCORE\t%s\n", first, last)
 		writeCandidates(w, e.Holders, "yes", wide)
 		writeCandidates(w, e.Candidates, "no", wide)
 	}
@@ -125,7 +145,8 @@ func writeGate(w io.Writer, g *api.Gate) {
 func writeCandidates(w io.Writer, all []api.Candidate, copied string, wide bool) {
 	for i := range all {
 		c := &all[i]
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", c.Node, copied, formatScore(c.Score), dash(strings.Join(reasons(c, wide), "\n\t\t\t")))
+		why := dash(strings.Join(reasons(c, wide), "\n\t\t\t"))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", c.Node+inParentheses(c.Name), copied, formatScore(c.Score), why)
 	}
 }
 

@@ -52,6 +52,7 @@ func (s *session) writePooledChain(ctx context.Context, w io.Writer, c *api.Chai
 		fmt.Fprintf(w, "pinned\tbalance does not move it; ends %s, or with: holdfast chain unpin %s\n",
 			formatUntil(c.PinnedUntil, s.now(ctx)), c.ID)
 	}
+	writeCooldown(w, c)
 	if s.wide {
 		fmt.Fprintf(w, "generation\t%d, revision %d\n", c.Generation, c.Revision)
 	}

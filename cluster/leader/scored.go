@@ -1,0 +1,86 @@
+package leader
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// scoredPools has the goroutines of the pools that the scorer places (docs/internals/rules.md#w18). Each pool has
+// its own, so that a large one or a slow scorer delays neither renewals nor other pools.
+type scoredPools struct {
+	running map[placement.PoolID]context.CancelFunc
+	all     sync.WaitGroup
+}
+
+// follow starts and stops goroutines as a state needs them. They also end with ctx.
+func (s *scoredPools) follow(ctx context.Context, t *leadership, view *fsm.View) {
+	for id, cancel := range s.running {
+		if !view.Pool(id).Policy().Scored {
+			cancel()
+			delete(s.running, id)
+		}
+	}
+	if view.Pools == nil {
+		return
+	}
+	view.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool {
+		if p.Policy().Scored && s.running[id] == nil {
+			ctx, cancel := context.WithCancel(ctx)
+			s.running[id] = cancel
+			s.all.Go(func() { t.advise(ctx, id) })
+			s.all.Go(func() { t.evict(ctx, id) })
+		}
+		return true
+	})
+}
+
+// advise lets the scorer choose the owners of a pool's chains until ctx ends.
+func (t *leadership) advise(ctx context.Context, pool placement.PoolID) {
+	adviser := t.steward.NewAdviser(pool)
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		if adviser.Advise() {
+			t.wakePools()
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-adviser.Asked():
+		case <-ticker.C:
+		}
+	}
+}
+
+// evict commits the evictions of a pool until ctx ends.
+func (t *leadership) evict(ctx context.Context, pool placement.PoolID) {
+	evictor := t.steward.NewEvictor(pool)
+	for ctx.Err() == nil {
+		e := evictor.Plan(t.Registry.Installs())
+		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number, ConfigAt: e.ConfigAt}, &e.Round)
+		t.reportDecisions(e.Decisions[:len(results)], results)
+		if err != nil && ctx.Err() == nil {
+			t.Logger.Warn("cannot commit evictions; will decide again", "pool", pool, "error", err)
+			t.awaitOutcome(ctx)
+		}
+		wait.Sleep(ctx, e.Rest)
+	}
+}
+
+// awaitOutcome commits an empty entry. After it, the state shows what has become of earlier proposals.
+func (t *leadership) awaitOutcome(ctx context.Context) {
+	for wait.Sleep(ctx, proposeRetry) {
+		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
+		_, err := t.term.Propose(proposing, consensus.Fence{Term: t.term.Number})
+		cancel()
+		if err == nil {
+			return
+		}
+	}
+}

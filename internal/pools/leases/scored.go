@@ -1,0 +1,119 @@
+package leases
+
+import (
+	"maps"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+)
+
+// busyShare limits the work that takes time in proportion to a pool to one part in so many of the time.
+const busyShare = 10
+
+// scorer returns the installed scorer, or nil.
+func (s *Steward) scorer() scheduler.PlacementScorer {
+	if s.cfg.Scorer == nil {
+		return nil
+	}
+	return s.cfg.Scorer()
+}
+
+// input returns the scheduler's input for the state that the steward has followed. The caller holds the lock.
+func (s *Steward) input() scheduler.Input {
+	return scheduler.Input{View: &s.view.View, Now: s.now, Config: s.view.Config, Scorer: s.scorer()}
+}
+
+// Facts returns what the scheduler must know about the workers of a pool, besides the state.
+func (s *Steward) Facts(id placement.PoolID) scheduler.PoolFacts {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.follow()
+	return s.facts(id)
+}
+
+func (s *Steward) facts(id placement.PoolID) scheduler.PoolFacts {
+	p, known := s.pools.Get(id)
+	switch {
+	case !known:
+		return scheduler.PoolFacts{Paused: "the pool was deleted"}
+	case s.unread != nil:
+		return scheduler.PoolFacts{Paused: "a new leader is reading the chains of the pools"}
+	}
+	chooser := s.chooser(p)
+	facts := scheduler.PoolFacts{
+		Closed: map[placement.Incarnation]bool{},
+		Silent: map[placement.Incarnation]bool{},
+		Paused: chooser.Paused(&s.view.View, s.now),
+	}
+	s.view.MembersOf(id).Workers.Ascend(0, func(session placement.Incarnation, _ struct{}) bool {
+		if !chooser.Takes(session) {
+			facts.Closed[session] = true
+		}
+		if !p.fresh.Has(session) && !s.view.Worker(session).Stopping {
+			facts.Silent[session] = true
+		}
+		return true
+	})
+	return facts
+}
+
+// Evictor plans the evictions of one pool that the scorer places (docs/internals/rules.md#w18). It calls the
+// scorer without the steward's lock. It must be used by one goroutine.
+type Evictor struct {
+	steward *Steward
+	pool    placement.PoolID
+
+	// These are of the last plan.
+	in       scheduler.Input
+	facts    scheduler.PoolFacts
+	installs uint64
+	plan     scheduler.Plan
+}
+
+// Evictions is a round with one operation for each decision. It needs no [Steward.Settle].
+type Evictions struct {
+	Round
+	Decisions []placement.Decision
+	ConfigAt  placement.Generation // on which they rest
+	Rest      time.Duration        // until the next plan
+}
+
+// NewEvictor returns the evictor of a pool.
+func (s *Steward) NewEvictor(pool placement.PoolID) *Evictor { return &Evictor{steward: s, pool: pool} }
+
+// Plan returns the evictions that are due. Budgets count what the state shows, so the outcome of the last
+// ones must be known. installs must change whenever another scorer is installed.
+func (e *Evictor) Plan(installs uint64) *Evictions {
+	s := e.steward
+	s.mu.Lock()
+	s.follow()
+	in, facts := s.input(), s.facts(e.pool)
+	s.mu.Unlock()
+
+	r := &Evictions{Round: Round{actor: s.cfg.Actor}, ConfigAt: in.View.ConfigGeneration, Rest: in.Config.TickInterval}
+	if in.Scorer == nil || (installs == e.installs && e.nothingNew(&in, &facts)) {
+		return r
+	}
+	in.Pools = func(placement.PoolID) scheduler.PoolFacts { return facts }
+	in.Cursor, in.Work = e.plan.Next, scheduler.WorkUsual
+	e.in, e.facts, e.installs = in, facts, installs
+	e.plan = scheduler.DecidePool(in, e.pool)
+	r.Decisions = e.plan.Decisions
+	for _, d := range r.Decisions {
+		r.add(string(d.Cause), fsm.NewEvictChain(d, in.View.Owner(d.Chain).Token))
+	}
+	now, _ := s.cfg.Clock()
+	r.Rest = max(r.Rest, busyShare*now.Sub(in.Now))
+	return r
+}
+
+// nothingNew reports whether the last plan was empty, and still holds.
+func (e *Evictor) nothingNew(in *scheduler.Input, facts *scheduler.PoolFacts) bool {
+	return e.in.View != nil && len(e.plan.Decisions) == 0 && !e.plan.More && !in.Scorer.Traits().Volatile &&
+		(e.plan.Wake == placement.Never || in.Now < e.plan.Wake) &&
+		in.View.Lineage == e.in.View.Lineage && in.View.Revision == e.in.View.Revision &&
+		facts.Paused == e.facts.Paused && maps.Equal(facts.Closed, e.facts.Closed) &&
+		maps.Equal(facts.Silent, e.facts.Silent)
+}

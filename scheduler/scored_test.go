@@ -123,17 +123,17 @@ func (p *scoredPool) stopsAt() string {
 	return ""
 }
 
-// ranking is a Simple that scores alike for all chains. It has the best first.
-type ranking []rated
+// byRank is a Simple that scores alike for all chains. It has the best first.
+type byRank []rated
 
-func (r ranking) Score(_ scheduler.ChainID, node scheduler.NodeID) (float64, bool) {
+func (r byRank) Score(_ scheduler.ChainID, node scheduler.NodeID) (float64, bool) {
 	if i := slices.IndexFunc(r, func(x rated) bool { return x.node == node }); i >= 0 {
 		return r[i].score, true
 	}
 	return 0, false
 }
 
-func (r ranking) BestAlternative(_ scheduler.ChainID, exclude []scheduler.NodeID) (scheduler.NodeID, float64, bool) {
+func (r byRank) BestAlternative(_ scheduler.ChainID, exclude []scheduler.NodeID) (scheduler.NodeID, float64, bool) {
 	if i := slices.IndexFunc(r, func(x rated) bool { return !slices.Contains(exclude, x.node) }); i >= 0 {
 		return r[i].node, r[i].score, true
 	}
@@ -143,7 +143,7 @@ func (r ranking) BestAlternative(_ scheduler.ChainID, exclude []scheduler.NodeID
 // A scorer that knows only the workers' names evicts by the gates for copies, and the explanation names the gate
 // that stops it.
 func TestW18Gates(t *testing.T) {
-	scores := func(a, b float64) scheduler.PlacementScorer { return scheduler.FromSimple(ranking{{"b", b}, {"a", a}}) }
+	scores := func(a, b float64) scheduler.PlacementScorer { return scheduler.FromSimple(byRank{{"b", b}, {"a", a}}) }
 	only := func(p *scoredPool, i int) map[placement.Incarnation]bool {
 		return map[placement.Incarnation]bool{p.joined[i]: true}
 	}
@@ -152,13 +152,13 @@ func TestW18Gates(t *testing.T) {
 		change func(*scoredPool)
 	}{
 		{"", func(*scoredPool) {}},
-		{"", func(p *scoredPool) { p.scorer = scheduler.FromSimple(ranking{{p.node(1), 1}, {"a", 0}}) }},
+		{"", func(p *scoredPool) { p.scorer = scheduler.FromSimple(byRank{{p.node(1), 1}, {"a", 0}}) }},
 		{"", func(p *scoredPool) {
 			p.scorer = scores(0.6, 0.9)
 			p.do(fsm.NewPutChain("p-0", placement.Spec{Pool: "p", Floor: new(0.7)}))
 		}},
 		{scheduler.GateScorer, func(p *scoredPool) { p.scorer = nil }},
-		{scheduler.GateScored, func(p *scoredPool) { p.scorer = scheduler.FromSimple(ranking{{"b", 1}}) }},
+		{scheduler.GateScored, func(p *scoredPool) { p.scorer = scheduler.FromSimple(byRank{{"b", 1}}) }},
 		{scheduler.GateFloor, func(p *scoredPool) { p.scorer = scores(0.5, 1) }},
 		{scheduler.GateGap, func(p *scoredPool) { p.scorer = scores(0.4, 0.6) }},
 		{scheduler.GatePinned, func(p *scoredPool) { p.do(&fsm.PinChain{Chain: "p-0", For: time.Hour}) }},
@@ -174,11 +174,11 @@ func TestW18Gates(t *testing.T) {
 		}},
 		{scheduler.GateCooldown, func(p *scoredPool) {
 			p.yield(p.evict())
-			p.scorer = scheduler.FromSimple(ranking{{"a", 1}, {"b", 0}})
+			p.scorer = scheduler.FromSimple(byRank{{"a", 1}, {"b", 0}})
 		}},
 		{scheduler.GateTarget, func(p *scoredPool) { // the return ban
 			p.yield(p.evict())
-			p.scorer = scheduler.FromSimple(ranking{{"a", 1}, {"b", 0}})
+			p.scorer = scheduler.FromSimple(byRank{{"a", 1}, {"b", 0}})
 			p.Clock = p.Clock.Add(10 * time.Minute)
 		}},
 	} {
@@ -197,7 +197,7 @@ func TestW18Gates(t *testing.T) {
 
 // Hand-overs that the state shows count against the budgets, and those of a plan against a worker's maximum.
 func TestW18Budgets(t *testing.T) {
-	best := scheduler.FromSimple(ranking{{"b", 1}, {"c", 0.9}, {"d", 0.8}, {"a", 0}})
+	best := scheduler.FromSimple(byRank{{"b", 1}, {"c", 0.9}, {"d", 0.8}, {"a", 0}})
 	workers := named("a", "b", "c", "d")
 	workers[1].ChainsMax = 1
 	p := newScoredPool(t, 20, best, workers...)
@@ -219,7 +219,7 @@ func TestW18Budgets(t *testing.T) {
 
 // A name stands for each of its sessions that can take the chain.
 func TestW18SharedName(t *testing.T) {
-	p := newScoredPool(t, 1, scheduler.FromSimple(ranking{{"b", 1}, {"c", 0.9}, {"a", 0}}), named("a", "b", "b", "c")...)
+	p := newScoredPool(t, 1, scheduler.FromSimple(byRank{{"b", 1}, {"c", 0.9}, {"a", 0}}), named("a", "b", "b", "c")...)
 	p.facts.Closed = map[placement.Incarnation]bool{}
 	for _, i := range []int{1, 2, 3} {
 		if d := scheduler.DecidePool(p.input(), "p").Decisions; len(d) != 1 || d[0].To != p.node(i) {

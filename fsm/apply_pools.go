@@ -92,7 +92,7 @@ func (t *tx) createPool(p *placement.Pool) Result {
 	if taken != "" {
 		return refuse(placement.Exists, "pool %s needs the id of chain %s, which exists; choose another name", p.ID, taken)
 	}
-	spec := t.defaultSpec(p)
+	spec := t.specs.share(p.DefaultSpec())
 	if size, ok := t.hasRoom(t.enforcedQuota(), poolMemory+int64(p.Slots)*memoryOfChain(p.Slot(p.Slots), spec)); !ok {
 		return Result{Code: placement.QuotaExceeded, Detail: size.refusal("this pool")}
 	}
@@ -103,17 +103,6 @@ func (t *tx) createPool(p *placement.Pool) Result {
 		t.putChain(&placement.Chain{ID: p.Slot(i), Spec: spec, Generation: p.Generation})
 	}
 	return Result{Created: true}
-}
-
-// defaultSpec returns the spec of the chains that a pool creates itself.
-func (t *tx) defaultSpec(p *placement.Pool) *placement.Spec {
-	spec := placement.Spec{Pool: p.ID}
-	p.Policy().Fill(&spec)
-	spec, err := spec.Normalize()
-	if err != nil {
-		panic(err) // the name and the settings of the pool have been checked
-	}
-	return t.specs.share(&spec)
 }
 
 // deletePool leaves the pool in the state until its last session has ended, so that no pool of the
@@ -246,7 +235,7 @@ func (t *tx) useKeys(b *UseKeys) Result {
 	case !p.OnDemand:
 		return refuse(placement.Invalid, "pool %s creates no chains on demand", p.ID)
 	}
-	v, spec, quota := t.live(), t.defaultSpec(p), t.enforcedQuota()
+	v, spec, quota := t.live(), t.specs.share(p.DefaultSpec()), t.enforcedQuota()
 	return eachItem("keys", b.Items, func(x Use) placement.Code {
 		id, err := p.ChainOf(x.Key)
 		switch {

@@ -79,6 +79,17 @@ func (s PoolSettings) Fill(spec *Spec) {
 	}
 }
 
+// DefaultSpec returns the spec of the chains that a valid pool creates itself.
+func (p *Pool) DefaultSpec() *Spec {
+	spec := Spec{Pool: p.ID}
+	p.Policy().Fill(&spec)
+	spec, err := spec.Normalize()
+	if err != nil {
+		panic(err) // see Pool.Check
+	}
+	return &spec
+}
+
 // Follow returns a normalized spec after the pool's defaults have changed from old to s: each field that
 // has the old default gets the new one.
 func (s PoolSettings) Follow(old PoolSettings, spec Spec) Spec {

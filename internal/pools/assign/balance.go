@@ -1,6 +1,7 @@
 package assign
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -25,6 +26,9 @@ const (
 	whyBudget   = "as many hand-overs are open as the pool allows"
 	whyNoTaker  = "no other worker can take it now"
 	whySilent   = "its owner has not renewed its lease lately, and keeps it until that expires"
+	whyClosed   = "its owner is cordoned or not ready, and keeps what it has"
+	whyBlamed   = "it was blamed for crashes, and stays where it is on trial"
+	whyScored   = "the scorer decides whether it moves"
 	whyPinned   = "it is pinned"
 	whyEven     = "its owner does not own clearly more than another worker"
 	whyOthers   = "its owner owns no more than its share, and busier workers are to hand over first"
@@ -34,22 +38,32 @@ const (
 // budget returns how many hand-overs for balance may be open.
 func (p *Pool) budget() int { return max(p.all.chains/budgetShare, budgetMin) }
 
-// keeps returns what a worker is sure to weigh without a chain. The chain should go only to a worker that
-// weighs less. That makes the pool more even, so no chain moves back while loads stay the same.
-func (p *Pool) keeps(w *worker, o offer) float64 {
-	return p.weigh(w.owns) - p.weigh(amountOf(o.load)) - tolerance*w.owns.load
+// keeps returns the price of a chain of a class on the worker that owns it, less what may be noise. The chain
+// should go only where its price is lower. That makes the pool more even, so no chain moves back while loads
+// stay the same.
+func (p *Pool) keeps(w *worker, k *class) float64 {
+	return (p.weigh(w.owns)-tolerance*w.owns.load)/w.size + p.surcharge(w, k)
 }
 
-// paused returns why no chain of the pool is handed over for balance now, or "".
-func (p *Pool) paused(v *placement.View, now placement.Time) string {
+// halted returns why no chain of the pool is handed over now, or "".
+func (p *Pool) halted(v *placement.View, now placement.Time) string {
 	switch closed := p.Closed(v, now); {
 	case v.Freeze != nil:
 		return whyFrozen
 	case p.limit > 0:
 		return whyBraked
-	case closed != "" || p.trusted.Len() == 0:
+	case closed != "":
 		return whyNoTaker
-	case p.roster.filling != placement.Never || p.roster.settling(p.takers < len(p.workers), now):
+	}
+	return ""
+}
+
+// Paused returns why no chain of the pool is handed over for balance now, or "".
+func (p *Pool) Paused(v *placement.View, now placement.Time) string {
+	switch halted := p.halted(v, now); {
+	case halted != "":
+		return halted
+	case p.roster.filling != placement.Never || p.roster.settling(p.live < len(p.workers), now):
 		return whySettling
 	case p.open >= p.budget():
 		return whyBudget
@@ -57,93 +71,209 @@ func (p *Pool) paused(v *placement.View, now placement.Time) string {
 	return ""
 }
 
-// taker returns the worker that should get a chain from w for balance, or why none should.
-func (p *Pool) taker(w *worker, o offer) (*worker, string) {
-	var to *worker
-	for id := range p.trusted.Ascend() {
-		to = p.workers[id]
-		break
-	}
-	if p.keeps(w, o) <= p.weigh(to.owns) {
+// cheaper returns the worker on which a chain has the lowest price, if that is lower than on its owner.
+func (p *Pool) cheaper(c *chain) (*worker, string) {
+	to, price := p.emptiest(c, func(w *worker) bool { return !w.distrusted })
+	switch {
+	case to == nil:
+		return nil, whyNoTaker
+	case to == c.at || p.keeps(c.at, c.class) <= price:
 		return nil, whyEven
-	}
-	// If the busiest worker can give more later, no other goes below its share: it would get chains back.
-	id, _, _ := p.weights.Highest()
-	busiest := p.workers[id]
-	if busiest != w && busiest.owns.chains > 1 && busiest.cooling+busiest.open > 0 &&
-		p.weigh(w.owns)*float64(p.takers) <= p.weigh(p.shared) {
-		return nil, whyOthers
 	}
 	return to, whyDue
 }
 
-// HandOvers chooses at most n hand-overs that make the pool more even. Call [Pool.Grants] first.
+// taker returns the worker that should get a chain for balance, or why none should.
+func (p *Pool) taker(c *chain) (*worker, string) {
+	to, why := p.cheaper(c)
+	if to == nil {
+		return nil, why
+	}
+	// If the busiest worker can give more later, no other goes below its share: it would get chains back.
+	id, _, _ := p.fills.Highest()
+	busiest := p.workers[id]
+	if busiest != c.at && busiest.owns.chains > 1 && busiest.cooling+busiest.open > 0 &&
+		p.weigh(c.at.owns)*float64(p.capacity) <= p.weigh(p.shared)*c.at.size*sizeOne &&
+		p.surcharge(c.at, c.class) == 0 {
+		return nil, whyOthers
+	}
+	return to, why
+}
+
+// moves is the hand-overs of one pass.
+type moves struct {
+	pool *Pool
+	view *placement.View
+	now  placement.Time
+	most int
+	list []*fsm.HandOver
+}
+
+func (m *moves) more() bool { return len(m.list) < m.most }
+
+// mayBalance reports whether one more hand-over for balance may begin.
+func (m *moves) mayBalance() bool { return m.more() && m.pool.Paused(m.view, m.now) == "" }
+
+// add records the choice of a hand-over.
+func (m *moves) add(c *chain, to *worker, cause placement.YieldCause) {
+	next := chain{id: c.id, pool: c.pool, class: c.class, amount: c.amount, state: fixed, from: c.at, at: to}
+	if cause == placement.YieldBalance {
+		next.state = balancing
+	}
+	m.pool.index.choose(next)
+	m.list = append(m.list, &fsm.HandOver{Chain: c.id, To: to.state.Node(), Cause: cause})
+}
+
+// restMax is for how long a pool in which nothing changes is not searched again. Backoffs may end meanwhile.
+const restMax = time.Second
+
+// HandOvers chooses at most n hand-overs: those that are needed, and then those that make the pool more even.
+// Call [Pool.Grants] first.
 func (p *Pool) HandOvers(v *placement.View, now placement.Time, n int) []*fsm.HandOver {
-	var list []*fsm.HandOver
-	for len(list) < n && p.paused(v, now) == "" {
-		from, to, o := p.nextMove()
-		if to == nil {
-			if p.open == 0 {
-				p.roster.unsettled = placement.Never
-			}
-			break
+	if p.halted(v, now) != "" || now < p.rests {
+		return nil
+	}
+	m := &moves{pool: p, view: v, now: now, most: n}
+	m.shed()
+	if !m.mayBalance() {
+		return m.list
+	}
+	if !p.state.Policy().Scored {
+		for _, k := range p.classes.Values() {
+			m.balance(k)
 		}
-		c, owner := p.index.chains[o.chain], v.Owner(o.chain)
-		if until := p.backoff(owner, to.id, now); until != placement.Never {
+		if p.open == 0 {
+			m.spreadAtStart()
+		}
+	}
+	if p.open == 0 {
+		p.roster.unsettled = placement.Never
+	}
+	if len(m.list) == 0 {
+		p.rests = now.Add(restMax)
+	}
+	return m.list
+}
+
+// balance hands over chains of a class while that makes the pool more even.
+func (m *moves) balance(k *class) {
+	p := m.pool
+	for k.givers.Len() > 0 && m.mayBalance() {
+		c, to := p.nextMove(k)
+		if to == nil {
+			return
+		}
+		owner := m.view.Owner(c.id)
+		if until := p.backoff(owner, to.id, m.now); until != placement.Never {
 			c.state, c.until = fixed, until.Add(shunFor)
 			p.index.put(c)
-			continue
-		}
-		if is := p.read(v, owner, now); is != c { // the cooldown has become longer
+		} else if is := p.read(m.view, owner, m.now); is != c { // the cooldown has become longer
 			p.index.put(is)
-			continue
+		} else {
+			m.add(&c, to, placement.YieldBalance)
 		}
-		c.state, c.from, c.at = balancing, from, to
-		p.index.choose(c)
-		node := placement.WorkerNode(p.id, to.id)
-		list = append(list, &fsm.HandOver{Chain: c.id, To: node, Cause: placement.YieldBalance})
 	}
-	return list
 }
 
-// nextMove returns the best hand-over: from the worker that can spare most to the one that owns least, of
-// the heaviest chain that leaves the first with no less than the second. to is nil if there is none.
-func (p *Pool) nextMove() (from, to *worker, o offer) {
-	id, _, ok := p.givers.Highest()
-	if !ok {
-		return nil, nil, o
+// giversTried is how many workers are asked for a chain if sizes differ. With one size, no worker can spare a
+// chain if the first cannot.
+const giversTried = 16
+
+// nextMove returns the best hand-over of a class: from the worker that can spare most to the one that is least
+// full, of the heaviest chain that leaves the first no emptier than the second. to is nil if there is none.
+func (p *Pool) nextMove(k *class) (c chain, to *worker) {
+	tries := 1
+	if len(k.groups) > 1 || len(k.groups[0].bySize) > 1 {
+		tries = giversTried
 	}
-	from = p.workers[id]
-	o, _ = p.lightest(from)
-	if to, _ = p.taker(from, o); to == nil {
-		return nil, nil, o
+	for id := range k.givers.Descend() {
+		c, _ = p.lightest(p.workers[id], k)
+		to, _ = p.taker(&c)
+		tries--
+		if to != nil || tries == 0 {
+			break
+		}
 	}
-	half := (p.weigh(from.owns)-p.weigh(to.owns))/2 - overhead*p.unit
-	if heavy, ok := p.heaviest(id, int64(min(half, placement.LoadMax))); ok && p.keeps(from, heavy) > p.weigh(to.owns) {
-		o = heavy
+	if to == nil {
+		return c, nil
 	}
-	return from, to, o
+	from := c.at
+	lead := p.fill(from, amount{}) + p.surcharge(from, k) - p.fill(to, amount{}) - p.surcharge(to, k)
+	half := max(lead/(1/from.size+1/to.size), p.weigh(c.amount))
+	if heavy, ok := p.heaviest(from.id, k, half); ok && p.keeps(from, k) > p.fill(to, heavy.amount)+p.surcharge(to, k) {
+		c = heavy
+	}
+	return c, to
 }
 
-// whyStays returns why balance does not move a chain that has an owner.
+// A pool is grossly uneven if a worker has that much more or less than its share.
+const gross = 0.5
+
+// spreadAtStart hands over chains in spite of their cooldown while workers only arrive, and the pool is grossly
+// uneven. It takes only those that moved before the last arrival, and that have no cooldown of their own.
+func (m *moves) spreadAtStart() {
+	p := m.pool
+	if p.roster.replacing(m.now) || m.now.Sub(p.roster.lastJoin) >= p.cooldown {
+		return
+	}
+	next := map[*worker]placement.ChainID{}
+	for m.mayBalance() {
+		id, most, _ := p.fills.Highest()
+		from := p.workers[id]
+		var c chain
+		var to *worker
+		m.view.OwnedOn(from.state.Node()).Ascend(next[from], func(id placement.ChainID, _ struct{}) bool {
+			next[from], c = id, p.index.chains[id]
+			o := m.view.Owner(id)
+			if c.state != cooling || o.Since >= p.roster.lastJoin || m.view.Chain(id).Spec.Cooldown != nil {
+				return from.cooling > 0
+			}
+			to, _ = p.cheaper(&c)
+			return false
+		})
+		if to == nil || to.probation || from.open >= p.budget()/2 {
+			return
+		}
+		if share := p.share(); most <= (1+gross)*share && p.fill(to, amount{}) >= (1-gross)*share {
+			return
+		}
+		m.add(&c, to, placement.YieldBalance)
+	}
+}
+
+// whyStays returns why no hand-over of a chain that has an owner begins.
 func (p *Pool) whyStays(v *placement.View, o *placement.Owner, now placement.Time) string {
-	c := p.read(v, o, now)
+	c, state := p.read(v, o, now), v.Chain(o.Chain)
 	switch {
 	case o.Revoked:
 		return "its owner has not yielded in time; it is free at its release, or one lease after it was revoked"
 	case c.from != nil || c.at == nil:
-		return fmt.Sprintf("its owner must yield it within %[2]v (%[1]s)", o.Yielding, v.Config.HandoverTimeout)
-	case !c.at.takes:
+		return fmt.Sprintf("its owner must yield it within %[2]v (%[1]s)", o.Yielding, v.HandoverTimeout(p.id))
+	case !c.at.live:
 		return whySilent
+	case c.misplaced:
+		return fmt.Sprintf("its owner does not satisfy %q; %s", c.at.state.Unmet(c.class.require), p.whyWaits(v, state, now))
+	case p.mustShed(c.at) != "":
+		return fmt.Sprintf("its owner must give chains away (%s); %s", p.mustShed(c.at), p.whyWaits(v, state, now))
+	case !c.at.takes:
+		return whyClosed
+	case state.Quarantine != nil:
+		return whyBlamed
 	case c.state == fixed:
 		return whyPinned
+	case p.state.Policy().Scored:
+		return cmp.Or(p.Paused(v, now), whyScored)
 	case c.state == cooling:
-		left := c.until.Sub(now).Truncate(time.Second) + time.Second
-		return fmt.Sprintf("it was handed over lately, and is in cooldown for another %v", left)
+		return fmt.Sprintf("it was handed over lately, and is in cooldown for another %v", left(c.until, now))
 	}
-	if why := p.paused(v, now); why != "" {
+	if why := p.Paused(v, now); why != "" {
 		return why
 	}
-	_, why := p.taker(c.at, offer{load: c.load})
+	_, why := p.taker(&c)
 	return why
+}
+
+// whyWaits returns why a chain that should leave its owner has not been asked for.
+func (p *Pool) whyWaits(v *placement.View, c *placement.Chain, now placement.Time) string {
+	return cmp.Or(v.WhyNoWorker(c), p.halted(v, now), "it waits for a sound worker, or for its turn")
 }

@@ -1,6 +1,9 @@
 package assign
 
 import (
+	"cmp"
+	"fmt"
+	"math"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -12,6 +15,9 @@ const (
 	whyHeld     = "leases from before a restore or recovery may still run"
 	whyNoWorker = "the pool has no worker"
 	whyNoLease  = "no worker of the pool has renewed its lease lately, or all are stopping"
+	whyNoneOpen = "all workers of the pool are cordoned, draining or not ready"
+	whyFull     = "each worker has its maximum of chains"
+	whyNoneFits = "no worker on which it fits has renewed its lease lately"
 	whyBrake    = "the brake is engaged, and each worker has as many chains as that allows"
 	whyShunned  = "workers have given it up, and it waits for the end of a backoff"
 	whyArriving = "the workers of the pool are still arriving, and each is to get its share"
@@ -23,25 +29,23 @@ const shunFor = time.Minute
 
 // Closed returns why no chain of the pool can get an owner now, or "".
 func (p *Pool) Closed(v *placement.View, now placement.Time) string {
-	limit := 0
-	if pool := v.Pool(p.id); pool != nil && pool.Brake.Engaged(now) {
-		limit = pool.Brake.ChainsMax
-	}
-	if limit != p.limit {
-		p.limit = limit
-		p.touchAll()
-	}
-	switch p.rank(); {
+	p.follow(v, now)
+	p.rank()
+	switch {
 	case v.PoolsHeld:
 		return whyHeld
 	case len(p.workers) == 0:
 		return whyNoWorker
-	case p.takers == 0:
+	case p.live == 0:
 		return whyNoLease
-	case p.weights.Len() == 0:
+	case p.takers == 0:
+		return whyNoneOpen
+	case p.rooms == 0 && p.limit > 0:
 		return whyBrake
+	case p.rooms == 0:
+		return whyFull
 	}
-	return ""
+	return p.state.WhyStarting(p.takers)
 }
 
 // Expects reports whether a worker that cannot get chains yet is about to.
@@ -50,23 +54,55 @@ func (p *Pool) Expects(v *placement.View, now placement.Time) bool {
 	return !v.PoolsHeld && r.unheard > 0 && now.Sub(max(r.filling, r.lastJoin)) < v.LeaseTTL()/2
 }
 
-// next returns the worker that owns least, besides the present owner. One that has given the chain up is
-// chosen last. If all of them are in their backoff, next returns when the first one ends. o may be nil.
-func (p *Pool) next(o *placement.Owner, now placement.Time) (best *worker, retry placement.Time) {
+// best returns the admitted worker with room that should get a chain: the scorer's choice, or else the emptiest.
+func (p *Pool) best(state *placement.Chain, c *chain, admit func(*worker) bool) *worker {
+	w, _ := p.emptiest(c, admit)
+	if w == nil || p.Place == nil || !p.state.Policy().Scored {
+		return w
+	}
+	suits := func(id placement.Incarnation) bool { return p.suits(p.workers[id], c) && admit(p.workers[id]) }
+	if id := p.Place(state, suits); suits(id) {
+		return p.workers[id]
+	}
+	return w
+}
+
+// suits reports whether a worker, which may be nil, has room for a chain and satisfies what that requires.
+func (p *Pool) suits(w *worker, c *chain) bool {
+	return w != nil && w.room && w.state.Unmet(c.class.require) == ""
+}
+
+// next returns the best worker for a chain, besides the present owner. One that has given the chain up is
+// chosen late, and one on probation last. If all are in their backoff, next returns when the first one ends.
+// o may be nil. Workers in avoid are chosen only if no other sound one is left.
+func (p *Pool) next(
+	state *placement.Chain, c *chain, o *placement.Owner, avoid map[*worker]bool, now placement.Time,
+) (best *worker, retry placement.Time) {
+	if state.Quarantined(now) {
+		return nil, state.Quarantine.Until
+	}
 	if retry = tooFast(o, now); retry != placement.Never {
 		return nil, retry
 	}
-	for id := range p.weights.Ascend() {
-		switch until := p.backoff(o, id, now); {
-		case !o.Vacant() && o.Incarnation == id:
-		case until == placement.Never:
-			return p.workers[id], placement.Never
-		case until > now:
-			if retry == placement.Never || until < retry {
-				retry = until
-			}
-		case best == nil:
-			best = p.workers[id]
+	may := func(w *worker) bool {
+		until := p.backoff(o, w.id, now)
+		if until > now && (retry == placement.Never || until < retry) {
+			retry = until
+		}
+		return until <= now && (o.Vacant() || o.Incarnation != w.id)
+	}
+	best = p.best(state, c, func(w *worker) bool {
+		return !w.probation && !avoid[w] && may(w) && p.backoff(o, w.id, now) == placement.Never
+	})
+	if best == nil {
+		best = p.best(state, c, func(w *worker) bool { return !w.probation && may(w) })
+	}
+	for id := range p.spare.Ascend() {
+		if best != nil {
+			break
+		}
+		if w := p.workers[id]; p.suits(w, c) && may(w) {
+			best = w
 		}
 	}
 	return best, retry
@@ -102,72 +138,115 @@ func (p *Pool) backoff(o *placement.Owner, id placement.Incarnation, now placeme
 }
 
 // give records the choice of a worker for a chain.
-func (p *Pool) give(v *placement.View, id placement.ChainID, to *worker) placement.Incarnation {
-	p.index.choose(chain{id: id, pool: p, state: fixed, load: loadOf(v, id), at: to})
+func (p *Pool) give(c *chain, to *worker) placement.Incarnation {
+	p.index.choose(chain{id: c.id, pool: p, class: c.class, amount: c.amount, state: fixed, at: to})
 	return to.id
 }
 
 // Successor chooses the next owner of a chain that its owner releases: the intended one, if that can still
 // take it. 0 = there is none.
 func (p *Pool) Successor(v *placement.View, o *placement.Owner, now placement.Time) placement.Incarnation {
+	c := p.read(v, o, now)
 	p.index.remove(o.Chain) // so that it does not count against the intended one
-	if p.Closed(v, now) == "" {
-		if to := p.workerAt(o.To); to != nil && p.weights.Has(to.id) {
-			return p.give(v, o.Chain, to)
+	if state := v.Chain(o.Chain); p.Closed(v, now) == "" {
+		to := p.workerAt(o.To)
+		if !p.suits(to, &c) {
+			to, _ = p.next(state, &c, o, nil, now)
 		}
-		if to, _ := p.next(o, now); to != nil {
-			return p.give(v, o.Chain, to)
+		if to != nil {
+			return p.give(&c, to)
 		}
 	}
-	p.index.put(p.read(v, o, now))
+	p.index.put(c)
 	return 0
 }
 
 // First chooses the owner of a chain that is about to be created, or returns why there is none.
-func (p *Pool) First(v *placement.View, id placement.ChainID, now placement.Time) (to placement.Incarnation, why string) {
-	if c := p.index.chains[id]; p.index.chosen[id] && c.at != nil { // by a concurrent call
+func (p *Pool) First(v *placement.View, state *placement.Chain, now placement.Time) (to placement.Incarnation, why string) {
+	if c := p.index.chains[state.ID]; p.index.chosen[state.ID] && c.at != nil { // by a concurrent call
 		return c.at.id, ""
 	}
 	if why := p.Closed(v, now); why != "" {
 		return 0, why
 	}
-	w, _ := p.next(nil, now)
-	return p.give(v, id, w), ""
+	c := p.entry(v, state.ID, state.Spec)
+	w, _ := p.next(state, &c, nil, nil, now)
+	if w == nil {
+		return 0, cmp.Or(v.WhyNoWorker(state), whyNoneFits)
+	}
+	return p.give(&c, w), ""
 }
 
-// Grants chooses owners for at most n vacant chains, the heaviest first.
-func (p *Pool) Grants(v *placement.View, now placement.Time, n int) []fsm.Grant {
+// Grants chooses owners for at most n vacant chains: first for those that require most, and of these for
+// the heaviest.
+func (p *Pool) Grants(v *placement.View, now placement.Time, n int) (grants []fsm.Grant) {
 	p.advance(v, now)
 	if !p.roster.arriving(p.all.chains, v.LeaseTTL(), now) {
 		p.roster.filling = placement.Never
 	}
-	var grants []fsm.Grant
+	suspects := map[*worker]bool{}
+	p.classes.Scan(func(_ string, k *class) bool {
+		if k.vacant > 0 {
+			grants = append(grants, p.grantClass(v, k, suspects, now, n-len(grants))...)
+		}
+		return len(grants) < n
+	})
+	return grants
+}
+
+// grantClass is Grants for one class. The chains that the last crashes have all hit go to different workers,
+// which are noted in suspects, so that the next crash tells them apart (docs/internals/rules.md#w17).
+func (p *Pool) grantClass(
+	v *placement.View, k *class, suspects map[*worker]bool, now placement.Time, n int,
+) (grants []fsm.Grant) {
 	var last *worker
-	many := v.VacantIn(p.id).Len() >= manyVacant && p.all.measured == 0
+	many := v.VacantIn(p.id).Len() >= manyVacant && p.uniform()
 	for ; n > 0; n-- {
-		o, ok := p.heaviest(0, placement.LoadMax)
+		c, ok := p.heaviest(0, k, math.Inf(1))
 		if !ok {
 			break
 		}
-		to, retry, _ := p.owner(v, o.chain, now)
-		if many && to != nil && last != nil && p.lacksShare(last) && len(v.Owner(o.chain).Backoffs) == 0 {
+		o := v.Owner(c.id)
+		suspect := o.Suspicion.Current(p.state) && o.Suspicion.Crashes > 1
+		var avoid map[*worker]bool
+		if suspect {
+			avoid = suspects
+		}
+		to, retry, _ := p.owner(v, &c, avoid, now)
+		if many && to != nil && last != nil && p.lacksShare(last) && len(o.Backoffs) == 0 && !suspect {
 			to = last
 		}
-		switch last = to; {
+		last = to
+		switch {
 		case to != nil:
-			grants = append(grants, fsm.Grant{Chain: o.chain, To: p.give(v, o.chain, to)})
+			grants = append(grants, fsm.Grant{Chain: c.id, To: p.give(&c, to)})
 		case retry != placement.Never:
-			p.index.put(chain{id: o.chain, pool: p, state: shunned, until: retry, load: o.load})
+			c.state, c.until = shunned, retry
+			p.index.put(c)
+			continue
 		default:
 			return grants
+		}
+		if suspect {
+			if suspects[to] { // each has one
+				clear(suspects)
+			}
+			suspects[to] = true
 		}
 	}
 	return grants
 }
 
-// manyVacant is from how many vacant chains on the worker that owns least gets its whole share at once. Each
-// change of its list costs a request.
+// manyVacant is from how many vacant chains on the worker that owns least gets its whole share at once, if
+// the pool is uniform. Each change of its list costs a request.
 const manyVacant = 1000
+
+// uniform reports whether the numbers of chains say how full the workers are, and nothing else matters.
+func (p *Pool) uniform() bool {
+	const one = int64(placement.ScoreOne)
+	return p.all.measured == 0 && p.all.weight == int64(p.all.chains)*one && p.capacity == int64(p.takers)*one &&
+		p.preferring == 0 && !p.state.Policy().Scored
+}
 
 // lacksShare reports whether a worker may get more chains, and owns fewer than the mean.
 func (p *Pool) lacksShare(w *worker) bool {
@@ -175,17 +254,21 @@ func (p *Pool) lacksShare(w *worker) bool {
 	if p.roster.filling != placement.Never {
 		among = max(among, workersExpected)
 	}
-	return p.weights.Has(w.id) && w.owns.chains < p.all.chains/among
+	return w.room && !w.probation && w.owns.chains < p.all.chains/among
 }
 
 // owner returns the worker that should get a vacant chain, or why none should. If the reason concerns only
 // this chain, the time is when it ends.
-func (p *Pool) owner(v *placement.View, id placement.ChainID, now placement.Time) (*worker, placement.Time, string) {
+func (p *Pool) owner(
+	v *placement.View, c *chain, avoid map[*worker]bool, now placement.Time,
+) (*worker, placement.Time, string) {
 	if why := p.Closed(v, now); why != "" {
 		return nil, placement.Never, why
 	}
-	to, retry := p.next(v.Owner(id), now)
+	to, retry := p.next(v.Chain(c.id), c, v.Owner(c.id), avoid, now)
 	switch {
+	case to == nil && retry == placement.Never:
+		return nil, retry, whyNoneFits
 	case to == nil:
 		return nil, retry, whyShunned
 	case p.roster.filling != placement.Never && to.owns.chains >= max(p.all.chains/workersExpected, 1):
@@ -196,9 +279,22 @@ func (p *Pool) owner(v *placement.View, id placement.ChainID, now placement.Time
 
 // Why returns why a chain of the pool is vacant, or why it stays with its owner.
 func (p *Pool) Why(v *placement.View, o *placement.Owner, now placement.Time) string {
-	if o.Vacant() {
-		_, _, why := p.owner(v, o.Chain, now)
-		return why
+	state := v.Chain(o.Chain)
+	switch {
+	case !o.Vacant():
+		return p.whyStays(v, o, now)
+	case state.Quarantined(now):
+		return fmt.Sprintf("it is quarantined for another %v: %s", left(state.Quarantine.Until, now), state.Quarantine.Error)
 	}
-	return p.whyStays(v, o, now)
+	c := p.read(v, o, now)
+	_, _, why := p.owner(v, &c, nil, now)
+	if why == whyNoneFits {
+		return cmp.Or(v.WhyNoWorker(state), why)
+	}
+	return why
+}
+
+// left returns the time until a later moment in whole seconds.
+func left(until, now placement.Time) time.Duration {
+	return until.Sub(now).Truncate(time.Second) + time.Second
 }

@@ -1,10 +1,6 @@
 package assign
 
-import (
-	"slices"
-
-	"github.com/holdfast-cluster/holdfast/placement"
-)
+import "github.com/holdfast-cluster/holdfast/placement"
 
 // Index has the workers and chains of all pools.
 type Index struct {
@@ -15,27 +11,27 @@ type Index struct {
 
 // chain is what the index knows of a chain.
 type chain struct {
-	id    placement.ChainID
-	pool  *Pool
-	state state
-	until placement.Time // when the state ends by itself; Never = it does not
-	load  int64          // as committed, or unmeasured
-	at    *worker        // for which it counts: the owner, or the successor from the request on; nil = none
-	from  *worker        // the owner, while it gives the chain back
-}
+	id     placement.ChainID
+	pool   *Pool
+	class  *class
+	amount amount
+	state  state
+	until  placement.Time // when the state ends by itself; Never = it does not
+	at     *worker        // for which it counts: the owner, or the successor from the request on; nil = none
+	from   *worker        // the owner, while it gives the chain back
 
-// unmeasured is the load of a chain without a measurement.
-const unmeasured = -1
+	misplaced bool // its owner does not satisfy what it requires
+}
 
 type state int
 
 const (
 	vacant    state = iota
-	shunned         // vacant, and it waits for the backoff of a worker that has given it up
+	shunned         // vacant, and it waits for a backoff or a quarantine
 	movable         // balance may move it
 	cooling         // it is movable after its cooldown
 	balancing       // it is being handed over for balance
-	fixed           // it is pinned, or is being granted or given back
+	fixed           // it is pinned or blamed, or is being granted or given back
 )
 
 // New returns an empty index.
@@ -93,89 +89,57 @@ func (x *Index) put(c chain) {
 		return
 	}
 	if known {
-		old.pool.count(old, -1)
+		old.pool.count(&old, -1)
 	}
 	x.chains[c.id] = c
-	c.pool.count(c, +1)
+	c.pool.count(&c, +1)
 }
 
 func (x *Index) remove(id placement.ChainID) {
 	if old, known := x.chains[id]; known {
-		old.pool.count(old, -1)
+		old.pool.count(&old, -1)
 		delete(x.chains, id)
 	}
 }
 
 // read returns the entry of a chain of the pool.
 func (p *Pool) read(v *placement.View, o *placement.Owner, now placement.Time) chain {
-	c := chain{id: o.Chain, pool: p, load: loadOf(v, o.Chain)}
-	if o.Vacant() {
+	state := v.Chain(o.Chain)
+	if state == nil { // its owner has yet to give it back
+		c := p.entry(v, o.Chain, &placement.Spec{Weight: int64(placement.ScoreOne)})
+		c.state, c.from = fixed, p.workers[o.Incarnation]
 		return c
 	}
-	owner, spec := p.workers[o.Incarnation], v.Chain(o.Chain)
-	if o.Yielding != "" || o.Revoked || spec == nil {
-		c.state, c.from, c.at = fixed, owner, p.workerAt(o.To)
+	c := p.entry(v, o.Chain, state.Spec)
+	switch {
+	case o.Vacant() && state.Quarantined(now):
+		c.state, c.until = shunned, state.Quarantine.Until
+		return c
+	case o.Vacant():
+		return c
+	case o.Yielding != "" || o.Revoked:
+		c.state, c.from, c.at = fixed, p.workers[o.Incarnation], p.workerAt(o.To)
 		if o.Yielding == placement.YieldBalance && !o.Revoked {
 			c.state = balancing
 		}
 		return c
 	}
-	switch c.at = owner; {
-	case spec.Spec.Policy == placement.PolicyPinned:
+	c.at = p.workers[o.Incarnation]
+	c.misplaced = c.at != nil && c.at.state.Unmet(state.Spec.Require) != ""
+	switch cooldown := v.PoolCooldown(state.Spec); {
+	case state.Spec.Policy == placement.PolicyPinned || state.Quarantine != nil:
 		c.state, c.until = fixed, placement.Never
-	case now < spec.PinnedUntil:
-		c.state, c.until = fixed, spec.PinnedUntil
-	case o.Moved && now.Sub(o.Since) < v.Config.OwnerCooldown:
-		c.state, c.until = cooling, o.Since.Add(v.Config.OwnerCooldown)
+	case now < state.PinnedUntil:
+		c.state, c.until = fixed, state.PinnedUntil
+	case o.Moved && now.Sub(o.Since) < cooldown:
+		c.state, c.until = cooling, o.Since.Add(cooldown)
 	default:
 		c.state = movable
 	}
 	return c
 }
 
-func loadOf(v *placement.View, id placement.ChainID) int64 {
-	if l, ok := v.Measured(id); ok {
-		return l.Value
-	}
-	return unmeasured
-}
-
-// advance ends what has lasted long enough, and prepares the pool for choices.
-func (p *Pool) advance(v *placement.View, now placement.Time) {
-	due := now
-	if p.cooldown > v.Config.OwnerCooldown { // it was shortened
-		due = now.Add(p.cooldown)
-	}
-	p.cooldown = v.Config.OwnerCooldown
-	for _, id := range p.timed.UpTo(due, p.timed.Len()) {
-		p.index.Update(v, id, now)
-	}
-	if p.newTaker {
-		p.newTaker = false
-		for _, id := range p.shunned.Keys() {
-			p.index.Update(v, id, now)
-		}
-	}
-	for _, id := range p.distrusted.UpTo(now, p.distrusted.Len()) {
-		p.distrusted.Delete(id)
-		p.touch(p.workers[id])
-	}
-	p.retune()
-}
-
-// distrustMax limits how often the pause of a worker that keeps giving chains up doubles.
-const distrustMax = 4
-
-// GaveUp notes that a worker has given a chain back without having been asked. If the chain had just been
-// handed over to it, and no other has failed at it, the worker gets nothing for balance for a while: one
-// that fails at everything always owns least, and would interrupt one chain after the other.
-func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, now placement.Time) {
-	w, cooldown := p.workers[o.Incarnation], v.Config.OwnerCooldown
-	othersFailed := slices.ContainsFunc(o.Backoffs, func(b placement.Backoff) bool { return b.Node != o.Node })
-	if w == nil || !o.Moved || othersFailed || now.Sub(o.Since) >= cooldown || p.distrusted.Has(w.id) {
-		return
-	}
-	p.distrusted.Put(w.id, now.Add(cooldown<<min(w.distrusts, distrustMax)))
-	w.distrusts++
-	p.touch(w)
+// entry returns the entry of a vacant chain.
+func (p *Pool) entry(v *placement.View, id placement.ChainID, spec *placement.Spec) chain {
+	return chain{id: id, pool: p, class: p.classOf(spec), amount: amountOf(v, id, spec)}
 }

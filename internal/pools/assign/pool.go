@@ -1,9 +1,6 @@
 package assign
 
 import (
-	"maps"
-	"math"
-	"slices"
 	"time"
 
 	"github.com/tidwall/btree"
@@ -14,170 +11,121 @@ import (
 
 // Pool is the part of an [Index] for one pool.
 type Pool struct {
+	// Place chooses the next owner of a chain among the admitted workers, in a pool that is placed by the
+	// scorer. If it is nil or returns 0, the emptiest of them gets the chain.
+	Place func(c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation
+
 	index   *Index
 	id      placement.PoolID
+	state   *placement.Pool // as last followed
+	limit   int             // of the brake; 0 = none
 	workers map[placement.Incarnation]*worker
+	named   map[string][]*worker
 	roster  roster
 
 	all      amount  // all chains
-	shared   amount  // those of the workers that may get chains
-	takers   int     // how many such workers there are
-	unit     float64 // the load that an unmeasured chain is taken to have
+	shared   amount  // those of the workers that take chains
+	capacity int64   // the sizes of these workers, in millionths
+	unit     float64 // the load that an unmeasured chain of weight 1 is taken to have
+	charge   float64 // what missing all preferences adds to a fill
 	open     int     // hand-overs for balance that have not ended
-	cooldown time.Duration
-	newTaker bool // since the shunned chains were last read
 
-	offers  *btree.BTreeG[offer]                          // the movable chains of each worker, and the vacant ones
-	timed   ranked.Set[placement.ChainID, placement.Time] // by the end of their state
-	shunned btree.Set[placement.ChainID]
+	live, takers, rooms int // how many workers are so; see worker
 
-	// The rankings have only workers that may get chains. On ties, the newest worker is the lowest and the
-	// oldest the highest, so that during a rolling update chains go where they can stay.
-	weights    ranked.Set[placement.Incarnation, float64]        // by what they own
-	trusted    ranked.Set[placement.Incarnation, float64]        // the same without the distrusted ones
-	givers     ranked.Set[placement.Incarnation, float64]        // by what they keep without their lightest chain
-	distrusted ranked.Set[placement.Incarnation, placement.Time] // by the end of their pause; see GaveUp
-	touched    []*worker                                         // their ranks are out of date
-	limit      int                                               // of the brake; 0 = none
-}
+	cooldown time.Duration  // of the chains that have none of their own
+	newTaker bool           // since the shunned chains were last read
+	rests    placement.Time // until then no hand-over is due, unless something changes
 
-// worker is what the index knows of a worker.
-type worker struct {
-	id        placement.Incarnation
-	owns      amount // with the chains that are on their way to it, without those that it gives back
-	giving    int    // chains that it gives back
-	open      int    // those of them for balance
-	cooling   int
-	takes     bool // it may get chains
-	took      bool // it could at some time
-	distrusts int
-	touched   bool
-}
+	classes    btree.Map[string, *class]
+	groups     map[string]*group
+	lastClass  int
+	preferring int  // classes with preferences
+	emptied    bool // a class may have no chains
 
-// offer is a chain that can change its owner. Vacant ones have worker 0.
-type offer struct {
-	worker placement.Incarnation
-	load   int64
-	chain  placement.ChainID
-}
+	offers    *btree.BTreeG[offer]                          // the movable chains of each worker, and the vacant ones
+	timed     ranked.Set[placement.ChainID, placement.Time] // by the end of their state
+	shunned   btree.Set[placement.ChainID]
+	misplaced btree.Set[placement.ChainID]
 
-func (a offer) less(b offer) bool {
-	switch {
-	case a.worker != b.worker:
-		return a.worker < b.worker
-	case a.load != b.load:
-		return a.load < b.load
-	}
-	return a.chain > b.chain // chains are taken from the heavy end
+	fills    ranked.Set[placement.Incarnation, float64]        // those that take chains; on ties, the oldest is the highest
+	full     ranked.Set[placement.Incarnation, float64]        // those of them that have their maximum
+	spare    ranked.Set[placement.Incarnation, float64]        // those with room that are on probation, by their fill
+	shedding ranked.Set[placement.Incarnation, float64]        // those that must give chains away
+	wakes    ranked.Set[placement.Incarnation, placement.Time] // by the end of a pause or a probation
+	judged   btree.Set[placement.Incarnation]                  // those that are failing, or about to be called so
+	touched  []*worker                                         // their ranks are out of date
 }
 
 func newPool(x *Index, id placement.PoolID) *Pool {
 	return &Pool{
-		index: x, id: id, workers: map[placement.Incarnation]*worker{}, unit: 1,
+		index: x, id: id, state: new(placement.Pool), unit: 1,
+		workers: map[placement.Incarnation]*worker{}, named: map[string][]*worker{}, groups: map[string]*group{},
 		offers: btree.NewBTreeGOptions(offer.less, btree.Options{NoLocks: true}),
 	}
 }
 
-// amount adds up chains.
-type amount struct {
-	chains   int
-	measured int
-	load     float64 // of the measured ones; a sum of loads may not fit an int64
-}
-
-func amountOf(load int64) amount {
-	if load == unmeasured {
-		return amount{chains: 1}
-	}
-	return amount{1, 1, float64(load)}
-}
-
-// add adds (sign +1) or subtracts (-1) b.
-func (a *amount) add(b amount, sign int) {
-	a.chains += sign * b.chains
-	a.measured += sign * b.measured
-	if a.load += float64(sign) * b.load; a.measured == 0 {
-		a.load = 0 // without what rounding has left
-	}
-}
-
-// overhead is what each chain weighs besides its load, in units. Without it, one worker would get all idle chains.
-const overhead = 1.0 / 8
-
-// weigh returns the weight of chains, in the unit of loads.
-func (p *Pool) weigh(a amount) float64 {
-	return a.load + p.unit*(float64(a.chains-a.measured)+overhead*float64(a.chains))
-}
-
-// retune sets the unit to the mean load of the measured chains, if that differs by more than a quarter. All
-// ranks change with it, which is why it follows in steps.
-func (p *Pool) retune() {
-	mean := max(math.Round(p.all.load/float64(max(p.all.measured, 1))), 1)
-	if math.Abs(mean-p.unit) > p.unit/4 {
-		p.unit = mean
-		p.touchAll()
-	}
-}
-
-// MeanLoad returns the mean of the workers' committed loads.
-func (p *Pool) MeanLoad() float64 { return p.all.load / float64(max(len(p.workers), 1)) }
-
-// Add adds a worker. It gets no chains before [Pool.Allow]. Its chains must be read afterwards.
-func (p *Pool) Add(w *placement.Worker, now placement.Time) {
-	p.workers[w.ID] = &worker{id: w.ID}
-	p.roster.joined(w.Since, now, p.takers == 0)
-}
-
-// Remove removes a worker whose session has ended.
-func (p *Pool) Remove(id placement.Incarnation, now placement.Time) {
-	w := p.workers[id]
-	if w == nil {
+// follow reads the settings, the brake and the crashes of the pool.
+func (p *Pool) follow(v *placement.View, now placement.Time) {
+	old, state := p.state, v.Pool(p.id)
+	if state == nil {
 		return
 	}
-	p.Allow(id, false, now)
-	p.distrusted.Delete(id)
-	delete(p.workers, id)
-	p.roster.left(w.took, now)
+	p.state = state
+	limit := 0
+	if state.Brake.Engaged(now) {
+		limit = state.Brake.ChainsMax
+	}
+	if limit != p.limit || state.Settings != old.Settings {
+		p.limit = limit
+		p.touchAll()
+	}
+	if state.Crashes != old.Crashes {
+		p.reviewCrashed(old.Crashes, now)
+		p.reviewCrashed(state.Crashes, now)
+	}
 }
 
-// Allow says whether a worker may get chains, and be asked for some. It reports whether that has changed.
-func (p *Pool) Allow(id placement.Incarnation, takes bool, now placement.Time) bool {
-	w := p.workers[id]
-	if w == nil || w.takes == takes {
-		return false
+// advance ends what has lasted long enough, and prepares the pool for choices.
+func (p *Pool) advance(v *placement.View, now placement.Time) {
+	p.follow(v, now)
+	due, cooldown := now, v.PoolCooldown(&placement.Spec{Pool: p.id})
+	if p.cooldown > cooldown { // it was shortened
+		due = now.Add(p.cooldown)
 	}
-	sign := -1
-	if w.takes = takes; takes {
-		sign, p.newTaker = +1, true
-		if !w.took {
-			w.took = true
-			p.roster.unheard--
+	p.cooldown = cooldown
+	for _, id := range p.timed.UpTo(due, p.timed.Len()) {
+		p.index.Update(v, id, now)
+	}
+	if p.newTaker {
+		p.newTaker = false
+		for _, id := range p.shunned.Keys() {
+			p.index.Update(v, id, now)
 		}
 	}
-	p.takers += sign
-	p.shared.add(w.owns, sign)
-	p.roster.change(now)
-	p.touch(w)
-	return true
-}
-
-func (p *Pool) workerAt(node placement.NodeID) *worker {
-	if _, id, ok := placement.ParseWorkerNode(node); ok {
-		return p.workers[id]
+	for _, id := range p.wakes.UpTo(now, p.wakes.Len()) {
+		p.review(p.workers[id], now)
 	}
-	return nil
+	p.forgetClasses()
+	p.retune()
 }
 
 // count adds (sign +1) or subtracts (-1) a chain.
-func (p *Pool) count(c chain, sign int) {
-	a := amountOf(c.load)
-	p.all.add(a, sign)
-	if c.state == balancing {
+func (p *Pool) count(c *chain, sign int) {
+	p.all.add(c.amount, sign)
+	c.class.chains += sign
+	p.emptied = p.emptied || c.class.chains == 0
+	switch c.state {
+	case balancing:
 		p.open += sign
+	case vacant:
+		c.class.vacant += sign
+		p.rests = placement.Never
+	default:
 	}
 	if w := c.at; w != nil {
-		if w.owns.add(a, sign); w.takes {
-			p.shared.add(a, sign)
+		w.owns.add(c.amount, sign)
+		if w.takes {
+			p.shared.add(c.amount, sign)
 		}
 		if c.state == cooling {
 			w.cooling += sign
@@ -185,30 +133,34 @@ func (p *Pool) count(c chain, sign int) {
 		p.touch(w)
 	}
 	if w := c.from; w != nil {
-		if w.giving += sign; c.state == balancing {
+		w.giving += sign
+		if c.state == balancing {
 			w.open += sign
 		}
 		p.touch(w)
 	}
-	p.list(c, sign > 0)
+	if sign > 0 {
+		p.list(c)
+	} else {
+		p.unlist(c)
+	}
 }
 
-// list adds a chain to the lists of its state, or removes it.
-func (p *Pool) list(c chain, add bool) {
-	o, offered := offer{load: c.load, chain: c.id}, c.state == vacant
+// offered returns the offer of a chain, if it has one.
+func (c *chain) offered() (offer, bool) {
 	if c.state == movable && c.at != nil {
-		o.worker, offered = c.at.id, true
+		return c.offer(c.at.id), true
 	}
-	if !add {
-		if offered {
-			p.offers.Delete(o)
-		}
-		p.timed.Delete(c.id)
-		p.shunned.Delete(c.id)
-		return
-	}
-	if offered {
+	return c.offer(0), c.state == vacant
+}
+
+// list adds a chain to the lists of its state.
+func (p *Pool) list(c *chain) {
+	if o, ok := c.offered(); ok {
 		p.offers.Set(o)
+		if c.at != nil {
+			c.at.offered[c.class] = true
+		}
 	}
 	if c.until != placement.Never {
 		p.timed.Put(c.id, c.until)
@@ -216,67 +168,16 @@ func (p *Pool) list(c chain, add bool) {
 	if c.state == shunned {
 		p.shunned.Insert(c.id)
 	}
-}
-
-func (p *Pool) touch(w *worker) {
-	if !w.touched {
-		w.touched, p.touched = true, append(p.touched, w)
+	if c.misplaced {
+		p.misplaced.Insert(c.id)
 	}
 }
 
-func (p *Pool) touchAll() {
-	for _, id := range slices.Sorted(maps.Keys(p.workers)) {
-		p.touch(p.workers[id])
+func (p *Pool) unlist(c *chain) {
+	if o, ok := c.offered(); ok {
+		p.offers.Delete(o)
 	}
-}
-
-// rank brings the rankings up to date.
-func (p *Pool) rank() {
-	for _, w := range p.touched {
-		w.touched = false
-		weight := p.weigh(w.owns)
-		hasRoom := w.takes && (p.limit == 0 || w.owns.chains+w.giving < p.limit)
-		rankIf(hasRoom, &p.weights, w, weight)
-		rankIf(hasRoom && !p.distrusted.Has(w.id), &p.trusted, w, weight)
-		o, offers := p.lightest(w)
-		rankIf(offers && w.takes && w.open < p.budget()/2, &p.givers, w, p.keeps(w, o))
-	}
-	clear(p.touched)
-	p.touched = p.touched[:0]
-}
-
-func rankIf(listed bool, set *ranked.Set[placement.Incarnation, float64], w *worker, rank float64) {
-	if listed {
-		set.Put(w.id, rank)
-	} else {
-		set.Delete(w.id)
-	}
-}
-
-// lightest returns the movable chain of a worker that weighs least.
-func (p *Pool) lightest(w *worker) (offer, bool) {
-	first := func(load int64) (o offer, ok bool) {
-		p.offers.Ascend(offer{w.id, load - 1, ""}, func(next offer) bool {
-			o, ok = next, next.worker == w.id
-			return false
-		})
-		return o, ok
-	}
-	o, ok := first(unmeasured)
-	if ok && o.load == unmeasured && w.owns.measured > 0 {
-		if m, found := first(0); found && float64(m.load) < p.unit {
-			return m, true
-		}
-	}
-	return o, ok
-}
-
-// heaviest returns the chain of a worker, or the vacant one, with the highest load up to most. Unmeasured
-// chains come last.
-func (p *Pool) heaviest(id placement.Incarnation, most int64) (o offer, ok bool) {
-	p.offers.Descend(offer{id, max(most, unmeasured), ""}, func(next offer) bool {
-		o, ok = next, next.worker == id
-		return false
-	})
-	return o, ok
+	p.timed.Delete(c.id)
+	p.shunned.Delete(c.id)
+	p.misplaced.Delete(c.id)
 }

@@ -37,10 +37,15 @@ type roster struct {
 }
 
 func (r *roster) joined(since, now placement.Time, first bool) {
+	r.unheard++
+	r.arrived(since, now, first)
+}
+
+// arrived notes a worker that has joined, or become ready. first says that no other takes chains.
+func (r *roster) arrived(since, now placement.Time, first bool) {
 	if first && r.filling == placement.Never {
 		r.filling = now
 	}
-	r.unheard++
 	r.lastJoin = max(r.lastJoin, since)
 	r.change(now)
 }

@@ -69,7 +69,12 @@ func syncVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.View) session
 	}
 	// A follower may have told the worker of a grant before the leader had applied it.
 	for _, item := range asked.Released {
-		if o := owns(confirmed, w.ID, item.Chain); o != nil && o.Token == item.Token {
+		if holds(confirmed, w.ID, item.Chain, item.Token) != nil {
+			return overtaken()
+		}
+	}
+	for _, item := range asked.Lapsed {
+		if holds(confirmed, w.ID, item.Chain, item.Token) != nil {
 			return overtaken()
 		}
 	}

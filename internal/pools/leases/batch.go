@@ -49,7 +49,7 @@ func (s *Steward) Record(b sessions.Batch) *Round {
 	}
 	for i := range b.Syncs { // after all stops, so that no successor is one that stops in the same batch
 		if x := &b.Syncs[i]; r.batch.syncs[i].renewed || r.batch.syncs[i].verdict.Unrenewed {
-			s.release(r, s.sessions[x.Session], x.Released)
+			s.release(r, s.sessions[x.Session], x)
 		}
 	}
 	s.use(r)
@@ -80,6 +80,9 @@ func (s *Steward) join(r *Round, asked *sessions.Sync) outcome {
 		j = *asked.Join
 	}
 	op := fsm.JoinPool{Pool: asked.Pool, Process: asked.Process, Name: j.Name, Address: j.Address, Zone: j.Zone}
+	if s.hasSettings() {
+		op.Weight, op.ChainsMax, op.NotReady = valueOr(asked.Weight, 0), valueOr(asked.ChainsMax, 0), valueOr(asked.NotReady, "")
+	}
 	return outcome{proposed: true, op: r.add("", op.WithLabels(j.Labels))}
 }
 
@@ -95,6 +98,7 @@ func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 		s.withhold(x)
 		r.add("the worker stops", &fsm.StopWorker{Session: x.id})
 	}
+	s.describe(r, x, asked)
 	for _, l := range asked.Loads {
 		if owns(s.view, x.id, l.Chain) != nil {
 			s.measure(x.pool, l)
@@ -111,19 +115,27 @@ func owns(v *fsm.View, session placement.Incarnation, chain placement.ChainID) *
 	return nil
 }
 
+// holds is like owns, for one token.
+func holds(v *fsm.View, session placement.Incarnation, chain placement.ChainID, token placement.Token) *placement.Owner {
+	if o := owns(v, session, chain); o != nil && o.Token == token {
+		return o
+	}
+	return nil
+}
+
 // release gives back the chains that a session owns, each with its successor.
-func (s *Steward) release(r *Round, x *session, released []fsm.WorkerRelease) {
+func (s *Steward) release(r *Round, x *session, asked *sessions.Sync) {
 	var items []fsm.WorkerRelease
-	for _, item := range released {
-		o := owns(s.view, x.id, item.Chain)
-		if o == nil || o.Token != item.Token {
+	for _, item := range s.regrant(r, x, asked) {
+		o := holds(s.view, x.id, item.Chain, item.Token)
+		if o == nil {
 			continue
 		}
 		c, chooser := s.view.Chain(item.Chain), s.chooser(x.pool)
 		item.To = 0
 		if c != nil && (!item.Idle || c.Key == "") && s.unread == nil {
 			if o.Yielding == "" && !x.stopping && !item.Idle {
-				chooser.GaveUp(&s.view.View, o, s.now)
+				chooser.GaveUp(&s.view.View, o, asked.Failure, s.now)
 			}
 			item.To = chooser.Successor(&s.view.View, o, s.now)
 			r.chosen = append(r.chosen, item.Chain)
@@ -184,7 +196,7 @@ func (s *Steward) firstOwner(r *Round, u sessions.Use) (placement.Incarnation, s
 		return 0, refusal(placement.NotReady, "a new leader is reading the chains of pool %s; retry", p.ID)
 	}
 	chooser := s.chooser(s.pool(p.ID))
-	to, why := chooser.First(&s.view.View, id, s.now)
+	to, why := chooser.First(&s.view.View, &placement.Chain{ID: id, Spec: p.DefaultSpec(), Key: u.Key}, s.now)
 	switch {
 	case to != 0:
 		r.chosen = append(r.chosen, id)

@@ -33,7 +33,8 @@ func (s *Steward) Pass() (r *Round, more bool) {
 	s.takeBack(r)
 	s.commitLoads(r)
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
-		if !s.expire(r, p) && s.unread == nil && s.now >= p.pause { // choices need the state after the expiries
+		// Choices need the state after the expiries and the verdicts.
+		if !s.expire(r, p) && s.unread == nil && !s.judge(r, p) && s.now >= p.pause {
 			s.choose(r, p)
 		}
 		return true
@@ -49,6 +50,7 @@ func (s *Steward) expire(r *Round, p *pool) bool {
 	if braked := s.brake(r, p, state, len(due) > 0); braked && state.OnSilence == placement.SilenceContinue {
 		due = nil // docs/internals/rules.md#w13
 	}
+	s.judgeCrashes(p, due)
 	for _, id := range due {
 		x := s.sessions[id]
 		p.brake.lose(x)
@@ -58,6 +60,9 @@ func (s *Steward) expire(r *Round, p *pool) bool {
 	}
 	chains := 0
 	for _, id := range p.expired.UpTo(s.now, passSessionsMax) {
+		if crash := s.sessions[id].crash; crash != nil {
+			r.add("lease expired", crash)
+		}
 		r.add("lease expired", &fsm.ExpireLease{Incarnation: id})
 		if chains += s.view.OwnedOn(placement.WorkerNode(p.id, id)).Len(); chains >= passChainsMax {
 			break

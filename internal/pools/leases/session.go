@@ -3,7 +3,9 @@ package leases
 import (
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/assign"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -22,10 +24,13 @@ type session struct {
 	renewed   placement.Time // arrival of the last renewal, or when this leader first saw the session
 	confirmed placement.Time // arrival of the last one that was answered; Never = none was
 	stopping  bool
+	resumed   placement.Time // arrival of the last renewal before which it may have lost its lease
 
 	outdated      placement.Revision // that it names instead of the present one
 	outdatedSince placement.Time     // Never = it names the present one
 	unrenewed     bool               // it has done so for a whole lease
+
+	crash *fsm.RecordCrash // precedes its expiry; nil = none does
 
 	counts bool // for the brake: it has renewed, and does not stop
 	among  int  // how many sessions counted at its last renewal; 0 = it has not renewed with this leader
@@ -41,6 +46,7 @@ func (s *Steward) readSession(id placement.Incarnation) {
 			x.pool.arrivals.Delete(id)
 			x.pool.fresh.Delete(id)
 			x.pool.expired.Delete(id)
+			x.pool.reported.Delete(id)
 			delete(s.sessions, id)
 			if s.processes[x.process] == x {
 				delete(s.processes, x.process)
@@ -53,6 +59,12 @@ func (s *Steward) readSession(id placement.Incarnation) {
 		s.sessions[id], s.processes[x.process] = x, x
 		x.pool.arrivals.Put(id, s.now)
 		s.index.Pool(w.Pool).Add(w, s.now)
+	}
+	s.index.Pool(w.Pool).Read(w, s.now)
+	if c := w.Condition(placement.WorkerUnreachable); c != nil {
+		x.pool.reported.Put(id, c.Since)
+	} else {
+		x.pool.reported.Delete(id)
 	}
 	if w.Stopping {
 		x.stop()
@@ -96,6 +108,9 @@ func (s *Steward) renew(x *session, named placement.Revision) {
 	if x.unrenewed {
 		s.withhold(x)
 		return
+	}
+	if x.confirmed == placement.Never || s.now.Sub(x.confirmed) >= sessions.ValidFor(s.view.LeaseTTL()) {
+		x.resumed = s.now
 	}
 	x.count()
 	x.renewed, x.among = s.now, x.pool.brake.members

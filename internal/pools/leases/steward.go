@@ -49,6 +49,8 @@ type pool struct {
 	// arrivals has the sessions that have not expired, by their last renewal; fresh those that may get
 	// chains, by their last confirmed one; expired those whose end is not in the state yet.
 	arrivals, fresh, expired ranked.Set[placement.Incarnation, placement.Time]
+	// reported has the sessions that a caller cannot reach, by its last report.
+	reported ranked.Set[placement.Incarnation, placement.Time]
 
 	brake brake
 	pause placement.Time // no choices before this time, because the last ones were refused

@@ -50,7 +50,20 @@ func (y *yields) ownerships(chains []placement.ChainID) []fsm.Ownership {
 // takeBack revokes the chains that were not given back in time, and frees them one lease later.
 func (s *Steward) takeBack(r *Round) {
 	y := &s.yields
-	late := y.asked.UpTo(s.now.Add(-s.view.Config.HandoverTimeout), passChainsMax)
+	var late []placement.ChainID
+	soonest := s.view.Config.HandoverTimeout
+	s.pools.Scan(func(id placement.PoolID, _ *pool) bool {
+		soonest = min(soonest, s.view.HandoverTimeout(id))
+		return true
+	})
+	for id, since := range y.asked.Ascend() {
+		if s.now.Sub(since) < soonest || len(late) == passChainsMax {
+			break
+		}
+		if s.now.Sub(since) >= s.view.HandoverTimeout(s.view.Owner(id).Pool) {
+			late = append(late, id)
+		}
+	}
 	addItems(r, "not given back within handover_timeout", y.ownerships(late),
 		func(part []fsm.Ownership) fsm.Body { return &fsm.RevokeChains{Items: part} })
 	addItems(r, "revoked a lease ago", y.ownerships(y.revoked.UpTo(s.leaseAgo(), passChainsMax)),

@@ -81,6 +81,15 @@ func (s *Set[K, R]) Ascend() iter.Seq2[K, R] {
 	}
 }
 
+// Descend is like Ascend, from the highest rank on.
+func (s *Set[K, R]) Descend() iter.Seq2[K, R] {
+	return func(yield func(K, R) bool) {
+		if s.Len() > 0 {
+			s.order.Reverse(func(m member[K, R]) bool { return yield(m.key, m.rank) })
+		}
+	}
+}
+
 // UpTo returns at most n keys whose rank is limit or lower, the lowest first.
 func (s *Set[K, R]) UpTo(limit R, n int) []K {
 	var keys []K

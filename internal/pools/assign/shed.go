@@ -1,0 +1,102 @@
+package assign
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// mustShed returns why a worker must give chains away whatever the balance, or "".
+func (p *Pool) mustShed(w *worker) placement.YieldCause {
+	switch most := p.state.ChainsMaxOf(w.state); {
+	case w.owns.chains == 0:
+		return ""
+	case w.state.Eligibility == placement.Draining:
+		return placement.YieldLeaving
+	case most > 0 && w.owns.chains > most:
+		return placement.YieldConstraint
+	case w.failing() != nil && w.strikes() >= w.owns.chains:
+		return placement.YieldImpaired
+	}
+	return ""
+}
+
+// shed plans the hand-overs that a worker or a chain needs. Each waits for a sound worker with room, and
+// for no cooldown.
+func (m *moves) shed() {
+	p := m.pool
+	for _, id := range p.shedding.UpTo(0, p.shedding.Len()) {
+		m.relieve(p.workers[id])
+	}
+	for _, id := range p.misplaced.Keys() {
+		if c := p.index.chains[id]; c.at.live && m.mayGive(c.at) {
+			m.moveAway(&c, placement.YieldConstraint)
+		}
+	}
+	if p.full.Len() > 0 && p.rooms > 0 {
+		for _, k := range p.classes.Values() {
+			if k.vacant > 0 && len(k.require) > 0 {
+				m.makeRoom(k)
+			}
+		}
+	}
+}
+
+// mayGive reports whether a worker may be asked for one more chain.
+func (m *moves) mayGive(w *worker) bool { return m.more() && w.giving < m.pool.budget()/2 }
+
+// relieve takes chains from a worker while it must give some away. Pinned ones leave last.
+func (m *moves) relieve(w *worker) {
+	p := m.pool
+	for _, pinned := range []bool{false, true} {
+		m.view.OwnedOn(w.state.Node()).Ascend("", func(id placement.ChainID, _ struct{}) bool {
+			cause, c := p.mustShed(w), p.index.chains[id]
+			if cause == "" || !m.mayGive(w) {
+				return false
+			}
+			onTrial := cause == placement.YieldImpaired && m.view.Owner(id).Since > w.failing().Since
+			if c.at == w && c.from == nil && !p.index.chosen[id] && (c.state == fixed) == pinned && !onTrial {
+				m.moveAway(&c, cause)
+			}
+			return true
+		})
+	}
+}
+
+// moveAway hands a chain over to the best sound worker, and reports whether there is one.
+func (m *moves) moveAway(c *chain, cause placement.YieldCause) bool {
+	p, o := m.pool, m.view.Owner(c.id)
+	to := p.best(m.view.Chain(c.id), c, func(w *worker) bool {
+		return w != c.at && !w.probation && p.backoff(o, w.id, m.now) == placement.Never
+	})
+	if to != nil {
+		m.add(c, to, cause)
+	}
+	return to != nil
+}
+
+// makeRoom moves other chains off the full workers that the vacant chains of a class require.
+func (m *moves) makeRoom(k *class) {
+	p, needed := m.pool, k.vacant
+	var suited []*worker
+	for id := range p.full.Ascend() {
+		if w := p.workers[id]; !w.probation && w.state.Unmet(k.require) == "" {
+			suited = append(suited, w)
+			needed -= w.giving
+		}
+	}
+	for _, w := range suited {
+		others := slices.SortedFunc(maps.Keys(w.offered), func(a, b *class) int { return cmp.Compare(a.id, b.id) })
+		for _, other := range others {
+			for needed > 0 && other != k && m.mayGive(w) {
+				c, ok := p.lightest(w, other)
+				if !ok || !m.moveAway(&c, placement.YieldConstraint) {
+					break
+				}
+				needed--
+			}
+		}
+	}
+}

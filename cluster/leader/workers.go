@@ -17,9 +17,10 @@ import (
 // newSteward returns the rules for pools of a term that begins.
 func (t *leadership) newSteward() *leases.Steward {
 	return leases.New(leases.Config{
-		Actor: fsm.NodeActor(t.Node),
-		View:  t.Consensus.View,
-		Clock: t.clock.readSteady,
+		Actor:  fsm.NodeActor(t.Node),
+		View:   t.Consensus.View,
+		Clock:  t.clock.readSteady,
+		Scorer: t.Registry.Current,
 		Yielding: func(cause placement.YieldCause) {
 			if t.Metrics.WorkerHandOver != nil {
 				t.Metrics.WorkerHandOver(string(cause))
@@ -50,10 +51,7 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 	}
 	answer, wake := t.steward.Answer(round, view)
 	if wake {
-		select {
-		case t.workersChanged <- struct{}{}:
-		default:
-		}
+		t.wakePools()
 	}
 	renewed := 0
 	for _, verdict := range answer.Syncs {
@@ -63,6 +61,14 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 	}
 	count(t.Metrics.SessionsRenewed, renewed)
 	return answer, nil
+}
+
+// wakePools requests a pass for pools.
+func (t *leadership) wakePools() {
+	select {
+	case t.workersChanged <- struct{}{}:
+	default:
+	}
 }
 
 // commitRound proposes the entries of a round in order. With an error, it returns the results before it.
@@ -83,8 +89,11 @@ func (t *leadership) commitRound(ctx context.Context, f consensus.Fence, round *
 // runPools makes the passes for pools until ctx ends. It has its own goroutine, so that neither a long plan
 // for nodes delays it, nor it them.
 func (t *leadership) runPools(ctx context.Context) {
+	scored := scoredPools{running: map[placement.PoolID]context.CancelFunc{}}
+	defer scored.all.Wait()
 	for ctx.Err() == nil {
 		view := t.Consensus.View()
+		scored.follow(ctx, t, view)
 		round, more := t.steward.Pass()
 		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number}, round)
 		progress := t.steward.Settle(round, results)

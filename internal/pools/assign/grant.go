@@ -57,14 +57,7 @@ func (p *Pool) Expects(v *placement.View, now placement.Time) bool {
 // best returns the admitted worker with room that should get a chain: the scorer's choice, or else the emptiest.
 func (p *Pool) best(state *placement.Chain, c *chain, admit func(*worker) bool) *worker {
 	w, _ := p.emptiest(c, admit)
-	if w == nil || p.Place == nil || !p.state.Policy().Scored {
-		return w
-	}
-	suits := func(id placement.Incarnation) bool { return p.suits(p.workers[id], c) && admit(p.workers[id]) }
-	if id := p.Place(state, suits); suits(id) {
-		return p.workers[id]
-	}
-	return w
+	return p.scored(state, c, admit, w)
 }
 
 // suits reports whether a worker, which may be nil, has room for a chain and satisfies what that requires.
@@ -78,6 +71,7 @@ func (p *Pool) suits(w *worker, c *chain) bool {
 func (p *Pool) next(
 	state *placement.Chain, c *chain, o *placement.Owner, avoid map[*worker]bool, now placement.Time,
 ) (best *worker, retry placement.Time) {
+	p.whyUnplaced = ""
 	if state.Quarantined(now) {
 		return nil, state.Quarantine.Until
 	}
@@ -94,18 +88,19 @@ func (p *Pool) next(
 	best = p.best(state, c, func(w *worker) bool {
 		return !w.probation && !avoid[w] && may(w) && p.backoff(o, w.id, now) == placement.Never
 	})
-	if best == nil {
+	if best == nil && p.whyUnplaced != WhyPending {
 		best = p.best(state, c, func(w *worker) bool { return !w.probation && may(w) })
 	}
 	for id := range p.spare.Ascend() {
-		if best != nil {
+		if best != nil || p.whyUnplaced == WhyPending {
 			break
 		}
 		if w := p.workers[id]; p.suits(w, c) && may(w) {
-			best = w
+			best = p.scored(state, c, func(w *worker) bool { return w.probation && may(w) }, w)
+			break
 		}
 	}
-	return best, retry
+	return best, p.retryUnplaced(retry, now)
 }
 
 // triesMax is how many workers may fail at a chain for the first time within one backoff.
@@ -172,7 +167,7 @@ func (p *Pool) First(v *placement.View, state *placement.Chain, now placement.Ti
 	c := p.entry(v, state.ID, state.Spec)
 	w, _ := p.next(state, &c, nil, nil, now)
 	if w == nil {
-		return 0, cmp.Or(v.WhyNoWorker(state), whyNoneFits)
+		return 0, cmp.Or(p.whyUnplaced, v.WhyNoWorker(state), whyNoneFits)
 	}
 	return p.give(&c, w), ""
 }
@@ -270,7 +265,7 @@ func (p *Pool) owner(
 	case to == nil && retry == placement.Never:
 		return nil, retry, whyNoneFits
 	case to == nil:
-		return nil, retry, whyShunned
+		return nil, retry, cmp.Or(p.whyUnplaced, whyShunned)
 	case p.roster.filling != placement.Never && to.owns.chains >= max(p.all.chains/workersExpected, 1):
 		return nil, placement.Never, whyArriving
 	}

@@ -12,8 +12,10 @@ import (
 // Pool is the part of an [Index] for one pool.
 type Pool struct {
 	// Place chooses the next owner of a chain among the admitted workers, in a pool that is placed by the
-	// scorer. If it is nil or returns 0, the emptiest of them gets the chain.
-	Place func(c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation
+	// scorer. If it is nil or returns 0, the emptiest of them gets the chain. It may also return [Pending] or
+	// [Refused].
+	Place       func(c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation
+	whyUnplaced string // if it has returned one of these for the last chain
 
 	index   *Index
 	id      placement.PoolID

@@ -54,8 +54,15 @@ func (s *Steward) outdated(p *pool, q *question) bool {
 	return s.now.Sub(q.answered) >= assign.AdviceLasts
 }
 
-// place is [assign.Pool.Place]. The first question about a chain guesses whom admit accepts, because to find
-// out takes time in proportion to the workers.
+// placeIn returns [assign.Pool.Place] for a pool.
+func (s *Steward) placeIn(p *pool) func(*placement.Chain, func(placement.Incarnation) bool) placement.Incarnation {
+	return func(c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation {
+		return s.place(p, c, admit)
+	}
+}
+
+// place returns the scorer's answer about a chain, or asks for one. The first question guesses whom admit
+// accepts, because to find out takes time in proportion to the workers.
 func (s *Steward) place(p *pool, c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation {
 	q := p.advice.questions[c.ID]
 	switch {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/pools/assign"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -201,6 +202,8 @@ func (s *Steward) firstOwner(r *Round, u sessions.Use) (placement.Incarnation, s
 	case to != 0:
 		r.chosen = append(r.chosen, id)
 		return to, sessions.Verdict{}
+	case why == assign.WhyPending:
+		return 0, refusal(placement.NotReady, "the scorer is choosing a worker of pool %s; retry", p.ID)
 	case chooser.Expects(&s.view.View, s.now):
 		return 0, refusal(placement.NotReady, "the workers of pool %s are about to renew their leases; retry", p.ID)
 	}

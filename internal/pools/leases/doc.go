@@ -14,6 +14,9 @@
 // It follows the changes of the state, and keeps what waits in the order of its deadlines. So neither a
 // batch nor a pass looks at workers or chains that it does not concern (docs/internals/rules.md#w11).
 //
+// In a pool that the scorer places, an [Adviser] chooses the owners and an [Evictor] plans evictions. Only they
+// call the scorer, on their callers' goroutines and without the steward's lock.
+//
 // The package proposes nothing, starts no goroutine and reads no clock. Simulations use it as the leader
 // does. All methods are safe for concurrent use, but a pass must be settled before the next one begins.
 package leases

@@ -76,7 +76,11 @@ func (s *Steward) choose(r *Round, p *pool) {
 	r.pools = append(r.pools, make([]*pool, len(r.Ops)-len(r.pools))...)
 	chooser, v := s.chooser(p), &s.view.View
 	grants := chooser.Grants(v, s.now, passChainsMax)
-	addItems(r, "it owns least of the pool's workers", grants,
+	why := "it owns least of the pool's workers"
+	if v.Pool(p.id).Policy().Scored && s.scorer() != nil {
+		why = "the scorer has chosen it"
+	}
+	addItems(r, why, grants,
 		func(part []fsm.Grant) fsm.Body { return &fsm.GrantChains{Items: part} })
 	for _, g := range grants {
 		r.chosen = append(r.chosen, g.Chain)

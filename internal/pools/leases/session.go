@@ -133,7 +133,11 @@ func (s *Steward) chooser(p *pool) *assign.Pool {
 	for _, id := range p.fresh.UpTo(s.now.Add(-s.view.LeaseTTL()/2), p.fresh.Len()) {
 		s.withhold(s.sessions[id])
 	}
-	return s.index.Pool(p.id)
+	chooser := s.index.Pool(p.id)
+	if chooser.Place == nil {
+		chooser.Place = s.placeIn(p)
+	}
+	return chooser
 }
 
 // leaseAgo returns the latest time from which on this leader has waited for longer than any lease. If it has

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/pools/assign"
 	"github.com/holdfast-cluster/holdfast/internal/pools/ranked"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 // Config is what the rules need from the leader.
@@ -20,6 +21,9 @@ type Config struct {
 	Clock func() (now, steady placement.Time)
 	// Yielding is told of each hand-over that begins, whoever asked for it. It may be nil.
 	Yielding func(placement.YieldCause)
+	// Scorer returns the installed scorer, or nil. It may be nil itself. With a scorer, each pool that it
+	// places needs an [Adviser] and an [Evictor].
+	Scorer func() scheduler.PlacementScorer
 }
 
 // Steward is what the leader knows about pools during one term.
@@ -51,6 +55,8 @@ type pool struct {
 	arrivals, fresh, expired ranked.Set[placement.Incarnation, placement.Time]
 	// reported has the sessions that a caller cannot reach, by its last report.
 	reported ranked.Set[placement.Incarnation, placement.Time]
+
+	advice advice
 
 	brake brake
 	pause placement.Time // no choices before this time, because the last ones were refused
@@ -190,5 +196,9 @@ func (s *Steward) readChain(id placement.ChainID) placement.YieldCause {
 		o = nil
 		s.loads.forget(id)
 	}
-	return s.yields.read(id, o, s.now)
+	began := s.yields.read(id, o, s.now)
+	if began != "" {
+		s.foresee(o)
+	}
+	return began
 }

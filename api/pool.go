@@ -16,6 +16,8 @@ type PoolPut struct {
 
 	// Settings replaces all of them. If it is null, they stay as they are.
 	Settings *PoolSettings `json:"settings,omitempty" required:"false"`
+	// Verbatim says that the constraints in Settings were read from a cluster or a backup, and stay as they are.
+	Verbatim bool `json:"verbatim,omitempty" required:"false"`
 }
 
 // Values of PoolSettings.Placement.
@@ -102,16 +104,52 @@ type Worker struct {
 	Chains   int               `json:"chains"`
 	Load     *float64          `json:"load"` // of its measured chains; null: none is measured
 
+	Weight      float64     `json:"weight"`      // its share, relative to the others
+	ChainsMax   *int        `json:"chains_max"`  // its own, or that of its pool; null: no limit
+	Eligibility string      `json:"eligibility"` // eligible, cordoned, draining
+	Conditions  []Condition `json:"conditions"`  // of the kinds failing, not-ready and unreachable
+	// ProbationUntil is set while it gets little, because earlier workers with its name have crashed.
+	ProbationUntil ClusterTime `json:"probation_until"`
+	// DrainBlocked says why a chain of a draining worker cannot leave.
+	DrainBlocked string `json:"drain_blocked,omitempty" required:"false"`
+
 	// RenewedAgo is the time since it last renewed its lease. Only a list from the leader has it.
 	RenewedAgo *Seconds `json:"renewed_ago,omitempty" required:"false"`
 	// Silent says that RenewedAgo is more than half a lease.
 	Silent bool `json:"silent,omitempty" required:"false"`
 }
 
+// Kinds of the conditions of a worker.
+const (
+	WorkerFailing     = "failing"     // it keeps giving up chains that others can run
+	WorkerNotReady    = "not-ready"   // it says so, and gets no chains
+	WorkerUnreachable = "unreachable" // a caller cannot connect to its address
+)
+
+// Hold is the eligibility of all workers with one name, also of those that join later.
+type Hold struct {
+	Name        string `json:"name"`
+	Eligibility string `json:"eligibility"` // cordoned, draining
+}
+
+// WorkerAct is the body of a request that cordons, drains or uncordons workers.
+type WorkerAct struct {
+	// Absent accepts a name that the pool does not know.
+	Absent bool       `json:"absent" required:"false"`
+	Reason NullString `json:"reason" required:"false"`
+}
+
+// Unreachable is a caller's report that it keeps failing to connect to a worker.
+type Unreachable struct {
+	Error string `json:"error"` // such as: connection refused
+}
+
 // WorkerList is a page of workers, oldest first.
 type WorkerList struct {
 	Workers []Worker   `json:"workers"`
 	Next    NullString `json:"next"`
+	// Holds are the names that are cordoned or draining, sorted. Only the first page has them.
+	Holds []Hold `json:"holds,omitempty" required:"false"`
 	// Stale is set if no leader confirms the list: to unconfirmed or expired.
 	Stale string `json:"stale,omitempty" required:"false"`
 }

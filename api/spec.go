@@ -24,3 +24,26 @@ func SpecOf(s *placement.Spec) Spec {
 
 // copyOf returns a copy that is not nil, so that JSON has [] for an empty list.
 func copyOf(list []string) []string { return append([]string{}, list...) }
+
+// PoolSettingsOf returns the settings of a pool as the API shows them.
+func PoolSettingsOf(s placement.PoolSettings) PoolSettings {
+	out := PoolSettings{
+		WorkerChainsMax: unlessZero(s.WorkerChainsMax), WorkersMin: unlessZero(s.WorkersMin),
+		Weight:  unlessZero(placement.Score(s.Weight).Float()),
+		Require: copyOf(s.Require), Prefer: copyOf(s.Prefer),
+		Placement: PlacementEven,
+		Cooldown:  unlessZero(Duration(s.Cooldown)), HandoverTimeout: unlessZero(Duration(s.HandoverTimeout)),
+		Quarantine: new(!s.NoQuarantine),
+	}
+	if s.Scored {
+		out.Placement = PlacementScorer
+	}
+	return out
+}
+
+func unlessZero[T comparable](value T) *T {
+	if value == *new(T) {
+		return nil
+	}
+	return &value
+}

@@ -10,7 +10,8 @@ import (
 
 func poolPath(id string) string { return "/v1/pools/" + segment(id) }
 
-// PutPool creates a pool, or changes its ChainsMax. With [CreateOnly], it fails if the pool exists.
+// PutPool creates a pool, or changes its ChainsMax and Settings. With [CreateOnly], it fails if the
+// pool exists.
 func (c *Client) PutPool(ctx context.Context, id string, put api.PoolPut, opts ...CallOption) (*api.Pool, error) {
 	return get[api.Pool](ctx, c, newCall(http.MethodPut, poolPath(id), opts).with(put))
 }
@@ -42,6 +43,57 @@ func (c *Client) DeletePool(ctx context.Context, id, reason string, opts ...Call
 // Workers returns a page of the workers of a pool.
 func (c *Client) Workers(ctx context.Context, pool string, p Page, opts ...CallOption) (*api.WorkerList, error) {
 	return get[api.WorkerList](ctx, c, newCall(http.MethodGet, poolPath(pool)+"/workers", opts).set("after", p.After, "limit", limit(p.Limit)))
+}
+
+// FindWorkers returns a worker of a pool, given as POOL:SESSION, or the first 1,000 with a name.
+func (c *Client) FindWorkers(ctx context.Context, pool, worker string, opts ...CallOption) (*api.WorkerList, error) {
+	k := newCall(http.MethodGet, poolPath(pool)+"/workers", opts)
+	return get[api.WorkerList](ctx, c, k.set("worker", worker, "limit", limit(api.LimitMax)))
+}
+
+func workerPath(pool, worker, verb string) string {
+	return poolPath(pool) + "/workers/" + segment(worker) + "/" + verb
+}
+
+// CordonWorker keeps a worker from getting more chains. worker is POOL:SESSION, or a name, which stands
+// for all workers that have it, also for those that join later.
+func (c *Client) CordonWorker(ctx context.Context, pool, worker string, in api.WorkerAct, opts ...CallOption) (
+	*api.Done, error,
+) {
+	return get[api.Done](ctx, c, newCall(http.MethodPost, workerPath(pool, worker, "cordon"), opts).with(in))
+}
+
+// DrainWorker is like [Client.CordonWorker], and also moves the worker's chains to others. It does not wait.
+func (c *Client) DrainWorker(ctx context.Context, pool, worker string, in api.WorkerAct, opts ...CallOption) (
+	*api.Done, error,
+) {
+	return get[api.Done](ctx, c, newCall(http.MethodPost, workerPath(pool, worker, "drain"), opts).with(in))
+}
+
+// UncordonWorker ends a cordon or a drain.
+func (c *Client) UncordonWorker(ctx context.Context, pool, worker string, in api.WorkerAct, opts ...CallOption) (
+	*api.Done, error,
+) {
+	return get[api.Done](ctx, c, newCall(http.MethodPost, workerPath(pool, worker, "uncordon"), opts).with(in))
+}
+
+// EvictWorker revokes all chains of a worker at once, and ends its session. A process that still runs
+// joins again.
+func (c *Client) EvictWorker(ctx context.Context, pool, worker, reason string, opts ...CallOption) (*api.Done, error) {
+	return get[api.Done](ctx, c, newCall(http.MethodPost, workerPath(pool, worker, "evict"), opts).with(act(reason)))
+}
+
+// ReportUnreachable tells the cluster that this caller keeps failing to connect to the worker
+// POOL:SESSION, and how. That is a finding for half a minute at least, and moves no chain. With failure
+// "", it withdraws the report. Package route does both for you.
+func (c *Client) ReportUnreachable(ctx context.Context, pool, worker, failure string, opts ...CallOption) (
+	*api.Done, error,
+) {
+	path := workerPath(pool, worker, "unreachable")
+	if failure == "" {
+		return get[api.Done](ctx, c, newCall(http.MethodDelete, path, opts))
+	}
+	return get[api.Done](ctx, c, newCall(http.MethodPut, path, opts).with(api.Unreachable{Error: failure}))
 }
 
 // Sync sends a worker's request once, because its lease counts from when it asked. After a failure, the

@@ -21,6 +21,7 @@ type expressionReader struct {
 	view     *fsm.View
 	verbatim bool               // they are in the stored grammar already
 	cluster  *condition.Cluster // nil until a spec has conditions
+	pools    map[placement.PoolID]*condition.Cluster
 	warned   int
 }
 
@@ -33,9 +34,7 @@ func (r *expressionReader) read(id placement.ChainID, spec *placement.Spec) erro
 	if !condition.In(spec) {
 		return nil
 	}
-	if r.cluster == nil {
-		r.cluster = condition.Of(&r.view.View)
-	}
+	cluster := r.clusterOf(spec.Pool)
 	if r.verbatim {
 		return nil
 	}
@@ -43,7 +42,24 @@ func (r *expressionReader) read(id placement.ChainID, spec *placement.Spec) erro
 	if c := r.view.Chain(id); c != nil {
 		old = c.Spec
 	}
-	return r.cluster.ReadSpec(spec, old)
+	return cluster.ReadSpec(spec, old)
+}
+
+// clusterOf returns what the conditions of a pool are read against, or, for "", those of other chains.
+func (r *expressionReader) clusterOf(pool placement.PoolID) *condition.Cluster {
+	if pool == "" {
+		if r.cluster == nil {
+			r.cluster = condition.Of(&r.view.View)
+		}
+		return r.cluster
+	}
+	if r.pools == nil {
+		r.pools = map[placement.PoolID]*condition.Cluster{}
+	}
+	if r.pools[pool] == nil {
+		r.pools[pool] = condition.OfPool(&r.view.View, pool)
+	}
+	return r.pools[pool]
 }
 
 // warnings returns the warnings about a spec that has been read.
@@ -51,8 +67,8 @@ func (r *expressionReader) warnings(id placement.ChainID, spec *placement.Spec) 
 	if r.warned == warnedItemsMax {
 		return nil
 	}
-	all := specs.Ignored(spec, r.view.Chain(id))
-	if r.cluster != nil {
+	all := specs.Ignored(&r.view.View, id, spec)
+	if r.cluster != nil && spec.Pool == "" { // workers come and go
 		all = append(all, r.cluster.Warnings(spec)...)
 	}
 	for _, other := range steps.GivingWay(r.view, id, spec) {

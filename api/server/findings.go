@@ -148,9 +148,7 @@ func ownedByDead(v *fsm.View, n *placement.Node) int {
 // conditionsOf returns the conditions of a node. Those of this node include what it has found itself,
 // because that is not committed without a leader.
 func (s *Server) conditionsOf(n *placement.Node, self placement.NodeID) []api.Condition {
-	out := list(n.Conditions, func(c placement.Condition) api.Condition {
-		return api.Condition{Kind: string(c.Kind), Why: c.Why, Since: api.ClusterTime(c.Since)}
-	})
+	out := list(n.Conditions, renderCondition)
 	if n.ID != self || s.cfg.OwnConditions == nil {
 		return out
 	}

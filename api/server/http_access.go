@@ -31,6 +31,8 @@ func (r *route) requiredRole() (role api.Role, open bool) {
 		return "", true // probes and monitoring have no token; the documents are public
 	case "POST /v1/plan":
 		return api.RoleRead, false // it changes nothing
+	case "PUT " + unreachablePath, "DELETE " + unreachablePath:
+		return api.RoleRead, false // a proxy may have no more, and its report moves nothing
 	case "GET /v1/snapshot", "PUT /v1/snapshot", "POST /v1/snapshot/release", "POST /v1/raft/transfer",
 		"DELETE /v1/nodes/{id}/orphans/{chain}":
 		return api.RoleAdmin, false // also DELETE /v1/nodes/{id} with allow_data_loss: see removeNode
@@ -126,7 +128,7 @@ const (
 
 func (r *route) workerScope() workerScope {
 	switch r.path {
-	case syncPath, lookupPath:
+	case syncPath, lookupPath, unreachablePath:
 		return poolInPath
 	case "/v1/pools/{pool}":
 		if r.method == http.MethodGet {
@@ -176,7 +178,7 @@ func (s *Server) setCaller(h http.Header, x *exchange, self placement.NodeID) {
 	h.Del("Authorization")
 	h.Set(api.HeaderActor, x.caller.Name)
 	h.Set(api.HeaderRole, string(x.caller.Role))
-	if x.caller.Role == api.RoleWorker { // only reads are forwarded, and this node has allowed this one
+	if x.caller.Role == api.RoleWorker { // what is forwarded needs no more, and this node has allowed it
 		h.Set(api.HeaderRole, string(api.RoleRead))
 	}
 }

@@ -65,6 +65,10 @@ func renderChainAs(v *fsm.View, c *placement.Chain, health placement.Health) api
 	return out
 }
 
+func renderCondition(c placement.Condition) api.Condition {
+	return api.Condition{Kind: string(c.Kind), Why: c.Why, Since: api.ClusterTime(c.Since)}
+}
+
 func renderObstacle(o placement.Obstacle) api.Obstacle {
 	return api.Obstacle{Nodes: o.Nodes, Code: string(o.Code), Why: o.Why, Examples: texts(o.Examples)}
 }

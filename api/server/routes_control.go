@@ -25,9 +25,6 @@ func (s *Server) addControlRoutes() {
 }
 
 func (s *Server) retryChain(ctx context.Context, in *chainWrite) (*api.Done, error) {
-	if err := hasCopies(s.cfg.State.View().Chain(placement.ChainID(in.ID))); err != nil {
-		return nil, err
-	}
 	return s.chainAct("retrying a chain", func(id placement.ChainID) fsm.Body { return &fsm.RetryChain{Chain: id} })(ctx, in)
 }
 

@@ -226,7 +226,7 @@ func (t *eventText) change(v *fsm.View, c fsm.Change) {
 		case c.Deleted:
 			t.write(api.EventWorker, c.Revision, gone)
 		case w != nil && c.Revision >= w.Revision: // once for all changes of its list, each of which costs as much as the list
-			t.write(api.EventWorker, c.Revision, renderWorker(v, w))
+			t.write(api.EventWorker, c.Revision, renderWorker(v, w, v.Now))
 		}
 	case fsm.ChangeConfig:
 		t.write(api.EventConfig, c.Revision, renderConfig(&v.Config))

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/openapi"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/text/condition"
+	"github.com/holdfast-cluster/holdfast/internal/text/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -32,10 +33,6 @@ type (
 	poolRead struct {
 		Pool string `path:"pool"`
 		ReadParams
-	}
-	workersRead struct {
-		poolRead
-		PageParams
 	}
 	poolWrite struct {
 		Pool string `path:"pool"`
@@ -60,9 +57,10 @@ func (s *Server) addPoolRoutes() {
 	handle(s, route{method: http.MethodGet, path: "/v1/pools", id: "list-pools", summary: "List pools", kind: read}, s.getPools)
 	handle(s, route{method: http.MethodGet, path: path, id: "get-pool", summary: "Show a pool", kind: read}, s.getPool)
 	handle(s, route{
-		method: http.MethodPut, path: path, id: "put-pool", summary: "Create a pool, or change its chains_max",
+		method: http.MethodPut, path: path, id: "put-pool", summary: "Create a pool, or change its settings",
 		kind: write, body: poolPut{}, doc: routeDoc{
-			text:     "If the pool exists, all other settings must be as they are. The body may be the answer of a GET.",
+			text: "If the pool exists, slots, on_demand and on_silence must be as they are. " +
+				"The body may be the answer of a GET.",
 			statuses: []int{http.StatusOK, http.StatusCreated},
 			takes:    []openapi.Value{header("If-None-Match", "*: fail with 409 if the pool exists")},
 			gives:    []openapi.Value{header("Location", "with 201: the new pool, relative to the request")},
@@ -72,10 +70,7 @@ func (s *Server) addPoolRoutes() {
 		method: http.MethodDelete, path: path, id: "delete-pool", summary: "Delete a pool and its chains, and stop its workers",
 		kind: write, body: api.Act{}, doc: routeDoc{text: "Its name is taken until its workers have given back all chains."},
 	}, s.deletePool)
-	handle(s, route{
-		method: http.MethodGet, path: path + "/workers", id: "list-workers", summary: "List the workers of a pool, oldest first",
-		kind: read,
-	}, s.getWorkers)
+	s.addPoolWorkerRoutes()
 }
 
 // parsePool checks the name of a pool in a request.
@@ -169,6 +164,9 @@ func (s *Server) putPool(ctx context.Context, in *poolWrite) (*api.Pool, error) 
 	if err := s.awaitLevel(ctx, placement.PoolsLevel, "a pool"); err != nil {
 		return nil, err
 	}
+	if op, err = s.withSettings(ctx, op, &body.PoolPut); err != nil {
+		return nil, err
+	}
 	r, err := s.submit(ctx, reason, x.request, op)
 	if err != nil {
 		return nil, err
@@ -211,6 +209,29 @@ func readPool(id placement.PoolID, in *api.PoolPut) (*fsm.PutPool, error) {
 	return &fsm.PutPool{Pool: id, Slots: p.Slots, OnDemand: p.OnDemand, OnSilence: p.OnSilence, ChainsMax: p.ChainsMax}, nil
 }
 
+// withSettings returns op with the settings of a request, if that has any.
+func (s *Server) withSettings(ctx context.Context, op *fsm.PutPool, in *api.PoolPut) (*fsm.PutPool, error) {
+	if in.Settings == nil {
+		return op, nil
+	}
+	v := s.cfg.State.View()
+	settings, err := specs.ReadPool(in.Settings, func(defaults *placement.Spec) error {
+		if in.Verbatim || !condition.In(defaults) {
+			return nil
+		}
+		var old placement.Spec
+		v.Pool(op.Pool).Policy().Fill(&old)
+		return condition.OfPool(&v.View, op.Pool).ReadSpec(defaults, &old)
+	})
+	if err != nil {
+		return nil, api.InvalidField("settings."+fieldOf(err), "settings.%v", err)
+	}
+	if v.FeatureLevel < placement.PoolSettingsLevel && settings.Equal(placement.PoolSettings{}) {
+		return op, nil // no pool has other settings yet
+	}
+	return op.WithSettings(settings), s.awaitLevel(ctx, placement.PoolSettingsLevel, "a pool with settings")
+}
+
 func (s *Server) deletePool(ctx context.Context, in *poolWrite) (*api.Done, error) {
 	id, err := parsePool(in.Pool)
 	if err != nil {
@@ -220,46 +241,6 @@ func (s *Server) deletePool(ctx context.Context, in *poolWrite) (*api.Done, erro
 		return nil, err
 	}
 	return s.act(&fsm.DeletePool{Pool: id})(ctx, &in.WriteParams)
-}
-
-func (s *Server) getWorkers(ctx context.Context, in *workersRead) (*api.WorkerList, error) {
-	limit, err := pageLimit(in.Limit)
-	if err != nil {
-		return nil, err
-	}
-	after, err := number("after", in.After)
-	if err != nil {
-		return nil, err
-	}
-	v, p, err := s.poolOr404(ctx, in.Pool)
-	if err != nil {
-		return nil, err
-	}
-	out := &api.WorkerList{Workers: []api.Worker{}}
-	v.MembersOf(p.ID).Workers.Ascend(placement.Incarnation(after), func(session placement.Incarnation, _ struct{}) bool {
-		switch {
-		case uint64(session) == after:
-		case len(out.Workers) == limit:
-			out.Next = api.NullString(strconv.FormatUint(out.Workers[limit-1].Session, 10))
-			return false
-		default:
-			w := renderWorker(v, v.Worker(session))
-			w.RenewedAgo = s.renewedAgo(session)
-			w.Silent = w.RenewedAgo != nil && time.Duration(*w.RenewedAgo) > v.LeaseTTL()/2
-			out.Workers = append(out.Workers, w)
-		}
-		return true
-	})
-	return out, nil
-}
-
-func (s *Server) renewedAgo(session placement.Incarnation) *api.Seconds {
-	if s.cfg.PoolLeader != nil {
-		if ago, ok := s.cfg.PoolLeader.WorkerRenewed(session); ok {
-			return new(api.Seconds(ago))
-		}
-	}
-	return nil
 }
 
 // renderPool takes no time in proportion to the pool's workers or chains.
@@ -276,29 +257,11 @@ func (s *Server) renderPool(v *fsm.View, p *placement.Pool) api.Pool {
 	if p.ChainsMax > 0 {
 		out.ChainsMax = new(p.ChainsMax)
 	}
+	if p.Settings != nil {
+		out.Settings = new(api.PoolSettingsOf(*p.Settings))
+	}
 	if now := s.now(v); p.Brake.Engaged(now) {
 		out.Brake = &api.Brake{ChainsMax: p.Brake.ChainsMax, Left: api.Duration(p.Brake.Until.Sub(now).Round(time.Millisecond))}
-	}
-	return out
-}
-
-// renderWorker leaves out the hash of the process (docs/internals/rules.md#w8).
-func renderWorker(v *fsm.View, w *placement.Worker) api.Worker {
-	owned := v.OwnedOn(w.Node())
-	out := api.Worker{
-		Session: uint64(w.ID), Node: string(w.Node()), Name: api.NullString(w.Name), Address: api.NullString(w.Address),
-		Zone: api.NullString(w.Zone), Labels: w.Labels.Map(), Since: api.ClusterTime(w.Since), Stopping: w.Stopping,
-		Chains: owned.Len(),
-	}
-	sum, measured := 0.0, false
-	owned.Ascend("", func(id placement.ChainID, _ struct{}) bool {
-		if l, ok := v.Measured(id); ok {
-			sum, measured = sum+float64(l.Value), true
-		}
-		return true
-	})
-	if measured {
-		out.Load = new(sum / 1000)
 	}
 	return out
 }

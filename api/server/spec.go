@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -21,7 +22,11 @@ func (r *expressionReader) readSpec(prefix string, id placement.ChainID, in *api
 	var out placement.Spec
 	err := keepAcks(r.view.Chain(id), in)
 	if err == nil {
-		out, err = specs.Read(in, func(spec *placement.Spec) error { return r.read(id, spec) })
+		out, err = specs.Read(in, func(spec *placement.Spec) error {
+			err := r.read(id, spec)
+			r.view.Pool(spec.Pool).Policy().Fill(spec)
+			return err
+		})
 	}
 	if err == nil {
 		return out, nil
@@ -70,6 +75,13 @@ func keepAtLevel(op *fsm.PutChain, level int) {
 	}
 }
 
+func poolSettingsField(in *api.Spec) string {
+	spec := placement.Spec{
+		Floor: in.Floor, Gap: in.Gap, Cooldown: (*time.Duration)(in.Cooldown), Require: in.Require, Prefer: in.Prefer,
+	}
+	return spec.PoolSettingsField()
+}
+
 // mayStore refuses a spec while a server may have an older build, which would stop when it reads
 // the spec in the log.
 func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
@@ -78,6 +90,8 @@ func (s *Server) mayStore(ctx context.Context, in *api.Spec) error {
 		return s.awaitLevel(ctx, placement.ContinuingLevel, "on_silence")
 	case in.Acks != nil:
 		return s.awaitLevel(ctx, placement.ReplicationLevel, "acks")
+	case in.Pool != "" && poolSettingsField(in) != "":
+		return s.awaitLevel(ctx, placement.PoolSettingsLevel, poolSettingsField(in)+" for a chain of a pool")
 	case in.Pool != "":
 		return s.awaitLevel(ctx, placement.PoolsLevel, "a pool")
 	case s.cfg.State.View().FeatureLevel < placement.QuotaLevel && hasPrefixedKey(in):

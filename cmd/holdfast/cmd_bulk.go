@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/chainlist"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Limits of `chain create --file`. A request of this size is usually one log entry. With two
@@ -47,6 +48,8 @@ type bulk struct {
 	list     *chainlist.List
 	rows     []bulkRow // that count as existing
 	reserved string    // one of the ids that a pool reserves
+
+	pools map[placement.PoolID]placement.PoolSettings // see [bulk.poolDefaults]
 }
 
 // bulkSummary is the result, as -o json prints it.

@@ -42,12 +42,7 @@ func (s *session) specCheck(ctx context.Context) func(*api.Spec) error {
 	cluster := sync.OnceValue(func() *condition.Cluster { return condition.OfNodes(s.nodesForConditions(ctx)) })
 	pools := sync.OnceValues(func() ([]api.Pool, error) { return s.Pools(ctx) })
 	return func(in *api.Spec) error {
-		_, err := specs.Read(in, func(spec *placement.Spec) error {
-			if !condition.In(spec) {
-				return nil
-			}
-			return cluster().ReadSpec(spec, nil)
-		})
+		_, err := specs.Read(in, func(spec *placement.Spec) error { return readConditions(spec, nil, cluster) })
 		if err != nil {
 			return err
 		}
@@ -60,6 +55,17 @@ func (s *session) specCheck(ctx context.Context) func(*api.Spec) error {
 		tried := *in
 		return older.translate(&tried, nil)
 	}
+}
+
+// readConditions translates the conditions of a spec as a server does. old may be nil.
+func readConditions(spec, old *placement.Spec, nodes func() *condition.Cluster) error {
+	switch {
+	case !condition.In(spec):
+		return nil
+	case spec.Pool != "":
+		return condition.OfPool(nil, spec.Pool).ReadSpec(spec, old)
+	}
+	return nodes().ReadSpec(spec, old)
 }
 
 // nodesForConditions returns the nodes with what conditions can name. If they cannot be listed, it

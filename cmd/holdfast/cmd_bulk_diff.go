@@ -68,7 +68,7 @@ func (b *bulk) compare(ctx context.Context) error {
 			absent = append(absent, row)
 			continue
 		}
-		fields, err := b.differingFields(row, &page.Chains[i].Spec, cluster)
+		fields, err := b.differingFields(ctx, row, &page.Chains[i].Spec, cluster)
 		if err != nil {
 			return fmt.Errorf("cannot compare the list with chain %s: %w", row.id, err)
 		}
@@ -98,7 +98,7 @@ func (b *bulk) checkQuota(ctx context.Context, rows []bulkRow, cluster func() *c
 	var spec placement.Spec
 	for i, row := range rows {
 		if i == 0 || row.spec != rows[i-1].spec {
-			_, spec, err = row.read(nil, cluster)
+			_, spec, err = row.read(nil, placement.PoolSettings{}, cluster)
 			if err != nil {
 				return fmt.Errorf("chain %s: %w", row.id, err)
 			}
@@ -118,18 +118,35 @@ func (b *bulk) checkQuota(ctx context.Context, rows []bulkRow, cluster func() *c
 
 // read returns the spec of a row as it is given, and as a chain with the spec old would get it. old
 // may be nil.
-func (row bulkRow) read(old *placement.Spec, cluster func() *condition.Cluster) (api.Spec, placement.Spec, error) {
+func (row bulkRow) read(old *placement.Spec, defaults placement.PoolSettings, cluster func() *condition.Cluster) (
+	api.Spec, placement.Spec, error,
+) {
 	var given api.Spec
 	if err := json.Unmarshal([]byte(row.spec.Value()), &given); err != nil {
 		return given, placement.Spec{}, err
 	}
 	wanted, err := specs.Read(&given, func(spec *placement.Spec) error {
-		if !condition.In(spec) {
-			return nil
-		}
-		return cluster().ReadSpec(spec, old)
+		err := readConditions(spec, old, cluster)
+		defaults.Fill(spec)
+		return err
 	})
 	return given, wanted, err
+}
+
+// poolDefaults returns the settings of a pool, or none for "" and if they cannot be read.
+func (b *bulk) poolDefaults(ctx context.Context, pool placement.PoolID) placement.PoolSettings {
+	settings, known := b.pools[pool]
+	if known || pool == "" {
+		return settings
+	}
+	if p, err := b.s.Pool(ctx, string(pool)); err == nil && p.Settings != nil {
+		settings, _ = specs.ReadPool(p.Settings, func(*placement.Spec) error { return nil }) // the cluster has checked them
+	}
+	if b.pools == nil {
+		b.pools = map[placement.PoolID]placement.PoolSettings{}
+	}
+	b.pools[pool] = settings
+	return settings
 }
 
 // missing corrects the count for a row that has no chain. The cluster also answers "exists" for an id
@@ -146,12 +163,14 @@ func (b *bulk) missing(id string) {
 
 // differingFields compares the settings that a row or a flag gives, and those that have a column.
 // Both specs are normalized first, so that another spelling is no difference.
-func (b *bulk) differingFields(row bulkRow, has *api.Spec, cluster func() *condition.Cluster) ([]string, error) {
+func (b *bulk) differingFields(
+	ctx context.Context, row bulkRow, has *api.Spec, cluster func() *condition.Cluster,
+) ([]string, error) {
 	old, err := specs.Read(has, func(*placement.Spec) error { return nil })
 	if err != nil {
 		return nil, err
 	}
-	given, wanted, err := row.read(&old, cluster)
+	given, wanted, err := row.read(&old, b.poolDefaults(ctx, old.Pool), cluster)
 	if err != nil || wanted.Equal(&old) {
 		return nil, err
 	}

@@ -25,10 +25,12 @@ again at once. "holdfast chain retry" ends that.`,
 func chainRetryCommand(a *access) *cobra.Command {
 	return a.act(&cobra.Command{
 		Use:   "retry CHAIN",
-		Short: "Copy a chain again at once after failures",
+		Short: "Try a chain again at once after failures",
 		Long: `After a failure, the cluster waits before it copies a chain to the same node again, and after
 several failures before it copies the chain at all. This ends the wait. Use it when you have fixed
-the cause.`,
+the cause.
+
+It also releases a chain of a pool that is quarantined because its owners kept crashing.`,
 		Example: "  holdfast chain retry web --reason \"switch replaced\"",
 	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
 		_, err := s.RetryChain(ctx, args[0], why)

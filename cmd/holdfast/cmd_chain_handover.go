@@ -20,7 +20,7 @@ func chainHandoverCommand(a *access) *cobra.Command {
 		Short: "Make another node or worker the owner of a chain",
 		Long: `Asks the owner of a chain to finish its work, and waits until another node owns the chain. No data
 is copied. Without --to, the cluster chooses a node with a live copy. An owner that takes longer
-than handover_timeout (see "holdfast config show") loses the chain.
+than handover_timeout (see "holdfast config show", or "holdfast pool show") loses the chain.
 
 A chain with --acks goes only to a member that is connected, and lags by at most 2 s.
 
@@ -50,7 +50,7 @@ A chain of a pool goes to another worker of that pool. --to names it as POOL:ID,
 		if old == nil {
 			old = c.Owner // it has become the owner since
 		}
-		now, err := s.waitOwner(cmd.Context(), c.ID, kind, old)
+		now, err := s.waitOwner(cmd.Context(), c, old)
 		switch {
 		case err != nil:
 			return err
@@ -102,15 +102,34 @@ const (
 	ownerWait  = time.Second      // for one answer
 )
 
-// waitOwner waits until a chain has an owner with another token than old, and returns it.
-func (s *session) waitOwner(ctx context.Context, chain, kind string, old *api.Owner) (*api.Owner, error) {
+// handoverTimes returns how long a worker of a pool, or with "" a node, may take to give a chain back, and
+// after which time the chain should have its next owner.
+func (s *session) handoverTimes(ctx context.Context, pool string) (timeout, limit time.Duration, err error) {
 	cfg, err := s.Config(ctx)
 	if err != nil {
-		return nil, err
+		return 0, 0, err
 	}
-	limit := time.Duration(cfg.HandoverTimeout) + ownerSlack
-	if kind == "worker" { // one that does not yield keeps the chain for another lease (docs/internals/rules.md#w3)
-		limit += time.Duration(cfg.LeaseTTL)
+	timeout = time.Duration(cfg.HandoverTimeout)
+	if pool == "" {
+		return timeout, timeout + ownerSlack, nil
+	}
+	p, err := s.Pool(ctx, pool)
+	if err != nil {
+		return 0, 0, err
+	}
+	if p.Settings != nil && p.Settings.HandoverTimeout != nil {
+		timeout = time.Duration(*p.Settings.HandoverTimeout)
+	}
+	// A worker that does not yield keeps the chain for another lease (docs/internals/rules.md#w3).
+	return timeout, timeout + time.Duration(cfg.LeaseTTL) + ownerSlack, nil
+}
+
+// waitOwner waits until a chain has an owner with another token than old, and returns it.
+func (s *session) waitOwner(ctx context.Context, of *api.Chain, old *api.Owner) (*api.Owner, error) {
+	chain := of.ID
+	timeout, limit, err := s.handoverTimes(ctx, string(of.Spec.Pool))
+	if err != nil {
+		return nil, err
 	}
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -130,7 +149,7 @@ func (s *session) waitOwner(ctx context.Context, chain, kind string, old *api.Ow
 			return fmt.Sprintf("chain %s has no owner yet", chain), nil
 		}
 		return fmt.Sprintf("%s %s is finishing its work; it loses the chain after %s",
-			kind, now.Node, formatSpan(time.Duration(cfg.HandoverTimeout))), nil
+			ownerKind(of), now.Node, formatSpan(timeout)), nil
 	})
 	if errors.Is(waiting.Err(), context.DeadlineExceeded) {
 		return nil, fmt.Errorf("chain %s has no new owner after %s; to see why: holdfast chain explain %s", chain, formatSpan(limit), chain)

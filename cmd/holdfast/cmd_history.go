@@ -231,7 +231,7 @@ func eventText(e client.Event) string {
 	case api.EventWorker:
 		var k api.Worker
 		err = json.Unmarshal(e.Data, &k)
-		text = fmt.Sprintf("%s%s: %s, owns %s", k.Node, inParentheses(string(k.Name)), workerState(&k),
+		text = fmt.Sprintf("%s%s: %s, owns %s", k.Node, inParentheses(string(k.Name)), strings.Join(workerStates(&k), ", "),
 			plural.Of(k.Chains, "chain"))
 	default:
 		text = string(e.Data)

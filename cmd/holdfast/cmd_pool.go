@@ -3,17 +3,17 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
-	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -23,6 +23,7 @@ func poolCommand(a *access) *cobra.Command {
 	cmd.SuggestFor = []string{"worker", "workers"}
 	cmd.AddCommand(
 		poolCreateCommand(a), poolListCommand(a), poolShowCommand(a), poolLookupCommand(a), poolUpdateCommand(a), poolDeleteCommand(a),
+		poolCordonCommand(a), poolUncordonCommand(a), poolDrainCommand(a), poolEvictCommand(a),
 	)
 	return cmd
 }
@@ -35,7 +36,7 @@ func poolCreateCommand(a *access) *cobra.Command {
 
 With --slots, the pool has that many chains, and each key belongs to one of them. With --on-demand,
 each key gets a chain of its own at its first use. With neither, you create the chains:
-"holdfast chain create CHAIN --pool POOL". Only --chains-max can change later.
+"holdfast chain create CHAIN --pool POOL". That choice and --on-silence cannot change later.
 
 With "--on-silence continue", workers go on when no server answers. A worker that is cut off then
 overlaps with its successor, so your storage must check tokens, or work may run twice.`,
@@ -46,12 +47,14 @@ overlaps with its successor, so your storage must check tokens, or work may run 
 	slots := f.Int("slots", 0, "`NUMBER` of chains among which the keys are divided")
 	onDemand := f.Bool("on-demand", false, "give each key a chain at its first use")
 	silence := f.String("on-silence", api.OnSilenceStop, "`POLICY`: what workers do when no server answers: stop or continue")
-	chainsMax := chainsMaxFlag(cmd)
+	var chainsMax *int
+	chainsMaxFlag(cmd, &chainsMax)
+	settings := poolFlags(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("on-silence", // it fails only for an unknown flag
 		cobra.FixedCompletions([]string{api.OnSilenceStop, api.OnSilenceContinue}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		put := api.PoolPut{
-			OnDemand: *onDemand, OnSilence: api.NullString(*silence), ChainsMax: chainsMax.limit, Reason: api.NullString(*why),
+			OnDemand: *onDemand, OnSilence: api.NullString(*silence), ChainsMax: chainsMax, Reason: api.NullString(*why),
 		}
 		switch {
 		case *silence != api.OnSilenceStop && *silence != api.OnSilenceContinue:
@@ -63,6 +66,10 @@ overlaps with its successor, so your storage must check tokens, or work may run 
 			return usage("--slots: %d is not within 1..%d", *slots, placement.SlotsMax)
 		default:
 			put.Slots = slots
+		}
+		var err error
+		if put.Settings, err = settings.changed(nil, nil); err != nil {
+			return err
 		}
 		p, err := s.PutPool(cmd.Context(), args[0], put, client.CreateOnly())
 		if err != nil {
@@ -79,40 +86,6 @@ overlaps with its successor, so your storage must check tokens, or work may run 
 // overlapWarning is the price of on_silence continue (docs/internals/rules.md#w13).
 const overlapWarning = "with --on-silence continue, a worker that is cut off overlaps with its successor, without limit. " +
 	"Your storage must check tokens, or work may run twice."
-
-// limitValue is the value of a flag for a positive number, or none.
-type limitValue struct{ limit *int }
-
-func chainsMaxFlag(cmd *cobra.Command) *limitValue {
-	v := new(limitValue)
-	cmd.Flags().Var(v, "chains-max", "`NUMBER` of chains that the pool may have, or none for no limit")
-	return v
-}
-
-// Set implements pflag.Value.
-func (v *limitValue) Set(text string) error {
-	if text == "none" {
-		v.limit = nil
-		return nil
-	}
-	n, err := units.ParseInt(text)
-	if err != nil || n < 1 {
-		return errors.New("give a whole number above 0, or none")
-	}
-	v.limit = new(int(n))
-	return nil
-}
-
-// String implements pflag.Value.
-func (v *limitValue) String() string {
-	if v.limit == nil {
-		return ""
-	}
-	return number(v.limit)
-}
-
-// Type implements pflag.Value.
-func (v *limitValue) Type() string { return "string" }
 
 func poolListCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the pools", Example: "  holdfast pool list"}
@@ -141,7 +114,8 @@ func poolShowCommand(a *access) *cobra.Command {
 		Use:   "show POOL",
 		Short: "Show a pool and its workers",
 		Long: fmt.Sprintf(`Shows the settings of a pool, how evenly its workers own its chains, and the %d workers that own
-most. "-o json" prints the pool, with those workers as worker_list.`, workersShown),
+most; in a larger pool, those that are not active come first. "-o json" prints the pool, with those
+workers as worker_list.`, workersShown),
 		Example:    "  holdfast pool show rooms\n  holdfast pool show rooms --all -o wide",
 		SuggestFor: []string{"workers", "status"},
 	}
@@ -153,21 +127,26 @@ most. "-o json" prints the pool, with those workers as worker_list.`, workersSho
 			return err
 		}
 		p.Stale = cmp.Or(p.Stale, s.stale())
-		workers, err := s.allWorkers(cmd.Context(), p.ID, at())
+		workers, holds, err := s.allWorkers(cmd.Context(), p.ID, at())
 		if err != nil && !isCode(err, api.Forbidden) { // the role worker may read only the pool
 			return err
 		}
 		sortBusiestFirst(workers)
 		shown := workers
 		if !*all && len(workers) > workersShown {
+			which := "that own most"
+			if sortTroubledFirst(workers) {
+				which = "that are not active, or own most"
+			}
 			shown = workers[:workersShown]
-			defer s.hint("These are the %d of %d workers that own most; to list all, add: --all", len(shown), len(workers))
+			defer s.hint("These are the %d of %d workers %s; to list all, add: --all", len(shown), len(workers), which)
 		}
 		if s.json {
-			return s.report(poolWithWorkers{p, shown}, nil)
+			return s.report(poolWithWorkers{p, shown, holds}, nil)
 		}
 		return s.print(func(w io.Writer) {
 			writePool(w, p, workers)
+			writeHolds(w, holds)
 			if len(shown) > 0 {
 				writeWorkers(w, shown, p.Stale, s.now(cmd.Context()), s.wide)
 			}
@@ -180,18 +159,23 @@ most. "-o json" prints the pool, with those workers as worker_list.`, workersSho
 type poolWithWorkers struct {
 	*api.Pool
 	WorkerList []api.Worker `json:"worker_list"`
+	Holds      []api.Hold   `json:"holds,omitempty"`
 }
 
-// allWorkers returns the workers of a pool, oldest first.
-func (s *session) allWorkers(ctx context.Context, pool string, opts ...client.CallOption) ([]api.Worker, error) {
+// allWorkers returns the workers of a pool, oldest first, and the holds of names.
+func (s *session) allWorkers(ctx context.Context, pool string, opts ...client.CallOption) (
+	[]api.Worker, []api.Hold, error,
+) {
 	all := []api.Worker{}
+	var holds []api.Hold
 	for page := (client.Page{Limit: api.LimitMax}); ; {
 		l, err := s.Workers(ctx, pool, page, opts...)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
+		holds = append(holds, l.Holds...)
 		if all, page.After = append(all, l.Workers...), string(l.Next); l.Next == "" {
-			return all, nil
+			return all, holds, nil
 		}
 	}
 }
@@ -242,15 +226,28 @@ func (s *session) ownerOfKey(ctx context.Context, found *api.Lookup) string {
 func poolUpdateCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "update POOL",
-		Short: "Change how many chains a pool may have",
-		Long: `Changes how many chains a pool may have. The other settings cannot change, because callers and
-workers rely on them: create another pool instead.`,
-		Example: "  holdfast pool update rooms --chains-max 200000\n  holdfast pool update rooms --chains-max none",
+		Short: "Change the settings of a pool",
+		Long: `Changes the settings of a pool while it runs. Those without a flag stay as they are; --reset returns
+to the defaults. A chain that has the pool's old --weight, --require or --prefer gets the new one.
+
+--slots, --on-demand and --on-silence cannot change, because callers and workers rely on them:
+create another pool instead.`,
+		Example: "  holdfast pool update rooms --chains-max 200000 --worker-chains-max 500\n" +
+			"  holdfast pool update rooms --handover-timeout 2m --reset require,cooldown",
 	}
-	chainsMax := chainsMaxFlag(cmd)
+	var chainsMax *int
+	chainsMaxFlag(cmd, &chainsMax)
+	settings := poolFlags(cmd)
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.DefValue = "" }) // the default is the present value
+	reset := cmd.Flags().StringSlice("reset", nil, "`FLAGS` to return to their defaults, such as require,cooldown")
 	return a.act(cmd, func(ctx context.Context, s *session, args []string, why string) (string, error) {
-		if !cmd.Flags().Changed("chains-max") {
-			return "", usage("--chains-max is missing: it is the only setting of a pool that can change")
+		given := cmd.Flags().Changed
+		others := slices.DeleteFunc(slices.Clone(*reset), func(name string) bool { return flagOf(name) == "chains-max" })
+		switch {
+		case given("chains-max") && len(others) < len(*reset):
+			return "", usage("--chains-max is both given and reset")
+		case !given("chains-max") && len(*reset) == 0 && !slices.ContainsFunc(poolSettingFlags(), given):
+			return "", usage("no setting is given: name one, such as --chains-max 1000, or use --reset")
 		}
 		p, err := s.Pool(ctx, args[0])
 		if err != nil {
@@ -259,18 +256,34 @@ workers rely on them: create another pool instead.`,
 		if p.Deleted { // the request would create it again as soon as its name is free
 			return "", api.NewProblem(api.UnknownPool, "pool %s is deleted", p.ID)
 		}
-		p, err = s.PutPool(ctx, p.ID, api.PoolPut{
+		put := api.PoolPut{
 			Slots: p.Slots, OnDemand: p.OnDemand, OnSilence: api.NullString(p.OnSilence),
-			ChainsMax: chainsMax.limit, Reason: api.NullString(why),
-		})
-		switch {
-		case err != nil:
-			return "", err
-		case p.ChainsMax == nil:
-			return fmt.Sprintf("pool %s may have any number of chains; it has %d", p.ID, p.Chains), nil
+			ChainsMax: p.ChainsMax, Reason: api.NullString(why),
 		}
-		return fmt.Sprintf("pool %s may have %s; it has %d", p.ID, plural.Of(*p.ChainsMax, "chain"), p.Chains), nil
+		if given("chains-max") || len(others) < len(*reset) {
+			put.ChainsMax = chainsMax
+		}
+		if put.Settings, err = settings.changed(p.Settings, others); err != nil {
+			return "", err
+		}
+		if p, err = s.PutPool(ctx, p.ID, put); err != nil {
+			return "", err
+		}
+		return updatedPoolWords(p, put.Settings != nil), nil
 	})
+}
+
+// updatedPoolWords says what a pool has after an update of its settings, or only of its chains_max.
+func updatedPoolWords(p *api.Pool, settings bool) string {
+	switch words := poolSettingWords(p.Settings); {
+	case settings && len(words) == 0:
+		return fmt.Sprintf("pool %s has the default settings", p.ID)
+	case settings:
+		return fmt.Sprintf("pool %s has these settings: %s", p.ID, strings.Join(words, ", "))
+	case p.ChainsMax == nil:
+		return fmt.Sprintf("pool %s may have any number of chains; it has %d", p.ID, p.Chains)
+	}
+	return fmt.Sprintf("pool %s may have %s; it has %d", p.ID, plural.Of(*p.ChainsMax, "chain"), p.Chains)
 }
 
 func poolDeleteCommand(a *access) *cobra.Command {
@@ -338,7 +351,7 @@ func (s *session) hintWorker(ctx context.Context, flag, name string) {
 		return
 	}
 	for i := range pools {
-		workers, _ := s.allWorkers(ctx, pools[i].ID, client.At(api.Stale))
+		workers, _, _ := s.allWorkers(ctx, pools[i].ID, client.At(api.Stale))
 		for k := range workers {
 			if w := &workers[k]; strings.EqualFold(nodeIDOf(string(w.Name)), name) {
 				s.hint("For the worker named %s, give its id: --%s %s", quoted(string(w.Name)), flag, w.Node)

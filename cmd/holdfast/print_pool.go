@@ -133,6 +133,11 @@ func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 		chains += " of at most " + number(p.ChainsMax)
 	}
 	fmt.Fprintf(w, "chains\t%s\n", chains)
+	title := "settings"
+	for _, words := range poolSettingWords(p.Settings) {
+		fmt.Fprintf(w, "%s\t%s\n", title, words)
+		title = ""
+	}
 	if p.Stale != "" {
 		fmt.Fprintf(w, "workers\t%s; it had %d\n", notKnown, p.Workers)
 		return
@@ -158,12 +163,57 @@ func writePool(w io.Writer, p *api.Pool, workers []api.Worker) {
 	writeShares(w, workers)
 }
 
+// poolSettingWords describes the settings that are not the defaults. s may be nil.
+func poolSettingWords(s *api.PoolSettings) (words []string) {
+	if s == nil {
+		return nil
+	}
+	add := func(form string, args ...any) { words = append(words, fmt.Sprintf(form, args...)) }
+	if s.WorkerChainsMax != nil {
+		add("worker-chains-max %d", *s.WorkerChainsMax)
+	}
+	if s.WorkersMin != nil {
+		add("workers-min %d", *s.WorkersMin)
+	}
+	if s.Weight != nil {
+		add("weight %g", *s.Weight)
+	}
+	for _, e := range s.Require {
+		add("require %s", e)
+	}
+	for _, e := range s.Prefer {
+		add("prefer %s", e)
+	}
+	if s.Placement == api.PlacementScorer {
+		add("placement %s", s.Placement)
+	}
+	if s.Cooldown != nil {
+		add("cooldown %s", formatSpan(time.Duration(*s.Cooldown)))
+	}
+	if s.HandoverTimeout != nil {
+		add("handover-timeout %s", formatSpan(time.Duration(*s.HandoverTimeout)))
+	}
+	if s.Quarantine != nil && !*s.Quarantine {
+		add("quarantine false")
+	}
+	return words
+}
+
+// writeHolds lists the names that are cordoned or draining.
+func writeHolds(w io.Writer, holds []api.Hold) {
+	title := "held names"
+	for _, h := range holds {
+		fmt.Fprintf(w, "%s\t%s: %s\n", title, quoted(h.Name), h.Eligibility)
+		title = ""
+	}
+}
+
 // writeShares counts workers, and says how evenly those that do not stop share chains and load.
 func writeShares(w io.Writer, workers []api.Worker) {
 	var chains, loads []float64
 	states := map[string]int{}
 	for i := range workers {
-		states[workerState(&workers[i])]++
+		states[workerStates(&workers[i])[0]]++
 		if k := &workers[i]; !k.Stopping {
 			chains = append(chains, float64(k.Chains))
 			if k.Load != nil {
@@ -172,7 +222,16 @@ func writeShares(w io.Writer, workers []api.Worker) {
 		}
 	}
 	fmt.Fprintf(w, "workers\t%s\n", counts([]count{
-		{states["active"], "active"}, {states["silent"], "silent"}, {states["stopping"], "stopping"},
+		{states["active"], "active"},
+		{states["silent"], "silent"},
+		{states["stopping"], "stopping"},
+		{states["failing"], "failing"},
+		{states["not ready"], "not ready"},
+		{states["unreachable"], "unreachable"},
+		{states["cordoned"], "cordoned"},
+		{states["draining"], "draining"},
+		{states["drained"], "drained"},
+		{states["on probation"], "on probation"},
 	}))
 	if len(chains) > 1 {
 		fmt.Fprintf(w, "chains each\t%s\n", spread(chains))
@@ -204,19 +263,52 @@ func sortBusiestFirst(workers []api.Worker) {
 	})
 }
 
-func workerState(k *api.Worker) string {
+// sortTroubledFirst moves the workers that are not active to the front, and reports whether there are any.
+func sortTroubledFirst(workers []api.Worker) bool {
+	var troubled, active []api.Worker
+	for i := range workers {
+		if workerStates(&workers[i])[0] == "active" {
+			active = append(active, workers[i])
+		} else {
+			troubled = append(troubled, workers[i])
+		}
+	}
+	copy(workers, slices.Concat(troubled, active))
+	return len(troubled) > 0
+}
+
+// workerStates returns all that is special about a worker, the most important first, or else "active".
+func workerStates(k *api.Worker) (states []string) {
 	switch {
 	case k.Silent:
-		return "silent"
+		states = append(states, "silent")
 	case k.Stopping:
-		return "stopping"
+		states = append(states, "stopping")
 	}
-	return "active"
+	for _, c := range k.Conditions {
+		states = append(states, strings.ReplaceAll(c.Kind, "-", " "))
+	}
+	switch {
+	case k.Eligibility == "draining" && k.Chains == 0:
+		states = append(states, "drained")
+	case k.Eligibility == "draining" || k.Eligibility == "cordoned":
+		states = append(states, k.Eligibility)
+	}
+	if k.ProbationUntil != 0 {
+		states = append(states, "on probation")
+	}
+	if len(states) == 0 {
+		return []string{"active"}
+	}
+	return states
 }
 
 // writeWorkers lists workers, without the columns that are empty for all.
 func writeWorkers(w io.Writer, workers []api.Worker, stale string, now api.ClusterTime, wide bool) {
-	rows := [][]string{{"WORKER", "NAME", "ADDRESS", "ZONE", "CHAINS", "LOAD", "JOINED", "RENEWED", "STATE", "LABELS"}}
+	rows := [][]string{{
+		"WORKER", "NAME", "ADDRESS", "ZONE", "WEIGHT", "CHAINS", "LOAD", "JOINED", "RENEWED", "STATE", "LABELS",
+	}}
+	weighted := slices.ContainsFunc(workers, func(k api.Worker) bool { return k.Weight != 0 && k.Weight != 1 })
 	for i := range workers {
 		k := &workers[i]
 		load, renewed, labelled := "", "", ""
@@ -229,19 +321,51 @@ func writeWorkers(w io.Writer, workers []api.Worker, stale string, now api.Clust
 		if wide && len(k.Labels) > 0 {
 			labelled = labels(k.Labels)
 		}
-		state := workerState(k)
+		weight := ""
+		if weighted {
+			weight = rounded(k.Weight)
+		}
+		chains := strconv.Itoa(k.Chains)
+		if k.ChainsMax != nil {
+			chains += " of " + number(k.ChainsMax)
+		}
+		state := strings.Join(workerStates(k), ", ")
 		joined := formatUntil(k.Since, now)
 		if stale != "" {
 			state = notKnown
 			joined = "" // cluster time stands still
 		}
 		rows = append(rows, []string{
-			k.Node, string(k.Name), string(k.Address), string(k.Zone), strconv.Itoa(k.Chains), load,
+			k.Node, string(k.Name), string(k.Address), string(k.Zone), weight, chains, load,
 			joined, renewed, state, labelled,
 		})
 	}
 	fmt.Fprintln(w)
 	writeFilledColumns(w, rows)
+	if stale == "" {
+		writeWorkerCauses(w, workers, now)
+	}
+}
+
+// writeWorkerCauses says why workers have their states.
+func writeWorkerCauses(w io.Writer, workers []api.Worker, now api.ClusterTime) {
+	gap := "\n"
+	write := func(k *api.Worker, state, why string) {
+		fmt.Fprintf(w, "%s%s\t%s: %s\n", gap, k.Node, state, why)
+		gap = ""
+	}
+	for i := range workers {
+		k := &workers[i]
+		for _, c := range k.Conditions {
+			write(k, strings.ReplaceAll(c.Kind, "-", " "), c.Why)
+		}
+		if k.DrainBlocked != "" {
+			write(k, "draining", k.DrainBlocked)
+		}
+		if k.ProbationUntil != 0 {
+			write(k, "on probation", "workers with its name have crashed; ends "+formatUntil(k.ProbationUntil, now))
+		}
+	}
 }
 
 // writeFilledColumns writes a table whose first row has the titles. It leaves out the columns

@@ -14,10 +14,13 @@ import (
 func writePooled(w io.Writer, chains []api.Chain, now api.ClusterTime, wide bool) {
 	keyed := slices.ContainsFunc(chains, func(c api.Chain) bool { return c.Key != "" })
 	owner := lastTitle(chains[0].Stale, "OWNER")
-	rows := [][]string{{"CHAIN", "POOL", owner, "FOR", "TOKEN", "LOAD", "NAME", "ADDRESS", "KEY"}}
+	rows := [][]string{{"CHAIN", "POOL", owner, "FOR", "TOKEN", "LOAD", "NAME", "ADDRESS", "KEY", "STATE"}}
 	for i := range chains {
 		c := &chains[i]
-		var pool, load, name, address string
+		var pool, load, name, address, state string
+		if c.Quarantine != nil {
+			state = "quarantined"
+		}
 		if c.Load != nil {
 			load = rounded(*c.Load)
 		}
@@ -28,7 +31,7 @@ func writePooled(w io.Writer, chains []api.Chain, now api.ClusterTime, wide bool
 			}
 		}
 		rows = append(rows, slices.Concat(
-			[]string{c.ID, pool}, strings.Split(ownerCells(c, now), "\t"), []string{load, name, address, c.Key},
+			[]string{c.ID, pool}, strings.Split(ownerCells(c, now), "\t"), []string{load, name, address, c.Key, state},
 		))
 	}
 	writeFilledColumns(w, rows)
@@ -47,6 +50,15 @@ func (s *session) writePooledChain(ctx context.Context, w io.Writer, c *api.Chai
 	s.writeChainOwner(ctx, w, c)
 	if o := c.Owner; o != nil && o.Address != "" {
 		fmt.Fprintf(w, "address\t%s\n", lastKnown(c.Stale, o.Address))
+	}
+	if q := c.Quarantine; q != nil {
+		now := s.now(ctx)
+		state := "its wait ends " + formatUntil(q.Until, now)
+		if now >= q.Until {
+			state = "it is on trial"
+		}
+		fmt.Fprintf(w, "quarantine\t%s; %s\n", q.Error, state)
+		fmt.Fprintf(w, "\tto release it: holdfast chain retry %s\n", c.ID)
 	}
 	if c.PinnedUntil != 0 {
 		fmt.Fprintf(w, "pinned\tbalance does not move it; ends %s, or with: holdfast chain unpin %s\n",

@@ -11,6 +11,7 @@ import (
 type Cluster struct {
 	nodes  []*placement.Node
 	chains placement.Table[placement.ChainID, *placement.Chain] // may be nil
+	pool   bool                                                 // the nodes stand for workers
 
 	// These are made when they are first needed.
 	keys     []string
@@ -41,6 +42,23 @@ func Of(v *placement.View) *Cluster {
 
 // OfNodes returns a cluster without chains.
 func OfNodes(nodes []*placement.Node) *Cluster { return &Cluster{nodes: nodes} }
+
+// workersRead is against how many workers of a pool conditions are read.
+const workersRead = 500
+
+// OfPool returns a cluster of the oldest workers of a pool, for [Cluster.ReadSpec]. v may be nil.
+func OfPool(v *placement.View, pool placement.PoolID) *Cluster {
+	c := &Cluster{pool: true}
+	if v == nil {
+		return c
+	}
+	v.MembersOf(pool).Workers.Ascend(0, func(session placement.Incarnation, _ struct{}) bool {
+		w := v.Worker(session)
+		c.nodes = append(c.nodes, &placement.Node{ID: placement.NodeID(w.Name), Zone: w.Zone, Labels: w.Labels})
+		return len(c.nodes) < workersRead
+	})
+	return c
+}
 
 // Nodes returns the nodes of c. The caller must not change them.
 func (c *Cluster) Nodes() []*placement.Node { return c.nodes }

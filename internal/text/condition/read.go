@@ -191,7 +191,7 @@ func (c *Cluster) readTerm(t term) (terms []term, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if t.key == "node" {
+		if t.key == "node" && !c.pool { // the name of a worker is never shortened
 			value = NodeID(value)
 		}
 		one := term{t.key, t.op, value}

@@ -79,12 +79,17 @@ func readNumbers(out *placement.Spec, in *api.Spec) error {
 	if out.Uses, err = placement.ResourcesOf(in.Uses); err != nil {
 		return placement.FieldErrorf("uses", "%w", err)
 	}
-	if in.Weight != nil {
-		w := *in.Weight
-		if w*float64(placement.ScoreOne) < 1 || w > placement.WeightMax {
-			return placement.FieldErrorf("weight", "%v is not within 0.000001..%d", w, placement.WeightMax)
-		}
-		out.Weight = int64(math.Round(w * float64(placement.ScoreOne)))
+	out.Weight, err = readWeight(in.Weight)
+	return err
+}
+
+// readWeight returns a weight in millionths, or 0 for nil.
+func readWeight(w *float64) (int64, error) {
+	if w == nil {
+		return 0, nil
 	}
-	return nil
+	if *w*float64(placement.ScoreOne) < 1 || *w > placement.WeightMax {
+		return 0, placement.FieldErrorf("weight", "%v is not within 0.000001..%d", *w, placement.WeightMax)
+	}
+	return int64(math.Round(*w * float64(placement.ScoreOne))), nil
 }

@@ -183,7 +183,7 @@ type Decision struct {
 	Index       uint64      `json:"index"`
 	Term        uint64      `json:"term"`
 	Chain       string      `json:"chain"`
-	Kind        string      `json:"kind"` // assign, open-move, complete, call-off, drop; grant, hand-over, release, expire; node, leader, worker, no-leader
+	Kind        string      `json:"kind"` // assign, open-move, complete, call-off, drop; grant, hand-over, release, expire; node, leader, worker, no-leader; worker-condition, quarantine
 	Cause       string      `json:"cause"`
 	From        NullString  `json:"from"`
 	To          NullString  `json:"to"`

@@ -16,8 +16,6 @@ type PoolPut struct {
 
 	// Settings replaces all of them. If it is null, they stay as they are.
 	Settings *PoolSettings `json:"settings,omitempty" required:"false"`
-	// Verbatim says that the constraints in Settings were read from a cluster or a backup, and stay as they are.
-	Verbatim bool `json:"verbatim,omitempty" required:"false"`
 }
 
 // Values of PoolSettings.Placement.

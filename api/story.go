@@ -27,7 +27,7 @@ const (
 	HappeningMembers  = "members"   // nodes joined or left
 	HappeningElection = "election"  // a node became the leader
 	HappeningNoLeader = "no-leader" // nobody led
-	HappeningWorkers  = "workers"   // sessions began or ended
+	HappeningWorkers  = "workers"   // sessions began or ended, got a condition, or crashed over a chain
 	HappeningCopies   = "copies"    // copies were made or moved
 	HappeningGrants   = "grants"    // chains got owners
 )

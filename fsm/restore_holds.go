@@ -28,8 +28,8 @@ func KeepPin(saved, present *placement.Spec) *placement.Spec {
 	return &spec
 }
 
-// keepHolds carries over the freeze, the repair pause, the pins, and the ends of maintenance and drains,
-// each with the time that it has left.
+// keepHolds carries over the freeze, the repair pause, the pins, the holds of workers' names, and the ends of
+// maintenance and drains, each with the time that it has left.
 func (s *state) keepHolds(present *View) {
 	shift := func(t placement.Time) placement.Time { // the clock has jumped, but no time has passed
 		if t == placement.Never {
@@ -56,6 +56,13 @@ func (s *state) keepHolds(present *View) {
 			n.Absence.Until = shift(n.Absence.Until)
 		}
 		s.nodes.Set(n.ID, &n)
+	}
+	for _, old := range s.pools.all.Values() {
+		if is := present.Pool(old.ID); is != nil && !is.Deleted {
+			p := *old
+			p.Holds = is.Holds
+			s.setPool(&p)
+		}
 	}
 	for _, old := range s.chains.Values() {
 		is := present.Chain(old.ID)

@@ -38,7 +38,8 @@ type Options struct {
 	// [slog.Default].
 	Logger *slog.Logger
 	// Pool selects the chains of one pool, in place of Prefix. Requests then name keys, which
-	// belong to chains as the pool says. A token with the role worker is enough.
+	// belong to chains as the pool says. A token with the role worker is enough. The directory
+	// reports a worker to which it keeps failing to connect; that becomes a finding, and moves nothing.
 	Pool string
 	// Headers adds [api.HeaderChain], [api.HeaderKey] and [api.HeaderOwnerToken] to each request that
 	// is sent, and to the Request of its response.
@@ -78,6 +79,9 @@ type Directory struct {
 	failing sync.Map // has the addresses of the services that fail their health check
 	signs   sync.Map // address → *sign, while an earlier owner is asked for one
 
+	unreachable unreachable
+	reporter    sync.WaitGroup
+
 	mu   sync.Mutex    // also for changes of keys
 	next chan struct{} // closed at the next change
 
@@ -114,12 +118,17 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Directory, error) 
 		cfg: o, client: c, seed: maphash.MakeSeed(), opened: time.Now(), next: make(chan struct{}),
 		life: following, cancel: cancel, ready: make(chan struct{}), done: make(chan struct{}),
 		endings: endings{byChain: map[string]map[*ending]struct{}{}},
+
+		unreachable: unreachable{byWorker: map[string]*outage{}, wake: make(chan struct{}, 1)},
 	}
 	d.keys.Store(new(mapping))
 	d.chains.Store(new(table))
 	go d.follow(following)
 	select {
 	case <-d.ready:
+		if o.Pool != "" {
+			d.reporter.Go(func() { d.report(following) })
+		}
 		return d, nil
 	case <-d.done:
 	case <-ctx.Done():
@@ -134,6 +143,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Directory, error) 
 func (d *Directory) Close() {
 	d.cancel(errors.New("the directory is closed"))
 	<-d.done
+	d.reporter.Wait()
 	if base, ok := d.cfg.Base.(interface{ CloseIdleConnections() }); ok {
 		base.CloseIdleConnections()
 	}

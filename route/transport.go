@@ -116,6 +116,9 @@ func probeRequest(ctx context.Context, chain string) *http.Request {
 
 // judge records whether a node has answered. If the attempt was given up, that is not known.
 func (d *Directory) judge(ctx context.Context, node Target, err error) {
+	if d.cfg.Pool != "" {
+		d.unreachable.note(node.Node, err)
+	}
 	switch {
 	case err == nil:
 		if d.silent.remove(node.Address) {

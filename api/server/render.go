@@ -53,16 +53,21 @@ func renderChainAs(v *fsm.View, c *placement.Chain, health placement.Health) api
 	if c.Spec.Acks != nil {
 		out.Replication = renderReplication(v.Replication(c.ID))
 	}
-	if q := c.Quarantine; q != nil {
-		out.Quarantine = &api.Quarantine{
-			Since: api.ClusterTime(q.Since), Until: api.ClusterTime(q.Until),
-			Failures: q.Failures, Error: api.NullString(q.Error),
-		}
-	}
+	out.Quarantine = renderQuarantine(c.Quarantine)
 	if health == placement.HealthUnplaceable {
 		out.Unplaceable = list(v.WhyUnplaceable(c), renderObstacle)
 	}
 	return out
+}
+
+func renderQuarantine(q *placement.Quarantine) *api.Quarantine {
+	if q == nil {
+		return nil
+	}
+	return &api.Quarantine{
+		Since: api.ClusterTime(q.Since), Until: api.ClusterTime(q.Until),
+		Failures: q.Failures, Error: api.NullString(q.Error),
+	}
 }
 
 func renderCondition(c placement.Condition) api.Condition {

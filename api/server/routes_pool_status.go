@@ -4,9 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -30,42 +28,6 @@ func (s *Server) countPools(v *fsm.View) *api.PoolCounts {
 		return true
 	})
 	return out
-}
-
-// poolFindings returns what the findings need to know of each pool.
-func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
-	now := s.now(v)
-	revoked := s.health.RevokedByPool(v)
-	failing := s.health.FailingByPool(v, now)
-	ascendPools(v, "", func(p *placement.Pool) bool {
-		pool := findings.Pool{Pool: s.renderPool(v, p)}
-		if c := longestVacant(v, p.ID); c != nil {
-			pool.Longest = new(renderChain(v, c))
-		}
-		if c := revoked[p.ID]; c != nil {
-			pool.Revoked = new(renderChain(v, c))
-		}
-		if id, ok := failing[p.ID]; ok {
-			pool.Failing = string(id)
-			pool.GivenUp = chainindex.GivenUp(v.Owner(id), now)
-		}
-		all = append(all, pool)
-		return true
-	})
-	return all
-}
-
-// longestVacant returns which of the first chainindex.ExplainedMax vacant chains of a pool has waited longest, or nil.
-func longestVacant(v *fsm.View, pool placement.PoolID) (longest *placement.Chain) {
-	seen := 0
-	ascendSets(v, vacantSets(v, pool), "", func(c *placement.Chain) bool {
-		if longest == nil || v.Owner(c.ID).Since < v.Owner(longest.ID).Since {
-			longest = c
-		}
-		seen++
-		return seen < chainindex.ExplainedMax
-	})
-	return longest
 }
 
 // poolCollector exports the pools. No series is about a worker: they are many, and come and go.

@@ -216,7 +216,7 @@ func (s *Server) withSettings(ctx context.Context, op *fsm.PutPool, in *api.Pool
 	}
 	v := s.cfg.State.View()
 	settings, err := specs.ReadPool(in.Settings, func(defaults *placement.Spec) error {
-		if in.Verbatim || !condition.In(defaults) {
+		if !condition.In(defaults) {
 			return nil
 		}
 		var old placement.Spec

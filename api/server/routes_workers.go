@@ -131,7 +131,7 @@ func (s *Server) getWorkers(ctx context.Context, in *workersRead) (*api.WorkerLi
 		default:
 			shown := renderWorker(v, w, s.now(v))
 			shown.RenewedAgo = s.renewedAgo(w.ID)
-			shown.Silent = shown.RenewedAgo != nil && time.Duration(*shown.RenewedAgo) > v.LeaseTTL()/2
+			shown.Silent = isSilent(v, shown.RenewedAgo)
 			out.Workers = append(out.Workers, shown)
 		}
 		return true
@@ -146,6 +146,10 @@ func (s *Server) renewedAgo(session placement.Incarnation) *api.Seconds {
 		}
 	}
 	return nil
+}
+
+func isSilent(v *fsm.View, renewedAgo *api.Seconds) bool {
+	return renewedAgo != nil && time.Duration(*renewedAgo) > v.LeaseTTL()/2
 }
 
 // workersOf returns the state, the pool and the workers that a write names, once the cluster can do it.
@@ -221,9 +225,6 @@ func (s *Server) evictWorker(ctx context.Context, in *workerWrite) (*api.Done, e
 	return s.act(&fsm.EvictWorker{Pool: p.ID, Session: chosen.session})(ctx, &in.WriteParams)
 }
 
-// unreachableErrorMax is the most bytes of the error in a caller's report.
-const unreachableErrorMax = 120
-
 func (s *Server) reportUnreachable(ctx context.Context, in *workerWrite) (*api.Done, error) {
 	var body api.Unreachable
 	if err := exchangeOf(ctx).decode(&body, false); err != nil {
@@ -232,7 +233,7 @@ func (s *Server) reportUnreachable(ctx context.Context, in *workerWrite) (*api.D
 	if strings.TrimSpace(body.Error) == "" {
 		return nil, api.InvalidField("error", "error: it is empty; say how the connection fails")
 	}
-	if p := checkText("error", body.Error, unreachableErrorMax); p != nil {
+	if p := checkText("error", body.Error, placement.WhyMax); p != nil {
 		return nil, p
 	}
 	if caller := actor(ctx); caller != anonymous {
@@ -257,7 +258,8 @@ func (s *Server) setUnreachable(ctx context.Context, in *workerWrite, why string
 	}
 	old := w.Condition(placement.WorkerUnreachable)
 	fresh := old != nil && s.now(v).Sub(old.Since) <= placement.UnreachableFor/2
-	if (why == "" && old == nil) || (why != "" && fresh) {
+	silent := isSilent(v, s.renewedAgo(w.ID)) // it has probably died, and its lease ends soon
+	if (why == "" && old == nil) || (why != "" && (fresh || silent)) {
 		return &api.Done{Revision: uint64(v.Revision)}, nil
 	}
 	// It has no idempotency key, which the state would have to remember.

@@ -73,7 +73,7 @@ func writeActs(w io.Writer, acts []api.ActRecord, wide bool) {
 	}
 	for i := range acts {
 		a := &acts[i]
-		text := changes(withTimes(a, a.Before), withTimes(a, a.After))
+		text := changes(withTimes(a, inPoolWords(a, a.Before)), withTimes(a, inPoolWords(a, a.After)))
 		if wide {
 			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", units.FormatTime(a.WallTime), a.Revision, dash(a.Actor), a.Act, dash(a.Target),
 				text, dash(a.Reason))
@@ -88,6 +88,32 @@ func writeActs(w io.Writer, acts []api.ActRecord, wide bool) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", formatAgo(a.WallTime), dash(a.Actor), a.Act, dash(a.Target), text)
 	}
+}
+
+// inPoolWords returns fields of an act about a pool as the commands name them.
+func inPoolWords(a *api.ActRecord, fields map[string]any) map[string]any {
+	if !slices.Contains([]string{"put-pool", "delete-pool", "set-worker-eligibility", "evict-worker"}, a.Act) {
+		return fields
+	}
+	out := map[string]any{}
+	for name, value := range fields {
+		switch name {
+		case "scored":
+			out["placement"] = api.PlacementEven
+			if value == true {
+				out["placement"] = api.PlacementScorer
+			}
+		case "no_quarantine":
+			out["quarantine"] = value != true
+		case "session":
+			out["worker"] = a.Target + ":" + valueText(value)
+		case "name":
+			out["worker"] = value
+		default:
+			out[name] = value
+		}
+	}
+	return out
 }
 
 // withTimes returns fields of an act with times of day in place of those of the cluster's clock.

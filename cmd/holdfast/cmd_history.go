@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
@@ -137,6 +138,9 @@ func writeDecisions(w io.Writer, decisions []api.Decision, wide bool) {
 
 // decisionReason returns the reason of a decision, and the verdict if it was refused.
 func decisionReason(d *api.Decision) string {
+	if d.Kind == string(fsm.KindWorkerCondition) && d.Reason == d.ReasonName { // it has no cause
+		return "no longer " + d.Reason
+	}
 	if d.Verdict == "accepted" {
 		return d.Reason
 	}

@@ -23,6 +23,9 @@ func effectsPlan(saved, present *fsm.View) string {
 		}
 	}
 	say(len(e.Settings.After) > 0, "Settings would change: %s", changes(e.Settings.Before, e.Settings.After))
+	for _, c := range e.PoolChanges {
+		say(true, "The settings of pool %s would change: %s", c.Pool, changes(c.Before, c.After))
+	}
 	say(e.Specs > 0, "The spec of %s would change, in: %s", plural.Of(e.Specs, "chain"), list(e.Fields))
 	say(e.Shrunk > 0, "%s would want fewer copies, and the surplus would be deleted", plural.Of(e.Shrunk, "chain"))
 	say(len(e.Replaced) > 0, "These chains were created again, and would get the deleted content back; "+
@@ -47,6 +50,7 @@ func effectsPlan(saved, present *fsm.View) string {
 	say(len(holds) > 0, "These would stay in force: %s", list(holds))
 	say(len(holds) > 0 && present.FeatureLevel < feature.KeptHolds,
 		"But a leader of version 0.2.0 or older ends them: check them afterwards")
+	say(e.Holds > 0, "%s of workers would be cordoned or draining afterwards", plural.Of(e.Holds, "name"))
 	say(saved.Freeze != nil && present.Freeze == nil, "The freeze in the snapshot would not come back")
 	return text.String()
 }

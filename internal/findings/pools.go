@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 const (
@@ -24,6 +25,12 @@ type Pool struct {
 	Revoked *api.Chain // one that its owner has not given back in time; nil: none
 	Failing string     // one that workers give up again and again; "": none
 	GivenUp int        // how often they have lately
+
+	Misfit   Misfit      // of Longest
+	Blamed   []api.Chain // those that are quarantined; first those that wait
+	Waiting  int         // how many of the vacant chains wait for the end of a quarantine; Longest is none of them
+	Awaited  int         // for how many workers its first grants still wait; 0: they do not
+	Troubles Troubles
 }
 
 // pooled returns the totals of all pools, which are zero if there is none.
@@ -51,7 +58,10 @@ func (r *report) pools() {
 				span(time.Duration(r.Status.Owned.LeaseTTL))),
 			"Wait: the workers join again by themselves.")
 	}
-	for _, find := range []func(*Pool) *api.Finding{r.poolEmpty, r.poolBrake, r.poolVacant, r.poolRevoked, r.poolFailing, r.poolFull} {
+	for _, find := range []func(*Pool) *api.Finding{
+		r.poolEmpty, r.poolStarting, r.poolBrake, r.poolQuarantine, r.poolVacant, r.workersCrashing, r.workersFailing,
+		r.workersUnreachable, r.workersNotReady, r.drainsBlocked, r.poolRevoked, r.poolFailing, r.poolFull, r.workersHeld,
+	} {
 		var others []string
 		var last api.Finding
 		for i, found := 0, 0; i < len(r.Pools); i++ {
@@ -117,15 +127,19 @@ func (r *report) poolBrake(p *Pool) *api.Finding {
 // poolVacant leaves out a chain that is between two owners, and what other findings say.
 func (r *report) poolVacant(p *Pool) *api.Finding {
 	c := p.Longest
-	if c == nil || p.Workers == 0 || r.pooled().Held || r.left(c.Vacant.Since+api.ClusterTime(r.Lease)) > 0 {
+	if c == nil || p.Workers == 0 || p.Awaited > 0 || r.pooled().Held {
 		return nil
 	}
+	if r.left(c.Vacant.Since+api.ClusterTime(r.Lease)) > 0 {
+		return nil
+	}
+	n := p.Vacant - p.Waiting
 	return &api.Finding{
 		Kind: "pool-vacant", Severity: api.SeverityCritical, Chain: api.NullString(c.ID),
-		Title: plural.Grouped(p.Vacant, "chain", "chains") + " of pool " + p.ID +
-			plural.Form(p.Vacant, " has", " have") + " no owner.",
-		Cause:  plural.Form(p.Vacant, "", "For example ") + c.ID + ": " + c.Vacant.Why + ".",
-		Advice: api.NullString("See the logs of its workers, or start more. To see which chains: holdfast chain list --vacant --pool " + p.ID),
+		Title: plural.Grouped(n, "chain", "chains") + " of pool " + p.ID +
+			plural.Form(n, " has", " have") + " no owner.",
+		Cause:  plural.Form(n, "", "For example ") + c.ID + ": " + c.Vacant.Why + ".",
+		Advice: api.NullString(vacantAdvice(p) + " To see which chains: holdfast chain list --vacant --pool " + p.ID),
 	}
 }
 
@@ -134,15 +148,17 @@ func (r *report) poolRevoked(p *Pool) *api.Finding {
 	if c == nil {
 		return nil
 	}
-	who := c.Owner.Node
-	if c.Owner.Name != "" {
-		who += " (" + quoted(string(c.Owner.Name)) + ")"
+	who := Worker{Node: c.Owner.Node, Name: string(c.Owner.Name)}.label()
+	more := "holdfast pool update " + p.ID + " --handover-timeout DURATION"
+	if r.Status.Cluster.FeatureLevel < placement.PoolSettingsLevel {
+		more = "holdfast config set handover_timeout=DURATION"
 	}
 	return &api.Finding{
 		Kind: "worker-stuck", Severity: api.SeverityWarning, Chain: api.NullString(c.ID),
-		Title:  "Worker " + who + " does not give " + c.ID + " back.",
-		Cause:  "It has not yielded within handover_timeout, so the chain was taken off its list. Nobody acts for it until it is released, or a lease has passed.",
-		Advice: "See the log of that worker. If it needs more time: holdfast config set handover_timeout=DURATION",
+		Title: "Worker " + who + " does not give " + c.ID + " back.",
+		Cause: "It has not yielded within handover_timeout, or was evicted, so the chain was taken off its list. " +
+			"Nobody acts for it until it is released, or a lease has passed.",
+		Advice: api.NullString("See the log of that worker. If it needs more time: " + more),
 	}
 }
 

@@ -38,7 +38,46 @@ func poolExamples() []example {
 	silent, failing := continuing, rooms(4, 0, 0)
 	silent.Brake = &api.Brake{ChainsMax: 12, Left: api.Duration(42 * time.Second)}
 	failing.Failing, failing.GivenUp = "rooms-7", 5
+	changed := func(p Pool, change func(*Pool)) func(*Input, *api.ClusterStatus) {
+		change(&p)
+		return with(p)
+	}
+	troubled := func(all Troubles) func(*Input, *api.ClusterStatus) {
+		return changed(rooms(4, 0, 0), func(p *Pool) { p.Troubles = all })
+	}
+	pod := func(why string) []Worker {
+		return []Worker{{Node: "rooms:31", Name: "pod-7", Address: "10.0.0.7:80", Why: why}}
+	}
+	blamed := func(wait time.Duration) []api.Chain {
+		return []api.Chain{{ID: "rooms-7", Quarantine: &api.Quarantine{
+			Until: now + api.ClusterTime(wait), Error: "the last 4 workers that crashed all owned it",
+		}}}
+	}
 	return []example{
+		{"a failing worker", 3, troubled(Troubles{Failing: pod("exit status 1")}), "worker-failing"},
+		{"a dead port", 3, troubled(Troubles{Unreachable: pod("connection refused")}), "worker-unreachable"},
+		{"very many workers that are not ready", 3, troubled(Troubles{
+			NotReady: append(pod("no database"), Worker{}), Partial: true,
+		}), "worker-not-ready"},
+		{"a drain without a target", 3, troubled(Troubles{
+			Blocked: pod("pool rooms has no other worker"),
+		}), "worker-drain-stuck"},
+		{"cordoned workers", 3, troubled(Troubles{Held: append([]Worker{{Name: "pod-2"}}, pod("")...)}), "worker-cordoned"},
+		{"a crash loop", 3, troubled(Troubles{
+			Crashing: []Crashing{{"pod-7", 3, now - api.ClusterTime(time.Minute)}},
+		}), "worker-crashing"},
+		{"a chain in quarantine", 3, changed(rooms(4, 1, 0), func(p *Pool) {
+			p.Longest = nil
+			p.Blamed = blamed(time.Minute)
+			p.Waiting = 1
+		}), "pool-quarantine"},
+		{"a chain on trial", 3, changed(rooms(4, 0, 0), func(p *Pool) { p.Blamed = blamed(0) }), "pool-quarantine"},
+		{"too few workers to start", 3, changed(rooms(2, 64, time.Minute), func(p *Pool) { p.Awaited = 5 }), "pool-starting"},
+		{"no worker is ready", 3, changed(rooms(1, 64, time.Hour), func(p *Pool) {
+			p.Longest.Vacant.Why = "it fits on no worker: one is not ready"
+			p.Misfit.NotReady = true
+			p.Troubles.NotReady = pod("no database")
+		}), "pool-vacant"},
 		{"a healthy pool", 3, with(rooms(4, 0, 0)), ""},
 		{"between two owners", 3, with(rooms(4, 16, time.Second)), ""},
 		{"no workers", 3, with(rooms(0, 64, 0)), "pool-no-workers"},

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -78,7 +79,7 @@ func (t *teller) act(from *fsm.Entry, a *fsm.Act) (e *event, verb string) {
 				e.chains.add(string(c.ID))
 			}
 		}
-	case a.Act == "put-pool" || a.Act == "delete-pool":
+	case slices.Contains([]string{"put-pool", "delete-pool", "set-worker-eligibility", "evict-worker"}, a.Act):
 		e.pool = placement.PoolID(a.Target)
 	case a.Act == "delete-chain":
 		verb = "deleted"
@@ -144,6 +145,13 @@ func actTitle(a *fsm.Act, put string) string {
 		return "Settings: " + settings.list()
 	case "put-pool":
 		return "Pool " + a.Target + " " + put
+	case "set-worker-eligibility":
+		if name, ok := after["name"]; ok || after["session"] == nil {
+			return fmt.Sprintf("Worker %v of %s is %v", cmp.Or[any](name, a.Target), a.Target, after["eligibility"])
+		}
+		return fmt.Sprintf("Worker %s:%v is %v", a.Target, after["session"], after["eligibility"])
+	case "evict-worker":
+		return fmt.Sprintf("Worker %s:%v evicted", a.Target, after["session"])
 	case "delete-pool":
 		return "Pool " + a.Target + " deleted"
 	case "put-chain", "put-chains":

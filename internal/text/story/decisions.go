@@ -146,7 +146,7 @@ func (g *grouper) causeOf(r *placement.Record) *event {
 	}
 	for _, e := range slices.Backward(recent) {
 		young := r.Wall.Sub(e.until) < causeWithin || r.Wall.Sub(g.active[e]) < causeWithin
-		if young && g.concerns(e, d) {
+		if young && !e.inert && g.concerns(e, d) {
 			return e
 		}
 	}

@@ -89,28 +89,31 @@ func (t *teller) wordNodes(g *nodeGroup) {
 	}
 }
 
-// workers tells of the sessions of a pool that began, or ended in the same way, at about the same time.
+// workers tells of the sessions of a pool that began, ended or changed in the same way, at about the same time.
 func (t *teller) workers() {
 	type change struct {
 		pool placement.PoolID
 		why  placement.ReasonName
+		over bool // a condition has ended
 	}
 	type group struct {
 		*event
+		change change
 		reason placement.Reason // of the first
 		ids    names
 	}
 	var all []*group
 	open := map[change]*group{}
-	for from, r := range t.records(fsm.KindWorker) {
+	for from, r := range t.records(fsm.KindWorker, fsm.KindWorkerCondition) {
 		if from.brief {
 			continue
 		}
 		pool, _, _ := placement.ParseWorkerNode(r.Decision.To)
-		key := change{pool, r.Decision.Reason.Name}
+		over := r.Decision.Kind == fsm.KindWorkerCondition && r.Decision.Reason.Detail == ""
+		key := change{pool, r.Decision.Reason.Name, over}
 		g := open[key]
 		if g == nil || r.Wall.Sub(g.until) >= together {
-			g = &group{newEvent(api.HappeningWorkers, r.Wall), r.Decision.Reason, names{}}
+			g = &group{newEvent(api.HappeningWorkers, r.Wall), key, r.Decision.Reason, names{}}
 			g.pool = pool
 			open[key] = g
 			all = append(all, g)
@@ -131,9 +134,33 @@ func (t *teller) workers() {
 		case placement.ReasonLeaseExpired:
 			g.title += " fell silent"
 			g.severity = api.SeverityWarning
+		case placement.ReasonName(placement.WorkerFailing):
+			g.title += either(g.change.over, " recovered", " kept failing")
+			g.severity = either(g.change.over, "", api.SeverityWarning)
+		case placement.ReasonName(placement.WorkerNotReady):
+			g.title += either(g.change.over, " became ready", " stopped being ready")
+			g.inert = !g.change.over
+		case placement.ReasonName(placement.WorkerUnreachable):
+			g.title += either(g.change.over, " had no more reports of failed connections", " could not be reached")
+			g.severity = either(g.change.over, "", api.SeverityWarning)
+			g.inert = true
 		default:
 			g.title += " stopped"
 		}
 		t.add(g.event, nil)
+	}
+}
+
+// quarantines tells of the chains that were blamed for crashes.
+func (t *teller) quarantines() {
+	for _, r := range t.records(fsm.KindQuarantine) {
+		e := newEvent(api.HappeningWorkers, r.Wall)
+		e.title = string(r.Decision.Chain) + " was quarantined"
+		e.detail = r.Decision.Reason.Detail
+		e.severity = api.SeverityWarning
+		e.pool = r.Decision.Pool()
+		e.chains.add(string(r.Decision.Chain))
+		e.inert = true // the other chains move because of the crash
+		t.add(e, nil)
 	}
 }

@@ -81,7 +81,7 @@ func (r Record) Title() string {
 	}
 	from := cmp.Or(string(d.From), "its owner")
 	to := string(d.To)
-	revoked := d.Reason.Name == placement.ReasonRevoked
+	revoked := d.Reason.Name == placement.ReasonRevoked || d.Reason.Name == placement.ReasonEvicted
 	switch d.Kind {
 	case placement.KindAssign:
 		return "Copy to " + to
@@ -97,8 +97,10 @@ func (r Record) Title() string {
 		return to + " owns it"
 	case placement.KindMembers:
 		return either(to != "", to+" becomes a member", from+" is no member any more")
+	case fsm.KindQuarantine:
+		return "It is quarantined after the crash of " + from
 	case placement.KindRelease:
-		return from + " has given it back"
+		return either(d.Reason.Name == placement.ReasonLeaseLapsed, from+" had to stop it", from+" has given it back")
 	case placement.KindExpire:
 		return either(revoked, "It is taken from "+from, "The lease of "+from+" has ended")
 	case placement.KindHandOver:
@@ -127,8 +129,16 @@ func (r Record) Detail() string {
 		return ""
 	case placement.ReasonSuccessor:
 		return "the last owner handed over to it"
-	case placement.ReasonGivenBack, placement.ReasonName(placement.YieldLeaving):
+	case placement.ReasonGivenBack:
 		return either(byWorker, "the worker stops", "its node stops")
+	case placement.ReasonName(placement.YieldLeaving):
+		return either(byWorker, "the worker stops or drains", "its node stops")
+	case placement.ReasonEvicted:
+		return "an operator has evicted the worker"
+	case placement.ReasonLeaseLapsed:
+		return "no server renewed its lease"
+	case placement.ReasonRegranted:
+		return "it had the chain until its lease lapsed"
 	case placement.ReasonGaveUp:
 		return "nobody had asked for it"
 	case placement.ReasonProcessEnded:
@@ -140,11 +150,11 @@ func (r Record) Detail() string {
 	case placement.ReasonRevoked:
 		return "it was not given back in time"
 	default:
-		return whyYielded(placement.YieldCause(d.Reason.Name))
+		return whyYielded(placement.YieldCause(d.Reason.Name), byWorker)
 	}
 }
 
-func whyYielded(cause placement.YieldCause) string {
+func whyYielded(cause placement.YieldCause, byWorker bool) string {
 	switch cause {
 	case placement.YieldOperator:
 		return "as requested"
@@ -159,7 +169,9 @@ func whyYielded(cause placement.YieldCause) string {
 	case placement.YieldUnowned:
 		return "the chain needs no owner any more"
 	case placement.YieldImpaired:
-		return "its node is slow, or its service fails the health check"
+		return either(byWorker, "the worker keeps failing", "its node is slow, or its service fails the health check")
+	case placement.YieldConstraint:
+		return either(byWorker, "the worker does not meet its constraints, or has too many chains", string(cause))
 	default:
 		return string(cause)
 	}

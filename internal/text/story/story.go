@@ -25,6 +25,7 @@ type event struct {
 	pool               placement.PoolID
 	global             bool // it may concern any chain
 	restore            bool // it has replaced the state
+	inert              bool // no decision follows from it
 	effects            []*event
 }
 
@@ -52,6 +53,7 @@ func Tell(in *Input) *api.Story {
 	t.elections()
 	t.restarts()
 	t.workers()
+	t.quarantines()
 	sortByTime(t.events)
 	t.decisions()
 	sortByTime(t.events)

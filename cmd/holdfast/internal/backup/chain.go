@@ -75,6 +75,8 @@ func RestoreChain(ctx context.Context, cluster *client.Client, path, id string, 
 		SHA256: api.NullString(r.entry.SHA256), Size: r.entry.Size, From: api.NullString(r.entry.From),
 	}
 	r.level = present.FeatureLevel
+	spec = new(*spec)
+	present.Pool(spec.Pool).Policy().Fill(spec) // as the cluster will
 	if old != nil {
 		spec = fsm.KeepPin(spec, old.Spec)
 		r.out.Pinned = isPinned(present, old)

@@ -22,6 +22,11 @@ type Change struct {
 
 // specChange returns the fields in which two specs differ.
 func specChange(before, after *placement.Spec) (Change, error) {
+	return changeOf(api.SpecOf(before), api.SpecOf(after))
+}
+
+// changeOf returns the fields in which the JSON of two values differs.
+func changeOf(before, after any) (Change, error) {
 	var was, is map[string]any
 	if err := errors.Join(fieldsOf(before, &was), fieldsOf(after, &is)); err != nil {
 		return Change{}, err
@@ -36,8 +41,8 @@ func specChange(before, after *placement.Spec) (Change, error) {
 	return c, nil
 }
 
-func fieldsOf(spec *placement.Spec, fields *map[string]any) error {
-	text, err := json.Marshal(api.SpecOf(spec))
+func fieldsOf(value any, fields *map[string]any) error {
+	text, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
@@ -58,6 +63,15 @@ type Effects struct {
 	Pools    []string // that end
 	Pooled   int      // chains of pools that end
 	Full     bool     // the state is above its quota afterwards
+
+	PoolChanges []PoolChange // of the pools that stay
+	Holds       int          // names of workers that are cordoned or draining afterwards
+}
+
+// PoolChange has the settings of a pool that a restore changes.
+type PoolChange struct {
+	Pool string
+	Change
 }
 
 // EffectsOf restores saved over a copy of present, as the leader would, and compares the two.
@@ -104,15 +118,44 @@ func EffectsOf(saved, present *fsm.View) (Effects, error) {
 	})
 	e.Fields = slices.Sorted(maps.Keys(fields))
 	e.GiveWay = givingWay(present, after)
-	if present.Pools != nil {
-		present.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool {
-			if next := after.Pool(id); !p.Deleted && (next == nil || next.Deleted) {
-				e.Pools = append(e.Pools, string(id))
-			}
+	return e, errors.Join(err, e.comparePools(present, after))
+}
+
+func (e *Effects) comparePools(present, after *fsm.View) (err error) {
+	if after.Pools != nil {
+		after.Pools.Ascend("", func(_ placement.PoolID, p *placement.Pool) bool {
+			e.Holds += len(p.Holds.List())
 			return true
 		})
 	}
-	return e, err
+	if present.Pools == nil {
+		return nil
+	}
+	present.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool {
+		switch next := after.Pool(id); {
+		case p.Deleted:
+		case next == nil || next.Deleted:
+			e.Pools = append(e.Pools, string(id))
+		default:
+			var change Change
+			change, err = changeOf(settingsOf(p), settingsOf(next))
+			if len(change.After) > 0 {
+				e.PoolChanges = append(e.PoolChanges, PoolChange{string(id), change})
+			}
+		}
+		return err == nil
+	})
+	return err
+}
+
+// poolSettings are all settings of a pool that can change.
+type poolSettings struct {
+	api.PoolSettings
+	ChainsMax int `json:"chains_max,omitempty"`
+}
+
+func settingsOf(p *placement.Pool) poolSettings {
+	return poolSettings{api.PoolSettingsOf(p.Policy()), p.ChainsMax}
 }
 
 // givingWay returns the chains whose kept data is in the way of a chain that the restore brings back or changes.

@@ -151,6 +151,13 @@ func TestRoles(t *testing.T) {
 		"POST /v1/thaw":                         api.RoleOperate,
 		"POST /v1/repair/resume":                api.RoleOperate,
 		"POST /v1/plan/apply":                   api.RoleOperate,
+
+		"POST " + workersPath + "/{worker}/cordon":   api.RoleOperate,
+		"POST " + workersPath + "/{worker}/uncordon": api.RoleOperate,
+		"POST " + workersPath + "/{worker}/drain":    api.RoleOperate,
+		"POST " + workersPath + "/{worker}/evict":    api.RoleOperate,
+		"PUT " + unreachablePath:                     api.RoleRead,
+		"DELETE " + unreachablePath:                  api.RoleRead,
 	}
 	for pattern, rt := range s.routes {
 		role, listed := want[pattern]

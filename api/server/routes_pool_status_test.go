@@ -137,7 +137,6 @@ func TestNotForPools(t *testing.T) {
 	for request, want := range map[string]string{
 		"GET /v1/nodes/rooms:18":         "holdfast pool show rooms",
 		"GET /v1/nodes/rooms:18/explain": "holdfast pool show rooms",
-		"POST /v1/chains/rooms-0/retry":  "pool rooms",
 		"POST /v1/chains/gone/undelete":  "belonged to a pool",
 	} {
 		method, path, _ := strings.Cut(request, " ")

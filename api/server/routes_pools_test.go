@@ -173,6 +173,7 @@ func TestListPoolsAndWorkers(t *testing.T) {
 	if diff := cmp.Diff([]api.Worker{{
 		Session: uint64(first.ID), Node: string(first.Node()), Name: "pod-0", Address: "pod-0:80", Zone: "a",
 		Labels: map[string]string{}, Since: api.ClusterTime(first.Since), Chains: 2,
+		Weight: 1, Eligibility: "eligible", Conditions: []api.Condition{},
 	}}, page.Workers); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

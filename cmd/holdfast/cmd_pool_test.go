@@ -35,7 +35,23 @@ func poolAnswers() map[string]any {
 	vacant, keyed := pooledChain("rooms-9", 0), pooledChain("chat-"+strings.Repeat("5e", 16), 8)
 	vacant.Owner, vacant.Vacant = nil, &api.Vacancy{Since: seconds(3715), Why: "all workers of pool rooms are stopping"}
 	keyed.Key, keyed.Spec.Pool, keyed.Owner.Node = "ann\n@example.org", "chat", "chat:8"
+	sick := api.Pool{ID: "sick", Slots: ptr(12), OnSilence: "stop", Workers: 4, Chains: 12, Settings: &api.PoolSettings{
+		WorkerChainsMax: ptr(6), Require: []string{"gpu"}, HandoverTimeout: ptr(api.Duration(2 * time.Minute)),
+	}}
+	blamed := pooledChain("rooms-3", 7)
+	blamed.Quarantine = &api.Quarantine{Until: seconds(3700), Error: "the last 4 workers that crashed all owned it"}
 	return map[string]any{
+		"GET /v1/pools/sick": sick, "PUT /v1/pools/sick": sick, "GET /v1/chains/rooms-3": blamed,
+		"GET /v1/pools/sick/workers": api.WorkerList{
+			Holds: []api.Hold{{Name: "ann", Eligibility: "draining"}},
+			Workers: []api.Worker{
+				{Node: "sick:5", Weight: 2, Chains: 6, ChainsMax: ptr(6)},
+				{Node: "sick:6", Name: "ann", Weight: 1, Chains: 5, Eligibility: "draining", DrainBlocked: "no room"},
+				{Node: "sick:7", Weight: 1, Chains: 1, ProbationUntil: seconds(3785)},
+				{Node: "sick:8", Weight: 1, Conditions: []api.Condition{{Kind: api.WorkerNotReady, Why: "warming up"}}},
+			},
+		},
+
 		"GET /v1/status": api.ClusterStatus{
 			Cluster: api.Cluster{ID: "c-1", Name: "holdfast"}, Node: "n1", Leader: &api.Leader{Node: "n1", HTTP: "10.0.0.1:7401"},
 			ClusterTime: seconds(3725), Nodes: api.NodeCounts{Alive: 1}, Voters: []string{"n1"}, Findings: []api.Finding{},
@@ -81,6 +97,7 @@ func TestPools(t *testing.T) {
 		"status", "chain create rooms-7 --pool rooms", "chain list", "chain list --pool rooms", "chain list --pool chat", "chain list --vacant",
 		"chain show rooms-7", "chain show rooms-9", "chain show chat-" + strings.Repeat("5e", 16), "chain explain rooms-9",
 		"chain update rooms-7 --weight 2", "chain handover rooms-7 --to Pod-8", "chain delete rooms-7 --reason why",
+		"pool show sick", "pool update sick --cooldown 5m --reset require", "chain show rooms-3",
 		"__complete pool show r", "__complete chain list --pool c",
 	} {
 		c := newCluster(t, poolAnswers())
@@ -122,7 +139,10 @@ func TestPoolUsage(t *testing.T) {
 		"pool create a --slots 2 --on-demand": "--slots and --on-demand exclude each other",
 		"pool create a --on-silence go":       `--on-silence: "go" is neither stop nor continue`,
 		"pool create a --chains-max 0":        `--chains-max: "0": give a whole number`,
-		"pool update rooms":                   "--chains-max is missing",
+		"pool update rooms":                   "no setting is given",
+		"pool update rooms --reset slots":     `--reset: "slots" is none of chains-max, worker-chains-max`,
+		"pool create a --placement best":      `"best" is neither even nor scorer`,
+		"pool create a --workers-min 0":       "give a whole number above 0",
 		"pool delete rooms":                   "--reason is missing",
 		"pool lookup rooms":                   "KEY is missing",
 		"pool workers rooms":                  `did you mean "show"?`,

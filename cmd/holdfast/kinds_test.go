@@ -72,7 +72,7 @@ var (
 	routesWithoutCells = []string{
 		// Programs call them, not operators.
 		"get-assignments", "post-reports", "post-ownership", "get-owns", "post-steps", "sync-worker",
-		"commit-content", "livez", "readyz", "metrics",
+		"commit-content", "livez", "readyz", "metrics", "report-unreachable", "withdraw-unreachable",
 		// They serve the commands above, and the page.
 		"events", "get-activity", "get-overview", "get-raft", "transfer-leadership",
 		// It commits the same operation as patch-config.
@@ -234,7 +234,9 @@ func startRow(t *testing.T, kind kinds) *cell {
 	}
 	if kind&inPool != 0 {
 		for _, address := range []string{"w1:80", "w2:80"} {
-			x.StartWorker(worker.Config{Pool: "p", Own: ownUntilAsked, Address: address, Servers: []string{x.URL(1)}})
+			x.StartWorker(worker.Config{
+				Pool: "p", Own: ownUntilAsked, Name: address[:2], Address: address, Servers: []string{x.URL(1)},
+			})
 		}
 	}
 	x.Settle()
@@ -364,6 +366,20 @@ func (x *cell) write(text string) {
 func (x *cell) leaves() {
 	x.until("the copy leaves", func() bool { return !x.on("HOLDER") })
 	x.hasData()
+}
+
+// workers lets OWNER stand for the name of the worker that owns the chain, and OTHER for that of the other.
+func (x *cell) workers() {
+	x.serves()
+	x.words["OWNER"] = x.state().WorkerAt(x.owner().Node).Name
+	x.words["OTHER"] = map[string]string{"w1": "w2", "w2": "w1"}[x.words["OWNER"]]
+}
+
+// goesTo waits until the worker with that name owns the chain.
+func (x *cell) goesTo(name string) {
+	x.until("the chain goes to "+name, func() bool {
+		return !x.owner().Vacant() && x.state().WorkerAt(x.owner().Node).Name == x.expand(name)
+	})
 }
 
 // stays fails if the chain begins a move, or loses its owner, within three passes of the scheduler.

@@ -18,6 +18,19 @@ func fieldColumns() []column {
 			inPool:     refuses("chain update CHAIN "+flag+" "+value, flag, "a chain of pool p has none"),
 		}}
 	}
+	// These count only in a pool that the scorer places.
+	ofScores := func(field, value string) column {
+		flag := "--" + field + " " + value
+		return column{"spec " + field, cells{
+			withCopies: holdsBack("chain update CHAIN "+flag, "chain update CHAIN --reset "+field),
+			inPool: func(x *cell) {
+				ignores(flag, field+" has no effect on a chain of pool p")(x)
+				x.do("pool update p --placement scorer")
+				defer x.do("pool update p --reset placement")
+				x.check(!strings.Contains(x.do("chain update CHAIN "+flag).err, "Warning"), "it still warns")
+			},
+		}}
+	}
 	return []column{
 		ofCopies("desired", "4", func(x *cell) {
 			x.do("chain update CHAIN --desired 4")
@@ -41,7 +54,15 @@ func fieldColumns() []column {
 				load := x.state().Usage(x.node("HOLDER")).Weight
 				x.check(load == 7*int64(placement.ScoreOne), "the node has the load %d", load)
 			},
-			inPool: ignores("--weight 7", "weight has no effect on a chain of pool p"),
+			inPool: func(x *cell) { // it outweighs all others, which leave its worker
+				x.do("pool update p --cooldown 1s")
+				defer x.do("pool update p --reset cooldown")
+				x.do("chain create NEW FLAGS")
+				x.do("chain create NEW-1 FLAGS")
+				x.do("chain update CHAIN --weight 1000")
+				defer x.do("chain update CHAIN --reset weight")
+				x.until("the chain is alone", func() bool { return x.state().OwnedOn(x.owner().Node).Len() == 1 })
+			},
 		}},
 		{"spec labels", cells{anyKind: func(x *cell) {
 			x.do("chain update CHAIN --label team=blue")
@@ -51,9 +72,12 @@ func fieldColumns() []column {
 			withCopies: holdsBack("chain update CHAIN --policy lazy", "chain update CHAIN --policy eager"),
 			inPool:     ignores("--policy lazy", "policy lazy has no effect on a chain of pool p"),
 		}},
-		ofCopies("floor", "0.1", holdsBack("chain update CHAIN --floor 0.1", "chain update CHAIN --reset floor")),
-		ofCopies("gap", "0.9", holdsBack("chain update CHAIN --gap 0.9", "chain update CHAIN --reset gap")),
-		ofCopies("cooldown", "1h", func(x *cell) {
+		ofScores("floor", "0.1"),
+		ofScores("gap", "0.9"),
+		{"spec cooldown", cells{inPool: func(x *cell) {
+			x.do("chain update CHAIN --cooldown 1h", "cooldown 1h")
+			x.check(x.state().PoolCooldown(x.chain().Spec) == time.Hour, "the cooldown is that of the pool")
+		}, withCopies: func(x *cell) {
 			x.do("chain update CHAIN --cooldown 1h")
 			x.do("node weight HOLDER 0.4")
 			x.leaves()
@@ -62,17 +86,33 @@ func fieldColumns() []column {
 			}
 			x.decode("chain show CHAIN", &shown)
 			x.check(shown.Seconds > 3000, "the cooldown lasts for %v s", shown.Seconds)
-		}),
+		}}},
 		ofCopies("repair_delay", "1s", func(x *cell) {
 			x.do("chain update CHAIN --repair-delay 1s")
 			x.powerOff(x.node("HOLDER"))
 			x.until("a repair", func() bool { return x.on("SPARE") })
 		}),
-		ofCopies("require", "zone=a", func(x *cell) {
-			x.do("chain update CHAIN --require name!=HOLDER")
-			x.leaves()
-		}),
-		ofCopies("prefer", "zone=a", attracts("--prefer name=HOLDER")),
+		{"spec require", cells{
+			withCopies: func(x *cell) {
+				x.do("chain update CHAIN --require name!=HOLDER")
+				x.leaves()
+			},
+			inPool: func(x *cell) {
+				x.workers()
+				x.do("chain update CHAIN --require node=OTHER")
+				defer x.do("chain update CHAIN --reset require")
+				x.goesTo("OTHER")
+			},
+		}},
+		{"spec prefer", cells{
+			withCopies: attracts("--prefer name=HOLDER"),
+			inPool: func(x *cell) {
+				for range 2 { // balance alone would give each worker one
+					x.another("--prefer node=w1")
+					x.goesTo("w1")
+				}
+			},
+		}},
 		ofCopies("near", "zone=a", func(x *cell) { // all nodes are near enough, so no copy moves
 			x.do("chain update CHAIN --near name=HOLDER")
 			x.do("chain explain CHAIN -o json", "to the nearest node with name=HOLDER")

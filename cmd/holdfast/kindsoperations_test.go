@@ -104,7 +104,7 @@ func chainColumns() []column {
 				x.do("chain retry CHAIN")
 				x.hasData()
 			},
-			inPool: refuses("chain retry CHAIN", namesPool),
+			inPool: undisturbed("chain retry CHAIN"), // only a quarantine would end
 		}},
 		{"chain pin", pins("chain pin CHAIN")},
 		{"chain unpin before the time", pins("chain pin CHAIN --for 1h")},
@@ -387,6 +387,59 @@ func clusterColumns() []column {
 			x.do("pool update p --chains-max " + number(new(x.state().Chains.Len())))
 			x.fails("chain create NEW FLAGS", "chains_max")
 			x.do("pool update p --chains-max none")
+		}),
+		{"pool update of settings", cells{
+			withCopies: refuses("pool update CHAIN --weight 2", "pool CHAIN does not exist"),
+			inPool: func(x *cell) {
+				x.do("snapshot save FILE")
+				x.do("pool update p --weight 2 --handover-timeout 2m --chains-max 999")
+				x.do("pool update p --quarantine=false", "weight 2, handover-timeout 2m, quarantine false")
+				x.do("audit --limit 1 -o wide", "quarantine true -> false")
+				x.do("pool show p", "of at most 999", "handover-timeout 2m")
+				x.do("chain show CHAIN", "weight 2")
+				x.do("pool cordon p gone --absent")
+				x.expect(false, "snapshot restore FILE", []string{
+					"settings of pool p would change", "handover_timeout 2m0s -> -", "1 name of workers would be cordoned",
+				})
+				x.do("pool uncordon p gone")
+				x.do("pool update p --reset weight,handover-timeout,quarantine,chains-max", "has the default settings")
+				x.check(x.state().Pool("p").ChainsMax == 0, "the limit stays")
+			},
+		}},
+		ofPool("pool cordon", "w1", func(x *cell) {
+			x.fails("pool cordon p w9", `no worker "w9"`)
+			x.do("pool cordon p w1 --reason busy")
+			defer x.do("pool uncordon p w1")
+			x.do("history -o wide --since 1h", "Worker w1 of p is cordoned", "busy")
+			for range 2 {
+				x.another("")
+				x.goesTo("w2")
+			}
+		}),
+		ofPool("pool drain", "w1", func(x *cell) {
+			x.workers()
+			x.do("pool drain p OWNER", "is drained")
+			defer x.do("pool uncordon p OWNER")
+			x.goesTo("OTHER")
+			x.do("pool show p", "1 drained")
+		}),
+		ofPool("pool uncordon", "w1", func(x *cell) {
+			x.workers()
+			x.do("pool cordon p OTHER")
+			defer x.do("pool uncordon p OWNER")
+			x.expect(false, "pool drain p OWNER", []string{"cannot leave", "one is cordoned"})
+			x.do("pool uncordon p OTHER")
+			x.goesTo("OTHER")
+		}),
+		ofPool("pool evict", "w1", func(x *cell) {
+			x.workers()
+			old := x.owner().Node
+			x.do("pool evict p OWNER", "is evicted")
+			x.do("audit --limit 1 -o wide", "evict-worker", string(old))
+			x.until("it joins again", func() bool {
+				return x.state().WorkerAt(old) == nil && x.state().MembersOf("p").Workers.Len() == 2
+			})
+			x.serves()
 		}),
 		ofPool("pool delete", "--reason test", func(x *cell) { // the last, because other cells need the pool
 			x.do("pool delete p --dry-run", "stop 2 workers")

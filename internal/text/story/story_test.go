@@ -116,3 +116,19 @@ func TestNoOutageWithoutLength(t *testing.T) {
 	e.Outage = &fsm.Outage{Until: e.Wall}
 	s.expect(t, "n1 leads; term 0")
 }
+
+// Conditions of workers and quarantines are told, and a caller's report is not taken for the cause of a grant.
+func TestTroubledWorkers(t *testing.T) {
+	s := newScript(1)
+	condition := func(second int, kind placement.ConditionKind, why string) {
+		reason := placement.Reason{Name: placement.ReasonName(kind), Detail: why}
+		s.add(second, placement.Decision{Kind: fsm.KindWorkerCondition, To: "p:7", Reason: reason})
+	}
+	condition(100, placement.WorkerFailing, "exit status 1")
+	condition(101, placement.WorkerUnreachable, "refused")
+	s.add(102, placement.Decision{Kind: placement.KindGrant, Chain: "p-0", To: "p:8"})
+	condition(103, placement.WorkerFailing, "")
+	s.add(104, placement.Decision{Kind: fsm.KindQuarantine, Chain: "p-0", From: "p:8"})
+	s.expect(t, "p-0 was quarantined", "Worker p:7 recovered", join("Worker p:7 could not be reached", "refused"),
+		join("Worker p:7 kept failing", "exit status 1"), "> p-0 got an owner")
+}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/proxy"
 	"github.com/holdfast-cluster/holdfast/route"
 	"github.com/holdfast-cluster/holdfast/worker"
@@ -294,5 +295,36 @@ func TestForwardInPool(t *testing.T) {
 				w.want(fmt.Sprint(resp.StatusCode, " ", string(text)), want)
 			}
 		}
+	})
+}
+
+// A worker whose port stays closed is reported with the token of a worker, for as long as that lasts. A short
+// outage is not.
+func TestDeadPortIsReported(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.pool(api.PoolPut{Slots: new(2)})
+		s := w.worker(nil)
+		w.proxy("path:1", inPool())
+		reported := func(want bool) {
+			t.Helper()
+			l, err := w.admin.Workers(w.Context(), "p", client.Page{})
+			w.must(err)
+			if got := l.Workers[0].Conditions; (len(got) > 0) != want {
+				t.Fatalf("the worker has the conditions %+v", got)
+			}
+		}
+		s.server.Close()
+		answer := w.later("GET", "/a", "")
+		w.pass(4 * time.Second)
+		reported(false)
+		w.want(<-answer, "503")
+		for range 8 { // longer than a report lasts
+			reported(true)
+			w.want(w.ask("GET", "/a", ""), "503")
+		}
+		w.serve(s.host, "10.0.1.1:80", s)
+		w.want(w.ask("GET", "/a", ""), "200")
+		w.pass(3 * time.Second)
+		reported(false)
 	})
 }

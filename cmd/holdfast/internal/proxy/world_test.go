@@ -195,6 +195,7 @@ type service struct {
 	then      http.HandlerFunc
 	processed atomic.Int64
 
+	host   transport.Network
 	server *http.Server
 	stop   func() // hands all over, and waits for that
 }
@@ -220,6 +221,7 @@ func (w *world) worker(then http.HandlerFunc, change ...func(*worker.Config)) *s
 	w.workers++
 	s, ip := &service{name: fmt.Sprint("w", w.workers), then: then}, fmt.Sprint("10.0.1.", w.workers)
 	host := w.net.Host(s.name, ip)
+	s.host = host
 	cfg := worker.Config{
 		Servers: []string{serverAddress}, Pool: "p", Token: workerToken, Name: s.name, Address: ip + ":80", Own: own,
 		HTTPClient: &http.Client{Transport: w.transport(host)}, Logger: slog.New(slog.DiscardHandler),

@@ -64,6 +64,11 @@ func samples() []Body {
 			Source: "n3", Mode: placement.EvictFirst, ScoreFrom: 15, ScoreTo: 16, Forced: 17,
 			Reason: placement.Reason{Name: placement.ReasonForced, Detail: "words"},
 		}),
+		NewEvictChain(placement.Decision{
+			Kind: placement.KindHandOver, Cause: placement.CauseBalance, Chain: "c1", ChainRevision: 13, Move: 14,
+			From: "p:34", To: "p:35", Source: "n3", Mode: placement.PlaceFirst, ScoreFrom: 15, ScoreTo: 16, Forced: 17,
+			Reason: placement.Reason{Name: placement.ReasonBelowFloor, Detail: "words"},
+		}, 27),
 		&PutConfig{Config: configRecord(config), IfGeneration: 18}, &SetFreeze{time.Minute}, &Thaw{}, &ResumeRepair{},
 		&Force{"c1", "n1", "n2"},
 		&CommitContent{"c1", 19, sha(2), 20, []StoredCopy{{"n1", 7, 9}}, "lineage", 26},

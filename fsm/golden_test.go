@@ -82,8 +82,12 @@ func samples() []Body {
 		&ReplaceContent{"c1", 19, sha(2), 20, []StoredCopy{{"n1", 7, 9}}, "lineage", 26},
 		&ApplyPlan{Basis{29, 30}, []placement.NodeID{"n1"}, []SetWeight{{"n2", 500_000}}, new(configRecord(config))},
 		&SetCondition{"n1", 7, placement.ConditionSlowDisk, "why"},
-		&PutPool{"p", 31, true, placement.SilenceContinue, 32, true}, &DeletePool{"p"},
-		&JoinPool{"p", placement.ProcessHash{33}, "pod", "pod:80", "a", []labelRecord{{"team", "blue"}}}, &StopWorker{34},
+		&PutPool{"p", 31, true, placement.SilenceContinue, 32, true, &poolSettingsRecord{
+			39, 40, 41, []string{"ssd"}, []string{"zone=a"}, true, time.Minute, time.Second, true,
+		}},
+		&DeletePool{"p"},
+		&JoinPool{"p", placement.ProcessHash{33}, "pod", "pod:80", "a", []labelRecord{{"team", "blue"}}, 41, 39, "why"},
+		&StopWorker{34},
 		&GrantChains{[]Grant{{"c1", 34}}}, &ReleaseChains{34, []WorkerRelease{{"c1", 27, true, 35}}},
 		&RevokeChains{[]Ownership{{"c1", 27}}}, &FreeChains{[]Ownership{{"c1", 27}}}, &UseKeys{"p", []Use{{"key", 34}}},
 		&SetBrake{"p", time.Minute, 36}, &ResumePools{"lineage"},
@@ -91,6 +95,9 @@ func samples() []Body {
 		&ChangeMembers{"c1", 27, 38, []Member{{"n3", "n3:6379"}}, []placement.NodeID{"n2"}, []placement.NodeID{"n4"}},
 		new(RestoreChain(put)),
 		&RecordOutage{"n1", time.Minute, time.Second},
+		&ResizeWorker{34, 41, 39}, &SetWorkerCondition{34, placement.WorkerFailing, "why"},
+		&SetWorkerEligibility{"p", 34, "pod", placement.Draining}, &EvictWorker{"p", 34},
+		&RegrantChains{34, []Ownership{{"c1", 27}}}, &RecordCrash{34, true, true},
 	}
 }
 
@@ -197,6 +204,25 @@ func TestGoldenLevel1Ops(t *testing.T) {
 		if diff := cmp.Diff(sampleBatch(body), got, cmp.Exporter(func(reflect.Type) bool { return true })); diff != "" {
 			t.Errorf("decoded golden bytes (-want +got):\n%s", diff)
 		}
+	}
+}
+
+// The same for the fields of pools that level 12 has added.
+func TestGoldenLevel11PoolOps(t *testing.T) {
+	for _, body := range samples() {
+		switch b := body.(type) {
+		case *PutPool:
+			b.Settings = nil
+		case *JoinPool:
+			b.Weight, b.ChainsMax, b.NotReady = 0, 0, ""
+		default:
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level11-"+kindName(body), data)
 	}
 }
 

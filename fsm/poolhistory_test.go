@@ -34,11 +34,11 @@ func (h history) pooling() fsm.Body {
 		o = new(placement.Owner)
 	}
 	held := []fsm.Ownership{{Chain: id, Token: pick(h, "token", o.Token, o.Token, o.Token, 1)}}
-	switch what := rapid.IntRange(0, 15).Draw(h.T, "pooling"); {
+	switch what := rapid.IntRange(0, 19).Draw(h.T, "pooling"); {
 	case h.v.Pool(pool) == nil:
 		return &fsm.PutPool{Pool: pool, Slots: map[placement.PoolID]int{"p": 2}[pool], OnDemand: pool == "d", ChainsMax: pick(h, "max", 0, 3)}
 	case what < 2:
-		return &fsm.JoinPool{Pool: pool, Process: placement.ProcessHash{pick[byte](h, "process", 1, 2, 3)}}
+		return &fsm.JoinPool{Pool: pool, Name: "pod", Process: placement.ProcessHash{pick[byte](h, "process", 1, 2, 3)}}
 	case what < 4:
 		return &fsm.UseKeys{Pool: "d", Items: []fsm.Use{{Key: pick(h, "key", "ann", "bob", ""), To: session}}}
 	case what == 4:
@@ -47,6 +47,8 @@ func (h history) pooling() fsm.Body {
 	case what == 5:
 		return pick[fsm.Body](h, "end", &fsm.StopWorker{Session: session}, &fsm.ExpireLease{Incarnation: session}, &fsm.DeletePool{Pool: pool},
 			&fsm.SetBrake{Pool: pool, For: h.duration(), ChainsMax: 1}, &fsm.ResumePools{Lineage: h.v.Lineage})
+	case what > 15:
+		return h.workerHealth(h.v.Pool(pool), session, held)
 	case o.Vacant():
 		return &fsm.GrantChains{Items: []fsm.Grant{{Chain: id, To: session}}}
 	case what < 10:
@@ -59,6 +61,26 @@ func (h history) pooling() fsm.Body {
 		return &fsm.RevokeChains{Items: held}
 	}
 	return &fsm.HandOver{Chain: id, To: pick(h, "to", "", placement.WorkerNode(o.Pool, session)), Cause: placement.YieldBalance}
+}
+
+// workerHealth draws an operation about the settings of a pool, or the health of a worker.
+func (h history) workerHealth(p *placement.Pool, session placement.Incarnation, held []fsm.Ownership) fsm.Body {
+	put := fsm.PutPool{Pool: p.ID, Slots: p.Slots, OnDemand: p.OnDemand}
+	hold := pick(h, "eligibility", placement.Eligible, placement.Cordoned, placement.Draining)
+	return pick[fsm.Body](h, "health",
+		put.WithSettings(placement.PoolSettings{
+			WorkerChainsMax: pick(h, "most", 0, 1), WorkersMin: pick(h, "least", 0, 2),
+			Weight: pick[int64](h, "weight", 0, 7), Require: pick(h, "require", nil, []string{"ssd"}),
+		}),
+		&fsm.ResizeWorker{Session: session, Weight: h.number(), ChainsMax: pick(h, "its most", -1, 0, 1)},
+		&fsm.SetWorkerCondition{
+			Session: session, Kind: pick(h, "kind", placement.WorkerNotReady, "odd"), Why: pick(h, "why", "", "why"),
+		},
+		&fsm.SetWorkerEligibility{Pool: p.ID, Session: session, Eligibility: hold},
+		&fsm.SetWorkerEligibility{Pool: p.ID, Name: "pod", Eligibility: hold},
+		&fsm.EvictWorker{Pool: p.ID, Session: session},
+		&fsm.RegrantChains{Session: session, Items: held},
+		&fsm.RecordCrash{Session: session, Alone: true})
 }
 
 // Whatever is proposed for pools and nodes, and whichever earlier state is restored, every invariant and

@@ -20,10 +20,10 @@ const (
 
 // health is what a leader remembers of a worker's failures.
 type health struct {
-	failures []failure // the recent ones, oldest first
-	why      string    // of the last one, as the worker has said
-	accused  placement.Time
-	verdicts int // how often it has been called failing
+	failures []failure      // the recent ones, oldest first
+	why      string         // of the last one, as the worker has said
+	accused  placement.Time // when it got the strikes for a verdict that is still open; Never = none is
+	verdicts int            // how often it has been called failing
 
 	pause     placement.Time // until then it gets nothing for balance
 	distrusts int
@@ -68,8 +68,11 @@ func (w *worker) onTrial() bool {
 // review brings the health of a worker up to date, and notes when it changes by itself.
 func (p *Pool) review(w *worker, now placement.Time) {
 	crashed := p.state.Probation(w.state)
+	if len(p.named[w.state.Name]) > 1 && p.state.Crashes.Of(w.state.Name, w.id, now) == placement.CrashLoop-1 {
+		crashed = max(crashed, w.state.Since.Add(p.lease)) // by then, its predecessor is known to have crashed
+	}
 	w.distrusted = now < w.pause
-	w.probation = now < crashed || w.failing() != nil
+	w.probation = now < crashed || w.failing() != nil || w.accused != placement.Never
 	switch {
 	case w.distrusted && (w.pause < crashed || crashed <= now):
 		p.wakes.Put(w.id, w.pause)
@@ -136,6 +139,7 @@ func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, why string, now pla
 	if !w.failures[len(w.failures)-1].excused && w.accused == placement.Never && w.strikes() >= strikesMin {
 		w.accused = now
 		p.judged.Insert(w.id)
+		p.review(w, now)
 	}
 	othersFailed := slices.ContainsFunc(o.Backoffs, func(b placement.Backoff) bool { return b.Node != o.Node })
 	if o.Moved && !othersFailed && (now.Sub(o.Since) < v.Config.OwnerCooldown || w.probation) {
@@ -175,6 +179,7 @@ func (p *Pool) Verdicts(v *placement.View, now placement.Time) (list []*fsm.SetW
 		case w.accused == placement.Never || strikes < strikesMin:
 			w.accused = placement.Never
 			p.judged.Delete(id)
+			p.review(w, now)
 		case now.Sub(w.accused) >= verdictWait:
 			verdict.Why = fmt.Sprintf("it gave up chains %d times that do not fail elsewhere", strikes)
 			if w.why != "" {

@@ -20,7 +20,8 @@ type Pool struct {
 	index   *Index
 	id      placement.PoolID
 	state   *placement.Pool // as last followed
-	limit   int             // of the brake; 0 = none
+	lease   time.Duration
+	limit   int // of the brake; 0 = none
 	workers map[placement.Incarnation]*worker
 	named   map[string][]*worker
 	roster  roster
@@ -72,7 +73,7 @@ func (p *Pool) follow(v *placement.View, now placement.Time) {
 	if state == nil {
 		return
 	}
-	p.state = state
+	p.state, p.lease = state, v.LeaseTTL()
 	limit := 0
 	if state.Brake.Engaged(now) {
 		limit = state.Brake.ChainsMax

@@ -25,8 +25,9 @@ type rig struct {
 	s       *Steward
 	steady  placement.Time
 	workers []*worker
-	grants  int  // in the log
-	failing bool // proposals fail
+	started uint64 // processes
+	grants  int    // in the log
+	failing bool   // proposals fail
 }
 
 // worker is a process that syncs five times per lease, and at once when its list has changed.
@@ -74,7 +75,7 @@ func (r *rig) view() *fsm.View { return r.Machine.View() }
 
 func (r *rig) do(body fsm.Body) {
 	r.t.Helper()
-	if _, err := r.Do(fsm.Op{Actor: "test", Body: body}); err != nil {
+	if _, err := r.Do(fsm.Op{Actor: "test", Reason: "test", Body: body}); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -166,7 +167,8 @@ func usesOfKeys(pool placement.PoolID, keys ...string) (b sessions.Batch) {
 func (r *rig) start(pool placement.PoolID, n int) []*worker {
 	for range n {
 		w := &worker{Sync: sessions.Sync{Pool: pool}}
-		binary.BigEndian.PutUint64(w.Process[:], uint64(len(r.workers)+1))
+		r.started++
+		binary.BigEndian.PutUint64(w.Process[:], r.started)
 		r.workers = append(r.workers, w)
 	}
 	return slices.Clone(r.workers[len(r.workers)-n:])

@@ -79,8 +79,9 @@ func TestChangesWereCut(t *testing.T) {
 func TestNewLeaderReadsInParts(t *testing.T) {
 	r := started(t, readMax+2, 2)
 	r.s = New(r.s.cfg)
-	w := r.workers[0]
-	if r.ask(r.workers[1].Sync) != (sessions.Verdict{}) || r.ask(release(w, r.first(w))).Code != "" || r.vacant() != 1 {
+	failed := release(r.workers[0], r.first(r.workers[0]))
+	failed.Failure = "exit status 1"
+	if r.ask(r.workers[1].Sync) != (sessions.Verdict{}) || r.ask(failed).Code != "" || r.vacant() != 1 {
 		t.Errorf("while the leader reads, %d chains are vacant", r.vacant())
 	}
 	if r.run(2 * time.Second); r.s.index.Len() != 1+readMax+2 || !r.allOwned() {

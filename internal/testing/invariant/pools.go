@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// grantInPool checks a new ownership of a worker: live-at-grant, pools-held and brake.
+// grantInPool checks a new ownership of a worker: live-at-grant, pools-held, brake and fits.
 func (s *step) grantInPool(c *placement.Chain, o *placement.Owner) error {
 	w := s.after.Worker(o.Incarnation)
 	if c == nil || w == nil || w.Stopping || w.Node() != o.Node || w.Pool != c.Spec.Pool || o.Pool != w.Pool {
@@ -22,6 +22,12 @@ func (s *step) grantInPool(c *placement.Chain, o *placement.Owner) error {
 	if s.after.Now < brake.Until && owned > brake.ChainsMax {
 		return fmt.Errorf("brake: worker %s gets chain %s and has %d, the brake allows %d", o.Node, o.Chain, owned, brake.ChainsMax)
 	}
+	most := cmp.Or(w.ChainsMax, s.after.Pool(w.Pool).Policy().WorkerChainsMax)
+	unsuited := slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return !w.Matches(expr) })
+	if (most > 0 && owned > most) || unsuited || w.Eligibility != "" || w.Condition(placement.WorkerNotReady) != nil ||
+		c.Quarantined(s.after.Now) {
+		return fmt.Errorf("fits: worker %+v gets chain %+v, and then has %d", *w, *c, owned)
+	}
 	return nil
 }
 
@@ -31,6 +37,8 @@ func (s *step) endsInPool(o *placement.Owner) bool {
 	case *fsm.ReleaseChains:
 		return b.Session == o.Incarnation &&
 			slices.ContainsFunc(b.Items, func(r fsm.WorkerRelease) bool { return r.Chain == o.Chain && r.Token == o.Token })
+	case *fsm.RegrantChains:
+		return b.Session == o.Incarnation && slices.Contains(b.Items, fsm.Ownership{Chain: o.Chain, Token: o.Token})
 	case *fsm.FreeChains:
 		return o.Revoked && slices.Contains(b.Items, fsm.Ownership{Chain: o.Chain, Token: o.Token})
 	case *fsm.ExpireLease:
@@ -87,6 +95,8 @@ func pools(v *fsm.View) error {
 	v.Workers.Ascend(0, func(id placement.Incarnation, w *placement.Worker) bool {
 		workers[w.Pool]++
 		_, listed := v.MembersOf(w.Pool).Workers.Get(id)
+		_, troubled := v.MembersOf(w.Pool).Troubled.Get(id)
+		listed = listed && troubled == (w.Eligibility != "" || len(w.Conditions) > 0)
 		if err == nil && (!listed || v.SessionOf(w.Pool, w.Process) != w || w.Stopping && v.OwnedOn(w.Node()).Len() == 0) {
 			err = fmt.Errorf("accounting: worker %s is not listed in its pool, or stops and owns nothing", w.Node())
 		}

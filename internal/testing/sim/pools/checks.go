@@ -33,7 +33,8 @@ func (w *World) checkStart(x *worker, c *call) {
 
 // How the cluster must come to rest after the last fault.
 const (
-	restWithin = 8 * time.Minute // backoffs, brakes and the distrust of a worker each last minutes
+	// A quarantine and a probation may each last 16 minutes, and the second may have to wait for the first.
+	restWithin = 35 * time.Minute
 	quietFor   = 15 * time.Second
 )
 
@@ -80,6 +81,9 @@ func (w *World) restlessPool(p *pool) error {
 	if state := v.Pool(p.Pool); state == nil || state.Deleted || state.Brake.Until != placement.Never || len(workers) < p.size {
 		return fmt.Errorf("pool %s is %+v, with %d of %d workers", p.Pool, state, len(workers), p.size)
 	}
+	if v.MembersOf(p.Pool).Troubled.Len() > 0 {
+		return fmt.Errorf("a worker of pool %s still has a condition or a hold", p.Pool)
+	}
 	var counts []int
 	for _, x := range workers {
 		counts = append(counts, len(x.calls))
@@ -102,7 +106,8 @@ func (w *World) restlessPool(p *pool) error {
 	for _, n := range counts {
 		acting -= n
 	}
-	if err == nil && (acting != 0 || v.Loads.Pooled == nil && slices.Max(counts) > slices.Min(counts)+1) {
+	uneven := v.Loads.Pooled == nil && !p.mixed && slices.Max(counts) > slices.Min(counts)+1
+	if err == nil && (acting != 0 || uneven) {
 		err = fmt.Errorf("the workers of pool %s act for %v chains, which are too many or uneven", p.Pool, counts)
 	}
 	return err

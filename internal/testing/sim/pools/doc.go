@@ -13,6 +13,6 @@
 //   - token-grows: each token is used once, and one that is used within a lease is the largest so far.
 //   - sent-away: no worker hears that its session has ended while the state has it.
 //
-// Then the faults end. Every chain must get an owner that acts, every pool must become even, only
-// running workers may have sessions, and the log must stop growing.
+// Then the faults end. Every chain must get an owner that acts, every pool of equal workers must become even,
+// only running workers may have sessions, none may keep a condition, and the log must stop growing.
 package pools

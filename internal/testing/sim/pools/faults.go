@@ -17,18 +17,21 @@ type fault struct {
 	strike func() (struck bool)
 }
 
-func (w *World) workerFaults() []fault {
-	one := func(do func(*worker)) func() bool {
-		return func() bool {
-			if len(w.workers) == 0 {
-				return false
-			}
-			x := pick(w, w.workers...)
-			w.note("the next fault strikes %s", x)
-			do(x)
-			return true
+// striking returns a fault that strikes one worker.
+func (w *World) striking(do func(*worker)) func() bool {
+	return func() bool {
+		if len(w.workers) == 0 {
+			return false
 		}
+		x := pick(w, w.workers...)
+		w.note("the next fault strikes %s", x)
+		do(x)
+		return true
 	}
+}
+
+func (w *World) workerFaults() []fault {
+	one := w.striking
 	many := func(do func(*worker)) func() bool {
 		return func() bool {
 			all := w.workersOf(pick(w, w.pools...))
@@ -171,7 +174,7 @@ func (w *World) rewrite(saved, present *fsm.View) {
 
 // allFaults returns every kind of fault that a seed may choose.
 func (w *World) allFaults() []fault {
-	return slices.Concat(w.workerFaults(), w.serverFaults(), w.operatorFaults())
+	return slices.Concat(w.workerFaults(), w.serviceFaults(), w.serverFaults(), w.operatorFaults())
 }
 
 // chooseFaults returns about half of the kinds, each as often as its weight says. Some mistakes show only

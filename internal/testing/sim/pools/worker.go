@@ -20,6 +20,7 @@ const (
 // worker is a process that keeps the five duties, and takes every liberty that they leave.
 type worker struct {
 	process
+	service
 	pool     *pool
 	rate     float64 // of its clock
 	stubborn bool    // it ignores yield, and gives nothing back that has left its list
@@ -38,6 +39,7 @@ type worker struct {
 	until    time.Duration // true time at which it notices that its lease has ended
 	calls    []*call
 	released []fsm.WorkerRelease
+	lapsed   map[placement.Token]bool // ownerships that have ended with the lease
 }
 
 // call is the work for one chain.
@@ -49,7 +51,8 @@ type call struct {
 
 func (w *World) startWorker(p *pool) {
 	x := &worker{
-		process: process{w: w}, pool: p, rate: w.clockRate(), server: pick(w, w.servers[:]...),
+		process: process{w: w}, service: w.newService(p), lapsed: map[placement.Token]bool{},
+		pool: p, rate: w.clockRate(), server: pick(w, w.servers[:]...),
 		stubborn: !w.healed && w.oneIn(8), measures: w.Seed%4 == 0,
 	}
 	if x.stubborn {
@@ -89,6 +92,7 @@ func (x *worker) ask(wait time.Duration) {
 		r.Loads = append(r.Loads, sessions.Load{Chain: id, Value: 1000 * int64(id[len(id)-1]%8)})
 	}
 	told := len(r.Released)
+	x.describe(&r.Sync)
 	r.reply = func(a answer) {
 		w.send("answer", func() {
 			if w.now >= x.deaf {
@@ -157,6 +161,7 @@ func (x *worker) leased() bool { return x.w.now < x.until }
 // lapse gives back the chains whose calls have ended with the lease.
 func (x *worker) lapse() {
 	for !x.acts() && len(x.calls) > 0 {
+		x.lapsed[x.calls[0].token] = true
 		x.release(x.calls[0], false)
 	}
 }
@@ -208,6 +213,7 @@ func (x *worker) start(c *call) {
 	w.note("%s starts %s, token %d, leased until %.3fs", x, c.chain, c.token, x.until.Seconds())
 	w.checkStart(x, c)
 	x.calls = append(x.calls, c)
+	x.serve(c)
 	if x.slots == 0 {
 		x.finish(c, w.upTo(time.Minute), true)
 	}

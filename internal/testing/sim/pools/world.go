@@ -59,7 +59,10 @@ type World struct {
 // pool is a service as its operator wants it.
 type pool struct {
 	fsm.PutPool
-	size int // number of workers
+	size  int  // number of workers
+	mixed bool // they have sizes and maximums
+
+	deadly map[string]time.Duration // until when a chain crashes its owners, or a name at any chain
 }
 
 // New returns the world of a seed.
@@ -76,6 +79,7 @@ func New(o Options) *World {
 	for i := range 1 + w.rng.IntN(2) {
 		p := &pool{PutPool: fsm.PutPool{Pool: placement.PoolID(fmt.Sprint("p", i))}, size: pick(w, 1, 2, 2, 3, 3, 4, 5, 11)}
 		p.OnSilence = pick(w, placement.SilenceStop, placement.SilenceStop, placement.SilenceContinue)
+		p.mixed, p.deadly = w.oneIn(3), map[string]time.Duration{}
 		w.shape(p)
 		w.pools = append(w.pools, p)
 	}
@@ -154,8 +158,10 @@ func (w *World) commit(b fsm.Batch) []fsm.Result {
 // operate is the operator's loop: it creates the pools that are missing, and starts the workers.
 func (w *World) operate() {
 	for _, p := range w.pools {
-		if w.state().Pool(p.Pool) == nil {
+		if state := w.state().Pool(p.Pool); state == nil {
 			w.command(new(p.PutPool))
+		} else if w.healed {
+			w.tidy(state)
 		}
 		for range p.size - len(w.workersOf(p)) {
 			w.startWorker(p)

@@ -59,10 +59,7 @@ func (t *tx) putPool(b *PutPool) Result {
 }
 
 func (t *tx) updatePool(old, wanted *placement.Pool) Result {
-	fixed := "%s: pool %s has %v, not %v, and that never changes; create another pool"
-	if t.level < placement.PoolSettingsLevel { // remembered answers are part of the state
-		fixed = "%s: pool %s has %v, not %v, and only chains_max can change; create another pool"
-	}
+	const fixed = "%s: pool %s has %v, not %v, and that never changes; create another pool"
 	switch {
 	case wanted.Slots != old.Slots:
 		return refuse(placement.Exists, fixed, "slots", old.ID, old.Slots, wanted.Slots)

@@ -14,7 +14,7 @@ import (
 
 func inPool(pool placement.PoolID) placement.Spec { return placement.Spec{Pool: pool} }
 
-// A pool is created with its slots, only chains_max changes later, and a bad setting is refused by name.
+// A pool is created with its slots, its kind never changes, and a bad setting is refused by name.
 func TestPutPool(t *testing.T) {
 	old := newRigAt(t, placement.PoolsLevel-1)
 	for _, body := range []Body{&PutPool{Pool: "p"}, &DeletePool{"p"}, &JoinPool{Pool: "p"}, NewPutChain("c", inPool("p"))} {

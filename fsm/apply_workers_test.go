@@ -115,7 +115,7 @@ func TestHandOverInPool(t *testing.T) {
 	r.do(&PutPool{Pool: "q"})
 	stranger := r.join("q", "s")
 	r.says(placement.NoOwner, "no owner", &HandOver{"p-2", "", placement.YieldOperator})
-	r.says(placement.Invalid, "cause", &HandOver{"p-0", "", placement.YieldLeaving})
+	r.says(placement.Invalid, "cause", &HandOver{"p-0", "", placement.YieldMove})
 	r.says(placement.UnknownNode, "n is no worker of pool p", &HandOver{"p-0", "n", placement.YieldOperator})
 	r.says(placement.IneligibleTarget, "does not belong", &HandOver{"p-0", placement.WorkerNode("q", stranger), placement.YieldOperator})
 	for _, self := range []string{"p:%d", "p:0%d"} {

@@ -51,6 +51,7 @@ func TestW9Vectors(t *testing.T) {
 // is about copies and must be refused by name.
 func TestSpecOfPool(t *testing.T) {
 	allowed := []string{"Pool", "Owned", "Labels", "Weight", "Policy", "OnSilence"}
+	allowed = append(allowed, "Floor", "Gap", "Cooldown", "Require", "Prefer")
 	_, err := Spec{Pool: "p", OnSilence: SilenceContinue}.Normalize()
 	if err == nil || !strings.HasPrefix(err.Error(), "on_silence: a chain of a pool has that of its pool") {
 		t.Errorf("OnSilence: %v", err)

@@ -179,11 +179,13 @@ type Guard struct {
 // Decision is one decision of the history, or a change of a node, a worker or the leader: then chain
 // is empty and to is the node or worker.
 type Decision struct {
-	Revision    uint64      `json:"revision"`
-	Index       uint64      `json:"index"`
-	Term        uint64      `json:"term"`
-	Chain       string      `json:"chain"`
-	Kind        string      `json:"kind"` // assign, open-move, complete, call-off, drop; grant, hand-over, release, expire; node, leader, worker, no-leader; worker-condition, quarantine
+	Revision uint64 `json:"revision"`
+	Index    uint64 `json:"index"`
+	Term     uint64 `json:"term"`
+	Chain    string `json:"chain"`
+	// Kind is one of assign, open-move, complete, call-off, drop; grant, hand-over, release, expire, quarantine;
+	// node, leader, worker, worker-condition, no-leader.
+	Kind        string      `json:"kind"`
 	Cause       string      `json:"cause"`
 	From        NullString  `json:"from"`
 	To          NullString  `json:"to"`

@@ -34,7 +34,8 @@ func specFlags(cmd *cobra.Command) *specValues {
 	optional(f.Float64Var, &v.Gap, "gap", 0, "`SCORE`: how much better the other node must be (default: the cluster's)")
 	f.DurationVar((*time.Duration)(v.Cooldown), "cooldown", 0, "`TIME` for which the chain is in cooldown after a move (default: the cluster's)")
 	f.DurationVar((*time.Duration)(v.RepairDelay), "repair-delay", 0, "`TIME` after which an unreachable copy is replaced (default: the cluster's)")
-	f.StringArrayVar(&v.Require, "require", nil, "`CONSTRAINT` that nodes or workers must meet, such as zone=a, disk!=hdd, '!spot' or 'cores>=8' (repeatable)")
+	f.StringArrayVar(&v.Require, "require", nil,
+		"`CONSTRAINT` that nodes or workers must meet, such as zone=a, disk!=hdd, '!spot' or 'cores>=8' (repeatable)")
 	f.StringArrayVar(&v.Prefer, "prefer", nil, "`CONSTRAINT` that nodes or workers should meet (repeatable)")
 	f.StringVar((*string)(&v.Spread), "spread", "even", "`POLICY`: even spreads the copies over zones, none does not")
 	optional(f.IntVar, &v.MaxPerZone, "max-per-zone", 0, "`NUMBER` of copies that one zone should have at most, 1 to 9 (default: as --spread says)")

@@ -2,6 +2,9 @@ package keeper
 
 import "time"
 
+// DefaultStopTimeout is how long the service has to yield when the process stops.
+const DefaultStopTimeout = stopTimeout
+
 // Times of the keeper (docs/internals/rules.md#o8).
 const (
 	checkEvery  = 100 * time.Millisecond // deadlines that are closer together are checked together
@@ -50,10 +53,10 @@ func (k *Keeper) onTimer() {
 			k.giveUp(p, now)
 			late++
 		case p.cancel == nil:
-			k.release(p, Release{Failed: true})
+			k.releaseUnused(p, now)
 			unused++
 		default:
-			k.release(p, Release{})
+			k.release(p, Release{Lapsed: p.lapsed})
 		}
 	}
 	k.alarm = Forever
@@ -88,6 +91,7 @@ func (k *Keeper) checkLease(now time.Duration) (next time.Duration) {
 		case now < p.extended:
 			next = min(next, p.extended)
 		default:
+			p.lapsed = !p.asked
 			k.giveUp(p, now)
 			ended++
 		}
@@ -105,7 +109,7 @@ func (k *Keeper) checkLease(now time.Duration) (next time.Duration) {
 func (k *Keeper) giveUp(p *pair, now time.Duration) {
 	k.finish(p)
 	if k.cfg.Grace == 0 {
-		k.release(p, Release{})
+		k.release(p, Release{Lapsed: p.lapsed})
 	} else {
 		k.setDeadline(p, now+k.cfg.Grace)
 	}

@@ -15,7 +15,7 @@ func TestExtend(t *testing.T) {
 		if took := r.lasts(2); took != 4*time.Second {
 			t.Errorf("the other call has lasted %v", took)
 		}
-		r.gaveBack(Release{Chain: "other", Token: 2})
+		r.gaveBack(Release{Chain: "other", Token: 2, Lapsed: true})
 		r.Extend("c", 1, 9*time.Second)
 		if until := r.Promise("c", 1, Forever); until != 9*time.Second {
 			t.Errorf("the promise lasts until %v", until)
@@ -23,7 +23,7 @@ func TestExtend(t *testing.T) {
 		if took := r.lasts(1); took != 5*time.Second {
 			t.Errorf("the extended call has lasted another %v", took)
 		}
-		r.gaveBack(release(1))
+		r.gaveBack(lapsed(1))
 	})
 	inBubble(t, 0, func(r *rig) {
 		r.tell(4*time.Second, grant(1))

@@ -3,6 +3,7 @@ package keeper
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -14,7 +15,13 @@ import (
 // ErrIdle is what Own returns when nobody uses its chain.
 var ErrIdle = errors.New("the chain is idle")
 
-// Config describes a Keeper. All fields but Grace and Linger are required.
+// ErrLapsed is what Own returns when it has stopped because its last promise ran out.
+var ErrLapsed = errors.New("the lease was not renewed in time")
+
+// ErrUnasked is the failure of a call of Own that returns nil although it still owns its chain.
+var ErrUnasked = errors.New("the service gave the chain back unasked, with no error")
+
+// Config describes a Keeper. Session, Own, Clock and Logger are required.
 type Config struct {
 	Session Session
 	Own     holder.Own
@@ -25,6 +32,9 @@ type Config struct {
 	Grace time.Duration
 	// Linger says that callers send requests to the service, and need time to learn that it stops.
 	Linger bool
+	// StopTimeout returns how long the service has to yield when the process stops. nil means
+	// [DefaultStopTimeout].
+	StopTimeout func() time.Duration
 }
 
 // Keeper runs the service for what one process owns.
@@ -60,6 +70,7 @@ type pair struct {
 	yield    chan struct{}
 	live     bool // Own runs, and its context has not ended
 	asked    bool // to yield
+	lapsed   bool // its context has ended with the lease, before it was asked
 	released bool
 	deadline time.Duration // of the wait for a start, for the yield, or for the return of Own
 	promised time.Duration // see Keeper.Promise
@@ -103,6 +114,19 @@ func (k *Keeper) Owned(chain placement.ChainID) (token placement.Token, ok bool)
 		return p.Token, true
 	}
 	return 0, false
+}
+
+// Holdings returns how many chains the process owns now, and what is left of its lease.
+func (k *Keeper) Holdings() (chains int, lease time.Duration) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	now := k.now()
+	for _, p := range k.calls {
+		if p.live && now < k.endOf(p) {
+			chains++
+		}
+	}
+	return chains, max(k.lease-now, 0)
 }
 
 // owned reads the clock itself, because the timer is late after a pause of the process.
@@ -264,9 +288,18 @@ func (k *Keeper) tryStart(p *pair) {
 	case now < k.lease && k.calls[p.Chain] == nil:
 		k.start(p)
 	case now >= p.deadline:
-		k.release(p, Release{Failed: true})
+		k.releaseUnused(p, now)
 	default:
 		k.setDeadline(p, p.deadline)
+	}
+}
+
+// releaseUnused gives back a pair that could not be started in time.
+func (k *Keeper) releaseUnused(p *pair, now time.Duration) {
+	if now >= k.lease {
+		k.release(p, Release{Failed: true, Lapsed: true})
+	} else {
+		k.release(p, Release{Failed: true, Error: "the service has not stopped its earlier work for the chain"})
 	}
 }
 
@@ -279,19 +312,33 @@ func (k *Keeper) start(p *pair) {
 	k.wakeAt(k.end)
 	go func() {
 		err := k.cfg.Own(ctx, holder.Ownership{Chain: p.Chain, Token: p.Token, Yield: p.yield, Key: p.Key})
-		idle := errors.Is(err, ErrIdle)
-		k.hasReturned(p, idle)
-		if err != nil && !idle && !errors.Is(err, context.Canceled) {
+		k.hasReturned(p, err)
+		if err != nil && !errors.Is(err, ErrIdle) && !errors.Is(err, ErrLapsed) && !errors.Is(err, context.Canceled) {
 			k.cfg.Logger.Warn("the service gave up a chain", "chain", p.Chain, "token", p.Token, "error", err)
 		}
 	}()
 }
 
 // hasReturned gives a chain back after Own has returned.
-func (k *Keeper) hasReturned(p *pair, idle bool) {
+func (k *Keeper) hasReturned(p *pair, err error) {
+	r := Release{Idle: errors.Is(err, ErrIdle)}
+	lapsed := errors.Is(err, ErrLapsed)
+	if err == nil {
+		err = ErrUnasked
+	}
+	text := fmt.Sprint(err) // the service's code must not run under the lock
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	failed := p.live && !p.asked
+	r.Failed = p.live && !p.asked
+	switch {
+	case r.Idle:
+	case !r.Failed:
+		r.Lapsed = p.lapsed
+	case lapsed || k.now() >= k.endOf(p): // the service has noticed it before the timer
+		r.Lapsed = true
+	default:
+		r.Error = text
+	}
 	if p.live {
 		k.finish(p)
 	}
@@ -301,7 +348,7 @@ func (k *Keeper) hasReturned(p *pair, idle bool) {
 		k.noteQuiet()
 		return
 	}
-	k.release(p, Release{Failed: failed, Idle: idle})
+	k.release(p, r)
 	if next := k.listed[p.Chain]; next != nil && next.cancel == nil && !next.released {
 		k.tryStart(next)
 	}

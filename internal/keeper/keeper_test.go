@@ -122,7 +122,11 @@ func (r *rig) gaveBack(want ...Release) {
 func grant(token placement.Token) Grant     { return Grant{Chain: "c", Token: token} }
 func yield(token placement.Token) Grant     { return Grant{Chain: "c", Token: token, Yield: true} }
 func release(token placement.Token) Release { return Release{Chain: "c", Token: token} }
-func failed(token placement.Token) Release  { return Release{Chain: "c", Token: token, Failed: true} }
+func lapsed(token placement.Token) Release  { return Release{Chain: "c", Token: token, Lapsed: true} }
+
+func failed(token placement.Token, why string) Release {
+	return Release{Chain: "c", Token: token, Failed: true, Error: why}
+}
 
 // A promise must not last longer than the lease, and the keeper must not give the chain up before it is
 // over: a service in another process goes on until then, even if it was asked to yield within a shorter
@@ -196,7 +200,7 @@ func TestSleep(t *testing.T) {
 				if took := r.lasts(1); took > checkEvery {
 					t.Errorf("the context ended after %v", took)
 				}
-				r.gaveBack(release(1))
+				r.gaveBack(lapsed(1))
 			})
 		})
 	}
@@ -209,9 +213,9 @@ func TestGrace(t *testing.T) {
 		r.lasts(1)
 		r.gaveBack()
 		r.call(1).returns <- nil
-		r.gaveBack(release(1))
+		r.gaveBack(lapsed(1))
 		time.Sleep(time.Second)
-		r.gaveBack(Release{Chain: "hangs", Token: 2})
+		r.gaveBack(Release{Chain: "hangs", Token: 2, Lapsed: true})
 		if r.Stuck() != 1 {
 			t.Errorf("%d calls are stuck, want 1", r.Stuck())
 		}
@@ -238,7 +242,7 @@ func TestUnlisted(t *testing.T) {
 func TestNotStarted(t *testing.T) {
 	inBubble(t, time.Second, func(r *rig) {
 		r.tell(0, grant(1))
-		r.gaveBack(failed(1))
+		r.gaveBack(Release{Chain: "c", Token: 1, Failed: true, Lapsed: true})
 		r.tell(time.Hour, grant(1))
 		r.tell(time.Hour, yield(2))
 		r.gaveBack(release(2))
@@ -247,7 +251,7 @@ func TestNotStarted(t *testing.T) {
 		}
 		r.tell(time.Hour, grant(3))
 		r.call(3).returns <- errors.New("broken")
-		r.gaveBack(failed(3))
+		r.gaveBack(failed(3, "broken"))
 		r.tell(time.Hour, grant(3))
 		r.tell(time.Hour)
 		r.tell(time.Hour, grant(3))
@@ -263,7 +267,7 @@ func TestOneCallAtATime(t *testing.T) {
 		r.answer(Answer{Ended: true})
 		r.tell(time.Minute, grant(2))
 		time.Sleep(time.Second)
-		r.gaveBack(failed(2))
+		r.gaveBack(failed(2, "the service has not stopped its earlier work for the chain"))
 		r.tell(time.Minute, grant(3))
 		if r.call(2) != nil || r.call(3) != nil {
 			t.Fatal("Own runs twice")
@@ -273,5 +277,18 @@ func TestOneCallAtATime(t *testing.T) {
 		if took := r.lasts(3); took != 59*time.Second {
 			t.Errorf("the lease of the new session lasted %v", took)
 		}
+	})
+}
+
+// A service that stops for the end of its lease has not failed, also if it notices that before the keeper.
+func TestLapseIsNoFailure(t *testing.T) {
+	inBubble(t, time.Second, func(r *rig) {
+		r.tell(time.Minute, grant(1))
+		r.call(1).returns <- ErrLapsed
+		r.gaveBack(Release{Chain: "c", Token: 1, Failed: true, Lapsed: true})
+		r.tell(time.Minute, grant(2))
+		r.slept.Store(int64(time.Minute))
+		r.call(2).returns <- errors.New("not the owner")
+		r.gaveBack(Release{Chain: "c", Token: 2, Failed: true, Lapsed: true})
 	})
 }

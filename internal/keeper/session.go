@@ -62,4 +62,8 @@ type Release struct {
 	Token  placement.Token
 	Failed bool // the process was not asked to, and should not be the next owner
 	Idle   bool // Own has returned [ErrIdle]
+	// Lapsed says that the chain was given up, or never started, for lack of a lease. Failed may be set,
+	// too, for a session that makes no difference.
+	Lapsed bool
+	Error  string // what has failed, if Failed is set and neither Idle nor Lapsed
 }

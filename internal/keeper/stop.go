@@ -7,8 +7,8 @@ import (
 )
 
 // Stop gives everything back while Run still runs. The cluster is asked to choose the next owners
-// first, so that they start with the release. Then the service has stopTimeout to yield. Stop returns
-// once the cluster knows and callers have had time to learn it, or when ctx ends. If no leader answers,
+// first, so that they start with the release. Then the service has Config.StopTimeout to yield. Stop
+// returns once the cluster knows and callers have had time to learn it, or when ctx ends. If no leader answers,
 // it waits only for the service, and then releaseTimeout. Further calls wait for the first one.
 func (k *Keeper) Stop(ctx context.Context) {
 	k.mu.Lock()
@@ -37,6 +37,10 @@ func (k *Keeper) Stop(ctx context.Context) {
 }
 
 func (k *Keeper) askAll() {
+	timeout := DefaultStopTimeout
+	if k.cfg.StopTimeout != nil {
+		timeout = k.cfg.StopTimeout()
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for p := range k.waits {
@@ -44,7 +48,7 @@ func (k *Keeper) askAll() {
 	}
 	for _, p := range k.calls {
 		if p.live {
-			k.ask(p, stopTimeout)
+			k.ask(p, timeout)
 		}
 	}
 }

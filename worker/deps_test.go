@@ -13,7 +13,7 @@ func TestLinksNoServer(t *testing.T) {
 	if err != nil || !strings.Contains(string(out), "internal/keeper") {
 		t.Fatalf("go list: %v\n%s", err, out)
 	}
-	server := regexp.MustCompile(`(?m)^.*(raft|memberlist|bbolt|holdfast/fsm|holdfast/cluster).*$`)
+	server := regexp.MustCompile(`(?m)^.*(raft|memberlist|bbolt|prometheus|holdfast/fsm|holdfast/cluster).*$`)
 	for _, found := range server.FindAll(out, -1) {
 		t.Errorf("they link %s", found)
 	}

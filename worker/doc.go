@@ -8,6 +8,8 @@
 // context ends: then another worker may own the chain. A worker never runs Own twice at once for a
 // chain, and never twice with one token.
 //
+// [Worker.Status] says whether the service works, and [Worker.Handler] serves that to probes.
+//
 // A worker keeps trying while no server answers, and joins again if the servers have ended its session.
 // It has one connection, and a second one for some seconds after it had news while a request waited.
 package worker

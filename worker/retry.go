@@ -144,6 +144,9 @@ func (s *session) failed(ctx context.Context, in *api.SyncRequest, r *reply) err
 	if !s.joined.Load() && (isRefusal(r.status) || isTLSMismatch(r.err) && lastOne) {
 		return fmt.Errorf("worker: join pool %s at %s: %w", s.pool, s.servers.present().url, r.err)
 	}
+	if p, ok := errors.AsType[*api.Problem](r.err); ok && (p.Code == api.Invalid || p.Code == api.Unsupported) {
+		s.offered = false // an older cluster may have taken the place, and would never say that the session has ended
+	}
 	if in.Session == nil && r.status == http.StatusTooManyRequests { // the server has told it its turn
 		s.retry.delay = r.retryAfter + jitter(jitterMax)
 		return nil

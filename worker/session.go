@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -19,7 +20,9 @@ import (
 
 const (
 	// itemsMax is how many releases, and how many loads, a request has: with the longest ids, they fit.
-	itemsMax    = 1024
+	itemsMax = 1024
+	// failuresMax is how many of the releases have an error. JSON may take six bytes for one of its text.
+	failuresMax = 128
 	firstWait   = time.Second // until the length of the lease is known
 	stopTimeout = time.Second // for an answer to the first request that says stopping
 	yieldWait   = 10 * time.Millisecond
@@ -34,16 +37,24 @@ type session struct {
 	clock   *awake.Watch
 	log     *slog.Logger
 	loads   loads
+	record  *record
+
+	weight    float64 // 0 = the default
+	chainsMax int
+	longStop  bool
 
 	id       atomic.Uint64 // 0 = it has to join
 	joined   atomic.Bool   // it has had a session
 	lateness atomic.Int64  // of recent answers, as a time.Duration
-	news     chan struct{} // size 1: there is a release, or the stop
+	stopTime atomic.Int64  // see Worker.StopTimeout
+	news     chan struct{} // size 1: there is a release, a change of readiness, or the stop
 	stopping chan struct{} // closed by Stop
 	told     chan struct{} // closed when the servers know of the stop, or need not
 
-	mu       sync.Mutex
-	released map[ownership]bool // until a request with it is answered; whether it is idle
+	mu          sync.Mutex
+	released    map[ownership]api.Released // until a request with it is answered
+	notReady    string                     // why; "" = it is ready
+	wasNotReady bool                       // at some time, so that each request says whether it is
 
 	// These belong to Next.
 	process  string
@@ -52,6 +63,10 @@ type session struct {
 	end      time.Duration // of the lease, also in a pool that ignores it
 	yields   bool          // the last answer has asked for a chain
 	retry    retry
+	listed   int    // chains in the last list
+	offered  bool   // an answer of this session had api.OfferHealth
+	toldWhy  string // notReady, as of the last request that was answered
+	ignored  string // the settings that the last warning has named
 }
 
 type ownership struct {
@@ -60,13 +75,23 @@ type ownership struct {
 }
 
 func newSession(cfg *Config, servers *servers, clock *awake.Watch) *session {
-	return &session{
+	s := &session{
 		pool: placement.PoolID(cfg.Pool), servers: servers, clock: clock, log: cfg.Logger,
 		join:  api.SyncRequest{Name: cfg.Name, Address: cfg.Address, Zone: cfg.Zone, Labels: maps.Clone(cfg.Labels)},
 		loads: loads{chains: map[placement.ChainID]*chainLoad{}},
 		news:  make(chan struct{}, 1), stopping: make(chan struct{}), told: make(chan struct{}),
-		released: map[ownership]bool{}, process: newProcess(), wait: firstWait,
+		released: map[ownership]api.Released{}, process: newProcess(), wait: firstWait,
+		record: newRecord(clock.Now), chainsMax: cfg.ChainsMax, longStop: cfg.LongStop,
 	}
+	if cfg.Weight != 1 {
+		s.weight = cfg.Weight
+	}
+	if cfg.NotReady != "" {
+		s.notReady = cmp.Or(placement.CleanWhy(cfg.NotReady), noReason)
+		s.wasNotReady = true
+	}
+	s.noteStopTime(&api.SyncAnswer{})
+	return s
 }
 
 // newProcess returns a random UUID.
@@ -92,9 +117,17 @@ func (s *session) close() {
 
 // Release implements [keeper.Session].
 func (s *session) Release(r keeper.Release) {
+	out := api.Released{Chain: string(r.Chain), Token: r.Token, Idle: r.Idle}
+	switch {
+	case r.Lapsed:
+		out.Reason = api.ReleasedLease
+	case r.Failed && !r.Idle:
+		out.Reason = api.ReleasedFailed
+		out.Error = placement.CleanWhy(r.Error)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.released[ownership{string(r.Chain), r.Token}] = r.Idle
+	s.released[ownership{string(r.Chain), r.Token}] = out
 	s.interrupt()
 }
 
@@ -138,7 +171,7 @@ func (s *session) Next(ctx context.Context) (keeper.Answer, error) {
 			}
 		case in.Session == nil:
 			s.succeeded()
-			s.servers.learn(r.Servers)
+			s.learn(&r.SyncAnswer)
 			s.joined.Store(true)
 			s.id.Store(r.Session)
 			go s.log.Info("joined the pool", "node", s.node())
@@ -193,17 +226,33 @@ func (s *session) request() *api.SyncRequest {
 	case <-s.news:
 	default:
 	}
-	for o, idle := range s.released {
-		in.Released = append(in.Released, api.Released{Chain: o.chain, Token: o.token, Idle: idle})
-		if len(in.Released) == itemsMax {
-			break
-		}
-	}
+	in.Released = s.releases()
 	in.Stopping = closed(s.stopping)
-	if len(in.Released) == 0 && in.Stopping == closed(s.told) && s.retry.failures == 0 {
+	s.describe(in)
+	hasNews := len(in.Released) > 0 || in.Stopping != closed(s.told) || in.NotReadyWhy != s.toldWhy
+	if !hasNews && s.retry.failures == 0 {
 		in.WaitMS = s.wait.Milliseconds()
 	}
 	return in
+}
+
+// releases returns as many releases as fit into a request. The caller must hold s.mu.
+func (s *session) releases() (list []api.Released) {
+	failures := 0
+	for _, r := range s.released {
+		if !s.offered {
+			r.Reason = ""
+			r.Error = ""
+		}
+		if r.Error != "" {
+			failures++
+		}
+		list = append(list, r)
+		if len(list) == itemsMax || failures == failuresMax {
+			break
+		}
+	}
+	return list
 }
 
 // answered turns the answer to the newest request into one for the keeper.
@@ -221,8 +270,14 @@ func (s *session) answered(in *api.SyncRequest, asked time.Duration, a *api.Sync
 		s.noteTold()
 	}
 	s.loads.answered(in.Load)
-	s.servers.learn(a.Servers)
+	s.learn(a)
 	s.revision = a.Revision
+	s.toldWhy = in.NotReadyWhy
+	if a.Owned != nil {
+		s.listed = len(a.Owned)
+	}
+	hadLease := s.clock.Now() < s.end
+	s.record.noteSpare(hadLease && s.listed == 0 && s.whyNotReady() == "")
 	if valid := time.Duration(a.ValidMS) * time.Millisecond; valid > 0 {
 		s.end, s.wait = max(s.end, asked+valid), (valid+200*time.Millisecond)*2/9 // valid is 90 % of it, less 200 ms
 	}
@@ -251,6 +306,8 @@ func (s *session) forget() {
 	}
 	s.id.Store(0)
 	s.process, s.revision, s.end = newProcess(), 0, 0
+	s.offered = false
+	s.toldWhy = ""
 	s.loads.keep(nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -28,6 +29,10 @@ type Ownership = holder.Ownership
 // deleted, and the next use of its key creates it again.
 var ErrIdle = keeper.ErrIdle
 
+// ErrLeaseEnded is what Own returns when it has stopped because its last [Worker.Promise] ran out. That
+// is no failure: the worker gets the chain again if its session still exists.
+var ErrLeaseEnded = keeper.ErrLapsed
+
 // Config describes a worker. Servers, Pool and Own are required.
 type Config struct {
 	Servers []string // URLs of servers, or of a load balancer in front of them
@@ -38,6 +43,18 @@ type Config struct {
 	Name    string // shown to operators; default: the host name
 	Zone    string
 	Labels  map[string]string
+
+	// Servers below feature level 12 know none of these three. The worker then logs a warning.
+	Weight    float64 // its share relative to the other workers; 0 means 1
+	ChainsMax int     // the most chains that it takes; 0 means the limit of its pool, if there is one
+	NotReady  string  // if not empty, why it takes no chains until [Worker.SetReady]
+
+	// LongStop gives Own the cluster's handover_timeout when the worker stops, and not 5 s. If the servers
+	// are too old to name that time, it is 30 s. A time that the pool sets applies in any case.
+	LongStop bool
+	// ReportsStarts says that Own restarts work that fails, and calls [Worker.ReportStart] each time.
+	// Otherwise, [Status] counts each call of Own as one start.
+	ReportsStarts bool
 
 	Token      string       // access token with the role worker or operate
 	TLS        *tls.Config  // it has no effect together with HTTPClient
@@ -60,6 +77,10 @@ func (c *Config) validate() error {
 		return errors.New("worker: Own: it is required")
 	case c.Address != "" && (host == "" || port == ""):
 		return fmt.Errorf("worker: Address: %q is not of the form host:port", c.Address)
+	case c.Weight != 0 && !(c.Weight*float64(placement.ScoreOne) >= 1 && c.Weight <= placement.WeightMax):
+		return fmt.Errorf("worker: Weight: %v is not within 0.000001..%d", c.Weight, placement.WeightMax)
+	case c.ChainsMax < 0:
+		return fmt.Errorf("worker: ChainsMax: %d is negative; 0 means the limit of the pool", c.ChainsMax)
 	case strings.ContainsFunc(textfile.Trim(c.Token), unicode.IsControl):
 		return errors.New("worker: Token: it has several lines, or a control character")
 	case c.HTTPClient != nil && c.HTTPClient.Timeout != 0:
@@ -71,8 +92,9 @@ func (c *Config) validate() error {
 const (
 	// grace is how long a chain waits for a call of Own whose context has ended.
 	grace = time.Second
-	// stopMax limits a stop. Usually it takes what the service needs, and then a leader.
-	stopMax = 20 * time.Second
+	// stopExtra limits a stop beyond the service's time. Usually it takes what the service needs, and then
+	// a leader.
+	stopExtra = 15 * time.Second
 )
 
 // Worker is one process of a pool. Its methods are safe for concurrent use.
@@ -114,16 +136,20 @@ func New(cfg Config) (*Worker, error) {
 		return nil, fmt.Errorf("worker: Servers: %w", err)
 	}
 	w := &Worker{session: newSession(&cfg, servers, clock)}
+	if !cfg.ReportsStarts {
+		cfg.Own = w.reporting(cfg.Own)
+	}
 	w.keeper = keeper.New(keeper.Config{
 		Session: w.session, Own: cfg.Own, Clock: clock, Logger: cfg.Logger, Grace: grace, Linger: cfg.Address != "",
+		StopTimeout: w.StopTimeout,
 	})
 	w.life, w.end = context.WithCancel(context.Background())
 	return w, nil
 }
 
 // Run joins the pool and calls Own for each chain that the worker gets. When ctx ends, it hands all
-// chains over, and returns nil. Own has 5 s to yield then. If no server answers, Run returns 2 s after
-// that, and the chains are free when the lease has expired.
+// chains over, and returns nil. Own has [Worker.StopTimeout] to yield then. If no server answers, Run
+// returns 2 s after that, and the chains are free when the lease has expired.
 //
 // Run returns an error if the servers refuse its first request for good, as they do with a wrong token.
 // After any other failure it logs, and keeps trying. A worker runs only once.
@@ -137,7 +163,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	stopped := make(chan struct{})
 	ignore := context.AfterFunc(ctx, func() {
 		defer close(stopped)
-		stopping, cancel := context.WithTimeout(w.life, stopMax)
+		stopping, cancel := context.WithTimeout(w.life, w.StopTimeout()+stopExtra)
 		defer cancel()
 		w.keeper.Stop(stopping)
 		w.end()
@@ -156,6 +182,19 @@ func (w *Worker) Abort() {
 	w.end()
 	w.keeper.Abort()
 }
+
+// StopTimeout returns how long Own has to yield when the worker stops: the handover_timeout of its pool
+// if that sets one, and else 5 s; but see Config.LongStop. It does not change once the stop has begun.
+func (w *Worker) StopTimeout() time.Duration { return time.Duration(w.session.stopTime.Load()) }
+
+// SetNotReady tells the servers at once that the worker takes no further chains, and why. It keeps those
+// that it has. Each new reason is a write to the cluster's log, so leave out counters and times.
+func (w *Worker) SetNotReady(why string) {
+	w.session.setNotReady(cmp.Or(placement.CleanWhy(why), noReason))
+}
+
+// SetReady tells the servers at once that the worker takes chains.
+func (w *Worker) SetReady() { w.session.setNotReady("") }
 
 // Owned returns the token with which the worker owns a chain now. Call it for each request.
 func (w *Worker) Owned(chain placement.ChainID) (token placement.Token, ok bool) {

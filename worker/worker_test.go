@@ -32,6 +32,7 @@ type rig struct {
 	stop     context.CancelFunc
 	ended    chan error
 	revision uint64
+	terms    api.SyncAnswer // what all answers of list and join say of offers and hand-overs
 
 	mu        sync.Mutex
 	log       bytes.Buffer
@@ -153,6 +154,7 @@ func (r *rig) list(q *request, owned ...api.Assigned) *request {
 	q.reply(http.StatusOK, api.SyncAnswer{
 		Session: 1, Revision: r.revision, ValidMS: valid.Milliseconds(), Owned: append([]api.Assigned{}, owned...),
 		Servers: []string{"http://plain", "https://far", "https://near"},
+		Offers:  r.terms.Offers, HandoverMS: r.terms.HandoverMS, PoolHandover: r.terms.PoolHandover,
 	})
 	return r.next(0)
 }
@@ -160,7 +162,7 @@ func (r *rig) list(q *request, owned ...api.Assigned) *request {
 // join lets the worker join and own the chain c, and returns the request that waits for a change.
 func (r *rig) join() *request {
 	r.t.Helper()
-	r.next(0).reply(http.StatusOK, api.SyncAnswer{Session: 1})
+	r.next(0).reply(http.StatusOK, api.SyncAnswer{Session: 1, Offers: r.terms.Offers})
 	return r.list(r.next(0), chain("c", 1, false))
 }
 
@@ -507,6 +509,9 @@ func TestInvalidConfig(t *testing.T) {
 		"Pool":             func(c *Config) { c.Pool = "a/b" },
 		"Own":              func(c *Config) { c.Own = nil },
 		"Address":          func(c *Config) { c.Address = ":8080" },
+		"Weight: NaN":      func(c *Config) { c.Weight = math.NaN() },
+		"Weight: -1":       func(c *Config) { c.Weight = -1 },
+		"ChainsMax":        func(c *Config) { c.ChainsMax = -1 },
 		"Token":            func(c *Config) { c.Token = "two\nlines" },
 		"HTTPClient":       func(c *Config) { c.HTTPClient = &http.Client{Timeout: time.Second} },
 	} {

@@ -275,6 +275,7 @@ func TestRun(t *testing.T) {
 		"second-signal":   runWithSecondSignal,
 		"renewed":         runForLeases,
 		"deaf-continue":   runWithDeafProcess,
+		"probed":          runWithProbes,
 		"pid-1":           runAsFirstProcess,
 		"idle-on-demand":  runUntilIdle,
 	})
@@ -305,13 +306,42 @@ func runForLeases(s *stage) {
 	s.await("(still) ", 1)
 }
 
-// A process that ignores SIGTERM must not keep holdfast run from handing over, even without a deadline.
+// A process that ignores SIGTERM must not keep holdfast run from handing over, even without a deadline. The
+// exit status says that it was killed.
 func runWithDeafProcess(s *stage) {
+	if _, err := s.client(1).PatchConfig(s.t.Context(), map[string]any{"handover_timeout": "3s"}); err != nil {
+		s.t.Fatal(err)
+	}
 	first := s.join(s.runGuarded(`trap "" TERM; echo "ready now"`), 1)
 	s.await("(ready) ", 1)
-	first.Stop(syscall.SIGTERM)
+	first.Signal(syscall.SIGTERM)
+	if code := first.ExitCode(); code != 1 || !strings.Contains(s.printed(), "handover_timeout (3s)") {
+		s.t.Errorf("it ended with status %d, or does not name the time", code)
+	}
 	if strings.Contains(s.printed(), "not given back") {
 		s.t.Error("the chain was not released")
+	}
+}
+
+// A worker whose program fails must be live but not ready, and say why.
+func runWithProbes(s *stage) {
+	s.join(s.command(s.bin, "run", "--pool", s.pool, "--admin", "127.0.0.1:0", "--", "sh", "-c", "exit 7"), 1)
+	admin := s.await(`\S+ serving .* on (\S+)`, 1)[0]
+	for path, want := range map[string]string{
+		"/readyz": `^503 .*exit status 7`, "/livez": `^200 `, "/metrics": `failures_total\S* [1-9]`,
+	} {
+		s.eventually(time.Minute, path+" matches "+want, func() error {
+			resp, err := http.Get(admin + path)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			body, _ := io.ReadAll(resp.Body)
+			if got := fmt.Sprintf("%d %s", resp.StatusCode, body); !regexp.MustCompile(want).MatchString(got) {
+				return fmt.Errorf("it answers %s", got)
+			}
+			return nil
+		})
 	}
 }
 

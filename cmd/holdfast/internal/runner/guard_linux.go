@@ -154,6 +154,7 @@ func (g *guard) report(r report) {
 // kill kills the process group of a tree. The next sweep kills the rest.
 func (g *guard) kill(t *tree) {
 	t.killed, g.dirty = true, true
+	t.last.Killed = true
 	if !t.ended { // otherwise, another process may have its id
 		_ = syscall.Kill(-t.pid, syscall.SIGKILL)
 	}

@@ -77,6 +77,9 @@ func (h handler) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h handler) Handle(_ context.Context, r slog.Record) error {
 	var details []string
 	for a := range r.Attrs {
+		if _, ok := a.Value.Any().(gaveUp); ok {
+			return nil // the service has written its own line
+		}
 		details = append(details, a.Key+" "+a.Value.String())
 	}
 	if details != nil {

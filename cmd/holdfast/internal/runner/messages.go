@@ -17,5 +17,6 @@ type report struct {
 	PID     int    // of a command that runs; the other fields are for a tree that is gone
 	Status  string // how its first process has ended, or why it could not start
 	Success bool   // exit status 0
-	Overdue bool   // it was killed at its deadline
+	Overdue bool   // it was killed at its deadline, or not started because that had passed
+	Killed  bool   // at its deadline, or by an order
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -23,21 +25,21 @@ const (
 	tokenVariable = "HOLDFAST_OWNER_TOKEN"
 )
 
-// Times of a stop.
 const (
-	// stopTimeout is what a worker gives its service. It would wait for a longer promise, though.
-	stopTimeout = 5 * time.Second
+	// adminTimeout limits a request for a probe or the metrics, and the wait for the next one.
+	adminTimeout = 30 * time.Second
 	// releaseTimeout is how long the worker may try to release its chains after all was killed.
 	releaseTimeout = time.Second
 )
 
-// Config describes what to run. All fields are required.
+// Config describes what to run. All fields but Admin are required.
 type Config struct {
 	Worker         worker.Config // without Own and Logger
 	Command        []string      // a program and its arguments
 	Environ        []string      // of the processes; the access token is removed
 	Stdout, Stderr *os.File      // of the processes
 	Log            io.Writer     // gets a line for each start and end
+	Admin          string        // host:port at which to serve the probes and the metrics
 }
 
 // Runner is a worker that runs a command for each of its chains.
@@ -65,20 +67,31 @@ func New(cfg Config) (*Runner, error) {
 	})
 	s := newService(append([]string{path}, cfg.Command...), newJournal())
 	cfg.Worker.Own, cfg.Worker.Logger = s.own, slog.New(handler{journal: s.log})
+	cfg.Worker.LongStop = true
+	cfg.Worker.ReportsStarts = true
 	w, err := worker.New(cfg.Worker)
 	if err != nil {
 		return nil, errors.New(strings.TrimPrefix(err.Error(), "worker: ")) // it begins with the name of the field
 	}
 	s.lease = w
+	s.worker = w
 	return &Runner{cfg, s, w}, nil
 }
 
 // Run works until ctx ends, and then hands all chains over. When now is closed, it kills the processes
-// instead. It returns when none is left. The program must have no other children that it waits for.
+// instead. It returns when none is left, with an error if it had to kill one. The program must have no
+// other children that it waits for.
 func (r *Runner) Run(ctx context.Context, now <-chan struct{}) (err error) {
 	s := r.service
 	go s.log.write(r.cfg.Log)
 	defer s.log.close()
+	if r.cfg.Admin != "" {
+		closeAdmin, err := r.serveAdmin()
+		if err != nil {
+			return err
+		}
+		defer closeAdmin()
+	}
 	if s.trees, err = openTrees(r.cfg); err != nil {
 		return err
 	}
@@ -88,12 +101,12 @@ func (r *Runner) Run(ctx context.Context, now <-chan struct{}) (err error) {
 	parts.Go(s.extend)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopTimeout, func() { close(s.late) }) })()
+	s.stopping = ctx.Done()
 	ended := make(chan error, 1)
 	parts.Go(func() { ended <- r.worker.Run(ctx) })
 	select {
 	case err = <-ended:
-		return err
+		return errors.Join(err, r.killedAtStop())
 	case <-now:
 		s.trees.killAll()
 		err = errors.New("killed all processes at the second signal")
@@ -103,4 +116,38 @@ func (r *Runner) Run(ctx context.Context, now <-chan struct{}) (err error) {
 	stop()
 	defer time.AfterFunc(releaseTimeout, r.worker.Abort).Stop()
 	return errors.Join(err, <-ended)
+}
+
+// killedAtStop returns an error if a process had no time to finish when the worker stopped.
+func (r *Runner) killedAtStop() error {
+	n := r.service.killed.Load()
+	if n == 0 {
+		return nil
+	}
+	return fmt.Errorf("killed %d of the processes before they had ended: after SIGTERM they have "+
+		"handover_timeout (%v), unless the lease ends first", n, r.worker.StopTimeout())
+}
+
+// serveAdmin serves the probes and the metrics until stop is called.
+func (r *Runner) serveAdmin() (stop func(), err error) {
+	listener, err := net.Listen("tcp", r.cfg.Admin)
+	if err != nil {
+		return nil, fmt.Errorf("%w; choose another address with --admin", err)
+	}
+	log := r.service.log
+	server := &http.Server{
+		Handler: r.worker.Handler(), ReadTimeout: adminTimeout, WriteTimeout: adminTimeout,
+		ErrorLog: slog.NewLogLogger(handler{journal: log}, slog.LevelWarn),
+	}
+	log.printf("serving /readyz, /livez and /metrics on http://%s", listener.Addr())
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			log.printf("no longer serving /readyz, /livez and /metrics: %v", err)
+		}
+	})
+	return func() {
+		server.Close()
+		serving.Wait()
+	}, nil
 }

@@ -2,10 +2,13 @@ package runner
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"runtime"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -24,11 +27,11 @@ const (
 // The policy for restarts. A failure is often that of a moment, and a restart here is the fastest cure.
 // One that repeats may be that of this machine, so another worker should try.
 const (
-	pauseFirst  = 100 * time.Millisecond // before a restart; it doubles with each early end
+	pauseFirst  = 100 * time.Millisecond // before a restart; it doubles with each end
 	pauseMax    = 30 * time.Second
-	steadyAfter = 10 * time.Second // from which the end of a process is not early
+	steadyAfter = 10 * time.Second // a run of this length that ends with status 0 clears the count
 	failuresMax = 5                // in a row, after which each failure gives the chain back
-	forgetAfter = 10 * time.Minute // for the failures of a chain that was given back
+	forgetAfter = 10 * time.Minute // so does any run of this length, and as long a time on other workers
 )
 
 // promiser keeps a lease. A worker is one, and so is the lease keeper of an agent.
@@ -37,15 +40,31 @@ type promiser interface {
 	Promise(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration
 }
 
+// observer is the part of a worker that does not concern the lease.
+type observer interface {
+	ReportStart(chain placement.ChainID) (ended func(error))
+	StopTimeout() time.Duration
+}
+
+// gaveUp is the error with which a chain is given back, because its processes keep failing.
+type gaveUp struct {
+	status   string // of the last one
+	failures int
+}
+
+func (g gaveUp) Error() string { return fmt.Sprintf("%s (%d failures in a row)", g.status, g.failures) }
+
 // service runs the command for each chain.
 type service struct {
 	command  []string // the path, and all arguments
 	lease    promiser
+	worker   observer
 	trees    *trees
 	log      *journal
 	now      func() time.Duration
-	starting chan struct{} // limits concurrent starts, which would leave no processor for renewals
-	late     chan struct{} // closed when the worker stops, and the processes have had their time
+	starting chan struct{}   // limits concurrent starts, which would leave no processor for renewals
+	stopping <-chan struct{} // closed when the worker begins to stop
+	killed   atomic.Int64    // processes that were killed since then
 
 	mu     sync.Mutex
 	failed map[placement.ChainID]backoff // of chains that were given back, in case they return
@@ -53,26 +72,27 @@ type service struct {
 
 // backoff has the recent ends of a chain's processes.
 type backoff struct {
-	early, failures int           // in a row; an early end with exit status 0 is no failure
-	next            time.Duration // when the next process may start
+	ends, failures int           // in a row; exit status 0 is no failure
+	next           time.Duration // when the next process may start
 }
 
 // record counts an end, and returns the pause that follows it.
 func (b *backoff) record(now, ran time.Duration, success bool) time.Duration {
-	if ran >= steadyAfter {
+	if ran >= forgetAfter || (success && ran >= steadyAfter) {
 		*b = backoff{}
 	}
 	if b.failures++; success {
 		b.failures = 0
 	}
-	pause := min(pauseFirst<<min(b.early, 10), pauseMax)
-	b.early, b.next = b.early+1, now+pause
+	pause := min(pauseFirst<<min(b.ends, 10), pauseMax)
+	b.ends++
+	b.next = now + pause
 	return pause
 }
 
 func newService(command []string, log *journal) *service {
 	return &service{
-		command: command, log: log, now: awake.Clock(), late: make(chan struct{}),
+		command: command, log: log, now: awake.Clock(),
 		starting: make(chan struct{}, runtime.GOMAXPROCS(0)), failed: map[placement.ChainID]backoff{},
 	}
 }
@@ -106,14 +126,19 @@ func (s *service) own(ctx context.Context, o holder.Ownership) error {
 	b := s.recall(o.Chain)
 	for s.awaitTurn(ctx, o, b.next) {
 		began := s.now()
+		ended := s.worker.ReportStart(o.Chain)
 		last, asked := s.once(ctx, o)
+		ended(outcome(o, last, asked))
+		if last.Killed && closed(s.stopping) {
+			s.killed.Add(1)
+		}
 		switch {
 		case last.Overdue && asked:
 			s.log.printf("%s: killed, because its time was up", o.Chain)
 			return nil
 		case last.Overdue:
 			s.log.printf("%s: killed, because the lease was not renewed in time", o.Chain)
-			return nil
+			return worker.ErrLeaseEnded
 		case asked:
 			s.log.printf("%s: stopped (%s)", o.Chain, last.Status)
 			return nil
@@ -125,11 +150,33 @@ func (s *service) own(ctx context.Context, o holder.Ownership) error {
 		if b.failures >= failuresMax {
 			s.log.printf("%s: %s; giving it back after %d failures", o.Chain, last.Status, b.failures)
 			s.remember(o.Chain, b)
-			return nil
+			return gaveUp{last.Status, b.failures}
 		}
 		s.log.printf("%s: %s; restarting in %v", o.Chain, last.Status, pause)
 	}
 	return nil
+}
+
+// outcome returns what the end of a process means to [worker.Worker.ReportStart].
+func outcome(o holder.Ownership, last report, asked bool) error {
+	switch {
+	case asked || last.Overdue:
+		return nil
+	case !last.Success:
+		return errors.New(last.Status)
+	case o.Key != "":
+		return worker.ErrIdle
+	}
+	return nil
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // awaitTurn waits until a time, and for a place in s.starting. It returns false, and takes no place,
@@ -158,7 +205,9 @@ func (s *service) once(ctx context.Context, o holder.Ownership) (last report, as
 	token := strconv.FormatUint(o.Token, 10)
 	environ := []string{chainVariable + "=" + string(o.Chain), keyVariable + "=" + o.Key, tokenVariable + "=" + token}
 	r := s.trees.start(o, s.command, environ, s.deadline(o))
-	for yield, over, late := o.Yield, ctx.Done(), s.late; ; {
+	var stopping <-chan struct{} // set after SIGTERM
+	var late <-chan time.Time
+	for yield, over := o.Yield, ctx.Done(); ; {
 		select {
 		case last = <-r.reports:
 			if last.PID == 0 {
@@ -168,13 +217,16 @@ func (s *service) once(ctx context.Context, o holder.Ownership) (last report, as
 			s.log.printf("%s: started with token %s (pid %d)", o.Chain, token, last.PID)
 		case <-yield:
 			yield, asked = nil, true
+			stopping = s.stopping
 			s.trees.send(order{Tree: r.id, Term: true})
 			s.log.printf("%s: handing over; sent SIGTERM", o.Chain)
 		case <-over:
 			yield, over, asked = nil, nil, true
 			s.trees.send(order{Tree: r.id, Kill: true})
+		case <-stopping: // the worker would wait for a promise, which may be longer
+			stopping = nil
+			late = time.After(s.worker.StopTimeout())
 		case <-late:
-			late, asked = nil, true
 			s.trees.send(order{Tree: r.id, Kill: true})
 		case <-s.trees.gone:
 			return report{Status: "killed"}, true

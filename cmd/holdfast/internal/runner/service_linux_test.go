@@ -43,6 +43,18 @@ type rig struct {
 	t   *testing.T
 	dir string
 	end atomic.Int64 // of the lease; 0 = never
+
+	failures atomic.Int64 // that were reported
+}
+
+func (r *rig) StopTimeout() time.Duration { return 500 * time.Millisecond }
+
+func (r *rig) ReportStart(placement.ChainID) func(error) {
+	return func(err error) {
+		if err != nil && !errors.Is(err, worker.ErrIdle) {
+			r.failures.Add(1)
+		}
+	}
 }
 
 func (r *rig) Promise(_ placement.ChainID, _ placement.Token, limit time.Duration) time.Duration {
@@ -57,6 +69,7 @@ func newRig(t *testing.T, script string) *rig {
 	r := &rig{t: t, dir: t.TempDir()}
 	r.service = newService([]string{"/bin/sh", "sh", "-c", "cd " + r.dir + "; " + script}, newJournal())
 	r.lease = r
+	r.worker = r
 	var err error
 	if r.trees, err = openTrees(Config{Environ: os.Environ(), Stdout: os.Stderr, Stderr: os.Stderr}); err != nil {
 		t.Fatal(err)
@@ -166,8 +179,12 @@ func TestDeadline(t *testing.T) {
 		t.Error("the tree was not killed for its deadline")
 	}
 	r.end.Store(int64(r.now()))
-	if <-r.call("late", "").done; strings.Contains(r.logged(), "started") {
+	err := <-r.call("late", "").done
+	if strings.Contains(r.logged(), "started") {
 		t.Error("a process was started without a lease")
+	}
+	if !errors.Is(err, worker.ErrLeaseEnded) || r.failures.Load() > 0 {
+		t.Errorf("the end of the lease counts as a failure: %v", err)
 	}
 }
 
@@ -221,14 +238,18 @@ func TestFailingCommand(t *testing.T) {
 	}
 	r.remember("c", backoff{failures: failuresMax - 2, next: r.now()})
 	for i, want := range []string{"check its #! line; restarting in 100ms", "giving it back after 6 failures"} {
-		<-r.call("c", "").done
-		if text := r.logged(); !strings.Contains(text, want) || r.failed["c"].early != i+2 {
+		err := <-r.call("c", "").done
+		if err == nil || !strings.Contains(err.Error(), "#! line") || r.failures.Load() != int64(i+2) {
+			t.Errorf("after %d reported failures, own returns %v", r.failures.Load(), err)
+		}
+		if text := r.logged(); !strings.Contains(text, want) || r.failed["c"].ends != i+2 {
 			t.Errorf("with %+v, the log lacks %q:\n%s", r.failed["c"], want, text)
 		}
 	}
 }
 
-// Pauses must double up to a limit, and begin anew after a steady run. Exit status 0 is no failure.
+// Pauses must double up to a limit, and begin anew after a long run. Exit status 0 is no failure. Slow
+// failures count like fast ones.
 func TestBackoff(t *testing.T) {
 	var b backoff
 	var pauses []time.Duration
@@ -238,8 +259,35 @@ func TestBackoff(t *testing.T) {
 	if got := fmt.Sprint(pauses[:3], pauses[69], b.failures); got != "[100ms 200ms 400ms] 30s 0" {
 		t.Errorf("got %s", got)
 	}
-	if pause := b.record(0, steadyAfter, false); pause != pauseFirst || b.failures != 1 {
-		t.Errorf("after a steady run: %v, %+v", pause, b)
+	if pause := b.record(0, forgetAfter, false); pause != pauseFirst || b.failures != 1 {
+		t.Errorf("after a long run: %v, %+v", pause, b)
+	}
+	b.record(0, 12*time.Second, false)
+	if pause := b.record(0, 2*time.Minute, false); pause != 4*pauseFirst || b.failures != 3 {
+		t.Errorf("after slow failures: %v, %+v", pause, b)
+	}
+	if pause := b.record(0, steadyAfter, true); pause != pauseFirst || b.failures != 0 {
+		t.Errorf("after a steady run that has ended well: %v, %+v", pause, b)
+	}
+}
+
+// When the worker stops, a process that ignores SIGTERM must be killed after the worker's time, although its
+// promise is longer. Only that one counts as killed.
+func TestStopKills(t *testing.T) {
+	r := newRig(t, `[ $HOLDFAST_CHAIN = deaf ] && trap "" TERM; `+idling)
+	stopping := make(chan struct{})
+	r.stopping = stopping
+	good, deaf := r.call("good", ""), r.call("deaf", "")
+	r.read("good.first")
+	r.read("deaf.first")
+	close(stopping)
+	began := time.Now()
+	close(good.yield)
+	close(deaf.yield)
+	<-good.done
+	<-deaf.done
+	if took := time.Since(began); took < r.StopTimeout() || r.killed.Load() != 1 || r.failures.Load() > 0 {
+		t.Errorf("%d were killed after %v, and %d have failed", r.killed.Load(), took, r.failures.Load())
 	}
 }
 

@@ -12,7 +12,9 @@ metadata:
   name: rooms
 spec:
   replicas: 4
-  minReadySeconds: 2 # a new worker joins the pool before the next old one stops
+  # An old worker stops only when a new one has been ready for this long. Choose more than your service needs
+  # to show a failure, and than handover_timeout less the 20 s after which a worker without chains is ready.
+  minReadySeconds: 20
   strategy:
     rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}
   selector:
@@ -21,7 +23,8 @@ spec:
     metadata:
       labels: {app: rooms}
     spec:
-      # At SIGTERM a worker hands its chains over, which may take handover_timeout (30 s).
+      # At SIGTERM a worker hands its chains over. Allow handover_timeout (30 s), and 15 s for the servers.
+      # A worker in Go takes only 5 s, unless its pool sets that time or it has Config.LongStop.
       terminationGracePeriodSeconds: 45
       enableServiceLinks: false # they would set variables that begin with HOLDFAST_
       securityContext:
@@ -32,7 +35,8 @@ spec:
       containers:
         - name: rooms
           image: rooms:latest
-          args: [-pool, rooms, -listen, "[$(POD_IP)]:8080"] # the proxy needs this pod, not a Service
+          # The proxy needs this pod, not a Service. "holdfast run" has --admin, too.
+          args: [-pool, rooms, -admin, ":9100", -listen, "[$(POD_IP)]:8080"]
           env:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
@@ -41,12 +45,18 @@ spec:
               valueFrom: {secretKeyRef: {name: rooms-worker, key: token, optional: true}}
           ports:
             - {name: http, containerPort: 8080}
+            - {name: admin, containerPort: 9100} # also /metrics
           resources:
             requests: {cpu: 100m, memory: 64Mi} # a starved worker loses its lease
             limits: {memory: 256Mi}
-          readinessProbe:
-            tcpSocket: {port: http}
+          readinessProbe: # it fails for a bad release, which stops the rollout
+            httpGet: {path: /readyz, port: admin}
             periodSeconds: 2
+            failureThreshold: 1
+          livenessProbe: # it does not depend on the servers
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 10
+            timeoutSeconds: 5
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

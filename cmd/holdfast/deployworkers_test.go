@@ -18,6 +18,7 @@ import (
 type workersObject struct {
 	Spec struct {
 		Selector map[string]any
+		MinReady int `yaml:"minReadySeconds"`
 		Template struct {
 			Metadata struct{ Labels map[string]string }
 			Spec     struct {
@@ -29,16 +30,24 @@ type workersObject struct {
 						ValueFrom   map[string]map[string]any `yaml:"valueFrom"`
 					}
 					Ports []struct {
+						Name string
 						Port int `yaml:"containerPort"`
 					}
+					Ready workersProbe `yaml:"readinessProbe"`
+					Live  workersProbe `yaml:"livenessProbe"`
 				}
 			}
 		}
 	}
 }
 
+type workersProbe struct {
+	Get struct{ Path, Port string } `yaml:"httpGet"`
+}
+
 // The workers and the proxy of the Kubernetes file find the servers of the other file, have their token from
-// a Secret, use flags that exist, and have time to stop. A worker's address is that of its pod.
+// a Secret, use flags that exist, and have time to stop. A worker's address is that of its pod, and
+// its probes go to its admin port.
 func TestKubernetesWorkers(t *testing.T) {
 	var workers, front, service workersObject
 	for i, document := range strings.Split(deployed(t, "workers.yaml"), "\n---\n") {
@@ -74,8 +83,20 @@ func TestKubernetesWorkers(t *testing.T) {
 			t.Errorf("examples/rooms has no flag %s", arg)
 		}
 	}
-	if need := placement.DefaultConfig().HandoverTimeout; time.Duration(pod.Grace)*time.Second <= need {
-		t.Errorf("a worker has %d s to stop, but a hand-over may take %v", pod.Grace, need)
+	handOver := int(placement.DefaultConfig().HandoverTimeout.Seconds())
+	if pod.Grace < handOver+15 || workers.Spec.MinReady+20 <= handOver {
+		t.Errorf("a worker has %d s to stop and %d s to fail, but a hand-over may take %d s",
+			pod.Grace, workers.Spec.MinReady, handOver)
+	}
+	c := pod.Containers[0]
+	admin := c.Ports[1]
+	if args[slices.Index(args, "-admin")+1] != ":"+strconv.Itoa(admin.Port) {
+		t.Errorf("a worker runs with %q, but its admin port is %d", args, admin.Port)
+	}
+	for path, probe := range map[string]workersProbe{"/readyz": c.Ready, "/livez": c.Live} {
+		if probe.Get.Path != path || probe.Get.Port != admin.Name {
+			t.Errorf("the probe for %s is %+v", path, probe)
+		}
 	}
 
 	pod = front.Spec.Template.Spec

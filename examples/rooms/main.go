@@ -26,13 +26,14 @@ func main() {
 	listen := flag.String("listen", "127.0.0.1:0", "`HOST:PORT` at which the proxy reaches this worker")
 	pool := flag.String("pool", "rooms", "a pool with chains on demand")
 	idle := flag.Duration("idle", time.Minute, "after which an empty room is deleted")
+	admin := flag.String("admin", "", "`HOST:PORT` on which to serve /readyz, /livez and /metrics")
 	flag.Parse()
-	if err := run(*listen, *pool, *idle); err != nil {
+	if err := run(*listen, *admin, *pool, *idle); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(listen, pool string, idle time.Duration) error {
+func run(listen, admin, pool string, idle time.Duration) error {
 	listener, err := net.Listen("tcp", listen)
 	if err != nil {
 		return err
@@ -51,10 +52,18 @@ func run(listen, pool string, idle time.Duration) error {
 	stopped, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	servers := cmp.Or(os.Getenv("HOLDFAST_ADDR"), "127.0.0.1:7401,127.0.0.1:7403,127.0.0.1:7405")
-	err = worker.Run(stopped, worker.Config{
+	w, err := worker.New(worker.Config{
 		Servers: strings.Split(servers, ","), Token: os.Getenv("HOLDFAST_TOKEN"),
 		Pool: pool, Address: listener.Addr().String(), Own: rooms.own,
 	})
+	if err != nil {
+		return err
+	}
+	if admin != "" { // a port of its own, which visitors cannot reach through the proxy
+		probes := &http.Server{Addr: admin, Handler: w.Handler(), ReadHeaderTimeout: 10 * time.Second}
+		go func() { log.Fatal(probes.ListenAndServe()) }()
+	}
+	err = w.Run(stopped)
 
 	// All rooms have been handed over. Only now may the port close.
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

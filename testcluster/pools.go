@@ -50,7 +50,7 @@ func (c *Cluster) WaitWorker(chain string, except ...*Worker) *Worker {
 
 // poolsUnsettled returns why the sessions or the chains of pools have not settled, or "".
 func (c *Cluster) poolsUnsettled(v *fsm.View, leader int) (why string) {
-	sessions, served := map[placement.NodeID]*Worker{}, map[placement.PoolID]bool{}
+	sessions := map[placement.NodeID]*Worker{}
 	for _, w := range c.Workers() {
 		if pool := v.Pool(w.pool); pool == nil || pool.Deleted || !w.Running() || !c.reaches(w, leader) {
 			continue
@@ -58,7 +58,7 @@ func (c *Cluster) poolsUnsettled(v *fsm.View, leader int) (why string) {
 		if v.WorkerAt(w.Node()) == nil {
 			return fmt.Sprintf("worker %s is running, but has no session", w)
 		}
-		sessions[w.Node()], served[w.pool] = w, true
+		sessions[w.Node()] = w
 	}
 	if v.Workers == nil || v.Owners == nil {
 		return ""
@@ -72,7 +72,7 @@ func (c *Cluster) poolsUnsettled(v *fsm.View, leader int) (why string) {
 	v.Owners.Ascend("", func(id placement.ChainID, o *placement.Owner) bool {
 		switch {
 		case o.Pool == "" || why != "":
-		case o.Vacant() && served[o.Pool]:
+		case o.Vacant() && awaitsGrant(v, id, sessions):
 			why = fmt.Sprintf("chain %s has no owner yet", id)
 		case !o.Vacant() && o.Yielding != "":
 			why = fmt.Sprintf("worker %s is handing over chain %s", o.Node, id)
@@ -82,6 +82,22 @@ func (c *Cluster) poolsUnsettled(v *fsm.View, leader int) (why string) {
 		return why == ""
 	})
 	return why
+}
+
+// awaitsGrant reports whether one of the sessions can get a vacant chain without a change by the test. The
+// waits after a restore or a mass failure end by themselves.
+func awaitsGrant(v *fsm.View, id placement.ChainID, sessions map[placement.NodeID]*Worker) bool {
+	chain := v.Chain(id)
+	for node := range sessions {
+		w := v.WorkerAt(node)
+		if chain == nil || w == nil || w.Pool != chain.Spec.Pool {
+			continue
+		}
+		if v.PoolsHeld || v.Pool(w.Pool).Brake.Engaged(v.Now) || v.MayGrant(chain, w).OK() {
+			return true
+		}
+	}
+	return false
 }
 
 // reaches reports whether a worker can talk to a node that can talk to the leader.

@@ -97,7 +97,7 @@ func (w *Worker) awake() time.Duration { return cmp.Or(time.Duration(w.frozen.Lo
 // String returns the name of the worker's machine, which its log lines have: w1, w2 and so on.
 func (w *Worker) String() string { return w.host }
 
-// Process returns the worker itself, for its methods Owned and ReportLoad.
+// Process returns the worker itself, for methods such as Owned, ReportLoad, SetNotReady and Status.
 func (w *Worker) Process() *worker.Worker { return w.process }
 
 // Node returns the worker's name as an owner, POOL:SESSION, or "" while it has no session.

@@ -67,16 +67,23 @@ func (o *ownership) acts() bool {
 	}
 }
 
-// newFleet creates workers. It calls fail if one of them ends with an error.
-func newFleet(servers []string, pool string, size int, fail context.CancelCauseFunc) (_ *fleet, err error) {
+// newFleet creates workers. If mixed, they have three sizes, a zone and a label. It calls fail
+// if one of them ends with an error.
+func newFleet(servers []string, pool string, size int, mixed bool, fail context.CancelCauseFunc) (_ *fleet, err error) {
 	f := &fleet{fail: fail, chains: map[placement.ChainID]*ownership{}}
 	for i := range size {
 		m := new(member)
-		m.Worker, err = worker.New(worker.Config{
+		cfg := worker.Config{
 			Servers: servers, Pool: pool, Name: fmt.Sprint("w", i),
 			Address: "192.0.2.1:8080", Logger: slog.New(slog.DiscardHandler), // nobody calls the address
 			Own: func(ctx context.Context, o holder.Ownership) error { return f.own(ctx, m, o) },
-		})
+		}
+		if mixed {
+			cfg.Weight = float64(int(1) << (i % 3))
+			cfg.Zone = fmt.Sprint("z", i%4)
+			cfg.Labels = map[string]string{"disk": "ssd"}
+		}
+		m.Worker, err = worker.New(cfg)
 		if err != nil {
 			return nil, err
 		}

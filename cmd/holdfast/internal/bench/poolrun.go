@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Limits of workers.
@@ -71,10 +72,15 @@ func (r *poolRun) addresses(prefix string) (all []string) {
 
 // newPool creates a pool, and workers that have not started yet.
 func (r *poolRun) newPool(ctx context.Context, name string, put api.PoolPut, workers int) (*fleet, error) {
+	if r.cfg.Constraints {
+		put.Settings = &api.PoolSettings{
+			WorkerChainsMax: new(placement.SlotsMax), Require: []string{"disk=ssd"}, Prefer: []string{"zone!=far"},
+		}
+	}
 	if _, err := r.cluster.PutPool(ctx, name, put, client.Within(patience)); err != nil {
 		return nil, err
 	}
-	f, err := newFleet(r.addresses("http://"), name, workers, r.fail)
+	f, err := newFleet(r.addresses("http://"), name, workers, r.cfg.Constraints, r.fail)
 	if err == nil {
 		r.fleets = append(r.fleets, f)
 	}
@@ -111,6 +117,9 @@ func (r *poolRun) start(ctx context.Context) (err error) {
 	owned := r.fleet.count().lastGrant.Sub(began)
 	r.cfg.progress("every chain is owned after %.1fs; waiting for the last hand-over", owned.Seconds())
 	mean := (r.cfg.Chains-1)/r.cfg.Workers + 1
+	if r.cfg.Constraints {
+		mean = (12*r.cfg.Chains-1)/(7*r.cfg.Workers) + 1 // the share of size 4 among 1, 2 and 4
+	}
 	for even := false; !even && time.Since(began) < owned+evenWithin; even = r.fleet.largestShare() <= mean+mean/4+1 {
 		if err := r.rest(ctx); err != nil {
 			return err

@@ -22,6 +22,8 @@ type WorkersConfig struct {
 	Phases  []string      // nil = all
 	Kills   int           // of servers
 	Length  time.Duration // of a measurement of costs
+	// Constraints gives the workers three sizes and a maximum, and the chains a requirement and a preference.
+	Constraints bool
 }
 
 // Bounds of a WorkersConfig.

@@ -215,6 +215,9 @@ func TestWorkerRole(t *testing.T) {
 			"GET /v1/pools/{pool}":         {"", http.StatusOK},
 			"GET /v1/chains":               {"?pool={pool}", http.StatusOK},
 			"GET /v1/events":               {"?pool={pool}", http.StatusOK},
+
+			"PUT " + unreachablePath:    {"", http.StatusBadRequest},
+			"DELETE " + unreachablePath: {"", http.StatusNotFound},
 		}
 		for pattern, rt := range s.routes {
 			if _, open := rt.requiredRole(); open {

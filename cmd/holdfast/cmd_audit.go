@@ -106,7 +106,7 @@ func inPoolWords(a *api.ActRecord, fields map[string]any) map[string]any {
 		case "no_quarantine":
 			out["quarantine"] = value != true
 		case "session":
-			out["worker"] = a.Target + ":" + valueText(value)
+			out["worker"] = string(a.Target) + ":" + valueText(value)
 		case "name":
 			out["worker"] = value
 		default:

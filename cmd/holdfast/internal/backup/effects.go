@@ -138,7 +138,7 @@ func (e *Effects) comparePools(present, after *fsm.View) (err error) {
 			e.Pools = append(e.Pools, string(id))
 		default:
 			var change Change
-			change, err = changeOf(settingsOf(p), settingsOf(next))
+			change, err = changeOf(poolSettingsOf(p), poolSettingsOf(next))
 			if len(change.After) > 0 {
 				e.PoolChanges = append(e.PoolChanges, PoolChange{string(id), change})
 			}
@@ -154,7 +154,7 @@ type poolSettings struct {
 	ChainsMax int `json:"chains_max,omitempty"`
 }
 
-func settingsOf(p *placement.Pool) poolSettings {
+func poolSettingsOf(p *placement.Pool) poolSettings {
 	return poolSettings{api.PoolSettingsOf(p.Policy()), p.ChainsMax}
 }
 

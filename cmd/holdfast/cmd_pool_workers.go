@@ -17,8 +17,8 @@ import (
 
 const workerHelp = `
 
-WORKER is one session, POOL:ID, or a name. A name stands for all workers that have it, also for those
-that join later, so it outlasts a restart.`
+WORKER is one session, POOL:ID, or a name. A name stands for all workers that have it, also for
+those that join later, so it outlasts a restart.`
 
 // chosenWorkers are the workers that the arguments POOL and WORKER stand for.
 type chosenWorkers struct {
@@ -114,8 +114,8 @@ func poolDrainCommand(a *access) *cobra.Command {
 		Use:   "drain POOL WORKER",
 		Short: "Move all chains off a worker",
 		Long: `Hands the chains of a worker over to others, gives it no new ones, and waits until it owns none. A
-chain that fits on no other worker stays; the command then says why, and the exit code is 3. The drain
-goes on without this command, until "holdfast pool uncordon".` + workerHelp,
+chain that fits on no other worker stays; the command then says why, and the exit code is 3. The
+drain goes on without this command, until "holdfast pool uncordon".` + workerHelp,
 		Example: "  holdfast pool drain rooms web-3 --reason \"old machine\"\n  holdfast pool drain rooms rooms:57 --no-wait",
 	}
 	absent := absentFlag(cmd)
@@ -182,9 +182,9 @@ func poolEvictCommand(a *access) *cobra.Command {
 	return a.act(&cobra.Command{
 		Use:   "evict POOL WORKER",
 		Short: "Take all chains from a worker at once, and end its session",
-		Long: `Takes all chains from a worker that hangs or misbehaves, without the time for a hand-over. Others get
-them as soon as it has stopped them, or its lease has ended. A process that still runs joins again
-as a new worker; to keep chains away from that one, cordon its name first.
+		Long: `Takes all chains from a worker that hangs or misbehaves, without the time for a hand-over. Others
+get them as soon as it has stopped them, or its lease has ended. A process that still runs joins
+again as a new worker; to keep chains away from that one, cordon its name first.
 
 WORKER is POOL:ID, or a name that only one worker has.`,
 		Example: "  holdfast pool evict rooms rooms:57 --reason \"it hangs\"",

@@ -60,8 +60,8 @@ func startScored(t *testing.T, nodes int, f *favourite, put api.PoolPut) (*testc
 	c.CreatePool("jobs", put)
 	for range 3 {
 		c.StartWorker(worker.Config{Pool: "jobs", Own: obey})
+		c.Settle() // so that w1 gets the slots
 	}
-	c.Settle()
 	return c, c.Workers()
 }
 
@@ -144,7 +144,7 @@ func TestW18FirstUses(t *testing.T) {
 		slow.Wait()
 		f.set("w2", 0)
 		c.Settle()
-		if owned := len(workers[1].Process().Owned()); workers[1].Node() != session || owned != 5 {
+		if owned := c.View(1).OwnedOn(session).Len(); workers[1].Node() != session || owned != 5 {
 			t.Errorf("worker %s is now %s, and owns %d chains", session, workers[1].Node(), owned)
 		}
 	})

@@ -224,8 +224,8 @@ func (a *Adviser) renew(x *consultation) {
 	for i := range x.promised {
 		a.placer.Reserve(x.promised[i].chain, x.promised[i].to)
 	}
-	now, _ := a.steward.cfg.Clock()
-	a.until, a.live = now.Add(busyShare*now.Sub(began)), x.live
+	a.until = began.Add(a.steward.restAfter(began))
+	a.live = x.live
 }
 
 // admits returns which workers are in question.

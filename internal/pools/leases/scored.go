@@ -9,8 +9,17 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// busyShare limits the work that takes time in proportion to a pool to one part in so many of the time.
-const busyShare = 10
+// Work that takes time in proportion to a pool is followed by a rest that is restFactor times as long.
+const (
+	restFactor = 10
+	restMax    = 30 * time.Second // so that a scorer which has stalled once is soon asked again
+)
+
+// restAfter returns the rest after work that has begun at that time.
+func (s *Steward) restAfter(began placement.Time) time.Duration {
+	now, _ := s.cfg.Clock()
+	return min(restFactor*now.Sub(began), restMax)
+}
 
 // scorer returns the installed scorer, or nil.
 func (s *Steward) scorer() scheduler.PlacementScorer {
@@ -104,8 +113,7 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 	for _, d := range r.Decisions {
 		r.add(string(d.Cause), fsm.NewEvictChain(d, in.View.Owner(d.Chain).Token))
 	}
-	now, _ := s.cfg.Clock()
-	r.Rest = max(r.Rest, busyShare*now.Sub(in.Now))
+	r.Rest = max(r.Rest, s.restAfter(in.Now))
 	return r
 }
 

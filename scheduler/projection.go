@@ -180,7 +180,9 @@ func (x *projection) own(c *placement.Chain) {
 		}
 		return
 	}
-	m := placement.Move{Cause: placement.CauseOwner, Mode: placement.PlaceFirst, Phase: placement.MovePulling, From: o.Node}
+	m := placement.Move{
+		Cause: placement.CauseOwner, Mode: placement.PlaceFirst, Phase: placement.MovePulling, From: o.Node,
+	}
 	x.view.OpenMoves.Total++
 	if o.Yielding == placement.YieldBalance {
 		m.Cause = placement.CauseBalance

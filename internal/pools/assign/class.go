@@ -94,11 +94,11 @@ func (p *Pool) classOf(spec *placement.Spec) *class {
 
 // group returns a group for one more class, and adds it if necessary.
 func (p *Pool) group(key string, selects func(*placement.Worker) bool) *group {
-	g := p.groups[key]
-	if g == nil {
+	g, ok := p.groups.Get(key)
+	if !ok {
 		g = &group{key: key, selects: selects}
-		p.groups[key] = g
-		for _, w := range p.workers {
+		p.groups.Set(key, g)
+		for _, w := range p.allWorkers() {
 			p.enrol(w, g)
 		}
 	}
@@ -124,7 +124,7 @@ func (p *Pool) forgetClasses() {
 	}
 	p.emptied = false
 	p.rank() // so that no worker refers to them
-	groups := len(p.groups)
+	groups := p.groups.Len()
 	keys, classes := p.classes.KeyValues()
 	for i, k := range classes {
 		if k.chains > 0 {
@@ -137,12 +137,12 @@ func (p *Pool) forgetClasses() {
 		for _, g := range k.groups {
 			g.classes--
 			if g.classes == 0 {
-				delete(p.groups, g.key)
+				p.groups.Delete(g.key)
 			}
 		}
 	}
-	if len(p.groups) < groups {
-		for _, w := range p.workers {
+	if p.groups.Len() < groups {
+		for _, w := range p.allWorkers() {
 			w.groups = slices.DeleteFunc(w.groups, func(g *group) bool { return g.classes == 0 })
 		}
 	}

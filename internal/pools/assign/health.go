@@ -106,9 +106,9 @@ func (p *Pool) reviewCrashed(crashes *placement.Crashes, now placement.Time) {
 
 // GaveUp notes that a worker has given a chain back without having been asked. why may be "".
 //
-// If the chain had just been handed over to it, and no other has failed at it, the worker gets nothing for
-// balance for a while: one that fails at everything always owns least, and would interrupt one chain after
-// the other.
+// If it names a failure or has just been handed the chain, and no other has failed at that, the worker gets
+// nothing for balance for a while: one that fails at everything always owns least, and would interrupt one
+// chain after the other.
 func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, why string, now placement.Time) {
 	w := p.workers[o.Incarnation]
 	if w == nil {
@@ -142,7 +142,8 @@ func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, why string, now pla
 		p.review(w, now)
 	}
 	othersFailed := slices.ContainsFunc(o.Backoffs, func(b placement.Backoff) bool { return b.Node != o.Node })
-	if o.Moved && !othersFailed && (now.Sub(o.Since) < v.Config.OwnerCooldown || w.probation) {
+	justMoved := o.Moved && now.Sub(o.Since) < v.Config.OwnerCooldown
+	if !othersFailed && !everywhere && (justMoved || why != "" || w.probation) {
 		p.distrust(v, w, now)
 	}
 }

@@ -40,7 +40,7 @@ type Pool struct {
 	rests    placement.Time // until then no hand-over is due, unless something changes
 
 	classes    btree.Map[string, *class]
-	groups     map[string]*group
+	groups     btree.Map[string, *group]
 	lastClass  int
 	preferring int  // classes with preferences
 	emptied    bool // a class may have no chains
@@ -62,7 +62,7 @@ type Pool struct {
 func newPool(x *Index, id placement.PoolID) *Pool {
 	return &Pool{
 		index: x, id: id, state: new(placement.Pool), unit: 1,
-		workers: map[placement.Incarnation]*worker{}, named: map[string][]*worker{}, groups: map[string]*group{},
+		workers: map[placement.Incarnation]*worker{}, named: map[string][]*worker{},
 		offers: btree.NewBTreeGOptions(offer.less, btree.Options{NoLocks: true}),
 	}
 }
@@ -162,7 +162,7 @@ func (p *Pool) list(c *chain) {
 	if o, ok := c.offered(); ok {
 		p.offers.Set(o)
 		if c.at != nil {
-			c.at.offered[c.class] = true
+			c.at.offered.Set(c.class.id, c.class)
 		}
 	}
 	if c.until != placement.Never {

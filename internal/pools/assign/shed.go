@@ -1,12 +1,6 @@
 package assign
 
-import (
-	"cmp"
-	"maps"
-	"slices"
-
-	"github.com/holdfast-cluster/holdfast/placement"
-)
+import "github.com/holdfast-cluster/holdfast/placement"
 
 // mustShed returns why a worker must give chains away whatever the balance, or "".
 func (p *Pool) mustShed(w *worker) placement.YieldCause {
@@ -88,8 +82,7 @@ func (m *moves) makeRoom(k *class) {
 		}
 	}
 	for _, w := range suited {
-		others := slices.SortedFunc(maps.Keys(w.offered), func(a, b *class) int { return cmp.Compare(a.id, b.id) })
-		for _, other := range others {
+		for _, other := range w.offered.Values() {
 			for needed > 0 && other != k && m.mayGive(w) {
 				c, ok := p.lightest(w, other)
 				if !ok || !m.moveAway(&c, placement.YieldConstraint) {

@@ -1,7 +1,10 @@
 package assign
 
 import (
+	"maps"
 	"slices"
+
+	"github.com/tidwall/btree"
 
 	"github.com/holdfast-cluster/holdfast/internal/pools/ranked"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -21,7 +24,7 @@ type worker struct {
 	giving  int    // chains that it gives back
 	open    int    // those of them for balance
 	cooling int
-	offered map[*class]bool // the classes of its movable chains, until a ranking finds none
+	offered btree.Map[int, *class] // the classes of its movable chains, until a ranking finds none
 
 	live  bool // it has a fresh lease
 	heard bool // it had one at some time
@@ -34,10 +37,10 @@ type worker struct {
 
 // Add adds a worker. It gets no chains before [Pool.Allow]. Its chains must be read afterwards.
 func (p *Pool) Add(state *placement.Worker, now placement.Time) {
-	w := &worker{id: state.ID, state: state, size: state.Size(), offered: map[*class]bool{}}
+	w := &worker{id: state.ID, state: state, size: state.Size()}
 	p.workers[w.id] = w
 	p.named[state.Name] = append(p.named[state.Name], w)
-	for _, g := range p.groups {
+	for _, g := range p.groups.Values() {
 		p.enrol(w, g)
 	}
 	p.roster.joined(state.Since, now, p.takers == 0)
@@ -143,8 +146,16 @@ func (p *Pool) touch(w *worker) {
 	}
 }
 
+// allWorkers returns the workers, oldest first.
+func (p *Pool) allWorkers() (list []*worker) {
+	for _, id := range slices.Sorted(maps.Keys(p.workers)) {
+		list = append(list, p.workers[id])
+	}
+	return list
+}
+
 func (p *Pool) touchAll() {
-	for _, w := range p.workers {
+	for _, w := range p.allWorkers() {
 		p.touch(w)
 	}
 }
@@ -174,7 +185,7 @@ func (p *Pool) rankWorker(w *worker) {
 	for _, g := range w.groups {
 		rankIf(w.room && w.onTrial() == w.probation, g.of(w.size), w, fill)
 	}
-	for k := range w.offered {
+	for _, k := range w.offered.Values() {
 		c, offers := p.lightest(w, k)
 		if offers && w.takes && w.open < p.budget()/2 {
 			k.givers.Put(w.id, p.keeps(w, k)-p.weigh(c.amount)/w.size)
@@ -182,7 +193,7 @@ func (p *Pool) rankWorker(w *worker) {
 			k.givers.Delete(w.id)
 		}
 		if !offers {
-			delete(w.offered, k)
+			w.offered.Delete(k.id)
 		}
 	}
 }

@@ -163,6 +163,18 @@ func TestFailingWorker(t *testing.T) {
 	}
 }
 
+// W16: a worker that has failed at its only chain does not get a sound worker's other one in exchange.
+func TestNoExchangeForAFailure(t *testing.T) {
+	r := started(t, 2, 2)
+	r.run(2 * time.Minute)
+	failed := release(r.workers[0], r.first(r.workers[0]))
+	failed.Failure = "exit status 1"
+	r.ask(failed)
+	if r.run(50 * time.Second); r.grants != 3 {
+		t.Errorf("after %d grants, workers own %v", r.grants, r.shares(r.workers...))
+	}
+}
+
 // W16: chains that fail everywhere make no worker a failing one. If no worker is sound, they get the chains.
 func TestFailingChains(t *testing.T) {
 	r := started(t, 40, 4)

@@ -209,7 +209,8 @@ func (a *Adviser) begin() (x *consultation, starved bool) {
 	p.advice.queue = p.advice.queue[n:]
 	x.closed = s.facts(a.pool).Closed
 	x.live = p.fresh.Len()
-	for _, q := range p.advice.questions { // their sum does not depend on the order
+	for _, id := range slices.Sorted(maps.Keys(p.advice.questions)) {
+		q := p.advice.questions[id]
 		if o := s.view.Owner(q.chain.ID); q.to != 0 && (o.Vacant() || o.To == "") {
 			x.promised = append(x.promised, *q)
 		}

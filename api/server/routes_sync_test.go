@@ -217,7 +217,7 @@ func TestWorkerRole(t *testing.T) {
 			"GET /v1/events":               {"?pool={pool}", http.StatusOK},
 
 			"PUT " + unreachablePath:    {"", http.StatusBadRequest},
-			"DELETE " + unreachablePath: {"", http.StatusNotFound},
+			"DELETE " + unreachablePath: {"", http.StatusNotImplemented}, // at this feature level
 		}
 		for pattern, rt := range s.routes {
 			if _, open := rt.requiredRole(); open {

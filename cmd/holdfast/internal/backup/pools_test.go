@@ -64,8 +64,10 @@ func TestRestorePools(t *testing.T) {
 	var pools []api.Pool
 	var keyed string
 	run(t, dir, testcluster.Options{Nodes: 1}, func(w *world) {
-		w.pool("jobs", api.PoolPut{Slots: new(2)})
+		w.pool("jobs", api.PoolPut{Slots: new(2), Settings: &api.PoolSettings{Weight: new(2.0), WorkersMin: new(1)}})
 		w.pool("rooms", api.PoolPut{OnDemand: true, OnSilence: api.OnSilenceContinue, ChainsMax: new(9)})
+		_, err := w.api.CordonWorker(w.t.Context(), "jobs", "old", api.WorkerAct{Absent: true})
+		must(w.t, err)
 		w.spec("billing", api.Spec{Pool: "jobs", Labels: map[string]string{"a": "b"}})
 		w.startWorker("jobs")
 		w.startWorker("rooms")
@@ -90,6 +92,9 @@ func TestRestorePools(t *testing.T) {
 
 		if done := w.restore(); done.Pools != want || w.status().Pools.Workers != 0 {
 			t.Errorf("restored %+v; now %+v", done, w.status().Pools)
+		}
+		if w.View(1).Pool("jobs").Holds.Of("old") == "" {
+			t.Error("the hold of a name is lost")
 		}
 		w.startWorker("jobs")
 		w.startWorker("rooms")

@@ -19,9 +19,10 @@ import (
 // oldServer counts requests, and knows no route.
 type oldServer struct{ asked atomic.Int64 }
 
-func (s *oldServer) RoundTrip(*http.Request) (*http.Response, error) {
+func (s *oldServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.asked.Add(1)
-	return &http.Response{StatusCode: http.StatusNotFound, Body: io.NopCloser(strings.NewReader("not found"))}, nil
+	body := io.NopCloser(strings.NewReader("not found"))
+	return &http.Response{StatusCode: http.StatusNotFound, Body: body, Request: r}, nil
 }
 
 // A caller that is cut off from all workers sends few reports, also to a server that refuses them, and forgets

@@ -20,7 +20,8 @@ type Pool struct {
 	index   *Index
 	id      placement.PoolID
 	state   *placement.Pool // as last followed
-	limit   int             // of the brake; 0 = none
+	lease   time.Duration
+	limit   int // of the brake; 0 = none
 	workers map[placement.Incarnation]*worker
 	named   map[string][]*worker
 	roster  roster
@@ -39,7 +40,7 @@ type Pool struct {
 	rests    placement.Time // until then no hand-over is due, unless something changes
 
 	classes    btree.Map[string, *class]
-	groups     map[string]*group
+	groups     btree.Map[string, *group]
 	lastClass  int
 	preferring int  // classes with preferences
 	emptied    bool // a class may have no chains
@@ -61,7 +62,7 @@ type Pool struct {
 func newPool(x *Index, id placement.PoolID) *Pool {
 	return &Pool{
 		index: x, id: id, state: new(placement.Pool), unit: 1,
-		workers: map[placement.Incarnation]*worker{}, named: map[string][]*worker{}, groups: map[string]*group{},
+		workers: map[placement.Incarnation]*worker{}, named: map[string][]*worker{},
 		offers: btree.NewBTreeGOptions(offer.less, btree.Options{NoLocks: true}),
 	}
 }
@@ -72,7 +73,7 @@ func (p *Pool) follow(v *placement.View, now placement.Time) {
 	if state == nil {
 		return
 	}
-	p.state = state
+	p.state, p.lease = state, v.LeaseTTL()
 	limit := 0
 	if state.Brake.Engaged(now) {
 		limit = state.Brake.ChainsMax
@@ -161,7 +162,7 @@ func (p *Pool) list(c *chain) {
 	if o, ok := c.offered(); ok {
 		p.offers.Set(o)
 		if c.at != nil {
-			c.at.offered[c.class] = true
+			c.at.offered.Set(c.class.id, c.class)
 		}
 	}
 	if c.until != placement.Never {

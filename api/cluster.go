@@ -207,6 +207,11 @@ type Decision struct {
 	Title string `json:"title,omitempty" required:"false"`
 	// Detail says to people why.
 	Detail string `json:"detail,omitempty" required:"false"`
+
+	// FromName is the name of the worker From, while its session lasts.
+	FromName string `json:"from_name,omitempty" required:"false"`
+	// ToName is the same for To. A record of the kind worker has it also after the session has ended.
+	ToName string `json:"to_name,omitempty" required:"false"`
 }
 
 // DecisionList is the answer to GET /v1/decisions, newest first.

@@ -148,8 +148,16 @@ type WorkerList struct {
 	Next    NullString `json:"next"`
 	// Holds are the names that are cordoned or draining, sorted. Only the first page has them.
 	Holds []Hold `json:"holds,omitempty" required:"false"`
+	// Quarantined has the chains that are blamed for crashes. Only the first page has them.
+	Quarantined []QuarantinedChain `json:"quarantined,omitempty" required:"false"`
 	// Stale is set if no leader confirms the list: to unconfirmed or expired.
 	Stale string `json:"stale,omitempty" required:"false"`
+}
+
+// QuarantinedChain is a chain whose owners keep crashing. It waits, or has an owner on trial.
+type QuarantinedChain struct {
+	Chain string `json:"chain"`
+	Why   string `json:"why"`
 }
 
 // Lookup is the chain of a key.

@@ -8,7 +8,7 @@ import (
 )
 
 // KindWorker is the kind of a record in the history that says that a session has begun or ended. To is
-// the worker, and the detail has its name and address.
+// the worker, Source its name, and the detail has its name and address.
 const KindWorker placement.Kind = "worker"
 
 // workerBackoffsMax is how many workers a chain remembers to have given it up.
@@ -61,6 +61,7 @@ func (e *Entry) worker(w *placement.Worker, why placement.ReasonName, at placeme
 		detail = cmp.Or(detail, "a worker") + " at " + w.Address
 	}
 	e.record(at, KindWorker, w.Node(), placement.Reason{Name: why, Detail: detail})
+	e.Records[len(e.Records)-1].Decision.Source = placement.NodeID(w.Name)
 }
 
 func (t *tx) stopWorker(b *StopWorker) Result {

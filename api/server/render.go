@@ -218,13 +218,17 @@ func renderDecision(r story.Record) api.Decision {
 	if r.Verdict == placement.Accepted {
 		verdict = "accepted"
 	}
+	source, name := d.Source, ""
+	if d.Kind == fsm.KindWorker {
+		source, name = "", string(d.Source)
+	}
 	return api.Decision{
 		Revision: uint64(r.Revision), Index: r.Index, Term: r.Term, Chain: string(d.Chain),
 		Kind: string(d.Kind), Cause: string(d.Cause), From: api.NullString(d.From), To: api.NullString(d.To),
-		Source: api.NullString(d.Source), Reason: d.Reason.String(), Verdict: verdict,
+		Source: api.NullString(source), Reason: d.Reason.String(), Verdict: verdict,
 		ScoreFrom: renderScore(d.ScoreFrom), ScoreTo: renderScore(d.ScoreTo),
 		Actor: r.Actor, ClusterTime: api.ClusterTime(r.At), WallTime: r.Wall.UTC(),
-		ReasonName: string(d.Reason.Name), Was: r.Was(), Title: r.Title(), Detail: r.Detail(),
+		ReasonName: string(d.Reason.Name), Was: r.Was(), Title: r.Title(), Detail: r.Detail(), ToName: name,
 	}
 }
 

@@ -106,10 +106,21 @@ func (s *Server) getDecisions(ctx context.Context, in *decisionsRead) (*api.Deci
 			out.Next = api.NullString(strconv.FormatUint(out.Decisions[limit-1].Revision, 10))
 			return false
 		}
-		out.Decisions = append(out.Decisions, renderDecision(*r))
+		d := renderDecision(*r)
+		d.FromName = workerName(v, r.Decision.From)
+		d.ToName = cmp.Or(d.ToName, workerName(v, r.Decision.To))
+		out.Decisions = append(out.Decisions, d)
 		return true
 	})
 	return out, nil
+}
+
+// workerName returns the name of a session, or "" if that has ended or is a node.
+func workerName(v *fsm.View, node placement.NodeID) string {
+	if w := v.WorkerAt(node); w != nil {
+		return w.Name
+	}
+	return ""
 }
 
 // check validates the filter.

@@ -275,3 +275,21 @@ func TestNodesIgnorePools(t *testing.T) {
 		t.Errorf("(-without +with):\n%s", diff)
 	}
 }
+
+// Decisions must name the workers that run. The last record of one that has ended must keep its name.
+func TestDecisionsNameWorkers(t *testing.T) {
+	b := newPools(t)
+	h := b.remember(t.TempDir())
+	_, s := b.serve("n1", func(c *Config) { c.History = h })
+	w := b.enlist("rooms", "pod at 0", "rooms-0")
+	b.giveBack("rooms-0")
+	all := fetch[api.DecisionList](t, s, "/v1/decisions?chain=rooms-0").Decisions
+	if len(all) != 2 || all[0].FromName != w.Name || all[1].ToName != w.Name {
+		t.Errorf("while it runs: %+v", all)
+	}
+	b.must(&fsm.ExpireLease{Incarnation: w.ID})
+	last := fetch[api.DecisionList](t, s, "/v1/decisions?limit=1&node="+string(w.Node())).Decisions[0]
+	if last.ToName != w.Name || last.Source != "" {
+		t.Errorf("after its end: %+v", last)
+	}
+}

@@ -121,6 +121,9 @@ func (s *Server) getWorkers(ctx context.Context, in *workersRead) (*api.WorkerLi
 		out.Holds = list(p.Holds.List(), func(h placement.Hold) api.Hold {
 			return api.Hold{Name: h.Name, Eligibility: string(h.Eligibility)}
 		})
+		out.Quarantined = list(v.Blamed(p), func(c *placement.Chain) api.QuarantinedChain {
+			return api.QuarantinedChain{Chain: string(c.ID), Why: c.Quarantine.Error}
+		})
 	}
 	chooseWorkers(p.ID, in.Worker).ascend(v, p.ID, after, func(w *placement.Worker) bool {
 		switch {

@@ -55,6 +55,7 @@ export interface Pool {
   chains: number;
   vacant: number;
   brake: { chains_max: number } | null;
+  settings?: { worker_chains_max: number | null; workers_min: number | null; placement: string };
   stale?: string;
 }
 
@@ -66,6 +67,24 @@ export interface Worker {
   stopping: boolean;
   chains: number;
   load: number | null;
+  // Older nodes send none of these.
+  weight?: number;
+  chains_max?: number | null;
+  eligibility?: string;
+  conditions?: { kind: string; why: string }[];
+  probation_until?: number | null;
+  drain_blocked?: string;
+}
+
+export interface Blame {
+  chain: string;
+  why: string;
+}
+
+export interface WorkerList {
+  workers: Worker[];
+  quarantined?: Blame[];
+  next: string | null;
 }
 
 export interface ChainOwner {
@@ -109,6 +128,7 @@ export interface APIChain {
   content: { size: number } | null;
   owner: { node: string; name?: string; address: string; token: number; state: string } | null;
   vacant: { why: string } | null;
+  quarantine: { error: string | null } | null;
   replication?: { members: string[]; no_writes?: string; copies?: CopyStand[] };
 }
 
@@ -148,6 +168,8 @@ export interface APIDecision {
   was?: string;
   title?: string;
   detail?: string;
+  from_name?: string;
+  to_name?: string;
   verdict: string;
   wall_time: string;
 }
@@ -160,6 +182,7 @@ export interface Happening {
   title: string;
   detail: string;
   tag: string;
+  pool: string | null;
   nodes: string[];
   chains: string[];
 }

@@ -7,7 +7,7 @@ import { Live } from './live';
 import { Folds, lifeOf, short } from './loom';
 import { Chain, Decision, Film, World, cooldownEnd, opens, terms } from './model';
 import { ChainNeeds } from './needs';
-import { isPhone, pageWidth } from './overview';
+import { isPhone, namesWidth, pageWidth } from './overview';
 import { Rich, Says } from './parts';
 import { Replicas, useStandings } from './replicas';
 import { link, visit } from './state';
@@ -65,7 +65,7 @@ function where(f: Film, w: World, c: Chain): Head {
   return { tone: c.owned && !c.owner && !w.past ? 'gone' : 'well', title: `${c.id} is on ${list(live)}.`, more: has + owner + (cool > 0 ? ` It is in cooldown for another ${span(cool)}.` : '') };
 }
 
-interface Held {
+export interface Held {
   node: string;
   from: number;
   ready: number;
@@ -98,18 +98,36 @@ function heldBy(f: Film, c: Chain, log: Decision[]): Held[] {
 }
 
 function Past({ f, w, c, log }: { f: Film; w: World; c: Chain; log: Decision[] }) {
-  const width = pageWidth(), label = isPhone() ? 34 : 132, held = heldBy(f, c, log).filter((k) => f.members.some((m) => m.id === k.node));
+  const held = heldBy(f, c, log).filter((k) => f.members.some((m) => m.id === k.node));
+  const nodes = f.members.filter((m) => held.some((k) => k.node === m.id)).map((m) => m.id);
+  const ends = cooldownEnd(f, f.chains.find((x) => x.id === c.id) ?? c);
+  return <Holdings f={f} w={w} id={c.id} log={log} held={held} nodes={nodes} ends={ends} />;
+}
+
+interface HoldingsProps {
+  f: Film;
+  w: World;
+  id: string;
+  log: Decision[];
+  held: Held[];
+  nodes: string[]; // the rows
+  ends: number; // of its cooldown
+  workers?: boolean; // the rows are their names
+}
+
+/** Holdings draws when each node or worker had a chain. */
+export function Holdings({ f, w, id: chain, log, held, nodes, ends, workers }: HoldingsProps) {
+  const width = pageWidth(), label = workers ? namesWidth() : isPhone() ? 34 : 132;
   const from = Math.min(...held.map((k) => k.from), f.now - 1000) - 300, s = fold(interesting(f, log), from, f.now, label + 6, width - 12);
-  const row = 32, top = 46, nodes = f.members.filter((m) => held.some((k) => k.node === m.id)).map((m) => m.id);
+  const row = 32, top = 46;
   const y = (id: string) => top + row * (nodes.indexOf(id) + 0.5), cool = top + row * nodes.length + 26, px = s.x(w.t);
   const moved = log.findLast((d) => d.kind === 'complete' && d.cause === 'balance');
-  const ends = cooldownEnd(f, f.chains.find((x) => x.id === c.id) ?? c);
   const scrub = (e: PointerEvent) => visit(s.t(e.clientX - (e.currentTarget as Element).getBoundingClientRect().left));
   return (
-    <svg class="past" width={width} height={cool + 30} role="img" aria-label={`Where ${c.id} was: ${held.map((k) => `${k.node} from ${clock(k.from)}${k.to < f.now ? ` to ${clock(k.to)}` : ''}`).join(', ')}`} onPointerDown={scrub} onPointerMove={(e: PointerEvent) => e.buttons && scrub(e)}>
+    <svg class="past" width={width} height={cool + 30} role="img" aria-label={`Where ${chain} was: ${held.map((k) => `${k.node} from ${clock(k.from)}${k.to < f.now ? ` to ${clock(k.to)}` : ''}`).join(', ')}`} onPointerDown={scrub} onPointerMove={(e: PointerEvent) => e.buttons && scrub(e)}>
       <Folds s={s} top={top} bottom={top + row * nodes.length} />
       {nodes.map((id) => (
-        <g class="peg"><text class="node" x={0} y={y(id) + 5}>{short(id, label)}</text><line class="rail" x1={label} x2={width - 12} y1={y(id)} y2={y(id)} /></g>
+        <g class="peg"><text class="node" x={0} y={y(id) + 5}>{workers && <title>{id}</title>}{short(id, label, workers)}</text><line class="rail" x1={label} x2={width - 12} y1={y(id)} y2={y(id)} /></g>
       ))}
       {terms(f).filter((l) => l.to > from).map((l) => {
         const a = s.x(Math.max(from, l.from)), b = s.x(l.to);

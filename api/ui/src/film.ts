@@ -37,6 +37,7 @@ export interface Event {
   took: string;
   chains: string[];
   nodes: string[];
+  pool: string | null;
   kids: Event[];
   /** A few words for the time line; without them the event is not marked there. */
   tag: string;
@@ -72,6 +73,7 @@ export interface Chain {
   state: 'well' | 'short' | 'gone' | 'new';
   owned: boolean;
   acks?: boolean; // its software replicates itself
+  pooled?: boolean; // its one copy stands for its owner, a worker
   owner: string | null;
   stale?: boolean; // copies and owner are the last known ones
   vacant: string; // why it has no owner
@@ -97,6 +99,7 @@ export interface Node extends Member {
   owns: number;
   leads: boolean;
   servesOnly: boolean; // the cluster has pools, and no chain with copies
+  says?: string; // it is the name of workers, and this is their state
 }
 
 /** Settings that sentences mention, in milliseconds. */

@@ -328,7 +328,7 @@ function unheard(o: Overview, logged: number): Decision[] {
   return o.nodes.filter((n) => n.heard === false && n.state === 'alive').map((n) => nodeChange(n.id, t, 'suspect', 'alive'));
 }
 
-function nodeChange(node: string, t: number, state: string, was: string): Decision {
+export function nodeChange(node: string, t: number, state: string, was: string): Decision {
   return {
     revision: 0, t, term: 0, chain: '', kind: 'node', cause: '', from: null, to: node,
     name: state, was, title: '', why: '', source: null, done: null,

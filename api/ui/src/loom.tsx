@@ -44,7 +44,7 @@ export function Strands(p: StrandsProps) {
   const dim = (c: Chain) => (p.focus.chain ? c.id !== p.focus.chain : !!p.focus.lit && !p.focus.lit.has(c.id));
   const named = (c: Chain) => col >= 13 || c.state === 'gone' || c.id === p.focus.chain;
   return (
-    <svg class="strands" width={p.width} height={rows.height} role="group" aria-label={`${plural(n, 'chain')} on ${plural(w.nodes.length, 'node')}`}>
+    <svg class="strands" width={p.width} height={rows.height} role="group" aria-label={`${plural(n, 'chain')} on ${plural(w.nodes.length, w.nodes[0]?.says ? 'worker' : 'node')}`}>
       {w.nodes.map((m, i) => <Peg key={m.id} m={m} y={yOf(rows, i)} label={p.names ?? label} end={x(n - 1) + col / 2 + 4} onOpen={p.onOpen} />)}
       {w.chains.map((c, i) => (
         <g
@@ -55,12 +55,12 @@ export function Strands(p: StrandsProps) {
           onClick={() => p.onOpen('chain/' + c.id)} onKeyDown={(e: KeyboardEvent) => strandKey(e, () => p.onOpen('chain/' + c.id))}
         >
           <rect x={x(i) - col / 2} y={0} width={col} height={rows.height} fill="transparent" />
-          {named(c) && <text class="name" transform={`translate(${x(i) + 4},${rows.top - 6}) rotate(-62)`}>{c.id}</text>}
+          {named(c) && <text class="name" transform={`translate(${x(i) + 4},${rows.top - 6}) rotate(-62)`}>{c.pooled ? short(c.id, 110, true) : c.id}</text>}
           <Links c={c} x={x(i)} place={place} wide={Math.max(4, Math.min(8, col * 0.5))} tall={rows.row > 36 ? 20 : 15} />
         </g>
       ))}
       <g aria-hidden="true">
-        {w.chains.map((c, i) => (c.state === 'short' || c.state === 'gone') && <text class={`spare ${c.state}${dim(c) ? ' dim' : ''}`} x={x(i)} y={rows.bottom + 32}>{c.live}</text>)}
+        {w.chains.map((c, i) => !c.pooled && (c.state === 'short' || c.state === 'gone') && <text class={`spare ${c.state}${dim(c) ? ' dim' : ''}`} x={x(i)} y={rows.bottom + 32}>{c.live}</text>)}
         {w.short.length + w.gone.length > 0 && <text x={0} y={rows.bottom + 32} class="small">{label > 70 ? 'copies left' : 'left'}</text>}
       </g>
     </svg>
@@ -68,6 +68,7 @@ export function Strands(p: StrandsProps) {
 }
 
 function describe(c: Chain): string {
+  if (c.pooled) return `${c.id}${c.stale ? ', when last known' : ''}: ${c.owner ? `owned by ${c.owner}` : 'without an owner'}`;
   const owner = c.owned ? (c.owner ? `, owned by ${c.owner}` : ', without an owner') : '';
   return `${c.id}${c.stale ? ', when last known' : ''}: ${c.live} of ${c.desired} copies, on ${[...c.copies.keys()].sort().join(', ')}${owner}`;
 }
@@ -89,23 +90,26 @@ function Peg({ m, y, label, end, onOpen }: { m: Node; y: number; label: number; 
     e.preventDefault();
     onOpen('node/' + m.id);
   };
+  const name = (
+    <g>
+      <text x={0} y={y + (label > 70 ? -2 : 5)} class="node">{m.says && <title>{m.id}</title>}{short(m.id, label, !!m.says)}</text>
+      {label > 70 && <text x={0} y={y + 14} class="small">{m.says ?? about(m)}</text>}
+    </g>
+  );
   return (
     <g class={'peg' + (m.up ? '' : ' down')}>
       <line x1={label} x2={end} y1={y} y2={y} class="rail" />
-      <a href={'#/node/' + m.id} onClick={open}>
-        <text x={0} y={y + (label > 70 ? -2 : 5)} class="node">{short(m.id, label)}</text>
-        {label > 70 && <text x={0} y={y + 14} class="small">{about(m)}</text>}
-      </a>
+      {m.says ? name : <a href={'#/node/' + m.id} onClick={open}>{name}</a>}
     </g>
   );
 }
 
 type Event_ = { preventDefault(): void };
 
-/** short cuts a name to what fits. */
-export const short = (id: string, width: number) => {
+/** short cuts a name to what fits. With tail it keeps the end, in which the workers of a pool differ. */
+export const short = (id: string, width: number, tail = false) => {
   const most = Math.max(2, Math.floor((width - 8) / 8.4));
-  return id.length > most ? id.slice(0, most - 1) + '…' : id;
+  return id.length <= most ? id : tail ? '…' + id.slice(1 - most) : id.slice(0, most - 1) + '…';
 };
 
 export function about(m: Node): string {
@@ -158,12 +162,13 @@ interface LanesProps {
   focus: Focus;
   tags: Event[]; // newest first
   onTime(t: number): void;
+  vacant?: Risk[]; // only of a pool: how many chains had no owner
 }
 
 /** Lanes draws the same rows through time. */
 export function Lanes(p: LanesProps) {
   const { f, w, rows, width, label } = p, { from, to } = p.span;
-  const next = to >= f.now && !w.past ? due(f, w) : null, room = next && width > 420 ? 128 : 12, end = width - room;
+  const next = to >= f.now && !w.past && !p.vacant ? due(f, w) : null, room = next && width > 420 ? 128 : 12, end = width - room;
   const s = fold(moments(f), from, to, label + 6, end), place = new Map(w.nodes.map((n, i) => [n.id, yOf(rows, i)]));
   const base = rows.bottom + 40, px = s.x(w.t);
   const scrub = (e: PointerEvent) => {
@@ -181,12 +186,12 @@ export function Lanes(p: LanesProps) {
       onPointerDown={press} onPointerMove={(e: PointerEvent) => e.buttons && scrub(e)}
     >
       <Folds s={s} top={rows.top} bottom={rows.bottom} />
-      {label > 0 && w.nodes.map((n, i) => <text class="node" x={0} y={yOf(rows, i) + 5}>{short(n.id, label + 8)}</text>)}
+      {label > 0 && w.nodes.map((n, i) => <text class="node" x={0} y={yOf(rows, i) + 5}>{short(n.id, label + 8, !!n.says)}</text>)}
       <Tags tags={p.tags} s={s} span={p.span} bottom={rows.bottom} end={end} />
       <Lives f={f} s={s} place={place} span={p.span} />
       <Reigns f={f} s={s} place={place} span={p.span} />
       <Moves f={f} s={s} place={place} span={p.span} focus={p.focus} />
-      <Shortage all={risks(f, from)} s={s} base={base} to={to} />
+      <Shortage all={p.vacant ?? risks(f, from)} lack={p.vacant ? 'without an owner' : 'short of a copy'} s={s} base={base} to={to} />
       {next && room > 20 && (
         <g class="due">
           {w.nodes.map((_, i) => <line x1={end} x2={width} y1={yOf(rows, i)} y2={yOf(rows, i)} />)}
@@ -228,11 +233,12 @@ interface Part {
   span: Span;
 }
 
-/** Lives draws when each machine answered. */
+/** Lives draws when each machine answered. A worker that has stopped is not missed. */
 function Lives({ f, s, place, span: { from, to } }: Part) {
+  const stopped = (id: string, t: number) => nodeLog(f).get(id)?.findLast((d) => d.t <= t)?.name === 'stopped';
   return (
     <g>
-      {[...place].map(([id, y]) => lifeOf(f, id, from, to).map((l) => (
+      {[...place].map(([id, y]) => lifeOf(f, id, from, to).filter((l) => l.up || !stopped(id, l.from)).map((l) => (
         <g>
           <line class={l.up ? 'life' : 'life out'} x1={s.x(l.from)} x2={s.x(l.to)} y1={y} y2={y} />
           {!l.up && l.from > from && <path class="cross" d={`M${s.x(l.from) - 4} ${y - 4}l8 8m0-8l-8 8`} />}
@@ -285,7 +291,7 @@ function Reigns({ f, s, place, span: { from, to } }: Part) {
 }
 
 /** The most moves that are drawn: a picture of more says nothing. */
-const MOVES_MAX = 400;
+export const MOVES_MAX = 400;
 
 function Moves({ f, s, place, span: { from, to }, focus }: Part & { focus: Focus }) {
   const hot = (d: Decision) => (focus.chain ? d.chain === focus.chain : !focus.lit || focus.lit.has(d.chain));
@@ -307,8 +313,8 @@ function Moves({ f, s, place, span: { from, to }, focus }: Part & { focus: Focus
   );
 }
 
-/** Shortage draws how many chains lacked copies. */
-function Shortage({ all, s, base, to }: { all: Risk[]; s: Scale; base: number; to: number }) {
+/** Shortage draws how many chains lacked copies, or an owner. */
+function Shortage({ all, lack, s, base, to }: { all: Risk[]; lack: string; s: Scale; base: number; to: number }) {
   const shown = all.filter((r) => r.t <= to);
   const peak = shown.reduce((a, b) => (b.short > a.short ? b : a), shown[0]);
   const worst = shown.reduce((a, b) => (b.gone > a.gone ? b : a), shown[0]);
@@ -324,7 +330,7 @@ function Shortage({ all, s, base, to }: { all: Risk[]; s: Scale; base: number; t
     <g>
       <path class="short" d={d + `V${base}Z`} />
       {shown.map((r, i) => r.gone > 0 && <line class="gone" x1={s.x(r.t)} x2={s.x(shown[i + 1]?.t ?? to)} y1={base + 0.5} y2={base + 0.5} />)}
-      {peak.short > 0 && <text class="risk" {...at(peak)} y={base - 9}>{num(peak.short)} short of a copy</text>}
+      {peak.short > 0 && <text class="risk" {...at(peak)} y={base - 9}>{num(peak.short)} {lack}</text>}
       {worst.gone > 0 && <text class="risk gonetext" {...at(worst)} y={base + 15}>{num(worst.gone)} cannot be read</text>}
     </g>
   );

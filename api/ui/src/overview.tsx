@@ -19,8 +19,11 @@ export const pageWidth = () => {
 
 export const isPhone = () => document.documentElement.clientWidth < 700;
 
+/** namesWidth returns the room for the names of workers. */
+export const namesWidth = () => (isPhone() ? 104 : 168);
+
 /** More chains than this are no strands, but a bar for each machine. */
-const STRANDS_MAX = 60;
+export const STRANDS_MAX = 60;
 
 export function Overview({ f, w, live }: { f: Film; w: World; live: Live }) {
   const some = f.pools.length > 0 || (f.counts ? f.counts.total > 0 : w.chains.length > 0);

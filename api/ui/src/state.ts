@@ -1,4 +1,5 @@
 // What the visitor looks at. It is kept in the address, so that a link shows the same.
+import { useLayoutEffect } from 'preact/hooks';
 import { Event, Film, moments } from './model';
 import { Span } from './loom';
 import { fold } from './time';
@@ -16,11 +17,20 @@ export const view: View = { page: '', id: '', at: null, chain: null, lit: null, 
 
 let draw = () => {};
 let film: (at: number | null) => Film | null = () => null;
+let followed: Film | null = null;
+
+/** useFilm makes stepping and replaying follow the film of a view, while that is shown. */
+export function useFilm(f: Film | null) {
+  useLayoutEffect(() => {
+    followed = f;
+    return () => void (followed = null);
+  });
+}
 
 /** bind connects the view to the page. */
 export function bind(redraw: () => void, filmAt: typeof film) {
   draw = redraw;
-  film = filmAt;
+  film = (at) => followed ?? filmAt(at);
   addEventListener('hashchange', read);
   read();
 }

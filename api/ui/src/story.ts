@@ -15,5 +15,6 @@ function eventOf(h: Happening, effects: Happening[], now: number): Event {
   return {
     t, end: outage ? until : Math.max(until, ...kids.map((k) => k.end)), outage, took, kids,
     title: h.title, why: h.detail, tag: h.tag, tone: h.severity ? toneOf(h.severity) : '', chains: h.chains, nodes: h.nodes,
+    pool: h.pool,
   };
 }

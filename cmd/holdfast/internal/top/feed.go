@@ -47,6 +47,8 @@ type Answer struct {
 	Node    *api.Node
 	Found   []string
 	Workers []api.Worker // those that own most come first
+
+	Quarantined []api.QuarantinedChain // of that pool
 }
 
 // Feed reads the state of a cluster. It stays with one node until that does not answer, or knows
@@ -242,7 +244,7 @@ func (s *State) answer(ctx context.Context, c *client.Client) (err error) {
 			}
 		}
 	case a.Ask.Pool != "":
-		a.Workers, err = readWorkers(ctx, c, a.Ask.Pool)
+		err = a.readWorkers(ctx, c)
 	case a.Ask.Node != "":
 		if a.Node, err = c.Node(ctx, a.Ask.Node, client.At(api.Stale)); err == nil {
 			a.Stop, err = c.CanStop(ctx, a.Ask.Node)

@@ -32,16 +32,20 @@ func (s *State) pooled(id string) *api.Chain {
 	return &s.Chains[i]
 }
 
-// readWorkers reads all workers of a pool, and sorts them by what they own.
-func readWorkers(ctx context.Context, c *client.Client, pool string) (all []api.Worker, _ error) {
+// readWorkers reads all workers of the pool, and sorts them by what they own.
+func (a *Answer) readWorkers(ctx context.Context, c *client.Client) error {
+	a.Workers, a.Quarantined = nil, nil
 	for page := (client.Page{Limit: api.LimitMax}); ; {
-		list, err := c.Workers(ctx, pool, page, client.At(api.Stale))
+		list, err := c.Workers(ctx, a.Ask.Pool, page, client.At(api.Stale))
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if all, page.After = append(all, list.Workers...), string(list.Next); list.Next == "" {
-			slices.SortStableFunc(all, func(a, b api.Worker) int { return b.Chains - a.Chains })
-			return all, nil
+		a.Workers = append(a.Workers, list.Workers...)
+		a.Quarantined = append(a.Quarantined, list.Quarantined...)
+		page.After = string(list.Next)
+		if list.Next == "" {
+			slices.SortStableFunc(a.Workers, func(a, b api.Worker) int { return b.Chains - a.Chains })
+			return nil
 		}
 	}
 }
@@ -140,6 +144,9 @@ func (p *Picture) poolsPage(w *world, v *View) {
 		p.add(v.Width, span{plain, " And " + num(more) + " more; to list all: holdfast pool list"})
 	}
 	p.add(v.Width)
+	if w.Answer.Ask.Pool == v.Pool {
+		p.quarantined(v, w.Answer.Quarantined)
+	}
 	switch a := &w.Answer; {
 	case at < 0:
 		p.add(v.Width, span{plain, " Choose a pool with ↑ and ↓."})
@@ -163,14 +170,55 @@ func (p *Picture) poolsPage(w *world, v *View) {
 	p.events(w, v, v.Pool)
 }
 
-// workers lists the workers that own most. If there is no room for all, a histogram comes first.
+// quarantined names the first chain that is blamed for crashes.
+func (p *Picture) quarantined(v *View, all []api.QuarantinedChain) {
+	if len(all) == 0 {
+		return
+	}
+	text := fmt.Sprintf(" %s is quarantined: %s. To release it: holdfast chain retry %[1]s", all[0].Chain, all[0].Why)
+	if len(all) > 1 {
+		text += " (and " + num(len(all)-1) + " more)"
+	}
+	p.wrap(v.Width-1, 1, span{gone, text})
+	p.add(v.Width)
+}
+
+// troubleOf returns why a worker gets fewer chains than others, or cannot be reached, or "".
+func troubleOf(k *api.Worker) string {
+	var states []string
+	for _, c := range k.Conditions {
+		states = append(states, strings.ReplaceAll(c.Kind, "-", " "))
+	}
+	if k.Eligibility != "" && k.Eligibility != "eligible" { // an older server leaves it out
+		states = append(states, k.Eligibility)
+	}
+	if k.ProbationUntil != 0 {
+		states = append(states, "on probation")
+	}
+	return strings.Join(states, ", ")
+}
+
+// troubledFirst returns the workers with those in trouble at the front.
+func troubledFirst(all []api.Worker) []api.Worker {
+	var troubled, others []api.Worker
+	for i := range all {
+		if troubleOf(&all[i]) != "" {
+			troubled = append(troubled, all[i])
+		} else {
+			others = append(others, all[i])
+		}
+	}
+	return append(troubled, others...)
+}
+
+// workers lists those in trouble, and those that own most. If there is no room for all, a histogram comes first.
 func (p *Picture) workers(v *View, all []api.Worker) {
 	const eventRows = 5
 	if len(all) > p.room(v)-eventRows {
 		p.shares(v, all)
 		p.add(v.Width)
 	}
-	shown := all[:min(len(all), max(1, p.room(v)-eventRows))]
+	shown := troubledFirst(all)[:min(len(all), max(1, p.room(v)-eventRows))]
 	var ids, names, addresses int // widths
 	for i := range shown {
 		k := &shown[i]
@@ -181,6 +229,12 @@ func (p *Picture) workers(v *View, all []api.Worker) {
 	for i := range shown {
 		k := &shown[i]
 		owns := span{plain, plural.Grouped(k.Chains, "chain", "chains")}
+		if k.ChainsMax != nil {
+			owns.text = num(k.Chains) + " of " + plural.Grouped(*k.ChainsMax, "chain", "chains")
+		}
+		if trouble := troubleOf(k); trouble != "" {
+			owns = span{short, owns.text + ", " + trouble}
+		}
 		if k.Load != nil {
 			owns.text += ", load " + strconv.FormatFloat(*k.Load, 'g', 4, 64)
 		}
@@ -191,7 +245,7 @@ func (p *Picture) workers(v *View, all []api.Worker) {
 		p.add(v.Width, span{plain, who}, owns)
 	}
 	if more := len(all) - len(shown); more > 0 {
-		p.add(v.Width, span{plain, " And " + num(more) + " more, which own no more than these: holdfast pool show " + v.Pool + " --all"})
+		p.add(v.Width, span{plain, " And " + num(more) + " more: holdfast pool show " + v.Pool + " --all"})
 	}
 }
 
@@ -232,6 +286,10 @@ func (p *Picture) pooledChain(w *world, v *View) {
 		}
 	case c.Vacant != nil:
 		s.tone, s.more = short, "It has no owner: "+c.Vacant.Why+"."
+	}
+	if q := c.Quarantine; q != nil && c.Owner != nil && !w.past { // a vacancy has it as its reason
+		s.tone = short
+		s.more += " It is quarantined: " + string(q.Error) + "."
 	}
 	if c.Key != "" {
 		s.more = strings.TrimSpace("Its key is “" + c.Key + "”. " + s.more)

@@ -75,3 +75,18 @@ func TestPoolChainsHaveNoCopies(t *testing.T) {
 		t.Errorf("with a pool:\n%s\nwithout:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
+
+// A worker in trouble must be listed although it owns least, and a quarantined chain must be named.
+func TestPoolTrouble(t *testing.T) {
+	s := poolsState(200)
+	last := &s.Answer.Workers[199]
+	last.Chains, last.ChainsMax, last.Eligibility, last.ProbationUntil = 1, new(8), "cordoned", 5
+	last.Conditions = []api.Condition{{Kind: api.WorkerNotReady}}
+	s.Answer.Quarantined = []api.QuarantinedChain{{Chain: "rooms-3", Why: "its owner crashed again"}}
+	got := Draw(s, View{Width: 100, Height: 30, Now: noon(), Page: Pools, Pool: "rooms"}).Text()
+	for _, want := range []string{"1 of 8 chains, not ready, cordoned, on probation", "rooms-3 is quarantined: its"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+}

@@ -19,6 +19,13 @@ type PlanChange struct {
 	Add      []PlanAdd          `json:"add,omitempty"`
 	Weight   map[string]float64 `json:"weight,omitempty"` // by node, 0 to 1
 	Set      map[string]any     `json:"set,omitempty"`    // as in PATCH /v1/config
+
+	// LoseWorker has workers that fail and are not replaced: POOL:SESSION, or POOL/NAME for all with a name.
+	LoseWorker []string `json:"lose_worker,omitempty"`
+	// DrainWorker has workers that are drained, in the same form.
+	DrainWorker []string `json:"drain_worker,omitempty"`
+	// SetPool changes some settings of pools, by pool. Null is the default of a setting.
+	SetPool map[string]map[string]any `json:"set_pool,omitempty"`
 }
 
 // PlanAdd is a number of empty nodes that join. They have the zone, rack, labels, capabilities,
@@ -77,6 +84,22 @@ type Plan struct {
 	Exposed     PlanChains  `json:"exposed"`     // with all copies in one zone or rack
 	Crowded     PlanChains  `json:"crowded"`     // with too many in one
 	Drains      []PlanDrain `json:"drains"`      // that have not emptied their node
+
+	// Pools has those whose chains move, wait, or end without a fit owner. It is empty without a quorum.
+	Pools []PlanPool `json:"pools,omitempty" required:"false"`
+}
+
+// PlanPool is what a plan does to the chains of a pool. They are not among its moves and owner changes.
+type PlanPool struct {
+	ID      string     `json:"id"`
+	Workers int        `json:"workers"` // at the end
+	Chains  int        `json:"chains"`
+	Moved   int        `json:"moved"`  // chains that end with another worker than they have now
+	Braked  int        `json:"braked"` // chains that have no working owner until the brake ends
+	Vacant  PlanChains `json:"vacant"` // without an owner
+	// Stuck counts the chains that end with a worker that drains, does not satisfy them, or has too many.
+	Stuck      int         `json:"stuck"`
+	FirstStuck []PlanChain `json:"first_stuck"` // the first 100
 }
 
 // PlanCause is the moves of a plan that have one cause.

@@ -17,7 +17,7 @@ type PlanService struct {
 
 	Databases PlanOutcomes `json:"databases"` // chains with acks: whether they take writes
 	Owned     PlanOutcomes `json:"owned"`     // the other chains that nodes own: whether they have an owner
-	Pools     PlanOutcomes `json:"pools"`     // whether they have workers
+	Pools     PlanOutcomes `json:"pools"`     // whether all their chains have an owner
 
 	Assumed []string `json:"assumed"` // what the forecast could not know
 }

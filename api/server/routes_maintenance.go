@@ -41,7 +41,10 @@ func (s *Server) getCanStop(ctx context.Context, in *canStopRead) (*api.CanStop,
 	} else {
 		stop := s.stopOf(v, s.askVoters(ctx, &status), nodes...)
 		check = stop.Check()
-		notes = stop.Notes()
+		notes, err = stop.Notes(s.playBriefly(ctx, v))
+		if err != nil {
+			return nil, err //nolint:wrapcheck // a defect
+		}
 	}
 	return &api.CanStop{
 		OK: check.OK(), VotersLeft: check.VotersLeft, Notes: notes,

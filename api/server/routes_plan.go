@@ -22,6 +22,8 @@ import (
 const (
 	planMovesMax = limits.PlanMoves
 	planQueueMax = time.Second // how long a plan waits for its turn
+
+	stopForecastMax = 2 * time.Second // how long can-stop may forecast the pools
 )
 
 // plansMax returns how many plans may be computed at once. Each takes a processor, and up to as much
@@ -66,6 +68,10 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	workers, err := s.resolvePools(ctx, v, &body.PlanChange)
+	if err != nil {
+		return nil, err
+	}
 	known := s.known(v).Snapshot(&v.View, s.health.WithAcks(v))
 	status := s.cfg.Leadership.Status()
 	lost := func(n *placement.Node) bool { return slices.Contains(change.Lose, n.ID) }
@@ -74,19 +80,31 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 		votersLeft = 0
 		whyNoQuorum = whyBlind(&status)
 	}
-	select {
-	case s.plans <- struct{}{}:
-		defer func() { <-s.plans }()
-	case <-time.After(planQueueMax):
+	if !s.beginPlan() {
 		return nil, api.NewProblem(api.Overloaded, "another plan is being computed: retry in a moment")
 	}
+	defer s.endPlan()
 	out := &api.Plan{Revision: uint64(v.Revision), Frozen: v.Freeze != nil, RestoreGuard: v.RestoreGuard != nil, OpenMoves: v.OpenMoves.Total}
 	out.Bandwidth, out.BandwidthFrom = planBandwidth(body.Bandwidth, v, change)
 	out.NoQuorum = whyNoQuorum != ""
 	before := whatif.Survey(&v.View)
-	f, err := whatif.Run(v, s.cfg.Decider.DecideInput(v), change, whatif.Options{
+	in := s.cfg.Decider.DecideInput(v)
+	expired := func() bool { return ctx.Err() != nil || !time.Now().Before(deadline) }
+	service := outage.Plan{
+		Present: &v.View, Known: known, NoQuorum: out.NoQuorum,
+		Loss: outage.Loss{Nodes: change.Lose, Zones: body.LoseZone, Racks: body.LoseRack, Workers: workers.lost},
+	}
+	// The pools come first, because copies may use up the time.
+	err = service.PlayPools(func(c whatif.PoolChange) (*whatif.PoolForecast, error) {
+		c.Ops = slices.Concat([]fsm.Body{&fsm.Thaw{}}, change.Plan.Parts(&v.View), workers.ops, c.Ops)
+		return whatif.RunPools(v, in, c, expired)
+	})
+	if err != nil {
+		return nil, err //nolint:wrapcheck // a defect
+	}
+	f, err := whatif.Run(v, in, change, whatif.Options{
 		Bandwidth: out.Bandwidth, MovesMax: planMovesMax, NoQuorum: out.NoQuorum, Known: known,
-		Expired: func() bool { return ctx.Err() != nil || !time.Now().Before(deadline) },
+		Expired: expired,
 	})
 	if err == nil {
 		err = x.r.Context().Err()
@@ -97,16 +115,39 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if checkApplicable(&body.PlanChange) == nil {
 		out.ID = api.NullString(planID(fsm.BasisOf(&v.View), &body.PlanChange))
 	}
-	service := outage.Plan{
-		Forecast: f, Present: &v.View, Known: known, NoQuorum: out.NoQuorum,
-		Loss: outage.Loss{Nodes: change.Lose, Zones: body.LoseZone, Racks: body.LoseRack},
-	}
+	service.Forecast = f
 	out.Service = service.Service()
+	out.Pools = service.Pools()
 	out.Service.Voters = len(status.Voters)
 	out.Service.VotersLeft = votersLeft
 	out.Service.WhyNoQuorum = api.NullString(whyNoQuorum)
 	renderPlan(out, v, &before, f)
 	return out, nil
+}
+
+// beginPlan waits briefly for the turn to compute a forecast. If it returns true, endPlan must follow.
+func (s *Server) beginPlan() bool {
+	select {
+	case s.plans <- struct{}{}:
+		return true
+	case <-time.After(planQueueMax):
+		return false
+	}
+}
+
+func (s *Server) endPlan() { <-s.plans }
+
+// playBriefly returns what forecasts the pools for can-stop. It stops early rather than fail.
+func (s *Server) playBriefly(ctx context.Context, v *fsm.View) outage.PlayPools {
+	return func(c whatif.PoolChange) (*whatif.PoolForecast, error) {
+		if !s.beginPlan() {
+			return &whatif.PoolForecast{Stopped: true}, nil
+		}
+		defer s.endPlan()
+		ctx, cancel := context.WithTimeout(ctx, stopForecastMax)
+		defer cancel()
+		return whatif.RunPools(v, s.cfg.Decider.DecideInput(v), c, func() bool { return ctx.Err() != nil })
+	}
 }
 
 // planBandwidth returns the bandwidth to assume, and where it comes from.
@@ -173,6 +214,12 @@ func checkApplicable(c *api.PlanChange) error {
 		return api.InvalidField("lose_zone", "lose_zone: "+lost)
 	case len(c.LoseRack) > 0:
 		return api.InvalidField("lose_rack", "lose_rack: "+lost)
+	case len(c.LoseWorker) > 0:
+		return api.InvalidField("lose_worker", "lose_worker: the loss of workers can only be forecast")
+	case len(c.DrainWorker) > 0:
+		return api.InvalidField("drain_worker", "drain_worker: it can only be forecast; use holdfast pool drain")
+	case len(c.SetPool) > 0:
+		return api.InvalidField("set_pool", "set_pool: it can only be forecast; use holdfast pool update")
 	case len(c.Add) > 0:
 		return api.InvalidField("add", "add: new nodes can only be forecast; to add one, start its agent with --join")
 	case len(c.Drain)+len(c.Weight)+len(c.Set) == 0:

@@ -28,7 +28,7 @@ else one less than --desired, but at least one. Nodes in maintenance count as st
 voter that is behind the leader does not count. Several nodes, of one zone, are checked together.
 
 A chain with --acks must also be able to fail over, and keep a primary and that many replicas that
-lag by at most 2 s.
+lag by at most 2 s. A note names each pool whose chains would not all fit on its other workers.
 
 The exit code is 0 for yes and 3 for no. To stop the node, use "holdfast node maintenance", so that
 nobody else stops another one at the same time.`,
@@ -178,9 +178,25 @@ the node is still away when the time is over, it counts as failed, and its copie
 			text = fmt.Sprintf("\nit owns %s, which other nodes are taking over; --wait waits for that",
 				plural.Of(n.Owners, "chain"))
 		}
+		text += s.stopNotes(ctx, node)
 		return s.say("node %s may be stopped; its copies stay for %s%s", node, formatCoarse(*length), text)
 	})
 	return cmd
+}
+
+// stopNotes returns the risks of stopping a node that do not prevent it, each after a line break.
+func (s *session) stopNotes(ctx context.Context, node string) (text string) {
+	if s.json { // it prints the last answer
+		return ""
+	}
+	check, err := s.CanStop(ctx, node)
+	if err != nil {
+		return "\nnote: its risks are not known; ask again: holdfast node can-stop " + node
+	}
+	for _, note := range check.Notes {
+		text += "\nnote: " + note
+	}
+	return text
 }
 
 // startMaintenance begins maintenance. With wait, it tries again while the node may not stop.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"slices"
 	"strings"
@@ -24,15 +25,16 @@ nothing. Flags can be repeated and combined. Without any, it shows what the sche
 or, during a freeze, after "holdfast thaw".
 
 It also says whether the cluster would keep its quorum, each database would take writes, each owned
-chain would have an owner, and each pool would have workers. A voter or a replica that is behind now
-is not relied on. The exit code is 0 whatever the forecast says.
+chain would have an owner, and how many chains of each pool would move or fit on no worker. A voter
+or a replica that is behind now is not relied on. The exit code is 0 whatever the forecast says.
 
 Budgets, delays and cooldowns apply as in the cluster. The forecast assumes that no copy fails, that
 loads stay as they are, and that nodes that are out of reach stay so unless they are in maintenance.`,
 		Example: `  holdfast plan --drain n3
   holdfast plan --lose-zone a
   holdfast plan --add 2 --like n1 --add 2 --like n2
-  holdfast plan --weight n2=0.2 --set balance_moves_max=4`,
+  holdfast plan --weight n2=0.2 --set balance_moves_max=4
+  holdfast plan --drain-worker rooms/pod-3 --set-pool rooms/worker_chains_max=20`,
 		Args: unknownCommand,
 	}
 	var flags changeFlags
@@ -85,7 +87,7 @@ the exit code is 3. Moving copies, restarts and a freeze do not count. A freeze 
 	}
 	var flags changeFlags
 	flags.addTo(cmd.Flags())
-	for _, name := range []string{"lose", "lose-zone", "lose-rack", "add", "like"} {
+	for name := range strings.FieldsSeq("lose lose-zone lose-rack add like lose-worker drain-worker set-pool") {
 		cmd.Flags().Lookup(name).Hidden = true // the cluster says why they cannot be applied
 	}
 	why := reason(cmd)
@@ -121,6 +123,8 @@ func (s *session) frozenLine(ctx context.Context) string {
 // changeFlags are the flags that describe the change of a plan.
 type changeFlags struct {
 	drain, lose, zones, racks, add, like, weight, set []string
+
+	loseWorker, drainWorker, setPool []string
 }
 
 func (c *changeFlags) addTo(f *pflag.FlagSet) {
@@ -132,11 +136,48 @@ func (c *changeFlags) addTo(f *pflag.FlagSet) {
 	f.StringArrayVar(&c.like, "like", nil, "the `NODE` whose zone, rack, labels, capabilities, capacities and resources they have")
 	f.StringArrayVar(&c.weight, "weight", nil, "`NODE=WEIGHT`: give a node this weight, from 0 to 1")
 	f.StringArrayVar(&c.set, "set", nil, "`KEY=VALUE`: change the configuration, like \"holdfast config set\"")
+	f.StringArrayVar(&c.loseWorker, "lose-worker", nil,
+		"this `WORKER` fails and is not replaced: POOL:SESSION, or POOL/NAME for all with that name")
+	f.StringArrayVar(&c.drainWorker, "drain-worker", nil, "move all chains off this `WORKER`")
+	f.StringArrayVar(&c.setPool, "set-pool", nil,
+		"`POOL/KEY=VALUE`: change a setting of a pool; no value is the default; repeat require and prefer")
+}
+
+// poolChanges returns the settings of --set-pool, by pool.
+func (c *changeFlags) poolChanges() (map[string]map[string]any, error) {
+	pools := map[string]map[string]any{}
+	for _, word := range c.setPool {
+		name, text, hasValue := strings.Cut(word, "=")
+		pool, key, _ := strings.Cut(name, "/")
+		if !hasValue || pool == "" || key == "" {
+			return nil, usage("--set-pool: %q is not POOL/KEY=VALUE, such as rooms/worker_chains_max=20", word)
+		}
+		key = strings.ReplaceAll(key, "-", "_") // as in the flags of pool update
+		if pools[pool] == nil {
+			pools[pool] = map[string]any{}
+		}
+		earlier, twice := pools[pool][key]
+		list, isList := earlier.([]string)
+		var value any = text
+		switch {
+		case twice && (!isList || text == ""):
+			return nil, usage("--set-pool: %s is given twice", name)
+		case text == "":
+			value = nil
+		case key == "require" || key == "prefer":
+			value = append(list, text)
+		case json.Valid([]byte(text)): // a number, true or false
+			value = json.RawMessage(text)
+		}
+		pools[pool][key] = value
+	}
+	return pools, nil
 }
 
 func (c *changeFlags) change() (api.PlanChange, error) {
 	out := api.PlanChange{
 		Drain: c.drain, Lose: c.lose, LoseZone: c.zones, LoseRack: c.racks, Weight: map[string]float64{}, Set: map[string]any{},
+		LoseWorker: c.loseWorker, DrainWorker: c.drainWorker,
 	}
 	if slices.Contains(slices.Concat(c.drain, c.lose), "") {
 		return out, usage("--drain and --lose need the name of a node")
@@ -175,7 +216,9 @@ func (c *changeFlags) change() (api.PlanChange, error) {
 			return out, usage("--set: %s: %w", key, err)
 		}
 	}
-	return out, nil
+	var err error
+	out.SetPool, err = c.poolChanges()
+	return out, err
 }
 
 // words returns the flags that can be applied, each with its value, as a shell reads them.

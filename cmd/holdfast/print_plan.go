@@ -53,9 +53,12 @@ func writePlanTotals(w io.Writer, p *api.Plan, wide bool) {
 	switch {
 	case p.Moves > 0:
 		fmt.Fprintf(w, "moves\t%d, copying %s\n", p.Moves, formatBytes(p.Bytes))
+	case p.Stopped == "" && len(p.Pools) > 0:
+		fmt.Fprint(w, "moves\tnone of copies\n")
 	case p.Stopped == "":
 		fmt.Fprint(w, "moves\tnone\n")
 	}
+	writePlanPools(w, p.Pools, wide)
 	if p.OpenMoves > 0 {
 		fmt.Fprintf(w, "open now\t%s, not counted\n", plural.Of(p.OpenMoves, "move"))
 	}

@@ -3,8 +3,10 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // writePlanService writes what would still work. s is nil if the server is too old to say.
@@ -18,7 +20,7 @@ func writePlanService(w io.Writer, s *api.PlanService, wide bool) {
 	}
 	writeOutcomes(w, "databases", "take writes", "take NO WRITES", &s.Databases, wide)
 	writeOutcomes(w, "owned chains", "have an owner", "have NO OWNER", &s.Owned, wide)
-	writeOutcomes(w, "pools", "go on", "STOP", &s.Pools, wide)
+	writeOutcomes(w, "pools", "go on", "STOP, wholly or in part,", &s.Pools, wide)
 	for _, text := range s.Assumed {
 		fmt.Fprintf(w, "assumed\t%s\n", text)
 	}
@@ -53,9 +55,27 @@ func writeOutcomes(w io.Writer, title, work, fail string, o *api.PlanOutcomes, w
 	}
 }
 
+// writePlanPools writes what would happen to the chains of pools.
+func writePlanPools(w io.Writer, pools []api.PlanPool, wide bool) {
+	for i := range pools {
+		p := &pools[i]
+		fmt.Fprintf(w, "pool %s\t%d of %s would move; %s in the end\n",
+			p.ID, p.Moved, plural.Of(p.Chains, "chain"), plural.Of(p.Workers, "worker"))
+		if p.Vacant.Before+p.Vacant.After > 0 {
+			fmt.Fprintf(w, "\t%d would have no owner (now %d)\n", p.Vacant.After, p.Vacant.Before)
+			writeReasons(w, p.Vacant.First, p.Vacant.After, wide)
+		}
+		if p.Stuck > 0 {
+			fmt.Fprintf(w, "\t%d could not leave their worker\n", p.Stuck)
+			writeReasons(w, p.FirstStuck, p.Stuck, wide)
+		}
+	}
+}
+
 // endsInOutage reports whether something may still not work when the cluster is at rest.
 func endsInOutage(p *api.Plan) bool {
 	fails := func(o *api.PlanOutcomes) bool { return o.Stops+o.Waits+o.Unknown > 0 }
 	s := p.Service
-	return p.NoQuorum || (s != nil && (fails(&s.Databases) || fails(&s.Owned) || fails(&s.Pools)))
+	stuck := slices.ContainsFunc(p.Pools, func(p api.PlanPool) bool { return p.Stuck > 0 })
+	return p.NoQuorum || stuck || (s != nil && (fails(&s.Databases) || fails(&s.Owned) || fails(&s.Pools)))
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -26,6 +27,37 @@ func TestPlanTextNamesOutages(t *testing.T) {
 		writePlan(&text, &p, false)
 		if got := text.String(); !strings.Contains(got, want) || strings.Contains(got, "all of its copies") {
 			t.Errorf("want %q and no reassurance in:\n%s", want, got)
+		}
+	}
+}
+
+// A plan must say what happens to the chains of a pool, and not reassure if some are stuck.
+func TestPlanTextOfPool(t *testing.T) {
+	p := examplePlan(3)
+	p.Pools = []api.PlanPool{{
+		ID: "rooms", Workers: 2, Chains: 6, Moved: 3, Stuck: 2, FirstStuck: []api.PlanChain{{Chain: "rooms-1", Why: "w0"}},
+		Vacant: api.PlanChains{After: 1, First: []api.PlanChain{{Chain: "rooms-0", Why: "all are full"}}},
+	}}
+	var text strings.Builder
+	writePlan(&text, &p, false)
+	const want = "pool rooms\t3 of 6 chains would move; 2 workers in the end\n\t1 would have no owner (now 0)\n" +
+		"\trooms-0: all are full\n\t2 could not leave their worker\n\trooms-1: w0\n"
+	if got := text.String(); !strings.Contains(got, want) || strings.Contains(got, "all of its copies") {
+		t.Errorf("want %q and no reassurance in:\n%s", want, got)
+	}
+}
+
+// --set-pool must give each value its type, collect lists, and refuse what it cannot read.
+func TestPlanPoolFlags(t *testing.T) {
+	for words, want := range map[string]string{
+		"a/workers-min=3 a/cooldown=5s b/weight=": `{"a":{"cooldown":"5s","workers_min":3},"b":{"weight":null}}`,
+		"a/require=zone=x a/require=gpu":          `{"a":{"require":["zone=x","gpu"]}}`,
+		"a/weight=1 a/weight=2":                   "null",
+		"weight=1":                                "null",
+	} {
+		change, err := (&changeFlags{setPool: strings.Fields(words)}).change()
+		if got, _ := json.Marshal(change.SetPool); string(got) != want || (err != nil) != (want == "null") {
+			t.Errorf("%s: got %s, %v", words, got, err)
 		}
 	}
 }

@@ -19,9 +19,12 @@ type Plan struct {
 	Known    status.Known
 	Loss     Loss
 	NoQuorum bool
+
+	pools poolForecasts
 }
 
 // Service returns the outcomes of all databases, owned chains and pools. The caller adds the voters.
+// [Plan.PlayPools] comes first.
 func (p *Plan) Service() *api.PlanService {
 	none := api.PlanOutcomes{First: []api.PlanOutcome{}}
 	out := &api.PlanService{Databases: none, Owned: none, Pools: none, Assumed: []string{}}

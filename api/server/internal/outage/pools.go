@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -21,6 +20,8 @@ type Loss struct {
 	Nodes []placement.NodeID // including those of the zones and racks
 	Zones []string
 	Racks []string // RACK or ZONE/RACK
+
+	Workers map[placement.Incarnation]bool // that fail on their own
 }
 
 // ZoneHasWorker reports whether a worker is in a zone.
@@ -34,17 +35,20 @@ func RackHasWorker(v *placement.View, rack string) bool {
 }
 
 func (l *Loss) takesAny(v *placement.View) (found bool) {
-	eachPool(v, func(p *placement.Pool) { found = found || l.workers(v, p).lost > 0 })
+	eachPool(v, func(p *placement.Pool) { found = found || len(l.workers(v, p).lost) > 0 })
 	return found
 }
 
 // workerCount is what a loss does to the workers of a pool. Those that are stopping do not count.
 type workerCount struct {
 	all      int
-	lost     int
-	doubtful int    // they may be lost
-	doubt    string // why, for one of them
+	lost     []placement.Incarnation
+	doubtful []placement.Incarnation // they may be lost
+	doubt    string                  // why, for one of them
 }
+
+// atRisk returns how many workers are lost, or may be.
+func (c *workerCount) atRisk() int { return len(c.lost) + len(c.doubtful) }
 
 func eachPool(v *placement.View, visit func(*placement.Pool)) {
 	if v.Pools == nil {
@@ -66,9 +70,9 @@ func (l *Loss) workers(v *placement.View, p *placement.Pool) (count workerCount)
 		}
 		count.all++
 		if l.takes(w) {
-			count.lost++
+			count.lost = append(count.lost, id)
 		} else if doubt := l.mayTake(v, w); doubt != "" {
-			count.doubtful++
+			count.doubtful = append(count.doubtful, id)
 			count.doubt = fmt.Sprintf("worker %s %s", w.Node(), doubt)
 		}
 		return true
@@ -76,12 +80,22 @@ func (l *Loss) workers(v *placement.View, p *placement.Pool) (count workerCount)
 	return count
 }
 
-// takes reports whether a worker says that it runs in a place that is lost.
+// sessions returns the workers of all pools that are lost, and those that may be.
+func (l *Loss) sessions(v *placement.View) (lost, doubtful []placement.Incarnation) {
+	eachPool(v, func(p *placement.Pool) {
+		w := l.workers(v, p)
+		lost = append(lost, w.lost...)
+		doubtful = append(doubtful, w.doubtful...)
+	})
+	return lost, doubtful
+}
+
+// takes reports whether a worker is lost, or says that it runs in a place that is.
 func (l *Loss) takes(w *placement.Worker) bool {
 	node, _ := w.Labels.Get(labelNode)
 	rack, _ := w.Labels.Get(labelRack)
 	return slices.Contains(l.Zones, w.Zone) || slices.Contains(l.Nodes, placement.NodeID(node)) ||
-		l.takesRack(w.Zone, rack)
+		l.takesRack(w.Zone, rack) || l.Workers[w.ID]
 }
 
 func (l *Loss) takesRack(zone, rack string) bool {
@@ -123,29 +137,4 @@ func hostOf(address string) string {
 		return ""
 	}
 	return host
-}
-
-// pool returns whether a pool would have workers.
-func (p *Plan) pool(pool *placement.Pool) (outcome, why string) {
-	w := p.Loss.workers(p.Present, pool)
-	switch {
-	case w.all == 0:
-		return api.ServiceStops, "it has no worker even now"
-	case w.lost == w.all:
-		return api.ServiceStops, "it would have no worker left"
-	case p.NoQuorum && pool.OnSilence == placement.SilenceStop:
-		return api.ServiceStops, whyNoLease
-	case p.NoQuorum && w.lost > 0:
-		return api.ServiceStops, "the remaining workers go on, but without a quorum none takes over from the lost"
-	case w.lost+w.doubtful == w.all:
-		return api.ServiceUnknown, "none of its workers is known to be elsewhere: " + w.doubt
-	case p.NoQuorum && w.doubtful > 0:
-		return api.ServiceUnknown, "without a quorum no lost worker is replaced, and " + w.doubt
-	case w.doubtful > 0:
-		const text = "it may lose %d of its %d workers: %s"
-		return api.ServiceFailover, fmt.Sprintf(text, w.lost+w.doubtful, w.all, w.doubt)
-	case w.lost > 0:
-		return api.ServiceFailover, fmt.Sprintf("it loses %d of its %d workers", w.lost, w.all)
-	}
-	return "", ""
 }

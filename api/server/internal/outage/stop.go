@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/whatif"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -53,21 +54,49 @@ func (s *Stop) Check() placement.StopCheck {
 }
 
 // Notes returns the risks of the stop that do not block it.
-func (s *Stop) Notes() (notes []string) {
+func (s *Stop) Notes(play PlayPools) (notes []string, _ error) {
 	for _, c := range s.Databases {
 		if *c.Spec.Acks == 0 && slices.Contains(s.Nodes, s.View.Owner(c.ID).Node) {
 			const text = "chain %s has acks 0: unless its primary hands over first, its last writes may be lost"
 			notes = append(notes, fmt.Sprintf(text, c.ID))
 		}
 	}
+	pools, err := s.poolNotes(play)
+	notes = append(notes, pools...)
+	return notes[:min(len(notes), placement.StopBlockersMax)], err
+}
+
+// poolNotes names the pools that may lose all their workers, or have chains that fit on none of the others.
+func (s *Stop) poolNotes(play PlayPools) (notes []string, err error) {
 	loss := Loss{Nodes: s.Nodes}
+	lost, doubtful := loss.sessions(s.View)
+	if len(lost)+len(doubtful) == 0 {
+		return nil, nil
+	}
+	f, err := play(whatif.PoolChange{Lose: slices.Concat(lost, doubtful)})
+	if err != nil {
+		return nil, err
+	}
 	eachPool(s.View, func(p *placement.Pool) {
-		if w := loss.workers(s.View, p); w.all > 0 && w.lost+w.doubtful == w.all {
-			why := cmp.Or(w.doubt, "they all run there")
-			notes = append(notes, fmt.Sprintf("pool %s may have no workers if the machine stops: %s", p.ID, why))
+		w, note := loss.workers(s.View, p), ""
+		switch {
+		case w.atRisk() == 0:
+			return
+		case w.atRisk() == w.all:
+			note = "may have no workers if the machine stops: " + cmp.Or(w.doubt, "they all run there")
+		case f.Stopped:
+			note = "has workers there, and there was no time to check that their chains fit elsewhere: " +
+				"holdfast plan --lose " + string(s.Nodes[0])
+		case f.After.VacantIn(p.ID).Len() > s.View.VacantIn(p.ID).Len():
+			note = "may lack workers if the machine stops: " + vacancies(f, p.ID)
+		case f.Braked[p.ID] > 0:
+			note = "may lose many workers if the machine stops before they do" + brakeOf(f, p.ID)
+		default:
+			return
 		}
+		notes = append(notes, fmt.Sprintf("pool %s %s", p.ID, note))
 	})
-	return notes[:min(len(notes), placement.StopBlockersMax)]
+	return notes, nil
 }
 
 // withoutOthers returns the state in which all nodes of the stop but one are down.

@@ -110,9 +110,13 @@ func TestSnapshotWithPools(t *testing.T) {
 		}
 		return r
 	}
-	apply(&fsm.PutPool{Pool: "rooms", Slots: 5})
-	session := apply(&fsm.JoinPool{Pool: "rooms"}).Incarnation
+	settings := placement.PoolSettings{WorkerChainsMax: 2, WorkersMin: 1, Prefer: []string{"zone=a"}, Scored: true}
+	apply(fsm.PutPool{Pool: "rooms", Slots: 5}.WithSettings(settings))
+	session := apply(&fsm.JoinPool{Pool: "rooms", Name: "w1", ChainsMax: 3}).Incarnation
 	apply(&fsm.GrantChains{Items: []fsm.Grant{{Chain: "rooms-0", To: session}}})
+	apply(&fsm.SetWorkerCondition{Session: session, Kind: placement.WorkerNotReady, Why: "no database"})
+	apply(&fsm.SetWorkerEligibility{Pool: "rooms", Name: "w1", Eligibility: placement.Draining})
+	apply(&fsm.RecordCrash{Session: session, Alone: true})
 	r := playFrom(t, fork.View(), "")
 	if r.Chains != plain.Chains.Len() || r.Vacant != 0 || !r.Quiet || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "pools") {
 		t.Errorf("%d chains, %d vacant, quiet: %v, notes %q", r.Chains, r.Vacant, r.Quiet, r.Notes)

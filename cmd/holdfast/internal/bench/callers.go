@@ -1,7 +1,9 @@
 package bench
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -28,6 +30,7 @@ type callers struct {
 	mu      sync.Mutex
 	seconds []float64 // of each renewal, answered or not
 	failed  int
+	cause   error // of the first failure
 }
 
 // newCallers returns callers of the present leader. Their port must be closed.
@@ -56,14 +59,11 @@ func (p *processes) newCallers(ctx context.Context) (*callers, error) {
 
 // run is one caller. It starts after delay, and ends with ctx.
 func (c *callers) run(ctx context.Context, delay time.Duration) {
-	for leader := c.leader; sleep.For(ctx, delay) == nil; {
+	for sleep.For(ctx, delay) == nil {
 		began := time.Now()
 		asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewEvery)
-		_, err := rpc.Call[rpc.LeaseAnswer](asking, c.port, leader, rpc.MethodLease, c.request)
+		_, err := rpc.Call[rpc.LeaseAnswer](asking, c.port, c.leader, rpc.MethodLease, c.request)
 		cancel()
-		if hint := rpc.LeaderHint(err); hint != "" {
-			leader = hint
-		}
 		took := time.Since(began)
 		delay = renewEvery - took
 
@@ -71,9 +71,28 @@ func (c *callers) run(ctx context.Context, delay time.Duration) {
 		c.seconds = append(c.seconds, took.Seconds())
 		if err != nil {
 			c.failed++
+			c.cause = cmp.Or(c.cause, err)
 		}
 		c.mu.Unlock()
 	}
+}
+
+// costWith measures the cost of the cluster while that many callers run. They cannot follow a change of
+// leader, since the new one may be the node whose name they use. It returns errLeaderChanged then.
+func (p *processes) costWith(ctx context.Context, c *callers, count int) (cost, error) {
+	defer c.port.Close()
+	calling, stop := context.WithCancel(ctx)
+	var all sync.WaitGroup
+	for i := range count {
+		all.Go(func() { c.run(calling, renewEvery*time.Duration(i)/time.Duration(count)) })
+	}
+	defer all.Wait()
+	defer stop()
+	used, leader, err := p.costOnce(ctx)
+	if err == nil && leader.address != c.leader {
+		err = errLeaderChanged
+	}
+	return used, err
 }
 
 // syntheticRenewals measures what that many more leases cost the leader.
@@ -83,17 +102,16 @@ func (p *processes) syntheticRenewals(ctx context.Context, count int, report *Re
 	if err != nil {
 		return err
 	}
-	defer c.port.Close()
-	calling, stop := context.WithCancel(ctx)
-	var all sync.WaitGroup
-	for i := range count {
-		all.Go(func() { c.run(calling, renewEvery*time.Duration(i)/time.Duration(count)) })
+	used, err := p.costWith(ctx, c, count)
+	if errors.Is(err, errLeaderChanged) {
+		p.cfg.progress("%v; measuring again", err)
+		return p.syntheticRenewals(ctx, count, report)
 	}
-	used, err := p.cost(ctx)
-	stop()
-	all.Wait()
 	if err != nil {
 		return err
+	}
+	if c.cause != nil {
+		report.note("The first renewal that failed: %v.", c.cause)
 	}
 	report.add(
 		Figure{Key: "callers_renewals", What: fmt.Sprintf("leases renewed with %d synthetic callers", count), Value: used.renewals, Unit: PerSecond},

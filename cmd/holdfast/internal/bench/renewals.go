@@ -61,31 +61,41 @@ func (o *owners) renewals(ctx context.Context, cfg OwnersConfig, report *Report)
 // cost measures a cluster with one leader.
 func (p *processes) cost(ctx context.Context) (cost, error) {
 	for {
-		if err := sleep.For(ctx, costSettle); err != nil {
-			return cost{}, err
+		used, _, err := p.costOnce(ctx)
+		if !errors.Is(err, errLeaderChanged) {
+			return used, err
 		}
-		leader, err := p.whole(ctx)
-		if err != nil {
-			return cost{}, err
-		}
-		before, began := p.used(ctx, leader), time.Now()
-		if err := sleep.For(ctx, costLength); err != nil {
-			return cost{}, err
-		}
-		after, seconds := p.used(ctx, leader), time.Since(began).Seconds()
-		if p.leaderAmong(ctx, p.all) != leader {
-			p.cfg.progress("the leader has changed; measuring again")
-			continue
-		}
-		used := cost{
-			all: (after.all - before.all) / seconds, leader: (after.leader - before.leader) / seconds,
-			calls: (after.calls - before.calls) / seconds, renewals: (after.renewals - before.renewals) / seconds,
-		}
-		if math.IsNaN(used.all + used.calls + used.renewals) {
-			return cost{}, errors.New("a node has not answered a request for its metrics")
-		}
-		return used, nil
+		p.cfg.progress("%v; measuring again", err)
 	}
+}
+
+var errLeaderChanged = errors.New("the leader has changed")
+
+// costOnce is one attempt of cost. It also returns the leader.
+func (p *processes) costOnce(ctx context.Context) (cost, *process, error) {
+	if err := sleep.For(ctx, costSettle); err != nil {
+		return cost{}, nil, err
+	}
+	leader, err := p.whole(ctx)
+	if err != nil {
+		return cost{}, nil, err
+	}
+	before, began := p.used(ctx, leader), time.Now()
+	if err := sleep.For(ctx, costLength); err != nil {
+		return cost{}, nil, err
+	}
+	after, seconds := p.used(ctx, leader), time.Since(began).Seconds()
+	if p.leaderAmong(ctx, p.all) != leader {
+		return cost{}, nil, errLeaderChanged
+	}
+	used := cost{
+		all: (after.all - before.all) / seconds, leader: (after.leader - before.leader) / seconds,
+		calls: (after.calls - before.calls) / seconds, renewals: (after.renewals - before.renewals) / seconds,
+	}
+	if math.IsNaN(used.all + used.calls + used.renewals) {
+		return cost{}, nil, errors.New("a node has not answered a request for its metrics")
+	}
+	return used, leader, nil
 }
 
 // used returns what the nodes have used since they started.

@@ -79,6 +79,7 @@ func (t *tx) retryChain(b *RetryChain) Result {
 	switch {
 	case old == nil:
 		return unknownChain(b.Chain)
+	case t.forgetWorkersFailures(old):
 	case len(old.Backoffs) == 0 && old.Failures == 0 && old.Quarantine == nil:
 		return Result{Chain: old}
 	}

@@ -40,7 +40,7 @@ type EvictWorker struct {
 }
 
 // RegrantChains gives a worker new tokens for the chains that it had to stop because no server renewed
-// its lease. One that it may no longer get is left vacant. Nothing counts against the worker.
+// its lease. It keeps them as if it had not stopped, also if it could get no new ones.
 type RegrantChains struct {
 	Session placement.Incarnation `cbor:"1,keyasint"`
 	Items   []Ownership           `cbor:"2,keyasint"`
@@ -188,12 +188,24 @@ func (t *tx) evictWorker(b *EvictWorker) Result {
 	return Result{}
 }
 
+// forgetWorkersFailures ends the backoffs of the workers that have given a chain up. It reports whether there
+// were any. The caller gives the chain a new revision.
+func (t *tx) forgetWorkersFailures(c *placement.Chain) bool {
+	o := t.owners.of(c.ID)
+	if c.Spec.Pool == "" || t.level < placement.PoolSettingsLevel || len(o.Backoffs) == 0 {
+		return false
+	}
+	next := *o
+	next.Backoffs = nil
+	t.owners.set(c.ID, &next)
+	return true
+}
+
 func (t *tx) regrantChains(b *RegrantChains) Result {
 	w, refusal := t.editWorker(b.Session)
 	if w == nil {
 		return refusal
 	}
-	v := t.live()
 	return eachItem("chains", b.Items, func(x Ownership) placement.Code {
 		o := t.workerOwner(x)
 		if o == nil || o.Incarnation != w.ID {
@@ -201,7 +213,7 @@ func (t *tx) regrantChains(b *RegrantChains) Result {
 		}
 		why := placement.Reason{Name: placement.ReasonLeaseLapsed}
 		vacant := t.vacate(o, placement.KindRelease, why, false)
-		if vacant != nil && o.Yielding == "" && v.MayGrant(t.chain(o.Chain), w).OK() {
+		if vacant != nil && o.Yielding == "" { // so the worker does not stop
 			t.setWorkerOwner(o.Chain, w, placement.Reason{Name: placement.ReasonRegranted}, vacant)
 		}
 		t.ownerChanged(o.Chain)

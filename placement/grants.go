@@ -52,6 +52,19 @@ func (v *View) ChainsOf(w *Worker) int {
 	return lease.Chains
 }
 
+// OpenWorkers returns how many workers of a pool are neither held nor unready.
+func (v *View) OpenWorkers(pool PoolID) int {
+	members := v.MembersOf(pool)
+	open := members.Workers.Len()
+	members.Troubled.Ascend(0, func(id Incarnation, _ struct{}) bool {
+		if !v.Worker(id).Open() {
+			open--
+		}
+		return true
+	})
+	return open
+}
+
 // Open reports whether the worker may get chains at all, not considering its room.
 func (w *Worker) Open() bool { return w.closed().code == Accepted }
 
@@ -94,7 +107,7 @@ func (p *Pool) WhyStarting(workers int) string {
 	if !p.Starting || workers >= p.Policy().WorkersMin {
 		return ""
 	}
-	return fmt.Sprintf("pool %s waits for %d workers before its first grants, and has %d",
+	return fmt.Sprintf("pool %s waits until %d workers can take chains, and has %d",
 		p.ID, p.Policy().WorkersMin, workers)
 }
 
@@ -125,6 +138,9 @@ func (v *View) whyVacantInPool(c *Chain) string {
 	case p.Brake.Engaged(v.Now):
 		return fmt.Sprintf("many workers of pool %s fell silent, so its brake allows each of the others %d chains",
 			p.ID, p.Brake.ChainsMax)
+	}
+	if p.Starting {
+		workers = v.OpenWorkers(p.ID)
 	}
 	return cmp.Or(p.WhyStarting(workers), v.WhyNoWorker(c), "a new owner is being chosen")
 }
@@ -169,8 +185,11 @@ func (v *View) WhyNoWorker(c *Chain) string {
 	parts := make([]string, len(blockers))
 	for i, b := range blockers {
 		parts[i] = fmt.Sprintf("each of %d %s", counts[i], b)
-		if counts[i] == 1 {
+		switch counts[i] {
+		case 1:
 			parts[i] = "one " + b.String()
+		case asked:
+			parts[i] = "each " + b.String()
 		}
 	}
 	if asked == workersAsked {

@@ -35,8 +35,12 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 			pool.Failing = string(id)
 			pool.GivenUp = chainindex.GivenUp(v.Owner(id), now)
 		}
-		if p.WhyStarting(pool.Workers) != "" {
-			pool.Awaited = p.Policy().WorkersMin
+		if p.Starting && p.WhyStarting(v.OpenWorkers(p.ID)) != "" {
+			pool.Awaited, pool.Open = p.Policy().WorkersMin, v.OpenWorkers(p.ID)
+		}
+		if p.OnDemand && pool.Longest == nil {
+			next := &placement.Chain{Spec: p.DefaultSpec()}
+			pool.NoRoom, pool.Misfit = v.WhyNoWorker(next), misfitOf(v, p, next)
 		}
 		addBlamed(&pool, v, p, now)
 		all = append(all, pool)
@@ -126,6 +130,9 @@ func troublesOf(v *fsm.View, p *placement.Pool, now placement.Time) findings.Tro
 			drains++
 		}
 		shown := findings.Worker{Node: string(w.Node()), Name: w.Name, Address: w.Address, Why: blocked}
+		if blocked != "" && p.Holds.Of(w.Name) != "" {
+			shown.Node = "" // it is the name that drains
+		}
 		switch to, c := troubleOf(&t, v, w, now); {
 		case w.Stopping:
 		case blocked != "":

@@ -316,6 +316,9 @@ func whyDrainBlocked(v *fsm.View, w *placement.Worker) (why string) {
 	if w.Eligibility != placement.Draining || w.Stopping {
 		return ""
 	}
+	if v.Freeze != nil && v.ChainsOf(w) > 0 {
+		return "the cluster is frozen"
+	}
 	asked := 0
 	v.OwnedOn(w.Node()).Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		c := v.Chain(id)

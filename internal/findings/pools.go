@@ -30,6 +30,8 @@ type Pool struct {
 	Blamed   []api.Chain // those that are quarantined; first those that wait
 	Waiting  int         // how many of the vacant chains wait for the end of a quarantine; Longest is none of them
 	Awaited  int         // for how many workers its first grants still wait; 0: they do not
+	Open     int         // how many of them can take chains; only with Awaited
+	NoRoom   string      // why the next key of a pool on demand would get no worker; Misfit is then about that
 	Troubles Troubles
 }
 
@@ -175,6 +177,12 @@ func (r *report) poolFailing(p *Pool) *api.Finding {
 }
 
 func (r *report) poolFull(p *Pool) *api.Finding {
+	if p.NoRoom != "" && p.Awaited == 0 && p.Misfit != (Misfit{}) {
+		return &api.Finding{
+			Kind: "pool-full", Severity: api.SeverityWarning, Title: "Pool " + p.ID + " has no room for another key.",
+			Cause: "The first use of a key fails, because " + p.NoRoom + ".", Advice: api.NullString(vacantAdvice(p)),
+		}
+	}
 	if !p.OnDemand || p.ChainsMax == nil || p.Chains < *p.ChainsMax {
 		return nil
 	}

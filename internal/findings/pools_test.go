@@ -72,7 +72,13 @@ func poolExamples() []example {
 			p.Waiting = 1
 		}), "pool-quarantine"},
 		{"a chain on trial", 3, changed(rooms(4, 0, 0), func(p *Pool) { p.Blamed = blamed(0) }), "pool-quarantine"},
-		{"too few workers to start", 3, changed(rooms(2, 64, time.Minute), func(p *Pool) { p.Awaited = 5 }), "pool-starting"},
+		{"too few workers to start", 3, changed(rooms(2, 64, time.Minute), func(p *Pool) {
+			p.Awaited, p.Open = 5, 2
+		}), "pool-starting"},
+		{"no room for a key", 3, with(Pool{
+			Pool:   api.Pool{ID: "chat", OnDemand: true, Workers: 2, Chains: 4},
+			NoRoom: "it fits on no worker: each has its maximum of chains", Misfit: Misfit{Full: true},
+		}), "pool-full"},
 		{"no worker is ready", 3, changed(rooms(1, 64, time.Hour), func(p *Pool) {
 			p.Longest.Vacant.Why = "it fits on no worker: one is not ready"
 			p.Misfit.NotReady = true

@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -114,7 +115,7 @@ func (r *report) drainsBlocked(p *Pool) *api.Finding {
 	}
 	f := ofWorkers(p, all, "worker-drain-stuck", "cannot finish its drain", "cannot finish their drains")
 	f.Advice = api.NullString(fmt.Sprintf("Start a worker that can take its chains, "+
-		"or end the drain: holdfast pool uncordon %s %s", p.ID, all[0].Node))
+		"or end the drain: holdfast pool uncordon %s %s", p.ID, cmp.Or(all[0].Node, quoted(all[0].Name))))
 	return f
 }
 
@@ -193,10 +194,10 @@ func (r *report) poolStarting(p *Pool) *api.Finding {
 	}
 	return &api.Finding{
 		Kind: "pool-starting", Severity: api.SeverityWarning,
-		Title: fmt.Sprintf("Pool %s waits for %s workers, and has %s.", p.ID, num(p.Awaited), num(p.Workers)),
+		Title: fmt.Sprintf("Pool %s waits for %s workers that can take chains, and has %s.", p.ID, num(p.Awaited), num(p.Open)),
 		Cause: "Because of workers_min, no chain gets an owner before that.",
 		Advice: api.NullString(fmt.Sprintf("Start more, or begin with these: holdfast pool update %s --workers-min %d",
-			p.ID, p.Workers)),
+			p.ID, max(p.Open, 1))),
 	}
 }
 

@@ -20,8 +20,8 @@ const (
 
 // Reasons why a chain stays with its owner.
 const (
-	whyFrozen   = "the cluster is frozen, so nothing is handed over for balance"
-	whyBraked   = "the brake is engaged, so nothing is handed over for balance"
+	whyFrozen   = "the cluster is frozen, so nothing is handed over"
+	whyBraked   = "the brake is engaged, so nothing is handed over"
 	whySettling = "workers of the pool are starting or stopping, and balance waits for that to end"
 	whyBudget   = "as many hand-overs are open as the pool allows"
 	whyNoTaker  = "no other worker can take it now"
@@ -135,6 +135,9 @@ func (p *Pool) HandOvers(v *placement.View, now placement.Time, n int) []*fsm.Ha
 	}
 	m := &moves{pool: p, view: v, now: now, most: n}
 	m.shed()
+	if !p.state.Policy().Scored {
+		m.tryNewcomers()
+	}
 	if !m.mayBalance() {
 		return m.list
 	}
@@ -239,6 +242,48 @@ func (m *moves) spreadAtStart() {
 		}
 		m.add(&c, to, placement.YieldBalance)
 	}
+}
+
+// A new worker that has had no chain after tryAfter gets one, until tryUntil. Of the chains of the fullest
+// worker, triedMax are considered.
+const (
+	tryAfter = 10 * time.Second
+	tryUntil = time.Minute
+	triedMax = 64
+)
+
+// tryNewcomers gives each new worker that is still idle one chain, although balance waits or cooldowns last. An
+// idle worker seems sound, so a rollout would go on with a release that cannot run.
+func (m *moves) tryNewcomers() {
+	p := m.pool
+	id, _, _ := p.fills.Highest()
+	if p.workers[id].owns.chains < 2 || m.now.Sub(p.roster.lastJoin) >= tryUntil {
+		return
+	}
+	for _, id := range p.fills.UpTo(0, p.fills.Len()) {
+		to := p.workers[id]
+		age := m.now.Sub(to.state.Since)
+		if !to.tried && age >= tryAfter && age < tryUntil && p.Takes(id) && m.more() && p.open < p.budget() {
+			m.try(to)
+		}
+	}
+}
+
+// try hands a chain of the fullest worker over to an idle one, if that makes the pool more even.
+func (m *moves) try(to *worker) {
+	p := m.pool
+	id, _, _ := p.fills.Highest()
+	from, seen := p.workers[id], 0
+	m.view.OwnedOn(from.state.Node()).Ascend("", func(id placement.ChainID, _ struct{}) bool {
+		c := p.index.chains[id]
+		free := c.state == movable || (c.state == cooling && m.view.Chain(id).Spec.Cooldown == nil)
+		if free && p.suits(to, &c) && p.keeps(from, c.class) > p.fill(to, c.amount)+p.surcharge(to, c.class) {
+			m.add(&c, to, placement.YieldBalance)
+			return false
+		}
+		seen++
+		return seen < triedMax
+	})
 }
 
 // whyStays returns why no hand-over of a chain that has an owner begins.

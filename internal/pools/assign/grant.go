@@ -283,7 +283,7 @@ func (p *Pool) Why(v *placement.View, o *placement.Owner, now placement.Time) st
 	}
 	c := p.read(v, o, now)
 	_, _, why := p.owner(v, &c, nil, now)
-	if why == whyNoneFits {
+	if why == whyNoneFits || why == whyFull {
 		return cmp.Or(v.WhyNoWorker(state), why)
 	}
 	return why

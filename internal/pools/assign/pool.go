@@ -126,6 +126,7 @@ func (p *Pool) count(c *chain, sign int) {
 	default:
 	}
 	if w := c.at; w != nil {
+		w.tried = true
 		w.owns.add(c.amount, sign)
 		if w.takes {
 			p.shared.add(c.amount, sign)

@@ -28,6 +28,7 @@ type worker struct {
 
 	live  bool // it has a fresh lease
 	heard bool // it had one at some time
+	tried bool // it has had a chain
 	takes bool // it is live, and the state lets it get chains
 	room  bool // it takes chains, and has fewer than its limits allow
 

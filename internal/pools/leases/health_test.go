@@ -100,9 +100,10 @@ func TestOperators(t *testing.T) {
 }
 
 // W16: after an outage of the servers, each chain returns to its worker with a larger token, whether that says
-// why it has stopped or not.
+// why it has stopped or not, and also if it is cordoned.
 func TestChainsReturnAfterAnOutage(t *testing.T) {
 	r := started(t, 12, 2)
+	r.do(&fsm.SetWorkerEligibility{Pool: "p", Session: r.workers[0].Session, Eligibility: placement.Cordoned})
 	before := r.view()
 	r.Clock = r.Clock.Add(time.Minute)
 	r.elect()
@@ -195,6 +196,16 @@ func TestFailingChains(t *testing.T) {
 	}
 	stop(r.workers[:1])
 	r.until("the other has all", time.Second, r.owning(r.workers[1:], 4))
+}
+
+// An operator's retry ends the backoff of a chain that all workers have given up.
+func TestRetryEndsBackoffs(t *testing.T) {
+	r := started(t, 1, 1)
+	r.run(3 * time.Second)
+	r.ask(release(r.workers[0], r.first(r.workers[0])))
+	r.step()
+	r.do(&fsm.RetryChain{Chain: "p-0"})
+	r.until("granted", step, r.allOwned)
 }
 
 // W16: a caller's report moves nothing, and ends by itself.

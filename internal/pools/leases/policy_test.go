@@ -119,7 +119,7 @@ func TestMaximums(t *testing.T) {
 	w[1].ChainsMax = new(5)
 	r.until("both are full", time.Second, r.owning(w, 3, 5))
 	r.wantWhy("p-9", "maximum")
-	if why := r.view().WhyVacant(r.view().Chain("p-9")); !strings.Contains(why, "each of 2 has its maximum") {
+	if why := r.view().WhyVacant(r.view().Chain("p-9")); !strings.Contains(why, "each has its maximum") {
 		t.Errorf("the state says: %s", why)
 	}
 	r.set(placement.PoolSettings{WorkerChainsMax: 1})
@@ -139,7 +139,7 @@ func TestWorkersMin(t *testing.T) {
 		r.run(time.Second)
 		r.elect()
 		r.run(time.Minute)
-		r.wantWhy("p-0", "waits for 3 workers")
+		r.wantWhy("p-0", "waits until 3 workers")
 		w = append(w, r.start("p", 1)...)
 		r.until("even", time.Second, r.owning(w, 2, 2, 2))
 		stop(w[:2])
@@ -225,6 +225,20 @@ func TestSlowStart(t *testing.T) {
 	}
 	if s := r.spread("p"); s[0] < 5 || s[1] > 15 {
 		t.Errorf("workers own %v", s)
+	}
+}
+
+// W7: a new worker gets a chain to prove itself with, although all are in their cooldown.
+func TestNewcomerIsTried(t *testing.T) {
+	r := started(t, 12, 1)
+	r.start("p", 2)
+	r.step()
+	stop(r.workers[:1])
+	r.run(3 * time.Second)
+	w := r.start("p", 1)
+	r.until("it has one", 12*time.Second, r.owning(w, 1))
+	if r.run(30 * time.Second); r.owned(w[0]) != 1 {
+		t.Errorf("during the cooldown, it has got %d chains", r.owned(w[0]))
 	}
 }
 

@@ -18,6 +18,9 @@ func (s *step) grantInPool(c *placement.Chain, o *placement.Owner) error {
 	if s.before.PoolsHeld {
 		return fmt.Errorf("pools-held: worker %s gets chain %s while leases from before a restore may run", o.Node, o.Chain)
 	}
+	if _, keeps := s.op.Body.(*fsm.RegrantChains); keeps && s.before.Owner(o.Chain).Node == o.Node {
+		return nil
+	}
 	brake, owned := s.after.Pool(w.Pool).Brake, s.after.OwnedOn(o.Node).Len()
 	if s.after.Now < brake.Until && owned > brake.ChainsMax {
 		return fmt.Errorf("brake: worker %s gets chain %s and has %d, the brake allows %d", o.Node, o.Chain, owned, brake.ChainsMax)

@@ -73,7 +73,7 @@ func TestPlanOfPool(t *testing.T) {
 		{"cordoned", 3, settings{WorkerChainsMax: 3}, cordon, loseOne, api.ServiceStops, "cordoned", "1 1 0 0"},
 		{"not ready", 3, settings{WorkerChainsMax: 3}, notReady, loseOne, api.ServiceWaits, "not ready", "1 1 0 0"},
 		{"require", 3, settings{}, onlyHere, loseOne, api.ServiceStops, "zone=a", "1 1 0 0"},
-		{"minimum", 3, settings{WorkersMin: 3}, restart, `{}`, api.ServiceStops, "waits for 3", "0 6 0 0"},
+		{"minimum", 3, settings{WorkersMin: 3}, restart, `{}`, api.ServiceStops, "waits until 3", "0 6 0 0"},
 		{
 			"doubt", 3,
 			settings{WorkerChainsMax: 2},

@@ -47,6 +47,7 @@ func TestOwners(t *testing.T) {
 		answers["GET /v1/status"] = status
 		answers["GET /v1/nodes"], answers["GET /v1/nodes/n1"] = api.NodeList{Nodes: []api.Node{node, {ID: "n2"}}}, node
 		answers["POST /v1/nodes/n1/maintenance"] = node
+		answers["GET /v1/nodes/n1/can-stop"] = api.CanStop{OK: true, Notes: []string{"pool rooms may lose all its workers"}}
 		answers["GET /v1/chains"] = api.ChainList{Chains: []api.Chain{ownedBy("n1", 57, "active"), vacant, {ID: "x", Health: "healthy"}}}
 		answers["GET /v1/chains/web"], answers["GET /v1/chains/idle"] = ownedBy("n1", 57, "active"), vacant
 		answers["GET /v1/chains/web/explain"] = api.Explanation{Chain: "web", Action: "none", Text: "all copies are on nodes that suit them", Owner: ownedBy("n1", 57, "yielding").Owner}

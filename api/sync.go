@@ -18,7 +18,7 @@ type SyncRequest struct {
 
 	// These may be sent, in any request, once an answer offers [OfferHealth]. One that is left out stays
 	// as it is.
-	Weight      *float64 `json:"weight,omitempty" required:"false"`                 // its share relative to the others; default 1
+	Weight      *float64 `json:"weight,omitempty" required:"false"`                 // its relative share; default 1
 	ChainsMax   *int     `json:"chains_max,omitempty" required:"false" minimum:"0"` // 0: that of its pool
 	Ready       *bool    `json:"ready,omitempty" required:"false"`                  // false: it gets no further chains
 	NotReadyWhy string   `json:"not_ready_why,omitempty" required:"false"`          // for operators, with ready false

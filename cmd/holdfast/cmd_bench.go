@@ -94,7 +94,8 @@ Each worker needs up to two open files: see ulimit -n.`,
 	f.StringSliceVar(&cfg.Phases, "phases", nil, "`NAMES` of the phases to run, with commas (default: all)")
 	f.IntVar(&cfg.Kills, "kills", cfg.Kills, "`NUMBER` of times that a node is killed")
 	f.DurationVar(&cfg.Length, "length", cfg.Length, "`TIME` for which costs are measured; first uses take a quarter")
-	f.BoolVar(&cfg.Constraints, "constraints", false, "give workers sizes and a maximum, and chains a requirement and a preference")
+	f.BoolVar(&cfg.Constraints, "constraints", false,
+		"give workers sizes and a maximum, and chains a requirement and a preference")
 	return benchmark(p, cmd, &cfg, &cfg.Setup, bench.Workers)
 }
 

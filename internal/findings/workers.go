@@ -194,7 +194,8 @@ func (r *report) poolStarting(p *Pool) *api.Finding {
 	}
 	return &api.Finding{
 		Kind: "pool-starting", Severity: api.SeverityWarning,
-		Title: fmt.Sprintf("Pool %s waits for %s workers that can take chains, and has %s.", p.ID, num(p.Awaited), num(p.Open)),
+		Title: fmt.Sprintf("Pool %s waits for %s workers that can take chains, and has %s.",
+			p.ID, num(p.Awaited), num(p.Open)),
 		Cause: "Because of workers_min, no chain gets an owner before that.",
 		Advice: api.NullString(fmt.Sprintf("Start more, or begin with these: holdfast pool update %s --workers-min %d",
 			p.ID, max(p.Open, 1))),

@@ -157,7 +157,7 @@ func (p *Pool) Successor(v *placement.View, o *placement.Owner, now placement.Ti
 }
 
 // First chooses the owner of a chain that is about to be created, or returns why there is none.
-func (p *Pool) First(v *placement.View, state *placement.Chain, now placement.Time) (to placement.Incarnation, why string) {
+func (p *Pool) First(v *placement.View, state *placement.Chain, now placement.Time) (placement.Incarnation, string) {
 	if c := p.index.chains[state.ID]; p.index.chosen[state.ID] && c.at != nil { // by a concurrent call
 		return c.at.id, ""
 	}

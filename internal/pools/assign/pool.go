@@ -50,7 +50,7 @@ type Pool struct {
 	shunned   btree.Set[placement.ChainID]
 	misplaced btree.Set[placement.ChainID]
 
-	fills    ranked.Set[placement.Incarnation, float64]        // those that take chains; on ties, the oldest is the highest
+	fills    ranked.Set[placement.Incarnation, float64]        // those that take chains; on ties, oldest highest
 	full     ranked.Set[placement.Incarnation, float64]        // those of them that have their maximum
 	spare    ranked.Set[placement.Incarnation, float64]        // those with room that are on probation, by their fill
 	shedding ranked.Set[placement.Incarnation, float64]        // those that must give chains away

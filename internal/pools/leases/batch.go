@@ -82,7 +82,9 @@ func (s *Steward) join(r *Round, asked *sessions.Sync) outcome {
 	}
 	op := fsm.JoinPool{Pool: asked.Pool, Process: asked.Process, Name: j.Name, Address: j.Address, Zone: j.Zone}
 	if s.hasSettings() {
-		op.Weight, op.ChainsMax, op.NotReady = valueOr(asked.Weight, 0), valueOr(asked.ChainsMax, 0), valueOr(asked.NotReady, "")
+		op.Weight = valueOr(asked.Weight, 0)
+		op.ChainsMax = valueOr(asked.ChainsMax, 0)
+		op.NotReady = valueOr(asked.NotReady, "")
 	}
 	return outcome{proposed: true, op: r.add("", op.WithLabels(j.Labels))}
 }
@@ -117,8 +119,8 @@ func owns(v *fsm.View, session placement.Incarnation, chain placement.ChainID) *
 }
 
 // holds is like owns, for one token.
-func holds(v *fsm.View, session placement.Incarnation, chain placement.ChainID, token placement.Token) *placement.Owner {
-	if o := owns(v, session, chain); o != nil && o.Token == token {
+func holds(v *fsm.View, session placement.Incarnation, id placement.ChainID, token placement.Token) *placement.Owner {
+	if o := owns(v, session, id); o != nil && o.Token == token {
 		return o
 	}
 	return nil

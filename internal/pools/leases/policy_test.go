@@ -249,7 +249,8 @@ func TestTimesOfAPool(t *testing.T) {
 	r.start("p", 1)
 	r.until("asked", 2*time.Second, func() bool { return r.first(r.workers[0]).Yielding != "" })
 	r.set(placement.PoolSettings{HandoverTimeout: 2 * time.Second})
-	justAfter(t, "revoked", r.until("revoked", time.Minute, func() bool { return r.first(r.workers[0]).Revoked }), 2*time.Second)
+	revoked := func() bool { return r.first(r.workers[0]).Revoked }
+	justAfter(t, "revoked", r.until("revoked", time.Minute, revoked), 2*time.Second)
 
 	r = started(t, 12, 1)
 	r.set(placement.PoolSettings{Cooldown: time.Hour})

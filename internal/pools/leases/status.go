@@ -82,7 +82,8 @@ func (s *Steward) Why(id placement.ChainID) string {
 		return max(since.Add(limit).Sub(s.now).Round(time.Second), time.Second)
 	}
 	if since, ok := s.yields.asked.Get(id); ok {
-		return fmt.Sprintf("its owner must yield it (%s), and has %v left", o.Yielding, left(since, s.view.HandoverTimeout(o.Pool)))
+		return fmt.Sprintf("its owner must yield it (%s), and has %v left", o.Yielding,
+			left(since, s.view.HandoverTimeout(o.Pool)))
 	}
 	if since, ok := s.yields.revoked.Get(id); ok {
 		return fmt.Sprintf("its owner has not yielded in time; it is free at its release, or in %v", left(since, s.view.LeaseMax))

@@ -91,7 +91,8 @@ BUILD_TOOL = $(GO) build -C tools -buildvcs=false '-gcflags=github.com/...=$(NO_
 # CI takes golangci-lint from conda-forge, because it takes minutes to compile.
 GOLANGCI_VERSION := 2.12.2
 GOLANGCI_DIR     := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
-GOLANGCI          = GOGC=200 $(GOLANGCI_DIR)/bin/golangci-lint run ./...
+# Its cache names files by their absolute paths, so checkouts cannot share one.
+GOLANGCI          = GOGC=200 GOLANGCI_LINT_CACHE=$(GOLANGCI_DIR)/cache $(GOLANGCI_DIR)/bin/golangci-lint run ./...
 
 # These packages cannot have data races: they start no goroutines.
 SINGLE_THREADED := api api/server/internal/(openapi|outage|whatif) api/ui cluster/(pledge|voters) \

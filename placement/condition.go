@@ -45,7 +45,7 @@ func (k ConditionKind) Level() int {
 
 // Known reports whether k is one of the kinds above.
 func (k ConditionKind) Known() bool {
-	switch k {
+	switch k { //nolint:exhaustive // the others are those of workers
 	case ConditionFailing, ConditionSlowDisk, ConditionSlowLink, ConditionService, ConditionCertificate, ConditionName,
 		ConditionGossip, ConditionRaft, ConditionCalls:
 		return true

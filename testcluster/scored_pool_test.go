@@ -1,8 +1,8 @@
 package testcluster_test
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -62,7 +62,8 @@ func startScored(t *testing.T, nodes int, f *favourite, put api.PoolPut) (*testc
 		c.StartWorker(worker.Config{Pool: "jobs", Own: obey})
 		c.Settle() // so that w1 gets the slots
 	}
-	return c, c.Workers()
+	workers := c.Workers()
+	return c, workers
 }
 
 // A two-method scorer evicts a chain from a worker, and the leader dies. The next one keeps the cooldown, although
@@ -127,7 +128,7 @@ func TestW18FirstUses(t *testing.T) {
 			}
 		}
 		for i := range 4 {
-			use("jobs", fmt.Sprint(i), workers[1])
+			use("jobs", strconv.Itoa(i), workers[1])
 		}
 		c.Settle()
 

@@ -130,9 +130,6 @@ func findWorker(v *fsm.View, pool placement.PoolID, name string) (placement.Node
 		name, named[0], named[1])
 }
 
-// hasCopies refuses a request about the copies of a chain of a pool. c may be nil.
-func hasCopies(c *placement.Chain) error { return refusalOf(c.MayHaveCopies()) }
-
 // mayHaveContent refuses a request about the content of a chain of a pool, or with acks. c may be nil.
 func mayHaveContent(c *placement.Chain) error { return refusalOf(c.MayHaveContent()) }
 

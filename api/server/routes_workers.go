@@ -156,9 +156,7 @@ func isSilent(v *fsm.View, renewedAgo *api.Seconds) bool {
 }
 
 // workersOf returns the state, the pool and the workers that a write names, once the cluster can do it.
-func (s *Server) workersOf(ctx context.Context, in *workerWrite, what string) (
-	*fsm.View, *placement.Pool, workerChoice, error,
-) {
+func (s *Server) workersOf(in *workerWrite, what string) (*fsm.View, *placement.Pool, workerChoice, error) {
 	id, err := parsePool(in.Pool)
 	if err == nil {
 		err = s.requireLevel(placement.PoolSettingsLevel, what)
@@ -190,7 +188,7 @@ func (s *Server) setWorkerEligibility(e placement.Eligibility) func(context.Cont
 		if err != nil {
 			return nil, err
 		}
-		v, p, chosen, err := s.workersOf(ctx, in, "cordoning or draining a worker")
+		v, p, chosen, err := s.workersOf(in, "cordoning or draining a worker")
 		if err != nil {
 			return nil, err
 		}
@@ -209,7 +207,7 @@ func knowsName(v *fsm.View, p *placement.Pool, name string) bool {
 }
 
 func (s *Server) evictWorker(ctx context.Context, in *workerWrite) (*api.Done, error) {
-	v, p, chosen, err := s.workersOf(ctx, in, "evicting a worker")
+	v, p, chosen, err := s.workersOf(in, "evicting a worker")
 	if err != nil {
 		return nil, err
 	}
@@ -251,7 +249,7 @@ func (s *Server) withdrawUnreachable(ctx context.Context, in *workerWrite) (*api
 
 // setUnreachable commits a caller's report, or with why "" its end, unless the state says that already.
 func (s *Server) setUnreachable(ctx context.Context, in *workerWrite, why string) (*api.Done, error) {
-	v, p, _, err := s.workersOf(ctx, in, "a report about a worker")
+	v, p, _, err := s.workersOf(in, "a report about a worker")
 	if err != nil {
 		return nil, err
 	}

@@ -145,7 +145,7 @@ func TestUnreachableReports(t *testing.T) {
 	commits := func(method, body string, token api.Role, want uint64) {
 		t.Helper()
 		before := b.index
-		headers := append(bearer(string(token)), api.HeaderIdempotencyKey, fmt.Sprint(before))
+		headers := append(bearer(string(token)), api.HeaderIdempotencyKey, fmt.Sprint("key-", before))
 		into[api.Done](t, ask(t, s, method, path, body, headers...), http.StatusOK)
 		if got := b.index - before; got != want {
 			t.Errorf("%s as %s made %d log entries, want %d", method, token, got, want)

@@ -165,7 +165,7 @@ func (c *changeFlags) poolChanges() (map[string]map[string]any, error) {
 		case text == "":
 			value = nil
 		case key == "require" || key == "prefer":
-			value = append(list, text)
+			value = slices.Concat(list, []string{text})
 		case json.Valid([]byte(text)): // a number, true or false
 			value = json.RawMessage(text)
 		}

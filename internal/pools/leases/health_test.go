@@ -63,7 +63,8 @@ func (r *rig) crash(workers ...*worker) (successors []*worker) {
 // W16: a worker that is not ready gets nothing, from its first request on, and keeps what it has.
 func TestNotReady(t *testing.T) {
 	r := started(t, 6, 1)
-	w := append(r.workers[:1:1], r.start("p", 1)...)
+	r.start("p", 1)
+	w := r.workers
 	w[1].NotReady = new("warming up")
 	if r.run(15 * time.Second); r.owned(w[1]) != 0 {
 		t.Fatalf("workers own %v", r.shares(w...))

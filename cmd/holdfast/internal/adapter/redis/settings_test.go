@@ -37,6 +37,7 @@ func TestRefusedSettings(t *testing.T) {
 		"user":                        "the only user can be default",
 		"user app on >x +@all":        "the only user can be default",
 		"user default on nopass":      "this line must be",
+
 		"user default off " + clientRules + " +config":    "this line must be",
 		"user default off " + clientRules + " (+@all ~*)": "this line must be",
 	} {

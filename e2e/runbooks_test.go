@@ -468,6 +468,10 @@ func (d *drill) everyLogIsLost() {
 	id := d.clusterID()
 	old := d.alive()
 	d.powerOff(old...)
+	for _, l := range d.ledgers {
+		l.writing.Lock() // the runbook says to keep clients away until all nodes have reported
+		defer l.writing.Unlock()
+	}
 	for _, i := range old {
 		d.damageLog(i)
 		d.rejoin(i, id)

@@ -37,7 +37,9 @@ func (t *tx) evictChain(b *EvictChain) Result {
 		t.recordRefusal(d, verdict.Code)
 		return refused(verdict)
 	}
-	d.Chain, d.From, d.To = old.ID, o.Node, v.WorkerAt(d.To).Node()
+	d.Chain = old.ID
+	d.From = o.Node
+	d.To = v.WorkerAt(d.To).Node()
 
 	next := *o
 	next.To = d.To

@@ -151,7 +151,9 @@ func (x *projection) vacant(pooled *placement.Chain) *placement.Chain {
 	spec := x.specs[pooled.Spec]
 	if spec == nil {
 		spec = new(*pooled.Spec)
-		spec.Desired, spec.Owned, spec.Uses = 1, false, x.uses
+		spec.Desired = 1
+		spec.Owned = false
+		spec.Uses = x.uses
 		x.specs[pooled.Spec] = spec
 	}
 	c := *pooled
@@ -242,6 +244,8 @@ func (x *projection) words(text string) string {
 
 // handOver turns the decision to move a copy into that to evict the chain.
 func (x *projection) handOver(d *placement.Decision) {
-	d.Kind, d.Mode, d.Source = placement.KindHandOver, "", ""
+	d.Kind = placement.KindHandOver
+	d.Mode = ""
+	d.Source = ""
 	d.Reason.Detail = clipDetail(x.words(d.Reason.Detail))
 }

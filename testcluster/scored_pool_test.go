@@ -146,7 +146,7 @@ func TestW18FirstUses(t *testing.T) {
 		f.set("w2", 0)
 		c.Settle()
 		if owned := c.View(1).OwnedOn(session).Len(); workers[1].Node() != session || owned != 5 {
-			t.Errorf("worker %s is now %s, and owns %d chains", session, workers[1].Node(), owned)
+			t.Errorf("the worker is %s with %d chains, want %s with 5", workers[1].Node(), owned, session)
 		}
 	})
 }

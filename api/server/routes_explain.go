@@ -76,7 +76,9 @@ func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*a
 	}
 	out, chain := s.explanationOf(v, c, &e), renderChain(v, c)
 	out.Pool = api.NullString(c.Spec.Pool)
-	out.Spec, out.Load, out.Quarantine = &chain.Spec, chain.Load, chain.Quarantine
+	out.Spec = &chain.Spec
+	out.Load = chain.Load
+	out.Quarantine = chain.Quarantine
 	for _, rated := range [][]api.Candidate{out.Holders, out.Candidates} {
 		for i := range rated {
 			rated[i].Name = v.WorkerAt(placement.NodeID(rated[i].Node)).Name

@@ -13,7 +13,7 @@
 //
 //	index, pool, worker  what it knows of chains, pools and workers
 //	class, weight        who suits a chain, and what a chain weighs
-//	grant                owners for vacant chains
+//	grant, scored        owners for vacant chains
 //	balance, shed        hand-overs that make a pool even, and those that a worker or a chain needs
 //	health               workers that keep giving chains up
 //	roster               waiting while workers come and go

@@ -118,7 +118,9 @@ func (p *Pool) read(v *placement.View, o *placement.Owner, now placement.Time) c
 	case o.Vacant():
 		return c
 	case o.Yielding != "" || o.Revoked:
-		c.state, c.from, c.at = fixed, p.workers[o.Incarnation], p.workerAt(o.To)
+		c.state = fixed
+		c.from = p.workers[o.Incarnation]
+		c.at = p.workerAt(o.To)
 		if o.Yielding == placement.YieldBalance && !o.Revoked {
 			c.state = balancing
 		}

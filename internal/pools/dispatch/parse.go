@@ -33,7 +33,9 @@ func parse(pool placement.PoolID, in *api.SyncRequest) (*sessions.Sync, error) {
 		return nil, err
 	}
 	if in.Session == nil || *in.Session == 0 {
-		out.Released, out.Lapsed, out.Loads = nil, nil, nil
+		out.Released = nil // a join owns nothing
+		out.Lapsed = nil
+		out.Loads = nil
 		out.Join, err = parseJoin(in)
 		return out, err
 	}

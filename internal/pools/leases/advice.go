@@ -182,7 +182,9 @@ func (a *Adviser) Advise() (progress bool) {
 	defer s.mu.Unlock()
 	s.follow()
 	for i, q := range x.open {
-		q.to, q.answered, q.live = answers[i], s.now, x.live
+		q.to = answers[i]
+		q.answered = s.now
+		q.live = x.live
 	}
 	return true
 }

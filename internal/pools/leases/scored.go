@@ -107,7 +107,9 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 	}
 	in.Pools = func(placement.PoolID) scheduler.PoolFacts { return facts }
 	in.Cursor, in.Work = e.plan.Next, scheduler.WorkUsual
-	e.in, e.facts, e.installs = in, facts, installs
+	e.in = in
+	e.facts = facts
+	e.installs = installs
 	e.plan = scheduler.DecidePool(in, e.pool)
 	r.Decisions = e.plan.Decisions
 	for _, d := range r.Decisions {

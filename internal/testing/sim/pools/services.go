@@ -52,7 +52,9 @@ func (x *worker) describe(r *sessions.Sync) {
 	if x.w.healed {
 		x.chainsMax = 0
 	}
-	r.Weight, r.ChainsMax, r.NotReady = new(x.weight), new(x.chainsMax), &why
+	r.Weight = new(x.weight)
+	r.ChainsMax = new(x.chainsMax)
+	r.NotReady = &why
 	r.Released = slices.DeleteFunc(r.Released, func(item fsm.WorkerRelease) bool {
 		if x.lapsed[item.Token] {
 			r.Lapsed = append(r.Lapsed, fsm.Ownership{Chain: item.Chain, Token: item.Token})

@@ -1,0 +1,166 @@
+package relay
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strconv"
+	"sync/atomic"
+	"time"
+)
+
+// Times of the connections of callers.
+const (
+	headerMax = 30 * time.Second // to send the headers of a request
+	// callerIdleMax is longer than that of common load balancers. A POST that meets a close has an unknown outcome.
+	callerIdleMax = 15 * time.Minute
+	lingerMax     = 5 * time.Second // to send the rest of a request that has been answered
+)
+
+// NewServer returns a server for HTTP/1 and HTTP/2, with and without TLS. Its handler may read a request while it
+// answers, and gets no Content-Type that it has not set.
+func NewServer(handler http.Handler, log *slog.Logger) *http.Server {
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true)
+	return &http.Server{
+		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serve(handler, w, r) }),
+		Protocols:         &protocols,
+		ReadHeaderTimeout: headerMax,
+		IdleTimeout:       callerIdleMax,
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelInfo),
+	}
+}
+
+func serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
+	a := &answer{ResponseWriter: w, informs: r.ProtoAtLeast(1, 1)}
+	if r.ProtoMajor == 1 && r.ContentLength != 0 {
+		_ = http.NewResponseController(w).EnableFullDuplex() // it fails only for other writers
+		a.upload = &upload{ReadCloser: r.Body}
+		r = r.WithContext(r.Context()) // the server still needs its own body
+		r.Body = a.upload
+	}
+	handler.ServeHTTP(a, r)
+	a.linger()
+}
+
+// upload is the body of a request over HTTP/1.
+type upload struct {
+	io.ReadCloser
+	complete atomic.Bool
+}
+
+// Read implements [io.Reader].
+func (u *upload) Read(p []byte) (int, error) {
+	n, err := u.ReadCloser.Read(p)
+	if errors.Is(err, io.EOF) {
+		u.complete.Store(true)
+	}
+	return n, err
+}
+
+// answer writes a response as the handler has given it.
+type answer struct {
+	http.ResponseWriter
+	upload  *upload // nil without a body, and with HTTP/2
+	informs bool    // the caller knows the statuses 1xx
+
+	status int // 0 until the final headers are written
+}
+
+// Status returns the status that a handler of [NewServer] has written, or 0.
+func Status(w http.ResponseWriter) int {
+	if a, ok := w.(*answer); ok {
+		return a.status
+	}
+	return 0
+}
+
+// WriteHeader implements [http.ResponseWriter].
+func (a *answer) WriteHeader(status int) {
+	if status < http.StatusOK {
+		if a.informs {
+			a.ResponseWriter.WriteHeader(status)
+		}
+		return
+	}
+	header := a.Header()
+	if header["Content-Type"] == nil {
+		header["Content-Type"] = nil // or the server would guess one
+	}
+	if a.early() {
+		header.Set("Connection", "close") // nobody may be left to read up to the next request
+	}
+	a.status = status
+	a.ResponseWriter.WriteHeader(status)
+}
+
+// early reports whether the caller is still sending its request.
+func (a *answer) early() bool { return a.upload != nil && !a.upload.complete.Load() }
+
+// FlushError is for [http.ResponseController].
+func (a *answer) FlushError() error {
+	if a.Header()[grpcStatus] != nil {
+		return nil // these headers are the trailers as well, so they must end the stream
+	}
+	return http.NewResponseController(a.ResponseWriter).Flush()
+}
+
+// Unwrap is for [http.ResponseController].
+func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
+// Hijack implements [http.Hijacker]. The connection includes what the server has read ahead.
+func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buffered, err := http.NewResponseController(a.ResponseWriter).Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	a.status = http.StatusSwitchingProtocols
+	a.upload = nil
+	if n := buffered.Reader.Buffered(); n > 0 {
+		conn = &readAhead{Conn: conn, from: io.MultiReader(io.LimitReader(buffered, int64(n)), conn)}
+	}
+	return conn, buffered, nil
+}
+
+type readAhead struct {
+	net.Conn
+	from io.Reader
+}
+
+// Read implements [net.Conn].
+func (c *readAhead) Read(p []byte) (int, error) { return c.from.Read(p) }
+
+// CloseWrite passes on that the service has nothing more to send.
+func (c *readAhead) CloseWrite() error { return closeWrite(c.Conn) }
+
+// linger discards the rest of a request whose answer is complete. Many callers read only when they have sent
+// everything, and would see a reset in place of the answer (RFC 9112, section 9.6).
+func (a *answer) linger() {
+	if !a.early() || a.Header()["Content-Length"] == nil {
+		return
+	}
+	control := http.NewResponseController(a.ResponseWriter)
+	if control.Flush() == nil && control.SetReadDeadline(time.Now().Add(lingerMax)) == nil {
+		_, _ = io.Copy(io.Discard, a.upload) // the connection is closed anyway
+	}
+}
+
+// Error answers in place of a service, like [http.Error]. A gRPC call gets a status of gRPC, except for 421,
+// which is meant for the proxy.
+func Error(w http.ResponseWriter, r *http.Request, status int, text string) {
+	if IsGRPC(r) && status != http.StatusMisdirectedRequest {
+		failCall(w, status, text)
+		return
+	}
+	header := w.Header()
+	header.Set("Content-Type", "text/plain; charset=utf-8")
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Content-Length", strconv.Itoa(len(text)+1))
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, text+"\n") // the caller may be gone
+}

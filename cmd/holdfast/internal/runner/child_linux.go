@@ -16,7 +16,8 @@ import (
 // The first argument with which this executable is started as a child.
 const (
 	asGuard   = "run-guard"
-	asAdopter = "run-exec"
+	asCommand = "run-exec"
+	asAdopter = "run-adopt" // the same, and the command adopts its orphaned descendants
 )
 
 // self is this executable, even if an upgrade has replaced its file.
@@ -35,9 +36,9 @@ func Child() {
 			os.Exit(1)
 		}
 		os.Exit(0)
-	case len(os.Args) > 3 && os.Args[1] == asAdopter:
+	case len(os.Args) > 3 && (os.Args[1] == asCommand || os.Args[1] == asAdopter):
 		failure := inherit(extraFile)
-		fmt.Fprint(failure, "cannot start: ", adoptAndExec(os.Args[2], os.Args[3:]))
+		fmt.Fprint(failure, "cannot start: ", execute(os.Args[2], os.Args[3:], os.Args[1] == asAdopter))
 		os.Exit(1)
 	}
 }
@@ -48,16 +49,16 @@ func inherit(fd int) *os.File {
 	return os.NewFile(uintptr(fd), "pipe")
 }
 
-// startAdopter starts a command, in a session of its own. It takes a detour through this executable,
+// startCommand starts a command, in a session of its own. It takes a detour through this executable,
 // because Go can run no code between fork and exec. failure ends when the command runs; if that is
-// impossible, it says why.
-func startAdopter(command, environ []string) (pid int, failure *os.File, err error) {
+// impossible, it says why. role is asCommand or asAdopter.
+func startCommand(role string, command, environ []string) (pid int, failure *os.File, err error) {
 	failure, end, err := os.Pipe()
 	if err != nil {
 		return 0, nil, err
 	}
 	defer end.Close()
-	pid, err = syscall.ForkExec(self, append([]string{self, asAdopter}, command...), &syscall.ProcAttr{
+	pid, err = syscall.ForkExec(self, append([]string{self, role}, command...), &syscall.ProcAttr{
 		Env: environ, Files: []uintptr{0, 1, 2, end.Fd()},
 		Sys: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL},
 	})
@@ -67,11 +68,16 @@ func startAdopter(command, environ []string) (pid int, failure *os.File, err err
 	return pid, failure, err
 }
 
-// adoptAndExec replaces this process by a command that adopts its orphaned descendants.
-func adoptAndExec(path string, args []string) error {
+// execute replaces this process by a command.
+func execute(path string, args []string, adopts bool) error {
 	runtime.LockOSThread() // only the thread that calls exec keeps its signal for the death of the parent
-	if err := errors.Join(unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0), proctree.Adopt()); err != nil {
+	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0); err != nil {
 		return err
+	}
+	if adopts {
+		if err := proctree.Adopt(); err != nil {
+			return err
+		}
 	}
 	err := syscall.Exec(path, args, os.Environ())
 	if errors.Is(err, syscall.ENOEXEC) || errors.Is(err, syscall.ENOENT) {

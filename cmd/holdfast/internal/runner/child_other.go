@@ -15,3 +15,5 @@ func supported() error {
 }
 
 func startGuard(Config, *os.File, *os.File) (func() string, error) { return nil, supported() }
+
+func findListener(int, report) (func() bool, error) { return nil, supported() }

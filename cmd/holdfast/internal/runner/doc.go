@@ -6,8 +6,11 @@
 // kernel. So a worker that hangs or is stopped cannot keep anything alive. If the worker dies, the
 // guard kills everything; if the guard dies, the worker does.
 //
-// No process watches a single chain, because that would cost megabytes. Instead, the first process of
-// a chain adopts the orphans among its descendants, as the first process of a container does. The
-// guard adopts them only when that one ends. So a child that the guard has not started is always left
-// over from a process that has ended, and a chain is free when there is no such child.
+// No process watches a single chain, because that would cost megabytes. The guard adopts all orphans,
+// and waits for them. It knows whose they are by their session, or by the mark that each start gets
+// (proctree.Mark). An orphan with neither may belong to any chain, so it is killed when any one ends.
+// Where marks do not work, the first process of a chain adopts its orphans, and has to wait for them.
+//
+// With a listener, the front passes each request to the gate of its chain, which lasts as long as the
+// ownership. The gate holds it until there is a backend: one process that listens on a port of its own.
 package runner

@@ -23,9 +23,10 @@ const sweepEvery = 100 * time.Millisecond
 // guard starts and kills the trees. It never waits for the worker, and prints nothing: whoever reads
 // its output may hang.
 type guard struct {
-	now   func() time.Duration
-	trees map[uint64]*tree
-	byPID map[int]*tree // of the first process, which is also the id of its session
+	now    func() time.Duration
+	trees  map[uint64]*tree
+	byPID  map[int]*tree // of the first process, which is also the id of its session
+	byMark map[proctree.Mark]*tree
 
 	sweeps int
 	strays map[int]int // children of no known tree, and the sweep that first saw them
@@ -38,6 +39,7 @@ type guard struct {
 // tree is a process with all its descendants.
 type tree struct {
 	pid                int
+	mark               proctree.Mark
 	deadline           time.Duration
 	terminated, killed bool
 	ended              bool // the first process
@@ -55,7 +57,10 @@ func runGuard(orders io.Reader, reports io.Writer) error {
 		return err
 	}
 	defer proctree.KillRest()
-	g := &guard{now: awake.Clock(), trees: map[uint64]*tree{}, byPID: map[int]*tree{}, reports: gob.NewEncoder(reports)}
+	g := &guard{
+		now: awake.Clock(), reports: gob.NewEncoder(reports),
+		trees: map[uint64]*tree{}, byPID: map[int]*tree{}, byMark: map[proctree.Mark]*tree{},
+	}
 	wake, batches := make(chan os.Signal, 1), readOrders(orders)
 	signal.Notify(wake, syscall.SIGCHLD)
 	go func() {
@@ -112,6 +117,8 @@ func (g *guard) follow(batch []order) {
 		case t == nil: // it is gone
 		case o.Kill:
 			g.kill(t)
+		case o.Term && o.Alone && !t.ended:
+			_ = syscall.Kill(t.pid, syscall.SIGTERM) // it may have ended
 		case o.Term && !t.ended:
 			t.terminated = true
 			_ = syscall.Kill(-t.pid, syscall.SIGTERM) // it may have ended
@@ -127,17 +134,25 @@ func (g *guard) start(o order) {
 		go g.report(report{Tree: o.Tree, Status: "not started", Overdue: true})
 		return
 	}
-	pid, failure, err := startAdopter(o.Start, slices.Concat(os.Environ(), o.Environ))
+	role := asCommand
+	mark, err := proctree.NewMark()
+	if err != nil {
+		role = asAdopter
+	}
+	pid, failure, err := startCommand(role, o.Start, slices.Concat(os.Environ(), o.Environ))
 	if err != nil {
 		go g.report(report{Tree: o.Tree, Status: "cannot start: " + err.Error()})
 		return
 	}
-	t := &tree{pid: pid, deadline: o.Deadline, last: report{Tree: o.Tree}, gone: make(chan struct{})}
+	t := &tree{pid: pid, mark: mark, deadline: o.Deadline, last: report{Tree: o.Tree}, gone: make(chan struct{})}
 	g.trees[o.Tree], g.byPID[pid] = t, t
+	if mark != 0 {
+		g.byMark[mark] = t
+	}
 	go func() {
 		why, _ := io.ReadAll(failure)
 		if failure.Close(); len(why) == 0 {
-			g.report(report{Tree: o.Tree, PID: pid})
+			g.report(report{Tree: o.Tree, PID: pid, Mark: uint64(mark)})
 		}
 		<-t.gone
 		t.last.Status = cmp.Or(string(why), t.last.Status)
@@ -184,17 +199,41 @@ func (g *guard) reap() {
 		if pid <= 0 {
 			return
 		}
-		g.dirty = true
 		if t := g.byPID[pid]; t != nil && !t.ended {
 			t.ended, t.endedAfter = true, g.sweeps
 			t.last.Status, t.last.Success = proctree.Describe(status), status.ExitStatus() == 0
 		}
+		g.dirty = g.dirty || g.anyEnds() // the orphans of trees that run need no sweep
 	}
 }
 
-// spared reports whether the processes in the session of a tree may run. After SIGTERM they outlive
+// anyEnds reports whether a tree is ending, and not gone yet.
+func (g *guard) anyEnds() bool {
+	for _, t := range g.trees {
+		if t.ended || t.killed {
+			return true
+		}
+	}
+	return false
+}
+
+// treeOf returns the tree of a child, or nil.
+func (g *guard) treeOf(child proctree.Process) *tree {
+	t := g.byPID[child.Session]
+	if t != nil && !t.ended { // otherwise, another session may have its id
+		return t
+	}
+	return cmp.Or(g.byMark[proctree.MarkOf(child.ID)], t)
+}
+
+// spares reports whether a process of the tree may run. After SIGTERM, those in its session outlive
 // the first one: a shell dies at once, while the program that it has started may need time.
-func (t *tree) spared() bool { return !t.killed && (!t.ended || t.terminated) }
+func (t *tree) spares(p proctree.Process) bool {
+	if t.killed {
+		return false
+	}
+	return !t.ended || (t.terminated && p.Session == t.pid)
+}
 
 // sweep kills what must not run, and reports whether there was any. It also finds the trees that are
 // gone. No process can hide by forking while the table is read: its oldest ancestor is a child of the
@@ -207,20 +246,21 @@ func (g *guard) sweep() (killed bool) {
 	g.sweeps++
 	left, strays, newest := map[*tree]bool{}, map[int]int{}, -1
 	for _, child := range table[os.Getpid()] {
-		t := g.byPID[child.Session]
+		t := g.treeOf(child)
 		if left[t] = true; t == nil {
 			strays[child.ID] = cmp.Or(g.strays[child.ID], g.sweeps)
 			newest = max(newest, strays[child.ID])
 		}
-		if t == nil || !t.spared() {
+		if t == nil || !t.spares(child) {
 			table.Kill(child)
 			killed = true
 		}
 	}
 	for id, t := range g.trees {
-		// A stray that cannot be killed does not delay the trees that end later: it is not theirs.
+		// A stray that cannot be killed does not delay the trees that end later.
 		if t.ended && !left[t] && newest < t.endedAfter {
 			delete(g.trees, id)
+			delete(g.byMark, t.mark)
 			if g.byPID[t.pid] == t {
 				delete(g.byPID, t.pid)
 			}

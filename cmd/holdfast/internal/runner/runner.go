@@ -20,9 +20,11 @@ import (
 
 // The variables that tell a process what it owns.
 const (
-	chainVariable = "HOLDFAST_CHAIN"
-	keyVariable   = "HOLDFAST_KEY"
-	tokenVariable = "HOLDFAST_OWNER_TOKEN"
+	chainVariable     = "HOLDFAST_CHAIN"
+	keyVariable       = "HOLDFAST_KEY"
+	tokenVariable     = "HOLDFAST_OWNER_TOKEN"
+	portVariable      = "HOLDFAST_PORT"
+	usualPortVariable = "PORT" // the same, as many servers expect it
 )
 
 const (
@@ -32,7 +34,7 @@ const (
 	releaseTimeout = time.Second
 )
 
-// Config describes what to run. All fields but Admin are required.
+// Config describes what to run. The fields up to Log are required.
 type Config struct {
 	Worker         worker.Config // without Own and Logger
 	Command        []string      // a program and its arguments
@@ -40,6 +42,13 @@ type Config struct {
 	Stdout, Stderr *os.File      // of the processes
 	Log            io.Writer     // gets a line for each start and end
 	Admin          string        // host:port at which to serve the probes and the metrics
+	TermAlone      bool          // SIGTERM goes to the process that was started, and not to its process group
+
+	// Listener gets the requests for all chains. Each process then has a port, and must listen on it within
+	// StartTimeout. Run closes the listener.
+	Listener     net.Listener
+	StartTimeout time.Duration
+	Idle         time.Duration // after which a chain on demand without requests is stopped; 0 = never
 }
 
 // Runner is a worker that runs a command for each of its chains.
@@ -61,9 +70,13 @@ func New(cfg Config) (*Runner, error) {
 		}
 		return nil, fmt.Errorf("cannot run %q: %w", cfg.Command[0], err)
 	}
+	removed := []string{"HOLDFAST_TOKEN", chainVariable, keyVariable, tokenVariable}
+	if cfg.Listener != nil {
+		removed = append(removed, portVariable, usualPortVariable)
+	}
 	cfg.Environ = slices.DeleteFunc(slices.Clone(cfg.Environ), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return slices.Contains([]string{"HOLDFAST_TOKEN", chainVariable, keyVariable, tokenVariable}, name)
+		return slices.Contains(removed, name)
 	})
 	s := newService(append([]string{path}, cfg.Command...), newJournal())
 	cfg.Worker.Own, cfg.Worker.Logger = s.own, slog.New(handler{journal: s.log})
@@ -75,6 +88,12 @@ func New(cfg Config) (*Runner, error) {
 	}
 	s.lease = w
 	s.worker = w
+	s.termAlone = cfg.TermAlone
+	if cfg.Listener != nil {
+		s.front = newFront(cfg, w, s.log)
+	} else {
+		s.address = cfg.Worker.Address
+	}
 	return &Runner{cfg, s, w}, nil
 }
 
@@ -85,6 +104,11 @@ func (r *Runner) Run(ctx context.Context, now <-chan struct{}) (err error) {
 	s := r.service
 	go s.log.write(r.cfg.Log)
 	defer s.log.close()
+	if s.front != nil {
+		defer s.front.serve(r.cfg.Listener)() // until the worker has ended: callers get 421, and ask again
+		s.log.printf("passing requests on from %s; the address of this worker is %s",
+			r.cfg.Listener.Addr(), r.cfg.Worker.Address)
+	}
 	if r.cfg.Admin != "" {
 		closeAdmin, err := r.serveAdmin()
 		if err != nil {

@@ -2,10 +2,8 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -66,6 +64,12 @@ type service struct {
 	stopping <-chan struct{} // closed when the worker begins to stop
 	killed   atomic.Int64    // processes that were killed since then
 
+	termAlone  bool         // see Config.TermAlone
+	front      *front       // nil without a listener
+	address    string       // that all processes share, or ""
+	owned      atomic.Int64 // calls of own
+	warnShared sync.Once
+
 	mu     sync.Mutex
 	failed map[placement.ChainID]backoff // of chains that were given back, in case they return
 }
@@ -74,6 +78,7 @@ type service struct {
 type backoff struct {
 	ends, failures int           // in a row; exit status 0 is no failure
 	next           time.Duration // when the next process may start
+	used           time.Time     // by a request; only set once the chain has been given back
 }
 
 // record counts an end, and returns the pause that follows it.
@@ -123,51 +128,72 @@ func (s *service) own(ctx context.Context, o holder.Ownership) error {
 		s.log.printf("%s: not started: its key has a NUL byte, which no variable can hold", o.Chain)
 		return worker.ErrIdle
 	}
+	defer s.count()()
 	b := s.recall(o.Chain)
+	var g *gate
+	if s.front != nil {
+		g = s.front.add(o, b.used)
+		defer s.front.remove(g)
+	}
 	for s.awaitTurn(ctx, o, b.next) {
 		began := s.now()
-		ended := s.worker.ReportStart(o.Chain)
-		last, asked := s.once(ctx, o)
-		ended(outcome(o, last, asked))
+		last := s.once(ctx, o, g)
 		if last.Killed && closed(s.stopping) {
 			s.killed.Add(1)
 		}
 		switch {
-		case last.Overdue && asked:
+		case last.Overdue && last.asked:
 			s.log.printf("%s: killed, because its time was up", o.Chain)
 			return nil
 		case last.Overdue:
 			s.log.printf("%s: killed, because the lease was not renewed in time", o.Chain)
 			return worker.ErrLeaseEnded
-		case asked:
+		case last.asked:
 			s.log.printf("%s: stopped (%s)", o.Chain, last.Status)
 			return nil
-		case last.Success && o.Key != "":
+		case last.unused && !g.shutIfUnused(0):
+			s.log.printf("%s: stopped (%s); starting it again for a new request", o.Chain, last.Status)
+			b = backoff{}
+			continue
+		case last.idle(o):
 			s.log.printf("%s: idle (%s)", o.Chain, last.Status)
 			return worker.ErrIdle
 		}
-		pause := b.record(s.now(), s.now()-began, last.Success)
-		if b.failures >= failuresMax {
-			s.log.printf("%s: %s; giving it back after %d failures", o.Chain, last.Status, b.failures)
-			s.remember(o.Chain, b)
-			return gaveUp{last.Status, b.failures}
+		if err := s.afterEnd(o, g, &b, last, s.now()-began); err != nil {
+			return err
 		}
-		s.log.printf("%s: %s; restarting in %v", o.Chain, last.Status, pause)
 	}
 	return nil
 }
 
-// outcome returns what the end of a process means to [worker.Worker.ReportStart].
-func outcome(o holder.Ownership, last report, asked bool) error {
-	switch {
-	case asked || last.Overdue:
-		return nil
-	case !last.Success:
-		return errors.New(last.Status)
-	case o.Key != "":
-		return worker.ErrIdle
+// count counts a call of own until done is called. It warns if several share the worker's address.
+func (s *service) count() (done func()) {
+	if s.owned.Add(1) > 1 && s.address != "" {
+		s.warnShared.Do(func() {
+			s.log.printf("warning: several processes share --address %s, so one may get the requests of all; "+
+				"with --listen, each has its own port", s.address)
+		})
 	}
-	return nil
+	return func() { s.owned.Add(-1) }
+}
+
+// afterEnd records an end that nobody has asked for. It returns an error if the process is not restarted here.
+func (s *service) afterEnd(o holder.Ownership, g *gate, b *backoff, last ending, ran time.Duration) error {
+	pause := b.record(s.now(), ran, last.Success)
+	switch {
+	case b.failures < failuresMax && !last.late: // callers cannot wait for several such starts
+		s.log.printf("%s: %s; restarting in %v", o.Chain, last.Status, pause)
+		return nil
+	case g == nil:
+	case g.idle > 0 && !b.used.IsZero() && g.shutIfUnused(g.idle): // the cluster has heard of its failures
+		s.log.printf("%s: %s; idle", o.Chain, last.Status)
+		return worker.ErrIdle
+	default:
+		b.used = g.lastUse()
+	}
+	s.log.printf("%s: %s; giving it back after %d failures", o.Chain, last.Status, b.failures)
+	s.remember(o.Chain, *b)
+	return gaveUp{last.Status, b.failures}
 }
 
 func closed(c <-chan struct{}) bool {
@@ -195,42 +221,6 @@ func (s *service) awaitTurn(ctx context.Context, o holder.Ownership, at time.Dur
 		case <-s.trees.gone:
 		}
 		return false
-	}
-}
-
-// once runs the command until its tree is gone. asked reports whether it was told to end.
-func (s *service) once(ctx context.Context, o holder.Ownership) (last report, asked bool) {
-	started := sync.OnceFunc(func() { <-s.starting })
-	defer started()
-	token := strconv.FormatUint(o.Token, 10)
-	environ := []string{chainVariable + "=" + string(o.Chain), keyVariable + "=" + o.Key, tokenVariable + "=" + token}
-	r := s.trees.start(o, s.command, environ, s.deadline(o))
-	var stopping <-chan struct{} // set after SIGTERM
-	var late <-chan time.Time
-	for yield, over := o.Yield, ctx.Done(); ; {
-		select {
-		case last = <-r.reports:
-			if last.PID == 0 {
-				return last, asked
-			}
-			started()
-			s.log.printf("%s: started with token %s (pid %d)", o.Chain, token, last.PID)
-		case <-yield:
-			yield, asked = nil, true
-			stopping = s.stopping
-			s.trees.send(order{Tree: r.id, Term: true})
-			s.log.printf("%s: handing over; sent SIGTERM", o.Chain)
-		case <-over:
-			yield, over, asked = nil, nil, true
-			s.trees.send(order{Tree: r.id, Kill: true})
-		case <-stopping: // the worker would wait for a promise, which may be longer
-			stopping = nil
-			late = time.After(s.worker.StopTimeout())
-		case <-late:
-			s.trees.send(order{Tree: r.id, Kill: true})
-		case <-s.trees.gone:
-			return report{Status: "killed"}, true
-		}
 	}
 }
 

@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -20,7 +21,7 @@ const (
 )
 
 // ErrOutcomeUnknown is in the error of a request that was sent, got no answer, and must not be
-// processed twice. It may have had its effect: find that out before you send it again.
+// repeated, or not once more. It may have had its effect: find that out before you send it again.
 var ErrOutcomeUnknown = errors.New("the outcome is unknown")
 
 // Errors that end an attempt, because the chain has another owner.
@@ -53,10 +54,17 @@ func isTimeout(err error) bool {
 
 // unsent reports whether an attempt failed before any of the request was sent.
 func unsent(err error) bool {
-	op, ok := errors.AsType[*net.OpError](err)
 	// net/http does not export this error. The connection had ended before the request got to it.
 	const closedIdle = "http: server closed idle connection"
-	return ok && op.Op == "dial" || errors.Is(err, errMovedUnsent) || err.Error() == closedIdle
+	return notConnected(err) || errors.Is(err, errMovedUnsent) || err.Error() == closedIdle
+}
+
+// notConnected reports whether an error is that of making a connection.
+func notConnected(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	return ok && op.Op == "dial" || untrusted || plain
 }
 
 // attempt is a request on its way to one node.
@@ -66,7 +74,7 @@ type attempt struct {
 	to         string // address of the node
 	owner      string // address of the owner when the node was chosen
 	token      uint64 // of that owner
-	repeatable bool
+	repeatable bool   // if this attempt gets lost
 	cancel     context.CancelCauseFunc
 
 	settled   atomic.Bool // there is an answer, or the attempt was given up
@@ -76,9 +84,11 @@ type attempt struct {
 
 // send sends a request to one node. It gives up with errMoved if the chain gets another owner, and no
 // answer is to be expected or needed from this node.
-func (d *Directory) send(r *http.Request, chain string, to Target) (*http.Response, error) {
+func (d *Directory) send(r *http.Request, chain string, to Target, repeatable bool) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
-	a := &attempt{d: d, chain: chain, to: to.Address, owner: to.Address, token: to.Token, repeatable: repeatable(r), cancel: cancel}
+	a := &attempt{
+		d: d, chain: chain, to: to.Address, owner: to.Address, token: to.Token, repeatable: repeatable, cancel: cancel,
+	}
 	if to.Token == 0 { // it may be another holder, which is asked for the owner
 		a.owner = d.find(chain).owner.Address
 	}
@@ -101,14 +111,17 @@ func (d *Directory) send(r *http.Request, chain string, to Target) (*http.Respon
 	return resp, nil
 }
 
-// traced returns a context that records whether a request that must not be repeated got a connection.
+// traced returns a context that records whether the request got a connection. That also shows that a node no
+// longer refuses them.
 func (a *attempt) traced(ctx context.Context) context.Context {
-	if a.repeatable {
-		return ctx
-	}
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { a.dialing.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { a.connected.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) {
+			a.connected.Store(true)
+			if refuses, _ := a.d.silent.state(a.to); refuses {
+				a.d.trust(a.to)
+			}
+		},
 	})
 }
 
@@ -163,7 +176,7 @@ func (d *Directory) lives(ctx context.Context, chain, address string) bool {
 	_, nameless := errors.AsType[*net.DNSError](err)
 	own.lives = !isTimeout(err) && !nameless && !errors.Is(err, syscall.EHOSTUNREACH) && !errors.Is(err, syscall.ENETUNREACH)
 	if !own.lives {
-		d.silent.add(address)
+		d.silent.add(address, timedOut)
 	}
 	return own.lives
 }

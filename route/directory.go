@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sendonce"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -32,7 +33,8 @@ type Options struct {
 	Wait time.Duration
 	// Base sends the requests to the nodes. It must limit the time to connect. Default: an
 	// [http.Transport] with 3 s for that and 64 idle connections per node. While a name does not
-	// resolve, it uses the address that it last had.
+	// resolve, it uses the address that it last had. Unlike the default, an http.Transport of your own
+	// repeats a GET by itself whenever a connection that it has used before breaks.
 	Base http.RoundTripper
 	// Logger receives a warning when the directory cannot follow the chains. Default:
 	// [slog.Default].
@@ -105,13 +107,13 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Directory, error) 
 		o.Logger = slog.Default()
 	}
 	if o.Base == nil {
-		o.Base = &http.Transport{
+		o.Base = sendonce.New(&http.Transport{
 			DialContext:         resolve.Dialer(3 * time.Second),
 			TLSHandshakeTimeout: 3 * time.Second,
 			MaxIdleConnsPerHost: 64,
 			IdleConnTimeout:     90 * time.Second,
 			ForceAttemptHTTP2:   true,
-		}
+		})
 	}
 	following, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	d := &Directory{

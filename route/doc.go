@@ -29,8 +29,8 @@
 // # When nodes fail
 //
 // A request waits while its chain has no owner or cannot reach it, and is sent again only if it cannot
-// have had an effect, or is idempotent. Any other request to an owner that is gone fails with
-// [ErrOutcomeUnknown] soon after there is a new one. A node that does not answer gets few requests
+// have had an effect, or once if it is idempotent. Any other request to an owner that is gone fails with
+// [ErrOutcomeUnknown] soon after there is a new one. A node that answers nothing gets few requests
 // until it answers one.
 //
 // The directory leaves a silent node of the cluster within seconds; if none answers,

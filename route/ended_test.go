@@ -34,7 +34,7 @@ func TestComingAndGoing(t *testing.T) {
 			owned := func(token uint64) client.Update {
 				return client.Update{Owners: []api.ChainOwner{{Chain: chain, Pool: "p", Owner: "p:1", Address: "w:80", Token: token}}}
 			}
-			d.silent.add(chain)
+			d.silent.add(chain, turnedAway)
 			d.AfterOwner(chain, at+2, func() { calls.Add(1) })
 			d.AfterOwner(chain, at+2, func() { calls.Add(10) })()
 			step(owned(at), at, 0)

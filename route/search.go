@@ -41,7 +41,8 @@ type search struct {
 
 	confirmed bool // the cluster says that the chain has owners
 	attempts  int
-	broken    int           // attempts that ended without an answer, although they were sent
+	lostAt    string        // address of the attempt that ended without an answer, although it was sent
+	lost      time.Time     // when it did
 	last      string        // address of the last attempt
 	token     uint64        // of the newest owner that was known then
 	why       error         // why that failed

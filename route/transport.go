@@ -16,11 +16,11 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
-// brokenMax limits how often a request is sent whose connections break without an answer.
-const brokenMax = 5
-
-// probeMax is how long a suspect may take to answer a probe. Even an overloaded one should.
-const probeMax = 5 * time.Second
+// How long a suspect may take to answer a probe.
+const (
+	probeMax   = 5 * time.Second // even an overloaded one should
+	probeQuick = time.Second     // before a request that can be repeated goes there anyway
+)
 
 // transport sends each request to the owner of its chain.
 type transport struct {
@@ -35,11 +35,12 @@ type transport struct {
 //
 // A request waits while the chain has no owner, or one that cannot be reached, until its context
 // ends or [Options].Wait is over. It is sent again only if that is safe: if no connection could be
-// made, if the node has answered that it is not the owner ([api.HeaderOwner]), or if there was no
-// answer to a GET, HEAD, OPTIONS or TRACE, or to a request with an Idempotency-Key header. A body
-// must have GetBody for that, as those of bytes.Reader and strings.Reader do.
+// made, or if the node has answered that it is not the owner ([api.HeaderOwner]). A GET, HEAD, OPTIONS
+// or TRACE, or a request with an Idempotency-Key header, is also repeated if it gets no answer, but
+// only once: it may be what kills the owners. A body must have GetBody for all that, as those of
+// bytes.Reader and strings.Reader do.
 //
-// Any other request that was sent and gets no answer fails with [ErrOutcomeUnknown]. If the chain
+// Otherwise, a request that was sent and gets no answer fails with [ErrOutcomeUnknown]. If the chain
 // gets another owner meanwhile, it waits for the earlier one only while that gives signs of life.
 func (d *Directory) Transport(keyOf func(*http.Request) string) http.RoundTripper {
 	return &transport{d, keyOf}
@@ -61,14 +62,14 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 		chain := s.chain
-		if err := t.d.probe(r.Context(), chain, to); err != nil {
+		if err := s.probe(r.Context(), to); err != nil {
 			s.failed(err)
 			continue
 		}
 		if t.d.cfg.Headers {
 			r = withHeaders(r, key, chain, to.Token)
 		}
-		resp, err := t.d.send(r, chain, to)
+		resp, err := t.d.send(r, chain, to, s.expendable())
 		t.d.judge(r.Context(), to, err)
 		if err == nil {
 			err = t.d.refusal(chain, to, resp)
@@ -79,8 +80,8 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			s.misdirected = true
 			_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // so that the connection can be used again
 			resp.Body.Close()
-		} else if !s.mayRepeat(r, err) {
-			if !repeatable(r) && !unsent(err) {
+		} else if last := !s.expendable(); !s.mayRepeat(r, to, err) {
+			if last && !unsent(err) {
 				err = &outcomeUnknown{to.Address, err}
 			}
 			return nil, err
@@ -92,20 +93,30 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// probe asks a suspect for a sign of life, so that no request gets lost there. Any answer will do;
-// Go's server gives one itself.
-func (d *Directory) probe(ctx context.Context, chain string, node Target) error {
-	if !d.silent.has(node.Address) {
+// probe asks a doubtful node for a sign of life, so that the request does not get lost there. Any answer will do;
+// Go's server gives one itself. A node is also doubtful to the one request that has just got lost there.
+func (s *search) probe(ctx context.Context, node Target) error {
+	_, doubted := s.d.silent.state(node.Address)
+	if !doubted && (node.Address != s.lostAt || time.Since(s.lost) >= doubtMax) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeMax)
-	defer cancel()
-	resp, err := d.send(probeRequest(ctx, chain), chain, node)
-	d.judge(ctx, node, err)
-	if err != nil {
-		return fmt.Errorf("%s does not answer: %w", node.Address, err)
+	limit := probeMax
+	if s.expendable() {
+		limit = probeQuick
 	}
-	return resp.Body.Close()
+	asking, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	resp, err := s.d.send(probeRequest(asking, s.chain), s.chain, node, true)
+	if err == nil || unsent(err) { // a server may well ignore OPTIONS, or close the connection
+		s.d.judge(asking, node, err)
+	}
+	switch {
+	case err == nil:
+		return resp.Body.Close()
+	case s.expendable() && ctx.Err() == nil && !unsent(err) && !errors.Is(err, errMoved):
+		return nil
+	}
+	return fmt.Errorf("%s does not answer: %w", node.Address, err)
 }
 
 // probeRequest returns a request that a server answers without doing anything.
@@ -121,24 +132,41 @@ func (d *Directory) judge(ctx context.Context, node Target, err error) {
 	}
 	switch {
 	case err == nil:
-		if d.silent.remove(node.Address) {
-			d.announce()
-		}
-	case !errors.Is(ctx.Err(), context.Canceled) && !errors.Is(err, errMoved):
-		d.silent.add(node.Address)
+		d.trust(node.Address)
+	case errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, errMoved):
+	case notConnected(err) && isTimeout(err):
+		d.silent.add(node.Address, unconnected)
+	case notConnected(err):
+		d.silent.add(node.Address, turnedAway)
+	case isTimeout(err) || ctx.Err() != nil:
+		d.silent.add(node.Address, timedOut)
+	default:
+		d.silent.add(node.Address, broke)
 	}
 }
 
+// trust ends the suspicion of a node.
+func (d *Directory) trust(address string) {
+	if d.silent.remove(address) {
+		d.announce()
+	}
+}
+
+// expendable reports whether the request may be repeated if its next attempt gets lost.
+func (s *search) expendable() bool { return !s.unsafe && s.lostAt == "" }
+
 // mayRepeat reports whether a request that got no answer may be sent again.
-func (s *search) mayRepeat(r *http.Request, err error) bool {
+func (s *search) mayRepeat(r *http.Request, node Target, err error) bool {
 	if r.Context().Err() != nil || !rewindable(r) {
 		return false
 	}
 	if unsent(err) {
 		return true
 	}
-	s.broken++
-	return repeatable(r) && s.broken < brokenMax
+	again := s.expendable()
+	s.lostAt = node.Address
+	s.lost = time.Now()
+	return again
 }
 
 // addressed returns a copy of a request for one node.
@@ -155,7 +183,7 @@ func addressed(r *http.Request, ctx context.Context, to Target) *http.Request {
 
 // withHeaders returns a copy of a request with the headers of [Options].Headers.
 func withHeaders(r *http.Request, key, chain string, token uint64) *http.Request {
-	var escaped []byte
+	escaped := make([]byte, 0, 64)
 	for _, b := range []byte(key) {
 		if b <= ' ' || b > '~' || b == '%' {
 			escaped = fmt.Appendf(escaped, "%%%02X", b)
@@ -176,7 +204,7 @@ func withHeaders(r *http.Request, key, chain string, token uint64) *http.Request
 // who does.
 func (d *Directory) refusal(chain string, node Target, resp *http.Response) error {
 	switch {
-	case resp.StatusCode != http.StatusMisdirectedRequest:
+	case resp.StatusCode != http.StatusMisdirectedRequest && !refusesCall(resp):
 		return nil
 	case d.cfg.exact():
 		return fmt.Errorf("%s does not own it", node.Address)
@@ -190,6 +218,13 @@ func (d *Directory) refusal(chain string, node Target, resp *http.Response) erro
 		return fmt.Errorf("%s does not own it, and knows no owner", node.Address)
 	}
 	return fmt.Errorf("%s does not own it, but says that %s does", node.Address, owner)
+}
+
+// refusesCall reports whether a server of gRPC, which cannot answer 421, says that it is not the owner: the call
+// ends at once as unavailable, with [api.HeaderOwner] in its metadata.
+func refusesCall(resp *http.Response) bool {
+	const unavailable = "14"
+	return resp.Header[api.HeaderOwner] != nil && resp.Header.Get("Grpc-Status") == unavailable
 }
 
 // repeatable reports whether a request may be processed twice. The rule is that of net/http.

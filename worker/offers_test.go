@@ -74,10 +74,7 @@ func TestDefaultsAreNotSent(t *testing.T) {
 func TestOldServers(t *testing.T) {
 	fails := func(context.Context, Ownership) error { return errors.New("broken") }
 	inBubble(t, Config{Weight: 2, NotReady: "cold", Own: fails}, func(r *rig) {
-		q := r.join()
-		for len(q.Released) == 0 {
-			q = r.next(0)
-		}
+		q := r.releasing(r.join())
 		r.says(q, "")
 		if q.Released[0] != (api.Released{Chain: "c", Token: 1}) {
 			r.t.Errorf("it releases %+v", q.Released)
@@ -104,10 +101,7 @@ func TestManyFailures(t *testing.T) {
 		}
 		q := r.list(r.next(0), owned...)
 		for released := 0; released < chains; q = r.list(q, owned...) {
-			synctest.Wait()
-			for len(r.requests) > 0 {
-				q = r.next(0)
-			}
+			q = r.releasing(q)
 			body, _ := json.Marshal(q.SyncRequest)
 			last := q.Released[len(q.Released)-1]
 			if len(body) > api.BodyBytesMax/2 || last.Reason != api.ReleasedFailed || !strings.HasPrefix(last.Error, "<<") {
@@ -144,6 +138,22 @@ func TestStopTimeout(t *testing.T) {
 			}
 		})
 	}
+}
+
+// releasing returns the open request that has releases. It has replaced the one that waits for a change, if there
+// was one, and the two may arrive in any order.
+func (r *rig) releasing(q *request) *request {
+	r.t.Helper()
+	synctest.Wait()
+	for len(r.requests) > 0 {
+		if other := r.next(0); len(other.Released) > 0 {
+			q = other
+		}
+	}
+	if len(q.Released) == 0 {
+		r.t.Fatal("no request has a release")
+	}
+	return q
 }
 
 // hold answers each second with the same list for some time, and returns the request that is open then.

@@ -2,96 +2,202 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/proxy"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
+	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
+
+// proxyFlags are the settings of holdfast proxy.
+type proxyFlags struct {
+	proxy.Config
+	key, listen, admin string
+	paths              secure.Paths
+	certificates       *secure.Certificates // nil without TLS
+}
 
 func proxyCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "proxy",
-		Short: "Send HTTP requests and websockets to the owner of their key",
-		Long: `Send HTTP requests, event streams and websockets to the owner of their key. A request waits while
-the owner changes, and the first use of a key creates its chain in a pool with chains on demand.
-Without --pool, and in a pool with neither slots nor chains on demand, the key is a chain's id.
+		Short: "Send HTTP requests, websockets and gRPC calls to the owner of their key",
+		Long: `Send HTTP requests, event streams, websockets and gRPC calls to the owner of their key. A request
+waits while the owner changes, and the first use of a key creates its chain in a pool with chains on
+demand. Without --pool, and in a pool with neither slots nor chains on demand, the key is a chain's
+id.
 
 The service gets the headers Holdfast-Chain, Holdfast-Key and Holdfast-Owner-Token. If it does not
-own the chain, it must answer 421 before it has done anything. A request is sent again only after
-that, after a refused connection, or if it is a GET, HEAD or OPTIONS or has an Idempotency-Key.
+own the chain, it must answer 421 before it has done anything. A request is sent again after that,
+and after a refused connection. If it is a GET, HEAD, OPTIONS or TRACE, or has an Idempotency-Key,
+it is also sent again if no answer comes, but only once.
 
 The proxy itself answers 400 without a valid key, 404 for an unknown chain, 503 if no owner answers
-in time, and 502 if the owner may have processed the request.`,
+in time, 502 if the owner may have processed the request, and 508 if its address leads back here.`,
 		Example: `  holdfast proxy --pool rooms --key path:2
-  holdfast proxy --pool shop --key header:X-Tenant --listen 0.0.0.0:8080
+  holdfast proxy --pool shop --key header:X-Tenant --listen 0.0.0.0:8080 --admin :9100
   holdfast proxy --key host`,
 	}
-	cfg := proxy.Config{BodyMax: 8 << 20}
+	v := proxyFlags{Config: proxy.Config{BodyMax: 8 << 20, Memory: 256 << 20}}
 	f := cmd.Flags()
-	f.StringVar(&cfg.Pool, "pool", "", "`NAME` of the pool whose workers get the requests")
-	key := f.String("key", "", "`PLACE` of the key in a request: header:NAME, path:N (segment N, from 1) or host")
-	listen := f.String("listen", "127.0.0.1:8080", "`HOST:PORT` on which to accept requests")
-	f.DurationVar(&cfg.Wait, "wait", 30*time.Second, "`TIME` that a request waits for an owner, and a stopping proxy for requests")
-	f.Var((*bytesValue)(&cfg.BodyMax), "buffer", "`SIZE` up to which the body of a request is kept, so that it can be sent again")
-	f.BoolVar(&cfg.TrustForwarded, "trust-forwarded", false, "keep the X-Forwarded headers of callers; only behind another proxy")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		if *key == "" {
-			return usage("--key is missing: give header:NAME, path:N or host")
-		}
-		if cfg.Key, err = proxy.ParseKey(*key); err != nil {
-			return usage("--key: %w", err)
-		}
-		if _, err := placement.ParsePoolID(cfg.Pool); err != nil && f.Changed("pool") {
-			return usage("--pool: %w", err)
-		}
-		if _, _, err := net.SplitHostPort(*listen); err != nil {
-			return usage("--listen: %q is not HOST:PORT, such as 127.0.0.1:8080 or :8080", *listen)
-		}
-		if cfg.Wait <= 0 {
-			return usage("--wait: %v is not positive", cfg.Wait)
+	f.StringVar(&v.Pool, "pool", "", "`NAME` of the pool whose workers get the requests")
+	f.StringVar(&v.key, "key", "", "`PLACE` of the key in a request: header:NAME, path:N (segment N, from 1) or host")
+	f.StringVar(&v.listen, "listen", "127.0.0.1:8080", "`HOST:PORT` on which to accept requests")
+	f.StringVar(&v.admin, "admin", "", "`HOST:PORT` on which to serve /readyz, /livez and /metrics, without a token")
+	f.DurationVar(&v.Wait, "wait", 30*time.Second,
+		"`TIME` that a request waits for an owner, and a stopping proxy for requests")
+	f.Var((*bytesValue)(&v.BodyMax), "buffer",
+		"`SIZE` up to which the body of a request is kept, so that it can be sent again")
+	f.Var((*bytesValue)(&v.Memory), "memory",
+		"`SIZE` of all requests that wait for an answer; a quarter of it is for kept bodies")
+	f.BoolVar(&v.TrustForwarded, "trust-forwarded", false,
+		"keep the X-Forwarded headers of callers; only behind another proxy")
+	f.StringVar(&v.paths.Cert, "tls-cert", "",
+		"`FILE` (PEM) with a certificate: callers then use TLS. Reloaded when it changes")
+	f.StringVar(&v.paths.Key, "tls-key", "", "`FILE` (PEM) with its private key")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := v.check(f); err != nil {
+			return err
 		}
 		s, err := a.open(cmd)
 		if err != nil {
 			return err
 		}
+		ca, err := a.caFile(cmd)
+		if err != nil {
+			return err
+		}
+		if err := v.loadTLS(ca); err != nil {
+			return err
+		}
 		// Unlike a session, this client keeps its connections, and not its answers.
 		token, _ := a.p.env("HOLDFAST_TOKEN")
-		c, err := client.New(s.addrs, client.WithToken(token), client.WithTLS(s.answer.next.TLSClientConfig), client.WithRetry(a.timeout))
+		c, err := client.New(s.addrs,
+			client.WithToken(token), client.WithTLS(s.answer.next.TLSClientConfig), client.WithRetry(a.timeout))
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		return a.p.runProxy(cmd.Context(), c, cfg, *listen)
+		return a.p.runProxy(cmd.Context(), c, &v)
 	}
 	return cmd
 }
 
+// check parses and checks the flags.
+func (v *proxyFlags) check(f *pflag.FlagSet) (err error) {
+	if v.key == "" {
+		return usage("--key is missing: give header:NAME, path:N or host")
+	}
+	if v.Key, err = proxy.ParseKey(v.key); err != nil {
+		return usage("--key: %w", err)
+	}
+	if _, err := placement.ParsePoolID(v.Pool); err != nil && f.Changed("pool") {
+		return usage("--pool: %w", err)
+	}
+	if _, _, err := net.SplitHostPort(v.listen); err != nil {
+		return usage("--listen: %q is not HOST:PORT, such as 127.0.0.1:8080 or :8080", v.listen)
+	}
+	if _, port, _ := net.SplitHostPort(v.admin); v.admin != "" && port == "" {
+		return usage("--admin: %q is not HOST:PORT, such as 127.0.0.1:9100 or :9100", v.admin)
+	}
+	const memoryMin = 1 << 20
+	switch {
+	case v.Wait <= 0:
+		return usage("--wait: %v is not positive", v.Wait)
+	case (v.paths.Cert == "") != (v.paths.Key == ""):
+		return usage("--tls-cert and --tls-key belong together: give both, or neither")
+	case v.Memory < memoryMin:
+		return usage("--memory: it must be at least 1MiB")
+	case v.BodyMax <= v.Memory/proxy.BodyShare || !f.Changed("buffer"):
+	case f.Changed("memory"):
+		return usage("--buffer: it must not exceed a quarter of --memory, which is for all kept bodies")
+	default:
+		v.Memory = min(v.BodyMax, 1<<60) * proxy.BodyShare
+	}
+	return nil
+}
+
+// loadTLS reads the certificate for callers, and trusts owners whose certificate is from the cluster's authority.
+func (v *proxyFlags) loadTLS(ca string) (err error) {
+	if v.paths.Cert != "" {
+		if v.certificates, err = secure.LoadHTTP(v.paths); err != nil {
+			return usage("--tls-cert: %w", err)
+		}
+	}
+	if ca != "" {
+		roots, err := secure.LoadMoreAuthorities(ca)
+		if err != nil {
+			return usage("--ca: %w", err)
+		}
+		v.OwnerTLS = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
+	}
+	return nil
+}
+
 // runProxy runs a proxy until ctx ends. It listens only when it knows the owners.
-func (p *program) runProxy(ctx context.Context, c *client.Client, cfg proxy.Config, listen string) error {
-	owners, err := proxyOwners(ctx, c, cfg.Pool)
+func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags) error {
+	owners, err := proxyOwners(ctx, c, v.Pool)
 	if err != nil {
 		return err
 	}
-	cfg.Logger = slog.New(slog.NewTextHandler(p.stderr, nil))
-	server, err := proxy.Open(ctx, c, cfg)
+	v.Logger = slog.New(slog.NewTextHandler(p.stderr, nil))
+	server, err := proxy.Open(ctx, c, v.Config)
 	if err != nil {
 		return err
 	}
 	defer server.Close()
-	listener, err := net.Listen("tcp", listen)
+	listener, err := net.Listen("tcp", v.listen)
 	if err != nil {
 		return fmt.Errorf("%w; choose another address with --listen", err)
 	}
-	fmt.Fprintf(p.stdout, "Listening on http://%s. The key of a request is %v.\n%s\n", listener.Addr(), cfg.Key, owners)
+	defer listener.Close()
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if v.admin != "" {
+		probes, err := net.Listen("tcp", v.admin)
+		if err != nil {
+			return fmt.Errorf("%w; choose another address with --admin", err)
+		}
+		admin := relay.NewServer(server.Admin(), v.Logger)
+		defer admin.Close()
+		parts.Go(func() { _ = admin.Serve(probes) }) // it ends with Close
+		owners += fmt.Sprintf("\n/readyz, /livez and /metrics are on http://%s.", probes.Addr())
+	}
+	scheme := "http"
+	if v.certificates != nil {
+		scheme = "https"
+		listener = tls.NewListener(listener, v.certificates.Public())
+		parts.Go(func() { followCertificate(ctx, v.certificates, v.Logger) })
+	}
+	fmt.Fprintf(p.stdout, "Listening on %s://%s. The key of a request is %v.\n", scheme, listener.Addr(), v.Key)
+	fmt.Fprintln(p.stdout, owners)
 	return server.Run(ctx, listener, p.now)
+}
+
+// followCertificate reloads a certificate when its files change, until ctx ends.
+func followCertificate(ctx context.Context, certificates *secure.Certificates, log *slog.Logger) {
+	for sleep.For(ctx, time.Second) == nil {
+		changed, err := certificates.Refresh()
+		if err != nil {
+			log.Warn("the new certificate is refused; the old one stays in use", "error", err)
+		} else if changed {
+			log.Info("reloaded the certificate", "expires", certificates.Expires())
+		}
+	}
 }
 
 // proxyOwners says where a proxy sends requests. Unlike a watch, it fails if no node answers.

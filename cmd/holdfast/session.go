@@ -60,6 +60,19 @@ func (s *session) dial(addr string) (*client.Client, error) {
 	return client.New([]string{addr}, client.WithToken(token), client.WithHTTPClient(s.http), client.WithRetry(0))
 }
 
+// caFile returns the file with the authorities of the cluster, or "".
+func (a *access) caFile(cmd *cobra.Command) (string, error) {
+	ca := a.ca
+	if value, ok := a.p.env(caVariable); ok && !cmd.Flags().Changed("ca") {
+		ca = value
+	}
+	ca, err := a.p.expandHome(ca)
+	if err != nil {
+		return "", usage("%s: %w", caVariable, err)
+	}
+	return ca, nil
+}
+
 // open checks the flags and returns a session. It does not connect yet.
 func (a *access) open(cmd *cobra.Command) (*session, error) {
 	if !slices.Contains([]string{"table", "wide", "json"}, a.output) {
@@ -72,13 +85,9 @@ func (a *access) open(cmd *cobra.Command) (*session, error) {
 	if value, ok := a.p.env("HOLDFAST_ADDR"); ok && !cmd.Flags().Changed("addr") {
 		addr = value
 	}
-	ca := a.ca
-	if value, ok := a.p.env(caVariable); ok && !cmd.Flags().Changed("ca") {
-		ca = value
-	}
-	ca, err := a.p.expandHome(ca)
+	ca, err := a.caFile(cmd)
 	if err != nil {
-		return nil, usage("%s: %w", caVariable, err)
+		return nil, err
 	}
 	trusted, err := trust(ca)
 	if err != nil {

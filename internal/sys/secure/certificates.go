@@ -157,6 +157,17 @@ func (c *Certificates) HTTPS() *tls.Config {
 	}
 }
 
+// Public is like HTTPS for a listener that any program may call: it also offers HTTP/2 and TLS 1.2.
+func (c *Certificates) Public() *tls.Config {
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12,
+		NextProtos: []string{"h2", "http/1.1"},
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return &c.now.Load().server.Certificates[0], nil
+		},
+	}
+}
+
 func (m *material) https() *tls.Config {
 	if m.client == nil {
 		return m.server

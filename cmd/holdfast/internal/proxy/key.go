@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -71,21 +70,37 @@ func (k Key) of(r *http.Request) (key string, err error) {
 	return key, nil
 }
 
-// segment returns segment n of a path, percent-decoded, or "".
+// segment returns segment n of a path, percent-decoded, or "". It refuses a path that common servers would
+// divide in another way up to the key, or leave through "..".
 func segment(u *url.URL, n int) (string, error) {
 	path := u.RawPath // unlike EscapedPath, it keeps %2F also beside characters that should be escaped
 	if path == "" {
 		path = u.EscapedPath()
 	}
-	segments := strings.Split(path, "/") // the first is empty
-	for i := range segments {
-		segments[i], _ = url.PathUnescape(segments[i]) // the server has checked it
+	key := ""
+	for i, raw := range strings.Split(path, "/") { // the first is empty
+		text, _ := url.PathUnescape(raw) // the server has checked it
+		switch {
+		case hasPart(text, "..") || i <= n && hasPart(text, "."):
+			return "", errors.New(`the path has a segment "." or "..", so its key is ambiguous`)
+		case 0 < i && i < n && (strings.ContainsAny(text, `/\`) || text == "" && strings.Contains(path, "//")):
+			return "", errors.New("the path has an empty segment or an encoded slash before its key, which is ambiguous")
+		case i <= n && strings.ContainsAny(raw, `#\`):
+			return "", errors.New(`the path has "#" or "\", so its key is ambiguous: percent-encode them`)
+		case i == n:
+			key = text
+		}
 	}
-	switch {
-	case n >= len(segments):
-		return "", nil
-	case slices.Contains(segments, "..") || slices.Contains(segments[:n+1], "."):
-		return "", errors.New(`the path has a segment "." or "..", so its key is ambiguous`)
+	return key, nil
+}
+
+// hasPart reports whether a segment has a part that a server may take for a segment of its own: some decode
+// before they divide, take a backslash for a slash, or drop what follows a semicolon.
+func hasPart(segment, part string) bool {
+	for found := range strings.FieldsFuncSeq(segment, func(c rune) bool { return c == '/' || c == '\\' }) {
+		if name, _, _ := strings.Cut(found, ";"); name == part {
+			return true
+		}
 	}
-	return segments[n], nil
+	return false
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"mime"
 	"net/http"
 	"strconv"
 	"strings"
@@ -14,11 +13,12 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
 )
 
 // Times after the end of an ownership.
 const (
-	lastWords = 500 * time.Millisecond // for the earlier owner to end a websocket or event stream itself
+	lastWords = 500 * time.Millisecond // for the earlier owner to end a stream itself
 	stallMax  = 5 * time.Second        // for each further part of any other answer
 	closeWait = 250 * time.Millisecond // for the caller to read a close frame, which a reset would discard
 )
@@ -29,22 +29,26 @@ const closeRestart = 1012
 // errCut ends an answer that the proxy has broken off.
 var errCut = errors.New("the chain no longer belongs to the owner that answers")
 
-// follow makes an answer end when its owner no longer owns the chain. Websockets and event streams would
-// else stay with a process that has nothing more to say, or is frozen. These also end when the proxy stops.
+// follow makes an answer end when its owner no longer owns the chain. Websockets, event streams and those of
+// gRPC would else stay with a process that has nothing more to say, or is frozen. These also end when the proxy stops.
 func (p *Proxy) follow(resp *http.Response) error {
+	p.settle(requestOf(resp.Request))
 	if resp.ContentLength == 0 && resp.StatusCode != http.StatusSwitchingProtocols {
 		return nil
 	}
 	s := &stream{from: resp.Body}
-	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	kind, _, _ := strings.Cut(resp.Header.Get("Content-Type"), ";")
 	conn, upgraded := resp.Body.(io.ReadWriteCloser)
 	switch {
 	case upgraded:
 		resp.Body = &tunnel{stream: s, to: conn, websocket: strings.EqualFold(resp.Header.Get("Upgrade"), "websocket")}
-	case kind == "text/event-stream":
-		s.end, resp.Body = io.EOF, s // clients discard an incomplete event, and connect again
+	case strings.EqualFold(strings.TrimSpace(kind), "text/event-stream"):
+		s.end = io.EOF // clients discard an incomplete event, and connect again
+		resp.Body = s
 	default:
-		s.end, s.finite, resp.Body = errCut, true, s
+		s.end = errCut
+		s.finite = !relay.IsGRPC(resp.Request)
+		resp.Body = s
 	}
 	sent := resp.Request.Header
 	token, _ := strconv.ParseUint(sent.Get(api.HeaderOwnerToken), 10, 64) // route has set it

@@ -1,6 +1,7 @@
 package proxy_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -46,6 +47,8 @@ type world struct {
 	caller *http.Client
 	stop   context.CancelFunc // of the proxy
 	ended  chan struct{}      // closed when its Run has returned
+
+	probes http.Handler // of the proxy
 
 	workers   int
 	firstUses atomic.Int64                  // POSTs of the proxy to the server
@@ -154,6 +157,7 @@ func (w *world) proxy(key string, cfg proxy.Config) {
 	cfg.Key, err = proxy.ParseKey(key)
 	w.must(err)
 	cfg.Wait, cfg.BodyMax, cfg.Dial, cfg.Logger = 10*time.Second, 1000, tr.DialContext, slog.New(slog.NewTextHandler(w.Output(), nil))
+	cfg.Memory = cmp.Or(cfg.Memory, 64<<20)
 	p, err := proxy.Open(w.Context(), w.client(roundTripper(func(r *http.Request) (*http.Response, error) {
 		if r.Method == http.MethodPost {
 			w.firstUses.Add(1)
@@ -165,6 +169,7 @@ func (w *world) proxy(key string, cfg proxy.Config) {
 		return resp, err
 	}), token), cfg)
 	w.must(err)
+	w.probes = p.Admin()
 	listener, err := host.Listen(proxyAddress)
 	w.must(err)
 	ctx, stop := context.WithCancel(w.Context())

@@ -83,7 +83,7 @@ func Status(w http.ResponseWriter) int {
 // WriteHeader implements [http.ResponseWriter].
 func (a *answer) WriteHeader(status int) {
 	if status < http.StatusOK {
-		if a.informs {
+		if a.informs && status != http.StatusContinue { // the server sends that one when the body is read
 			a.ResponseWriter.WriteHeader(status)
 		}
 		return

@@ -18,8 +18,8 @@ const (
 	// serviceIdleMax is shorter than the time after which common servers close an idle connection. A POST
 	// that meets such a close has an unknown outcome.
 	serviceIdleMax = time.Second
-	continueMax    = time.Second // for a service that ignores "Expect: 100-continue"
-	earlyAnswerMax = time.Second // to read an answer after the request could not be written
+	continueMax    = 250 * time.Millisecond // for a service that ignores "Expect: 100-continue"
+	earlyAnswerMax = time.Second            // to read an answer after the request could not be written
 )
 
 // Dial opens a connection.

@@ -305,6 +305,10 @@ workers-faults: build ## cause FAULTS faults among servers and workers; count do
 workers-rollout: build ## replace WORKERS workers twice, under requests through holdfast proxy
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) $(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestRollout$$' ./e2e
 
+workers-sites: build ## replace all workers under requests to a stock server for each of TENANTS
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_TENANTS=$(call given,TENANTS,200) \
+		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestStockServers$$' ./e2e
+
 workers-outage: build ## kill all servers for OUTAGE, under requests through holdfast proxy
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_WORKERS=$(WORKERS) HOLDFAST_OUTAGE=$(OUTAGE) \
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 0 -v -run '^TestOutage$$' ./e2e

@@ -276,6 +276,7 @@ func TestRun(t *testing.T) {
 		"renewed":         runForLeases,
 		"deaf-continue":   runWithDeafProcess,
 		"probed":          runWithProbes,
+		"not-listening":   runWithoutListening,
 		"pid-1":           runAsFirstProcess,
 		"idle-on-demand":  runUntilIdle,
 	})
@@ -359,14 +360,43 @@ func runWithSecondSignal(s *stage) {
 	}
 }
 
-// As the first process of a container, holdfast run must get SIGTERM and hand over.
+// orphaning is a command that leaves an orphan, and never waits for it. It says when that is gone.
+const orphaning = `orphan=$(sleep 0.2 >/dev/null & echo $!)
+(while [ -e /proc/$orphan ]; do sleep 0.05; done; echo "no zombie" >>"$0") &`
+
+// A worker whose program never listens must not be ready, and the cluster must hear of the failure.
+func runWithoutListening(s *stage) {
+	flags := []string{"--admin", "127.0.0.1:0", "--listen", ":0", "--address", "127.0.0.1:0", "--start-timeout", "100ms"}
+	s.join(s.command(slices.Concat([]string{s.bin, "run", "--pool", s.pool}, flags, []string{"sleep", "600"})...), 1)
+	admin := s.await(`\S+ serving .* on (\S+)`, 1)[0]
+	s.await(`.*(giving it back)`, 1)
+	resp, err := http.Get(admin + "/readyz")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusServiceUnavailable || !bytes.Contains(body, []byte("did not listen")) {
+		s.t.Errorf("/readyz answers %s: %s", resp.Status, body)
+	}
+	s.eventually(time.Minute, "the history has the failure", func() error {
+		out, err := s.command(s.bin, "decisions", "--chain", s.pool+"-0", "-o", "json").CombinedOutput()
+		if !bytes.Contains(out, []byte("did not listen")) {
+			return errors.Join(err, fmt.Errorf("it has %s", out))
+		}
+		return nil
+	})
+}
+
+// As the first process of a container, holdfast run must leave no zombie, get SIGTERM and hand over.
 func runAsFirstProcess(s *stage) {
 	container := []string{"unshare", "--map-root-user", "--pid", "--mount-proc", "--kill-child"}
 	if out, err := exec.Command(container[0], append(container[1:], "true")...).CombinedOutput(); err != nil {
 		s.t.Skipf("no PID namespaces: %v: %s", err, out)
 	}
-	first := s.join(s.command(append(container, s.runGuarded("").Args...)...), 1)
+	first := s.join(s.command(append(container, s.runGuarded(orphaning).Args...)...), 1)
 	s.await(`(daemon) `, 1)
+	s.await(`(no zombie)`, 1)
 	s.join(s.runGuarded(""), 2)
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, file := range stats {

@@ -123,11 +123,12 @@ func (f *front) pass(g *gate, w http.ResponseWriter, r *http.Request) bool {
 	defer cut()
 	x := g.enter(cut)
 	defer g.leave(x)
-	if relay.IsGRPC(r) {
-		x.noteStream(false) // a stream may be silent, and then looks like any other call
-	}
 	r = r.WithContext(context.WithValue(ctx, exchangeKey{}, x))
 	r.Body = io.NopCloser(r.Body) // a try without a connection must not close it
+	if relay.IsGRPC(r) {
+		x.sending.Store(true)
+		r.Body = callBody{r.Body, x}
+	}
 	for {
 		b := g.await(ctx)
 		if token, ok := f.owner.Owned(g.Chain); b == nil || !ok || token != g.Token {

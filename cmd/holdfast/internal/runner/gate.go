@@ -2,9 +2,11 @@ package runner
 
 import (
 	"context"
+	"io"
 	"mime"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -38,9 +40,27 @@ type exchange struct {
 	cut     context.CancelFunc
 	unsent  error // why the last try has found no connection
 
+	// sending says that a gRPC call has not ended its request. Until it has, it may be a stream.
+	sending atomic.Bool
+
 	// gate.mu guards these.
-	stream  time.Time // since when it is known to have no announced end
-	endless bool      // that stream does not end by itself
+	stream  time.Time // when an answer of unknown length has begun
+	endless bool      // that answer does not end by itself
+}
+
+// callBody is the request of a gRPC call.
+type callBody struct {
+	io.ReadCloser
+	of *exchange
+}
+
+// Read implements [io.Reader].
+func (b callBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil {
+		b.of.sending.Store(false)
+	}
+	return n, err
 }
 
 // change changes the backend, or shuts the gate. The caller must hold g.mu.
@@ -182,6 +202,9 @@ func (x *exchange) noteStream(endless bool) {
 	x.endless = endless
 }
 
+// isStream reports whether an exchange has no announced end. The caller must hold gate.mu.
+func (x *exchange) isStream() bool { return !x.stream.IsZero() || x.sending.Load() }
+
 // drain waits for the open requests after the yield, for at most limit. It returns how many it still waits for.
 func (g *gate) drain(ctx context.Context, limit time.Duration) int {
 	began := time.Now()
@@ -199,7 +222,7 @@ func (g *gate) unfinished(began time.Time) (count int) {
 	defer g.mu.Unlock()
 	for x := range g.open {
 		inGrace := min(time.Since(began), time.Since(x.stream)) < streamGrace
-		if x.stream.IsZero() || (inGrace && !x.endless) {
+		if !x.isStream() || (inGrace && !x.endless) {
 			count++
 		}
 	}
@@ -210,7 +233,7 @@ func (g *gate) cutStreams() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for x := range g.open {
-		if !x.stream.IsZero() {
+		if x.isStream() {
 			x.cut()
 		}
 	}

@@ -26,6 +26,7 @@ var _ = []promiser{(*keeper.Keeper)(nil), (*worker.Worker)(nil)}
 
 func TestMain(m *testing.M) {
 	Child()
+	serveIfAsked()
 	goleak.VerifyTestMain(m)
 }
 
@@ -45,11 +46,14 @@ type rig struct {
 	end atomic.Int64 // of the lease; 0 = never
 
 	failures atomic.Int64 // that were reported
+	starts   atomic.Int64 // that were reported
+	stopTime time.Duration
 }
 
-func (r *rig) StopTimeout() time.Duration { return 500 * time.Millisecond }
+func (r *rig) StopTimeout() time.Duration { return r.stopTime }
 
 func (r *rig) ReportStart(placement.ChainID) func(error) {
+	r.starts.Add(1)
 	return func(err error) {
 		if err != nil && !errors.Is(err, worker.ErrIdle) {
 			r.failures.Add(1)
@@ -66,7 +70,7 @@ func (r *rig) Promise(_ placement.ChainID, _ placement.Token, limit time.Duratio
 
 func newRig(t *testing.T, script string) *rig {
 	t.Helper()
-	r := &rig{t: t, dir: t.TempDir()}
+	r := &rig{t: t, dir: t.TempDir(), stopTime: 500 * time.Millisecond}
 	r.service = newService([]string{"/bin/sh", "sh", "-c", "cd " + r.dir + "; " + script}, newJournal())
 	r.lease = r
 	r.worker = r

@@ -381,7 +381,7 @@ func runWithoutListening(s *stage) {
 	}
 	s.eventually(time.Minute, "the history has the failure", func() error {
 		out, err := s.command(s.bin, "decisions", "--chain", s.pool+"-0", "-o", "json").CombinedOutput()
-		if !bytes.Contains(out, []byte("did not listen")) {
+		if !bytes.Contains(out, []byte("gave-up")) {
 			return errors.Join(err, fmt.Errorf("it has %s", out))
 		}
 		return nil

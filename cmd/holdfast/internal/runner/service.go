@@ -50,7 +50,12 @@ type gaveUp struct {
 	failures int
 }
 
-func (g gaveUp) Error() string { return fmt.Sprintf("%s (%d failures in a row)", g.status, g.failures) }
+func (g gaveUp) Error() string {
+	if g.failures == 1 {
+		return g.status
+	}
+	return fmt.Sprintf("%s (%d failures in a row)", g.status, g.failures)
+}
 
 // service runs the command for each chain.
 type service struct {
@@ -191,7 +196,11 @@ func (s *service) afterEnd(o holder.Ownership, g *gate, b *backoff, last ending,
 	default:
 		b.used = g.lastUse()
 	}
-	s.log.printf("%s: %s; giving it back after %d failures", o.Chain, last.Status, b.failures)
+	if last.late {
+		s.log.printf("%s: %s; giving it back", o.Chain, last.Status)
+	} else {
+		s.log.printf("%s: %s; giving it back after %d failures", o.Chain, last.Status, b.failures)
+	}
 	s.remember(o.Chain, *b)
 	return gaveUp{last.Status, b.failures}
 }

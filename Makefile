@@ -82,7 +82,8 @@ export CGO_ENABLED := 0
 export GOFLAGS     := '-gcflags=all=$(strip $(GCFLAGS))' -ldflags=$(NO_DWARF) -vet=off $(PLAIN_GOFLAGS)
 
 # CI installs what some targets need, when the first of them lacks a program.
-DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql redis-server haproxy iproute2 python3-psycopg2
+DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql redis-server haproxy iproute2 python3-psycopg2 \
+	curl jq nginx rclone
 needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-directory debian
 
 # The tools have their own module, so that their dependencies are not ours. They are built into
@@ -270,6 +271,7 @@ fuzz: ## run each fuzz target for FUZZTIME (default 10s)
 e2e: build builds ## test the built binary with real processes, sockets and kills; RUN=regexp
 	@$(call needs,pg_createcluster)
 	@$(call needs,redis-server)
+	@$(call needs,rclone)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_NEXT_BIN=$(CURDIR)/$(BINARY)-next \
 		HOLDFAST_OLD_BINS=$(subst $() ,:,$(abspath $(OLD_BINS))) \
 		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 30m -run '$(RUN)' ./e2e/...

@@ -42,12 +42,12 @@ Prometheus scrape the API port of every node:
 ` + "```" + `
 scrape_configs:
   - job_name: holdfast
+    scheme: https                  # only with TLS
+    tls_config: {ca_file: ca.pem}  # only with TLS
     static_configs:
       - targets: ["10.0.0.1:7401", "10.0.0.2:7401", "10.0.0.3:7401"]
 rule_files: [alerts.yaml]
 ` + "```" + `
-
-If the nodes use TLS, add ` + "`scheme: https`" + ` and ` + "`tls_config: {ca_file: ca.pem}`" + ` to the job.
 
 Each node counts chains, nodes and moves in its own copy of the state. A node that is cut off shows
 old numbers, so use those of the leader:

@@ -1,8 +1,8 @@
 # Three nodes as a StatefulSet. Set the image to the one that you have built and pushed.
 #
-# The ports have neither TLS nor tokens here (HOLDFAST_INSECURE): whoever reaches a pod may do
-# everything. Mount certificates, gossip keys and tokens from a Secret for more than a trial; see
-# docs/operate/security.md.
+# As it is, the ports have neither TLS nor tokens: whoever reaches a pod may do everything. For more
+# than a trial, drop the line marked "insecure" and enable those marked "secure". The commands are in
+# docs/start/install.md#kubernetes-with-tls-and-tokens.
 apiVersion: v1
 kind: Service
 metadata:
@@ -39,7 +39,10 @@ spec:
   template:
     metadata:
       labels: {app: holdfast}
-      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7401"}
+      annotations:
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "7401"
+        #secure prometheus.io/scheme: https
     spec:
       terminationGracePeriodSeconds: 120
       securityContext:
@@ -70,7 +73,16 @@ spec:
             - {name: HOLDFAST_HTTP_ADVERTISE, value: "$(HOLDFAST_NODE_ID).holdfast:7401"}
             - {name: HOLDFAST_BOOTSTRAP_EXPECT, value: "3"}
             - {name: HOLDFAST_JOIN, value: "holdfast-0.holdfast:7400,holdfast-1.holdfast:7400,holdfast-2.holdfast:7400"}
-            - {name: HOLDFAST_INSECURE, value: "true"}
+            - {name: HOLDFAST_INSECURE, value: "true"} # insecure
+            #secure - {name: HOLDFAST_TLS_CA, value: /etc/holdfast/ca.pem}
+            #secure - {name: HOLDFAST_TLS_CERT, value: "/etc/holdfast/$(HOLDFAST_NODE_ID).pem"}
+            #secure - {name: HOLDFAST_TLS_KEY, value: "/etc/holdfast/$(HOLDFAST_NODE_ID)-key.pem"}
+            #secure - {name: HOLDFAST_GOSSIP_KEY_FILE, value: /etc/holdfast/gossip.keys}
+            #secure - {name: HOLDFAST_AUTH_FILE, value: /etc/holdfast/tokens.yaml}
+            #secure # For commands in the pod. preStop needs the role operate.
+            #secure - {name: HOLDFAST_ADDR, value: "https://localhost:7401"}
+            #secure - {name: HOLDFAST_CACERT, value: /etc/holdfast/ca.pem}
+            #secure - {name: HOLDFAST_TOKEN, valueFrom: {secretKeyRef: {name: holdfast, key: token}}}
           ports:
             - {name: node, containerPort: 7400}
             - {name: gossip, containerPort: 7400, protocol: UDP}
@@ -81,10 +93,16 @@ spec:
             requests: {cpu: 500m, memory: 1Gi}
             limits: {memory: 1Gi}
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet:
+              path: /readyz
+              port: http
+              #secure scheme: HTTPS
             periodSeconds: 5
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet:
+              path: /livez
+              port: http
+              #secure scheme: HTTPS
             periodSeconds: 10
             failureThreshold: 6
           lifecycle:
@@ -95,13 +113,18 @@ spec:
                 command:
                   - sh
                   - -c
-                  - timeout 90 holdfast node maintenance "$HOLDFAST_NODE_ID" --addr localhost:7401 --for 15m --wait --reason "the pod stops"
+                  - >-
+                    timeout 90 holdfast node maintenance "$HOLDFAST_NODE_ID"
+                    --addr "http${HOLDFAST_TLS_CERT:+s}://localhost:7401" --ca "${HOLDFAST_CACERT:-$HOLDFAST_TLS_CA}"
+                    --for 15m --wait --reason "the pod stops"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/holdfast}
+            #secure - {name: secret, mountPath: /etc/holdfast, readOnly: true}
+      #secure volumes: [{name: secret, secret: {secretName: holdfast}}]
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -3,9 +3,8 @@
 #
 #   kubectl exec holdfast-0 -- holdfast pool create rooms --on-demand
 #
-# If the servers require tokens, store one with the role worker for this pool; see docs/operate/security.md:
-#
-#   kubectl create secret generic rooms-worker --from-file=token=FILE
+# If the servers have TLS and tokens, drop the lines marked "insecure" and enable those marked "secure". The
+# commands are in docs/start/install.md#kubernetes-with-tls-and-tokens.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -40,7 +39,11 @@ spec:
           env:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: HOLDFAST_ADDR, value: "holdfast-0.holdfast:7401,holdfast-1.holdfast:7401,holdfast-2.holdfast:7401"}
+            - name: HOLDFAST_ADDR
+              value: holdfast-0.holdfast:7401,holdfast-1.holdfast:7401,holdfast-2.holdfast:7401 # insecure
+              #secure value: "https://holdfast-0.holdfast:7401,https://holdfast-1.holdfast:7401,\
+              #secure   https://holdfast-2.holdfast:7401"
+            #secure - {name: SSL_CERT_FILE, value: /etc/holdfast/ca.pem} # for "holdfast run": HOLDFAST_CACERT
             - name: HOLDFAST_TOKEN
               valueFrom: {secretKeyRef: {name: rooms-worker, key: token, optional: true}}
           ports:
@@ -61,6 +64,8 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          #secure volumeMounts: [{name: secret, mountPath: /etc/holdfast, readOnly: true}]
+      #secure volumes: [{name: secret, secret: {secretName: rooms-worker}}]
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -86,19 +91,28 @@ spec:
       containers:
         - name: proxy
           image: holdfast:latest
-          args: [proxy, --pool, rooms, --key, "path:2", --listen, ":8080"]
+          args: [proxy, --pool, rooms, --key, "path:2", --admin, ":9100", --listen, ":8080"]
           env:
-            - {name: HOLDFAST_ADDR, value: "holdfast-0.holdfast:7401,holdfast-1.holdfast:7401,holdfast-2.holdfast:7401"}
+            - name: HOLDFAST_ADDR
+              value: holdfast-0.holdfast:7401,holdfast-1.holdfast:7401,holdfast-2.holdfast:7401 # insecure
+              #secure value: "https://holdfast-0.holdfast:7401,https://holdfast-1.holdfast:7401,\
+              #secure   https://holdfast-2.holdfast:7401"
+            #secure - {name: HOLDFAST_CACERT, value: /etc/holdfast/ca.pem}
             - name: HOLDFAST_TOKEN
               valueFrom: {secretKeyRef: {name: rooms-worker, key: token, optional: true}}
           ports:
             - {name: http, containerPort: 8080}
+            - {name: admin, containerPort: 9100} # also /metrics
           resources:
-            requests: {cpu: 250m, memory: 128Mi}
+            requests: {cpu: 250m, memory: 256Mi} # the bodies that it keeps take up to --memory (128 MiB)
             limits: {memory: 512Mi}
-          readinessProbe: # it listens once it knows the owners
-            tcpSocket: {port: http}
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin}
             periodSeconds: 2
+          livenessProbe:
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 10
+            timeoutSeconds: 5
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]} # until the Service sends no more connections here
@@ -106,6 +120,8 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          #secure volumeMounts: [{name: secret, mountPath: /etc/holdfast, readOnly: true}]
+      #secure volumes: [{name: secret, secret: {secretName: rooms-worker}}]
 ---
 apiVersion: v1
 kind: Service

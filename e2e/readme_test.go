@@ -19,6 +19,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
+// codeBlock matches a code block of a page. Its groups are the language and the text.
+var codeBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
+
 // codeBlocks returns the code blocks below a heading of a page, up to the next section.
 func codeBlocks(t *testing.T, page, heading string) (blocks []string) {
 	text, err := os.ReadFile(filepath.Join("..", page))
@@ -27,8 +30,8 @@ func codeBlocks(t *testing.T, page, heading string) (blocks []string) {
 	}
 	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	for _, m := range regexp.MustCompile("(?s)```\\w*\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		blocks = append(blocks, m[1])
+	for _, m := range codeBlock.FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, m[2])
 	}
 	if len(blocks) == 0 {
 		t.Fatalf("%s has no code below %q", page, heading)
@@ -36,16 +39,34 @@ func codeBlocks(t *testing.T, page, heading string) (blocks []string) {
 	return blocks
 }
 
-// shownPattern matches output that a page shows. Times and the leader may differ, and … is anything.
+// shownCommand is a command that a page shows behind a prompt, with its output.
+type shownCommand struct{ line, output string }
+
+func shownCommands(text string) (commands []shownCommand) {
+	text = strings.NewReplacer("\\\n", "", " |\n", " |").Replace(text)
+	for _, step := range regexp.MustCompile(`(?m)^\$ `).Split(text, -1)[1:] {
+		line, output, _ := strings.Cut(step, "\n")
+		commands = append(commands, shownCommand{line, output})
+	}
+	return commands
+}
+
+// shownPattern matches output that a page shows. Times, counters, the leader and holders may differ, and …
+// is anything. JSON may be wrapped after a comma.
 func shownPattern(shown string) *regexp.Regexp {
 	varying := regexp.MustCompile(`\w+ ago|\w+ left|last_rebalance [\d.]+|n\d at \S+`)
+	varyingJSON := regexp.MustCompile(`("(?:generation|revision|session|token|valid_ms|node|address)":)[^,}]+`)
+	shown = varyingJSON.ReplaceAllString(strings.ReplaceAll(shown, ",\n \"", `,"`), "${1}§")
 	pattern := regexp.QuoteMeta(varying.ReplaceAllString(shown, "§"))
-	pattern = strings.NewReplacer("§", `.+`, "…\n", `(?s:.*)`).Replace(pattern)
+	pattern = strings.NewReplacer("§", `.+`, "…\n", `(?s:.*)`, "…", `.*`).Replace(pattern)
 	return regexp.MustCompile("^" + regexp.MustCompile(` +`).ReplaceAllString(pattern, " +") + "$")
 }
 
 // tour types commands into shells that reach the cluster of `holdfast dev`, on ports of the test.
-type tour struct{ *machines }
+type tour struct {
+	*machines
+	env []string // overrides the defaults
+}
 
 func (r tour) shell(line string) *exec.Cmd {
 	for i := range 8 {
@@ -55,6 +76,7 @@ func (r tour) shell(line string) *exec.Cmd {
 	cmd.Dir = r.dir
 	cmd.Env = append(os.Environ(), "TMPDIR="+r.dir, "PATH="+filepath.Dir(r.bin)+":"+os.Getenv("PATH"),
 		"HOLDFAST_ADDR="+r.http(1)+","+r.http(2)+","+r.http(3))
+	cmd.Env = append(cmd.Env, r.env...)
 	return cmd
 }
 
@@ -89,7 +111,7 @@ type shownCooldown struct {
 // The commands of the README's tour print what it shows. The next leader has the same last_rebalance and
 // goes on with the countdown, and nothing critical remains.
 func TestReadmeTour(t *testing.T) {
-	r := tour{prepare(t, t.TempDir(), 4)}
+	r := tour{machines: prepare(t, t.TempDir(), 4)}
 	r.background("holdfast dev --base-port " + strconv.Itoa(r.base) + " >dev.out 2>&1")
 	r.until("cat dev.out", regexp.MustCompile(`Ctrl-C stops everything`))
 	c := r.clients(4)
@@ -106,9 +128,9 @@ func TestReadmeTour(t *testing.T) {
 
 	var seen []shownCooldown
 	var killed time.Time
-	text := strings.ReplaceAll(strings.Join(codeBlocks(t, "README.md", "A tour"), ""), "\\\n", "")
-	for _, step := range regexp.MustCompile(`(?m)^\$ `).Split(text, -1)[1:] {
-		line, shown, _ := strings.Cut(step, "\n")
+	for _, command := range shownCommands(strings.Join(codeBlocks(t, "README.md", "A tour"), "")) {
+		line := command.line
+		shown := command.output
 		switch {
 		case strings.HasSuffix(line, "&"):
 			r.background(strings.TrimSuffix(line, "&"))

@@ -7,7 +7,8 @@ bootstrap-expect: 1
 
 # A cluster of three: use these lines instead of "bootstrap-expect: 1" on each machine, with its own
 # name, zone and address. "holdfast tls init" and "holdfast token new" create the files; the user
-# holdfast must be able to read them.
+# holdfast must be able to read them. The cluster's name must be the one given to "tls init".
+#cluster: prod
 #node-id: n1
 #zone: a
 #listen: 10.0.0.1:7400

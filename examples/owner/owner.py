@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import ssl
 import sys
 import time
 import urllib.error
@@ -16,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from typing import Any
 
 URL = "{HOLDFAST_ADDR}/v1/nodes/{HOLDFAST_NODE_ID}/ownership".format(**os.environ)
+TLS = ssl.create_default_context(cafile=os.environ.get("HOLDFAST_CACERT"))
 PROCESS = str(uuid.uuid4())  # a new one for each start
 TICK = 0.02  # seconds between two looks at the clock
 MARGIN = 0.25  # seconds that it may take to notice the end of the lease and to stop
@@ -36,7 +38,8 @@ def ask(last: dict[str, Any]) -> dict[str, Any]:
     asked = now()
     wait_ms = max(10, min(500, int((last["until"] - asked) * 250)))  # a quarter of what is left
     url = f"{URL}?revision={last['revision']}&wait={wait_ms}ms"
-    with urllib.request.urlopen(urllib.request.Request(url, body, headers), timeout=2) as response:
+    request = urllib.request.Request(url, body, headers)
+    with urllib.request.urlopen(request, timeout=2, context=TLS) as response:
         answer = json.load(response)
     return {**answer, "until": asked + answer["valid_ms"] / 1000 - MARGIN}
 

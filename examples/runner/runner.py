@@ -8,11 +8,13 @@ usage:   runner.py NODE AGENT FOLDER ADDRESS
 example: runner.py n1 http://127.0.0.1:7401 copies 127.0.0.1:8001
 """
 import concurrent.futures, hashlib, http.client, http.server, json, os, pathlib, sys, threading
+import ssl
 import time
 import urllib.request
 
 node, agent, folder, address = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3]), sys.argv[4]
 errors = (OSError, ValueError, http.client.HTTPException)  # what a failed request raises
+tls = ssl.create_default_context(cafile=os.environ.get("HOLDFAST_CACERT"))
 busy = set()  # shards that a thread is working on
 
 
@@ -48,7 +50,8 @@ def call(path, body=None):
     """Sends a request to the agent: a POST if there is a body."""
     url, data = f"{agent}/v1/nodes/{node}{path}", body and json.dumps(body).encode()
     token = {"Authorization": "Bearer " + os.environ.get("HOLDFAST_TOKEN", "none")}
-    with urllib.request.urlopen(urllib.request.Request(url, data, token), timeout=60) as answer:
+    request = urllib.request.Request(url, data, token)
+    with urllib.request.urlopen(request, timeout=60, context=tls) as answer:
         return json.load(answer)
 
 

@@ -150,6 +150,13 @@ dev: build ## build, then run a cluster of three on this machine
 release: ## build archives and Debian packages of VERSION in bin/release
 	GOFLAGS="$$PLAIN_GOFLAGS" deploy/release.sh $(VERSION) bin/release
 
+libraries: ## build the worker libraries in bin/libraries: a wheel and an npm package
+	rm -rf bin/libraries && mkdir -p bin/libraries
+	python3 worker/python/build_backend.py bin/libraries
+	cp -R worker/node bin/libraries/source && cp LICENSE bin/libraries/source
+	cd bin/libraries/source && npm ci --ignore-scripts --no-audit --no-fund --silent && npm pack --silent --pack-destination ..
+	rm -rf bin/libraries/source
+
 debian: ## install the Debian packages that the tests need (root)
 	@[ "$$(dpkg-query -W -f '$${db:Status-Status}\n' $(DEBIAN) 2>&1 | sort -u)" = installed ] || { \
 	apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $(DEBIAN) >/dev/null; }
@@ -267,7 +274,7 @@ fuzz: ## run each fuzz target for FUZZTIME (default 10s)
 
 ##@ Test real processes
 
-e2e: build builds ## test the built binary with real processes, sockets and kills; RUN=regexp
+e2e: build builds libraries ## test the built binary with real processes, sockets and kills; RUN=regexp
 	@$(call needs,pg_createcluster)
 	@$(call needs,redis-server)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_NEXT_BIN=$(CURDIR)/$(BINARY)-next \

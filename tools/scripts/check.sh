@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Lints all Python and TypeScript files, and checks the types of those that are not tests. It leaves
-# out the files in unchecked.txt, and needs the tools of a language only if there is another file.
+# Lints all Python and TypeScript files and JavaScript modules, and checks the types of those that are
+# not tests. It leaves out the files in unchecked.txt.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 here=tools/scripts
@@ -12,7 +12,7 @@ files() {
 
 # sources FILE... lists those that are not tests.
 sources() {
-	printf '%s\n' "$@" | grep -Ev '(^|/)(tests?/|test_[^/]*$|conftest\.py$)|[._](test|spec)\.[a-z]+$' || true
+	printf '%s\n' "$@" | grep -Ev '(^|/)(tests?/|test_[^/]*$|conftest\.py$)|[._](test|spec)\.[a-z]+$|\.mjs$' || true
 }
 
 check_python() {
@@ -21,16 +21,19 @@ check_python() {
 		[ -n "${CI:-}" ] || { echo "install ruff and mypy, to check $*" >&2 && return 1; }
 		micromamba create -q -y -p "$PWD/bin/python" -c conda-forge ruff=0.16 mypy=2.3
 	fi
-	ruff check --no-cache --isolated --line-length 100 --select E,F,W,B,I,UP "$@"
-	# One at a time: examples in different directories may have the same name.
-	sources "$@" | xargs -r -d '\n' -n 1 mypy --strict --follow-imports=silent --cache-dir=bin/mypy
+	ruff check --no-cache --isolated --target-version py39 --line-length 100 --select E,F,W,B,I,UP "$@"
+	local mypy=(env MYPYPATH=worker/python mypy --strict --follow-imports=silent --cache-dir=bin/mypy)
+	"${mypy[@]}" worker/python
+	# The others one at a time: examples in different directories may have the same name.
+	sources "$@" | sed '\|^worker/python/|d' | xargs -r -d '\n' -n 1 "${mypy[@]}"
 }
 
 check_typescript() {
 	[ $here/node_modules/.package-lock.json -nt $here/package-lock.json ] || npm ci --silent --prefix $here
 	$here/node_modules/.bin/eslint --config $here/eslint.config.mjs --max-warnings 0 "$@"
+	$here/node_modules/.bin/tsc -p worker/node --noEmit --typeRoots $here/node_modules/@types
 	local list errors
-	list=$(sources "$@" | sed 's|.*|"../&"|' | paste -sd ,)
+	list=$(sources "$@" | sed '\|^worker/node/|d; s|.*|"../&"|' | paste -sd ,)
 	[ -n "$list" ] || return 0
 	mkdir -p bin
 	cat >bin/tsconfig.json <<-END
@@ -44,7 +47,7 @@ check_typescript() {
 }
 
 mapfile -t python < <(files '*.py')
-mapfile -t typescript < <(files '*.ts' '*.tsx' '*.mts' '*.cts')
-echo "checking ${#python[@]} Python and ${#typescript[@]} TypeScript files"
+mapfile -t typescript < <(files '*.ts' '*.tsx' '*.mts' '*.cts' '*.mjs')
+echo "checking ${#python[@]} Python and ${#typescript[@]} TypeScript or JavaScript files"
 [ ${#python[@]} = 0 ] || check_python "${python[@]}"
 [ ${#typescript[@]} = 0 ] || check_typescript "${typescript[@]}"

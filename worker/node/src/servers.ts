@@ -1,0 +1,252 @@
+// Chooses the server to ask, and speaks HTTP. It follows no redirect, and its own agents know no
+// proxy of the environment.
+
+import * as http from 'node:http';
+import * as https from 'node:https';
+import type { TLSSocket } from 'node:tls';
+import type { Grant } from './keeper.js';
+import { authorities } from './trust.js';
+
+const PROBE_TIMEOUT_MS = 1000;
+const ANSWER_TIMEOUT_MS = 15_000; // beyond the wait, also of a request that was abandoned
+const SPARE_TIMEOUT_MS = 10_000; // after which an unused connection is closed
+const ANSWER_BYTES_MAX = 256 << 20;
+const FALLBACKS_MAX = 8;
+
+/** The part of a request that an answer must fit. */
+export interface Question {
+  session?: number;
+  revision?: number;
+  wait_ms?: number;
+}
+
+/** The answer to a sync. */
+export interface Answer {
+  session: number;
+  revision: number;
+  valid_ms: number;
+  on_silence: string;
+  owned?: Grant[] | null;
+  servers?: string[] | null;
+  offers?: string[] | null;
+  handover_ms?: number;
+  pool_handover?: boolean;
+}
+
+/** The outcome of a request: an answer, or an error. */
+export interface Reply {
+  status: number; // 0 = there was no response
+  answer?: Answer;
+  error?: string;
+  code?: string; // of a problem
+  retryAfterMs?: number;
+  tlsMismatch?: boolean;
+}
+
+/** An access token. It has no printable form. */
+export class Secret {
+  readonly #token: string;
+
+  constructor(token: string) {
+    // A file may begin with a byte order mark, which the environment may fail to decode.
+    this.#token = token.replace(/^\ufffd{2}/, '').trim();
+    if (/[^ -~]/.test(this.#token)) {
+      const why = 'it has several lines, or a character that is not printable ASCII';
+      throw new TypeError(`token (HOLDFAST_TOKEN): ${why}`);
+    }
+  }
+
+  /** Adds the token to a request. It is not among the options, which NODE_DEBUG prints. */
+  present(request: http.ClientRequest): void {
+    if (this.#token) request.setHeader('Authorization', `Bearer ${this.#token}`);
+  }
+
+  /** Returns a text without the token. Something between here and a server may echo it. */
+  hide(text: string): string {
+    return this.#token ? text.replaceAll(this.#token, '[token]') : text;
+  }
+}
+
+/** The configured servers, and the fallbacks that answers name. */
+export class Servers {
+  readonly configured: string[];
+  readonly secure: boolean;
+  present: string;
+  readonly #plainAgent: http.Agent;
+  readonly #tlsAgent: https.Agent;
+  readonly #usable = new Set<string>(); // fallbacks that have passed a probe
+  readonly #probing = new Set<string>();
+  #at = 0; // in the configured servers, followed by the fallbacks
+  #named = '';
+  #fallbacks: string[] = [];
+
+  constructor(
+    addresses: readonly string[],
+    private readonly pool: string,
+    private readonly secret: Secret,
+    ca: string,
+  ) {
+    if (!addresses.length) throw new TypeError('servers: name at least one');
+    // In random order, so the workers of a failed server spread evenly, too.
+    this.configured = shuffled(addresses.map((address) => parseURL(address) ?? refuse(address)));
+    this.secure = this.configured.some(hasTLS);
+    this.present = this.configured[0];
+    const options = { keepAlive: true, maxFreeSockets: 1, timeout: SPARE_TIMEOUT_MS };
+    this.#plainAgent = new http.Agent(options);
+    this.#tlsAgent = new https.Agent({
+      ...options,
+      ca: this.secure ? authorities(ca) : undefined,
+      rejectUnauthorized: true, // whatever the environment says
+    });
+  }
+
+  /** Replaces the fallbacks. With TLS, the token goes to none that lacks it. */
+  learn(named: string[]): void {
+    if (named.join() === this.#named) return;
+    this.#named = named.join();
+    const urls = named.flatMap((address) => parseURL(address) ?? []);
+    const safe = urls.filter((url) => hasTLS(url) || !this.secure);
+    const others = safe.filter((url) => !this.configured.includes(url));
+    this.#fallbacks = shuffled(others).slice(0, FALLBACKS_MAX);
+  }
+
+  /** Finds out in the background which fallbacks can be reached. A probe has no secret. */
+  probe(): void {
+    for (const url of this.#fallbacks) {
+      if (this.#usable.has(url) || this.#probing.has(url)) continue;
+      this.#probing.add(url);
+      void this.#exchange(`${url}/livez`, PROBE_TIMEOUT_MS).then((response) => {
+        this.#probing.delete(url);
+        if (response.status === 200) this.#usable.add(url);
+      });
+    }
+  }
+
+  /** Makes the next usable server the present one. */
+  advance(): void {
+    this.#usable.delete(this.present);
+    const urls = [...this.configured, ...this.#fallbacks];
+    do {
+      this.#at = (this.#at + 1) % urls.length;
+      this.present = urls[this.#at];
+    } while (this.#at >= this.configured.length && !this.#usable.has(this.present));
+  }
+
+  /** Sends one request to the present server. It never rejects. */
+  async post(body: Question): Promise<Reply> {
+    const url = `${this.present}/v1/pools/${this.pool}/sync`;
+    const timeoutMs = ANSWER_TIMEOUT_MS + (body.wait_ms ?? 0);
+    const { text, ...reply } = await this.#exchange(url, timeoutMs, JSON.stringify(body));
+    if (text === undefined) return reply;
+    const parsed = parseJSON(text);
+    if (reply.status === 200) {
+      if (fits(body, parsed)) return { ...reply, answer: parsed };
+      return { ...reply, error: 'the answer is not that of a Holdfast server to this request' };
+    }
+    if (isObject(parsed) && typeof parsed.code === 'string' && typeof parsed.detail === 'string') {
+      return { ...reply, code: parsed.code, error: `${parsed.code}: ${parsed.detail}` };
+    }
+    if (text.includes('HTTP request to an HTTPS server')) {
+      return { ...reply, error: 'the server requires TLS: use an address with https://' };
+    }
+    return { ...reply, error: `the answer has the status ${reply.status}` };
+  }
+
+  /** Closes all connections. */
+  close(): void {
+    this.#plainAgent.destroy();
+    this.#tlsAgent.destroy();
+  }
+
+  #exchange(url: string, timeoutMs: number, body?: string): Promise<Reply & { text?: string }> {
+    return new Promise((resolve) => {
+      const method = body ? 'POST' : 'GET';
+      const request = hasTLS(url)
+        ? https.request(url, { method, agent: this.#tlsAgent })
+        : http.request(url, { method, agent: this.#plainAgent });
+      const timer = setTimeout(() => request.destroy(new Error('no answer in time')), timeoutMs);
+      const fail = (error: NodeJS.ErrnoException): void => {
+        const untrusted = Boolean((request.socket as TLSSocket | null)?.authorizationError);
+        const tlsMismatch = untrusted || error.message.includes('wrong version number');
+        resolve({ status: 0, error: error.message.trim() || String(error.code), tlsMismatch });
+      };
+      timer.unref();
+      request.on('close', () => clearTimeout(timer));
+      request.on('error', fail);
+      request.on('response', (response) => {
+        const chunks: Buffer[] = [];
+        let size = 0;
+        response.on('error', fail);
+        response.on('data', (chunk: Buffer) => {
+          chunks.push(chunk);
+          size += chunk.length;
+          if (size > ANSWER_BYTES_MAX) request.destroy(new Error('the answer does not end'));
+        });
+        response.on('end', () => {
+          const seconds = Number(response.headers['retry-after']) || 0;
+          const retryAfterMs = Math.min(Math.max(seconds, 0), 60) * 1000;
+          const text = Buffer.concat(chunks).toString();
+          resolve({ status: response.statusCode ?? 0, retryAfterMs, text });
+        });
+      });
+      if (body) {
+        request.setHeader('Content-Type', 'application/json');
+        this.secret.present(request);
+      }
+      request.end(body);
+    });
+  }
+}
+
+/** Returns the URL of a server, if the address is valid. One without a scheme has no TLS. */
+function parseURL(address: string): string | undefined {
+  const text = address.includes('://') ? address.trim() : `http://${address.trim()}`;
+  if (!/^https?:\/\/[^/]/i.test(text) || /[@?#\s]/.test(text) || !URL.canParse(text)) return;
+  return new URL(text).href.replace(/\/+$/, '');
+}
+
+function refuse(address: string): never {
+  const shown = /[@?#]/.test(address) ? 'an address' : JSON.stringify(address); // it may be secret
+  throw new TypeError(`servers: ${shown} is not of the form http://host:port or https://host:port`);
+}
+
+function hasTLS(url: string): boolean {
+  return url.startsWith('https:');
+}
+
+function shuffled(list: string[]): string[] {
+  const rest = [...list];
+  return list.flatMap(() => rest.splice(Math.floor(Math.random() * rest.length), 1));
+}
+
+function parseJSON(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null;
+}
+
+/** Reports whether an answer is well-formed, and belongs to the request. */
+function fits(body: Question, value: unknown): value is Answer {
+  if (!isObject(value)) return false;
+  const every = (list: unknown, check: (item: unknown) => boolean): boolean =>
+    Array.isArray(list) && list.every(check);
+  const isText = (item: unknown): boolean => typeof item === 'string';
+  const isGrant = (item: unknown): boolean =>
+    isObject(item) && isText(item.chain) && Number.isSafeInteger(item.token);
+  const numbers = [value.session, value.revision, value.valid_ms, value.handover_ms ?? 0];
+  const wellFormed =
+    every(numbers, Number.isSafeInteger) &&
+    every(value.servers ?? [], isText) &&
+    every(value.offers ?? [], isText) &&
+    every(value.owned ?? [], isGrant);
+  if (!wellFormed || !value.session) return false;
+  if (body.session === undefined) return true;
+  const ahead = Number(value.revision) - (body.revision ?? 0);
+  return value.session === body.session && (ahead === 0 || (ahead > 0 && Boolean(value.owned)));
+}

@@ -1,0 +1,263 @@
+"""Chooses the server to ask, and speaks HTTP. http.client knows neither proxies nor redirects."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import http.client
+import json
+import random
+import re
+import ssl
+import threading
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from ._clock import now
+
+CONNECT_TIMEOUT = 3.0
+ANSWER_TIMEOUT = 15.0  # beyond the wait, also of a request that was abandoned
+SPARE_TIMEOUT = 10.0  # after which an unused connection is not used again
+ANSWER_BYTES_MAX = 256 << 20
+FALLBACKS_MAX = 8
+
+
+class JoinError(Exception):
+    """The servers refuse the worker for good, as they do with a wrong token."""
+
+
+@dataclass
+class Reply:
+    """The outcome of a request: an answer, or an error."""
+
+    status: int = 0  # 0 = there was no response
+    answer: dict[str, Any] = field(default_factory=dict)
+    error: str = ""
+    code: str = ""  # of a problem
+    retry_after: int = 0
+    tls_mismatch: bool = False
+
+
+def parse_url(address: str) -> str:
+    """Return the URL of a server. An address without a scheme has no TLS."""
+    url = address.strip()
+    if "://" not in url:
+        url = f"http://{url}"
+    with contextlib.suppress(ValueError):
+        parts = urlsplit(url)
+        plain = re.fullmatch(r"[!-~]+", url) and not re.search(r"[@?#]", url)
+        if plain and parts.scheme in ("http", "https") and parts.hostname and parts.port != 0:
+            return parts.geturl().rstrip("/")
+    shown = "an address" if re.search(r"[@?#]", url) else repr(address)  # it may hold a secret
+    raise ValueError(f"servers: {shown} is not of the form http://host:port or https://host:port")
+
+
+def trust(path: str) -> ssl.SSLContext:
+    """Return a context that trusts only the certificates of a file, however an editor saved it."""
+    try:
+        text = Path(path).read_bytes().replace(b"\0", b"")  # what UTF-16 adds to ASCII
+        blocks = re.findall(rb"-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----", text)
+        if not blocks:
+            raise ValueError("it has no certificate in PEM format")
+        return ssl.create_default_context(cadata=b"".join(map(base64.b64decode, blocks)))
+    except (OSError, ValueError) as error:
+        raise ValueError(f"ca (HOLDFAST_CACERT): cannot use {path}: {error}") from None
+
+
+class Secret:
+    """An access token. It has no printable form, and is not among the attributes of anything."""
+
+    def __init__(self, token: str) -> None:
+        # A file may begin with a byte order mark, which the environment may fail to decode.
+        token = re.sub(r"^[\s\ufeff\udcfe\udcff]+|[\s\ufeff]+\Z", "", token)
+        self.valid = token.isascii() and token.isprintable()
+        self._reveal = lambda: token
+
+    def headers(self) -> dict[str, str]:
+        """Return the headers that present the token."""
+        return {"Authorization": f"Bearer {self._reveal()}"} if self._reveal() else {}
+
+    def hide(self, text: str) -> str:
+        """Return a text without the token. Something between here and a server may echo it."""
+        return text.replace(self._reveal(), "[token]") if self._reveal() else text
+
+
+class Servers:
+    """The configured servers, and the fallbacks that answers name. post is safe in any thread."""
+
+    def __init__(self, addresses: Sequence[str], pool: str, secret: Secret, ca: str) -> None:
+        self.configured = [parse_url(address) for address in addresses]
+        if not self.configured:
+            raise ValueError("servers: name at least one, such as http://127.0.0.1:7401")
+        random.shuffle(self.configured)  # so the workers of a failed server spread evenly, too
+        self.present = self.configured[0]
+        self._path = f"/v1/pools/{pool}/sync"
+        self._secret = secret
+        self.secure = any(url.startswith("https:") for url in self.configured)
+        self._tls = trust(ca) if ca and self.secure else None
+        self._at = 0  # in the configured servers, followed by the fallbacks
+        self._named: list[str] = []
+        self._fallbacks: list[str] = []
+        self._usable: set[str] = set()  # fallbacks that have passed a probe
+        self._probing: set[str] = set()
+        self._spare: dict[str, tuple[float, http.client.HTTPConnection]] = {}
+        self._closed = False
+        self._lock = threading.Lock()  # of the last two
+
+    def learn(self, named: list[str]) -> None:
+        """Replace the fallbacks. With TLS, the token goes to none that lacks it."""
+        if named == self._named:
+            return
+        self._named = named
+        urls = set()
+        for address in named:
+            with contextlib.suppress(ValueError):
+                urls.add(parse_url(address))
+        urls -= set(self.configured)
+        safe = [url for url in urls if url.startswith("https:") or not self.secure]
+        self._fallbacks = random.sample(safe, min(len(safe), FALLBACKS_MAX))
+
+    def probe(self) -> None:
+        """Find out in the background which fallbacks can be reached. A probe has no secret."""
+        for url in set(self._fallbacks) - self._usable - self._probing:
+            self._probing.add(url)
+            try:
+                threading.Thread(target=self._probe, args=(url,), daemon=True).start()
+            except RuntimeError:  # the process may have no more threads
+                self._probing.discard(url)
+
+    def advance(self) -> None:
+        """Make the next usable server the present one."""
+        self._usable.discard(self.present)
+        urls = self.configured + self._fallbacks
+        while True:
+            self._at = (self._at + 1) % len(urls)
+            self.present = urls[self._at]
+            if self._at < len(self.configured) or self.present in self._usable:
+                return
+
+    def post(self, url: str, body: dict[str, Any]) -> Reply:
+        """Send one request, and wait for its reply."""
+        try:
+            response, data = self._exchange(url, self._path, body)
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            mismatch = isinstance(error, ssl.SSLCertVerificationError)
+            mismatch = mismatch or getattr(error, "reason", "") == "WRONG_VERSION_NUMBER"
+            return Reply(error=f"{type(error).__name__}: {error}", tls_mismatch=mismatch)
+        try:
+            parsed = json.loads(data)
+        except ValueError:
+            parsed = None
+        if response.status == 200:
+            if fits(body, parsed):
+                return Reply(200, parsed)
+            return Reply(200, error="the answer is not that of a Holdfast server to this request")
+        reply = Reply(response.status, error=f"the answer has the status {response.status}")
+        if isinstance(parsed, dict) and parsed.get("code"):
+            reply.code = str(parsed["code"])
+            reply.error = f"{reply.code}: {parsed.get('detail')}"
+        elif b"HTTP request to an HTTPS server" in data:
+            reply.error = "the server requires TLS: use an address with https://"
+        with contextlib.suppress(ValueError):
+            reply.retry_after = min(max(int(response.getheader("Retry-After", "")), 0), 60)
+        return reply
+
+    def close(self) -> None:
+        """Close the unused connections, and the others when their requests end."""
+        with self._lock:
+            self._closed = True
+            while self._spare:
+                self._spare.popitem()[1][1].close()
+
+    def _probe(self, url: str) -> None:
+        with contextlib.suppress(OSError, ValueError, http.client.HTTPException):
+            if self._exchange(url, "/livez", None)[0].status == 200:
+                self._usable.add(url)
+        self._probing.discard(url)
+
+    def _exchange(
+        self, url: str, path: str, body: dict[str, Any] | None
+    ) -> tuple[http.client.HTTPResponse, bytes]:
+        timeout = ANSWER_TIMEOUT + body.get("wait_ms", 0) / 1000 if body else CONNECT_TIMEOUT
+        deadline = now() + timeout
+        path = urlsplit(url).path + path
+        connection = self._connect(url)
+        try:
+            connection.sock.settimeout(timeout)
+            if body:
+                headers = {"Content-Type": "application/json", **self._secret.headers()}
+                connection.request("POST", path, json.dumps(body).encode(), headers)
+            else:
+                connection.request("GET", path)
+            data = bytearray()
+            with connection.getresponse() as response:
+                while chunk := response.read1(1 << 16):
+                    data += chunk
+                    if now() > deadline or len(data) > ANSWER_BYTES_MAX:
+                        raise OSError("the answer does not end")
+        except BaseException:
+            connection.close()
+            raise
+        with self._lock:
+            if self._closed or url in self._spare or connection.sock is None:
+                connection.close()
+            else:
+                self._spare[url] = (now(), connection)
+        return response, bytes(data)
+
+    def _connect(self, url: str) -> http.client.HTTPConnection:
+        with self._lock:
+            spare = self._spare.pop(url, None)
+        if spare:
+            since, connection = spare
+            if now() < since + SPARE_TIMEOUT:
+                return connection
+            connection.close()
+        host = urlsplit(url).netloc
+        if url.startswith("https:"):
+            self._tls = self._tls or ssl.create_default_context()
+            connection = http.client.HTTPSConnection(
+                host, timeout=CONNECT_TIMEOUT, context=self._tls
+            )
+        else:
+            connection = http.client.HTTPConnection(host, timeout=CONNECT_TIMEOUT)
+        connection.set_debuglevel(0)  # a program may raise it for the class, which prints headers
+        try:
+            connection.connect()
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+
+def fits(body: dict[str, Any], answer: object) -> bool:
+    """Report whether an answer is well-formed, and belongs to the request."""
+    if not isinstance(answer, dict) or not has(answer, session=int, revision=int, valid_ms=int):
+        return False
+    owned = answer.get("owned")
+    if not (
+        every(answer.get("servers") or [], str)
+        and every(answer.get("offers") or [], str)
+        and isinstance(answer.get("handover_ms", 0), int)
+        and (owned is None or every(owned, dict))
+        and all(has(grant, chain=str, token=int, **{"yield": bool}) for grant in owned or [])
+    ):
+        return False
+    if "session" not in body:
+        return bool(answer["session"] > 0)
+    ahead = answer["revision"] - body["revision"]
+    complete = ahead == 0 or (ahead > 0 and owned is not None)
+    return bool(complete and answer["session"] == body["session"])
+
+
+def has(value: dict[str, Any], **kinds: type) -> bool:
+    """Report whether a JSON object has fields of these types."""
+    return all(isinstance(value.get(name), kind) for name, kind in kinds.items())
+
+
+def every(value: object, kind: type) -> bool:
+    """Report whether a value is a list of one type."""
+    return isinstance(value, list) and all(isinstance(item, kind) for item in value)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Lints all Python and TypeScript files and JavaScript modules, and checks the types of those that are
-# not tests. It leaves out the files in unchecked.txt.
+# not tests. It leaves out the files in unchecked.txt, and the copy of Preact in api/ui/lib.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 here=tools/scripts
@@ -47,7 +47,7 @@ check_typescript() {
 }
 
 mapfile -t python < <(files '*.py')
-mapfile -t typescript < <(files '*.ts' '*.tsx' '*.mts' '*.cts' '*.mjs')
+mapfile -t typescript < <(files '*.ts' '*.tsx' '*.mts' '*.cts' '*.mjs' ':!api/ui/lib')
 echo "checking ${#python[@]} Python and ${#typescript[@]} TypeScript or JavaScript files"
 [ ${#python[@]} = 0 ] || check_python "${python[@]}"
 [ ${#typescript[@]} = 0 ] || check_typescript "${typescript[@]}"

@@ -10,6 +10,9 @@ import tarfile
 import zipfile
 from pathlib import Path
 
+HERE = Path(__file__).resolve().parent
+# The source archive has a copy of the repository's license.
+LICENSE = HERE / "LICENSE" if (HERE / "LICENSE").exists() else HERE / "../../LICENSE"
 VERSION = "0.1.0"
 STEM = f"holdfast_worker-{VERSION}"
 METADATA = f"""\
@@ -20,14 +23,15 @@ Summary: Own chains of a Holdfast pool
 License: Apache-2.0
 Classifier: Typing :: Typed
 Requires-Python: >=3.9
-""".encode()
+Description-Content-Type: text/markdown
+
+{(HERE / "README.md").read_text(encoding="utf-8")}""".encode()
 WHEEL = b"""\
 Wheel-Version: 1.0
 Generator: holdfast
 Root-Is-Purelib: true
 Tag: py3-none-any
 """
-HERE = Path(__file__).resolve().parent
 
 
 def read(*patterns: str) -> dict[str, bytes]:
@@ -44,6 +48,7 @@ def build_wheel(
     files = read()
     files[f"{STEM}.dist-info/METADATA"] = METADATA
     files[f"{STEM}.dist-info/WHEEL"] = WHEEL
+    files[f"{STEM}.dist-info/LICENSE"] = LICENSE.read_bytes()
     record = ""
     for path, data in files.items():
         digest = base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b"=").decode()
@@ -60,7 +65,9 @@ def build_wheel(
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
     """Write the source archive, and return its name."""
-    files = {**read("pyproject.toml", "build_backend.py"), "PKG-INFO": METADATA}
+    files = read("pyproject.toml", "build_backend.py", "README.md")
+    files["PKG-INFO"] = METADATA
+    files["LICENSE"] = LICENSE.read_bytes()
     name = f"{STEM}.tar.gz"
     with tarfile.open(Path(sdist_directory, name), "w:gz") as archive:
         for path, data in files.items():

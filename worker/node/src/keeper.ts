@@ -165,8 +165,9 @@ export class Keeper {
     const unasked = pair.live && !pair.asked;
     this.#cancel(pair);
     this.calls.delete(pair.chain);
+    const lapsed = pair.lapsed || (unasked && now() >= this.end);
     if (idle) this.#release(pair, { idle });
-    else if (pair.lapsed || (unasked && now() >= this.end)) this.#release(pair, { reason: 'lease' });
+    else if (lapsed) this.#release(pair, { reason: 'lease' });
     else if (unasked) this.#release(pair, { reason: 'failed', error });
     else this.#release(pair);
     this.wake();

@@ -212,7 +212,8 @@ export class Session {
     this.#offered = false;
     this.#toldWhy = '';
     this.#next = now() + Math.random() * QUICK_JITTER;
-    if (!this.keeper.stopping) this.log.warn('the session has ended: giving up all chains to rejoin');
+    if (this.keeper.stopping) return;
+    this.log.warn('the session has ended: giving up all chains to rejoin');
   }
 
   #learn(answer: Answer): void {

@@ -35,7 +35,8 @@ function required(setting: string, path: string, reader: (path: string) => strin
 function read(path: string): string[] {
   const text = readFileSync(path, 'latin1').replaceAll('\0', ''); // what UTF-16 adds to ASCII
   const blocks = text.matchAll(/-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----/g);
-  return [...blocks].map((block) => new X509Certificate(Buffer.from(block[1], 'base64')).toString());
+  const encoded = [...blocks].map((block) => Buffer.from(block[1], 'base64'));
+  return encoded.map((der) => new X509Certificate(der).toString());
 }
 
 function readDirectories(list: string): string[] {

@@ -9,7 +9,7 @@ import type { Logger, Options, Own } from './types.js';
 
 // Times in milliseconds (docs/internals/rules.md#o8).
 const LOOK_EVERY = 100; // timers stand still while the machine sleeps
-const TELL_TIMEOUT = 1000; // for the servers to choose the next owners, before own is asked to yield
+const TELL_TIMEOUT = 1000; // for the servers to choose the next owners, before own must yield
 const RELEASE_TIMEOUT = 2000; // to reach a leader after own has yielded
 const LINGER = 500; // after a stop, so that requests on their way get a refusal
 

@@ -10,7 +10,7 @@ import random
 import re
 import ssl
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -74,7 +74,7 @@ class Secret:
         # A file may begin with a byte order mark, which the environment may fail to decode.
         token = re.sub(r"^[\s\ufeff\udcfe\udcff]+|[\s\ufeff]+\Z", "", token)
         self.valid = token.isascii() and token.isprintable()
-        self._reveal = lambda: token
+        self._reveal: Callable[[], str] = lambda: token
 
     def headers(self) -> dict[str, str]:
         """Return the headers that present the token."""

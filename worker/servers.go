@@ -197,7 +197,8 @@ func (s *servers) post(ctx context.Context, to *server, body []byte) *reply {
 	r := &reply{status: resp.StatusCode}
 	if r.status != http.StatusOK {
 		seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 16) // 0 if there is none
-		r.err, r.retryAfter = problemOf(resp), min(time.Duration(seconds)*time.Second, retryAfterMax)
+		r.err = s.problemOf(resp)
+		r.retryAfter = min(time.Duration(seconds)*time.Second, retryAfterMax)
 	} else {
 		r.body, r.err = io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
 	}
@@ -225,9 +226,12 @@ func (s *servers) decode(in *api.SyncRequest, r *reply) (err error) {
 }
 
 // problemOf reads an error answer.
-func problemOf(resp *http.Response) error {
+func (s *servers) problemOf(resp *http.Response) error {
 	data, _ := io.ReadAll(io.LimitReader(resp.Body, problemBytesMax)) // the status is enough
 	if p := new(api.Problem); json.Unmarshal(data, p) == nil && p.Code != "" {
+		if s.token != "" { // something between here and a server may echo it
+			p.Detail = strings.ReplaceAll(p.Detail, s.token, "[token]")
+		}
 		return p
 	}
 	if bytes.Contains(data, []byte("HTTP request to an HTTPS server")) { // the text of net/http

@@ -40,6 +40,8 @@ func enterService() {
 		work(os.Args[2], os.Args[3], os.Args[4])
 	case len(os.Args) == 3 && os.Args[1] == recorderArg:
 		runRecorder(os.Args[2])
+	case len(os.Args) == 5 && os.Args[1] == puppetArg:
+		runPuppet(os.Args[2], os.Args[3], os.Args[4])
 	}
 }
 

@@ -83,7 +83,7 @@ export GOFLAGS     := '-gcflags=all=$(strip $(GCFLAGS))' -ldflags=$(NO_DWARF) -v
 
 # CI installs what some targets need, when the first of them lacks a program.
 DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql redis-server haproxy iproute2 python3-psycopg2 \
-	curl jq nginx rclone
+	curl jq nginx rclone python3-grpcio
 needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-directory debian
 
 # The tools have their own module, so that their dependencies are not ours. They are built into

@@ -284,7 +284,7 @@ func TestBrokenOwner(t *testing.T) {
 		w.own("a", "s1")
 		c := caller(w.open(route.Options{}))
 		wantText(t, "a GET", send(c, time.Minute, "GET", "http://a/", ""), "EOF")
-		if n := len(s1.requests()); n < 2 || n > 10 {
+		if n := len(s1.requests()); n != 2 {
 			t.Errorf("the owner was asked %d times", n)
 		}
 	})

@@ -173,6 +173,20 @@ func TestHeaders(t *testing.T) {
 	}
 }
 
+// The service must see the key that was routed, under whichever name its language gives the header.
+func TestKeyHeader(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.pool(api.PoolPut{Slots: new(1)})
+		w.worker(func(rw http.ResponseWriter, r *http.Request) {
+			h := r.Header
+			fmt.Fprint(rw, h["X-Tenant"], h["X_tenant"], h["X.tenant"], h["X_other"])
+		})
+		w.proxy("header:X-Tenant", inPool())
+		got := w.ask("GET", "/", "", "X-Tenant", "a", "X_Tenant", "b", "X.Tenant", "c", "X_Other", "d", "Connection", "X-Tenant")
+		w.want(got, "200 [a] [] [] [d]")
+	})
+}
+
 // A request must be sent again only if that is safe and its body is kept. Else the status must say whether
 // it may have been processed.
 func TestRepeats(t *testing.T) {

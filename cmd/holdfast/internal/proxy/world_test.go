@@ -156,7 +156,10 @@ func (w *world) proxy(key string, cfg proxy.Config) {
 	var err error
 	cfg.Key, err = proxy.ParseKey(key)
 	w.must(err)
-	cfg.Wait, cfg.BodyMax, cfg.Dial, cfg.Logger = 10*time.Second, 1000, tr.DialContext, slog.New(slog.NewTextHandler(w.Output(), nil))
+	cfg.Wait = 10 * time.Second
+	cfg.Dial = tr.DialContext
+	cfg.Logger = slog.New(slog.NewTextHandler(w.Output(), nil))
+	cfg.BodyMax = cmp.Or(cfg.BodyMax, 1000)
 	cfg.Memory = cmp.Or(cfg.Memory, 64<<20)
 	p, err := proxy.Open(w.Context(), w.client(roundTripper(func(r *http.Request) (*http.Response, error) {
 		if r.Method == http.MethodPost {

@@ -75,10 +75,11 @@ func proxyTrap(t *testing.T) []string {
 
 // library is one way to write a worker.
 type library struct {
-	name   string
-	puppet []string // its command, in the directory of the packages
-	loop   bool     // an event loop renews its lease
-	manual string   // words of its program in the manual; "" = it has none
+	name    string
+	runtime []string // the command that runs a program, in the directory of the packages
+	puppet  []string // its arguments for the puppet
+	manual  string   // words of its program in the manual
+	omits   []string // scenes: only an event loop can be blocked, and both kinds in Python join alike
 }
 
 // trial is a stage for one library, in a cluster with TLS and tokens.
@@ -121,7 +122,7 @@ func (r *trial) chain() string { return r.pool + "-0" }
 
 // program returns a command that runs beside the packages, with no variables but those of the trial and env.
 func (r *trial) program(args []string, env ...string) *exec.Cmd {
-	cmd := exec.Command(args[0], args[1:]...)
+	cmd := procs.Command("", slices.Concat(r.library.runtime, args)...)
 	cmd.Dir = r.project
 	cmd.Env = slices.Concat(r.env, env)
 	return cmd

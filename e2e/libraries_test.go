@@ -45,11 +45,15 @@ func TestLibraries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	python := []string{"./python", "-S"} // it sees no other package
 	libraries := []library{
-		{name: "go", puppet: []string{self, puppetArg}},
-		{name: "threads", puppet: []string{"./python", "puppet_test.py", "threads"}},
-		{name: "asyncio", puppet: []string{"./python", "puppet_test.py", "asyncio"}, loop: true, manual: "run_async"},
-		{name: "node", puppet: []string{"node", "puppet.mjs"}, loop: true, manual: "new Worker"},
+		{name: "go", runtime: []string{self}, puppet: []string{puppetArg}, omits: []string{"blocked", "manual"}},
+		{
+			name: "threads", runtime: python, puppet: []string{"puppet_test.py", "threads"},
+			omits: []string{"blocked", "manual", "refused"},
+		},
+		{name: "asyncio", runtime: python, puppet: []string{"puppet_test.py", "asyncio"}, manual: "run_async"},
+		{name: "node", runtime: []string{"node"}, puppet: []string{"puppet.mjs"}, manual: "new Worker"},
 	}
 	project := installLibraries(t)
 	env := proxyTrap(t)
@@ -58,10 +62,9 @@ func TestLibraries(t *testing.T) {
 	var survivors []*trial // of the faults of the servers
 	for _, l := range libraries {
 		for name, scene := range libraryScenes {
-			if (name == "blocked" && !l.loop) || (name == "manual" && l.manual == "") {
-				continue
+			if !slices.Contains(l.omits, name) {
+				scenes[newTrial(m, l, name, project, env)] = scene
 			}
-			scenes[newTrial(m, l, name, project, env)] = scene
 		}
 		survivors = append(survivors, newTrial(m, l, "servers", project, env))
 	}
@@ -264,11 +267,11 @@ func (r *trial) followManual() {
 	if lines := strings.Count(text, "\n"); lines > 15 {
 		r.t.Errorf("the program has %d lines", lines)
 	}
-	file := filepath.Join(r.project, "main"+filepath.Ext(r.library.puppet[1]))
+	file := filepath.Join(r.project, "main"+filepath.Ext(r.library.puppet[0]))
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "jobs", r.pool)), 0o600); err != nil {
 		r.t.Fatal(err)
 	}
-	p := procs.Start(r.t, procs.Spec{Cmd: r.program([]string{r.library.puppet[0], file}), Log: r.out})
+	p := procs.Start(r.t, procs.Spec{Cmd: r.program([]string{file}), Log: r.out})
 	r.await("(started) "+r.chain(), 1)
 	p.Stop(syscall.SIGTERM)
 	r.await("(stopped) "+r.chain(), 1)

@@ -394,6 +394,10 @@ bench-busy-machine: build ## count elections while processors and disk are busy 
 bench-handovers: ## count and time hand-overs in simulated pools of up to 10,000 workers
 	$(GO) test -tags $(TAGS) ./internal/pools/leases -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x
 
+bench-proxy: build ## measure holdfast proxy beside ReverseProxy and nginx; needs wrk and nginx
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_MEASURE_PROXY=1 \
+		$(GO) test -tags $(TAGS),e2e -count=$(COUNT) -v -run '^TestProxy(Rate|Uploads)$$' ./e2e
+
 bench-ui: build ## measure the web page: weight, first sentence, 100 open pages, winding back
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_FIGURES=1 $(GO) test -C e2e/browser -tags browser -count=1 -timeout 10m -v -run '^(TestFigures|TestWinding)$$' .
 

@@ -41,11 +41,11 @@ func TestGRPC(t *testing.T) {
 		ca := filepath.Join(dir, "ca.pem")
 		cert := filepath.Join(dir, "n1.pem")
 		key := filepath.Join(dir, "n1-key.pem")
-		p := openGRPC(t, "--tls-cert", cert, "--tls-key", key, "--ca", ca)
+		p := openGRPC(t, "--tls-cert", cert, "--tls-key", key, "--owner-tls", "--ca", ca)
 		p.callAcrossHandOver(func(name string) []string {
 			port := fmt.Sprint(ports(1))
 			return []string{
-				"--address", "https://localhost:" + port, "--", debianPython, grpcProgram, "serve", name, port, cert, key,
+				"--address", "localhost:" + port, "--", debianPython, grpcProgram, "serve", name, port, cert, key,
 			}
 		}, ca)
 	})

@@ -41,14 +41,19 @@ func bootProxied(t *testing.T, servers int, source, pool string, put api.PoolPut
 	})
 	p.front = fmt.Sprintf("127.0.0.1:%d", ports(1))
 	p.proxy = p.launch("proxy", p.bin, "proxy", "--pool", pool, "--key", "path:2", "--listen", p.front)
-	p.eventually(time.Minute, "the proxy listens", func() error {
-		conn, err := net.Dial("tcp", p.front)
+	p.awaitPort(p.front)
+	return p
+}
+
+func (p *proxied) awaitPort(address string) {
+	p.t.Helper()
+	p.eventually(time.Minute, "a server listens on "+address, func() error {
+		conn, err := net.Dial("tcp", address)
 		if err == nil {
 			conn.Close()
 		}
 		return err
 	})
-	return p
 }
 
 // launch starts a process that knows the servers. It appends its output to NAME.out and NAME.err.

@@ -283,7 +283,7 @@ func TestBrokenOwner(t *testing.T) {
 		s1 := w.service("s1", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 		w.own("a", "s1")
 		c := caller(w.open(route.Options{}))
-		wantText(t, "a GET", send(c, time.Minute, "GET", "http://a/", ""), "EOF")
+		wantText(t, "a GET", send(c, time.Minute, "GET", "http://a/", ""), "the outcome is unknown")
 		if n := len(s1.requests()); n != 2 {
 			t.Errorf("the owner was asked %d times", n)
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sendonce"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 	"github.com/holdfast-cluster/holdfast/route"
 )
@@ -74,7 +75,8 @@ func (w *world) serve(host string, h http.Handler) {
 // open opens a directory that asks both nodes of the cluster. It is closed when the test ends.
 func (w *world) open(o route.Options) *route.Directory {
 	w.t.Helper()
-	o.Base, o.Logger = w.web, slog.New(slog.NewTextHandler(&w.logs, nil))
+	o.Base = sendonce.New(w.web)
+	o.Logger = slog.New(slog.NewTextHandler(&w.logs, nil))
 	dir, err := route.Open(w.t.Context(), w.client(), o)
 	if err != nil {
 		w.t.Fatal(err)

@@ -67,6 +67,8 @@ in time, 502 if the owner may have processed the request, and 508 if its address
 	f.StringVar(&v.paths.Cert, "tls-cert", "",
 		"`FILE` (PEM) with a certificate: callers then use TLS. Reloaded when it changes")
 	f.StringVar(&v.paths.Key, "tls-key", "", "`FILE` (PEM) with its private key")
+	f.BoolVar(&v.OwnerTLS, "owner-tls", false,
+		"connect to the owners with TLS; the system's authorities and those of --ca are trusted")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := v.check(f); err != nil {
 			return err
@@ -141,7 +143,7 @@ func (v *proxyFlags) loadTLS(ca string) (err error) {
 		if err != nil {
 			return usage("--ca: %w", err)
 		}
-		v.OwnerTLS = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
+		v.Trust = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
 	}
 	return nil
 }

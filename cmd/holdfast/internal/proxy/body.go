@@ -17,6 +17,9 @@ const (
 	smallBody = 16 << 10
 	// gatherMax is how long a request waits for the end of a small or chunked body. Then the body streams.
 	gatherMax = 100 * time.Millisecond
+	// refuseMax is how long an owner has to refuse a request, before it gets a part of the body that is not kept.
+	// One that has just been chosen may not know that yet.
+	refuseMax = 100 * time.Millisecond
 )
 
 var (
@@ -39,6 +42,7 @@ type body struct {
 	size     int64         // of all that was read
 	taken    int64         // of memory
 	keeping  bool          // else the parts are dropped once they are sent
+	answered bool          // so no attempt follows
 	dropped  bool          // so there can be no further attempt
 	err      error         // of from; io.EOF at the end
 	arriving chan struct{} // closed when the read that is under way has ended; nil without one
@@ -112,6 +116,7 @@ func (b *body) forget() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.keeping = false
+	b.answered = true
 	b.dropSent()
 	b.memory.give(b.taken)
 	b.taken = 0
@@ -148,7 +153,8 @@ func (b *body) open() (io.ReadCloser, error) {
 // attempt reads a body from its start.
 type attempt struct {
 	*body
-	part, offset int // of the next byte
+	part, offset int       // of the next byte
+	began        time.Time // of the first read
 	closed       chan struct{}
 	closing      sync.Once
 }
@@ -157,16 +163,16 @@ type attempt struct {
 func (a *attempt) Read(p []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if a.began.IsZero() {
+		a.began = time.Now()
+	}
 	for a.newest == a && a.part == len(a.parts) && a.err == nil {
-		arrived := a.more()
-		a.mu.Unlock()
-		select {
-		case <-arrived:
-			a.mu.Lock()
-		case <-a.closed:
-			a.mu.Lock()
+		if !await(a, a.more()) {
 			return 0, http.ErrBodyReadAfterClose
 		}
+	}
+	if left := refuseMax - time.Since(a.began); left > 0 && !a.keeping && !a.answered && !await(a, time.After(left)) {
+		return 0, http.ErrBodyReadAfterClose
 	}
 	if a.newest != a {
 		return 0, http.ErrBodyReadAfterClose
@@ -185,6 +191,18 @@ func (a *attempt) Read(p []byte) (int, error) {
 		a.dropSent()
 	}
 	return n, nil
+}
+
+// await waits for an event, and reports whether it came before the attempt was closed. It unlocks mu meanwhile.
+func await[T any](a *attempt, event <-chan T) bool {
+	a.mu.Unlock()
+	defer a.mu.Lock()
+	select {
+	case <-event:
+		return true
+	case <-a.closed:
+		return false
+	}
 }
 
 // Close implements io.Closer.

@@ -35,7 +35,8 @@ type Config struct {
 	TrustForwarded bool
 	Logger         *slog.Logger
 	Dial           relay.Dial  // connects to owners; nil: TCP
-	OwnerTLS       *tls.Config // for owners whose address begins with https://; may be nil
+	OwnerTLS       bool        // also for owners whose address does not begin with https://
+	Trust          *tls.Config // for the certificates of owners; may be nil
 }
 
 // Proxy sends requests to the owners of their keys. Create it with [Open].
@@ -59,9 +60,10 @@ func Open(ctx context.Context, c *client.Client, cfg Config) (*Proxy, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = resolve.Dialer(dialMax)
 	}
+	base := relay.NewTransport(cfg.Dial, cfg.Trust)
+	base.AlwaysTLS = cfg.OwnerTLS
 	owners, err := route.Open(ctx, c, route.Options{
-		Pool: cfg.Pool, Wait: cfg.Wait, Headers: true, Logger: cfg.Logger,
-		Base: relay.NewTransport(cfg.Dial, cfg.OwnerTLS),
+		Pool: cfg.Pool, Wait: cfg.Wait, Headers: true, Logger: cfg.Logger, Base: base,
 	})
 	if err != nil {
 		return nil, err

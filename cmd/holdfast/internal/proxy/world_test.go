@@ -271,7 +271,10 @@ func (w *world) ask(method, path, body string, headers ...string) string {
 	if body != "" {
 		content = io.MultiReader(strings.NewReader(body))
 	}
-	resp, err := w.open(method, path, content, headers...)
+	return w.read(w.open(method, path, content, headers...)) //nolint:bodyclose // read does
+}
+
+func (w *world) read(resp *http.Response, err error) string {
 	if err != nil {
 		return err.Error()
 	}

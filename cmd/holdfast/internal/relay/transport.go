@@ -27,7 +27,11 @@ type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Transport sends gRPC calls with HTTP/2, also without TLS, and all other requests with HTTP/1.1. It never
 // repeats a request that a service may have got. Create it with [NewTransport].
-type Transport struct{ http1, http2 *sendonce.Transport }
+type Transport struct {
+	AlwaysTLS bool // also for URLs with http
+
+	http1, http2 *sendonce.Transport
+}
 
 // NewTransport returns a transport. config is for URLs with https, and may be nil.
 func NewTransport(dial Dial, config *tls.Config) *Transport {
@@ -52,6 +56,11 @@ func NewTransport(dial Dial, config *tls.Config) *Transport {
 
 // RoundTrip implements [http.RoundTripper].
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if t.AlwaysTLS {
+		r = r.WithContext(r.Context()) // Clone would copy the trailers before they have values
+		r.URL = new(*r.URL)
+		r.URL.Scheme = "https"
+	}
 	if IsGRPC(r) {
 		return t.http2.RoundTrip(r)
 	}

@@ -104,8 +104,8 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: admin, containerPort: 9100} # also /metrics
           resources:
-            requests: {cpu: 250m, memory: 256Mi} # the bodies that it keeps take up to --memory (128 MiB)
-            limits: {memory: 512Mi}
+            requests: {cpu: 250m, memory: 256Mi}
+            limits: {memory: 768Mi} # twice --memory, and room for websockets
           readinessProbe:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 2

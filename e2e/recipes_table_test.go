@@ -82,6 +82,7 @@ var otherRecipes = map[source]string{
 	{"docs/build/data.md", "curl"}:                      "TestRunnerExample",
 	{"docs/build/embedding.md", "curl"}:                 "TestOwnerExample",
 	{"docs/build/workers.md", "/readyz"}:                "the subtest workers asks the same probe",
+	{"docs/build/workers.md", "Host: ann"}:              "TestStockServers",
 	{"docs/operate/forecasts.md", "a rack is lost"}:     "a scenario needs no cluster",
 	{"docs/operate/postgres.md", "archive_mode"}:        "TestBackups",
 	{"docs/operate/runbooks.md", "xargs"}:               "needs databases; make runbooks runs the grant",

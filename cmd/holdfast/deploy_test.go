@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -203,9 +204,16 @@ func TestKubernetesSettings(t *testing.T) {
 		t.Errorf("the pods join %s, but their names are %v", got, pods)
 	}
 
-	words := strings.Fields(strings.ReplaceAll(strings.Join(container.Lifecycle.PreStop.Exec.Command, " "), `"`, ""))
-	at := slices.Index(words, "holdfast") + 1
-	cmd, args, err := new(program).rootCommand().Find(words[at:])
+	preStop := container.Lifecycle.PreStop.Exec.Command
+	_, line, _ := strings.Cut(preStop[len(preStop)-1], "holdfast ")
+	shell := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+line)
+	shell.Env = []string{"HOLDFAST_NODE_ID=" + pod}
+	expanded, err := shell.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	words := strings.Split(strings.TrimSuffix(string(expanded), "\n"), "\n")
+	cmd, args, err := new(program).rootCommand().Find(words)
 	if err == nil {
 		err = cmd.ParseFlags(args)
 	}

@@ -141,7 +141,8 @@ func TestCallOfAnotherKey(t *testing.T) {
 // upload sends a body of a known length in the background.
 func (w *world) upload(size int) <-chan string {
 	answer := make(chan string, 1)
-	go func() { answer <- w.read(w.open("PUT", "/a", strings.NewReader(strings.Repeat("x", size)))) }() //nolint:bodyclose // read does
+	body := strings.NewReader(strings.Repeat("x", size))
+	go func() { answer <- w.read(w.open("PUT", "/a", body)) }() //nolint:bodyclose // read does
 	return answer
 }
 

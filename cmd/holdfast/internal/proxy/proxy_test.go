@@ -182,7 +182,8 @@ func TestKeyHeader(t *testing.T) {
 			fmt.Fprint(rw, h["X-Tenant"], h["X_tenant"], h["X.tenant"], h["X_other"])
 		})
 		w.proxy("header:X-Tenant", inPool())
-		got := w.ask("GET", "/", "", "X-Tenant", "a", "X_Tenant", "b", "X.Tenant", "c", "X_Other", "d", "Connection", "X-Tenant")
+		got := w.ask("GET", "/", "", "X-Tenant", "a", "X_Tenant", "b", "X.Tenant", "c", "X_Other", "d",
+			"Connection", "X-Tenant")
 		w.want(got, "200 [a] [] [] [d]")
 	})
 }

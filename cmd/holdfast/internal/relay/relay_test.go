@@ -141,7 +141,8 @@ X-Empty:
 X-Forwarded-For: 1.2.3.4
 
 `)
-	service.wantHead("GET / HTTP/1.1\nCookie: a=1\nCookie: b=2\nHost: Shop.example:81\nX-Empty: \nX-Forwarded-For: 1.2.3.4")
+	service.wantHead("GET / HTTP/1.1\nCookie: a=1\nCookie: b=2\nHost: Shop.example:81\nX-Empty: \n" +
+		"X-Forwarded-For: 1.2.3.4")
 	service.send("HTTP/1.1 103 Early Hints\nLink: </a>\n\n")
 	caller.wantHead("HTTP/1.1 103 Early Hints\nLink: </a>")
 	service.send(`HTTP/1.1 302 Found

@@ -367,3 +367,31 @@ func TestIdle(t *testing.T) {
 	}
 	r.expect(r.send("c", "/", ""), refused)
 }
+
+// TestStartsWaitForProcessors: on a busy machine, a process starts only when the one before it listens. A process
+// that merely waits holds up no other.
+func TestStartsWaitForProcessors(t *testing.T) {
+	r := newFrontRig(t, `until [ -e go-$HOLDFAST_CHAIN ]; do sleep 0.01; done; `+serving)
+	var idle atomic.Bool
+	var asked atomic.Int64
+	r.starting = make(chan struct{}, 1)
+	r.busyMax = time.Hour
+	r.busy = func() bool {
+		asked.Add(1)
+		return !idle.Load()
+	}
+	r.open("a", "")
+	r.awaitLog("a: started")
+	r.open("b", "")
+	before := asked.Load()
+	r.until("the worker has waited", func() bool { return asked.Load() > before+5 })
+	if strings.Contains(r.logged(), "b: started") {
+		t.Fatalf("b has not waited for a:\n%s", r.logged())
+	}
+	r.touch("go-a")
+	r.awaitLog("b: started")
+
+	r.open("c", "")
+	idle.Store(true)
+	r.awaitLog("c: started")
+}

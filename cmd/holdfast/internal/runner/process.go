@@ -27,6 +27,8 @@ type process struct {
 	tree    *running
 	gate    *gate    // nil without a listener
 	backend *backend // nil without a listener
+	// started frees the process's place in service.starting. It may be called often.
+	started func()
 	// working tells the worker that the process does its work, and returns the function for the end of that.
 	working func() func(error)
 }
@@ -63,9 +65,8 @@ func (e ending) outcome(o holder.Ownership) error {
 
 // once runs the command until its tree is gone. g is nil without a listener.
 func (s *service) once(ctx context.Context, o holder.Ownership, g *gate) (last ending) {
-	started := sync.OnceFunc(func() { <-s.starting })
-	defer started()
-	p := &process{service: s, gate: g}
+	p := &process{service: s, gate: g, started: sync.OnceFunc(func() { <-s.starting })}
+	defer p.started()
 	p.working = sync.OnceValue(func() func(error) { return s.worker.ReportStart(o.Chain) })
 	defer func() { p.working()(last.outcome(o)) }()
 	token := strconv.FormatUint(o.Token, 10)
@@ -81,7 +82,7 @@ func (s *service) once(ctx context.Context, o holder.Ownership, g *gate) (last e
 		environ = append(environ, portVariable+"="+port, usualPortVariable+"="+port)
 	}
 	p.tree = s.trees.start(o, s.command, environ, s.deadline(o))
-	last = p.await(ctx, started)
+	last = p.await(ctx)
 	switch {
 	case last.asked:
 	case last.late:
@@ -94,8 +95,8 @@ func (s *service) once(ctx context.Context, o holder.Ownership, g *gate) (last e
 	return last
 }
 
-// await returns when the tree is gone. It calls started once the command runs.
-func (p *process) await(ctx context.Context, started func()) (last ending) {
+// await returns when the tree is gone.
+func (p *process) await(ctx context.Context) (last ending) {
 	alive, ended := context.WithCancel(ctx)
 	var attending sync.WaitGroup
 	var found verdict
@@ -115,7 +116,6 @@ func (p *process) await(ctx context.Context, started func()) (last ending) {
 				last.asked = last.asked || closed(o.Yield)
 				return last
 			}
-			started()
 			attending.Go(func() { found = p.attend(alive, first) })
 		case <-yield:
 			yield = nil
@@ -141,6 +141,7 @@ func (p *process) attend(ctx context.Context, first report) verdict {
 	o := p.tree.Ownership
 	p.log.printf("%s: started with token %d (pid %d)", o.Chain, o.Token, first.PID)
 	if p.gate == nil {
+		p.started()
 		p.working()
 		select {
 		case <-o.Yield:
@@ -175,6 +176,12 @@ func (p *process) serve(ctx context.Context, first report) verdict {
 		case <-ctx.Done():
 		}
 	})
+	starting, listens := context.WithCancel(ctx)
+	defer listens()
+	watching.Go(func() {
+		p.awaitIdleProcessor(starting)
+		p.started()
+	})
 	for never := true; ; never = false {
 		lost, err := p.backend.await(ctx, first, p.front.startTimeout)
 		switch {
@@ -186,6 +193,7 @@ func (p *process) serve(ctx context.Context, first report) verdict {
 		default:
 			return verdict{}
 		}
+		listens()
 		p.working()
 		p.log.printf("%s: listens on port %d", p.gate.Chain, p.backend.port)
 		if p.gate.admit(ctx, p.backend, lost) {

@@ -69,6 +69,9 @@ type service struct {
 	stopping <-chan struct{} // closed when the worker begins to stop
 	killed   atomic.Int64    // processes that were killed since then
 
+	busy    func() bool // see processorsBusy
+	busyMax time.Duration
+
 	termAlone  bool         // see Config.TermAlone
 	front      *front       // nil without a listener
 	address    string       // that all processes share, or ""
@@ -104,6 +107,7 @@ func newService(command []string, log *journal) *service {
 	return &service{
 		command: command, log: log, now: awake.Clock(),
 		starting: make(chan struct{}, runtime.GOMAXPROCS(0)), failed: map[placement.ChainID]backoff{},
+		busy: processorsBusy, busyMax: busyMax,
 	}
 }
 

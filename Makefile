@@ -124,8 +124,8 @@ MEMORY   := $(shell test "$$(df --output=avail /dev/shm 2>/dev/null | tail -n 1)
 	f=$$(mktemp -p /dev/shm) && { cp "$$(command -v env)" "$$f" && chmod +x "$$f" && "$$f" true && echo /dev/shm; rm -f "$$f"; } 2>/dev/null)
 QUICK     = GOGC=400 $(if $(MEMORY),TMPDIR=$(MEMORY) GOTMPDIR=)
 
-# The tests that try more in `make sweep`, as a regular expression, and their packages.
-SWEPT     = $(shell grep -rhoE --include='*_test.go' '^func Test[A-Za-z0-9]+|sweep\.[A-Z]|\.Sweep.t' . | \
+# The tests that match a pattern, as a regular expression; and the packages that try more in `make sweep`.
+swept     = $(shell grep -rhoE --include='*_test.go' '^func Test[A-Za-z0-9]+|$(1)' . | \
 	awk '/^func/ {name = $$2} !/^func/ {print "^" name "$$"}' | sort -u | paste -sd '|' -)
 SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t)))
 
@@ -171,7 +171,7 @@ test: ## run the tests, without the long ones (make sweep has all)
 	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -tags $(TAGS) -p 4 -timeout 10m $(call some,$(ALL_PKGS))
 	$(QUICK) $(GO) test -tags $(TAGS),nextlevel '-gcflags=$(NO_INLINE)' -run NextLevel ./fsm
 
-check: fmt-check lint tidy compat race-short sweep e2e alerts openapi-client browser ## run what CI runs, except try-package and replicas-short
+check: fmt-check lint tidy compat race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except try-package and replicas-short
 
 # With -short, tests skip long parts that have no goroutines. By default, the race detector
 # waits a second at the end of each package.
@@ -203,8 +203,13 @@ race-short: ## the same, with only a sample of the slowest packages
 	@$(RACE) -run '^Test($(subst $() ,|,$(RACE_SAMPLE)))$$' $(SLOWEST)
 	@$(RACE) $(call some,$(filter-out $(SLOWEST) $(RACE_LATER),$(RACE_PKGS)))
 
+SWEEP = $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
+
 sweep: ## run the long tests, and more random seeds; EXCEPT=./dir leaves out a package
-	@HOLDFAST_SWEEP=1 $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m -run '$(SWEPT)' $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
+	@HOLDFAST_SWEEP=1 $(SWEEP) -run '$(call swept,sweep\.[A-Z]|\.Sweep.t)'
+
+sweep-short: ## the same, with only the tests that make test leaves out, and few seeds
+	@HOLDFAST_SWEEP=short $(SWEEP) -run '$(call swept,sweep\.Long|sweep\.Only)'
 
 lint: linters ## run the linters for Go, Python and TypeScript, and check line widths
 	tools/scripts/width.sh

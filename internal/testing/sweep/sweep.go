@@ -1,5 +1,5 @@
 // Package sweep decides how much a test tries: little in `make test`, which people run
-// all the time, and everything in `make sweep`.
+// all the time, and everything in `make sweep`. `make sweep-short` has the long tests, with few seeds.
 package sweep
 
 import (
@@ -8,7 +8,10 @@ import (
 )
 
 // All reports whether this is a run of `make sweep`.
-func All() bool { return os.Getenv("HOLDFAST_SWEEP") != "" }
+func All() bool { return long() && os.Getenv("HOLDFAST_SWEEP") != "short" }
+
+// long reports whether this is a run of `make sweep` or `make sweep-short`.
+func long() bool { return os.Getenv("HOLDFAST_SWEEP") != "" }
 
 // Seeds returns few, or all if this is a run of `make sweep`.
 func Seeds(few, all int64) int64 {
@@ -21,7 +24,7 @@ func Seeds(few, all int64) int64 {
 // Long leaves a test that takes seconds of processor time to `make sweep` and `make race`.
 func Long(t testing.TB) {
 	t.Helper()
-	if !All() && os.Getenv("HOLDFAST_LONG") == "" {
+	if !long() && os.Getenv("HOLDFAST_LONG") == "" {
 		t.Skip("long: run by make sweep and make race")
 	}
 }
@@ -29,7 +32,7 @@ func Long(t testing.TB) {
 // Only leaves a test to `make sweep`, because it would take a minute under the race detector.
 func Only(t testing.TB) {
 	t.Helper()
-	if !All() {
+	if !long() {
 		t.Skip("long: run by make sweep")
 	}
 }

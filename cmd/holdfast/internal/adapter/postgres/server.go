@@ -187,7 +187,8 @@ func (s *server) stop(ctx context.Context, limit time.Duration) {
 // kill kills all processes of the server, and waits until they have ended.
 func (s *server) kill() {
 	s.disconnect()
-	for {
+	// Each round reads all of /proc. On a busy machine, that would take the processors from those who must end.
+	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		all, err := s.processes()
 		if s.postmaster != nil {
 			_ = s.postmaster.Kill() // it may have ended
@@ -199,7 +200,7 @@ func (s *server) kill() {
 		if err == nil && len(all) == 0 && !s.isRunning() {
 			break
 		}
-		time.Sleep(2 * time.Millisecond)
+		time.Sleep(pause)
 	}
 	s.postmaster = nil
 	s.linked = false

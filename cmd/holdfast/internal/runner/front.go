@@ -57,7 +57,10 @@ func (f *front) add(o holder.Ownership, used time.Time) *gate {
 	if used.IsZero() {
 		used = time.Now()
 	}
-	g := &gate{Ownership: o, used: used, changed: make(chan struct{}), open: map[*exchange]struct{}{}}
+	g := &gate{
+		Ownership: o, used: used, open: map[*exchange]struct{}{},
+		changed: make(chan struct{}), wanted: make(chan struct{}, 1),
+	}
 	if o.Key != "" {
 		g.idle = f.idle
 	} else if f.idle > 0 {

@@ -395,3 +395,18 @@ func TestStartsWaitForProcessors(t *testing.T) {
 	idle.Store(true)
 	r.awaitLog("c: started")
 }
+
+// TestWantedChainStartsFirst: a caller does not wait for the starts of all chains that have come with its own.
+func TestWantedChainStartsFirst(t *testing.T) {
+	r := newFrontRig(t, serving)
+	r.starting = make(chan struct{}, 1)
+	r.unwanted <- struct{}{} // as if a long queue of them never moved
+	r.open("a", "")
+	r.open("b", "")
+	r.expect(r.send("b", "/", ""), "200 b")
+	if strings.Contains(r.logged(), "a: started") {
+		t.Fatalf("a has left the queue:\n%s", r.logged())
+	}
+	<-r.unwanted
+	r.awaitLog("a: listens")
+}

@@ -22,7 +22,8 @@ const (
 // gate has the requests of one ownership. It holds them while no process listens.
 type gate struct {
 	holder.Ownership
-	idle time.Duration // after which the chain is stopped; 0 = never
+	idle   time.Duration // after which the chain is stopped; 0 = never
+	wanted chan struct{} // size 1: a request has come
 
 	mu      sync.Mutex
 	backend *backend      // nil while no process listens
@@ -78,6 +79,10 @@ func (g *gate) enter(cut context.CancelFunc) *exchange {
 	defer g.mu.Unlock()
 	g.open[x] = struct{}{}
 	g.count++
+	select {
+	case g.wanted <- struct{}{}:
+	default:
+	}
 	return x
 }
 

@@ -66,6 +66,7 @@ type service struct {
 	log      *journal
 	now      func() time.Duration
 	starting chan struct{}   // limits concurrent starts, which would leave no processor for renewals
+	unwanted chan struct{}   // size 1: held while a chain without a request waits for starting
 	stopping <-chan struct{} // closed when the worker begins to stop
 	killed   atomic.Int64    // processes that were killed since then
 
@@ -107,7 +108,7 @@ func newService(command []string, log *journal) *service {
 	return &service{
 		command: command, log: log, now: awake.Clock(),
 		starting: make(chan struct{}, runtime.GOMAXPROCS(0)), failed: map[placement.ChainID]backoff{},
-		busy: processorsBusy, busyMax: busyMax,
+		unwanted: make(chan struct{}, 1), busy: processorsBusy, busyMax: busyMax,
 	}
 }
 
@@ -144,7 +145,7 @@ func (s *service) own(ctx context.Context, o holder.Ownership) error {
 		g = s.front.add(o, b.used)
 		defer s.front.remove(g)
 	}
-	for s.awaitTurn(ctx, o, b.next) {
+	for s.awaitTurn(ctx, o, g, b.next) {
 		began := s.now()
 		last := s.once(ctx, o, g)
 		if last.Killed && closed(s.stopping) {
@@ -214,25 +215,6 @@ func closed(c <-chan struct{}) bool {
 	case <-c:
 		return true
 	default:
-		return false
-	}
-}
-
-// awaitTurn waits until a time, and for a place in s.starting. It returns false, and takes no place,
-// if the chain must be given back first.
-func (s *service) awaitTurn(ctx context.Context, o holder.Ownership, at time.Duration) bool {
-	pause := time.NewTimer(at - s.now())
-	defer pause.Stop()
-	for turn := (chan struct{})(nil); ; turn = s.starting {
-		select {
-		case <-pause.C:
-			continue
-		case turn <- struct{}{}:
-			return true
-		case <-o.Yield:
-		case <-ctx.Done():
-		case <-s.trees.gone:
-		}
 		return false
 	}
 }

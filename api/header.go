@@ -26,6 +26,9 @@ const (
 	// empty if the node knows none. HeaderRevision says how new that knowledge is. See
 	// [WriteNotOwner].
 	HeaderOwner = "Holdfast-Owner"
+	// HeaderRelay is in an answer of a worker that passes requests on to a process, as holdfast run does. Its
+	// value is [RelayLost] or [RelayPassed]. Package route removes it.
+	HeaderRelay = "Holdfast-Relay"
 	// HeaderActor and HeaderRole are the caller of a forwarded request and the caller's
 	// role. Only the node port accepts them.
 	HeaderActor = "Holdfast-Actor"
@@ -86,3 +89,9 @@ func WriteNotOwner(w http.ResponseWriter, owner string, revision uint64) {
 	}
 	http.Error(w, text, http.StatusMisdirectedRequest)
 }
+
+// Values of [HeaderRelay].
+const (
+	RelayLost   = "lost"   // the process has not answered, and may have processed the request
+	RelayPassed = "passed" // the status 421 is the process's own, and no refusal
+)

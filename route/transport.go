@@ -72,12 +72,11 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		resp, err := t.d.send(r, chain, to, s.expendable())
 		t.d.judge(r.Context(), to, err)
 		if err == nil {
-			err = t.d.refusal(chain, to, resp)
+			err = s.reasonToRepeat(to, resp)
 			if err == nil || !rewindable(r) {
 				resp.Request = r // not the one with the node's address
 				return resp, nil
 			}
-			s.misdirected = true
 			_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // so that the connection can be used again
 			resp.Body.Close()
 		} else if last := !s.expendable(); !s.mayRepeat(r, to, err) {
@@ -164,9 +163,13 @@ func (s *search) mayRepeat(r *http.Request, node Target, err error) bool {
 		return true
 	}
 	again := s.expendable()
+	s.noteLost(node)
+	return again
+}
+
+func (s *search) noteLost(node Target) {
 	s.lostAt = node.Address
 	s.lost = time.Now()
-	return again
 }
 
 // addressed returns a copy of a request for one node.
@@ -200,6 +203,22 @@ func withHeaders(r *http.Request, key, chain string, token uint64) *http.Request
 	return &out
 }
 
+// reasonToRepeat returns why the request should be sent again although a node has answered, or nil.
+func (s *search) reasonToRepeat(node Target, resp *http.Response) error {
+	outcome := resp.Header.Get(api.HeaderRelay)
+	resp.Header.Del(api.HeaderRelay)
+	switch {
+	case outcome == "":
+		err := s.d.refusal(s.chain, node, resp)
+		s.misdirected = s.misdirected || err != nil
+		return err
+	case outcome == api.RelayLost && s.expendable():
+		s.noteLost(node)
+		return fmt.Errorf("the process behind %s has not answered", node.Address)
+	}
+	return nil
+}
+
 // refusal returns an error if a node has answered that it does not own the chain, and learns from it
 // who does.
 func (d *Directory) refusal(chain string, node Target, resp *http.Response) error {
@@ -207,7 +226,7 @@ func (d *Directory) refusal(chain string, node Target, resp *http.Response) erro
 	case resp.StatusCode != http.StatusMisdirectedRequest && !refusesCall(resp):
 		return nil
 	case d.cfg.exact():
-		return fmt.Errorf("%s does not own it", node.Address)
+		return fmt.Errorf("%s does not own it, or has no process for it", node.Address)
 	case resp.Header[api.HeaderOwner] == nil:
 		return nil
 	}

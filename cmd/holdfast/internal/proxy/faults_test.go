@@ -206,3 +206,31 @@ func TestAdmin(t *testing.T) {
 		w.want(w.probe("/livez"), "200 live")
 	})
 }
+
+// W19: behind holdfast run, a request that its process drops is repeated like any other that gets no answer. One
+// that the process itself answers with 421 is not.
+func TestOutcomes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.pool(api.PoolPut{Slots: new(1)})
+		s := w.worker(func(out http.ResponseWriter, r *http.Request) {
+			outcome, status := api.RelayLost, http.StatusBadGateway
+			if r.URL.Path == "/a/421" {
+				outcome, status = api.RelayPassed, http.StatusMisdirectedRequest
+			}
+			out.Header().Set(api.HeaderRelay, outcome)
+			out.WriteHeader(status)
+		})
+		w.proxy("path:1", inPool())
+		for _, c := range []struct {
+			method, path, status string
+			sent                 int64
+		}{{"GET", "/a", "502", 2}, {"POST", "/a", "502", 1}, {"GET", "/a/421", "421", 1}} {
+			before := s.processed.Load()
+			w.want(w.ask(c.method, c.path, ""), c.status)
+			if n := s.processed.Load() - before; n != c.sent {
+				t.Errorf("%s %s was sent %d times, want %d", c.method, c.path, n, c.sent)
+			}
+		}
+		w.want(w.ask("GET", "/a", "", "Connection", "upgrade", "Upgrade", "\u00e9"), "400 the header Upgrade")
+	})
+}

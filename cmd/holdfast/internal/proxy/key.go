@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -63,6 +64,9 @@ func (k Key) of(r *http.Request) (key string, err error) {
 		}
 	default:
 		key = strings.ToLower(strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), "."))
+		if key != "" && slices.Contains(strings.Split(key, "."), "") {
+			return "", fmt.Errorf("the host name %q has an empty part", r.Host)
+		}
 	}
 	if key == "" {
 		return "", fmt.Errorf("the request has no key: %v is missing or empty", k)

@@ -28,6 +28,7 @@ func TestKey(t *testing.T) {
 		{"header:x-tenant", "/", "X-Tenant: a\r\nX-Tenant: b\r\n", "the request has the header X-Tenant 2 times: send it once"},
 		{"host", "/", "Host: Acme.Example.:8080\r\n", "acme.example"},
 		{"host", "/", "Host: [::1]:8080\r\n", "::1"},
+		{"host", "/", "Host: ...\r\n", `the host name "..." has an empty part`},
 		{"host", "/", "", "the request has no key: the host name is missing or empty"},
 		{"path:0", "/", "", `"0" is not a number from 1 on: with path:2, the key of /rooms/blue is blue`},
 		{"header:", "/", "", `"" is not the name of a header, as in header:X-Tenant`},

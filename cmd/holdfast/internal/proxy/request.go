@@ -47,6 +47,10 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, r, http.StatusNotImplemented, "Max-Forwards is 0, and the proxy only forwards")
 		return
 	}
+	if strings.ContainsFunc(r.Header.Get("Upgrade"), func(c rune) bool { return c < ' ' || c > '~' }) {
+		p.refuse(w, r, http.StatusBadRequest, "the header Upgrade is not printable ASCII")
+		return
+	}
 	key, err := p.cfg.Key.of(r)
 	if err != nil {
 		p.refuse(w, r, http.StatusBadRequest, err.Error())

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
@@ -71,6 +72,9 @@ func newBackend(log *journal) (*backend, error) {
 		},
 		Answer: func(resp *http.Response) error {
 			exchangeOf(resp.Request).noteAnswer(resp)
+			if resp.StatusCode == http.StatusMisdirectedRequest && resp.Header[api.HeaderOwner] == nil {
+				resp.Header.Set(api.HeaderRelay, api.RelayPassed) // a stock server means something else by it
+			}
 			return nil
 		},
 		Fail:   fail,
@@ -121,6 +125,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error) {
 		exchangeOf(r).unsent = err
 		return
 	}
+	w.Header().Set(api.HeaderRelay, api.RelayLost)
 	relay.Error(w, r, http.StatusBadGateway,
 		"the process of the chain did not answer, and may have processed the request: "+err.Error())
 }

@@ -410,3 +410,19 @@ func TestWantedChainStartsFirst(t *testing.T) {
 	<-r.unwanted
 	r.awaitLog("a: listens")
 }
+
+// TestOutcomeIsNamed: the proxy must know whether an error status is that of the process.
+func TestOutcomeIsNamed(t *testing.T) {
+	r := newFrontRig(t, serving)
+	r.open("c", "")
+	for _, c := range [][2]string{{"/", ""}, {"/421", api.RelayPassed}, {"/die", api.RelayLost}} {
+		resp, err := r.client.Do(r.request("c", c[0], ""))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if got := resp.Header.Get(api.HeaderRelay); got != c[1] {
+			t.Errorf("%s has the outcome %q, want %q", c[0], got, c[1])
+		}
+	}
+}

@@ -66,6 +66,9 @@ func testRoutes(terminated context.Context, listener net.Listener) http.Handler 
 		listener.Close()
 		w.Header().Set("Connection", "close")
 	})
+	mux.HandleFunc("/421", func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusMisdirectedRequest)
+	})
 	mux.HandleFunc("/die", func(http.ResponseWriter, *http.Request) { syscall.Exit(3) })
 	return mux
 }

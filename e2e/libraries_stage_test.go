@@ -207,3 +207,25 @@ func (r *trial) awaitWorker(name, what string, passes func(api.Worker) bool) (fo
 	})
 	return found
 }
+
+// checkSettings gives the packages settings of a wrong type. Each must be named at once.
+func checkSettings(t *testing.T, project string) {
+	const python = `from holdfast_worker import Worker
+for wrong in {"not_ready": True}, {"address": 80}, {"logger": {}}, {"labels": {"a": 1}}:
+    try: Worker("p", print, **wrong)
+    except TypeError as error: print(str(error).split(":")[0])`
+	const node = `import { Worker } from 'holdfast-worker';
+for (const wrong of [{ notReady: true }, { address: 80 }, { logger: {} }, { labels: { a: 1 } }]) {
+  try { new Worker('p', () => {}, wrong) } catch (error) { console.log(error.message.split(':')[0]) }
+}`
+	for want, cmd := range map[string]*exec.Cmd{
+		"not_ready address logger labels['a']": exec.Command("./python", "-c", python),
+		"notReady address logger labels":       exec.Command("node", "--input-type=module", "-e", node),
+	} {
+		cmd.Dir = project
+		cmd.Env = append(os.Environ(), "PYTHONPATH=site")
+		if out, err := cmd.CombinedOutput(); err != nil || strings.Join(strings.Fields(string(out)), " ") != want {
+			t.Errorf("%s must refuse %s: %v\n%s", cmd.Args[0], want, err, out)
+		}
+	}
+}

@@ -56,6 +56,7 @@ func TestLibraries(t *testing.T) {
 		{name: "node", runtime: []string{"node"}, puppet: []string{"puppet.mjs"}, manual: "new Worker"},
 	}
 	project := installLibraries(t)
+	checkSettings(t, project)
 	env := proxyTrap(t)
 	m, _ := prepareSecure(t)
 	scenes := map[*trial]func(*trial){}

@@ -75,6 +75,9 @@ func (s *Server) authorize(x *exchange) *api.Problem {
 		return x.requireOwnPool()
 	}
 	if p := x.require(role, x.route.pattern()); p != nil {
+		if x.route.path == syncPath {
+			p.Detail += "; the role worker for this pool is enough"
+		}
 		return p
 	}
 	if x.route.nodes && !fromPeer(x.r) {

@@ -176,7 +176,10 @@ export class Keeper {
   #ownership(pair: Pair): Ownership {
     const yielding = pair.yielding.signal;
     const owned = (): boolean => this.owned(pair.chain) === pair;
-    const over = (): boolean => yielding.aborted || !owned();
+    const over = (): boolean => {
+      this.#checkLease(); // tick is late after a blocked event loop
+      return yielding.aborted || !owned();
+    };
     const wait = async (timeoutMs = Infinity): Promise<boolean> => {
       if (!over()) await abortOf(yielding, timeoutMs);
       return over();

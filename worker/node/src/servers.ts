@@ -168,7 +168,9 @@ export class Servers {
       const fail = (error: NodeJS.ErrnoException): void => {
         const untrusted = Boolean((request.socket as TLSSocket | null)?.authorizationError);
         const tlsMismatch = untrusted || error.message.includes('wrong version number');
-        resolve({ status: 0, error: error.message.trim() || String(error.code), tlsMismatch });
+        const advice = untrusted ? "; name the cluster's CA with ca or HOLDFAST_CACERT" : '';
+        const why = error.message.trim() || String(error.code);
+        resolve({ status: 0, error: why + advice, tlsMismatch });
       };
       timer.unref();
       request.on('close', () => clearTimeout(timer));

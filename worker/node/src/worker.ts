@@ -177,7 +177,13 @@ function check(pool: string, own: Own, options: Options): void {
       throw new TypeError(`${name}: it must be of the type ${types.join(' or ')}`);
     }
   }
-  const { address, weight = 1, chainsMax = 0 } = options;
+  const { address, weight = 1, chainsMax = 0, labels = {}, logger } = options;
+  if (Object.values(labels).some((value) => typeof value !== 'string')) {
+    throw new TypeError('labels: each value must be a string');
+  }
+  if (logger && (typeof logger.info !== 'function' || typeof logger.warn !== 'function')) {
+    throw new TypeError('logger: it must have the functions info and warn');
+  }
   if (address && !/^\S+:\d+$/.test(address)) {
     throw new TypeError(`address: ${JSON.stringify(address)} is not of the form host:port`);
   }

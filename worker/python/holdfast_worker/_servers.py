@@ -145,8 +145,9 @@ class Servers:
             response, data = self._exchange(url, self._path, body)
         except (OSError, ValueError, http.client.HTTPException) as error:
             mismatch = isinstance(error, ssl.SSLCertVerificationError)
+            advice = "; name the cluster's CA with ca or HOLDFAST_CACERT" if mismatch else ""
             mismatch = mismatch or getattr(error, "reason", "") == "WRONG_VERSION_NUMBER"
-            return Reply(error=f"{type(error).__name__}: {error}", tls_mismatch=mismatch)
+            return Reply(error=f"{type(error).__name__}: {error}{advice}", tls_mismatch=mismatch)
         try:
             parsed = json.loads(data)
         except ValueError:

@@ -38,7 +38,7 @@ class Worker:
     servers, token and ca default to HOLDFAST_ADDR, HOLDFAST_TOKEN and HOLDFAST_CACERT. address is
     the host:port at which callers reach the service, and name defaults to the host name. weight is
     the worker's relative share, and chains_max its limit; 0 means that of the pool. With not_ready,
-    it takes no chains until set_ready. A wrong setting raises ValueError.
+    it takes no chains until set_ready. A wrong setting raises ValueError or TypeError.
     """
 
     def __init__(
@@ -65,7 +65,13 @@ class Worker:
                 "token (HOLDFAST_TOKEN): it has several lines, or a character that is not "
                 "printable ASCII"
             )
+        check_types(pool=pool, address=address, name=name, zone=zone, not_ready=not_ready)
         check(pool, own, address, weight, chains_max)
+        if not isinstance(labels or {}, Mapping):
+            raise TypeError("labels: it must be a mapping")
+        check_types(**{f"labels[{key!r}]": value for key, value in (labels or {}).items()})
+        if logger is not None and not callable(getattr(logger, "log", None)):
+            raise TypeError("logger: it must be a logging.Logger")
         if servers is None:
             servers = os.getenv("HOLDFAST_ADDR") or "127.0.0.1:7401"
         addresses = servers.split(",") if isinstance(servers, str) else servers
@@ -307,6 +313,13 @@ def outcome(task: asyncio.Task[object]) -> tuple[object, BaseException | None]:
         return task.result(), None
     except BaseException as error:
         return None, error
+
+
+def check_types(**texts: object) -> None:
+    """Name the first setting that is no text."""
+    for setting, value in texts.items():
+        if not isinstance(value, str):
+            raise TypeError(f"{setting}: it must be a str")
 
 
 def check(pool: str, own: object, address: str, weight: float, chains_max: int) -> None:

@@ -194,14 +194,18 @@ RACE_SAMPLE := Nemesis Failover FailoverKeepsUnwrittenTime RetryAcrossFailover T
 	LeaderKilled LeaderPartitioned \
 	LinearizableRead Restore Recover Real.* Owners OwnersNemesis SickNode LogFailureEndsNode \
 	LogIsBoundedInBytes FollowerCatchesUpWithOneSnapshot MemberWithAnotherKeyIsNamed HeartbeatFollowsDisk \
-	SlowNodeStepsBack ServiceHangs MeasuredLoads VotersComeAndGo BatchesShareEntries LongHostNames
+	SlowNodeStepsBack ServiceHangs MeasuredLoads VotersComeAndGo BatchesShareEntries LongHostNames \
+	ContentThroughAnyNode TwoWriters HolderDiesMidway GracefulStop Kill FinishesWrites ConnectionLimit \
+	ConnectionsOfWorkers SecuredPorts RoleChange OnlyTheOwnerWrites YieldBeforeAPICloses StopWithHangingPart
+RACE_SAMPLED = $(SLOWEST) $(MODULE)/agent
 
 # These take minutes under the detector, and their own code is mostly sequential.
-RACE_LATER := $(MODULE)/fsm $(MODULE)/cmd/holdfast $(MODULE)/cmd/holdfast/internal/backup
+RACE_LATER := $(MODULE)/fsm $(MODULE)/cmd/holdfast $(MODULE)/cmd/holdfast/internal/backup \
+	$(MODULE)/cluster/logstore $(MODULE)/holder/filestore/internal/kvfile
 
 race-short: ## the same, with only a sample of the slowest packages
-	@$(RACE) -run '^Test($(subst $() ,|,$(RACE_SAMPLE)))$$' $(SLOWEST)
-	@$(RACE) $(call some,$(filter-out $(SLOWEST) $(RACE_LATER),$(RACE_PKGS)))
+	@$(RACE) -run '^Test($(subst $() ,|,$(RACE_SAMPLE)))$$' $(RACE_SAMPLED)
+	@$(RACE) $(call some,$(filter-out $(RACE_SAMPLED) $(RACE_LATER),$(RACE_PKGS)))
 
 SWEEP = $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
 

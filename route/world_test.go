@@ -29,7 +29,8 @@ type world struct {
 	t     *testing.T
 	net   *simnet.Net
 	state state
-	web   *http.Transport // of the calling program
+	web   *http.Transport     // of the calling program
+	once  *sendonce.Transport // over web
 	logs  strings.Builder
 }
 
@@ -44,6 +45,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 			defer cancel()
 			return caller.Dial(ctx, address)
 		}}
+		w.once = sendonce.New(w.web)
 		w.serve("a1", &w.state)
 		w.serve("a2", &w.state)
 		t.Cleanup(func() {
@@ -75,7 +77,7 @@ func (w *world) serve(host string, h http.Handler) {
 // open opens a directory that asks both nodes of the cluster. It is closed when the test ends.
 func (w *world) open(o route.Options) *route.Directory {
 	w.t.Helper()
-	o.Base = sendonce.New(w.web)
+	o.Base = w.once
 	o.Logger = slog.New(slog.NewTextHandler(&w.logs, nil))
 	dir, err := route.Open(w.t.Context(), w.client(), o)
 	if err != nil {

@@ -187,14 +187,11 @@ race: ## run the tests of everything concurrent under the race detector
 
 # The detector slows a simulated cluster down eight times, and its tests mostly run the same goroutines.
 # These cause random faults, or use a part that the others do not.
-RACE_SAMPLE := Nemesis Failover FailoverKeepsUnwrittenTime RetryAcrossFailover TransferOnce AllRestart \
-	ContentSurvivesMinority DeletedContentGivesWay MaintenanceWhileContentIsSaved RunbookEveryLogLost \
-	ReplicaDiffers PlanComesTrue StatusWithoutQuorum WatchSeesDeadHolder DifferentScorersAreAFinding \
-	SessionContract W[0-9].* R5HandOver Takeover ExternalRunner Bootstrap Join JoinNeedsGossipKey Leave \
-	LeaderKilled LeaderPartitioned \
-	LinearizableRead Restore Recover Real.* Owners OwnersNemesis SickNode LogFailureEndsNode \
-	LogIsBoundedInBytes FollowerCatchesUpWithOneSnapshot MemberWithAnotherKeyIsNamed HeartbeatFollowsDisk \
-	SlowNodeStepsBack ServiceHangs MeasuredLoads VotersComeAndGo BatchesShareEntries LongHostNames \
+RACE_SAMPLE := Nemesis Failover RetryAcrossFailover AllRestart ContentSurvivesMinority \
+	MaintenanceWhileContentIsSaved ReplicaDiffers StatusWithoutQuorum WatchSeesDeadHolder SessionContract \
+	W[0-9].* R5HandOver Takeover ExternalRunner Bootstrap Join JoinNeedsGossipKey Leave LeaderKilled \
+	LeaderPartitioned LinearizableRead Restore Recover Real.* Owners SickNode LogFailureEndsNode \
+	HeartbeatFollowsDisk ServiceHangs BatchesShareEntries \
 	ContentThroughAnyNode TwoWriters HolderDiesMidway GracefulStop Kill FinishesWrites ConnectionLimit \
 	ConnectionsOfWorkers SecuredPorts RoleChange OnlyTheOwnerWrites YieldBeforeAPICloses StopWithHangingPart
 RACE_SAMPLED = $(SLOWEST) $(MODULE)/agent

@@ -34,7 +34,8 @@ def serve(name, port, cert=None, key=None):
         "Deny": grpc.unary_unary_rpc_method_handler(deny),
     }
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
-    server = grpc.server(ThreadPoolExecutor(8), [grpc.method_handlers_generic_handler("t", methods)])
+    handler = grpc.method_handlers_generic_handler("t", methods)
+    server = grpc.server(ThreadPoolExecutor(8), [handler])
     if cert:
         pair = (Path(key).read_bytes(), Path(cert).read_bytes())
         server.add_secure_port(f"127.0.0.1:{port}", grpc.ssl_server_credentials([pair]))

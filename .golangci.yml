@@ -89,6 +89,7 @@ linters:
             - github.com/holdfast-cluster/holdfast/api$
             - github.com/holdfast-cluster/holdfast/api/client
             - github.com/holdfast-cluster/holdfast/internal/sys/resolve
+            - github.com/holdfast-cluster/holdfast/internal/sys/sendonce
             - github.com/holdfast-cluster/holdfast/internal/sys/sleep
             - github.com/holdfast-cluster/holdfast/internal/text/textfile
             - github.com/holdfast-cluster/holdfast/internal/text/units

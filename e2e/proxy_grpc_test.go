@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ func TestGRPC(t *testing.T) {
 		key := filepath.Join(dir, "n1-key.pem")
 		p := openGRPC(t, "--tls-cert", cert, "--tls-key", key, "--owner-tls", "--ca", ca)
 		p.callAcrossHandOver(func(name string) []string {
-			port := fmt.Sprint(ports(1))
+			port := strconv.Itoa(ports(1))
 			return []string{
 				"--address", "localhost:" + port, "--", debianPython, grpcProgram, "serve", name, port, cert, key,
 			}

@@ -470,8 +470,12 @@ func (d *drill) everyLogIsLost() {
 	d.powerOff(old...)
 	for _, l := range d.ledgers {
 		l.writing.Lock() // the runbook says to keep clients away until all nodes have reported
-		defer l.writing.Unlock()
 	}
+	defer func() {
+		for _, l := range d.ledgers {
+			l.writing.Unlock()
+		}
+	}()
 	for _, i := range old {
 		d.damageLog(i)
 		d.rejoin(i, id)

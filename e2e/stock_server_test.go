@@ -157,13 +157,14 @@ func (s *sites) askAll() (stop func()) {
 func (s *sites) ask(tenant string) {
 	defer s.answered.Add(1)
 	page, err := s.get(tenant)
-	if err != nil {
+	switch {
+	case err != nil:
 		s.failed.Add(1)
 		s.t.Errorf("%s: %v", tenant, err)
-	} else if page != tenant {
+	case page != tenant:
 		s.foreign.Add(1)
 		s.t.Errorf("%s got the page of %s", tenant, page)
-	} else {
+	default:
 		s.served.Store(tenant, true)
 	}
 }

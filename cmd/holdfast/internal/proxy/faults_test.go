@@ -142,7 +142,7 @@ func TestCallOfAnotherKey(t *testing.T) {
 func (w *world) upload(size int) <-chan string {
 	answer := make(chan string, 1)
 	body := strings.NewReader(strings.Repeat("x", size))
-	go func() { answer <- w.read(w.open("PUT", "/a", body)) }() //nolint:bodyclose // read does
+	go func() { answer <- w.read(w.open("PUT", "/a", body)) }()
 	return answer
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // ours are the headers that only the proxy may set.
-var ours = []string{
+var ours = []string{ //nolint:gochecknoglobals // never changes
 	api.HeaderChain, api.HeaderKey, api.HeaderOwnerToken, api.HeaderForwarded,
 	"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto",
 }

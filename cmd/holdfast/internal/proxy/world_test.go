@@ -271,7 +271,7 @@ func (w *world) ask(method, path, body string, headers ...string) string {
 	if body != "" {
 		content = io.MultiReader(strings.NewReader(body))
 	}
-	return w.read(w.open(method, path, content, headers...)) //nolint:bodyclose // read does
+	return w.read(w.open(method, path, content, headers...))
 }
 
 func (w *world) read(resp *http.Response, err error) string {

@@ -101,7 +101,7 @@ func keepPath(u *url.URL) {
 }
 
 // Buffers are for copying bodies.
-var Buffers httputil.BufferPool = new(buffers)
+var Buffers httputil.BufferPool = new(buffers) //nolint:gochecknoglobals // one pool for all relays of a process
 
 const bufferSize = 32 << 10
 

@@ -121,7 +121,7 @@ func (r *frontRig) hold(g *gate, body string) <-chan string {
 // stream returns the body of an answer that has begun.
 func (r *frontRig) stream(chain, path string) io.ReadCloser {
 	r.t.Helper()
-	resp, err := r.client.Do(r.request(chain, path, "")) //nolint:bodyclose // when the test ends
+	resp, err := r.client.Do(r.request(chain, path, ""))
 	if err != nil || resp.StatusCode > http.StatusOK {
 		r.t.Fatalf("%s: %v, %v", path, resp, err)
 	}

@@ -25,6 +25,12 @@ const (
 func (s *service) awaitTurn(ctx context.Context, o holder.Ownership, g *gate, at time.Duration) bool {
 	pause := time.NewTimer(at - s.now())
 	defer pause.Stop()
+	queued := false
+	defer func() {
+		if queued {
+			<-s.unwanted
+		}
+	}()
 	var wanted, unwanted, turn chan struct{} // each is set while it is waited for
 	for {
 		select {
@@ -36,7 +42,7 @@ func (s *service) awaitTurn(ctx context.Context, o holder.Ownership, g *gate, at
 			}
 		case <-wanted:
 		case unwanted <- struct{}{}:
-			defer func() { <-s.unwanted }()
+			queued = true
 		case turn <- struct{}{}:
 			return true
 		case <-o.Yield:

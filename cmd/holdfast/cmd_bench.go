@@ -167,14 +167,14 @@ func benchmark[C interface{ Validate() error }](
 			return cmp.Or(context.Cause(cmd.Context()), err) // an interrupt causes other errors
 		}
 		if *output == "table" {
-			return p.print(report.WriteTable, false)
+			return cmp.Or(p.print(report.WriteTable, false), report.Broken)
 		}
 		data, err := report.JSON()
 		if err != nil {
 			return err
 		}
 		_, err = fmt.Fprintf(p.stdout, "%s\n", data)
-		return err
+		return cmp.Or(err, report.Broken)
 	}
 	return cmd
 }

@@ -311,7 +311,10 @@ func (k *Keeper) start(p *pair) {
 	delete(k.timed, p)
 	k.wakeAt(k.end)
 	go func() {
-		err := k.cfg.Own(ctx, holder.Ownership{Chain: p.Chain, Token: p.Token, Yield: p.yield, Key: p.Key})
+		err := ErrLapsed
+		if _, ok := k.Owned(p.Chain); ok { // in a busy process, this goroutine may begin after the lease
+			err = k.cfg.Own(ctx, holder.Ownership{Chain: p.Chain, Token: p.Token, Yield: p.yield, Key: p.Key})
+		}
 		k.hasReturned(p, err)
 		if err != nil && !errors.Is(err, ErrIdle) && !errors.Is(err, ErrLapsed) && !errors.Is(err, context.Canceled) {
 			k.cfg.Logger.Warn("the service gave up a chain", "chain", p.Chain, "token", p.Token, "error", err)

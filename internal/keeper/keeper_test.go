@@ -292,3 +292,19 @@ func TestLapseIsNoFailure(t *testing.T) {
 		r.gaveBack(Release{Chain: "c", Token: 2, Failed: true, Lapsed: true})
 	})
 }
+
+// O8: in a busy process, the goroutine of a call may begin when the lease is over. Another may own the chain by then.
+func TestOwnDoesNotBeginLate(t *testing.T) {
+	inBubble(t, time.Second, func(r *rig) {
+		r.Keeper.mu.Lock() // holds the goroutine back
+		r.lease = 5 * time.Second
+		r.end = r.lease
+		r.tryStart(r.list(grant(1), 0))
+		r.slept.Store(int64(r.lease))
+		r.Keeper.mu.Unlock()
+		if r.call(1) != nil {
+			t.Error("Own was called after the lease")
+		}
+		r.gaveBack(Release{Chain: "c", Token: 1, Failed: true, Lapsed: true})
+	})
+}

@@ -53,18 +53,13 @@ type ownership struct {
 	by    *member
 	token placement.Token
 	began time.Time
-	ended <-chan struct{} // of its context
-	over  bool            // the call has returned
+	over  bool // the call has returned
 }
 
-// acts reports whether the owner may still act.
-func (o *ownership) acts() bool {
-	select {
-	case <-o.ended:
-		return false
-	default:
-		return !o.over
-	}
+// acts reports whether the owner may act now. It asks the lease: a context ends late in a busy process.
+func (o *ownership) acts(chain placement.ChainID) bool {
+	token, ok := o.by.Owned(chain)
+	return ok && token == o.token && !o.over
 }
 
 // newFleet creates workers. If mixed, they have three sizes, a zone and a label. It calls fail
@@ -125,12 +120,19 @@ func (f *fleet) close() {
 }
 
 func (f *fleet) own(ctx context.Context, by *member, o holder.Ownership) error {
-	now := &ownership{by: by, token: o.Token, ended: ctx.Done()}
+	now := &ownership{by: by, token: o.Token}
 	f.mu.Lock()
+	if !now.acts(o.Chain) { // it has waited for the lock, and a successor may have come first
+		defer f.mu.Unlock()
+		if !by.aborted.Load() {
+			f.counts.lost++
+		}
+		return worker.ErrLeaseEnded
+	}
 	last := f.chains[o.Chain]
 	if last == nil || last.over {
 		f.counts.owned++
-	} else if last.acts() {
+	} else if last.acts(o.Chain) {
 		f.counts.overlaps++
 	}
 	if last != nil && last.token >= o.Token {

@@ -72,6 +72,7 @@ func (f Figure) OK() bool {
 type Report struct {
 	Figures []Figure
 	Notes   []string // how the figures were measured
+	Broken  error    // a guarantee that did not hold; unlike a missed goal, it fails the benchmark
 }
 
 func (r *Report) add(figures ...Figure) { r.Figures = append(r.Figures, figures...) }

@@ -135,6 +135,10 @@ func measurePool(ctx context.Context, cfg WorkersConfig) (*Report, error) {
 		Figure{Key: "overlaps", What: "whole run: chains with two owners", Value: float64(all.overlaps), Goal: AtMost},
 		Figure{Key: "tokens_back", What: "whole run: tokens that did not grow", Value: float64(all.tokensBack), Goal: AtMost},
 	)
+	if all.overlaps+all.tokensBack > 0 {
+		r.report.Broken = fmt.Errorf("%d chains had two owners within their leases, and %d tokens did not grow",
+			all.overlaps, all.tokensBack)
+	}
 	r.report.note("Servers and workers share this machine. What a worker adds is the difference to the same\n" +
 		"servers before they had workers, when all chains were vacant. Memory is resident memory.")
 	return r.report, nil

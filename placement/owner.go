@@ -101,13 +101,13 @@ type Lease struct {
 	Superseded Time // when a newer process of the node was announced; Never = it is the newest
 }
 
-// leaseHeartbeats is the least duration of a lease in raft heartbeats, so that a change of
+// LeaseHeartbeats is the least duration of a lease in raft heartbeats, so that a change of
 // leader does not outlast it.
-const leaseHeartbeats = 6
+const LeaseHeartbeats = 6
 
 // LeaseTTL returns how long a lease lasts after its last renewal.
 func (v *View) LeaseTTL() time.Duration {
-	return max(v.Config.LeaseTTL, leaseHeartbeats*v.Heartbeat.Timeout)
+	return max(v.Config.LeaseTTL, LeaseHeartbeats*v.Heartbeat.Timeout)
 }
 
 // LeaseValidFor returns how long a process may act after it began to renew a lease of length ttl. Its clock may be

@@ -11,9 +11,9 @@
 //
 // # Heartbeat
 //
-// raft cannot change its lease while it runs. To change the heartbeat, the goroutine of
-// [Runtime.Run] ends the term and replaces the raft server over the same log and state
-// (docs/internals/rules.md#s17). It also handles restores.
+// raft cannot change its lease while it runs. To change the heartbeat of a follower, the
+// goroutine of [Runtime.Run] replaces the raft server over the same log and state. A leader
+// keeps its own (docs/internals/rules.md#s17). That goroutine also handles restores.
 //
 // # Undocumented behaviour of raft
 //

@@ -6,26 +6,25 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 )
 
-// Times for detecting a dead leader, as fractions of the heartbeat.
+// Times for replacing a dead leader.
 const (
-	dialShare = 15 // between two dials of the leader's port
-	turnShare = 20 // half the time between the starts of two candidates, so that they do not split the vote
+	deadCheckEvery = 10 * time.Millisecond
+	deadAskShare   = 4 // a voter that does not answer within this part of the heartbeat is left out
 )
 
 // WatchLeader detects that the leader's process has died, so that the election need not
 // wait for the heartbeat timeout. It returns when ctx ends.
 //
 // When a process dies, its streams end and its port refuses connections. Neither is proof
-// on its own: a network may cut streams, and a busy host is slow to accept. A false alarm
-// only shortens the heartbeat timeout to one lease, for one election round.
+// on its own: a network may cut streams, and a busy host is slow to accept. So the other
+// voters must have lost their streams, too. A false alarm would cost one election.
 func (r *Runtime) WatchLeader(ctx context.Context) error {
 	for ctx.Err() == nil {
 		disconnected, s := r.disconnects.Next(), r.server.Load()
-		if leader := s.disconnectedLeader(); leader != "" {
+		if leader := s.disconnectedLeader(); leader != "" && r.isVoter() {
 			r.electEarly(ctx, s, leader)
 		}
 		select {
@@ -44,74 +43,63 @@ func (s *server) disconnectedLeader() raft.ServerID {
 	return ""
 }
 
-// electEarly shortens this follower's heartbeat timeout to the lease for one round, if
-// the leader has left its port and has been silent for a lease.
+// electEarly stands for election if the leader has left its port, and this voter is its successor. It
+// returns when the leader is back or replaced, or when raft's own timeout is due.
 func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerID) {
-	began, lease := time.Now(), tuning.Lease(s.heartbeat)
-	silent := func() bool {
-		return s.disconnectedLeader() == leader && s.raft.LastContact().Before(began) && r.server.Load() == s
+	began, term := time.Now(), s.raft.CurrentTerm()
+	lost := func() bool {
+		return s.disconnectedLeader() == leader && s.raft.CurrentTerm() == term && r.server.Load() == s
 	}
-	turn, votes := r.turn(leader)
-	dialing, cancel := context.WithTimeout(ctx, lease)
-	defer cancel()
-	for votes && !r.cfg.Port.Gone(dialing, r.Target(string(leader))) {
-		if !silent() || !wait.Sleep(dialing, s.heartbeat/dialShare) {
-			return
-		}
-	}
-	if !votes || !wait.Sleep(ctx, time.Until(began.Add(lease))+time.Duration(turn)*s.heartbeat/turnShare) || !silent() {
-		return
-	}
-	timeout := func(d time.Duration) error {
-		return s.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = d, d })
-	}
-	r.log.Info("the leader's process has ended: starting an election early", "leader", leader, "after", time.Since(began))
-	if err := timeout(lease); err != nil {
-		r.log.Warn("cannot shorten the heartbeat timeout for an election", "error", err)
-		return
-	}
-	r.awaitRound(ctx, s, leader)
-	if err := timeout(s.heartbeat); err != nil {
-		r.log.Warn("cannot reset the heartbeat timeout", "error", err)
-	}
-}
-
-// awaitRound waits for one heartbeat, in which a successor of the dead leader is elected. It returns
-// early if that one disconnects, too: its port must be tried before its process has restarted.
-func (r *Runtime) awaitRound(ctx context.Context, s *server, dead raft.ServerID) {
 	ctx, cancel := context.WithTimeout(ctx, s.heartbeat)
 	defer cancel()
-	for {
-		disconnected := r.disconnects.Next()
-		if leader := s.disconnectedLeader(); leader != "" && leader != dead {
-			return
-		}
-		select {
-		case <-disconnected:
-		case <-ctx.Done():
+	for gone := false; lost() && ctx.Err() == nil; wait.Sleep(ctx, deadCheckEvery) {
+		gone = gone || r.cfg.Port.Gone(ctx, r.Target(string(leader))) // it may restart meanwhile
+		if gone && r.succeeds(ctx, s, leader) && !r.holdsBack(s, term+1) && lost() {
+			r.log.Info("the leader's process has ended: starting an election early",
+				"leader", leader, "after", time.Since(began))
+			s.trans.startElection(ctx)
 			return
 		}
 	}
 }
 
-// turn returns when this voter starts an election after the leader's death, in half turns;
-// votes is false if it is not a voter. The first few start at once: they are no majority
-// together, but must have given up the leader before another candidate asks for their votes.
-// The last of them waits for half a turn. The leader may have restarted, and votes, too: with
-// it they are a majority, so all of them would stand for election and split the vote.
-func (r *Runtime) turn(leader raft.ServerID) (turn int, votes bool) {
-	servers, before := r.votingServers(), 0
-	for _, s := range servers {
-		switch string(s.ID) {
-		case r.Instance():
-			if before > 0 && before+1 == len(servers)/2 {
-				return 1, true
-			}
-			return 2 * max(before+1-len(servers)/2, 0), true
-		case string(leader):
-		default:
-			before++
+// succeeds reports whether this voter is the one to replace a leader. All others that answer must have
+// lost that leader too, and be a majority. Their logs no longer change, so all choose the same successor:
+// the first with the longest log, for which each will vote.
+func (r *Runtime) succeeds(ctx context.Context, s *server, leader raft.ServerID) bool {
+	ctx, cancel := context.WithTimeout(ctx, s.heartbeat/deadAskShare)
+	defer cancel()
+	answers, _ := r.askVoters(ctx)
+	if answers[string(leader)].Leads {
+		return false
+	}
+	delete(answers, string(leader))
+	var longest uint64
+	for _, a := range answers {
+		if a.Lost != string(leader) {
+			return false
+		}
+		longest = max(longest, a.LastIndex)
+	}
+	voters := r.votingServers()
+	var complete []raft.Server
+	for _, v := range voters {
+		if a, ok := answers[string(v.ID)]; ok && a.LastIndex == longest {
+			complete = append(complete, v)
 		}
 	}
-	return 0, false
+	if len(complete) == 0 || len(answers) <= len(voters)/2 {
+		return false
+	}
+	return string(r.successors(complete)[0].ID) == r.Instance()
+}
+
+// startElection makes raft stand for election, as if the leader had handed over.
+func (t *serialTransport) startElection(ctx context.Context) {
+	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	select {
+	case t.rpcs <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
+	case <-t.closed:
+	case <-ctx.Done():
+	}
 }

@@ -45,7 +45,7 @@ func (t *Term) TransferLeadership(ctx context.Context, to *raft.Server) error {
 // given, it prefers those that are not slow.
 func (t *Term) TransferAmong(ctx context.Context, voters []raft.Server) error {
 	if len(voters) == 0 {
-		voters = t.successors(t.otherVoters())
+		voters = t.runtime.successors(t.otherVoters())
 	}
 	err := t.tryTransfer(ctx, voters)
 	for range transferTries - 1 {
@@ -87,7 +87,7 @@ func (t *Term) tryTransfer(ctx context.Context, candidates []raft.Server) error 
 // writes until the target is back, also in later terms.
 func (t *Term) handOver(ctx context.Context, candidates []raft.Server, index uint64) error {
 	server := t.runtime.server.Load()
-	ctx, cancel := context.WithTimeout(ctx, 2*server.heartbeat)
+	ctx, cancel := context.WithTimeout(ctx, 2*t.runtime.timeout())
 	defer cancel()
 	ready := server.trans.commits.awaitMatch(ctx, candidates, 1, index)
 	switch {
@@ -132,7 +132,7 @@ func (t *Term) checkAnswers(ctx context.Context, servers []raft.Server, count in
 		return err
 	}
 	server := t.runtime.server.Load()
-	ctx, cancel := context.WithTimeout(ctx, max(confirmWithin, server.heartbeat))
+	ctx, cancel := context.WithTimeout(ctx, max(confirmWithin, t.runtime.timeout()))
 	defer cancel()
 	if len(server.trans.commits.awaitMatch(ctx, servers, count, t.CommitIndex())) < count {
 		return errUnconfirmed

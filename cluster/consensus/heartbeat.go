@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
@@ -19,8 +20,10 @@ import (
 
 // Times of heartbeat changes.
 const (
-	tuneEvery     = 2 * time.Second  // between two checks by the leader
-	changeTimeout = 15 * time.Second // for a server to change its heartbeat and hear from a leader again
+	tuneEvery = 2 * time.Second // between two checks by the leader
+	// leaseCheckEvery limits how often the leader looks for another lease_ttl while the state changes.
+	leaseCheckEvery = 100 * time.Millisecond
+	changeTimeout   = 15 * time.Second // for a server to change its heartbeat and hear from a leader again
 	// A voter that has had no leader for both this time and this many heartbeats checks
 	// whether its heartbeat is too short for an election to succeed.
 	leaderlessMin        = 3 * time.Second
@@ -32,17 +35,22 @@ const (
 	standbyRounds = 10
 )
 
-// TuneHeartbeat keeps all voters on the same heartbeat until ctx ends: the one that the
-// fastest majority needs (docs/internals/rules.md#s17).
+// TuneHeartbeat keeps the other voters on the heartbeat that the fastest majority needs, until ctx
+// ends (docs/internals/rules.md#s17). The leader keeps its own, because a change would end its term.
 func (t *Term) TuneHeartbeat(ctx context.Context) {
 	var rule tuning.Rule
 	r := t.runtime
-	for first := true; ctx.Err() == nil; wait.Sleep(ctx, tuneEvery) {
+	lease := r.View().Config.LeaseTTL
+	for first := true; ctx.Err() == nil; r.awaitTuning(ctx, lease) {
+		if now := r.View().Config.LeaseTTL; now != lease {
+			rule.Hurry = now < lease
+			lease = now
+		}
 		answers, missing := r.askVoters(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		votes := append(r.votes(answers, missing), t.ownVotes()...)
+		votes := append(r.votes(answers, missing), t.tripVotes()...)
 		// A leader whose heartbeat is too short may not last, so raise it at once. Anything
 		// else can wait until the voters are known.
 		early := first
@@ -70,8 +78,22 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 			}
 			agreed = r.View().Heartbeat
 		}
+		r.storage.Load().log.SetWriteLimit(logstore.WriteLimit(r.timeout()))
 		if agreed.Timeout > 0 {
 			t.spreadHeartbeat(ctx, agreed, answers)
+		}
+	}
+}
+
+// awaitTuning waits until the next check is due, or lease_ttl is no longer lease.
+func (r *Runtime) awaitTuning(ctx context.Context, lease time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, tuneEvery)
+	defer cancel()
+	for view := r.View(); view.Config.LeaseTTL == lease && ctx.Err() == nil; view = r.View() {
+		select {
+		case <-view.Next():
+			wait.Sleep(ctx, leaseCheckEvery)
+		case <-ctx.Done():
 		}
 	}
 }
@@ -93,57 +115,28 @@ func (t *Term) prepareVoter(ctx context.Context, s raft.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	t.runtime.server.Load().trans.trips.countRound(s.ID, true)
-	_, err := t.runtime.askVoter(ctx, s, rpc.HeartbeatRequest{Heartbeat: t.runtime.Heartbeat(), Why: "it is about to vote"})
+	heartbeat := cmp.Or(t.runtime.View().Heartbeat.Timeout, t.runtime.Heartbeat())
+	_, err := t.runtime.askVoter(ctx, s, rpc.HeartbeatRequest{Heartbeat: heartbeat, Why: "it is about to vote"})
 	return err
 }
 
 // spreadHeartbeat updates the voters that run with another heartbeat, one at a time, the fastest
-// first. Voters that did not answer are updated once they do. The leader cannot change its own
-// while it leads, so it hands over to a voter that has the new one.
+// first. Voters that did not answer are updated once they do.
 func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answers map[string]rpc.HeartbeatAnswer) {
-	r := t.runtime
-	others := slices.DeleteFunc(t.otherVoters(), func(s raft.Server) bool { _, ok := answers[string(s.ID)]; return !ok })
+	others := slices.DeleteFunc(t.otherVoters(), func(s raft.Server) bool {
+		answer, ok := answers[string(s.ID)]
+		return !ok || answer.Running == to.Timeout || answer.Receiving // a change would end the transfer
+	})
 	slices.SortStableFunc(others, func(a, b raft.Server) int {
 		return cmp.Compare(answers[string(a.ID)].Heartbeat, answers[string(b.ID)].Heartbeat)
 	})
-	running, fit := r.Heartbeat(), t.successors(others)
-	if running > to.Timeout {
-		others = fit // see below
-	}
-	var changed []raft.Server
 	for _, s := range others {
-		if answers[string(s.ID)].Receiving {
-			continue // a change would end the transfer
-		}
-		if answers[string(s.ID)].Running != to.Timeout && !t.changeVoter(ctx, s, to) {
-			continue
-		}
-		if slices.Contains(fit, s) {
-			changed = append(changed, s)
-		}
-		if running > to.Timeout {
-			break // this node's heartbeats are too rare for it, so it leads now and updates the rest
-		}
-	}
-	switch {
-	case running == to.Timeout:
-	case len(r.votingServers()) == 1:
-		// No other server can lead. The change ends this term, so do not wait for it.
-		select {
-		case r.changes <- heartbeatChange{to.Timeout, to.Reason, make(chan error, 1)}:
-		case <-ctx.Done():
-		}
-	case len(changed) == 0:
-		// No other voter has it, so leadership cannot be transferred yet.
-	default:
-		if err := t.TransferAmong(ctx, changed); err != nil && ctx.Err() == nil {
-			r.log.Info("cannot transfer leadership to change the heartbeat; will retry", "error", err)
-		}
+		t.changeVoter(ctx, s, to)
 	}
 }
 
-// changeVoter makes a voter change its heartbeat, and reports whether it has confirmed that.
-func (t *Term) changeVoter(ctx context.Context, s raft.Server, to placement.Heartbeat) bool {
+// changeVoter makes a voter change its heartbeat, and waits until it has heard from this leader again.
+func (t *Term) changeVoter(ctx context.Context, s raft.Server, to placement.Heartbeat) {
 	r := t.runtime
 	asking, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -154,7 +147,6 @@ func (t *Term) changeVoter(ctx context.Context, s raft.Server, to placement.Hear
 	case ctx.Err() == nil:
 		r.log.Warn("a voter did not change its heartbeat; will retry", "instance", s.ID, "heartbeat", to.Timeout, "error", err)
 	}
-	return err == nil
 }
 
 // WatchElections runs until ctx ends. It helps voters that cannot elect or keep a leader because

@@ -18,7 +18,7 @@ func (r *Runtime) LateVoters(ctx context.Context) []placement.NodeID {
 		return nil
 	}
 	server := r.server.Load()
-	ctx, cancel := context.WithTimeout(ctx, max(confirmWithin, server.heartbeat))
+	ctx, cancel := context.WithTimeout(ctx, max(confirmWithin, r.timeout()))
 	defer cancel()
 	committed := t.CommitIndex()
 	voters := t.otherVoters()

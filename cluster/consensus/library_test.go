@@ -162,21 +162,6 @@ func TestRaftTimeoutNow(t *testing.T) {
 	})
 }
 
-// A shorter timeout must apply to the silence so far, not only from the next timer on.
-func TestRaftReloadChecksLeader(t *testing.T) {
-	withBareRaft(t, func(t *testing.T, r *bare) {
-		r.send(twoEntries())
-		time.Sleep(600 * time.Millisecond)
-		short := r.ReloadableConfig()
-		short.HeartbeatTimeout, short.ElectionTimeout = 500*time.Millisecond, 500*time.Millisecond
-		err := r.ReloadConfig(short)
-		time.Sleep(time.Millisecond)
-		if err != nil || r.State() != raft.Candidate {
-			t.Errorf("it is a %v: %v", r.State(), err)
-		}
-	})
-}
-
 // While a snapshot arrives, a server must neither vote nor start an election.
 func TestRaftIsBusyDuringSnapshot(t *testing.T) {
 	withBareRaft(t, func(t *testing.T, r *bare) {

@@ -67,12 +67,12 @@ func (r *Runtime) firstHeartbeat(dir *datadir.Dir) (time.Duration, error) {
 	slices.Sort(writes)
 	slices.Sort(delays)
 	m := tuning.Measurements{Write: writes[firstSamples/2], Lag: delays[firstSamples/2]} // medians, so that one outlier does not count
-	report := m.Report()
+	report := m.Report().AtLeast(placement.DefaultConfig().LeaseTTL)
 	r.log.Info("measured disk and timers", "write", m.Write, "timer_delay", m.Lag, "heartbeat", report.Heartbeat)
 	return report.Heartbeat, nil
 }
 
-// minHeartbeat returns the shortest heartbeat that this node can currently sustain.
+// minHeartbeat returns the heartbeat that this node asks for.
 func (r *Runtime) minHeartbeat() tuning.Report {
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return r.cfg.Heartbeat
@@ -83,10 +83,11 @@ func (r *Runtime) minHeartbeat() tuning.Report {
 		recent.Write = max(recent.Write, r.cfg.CheckTime())
 	}
 	keep, raise := recent.Report(), tuning.Measurements{Write: log.FreshWrite(), Lag: r.lag.fresh.Get(now)}.Report()
-	if keep.Heartbeat = min(keep.Heartbeat, r.Heartbeat()); raise.Heartbeat > keep.Heartbeat {
-		return raise
+	keep.Heartbeat = min(keep.Heartbeat, r.timeout())
+	if raise.Heartbeat > keep.Heartbeat {
+		keep = raise
 	}
-	return keep
+	return keep.AtLeast(r.View().Config.LeaseTTL)
 }
 
 // votes returns the answers that count: those of the fastest majority, and the fixed ones.
@@ -103,29 +104,20 @@ func (r *Runtime) votes(answers map[string]rpc.HeartbeatAnswer, missing int) []t
 	return append(fixed, tuning.Majority(all, len(answers)+missing)...)
 }
 
-// ownVotes returns what this node needs as the leader, which a slow disk does not change. It must reach a
-// majority in time. Its own timers and the other voters count only as far as that is harmless.
-func (t *Term) ownVotes() []tuning.Vote {
+// tripVotes returns what this node needs as the leader to reach a majority in time.
+func (t *Term) tripVotes() []tuning.Vote {
 	r := t.runtime
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return nil
 	}
-	vote := func(m tuning.Measurements) tuning.Vote { return tuning.Vote{Node: r.cfg.Node, Report: m.Report()} }
-	most := vote(tuning.Measurements{Lag: r.lag.worst.Get(time.Now())})
 	var trips []tuning.Vote
 	for _, s := range r.Servers() {
-		if !s.Voter {
-			continue
-		}
-		m := tuning.Measurements{Trip: r.server.Load().trans.trips.to(raft.ServerID(s.Instance)), Peer: string(s.Node)}
-		trips = append(trips, vote(m))
-		// Heartbeats wait for the writes of a follower.
-		if n := r.View().Node(s.Node); n != nil && n.Condition(placement.ConditionSlowDisk) == nil {
-			most = tuning.LongestOf([]tuning.Vote{most, vote(m)})
+		if s.Voter {
+			m := tuning.Measurements{Trip: r.server.Load().trans.trips.to(raft.ServerID(s.Instance)), Peer: string(s.Node)}
+			trips = append(trips, tuning.Vote{Node: r.cfg.Node, Report: m.Report()})
 		}
 	}
-	most.Heartbeat = min(most.Heartbeat, tuning.Harmless)
-	return append(tuning.Majority(trips, len(trips)), most)
+	return tuning.Majority(trips, len(trips))
 }
 
 // AnswerHeartbeat answers the leader, or a voter that has lost its leader. If the request
@@ -150,9 +142,11 @@ func (r *Runtime) AnswerHeartbeat(ctx context.Context, _ transport.Identity, ask
 		}
 	}
 	_, receiving := r.Receiving()
+	s := r.server.Load()
 	return rpc.HeartbeatAnswer{
 		Report: r.minHeartbeat(), Running: r.Heartbeat(), Fixed: r.cfg.Heartbeat.Heartbeat > 0,
 		Leads: r.IsLeader(), Receiving: receiving,
+		Lost: string(s.disconnectedLeader()), LastIndex: s.raft.LastIndex(),
 	}, nil
 }
 

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"slices"
 	"sync"
@@ -33,12 +34,15 @@ type serialTransport struct {
 	raft           atomic.Pointer[raft.Raft] // nil until it is created
 	installing     atomic.Pointer[raft.InstallSnapshotRequest]
 	installStarted wait.Notifier // raft has started to install a snapshot
-	interval       time.Duration // between two heartbeats to a voter; raft would send more
+	own            time.Duration // the heartbeat with which raft runs
+	repeating      sync.WaitGroup
 	trips          roundTrips
 	commits        commitNews
 	behind         catchup.Tracker
 	received       atomic.Int64                           // bytes of the snapshot that is being installed
 	holdsBack      atomic.Pointer[func(term uint64) bool] // nil until raft is created
+	// agreed returns the heartbeat of the followers, or 0.
+	agreed func() time.Duration
 	// diverged checks entries before raft gets them; if it returns true, they are
 	// rejected.
 	diverged func(*raft.AppendEntriesRequest) bool
@@ -65,7 +69,8 @@ var errEntriesRejected = errors.New("the follower has the preceding log entry bu
 const idleStreams = 3
 
 func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *serialTransport {
-	t := &serialTransport{NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), interval: heartbeat / tuning.HeartbeatsSent}
+	t := &serialTransport{NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), own: heartbeat}
+	t.agreed = func() time.Duration { return 0 }
 	t.diverged = func(*raft.AppendEntriesRequest) bool { return false }
 	t.committed, t.stalled = func(uint64) {}, func() {}
 	t.trim = func(*raft.AppendEntriesRequest) {}
@@ -102,11 +107,18 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	}
 }
 
+// interval returns the time between two heartbeats to a voter. It suits both the voter's timeout and this
+// leader's lease.
+func (t *serialTransport) interval() time.Duration {
+	return min(t.own, cmp.Or(t.agreed(), t.own)) / tuning.HeartbeatsSent
+}
+
 // sendHeartbeat sends a heartbeat when it is due. If an idle stream has been reset, it
 // tries the next one and then a new one at once: the server may be fine.
 func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (err error) {
 	hurry := t.trips.nextAnswer(id) // no answer can come now, so only countRound notifies
-	timer := time.NewTimer(t.trips.pause(id, t.interval))
+	interval := t.interval()
+	timer := time.NewTimer(t.trips.pause(id, interval))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -121,14 +133,44 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		if err == nil {
 			t.trips.add(id, took)
 			t.behind.Heard(id)
+			t.repeatHeartbeat(id, to, *args, interval)
 		} else {
 			t.trips.miss(id)
 		}
-		if _, down := errors.AsType[dialError](err); err == nil || down || took > t.interval {
+		if _, down := errors.AsType[dialError](err); err == nil || down || took > interval {
 			return err
 		}
 	}
 	return err
+}
+
+// raftHeartbeats is how many heartbeats raft sends within its own timeout, at least.
+const raftHeartbeats = 5
+
+// repeatHeartbeat fills the time until raft's next heartbeat, if the followers run with so much shorter a
+// timeout that they would miss it.
+func (t *serialTransport) repeatHeartbeat(
+	id raft.ServerID, to raft.ServerAddress, args raft.AppendEntriesRequest, interval time.Duration,
+) {
+	repeats := t.own / raftHeartbeats / interval
+	if repeats == 0 {
+		return
+	}
+	next := t.trips.nextAnswer(id)
+	t.repeating.Go(func() {
+		for range repeats {
+			select {
+			case <-time.After(interval):
+			case <-next:
+				return
+			case <-t.closed:
+				return
+			}
+			if !t.leads(id, args.Term) || t.NetworkTransport.AppendEntries(id, to, &args, new(raft.AppendEntriesResponse)) != nil {
+				return
+			}
+		}
+	})
 }
 
 // awaitHeartbeat waits until a server answers a heartbeat. It returns false if the term

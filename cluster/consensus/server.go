@@ -45,6 +45,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
 	s.trans.sending = r.logTransfer
+	s.trans.agreed = func() time.Duration { return r.View().Heartbeat.Timeout }
 	disk.log.SetWriteLimit(logstore.WriteLimit(heartbeat))
 	err := disk.log.Guard(func() error {
 		list, err := disk.snapshots.List()
@@ -98,6 +99,7 @@ func (r *Runtime) stopServer(s *server) error {
 	r.cfg.Port.CloseStreams(transport.KindRaft)
 	s.trans.CloseStreams()
 	defer s.forwarding.Wait()
+	defer s.trans.repeating.Wait()
 	return down.Error()
 }
 
@@ -148,13 +150,17 @@ func (r *Runtime) restart(ctx context.Context, change heartbeatChange) error {
 	return nil
 }
 
-// Heartbeat returns the current heartbeat, or 0 before Open.
+// Heartbeat returns the heartbeat with which raft runs, or 0 before Open. A leader keeps the one with
+// which it was elected.
 func (r *Runtime) Heartbeat() time.Duration {
 	if s := r.server.Load(); s != nil {
 		return s.heartbeat
 	}
 	return 0
 }
+
+// timeout returns the heartbeat from which waits for other voters follow. A leader may run with a shorter one.
+func (r *Runtime) timeout() time.Duration { return max(r.Heartbeat(), r.View().Heartbeat.Timeout) }
 
 func (r *Runtime) raftConfig(heartbeat time.Duration) *raft.Config {
 	c := raft.DefaultConfig()

@@ -42,14 +42,14 @@ func (t *Term) WatchLog(ctx context.Context) {
 		}
 		r.log.Warn("the raft log hangs, unlike those of the other voters: asking one of them to lead", "for", hung)
 		// raft learns of the next term only when the write ends, so the outcome is not known here.
-		_ = t.handOver(ctx, t.successors(t.otherVoters()), t.CommitIndex())
+		_ = t.handOver(ctx, r.successors(t.otherVoters()), t.CommitIndex())
 	}
 }
 
 // successors returns the voters that are not slow and not failing, or all if there is none. Of these,
 // it prefers live ones that are not about to hand over their votes.
-func (t *Term) successors(voters []raft.Server) []raft.Server {
-	nodes := NodesByInstance(t.runtime.View())
+func (r *Runtime) successors(voters []raft.Server) []raft.Server {
+	nodes := NodesByInstance(r.View())
 	fit := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		n := nodes[string(s.ID)]
 		return n != nil && (n.Slow() || n.State == placement.NodeSick)

@@ -84,8 +84,8 @@ func (r *Runtime) Run(ctx context.Context) error {
 			if leads {
 				stop = r.startTerm(ctx, current)
 			} else if agreed := r.View().Heartbeat; tuning.Step(agreed.Timeout) > r.Heartbeat() {
-				// It had no time to hand over first. With a shorter heartbeat than the others it
-				// would win the next election, and lose its lead again.
+				// With a shorter heartbeat than the others it would win the next election, and
+				// lose its lead again.
 				if err := change(heartbeatChange{tuning.Step(agreed.Timeout), agreed.Reason, make(chan error, 1)}); err != nil {
 					return err
 				}

@@ -274,4 +274,7 @@ type HeartbeatAnswer struct {
 	Fixed   bool          `json:"fixed,omitempty"` // its operator has chosen the heartbeat, so it counts even in a minority
 	// Receiving reports whether the server is receiving a snapshot.
 	Receiving bool `json:"receiving,omitempty"`
+	// Lost is the instance of its leader if no stream from that is open. LastIndex is the end of its log.
+	Lost      string `json:"lost,omitempty"`
+	LastIndex uint64 `json:"last_index,omitempty"`
 }

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Harmless is the longest heartbeat that does not make the default lease of owners longer. What only a
-// minority needs counts up to it.
+// Harmless is the longest heartbeat that does not make the default lease of owners longer.
 const Harmless = 600 * time.Millisecond
 
 // Majority returns the votes of the fastest majority of that many voters, or all if too few have
@@ -22,8 +21,8 @@ func Majority(votes []Vote, voters int) []Vote {
 const LowerSoonAfter = 10 * time.Second
 
 // Patience doubles that time whenever the heartbeat has to rise again within [LowerAfter], so that disks
-// which stall now and then do not make it swing. Every voter keeps one, because a change of the heartbeat
-// also changes the leader. The zero value is ready to use.
+// which stall now and then do not make it swing. Every voter keeps one, because the leader may change
+// meanwhile. The zero value is ready to use.
 type Patience struct {
 	last     time.Duration // the heartbeat
 	fell     time.Duration // when it last fell from above Harmless; 0 = never, or it has risen since

@@ -1,10 +1,11 @@
 // Package tuning chooses the heartbeat that all voters of a cluster share
 // (docs/internals/rules.md#s17).
 //
-// Each voter measures the shortest heartbeat that it can sustain ([Measurements]). The
-// leader commits the longest that the fastest majority needs ([Majority], [Rule]). It rises at
-// once. Each change restarts raft on every voter, so it falls only after a quiet time: a short
-// one if it makes leases longer, else ten minutes.
+// Each voter measures the shortest heartbeat that it can sustain ([Measurements]), and asks for
+// as much margin as leaves leases unchanged ([Report.AtLeast]). The leader commits the longest that
+// the fastest majority needs ([Majority], [Rule]). It rises at once. Each change restarts raft on
+// every follower, so it falls only after a quiet time: a short one if it makes the default lease
+// longer, else ten minutes.
 //
 // The package consists of pure functions: it reads no clock and starts no goroutine.
 //
@@ -114,6 +115,16 @@ func (m Measurements) Report() Report {
 	return Report{Step(longest), why}
 }
 
+// AtLeast returns r, or the longest step up to [Harmless] that does not make a lease longer. That margin
+// carries a cluster through a sudden load, which no measurement foresees.
+func (r Report) AtLeast(lease time.Duration) Report {
+	free := Below(min(lease/placement.LeaseHeartbeats, Harmless) + 1)
+	if r.Heartbeat > free {
+		return r
+	}
+	return Report{free, "no measurement needs a longer one"}
+}
+
 // Vote is the report of one voter.
 type Vote struct {
 	Node placement.NodeID
@@ -135,6 +146,9 @@ func LongestOf(votes []Vote) Vote {
 type Rule struct {
 	// Patience is how long a heartbeat above Harmless stays when it is no longer needed. 0 = LowerSoonAfter.
 	Patience time.Duration
+	// Hurry lets the heartbeat fall without a quiet time, because the lease was shortened. Next resets it
+	// once it has fallen.
+	Hurry bool
 
 	called      bool           // Next has been called before
 	excess      bool           // no voter needs the committed heartbeat
@@ -153,11 +167,14 @@ func (r *Rule) Next(now placement.Time, committed, running time.Duration, since 
 	first := !r.called
 	r.called = true
 	switch {
-	case first && running > max(needed, committed):
+	case first && running > max(needed, committed, Harmless):
 		return running, "the leader was elected with it"
 	case needed > committed:
 		r.excess = false
 		return needed, reason
+	case needed < committed && committed <= Harmless && r.Hurry:
+		r.Hurry = false
+		return needed, "the lease was shortened"
 	case needed == committed || missing:
 		r.excess = false
 		return committed, ""

@@ -259,6 +259,7 @@ func (a *Agent) assemble() (*running, error) {
 		JoinStatus:    b.joinStatus,
 		OwnConditions: r.node.OwnConditions, Workers: r.workers, PoolLeader: r.node, Serves: a.serves, Standings: r.node.Standings,
 		ClusterTime: r.node.ClusterTime, Scorers: r.node.Scorers,
+		RenewalsLate: func() time.Duration { return r.node.WorkerBacklog().Late }, WorkerLateness: r.node.WorkerLateness,
 		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		CatchingUp: b.catchingUp,
 		LateVoters: r.node.LateVoters,

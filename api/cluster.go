@@ -147,6 +147,9 @@ type OwnedCounts struct {
 	Stuck []string `json:"stuck"`
 	// WorkerRenewals is how many leases of workers are renewed a second. Only the leader knows it.
 	WorkerRenewals int `json:"worker_renewals,omitempty" required:"false"`
+	// WorkerLateness is how late these renewals are, if that keeps more workers from joining. Only the leader
+	// knows it.
+	WorkerLateness Seconds `json:"worker_lateness,omitempty" required:"false"`
 }
 
 // Freeze prevents new moves, except forced ones.

@@ -19,7 +19,7 @@ const (
 	// duration string; "0s" on the leader.
 	HeaderLastContact = "Holdfast-Last-Contact"
 	// HeaderForwarded is the node that forwarded a request. A request is forwarded at most
-	// once.
+	// once. The answer has it, too.
 	HeaderForwarded = "Holdfast-Forwarded"
 	// HeaderOwner is in a service's answer 421: the node has not processed the request, because
 	// it does not own the chain. The value is the owner's service address, as in [Owner], or

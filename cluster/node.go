@@ -46,6 +46,7 @@ type Node struct {
 	caller    *transport.Caller // for the leader's probes
 	echoes    *transport.Caller // for its measurements of links
 	batches   *transport.Caller // for the requests of workers
+	backlog   atomic.Pointer[heardBacklog]
 	https     *transport.NodeTransport
 	pulls     *transport.NodeTransport
 	consensus *consensus.Runtime

@@ -20,7 +20,7 @@ func (n *Node) SyncWorkers(ctx context.Context, batch sessions.Batch) (sessions.
 		return n.answerSync(ctx, transport.Identity{}, batch)
 	default:
 		to := transport.Target{Instance: leader.Instance, Address: leader.Address}
-		return rpc.CallTargetOften[sessions.Answer](ctx, n.batches, to, rpc.MethodSync, batch)
+		return n.noteBacklog(rpc.CallTargetOften[sessions.Answer](ctx, n.batches, to, rpc.MethodSync, batch))
 	}
 }
 
@@ -29,8 +29,37 @@ func (n *Node) answerSync(ctx context.Context, _ transport.Identity, batch sessi
 	if n.consensus.Serving(ctx) == nil {
 		return sessions.Answer{}, n.consensus.NotLeader()
 	}
-	return n.leader.Sync(ctx, batch)
+	return n.noteBacklog(n.leader.Sync(ctx, batch))
 }
+
+// backlogKept is for how long the leader's word about renewals counts.
+const backlogKept = 3 * time.Second
+
+// heardBacklog is the backlog of the last answer that this node has given or got.
+type heardBacklog struct {
+	sessions.Backlog
+	at time.Time
+}
+
+func (n *Node) noteBacklog(answer sessions.Answer, err error) (sessions.Answer, error) {
+	if err == nil {
+		n.backlog.Store(&heardBacklog{answer.Backlog, time.Now()})
+	}
+	return answer, err
+}
+
+// WorkerBacklog returns how well the servers keep up with the renewals of workers
+// (docs/internals/rules.md#w20). It is for package agent, and never blocks.
+func (n *Node) WorkerBacklog() sessions.Backlog {
+	if heard := n.backlog.Load(); heard != nil && time.Since(heard.at) < backlogKept {
+		return heard.Backlog
+	}
+	return sessions.Backlog{}
+}
+
+// WorkerLateness returns how late the renewals of workers have been for some seconds, if that keeps other
+// workers out. Only the leader knows this; other nodes return 0.
+func (n *Node) WorkerLateness() time.Duration { return n.leader.Workers().Late }
 
 // WhyPoolChain returns why a chain of a pool is vacant, or stays with its owner. Only the leader knows
 // this; other nodes return "".

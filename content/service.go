@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server"
@@ -155,10 +156,31 @@ func isFinal(err error) bool {
 	return ok && p.Code != api.OutcomeUnknown && p.Code != api.NotReady && p.Code != api.Internal
 }
 
+// behindWait is how long an upload waits for the entry that makes this node a holder. A refusal would cost the
+// sender its connection.
+const behindWait = latencyMin
+
+// viewWith returns a state in which an epoch has been assigned, or after a moment the present one.
+func (c *Service) viewWith(epoch placement.Epoch) *fsm.View {
+	limit := time.NewTimer(behindWait)
+	defer limit.Stop()
+	for {
+		view := c.node.View()
+		if placement.Epoch(view.Revision) >= epoch {
+			return view
+		}
+		select {
+		case <-view.Next():
+		case <-limit.C:
+			return view
+		}
+	}
+}
+
 // Accept returns an error unless this node may store content from a client. If this
-// node's state is slightly behind the sender's, it refuses, and the sender retries.
+// node's state stays behind the sender's, it refuses, and the sender retries.
 func (c *Service) Accept(chain placement.ChainID, epoch placement.Epoch) (placement.Incarnation, error) {
-	view, own := c.node.View(), c.node.Incarnation()
+	view, own := c.viewWith(epoch), c.node.Incarnation()
 	if n := view.Node(c.self); own == 0 || n == nil || n.Incarnation != own {
 		return 0, fmt.Errorf("node %s has not announced itself yet", c.self)
 	}

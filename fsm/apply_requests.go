@@ -40,15 +40,17 @@ func (r *request) repeat(req Request) Result {
 // are not kept, because the node's tasks repeat them.
 func (t *tx) remember(req Request, result Result) {
 	answer := resultToRecord(result)
-	if answer.Chain != nil && encodedSize(answer) > AnswerMax {
+	size := encodedSize(answer)
+	if answer.Chain != nil && size > AnswerMax {
 		answer.Chain = nil
+		size = encodedSize(answer)
 	}
-	t.setRequest(&request{key: req.Key, hash: req.Hash, expires: t.now.Add(t.config.RequestTTL), answer: answer})
+	t.setRequest(&request{key: req.Key, hash: req.Hash, expires: t.now.Add(t.config.RequestTTL), answer: answer}, size)
 }
 
-// setRequest stores a remembered answer and accounts for its size.
-func (s *state) setRequest(r *request) {
-	r.size = int64(encodedSize(r.answer) + len(r.key) + len(r.hash))
+// setRequest stores a remembered answer of that encoded size.
+func (s *state) setRequest(r *request, answerBytes int) {
+	r.size = int64(answerBytes + len(r.key) + len(r.hash))
 	s.requests.Set(r.key, r)
 	s.expiries.Set(expiryKey(r.expires, r.key), r.key)
 	s.reqBytes += r.size

@@ -27,7 +27,9 @@ func (f *fields) add(name, value string) {
 	if f.text.Len() > 0 {
 		f.text.WriteByte(',')
 	}
-	fmt.Fprintf(&f.text, "%q:%s", name, value)
+	f.text.WriteString(quoted(name, strconv.Quote))
+	f.text.WriteByte(':')
+	f.text.WriteString(value)
 }
 
 func (f *fields) String() string { return "{" + f.text.String() + "}" }
@@ -41,13 +43,16 @@ type difference struct{ before, after fields }
 // on both sides of a creation or removal is left out.
 func (d *difference) compare(before, after reflect.Value, created, removed bool) {
 	for i := range before.NumField() {
-		name := before.Type().Field(i).Name
 		x, y := before.Field(i), after.Field(i)
-		if internalField(before.Type(), name) || reflect.DeepEqual(x.Interface(), y.Interface()) {
+		if identical(x, y) {
 			continue
 		}
+		name := before.Type().Field(i).Name
 		if name == "Config" || name == "Spec" || name == "Settings" {
 			d.compare(target(x), target(y), created, removed)
+			continue
+		}
+		if internalField(before.Type(), name) || reflect.DeepEqual(x.Interface(), y.Interface()) {
 			continue
 		}
 		if !created {
@@ -56,6 +61,18 @@ func (d *difference) compare(before, after reflect.Value, created, removed bool)
 		if !removed {
 			d.after.add(fieldName(name), fieldValue(name, y))
 		}
+	}
+}
+
+// identical reports whether it is obvious that two fields are equal, as it is for most. It allocates nothing.
+func identical(x, y reflect.Value) bool {
+	switch x.Kind() {
+	case reflect.Slice, reflect.Map, reflect.Interface:
+		return x.IsNil() && y.IsNil()
+	case reflect.Struct, reflect.Array, reflect.Func:
+		return false
+	default:
+		return x.Equal(y)
 	}
 }
 
@@ -196,7 +213,18 @@ func scoreText(s placement.Score) string {
 	return strconv.FormatFloat(s.Float(), 'f', -1, 64)
 }
 
-func jsonText(s string) string {
+// quoted returns a text in quotes. It calls quote only if a character may need an escape.
+func quoted(s string, quote func(string) string) string {
+	special := func(r rune) bool { return r < ' ' || r > '~' || strings.ContainsRune(`"\<>&`, r) }
+	if strings.ContainsFunc(s, special) {
+		return quote(s)
+	}
+	return `"` + s + `"`
+}
+
+func jsonText(s string) string { return quoted(s, marshalText) }
+
+func marshalText(s string) string {
 	text, err := json.Marshal(s)
 	if err != nil {
 		panic(err) // a string always has an encoding

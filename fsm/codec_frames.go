@@ -54,8 +54,13 @@ const (
 type frame struct {
 	frameRecord
 	nodes, hashes map[string]uint64 // index + 1 in the tables; 0 means ""
-	specs         []*placement.Spec
+	specs         []hashedSpec
 	seen          map[*placement.Spec]uint64 // index of specs that chains share
+}
+
+type hashedSpec struct {
+	*placement.Spec
+	hash uint64
 }
 
 func newFrame() *frame {
@@ -144,10 +149,12 @@ func tableIndex[T ~string](word T, places map[string]uint64, table *[]T) uint64 
 func (f *frame) spec(s *placement.Spec) uint64 {
 	at, ok := f.seen[s]
 	if !ok {
-		i := slices.IndexFunc(f.specs, func(other *placement.Spec) bool { return other.Equal(s) })
+		hash := specHash(s)
+		i := slices.IndexFunc(f.specs, func(other hashedSpec) bool { return other.hash == hash && other.Equal(s) })
 		if i < 0 {
 			i = len(f.specs)
-			f.specs, f.Specs = append(f.specs, s), append(f.Specs, specToRecord(*s))
+			f.specs = append(f.specs, hashedSpec{s, hash})
+			f.Specs = append(f.Specs, specToRecord(*s))
 		}
 		at = uint64(i) //nolint:gosec // at most frameSpecs
 		f.seen[s] = at

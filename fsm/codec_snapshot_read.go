@@ -151,7 +151,7 @@ func (s *loader) load(kind recordKind, body []byte) error {
 		return decodeInto(body, func(r *unlistedRecord) { s.loadUnlisted(UnlistedCopy(*r)) })
 	case recRequest:
 		return decodeInto(body, func(r *requestRecord) {
-			s.setRequest(&request{key: r.Key, hash: r.Hash, expires: r.Expires, answer: r.Answer})
+			s.setRequest(&request{key: r.Key, hash: r.Hash, expires: r.Expires, answer: r.Answer}, encodedSize(r.Answer))
 		})
 	case recDecision:
 		return decodeInto(body, func(r *historyRecord) { s.decisions.push(r.Revision, *r.record()) })

@@ -15,13 +15,15 @@ import (
 
 // Times between requests (docs/internals/rules.md#w14).
 const (
-	overdue     = 500 * time.Millisecond // after which another server is asked
-	overdueJoin = 3 * time.Second        // the same for a join, which risks no lease
-	overdueMax  = 5 * time.Second        // without a lease, the patience doubles up to this: the servers may just be slow
-	quickJitter = 200 * time.Millisecond // after a failure, while other servers have not been tried
-	jitterMin   = 50 * time.Millisecond  // limits the rate of requests in the last moments of a lease
-	jitterMax   = time.Second            // without a lease
-	earlyPause  = 100 * time.Millisecond // between requests that are answered early, and without news
+	overdue      = 500 * time.Millisecond // after which another server is asked, at the earliest
+	overdueUsual = 2 * time.Second        // the same with a long lease, while answers are on time
+	overdueJoin  = 3 * time.Second        // the same for a join, which risks no lease
+	overdueMax   = 10 * time.Second       // without a lease, the patience doubles up to this: the servers may just be slow
+	starved      = 100 * time.Millisecond // a timer that fires so late shows that this process lacks processor time
+	quickJitter  = 200 * time.Millisecond // after a failure, while other servers have not been tried
+	jitterMin    = 50 * time.Millisecond  // limits the rate of requests in the last moments of a lease
+	jitterMax    = time.Second            // without a lease
+	earlyPause   = 100 * time.Millisecond // between requests that are answered early, and without news
 	// abandonedMax is how long a request may last beyond its wait.
 	abandonedMax = 15 * time.Second
 )
@@ -45,17 +47,20 @@ func (s *session) jitterLimit() time.Duration {
 }
 
 // patience returns how late the answer to a request may be. Changing servers costs several requests' worth,
-// and if thousands of workers do it because all servers are busy, these never recover. So a worker whose
-// last answers were late waits longer, but keeps a quarter of what is left of its lease.
+// and if thousands of workers do it because all servers are busy, these never recover. So a worker uses a
+// third of the time that its lease leaves, and two thirds after a failure. One whose last answers were late
+// waits longer, but keeps a quarter.
 func (s *session) patience(in *api.SyncRequest, wait time.Duration) time.Duration {
 	slow, left := 2*time.Duration(s.lateness.Load()), s.end-s.clock.Now()
 	switch {
 	case in.Session == nil:
-		return max(overdueJoin, min(slow, overdueMax))
+		return min(max(overdueJoin<<min(s.retry.failures/s.servers.configured, 2), slow), overdueMax)
 	case left <= 0:
-		return min(max(overdue<<min(s.retry.failures, 4), slow), overdueMax)
+		return min(max(overdue<<min(s.retry.failures, 5), slow), overdueMax)
 	}
-	return max(overdue, min(slow, (left-wait)*3/4))
+	spare := left - wait
+	usual := min(spare*time.Duration(min(s.retry.failures+1, 2))/3, overdueUsual)
+	return max(overdue, usual, min(slow, spare*3/4))
 }
 
 // noteLateness records how much later than it was due an answer came, also an abandoned one.
@@ -110,7 +115,7 @@ func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 	if wait > 0 {
 		news = s.news
 	}
-	for late := false; ; late = true {
+	for late := false; ; {
 		select {
 		case r := <-replies:
 			if r.err == nil {
@@ -122,7 +127,11 @@ func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 		case <-news:
 			to.abandon(cancel)
 			return nil
-		case <-timer.C:
+		case fired := <-timer.C:
+			if time.Since(fired) > starved && s.clock.Now() >= s.end { // another request would only add to that
+				timer.Reset(patience)
+				continue
+			}
 		}
 		if late {
 			to.abandon(cancel)
@@ -130,6 +139,7 @@ func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 			return nil
 		}
 		s.probe(ctx)
+		late = true
 		news = nil
 		timer.Reset(jitter(s.jitterLimit())) // the answer may still come
 	}

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	dialTimeout     = 3 * time.Second
+	dialTimeout     = abandonedMax     // the session turns away long before
 	spareTimeout    = 10 * time.Second // after which an unused connection is closed
 	probeTimeout    = time.Second
 	answerBytesMax  = 256 << 20

@@ -231,9 +231,17 @@ func (s *session) request() *api.SyncRequest {
 	s.describe(in)
 	hasNews := len(in.Released) > 0 || in.Stopping != closed(s.told) || in.NotReadyWhy != s.toldWhy
 	if !hasNews && s.retry.failures == 0 {
-		in.WaitMS = s.wait.Milliseconds()
+		in.WaitMS = s.nextWait().Milliseconds()
 	}
 	return in
+}
+
+// nextWait returns how long a request may wait for a change. After a late answer, little of the lease is left.
+func (s *session) nextWait() time.Duration {
+	if left := s.end - s.clock.Now(); left > 0 {
+		return min(s.wait, left/2)
+	}
+	return s.wait
 }
 
 // releases returns as many releases as fit into a request. The caller must hold s.mu.

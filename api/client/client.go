@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
 	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
@@ -18,10 +19,18 @@ import (
 // DefaultRetry is how long a call is retried without [WithRetry].
 const DefaultRetry = 15 * time.Second
 
+// idleMax is how many connections to a node stay open. Each concurrent call needs one, and a node takes
+// this many calls at once.
+const idleMax = limits.Connections / 8
+
 // Client is a client of one cluster. Create it with [New].
 type Client struct {
 	addrs []*url.URL
 	first atomic.Int64 // index of the address that answered last
+	// writer is 1 + the index of the address at which the leader was found, or 0. forwarded counts the writes that
+	// have not gone there directly.
+	writer, forwarded atomic.Int64
+
 	http  *http.Client
 	token string
 	tls   *tls.Config
@@ -68,7 +77,7 @@ func New(addrs []string, opts ...Option) (*Client, error) {
 		c.http = &http.Client{Transport: &http.Transport{
 			DialContext:         resolve.Dialer(3 * time.Second),
 			TLSClientConfig:     c.tls,
-			MaxIdleConnsPerHost: 64,
+			MaxIdleConnsPerHost: idleMax,
 			IdleConnTimeout:     90 * time.Second,
 		}}
 	}

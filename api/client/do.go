@@ -37,8 +37,9 @@ func (c *Client) do(ctx context.Context, k *call, out any) error {
 	if k.method != http.MethodGet && k.header.Get(api.HeaderIdempotencyKey) == "" {
 		k.header.Set(api.HeaderIdempotencyKey, NewKey())
 	}
+	forwarded := false
 	try := func(ctx context.Context, at int) error {
-		ctx, cancel := context.WithTimeoutCause(ctx, k.timeout, fmt.Errorf("%s did not answer within %v", c.addrs[at].Host, k.timeout))
+		ctx, cancel := context.WithTimeoutCause(ctx, k.timeout, &silence{c.addrs[at].Host, k.timeout})
 		defer cancel()
 		resp, err := c.send(ctx, at, k, bytes.NewReader(body), int64(len(body)))
 		if err != nil {
@@ -46,20 +47,36 @@ func (c *Client) do(ctx context.Context, k *call, out any) error {
 		}
 		defer resp.Body.Close()
 		k.meta.fill(resp)
+		forwarded = resp.Header.Get(api.HeaderForwarded) != ""
 		if out == nil {
 			return nil
 		}
 		return k.decode(resp.Body, c.addrs[at].Host, out)
 	}
-	if !k.once {
+	switch {
+	case k.once:
+		err := try(ctx, int(c.first.Load()))
+		if err != nil && retryable(err) {
+			c.preferNext()
+		}
+		return err
+	case k.method == http.MethodGet:
 		return c.tryAll(ctx, try)
 	}
-	err := try(ctx, int(c.first.Load()))
-	if err != nil && retryable(err) {
-		c.preferNext()
+	err := c.tryLeaderFirst(ctx, try)
+	if err == nil {
+		c.noteWrite(ctx, forwarded)
 	}
 	return err
 }
+
+// silence is the cause for which a call has given up on a node.
+type silence struct {
+	host  string
+	after time.Duration
+}
+
+func (s *silence) Error() string { return fmt.Sprintf("%s did not answer within %v", s.host, s.after) }
 
 // decode reads an answer of limited size.
 func (c *call) decode(body io.Reader, from string, out any) error {

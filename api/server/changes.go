@@ -30,6 +30,9 @@ func (s *Server) changedChains(ctx context.Context, sel chainFilter, fields stri
 			since = uint64(w.quiet)
 		}
 	}
+	if p := x.passGate(ctx); p != nil {
+		return nil, p
+	}
 	s.stamp(x, v)
 	return s.collect(x, v, leads, sel, fields, since, limit), nil
 }

@@ -16,9 +16,7 @@ func (x *exchange) decode(into any, emptyAllowed bool) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(x.r.Context(), x.timeout/3) // a forwarding node waits for half
-	defer cancel()
-	if p := x.reserveDecoded(ctx, body.Cost); p != nil {
+	if p := x.reserveDecoded(body.Cost); p != nil {
 		return p
 	}
 	return body.Decode(into, x.fields)
@@ -85,11 +83,13 @@ func (x *exchange) decodedBudget() *decodedBudget {
 }
 
 // reserveDecoded reserves the memory of the decoded body until release, in place of that of an earlier attempt.
-func (x *exchange) reserveDecoded(ctx context.Context, cost int64) *api.Problem {
+func (x *exchange) reserveDecoded(cost int64) *api.Problem {
 	x.releaseDecoded()
 	if cost <= decodedFree {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(x.r.Context(), x.timeout/3) // a forwarding node waits for half
+	defer cancel()
 	budget := x.decodedBudget()
 	if !budget.acquire(ctx, cost) {
 		x.bodies.refused.Inc()

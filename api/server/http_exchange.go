@@ -27,6 +27,7 @@ type exchange struct {
 	server    *Server
 	route     *route
 	w         http.ResponseWriter // of the present attempt
+	out       *outcomeWriter      // below w
 	r         *http.Request
 	forwarded bool // by another node; it is not forwarded again
 	caller    Caller
@@ -96,6 +97,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	x, p := s.open(out, r, rt)
 	defer x.release()
+	defer out.leaveGate()
 	if p != nil {
 		s.writeProblem(out, p)
 		return
@@ -156,9 +158,9 @@ func (s *Server) noRoute(w http.ResponseWriter, r *http.Request) *api.Problem {
 
 // open authorizes a request and reads its common parameters and its body. Call release on the
 // result, also after a problem.
-func (s *Server) open(w http.ResponseWriter, r *http.Request, rt *route) (*exchange, *api.Problem) {
+func (s *Server) open(w *outcomeWriter, r *http.Request, rt *route) (*exchange, *api.Problem) {
 	x := &exchange{
-		server: s, route: rt, w: w, r: r, status: http.StatusOK, fields: &s.fields,
+		server: s, route: rt, w: w, out: w, r: r, status: http.StatusOK, fields: &s.fields,
 		forwarded: fromPeer(r) && r.Header.Get(api.HeaderForwarded) != "",
 		lineage:   r.Header.Get(api.HeaderLineage),
 	}
@@ -171,6 +173,9 @@ func (s *Server) open(w http.ResponseWriter, r *http.Request, rt *route) (*excha
 	}
 	if p == nil {
 		p = x.acquire()
+	}
+	if p == nil {
+		p = x.yieldToRenewals()
 	}
 	if p == nil {
 		p = x.plainBody()
@@ -269,7 +274,7 @@ func (x *exchange) readKey() *api.Problem {
 
 func requestHash(method, at string, body []byte) []byte {
 	h := sha256.New()
-	fmt.Fprintf(h, "%s %s\n", method, at)
+	h.Write([]byte(method + " " + at + "\n"))
 	h.Write(body)
 	return h.Sum(nil)
 }
@@ -292,11 +297,20 @@ func checkText(field, text string, limit int) *api.Problem {
 type outcomeWriter struct {
 	http.ResponseWriter
 	status int
-	upload bool // the request has a body that is streamed, over HTTP/1
+	upload bool   // the request has a body that is streamed, over HTTP/1
+	leave  func() // gives back its place in the gate; nil: it has none
+}
+
+func (w *outcomeWriter) leaveGate() {
+	if w.leave != nil {
+		w.leave()
+		w.leave = nil
+	}
 }
 
 // WriteHeader implements http.ResponseWriter.
 func (w *outcomeWriter) WriteHeader(status int) {
+	w.leaveGate()
 	if w.status == 0 {
 		w.status = status
 	}

@@ -77,13 +77,13 @@ func (s *Server) retry(w http.ResponseWriter, x *exchange, here func(context.Con
 	unknown := false
 	x.until = time.Now().Add(x.timeout)
 	for backoff := retryMin; ; backoff = min(2*backoff, retryMax) {
-		begin, term := time.Now(), s.cfg.Leadership.Status().Term
-		code := s.attempt(w, x, here)
+		begin, status := time.Now(), s.cfg.Leadership.Status()
+		code := s.attempt(w, x, &status, here)
 		if code == "" {
 			return nil
 		}
 		if code == api.OutcomeUnknown && !unknown {
-			unknown, x.askedIn = true, term
+			unknown, x.askedIn = true, status.Term
 			if end := begin.Add(s.cfg.State.View().Config.RequestTTL / 2); end.Before(x.until) {
 				x.until = end
 			}
@@ -113,10 +113,11 @@ func (x *exchange) readWait() time.Duration {
 
 // attempt tries once, here or at the leader. It returns "" if the request has been answered, else
 // no-leader if nothing was done, or outcome-unknown.
-func (s *Server) attempt(w http.ResponseWriter, x *exchange, here func(context.Context) api.Code) api.Code {
+func (s *Server) attempt(
+	w http.ResponseWriter, x *exchange, status *Status, here func(context.Context) api.Code,
+) api.Code {
 	ctx, cancel := context.WithDeadline(x.r.Context(), x.until.Add(x.readWait()))
 	defer cancel()
-	status := s.cfg.Leadership.Status()
 	if status.IsLeader {
 		return here(ctx)
 	}
@@ -169,6 +170,7 @@ func (s *Server) forward(ctx context.Context, w http.ResponseWriter, x *exchange
 		return code
 	}
 	defer resp.Body.Close()
+	resp.Header.Set(api.HeaderForwarded, string(self))
 	if x.route.kind != write {
 		unwatch() // the answer has begun
 		copyHead(w, resp)

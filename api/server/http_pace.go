@@ -21,8 +21,8 @@ type pacer struct {
 }
 
 // admit waits until an entry with that many items may be proposed. The caller calls done when it
-// has the result.
-func (p *pacer) admit(ctx context.Context, items int) (done func()) {
+// has the result. late says that renewals of workers wait, too.
+func (p *pacer) admit(ctx context.Context, items int, late bool) (done func()) {
 	if items < pacedItems {
 		p.written.Store(new(time.Now()))
 		return func() {}
@@ -41,7 +41,7 @@ func (p *pacer) admit(ctx context.Context, items int) (done func()) {
 	began := time.Now()
 	return func() {
 		var pause time.Duration
-		if last := p.written.Load(); last != nil && time.Since(*last) < pacedFor {
+		if last := p.written.Load(); late || (last != nil && time.Since(*last) < pacedFor) {
 			pause = min((pacedShare-1)*time.Since(began), paceWaitMax)
 		}
 		time.AfterFunc(pause, func() { <-p.turn })

@@ -21,6 +21,11 @@ func (s *Server) view(ctx context.Context) (*fsm.View, error) {
 	if x.blocking {
 		v = s.await(ctx, x, v, x.revision, func(v *fsm.View) bool { return uint64(v.Revision) > x.revision })
 	}
+	if x.route.isList() {
+		if p := x.passGate(ctx); p != nil {
+			return nil, p
+		}
+	}
 	s.stamp(x, v)
 	return v, nil
 }

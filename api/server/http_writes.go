@@ -58,7 +58,7 @@ func (s *Server) submit(ctx context.Context, reason string, req fsm.Request, bod
 	if batch, ok := body.(*fsm.PutChains); ok {
 		items = len(batch.Items)
 	}
-	defer s.pacer.admit(ctx, items)()
+	defer s.pacer.admit(ctx, items, s.gate.slows())()
 	op := fsm.Op{Actor: actor(ctx), Reason: reason, Request: req, Body: body}
 	results, err := s.cfg.Writer.Propose(ctx, op)
 	if err != nil {

@@ -85,6 +85,7 @@ func stateHeaders() []openapi.Value {
 		{Name: api.HeaderLineage, Description: "the history that the revision belongs to; a restore begins a new one"},
 		{Name: api.HeaderKnownLeader, Type: "boolean", Description: "whether the answering node knows a leader"},
 		{Name: api.HeaderLastContact, Description: "time since the answering node heard from the leader, such as 12ms"},
+		{Name: api.HeaderForwarded, Description: "only if the node has passed the request on to the leader: its id"},
 		{Name: api.HeaderStale, Description: "only if no leader confirms the state: unconfirmed, or expired after a lease"},
 	}
 }

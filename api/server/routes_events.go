@@ -84,8 +84,14 @@ func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 	lag := time.NewTimer(eventsLagMax)
 	defer lag.Stop()
 	for {
+		leave := s.gate.enter(r.Context(), x)
+		if leave == nil {
+			return nil
+		}
 		v = s.cfg.State.View()
-		if err := st.send(v); err != nil {
+		err := st.send(v)
+		leave()
+		if err != nil {
 			return nil //nolint:nilerr // the client is gone
 		}
 		select {

@@ -125,6 +125,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 		owned.Down, owned.Stuck = texts(c.services.Down), texts(c.services.Stuck)
 		if out.Status.Pools != nil { // an idle log does not tell how long their chains have been vacant
 			in.Now, owned.WorkerRenewals = c.leaderTime, c.services.WorkerRenewals
+			owned.WorkerLateness = c.services.WorkerLateness
 		}
 	}
 	out.Time, out.Status.LeaderTime, out.Status.Replicas = time.Now().UTC(), s.leaderTime(), s.replicas()
@@ -132,6 +133,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	out.Status.Stale = stale
 	out.Status.Scorers = s.scorers()
 	out.Status.Owned.Down, out.Status.Owned.Stuck, out.Status.Owned.WorkerRenewals = owned.Down, owned.Stuck, owned.WorkerRenewals
+	out.Status.Owned.WorkerLateness = owned.WorkerLateness
 	setReplication(&out.Status, s.replicationStatus(v, c.replication.Load()))
 	if r := out.Status.Replication; r != nil && len(r.Needed) > 0 {
 		out.Nodes = slices.Clone(out.Nodes)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -126,6 +127,9 @@ func (s *Server) countOwned(v *fsm.View, pools *api.PoolCounts) api.OwnedCounts 
 	}
 	if pools != nil && s.cfg.PoolLeader != nil {
 		out.WorkerRenewals = int(s.cfg.PoolLeader.WorkerRenewals())
+	}
+	if pools != nil && s.cfg.WorkerLateness != nil {
+		out.WorkerLateness = api.Seconds(s.cfg.WorkerLateness().Round(time.Millisecond))
 	}
 	if s.cfg.ServiceHealth == nil || !v.NodesOwn() { // without owned chains, no node renews a lease
 		return out

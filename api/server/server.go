@@ -160,6 +160,11 @@ type Config struct {
 	// ServiceHealth returns what the leader knows about the service of a node. Optional.
 	ServiceHealth func(*placement.Node) (down bool, stuck int)
 	PoolLeader    PoolLeader // optional
+	// RenewalsLate returns how late the renewals of workers are at this moment. Clients wait for them. It must not
+	// block. Optional.
+	RenewalsLate func() time.Duration
+	// WorkerLateness returns [api.OwnedCounts.WorkerLateness]. Optional.
+	WorkerLateness func() time.Duration
 	// Standings returns what nodes have told the leader about their copies of chains with acks. Optional.
 	Standings func() placement.Standings
 	// TakeVote makes a running node a standby before it is removed, or refuses. It works only on the
@@ -233,6 +238,7 @@ type Server struct {
 	streams     atomic.Int64  // open event streams
 	copyWaiters atomic.Int64  // reads that wait for a live copy
 	pacer       pacer
+	gate        *gate
 	turns       turns
 	events      eventTexts
 	overviews   overviewCache
@@ -259,6 +265,7 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, mux: http.NewServeMux(), routes: map[string]*route{}, metrics: m, limits: cfg.Limits.withDefaults(), forecasts: make(chan struct{}, 1), page: ui.New()}
 	s.pacer.turn, s.plans = make(chan struct{}, 1), make(chan struct{}, plansMax())
 	s.turns = newTurns()
+	s.gate = newGate(cfg.RenewalsLate)
 	s.stopping = make(chan struct{}, 1)
 	s.started = time.Now()
 	s.decoded.max, s.decodedOwn.max = 2*s.limits.BodyBytes, s.limits.BodyBytes
@@ -272,6 +279,7 @@ func New(cfg Config) (*Server, error) {
 	if err := errors.Join(
 		cfg.Metrics.Register(newFindingsCollector(s)), cfg.Metrics.Register(newPoolCollector(s)), registerQuotaMetrics(&s.cfg),
 		cfg.Metrics.Register(newReplicationCollector(s)), s.registerStaleMetrics(),
+		cfg.Metrics.Register(s.gate.gauge()),
 	); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}

@@ -77,6 +77,7 @@ and has its own connection. All start at once, and the time until every chain is
 No chain may ever have two owners, and no fencing token may go back. Then come these phases:
 
   idle    log entries, CPU time and memory while nothing happens
+  flood   one client sends all the writes, lists and watches that it can; ownerships that are lost
   kill    the leader and a follower are killed and restarted in turn; ownerships that are lost
   stop    one worker stops; time until its chains have other owners
   vanish  the same for one that ends without a word

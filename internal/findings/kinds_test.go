@@ -76,6 +76,7 @@ var kindRows = map[string][]kindRow{
 		{"worker-drain-stuck", "a chain of a draining worker fits on no other"},
 		{"worker-stuck", "a worker has not yielded within `handover_timeout`"},
 		{"lease-short", "workers renew more than 5,000 times a second; it names the `lease_ttl` to set"},
+		{"renewals-late", "the servers cannot keep up with renewals, so new workers wait"},
 		{"renewals-many", "workers renew that often only because their `wait_ms` is short"},
 		{"restore-guard", "after a restore, nothing moves until all nodes have listed their copies"},
 		{"restore-unfinished", "`backup restore --chain` is running, or was killed"},

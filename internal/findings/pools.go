@@ -196,6 +196,10 @@ func (r *report) poolFull(p *Pool) *api.Finding {
 
 // renewals names the shortest lease in whole seconds that brings the renewals down to renewalsMax.
 func (r *report) renewals() {
+	if r.Status.Owned.WorkerLateness > 0 {
+		r.lateRenewals()
+		return
+	}
 	perLease := r.pooled().Workers * renewalsPerLease
 	if r.Lease == 0 || float64(perLease) <= renewalsMax*r.Lease.Seconds() {
 		r.needlessRenewals()
@@ -207,6 +211,16 @@ func (r *report) renewals() {
 		fmt.Sprintf("With %s, they renew it %s times a second. Above %s, the servers may fall behind, and owners lose their chains.",
 			span(r.Lease), num(int(float64(perLease)/r.Lease.Seconds())), num(renewalsMax)),
 		"A longer lease also makes failovers that much slower. To set it: holdfast config set lease_ttl="+needed.String())
+}
+
+// lateRenewals says that the servers are at their limit (docs/internals/rules.md#w20).
+func (r *report) lateRenewals() {
+	late := time.Duration(r.Status.Owned.WorkerLateness)
+	r.add(api.SeverityWarning, "renewals-late", "The servers cannot keep up with "+
+		plural.Grouped(r.pooled().Workers, "worker", "workers")+".",
+		"Renewals are "+late.String()+" late. So new workers must wait, and chains and clients are served more slowly.",
+		"Give the servers more processors, or find a client that floods them. "+
+			"Twice the lease halves the renewals, but slows failovers: holdfast config set lease_ttl="+(2*r.Lease).String())
 }
 
 // needlessRenewals finds workers that ask so often that no lease_ttl helps. The rate is measured, and

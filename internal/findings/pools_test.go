@@ -108,6 +108,10 @@ func poolExamples() []example {
 			in.addPool(rooms(100, 0, 0))
 			s.Owned.WorkerRenewals = 9000
 		}, "renewals-many"},
+		{"servers at their limit", 3, func(in *Input, s *api.ClusterStatus) {
+			in.addPool(rooms(4000, 0, 0))
+			s.Owned.WorkerLateness = api.Seconds(130 * time.Millisecond)
+		}, "renewals-late"},
 	}
 }
 

@@ -20,8 +20,8 @@ const (
 const (
 	Workers        = 50_000 // connections, in addition to those of the port
 	WaitingJoins   = 1024
-	JoinBurst      = 512
-	JoinsPerSecond = 200      // after those of the burst
+	JoinBurst      = 128
+	JoinsPerSecond = 200      // after those of the burst, while renewals are on time
 	SyncBytes      = 24 << 20 // of a request: 100,000 releases with the longest ids
 )
 

@@ -15,12 +15,16 @@ import (
 type Batch struct {
 	Syncs []Sync `json:"syncs,omitempty"`
 	Uses  []Use  `json:"uses,omitempty"`
+	// Delay is how much longer than usual the server's last call has taken, until its state had the answer.
+	Delay time.Duration `json:"delay,omitempty"`
 }
 
 // Sync is one request of a worker. The server has checked its form.
 type Sync struct {
-	Pool     placement.PoolID      `json:"pool"`
-	Process  placement.ProcessHash `json:"process"`
+	// From [placement.PoolSettingsLevel] on, a server leaves out Pool and Process if its state shows that
+	// they are those of Session.
+	Pool     placement.PoolID      `json:"pool,omitempty"`
+	Process  placement.ProcessHash `json:"process,omitzero"`
 	Session  placement.Incarnation `json:"session,omitempty"` // 0 = it joins
 	Revision placement.Revision    `json:"revision,omitempty"`
 	Join     *Join                 `json:"join,omitempty"`
@@ -66,6 +70,13 @@ type Answer struct {
 	TTL     time.Duration `json:"ttl"` // of the leases
 	Syncs   []Verdict     `json:"syncs,omitempty"`
 	Uses    []Verdict     `json:"uses,omitempty"`
+	Backlog Backlog       `json:"backlog,omitzero"`
+}
+
+// Backlog says how well the servers keep up with the workers (docs/internals/rules.md#w20).
+type Backlog struct {
+	Late time.Duration `json:"late,omitempty"` // the mean lateness of renewals
+	Full bool          `json:"full,omitempty"` // no more workers may join for now
 }
 
 // Verdict answers one item of a batch. The zero value accepts it, and renews the lease of a session.
@@ -76,6 +87,9 @@ type Verdict struct {
 	// Unrenewed says that the worker gets its list, but no time: it keeps naming an outdated revision.
 	Unrenewed bool `json:"unrenewed,omitempty"`
 }
+
+// RenewalsPerLease is how often a worker renews its lease before that would end.
+const RenewalsPerLease = 5
 
 // ValidFor returns how long a worker may act after it asked. Its clock may be slow, it may look at
 // that only every 100 ms, and it needs a moment to stop (docs/internals/rules.md#o3).

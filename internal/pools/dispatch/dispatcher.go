@@ -6,11 +6,13 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/pools/pace"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -23,6 +25,8 @@ type Node interface {
 	LeaderChanged() <-chan struct{}
 	// SyncWorkers makes one attempt to get the leader's answer.
 	SyncWorkers(context.Context, sessions.Batch) (sessions.Answer, error)
+	// WorkerBacklog returns what the leader has lately said about renewals.
+	WorkerBacklog() sessions.Backlog
 }
 
 // Dispatcher answers the requests of workers, and the first uses of keys.
@@ -30,13 +34,14 @@ type Dispatcher struct {
 	node Node
 	// Each has its own call to the leader, so a renewal never waits behind joins or first uses.
 	renewals, joins, uses *queue
-	pace                  joinPace
+	began                 time.Time
 
 	servers atomic.Pointer[[]string] // URLs
 	stopped chan struct{}
 
 	mu      sync.Mutex
 	waiting map[subject][]chan struct{}
+	turns   pace.Joins
 }
 
 // subject is what a request waits for: a change of a session, or of a chain.
@@ -48,7 +53,7 @@ type subject struct {
 // New returns a Dispatcher. It starts nothing.
 func New(node Node) *Dispatcher {
 	d := &Dispatcher{
-		node: node, stopped: make(chan struct{}), waiting: map[subject][]chan struct{}{},
+		node: node, began: time.Now(), stopped: make(chan struct{}), waiting: map[subject][]chan struct{}{},
 		renewals: newQueue(node, 0), joins: newQueue(node, limits.WaitingJoins), uses: newQueue(node, 0),
 	}
 	d.listServers(node.View())

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/pools/pace"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 )
 
@@ -69,6 +70,7 @@ func (t *ticket) textBytes() int {
 // the next one.
 type queue struct {
 	node     Node
+	began    time.Time
 	capacity int           // 0 = only the API limits it
 	arrived  chan struct{} // size 1: the queue is no longer empty
 	urgent   chan struct{} // size 1: a ticket cannot wait for others
@@ -77,10 +79,14 @@ type queue struct {
 	tickets []*ticket
 	since   time.Time // arrival of the first one
 	failure error     // of the last call
+	delay   pace.Delay
 }
 
 func newQueue(node Node, capacity int) *queue {
-	return &queue{node: node, capacity: capacity, arrived: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
+	return &queue{
+		node: node, began: time.Now(), capacity: capacity,
+		arrived: make(chan struct{}, 1), urgent: make(chan struct{}, 1),
+	}
 }
 
 // add queues a ticket. It returns false if the queue is full.
@@ -106,6 +112,7 @@ func (q *queue) run(ctx context.Context) {
 		if len(tickets) == 0 {
 			continue
 		}
+		sent := time.Now()
 		answer, err := q.call(ctx, tickets, changed)
 		q.mu.Lock()
 		if q.failure = err; err != nil { // the whole batch is sent again, to whoever leads then
@@ -113,7 +120,7 @@ func (q *queue) run(ctx context.Context) {
 		}
 		q.mu.Unlock()
 		if err == nil {
-			lagging.Go(func() { q.deliver(ctx, tickets, answer) })
+			lagging.Go(func() { q.deliver(ctx, tickets, answer, sent) })
 			continue
 		}
 		select {
@@ -161,7 +168,9 @@ func (q *queue) take() []*ticket {
 // call sends one batch. It gives up when the leader changes, because the old one may never answer
 // (docs/internals/rules.md#w14).
 func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan struct{}) (*sessions.Answer, error) {
-	var batch sessions.Batch
+	q.mu.Lock()
+	batch := sessions.Batch{Delay: q.delay.Get(time.Since(q.began))}
+	q.mu.Unlock()
 	for _, t := range tickets {
 		if t.sync != nil {
 			batch.Syncs = append(batch.Syncs, *t.sync)
@@ -189,7 +198,7 @@ func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan stru
 
 // deliver hands out the verdicts once the local state has reached the answer
 // (docs/internals/rules.md#w2). If that takes too long, the requests have given up.
-func (q *queue) deliver(ctx context.Context, tickets []*ticket, answer *sessions.Answer) {
+func (q *queue) deliver(ctx context.Context, tickets []*ticket, answer *sessions.Answer, sent time.Time) {
 	syncs, uses := answer.Syncs, answer.Uses
 	for _, t := range tickets {
 		if t.sync != nil {
@@ -200,6 +209,11 @@ func (q *queue) deliver(ctx context.Context, tickets []*ticket, answer *sessions
 		t.answer = answer
 		t.granted.Store(true)
 	}
+	defer func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.delay.Add(time.Since(q.began), time.Since(sent), answer.TTL)
+	}()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for view := q.node.View(); view.Index < answer.Index; view = q.node.View() {

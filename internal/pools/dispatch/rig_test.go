@@ -63,6 +63,8 @@ func (s *server) View() *fsm.View {
 
 func (s *server) LeaderChanged() <-chan struct{} { return s.node.LeaderChanged() }
 
+func (s *server) WorkerBacklog() sessions.Backlog { return s.node.WorkerBacklog() }
+
 func (s *server) SyncWorkers(ctx context.Context, b sessions.Batch) (sessions.Answer, error) {
 	s.mu.Lock()
 	s.batches = append(s.batches, b)

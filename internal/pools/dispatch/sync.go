@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -36,11 +37,14 @@ func (d *Dispatcher) Sync(ctx context.Context, pool placement.PoolID, in *api.Sy
 	wait := time.Duration(min(in.WaitMS, limits.Wait.Milliseconds())) * time.Millisecond
 	t, err := d.renew(ctx, asked, wait, changed)
 	if err != nil {
+		if t.granted.Load() && t.verdict.Code == placement.Overloaded { // else it would ask more often than others
+			_ = sleep.For(ctx, t.answer.TTL/sessions.RenewalsPerLease-time.Since(arrived))
+		}
 		return nil, err
 	}
 	// A worker that has not been renewed learns that at once.
 	over := t.verdict.Unrenewed
-	limit := time.NewTimer(min(wait, t.answer.TTL/5) - time.Since(arrived))
+	limit := time.NewTimer(d.untilDue(arrived, min(wait, t.answer.TTL/sessions.RenewalsPerLease)))
 	defer limit.Stop()
 	for {
 		view := d.node.View()
@@ -64,8 +68,20 @@ func (d *Dispatcher) Sync(ctx context.Context, pool placement.PoolID, in *api.Sy
 	}
 }
 
+// answerEvery is the interval at which long waits end, so that the processor wakes once for many answers.
+const answerEvery = 25 * time.Millisecond
+
+// untilDue returns how much longer a request waits for a change.
+func (d *Dispatcher) untilDue(arrived time.Time, wait time.Duration) time.Duration {
+	due := arrived.Sub(d.began) + wait
+	if wait >= 20*answerEvery {
+		due = due.Truncate(answerEvery)
+	}
+	return due - time.Since(d.began)
+}
+
 func (d *Dispatcher) join(ctx context.Context, asked *sessions.Sync) (*api.SyncAnswer, error) {
-	if err := d.pace.admit(ctx); err != nil {
+	if err := d.admit(ctx); err != nil {
 		return nil, err
 	}
 	t := &ticket{sync: asked}
@@ -90,8 +106,14 @@ func (d *Dispatcher) renew(
 	w := view.Worker(asked.Session)
 	urgent := wait < 2*batchEvery || asked.Stopping || len(asked.Released)+len(asked.Lapsed) > 0 ||
 		len(asked.Loads) > partItems || w == nil || w.Revision != asked.Revision
+	checked := w != nil && w.Pool == asked.Pool && w.Process == asked.Process &&
+		view.FeatureLevel >= placement.PoolSettingsLevel
 	for rest := *asked; ; {
 		part := *asked
+		if checked { // they would be most of a batch
+			part.Pool = ""
+			part.Process = placement.ProcessHash{}
+		}
 		part.Released, rest.Released = cut(rest.Released)
 		part.Lapsed, rest.Lapsed = cut(rest.Lapsed)
 		part.Loads, rest.Loads = cut(rest.Loads)

@@ -33,6 +33,7 @@ func (s *Steward) Answer(r *Round, confirmed *fsm.View) (answer sessions.Answer,
 			wake = s.confirm(x, b.arrived) || wake
 		}
 	}
+	answer.Backlog = s.backlog()
 	return answer, wake
 }
 
@@ -59,9 +60,13 @@ func (r *Round) joinVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.Vi
 func syncVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.View) sessions.Verdict {
 	w := confirmed.Worker(asked.Session)
 	switch {
-	case w == nil || w.Pool != asked.Pool || w.Process != asked.Process:
+	case w == nil && asked.Pool == "":
+		return refusal(placement.UnknownSession, "session %d has ended", asked.Session)
+	case w == nil || !speaksFor(asked, process{w.Pool, w.Process}):
 		return refusal(placement.UnknownSession, "pool %s has no session %d of this process: it has ended, or never began",
 			asked.Pool, asked.Session)
+	case out.verdict.Code != "":
+		return out.verdict
 	case !out.renewed && !out.verdict.Unrenewed:
 		return refusal(placement.NotReady, "session %d is about to expire; retry", asked.Session)
 	case asked.Stopping && !w.Stopping:

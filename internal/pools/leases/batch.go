@@ -48,9 +48,16 @@ func (s *Steward) Record(b sessions.Batch) *Round {
 			r.batch.syncs[i] = s.sync(r, x)
 		}
 	}
+	s.noteDelay(&b)
 	for i := range b.Syncs { // after all stops, so that no successor is one that stops in the same batch
-		if x := &b.Syncs[i]; r.batch.syncs[i].renewed || r.batch.syncs[i].verdict.Unrenewed {
-			s.release(r, s.sessions[x.Session], x)
+		asked, out := &b.Syncs[i], &r.batch.syncs[i]
+		switch x := s.sessions[asked.Session]; {
+		case out.renewed && s.mustWait(x, asked):
+			s.lateness.deferred = s.now
+			*out = outcome{verdict: refusal(placement.Overloaded,
+				"many workers are getting their chains back; session %d keeps its own: retry", x.id)}
+		case out.renewed || out.verdict.Unrenewed:
+			s.release(r, x, asked)
 		}
 	}
 	s.use(r)
@@ -92,7 +99,7 @@ func (s *Steward) join(r *Round, asked *sessions.Sync) outcome {
 // sync records the renewal, the stop and the loads of a session.
 func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 	x := s.sessions[asked.Session]
-	if x == nil || x.process != (process{asked.Pool, asked.Process}) || x.expired() {
+	if x == nil || !speaksFor(asked, x.process) || x.expired() {
 		return outcome{} // only the confirmed state can tell that it has ended
 	}
 	s.renew(x, asked.Revision)
@@ -108,6 +115,12 @@ func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 		}
 	}
 	return outcome{renewed: !x.unrenewed, verdict: sessions.Verdict{Unrenewed: x.unrenewed}}
+}
+
+// speaksFor reports whether a request has the secret of a process, or a server has checked that.
+func speaksFor(asked *sessions.Sync, p process) bool {
+	named := process{asked.Pool, asked.Process}
+	return named == p || named == process{}
 }
 
 // owns returns the ownership of a chain if it is that of a session (docs/internals/rules.md#w8).
@@ -198,10 +211,14 @@ func (s *Steward) firstOwner(r *Round, u sessions.Use) (placement.Incarnation, s
 	case s.unread != nil:
 		return 0, refusal(placement.NotReady, "a new leader is reading the chains of pool %s; retry", p.ID)
 	}
+	if s.spare() == 0 {
+		return 0, refusal(placement.Overloaded, "the servers are behind with renewals, so new chains wait; retry")
+	}
 	chooser := s.chooser(s.pool(p.ID))
 	to, why := chooser.First(&s.view.View, &placement.Chain{ID: id, Spec: p.DefaultSpec(), Key: u.Key}, s.now)
 	switch {
 	case to != 0:
+		s.lateness.budget.Spend(1)
 		r.chosen = append(r.chosen, id)
 		return to, sessions.Verdict{}
 	case why == assign.WhyPending:

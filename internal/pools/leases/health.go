@@ -74,6 +74,7 @@ func (s *Steward) regrant(r *Round, x *session, asked *sessions.Sync) (rest []fs
 			rest = append(rest, item)
 		}
 	}
+	s.lateness.budget.Spend(len(lapsed))
 	addItems(r, "", lapsed, func(part []fsm.Ownership) fsm.Body {
 		return &fsm.RegrantChains{Session: x.id, Items: part}
 	})
@@ -103,9 +104,12 @@ func (s *Steward) judge(r *Round, p *pool) bool {
 
 // judgeCrashes decides how the sessions that are about to expire count (docs/internals/rules.md#w17). They
 // are compared with those that fell silent within half a lease of them. Sessions that stop, or have never
-// renewed, have not crashed.
+// renewed, have not crashed. Nor do those count that fell silent while the servers were behind.
 func (s *Steward) judgeCrashes(p *pool, due []placement.Incarnation) {
-	due = slices.DeleteFunc(slices.Clone(due), func(id placement.Incarnation) bool { return !s.sessions[id].counts })
+	due = slices.DeleteFunc(slices.Clone(due), func(id placement.Incarnation) bool {
+		x := s.sessions[id]
+		return !x.counts || s.wasBehind(x.renewed)
+	})
 	if len(due) == 0 || !s.hasSettings() {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/pools/pace"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -26,6 +27,7 @@ func (s *Steward) Pass() (r *Round, more bool) {
 	defer s.mu.Unlock()
 	s.follow()
 	s.readMore()
+	s.debug() // ZZ
 	r = &Round{actor: s.cfg.Actor}
 	if s.view.PoolsHeld && s.began <= s.leaseAgo() { // docs/internals/rules.md#w6
 		r.add("the leases from before have ended", &fsm.ResumePools{Lineage: s.view.Lineage})
@@ -46,7 +48,7 @@ func (s *Steward) Pass() (r *Round, more bool) {
 // they are not renewed. It reports whether it has added operations.
 func (s *Steward) expire(r *Round, p *pool) bool {
 	before, state := len(r.Ops), s.view.Pool(p.id)
-	due := p.arrivals.UpTo(s.leaseAgo(), passSessionsMax)
+	due := p.arrivals.UpTo(s.silentSince(), passSessionsMax)
 	if braked := s.brake(r, p, state, len(due) > 0); braked && state.OnSilence == placement.SilenceContinue {
 		due = nil // docs/internals/rules.md#w13
 	}
@@ -71,11 +73,16 @@ func (s *Steward) expire(r *Round, p *pool) bool {
 	return len(r.Ops) > before
 }
 
-// choose grants the vacant chains of a pool, or else balances it.
+// choose grants the vacant chains of a pool, or else balances it, as far as the budget allows.
 func (s *Steward) choose(r *Round, p *pool) {
+	spare := s.spare()
+	if spare == 0 {
+		return
+	}
+	spare = max(spare/s.pools.Len(), 1) // each pool gets its part
 	r.pools = append(r.pools, make([]*pool, len(r.Ops)-len(r.pools))...)
 	chooser, v := s.chooser(p), &s.view.View
-	grants := chooser.Grants(v, s.now, passChainsMax)
+	grants := chooser.Grants(v, s.now, min(spare, passChainsMax))
 	why := "it owns least of the pool's workers"
 	if v.Pool(p.id).Policy().Scored && s.scorer() != nil {
 		why = "the scorer has chosen it"
@@ -85,8 +92,11 @@ func (s *Steward) choose(r *Round, p *pool) {
 	for _, g := range grants {
 		r.chosen = append(r.chosen, g.Chain)
 	}
+	s.lateness.budget.Spend(len(grants))
 	if len(grants) == 0 {
-		for _, h := range chooser.HandOvers(v, s.now, fsm.BatchOpsMax) {
+		cost := pace.HandOverCost(s.late())
+		for _, h := range chooser.HandOvers(v, s.now, min(1+spare/cost, fsm.BatchOpsMax)) {
+			s.lateness.budget.Spend(cost)
 			r.add(string(h.Cause), h)
 			r.chosen = append(r.chosen, h.Chain)
 		}

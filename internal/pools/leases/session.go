@@ -23,6 +23,9 @@ type session struct {
 
 	renewed   placement.Time // arrival of the last renewal, or when this leader first saw the session
 	confirmed placement.Time // arrival of the last one that was answered; Never = none was
+	first     placement.Time // arrival of its first renewal with this leader
+	timed     bool           // it has renewed again a whole wait after that
+	pause     time.Duration  // that it always makes between two requests
 	stopping  bool
 	resumed   placement.Time // arrival of the last renewal before which it may have lost its lease
 
@@ -48,6 +51,9 @@ func (s *Steward) readSession(id placement.Incarnation) {
 			x.pool.expired.Delete(id)
 			x.pool.reported.Delete(id)
 			delete(s.sessions, id)
+			if x.timed {
+				s.lateness.timed--
+			}
 			if s.processes[x.process] == x {
 				delete(s.processes, x.process)
 			}
@@ -104,7 +110,8 @@ func (s *Steward) renew(x *session, named placement.Revision) {
 	case x.outdatedSince == placement.Never || named != x.outdated:
 		x.outdated, x.outdatedSince = named, s.now
 	}
-	x.unrenewed = x.outdatedSince != placement.Never && s.now.Sub(max(x.outdatedSince, s.steady)) >= s.view.LeaseTTL()
+	deafFor := s.now.Sub(max(x.outdatedSince, s.steady, s.lateness.behind)) // it abandons answers that are late
+	x.unrenewed = x.outdatedSince != placement.Never && deafFor >= s.view.LeaseTTL()
 	if x.unrenewed {
 		s.withhold(x)
 		return
@@ -112,6 +119,7 @@ func (s *Steward) renew(x *session, named placement.Revision) {
 	if x.confirmed == placement.Never || s.now.Sub(x.confirmed) >= sessions.ValidFor(s.view.LeaseTTL()) {
 		x.resumed = s.now
 	}
+	s.noteGap(x)
 	x.count()
 	x.renewed, x.among = s.now, x.pool.brake.members
 	x.pool.arrivals.Put(x.id, s.now)

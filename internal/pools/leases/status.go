@@ -47,6 +47,9 @@ func (s *Steward) Status() sessions.Status {
 	defer s.mu.Unlock()
 	s.follow()
 	status := sessions.Status{RenewalsPerSecond: s.rate.perSecond(s.now), Sessions: len(s.sessions)}
+	if s.atLimit() {
+		status.Late = max(s.late(), s.lateness.lately.Get(time.Duration(s.now)))
+	}
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
 		s.chooser(p)
 		status.Ready += p.fresh.Len()
@@ -87,6 +90,9 @@ func (s *Steward) Why(id placement.ChainID) string {
 	}
 	if since, ok := s.yields.revoked.Get(id); ok {
 		return fmt.Sprintf("its owner has not yielded in time; it is free at its release, or in %v", left(since, s.view.LeaseMax))
+	}
+	if o.Vacant() && (s.restoring() || s.atLimit()) {
+		return "the servers are behind with renewals, so chains get their owners slowly"
 	}
 	return s.chooser(s.pool(o.Pool)).Why(&s.view.View, o, s.now)
 }

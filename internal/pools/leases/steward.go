@@ -39,6 +39,7 @@ type Steward struct {
 	sessions  map[placement.Incarnation]*session
 	processes map[process]*session
 	rate      rate
+	lateness  lateness
 
 	// These are built anew if the state no longer has the changes to follow.
 	index  *assign.Index
@@ -77,6 +78,7 @@ func (s *Steward) follow() {
 	case old == v:
 	case old == nil || old.Lineage != v.Lineage:
 		s.began = s.now
+		s.lateness = lateness{}
 		s.forgetSessions()
 		s.rebuild()
 	case old.Pools == nil && v.Pools == nil:

@@ -7,9 +7,10 @@ import type { Answer, Question, Reply, Secret, Servers } from './servers.js';
 import { JoinError, type Logger } from './types.js';
 
 // Times between requests, in milliseconds (docs/internals/rules.md#w14).
-const OVERDUE = 500; // after which another server is asked
+const OVERDUE = 500; // after which another server is asked, at the earliest
+const OVERDUE_USUAL = 2000; // the same with a long lease, while answers are on time
 const OVERDUE_JOIN = 3000; // the same for a join, which risks no lease
-const OVERDUE_MAX = 5000; // without a lease, the patience doubles up to this
+const OVERDUE_MAX = 10_000; // without a lease, the patience doubles up to this
 const QUICK_JITTER = 200; // after a failure, while other servers have not been tried
 const JITTER_MIN = 50;
 const JITTER_MAX = 1000;
@@ -136,7 +137,7 @@ export class Session {
       process: this.#process,
       session: this.#id,
       revision: this.#revision,
-      wait_ms: this.#hasNews() || this.#failures ? 0 : Math.floor(this.#wait),
+      wait_ms: this.#hasNews() || this.#failures ? 0 : Math.floor(this.#nextWait()),
       released: releases.map(({ reason, error, ...release }) => {
         if (!this.#offered) return release;
         return { ...release, reason, error: error && clean(this.secret.hide(error)) };
@@ -180,9 +181,18 @@ export class Session {
   #patience(wait: number): number {
     const slow = 2 * this.#lateness;
     const left = this.keeper.lease - now();
-    if (!this.#id) return Math.max(OVERDUE_JOIN, Math.min(slow, OVERDUE_MAX));
+    const rounds = Math.floor(this.#failures / this.servers.configured.length);
+    if (!this.#id) return Math.min(Math.max(OVERDUE_JOIN * 2 ** rounds, slow), OVERDUE_MAX);
     if (left <= 0) return Math.min(Math.max(OVERDUE * 2 ** this.#failures, slow), OVERDUE_MAX);
-    return Math.max(OVERDUE, Math.min(slow, ((left - wait) * 3) / 4));
+    const spare = left - wait;
+    const usual = Math.min((spare * Math.min(this.#failures + 1, 2)) / 3, OVERDUE_USUAL);
+    return Math.max(OVERDUE, usual, Math.min(slow, (spare * 3) / 4));
+  }
+
+  /** Returns how long a request may wait. After a late answer, little of the lease is left. */
+  #nextWait(): number {
+    const left = this.keeper.lease - now();
+    return left > 0 ? Math.min(this.#wait, left / 2) : this.#wait;
   }
 
   #jitterLimit(at: number): number {

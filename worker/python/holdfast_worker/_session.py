@@ -16,9 +16,10 @@ from ._keeper import Keeper, Log
 from ._servers import JoinError, Reply, Secret, Servers
 
 # Times between requests, in seconds (docs/internals/rules.md#w14).
-OVERDUE = 0.5  # after which another server is asked
+OVERDUE = 0.5  # after which another server is asked, at the earliest
+OVERDUE_USUAL = 2.0  # the same with a long lease, while answers are on time
 OVERDUE_JOIN = 3.0  # the same for a join, which risks no lease
-OVERDUE_MAX = 5.0  # without a lease, the patience doubles up to this
+OVERDUE_MAX = 10.0  # without a lease, the patience doubles up to this
 QUICK_JITTER = 0.2  # after a failure, while other servers have not been tried
 JITTER_MIN = 0.05
 JITTER_MAX = 1.0
@@ -147,7 +148,7 @@ class Session:
             "process": self._process,
             "session": self._id,
             "revision": self._revision,
-            "wait_ms": 0 if self._has_news() or self._failures else int(self._wait * 1000),
+            "wait_ms": 0 if self._has_news() or self._failures else int(self._next_wait() * 1000),
             "released": self._releases(),
             "load": self._loads(),
             "stopping": self._keeper.stopping,
@@ -189,15 +190,23 @@ class Session:
                 loads.append({"chain": o.chain, "value": o._load})
         return loads[:ITEMS_MAX]
 
+    def _next_wait(self) -> float:
+        """Return how long a request may wait. After a late answer, little of the lease is left."""
+        left = self._keeper.lease - now()
+        return min(self._wait, left / 2) if left > 0 else self._wait
+
     def _patience(self, wait: float) -> float:
         """Return how late an answer may be. Changing servers only burdens busy ones more."""
         slow = 2 * self._lateness
         left = self._keeper.lease - now()
         if not self._id:
-            return max(OVERDUE_JOIN, min(slow, OVERDUE_MAX))
+            rounds = min(self._failures // len(self._servers.configured), 2)
+            return min(max(OVERDUE_JOIN * (1 << rounds), slow), OVERDUE_MAX)
         if left <= 0:
-            return min(max(OVERDUE * (1 << min(self._failures, 4)), slow), OVERDUE_MAX)
-        return max(OVERDUE, min(slow, (left - wait) * 3 / 4))
+            return min(max(OVERDUE * (1 << min(self._failures, 5)), slow), OVERDUE_MAX)
+        spare = left - wait
+        usual = min(spare * min(self._failures + 1, 2) / 3, OVERDUE_USUAL)
+        return max(OVERDUE, usual, min(slow, spare * 3 / 4))
 
     def _jitter_limit(self, at: float) -> float:
         left = self._keeper.lease - at

@@ -108,10 +108,18 @@ func (f *fleet) end(some []*member, how func(*member)) {
 	}
 }
 
-// joined reports whether all workers have a session.
-func (f *fleet) joined() bool {
-	return !slices.ContainsFunc(f.members, func(m *member) bool { return m.Node() == "" })
+// admitted returns how many workers have a session.
+func (f *fleet) admitted() (n int) {
+	for _, m := range f.members {
+		if m.Node() != "" {
+			n++
+		}
+	}
+	return n
 }
+
+// joined reports whether all workers have a session.
+func (f *fleet) joined() bool { return f.admitted() == len(f.members) }
 
 // close aborts the workers and waits for them.
 func (f *fleet) close() {

@@ -75,7 +75,7 @@ func loadReport(cfg FailoverConfig, before, after tally, lag float64, writes, pu
 		Figure{Key: "load_seconds", What: "all processors busy for", Value: cfg.Load.Seconds(), Unit: Seconds},
 		Figure{Key: "false_elections", What: "elections that nobody asked for", Value: max(elections-handed, 0)},
 		Figure{Key: "elections", What: "elections", Value: elections},
-		Figure{Key: "hand_overs", What: "leadership handed over, for a new timeout", Value: handed},
+		Figure{Key: "hand_overs", What: "leadership handed over", Value: handed},
 		Figure{Key: "terms", What: "terms that went by", Value: after.term - before.term},
 		Figure{Key: "heartbeat_before_seconds", What: "heartbeat timeout at the start", Value: before.heartbeat, Unit: Seconds},
 		Figure{Key: "heartbeat_seconds", What: "heartbeat timeout at the end", Value: after.heartbeat, Unit: Seconds},

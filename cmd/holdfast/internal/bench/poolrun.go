@@ -50,7 +50,15 @@ type phase struct {
 
 // phases returns what follows the start. Workers that end are not replaced, so those phases come late.
 func (r *poolRun) phases() []phase {
-	return []phase{{"idle", r.idle}, {"kill", r.kill}, {"stop", r.stop}, {"vanish", r.vanish}, {"crash", r.crash}, {"use", r.use}}
+	return []phase{
+		{"idle", r.idle},
+		{"flood", r.flood},
+		{"kill", r.kill},
+		{"stop", r.stop},
+		{"vanish", r.vanish},
+		{"crash", r.crash},
+		{"use", r.use},
+	}
 }
 
 func (r *poolRun) close() {
@@ -116,18 +124,17 @@ func (r *poolRun) start(ctx context.Context) (err error) {
 	}
 	owned := r.fleet.count().lastGrant.Sub(began)
 	r.cfg.progress("every chain is owned after %.1fs; waiting for the last hand-over", owned.Seconds())
-	mean := (r.cfg.Chains-1)/r.cfg.Workers + 1
-	if r.cfg.Constraints {
-		mean = (12*r.cfg.Chains-1)/(7*r.cfg.Workers) + 1 // the share of size 4 among 1, 2 and 4
-	}
+	mean := 0
 	for even := false; !even && time.Since(began) < owned+evenWithin; even = r.fleet.largestShare() <= mean+mean/4+1 {
 		if err := r.rest(ctx); err != nil {
 			return err
 		}
+		mean = r.evenShare()
 	}
 	counts := r.fleet.count()
 	r.report.add(
 		Figure{Key: "workers", What: "workers", Value: float64(r.cfg.Workers)},
+		Figure{Key: "admitted", What: "  of which the servers have admitted", Value: float64(r.fleet.admitted())},
 		Figure{Key: "chains", What: "chains", Value: float64(r.cfg.Chains)},
 		timeAtMost("owned_seconds", "start: every chain is owned after", owned, allOwnedWorst),
 		Figure{Key: "settled_seconds", What: "start: last hand-over after", Value: counts.lastGrant.Sub(began).Seconds(), Unit: Seconds},
@@ -135,6 +142,15 @@ func (r *poolRun) start(ctx context.Context) (err error) {
 		Figure{Key: "largest_share", What: "start: most chains of one worker", Value: float64(r.fleet.largestShare()), Limit: float64(mean), Against: "if even"},
 	)
 	return nil
+}
+
+// evenShare returns how many chains the largest worker should own.
+func (r *poolRun) evenShare() int {
+	workers := max(r.fleet.admitted(), 1)
+	if r.cfg.Constraints {
+		return (12*r.cfg.Chains-1)/(7*workers) + 1 // the share of size 4 among 1, 2 and 4
+	}
+	return (r.cfg.Chains-1)/workers + 1
 }
 
 func timeAtMost(key, what string, took, limit time.Duration) Figure {
@@ -147,7 +163,7 @@ func (r *poolRun) allOwned(ctx context.Context) error {
 		counts := r.fleet.count()
 		if time.Since(told) > progressEvery {
 			told = time.Now()
-			r.cfg.progress("%d chains are owned, %d ownerships were lost", counts.owned, counts.lost)
+			r.cfg.progress("%d workers own %d chains; %d ownerships were lost", r.fleet.admitted(), counts.owned, counts.lost)
 		}
 		return counts.owned == r.cfg.Chains
 	})
@@ -189,7 +205,7 @@ func (r *poolRun) idle(ctx context.Context) error {
 	}
 	last, err := r.index(ctx)
 	r.report.add(Figure{Key: "log_entries", What: fmt.Sprintf("idle: log entries in %v", r.cfg.Length), Value: float64(last - first), Goal: AtMost})
-	r.report.add(workersCost{r.before, with}.figures(r.cfg.Workers)...)
+	r.report.add(workersCost{r.before, with}.figures(r.fleet.admitted())...)
 	return err
 }
 

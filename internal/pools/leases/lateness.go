@@ -1,0 +1,164 @@
+package leases
+
+import (
+	"math"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/pools/pace"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// How the leader judges lateness (docs/internals/rules.md#w20).
+const (
+	// gapNoise is by how much the batches of a server shorten the time between two renewals. A shorter one
+	// follows a change, and says nothing.
+	gapNoise = 150 * time.Millisecond
+	// pauseLearning is over about how many renewals the leader learns that a worker always pauses.
+	pauseLearning = 10
+	// manyRenewals is from how many a second on more workers are refused. Fewer are not what makes servers late.
+	manyRenewals = 200
+	// untriedRenewals is how many renewals a second may be added before their effect is known.
+	untriedRenewals = 400
+	// graceLeases is for how many more leases a silent worker keeps its session while the servers are behind.
+	graceLeases = 2
+	// The servers are at their limit if the mean over latelyMemory is not on time. A short peak counts as latelyMax.
+	latelyMemory = 5 * time.Second
+	latelyMax    = 250 * time.Millisecond
+)
+
+// lateness is what the leader knows about how late renewals are.
+type lateness struct {
+	// gaps has the times between a worker's renewals, and so all that happens before a server has read one.
+	// delays has what the servers say of the way from there to the answer.
+	gaps, delays pace.Meter
+	lately       pace.Meter // the mean of both over a longer time
+	budget       pace.Budget
+	timed        int // sessions that have renewed for so long that lateness would show
+
+	behind   placement.Time // when the servers were last behind; Never = not in this term
+	deferred placement.Time // when a worker last had to wait for the chains that it had to stop
+}
+
+// noteGap records how late the renewal of a session is. A worker that always pauses is not late.
+func (s *Steward) noteGap(x *session) {
+	gap, due := s.now.Sub(x.renewed), s.view.LeaseTTL()/sessions.RenewalsPerLease
+	if x.among == 0 {
+		x.first = s.now
+		return
+	}
+	if !x.timed && s.now.Sub(x.first) >= due-gapNoise {
+		x.timed = true
+		s.lateness.timed++
+	}
+	if gap < due-gapNoise {
+		return
+	}
+	late := gap - due - x.pause
+	l, now := &s.lateness, time.Duration(s.now)
+	l.gaps.Add(now, min(max(late, -gapNoise), 2*pace.Behind(s.view.LeaseTTL())), 1)
+	switch {
+	case late < 0:
+		x.pause = max(x.pause+late, 0)
+	case l.delays.Get(now) < pace.OnTime/2: // else the servers may be the cause
+		x.pause += late / pauseLearning
+	}
+}
+
+// noteDelay records what a server says with a batch. Its renewals must have been noted.
+func (s *Steward) noteDelay(b *sessions.Batch) {
+	l, now, count := &s.lateness, time.Duration(s.now), len(b.Syncs)+len(b.Uses)
+	l.delays.Add(now, b.Delay, count)
+	late := s.late()
+	l.lately.Memory = latelyMemory
+	l.lately.Add(now, min(late, latelyMax), count)
+	if late >= pace.Behind(s.view.LeaseTTL()) {
+		l.behind = s.now
+	}
+}
+
+// late returns how late renewals are at present.
+func (s *Steward) late() time.Duration {
+	now := time.Duration(s.now)
+	return max(s.lateness.gaps.Get(now), s.lateness.delays.Get(now))
+}
+
+// untried reports whether so many workers are new to this leader that it cannot tell yet whether the servers carry
+// them: more than 1/share of the others.
+func (s *Steward) untried(share int) bool {
+	fresh := len(s.sessions) - s.lateness.timed
+	return s.renewals(fresh) >= untriedRenewals && fresh > s.lateness.timed/share
+}
+
+// budget returns how many chains may change their owners now.
+func (s *Steward) budget() int {
+	late := s.late()
+	if late <= pace.OnTime && !s.many() {
+		return math.MaxInt
+	}
+	if s.untried(1) {
+		late = pace.Behind(s.view.LeaseTTL())
+	}
+	return s.lateness.budget.Left(time.Duration(s.now), late)
+}
+
+// restoring reports whether earlier owners wait for their chains. They go before all others.
+func (s *Steward) restoring() bool {
+	l := &s.lateness
+	return l.deferred != placement.Never && s.now.Sub(l.deferred) < s.view.LeaseTTL()/2
+}
+
+// spare returns how many chains may get new owners now. Servers that are behind grant nothing, because the new
+// owners would lose it again.
+func (s *Steward) spare() int {
+	if s.restoring() || (s.many() && s.wasBehind(s.now.Add(-s.view.LeaseTTL()/2))) {
+		return 0
+	}
+	return s.budget()
+}
+
+// renewals returns how often a second so many workers renew.
+func (s *Steward) renewals(workers int) float64 {
+	return float64(workers*sessions.RenewalsPerLease) / s.view.LeaseTTL().Seconds()
+}
+
+// many reports whether the workers are so many that their renewals can make the servers late.
+func (s *Steward) many() bool { return s.renewals(len(s.sessions)) >= manyRenewals }
+
+// atLimit reports whether many workers have been late for some seconds.
+func (s *Steward) atLimit() bool {
+	return s.many() && s.lateness.lately.Get(time.Duration(s.now)) > pace.OnTime
+}
+
+// backlog returns what the servers need to know to admit workers and clients.
+func (s *Steward) backlog() sessions.Backlog {
+	late := s.late()
+	full := s.many() && (late >= pace.JoinsStop || s.atLimit() || s.restoring())
+	return sessions.Backlog{Late: late, Full: full || s.untried(2)}
+}
+
+// wasBehind reports whether the servers have been behind since a time.
+func (s *Steward) wasBehind(since placement.Time) bool {
+	return s.lateness.behind != placement.Never && s.lateness.behind >= since
+}
+
+// silentSince returns the latest renewal with which a session expires now.
+func (s *Steward) silentSince() placement.Time {
+	if s.wasBehind(s.now.Add(-s.view.LeaseMax)) {
+		return s.ago((1 + graceLeases) * s.view.LeaseMax)
+	}
+	return s.leaseAgo()
+}
+
+// mustWait reports whether a worker that asks for the chains it had to stop must repeat that later. One that
+// may still run others never has to, because it would lose those.
+func (s *Steward) mustWait(x *session, asked *sessions.Sync) bool {
+	stopped := len(asked.Lapsed)
+	if x.resumed == s.now {
+		stopped += len(asked.Released)
+	}
+	if stopped == 0 || x.stopping || s.budget() > 0 {
+		return false
+	}
+	return x.resumed == s.now || stopped >= s.view.ChainsOf(s.view.Worker(x.id))
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -28,12 +29,13 @@ func (d *slowDisk) on(c *Config) {
 	}
 }
 
-// allRun returns a condition: all running nodes use the given heartbeat and see it as the
-// cluster's.
+// allRun returns a condition: all running nodes see the given heartbeat as the cluster's, and all
+// but the leader use it.
 func (w *world) allRun(heartbeat time.Duration) func() bool {
 	return func() bool {
 		for _, m := range w.members {
-			if m.running() && (m.node.consensus.Heartbeat() != heartbeat || m.node.View().Heartbeat.Timeout != heartbeat) {
+			uses := m.node.consensus.Heartbeat() == heartbeat || m.node.consensus.IsLeader()
+			if m.running() && (!uses || m.node.View().Heartbeat.Timeout != heartbeat) {
 				return false
 			}
 		}
@@ -65,10 +67,9 @@ func (w *world) haveAll(names []placement.ChainID) func() bool {
 	}
 }
 
-// When the disks of a majority become slow, all voters must switch at once to a heartbeat that it
-// can sustain; the leader comes last, after it has transferred leadership. No write may be lost.
-// Once the disks are fast again, the heartbeat must fall after ten minutes. Two disks take 52 ms per
-// write, then none.
+// When the disks of a majority become slow, the followers must switch at once to a heartbeat that it can
+// sustain, and back when they are fast again. The leader must stay, and no write may be lost. Two disks take
+// 80 ms per write, then none.
 func TestHeartbeatFollowsDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk := new(slowDisk)
@@ -76,39 +77,69 @@ func TestHeartbeatFollowsDisk(t *testing.T) {
 		w.start(2, 3, disk.on)
 		w.start(3, 3, disk.on)
 		w.settle(3)
-		w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
+		w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
 		w.makeLeader(w.members["n1"])
-		old := w.leader()
+		term := w.lead().node.Status().Term
 		names := w.writes("before")
-		disk.set(52 * time.Millisecond)
+		disk.set(80 * time.Millisecond)
 		names = append(names, w.writes("slow")...)
-		w.until("the followers run with 600 ms", time.Minute, func() bool {
-			if old.node.consensus.Heartbeat() == 600*time.Millisecond && (w.members["n2"].node.consensus.Heartbeat() != old.node.consensus.Heartbeat() || w.members["n3"].node.consensus.Heartbeat() != old.node.consensus.Heartbeat()) {
-				t.Error("the leader was not the last")
-			}
-			return w.members["n2"].node.consensus.Heartbeat() == 600*time.Millisecond && w.members["n3"].node.consensus.Heartbeat() == 600*time.Millisecond
-		})
-		w.until("all run with 600 ms", time.Minute, w.allRun(600*time.Millisecond))
+		w.until("the followers run with 1 s", time.Minute, w.allRun(time.Second))
 		names = append(names, w.writes("after")...)
-		if why := w.lead().node.View().Heartbeat.Reason; !strings.HasSuffix(why, ": its slowest synced writes took 52ms") {
+		if why := w.lead().node.View().Heartbeat.Reason; !strings.HasSuffix(why, ": its slowest synced writes took 80ms") {
 			t.Errorf("the reason is %q", why)
 		}
-		if w.leader() == old {
-			t.Error("the leader did not hand over before its own raft was replaced")
-		}
-		raised := time.Now()
 		disk.set(0)
-		w.until("it falls", time.Hour, w.allRun(tuning.Shortest))
-		if took := time.Since(raised); took < tuning.LowerAfter {
-			t.Errorf("lowered after %v", took)
-		}
+		w.until("it falls", time.Minute, w.allRun(tuning.Harmless))
 		w.until("every write is everywhere", time.Minute, w.haveAll(names))
-		w.settle(3)
+		if now := w.settle(3).node.Status().Term; now != term {
+			t.Errorf("term %d, was %d", now, term)
+		}
+	})
+}
+
+// setLease sets lease_ttl.
+func (w *world) setLease(ttl time.Duration) {
+	w.t.Helper()
+	node := w.lead().node
+	config := node.View().Config
+	config.LeaseTTL = ttl
+	results, err := node.Propose(w.t.Context(), fsm.Op{Actor: "test", Body: fsm.NewPutConfig(config)})
+	if err != nil || !results[0].OK() {
+		w.t.Fatal(results, err)
+	}
+}
+
+// A short lease_ttl must take effect at once, with a heartbeat that suits it. The leader must stay although it was
+// elected with a much longer one, and its followers must hear it often enough.
+func TestHeartbeatFollowsLease(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		disk := new(slowDisk)
+		disk.set(200 * time.Millisecond)
+		w.startAll(3, 3, disk.on)
+		leader := w.settle(3)
+		disk.set(0)
+		w.until("the followers run with the usual heartbeat", 2*time.Minute, w.allRun(tuning.Harmless))
+		if got := leader.node.consensus.Heartbeat(); got < 2*time.Second {
+			t.Fatalf("the leader was elected with %v", got)
+		}
+		term := leader.node.Status().Term
+		w.setLease(time.Second)
+		w.until("the lease is 1 s", 3*time.Second, func() bool { return leader.node.View().LeaseTTL() == time.Second })
+		w.until("the followers run with the shortest heartbeat", 10*time.Second, w.allRun(tuning.Shortest))
+		advance(2 * time.Second)
+		for range 1000 {
+			advance(10 * time.Millisecond)
+			for _, m := range w.members {
+				if s := m.node.Status(); s.Leader == nil || s.Term != term || s.LastContact > tuning.Shortest/2 {
+					t.Fatalf("%s has last heard the leader %v ago:\n%s", m.name, s.LastContact, w.describe())
+				}
+			}
+		}
 	})
 }
 
 // A heartbeat that makes leases longer must end within a minute after the disks have recovered, also
-// while a voter is down, and without a failed election. All disks are slow for a few writes.
+// while a voter is down, and without an election. All disks are slow for a few writes.
 func TestLongLeaseEndsSoon(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk := new(slowDisk)
@@ -120,9 +151,9 @@ func TestLongLeaseEndsSoon(t *testing.T) {
 		disk.set(0)
 		w.follower(w.lead()).kill()
 		term := w.lead().node.Status().Term
-		w.until("all run with the shortest again", time.Minute, w.allRun(tuning.Shortest))
-		if now := w.lead().node.Status().Term; now != term+1 {
-			t.Errorf("term %d, was %d: want one hand-over", now, term)
+		w.until("all run with the usual one again", time.Minute, w.allRun(tuning.Harmless))
+		if now := w.lead().node.Status().Term; now != term {
+			t.Errorf("term %d, was %d", now, term)
 		}
 		w.until("every write is everywhere", time.Minute, w.haveAll(names))
 	})
@@ -146,14 +177,13 @@ func TestPastSlownessRaisesNothing(t *testing.T) {
 		advance(8 * time.Second)
 		w.members["n3"].kill()
 		advance(5 * time.Second)
-		if got := w.lead().node.View().Heartbeat; got.Timeout != tuning.Shortest {
+		if got := w.lead().node.View().Heartbeat; got.Timeout != tuning.Harmless {
 			t.Errorf("the heartbeat is %v", got)
 		}
 	})
 }
 
-// The heartbeat must follow the round trip to the most distant voter, as measured by
-// raft's own heartbeats, whoever leads.
+// The heartbeat must follow the round trip to a majority, as measured by raft's own heartbeats.
 func TestHeartbeatFollowsDistance(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.start(1, 3)
@@ -161,10 +191,11 @@ func TestHeartbeatFollowsDistance(t *testing.T) {
 		w.start(3, 3)
 		w.settle(3)
 		w.makeLeader(w.members["n1"])
-		w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
-		w.net.Delay("n1", "n3", 14*time.Millisecond)
-		w.until("all run with 300 ms", time.Minute, w.allRun(300*time.Millisecond))
-		if why := w.lead().node.View().Heartbeat.Reason; !strings.HasPrefix(why, "n1: a round trip to n3 takes 28") {
+		w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
+		w.net.Delay("n1", "n2", 45*time.Millisecond)
+		w.net.Delay("n1", "n3", 40*time.Millisecond)
+		w.until("all run with 1 s", time.Minute, w.allRun(time.Second))
+		if why := w.lead().node.View().Heartbeat.Reason; !strings.HasPrefix(why, "n1: a round trip to n3 takes 80") {
 			t.Errorf("the reason is %q", why)
 		}
 	})
@@ -229,7 +260,7 @@ func TestHeartbeatOfAbsentVoter(t *testing.T) {
 // short for any election. A node that joins must use the cluster's heartbeat.
 func TestSlowDisksElect(t *testing.T) {
 	for takes, want := range map[time.Duration]time.Duration{
-		30 * time.Millisecond: 300 * time.Millisecond, 50 * time.Millisecond: 600 * time.Millisecond, 300 * time.Millisecond: 5 * time.Second,
+		50 * time.Millisecond: 600 * time.Millisecond, 80 * time.Millisecond: time.Second, 300 * time.Millisecond: 5 * time.Second,
 	} {
 		inBubble(t, func(t *testing.T, w *world) {
 			disk := new(slowDisk)
@@ -248,7 +279,7 @@ func TestSlowDisksElect(t *testing.T) {
 			disk := new(slowDisk)
 			w.startAll(3, 3, disk.on)
 			w.settle(3)
-			w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
+			w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
 			for _, m := range w.members {
 				m.kill()
 			}
@@ -256,12 +287,15 @@ func TestSlowDisksElect(t *testing.T) {
 			w.startAll(3, 3, disk.on)
 			w.settle(3)
 			w.write("x")
-			w.until("all run with a heartbeat that they can sustain", 5*time.Minute, func() bool { return w.lead().node.consensus.Heartbeat() >= want })
+			w.until("all run with a heartbeat that they can sustain", 5*time.Minute, func() bool {
+				agreed := w.lead().node.View().Heartbeat.Timeout
+				return agreed >= want && w.allRun(agreed)()
+			})
 		})
 	}
 }
 
-// A single voter must raise its own heartbeat and keep its state.
+// A single voter must raise the heartbeat of the cluster, from which its leases follow.
 func TestHeartbeatOfSingle(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk := new(slowDisk)

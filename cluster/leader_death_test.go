@@ -40,8 +40,8 @@ func (w *world) isFollowed(name string) bool {
 	return false
 }
 
-// When the leader's process dies, another node must win the election before any heartbeat
-// times out, and all must have their normal heartbeat afterwards. The leader is killed
+// When the leader's process dies, another node must win the first election, long before any
+// heartbeat times out. The leader is killed
 // repeatedly in clusters of three and five.
 func TestDeadLeaderIsNotWaitedFor(t *testing.T) {
 	for _, size := range []int{3, 5} {
@@ -51,7 +51,7 @@ func TestDeadLeaderIsNotWaitedFor(t *testing.T) {
 			w.until("all vote", time.Minute, func() bool { return len(w.voters(w.lead())) == size })
 			for range 5 {
 				old := w.settle(size)
-				w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
+				w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
 				term, began := old.node.Status().Term, time.Now()
 				old.kill()
 				w.until("a new leader", 10*time.Second, func() bool { l := w.leader(); return l != nil && l.node.Status().Term > term })
@@ -59,10 +59,8 @@ func TestDeadLeaderIsNotWaitedFor(t *testing.T) {
 					t.Errorf("of %d: without a leader for %v", size, took)
 				}
 				advance(time.Second)
-				for _, m := range w.members {
-					if got := m.node.consensus.Raft().ReloadableConfig(); m != old && (got.HeartbeatTimeout != tuning.Shortest || got.ElectionTimeout != tuning.Shortest) {
-						t.Errorf("%s goes on with a heartbeat of %v and %v for an election", m.name, got.HeartbeatTimeout, got.ElectionTimeout)
-					}
+				if now := w.lead().node.Status().Term; now != term+1 {
+					t.Errorf("of %d: term %d follows %d", size, now, term)
 				}
 				w.start(int(old.name[1]-'0'), size)
 			}
@@ -71,7 +69,7 @@ func TestDeadLeaderIsNotWaitedFor(t *testing.T) {
 }
 
 // refusing is a network on which one address can be made to refuse the dials with which followers look
-// for a dead leader. These have only a lease of time. A leader that refused all would hand over.
+// for a dead leader. These have only a heartbeat of time. A leader that refused all would hand over.
 type refusing struct {
 	transport.Network
 	address *atomic.Pointer[string]
@@ -80,7 +78,7 @@ type refusing struct {
 // Dial implements transport.Network.
 func (r refusing) Dial(ctx context.Context, address string) (net.Conn, error) {
 	deadline, limited := ctx.Deadline()
-	if refuses := r.address.Load(); refuses != nil && *refuses == address && limited && time.Until(deadline) <= tuning.Shortest {
+	if refuses := r.address.Load(); refuses != nil && *refuses == address && limited && time.Until(deadline) <= tuning.Harmless {
 		return nil, syscall.ECONNREFUSED
 	}
 	return r.Network.Dial(ctx, address)
@@ -107,15 +105,15 @@ func TestRefusingLeaderIsKept(t *testing.T) {
 		if got := w.leader(); got != leader || got.node.Status().Term != term {
 			t.Errorf("%s led in term %d:\n%s", leader.name, term, w.describe())
 		}
-		if tries := w.said(electionMessage); tries > rounds/100 { // it nearly always reconnects within a lease
+		if tries := w.said(electionMessage); tries > 0 {
 			t.Errorf("in %d resets it was considered dead %d times", 2*rounds, tries)
 		}
 	})
 }
 
 // Closed streams and silence must not be enough: the leader's port must also refuse
-// connections. The link between the leader and one follower is cut for longer than the
-// lease but less than the heartbeat timeout, and all its streams are reset.
+// connections. The link between the leader and one follower is cut for less than the
+// heartbeat timeout, and all its streams are reset.
 func TestSilentLeaderIsWaitedFor(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
@@ -127,7 +125,7 @@ func TestSilentLeaderIsWaitedFor(t *testing.T) {
 				}
 				w.net.Cut(leader.name, m.name)
 				m.node.port.CloseStreams(transport.KindRaft)
-				advance(tuning.Shortest - 10*time.Millisecond)
+				advance(tuning.Harmless / 2)
 				w.net.Heal()
 				advance(time.Second)
 			}

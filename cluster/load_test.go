@@ -18,19 +18,19 @@ func busyMachine(late time.Duration) func(*Config) {
 }
 
 // A node whose machine is busy must start with a heartbeat that suits its timers, and the
-// cluster that it forms must run with that. The timers are 50 ms late.
+// cluster that it forms must run with that. The timers are 150 ms late.
 func TestBusyMachineStartsSlower(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.start(1, 3)
-		busy := w.start(2, 3, busyMachine(50*time.Millisecond))
+		busy := w.start(2, 3, busyMachine(150*time.Millisecond))
 		w.start(3, 3)
 		w.until("raft runs", time.Second, func() bool { return busy.node.consensus.Raft() != nil })
-		if got := busy.node.consensus.Heartbeat(); got != 300*time.Millisecond {
+		if got := busy.node.consensus.Heartbeat(); got != time.Second {
 			t.Errorf("the busy node starts with %v", got)
 		}
 		w.settle(3)
 		for name, m := range w.members {
-			if got := m.node.consensus.Heartbeat(); got < 300*time.Millisecond {
+			if got := m.node.consensus.Heartbeat(); got < time.Second {
 				t.Errorf("%s runs with %v", name, got)
 			}
 		}
@@ -44,7 +44,7 @@ func TestDeposedLeaderChangesHeartbeat(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
 		w.settle(3)
-		w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
+		w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
 		old := w.leader()
 		op := fsm.Op{Actor: "test", Reason: "test", Body: &fsm.SetHeartbeat{Timeout: time.Second}}
 		if _, err := old.node.Propose(t.Context(), op); err != nil {

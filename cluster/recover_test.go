@@ -164,7 +164,7 @@ func TestRecoverStandby(t *testing.T) {
 		w.start(int(standby.name[1]-'0'), 3)
 		w.until("it leads", time.Minute, func() bool { return w.leader() == standby })
 		advance(5 * time.Second)
-		if got := standby.node.consensus.Heartbeat(); got != tuning.Shortest {
+		if got := standby.node.consensus.Heartbeat(); got != tuning.Harmless {
 			t.Errorf("the recovered node runs with a heartbeat of %v", got)
 		}
 	})

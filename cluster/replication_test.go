@@ -78,7 +78,7 @@ func TestStandbyHeartbeats(t *testing.T) {
 		term := w.lead().node.Status().Term
 		w.start(3, 0, joinOnly)
 		w.until("all vote", time.Minute, func() bool { return len(w.voters(w.lead())) == 3 })
-		w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
+		w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
 		advance(time.Minute)
 		if now := w.lead().node.Status().Term; now != term {
 			t.Errorf("the leader of term %d lost its leadership; now it is term %d", term, now)

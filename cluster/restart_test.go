@@ -20,7 +20,7 @@ func TestLeaderRestarts(t *testing.T) {
 			w.until("all vote", time.Minute, func() bool { return len(w.voters(w.lead())) == size })
 			for range 10 {
 				old := w.settle(size)
-				w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
+				w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
 				term, process, began := old.node.Status().Term, old.nodeRecord(old.name).Incarnation, time.Now()
 				old.kill()
 				advance(50 * time.Millisecond)

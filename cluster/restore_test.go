@@ -97,7 +97,7 @@ func TestRestoreTakesLong(t *testing.T) {
 		}
 		w.until("all nodes have the new lineage and no guard", time.Minute, func() bool {
 			for _, m := range w.members {
-				if v := m.node.View(); v.Lineage != leader.node.View().Lineage || v.RestoreGuard != nil || m.node.consensus.Heartbeat() != tuning.Shortest {
+				if v := m.node.View(); v.Lineage != leader.node.View().Lineage || v.RestoreGuard != nil || m.node.consensus.Heartbeat() != tuning.Harmless {
 					return false
 				}
 			}

@@ -23,8 +23,9 @@ import (
 )
 
 const (
-	dialTimeout     = abandonedMax     // the session turns away long before
-	spareTimeout    = 10 * time.Second // after which an unused connection is closed
+	dialTimeout = abandonedMax // the session turns away long before
+	// spareTimeout is after how long an unused connection is closed. A refused worker returns on the same one.
+	spareTimeout    = retryAfterMax + 5*time.Second
 	probeTimeout    = time.Second
 	answerBytesMax  = 256 << 20
 	problemBytesMax = 64 << 10

@@ -240,15 +240,15 @@ func TestSessionEnds(t *testing.T) {
 	})
 }
 
-// W14: workers begin at random servers. If an answer is 500 ms overdue they ask another one without waiting,
-// after a jitter of at most a quarter of the remaining lease.
+// W14: workers begin at random servers. If an answer is overdue by a third of the time that the lease leaves,
+// they ask another one without waiting, after a jitter of at most a quarter of the remaining lease.
 func TestW14Overdue(t *testing.T) {
 	hosts, times := map[string]bool{}, map[time.Duration]bool{}
 	for range 40 {
 		inBubble(t, Config{}, func(r *rig) {
 			old := r.join()
 			q := r.next(valid)
-			took, least := q.at.Sub(old.at), time.Second+overdue
+			took, least := q.at.Sub(old.at), time.Second+(valid-time.Second)/3
 			if q.host == old.host || q.WaitMS != 0 || took < least || took > least+(valid-least)/4 {
 				r.t.Errorf("%v after it has asked %s, it asks %s to wait %d ms", took, old.host, q.host, q.WaitMS)
 			}
@@ -258,6 +258,21 @@ func TestW14Overdue(t *testing.T) {
 	if len(hosts) < 2 || len(times) < 30 {
 		t.Errorf("40 workers began at %d servers, and changed at %d moments", len(hosts), len(times))
 	}
+}
+
+// W14: after a late answer, the next request must end well before the lease. Here the first renewal takes most
+// of its time.
+func TestW14LateAnswer(t *testing.T) {
+	inBubble(t, Config{}, func(r *rig) {
+		r.join().fail(api.UnknownSession)
+		r.next(quickJitter).reply(http.StatusOK, api.SyncAnswer{Session: 1})
+		q := r.next(0)
+		time.Sleep(1400 * time.Millisecond)
+		q.reply(http.StatusOK, api.SyncAnswer{Session: 1, ValidMS: 1800, Owned: []api.Assigned{}})
+		if q = r.next(0); q.WaitMS != 200 {
+			r.t.Errorf("with 400 ms left, it waits for %d ms", q.WaitMS)
+		}
+	})
 }
 
 // W14: a worker whose answers are late stays with its server, but leaves a silent one while it has a lease.

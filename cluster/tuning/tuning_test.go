@@ -92,6 +92,20 @@ func TestNext(t *testing.T) {
 	}
 }
 
+// A voter must ask for as long a heartbeat as leaves the lease as it is, unless it needs more.
+func TestAtLeast(t *testing.T) {
+	for lease, want := range map[time.Duration]time.Duration{
+		time.Second: Shortest, 2 * time.Second: 300 * ms, 3600 * ms: Harmless, time.Hour: Harmless,
+	} {
+		if got := (Measurements{}).Report().AtLeast(lease); got.Heartbeat != want {
+			t.Errorf("with a lease of %v: %v, want %v", lease, got, want)
+		}
+		if slow := (Report{time.Second, "why"}); slow.AtLeast(lease) != slow {
+			t.Errorf("with a lease of %v, %v has become %v", lease, slow, slow.AtLeast(lease))
+		}
+	}
+}
+
 // For any votes, the heartbeat must be one of the steps, must not be below the longest
 // vote, and must not fall before its quiet time has passed. The test
 // uses random votes at random times.

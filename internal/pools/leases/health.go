@@ -74,7 +74,6 @@ func (s *Steward) regrant(r *Round, x *session, asked *sessions.Sync) (rest []fs
 			rest = append(rest, item)
 		}
 	}
-	s.lateness.budget.Spend(len(lapsed))
 	addItems(r, "", lapsed, func(part []fsm.Ownership) fsm.Body {
 		return &fsm.RegrantChains{Session: x.id, Items: part}
 	})

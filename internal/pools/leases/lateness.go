@@ -32,7 +32,8 @@ type lateness struct {
 	// gaps has the times between a worker's renewals, and so all that happens before a server has read one.
 	// delays has what the servers say of the way from there to the answer.
 	gaps, delays pace.Meter
-	lately       pace.Meter // the mean of both over a longer time
+	overdue      time.Duration // half of a large pool has not renewed for so long beyond its wait
+	lately       pace.Meter    // the mean of both over a longer time
 	budget       pace.Budget
 	timed        int // sessions that have renewed for so long that lateness would show
 
@@ -69,7 +70,7 @@ func (s *Steward) noteGap(x *session) {
 func (s *Steward) noteDelay(b *sessions.Batch) {
 	l, now, count := &s.lateness, time.Duration(s.now), len(b.Syncs)+len(b.Uses)
 	l.delays.Add(now, b.Delay, count)
-	late := s.late()
+	late := s.measured()
 	l.lately.Memory = latelyMemory
 	l.lately.Add(now, min(late, latelyMax), count)
 	if late >= pace.Behind(s.view.LeaseTTL()) {
@@ -77,11 +78,27 @@ func (s *Steward) noteDelay(b *sessions.Batch) {
 	}
 }
 
-// late returns how late renewals are at present.
-func (s *Steward) late() time.Duration {
+// noteOverdue looks for renewals that have not even arrived. If all are held up, nothing else shows that.
+func (s *Steward) noteOverdue() {
+	s.lateness.overdue = 0
+	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
+		if s.renewals(p.arrivals.Len()) >= manyRenewals {
+			x := s.sessions[p.arrivals.Median()]
+			due := s.view.LeaseTTL()/sessions.RenewalsPerLease + x.pause + gapNoise
+			s.lateness.overdue = max(s.lateness.overdue, s.now.Sub(x.renewed)-due)
+		}
+		return true
+	})
+}
+
+// measured returns how late the recent renewals were.
+func (s *Steward) measured() time.Duration {
 	now := time.Duration(s.now)
 	return max(s.lateness.gaps.Get(now), s.lateness.delays.Get(now))
 }
+
+// late returns how late renewals are at present.
+func (s *Steward) late() time.Duration { return max(s.measured(), s.lateness.overdue) }
 
 // untried reports whether so many workers are new to this leader that it cannot tell yet whether the servers carry
 // them: more than 1/share of the others.
@@ -151,14 +168,27 @@ func (s *Steward) silentSince() placement.Time {
 }
 
 // mustWait reports whether a worker that asks for the chains it had to stop must repeat that later. One that
-// may still run others never has to, because it would lose those.
+// has got some of them back never has to, because it would lose those again. So the first counts for all.
 func (s *Steward) mustWait(x *session, asked *sessions.Sync) bool {
-	stopped := len(asked.Lapsed)
-	if x.resumed == s.now {
-		stopped += len(asked.Released)
-	}
-	if stopped == 0 || x.stopping || s.budget() > 0 {
+	if len(asked.Lapsed)+len(asked.Released) == 0 {
 		return false
 	}
-	return x.resumed == s.now || stopped >= s.view.ChainsOf(s.view.Worker(x.id))
+	owned := s.view.ChainsOf(s.view.Worker(x.id))
+	var first *placement.Owner
+	switch {
+	case x.stopping:
+	case len(asked.Lapsed) > 0:
+		first = holds(s.view, x.id, asked.Lapsed[0].Chain, asked.Lapsed[0].Token)
+	case x.resumed == s.now && len(asked.Released) >= owned: // it gives no reasons
+		first = holds(s.view, x.id, asked.Released[0].Chain, asked.Released[0].Token)
+	}
+	if first == nil || first.Yielding != "" || first.Since < x.restored {
+		return false
+	}
+	if s.budget() == 0 {
+		return true
+	}
+	x.restored = s.now
+	s.lateness.budget.Spend(owned)
+	return false
 }

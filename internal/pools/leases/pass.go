@@ -27,6 +27,7 @@ func (s *Steward) Pass() (r *Round, more bool) {
 	defer s.mu.Unlock()
 	s.follow()
 	s.readMore()
+	s.noteOverdue()
 	s.debug() // ZZ
 	r = &Round{actor: s.cfg.Actor}
 	if s.view.PoolsHeld && s.began <= s.leaseAgo() { // docs/internals/rules.md#w6

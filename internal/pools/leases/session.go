@@ -28,6 +28,7 @@ type session struct {
 	pause     time.Duration  // that it always makes between two requests
 	stopping  bool
 	resumed   placement.Time // arrival of the last renewal before which it may have lost its lease
+	restored  placement.Time // when it last began to get the chains back that it had to stop
 
 	outdated      placement.Revision // that it names instead of the present one
 	outdatedSince placement.Time     // Never = it names the present one

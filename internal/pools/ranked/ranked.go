@@ -72,6 +72,12 @@ func (s *Set[K, R]) Highest() (key K, rank R, ok bool) {
 	return m.key, m.rank, true
 }
 
+// Median returns the key in the middle. The set must not be empty.
+func (s *Set[K, R]) Median() K {
+	m, _ := s.order.GetAt(s.Len() / 2)
+	return m.key
+}
+
 // Ascend returns the keys from the lowest rank on. The set must not change meanwhile.
 func (s *Set[K, R]) Ascend() iter.Seq2[K, R] {
 	return func(yield func(K, R) bool) {

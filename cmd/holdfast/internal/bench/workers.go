@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -34,6 +35,10 @@ const (
 )
 
 const etcdPhase = "etcd"
+
+// fleetGCPercent lets this process collect its garbage less often. A collection delays all its workers at once,
+// which it would not in a real fleet. The clients of etcd run with it, too, and the servers do not.
+const fleetGCPercent = 400
 
 // DefaultWorkers returns the sizes to which the limits apply.
 func DefaultWorkers() WorkersConfig {
@@ -82,6 +87,7 @@ func Workers(ctx context.Context, cfg WorkersConfig) (*Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(fleetGCPercent))
 	report, err := measurePool(ctx, cfg)
 	if err != nil || !cfg.runs(etcdPhase) {
 		return report, err

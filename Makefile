@@ -97,7 +97,7 @@ GOLANGCI          = GOGC=200 GOLANGCI_LINT_CACHE=$(GOLANGCI_DIR)/cache $(GOLANGC
 
 # These packages cannot have data races: they start no goroutines.
 SINGLE_THREADED := api api/server/internal/(openapi|outage|whatif) api/ui cluster/(pledge|voters) \
-	cmd/holdfast/internal/(chainlist|reference|simulator) internal/(findings|reconcile) internal/pools/leases \
+	cmd/holdfast/internal/(chainlist|reference|simulator) internal/(findings|reconcile) internal/pools/(leases|pace) \
 	internal/replicas/(primaries|steps) internal/testing/(replicamodel|sim|sim/pools|sim/replicas|tidy) \
 	internal/text/.* placement scheduler scheduler/scorer
 RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(subst $() ,|,$(strip $(SINGLE_THREADED))))$$'))
@@ -259,6 +259,9 @@ sim: ## simulate clusters with faults; SEEDS=n tries n new histories
 sim-pools: ## simulate pools of workers with faults for DAYS=10 days
 	HOLDFAST_SEED=$(SEED) HOLDFAST_DAYS=$(or $(DAYS),10) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimPools ./internal/testing/sim/pools
 
+sim-overload: ## simulate pools with more workers than the servers can carry
+	HOLDFAST_SWEEP=1 $(GO) test -tags $(TAGS) -count=1 -timeout 1h -v -run Overload ./internal/testing/sim/pools
+
 sim-replicas: ## simulate chains with acks with faults; SEEDS=n tries n new histories
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimReplicas ./internal/testing/sim/replicas
 
@@ -378,16 +381,22 @@ try-package: ## build the Debian package, and try it on a bare system (root)
 
 ##@ Measure
 
-bench: build ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only these
+bench: build etcd ## run the benchmarks of holdfast bench; WHAT="plan copy" runs only these
 	@for what in $(WHAT); do echo "== holdfast bench $$what"; ./$(BINARY) bench $$what || exit 1; done
 
 bench-go: ## run the Go benchmarks; BENCH=regexp, PKGS=./fsm/...
 	$(GO) test -tags $(TAGS) -run '^$$' -bench '$(BENCH)' -benchmem -count=$(COUNT) -timeout 30m $(PKGS)
 
-bench-etcd: build ## measure writes beside etcd, through the Go client of each; needs etcd
+# The benchmarks find etcd in PATH. Its version is in e2e/rival/go.mod.
+etcd: ## build the etcd with which the benchmarks compare, as bin/rival/etcd
+	$(GO) build -C e2e/rival -o $(CURDIR)/bin/rival/etcd go.etcd.io/etcd/server/v3
+
+bench bench-etcd bench-sick-node: export PATH := $(CURDIR)/bin/rival:$(PATH)
+
+bench-etcd: build etcd ## measure writes beside etcd, through the Go client of each
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) $(GO) test -C e2e/rival -run '^$$' -bench . -benchtime 5x -count=$(COUNT)
 
-bench-sick-node: build ## measure what one faulty node costs, beside etcd; CELLS=regexp (root)
+bench-sick-node: build etcd ## measure what one faulty node costs, beside etcd; CELLS=regexp (root)
 	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
 	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_SICK=$(FAULT) \
 		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -parallel $(AT_ONCE) -run '^TestSick$$/($(CELLS))'

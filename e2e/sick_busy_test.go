@@ -64,8 +64,8 @@ func TestBusy(t *testing.T) {
 	planned = c.handOvers() - planned
 	fmt.Printf("terms: %d, of which hand-overs: %d\nheartbeats: %v\nfindings: %v\nwrites: longest %s, p90 %s\n", last.Term-first.Term, planned,
 		heartbeats, findings, longestWrite(writers, began, time.Now()), p90Of(writers, began, time.Now()))
-	if last.Term-first.Term > uint64(planned) {
-		t.Error("a leader was replaced that had not handed over")
+	if last.Term-first.Term > 1 { // one may lose its lease before the heartbeat has risen
+		t.Error("the leader has changed more than once")
 	}
 }
 

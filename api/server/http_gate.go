@@ -90,14 +90,16 @@ func take(ctx context.Context, places chan struct{}) bool {
 	}
 }
 
-// passGate waits for a place in the gate, which the request keeps until its answer begins. A request that has
-// ended needs none: a blocking read is still answered when the node stops.
+// passGate waits for a place in the gate, which the request keeps until its answer begins.
 func (x *exchange) passGate(ctx context.Context) *api.Problem {
 	x.out.leaveGate()
+	if ctx.Err() != nil { // a blocking read is still answered when the node stops
+		ctx = context.WithoutCancel(ctx)
+	}
 	waiting, cancel := context.WithTimeout(ctx, max(x.timeout/3, attemptMin)) // a forwarding node waits for half
 	defer cancel()
 	x.out.leave = x.server.gate.enter(waiting, x)
-	if x.out.leave != nil || ctx.Err() != nil {
+	if x.out.leave != nil {
 		return nil
 	}
 	x.server.limitsOf(x.r).requests.refused.Inc()

@@ -63,6 +63,21 @@ func TestGateOutlastsHangingRequests(t *testing.T) {
 	})
 }
 
+// Lists that end while they wait must not all be computed at that moment.
+func TestEndedListsAreNotComputed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s := newBackend(t).serve("n1")
+		for range cap(s.gate.places) {
+			defer s.gate.enter(t.Context(), from("10.0.0.1:1"))()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), gateHoldMax/2)
+		defer cancel()
+		w := httptest.NewRecorder()
+		s.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/v1/chains", http.NoBody))
+		refusedWith(t, w, api.Overloaded, "")
+	})
+}
+
 // W20: while renewals are late, a flood of writes is slowed down and then refused, but the operator can still see
 // the status and change the lease.
 func TestClientsWaitForRenewals(t *testing.T) {

@@ -28,7 +28,6 @@ func (s *Steward) Pass() (r *Round, more bool) {
 	s.follow()
 	s.readMore()
 	s.noteOverdue()
-	s.debug() // ZZ
 	r = &Round{actor: s.cfg.Actor}
 	if s.view.PoolsHeld && s.began <= s.leaseAgo() { // docs/internals/rules.md#w6
 		r.add("the leases from before have ended", &fsm.ResumePools{Lineage: s.view.Lineage})

@@ -114,7 +114,10 @@ func portLimits() []Limit {
 		{"connections", units.FormatInt(limits.Connections) + ", or half of `ulimit -n`", "the longest idle one is closed"},
 		{"further connections, for workers", units.FormatInt(limits.Workers) + ", or what `ulimit -n` leaves", "as above"},
 		{"requests of workers", "those, and 1/16 of the connections", overloaded},
-		{"joins a second, after the first " + units.FormatInt(limits.JoinBurst), units.FormatInt(limits.JoinsPerSecond), overloaded},
+		{
+			"joins a second, after the first " + units.FormatInt(limits.JoinBurst),
+			units.FormatInt(limits.JoinsPerSecond) + "; fewer while renewals are late", overloaded,
+		},
 		{"workers that wait to join", units.FormatInt(limits.WaitingJoins), overloaded},
 		{"event streams and blocking reads", "1/2 of the connections", overloaded},
 		{"other requests", "1/8 of the connections", overloaded},

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -92,8 +93,13 @@ func TestTransferToVanishingVoter(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
 				w.startAll(3, 3)
 				w.settle(3)
+				w.setLease(time.Second) // so that several rounds of elections are short beside the transport's timeout
+				w.until("all run with the shortest heartbeat", time.Minute, w.allRun(tuning.Shortest))
 				leader := w.members["n1"]
+				w.makeLeader(w.members["n2"])
+				w.until("n1 does, too", time.Minute, w.allRun(tuning.Shortest))
 				w.makeLeader(leader)
+				w.until("n2 does, too", time.Minute, w.allRun(tuning.Shortest))
 				w.net.Delay("n1", "n2", delay)
 				w.net.Delay("n1", "n3", delay)
 				advance(time.Second)

@@ -193,9 +193,10 @@ func TestHeartbeatFollowsDistance(t *testing.T) {
 		w.makeLeader(w.members["n1"])
 		w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
 		w.net.Delay("n1", "n2", 45*time.Millisecond)
-		w.net.Delay("n1", "n3", 40*time.Millisecond)
+		w.net.Delay("n1", "n3", 45*time.Millisecond)
+		w.net.Delay("n2", "n3", 45*time.Millisecond)
 		w.until("all run with 1 s", time.Minute, w.allRun(time.Second))
-		if why := w.lead().node.View().Heartbeat.Reason; !strings.HasPrefix(why, "n1: a round trip to n3 takes 80") {
+		if why := w.lead().node.View().Heartbeat.Reason; !strings.HasPrefix(why, "n1: a round trip to n") || !strings.HasSuffix(why, " takes 90ms") {
 			t.Errorf("the reason is %q", why)
 		}
 	})

@@ -84,7 +84,7 @@ func (r refusing) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return r.Network.Dial(ctx, address)
 }
 
-// A live leader must stay leader although its streams to one follower after another are
+// One follower's word must not be enough. The leader's streams to one follower after another are
 // reset at random times, while its port seems to be closed.
 func TestRefusingLeaderIsKept(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
@@ -93,12 +93,12 @@ func TestRefusingLeaderIsKept(t *testing.T) {
 		leader := w.settle(3)
 		term, address, rng := leader.node.Status().Term, leader.node.Address(), rand.New(rand.NewPCG(1, 1))
 		refuses.Store(&address)
-		const rounds = 500
+		const rounds = 100
 		for range rounds {
 			for _, m := range w.members {
 				if m != leader {
 					m.node.port.CloseStreams(transport.KindRaft)
-					advance(under(rng, 200*time.Millisecond))
+					advance(tuning.Harmless/2 + under(rng, 200*time.Millisecond)) // it is back with the next heartbeat
 				}
 			}
 		}

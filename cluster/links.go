@@ -38,9 +38,10 @@ func (n *Node) linkState() links.State {
 	}
 }
 
-// leaderInstance returns the instance that raft follows, or "".
+// leaderInstance returns the instance that raft follows and hears, or "". A standby follows a dead leader for
+// up to ten seconds.
 func (n *Node) leaderInstance() string {
-	if l := n.consensus.Leader(); l != nil {
+	if l := n.consensus.Leader(); l != nil && !n.consensus.LeaderDisconnected() {
 		return l.Instance
 	}
 	return ""

@@ -167,7 +167,7 @@ func TestOldStandbyHeartbeats(t *testing.T) {
 			t.Fatalf("the feature level is %d", level)
 		}
 		advance(30 * time.Second)
-		if heard := standby.hears(10 * time.Second); heard < 200 {
+		if heard := standby.hears(10 * time.Second); heard < 60 { // a quarter of the heartbeat apart
 			t.Errorf("the standby heard from its leader %d times in 10 s", heard)
 		}
 	})

@@ -79,7 +79,7 @@ func TestEndedListsAreNotComputed(t *testing.T) {
 }
 
 // W20: while renewals are late, a flood of writes is slowed down and then refused, but the operator can still see
-// the status and change the lease.
+// the status and change settings.
 func TestClientsWaitForRenewals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Int64
@@ -100,7 +100,7 @@ func TestClientsWaitForRenewals(t *testing.T) {
 			synctest.Wait()
 			began := time.Now()
 			into[api.ClusterStatus](t, ask(t, s, http.MethodGet, "/v1/status", ""), http.StatusOK)
-			into[api.Config](t, ask(t, s, http.MethodPatch, "/v1/config", `{"lease_ttl":"10s"}`), http.StatusOK)
+			into[api.Config](t, ask(t, s, http.MethodPatch, "/v1/config", `{"cooldown":"10s"}`), http.StatusOK)
 			if waited := time.Since(began); waited > 0 {
 				t.Errorf("the operator has waited for %v", waited)
 			}

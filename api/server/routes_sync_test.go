@@ -35,6 +35,8 @@ func (n *node) SyncWorkers(_ context.Context, batch sessions.Batch) (sessions.An
 	return out, nil
 }
 
+func (*node) WorkerBacklog() sessions.Backlog { return sessions.Backlog{} }
+
 // servingWorkers returns the server of the leader. Its cluster has the pools own and other, of one slot each.
 func servingWorkers(t *testing.T, change ...func(*Config)) (*backend, *Server) {
 	b := newBackend(t)

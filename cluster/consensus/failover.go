@@ -35,6 +35,10 @@ func (r *Runtime) WatchLeader(ctx context.Context) error {
 	return nil
 }
 
+// LeaderDisconnected reports whether this follower has a leader from which no stream is open. It must not be
+// called before Open.
+func (r *Runtime) LeaderDisconnected() bool { return r.server.Load().disconnectedLeader() != "" }
+
 // disconnectedLeader returns the leader of this follower if no stream from it is open, or else "".
 func (s *server) disconnectedLeader() raft.ServerID {
 	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && s.streams.from(leader) == 0 {

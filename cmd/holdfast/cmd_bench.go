@@ -124,7 +124,7 @@ func (p *program) benchIdle() *cobra.Command {
 		Short: "What a cluster and its watchers cost while nothing happens",
 		Long: `Starts a cluster of processes on loopback, and measures their CPU time while nothing happens:
 10ms per second is 1 % of a core. Then it opens event streams that receive nothing, and measures how
-much they slow down writes. On a busy machine, the nodes choose a heartbeat timeout above 150ms.
+much they slow down writes. On a busy machine, the nodes choose a heartbeat timeout above 600ms.
 
 With --count-entries it also uploads one content, waits 70s for the timers that this starts, and
 then counts new log entries. There should be none.

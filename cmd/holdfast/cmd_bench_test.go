@@ -72,7 +72,7 @@ func TestBenchRefuses(t *testing.T) {
 		"owners --callers -1": "--callers: -1 is not within 0..",
 
 		"workers --workers 1":    "--workers: 1 is not within 10..",
-		"workers --phases nap":   `--phases: "nap" is none of idle, kill,`,
+		"workers --phases nap":   `--phases: "nap" is none of idle, flood,`,
 		"workers --lease 1500ms": "--lease: 1.5s is not a whole number",
 
 		"place --chains 0":            "--chains: 0 is not within 1..",

@@ -172,7 +172,7 @@ groups:
       - alert: HoldfastFinding
         expr: >-
           max by (job, kind, severity) (holdfast_findings{severity!="notice",
-              kind=~"content-lost|quorum-at-risk|service-.+|node-quarantined|chains-quarantined|moves-stuck|drain-failed|restore-.+|pool-no-workers|pool-full|pool-failing|pool-quarantine|worker-.+|lease-short|renewals-many"}
+              kind=~"content-lost|quorum-at-risk|service-.+|node-quarantined|chains-quarantined|moves-stuck|drain-failed|restore-.+|pool-no-workers|pool-full|pool-failing|pool-quarantine|worker-.+|lease-short|renewals-.+"}
             and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
         for: 15m
         annotations:

@@ -137,7 +137,9 @@ func (q *queue) due(ctx context.Context) bool {
 		var tick <-chan time.Time
 		q.mu.Lock()
 		if len(q.tickets) > 0 {
-			tick = time.After(batchEvery - time.Since(q.since))
+			// Servers whose clocks agree call at the same moments, and so share a confirmation.
+			early := q.since.Sub(q.since.Truncate(batchEvery))
+			tick = time.After(batchEvery - early - time.Since(q.since))
 		}
 		q.mu.Unlock()
 		select {

@@ -33,6 +33,7 @@ func TestBatches(t *testing.T) {
 		s := serve(t, c, 1)
 		workers := joinAll(t, s.sync, 20)
 		s.sent()
+		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // an interval of batches begins
 		var open []<-chan outcome
 		for _, w := range workers {
 			open = append(open, w.start(t.Context(), api.SyncRequest{WaitMS: 1 << 62}))
@@ -41,7 +42,8 @@ func TestBatches(t *testing.T) {
 		lease := c.View(1).LeaseTTL()
 		for _, done := range open {
 			o := <-done
-			if o.err != nil || o.took != lease/5 || o.answer.Owned != nil ||
+			early := lease/5 - o.took // answers are sent together, every 25 ms
+			if o.err != nil || early < 0 || early >= 25*time.Millisecond || o.answer.Owned != nil ||
 				o.answer.ValidMS != sessions.ValidFor(lease).Milliseconds() {
 				t.Fatalf("after %v: %+v, %v", o.took, o.answer, o.err)
 			}

@@ -319,7 +319,7 @@ func TestFirstUse(t *testing.T) {
 func TestLargeBatch(t *testing.T) {
 	r := newRig(t, fsm.PutPool{Pool: "p", OnDemand: true})
 	r.start("p", fsm.BatchOpsMax+1)
-	r.run(2 * step)
+	r.run(2 * time.Second) // so many must first have renewed
 	keys := make([]string, 2*(fsm.BatchOpsMax+1))
 	for i := range keys {
 		keys[i] = strconv.Itoa(i) + strings.Repeat("k", placement.KeyBytesMax-4)

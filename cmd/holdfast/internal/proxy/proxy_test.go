@@ -222,6 +222,7 @@ func TestRepeats(t *testing.T) {
 		w.pass(time.Millisecond)
 		refused := w.later("POST", "/a", large)
 		w.worker(nil)
+		w.pass(300 * time.Millisecond) // in the middle of a renewal, it would hear of its chain after the proxy
 		s.stop()
 		w.want(<-refused, "200 w2 p-0 a 5000")
 	})

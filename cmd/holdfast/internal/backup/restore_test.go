@@ -165,7 +165,7 @@ func TestRestoreContinues(t *testing.T) {
 	const moveDeadline = 20 * time.Second
 	run(t, dir, testcluster.Options{Replicated: func(cfg *placement.Config) { cfg.MoveDeadline = moveDeadline }}, func(w *world) {
 		w.save()
-		ids = w.many(200) // more than are uploaded at once
+		ids = w.many(72)
 		w.create("z-owned", "state", api.Spec{Owned: new(true)})
 		w.save()
 	})
@@ -186,11 +186,11 @@ func TestRestoreContinues(t *testing.T) {
 			_, err = backup.Restore(t.Context(), w.api, dir, opts)
 			wantError(t, err, "another backup")
 
-			w.put(ids[199], "written before")
-			w.delete(ids[198])
+			w.put(ids[71], "written before")
+			w.delete(ids[70])
 			opts.Backup = ""
 			opts.Progress = atStart("restoring", func() {
-				w.put(ids[197], "written during")
+				w.put(ids[69], "written during")
 				if pause > 0 {
 					w.Kill(w.WaitLeader())
 				}
@@ -198,12 +198,12 @@ func TestRestoreContinues(t *testing.T) {
 			if done, err := backup.Restore(t.Context(), w.api, dir, opts); err != nil || !done.Continued || done.Changed != 3 {
 				t.Fatalf("continued %+v, %v", done, err)
 			}
-			w.want(ids[199], "written before")
-			w.want(ids[197], "written during")
-			for _, id := range ids[:197] {
+			w.want(ids[71], "written before")
+			w.want(ids[69], "written during")
+			for _, id := range ids[:69] {
 				w.want(id, textOf(id))
 			}
-			if first := w.started("z-owned", 1); first.content != "state" || w.status().Chains.Total != 200 {
+			if first := w.started("z-owned", 1); first.content != "state" || w.status().Chains.Total != 72 {
 				t.Errorf("the first owner has %+v; chains: %+v", first, w.status().Chains)
 			}
 		})

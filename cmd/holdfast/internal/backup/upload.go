@@ -15,8 +15,8 @@ import (
 )
 
 // uploadsMax is how many contents are uploaded at once. A small one mostly waits for log entries,
-// and for syncs, which concurrent uploads share. It leaves a quarter of a node's limit to other clients.
-const uploadsMax = 192
+// which concurrent uploads share.
+const uploadsMax = 64
 
 const (
 	copyRateMin = 10 << 20         // bytes per second at which nodes are expected to copy

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -36,6 +37,7 @@ type Term struct {
 	changing chan struct{} // size 1: held during a membership change
 	pending  chan struct{} // of the server
 	ended    <-chan struct{}
+	strained atomic.Bool
 }
 
 // Run handles terms, restores and heartbeat changes until ctx ends. It does one at a

@@ -95,6 +95,7 @@ func (t *leadership) runPools(ctx context.Context) {
 		view := t.Consensus.View()
 		scored.follow(ctx, t, view)
 		round, more := t.steward.Pass()
+		t.term.SetStrained(t.steward.Strained())
 		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number}, round)
 		progress := t.steward.Settle(round, results)
 		t.reportPools(round.Ops, results)

@@ -201,7 +201,7 @@ func (r *report) renewals() {
 		return
 	}
 	perLease := r.pooled().Workers * renewalsPerLease
-	if r.Lease == 0 || float64(perLease) <= renewalsMax*r.Lease.Seconds() {
+	if r.LeaseTTL == 0 || float64(perLease) <= renewalsMax*r.LeaseTTL.Seconds() {
 		r.needlessRenewals()
 		return
 	}
@@ -209,7 +209,7 @@ func (r *report) renewals() {
 	r.add(api.SeverityWarning, "lease-short",
 		"The lease is too short for "+plural.Grouped(r.pooled().Workers, "worker", "workers")+".",
 		fmt.Sprintf("With %s, they renew it %s times a second. Above %s, the servers may fall behind, and owners lose their chains.",
-			span(r.Lease), num(int(float64(perLease)/r.Lease.Seconds())), num(renewalsMax)),
+			span(r.LeaseTTL), num(int(float64(perLease)/r.LeaseTTL.Seconds())), num(renewalsMax)),
 		"A longer lease also makes failovers that much slower. To set it: holdfast config set lease_ttl="+needed.String())
 }
 
@@ -220,7 +220,7 @@ func (r *report) lateRenewals() {
 		plural.Grouped(r.pooled().Workers, "worker", "workers")+".",
 		"Renewals are "+late.String()+" late. So new workers must wait, and chains and clients are served more slowly.",
 		"Give the servers more processors, or find a client that floods them. "+
-			"Twice the lease halves the renewals, but slows failovers: holdfast config set lease_ttl="+(2*r.Lease).String())
+			"Twice the lease halves the renewals, but slows failovers: holdfast config set lease_ttl="+(2*r.LeaseTTL).String())
 }
 
 // needlessRenewals finds workers that ask so often that no lease_ttl helps. The rate is measured, and
@@ -228,7 +228,7 @@ func (r *report) lateRenewals() {
 func (r *report) needlessRenewals() {
 	if n := r.Status.Owned.WorkerRenewals; n > renewalsMax+renewalsMax/5 {
 		r.add(api.SeverityWarning, "renewals-many", "Workers renew their leases "+num(n)+" times a second.",
-			fmt.Sprintf("That is more often than a lease_ttl of %s requires. Above %s, the servers may fall behind.", span(r.Lease), num(renewalsMax)),
-			fmt.Sprintf("Unless many chains are changing owners, let the workers send a wait_ms of %d or more.", (r.Lease/renewalsPerLease).Milliseconds()))
+			fmt.Sprintf("That is more often than a lease_ttl of %s requires. Above %s, the servers may fall behind.", span(r.LeaseTTL), num(renewalsMax)),
+			fmt.Sprintf("Unless many chains are changing owners, let the workers send a wait_ms of %d or more.", (r.LeaseTTL/renewalsPerLease).Milliseconds()))
 	}
 }

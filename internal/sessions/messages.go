@@ -88,8 +88,9 @@ type Verdict struct {
 	Unrenewed bool `json:"unrenewed,omitempty"`
 }
 
-// RenewalsPerLease is how often a worker renews its lease before that would end.
-const RenewalsPerLease = 5
+// RenewEvery returns the longest wait of a request. It follows lease_ttl even while the lease is longer, or the
+// servers would admit workers that they cannot carry afterwards.
+func RenewEvery(v *fsm.View) time.Duration { return v.Config.LeaseTTL / 5 }
 
 // ValidFor returns how long a worker may act after it asked. Its clock may be slow, it may look at
 // that only every 100 ms, and it needs a moment to stop (docs/internals/rules.md#o3).

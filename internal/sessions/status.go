@@ -7,6 +7,6 @@ type Status struct {
 	RenewalsPerSecond float64 `json:"renewals_per_second"` // over the last ten seconds
 	Sessions          int     `json:"sessions"`
 	Ready             int     `json:"ready"` // those that have renewed within half a lease, and do not stop
-	// Late is how late renewals have been for some seconds, if that is enough to keep workers out. Else it is 0.
+	// Late is how late renewals have been, if that has lately kept workers out. Else it is 0.
 	Late time.Duration `json:"late,omitempty"`
 }

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // TooManyJoins is the error for a join that must be repeated later.
@@ -18,9 +20,16 @@ type TooManyJoins struct {
 // Unwrap returns the problem.
 func (e *TooManyJoins) Unwrap() error { return e.Problem }
 
+// isSmall reports whether a pool has less than half the workers of the mean pool. It is not what fills the
+// servers, and must not be kept out by the others (docs/internals/rules.md#w7).
+func isSmall(v *fsm.View, pool placement.PoolID) bool {
+	return v.Pools != nil && v.Workers != nil && 2*v.MembersOf(pool).Workers.Len()*v.Pools.Len() < v.Workers.Len()
+}
+
 // admit waits for the turn of a join, or refuses it (docs/internals/rules.md#w20).
-func (d *Dispatcher) admit(ctx context.Context) error {
+func (d *Dispatcher) admit(ctx context.Context, pool placement.PoolID) error {
 	backlog := d.node.WorkerBacklog()
+	backlog.Full = backlog.Full && !isSmall(d.node.View(), pool)
 	d.mu.Lock()
 	wait, ok := d.turns.Turn(time.Since(d.began), backlog)
 	d.mu.Unlock()

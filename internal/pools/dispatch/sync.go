@@ -38,13 +38,13 @@ func (d *Dispatcher) Sync(ctx context.Context, pool placement.PoolID, in *api.Sy
 	t, err := d.renew(ctx, asked, wait, changed)
 	if err != nil {
 		if t.granted.Load() && t.verdict.Code == placement.Overloaded { // else it would ask more often than others
-			_ = sleep.For(ctx, t.answer.TTL/sessions.RenewalsPerLease-time.Since(arrived))
+			_ = sleep.For(ctx, sessions.RenewEvery(d.node.View())-time.Since(arrived))
 		}
 		return nil, err
 	}
 	// A worker that has not been renewed learns that at once.
 	over := t.verdict.Unrenewed
-	limit := time.NewTimer(d.untilDue(arrived, min(wait, t.answer.TTL/sessions.RenewalsPerLease)))
+	limit := time.NewTimer(d.untilDue(arrived, min(wait, sessions.RenewEvery(d.node.View()))))
 	defer limit.Stop()
 	for {
 		view := d.node.View()
@@ -81,7 +81,7 @@ func (d *Dispatcher) untilDue(arrived time.Time, wait time.Duration) time.Durati
 }
 
 func (d *Dispatcher) join(ctx context.Context, asked *sessions.Sync) (*api.SyncAnswer, error) {
-	if err := d.admit(ctx); err != nil {
+	if err := d.admit(ctx, asked.Pool); err != nil {
 		return nil, err
 	}
 	t := &ticket{sync: asked}

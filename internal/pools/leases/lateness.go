@@ -22,7 +22,9 @@ const (
 	untriedRenewals = 400
 	// graceLeases is for how many more leases a silent worker keeps its session while the servers are behind.
 	graceLeases = 2
-	// The servers are at their limit if the mean over latelyMemory is not on time. A short peak counts as latelyMax.
+	// The servers are at their limit if the mean over latelyMemory is not on time. A short peak counts as
+	// latelyMax. They count as strained for strainedFor after that.
+	strainedFor  = 30 * time.Second
 	latelyMemory = 5 * time.Second
 	latelyMax    = 250 * time.Millisecond
 )
@@ -37,13 +39,14 @@ type lateness struct {
 	budget       pace.Budget
 	timed        int // sessions that have renewed for so long that lateness would show
 
+	strained placement.Time // when they were last at their limit; Never = not in this term
 	behind   placement.Time // when the servers were last behind; Never = not in this term
 	deferred placement.Time // when a worker last had to wait for the chains that it had to stop
 }
 
 // noteGap records how late the renewal of a session is. A worker that always pauses is not late.
 func (s *Steward) noteGap(x *session) {
-	gap, due := s.now.Sub(x.renewed), s.view.LeaseTTL()/sessions.RenewalsPerLease
+	gap, due := s.now.Sub(x.renewed), sessions.RenewEvery(s.view)
 	if x.among == 0 {
 		x.first = s.now
 		return
@@ -73,6 +76,9 @@ func (s *Steward) noteDelay(b *sessions.Batch) {
 	late := s.measured()
 	l.lately.Memory = latelyMemory
 	l.lately.Add(now, min(late, latelyMax), count)
+	if s.atLimit() {
+		l.strained = s.now
+	}
 	if late >= pace.Behind(s.view.LeaseTTL()) {
 		l.behind = s.now
 	}
@@ -84,7 +90,7 @@ func (s *Steward) noteOverdue() {
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
 		if s.renewals(p.arrivals.Len()) >= manyRenewals {
 			x := s.sessions[p.arrivals.Median()]
-			due := s.view.LeaseTTL()/sessions.RenewalsPerLease + x.pause + gapNoise
+			due := sessions.RenewEvery(s.view) + x.pause + gapNoise
 			s.lateness.overdue = max(s.lateness.overdue, s.now.Sub(x.renewed)-due)
 		}
 		return true
@@ -122,13 +128,13 @@ func (s *Steward) budget() int {
 // restoring reports whether earlier owners wait for their chains. They go before all others.
 func (s *Steward) restoring() bool {
 	l := &s.lateness
-	return l.deferred != placement.Never && s.now.Sub(l.deferred) < s.view.LeaseTTL()/2
+	return l.deferred != placement.Never && s.now.Sub(l.deferred) < s.view.Config.LeaseTTL/2
 }
 
 // spare returns how many chains may get new owners now. Servers that are behind grant nothing, because the new
 // owners would lose it again.
 func (s *Steward) spare() int {
-	if s.restoring() || (s.many() && s.wasBehind(s.now.Add(-s.view.LeaseTTL()/2))) {
+	if s.restoring() || (s.many() && s.wasBehind(s.now.Add(-s.view.Config.LeaseTTL/2))) {
 		return 0
 	}
 	return s.budget()
@@ -136,7 +142,7 @@ func (s *Steward) spare() int {
 
 // renewals returns how often a second so many workers renew.
 func (s *Steward) renewals(workers int) float64 {
-	return float64(workers*sessions.RenewalsPerLease) / s.view.LeaseTTL().Seconds()
+	return float64(workers) / sessions.RenewEvery(s.view).Seconds()
 }
 
 // many reports whether the workers are so many that their renewals can make the servers late.
@@ -145,6 +151,19 @@ func (s *Steward) many() bool { return s.renewals(len(s.sessions)) >= manyRenewa
 // atLimit reports whether many workers have been late for some seconds.
 func (s *Steward) atLimit() bool {
 	return s.many() && s.lateness.lately.Get(time.Duration(s.now)) > pace.OnTime
+}
+
+// Strained reports whether the servers have lately been at their limit. Leases should then be longer, because
+// any further trouble would make renewals too late.
+func (s *Steward) Strained() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.strained()
+}
+
+func (s *Steward) strained() bool {
+	l := &s.lateness
+	return l.strained != placement.Never && s.now.Sub(l.strained) < strainedFor && s.many()
 }
 
 // backlog returns what the servers need to know to admit workers and clients.

@@ -32,10 +32,10 @@ func TestW20Full(t *testing.T) {
 	for workers, full := range map[int]bool{20: false, 300: true} {
 		r := started(t, workers, workers)
 		backlog := r.lagging(200*time.Millisecond, 5*time.Second).Backlog
-		if late := r.s.Status().Late; backlog.Full != full || (late > 0) != full || backlog.Late == 0 {
+		if late := r.s.Status().Late; backlog.Full != full || (late > 0) != full || r.s.Strained() != full {
 			t.Errorf("%d late workers: %+v, and the status has %v", workers, backlog, late)
 		}
-		if backlog := r.lagging(0, 15*time.Second).Backlog; backlog.Full || r.s.Status().Late > 0 {
+		if backlog := r.lagging(0, 45*time.Second).Backlog; backlog.Full || r.s.Status().Late > 0 || r.s.Strained() {
 			t.Errorf("%d workers that are on time again: %+v", workers, backlog)
 		}
 	}

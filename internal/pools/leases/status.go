@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/pools/pace"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -47,8 +48,8 @@ func (s *Steward) Status() sessions.Status {
 	defer s.mu.Unlock()
 	s.follow()
 	status := sessions.Status{RenewalsPerSecond: s.rate.perSecond(s.now), Sessions: len(s.sessions)}
-	if s.atLimit() {
-		status.Late = max(s.late(), s.lateness.lately.Get(time.Duration(s.now)))
+	if s.strained() {
+		status.Late = max(s.late(), s.lateness.lately.Get(time.Duration(s.now)), pace.OnTime)
 	}
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
 		s.chooser(p)

@@ -28,7 +28,8 @@ const (
 const busyPool = "p"
 
 // busyWorld is one pool on servers with a bounded processor. The state machine, the leader's rules and package
-// pace are the real ones. Each step waits for all work that was queued before it, as goroutines do.
+// pace are the real ones. Each step waits for all work that was queued before it, as goroutines do. Leases do not
+// grow here, so the owners have no more time than lease_ttl leaves them.
 type busyWorld struct {
 	*World // for its clock and its log
 
@@ -174,7 +175,7 @@ func (s *busyServer) call() {
 				s.backlog = a.Backlog
 				s.delay.Add(w.now, w.now-sent, a.TTL)
 				for i, r := range requests {
-					s.answer(r, a.Syncs[i], a.TTL)
+					s.answer(r, a.Syncs[i])
 				}
 				done()
 			})
@@ -183,10 +184,10 @@ func (s *busyServer) call() {
 }
 
 // answer replies when the wait is over. It looks for changes four times meanwhile.
-func (s *busyServer) answer(r *busyRequest, v sessions.Verdict, lease time.Duration) {
+func (s *busyServer) answer(r *busyRequest, v sessions.Verdict) {
 	due := r.arrived + r.wait
 	if v.Code == placement.Overloaded {
-		due = r.arrived + lease/sessions.RenewalsPerLease
+		due = r.arrived + sessions.RenewEvery(s.w.state())
 	}
 	x := s.w.state().Worker(r.Session)
 	changed := v.Code != placement.Overloaded && (v.Code != "" || x == nil || x.Revision != r.Revision)
@@ -195,7 +196,7 @@ func (s *busyServer) answer(r *busyRequest, v sessions.Verdict, lease time.Durat
 	case changed || s.w.now >= due:
 		r.reply(v.Code, v.Session, 0)
 	default:
-		s.w.after(min(due-s.w.now, r.wait/4+batchEvery), func() { s.answer(r, v, lease) })
+		s.w.after(min(due-s.w.now, r.wait/4+batchEvery), func() { s.answer(r, v) })
 	}
 }
 
@@ -334,7 +335,7 @@ func (x *busyWorker) hear(
 		x.lapsed = x.lapsed[len(r.Lapsed):]
 		x.revision = state.Revision
 		x.until = max(x.until, asked+sessions.ValidFor(v.LeaseTTL()))
-		wait := v.LeaseTTL() / sessions.RenewalsPerLease
+		wait := sessions.RenewEvery(v)
 		if x.acts() {
 			wait = min(wait, (x.until-x.w.now)/2)
 		}

@@ -41,6 +41,7 @@ type server struct {
 	node *cluster.Node
 
 	views atomic.Int64
+	full  atomic.Bool          // whatever the leader says
 	gate  func(sessions.Batch) // called before each call to the leader
 
 	mu      sync.Mutex
@@ -63,7 +64,12 @@ func (s *server) View() *fsm.View {
 
 func (s *server) LeaderChanged() <-chan struct{} { return s.node.LeaderChanged() }
 
-func (s *server) WorkerBacklog() sessions.Backlog { return s.node.WorkerBacklog() }
+func (s *server) WorkerBacklog() sessions.Backlog {
+	if s.full.Load() {
+		return sessions.Backlog{Full: true}
+	}
+	return s.node.WorkerBacklog()
+}
 
 func (s *server) SyncWorkers(ctx context.Context, b sessions.Batch) (sessions.Answer, error) {
 	s.mu.Lock()

@@ -216,7 +216,8 @@ func TestHeartbeatFollowsDistance(t *testing.T) {
 		w.net.Delay("n1", "n3", 45*time.Millisecond)
 		w.net.Delay("n2", "n3", 45*time.Millisecond)
 		w.until("all run with 1 s", time.Minute, w.allRun(time.Second))
-		if why := w.lead().node.View().Heartbeat.Reason; !strings.HasPrefix(why, "n1: a round trip to n") || !strings.HasSuffix(why, " takes 90ms") {
+		why := w.lead().node.View().Heartbeat.Reason
+		if !strings.HasPrefix(why, "n1: a round trip to n") || !strings.HasSuffix(why, " takes 90ms") {
 			t.Errorf("the reason is %q", why)
 		}
 	})
@@ -281,7 +282,9 @@ func TestHeartbeatOfAbsentVoter(t *testing.T) {
 // short for any election. A node that joins must use the cluster's heartbeat.
 func TestSlowDisksElect(t *testing.T) {
 	for takes, want := range map[time.Duration]time.Duration{
-		50 * time.Millisecond: 600 * time.Millisecond, 80 * time.Millisecond: time.Second, 300 * time.Millisecond: 5 * time.Second,
+		50 * time.Millisecond:  600 * time.Millisecond,
+		80 * time.Millisecond:  time.Second,
+		300 * time.Millisecond: 5 * time.Second,
 	} {
 		inBubble(t, func(t *testing.T, w *world) {
 			disk := new(slowDisk)

@@ -78,7 +78,8 @@ type refusing struct {
 // Dial implements transport.Network.
 func (r refusing) Dial(ctx context.Context, address string) (net.Conn, error) {
 	deadline, limited := ctx.Deadline()
-	if refuses := r.address.Load(); refuses != nil && *refuses == address && limited && time.Until(deadline) <= tuning.Harmless {
+	refuses := r.address.Load()
+	if refuses != nil && *refuses == address && limited && time.Until(deadline) <= tuning.Harmless {
 		return nil, syscall.ECONNREFUSED
 	}
 	return r.Network.Dial(ctx, address)

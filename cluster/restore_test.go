@@ -97,7 +97,8 @@ func TestRestoreTakesLong(t *testing.T) {
 		}
 		w.until("all nodes have the new lineage and no guard", time.Minute, func() bool {
 			for _, m := range w.members {
-				if v := m.node.View(); v.Lineage != leader.node.View().Lineage || v.RestoreGuard != nil || m.node.consensus.Heartbeat() != tuning.Harmless {
+				v, heartbeat := m.node.View(), m.node.consensus.Heartbeat()
+				if v.Lineage != leader.node.View().Lineage || v.RestoreGuard != nil || heartbeat != tuning.Harmless {
 					return false
 				}
 			}

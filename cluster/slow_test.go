@@ -67,7 +67,8 @@ func TestSlowNodeStepsBack(t *testing.T) {
 					}
 					advance(5 * time.Second)
 					o.onlyImpaired(sick.name)
-					if v := o.lead().node.View(); v.LeaseTTL() != v.Config.LeaseTTL || c.disk > 0 && v.Heartbeat.Timeout != tuning.Harmless {
+					v := o.lead().node.View()
+					if v.LeaseTTL() != v.Config.LeaseTTL || (c.disk > 0 && v.Heartbeat.Timeout != tuning.Harmless) {
 						t.Errorf("the heartbeat is %v", v.Heartbeat)
 					}
 					set(machine, &machine.slow, 0)

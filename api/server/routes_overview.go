@@ -125,8 +125,10 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 		owned.Down, owned.Stuck = texts(c.services.Down), texts(c.services.Stuck)
 		if out.Status.Pools != nil { // an idle log does not tell how long their chains have been vacant
 			in.Now, owned.WorkerRenewals = c.leaderTime, c.services.WorkerRenewals
-			owned.WorkerLateness = c.services.WorkerLateness
 		}
+	}
+	if leader != "" && !status.IsLeader && out.Status.Pools != nil {
+		owned.WorkerLateness = c.services.WorkerLateness
 	}
 	out.Time, out.Status.LeaderTime, out.Status.Replicas = time.Now().UTC(), s.leaderTime(), s.replicas()
 	out.Status.Now = api.ClusterTime(s.now(v))

@@ -117,6 +117,9 @@ func (s *Server) serviceDown(n *placement.Node) (down bool) {
 // countOwned counts the chains that need an owner, including those of the pools, which may be nil.
 func (s *Server) countOwned(v *fsm.View, pools *api.PoolCounts) api.OwnedCounts {
 	out := api.OwnedCounts{Down: []string{}, Stuck: []string{}}
+	if pools != nil && s.cfg.WorkerLateness != nil {
+		out.WorkerLateness = api.Seconds(s.cfg.WorkerLateness().Round(time.Millisecond))
+	}
 	if v.Owners == nil {
 		return out
 	}
@@ -127,9 +130,6 @@ func (s *Server) countOwned(v *fsm.View, pools *api.PoolCounts) api.OwnedCounts 
 	}
 	if pools != nil && s.cfg.PoolLeader != nil {
 		out.WorkerRenewals = int(s.cfg.PoolLeader.WorkerRenewals())
-	}
-	if pools != nil && s.cfg.WorkerLateness != nil {
-		out.WorkerLateness = api.Seconds(s.cfg.WorkerLateness().Round(time.Millisecond))
 	}
 	if s.cfg.ServiceHealth == nil || !v.NodesOwn() { // without owned chains, no node renews a lease
 		return out

@@ -166,7 +166,8 @@ func (t *serialTransport) repeatHeartbeat(
 			case <-t.closed:
 				return
 			}
-			if !t.leads(id, args.Term) || t.NetworkTransport.AppendEntries(id, to, &args, new(raft.AppendEntriesResponse)) != nil {
+			var answer raft.AppendEntriesResponse // raft acts on that of its own heartbeat
+			if !t.leads(id, args.Term) || t.NetworkTransport.AppendEntries(id, to, &args, &answer) != nil {
 				return
 			}
 		}

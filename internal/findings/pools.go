@@ -228,7 +228,9 @@ func (r *report) lateRenewals() {
 func (r *report) needlessRenewals() {
 	if n := r.Status.Owned.WorkerRenewals; n > renewalsMax+renewalsMax/5 {
 		r.add(api.SeverityWarning, "renewals-many", "Workers renew their leases "+num(n)+" times a second.",
-			fmt.Sprintf("That is more often than a lease_ttl of %s requires. Above %s, the servers may fall behind.", span(r.LeaseTTL), num(renewalsMax)),
-			fmt.Sprintf("Unless many chains are changing owners, let the workers send a wait_ms of %d or more.", (r.LeaseTTL/renewalsPerLease).Milliseconds()))
+			fmt.Sprintf("That is more often than a lease_ttl of %s requires. Above %s, the servers may fall behind.",
+				span(r.LeaseTTL), num(renewalsMax)),
+			fmt.Sprintf("Unless many chains are changing owners, let the workers send a wait_ms of %d or more.",
+				(r.LeaseTTL/renewalsPerLease).Milliseconds()))
 	}
 }

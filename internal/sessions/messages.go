@@ -31,6 +31,7 @@ type Sync struct {
 	Released []fsm.WorkerRelease   `json:"released,omitempty"` // without To
 	Loads    []Load                `json:"loads,omitempty"`
 	Stopping bool                  `json:"stopping,omitempty"`
+	Polls    bool                  `json:"polls,omitempty"` // it waits for much less than [RenewEvery]
 
 	// These need [placement.PoolSettingsLevel]. nil = as before.
 	Weight    *int64  `json:"weight,omitempty"` // in millionths

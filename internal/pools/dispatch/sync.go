@@ -106,6 +106,7 @@ func (d *Dispatcher) renew(
 	w := view.Worker(asked.Session)
 	urgent := wait < 2*batchEvery || asked.Stopping || len(asked.Released)+len(asked.Lapsed) > 0 ||
 		len(asked.Loads) > partItems || w == nil || w.Revision != asked.Revision
+	asked.Polls = wait < sessions.RenewEvery(view)/2
 	checked := w != nil && w.Pool == asked.Pool && w.Process == asked.Process &&
 		view.FeatureLevel >= placement.PoolSettingsLevel
 	for rest := *asked; ; {

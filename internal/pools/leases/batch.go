@@ -102,6 +102,7 @@ func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 	if x == nil || !speaksFor(asked, x.process) || x.expired() {
 		return outcome{} // only the confirmed state can tell that it has ended
 	}
+	x.waits = x.waits || !asked.Polls
 	s.renew(x, asked.Revision)
 	if asked.Stopping && !s.view.Worker(x.id).Stopping {
 		x.stop()

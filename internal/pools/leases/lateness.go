@@ -14,9 +14,9 @@ const (
 	// gapNoise is by how much the batches of a server shorten the time between two renewals. A shorter one
 	// follows a change, and says nothing.
 	gapNoise = 150 * time.Millisecond
-	// pauseLearning is over about how many renewals the leader learns that a worker always pauses.
+	// pauseLearning is over about how many renewals the leader learns the pause of a worker.
 	pauseLearning = 10
-	// manyRenewals is from how many a second on more workers are refused. Fewer are not what makes servers late.
+	// manyRenewals is from how many a second, of as many workers, more workers are refused.
 	manyRenewals = 200
 	// untriedRenewals is how many renewals a second may be added before their effect is known.
 	untriedRenewals = 400
@@ -44,7 +44,7 @@ type lateness struct {
 	deferred placement.Time // when a worker last had to wait for the chains that it had to stop
 }
 
-// noteGap records how late the renewal of a session is. A worker that always pauses is not late.
+// noteGap records how late the renewal of a session is. A worker is not late by the pause that it usually makes.
 func (s *Steward) noteGap(x *session) {
 	gap, due := s.now.Sub(x.renewed), sessions.RenewEvery(s.view)
 	if x.among == 0 {
@@ -55,17 +55,14 @@ func (s *Steward) noteGap(x *session) {
 		x.timed = true
 		s.lateness.timed++
 	}
-	if gap < due-gapNoise {
+	if !x.waits || gap < due-gapNoise {
 		return
 	}
 	late := gap - due - x.pause
 	l, now := &s.lateness, time.Duration(s.now)
-	l.gaps.Add(now, min(max(late, -gapNoise), 2*pace.Behind(s.view.LeaseTTL())), 1)
-	switch {
-	case late < 0:
-		x.pause = max(x.pause+late, 0)
-	case l.delays.Get(now) < pace.OnTime/2: // else the servers may be the cause
-		x.pause += late / pauseLearning
+	l.gaps.Add(now, min(late, 2*pace.Behind(s.view.LeaseTTL())), 1)
+	if late < 0 || l.delays.Get(now) < pace.OnTime/2 { // else the servers may be the cause
+		x.pause = max(x.pause+late/pauseLearning, 0)
 	}
 }
 
@@ -88,8 +85,10 @@ func (s *Steward) noteDelay(b *sessions.Batch) {
 func (s *Steward) noteOverdue() {
 	s.lateness.overdue = 0
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
-		if s.renewals(p.arrivals.Len()) >= manyRenewals {
-			x := s.sessions[p.arrivals.Median()]
+		if !s.areMany(p.arrivals.Len()) {
+			return true
+		}
+		if x := s.sessions[p.arrivals.Median()]; x.waits {
 			due := sessions.RenewEvery(s.view) + x.pause + gapNoise
 			s.lateness.overdue = max(s.lateness.overdue, s.now.Sub(x.renewed)-due)
 		}
@@ -97,9 +96,13 @@ func (s *Steward) noteOverdue() {
 	})
 }
 
-// measured returns how late the recent renewals were.
+// measured returns how late the recent renewals were. The gaps of a few workers say more about these than about
+// the servers.
 func (s *Steward) measured() time.Duration {
 	now := time.Duration(s.now)
+	if !s.many() {
+		return s.lateness.delays.Get(now)
+	}
 	return max(s.lateness.gaps.Get(now), s.lateness.delays.Get(now))
 }
 
@@ -110,7 +113,7 @@ func (s *Steward) late() time.Duration { return max(s.measured(), s.lateness.ove
 // them: more than 1/share of the others.
 func (s *Steward) untried(share int) bool {
 	fresh := len(s.sessions) - s.lateness.timed
-	return s.renewals(fresh) >= untriedRenewals && fresh > s.lateness.timed/share
+	return s.many() && s.renewals(fresh) >= untriedRenewals && fresh > s.lateness.timed/share
 }
 
 // budget returns how many chains may change their owners now.
@@ -145,8 +148,12 @@ func (s *Steward) renewals(workers int) float64 {
 	return float64(workers) / sessions.RenewEvery(s.view).Seconds()
 }
 
-// many reports whether the workers are so many that their renewals can make the servers late.
-func (s *Steward) many() bool { return s.renewals(len(s.sessions)) >= manyRenewals }
+// areMany reports whether the renewals of so many workers can make the servers late.
+func (s *Steward) areMany(workers int) bool {
+	return workers >= manyRenewals && s.renewals(workers) >= manyRenewals
+}
+
+func (s *Steward) many() bool { return s.areMany(len(s.sessions)) }
 
 // atLimit reports whether many workers have been late for some seconds.
 func (s *Steward) atLimit() bool {

@@ -1,10 +1,12 @@
 package leases
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/pools/pace"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -41,18 +43,37 @@ func TestW20Full(t *testing.T) {
 	}
 }
 
-// W20: workers that always pause between two requests are not late.
+// W20: workers that pause between two requests for varying times must not make idle servers count as late. For
+// many that wait for changes, the leader has to learn that.
 func TestW20PausingWorkers(t *testing.T) {
-	r := started(t, 300, 300)
-	var backlog sessions.Backlog
-	for i := range 60 {
-		r.Clock = r.Clock.Add(time.Second)
-		if backlog = r.lagging(0, time.Second).Backlog; i == 0 && !backlog.Full {
-			t.Errorf("the first late renewals: %+v", backlog)
+	for _, c := range []struct {
+		workers         int
+		polls           bool
+		pause, learning time.Duration
+	}{
+		{20, false, 2500 * time.Millisecond, 0},
+		{300, true, 2500 * time.Millisecond, 0},
+		{300, false, 400 * time.Millisecond, time.Minute + strainedFor},
+	} {
+		r, rng := newRig(t, fsm.PutPool{Pool: "p"}), rand.New(rand.NewPCG(1, 2))
+		for _, w := range r.start("p", c.workers) {
+			w.Polls = c.polls
 		}
-	}
-	if backlog.Full || backlog.Late > 10*time.Millisecond {
-		t.Errorf("after two minutes: %+v", backlog)
+		r.run(2 * step)
+		for began := r.Clock; r.Clock.Sub(began) < c.learning+time.Minute; {
+			r.step()
+			for _, w := range r.workers {
+				if w.asked == r.Clock {
+					w.asked = w.asked.Add(time.Duration(rng.Int64N(int64(c.pause))))
+				}
+			}
+			if backlog := r.s.backlog(); r.Clock.Sub(began) > c.learning && (r.s.Strained() || backlog.Full) {
+				t.Fatalf("%+v: after %v: %+v", c, r.Clock.Sub(began), backlog)
+			}
+		}
+		if late := r.s.backlog().Late; late > pace.OnTime {
+			t.Errorf("%+v: renewals are %v late", c, late)
+		}
 	}
 }
 

@@ -25,7 +25,8 @@ type session struct {
 	confirmed placement.Time // arrival of the last one that was answered; Never = none was
 	first     placement.Time // arrival of its first renewal with this leader
 	timed     bool           // it has renewed again a whole wait after that
-	pause     time.Duration  // that it always makes between two requests
+	pause     time.Duration  // that it usually makes between two requests
+	waits     bool           // for changes, at least at times; else it is not known when its next request is due
 	stopping  bool
 	resumed   placement.Time // arrival of the last renewal before which it may have lost its lease
 	restored  placement.Time // when it last began to get the chains back that it had to stop

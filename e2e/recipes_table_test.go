@@ -34,6 +34,11 @@ var (
 
 // serialRecipes take nodes out of service, so they run first, and alone.
 var serialRecipes = []recipeTest{
+	// It needs a cluster without critical findings, and later recipes leave a pool without workers.
+	{"status", api.RoleRead, operator.checkStatus, []source{
+		{"docs/reference/findings.md", "jq"},
+		{"docs/operate/capacity.md", "jq"},
+	}},
 	{"servers", "", operator.stopServer, nil},
 	{"restart", api.RoleOperate, operator.restartLoop, []source{{"docs/operate/runbooks.md", "ssh $node"}}},
 }
@@ -57,10 +62,6 @@ var parallelRecipes = []recipeTest{
 	{"nginx", api.RoleOperate, operator.reverseProxy, []source{
 		{"docs/operate/security.md", "proxy_pass"},
 		{"docs/operate/security.md", "--http-host"},
-	}},
-	{"status", api.RoleRead, operator.checkStatus, []source{
-		{"docs/reference/findings.md", "jq"},
-		{"docs/operate/capacity.md", "jq"},
 	}},
 	{"api", api.RoleOperate, operator.typeIn, []source{{"docs/reference/api.md", "/v1/chains/web"}}},
 	{"openapi", "", operator.fetchOpenAPI, []source{{"docs/reference/api.md", "openapi.json"}}},

@@ -260,6 +260,9 @@ func TestHeartbeatOfAbsentVoter(t *testing.T) {
 		w.writes("slow")
 		w.until("the two run with 1 s", time.Minute, w.allRun(time.Second))
 		w.start(3, 3)
+		w.settle(3)
+		// A leader keeps its timeout, and n1 hands over because of its disk: n3 must follow.
+		w.makeLeader(w.members["n2"])
 		w.until("the third does, too", time.Minute, w.allRun(time.Second))
 		w.settle(3)
 		for _, m := range w.members {

@@ -63,7 +63,12 @@ func TestContentSurvivesMinority(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				c := testcluster.Start(t, testcluster.Options{Nodes: 5, Seed: seed})
+				c := testcluster.Start(t, testcluster.Options{
+					Nodes: 5, Seed: seed,
+					// Losing two of five nodes pauses repair (docs/internals/rules.md#s12), by
+					// default for longer than Settle waits.
+					Replicated: func(cfg *placement.Config) { cfg.RepairPauseMax = 2 * time.Minute },
+				})
 				data, sum := content(uint64(seed), 300_000)
 				create(t, c, 1)
 				put, err := c.Client(1+int(seed)%5).PutContent(t.Context(), "c0", bytes.NewReader(data), int64(len(data)))

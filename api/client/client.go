@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
 	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
@@ -21,7 +20,7 @@ const DefaultRetry = 15 * time.Second
 
 // idleMax is how many connections to a node stay open. Each concurrent call needs one, and a node takes
 // this many calls at once.
-const idleMax = limits.Connections / 8
+const idleMax = 1024
 
 // Client is a client of one cluster. Create it with [New].
 type Client struct {

@@ -55,7 +55,7 @@ func TestGateOutlastsHangingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, began := newGate(nil), time.Now()
 		for range cap(g.places) + 1 {
-			defer g.enter(t.Context(), from("10.0.0.1:1"))()
+			t.Cleanup(g.enter(t.Context(), from("10.0.0.1:1")))
 		}
 		if waited := time.Since(began); waited != gateHoldMax {
 			t.Errorf("the last one has waited for %v", waited)
@@ -68,7 +68,7 @@ func TestEndedListsAreNotComputed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, s := newBackend(t).serve("n1")
 		for range cap(s.gate.places) {
-			defer s.gate.enter(t.Context(), from("10.0.0.1:1"))()
+			t.Cleanup(s.gate.enter(t.Context(), from("10.0.0.1:1")))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), gateHoldMax/2)
 		defer cancel()

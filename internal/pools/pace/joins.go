@@ -44,7 +44,8 @@ func (j *Joins) Turn(now time.Duration, backlog sessions.Backlog) (wait time.Dur
 	if j.refused+time.Second <= now || j.refused == 0 {
 		j.crowded = now
 	}
-	apart := joinEvery * (1 + (now-j.crowded)/crowdedStep + backlog.Late/JoinsStop)
+	steps := 1 + int64((now-j.crowded)/crowdedStep) + int64(backlog.Late/JoinsStop)
+	apart := joinEvery * time.Duration(steps)
 	j.refused = max(j.refused, now+joinWaitMax) + apart
 	if j.refused > now+retryAfterMax { // workers wait no longer
 		j.refused = now + retryAfterMax/2

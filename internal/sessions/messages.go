@@ -21,10 +21,8 @@ type Batch struct {
 
 // Sync is one request of a worker. The server has checked its form.
 type Sync struct {
-	// From [placement.PoolSettingsLevel] on, a server leaves out Pool and Process if its state shows that
-	// they are those of Session.
-	Pool     placement.PoolID      `json:"pool,omitempty"`
-	Process  placement.ProcessHash `json:"process,omitzero"`
+	Pool     placement.PoolID      `json:"pool"`
+	Process  placement.ProcessHash `json:"process"`
 	Session  placement.Incarnation `json:"session,omitempty"` // 0 = it joins
 	Revision placement.Revision    `json:"revision,omitempty"`
 	Join     *Join                 `json:"join,omitempty"`

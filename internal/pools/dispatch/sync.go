@@ -107,14 +107,8 @@ func (d *Dispatcher) renew(
 	urgent := wait < 2*batchEvery || asked.Stopping || len(asked.Released)+len(asked.Lapsed) > 0 ||
 		len(asked.Loads) > partItems || w == nil || w.Revision != asked.Revision
 	asked.Polls = wait < sessions.RenewEvery(view)/2
-	checked := w != nil && w.Pool == asked.Pool && w.Process == asked.Process &&
-		view.FeatureLevel >= placement.PoolSettingsLevel
 	for rest := *asked; ; {
 		part := *asked
-		if checked { // they would be most of a batch
-			part.Pool = ""
-			part.Process = placement.ProcessHash{}
-		}
 		part.Released, rest.Released = cut(rest.Released)
 		part.Lapsed, rest.Lapsed = cut(rest.Lapsed)
 		part.Loads, rest.Loads = cut(rest.Loads)

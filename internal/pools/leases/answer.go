@@ -60,9 +60,7 @@ func (r *Round) joinVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.Vi
 func syncVerdict(asked *sessions.Sync, out outcome, confirmed *fsm.View) sessions.Verdict {
 	w := confirmed.Worker(asked.Session)
 	switch {
-	case w == nil && asked.Pool == "":
-		return refusal(placement.UnknownSession, "session %d has ended", asked.Session)
-	case w == nil || !speaksFor(asked, process{w.Pool, w.Process}):
+	case w == nil || w.Pool != asked.Pool || w.Process != asked.Process:
 		return refusal(placement.UnknownSession, "pool %s has no session %d of this process: it has ended, or never began",
 			asked.Pool, asked.Session)
 	case out.verdict.Code != "":

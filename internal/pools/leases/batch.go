@@ -99,7 +99,7 @@ func (s *Steward) join(r *Round, asked *sessions.Sync) outcome {
 // sync records the renewal, the stop and the loads of a session.
 func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 	x := s.sessions[asked.Session]
-	if x == nil || !speaksFor(asked, x.process) || x.expired() {
+	if x == nil || x.process != (process{asked.Pool, asked.Process}) || x.expired() {
 		return outcome{} // only the confirmed state can tell that it has ended
 	}
 	x.waits = x.waits || !asked.Polls
@@ -116,12 +116,6 @@ func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 		}
 	}
 	return outcome{renewed: !x.unrenewed, verdict: sessions.Verdict{Unrenewed: x.unrenewed}}
-}
-
-// speaksFor reports whether a request has the secret of a process, or a server has checked that.
-func speaksFor(asked *sessions.Sync, p process) bool {
-	named := process{asked.Pool, asked.Process}
-	return named == p || named == process{}
 }
 
 // owns returns the ownership of a chain if it is that of a session (docs/internals/rules.md#w8).

@@ -267,7 +267,7 @@ func TestW14LateAnswer(t *testing.T) {
 		r.join().fail(api.UnknownSession)
 		r.next(quickJitter).reply(http.StatusOK, api.SyncAnswer{Session: 1})
 		q := r.next(0)
-		time.Sleep(1400 * time.Millisecond)
+		time.Sleep(1400 * time.Millisecond) // the answer is late
 		q.reply(http.StatusOK, api.SyncAnswer{Session: 1, ValidMS: 1800, Owned: []api.Assigned{}})
 		if q = r.next(0); q.WaitMS != 200 {
 			r.t.Errorf("with 400 ms left, it waits for %d ms", q.WaitMS)

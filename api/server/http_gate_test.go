@@ -33,13 +33,13 @@ func TestGateIsFair(t *testing.T) {
 					if n := inside.Add(1); n > int64(cap(g.places)) {
 						t.Errorf("%d compute at once", n)
 					}
-					time.Sleep(takes)
+					time.Sleep(takes) // it computes
 					inside.Add(-1)
 					leave()
 				}
 			})
 		}
-		time.Sleep(takes / 2)
+		time.Sleep(takes / 2) // all places are taken
 		began := time.Now()
 		g.enter(ctx, from("10.0.0.2:1"))()
 		if waited := time.Since(began); waited > takes {

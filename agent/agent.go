@@ -252,7 +252,7 @@ func (a *Agent) assemble() (*running, error) {
 		return nil, err
 	}
 	b := bridge{r.node}
-	r.workers = dispatch.New(r.node)
+	r.workers = dispatch.New(r.node, a.cfg.Testing.ProcessorTime)
 	c := server.Config{
 		Version: a.cfg.Version, State: b, Writer: b, Leadership: b, Decider: b, Operator: b, TakeVote: b.takeVote, Telemetry: b, Heard: r.node.Heard, History: r.node, Metrics: meter.registry,
 		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/agent/internal/cgroup"
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/cputime"
 	"github.com/holdfast-cluster/holdfast/internal/testhook"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -185,6 +186,7 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Testing.Network == nil {
 		c.Testing.Network = transport.System()
+		c.Testing.ProcessorTime = cputime.Used
 	}
 	if c.Testing.Volume == nil {
 		c.Testing.Volume = func() (int64, int64, error) { return volumeAt(c.volumeDir()) }

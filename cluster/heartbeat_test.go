@@ -138,26 +138,6 @@ func TestHeartbeatFollowsLease(t *testing.T) {
 	})
 }
 
-// W20: the lease must be longer while the servers are at their limit, without a change of leader.
-func TestStrainLengthensLease(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *world) {
-		w.startAll(3, 3)
-		node := w.settle(3).node
-		term := node.consensus.Term()
-		leaseIs := func(strained bool, want time.Duration) func() bool {
-			return func() bool {
-				term.SetStrained(strained) // each pass for pools says otherwise
-				return node.View().LeaseTTL() == want
-			}
-		}
-		w.until("the lease is 15 s", 5*time.Second, leaseIs(true, 15*time.Second))
-		w.until("the lease is 5 s again", time.Minute, leaseIs(false, 5*time.Second))
-		if node.consensus.Term() != term {
-			t.Error("the term has ended")
-		}
-	})
-}
-
 // A heartbeat that makes leases longer must end within a minute after the disks have recovered, also
 // while a voter is down, and without an election. All disks are slow for a few writes.
 func TestLongLeaseEndsSoon(t *testing.T) {

@@ -71,6 +71,7 @@ const (
 	opRegrantChains
 	opRecordCrash
 	opEvictChain
+	opStretchLeases
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -187,6 +188,7 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opRegrantChains:        applied((*tx).regrantChains),
 	opRecordCrash:          applied((*tx).recordCrash),
 	opEvictChain:           applied((*tx).evictChain),
+	opStretchLeases:        applied((*tx).stretchLeases),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

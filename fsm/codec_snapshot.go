@@ -72,6 +72,7 @@ type headerRecord struct {
 	Pasts     int                  `cbor:"23,keyasint,omitempty"`
 	Recovered recoveries           `cbor:"24,keyasint,omitzero"`
 	Pools     poolsRecord          `cbor:"25,keyasint,omitzero"`
+	Stretched bool                 `cbor:"26,keyasint,omitempty"`
 }
 
 func (v *View) header() headerRecord {
@@ -93,7 +94,7 @@ func (v *View) header() headerRecord {
 		Forced:  convert(v.Forced, func(f placement.Forced) forcedRecord { return forcedRecord(f) }),
 		Counts:  [5]int{v.Nodes.Len(), v.Chains.Len(), v.tombstones.Len(), v.unlisted.byNode.Len(), v.requests.Len()},
 		History: v.decisions.len(), Heartbeat: recordHeartbeat(v.Heartbeat), Acts: v.acts.len(),
-		Owners: owners, LeaseMax: v.LeaseMax, Loads: loads, LoadUnit: v.Loads.Unit,
+		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
 		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
 	}
 }

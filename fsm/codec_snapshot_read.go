@@ -287,6 +287,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.guard, s.past.recoveries = h.Guard, h.Recovered
 	s.heartbeat = h.Heartbeat.heartbeat()
 	s.owners.ttlMax, s.loads.unit, s.pools.held = h.LeaseMax, h.LoadUnit, h.Pools.Held
+	s.owners.stretched = h.Stretched
 	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
 	s.changesCut = s.rev // changes before a snapshot are not kept: readers must list again

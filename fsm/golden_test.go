@@ -97,7 +97,7 @@ func samples() []Body {
 		&RecordOutage{"n1", time.Minute, time.Second},
 		&ResizeWorker{34, 41, 39}, &SetWorkerCondition{34, placement.WorkerFailing, "why"},
 		&SetWorkerEligibility{"p", 34, "pod", placement.Draining}, &EvictWorker{"p", 34},
-		&RegrantChains{34, []Ownership{{"c1", 27}}}, &RecordCrash{34, true, true},
+		&RegrantChains{34, []Ownership{{"c1", 27}}}, &RecordCrash{34, true, true}, &StretchLeases{true},
 	}
 }
 

@@ -9,12 +9,14 @@ import (
 )
 
 // ownerTable has the owner of every chain that needs one, and of deleted chains whose owner
-// has not given them back yet. Only all, ttlMax and when leases were superseded are encoded.
+// has not given them back yet. The indexes are not encoded, except for when leases were superseded.
 type ownerTable struct {
 	all    *btree.Map[placement.ChainID, *placement.Owner]
 	byNode nodeIndex // see listedUnder
 	leases *btree.Map[placement.Incarnation, placement.Lease]
-	ttlMax time.Duration // see placement.View.LeaseMax
+
+	ttlMax    time.Duration // see placement.View.LeaseMax
+	stretched bool          // see placement.View.LeasesStretched
 
 	ofNodes *btree.Map[placement.Incarnation, struct{}] // the keys of leases that are no workers
 	pooled  int                                         // how many of all have a pool
@@ -136,6 +138,7 @@ func (o *ownerTable) show(v *placement.View) {
 func ownersOf(v *placement.View) ownerTable {
 	o := newOwnerTable()
 	o.ttlMax = v.LeaseMax
+	o.stretched = v.LeasesStretched
 	if v.Owners == nil {
 		return o
 	}

@@ -105,9 +105,19 @@ type Lease struct {
 // leader does not outlast it.
 const LeaseHeartbeats = 6
 
+// A stretched lease is stretchFactor times as long, but by no more than stretchMax (docs/internals/rules.md#w20).
+const (
+	stretchFactor = 3
+	stretchMax    = 10 * time.Second
+)
+
 // LeaseTTL returns how long a lease lasts after its last renewal.
 func (v *View) LeaseTTL() time.Duration {
-	return max(v.Config.LeaseTTL, LeaseHeartbeats*v.Heartbeat.Timeout)
+	ttl := v.Config.LeaseTTL
+	if v.LeasesStretched {
+		ttl = min(stretchFactor*ttl, ttl+stretchMax)
+	}
+	return max(ttl, LeaseHeartbeats*v.Heartbeat.Timeout)
 }
 
 // LeaseValidFor returns how long a process may act after it began to renew a lease of length ttl. Its clock may be

@@ -72,6 +72,8 @@ type View struct {
 	OwnedBy  Table[NodeID, ChainSet]
 	Leases   Table[Incarnation, Lease]
 	LeaseMax time.Duration // the longest lease that may still run: LeaseTTL, or longer after it was shortened
+	// LeasesStretched says that the servers are at their limit, so that [View.LeaseTTL] is longer.
+	LeasesStretched bool
 
 	// These are nil without a pool. The three tables above include workers and the chains of pools.
 	Pools   Table[PoolID, *Pool]

@@ -15,6 +15,7 @@ import (
 // or workers.
 func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings.Input {
 	in := &findings.Input{Status: status, Lease: v.LeaseTTL(), LeaseTTL: v.Config.LeaseTTL, RepairDelay: v.Config.RepairDelay}
+	in.Stretched = v.LeasesStretched && v.LeaseTTL() > placement.LeaseHeartbeats*v.Heartbeat.Timeout
 	self := placement.NodeID(status.Node)
 	recovery := lastRecovery(v)
 	add := func(id placement.NodeID, n *placement.Node) bool {

@@ -51,9 +51,6 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 			return
 		}
 		votes := append(r.votes(answers, missing), t.tripVotes()...)
-		if t.strained.Load() && r.cfg.Heartbeat.Heartbeat == 0 {
-			votes = append(votes, tuning.Vote{Node: r.cfg.Node, Report: tuning.Strained(lease)})
-		}
 		// A leader whose heartbeat is too short may not last, so raise it at once. Anything
 		// else can wait until the voters are known.
 		early := first
@@ -87,10 +84,6 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 		}
 	}
 }
-
-// SetStrained says whether the servers are at their limit. The heartbeat then rises, and with it the lease
-// (docs/internals/rules.md#w20).
-func (t *Term) SetStrained(strained bool) { t.strained.Store(strained) }
 
 // awaitTuning waits until the next check is due, or lease_ttl is no longer lease.
 func (r *Runtime) awaitTuning(ctx context.Context, lease time.Duration) {

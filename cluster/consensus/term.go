@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,7 +36,6 @@ type Term struct {
 	changing chan struct{} // size 1: held during a membership change
 	pending  chan struct{} // of the server
 	ended    <-chan struct{}
-	strained atomic.Bool
 }
 
 // Run handles terms, restores and heartbeat changes until ctx ends. It does one at a

@@ -95,7 +95,6 @@ func (t *leadership) runPools(ctx context.Context) {
 		view := t.Consensus.View()
 		scored.follow(ctx, t, view)
 		round, more := t.steward.Pass()
-		t.term.SetStrained(t.steward.Strained())
 		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number}, round)
 		progress := t.steward.Settle(round, results)
 		t.reportPools(round.Ops, results)
@@ -143,6 +142,8 @@ func (t *leadership) reportPools(ops []fsm.Op, results []fsm.Result) {
 			revoked += len(body.Items)
 		case *fsm.ResumePools:
 			t.Logger.Info("chains of pools are granted again", "reason", ops[i].Reason)
+		case *fsm.StretchLeases:
+			t.Logger.Info("changed the length of leases", "lease", t.Consensus.View().LeaseTTL(), "why", ops[i].Reason)
 		case *fsm.SetBrake:
 			if body.For == 0 {
 				t.Logger.Info("brake released", "pool", body.Pool)

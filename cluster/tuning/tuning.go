@@ -125,13 +125,6 @@ func (r Report) AtLeast(lease time.Duration) Report {
 	return Report{free, "no measurement needs a longer one"}
 }
 
-// Strained returns what servers at their limit ask for: a heartbeat that makes a short lease at least twice as
-// long, up to 15 s.
-func Strained(lease time.Duration) Report {
-	heartbeat := min(Step(2*lease/placement.LeaseHeartbeats), Below(Longest))
-	return Report{heartbeat, "the renewals of workers are late"}
-}
-
 // Vote is the report of one voter.
 type Vote struct {
 	Node placement.NodeID

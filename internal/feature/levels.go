@@ -49,6 +49,7 @@ const (
 	RestoreChain = 12 // an operation restores a single chain
 	ReturnBan    = 12 // the length of the return ban can be set
 	RoleChange   = 12 // a node's kept versions end with its role
+	Stretch      = 12 // leases are longer while the servers are at their limit
 
 	Latest = 12 // the highest level in this table
 )

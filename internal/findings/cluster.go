@@ -185,6 +185,13 @@ func (r *report) lease() {
 	}
 	title := fmt.Sprintf("The lease is %s, longer than the configured %s.", span(ttl), span(r.LeaseTTL))
 	const effect = "The chains of a lost machine wait that long for a new owner."
+	if r.Stretched {
+		r.add(api.SeverityNotice, "lease-long", title,
+			"The servers have little time to spare, and the workers of a lost one would need it to reach another. "+effect,
+			"It shrinks half a minute after the load has fallen. Give the servers more processors, "+
+				"or halve the renewals: holdfast config set lease_ttl="+(2*r.LeaseTTL).String())
+		return
+	}
 	if r.Lease <= r.LeaseTTL || s.Heartbeat == nil {
 		r.add(api.SeverityNotice, "lease-long", title, "It has been shortened, but leases from before may still run. "+effect, "")
 		return

@@ -33,6 +33,7 @@ type Input struct {
 
 	Lease       time.Duration // of a lease that is renewed now
 	LeaseTTL    time.Duration // as configured; 0: unknown
+	Stretched   bool          // Lease is longer because the servers have no time to spare
 	RepairDelay time.Duration
 
 	FixedHeartbeat bool // a profile sets it, and no measurement

@@ -121,6 +121,11 @@ func nodeExamples() []example {
 			in.Lease, s.Owned = 12*time.Second, api.OwnedCounts{LeaseTTL: api.Duration(12 * time.Second)}
 			s.Heartbeat = &api.Heartbeat{Timeout: api.Duration(2 * time.Second), Reason: "a write on n2 took 400ms"}
 		}, "lease-long"},
+		{"stretched lease", 3, func(in *Input, s *api.ClusterStatus) {
+			in.Lease = 15 * time.Second
+			in.Stretched = true
+			s.Owned.LeaseTTL = api.Duration(in.Lease)
+		}, "lease-long"},
 		{"two voters", 2, func(*Input, *api.ClusterStatus) {}, "quorum-at-risk"},
 		{"nobody takes the vote", 3, func(in *Input, _ *api.ClusterStatus) { in.node("n3").NonVoter = true }, "vote-kept"},
 		{"lease was long", 3, func(_ *Input, s *api.ClusterStatus) { s.Owned.LeaseTTL = api.Duration(12 * time.Second) }, "lease-long"},

@@ -17,6 +17,8 @@ type Batch struct {
 	Uses  []Use  `json:"uses,omitempty"`
 	// Delay is how much longer than usual the server's last call has taken, until its state had the answer.
 	Delay time.Duration `json:"delay,omitempty"`
+	// Busy says that the server has little processor time to spare.
+	Busy bool `json:"busy,omitempty"`
 }
 
 // Sync is one request of a worker. The server has checked its form.

@@ -21,6 +21,8 @@ type Hooks struct {
 	Wall    func() time.Time
 	// Awake replaces the clock that ends the leases of the node's service.
 	Awake func() time.Duration
+	// ProcessorTime returns how much the node has computed. With a Network, the default is not to measure that.
+	ProcessorTime func() time.Duration
 
 	// Gate is called before each write below the data directory. It may block or return
 	// an error, to simulate a faulty disk.

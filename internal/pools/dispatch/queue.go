@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -71,15 +72,17 @@ func (t *ticket) textBytes() int {
 type queue struct {
 	node     Node
 	began    time.Time
-	capacity int           // 0 = only the API limits it
-	arrived  chan struct{} // size 1: the queue is no longer empty
-	urgent   chan struct{} // size 1: a ticket cannot wait for others
+	used     func() time.Duration // nil = the queue does not report processor time
+	capacity int                  // 0 = only the API limits it
+	arrived  chan struct{}        // size 1: the queue is no longer empty
+	urgent   chan struct{}        // size 1: a ticket cannot wait for others
 
 	mu      sync.Mutex
 	tickets []*ticket
 	since   time.Time // arrival of the first one
 	failure error     // of the last call
 	delay   pace.Delay
+	reserve pace.Reserve
 }
 
 func newQueue(node Node, capacity int) *queue {
@@ -172,6 +175,7 @@ func (q *queue) take() []*ticket {
 func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan struct{}) (*sessions.Answer, error) {
 	q.mu.Lock()
 	batch := sessions.Batch{Delay: q.delay.Get(time.Since(q.began))}
+	batch.Busy = q.used != nil && q.reserve.Short(time.Since(q.began), q.used(), runtime.GOMAXPROCS(0))
 	q.mu.Unlock()
 	for _, t := range tickets {
 		if t.sync != nil {

@@ -41,6 +41,7 @@ type server struct {
 	node *cluster.Node
 
 	views atomic.Int64
+	used  atomic.Int64         // processor time
 	full  atomic.Bool          // whatever the leader says
 	gate  func(sessions.Batch) // called before each call to the leader
 
@@ -50,7 +51,7 @@ type server struct {
 
 func serve(t *testing.T, c *testcluster.Cluster, node int) *server {
 	s := &server{node: c.Node(node).Node(), gate: func(sessions.Batch) {}}
-	s.Dispatcher = dispatch.New(s)
+	s.Dispatcher = dispatch.New(s, func() time.Duration { return time.Duration(s.used.Load()) })
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(t.Context()) })
 	t.Cleanup(running.Wait)

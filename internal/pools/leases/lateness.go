@@ -4,6 +4,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/pools/pace"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -27,6 +29,8 @@ const (
 	strainedFor  = 30 * time.Second
 	latelyMemory = 5 * time.Second
 	latelyMax    = 250 * time.Millisecond
+	// peak is a lateness that stretches leases at once. The servers may be behind a second later.
+	peak = 300 * time.Millisecond
 )
 
 // lateness is what the leader knows about how late renewals are.
@@ -40,6 +44,7 @@ type lateness struct {
 	timed        int // sessions that have renewed for so long that lateness would show
 
 	strained placement.Time // when they were last at their limit; Never = not in this term
+	pressed  placement.Time // the same for when they last had no reserve
 	behind   placement.Time // when the servers were last behind; Never = not in this term
 	deferred placement.Time // when a worker last had to wait for the chains that it had to stop
 }
@@ -75,6 +80,9 @@ func (s *Steward) noteDelay(b *sessions.Batch) {
 	l.lately.Add(now, min(late, latelyMax), count)
 	if s.atLimit() {
 		l.strained = s.now
+	}
+	if s.atLimit() || s.many() && (b.Busy || late >= peak) {
+		l.pressed = s.now
 	}
 	if late >= pace.Behind(s.view.LeaseTTL()) {
 		l.behind = s.now
@@ -160,17 +168,23 @@ func (s *Steward) atLimit() bool {
 	return s.many() && s.lateness.lately.Get(time.Duration(s.now)) > pace.OnTime
 }
 
-// Strained reports whether the servers have lately been at their limit. Leases should then be longer, because
-// any further trouble would make renewals too late.
-func (s *Steward) Strained() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.strained()
-}
-
+// strained reports whether the servers have lately been at their limit.
 func (s *Steward) strained() bool {
 	l := &s.lateness
 	return l.strained != placement.Never && s.now.Sub(l.strained) < strainedFor && s.many()
+}
+
+// stretch makes leases longer while the servers have no reserve, because any further trouble would make renewals
+// too late. A new leader cannot tell at once that this is over.
+func (s *Steward) stretch(r *Round) {
+	pressed := s.lateness.pressed != placement.Never && s.now.Sub(s.lateness.pressed) < strainedFor
+	switch {
+	case s.view.FeatureLevel < feature.Stretch || pressed == s.view.LeasesStretched:
+	case pressed:
+		r.add("the servers have no time to spare", &fsm.StretchLeases{On: true})
+	case s.now.Sub(s.began) >= strainedFor:
+		r.add("the servers have time to spare again", &fsm.StretchLeases{})
+	}
 }
 
 // backlog returns what the servers need to know to admit workers and clients.

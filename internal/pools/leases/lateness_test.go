@@ -34,10 +34,10 @@ func TestW20Full(t *testing.T) {
 	for workers, full := range map[int]bool{20: false, 300: true} {
 		r := started(t, workers, workers)
 		backlog := r.lagging(200*time.Millisecond, 5*time.Second).Backlog
-		if late := r.s.Status().Late; backlog.Full != full || (late > 0) != full || r.s.Strained() != full {
+		if late := r.s.Status().Late; backlog.Full != full || (late > 0) != full || r.view().LeasesStretched != full {
 			t.Errorf("%d late workers: %+v, and the status has %v", workers, backlog, late)
 		}
-		if backlog := r.lagging(0, 45*time.Second).Backlog; backlog.Full || r.s.Status().Late > 0 || r.s.Strained() {
+		if backlog := r.lagging(0, 45*time.Second).Backlog; backlog.Full || r.s.Status().Late > 0 || r.view().LeasesStretched {
 			t.Errorf("%d workers that are on time again: %+v", workers, backlog)
 		}
 	}
@@ -67,7 +67,7 @@ func TestW20PausingWorkers(t *testing.T) {
 					w.asked = w.asked.Add(time.Duration(rng.Int64N(int64(c.pause))))
 				}
 			}
-			if backlog := r.s.backlog(); r.Clock.Sub(began) > c.learning && (r.s.Strained() || backlog.Full) {
+			if backlog := r.s.backlog(); r.Clock.Sub(began) > c.learning && (r.s.strained() || backlog.Full) {
 				t.Fatalf("%+v: after %v: %+v", c, r.Clock.Sub(began), backlog)
 			}
 		}

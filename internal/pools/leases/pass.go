@@ -18,7 +18,7 @@ const (
 )
 
 // Idle reports whether passes are needless in this state.
-func Idle(v *fsm.View) bool { return v.Pools == nil && !v.PoolsHeld }
+func Idle(v *fsm.View) bool { return v.Pools == nil && !v.PoolsHeld && !v.LeasesStretched }
 
 // Pass returns what is due. It derives that from the state, so it repeats what an earlier pass could not
 // commit. more says that the next pass should follow at once, even if this one has no operations.
@@ -32,6 +32,7 @@ func (s *Steward) Pass() (r *Round, more bool) {
 	if s.view.PoolsHeld && s.began <= s.leaseAgo() { // docs/internals/rules.md#w6
 		r.add("the leases from before have ended", &fsm.ResumePools{Lineage: s.view.Lineage})
 	}
+	s.stretch(r)
 	s.takeBack(r)
 	s.commitLoads(r)
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {

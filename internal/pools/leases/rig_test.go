@@ -198,7 +198,7 @@ func (r *rig) step() {
 
 // due prepares the next request, and reports whether it is time for it.
 func (w *worker) due(v *fsm.View, now placement.Time) bool {
-	state, due := v.Worker(w.Session), now.Sub(w.asked) >= v.LeaseTTL()/5
+	state, due := v.Worker(w.Session), now.Sub(w.asked) >= sessions.RenewEvery(v)
 	if state == nil || w.deaf || !due && state.Revision == w.Revision && state.Stopping == w.Stopping {
 		return due
 	}

@@ -48,6 +48,7 @@ func (w *busyWorld) disturbances() []disturbance {
 	return []disturbance{
 		{"the start", func() {}},
 		{"a kill of the leader", func() { w.loseLeader(true) }},
+		{"the silence of the leader", func() { w.loseLeader(false) }},
 		{"other work that takes a fifth of the processor", func() {
 			for i := range 2000 {
 				w.after(time.Duration(i)*10*time.Millisecond, func() { w.work(2*time.Millisecond, func() {}) })
@@ -66,13 +67,18 @@ func (w *busyWorld) disturbances() []disturbance {
 	}
 }
 
-// loseLeader stops the first server for three seconds. The workers of a killed one notice that at once.
+// loseLeader stops the first server for three seconds. Workers and voters notice at once that it was killed. If it
+// is only silent, they have used much of their leases by then.
 func (w *busyWorld) loseLeader(killed bool) {
 	s := w.servers[0]
 	s.down = true
 	s.refuses = killed
 	w.steward = nil
-	w.after(150*time.Millisecond, w.lead)
+	election := 1500 * time.Millisecond
+	if killed {
+		election = 150 * time.Millisecond
+	}
+	w.after(election, w.lead)
 	w.after(3*time.Second, func() { s.down = false })
 	for _, x := range w.fleet {
 		if killed && x.server == 0 && x.broken != nil {
@@ -104,7 +110,30 @@ func TestOverload(t *testing.T) {
 				}
 				w.checkAdmitted(t, workers)
 				w.checkOutage(t)
-				w.checkSilence(t, workers)
+			})
+		}
+	}
+}
+
+// W20: lateness does not show that servers are near their limit. Whatever part of the processor the renewals take,
+// the workers of a server that falls silent must reach the others in time. A fleet that leaves enough for that
+// keeps the lease that was set.
+func TestSilenceBelowCapacity(t *testing.T) {
+	sweep.Long(t)
+	for seed := range uint64(sweep.Seeds(1, 5)) {
+		for _, percent := range []int{40, 55, 70, 85, 105} {
+			t.Run(fmt.Sprintf("seed=%d,percent=%d", seed, percent), func(t *testing.T) {
+				t.Parallel()
+				w := newBusyWorld(seed, capacity*percent/100)
+				w.runFor(70 * time.Second)
+				if stretched := w.state().LeasesStretched; stretched != (percent > 60) {
+					t.Errorf("the lease is %v", w.state().LeaseTTL())
+				}
+				w.loseLeader(false)
+				w.rests(t, "the silence of the leader")
+				if w.lost > 0 {
+					t.Errorf("it has cost %d ownerships", w.lost)
+				}
 			})
 		}
 	}
@@ -112,6 +141,7 @@ func TestOverload(t *testing.T) {
 
 func (w *busyWorld) checkAdmitted(t *testing.T, workers int) {
 	t.Helper()
+	w.runFor(30 * time.Second) // the status remembers the last disturbance for so long
 	_, admitted := w.owned()
 	late := w.steward.Status().Late
 	switch {
@@ -122,42 +152,16 @@ func (w *busyWorld) checkAdmitted(t *testing.T, workers int) {
 	}
 }
 
-// checkSilence lets a server fall silent. Its workers have used much of their leases when they notice that, so
-// they keep their chains only if the others have time to spare.
-func (w *busyWorld) checkSilence(t *testing.T, workers int) {
-	t.Helper()
-	w.lost = 0
-	w.loseLeader(false)
-	w.rests(t, "the silence of the leader")
-	t.Logf("it has cost %d ownerships", w.lost)
-	if workers < capacity && w.lost > 0 {
-		t.Fail()
-	}
-}
-
 func (w *busyWorld) checkOutage(t *testing.T) {
 	t.Helper()
-	owners, tokens := maps.Clone(w.owners), maps.Clone(w.tokens)
+	w.returning = maps.Clone(w.owners)
 	w.steward = nil
 	w.runFor(3 * w.state().LeaseTTL())
 	w.lead()
-	for began := w.now; len(owners) > 0; w.runFor(batchEvery) {
-		for id, x := range owners { // the order does not matter
-			if w.tokens[id] == tokens[id] {
-				continue
-			}
-			if w.owners[id] != x {
-				t.Fatalf("after the outage, chain %s of %s has gone to %s", id, x.name, w.owners[id].name)
-			}
-			delete(owners, id)
-		}
-		if w.failed != nil || w.now > began+5*time.Minute {
-			t.Fatalf("%d chains have not returned after the outage: %v", len(owners), w.failed)
-		}
-	}
 	w.rests(t, "an outage")
-	if w.lost > len(tokens)*101/100 {
-		t.Errorf("the outage has cost %d ownerships of %d chains", w.lost, len(tokens))
+	if w.lost > len(w.owners)*101/100 || len(w.returning) > 0 {
+		t.Errorf("the outage has cost %d ownerships of %d chains, and %d chains have kept their tokens",
+			w.lost, len(w.owners), len(w.returning))
 	}
 	if n := w.state().MembersOf(busyPool).Troubled.Len(); n > 0 {
 		t.Errorf("%d workers are blamed", n)

@@ -28,17 +28,19 @@ const (
 const busyPool = "p"
 
 // busyWorld is one pool on servers with a bounded processor. The state machine, the leader's rules and package
-// pace are the real ones. Each step waits for all work that was queued before it, as goroutines do. Leases do not
-// grow here, so the owners have no more time than lease_ttl leaves them.
+// pace are the real ones. Each step waits for all work that was queued before it, as goroutines do.
 type busyWorld struct {
 	*World // for its clock and its log
 
 	free    time.Duration // when the processor has done what is queued
+	used    time.Duration // by all work so far
 	steward *leases.Steward
 	servers [3]*busyServer
 	fleet   []*busyWorker
 	owners  map[placement.ChainID]*busyWorker // the last of each
 	lost    int                               // ownerships that have ended with a lease
+
+	returning map[placement.ChainID]*busyWorker // who must be the next owner
 }
 
 func newBusyWorld(seed uint64, workers int) *busyWorld {
@@ -63,6 +65,7 @@ func newBusyWorld(seed uint64, workers int) *busyWorld {
 
 // work does something once the processor has spent that time on it.
 func (w *busyWorld) work(cost time.Duration, then func()) {
+	w.used += cost
 	w.free = max(w.free, w.now) + cost
 	w.after(w.free-w.now, then)
 }
@@ -113,6 +116,7 @@ type busyServer struct {
 	refuses bool // connections, while it is down
 	joins   pace.Joins
 	delay   pace.Delay
+	reserve pace.Reserve
 	backlog sessions.Backlog
 	queue   []*busyRequest
 	calling bool
@@ -157,7 +161,7 @@ func (s *busyServer) call() {
 		done()
 		return
 	}
-	requests, b := s.queue, sessions.Batch{Delay: s.delay.Get(w.now)}
+	requests, b := s.queue, sessions.Batch{Delay: s.delay.Get(w.now), Busy: s.reserve.Short(w.now, w.used, 1)}
 	s.queue = nil
 	for _, r := range requests {
 		b.Syncs = append(b.Syncs, r.Sync)
@@ -366,7 +370,10 @@ func (x *busyWorker) follow(v *fsm.View, state *placement.Worker) (yielded []fsm
 			w.fail("token-grows: %s starts chain %s with token %d after %d", x.name, id, o.Token, w.tokens[id])
 		case last != nil && last.acts() && slices.Contains(last.chains, fsm.Ownership{Chain: id, Token: w.tokens[id]}):
 			w.fail("one-owner: %s starts chain %s, for which %s acts", x.name, id, last.name)
+		case w.returning[id] != nil && w.returning[id] != x:
+			w.fail("after the outage, chain %s of %s has gone to %s", id, w.returning[id].name, x.name)
 		default:
+			delete(w.returning, id)
 			w.owners[id] = x
 			w.tokens[id] = o.Token
 			x.chains = append(x.chains, mine)

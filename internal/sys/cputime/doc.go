@@ -1,0 +1,2 @@
+// Package cputime says how much this process has computed.
+package cputime

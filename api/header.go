@@ -60,6 +60,8 @@ const (
 const (
 	BodyBytesMax      = 1 << 20  // of a JSON body
 	BatchBodyBytesMax = 16 << 20 // of the body of chains:batch
+	SupplyContentsMax = 128      // in one request to chains:supply
+	SupplyBytesMax    = 64 << 10 // of each
 	BatchChainsMax    = 10_000   // chains in one chains:batch
 	ReportsBytesMax   = 16 << 20 // of the body of reports: 30,000 copies with the longest ids
 	SnapshotBytesMax  = 4 << 30  // of a snapshot that is restored

@@ -122,12 +122,7 @@ const (
 // no copy is live from which new holders could copy, or if the chain is new and does
 // not get holders soon.
 func (p *put) awaitHolders(view *fsm.View, c *placement.Chain, want int) error {
-	able := 0
-	for i := range c.Holders {
-		if reachable(view, c, &c.Holders[i]) {
-			able++
-		}
-	}
+	able := len(reachableHolders(view, c))
 	if p.holdersAwaited || able >= want || c.AwaitsContent || view.FeatureLevel < feature.Uploads {
 		return nil
 	}

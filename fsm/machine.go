@@ -180,5 +180,13 @@ func (v *View) Answered(key string) bool {
 	return ok
 }
 
+// WithoutRequests returns a copy of v that remembers no answers. A restore forgets them anyway, and they may be
+// most of a busy cluster's state.
+func (v *View) WithoutRequests() *View {
+	out := *v
+	out.requests = new(btree.Map[string, *request])
+	return &out
+}
+
 // RequestCount returns the number of remembered answers (docs/internals/rules.md#s20).
 func (v *View) RequestCount() int { return v.requests.Len() }

@@ -101,7 +101,8 @@ type call struct {
 	path    string // escaped
 	query   url.Values
 	header  http.Header
-	body    any           // nil: none
+	body    any           // as JSON; nil: none
+	raw     []byte        // in place of body
 	timeout time.Duration // for one node to answer
 	meta    *Meta
 	from    string // of a PutChain

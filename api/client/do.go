@@ -27,7 +27,7 @@ const problemBytesMax = 64 << 10
 
 // do sends a call, with retries, and decodes the answer into out unless that is nil.
 func (c *Client) do(ctx context.Context, k *call, out any) error {
-	var body []byte
+	body := k.raw
 	if k.body != nil {
 		var err error
 		if body, err = json.Marshal(k.body); err != nil {

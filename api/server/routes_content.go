@@ -32,6 +32,7 @@ func (s *Server) addContentRoutes() {
 		long: true, doc: putContentDoc(),
 	}, []string{"timeout", "reason", "keep"}, s.putContent)
 	handle(s, route{method: http.MethodPost, path: commitPath, id: "commit-content", summary: "Make stored bytes the current content: for nodes only", kind: write, nodes: true, body: api.ContentCommit{}}, s.commitContent)
+	s.addSupplyRoute()
 }
 
 // putContent streams the body, which may be larger than memory.

@@ -53,7 +53,7 @@ func servingWorkers(t *testing.T, change ...func(*Config)) (*backend, *Server) {
 }
 
 func dispatchFor(t *testing.T, n *node, s *Server) {
-	d := dispatch.New(n)
+	d := dispatch.New(n, nil)
 	var running sync.WaitGroup
 	running.Go(func() { d.Run(t.Context()) })
 	t.Cleanup(running.Wait)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"io"
 	"log/slog"
 	"net/http"
@@ -364,36 +363,4 @@ func (s *Store) CheckDisk() error {
 		return fmt.Errorf("read the content directory %s: %w", s.dir, err)
 	}
 	return nil
-}
-
-// acquire waits for the chain's semaphore. The caller calls release.
-func (s *Store) acquire(ctx context.Context, chain placement.ChainID) (release func(), err error) {
-	h := fnv.New32a()
-	io.WriteString(h, string(chain)) //nolint:errcheck // a hash never fails
-	stripe := s.stripes[h.Sum32()%uint32(len(s.stripes))]
-	select {
-	case stripe <- struct{}{}:
-		return func() { <-stripe }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
-// acquireAll waits for the semaphores of all chains. The caller holds none, and calls release.
-func (s *Store) acquireAll(ctx context.Context) (release func(), err error) {
-	held := 0
-	release = func() {
-		for _, stripe := range s.stripes[:held] {
-			<-stripe
-		}
-	}
-	for ; held < len(s.stripes); held++ {
-		select {
-		case s.stripes[held] <- struct{}{}:
-		case <-ctx.Done():
-			release()
-			return nil, ctx.Err()
-		}
-	}
-	return release, nil
 }

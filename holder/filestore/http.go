@@ -44,6 +44,7 @@ type problem struct {
 //	GET    /pull/v1/chains/{chain}/content/{sha256}/proof?salt=     SHA-256 of the salt and the content on disk, for [Client.Prove]
 //	PUT    /pull/v1/chains/{chain}/content?epoch=&base=[&sha256=]   Receive; returns Stored
 //	DELETE /pull/v1/chains/{chain}/content/{sha256}?epoch=&ticket=  Abandon
+//	POST   /pull/v1/contents                                        ReceiveMany
 //
 // It does not authenticate clients, so serve it on the node port only.
 func (s *Store) Handler() http.Handler { return s.handler }
@@ -54,6 +55,7 @@ func (s *Store) routes() http.Handler {
 	mux.HandleFunc("GET "+proofPath, s.serveProof)
 	mux.HandleFunc("PUT "+contentPath, s.servePut)
 	mux.HandleFunc("DELETE "+versionPath, s.serveDelete)
+	mux.HandleFunc("POST "+manyPath, s.serveMany)
 	return mux
 }
 

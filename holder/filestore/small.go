@@ -180,11 +180,15 @@ func (s *Store) belongsInSmall(r record, content *draft) bool {
 
 // commitSmall stores a record and its content (nil = it is there already) in one transaction.
 func (s *Store) commitSmall(r record, encoded []byte, content *draft) error {
+	return s.small.Write(smallChanges(r, encoded, content)...)
+}
+
+func smallChanges(r record, encoded []byte, content *draft) []kvfile.Change {
 	changes := []kvfile.Change{{Key: r.smallKey(), Value: encoded}}
 	if content != nil && content.inMemory() {
 		changes = append(changes, kvfile.Change{Key: r.blob().smallKey(), Value: content.bytes})
 	}
-	return s.small.Write(changes...)
+	return changes
 }
 
 func deletions(keys ...[]byte) []kvfile.Change {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -158,10 +159,26 @@ func (w *world) create(id, text string, spec api.Spec) {
 // many creates chains whose content is their id, many times.
 func (w *world) many(count int) (ids []string) {
 	w.t.Helper()
+	var items []api.BatchItem
 	for i := range count {
 		ids = append(ids, fmt.Sprintf("c%03d", i))
-		w.create(ids[i], textOf(ids[i]), api.Spec{})
+		items = append(items, api.BatchItem{ID: ids[i]})
 	}
+	_, err := w.api.PutChains(w.t.Context(), items)
+	must(w.t, err)
+	for part := range slices.Chunk(ids, 64) {
+		var puts sync.WaitGroup
+		for _, id := range part {
+			puts.Go(func() {
+				text := textOf(id)
+				if _, err := w.api.PutContent(w.t.Context(), id, strings.NewReader(text), int64(len(text))); err != nil {
+					w.t.Error(err)
+				}
+			})
+		}
+		puts.Wait()
+	}
+	w.Settle()
 	return ids
 }
 

@@ -165,7 +165,7 @@ func TestRestoreContinues(t *testing.T) {
 	const moveDeadline = 20 * time.Second
 	run(t, dir, testcluster.Options{Replicated: func(cfg *placement.Config) { cfg.MoveDeadline = moveDeadline }}, func(w *world) {
 		w.save()
-		ids = w.many(72)
+		ids = w.many(2*api.SupplyContentsMax + 8) // more than are sent at once
 		w.create("z-owned", "state", api.Spec{Owned: new(true)})
 		w.save()
 	})
@@ -186,11 +186,12 @@ func TestRestoreContinues(t *testing.T) {
 			_, err = backup.Restore(t.Context(), w.api, dir, opts)
 			wantError(t, err, "another backup")
 
-			w.put(ids[71], "written before")
-			w.delete(ids[70])
+			last := len(ids) - 1
+			w.put(ids[last], "written before")
+			w.delete(ids[last-1])
 			opts.Backup = ""
 			opts.Progress = atStart("restoring", func() {
-				w.put(ids[69], "written during")
+				w.put(ids[last-2], "written during")
 				if pause > 0 {
 					w.Kill(w.WaitLeader())
 				}
@@ -198,12 +199,12 @@ func TestRestoreContinues(t *testing.T) {
 			if done, err := backup.Restore(t.Context(), w.api, dir, opts); err != nil || !done.Continued || done.Changed != 3 {
 				t.Fatalf("continued %+v, %v", done, err)
 			}
-			w.want(ids[71], "written before")
-			w.want(ids[69], "written during")
-			for _, id := range ids[:69] {
+			w.want(ids[last], "written before")
+			w.want(ids[last-2], "written during")
+			for _, id := range ids[:last-2] {
 				w.want(id, textOf(id))
 			}
-			if first := w.started("z-owned", 1); first.content != "state" || w.status().Chains.Total != 72 {
+			if first := w.started("z-owned", 1); first.content != "state" || w.status().Chains.Total != len(ids) {
 				t.Errorf("the first owner has %+v; chains: %+v", first, w.status().Chains)
 			}
 		})

@@ -96,8 +96,7 @@ func (k *mark) asChain(at placement.Revision) (*placement.Chain, error) {
 // that the backup has, and has no holders, even if the new nodes have the old names. So it is
 // unavailable, and gets no owner, until exactly that content is uploaded (docs/internals/rules.md#s1).
 func stateToRestore(saved *fsm.View, m *manifest, present *fsm.View) (*fsm.View, error) {
-	out := &fsm.View{}
-	*out = *saved
+	out := saved.WithoutRequests()
 	k := &mark{m.ID, m.Checksum[:checksumBytes], map[string]int64{}}
 	chains := make(map[placement.ChainID]*placement.Chain, len(m.Chains)+1)
 	nodes := len(targets(present, &placement.Chain{Spec: &placement.Spec{}}))

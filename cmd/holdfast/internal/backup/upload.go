@@ -43,6 +43,9 @@ func (r *restorer) uploadAll(ctx context.Context, v *fsm.View, todo []*entry) (f
 	}
 	few := max(min(v.Config.RepairMovesInMax/2, v.Config.MovesMax/placement.DesiredMax), 1) // half is for the last copies of earlier ones
 	r.count = newCounter(r.Progress, "restoring", len(todo), sizeOf(todo))
+	if small, err = r.supply(ctx, small); err != nil {
+		return nil, err
+	}
 	for _, group := range []struct {
 		width int
 		todo  []*entry

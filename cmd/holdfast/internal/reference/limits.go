@@ -98,6 +98,8 @@ func bodyLimits() []Limit {
 		{"body of reports or an ownership request", units.FormatSize(api.ReportsBytesMax), tooLarge},
 		{"body of a worker's request", units.FormatSize(limits.SyncBytes), tooLarge},
 		{"memory of a body when it is decoded", units.FormatSize(limits.DecodedBytes), tooLarge},
+		{"contents in a supply", count(api.SupplyContentsMax), tooLarge},
+		{"each of them", units.FormatSize(api.SupplyBytesMax), tooLarge},
 		{"chains in a batch", count(api.BatchChainsMax), invalid},
 		{"entries of a list or object, except in reports and a worker's request", count(limits.JSONEntries), invalid},
 		{"levels of nesting", count(limits.JSONDepth), invalid},

@@ -1,0 +1,64 @@
+package backup
+
+import (
+	"context"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+)
+
+const (
+	// suppliesMax is how many requests run at once. A node gets no more new copies at a time than these have.
+	suppliesMax = 2
+	// fruitlessMax is after how many requests in a row that have stored nothing the rest is not tried.
+	fruitlessMax = 4
+	supplyWait   = 30 * time.Second
+)
+
+// supply sends the smallest contents, many in each request, and returns those that are left to upload one by one.
+// That finds out why they have failed, and also works with a leader that is older or stores no contents.
+func (r *restorer) supply(ctx context.Context, todo []*entry) (left []*entry, err error) {
+	var mu sync.Mutex
+	stored, fruitless := map[string]bool{}, 0
+	smallest := slices.DeleteFunc(slices.Clone(todo), func(e *entry) bool { return e.Size > api.SupplyBytesMax })
+	parts := slices.Collect(slices.Chunk(smallest, api.SupplyContentsMax))
+	trying, stop := context.WithCancel(ctx)
+	defer stop()
+	_ = each(trying, suppliesMax, parts, func(ctx context.Context, part []*entry) error {
+		done := r.supplyPart(ctx, part)
+		r.count.add(len(done), sizeOf(done))
+		mu.Lock()
+		defer mu.Unlock()
+		fruitless++
+		for _, e := range done {
+			stored[e.ID] = true
+			fruitless = 0
+		}
+		if fruitless == fruitlessMax {
+			stop()
+		}
+		return nil
+	})
+	return slices.DeleteFunc(slices.Clone(todo), func(e *entry) bool { return stored[e.ID] }), ctx.Err()
+}
+
+// supplyPart makes one request, and returns the contents that are stored.
+func (r *restorer) supplyPart(ctx context.Context, part []*entry) (done []*entry) {
+	var all []client.Supply
+	for _, e := range part {
+		if content, err := os.ReadFile(r.dir.content(e.SHA256)); err == nil {
+			all = append(all, client.Supply{Chain: e.ID, Bytes: content})
+		}
+	}
+	results, _ := r.cluster.SupplyContents(ctx, all, client.Within(supplyWait))
+	for _, result := range results {
+		if result.Code == "" {
+			done = append(done, r.manifest.chain(result.ID))
+		}
+	}
+	return done
+}

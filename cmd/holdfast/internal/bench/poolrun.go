@@ -239,6 +239,7 @@ func (r *poolRun) kill(ctx context.Context) error {
 	}
 	r.report.add(
 		Figure{Key: "kills", What: "kill: servers killed and restarted", Value: float64(r.cfg.Kills)},
+		Figure{Key: "kill_admitted", What: "kill: workers admitted by the end", Value: float64(r.fleet.admitted())},
 		Figure{Key: "kill_lost", What: "kill: ownerships lost", Value: float64(r.fleet.count().lost - lost), Goal: AtMost},
 	)
 	return r.allOwned(ctx)

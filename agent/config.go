@@ -13,7 +13,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/agent/internal/cgroup"
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/sys/cputime"
 	"github.com/holdfast-cluster/holdfast/internal/testhook"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -184,14 +183,14 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = defaultLogger()
 	}
+	limits := &container{groups: cgroup.New(os.DirFS("/"))}
 	if c.Testing.Network == nil {
 		c.Testing.Network = transport.System()
-		c.Testing.ProcessorTime = cputime.Used
+		c.Testing.ProcessorTime = limits.processorTime
 	}
 	if c.Testing.Volume == nil {
 		c.Testing.Volume = func() (int64, int64, error) { return volumeAt(c.volumeDir()) }
 	}
-	limits := &container{groups: cgroup.New(os.DirFS("/"))}
 	if c.LimitHeap && os.Getenv("GOMEMLIMIT") == "" {
 		limits.limitHeap = debug.SetMemoryLimit
 	}

@@ -2,10 +2,12 @@ package agent
 
 import (
 	"math"
+	"runtime"
 	"sync"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/agent/internal/cgroup"
+	"github.com/holdfast-cluster/holdfast/internal/sys/cputime"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -41,6 +43,16 @@ func (c *container) capabilities() placement.Capabilities {
 		}
 	}
 	return list
+}
+
+// processorTime returns how much the process has computed, and how many processors it may use. The runtime rounds
+// a limit up, to at least two.
+func (c *container) processorTime() (used time.Duration, processors float64) {
+	processors = float64(runtime.GOMAXPROCS(0))
+	if group, _ := c.groups.Processors(); group.Cores > 0 {
+		processors = min(processors, group.Cores)
+	}
+	return cputime.Used(), processors
 }
 
 // telemetry returns the load of those cores, and how much of that memory is free.

@@ -66,12 +66,12 @@ func (c *Service) awaitAllHolders(ctx context.Context, all []*server.Supply) *fs
 	var stalled <-chan time.Time
 	for most := -1; ; {
 		view := c.node.View()
-		holders, lacking, patience := 0, false, spareHoldersWait
+		holders, lacking, patience, open := 0, false, spareHoldersWait, openNodes(view)
 		for _, s := range all {
 			if chain := view.Chain(s.Chain); chain != nil {
 				n := len(reachableHolders(view, chain))
 				holders += n
-				lacking = lacking || n < min(chain.Spec.Desired, view.Nodes.Len())
+				lacking = lacking || n < min(chain.Spec.Desired, open)
 				if n < view.Config.WriteCopiesFor(chain.Spec) {
 					patience = holdersWait
 				}
@@ -92,6 +92,17 @@ func (c *Service) awaitAllHolders(ctx context.Context, all []*server.Supply) *fs
 			return view
 		}
 	}
+}
+
+// openNodes returns how many nodes may get copies.
+func openNodes(view *fsm.View) (open int) {
+	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
+		if n.Open() {
+			open++
+		}
+		return true
+	})
+	return open
 }
 
 // reachableHolders returns the holders to which content may be sent.

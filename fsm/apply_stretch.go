@@ -22,3 +22,11 @@ func (t *tx) stretchLeases(b *StretchLeases) Result {
 	}
 	return Result{}
 }
+
+// stretchLikely is half the number of workers from which a leader stretches leases.
+const stretchLikely = 100
+
+// mayHaveStretched reports whether leases may have been stretched after the last entry that a saved state has.
+func (s *state) mayHaveStretched(from origin) bool {
+	return from != ownSnapshot && s.level >= feature.Stretch && s.pools.workers.Len() >= stretchLikely
+}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 	"time"
 
@@ -29,6 +30,21 @@ func TestStretchLeases(t *testing.T) {
 		r.batch(Batch{ConfigAt: endedAt, Ops: []Op{{Actor: actor, Reason: "test", Body: &SettleLeases{TTL: set}}}})
 		if v := r.m.View(); v.LeaseTTL() != set || v.LeaseMax != want {
 			t.Errorf("with %v, leases last %v and at most %v after the stretch", set, v.LeaseTTL(), v.LeaseMax)
+		}
+	}
+}
+
+// W6: the lost end of a log may have stretched the leases of a large fleet, so a recovery assumes that.
+func TestRecoveryAssumesStretch(t *testing.T) {
+	for workers, want := range map[int]time.Duration{3: 5 * time.Second, stretchLikely: 15 * time.Second} {
+		r := newRig(t)
+		r.do(&PutPool{Pool: "p", Slots: 1})
+		for i := range workers {
+			r.join("p", fmt.Sprint("w", i))
+		}
+		r.restoreOver(r.bytes(), "recovered")
+		if v := r.m.View(); !v.PoolsHeld || v.LeaseMax != want || v.LeaseTTL() != want {
+			t.Errorf("with %d workers, leases last %v and at most %v", workers, v.LeaseTTL(), v.LeaseMax)
 		}
 	}
 }

@@ -85,10 +85,11 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	s.keepNodes(present)
 	s.keepHolds(present)
 	s.rewriteChains()
+	stretched := s.mayHaveStretched(from)
 	s.endSessions(present)
 	if s.level >= feature.Owners {
 		savedOwners := s.owners
-		s.keepOwners(present)
+		s.keepOwners(present, stretched)
 		s.doubtMembers(&savedOwners, present, from)
 	}
 	s.configGen = placement.Generation(s.nextRevision())
@@ -204,8 +205,9 @@ func skipTokens(rev placement.Revision) placement.Revision {
 
 // keepOwners keeps the nodes among the present owners: their processes go on. Those that the restored chains
 // do not need, or that have no copy in them, are asked to yield.
-func (s *state) keepOwners(present *View) {
+func (s *state) keepOwners(present *View, stretched bool) {
 	s.owners = ownersOf(&present.View)
+	s.owners.stretched = s.owners.stretched || stretched
 	v := s.live()
 	s.owners.ttlMax = max(s.owners.ttlMax, v.LeaseTTL())
 	s.owners.leases.Copy().Scan(func(process placement.Incarnation, lease placement.Lease) bool {

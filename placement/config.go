@@ -82,8 +82,8 @@ type Config struct {
 	// MoveHorizon is how long a better place is expected to stay better. 1
 	// min..DurationMax, default 1 h.
 	MoveHorizon time.Duration
-	// LeaseTTL is how long an owner may act after it last renewed its lease, unless six
-	// heartbeats are longer. 1 s..5 min, default 5 s.
+	// LeaseTTL is how long an owner may act after it last renewed its lease, unless
+	// [View.LeaseTTL] is longer. 1 s..5 min, default 5 s.
 	LeaseTTL time.Duration
 	// HandoverTimeout is how long an owner may take to give a chain back. Default 30 s.
 	HandoverTimeout time.Duration

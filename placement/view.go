@@ -52,7 +52,7 @@ type View struct {
 	Now          Time   // cluster time of the last entry
 
 	Config           Config
-	ConfigGeneration Generation // also changes with freeze and thaw
+	ConfigGeneration Generation // also changes with freeze, thaw and LeasesStretched
 	Heartbeat        Heartbeat
 	Freeze           *Freeze
 	RepairPause      *RepairPause

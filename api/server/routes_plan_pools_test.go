@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/whatif"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -35,6 +37,20 @@ func newRooms(t *testing.T, workers int, settings placement.PoolSettings) *rooms
 
 func (f *rooms) hire(pool placement.PoolID, name, zone string) placement.Incarnation {
 	return f.must(&fsm.JoinPool{Pool: pool, Process: sha256.Sum256([]byte(name)), Name: name, Zone: zone}).Incarnation
+}
+
+// W20: the time of a forecast jumps, which must not count as late renewals once the workers are many.
+func TestPlanOfLargePool(t *testing.T) {
+	f := newRooms(t, 450, placement.PoolSettings{})
+	v := f.m.View()
+	out, err := whatif.RunPools(v, f.input(v), whatif.PoolChange{Lose: f.sessions[:1]}, func() bool { return false })
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := out.After.Owner("rooms-0")
+	if took := o.Since.Sub(v.Now); o.Vacant() || took < v.LeaseTTL() || took > v.LeaseTTL()+time.Second {
+		t.Errorf("%v after the loss of its worker, the chain has the owner %+v", took, o)
+	}
 }
 
 // W12, W15: a plan must count the chains of a pool that move, and those that fit nowhere, and say why.

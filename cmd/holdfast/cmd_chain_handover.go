@@ -120,8 +120,12 @@ func (s *session) handoverTimes(ctx context.Context, pool string) (timeout, limi
 	if p.Settings != nil && p.Settings.HandoverTimeout != nil {
 		timeout = time.Duration(*p.Settings.HandoverTimeout)
 	}
+	status, err := s.Status(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
 	// A worker that does not yield keeps the chain for another lease (docs/internals/rules.md#w3).
-	return timeout, timeout + time.Duration(cfg.LeaseTTL) + ownerSlack, nil
+	return timeout, timeout + time.Duration(max(cfg.LeaseTTL, status.Owned.LeaseTTL)) + ownerSlack, nil
 }
 
 // waitOwner waits until a chain has an owner with another token than old, and returns it.

@@ -97,7 +97,7 @@ func (s *Store) receiveTogether(ctx context.Context, all []Small) map[int]Stored
 
 func (s *Store) hashOf(content []byte) string {
 	sum := s.NewHash()
-	sum.Write(content) //nolint:errcheck // a hash never fails
+	sum.Write(content)
 	return hex.EncodeToString(sum.Sum(nil))
 }
 

@@ -21,8 +21,9 @@ type Hooks struct {
 	Wall    func() time.Time
 	// Awake replaces the clock that ends the leases of the node's service.
 	Awake func() time.Duration
-	// ProcessorTime returns how much the node has computed. With a Network, the default is not to measure that.
-	ProcessorTime func() time.Duration
+	// ProcessorTime returns how much the node has computed, and how many processors it may use. With a Network,
+	// the default is not to measure that.
+	ProcessorTime func() (used time.Duration, processors float64)
 
 	// Gate is called before each write below the data directory. It may block or return
 	// an error, to simulate a faulty disk.

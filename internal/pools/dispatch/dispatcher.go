@@ -50,13 +50,13 @@ type subject struct {
 	chain   placement.ChainID
 }
 
-// New returns a Dispatcher. It starts nothing. used returns the server's processor time so far, and may be nil.
-func New(node Node, used func() time.Duration) *Dispatcher {
+// New returns a Dispatcher. It starts nothing. usage may be nil.
+func New(node Node, usage pace.Usage) *Dispatcher {
 	d := &Dispatcher{
 		node: node, began: time.Now(), stopped: make(chan struct{}), waiting: map[subject][]chan struct{}{},
 		renewals: newQueue(node, 0), joins: newQueue(node, limits.WaitingJoins), uses: newQueue(node, 0),
 	}
-	d.renewals.used = used
+	d.renewals.usage = usage
 	d.listServers(node.View())
 	return d
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -72,10 +71,10 @@ func (t *ticket) textBytes() int {
 type queue struct {
 	node     Node
 	began    time.Time
-	used     func() time.Duration // nil = the queue does not report processor time
-	capacity int                  // 0 = only the API limits it
-	arrived  chan struct{}        // size 1: the queue is no longer empty
-	urgent   chan struct{}        // size 1: a ticket cannot wait for others
+	usage    pace.Usage    // nil = the queue does not report processor time
+	capacity int           // 0 = only the API limits it
+	arrived  chan struct{} // size 1: the queue is no longer empty
+	urgent   chan struct{} // size 1: a ticket cannot wait for others
 
 	mu      sync.Mutex
 	tickets []*ticket
@@ -175,7 +174,7 @@ func (q *queue) take() []*ticket {
 func (q *queue) call(ctx context.Context, tickets []*ticket, changed <-chan struct{}) (*sessions.Answer, error) {
 	q.mu.Lock()
 	batch := sessions.Batch{Delay: q.delay.Get(time.Since(q.began))}
-	batch.Busy = q.used != nil && q.reserve.Short(time.Since(q.began), q.used(), runtime.GOMAXPROCS(0))
+	batch.Busy = q.usage != nil && q.reserve.Short(time.Since(q.began), q.usage)
 	q.mu.Unlock()
 	for _, t := range tickets {
 		if t.sync != nil {

@@ -2,7 +2,6 @@ package dispatch_test
 
 import (
 	"context"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,10 +15,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
-// compute lets a server use a part of its processors for a while.
+// compute lets a server use a part of its half of a processor for a while.
 func (s *server) compute(ctx context.Context, percent int, length time.Duration) {
 	for ; length > 0 && sleep.For(ctx, time.Second) == nil; length -= time.Second {
-		s.used.Add(int64(time.Second) * int64(runtime.GOMAXPROCS(0)*percent) / 100)
+		s.used.Add(int64(time.Second/2) * int64(percent) / 100)
 	}
 }
 

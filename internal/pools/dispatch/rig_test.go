@@ -51,7 +51,7 @@ type server struct {
 
 func serve(t *testing.T, c *testcluster.Cluster, node int) *server {
 	s := &server{node: c.Node(node).Node(), gate: func(sessions.Batch) {}}
-	s.Dispatcher = dispatch.New(s, func() time.Duration { return time.Duration(s.used.Load()) })
+	s.Dispatcher = dispatch.New(s, func() (time.Duration, float64) { return time.Duration(s.used.Load()), 0.5 })
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(t.Context()) })
 	t.Cleanup(running.Wait)

@@ -16,12 +16,16 @@ type Reserve struct {
 	short       bool          // in the one before
 }
 
-// Short reports whether the server has lately had no reserve. used is its processor time so far.
-func (r *Reserve) Short(now, used time.Duration, processors int) bool {
+// Usage returns the processor time of a server so far, and how many processors it may use.
+type Usage func() (used time.Duration, processors float64)
+
+// Short reports whether the server has lately had no reserve. It calls usage once for each window.
+func (r *Reserve) Short(now time.Duration, usage Usage) bool {
 	if r.used > 0 && now-r.began < reserveWindow {
 		return r.short
 	}
-	r.short = r.used > 0 && float64(used-r.used) >= reserveShare*float64(processors)*float64(now-r.began)
+	used, processors := usage()
+	r.short = r.used > 0 && float64(used-r.used) >= reserveShare*processors*float64(now-r.began)
 	r.began = now
 	r.used = used
 	return r.short

@@ -215,8 +215,11 @@ func (r *poolRun) release() {
 	r.record(batch)
 }
 
+// syncOf returns a worker's request. It polls, so that the jumps of time do not count as lateness.
 func syncOf(w *placement.Worker) sessions.Sync {
-	return sessions.Sync{Pool: w.Pool, Process: w.Process, Session: w.ID, Revision: w.Revision, Stopping: w.Stopping}
+	return sessions.Sync{
+		Pool: w.Pool, Process: w.Process, Session: w.ID, Revision: w.Revision, Stopping: w.Stopping, Polls: true,
+	}
 }
 
 func (r *poolRun) eachWorker(visit func(*placement.Worker)) {

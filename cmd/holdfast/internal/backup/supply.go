@@ -24,7 +24,14 @@ const (
 func (r *restorer) supply(ctx context.Context, todo []*entry) (left []*entry, err error) {
 	var mu sync.Mutex
 	stored, fruitless := map[string]bool{}, 0
-	smallest := slices.DeleteFunc(slices.Clone(todo), func(e *entry) bool { return e.Size > api.SupplyBytesMax })
+	var smallest, others []*entry
+	for _, e := range todo {
+		if e.Size <= api.SupplyBytesMax {
+			smallest = append(smallest, e)
+		} else {
+			others = append(others, e)
+		}
+	}
 	parts := slices.Collect(slices.Chunk(smallest, api.SupplyContentsMax))
 	trying, stop := context.WithCancel(ctx)
 	defer stop()
@@ -43,7 +50,8 @@ func (r *restorer) supply(ctx context.Context, todo []*entry) (left []*entry, er
 		}
 		return nil
 	})
-	return slices.DeleteFunc(slices.Clone(todo), func(e *entry) bool { return stored[e.ID] }), ctx.Err()
+	// Those that were tried go first, because nodes wait for them and may take no others meanwhile.
+	return append(slices.DeleteFunc(smallest, func(e *entry) bool { return stored[e.ID] }), others...), ctx.Err()
 }
 
 // supplyPart makes one request, and returns the contents that are stored.

@@ -70,6 +70,8 @@ func (w *busyWorld) work(cost time.Duration, then func()) {
 	w.after(w.free-w.now, then)
 }
 
+func (w *busyWorld) usage() (used time.Duration, processors float64) { return w.used, 1 }
+
 func (w *busyWorld) clusterTime() placement.Time { return placement.Time(time.Second + w.now) }
 
 func (w *busyWorld) apply(ops []fsm.Op) []fsm.Result {
@@ -161,7 +163,7 @@ func (s *busyServer) call() {
 		done()
 		return
 	}
-	requests, b := s.queue, sessions.Batch{Delay: s.delay.Get(w.now), Busy: s.reserve.Short(w.now, w.used, 1)}
+	requests, b := s.queue, sessions.Batch{Delay: s.delay.Get(w.now), Busy: s.reserve.Short(w.now, w.usage)}
 	s.queue = nil
 	for _, r := range requests {
 		b.Syncs = append(b.Syncs, r.Sync)

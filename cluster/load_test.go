@@ -62,3 +62,36 @@ func TestDeposedLeaderChangesHeartbeat(t *testing.T) {
 		w.until("all run with it", time.Minute, w.allRun(time.Second))
 	})
 }
+
+// A leader keeps its short heartbeat, so a hiccup that the others would sit out ends its term. The cluster must not
+// then wait for their long timeouts, also if it needs each voter that is left.
+func TestDeposedLeaderStandsAgain(t *testing.T) {
+	for _, oneDown := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, w *world) {
+			w.startAll(3, 3)
+			w.settle(3)
+			w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
+			old := w.leader()
+			op := fsm.Op{Actor: "test", Reason: "test", Body: &fsm.SetHeartbeat{Timeout: tuning.Longest}}
+			if _, err := old.node.Propose(t.Context(), op); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(3 * time.Second)
+			term := old.node.Status().Term
+			if oneDown {
+				w.follower(old).kill()
+			}
+			for name := range w.members {
+				if name != old.name {
+					w.net.Cut(old.name, name)
+				}
+			}
+			w.until("the term has ended", time.Second, func() bool { return !old.node.Status().IsLeader })
+			w.net.Heal()
+			w.until("it leads again", 2*time.Second, func() bool { return old.node.Status().IsLeader })
+			if now, running := old.node.Status().Term, old.node.consensus.Heartbeat(); now != term+1 || running != tuning.Longest {
+				t.Errorf("after term %d, it leads term %d with the heartbeat %v", term, now, running)
+			}
+		})
+	}
+}

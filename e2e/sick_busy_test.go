@@ -49,9 +49,11 @@ func TestBusy(t *testing.T) {
 	}
 	c.spawn(1, "write", "sh", "-c", `while dd if=/dev/zero of="$0" bs=1M count=256 conv=fsync 2>/dev/null; do :; done`, filepath.Join(c.dir, "ballast"))
 	var heartbeats, findings []string
+	leaders := []string{first.Leader.Node}
 	last := first
 	for ; time.Since(began) < length; c.pass(2 * time.Second) {
 		c.status("a leader", func(s *api.ClusterStatus) bool { last = *s; return s.Leader != nil })
+		leaders = slices.Compact(append(leaders, last.Leader.Node))
 		if last.Heartbeat != nil {
 			heartbeats = slices.Compact(append(heartbeats, last.Heartbeat.Timeout.String()))
 		}
@@ -62,6 +64,7 @@ func TestBusy(t *testing.T) {
 		}
 	}
 	planned = c.handOvers() - planned
+	fmt.Printf("leaders: %v\n", leaders)
 	fmt.Printf("terms: %d, of which hand-overs: %d\nheartbeats: %v\nfindings: %v\nwrites: longest %s, p90 %s\n", last.Term-first.Term, planned,
 		heartbeats, findings, longestWrite(writers, began, time.Now()), p90Of(writers, began, time.Now()))
 	if last.Term-first.Term > 1 { // one may lose its lease before the heartbeat has risen

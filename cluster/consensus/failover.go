@@ -6,13 +6,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 )
 
-// Times for replacing a dead leader.
+// Times for replacing a leader early.
 const (
-	deadCheckEvery = 10 * time.Millisecond
-	deadAskShare   = 4 // a voter that does not answer within this part of the heartbeat is left out
+	standCheckEvery = 50 * time.Millisecond
+	deadCheckEvery  = 10 * time.Millisecond
+	deadAskShare    = 4 // a voter that does not answer within this part of the heartbeat is left out
 )
 
 // WatchLeader detects that the leader's process has died, so that the election need not
@@ -96,6 +98,38 @@ func (r *Runtime) succeeds(ctx context.Context, s *server, leader raft.ServerID)
 		return false
 	}
 	return string(r.successors(complete)[0].ID) == r.Instance()
+}
+
+// standAgain is called when this node has lost its lead. If its heartbeat was shorter than the majority needs, it
+// switches, and stands for election once they answer: they would wait for their long timeouts, or elect a leader
+// with the same fault. It gives up as soon as another term has begun.
+func (r *Runtime) standAgain(ctx context.Context) {
+	led, term, agreed := r.Heartbeat(), r.View().Term, r.View().Heartbeat
+	if tuning.Step(agreed.Timeout) > led && r.SetHeartbeat(ctx, tuning.Step(agreed.Timeout), agreed.Reason) != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, holdBackHeartbeats*r.Heartbeat())
+	defer cancel()
+	unopposed := func() bool { return ctx.Err() == nil && r.Raft().CurrentTerm() == term && r.isVoter() }
+	for ; unopposed(); wait.Sleep(ctx, standCheckEvery) {
+		asking, cancel := context.WithTimeout(ctx, led)
+		answers, missing := r.askVoters(asking)
+		cancel()
+		need := tuning.LongestOf(r.votes(answers, missing))
+		longer := max(r.Heartbeat(), tuning.Step(need.Heartbeat))
+		if len(answers) <= missing || longer == led || !unopposed() {
+			continue
+		}
+		if longer != r.Heartbeat() && r.SetHeartbeat(ctx, longer, need.Why) != nil {
+			return
+		}
+		r.lostLead.Store(nil) // it says nothing about this node's link
+		if s := r.server.Load(); unopposed() && !r.holdsBack(s, term+1) {
+			r.log.Info("lost the lead with too short a heartbeat: standing for election again", "heartbeat", longer)
+			s.trans.startElection(ctx)
+		}
+		return
+	}
 }
 
 // startElection makes raft stand for election, as if the leader had handed over.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -42,6 +41,10 @@ type Term struct {
 // time, and waits for the end of each term. An error means that raft has stopped.
 func (r *Runtime) Run(ctx context.Context) error {
 	defer close(r.ended)
+	var standing sync.WaitGroup
+	defer standing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	current := r.server.Load().raft
 	observations, unregister := watchLeader(current)
 	defer func() { unregister() }()
@@ -83,12 +86,8 @@ func (r *Runtime) Run(ctx context.Context) error {
 			stop = func() {}
 			if leads {
 				stop = r.startTerm(ctx, current)
-			} else if agreed := r.View().Heartbeat; tuning.Step(agreed.Timeout) > r.Heartbeat() {
-				// With a shorter heartbeat than the others it would win the next election, and
-				// lose its lead again.
-				if err := change(heartbeatChange{tuning.Step(agreed.Timeout), agreed.Reason, make(chan error, 1)}); err != nil {
-					return err
-				}
+			} else {
+				standing.Go(func() { r.standAgain(ctx) })
 			}
 			r.leaderNotifier.Notify()
 		}

@@ -42,6 +42,12 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	in.FixedHeartbeat = s.cfg.FixedHeartbeat
 	in.LevelHeldBy = levelHeldBy(v)
 	in.Restoring = unfinishedRestores(v)
+	v.Chains.Ascend(findings.RestoreMark, func(id placement.ChainID, c *placement.Chain) bool {
+		if backup, ok := strings.CutPrefix(string(id), findings.RestoreMark); ok && c.EverReady && len(c.Holders) == 0 {
+			in.RestoringBackup = backup
+		}
+		return false
+	})
 	if status.Orphans > 0 && v.RestoreGuard == nil {
 		in.Unused = unusedData(v)
 	}

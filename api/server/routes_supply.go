@@ -3,10 +3,12 @@ package server
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -42,7 +44,8 @@ func (s *Server) addSupplyRoute() {
 		summary: "Store many small contents that their chains have lost", kind: write, bodyMax: api.BatchBodyBytesMax,
 		doc: routeDoc{
 			upload: true,
-			text: "The body is a tar archive, with a file for each chain that has the chain's id as its name. " +
+			text: fmt.Sprintf("The body is a tar archive of up to %d files with up to %d bytes each, named as their chains. ",
+				api.SupplyContentsMax, api.SupplyBytesMax) +
 				"Only the bytes that a chain names already are stored, so no content changes, and a retry does no harm. " +
 				"The answer has a result for each file.",
 		},
@@ -115,6 +118,8 @@ func readSupplies(body []byte) (all []*Supply, err error) {
 			return nil, api.InvalidField("body", "body: not a whole, uncompressed tar archive: %v", err)
 		case file.Typeflag == tar.TypeDir, file.Typeflag == tar.TypeXGlobalHeader:
 			continue
+		case file.Typeflag == tar.TypeLink:
+			return nil, api.InvalidField("body", "body: %.200q is a hard link: use tar --hard-dereference", file.Name)
 		case file.Typeflag != tar.TypeReg:
 			return nil, api.InvalidField("body", "body: %.200q is not a regular file", file.Name)
 		case len(all) == api.SupplyContentsMax:
@@ -150,14 +155,19 @@ func (s *Supply) isLacking(v *fsm.View) bool {
 		s.refuse(placement.StaleContent, "these bytes are not the content that the chain names: replace that with a PUT")
 	default:
 		s.Content = *c.Content
+		s.Refusal = v.Guarded().Detail
+		if v.Freeze != nil {
+			s.Refusal = "the cluster is frozen, so chains get no holders"
+		}
 		return v.LiveCount(c) == 0
 	}
 	return false
 }
 
 func (s *Supply) refuse(code placement.Code, detail string) {
-	if code == placement.TooFewHolders && s.Refusal != "" {
-		detail += "; " + s.Refusal
+	if code == placement.TooFewHolders {
+		why := cmp.Or(s.Refusal, "a PUT waits longer for holders, and says why the chain has too few")
+		detail = fmt.Sprintf("too few disks (%d) have stored the content: %s", len(s.Holders), why)
 	}
 	s.result.Code = api.NullString(code)
 	s.result.Detail = api.NullString(clipped(detail, itemDetailMax))

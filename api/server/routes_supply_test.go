@@ -48,7 +48,8 @@ func TestReadSupplies(t *testing.T) {
 		"ends within a":       good[:1500],
 		"has a twice":         archiveOf(t, tar.Header{Name: "a"}, tar.Header{Name: "./a"}),
 		"dir/a":               archiveOf(t, tar.Header{Name: "dir/a"}),
-		"not a regular file":  archiveOf(t, tar.Header{Name: "a", Typeflag: tar.TypeLink, Linkname: "b"}),
+		"not a regular file":  archiveOf(t, tar.Header{Name: "a", Typeflag: tar.TypeSymlink, Linkname: "b"}),
+		"hard link":           archiveOf(t, tar.Header{Name: "a", Typeflag: tar.TypeLink, Linkname: "b"}),
 		"with a PUT":          archiveOf(t, tar.Header{Name: "a", Size: api.SupplyBytesMax + 1}),
 		"more than 128 files": archiveOf(t, many...),
 	} {

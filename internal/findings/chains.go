@@ -48,6 +48,9 @@ func (in *Input) holdersOf(c *api.Chain) (out holders) {
 	return out
 }
 
+// RestoreMark and the id of a backup are the id of the chain that marks its unfinished restore.
+const RestoreMark = "holdfast-restore-"
+
 func (r *report) unavailable() {
 	n := r.unreadable()
 	if n <= 0 {
@@ -55,6 +58,11 @@ func (r *report) unavailable() {
 	}
 	f := r.add(api.SeverityCritical, "chains-unavailable", chains(n, r.Unreadable)+" cannot be read.", "No copy is live.",
 		"To see which: holdfast chain list --health unavailable")
+	if r.RestoringBackup != "" {
+		f.Cause = "The restore of backup " + r.RestoringBackup + " has not finished."
+		f.Advice = "If the command no longer runs, repeat it: holdfast backup restore DIR"
+		return
+	}
 	if len(r.Unreadable) == 0 {
 		return
 	}

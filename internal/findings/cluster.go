@@ -187,9 +187,9 @@ func (r *report) lease() {
 	const effect = "The chains of a lost machine wait that long for a new owner."
 	if r.Stretched {
 		r.add(api.SeverityNotice, "lease-long", title,
-			"The servers have little time to spare, and the workers of a lost one would need it to reach another. "+effect,
-			"It shrinks half a minute after the load has fallen. Give the servers more processors, "+
-				"or halve the renewals: holdfast config set lease_ttl="+(2*r.LeaseTTL).String())
+			"The servers are busy. If one failed, its workers would need longer to reach another. "+effect,
+			"It shrinks half a minute after the load has fallen. If it stays, give the servers more processors, "+
+				"or find a client that floods them.")
 		return
 	}
 	if r.Lease <= r.LeaseTTL || s.Heartbeat == nil {

@@ -23,6 +23,8 @@ type Input struct {
 	LevelHeldBy []string // the nodes whose --feature-level-max keeps the level from rising
 
 	Restoring []string // the chains whose restore from a backup has begun, and not ended
+	// RestoringBackup is the id of the backup with which the whole cluster is being filled; "" = none.
+	RestoringBackup string
 
 	Unused Unused
 

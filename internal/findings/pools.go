@@ -218,7 +218,8 @@ func (r *report) lateRenewals() {
 	late := time.Duration(r.Status.Owned.WorkerLateness)
 	r.add(api.SeverityWarning, "renewals-late", "The servers cannot keep up with "+
 		plural.Grouped(r.pooled().Workers, "worker", "workers")+".",
-		"Renewals are "+late.String()+" late. So new workers must wait, and chains and clients are served more slowly.",
+		"In the last half minute, renewals were at least "+late.String()+" late. "+
+			"Meanwhile, new workers must wait, and chains and clients are served more slowly.",
 		"Give the servers more processors, or find a client that floods them. "+
 			"Twice the lease halves the renewals, but slows failovers: holdfast config set lease_ttl="+(2*r.LeaseTTL).String())
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -23,7 +24,7 @@ func presentState(ctx context.Context, cluster *client.Client) (*fsm.View, error
 }
 
 // markPrefix and the id of a backup are the id of the chain that marks an unfinished restore.
-const markPrefix = "holdfast-restore-"
+const markPrefix = findings.RestoreMark
 
 // mark is the chain that tells a restore that it is continuing itself. It arrives with the restored
 // state, gets no copy, and is deleted last. A file could not do this: the directory may be read-only,

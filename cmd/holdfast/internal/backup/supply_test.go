@@ -75,6 +75,9 @@ func TestSupplyChangesNoContent(t *testing.T) {
 		opts.Progress = atStart("restoring", cancel)
 		_, err := backup.Restore(ctx, w.api, dir, opts)
 		wantError(t, err, "repeat the command")
+		if f := w.status().Findings[0]; !strings.Contains(f.Cause, "has not finished") {
+			t.Errorf("the first finding is %+v", f)
+		}
 		w.put("written", "newer")
 		w.spec("never", api.Spec{})
 		version, follower := w.chain("lost").Content.Version, w.WaitLeader()%3+1
@@ -94,7 +97,7 @@ func TestSupplyChangesNoContent(t *testing.T) {
 		supply("p-0", "", api.Invalid, "pool")
 		_, err = w.api.Freeze(t.Context(), time.Hour, "test")
 		must(t, err)
-		supply("lost", "lost", api.TooFewHolders, "2 must")
+		supply("lost", "lost", api.TooFewHolders, "frozen")
 		_, err = w.api.Thaw(t.Context(), "test")
 		must(t, err)
 		supply("lost", "lost", "", "")

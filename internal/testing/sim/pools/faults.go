@@ -113,6 +113,7 @@ func (w *World) operatorFaults() []fault {
 			config.LeaseTTL = pick(w, 2*time.Second, 5*time.Second, 10*time.Second, 20*time.Second)
 			w.command(fsm.NewPutConfig(config))
 		})},
+		{"leases stretched", 2, w.led(func() { w.command(&fsm.StretchLeases{On: true}) })}, // the leader ends that
 		{"pool deleted", 1, w.led(func() {
 			p := pick(w, w.pools...)
 			w.shape(p)

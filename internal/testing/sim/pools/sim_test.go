@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 )
 
@@ -69,8 +71,8 @@ func TestSeedRepeats(t *testing.T) {
 		}
 		logs[i] = w.Log()
 	}
-	if !slices.Equal(logs[0], logs[1]) {
-		t.Errorf("two runs have logs of %d and %d lines that differ", len(logs[0]), len(logs[1]))
+	if diff := cmp.Diff(logs[0], logs[1]); diff != "" {
+		t.Errorf("two runs have logs that differ:\n%s", diff)
 	}
 }
 

@@ -2,6 +2,7 @@ package pools
 
 import (
 	"container/heap"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -142,7 +143,8 @@ func (w *World) commit(b fsm.Batch) []fsm.Result {
 		w.fail("%w", err)
 	}
 	for i := 0; w.Trace && i < len(results); i++ {
-		w.note("commit %T%+v: %s %q", b.Ops[i].Body, b.Ops[i].Body, results[i].Code, results[i].Items)
+		body, _ := json.Marshal(b.Ops[i].Body) // %+v would show addresses, which differ between runs
+		w.note("commit %T%s: %s %q", b.Ops[i].Body, body, results[i].Code, results[i].Items)
 	}
 	v := w.state()
 	if v.Lineage != before.Lineage || v.LeaseMax > before.LeaseMax {

@@ -76,7 +76,14 @@ func TestDeposedLeaderStandsAgain(t *testing.T) {
 			if _, err := old.node.Propose(t.Context(), op); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(3 * time.Second)
+			w.until("the followers run with the longest heartbeat", 5*time.Second, func() bool {
+				for _, m := range w.members {
+					if m != old && m.node.consensus.Heartbeat() != tuning.Longest {
+						return false
+					}
+				}
+				return true
+			})
 			term := old.node.Status().Term
 			if oneDown {
 				w.follower(old).kill()
@@ -89,7 +96,8 @@ func TestDeposedLeaderStandsAgain(t *testing.T) {
 			w.until("the term has ended", time.Second, func() bool { return !old.node.Status().IsLeader })
 			w.net.Heal()
 			w.until("it leads again", 2*time.Second, func() bool { return old.node.Status().IsLeader })
-			if now, running := old.node.Status().Term, old.node.consensus.Heartbeat(); now != term+1 || running != tuning.Longest {
+			now, running := old.node.Status().Term, old.node.consensus.Heartbeat()
+			if now != term+1 || running != tuning.Longest {
 				t.Errorf("after term %d, it leads term %d with the heartbeat %v", term, now, running)
 			}
 		})

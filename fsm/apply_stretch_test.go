@@ -13,7 +13,8 @@ import (
 // W20 and O3: a stretched lease follows lease_ttl, and expiry waits for it until the leader has seen it end.
 func TestStretchLeases(t *testing.T) {
 	newRigAt(t, feature.Stretch-1).refuses(placement.Unsupported, &StretchLeases{On: true})
-	for set, want := range map[time.Duration]time.Duration{5 * time.Second: 15 * time.Second, time.Minute: 70 * time.Second} {
+	stretched := map[time.Duration]time.Duration{5 * time.Second: 15 * time.Second, time.Minute: 70 * time.Second}
+	for set, want := range stretched {
 		r := newRig(t)
 		r.do(&StretchLeases{On: true})
 		cfg := r.m.View().Config

@@ -82,7 +82,8 @@ func TestSupplyWithoutHolders(t *testing.T) {
 	b.must(&fsm.Observe{Node: holder.ID, Incarnation: holder.Incarnation, State: placement.NodeDead})
 	body := string(archiveOf(t, tar.Header{Name: "c", Size: 1}))
 	w := ask(t, s, http.MethodPost, "/v1/chains:supply", body)
-	if got := w.Body.String(); w.Code != http.StatusOK || !strings.Contains(got, `"too-few-holders"`) || !strings.Contains(got, "it hangs") {
+	got := w.Body.String()
+	if w.Code != http.StatusOK || !strings.Contains(got, `"too-few-holders"`) || !strings.Contains(got, "it hangs") {
 		t.Errorf("%d %s", w.Code, got)
 	}
 	_, s = b.serve("n1", func(cfg *Config) { cfg.Content = nil })

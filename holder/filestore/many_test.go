@@ -54,7 +54,8 @@ func TestStoreMany(t *testing.T) {
 }
 
 func TestStoreManyWithoutSpace(t *testing.T) {
-	s := openStore(t, t.TempDir(), Config{Reserve: 1000, Volume: func() (int64, int64, error) { return 1500, 1 << 30, nil }})
+	volume := func() (int64, int64, error) { return 1500, 1 << 30, nil }
+	s := openStore(t, t.TempDir(), Config{Reserve: 1000, Volume: volume})
 	b, c := content(1, 1000)
 	got := s.ReceiveMany(t.Context(), []Small{{Upload{Chain: "a", Epoch: 5, Size: c.Size, SHA256: c.SHA256}, b}})
 	if !strings.Contains(got[0].Refusal, "--disk-reserve") {

@@ -37,7 +37,8 @@ func TestW20Full(t *testing.T) {
 		if late := r.s.Status().Late; backlog.Full != full || (late > 0) != full || r.view().LeasesStretched != full {
 			t.Errorf("%d late workers: %+v, and the status has %v", workers, backlog, late)
 		}
-		if backlog := r.lagging(0, 45*time.Second).Backlog; backlog.Full || r.s.Status().Late > 0 || r.view().LeasesStretched {
+		backlog = r.lagging(0, 45*time.Second).Backlog
+		if backlog.Full || r.s.Status().Late > 0 || r.view().LeasesStretched {
 			t.Errorf("%d workers that are on time again: %+v", workers, backlog)
 		}
 	}

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,15 +11,17 @@ import (
 
 // What is measured of single writes.
 const (
-	writeServers = 3
-	ownChains    = 8 // of each client
+	writeServers    = 3
+	ownChains       = 8   // of each client
+	writeEntryBytes = 256 // about those of a write
 )
 
 // write is a client's write number n, which returns when it is committed.
 type write func(ctx context.Context, n int) error
 
 // Write measures single writes: clients that change chains one after another, each with a
-// connection of its own. If etcd is installed, as many clients write to it in the same way.
+// connection of its own. If etcd is installed, as many clients write to it in the same way. The
+// limit is raft alone, with as many callers.
 func Write(ctx context.Context, cfg Config) (_ *Report, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -40,6 +43,11 @@ func Write(ctx context.Context, cfg Config) (_ *Report, err error) {
 		return nil, err
 	}
 	defer d.close()
+	b, err := newBare(ctx, p.dir, writeServers)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, b.close()) }()
 	leader, err := p.whole(ctx)
 	if err != nil {
 		return nil, err
@@ -49,7 +57,9 @@ func Write(ctx context.Context, cfg Config) (_ *Report, err error) {
 	}
 	direct := newClients(ctx, cfg.Clients, func(i int) write { return leader.writer(fmt.Sprintf("d%d", i)) })
 	spread := newClients(ctx, cfg.Clients, func(i int) write { return p.all[i%len(p.all)].writer(fmt.Sprintf("s%d", i)) })
-	all := []*crowd{direct, spread}
+	entry := make([]byte, writeEntryBytes)
+	raw := &crowd{size: cfg.Clients, do: func(int) (int, error) { return 1, b.propose(ctx, entry) }}
+	all := []*crowd{direct, spread, raw}
 	if rival != nil {
 		leader, err := rival.leader(ctx)
 		if err != nil {
@@ -75,12 +85,12 @@ func Write(ctx context.Context, cfg Config) (_ *Report, err error) {
 	return writeReport(cfg, rival, d, all), nil
 }
 
-// writeReport reports the rates of clients that ask the leader, all nodes, and etcd.
+// writeReport reports the rates of clients that ask the leader, all nodes, bare raft, and etcd.
 func writeReport(cfg Config, rival *etcd, d *disk, all []*crowd) *Report {
 	writes := Figure{Key: "writes_per_second", What: "writes, clients ask the leader", Value: all[0].rate(), Unit: PerSecond}
 	r := new(Report)
 	if rival != nil {
-		writes.Limit, writes.Against = all[2].rate(), rival.version
+		writes.Limit, writes.Against = all[3].rate(), rival.version
 	} else {
 		r.note("etcd is not installed, so there is nothing to compare with.")
 	}
@@ -91,6 +101,10 @@ func writeReport(cfg Config, rival *etcd, d *disk, all []*crowd) *Report {
 		Figure{
 			Key: "spread_writes_per_second", What: "writes, clients ask all nodes", Value: all[1].rate(), Unit: PerSecond,
 			Limit: all[0].rate(), Against: "asking the leader",
+		},
+		Figure{
+			Key: "writes_of_bare_raft", What: "writes to the leader, beside raft alone", Value: all[0].rate(), Unit: PerSecond,
+			Limit: all[2].rate(), Against: "bare raft",
 		},
 		Figure{Key: "fsyncs_per_second", What: "synced writes to the same disk, one by one", Value: d.rate(), Unit: PerSecond},
 	)

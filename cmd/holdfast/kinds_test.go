@@ -72,7 +72,7 @@ var (
 	routesWithoutCells = []string{
 		// Programs call them, not operators.
 		"get-assignments", "post-reports", "post-ownership", "get-owns", "post-steps", "sync-worker",
-		"commit-content", "livez", "readyz", "metrics", "report-unreachable", "withdraw-unreachable",
+		"commit-content", "supply-contents", "livez", "readyz", "metrics", "report-unreachable", "withdraw-unreachable",
 		// They serve the commands above, and the page.
 		"events", "get-activity", "get-overview", "get-raft", "transfer-leadership",
 		// It commits the same operation as patch-config.

@@ -205,15 +205,17 @@ func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (place
 			return cfg, err
 		}
 	}
+	if cfg.WithOwnership() != cfg.WithoutOwnership().WithOwnership() {
+		if err := s.awaitLevel(ctx, feature.Owners, "setting lease_ttl, handover_timeout or owner_cooldown"); err != nil {
+			return cfg, err
+		}
+	}
 	level := s.cfg.State.View().FeatureLevel
 	if level < placement.ReturnBanLevel {
 		cfg.ReturnBanCooldowns = 0 // older builds do not know the field
 	}
-	if level < feature.Owners {
-		var err error
-		if cfg, err = s.withoutOwnership(cfg); err != nil {
-			return cfg, err
-		}
+	if level < feature.Owners { // older builds do not know the keys
+		cfg = cfg.WithoutOwnership()
 	}
 	if level < fsm.VersionsLevel { // older builds do not know the key
 		if cfg.DeleteGrace != 0 && cfg.DeleteGrace != placement.DefaultConfig().DeleteGrace {

@@ -171,13 +171,3 @@ func ownedOnly(in *chainsRead) (by placement.NodeID, only bool, err error) {
 	}
 	return by, only, nil
 }
-
-// withoutOwnership returns cfg for a cluster at a level below feature.Owners, whose older builds do not
-// know the keys about owners. These may only have their defaults.
-func (s *Server) withoutOwnership(cfg placement.Config) (placement.Config, error) {
-	plain := cfg.WithoutOwnership()
-	if cfg.WithOwnership() != plain.WithOwnership() {
-		return cfg, s.requireLevel(feature.Owners, "setting lease_ttl, handover_timeout or owner_cooldown")
-	}
-	return plain, nil
-}

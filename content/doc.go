@@ -4,7 +4,8 @@
 // A PUT is streamed through this node to the disks of write_copies holders concurrently, and to
 // those that have been copying one version after the other for long. Only its commit goes through
 // the leader (docs/internals/rules.md#s3). A GET is served from this node's disk or from a live copy on
-// another node, and always returns exactly the version that the state specifies.
+// another node, and always returns exactly the version that the state specifies. A supply
+// sends many small contents that their chains have lost to all holders at once.
 //
 // Neither waits for a slow node, which may be this one. A transfer that is late gets a rival on
 // another holder, and the first to finish counts. The loser is the last choice for some seconds.

@@ -67,9 +67,8 @@ func TestBusy(t *testing.T) {
 	fmt.Printf("leaders: %v\n", leaders)
 	fmt.Printf("terms: %d, of which hand-overs: %d\nheartbeats: %v\nfindings: %v\nwrites: longest %s, p90 %s\n", last.Term-first.Term, planned,
 		heartbeats, findings, longestWrite(writers, began, time.Now()), p90Of(writers, began, time.Now()))
-	// One may lose its lead before the heartbeat has risen, and its successor stand again to get the longer one.
-	if len(leaders) > 2 || last.Term-first.Term > 2 {
-		t.Error("the leader has changed more than once, or was elected again more than once")
+	if last.Term-first.Term > 1 { // one may lose its lease before the heartbeat has risen
+		t.Error("there was more than one election")
 	}
 }
 

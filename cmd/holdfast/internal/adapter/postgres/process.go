@@ -40,6 +40,12 @@ func readProcess(id int) process {
 	return p
 }
 
+// hasEnded reports whether a process is gone, or only waits for its parent to notice.
+func (p process) hasEnded() bool {
+	now := readProcess(p.id)
+	return now.name != p.name || now.state == "Z" || now.state == "X"
+}
+
 // processes returns all processes of the server, also those of an earlier one. They are known by their working
 // directory, because sessions can outlive the postmaster.
 func (s *server) processes() ([]process, error) {

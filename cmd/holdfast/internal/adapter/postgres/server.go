@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -187,6 +188,7 @@ func (s *server) stop(ctx context.Context, limit time.Duration) {
 // kill kills all processes of the server, and waits until they have ended.
 func (s *server) kill() {
 	s.disconnect()
+	dying := map[int]process{} // one that exits loses its working directory before its sockets
 	// Each round reads all of /proc. On a busy machine, that would take the processors from those who must end.
 	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		all, err := s.processes()
@@ -196,8 +198,10 @@ func (s *server) kill() {
 		for _, p := range all {
 			send(-p.id, syscall.SIGKILL) // each leads a group, with commands such as archive_command
 			send(p.id, syscall.SIGKILL)
+			dying[p.id] = p
 		}
-		if err == nil && len(all) == 0 && !s.isRunning() {
+		maps.DeleteFunc(dying, func(_ int, p process) bool { return p.hasEnded() })
+		if err == nil && len(all) == 0 && len(dying) == 0 && !s.isRunning() {
 			break
 		}
 		time.Sleep(pause)

@@ -103,3 +103,22 @@ func TestDeposedLeaderStandsAgain(t *testing.T) {
 		})
 	}
 }
+
+// Disks that suddenly take longer than the leader's lease must slow writes down, and cause no election.
+func TestStallingDisksKeepTheLeader(t *testing.T) {
+	for _, voters := range []int{3, 5} {
+		inBubble(t, func(t *testing.T, w *world) {
+			disk := new(slowDisk)
+			w.startAll(voters, voters, disk.on)
+			term := w.settle(voters).node.Status().Term
+			w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
+			disk.set(700 * time.Millisecond)
+			names := w.writes("slow")
+			disk.set(0)
+			w.until("every write is everywhere", time.Minute, w.haveAll(names))
+			if now := w.settle(voters).node.Status().Term; now != term {
+				t.Errorf("with %d voters: term %d, was %d", voters, now, term)
+			}
+		})
+	}
+}

@@ -22,9 +22,20 @@ import (
 type bare struct {
 	*raft.Raft
 	t     *testing.T
-	store *raft.InmemStore
+	store *slowStore
 	at    raft.ServerAddress
 	b     *raft.NetworkTransport
+}
+
+// slowStore takes its time for each write of entries.
+type slowStore struct {
+	*raft.InmemStore
+	takes atomic.Int64 // nanoseconds
+}
+
+func (s *slowStore) StoreLogs(entries []*raft.Log) error {
+	<-time.After(time.Duration(s.takes.Load()))
+	return s.InmemStore.StoreLogs(entries)
 }
 
 func withBareRaft(t *testing.T, scenario func(t *testing.T, r *bare)) {
@@ -32,7 +43,7 @@ func withBareRaft(t *testing.T, scenario func(t *testing.T, r *bare)) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := simnet.New(1)
 		a := simTransport(t, sim, "a", "10.0.0.1")
-		r := &bare{t: t, store: raft.NewInmemStore(), at: a.LocalAddr(), b: simTransport(t, sim, "b", "10.0.0.2")}
+		r := &bare{t: t, store: &slowStore{InmemStore: raft.NewInmemStore()}, at: a.LocalAddr(), b: simTransport(t, sim, "b", "10.0.0.2")}
 		config, snapshots := raft.DefaultConfig(), raft.NewInmemSnapshotStore()
 		config.LocalID, config.Logger, config.NoLegacyTelemetry = "a", hclog.NewNullLogger(), true
 		servers := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: r.at}, {ID: "b", Address: r.b.LocalAddr()}}}
@@ -179,6 +190,18 @@ func TestRaftIsBusyDuringSnapshot(t *testing.T) {
 		err := r.b.RequestVote("a", r.at, vote, new(raft.RequestVoteResponse))
 		if err == nil || r.CurrentTerm() != 2 || r.State() != raft.Follower {
 			t.Errorf("it is a %v in term %d; the request for its vote: %v", r.State(), r.CurrentTerm(), err)
+		}
+	})
+}
+
+// Entries must count as word from the leader, from the end of their write.
+func TestRaftHearsLeaderInEntries(t *testing.T) {
+	withBareRaft(t, func(t *testing.T, r *bare) {
+		r.store.takes.Store(int64(5 * time.Second))
+		r.send(twoEntries())
+		synctest.Wait()
+		if quiet := time.Since(r.LastContact()); quiet >= time.Second || r.State() != raft.Follower {
+			t.Errorf("it is a %v, and has not heard from its leader for %v", r.State(), quiet)
 		}
 	})
 }

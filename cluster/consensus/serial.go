@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"slices"
@@ -13,34 +12,29 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/internal/catchup"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
 )
 
 // serialTransport is raft's transport without the fast path for heartbeats, which handles
 // them concurrently with raft's main thread. With the fast path, a leader that was
 // deposed while it was paused could learn the new term before it knows that it no longer
 // leads, and append its own proposals as entries of that term. Entries with the same
-// index and term would then differ between servers, and raft would never notice. Here a
-// heartbeat waits for the current write; the heartbeat timeout allows for that
-// (docs/internals/rules.md#s17).
+// index and term would then differ between servers, and raft would never notice.
 //
-// Only installing a snapshot takes longer than any heartbeat. During that time raft
-// neither votes nor changes its term, so the transport itself answers the heartbeats of
-// the leader that sends the snapshot. Otherwise that leader would lose its majority and
-// step down.
+// So raft takes no heartbeat while it writes entries or installs a snapshot, and a slow disk would cost
+// the leader its majority. If a heartbeat of the present leader has to wait, the transport answers it
+// (docs/internals/rules.md#s17). That changes nothing in raft, and proves nothing: see [verifier].
 type serialTransport struct {
 	*raft.NetworkTransport
-	rpcs           chan raft.RPC             // requests for raft
-	raft           atomic.Pointer[raft.Raft] // nil until it is created
-	installing     atomic.Pointer[raft.InstallSnapshotRequest]
-	installStarted wait.Notifier // raft has started to install a snapshot
-	own            time.Duration // the heartbeat with which raft runs
-	repeating      sync.WaitGroup
-	trips          roundTrips
-	commits        commitNews
-	behind         catchup.Tracker
-	received       atomic.Int64                           // bytes of the snapshot that is being installed
-	holdsBack      atomic.Pointer[func(term uint64) bool] // nil until raft is created
+	rpcs       chan raft.RPC             // requests for raft
+	raft       atomic.Pointer[raft.Raft] // nil until it is created
+	installing atomic.Pointer[raft.InstallSnapshotRequest]
+	own        time.Duration // the heartbeat with which raft runs
+	repeating  sync.WaitGroup
+	trips      roundTrips
+	commits    commitNews
+	behind     catchup.Tracker
+	received   atomic.Int64                           // bytes of the snapshot that is being installed
+	holdsBack  atomic.Pointer[func(term uint64) bool] // nil until raft is created
 	// agreed returns the heartbeat of the followers, or 0.
 	agreed func() time.Duration
 	// diverged checks entries before raft gets them; if it returns true, they are
@@ -253,7 +247,6 @@ func (t *serialTransport) forward(rpc raft.RPC) {
 		return
 	}
 	t.installing.Store(snapshot)
-	t.installStarted.Notify()
 	select {
 	case a := <-answered:
 		t.installing.Store(nil)
@@ -262,31 +255,35 @@ func (t *serialTransport) forward(rpc raft.RPC) {
 	}
 }
 
-// heartbeat forwards a heartbeat to raft, or answers it itself during a snapshot.
+// busyAfter is how long a heartbeat waits for raft. It must suit the shortest lease of a leader.
+const busyAfter = tuning.Shortest / 10
+
+// heartbeat forwards a heartbeat to raft, or answers it while raft is busy.
 func (t *serialTransport) heartbeat(rpc raft.RPC) {
+	busy := time.NewTicker(busyAfter)
+	defer busy.Stop()
 	for {
-		began := t.installStarted.Next()
-		if t.answerHeartbeat(rpc) {
-			return
-		}
 		select {
 		case t.rpcs <- rpc:
 			return
-		case <-began:
 		case <-t.closed:
 			return // the stream ends with the transport
+		case <-busy.C:
+		}
+		if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.follows(request) {
+			header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
+			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: request.Term, Success: true}, nil)
+			return
 		}
 	}
 }
 
-// answerHeartbeat answers a heartbeat if it comes from the leader whose snapshot raft is
-// installing. It reports whether it did.
-func (t *serialTransport) answerHeartbeat(rpc raft.RPC) bool {
-	request, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	snapshot, r := t.installing.Load(), t.raft.Load()
-	if !ok || snapshot == nil || r == nil || request.Term != snapshot.Term || request.Term != r.CurrentTerm() || !bytes.Equal(request.ID, snapshot.ID) {
+// follows reports whether raft knows the sender of a request as the leader of its present term.
+func (t *serialTransport) follows(request *raft.AppendEntriesRequest) bool {
+	r := t.raft.Load()
+	if r == nil || r.State() != raft.Follower || r.CurrentTerm() != request.Term {
 		return false
 	}
-	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: request.Term, Success: true}, nil)
-	return true
+	_, leader := r.LeaderWithID()
+	return leader == raft.ServerID(request.ID)
 }

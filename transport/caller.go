@@ -12,8 +12,9 @@ import (
 const (
 	callerIdle = rpcReadTimeout / 2 // closed before the other side gives up waiting for a call
 	// A node that accepts no connections any more, or has new certificates, is noticed
-	// when its stream is replaced after this many calls.
+	// when its stream is replaced after this many calls, and this time.
 	callerCalls = 10
+	callerAge   = time.Second
 )
 
 // Caller calls the same nodes again and again, as [CallTarget] does, but keeps a stream to each.
@@ -25,9 +26,10 @@ type Caller struct {
 }
 
 type keptStream struct {
-	conn  *Conn
-	calls int         // answered so far
-	idle  *time.Timer // closes the stream
+	conn   *Conn
+	dialed time.Time
+	calls  int         // answered so far
+	idle   *time.Timer // closes the stream
 }
 
 // NewCaller returns a Caller that dials through m. Its idle streams close by themselves.
@@ -60,13 +62,15 @@ func (c *Caller) call(ctx context.Context, to Target, method string, body []byte
 	if err != nil {
 		return nil, err
 	}
-	return c.exchange(ctx, &keptStream{conn: conn}, to, method, body)
+	return c.exchange(ctx, &keptStream{conn: conn, dialed: time.Now()}, to, method, body)
 }
 
 // exchange makes one call on a stream, and then keeps or closes it.
 func (c *Caller) exchange(ctx context.Context, s *keptStream, to Target, method string, body []byte) ([]byte, error) {
 	answer, err := exchange(ctx, s.conn, to.Address, method, body)
-	if s.calls++; err != nil || ctx.Err() != nil || s.calls >= callerCalls {
+	s.calls++
+	worn := s.calls >= callerCalls && time.Since(s.dialed) >= callerAge
+	if err != nil || ctx.Err() != nil || worn {
 		s.conn.Close()
 		return answer, err
 	}

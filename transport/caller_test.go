@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// A Caller must keep its stream between calls, and replace it after ten. If the other
-// node has closed it in the meantime, or has restarted, the next call must still succeed.
+// A Caller must keep its stream between calls, and replace it after ten, but not within a second. If the
+// other node has closed it in the meantime, or has restarted, the next call must still succeed.
 // An unused stream must be closed.
 func TestCaller(t *testing.T) {
 	rpcBubble(t, func(t *testing.T, _ *simnet.Net, a, b *node) {
@@ -44,6 +44,8 @@ func TestCaller(t *testing.T) {
 			}
 		}
 		calls(20, time.Second, 2)
+		calls(30, time.Millisecond, 1)
+		calls(1, 6*time.Second, 0)
 		calls(3, 6*time.Second, 3) // idle for more than 5 s
 		calls(1, time.Second, 1)
 		b.CloseStreams(transport.KindRPC)

@@ -17,6 +17,8 @@ import (
 const (
 	readsMax      = 4096 // size of the queue
 	verifyTimeout = 2 * time.Second
+	// stragglerWait is how long a call goes on after its round. To cancel it costs a stream, and so a handshake.
+	stragglerWait = 50 * time.Millisecond
 )
 
 // verifier confirms that this node still leads before a linearizable read: a majority of
@@ -36,6 +38,7 @@ type verifier struct {
 	gather    time.Duration                   // how long a round waits for more reads
 	queue     chan chan error
 	closed    chan struct{} // closed when the queue is no longer read
+	turns     sync.Map      // for each voter, a chan struct{} of size 1 that is held during a call
 }
 
 // AnswerTerm answers a leader that verifies its leadership.
@@ -149,9 +152,11 @@ func (v *verifier) run(ctx context.Context) {
 }
 
 // verify asks all other voters and returns as soon as a majority has confirmed or can no
-// longer do so. It cancels the remaining calls.
+// longer do so. The remaining calls end soon after.
 func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
-	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	calls, cancelCalls := context.WithTimeout(ctx, verifyTimeout)
+	defer func() { time.AfterFunc(stragglerWait, cancelCalls) }()
+	ctx, cancel := context.WithCancel(calls)
 	defer cancel()
 	others, self := v.voters()
 	if !v.leads() {
@@ -174,7 +179,7 @@ func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
 	answers := make(chan answer, len(others)+1)
 	for _, voter := range others {
 		asking.Go(func() {
-			term, err := v.term(ctx, voter)
+			term, err := v.ask(calls, ctx.Done(), voter)
 			answers <- answer{term, err}
 		})
 	}
@@ -198,4 +203,17 @@ func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
 		}
 	}
 	return nil
+}
+
+// ask calls a voter as soon as its call of an earlier round has ended, unless this round is over by then.
+func (v *verifier) ask(ctx context.Context, over <-chan struct{}, voter raft.Server) (uint64, error) {
+	stored, _ := v.turns.LoadOrStore(voter.ID, make(chan struct{}, 1))
+	turn, _ := stored.(chan struct{})
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+		return v.term(ctx, voter)
+	case <-over:
+		return 0, context.DeadlineExceeded
+	}
 }

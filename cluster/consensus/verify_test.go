@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 )
 
 // errDenied is the error for reads on a node that is not the leader.
@@ -110,6 +113,32 @@ func TestConfirmationIsNew(t *testing.T) {
 		}
 		if err := <-late; !errors.Is(err, errDenied) {
 			t.Errorf("the read that came in between: %v, want it denied", err)
+		}
+	})
+}
+
+// A voter that is a little slower than the majority must finish its calls, because a canceled one costs its stream.
+// One that is silent must get few. Neither may delay a read.
+func TestVerifierSparesSlowVoters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		takes := map[string]time.Duration{"0": time.Millisecond, "1": time.Millisecond, "2": 3 * time.Millisecond, "3": time.Hour}
+		canceled := map[string]*atomic.Int64{"0": {}, "1": {}, "2": {}, "3": {}}
+		p, stop := prover(t, len(takes), true, func(ctx context.Context, id string) (uint64, error) {
+			if !wait.Sleep(ctx, takes[id]) {
+				canceled[id].Add(1)
+			}
+			return 7, ctx.Err()
+		})
+		defer stop()
+		began := time.Now()
+		for range 1000 {
+			if err := p.confirm(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took, slow, silent := time.Since(began), canceled["2"].Load(), canceled["3"].Load(); took > time.Second ||
+			slow > 0 || silent > int64(took/stragglerWait) {
+			t.Errorf("the reads took %v; %d calls of the slow voter were canceled, and %d of the silent one", took, slow, silent)
 		}
 	})
 }

@@ -43,7 +43,8 @@ func withBareRaft(t *testing.T, scenario func(t *testing.T, r *bare)) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := simnet.New(1)
 		a := simTransport(t, sim, "a", "10.0.0.1")
-		r := &bare{t: t, store: &slowStore{InmemStore: raft.NewInmemStore()}, at: a.LocalAddr(), b: simTransport(t, sim, "b", "10.0.0.2")}
+		store := &slowStore{InmemStore: raft.NewInmemStore()}
+		r := &bare{t: t, store: store, at: a.LocalAddr(), b: simTransport(t, sim, "b", "10.0.0.2")}
 		config, snapshots := raft.DefaultConfig(), raft.NewInmemSnapshotStore()
 		config.LocalID, config.Logger, config.NoLegacyTelemetry = "a", hclog.NewNullLogger(), true
 		servers := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: r.at}, {ID: "b", Address: r.b.LocalAddr()}}}

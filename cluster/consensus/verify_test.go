@@ -121,7 +121,9 @@ func TestConfirmationIsNew(t *testing.T) {
 // One that is silent must get few. Neither may delay a read.
 func TestVerifierSparesSlowVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		takes := map[string]time.Duration{"0": time.Millisecond, "1": time.Millisecond, "2": 3 * time.Millisecond, "3": time.Hour}
+		takes := map[string]time.Duration{
+			"0": time.Millisecond, "1": time.Millisecond, "2": 3 * time.Millisecond, "3": time.Hour,
+		}
 		canceled := map[string]*atomic.Int64{"0": {}, "1": {}, "2": {}, "3": {}}
 		p, stop := prover(t, len(takes), true, func(ctx context.Context, id string) (uint64, error) {
 			if !wait.Sleep(ctx, takes[id]) {
@@ -136,9 +138,9 @@ func TestVerifierSparesSlowVoters(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if took, slow, silent := time.Since(began), canceled["2"].Load(), canceled["3"].Load(); took > time.Second ||
-			slow > 0 || silent > int64(took/stragglerWait) {
-			t.Errorf("the reads took %v; %d calls of the slow voter were canceled, and %d of the silent one", took, slow, silent)
+		took, slow, silent := time.Since(began), canceled["2"].Load(), canceled["3"].Load()
+		if took > time.Second || slow > 0 || silent > int64(took/stragglerWait) {
+			t.Errorf("the reads took %v; canceled calls: %d of the slow voter, %d of the silent one", took, slow, silent)
 		}
 	})
 }

@@ -131,6 +131,9 @@ func writeRestored(w io.Writer, r *backup.Restored) {
 	}
 	fmt.Fprintf(w, "%s\t%s, %s\n", tense(r.DryRun, "upload", "uploaded"), plural.Of(r.Uploaded, "content"),
 		formatBytes(r.UploadedBytes))
+	if r.OneByOne != "" {
+		fmt.Fprintf(w, "slower\tsome small contents went one by one: %s\n", plaintext.Line(r.OneByOne))
+	}
 	if r.Changed > 0 {
 		fmt.Fprintf(w, "%s\t%s written or deleted since the restore began\n", tense(r.DryRun, "leave", "left"),
 			plural.Of(r.Changed, "chain"))

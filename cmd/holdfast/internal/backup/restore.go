@@ -68,6 +68,8 @@ type Restored struct {
 	Uploaded      int   `json:"uploaded"` // contents
 	UploadedBytes int64 `json:"uploaded_bytes"`
 	Changed       int   `json:"changed"` // chains that clients have written or deleted, which stay so
+	// OneByOne is why small contents could not all be uploaded in batches, which is faster.
+	OneByOne string `json:"one_by_one,omitempty"`
 	// Failed are the chains that are unavailable, because their content could not be stored.
 	Failed []Problem `json:"failed"`
 	// Settings differ from those of the backup until the restore is finished.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -36,10 +37,11 @@ func (r *restorer) supply(ctx context.Context, todo []*entry) (left []*entry, er
 	trying, stop := context.WithCancel(ctx)
 	defer stop()
 	_ = each(trying, suppliesMax, parts, func(ctx context.Context, part []*entry) error {
-		done := r.supplyPart(ctx, part)
+		done, why := r.supplyPart(ctx, part)
 		r.count.add(len(done), sizeOf(done))
 		mu.Lock()
 		defer mu.Unlock()
+		r.out.OneByOne = cmp.Or(r.out.OneByOne, why)
 		fruitless++
 		for _, e := range done {
 			stored[e.ID] = true
@@ -54,19 +56,26 @@ func (r *restorer) supply(ctx context.Context, todo []*entry) (left []*entry, er
 	return append(slices.DeleteFunc(smallest, func(e *entry) bool { return stored[e.ID] }), others...), ctx.Err()
 }
 
-// supplyPart makes one request, and returns the contents that are stored.
-func (r *restorer) supplyPart(ctx context.Context, part []*entry) (done []*entry) {
+// supplyPart makes one request. It returns the contents that are stored, and why others that are needed are not.
+func (r *restorer) supplyPart(ctx context.Context, part []*entry) (done []*entry, why string) {
 	var all []client.Supply
 	for _, e := range part {
 		if content, err := os.ReadFile(r.dir.content(e.SHA256)); err == nil {
 			all = append(all, client.Supply{Chain: e.ID, Bytes: content})
 		}
 	}
-	results, _ := r.cluster.SupplyContents(ctx, all, client.Within(supplyWait))
+	results, err := r.cluster.SupplyContents(ctx, all, client.Within(supplyWait))
+	if err != nil {
+		return nil, err.Error()
+	}
 	for _, result := range results {
-		if result.Code == "" {
+		switch api.Code(result.Code) {
+		case "":
 			done = append(done, r.manifest.chain(result.ID))
+		case api.StaleContent, api.UnknownChain: // a client was faster
+		default:
+			why = cmp.Or(why, string(result.Detail))
 		}
 	}
-	return done
+	return done, why
 }

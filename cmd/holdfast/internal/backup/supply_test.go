@@ -56,6 +56,35 @@ func (w *world) checkRestoreOfMany(ids []string, fault func(*world)) {
 	}
 }
 
+// A restore whose batches fail uploads the contents one by one, and says why.
+func TestRestoreExplainsSingleUploads(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	run(t, dir, testcluster.Options{}, func(w *world) {
+		w.create("a", "text", api.Spec{})
+		w.save()
+	})
+	run(t, dir, testcluster.Options{}, func(w *world) {
+		if why := w.restore().OneByOne; why != "" {
+			w.t.Errorf("a healthy cluster got contents one by one: %s", why)
+		}
+	})
+	run(t, dir, testcluster.Options{}, func(w *world) {
+		t, opts := w.t, w.confirmed()
+		opts.Progress = atStart("restoring", func() {
+			_, err := w.api.Freeze(t.Context(), time.Minute, "test")
+			must(t, err)
+		})
+		opts.Wait = 2 * time.Minute
+		done, err := backup.Restore(t.Context(), w.api, dir, opts)
+		must(t, err)
+		if !strings.Contains(done.OneByOne, "frozen") {
+			t.Errorf("the reason is %q", done.OneByOne)
+		}
+		w.want("a", "text")
+	})
+}
+
 // S3: a supply stores only the bytes that a chain names, and only on enough disks.
 func TestSupplyChangesNoContent(t *testing.T) {
 	t.Parallel()

@@ -28,6 +28,9 @@ const (
 	// evenWithin is how long the start waits for even shares. It is more than one owner_cooldown.
 	evenWithin    = 90 * time.Second
 	progressEvery = 10 * time.Second
+	// The leases of so many workers may be stretched, until half a minute after the load (docs/internals/rules.md#w20).
+	stretchedFrom = 200
+	relaxedWithin = 40 * time.Second
 )
 
 // poolRun is the part of [Workers] that measures Holdfast.
@@ -193,7 +196,24 @@ func (r *poolRun) rest(ctx context.Context) error {
 	return nil
 }
 
+// relax waits for the entry that ends the longer leases of a busy start. Servers without a reserve keep them.
+func (r *poolRun) relax(ctx context.Context) error {
+	for began := time.Now(); r.cfg.Workers >= stretchedFrom && time.Since(began) < relaxedWithin; {
+		status, err := r.cluster.Status(ctx)
+		if err != nil || time.Duration(status.Owned.LeaseTTL) <= r.cfg.Lease {
+			return err
+		}
+		if err := sleep.For(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (r *poolRun) idle(ctx context.Context) error {
+	if err := r.relax(ctx); err != nil {
+		return err
+	}
 	r.cfg.progress("measuring costs for %v", r.cfg.Length)
 	first, err := r.index(ctx)
 	if err != nil {

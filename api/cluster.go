@@ -139,7 +139,7 @@ type OwnedCounts struct {
 	// Continuing is how many chains with acks have a primary that may serve without a leader.
 	Continuing int `json:"continuing,omitempty" required:"false"`
 	// LeaseTTL is how long the chains of a lost machine wait until others may own them: the
-	// configured lease_ttl, or longer if writes to the disks are slow.
+	// configured lease_ttl, or longer if disks are slow or the servers are busy.
 	LeaseTTL Duration `json:"lease_ttl"`
 	// Down and Stuck are nodes whose service is not running, or has not stopped working for a chain
 	// that it has lost. Only the leader knows them.

@@ -2,9 +2,12 @@ package server
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -55,4 +58,24 @@ func TestHeldLevelIsExplained(t *testing.T) {
 	if got := heldBy(); got != nil {
 		t.Errorf("the highest level is held by %v", got)
 	}
+}
+
+// A setting that is sent to a new cluster waits until that has reached its feature level.
+func TestSettingWaitsForLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBackend(t)
+		_, s := b.serve("n1")
+		answered := make(chan *httptest.ResponseRecorder, 1)
+		go func() { answered <- ask(t, s, http.MethodPatch, "/v1/config", `{"lease_ttl":"7s"}`) }()
+		synctest.Wait()
+		for _, id := range []placement.NodeID{"n1", "n2", "n3"} {
+			n := *b.m.View().Node(id)
+			n.FeatureLevel = fsm.Level
+			b.must(fsm.NewAnnounce(&n))
+		}
+		b.must(&fsm.RaiseLevel{Level: fsm.Level})
+		if w := <-answered; w.Code != http.StatusOK || b.m.View().Config.LeaseTTL != 7*time.Second {
+			t.Errorf("status %d: %s", w.Code, w.Body)
+		}
+	})
 }

@@ -101,6 +101,19 @@ func (r *bare) follow(handle func(raft.RPC) bool) {
 	}
 }
 
+// beginSnapshot sends half of a snapshot as the leader of term 2.
+func (r *bare) beginSnapshot() io.Closer {
+	data, more := io.Pipe()
+	snapshot := &raft.InstallSnapshotRequest{
+		RPCHeader: r.header(), SnapshotVersion: raft.SnapshotVersionMax, Term: 2, LastLogIndex: 9, LastLogTerm: 2,
+		Size: 1 << 20, Configuration: raft.EncodeConfiguration(r.GetConfiguration().Configuration()),
+	}
+	go r.b.InstallSnapshot("a", r.at, snapshot, new(raft.InstallSnapshotResponse), data)
+	more.Write(make([]byte, 1<<19)) // more than the transport buffers
+	time.Sleep(100 * time.Millisecond)
+	return more
+}
+
 // twoEntries follows the first configuration.
 func twoEntries() raft.AppendEntriesRequest {
 	return raft.AppendEntriesRequest{PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Term: 2}, {Index: 3, Term: 2}}}
@@ -178,15 +191,7 @@ func TestRaftTimeoutNow(t *testing.T) {
 func TestRaftIsBusyDuringSnapshot(t *testing.T) {
 	withBareRaft(t, func(t *testing.T, r *bare) {
 		r.send(twoEntries())
-		data, more := io.Pipe()
-		defer more.Close()
-		snapshot := &raft.InstallSnapshotRequest{
-			RPCHeader: r.header(), SnapshotVersion: raft.SnapshotVersionMax, Term: 2, LastLogIndex: 9, LastLogTerm: 2,
-			Size: 1 << 20, Configuration: raft.EncodeConfiguration(r.GetConfiguration().Configuration()),
-		}
-		go r.b.InstallSnapshot("a", r.at, snapshot, new(raft.InstallSnapshotResponse), data)
-		more.Write(make([]byte, 1<<19)) // more than the transport buffers
-		time.Sleep(100 * time.Millisecond)
+		defer r.beginSnapshot().Close()
 		vote := &raft.RequestVoteRequest{RPCHeader: r.header(), Term: 3, LastLogIndex: 9, LastLogTerm: 2, LeadershipTransfer: true}
 		err := r.b.RequestVote("a", r.at, vote, new(raft.RequestVoteResponse))
 		if err == nil || r.CurrentTerm() != 2 || r.State() != raft.Follower {

@@ -281,7 +281,7 @@ func (t *serialTransport) heartbeat(rpc raft.RPC) {
 // follows reports whether raft knows the sender of a request as the leader of its present term.
 func (t *serialTransport) follows(request *raft.AppendEntriesRequest) bool {
 	r := t.raft.Load()
-	if r == nil || r.State() != raft.Follower || r.CurrentTerm() != request.Term {
+	if r == nil || r.CurrentTerm() != request.Term {
 		return false
 	}
 	_, leader := r.LeaderWithID()

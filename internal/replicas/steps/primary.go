@@ -43,6 +43,7 @@ type primary struct {
 	phase phase
 	since time.Duration // when the phase began
 	cause error         // why it gives the chain back without having been asked
+	lease time.Duration // the length of the one that the node has; the state may have a longer one already
 
 	alive  time.Duration // when a step last showed it to lead
 	mark   *uint64       // an offset at which its position had its token
@@ -72,6 +73,9 @@ func (c *Copy) steer(in Input, a *Action) {
 }
 
 func (p *primary) steer(c *Copy, in Input, a *Action) {
+	if c.lease < p.lease || in.Own.Until-in.Now > placement.LeaseValidFor(p.lease) {
+		p.lease = c.lease
+	}
 	if in.Own.Yield || !p.isListed(c) {
 		p.stop(in.Now, nil)
 	}
@@ -81,7 +85,7 @@ func (p *primary) steer(c *Copy, in Input, a *Action) {
 	if p.phase == leading && a.reached(in.Now, p.alive+failAfter(c.lease)) {
 		p.stop(in.Now, fmt.Errorf("no step has shown the copy to lead for %v", failAfter(c.lease)))
 	}
-	p.serve = p.phase == leading && p.proven && !a.reached(in.Now, in.Own.Until-c.lease/4)
+	p.serve = p.phase == leading && p.proven && !a.reached(in.Now, in.Own.Until-p.lease/4)
 	if p.phase == leading && p.proven {
 		p.leave.steer(c, p, in.Now, a)
 	}

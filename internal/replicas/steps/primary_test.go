@@ -140,6 +140,18 @@ func TestEndOfLease(t *testing.T) {
 	r.expect(brief, "sealed 20")
 }
 
+// When leases become longer, the one that the node has is still short. Its clients must stay, and only those of a
+// longer one are locked out earlier.
+func TestLongerLeaseKeepsClients(t *testing.T) {
+	r := serving(t)
+	r.own.Until = r.now + lease/2
+	r.ttl = 6 * lease
+	r.expect(lease / 5)
+	r.own.Until = r.now + r.ttl/2
+	r.expect(r.ttl / 4)
+	r.expect(brief, "primary 20 [b c]")
+}
+
 // A primary whose steps hang or fail stops counting as serving at once, and gives the chain back after three fifths of a
 // lease: as soon as it has stopped, or else when a supervisor must have killed it.
 func TestFailingPrimary(t *testing.T) {

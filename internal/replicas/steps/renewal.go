@@ -60,7 +60,7 @@ func (p *primary) ask(c *Copy, in Input, a *Action) {
 		return
 	}
 	r := c.owner.Replication
-	ttl := min(c.lease, r.DirectTTL)
+	ttl := min(p.lease, r.DirectTTL)
 	overdue := in.Own.Until - placement.LeaseValidFor(ttl) + ttl*3/10 // the leader is asked after 2/10
 	if !a.reached(in.Now, max(overdue, p.direct.next)) {
 		return

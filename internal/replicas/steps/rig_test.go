@@ -36,6 +36,7 @@ type rig struct {
 	owner   placement.Owner
 	repl    placement.Replication
 	own     steps.Ownership // without Until, the lease is renewed
+	ttl     time.Duration   // in the state; 0 = lease
 	down    bool
 	spec    placement.Spec
 	ask     *steps.Ask // the last one
@@ -89,7 +90,7 @@ func (r *rig) grant(node placement.NodeID, token placement.Token) {
 
 func (r *rig) view() *fsm.View {
 	v := *fsm.New().View()
-	v.Lineage, v.Config.LeaseTTL, v.FeatureLevel = "lineage", lease, placement.ReplicationLevel
+	v.Lineage, v.Config.LeaseTTL, v.FeatureLevel = "lineage", cmp.Or(r.ttl, lease), placement.ReplicationLevel
 	v.Nodes = placement.TableOf(map[placement.NodeID]*placement.Node{"a": {ID: "a", Incarnation: 1, Inventoried: true}})
 	if len(r.holders) == 0 {
 		return &v

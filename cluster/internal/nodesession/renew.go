@@ -43,6 +43,7 @@ func (s *Session) renew(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		every = min(every, answer.TTL/renewParts) // the leader may have shortened it since that state
 		s.pause(ctx, every-(s.awake()-asked))
 	}
 }

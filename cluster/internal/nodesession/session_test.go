@@ -252,6 +252,32 @@ func TestOlderState(t *testing.T) {
 	})
 }
 
+// The state of a node may be behind its leader's, and still have a much longer lease. The next renewal must be in
+// time for the lease that it has got.
+func TestShortenedLeaseIsRenewed(t *testing.T) {
+	inBubble(t, 1, func(r *rig) {
+		config := r.Machine.View().Config
+		long := config
+		long.LeaseTTL = time.Minute
+		r.do(fsm.NewPutConfig(long))
+		before := r.grant(id(0))
+		<-time.After(time.Second)
+		r.replayTo(before.Index)
+		r.do(fsm.NewPutConfig(config))
+		<-time.After(long.LeaseTTL / renewParts)
+		r.mu.Lock()
+		r.replay = nil
+		asked := len(r.asked)
+		r.mu.Unlock()
+		<-time.After(config.LeaseTTL)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if got := len(r.asked) - asked; got < renewParts-1 {
+			t.Errorf("%d renewals within a lease", got)
+		}
+	})
+}
+
 // A service that has 30 s for a hand-over has only 5 s once its node stops. A chain that is granted
 // by a leader that does not know of the stop is given back at once.
 func TestStopDuringHandOver(t *testing.T) {

@@ -221,7 +221,8 @@ func (r *report) lateRenewals() {
 		"In the last half minute, renewals were at least "+late.String()+" late. "+
 			"Meanwhile, new workers must wait, and chains and clients are served more slowly.",
 		"Give the servers more processors, or find a client that floods them. "+
-			"Twice the lease halves the renewals, but slows failovers: holdfast config set lease_ttl="+(2*r.LeaseTTL).String())
+			"Workers renew by lease_ttl, even while the lease is longer. "+
+			"Twice that halves the renewals, but slows failovers: holdfast config set lease_ttl="+(2*r.LeaseTTL).String())
 }
 
 // needlessRenewals finds workers that ask so often that no lease_ttl helps. The rate is measured, and

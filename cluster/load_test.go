@@ -104,6 +104,33 @@ func TestDeposedLeaderStandsAgain(t *testing.T) {
 	}
 }
 
+// A leader that waits for its processors takes longer for all that it measures. That is no reason to hand over, but
+// a disk that is much slower still is.
+func TestBusyLeaderIsNotSlow(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		disk := new(slowDisk)
+		busy := w.start(1, 3, disk.on, func(c *Config) { // a timer of 200 ms seems to be 100 ms late
+			began := time.Now()
+			c.Elapsed = func() time.Duration { return time.Since(began) * 3 / 2 }
+		})
+		w.start(2, 3)
+		w.start(3, 3)
+		w.settle(3)
+		w.makeLeader(busy)
+		term := busy.node.Status().Term
+		disk.set(130 * time.Millisecond)
+		w.net.Delay("n1", "n2", 80*time.Millisecond)
+		w.net.Delay("n1", "n3", 80*time.Millisecond)
+		advance(20 * time.Second)
+		w.onlyImpaired("")
+		if now := w.lead().node.Status().Term; now != term {
+			t.Fatalf("term %d, was %d", now, term)
+		}
+		disk.set(800 * time.Millisecond)
+		w.until("another node leads", 15*time.Second, func() bool { return w.lead() != busy })
+	})
+}
+
 // Disks that suddenly take longer than the leader's lease must slow writes down, and cause no election.
 func TestStallingDisksKeepTheLeader(t *testing.T) {
 	for _, voters := range []int{3, 5} {

@@ -144,6 +144,7 @@ func (n *Node) newConsensus() error {
 		Node: n.cfg.Node, Consensus: n.consensus, Gossip: n.gossip, Ping: n.gossip.Ping,
 		Founders: n.cfg.BootstrapExpect,
 		Contact:  n.askContact,
+		Lag:      n.consensus.Lag,
 		Genesis:  n.genesis, Probe: n.probe, Echo: n.echo, CheckService: n.checkService, Facts: n.Facts, Registry: n.cfg.Registry,
 		Elapsed: n.cfg.Elapsed, Metrics: n.cfg.Metrics, Logger: n.log,
 	})

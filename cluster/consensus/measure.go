@@ -38,6 +38,9 @@ func (r *Runtime) WatchTimers(ctx context.Context) error {
 	return nil
 }
 
+// Lag returns how late timers have fired in the last few seconds.
+func (r *Runtime) Lag() time.Duration { return r.lag.fresh.Get(time.Now()) }
+
 // timerDelay returns how late a timer fires.
 func (r *Runtime) timerDelay(ctx context.Context, timer time.Duration) time.Duration {
 	began := r.cfg.Elapsed()
@@ -82,7 +85,7 @@ func (r *Runtime) minHeartbeat() tuning.Report {
 	if r.cfg.CheckTime != nil { // an idle cluster writes no log
 		recent.Write = max(recent.Write, r.cfg.CheckTime())
 	}
-	keep, raise := recent.Report(), tuning.Measurements{Write: log.FreshWrite(), Lag: r.lag.fresh.Get(now)}.Report()
+	keep, raise := recent.Report(), tuning.Measurements{Write: log.FreshWrite(), Lag: r.Lag()}.Report()
 	keep.Heartbeat = min(keep.Heartbeat, r.timeout())
 	if raise.Heartbeat > keep.Heartbeat {
 		keep = raise

@@ -189,6 +189,9 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 		disk, link := whySlowDisk(r.answer.Disk, disks), r.link.whySlow(links, e.inOtherZone(view, n))
 		if id == e.Node {
 			link = e.whyOwnLinkSlow(view)
+			if r.answer.Disk.Least <= e.ownDelay() {
+				disk = ""
+			}
 		} else if r.silent {
 			link = ""
 		}
@@ -260,6 +263,10 @@ func (e *examiner) inOtherZone(view *fsm.View, n *placement.Node) bool {
 	return self != nil && self.Zone != n.Zone
 }
 
+// ownDelay returns how long a reading of this node may take only because it waits for a processor. The load comes
+// with the lead, so the next leader would look just as slow.
+func (e *examiner) ownDelay() time.Duration { return waitsPerReading * e.Lag() }
+
 // whyOwnLinkSlow returns why the leader's link is slow, or "". It is if its round trips to most nodes are
 // slow, unlike those between two other nodes.
 func (e *examiner) whyOwnLinkSlow(view *fsm.View) string {
@@ -269,7 +276,8 @@ func (e *examiner) whyOwnLinkSlow(view *fsm.View) string {
 	others, links, slow := slices.Max(e.between.link), 0, 0
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		if r := e.nodes[id]; r != nil && len(r.link) > 0 {
-			if links++; r.link.above(r.link.limit(others, e.inOtherZone(view, n))) >= ownSlowTrips {
+			links++
+			if limit := r.link.limit(others, e.inOtherZone(view, n)); r.link.above(max(limit, e.ownDelay())) >= ownSlowTrips {
 				slow++
 			}
 		}

@@ -17,6 +17,8 @@ const (
 	tripsKept    = 10
 	slowTrips    = 3 // of tripsKept
 	ownSlowTrips = 2 // on most of the leader's links
+	// waitsPerReading is how often a disk check or an echo may have to wait for a processor.
+	waitsPerReading = 5
 )
 
 // usual returns the lower median, or 0 if there are no times.

@@ -30,7 +30,7 @@ const (
 	progressEvery = 10 * time.Second
 	// The leases of so many workers may be stretched, until half a minute after the load (docs/internals/rules.md#w20).
 	stretchedFrom = 200
-	relaxedWithin = 40 * time.Second
+	relaxedWithin = time.Minute // and a lease, because the last long one must run out
 )
 
 // poolRun is the part of [Workers] that measures Holdfast.
@@ -196,9 +196,9 @@ func (r *poolRun) rest(ctx context.Context) error {
 	return nil
 }
 
-// relax waits for the entry that ends the longer leases of a busy start. Servers without a reserve keep them.
+// relax waits for the entries that end the longer leases of a busy start. Servers without a reserve keep them.
 func (r *poolRun) relax(ctx context.Context) error {
-	for began := time.Now(); r.cfg.Workers >= stretchedFrom && time.Since(began) < relaxedWithin; {
+	for began := time.Now(); r.cfg.Workers >= stretchedFrom && time.Since(began) < relaxedWithin+r.cfg.Lease; {
 		status, err := r.cluster.Status(ctx)
 		if err != nil || time.Duration(status.Owned.LeaseTTL) <= r.cfg.Lease {
 			return err

@@ -265,7 +265,12 @@ func (e *examiner) inOtherZone(view *fsm.View, n *placement.Node) bool {
 
 // ownDelay returns how long a reading of this node may take only because it waits for a processor. The load comes
 // with the lead, so the next leader would look just as slow.
-func (e *examiner) ownDelay() time.Duration { return waitsPerReading * e.Lag() }
+func (e *examiner) ownDelay() time.Duration {
+	if e.Lag == nil {
+		return 0
+	}
+	return waitsPerReading * e.Lag()
+}
 
 // whyOwnLinkSlow returns why the leader's link is slow, or "". It is if its round trips to most nodes are
 // slow, unlike those between two other nodes.

@@ -59,7 +59,7 @@ type Config struct {
 	Probe func(ctx context.Context, node *placement.Node) (index uint64, err error)
 	// Echo asks a node, which may be this one, how it fares. nil = nobody is found to be slow.
 	Echo func(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
-	// Lag returns how late this node's timers have fired in the last seconds. It is required with Echo.
+	// Lag returns how late this node's timers have fired in the last seconds. nil = never late.
 	Lag func() time.Duration
 	// Contact asks another voter when it last heard a leader. nil = outages are not recorded.
 	Contact func(ctx context.Context, instance string, request rpc.ContactRequest) (rpc.ContactAnswer, error)

@@ -109,8 +109,8 @@ func (r *bare) beginSnapshot() io.Closer {
 		Size: 1 << 20, Configuration: raft.EncodeConfiguration(r.GetConfiguration().Configuration()),
 	}
 	go r.b.InstallSnapshot("a", r.at, snapshot, new(raft.InstallSnapshotResponse), data)
-	more.Write(make([]byte, 1<<19)) // more than the transport buffers
-	time.Sleep(100 * time.Millisecond)
+	more.Write(make([]byte, 1<<19))    // more than the transport buffers
+	time.Sleep(100 * time.Millisecond) // simulated: the request crosses the network
 	return more
 }
 

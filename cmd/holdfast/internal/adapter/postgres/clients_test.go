@@ -78,13 +78,12 @@ func hang(t *testing.T, a, b *node) {
 	session, err := strconv.Atoi(a.admin("SELECT min(pid) FROM pg_stat_activity WHERE usename = 'app'"))
 	check(t, err)
 	pause(t, session)
-	paused := readProcess(session)
 	state, err := a.doWithin(time.Second, holder.Step{Role: holder.RolePrimary, Member: true, Token: a.token})
 	if err != nil || state.Role != holder.RoleSealed {
 		t.Fatalf("got %+v and %v", state, err)
 	}
-	if !paused.hasEnded() {
-		t.Fatalf("the session is left: %+v", readProcess(session))
+	if p := readProcess(session); p.name != "" && p.state != "Z" {
+		t.Fatalf("the session is left: %+v", p)
 	}
 	b.promote(a.token + 1)
 	b.serve()

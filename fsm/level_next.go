@@ -13,7 +13,7 @@ const Level = feature.Latest + 1
 // opNote is far above the numbers of real operations.
 const opNote opKind = 200
 
-// Note is an operation of level 13 that changes nothing.
+// Note is an operation of the next level that changes nothing.
 type Note struct {
 	Text string `cbor:"1,keyasint"`
 }

@@ -53,7 +53,12 @@ type Config struct {
 	StateQuota Quota `json:"state_quota,omitempty" required:"false" doc:"memory that the state may take: a size, auto, warn (auto without refusals) or off"`
 	// ReturnBanCooldowns is a whole number. It stays as it is if a PUT leaves it out.
 	ReturnBanCooldowns json.Number `json:"return_ban_cooldowns,omitempty" required:"false" doc:"cooldowns before the rebalancer may move a copy back; 0 turns the ban off"`
+	// LoadHalfLife stays as it is if a PUT leaves it out.
+	LoadHalfLife HalfLife `json:"load_half_life,omitempty" required:"false" doc:"half-life of the average load that copies follow; longer makes fewer moves"`
 }
+
+// HalfLife is a duration as text, such as "30m". Unlike with a [Duration], "0s" differs from no value.
+type HalfLife string
 
 // Names is a list of names joined by commas, such as "load,bytes". In JSON it is a list of strings.
 // Unlike a slice, it leaves [Config] comparable.

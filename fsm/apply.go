@@ -177,6 +177,7 @@ func (t *tx) putConfig(b *PutConfig) Result {
 	}
 	c.StateQuota = nextQuota(t.config.StateQuota, c.StateQuota)
 	c.ReturnBanCooldowns = cmp.Or(c.ReturnBanCooldowns, t.config.ReturnBanCooldowns)
+	c.LoadHalfLife = cmp.Or(c.LoadHalfLife, t.config.LoadHalfLife)
 	if c = c.AtLevel(t.level); c != t.config {
 		t.config = c
 		t.timers = max(t.timers, t.now.Add(max(c.Cooldown, c.ConstraintCooldown))) // a timer may be longer now

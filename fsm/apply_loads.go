@@ -5,41 +5,87 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// SetLoads commits the measured loads of chains (docs/concepts/scoring.md#measured-load). Only the leader
-// sends it. The result has a code for each chain. Level 4.
+// SetLoads commits the measured loads of chains (docs/concepts/scoring.md#measured-load), which also become
+// their slow averages. Only the leader sends it. The result has a code for each chain. Level 4.
 type SetLoads struct {
 	Chains []placement.ChainID `cbor:"1,keyasint"` // at most ItemsMax
 	Loads  []int64             `cbor:"2,keyasint"` // in the same order, see placement.Load
 }
 
-func (*SetLoads) kind() opKind { return opSetLoads }
+// SetAverages is [SetLoads] with slow averages that differ from the loads. Level 13.
+type SetAverages struct {
+	Chains   []placement.ChainID `cbor:"1,keyasint"`
+	Loads    []int64             `cbor:"2,keyasint"`
+	Averages []int64             `cbor:"3,keyasint"`
+}
 
-// setLoads gives the chains no new revision: only the scheduler waits for a new load.
-func (t *tx) setLoads(b *SetLoads) Result {
-	if len(b.Chains) > ItemsMax || len(b.Loads) != len(b.Chains) {
-		return refuse(placement.Invalid, "loads: %d given for %d chains, at most %d fit one operation", len(b.Loads), len(b.Chains), ItemsMax)
+func (*SetLoads) kind() opKind    { return opSetLoads }
+func (*SetAverages) kind() opKind { return opSetAverages }
+
+func (t *tx) setLoads(b *SetLoads) Result { return t.storeLoads(b.Chains, b.Loads, b.Loads) }
+
+func (t *tx) setAverages(b *SetAverages) Result {
+	if t.level < feature.Steady {
+		return refuse(placement.Unsupported,
+			"averages: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	}
-	r := Result{Items: make([]placement.Code, len(b.Chains))}
+	if len(b.Averages) != len(b.Chains) {
+		return refuse(placement.Invalid, "averages: %d given for %d chains", len(b.Averages), len(b.Chains))
+	}
+	return t.storeLoads(b.Chains, b.Loads, b.Averages)
+}
+
+// storeLoads gives the chains no new revision: only the scheduler waits for a new load.
+func (t *tx) storeLoads(chains []placement.ChainID, loads, averages []int64) Result {
+	if len(chains) > ItemsMax || len(loads) != len(chains) {
+		return refuse(placement.Invalid, "loads: %d given for %d chains, at most %d fit one operation",
+			len(loads), len(chains), ItemsMax)
+	}
+	r := Result{Items: make([]placement.Code, len(chains))}
 	rev := t.nextRevision()
-	for i, id := range b.Chains {
+	for i, id := range chains {
 		c := t.chain(id)
 		switch {
 		case c == nil:
 			r.Items[i] = placement.UnknownChain
-		case b.Loads[i] < 0 || b.Loads[i] > placement.LoadMax:
+		case min(loads[i], averages[i]) < 0 || max(loads[i], averages[i]) > placement.LoadMax:
 			r.Items[i] = placement.Invalid
 		default:
-			t.loads.set(c, b.Loads[i], t.owners.of(id))
+			t.loads.set(c, loads[i], averages[i], t.owners.of(id))
 			t.changed(Change{Revision: rev, Kind: ChangeLoad, ID: string(c.ID), Pool: c.Spec.Pool})
 		}
 	}
-	if len(b.Chains) == 0 || slices.ContainsFunc(b.Chains, func(id placement.ChainID) bool { return t.chain(id).MayHaveCopies().OK() }) {
-		t.loads.tune() // not for pools alone
+	hasCopies := func(id placement.ChainID) bool { return t.chain(id).MayHaveCopies().OK() }
+	if len(chains) == 0 || slices.ContainsFunc(chains, hasCopies) { // not for pools alone
+		t.loads.latest.tune()
+		t.loads.average.tune()
 	}
 	return r
+}
+
+// loadTables has the loads that hand-overs follow, and the slow averages that copies follow. Both have the
+// same chains, except that those of pools have no average. Below level 13, they also have the same values.
+type loadTables struct{ latest, average loadTable }
+
+func (t *loadTables) set(c *placement.Chain, load, average int64, o *placement.Owner) {
+	t.latest.set(c, load, o)
+	if c.Spec.Pool == "" {
+		t.average.set(c, average, o)
+	}
+}
+
+func (t *loadTables) follow(was, is *placement.Chain, o *placement.Owner) {
+	t.latest.follow(was, is, o)
+	t.average.follow(was, is, o)
+}
+
+func (t *loadTables) show(v *placement.View) {
+	v.Loads = t.latest.view()
+	v.Averages = t.average.view()
 }
 
 // loadTable has the measured load of chains. Only the values and the unit are encoded; the
@@ -139,65 +185,80 @@ func (t *loadTable) tune() {
 	}
 }
 
-// show adds an immutable copy of the table to a view.
-func (t *loadTable) show(v *placement.View) {
-	v.Loads = placement.Loads{Total: t.total, Unit: t.unit}
+// view returns an immutable copy of the table.
+func (t *loadTable) view() placement.Loads {
+	l := placement.Loads{Total: t.total, Unit: t.unit}
 	if t.chains.Len() > 0 {
-		v.Loads.Chains, v.Loads.Nodes = t.chains.Copy(), t.nodes.Copy()
+		l.Chains, l.Nodes = t.chains.Copy(), t.nodes.Copy()
 	}
 	if t.pooled.Len() > 0 {
-		v.Loads.Pooled = t.pooled.Copy()
+		l.Pooled = t.pooled.Copy()
 	}
+	return l
 }
 
 // loadsOf returns a writable copy of a view's table.
-func loadsOf(v *placement.View) loadTable {
+func loadsOf(l *placement.Loads) loadTable {
 	t := newLoadTable()
-	t.total, t.unit = v.Loads.Total, v.Loads.Unit
-	if pooled, ok := v.Loads.Pooled.(*btree.Map[placement.ChainID, placement.Load]); ok {
+	t.total, t.unit = l.Total, l.Unit
+	if pooled, ok := l.Pooled.(*btree.Map[placement.ChainID, placement.Load]); ok {
 		t.pooled = fork(pooled)
 	}
-	if v.Loads.Chains == nil {
-		return t
+	if chains, ok := l.Chains.(*btree.Map[placement.ChainID, placement.Load]); ok {
+		t.chains = fork(chains)
 	}
-	t.chains = fork(v.Loads.Chains.(*btree.Map[placement.ChainID, placement.Load]))   //nolint:errcheck,forcetypeassert // show put it there
-	t.nodes = fork(v.Loads.Nodes.(*btree.Map[placement.NodeID, placement.LoadTotal])) //nolint:errcheck,forcetypeassert // the same
+	if nodes, ok := l.Nodes.(*btree.Map[placement.NodeID, placement.LoadTotal]); ok {
+		t.nodes = fork(nodes)
+	}
 	return t
 }
 
-// loadsRecord is a part of the table in a snapshot.
+// loadsRecord is a part of the tables in a snapshot.
 type loadsRecord struct {
-	Chains []placement.ChainID `cbor:"1,keyasint"`
-	Loads  []int64             `cbor:"2,keyasint"`
+	Chains   []placement.ChainID `cbor:"1,keyasint"`
+	Loads    []int64             `cbor:"2,keyasint"`
+	Averages []int64             `cbor:"3,keyasint,omitempty"` // none = the same as Loads; level 13
 }
 
 // loadsPerRecord is how many loads one record has.
 const loadsPerRecord = 4096
 
-// loads writes the loads of chains, which may be nil.
-func (w *recordWriter) loads(chains placement.Table[placement.ChainID, placement.Load]) {
+// loads writes the loads of chains, which may be nil, and their averages.
+func (w *recordWriter) loads(chains, averages placement.Table[placement.ChainID, placement.Load]) {
 	if chains == nil {
 		return
 	}
 	var r loadsRecord
+	flush := func() {
+		if slices.Equal(r.Averages, r.Loads) {
+			r.Averages = nil
+		}
+		w.record(recLoads, r)
+		r = loadsRecord{}
+	}
 	chains.Ascend("", func(id placement.ChainID, load placement.Load) bool {
-		r.Chains, r.Loads = append(r.Chains, id), append(r.Loads, load.Value)
+		average, _ := averages.Get(id)
+		r.Chains = append(r.Chains, id)
+		r.Loads = append(r.Loads, load.Value)
+		r.Averages = append(r.Averages, average.Value)
 		if len(r.Chains) == loadsPerRecord {
-			w.record(recLoads, r)
-			r.Chains, r.Loads = r.Chains[:0], r.Loads[:0]
+			flush()
 		}
 		return w.err == nil
 	})
 	if len(r.Chains) > 0 {
-		w.record(recLoads, r)
+		flush()
 	}
 }
 
-// loadLoads reads a part of the table. Chains and owners come first.
+// loadLoads reads a part of the tables. Chains and owners come first.
 func (s *loader) loadLoads(r *loadsRecord) {
+	if len(r.Averages) != len(r.Loads) {
+		r.Averages = r.Loads
+	}
 	for i, id := range r.Chains {
 		if c := s.chain(id); c != nil && i < len(r.Loads) {
-			s.loads.set(c, r.Loads[i], s.owners.of(id))
+			s.loads.set(c, r.Loads[i], r.Averages[i], s.owners.of(id))
 		}
 	}
 }

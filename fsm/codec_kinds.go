@@ -72,6 +72,7 @@ const (
 	opRecordCrash
 	opEvictChain
 	opStretchLeases
+	opSetAverages
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -189,6 +190,7 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opRecordCrash:          applied((*tx).recordCrash),
 	opEvictChain:           applied((*tx).evictChain),
 	opStretchLeases:        applied((*tx).stretchLeases),
+	opSetAverages:          applied((*tx).setAverages),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

@@ -186,6 +186,7 @@ type configRecord struct {
 	StateQuota         placement.Quota    `cbor:"37,keyasint,omitempty"` // level 9
 
 	ReturnBanCooldowns placement.BanLength `cbor:"38,keyasint,omitempty"` // level 12
+	LoadHalfLife       placement.HalfLife  `cbor:"39,keyasint,omitempty"` // level 13
 }
 
 type reportRecord struct {

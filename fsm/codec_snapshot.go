@@ -73,6 +73,8 @@ type headerRecord struct {
 	Recovered recoveries           `cbor:"24,keyasint,omitzero"`
 	Pools     poolsRecord          `cbor:"25,keyasint,omitzero"`
 	Stretched bool                 `cbor:"26,keyasint,omitempty"`
+
+	UnitLead int64 `cbor:"28,keyasint,omitempty"` // by how much the unit of the averages exceeds LoadUnit; level 13
 }
 
 func (v *View) header() headerRecord {
@@ -96,6 +98,7 @@ func (v *View) header() headerRecord {
 		History: v.decisions.len(), Heartbeat: recordHeartbeat(v.Heartbeat), Acts: v.acts.len(),
 		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
 		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
+		UnitLead: v.Averages.Unit - v.Loads.Unit,
 	}
 }
 
@@ -171,8 +174,8 @@ func (v *View) WriteTo(out io.Writer) (int64, error) {
 			return l.Superseded == placement.Never || w.record(recLease, leaseRecord{process, l.Superseded})
 		})
 	}
-	w.loads(v.Loads.Chains)
-	w.loads(v.Loads.Pooled)
+	w.loads(v.Loads.Chains, v.Averages.Chains)
+	w.loads(v.Loads.Pooled, v.Loads.Pooled)
 	v.past.byChain.Scan(func(_ placement.ChainID, p *past) bool { return w.record(recPast, pastToRecord(p)) })
 	w.bytes([]byte{byte(recEnd)})
 	sum := w.sum.Sum(nil)

@@ -286,7 +286,9 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.freezing, s.pause = (*placement.Freeze)(h.Freeze), (*placement.RepairPause)(h.Pause)
 	s.guard, s.past.recoveries = h.Guard, h.Recovered
 	s.heartbeat = h.Heartbeat.heartbeat()
-	s.owners.ttlMax, s.loads.unit, s.pools.held = h.LeaseMax, h.LoadUnit, h.Pools.Held
+	s.owners.ttlMax, s.pools.held = h.LeaseMax, h.Pools.Held
+	s.loads.latest.unit = h.LoadUnit
+	s.loads.average.unit = h.LoadUnit + h.UnitLead
 	s.owners.stretched = h.Stretched
 	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
@@ -304,7 +306,7 @@ func (s *loader) complete() error {
 	})
 	got := [5]int{s.nodes.Len(), s.chains.Len(), s.tombstones.Len(), s.unlisted.byNode.Len(), s.requests.Len()}
 	if got != s.head.Counts || s.decisions.len() != s.head.History || s.acts.len() != s.head.Acts ||
-		s.owners.all.Len() != s.head.Owners || s.loads.chains.Len()+s.loads.pooled.Len() != s.head.Loads ||
+		s.owners.all.Len() != s.head.Owners || s.loads.latest.chains.Len()+s.loads.latest.pooled.Len() != s.head.Loads ||
 		s.past.byChain.Len() != s.head.Pasts || s.pools.header(s.pools.held) != s.head.Pools || s.pools.members.Len() != s.pools.all.Len() {
 		return fmt.Errorf("%w: it has fewer records than its header says", errSnapshot)
 	}

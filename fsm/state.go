@@ -48,7 +48,7 @@ type state struct {
 	tombstones *btree.Map[placement.ChainID, Tombstone]
 	requests   *btree.Map[string, *request]
 	owners     ownerTable // level 4
-	loads      loadTable  // level 4
+	loads      loadTables // level 4
 	past       pastTable  // level 6
 	pools      poolTable  // level 10
 
@@ -75,7 +75,7 @@ func newState() *state {
 		tombstones:        new(btree.Map[placement.ChainID, Tombstone]),
 		requests:          new(btree.Map[string, *request]),
 		owners:            newOwnerTable(),
-		loads:             newLoadTable(),
+		loads:             loadTables{newLoadTable(), newLoadTable()},
 		past:              newPastTable(),
 		pools:             newPoolTable(),
 		on:                nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},

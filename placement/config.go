@@ -104,6 +104,9 @@ type Config struct {
 	// ReturnBanCooldowns is for how many cooldowns the rebalancer may not move a copy back to a node
 	// that it has left. Default 10; [NoReturnBan] turns the ban off.
 	ReturnBanCooldowns BanLength
+	// LoadHalfLife is the half-life of the slow average of measured loads, which copies follow. A longer
+	// one makes fewer moves, and answers a shift later. Default 1 h; [NoAverage] turns it off.
+	LoadHalfLife HalfLife
 }
 
 // DefaultConfig returns the configuration of a new cluster.
@@ -144,6 +147,9 @@ func (c Config) WithoutOwnership() Config {
 // AtLevel returns c as a cluster of that feature level stores it: without the settings that it does
 // not know yet.
 func (c Config) AtLevel(level int) Config {
+	if level < feature.Steady || c.LoadHalfLife == halfLifeDefault {
+		c.LoadHalfLife = 0
+	}
 	if level < ReturnBanLevel || c.ReturnBanCooldowns == ReturnCooldowns {
 		c.ReturnBanCooldowns = 0
 	}
@@ -209,7 +215,7 @@ func (c Config) Validate() error {
 	if err := c.validateGoals(); err != nil {
 		return err
 	}
-	return cmp.Or(c.validateCounts(), c.StateQuota.validate(), c.ReturnBanCooldowns.validate())
+	return cmp.Or(c.validateCounts(), c.StateQuota.validate(), c.ReturnBanCooldowns.validate(), c.LoadHalfLife.validate())
 }
 
 func (c Config) validateCounts() error {

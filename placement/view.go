@@ -91,6 +91,8 @@ type View struct {
 	NodeProcesses Table[Incarnation, struct{}] // the keys of Leases that are no workers; nil = all
 
 	Loads Loads // measured loads
+	// Averages has the slow averages of Loads.Chains, which copies follow; see [View.LoadHalfLife].
+	Averages Loads
 
 	Uses Table[NodeID, Resources] // totals of Spec.Uses over each node's holders; nil = none
 }

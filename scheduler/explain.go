@@ -62,7 +62,7 @@ func Explain(in Input, id placement.ChainID) (e Explanation, ok bool) {
 	if c == nil {
 		return Explanation{}, false
 	}
-	p := newPass(in, indexPending(in.View, refusal(in.Scorer)))
+	p := newPass(in, indexPending(in.weighed(), refusal(in.Scorer)))
 	e = p.trial(c, "")
 	e.Goal = p.decidingGoal(c, e.Decision, "")
 	e.Holders, e.Candidates = p.holders(c), p.candidates(c)
@@ -76,7 +76,7 @@ func ExplainPair(in Input, id placement.ChainID, node placement.NodeID) (e Expla
 	if c == nil || in.View.Node(node) == nil {
 		return Explanation{}, false
 	}
-	p := newPass(in, indexPending(in.View, refusal(in.Scorer)))
+	p := newPass(in, indexPending(in.weighed(), refusal(in.Scorer)))
 	e = p.pair(c, node)
 	p.trace.node = ""
 	e.Goal = p.decidingGoal(c, e.Decision, node)

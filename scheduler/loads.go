@@ -32,3 +32,19 @@ func ChangedLoads(v *placement.View, measured map[placement.ChainID]int64) []pla
 		return known && (change == 0 || change < old.Value/loadChange || v.Loads.WeightOf(change) < least)
 	})
 }
+
+// averaged reports whether copies follow the slow averages of measured loads.
+func (in *Input) averaged() bool {
+	return in.Scorer != nil && in.Scorer.Traits().Averages &&
+		in.View.Averages.Chains != nil && in.Config.LoadHalfLife != placement.NoAverage
+}
+
+// weighed returns the state with the loads that copies follow.
+func (in *Input) weighed() *placement.View {
+	if !in.averaged() {
+		return in.View
+	}
+	v := *in.View
+	v.Loads = v.Averages
+	return &v
+}

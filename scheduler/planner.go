@@ -22,6 +22,8 @@ type Planner struct {
 	index *workIndex // nil before the first plan
 	last  Input
 	plan  Plan // of last
+
+	averaged bool // the index has the slow averages of loads
 }
 
 // NewPlanner returns a planner. Its first plan costs as much as Decide.
@@ -37,10 +39,15 @@ func (p *Planner) Plan(in Input, changes Changes) Plan {
 	if in.View.RestoreGuard != nil {
 		return Plan{Passes: 1} // docs/internals/rules.md#s5: nothing is dropped, moved or repaired
 	}
-	p.follow(in.View, changes)
+	if in.averaged() != p.averaged {
+		p.index = nil // the weights of all measured chains have changed
+		p.averaged = in.averaged()
+	}
+	view := in.weighed()
+	p.follow(view, changes)
 	index := p.index
 	if refuse := refusal(in.Scorer); refuse != nil {
-		index = indexAll(in.View, refuse)
+		index = indexAll(view, refuse)
 	}
 	p.last, p.plan = in, newPass(in, index).decideAll()
 	return p.plan

@@ -27,6 +27,9 @@ type Traits struct {
 	// Name is optional, and identifies the scorer and its version, such as "latency-v2". Scorers are not
 	// replicated, so the cluster reports voters whose scorers have different names.
 	Name string
+	// Averages says that the view and the reservations of a pass have the slow averages of measured loads
+	// in place of the latest ones. See [placement.View.Averages].
+	Averages bool
 }
 
 type refuseFunc = func(chain *placement.Chain, node *placement.Node) (reason string)

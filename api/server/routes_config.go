@@ -59,6 +59,9 @@ func showConfig(x *exchange, v *fsm.View) *api.Config {
 	if v.FeatureLevel >= placement.ReturnBanLevel {
 		out.ReturnBanCooldowns = json.Number(v.Config.ReturnBanCooldowns.String())
 	}
+	if v.FeatureLevel >= feature.Steady {
+		out.LoadHalfLife = api.HalfLife(v.Config.LoadHalfLife.String())
+	}
 	return out
 }
 
@@ -168,6 +171,15 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 			return base, api.InvalidField("return_ban_cooldowns", "%v", err)
 		}
 	}
+	if string(keys["load_half_life"]) == "null" {
+		out.LoadHalfLife = api.HalfLife(def.LoadHalfLife.String())
+	}
+	if _, given := keys["load_half_life"]; given {
+		cfg.LoadHalfLife, err = placement.ParseHalfLife(string(out.LoadHalfLife))
+		if err != nil {
+			return base, api.InvalidField("load_half_life", "%v", err)
+		}
+	}
 	if err := cfg.Validate(); err != nil {
 		return cfg, api.InvalidField(fieldOf(err), "%v", err)
 	}
@@ -205,12 +217,20 @@ func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (place
 			return cfg, err
 		}
 	}
+	if cfg.LoadHalfLife.Duration() != placement.DefaultConfig().LoadHalfLife.Duration() {
+		if err := s.awaitLevel(ctx, feature.Steady, "setting load_half_life"); err != nil {
+			return cfg, err
+		}
+	}
 	if cfg.WithOwnership() != cfg.WithoutOwnership().WithOwnership() {
 		if err := s.awaitLevel(ctx, feature.Owners, "setting lease_ttl, handover_timeout or owner_cooldown"); err != nil {
 			return cfg, err
 		}
 	}
 	level := s.cfg.State.View().FeatureLevel
+	if level < feature.Steady {
+		cfg.LoadHalfLife = 0 // older builds do not know the field
+	}
 	if level < placement.ReturnBanLevel {
 		cfg.ReturnBanCooldowns = 0 // older builds do not know the field
 	}

@@ -20,10 +20,9 @@ const (
 	// longer than that of a node's own load, because a burst is no reason to move a chain.
 	LoadHalfLife = smooth.LoadHalfLife
 	// LoadSendEvery is the time between two messages to the leader.
-	LoadSendEvery = 5 * time.Second
+	LoadSendEvery = smooth.LoadSendEvery
 	loadForget    = 5 * time.Minute // without a report, the leader knows all there is to know
 	loadSendMax   = 4096            // chains per message
-	loadSendPart  = 8               // a load is sent again when it has changed by an eighth
 )
 
 // LoadsConfig is what [Loads] needs. All fields are required.
@@ -46,19 +45,12 @@ type Loads struct {
 	first chan struct{} // size 1: there is a report
 
 	mu     sync.Mutex
-	chains map[placement.ChainID]*chainLoad
-}
-
-// chainLoad is the average load of a chain on this node.
-type chainLoad struct {
-	value float64
-	at    time.Duration // time of the last report
-	sent  int64         // what the leader knows; -1 = nothing
+	chains map[placement.ChainID]*smooth.Load
 }
 
 // NewLoads returns an empty Loads. It starts nothing.
 func NewLoads(cfg LoadsConfig) *Loads {
-	return &Loads{cfg: cfg, first: make(chan struct{}, 1), chains: map[placement.ChainID]*chainLoad{}}
+	return &Loads{cfg: cfg, first: make(chan struct{}, 1), chains: map[placement.ChainID]*smooth.Load{}}
 }
 
 // Report adds a measurement of what a chain costs on this node. It returns an error if load is
@@ -72,18 +64,18 @@ func (l *Loads) Report(chain placement.ChainID, load float64) error {
 	defer l.mu.Unlock()
 	c := l.chains[chain]
 	if c == nil {
-		c = &chainLoad{value: load, at: now, sent: -1}
+		first := load
 		if known, ok := l.cfg.Committed(chain); ok {
-			c.value = float64(known.Value) / 1000
+			first = float64(known.Value) / 1000
 		}
+		c = smooth.NewLoad(first, now)
 		l.chains[chain] = c
 		select {
 		case l.first <- struct{}{}:
 		default:
 		}
 	}
-	c.value += (load - c.value) * smooth.LoadWeight(now-c.at)
-	c.at = now
+	c.Add(load, now)
 	return nil
 }
 
@@ -145,12 +137,10 @@ func (l *Loads) changed() map[placement.ChainID]int64 {
 	now := l.cfg.Monotonic()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.chains, func(_ placement.ChainID, c *chainLoad) bool { return now-c.at > loadForget })
+	maps.DeleteFunc(l.chains, func(_ placement.ChainID, c *smooth.Load) bool { return c.Age(now) > loadForget })
 	part := map[placement.ChainID]int64{}
 	for _, id := range slices.Sorted(maps.Keys(l.chains)) {
-		c := l.chains[id]
-		load, _ := placement.LoadOf(c.value)
-		if change := max(load-c.sent, c.sent-load); c.sent < 0 || change > c.sent/loadSendPart {
+		if load, due := l.chains[id].Due(now); due {
 			part[id] = load
 		}
 		if len(part) == loadSendMax {
@@ -165,16 +155,17 @@ func (l *Loads) resend() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range l.chains {
-		c.sent = -1
+		c.Resend()
 	}
 }
 
 func (l *Loads) sent(part map[placement.ChainID]int64) {
+	now := l.cfg.Monotonic()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, load := range part {
 		if c := l.chains[id]; c != nil {
-			c.sent = load
+			c.Sent(load, now)
 		}
 	}
 }

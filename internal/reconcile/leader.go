@@ -51,7 +51,7 @@ type Leader struct {
 	owning       owning
 	planning     planning
 	ticking      ticking
-	loadsAt      placement.Time // when loads were last proposed, or the term began
+	loadLog      *LoadLog
 	primaries    primaries.Planner
 	primariesDue placement.Time // when a chain with acks needs the next pass; Never = none does
 }
@@ -65,7 +65,7 @@ func New(cfg Config) *Leader {
 		Unreachable: func(n *placement.Node) bool { return l.Probes.Of(n).Failures > 0 },
 	})
 	l.ticking.committed = l.now()
-	l.loadsAt = l.now() // by the first entry with loads, every node has sent its own
+	l.loadLog = NewLoadLog(l.now())
 	return l
 }
 

@@ -4,16 +4,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
-	"github.com/holdfast-cluster/holdfast/scheduler"
 )
-
-// LoadsEvery is the minimum time between two log entries with loads.
-const LoadsEvery = 10 * time.Second
 
 // Loads are the loads that nodes have sent in this term (docs/concepts/scoring.md#measured-load). Only
 // what the leader commits of them counts. They are safe for concurrent use.
@@ -89,31 +84,15 @@ func (l *Loads) again(chains []placement.ChainID) {
 	}
 }
 
-// commitLoads proposes the loads that have changed enough, in at most one entry per [LoadsEvery].
+// commitLoads proposes the loads and averages that have changed enough, in at most one entry per [LoadsEvery].
 func (l *Leader) commitLoads(view *fsm.View, now placement.Time) *Proposal {
-	if view.FeatureLevel < feature.Loads || now.Sub(l.loadsAt) < LoadsEvery {
+	if view.FeatureLevel < feature.Loads || !l.loadLog.Ready(now) {
 		return nil
 	}
-	measured := l.Loads.take(view)
-	if len(measured) == 0 {
+	body, chains := l.loadLog.Next(&view.View, now, l.Loads.take(view))
+	if body == nil {
 		return nil
 	}
-	changed := scheduler.ChangedLoads(&view.View, measured)
-	if len(changed) == 0 {
-		return nil
-	}
-	body := &fsm.SetLoads{}
-	bytes := 0
-	for _, id := range changed {
-		bytes += len(id) + 12
-		if bytes > fsm.BatchBytesMax/2 || len(body.Chains) == fsm.ItemsMax {
-			break
-		}
-		body.Chains = append(body.Chains, id)
-		body.Loads = append(body.Loads, measured[id])
-	}
-	l.Loads.again(changed[len(body.Chains):])
-	l.loadsAt = now
 	l.owning.balanced = 0 // hand-overs come before moves
-	return &Proposal{Batch: fsm.Batch{Term: l.cfg.Term, Ops: []fsm.Op{l.op("measured", body)}}, measured: body.Chains}
+	return &Proposal{Batch: fsm.Batch{Term: l.cfg.Term, Ops: []fsm.Op{l.op("measured", body)}}, measured: chains}
 }

@@ -130,6 +130,7 @@ func stateToRestore(saved *fsm.View, m *manifest, present *fsm.View) (*fsm.View,
 	}
 	chains[c.ID] = c
 	out.Chains, out.Loads, out.Forced = placement.TableOf(chains), placement.Loads{}, nil
+	out.Averages = placement.Loads{}
 	return out, nil
 }
 

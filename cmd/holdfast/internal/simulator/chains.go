@@ -3,13 +3,9 @@ package simulator
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
-	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 // pickChains returns the chains that p selects: those of a group by their number, others by id.
@@ -42,18 +38,6 @@ func (w *world) pickChains(p *PickChains) ([]placement.ChainID, error) {
 	return list, nil
 }
 
-// loads is what the services measure. The leader commits only changes that matter.
-type loads struct {
-	values map[placement.ChainID]float64
-	fresh  []placement.ChainID // not yet compared with the state
-	next   placement.Time      // nothing is committed before
-}
-
-func (w *world) setLoad(id placement.ChainID, load float64) {
-	w.loads.values[id] = min(load, loadMax)
-	w.loads.fresh = append(w.loads.fresh, id)
-}
-
 func (w *world) changeLoads(l *SetLoad) error {
 	chains, err := w.pickChains(&l.PickChains)
 	if err != nil {
@@ -73,33 +57,6 @@ func (w *world) changeLoads(l *SetLoad) error {
 		w.setLoad(id, load**l.Factor)
 	}
 	return nil
-}
-
-// commitLoads commits the loads that have changed enough.
-func (w *world) commitLoads() error {
-	l := &w.loads
-	if len(l.fresh) == 0 {
-		return nil
-	}
-	if w.Clock < l.next {
-		w.planBy(l.next)
-		return nil
-	}
-	measured := make(map[placement.ChainID]int64, len(l.fresh))
-	for _, id := range l.fresh {
-		measured[id], _ = placement.LoadOf(l.values[id]) // setLoad keeps it in range
-	}
-	l.fresh, l.next = nil, w.Clock.Add(reconcile.LoadsEvery)
-	var ops []fsm.Op
-	for part := range slices.Chunk(scheduler.ChangedLoads(&w.Machine.View().View, measured), fsm.ItemsMax) {
-		body := &fsm.SetLoads{Chains: part}
-		for _, id := range part {
-			body.Loads = append(body.Loads, measured[id])
-		}
-		ops = append(ops, fsm.Op{Actor: "leader", Reason: "measured", Body: body})
-	}
-	_, err := w.Do(ops...)
-	return err
 }
 
 // sizeOf returns the bytes that a copy of c has on a disk.

@@ -72,6 +72,7 @@ func (w *world) beginMeasuring() {
 
 // quiet reports whether nothing has been decided for three cooldowns, and no event or repair is left
 // that could change that. No move may have been open for one cooldown: its end can make room for others.
+// No average of a load may still be on its way.
 func (w *world) quiet() bool {
 	m, v := &w.measured, w.Machine.View()
 	cooldown := max(v.Config.Cooldown, cooldownMin)
@@ -79,7 +80,8 @@ func (w *world) quiet() bool {
 		cooldown = max(cooldown, v.Config.OwnerCooldown)
 	}
 	return m.pending == 0 && w.gauge.moving == 0 &&
-		w.Clock.Sub(m.moving) >= cooldown && w.Clock.Sub(m.active) >= quietCooldowns*cooldown && !w.repairWaits()
+		w.Clock.Sub(m.moving) >= cooldown && w.Clock.Sub(m.active) >= quietCooldowns*cooldown && !w.repairWaits() &&
+		w.loadsSettled()
 }
 
 // repairWaits reports whether a repair pause or a repair delay is still running.
@@ -163,7 +165,7 @@ func (w *world) sinceEvent(t placement.Time, ok bool) *float64 {
 }
 
 func (w *world) sample() {
-	loads := utilisation(w.Machine.View())
+	loads := utilisation(w.Machine.View(), w.realWeights())
 	s := Sample{Seconds: w.seconds(), Nodes: len(loads), Open: w.gauge.open, Under: w.gauge.under, Unavailable: w.gauge.unavailable}
 	if len(loads) > 0 {
 		s.Min, s.Max = slices.Min(loads), slices.Max(loads)
@@ -177,7 +179,7 @@ func (w *world) sample() {
 
 // utilisation returns the weight per capacity of each node that may be given
 // copies, relative to the mean.
-func utilisation(v *fsm.View) []float64 {
+func utilisation(v *fsm.View, weight func(placement.NodeID) int64) []float64 {
 	var nodes []*placement.Node
 	plain := &placement.Chain{Spec: &placement.Spec{}}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
@@ -188,7 +190,7 @@ func utilisation(v *fsm.View) []float64 {
 	})
 	loads, sum, capacity := make([]float64, len(nodes)), 0.0, loadCapacity(nodes)
 	for i, n := range nodes {
-		loads[i] = float64(v.Weight(n.ID)) / capacity(n)
+		loads[i] = float64(weight(n.ID)) / capacity(n)
 		sum += loads[i]
 	}
 	for i := range loads {

@@ -379,6 +379,12 @@ func override(cfg placement.Config, keys map[string]any) (placement.Config, erro
 				return cfg, err
 			}
 			cfg.ReturnBanCooldowns = length
+		case key == "load_half_life":
+			halfLife, err := placement.ParseHalfLife(fmt.Sprint(keys[key]))
+			if err != nil {
+				return cfg, err
+			}
+			cfg.LoadHalfLife = halfLife
 		case !simcluster.Set(f, keys[key]):
 			return cfg, fmt.Errorf("%s: %v is not %s", key, keys[key], kindName(f.Type()))
 		}

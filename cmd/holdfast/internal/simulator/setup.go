@@ -36,7 +36,7 @@ func (w *world) setUp(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := w.commitLoads(); err != nil {
+	if err := w.commitFirstLoads(); err != nil {
 		return err
 	}
 	return w.placeChains(ctx)

@@ -68,7 +68,7 @@ func begin(ctx context.Context, s *Scenario, log func(index, term uint64, data [
 		Cluster: simcluster.New(), scenario: s, rng: rand.New(rand.NewPCG(s.Seed, 0x5851f42d4c957f2d)),
 		leader: simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New()},
 		byID:   map[placement.NodeID]*node{}, created: map[string]int{}, groups: map[string]int{}, nextPass: endOfTime,
-		sizes: map[placement.ChainID]int64{}, loads: loads{values: map[placement.ChainID]float64{}},
+		sizes: map[placement.ChainID]int64{}, loads: newLoads(),
 	}
 	w.Clock = placement.Time(time.Second)
 	w.OnEntry = func(index, term uint64, data []byte) error {

@@ -151,6 +151,9 @@ type Assignment struct {
 	Spec     Spec        `json:"spec"`
 	Deadline ClusterTime `json:"deadline"`
 	First    bool        `json:"first"` // the chain has never had a copy: create an empty one
+	// Cause is why a pulling copy is made. A runner with a queue should begin with "repair", and end with
+	// "balance".
+	Cause string `json:"cause,omitempty"`
 	// Adopt means that the node already has the copy. It keeps the bytes under the new
 	// epoch and reports the copy as ready.
 	Adopt bool `json:"adopt"`

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -101,6 +102,9 @@ func (t *tx) assign(c *placement.Chain, d placement.Decision) placement.Verdict 
 			t.addMove(c, d, placement.Move{Cause: placement.CauseRepair, Mode: placement.PlaceFirst, ToEpoch: epoch, Unbudgeted: outside})
 		}
 	}
+	if t.level >= feature.Steady {
+		t.assigned++
+	}
 	t.record(c, d, placement.Accepted)
 	t.readyAtOnce(c, d.To)
 	return placement.Verdict{}
@@ -143,7 +147,12 @@ func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdic
 	if verdict := v.MayMove(c, &d); !verdict.OK() {
 		return verdict
 	}
-	m := placement.Move{Cause: d.Cause, Mode: d.Mode, FromEpoch: c.Holder(d.From).Epoch}
+	if d.Relief {
+		if verdict := t.openRelief(d.From); !verdict.OK() {
+			return verdict
+		}
+	}
+	m := placement.Move{Cause: d.Cause, Mode: d.Mode, FromEpoch: c.Holder(d.From).Epoch, Relief: d.Relief}
 	if d.Mode == placement.EvictFirst {
 		m.Phase = placement.MoveDropping
 		t.beginDrop(c, d.From)
@@ -202,6 +211,9 @@ func (t *tx) callOffMove(c *placement.Chain, d placement.Decision) placement.Ver
 		} else {
 			t.failedTarget(c, m.To, "no progress until the deadline", false)
 		}
+	}
+	if d.Reason.Name == placement.ReasonTooSlow && t.level >= feature.Steady {
+		t.leaveSlowTarget(c, m.To)
 	}
 	t.callOff(c, m, d.Reason.Name, d.Reason.Detail)
 	return placement.Verdict{}

@@ -41,6 +41,7 @@ func end(kind placement.Kind, c *placement.Chain, m *placement.Move, name placem
 func (t *tx) targetReady(c *placement.Chain, m *placement.Move) {
 	victim := c.Holder(m.From)
 	if m.From == "" || m.Mode == placement.EvictFirst || victim == nil {
+		t.completeRelief(c, m)
 		t.record(c, end(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
 		removeMove(c, m.ID)
 		return
@@ -58,6 +59,7 @@ func (t *tx) complete(c *placement.Chain, m *placement.Move) {
 	t.record(c, end(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
 	m.Phase, m.Deadline = placement.MoveDropping, placement.Never
 	t.stamp(c, m.Cause, m.From, m.To)
+	t.completeRelief(c, m)
 	t.beginDrop(c, m.From)
 }
 

@@ -93,6 +93,7 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 		}
 		return
 	case item.Phase == placement.ReportReady && h.Phase == placement.Pulling && item.SHA256 == c.SHA256():
+		t.pullEnded(c, h, item.SizeBytes)
 		t.copyReady(c, node, item.SizeBytes)
 	case item.Phase == placement.ReportReady && t.resizes(c, h, item):
 		t.resize(c, h, item.SizeBytes)
@@ -106,18 +107,6 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 		return
 	}
 	t.putChain(c)
-}
-
-// progress extends a move's deadline if bytes have arrived (docs/internals/rules.md#s8). It reports
-// whether anything changed. The chain keeps its revision.
-func (t *tx) progress(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
-	m := moveTo(c, h.Node, h.Epoch)
-	if m == nil || item.BytesDone <= m.BytesDone {
-		return false
-	}
-	m.BytesDone, m.BytesTotal = item.BytesDone, max(item.BytesTotal, item.BytesDone)
-	m.Deadline = t.now.Add(t.config.MoveDeadline)
-	return true
 }
 
 // copyReady marks a pulling holder ready and continues its move.

@@ -116,7 +116,8 @@ func internalField(of reflect.Type, name string) bool {
 		"FailedPulls", "Listed", "Addresses", "Capabilities", "NoSpace", "Version", "FeatureLevel",
 		"Absence", "Drain", "Surveyed",
 		"Pools", "Members", "Workers", "PoolsHeld", "FormerPoolChains", "PoolOwners", "NodeProcesses", "Created",
-		"Starting", "Holds", "Crashes", "LeasesStretched", "Averages":
+		"Starting", "Holds", "Crashes", "LeasesStretched",
+		"Averages", "Assigned", "PullRate", "Relief", "Arrivals":
 		return true
 	}
 	return false

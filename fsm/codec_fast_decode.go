@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 	"time"
@@ -14,6 +15,8 @@ const (
 	cborText     = 3 << 5
 	cborArray    = 4 << 5
 	cborMap      = 5 << 5
+
+	cborTrue = 7<<5 | 21 // a whole item
 )
 
 // fastDecoder is several times as fast as the general decoder, because an entry may contain
@@ -106,6 +109,10 @@ func (q *fastDecoder) decide(b *Decide) {
 		text(q, &reason, 1, &d.Reason.Name)
 		text(q, &reason, 2, &d.Reason.Detail)
 		q.bad = q.bad || reason != 0
+	}
+	if q.field(&left, 14) {
+		q.data, d.Relief = bytes.CutPrefix(q.data, []byte{cborTrue})
+		q.bad = q.bad || !d.Relief
 	}
 	q.bad = q.bad || left != 0
 }

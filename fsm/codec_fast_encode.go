@@ -58,9 +58,13 @@ func (w *writer) decision(d *decisionRecord) {
 	w.naturalIf(m, 12, uint64(d.Forced))
 	w.data[m]++
 	w.data = append(w.data, 13)
-	m = w.open()
-	w.textIf(m, 1, string(d.Reason.Name))
-	w.textIf(m, 2, d.Reason.Detail)
+	reason := w.open()
+	w.textIf(reason, 1, string(d.Reason.Name))
+	w.textIf(reason, 2, d.Reason.Detail)
+	if d.Relief {
+		w.data[m]++
+		w.data = append(w.data, 14, cborTrue)
+	}
 }
 
 // open appends an empty map and returns its position. The map may have up to 23 fields,

@@ -261,12 +261,13 @@ type decisionRecord struct {
 	ScoreTo       placement.Score    `cbor:"11,keyasint,omitempty"`
 	Forced        placement.Revision `cbor:"12,keyasint,omitempty"`
 	Reason        reasonRecord       `cbor:"13,keyasint"`
+	Relief        bool               `cbor:"14,keyasint,omitempty"` // level 13
 }
 
 func decisionToRecord(d placement.Decision) decisionRecord {
 	return decisionRecord{
 		d.Kind, d.Cause, d.Chain, d.ChainRevision, d.Move, d.From, d.To, d.Source, d.Mode,
-		d.ScoreFrom, d.ScoreTo, d.Forced, reasonRecord(d.Reason),
+		d.ScoreFrom, d.ScoreTo, d.Forced, reasonRecord(d.Reason), d.Relief,
 	}
 }
 
@@ -274,6 +275,6 @@ func (r decisionRecord) decision() placement.Decision {
 	return placement.Decision{
 		Kind: r.Kind, Cause: r.Cause, Chain: r.Chain, ChainRevision: r.ChainRevision, Move: r.Move,
 		From: r.From, To: r.To, Source: r.Source, Mode: r.Mode, ScoreFrom: r.ScoreFrom, ScoreTo: r.ScoreTo,
-		Forced: r.Forced, Reason: placement.Reason(r.Reason),
+		Forced: r.Forced, Reason: placement.Reason(r.Reason), Relief: r.Relief,
 	}
 }

@@ -43,6 +43,11 @@ type moveRecord struct {
 	ScoreFrom  placement.Score     `cbor:"13,keyasint,omitempty"`
 	ScoreTo    placement.Score     `cbor:"14,keyasint,omitempty"`
 	Unbudgeted bool                `cbor:"15,keyasint,omitempty"`
+
+	Rate        int64          `cbor:"16,keyasint,omitempty"` // this and the following: level 13
+	Marked      placement.Time `cbor:"17,keyasint,omitempty"`
+	MarkedBytes int64          `cbor:"18,keyasint,omitempty"`
+	Relief      bool           `cbor:"19,keyasint,omitempty"`
 }
 
 type backoffRecord struct {
@@ -150,6 +155,9 @@ type nodeRecord struct {
 	LoadCapacity      placement.Amount      `cbor:"32,keyasint,omitempty"`
 	Conditions        []conditionRecord     `cbor:"33,keyasint,omitempty"` // level 8
 	NonVoter          bool                  `cbor:"34,keyasint,omitempty"` // level 8
+	PullRate          int64                 `cbor:"35,keyasint,omitempty"` // this and the following: level 13
+	Relief            reliefRecord          `cbor:"36,keyasint,omitzero"`
+	Arrivals          []arrivalRecord       `cbor:"37,keyasint,omitempty"`
 }
 
 type drainRecord struct {
@@ -186,6 +194,8 @@ func nodeToRecord(n *placement.Node) nodeRecord {
 		n.CapacityBytes, n.Weight, n.NoSpace, n.Version, n.FeatureLevel, numbers, texts, n.OperatorChangedAt, n.Falls, n.FailedPulls, n.Listed,
 		(*absenceRecord)(n.Absence), drainToRecord(n.Drain), n.Surveyed,
 		n.Rack, resourcesToRecords(n.Resources), n.LoadCapacity, conditionsToRecords(n.Conditions), n.NonVoter,
+		n.PullRate, reliefRecord(n.Relief),
+		convert(n.Arrivals, func(a placement.Arrival) arrivalRecord { return arrivalRecord(a) }),
 	}
 }
 
@@ -200,6 +210,8 @@ func (r *nodeRecord) node() *placement.Node {
 		Absence: (*placement.Absence)(r.Absence), Drain: r.Drain.drain(), Surveyed: r.Surveyed,
 		Rack: r.Rack, Resources: resourcesFromRecords(r.Resources), LoadCapacity: r.LoadCapacity,
 		Conditions: conditionsFromRecords(r.Conditions), NonVoter: r.NonVoter,
+		PullRate: r.PullRate, Relief: placement.Relief(r.Relief),
+		Arrivals: convert(r.Arrivals, func(a arrivalRecord) placement.Arrival { return placement.Arrival(a) }),
 	}
 }
 

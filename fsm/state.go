@@ -36,6 +36,7 @@ type state struct {
 	pause      *placement.RepairPause
 	guard      []placement.NodeID
 	forced     []placement.Forced
+	assigned   uint64         // level 13
 	swept      placement.Time // the last second of cluster time in which sweep ran
 	changesCut placement.Revision
 
@@ -62,8 +63,9 @@ type state struct {
 	reqBytes          int64
 	chainMemory       int64 // of chains, pools and workers; see memoryOfChain
 	openMoves         placement.OpenMoves
-	timers            placement.Time // upper bound of all cooldowns, backoffs and quarantines of chains
-	entry             *Entry         // what the present log entry has changed; nil unless the machine is followed
+	deadlines         *btree.BTreeG[moveDeadline] // a fork has only those of its own moves
+	timers            placement.Time              // upper bound of all cooldowns, backoffs and quarantines of chains
+	entry             *Entry                      // what the present log entry has changed; nil unless the machine is followed
 }
 
 func newState() *state {
@@ -79,6 +81,7 @@ func newState() *state {
 		past:              newPastTable(),
 		pools:             newPoolTable(),
 		on:                nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
+		deadlines:         newDeadlines(),
 		expiries:          new(btree.Map[string, string]),
 		tombstoneExpiries: new(btree.Map[string, placement.ChainID]),
 	}
@@ -108,7 +111,7 @@ func (s *state) live() placement.View {
 		ClusterID: s.clusterID, ClusterName: s.name, Lineage: s.lineage, FeatureLevel: s.level,
 		Revision: s.rev, Index: s.index, Term: s.term, Now: s.now,
 		Config: s.config, ConfigGeneration: s.configGen, Heartbeat: s.heartbeat, Freeze: s.freezing, RepairPause: s.pause,
-		RestoreGuard: s.guard, Forced: s.forced, OpenMoves: s.openMoves,
+		RestoreGuard: s.guard, Forced: s.forced, OpenMoves: s.openMoves, Assigned: s.assigned,
 		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.on}, Held: heldTable{s.on}, Uses: usesTable{s.on.nodes},
 		Owners: s.owners.all, Leases: s.owners.leases, LeaseMax: s.owners.ttlMax, LeasesStretched: s.owners.stretched,
 		Pools: s.pools.all, Workers: s.pools.workers, PoolsHeld: s.pools.held, FormerPoolChains: s.pools.former,

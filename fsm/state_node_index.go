@@ -124,10 +124,11 @@ func (s *state) account(was, is *placement.Chain) {
 	}
 }
 
-// countMoves adds (sign +1) or subtracts (-1) the budget that a chain's open moves use.
+// countMoves adds (sign +1) or subtracts (-1) the deadlines of a chain's open moves, and their budget.
 func (s *state) countMoves(c *placement.Chain, sign int) {
 	for i := range c.Moves {
 		m := &c.Moves[i]
+		s.indexDeadline(c, m, sign)
 		if !Booked(m) {
 			continue
 		}

@@ -122,7 +122,7 @@ func (v *View) task(c *placement.Chain, h *placement.Holder) placement.Task {
 	t.Settled = !unlisted && v.LiveCount(c) >= v.Config.WriteCopiesFor(c.Spec)
 	for i := range c.Moves {
 		if m := &c.Moves[i]; m.To == h.Node && m.ToEpoch == h.Epoch {
-			t.Deadline = m.Deadline
+			t.Cause, t.Deadline = m.Cause, m.Deadline
 		}
 	}
 	switch h.Phase {

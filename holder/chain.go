@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -241,7 +242,7 @@ func (r *run) examine(c *chain, now time.Time) {
 // enqueueWork queues what may be started on a chain without a job.
 func (r *run) enqueueWork(c *chain) {
 	if len(c.plan.Pulls) > 0 {
-		c.enqueue(r.pulls, int64(c.plan.Pulls[0].Epoch))
+		c.enqueue(r.pulls, pulls.Rank(c.cause(), c.plan.Pulls[0].Epoch))
 	}
 	if len(c.plan.Drops) > 0 {
 		c.enqueue(r.drops, 0)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -60,25 +61,24 @@ func (c *chain) wants(a *placement.Task) bool {
 		(task.Phase == placement.Pulling || task.Phase == placement.Ready && a.Adopt)
 }
 
-// Work on a copy of at least largeCopy bytes uses one of the MaxPulls slots; work on a
-// smaller one uses a fraction in proportion, but at least 1/smallShare.
-const (
-	largeCopy  = 16 << 20
-	smallShare = 16
-)
-
-// freeBytes returns how many bytes of work of one kind may still be started.
-func (r *run) freeBytes(kind func(*job) bool) int64 {
-	free := int64(r.cfg.MaxPulls) * largeCopy
+// slots returns the MaxPulls slots for one kind of work, with the jobs that use them.
+func (r *run) slots(kind func(*job) bool) pulls.Slots {
+	slots := pulls.Slots{Max: r.cfg.MaxPulls}
 	for _, c := range r.working {
 		if kind(c.job) {
-			free -= cost(c.job.size)
+			slots.Add(c.cause(), c.job.size)
 		}
 	}
-	return free
+	return slots
 }
 
-func cost(size int64) int64 { return min(max(size, largeCopy/smallShare), largeCopy) }
+// cause returns why the copy of the chain is being made, or "" if it is not.
+func (c *chain) cause() placement.Cause {
+	if c.task == nil || c.task.Phase != placement.Pulling {
+		return ""
+	}
+	return c.task.Cause
+}
 
 // start takes chains from a queue, in order, while work of that kind may be started. begin
 // starts the job of one chain.
@@ -86,22 +86,41 @@ func (r *run) start(q *queue, kind func(*job) bool, begin func(*chain) *job) {
 	if q.Len() == 0 {
 		return
 	}
-	for free := r.freeBytes(kind); free > 0; {
-		first, ok := q.Min()
-		if !ok {
+	slots := r.slots(kind)
+	for q.Len() > 0 {
+		first, _ := q.Min()
+		c := r.chains[first.id]
+		if !slots.Admit(c.cause()) {
 			return
 		}
-		c := r.chains[first.id]
 		c.dequeue()
 		r.markChanged(c) // it may have something to report as well
 		c.job = begin(c)
 		r.working[c.id] = c
-		free -= cost(c.job.size)
+		slots.Add(c.cause(), c.job.size)
 	}
 }
 
 func (r *run) startPulls() {
 	r.start(r.pulls, (*job).pulling, func(c *chain) *job { return r.startPull(c, c.plan.Pulls[0]) })
+	next, waits := r.pulls.Min()
+	if !waits {
+		return
+	}
+	if slots := r.slots((*job).pulling); slots.Interrupts(r.chains[next.id].cause()) {
+		r.interruptBalance()
+	}
+}
+
+// interruptBalance stops the rebalancer's pulls. They are queued again when they have returned.
+func (r *run) interruptBalance() {
+	for _, c := range r.working {
+		if j := c.job; j.pulling() && !j.stopped && c.cause() == placement.CauseBalance {
+			r.cfg.Logger.Info("pull interrupted: a more urgent one needs its slot", "chain", c.id, "epoch", j.pull.Epoch)
+			j.stopped = true
+			j.cancel()
+		}
+	}
 }
 
 // startDrops starts one job per chain, for all of its copies that are to be dropped.

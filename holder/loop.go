@@ -28,7 +28,7 @@ type Config struct {
 	CheckDisk func(ctx context.Context) error
 	// MaxPulls bounds how many pulls of large copies (16 MiB or more) run at once, and
 	// likewise the drops and the proofs. A smaller copy counts as a fraction of a large
-	// one. Default 2.
+	// one. Repairs go first, and the rebalancer's pulls leave a slot to others. Default 2.
 	MaxPulls int
 	// Tries is how often a pull is tried before it is reported as failed. Default 3.
 	Tries int

@@ -102,6 +102,12 @@ type Move struct {
 	ScoreFrom  Score
 	ScoreTo    Score
 	Unbudgeted bool // does not count against the budgets: opened by or for an upload (docs/internals/rules.md#s3), or small
+
+	// These are known from feature level 13 on (docs/internals/rules.md#s35).
+	Rate        int64 // bytes per second, over the last move deadline or more; 0 = not measured yet
+	Marked      Time  // when the present measurement began; Never = with the holder
+	MarkedBytes int64 // BytesDone at that time
+	Relief      bool  // as in its decision
 }
 
 // Backoff excludes a failed target for a while.

@@ -35,8 +35,14 @@ const (
 	ConditionCalls  ConditionKind = "calls"
 )
 
+// ConditionOverloaded says that the run queue or the memory of a node is too high, and has not recovered.
+const ConditionOverloaded ConditionKind = "overloaded"
+
 // Level returns the feature level from which the state has conditions of a known kind.
 func (k ConditionKind) Level() int {
+	if k == ConditionOverloaded {
+		return feature.Steady
+	}
 	if k == ConditionGossip || k == ConditionRaft || k == ConditionCalls {
 		return feature.Channels
 	}
@@ -47,7 +53,7 @@ func (k ConditionKind) Level() int {
 func (k ConditionKind) Known() bool {
 	switch k { //nolint:exhaustive // the others are those of workers
 	case ConditionFailing, ConditionSlowDisk, ConditionSlowLink, ConditionService, ConditionCertificate, ConditionName,
-		ConditionGossip, ConditionRaft, ConditionCalls:
+		ConditionGossip, ConditionRaft, ConditionCalls, ConditionOverloaded:
 		return true
 	}
 	return false

@@ -40,6 +40,7 @@ const (
 	ReasonDraining      ReasonName = "draining"        // the holder's node is draining
 	ReasonForced        ReasonName = "forced"          // an operator requested it
 	ReasonDeadline      ReasonName = "deadline"        // no progress until the deadline
+	ReasonTooSlow       ReasonName = "too-slow"        // another node should finish the copy much sooner
 	ReasonTargetLost    ReasonName = "target-lost"     // the target is lost, gone or no longer eligible
 	ReasonTargetFailed  ReasonName = "target-failed"   // the target reported a failure
 	ReasonTargetReady   ReasonName = "target-ready"    // the target reported its copy ready
@@ -97,6 +98,7 @@ type Decision struct {
 	ScoreTo       Score
 	Forced        Revision // the queued forced move that this decision opens, 0 = none
 	Reason        Reason
+	Relief        bool // the move is made for the run queue or memory of From (docs/internals/rules.md#s36); level 13
 }
 
 // Code says why something was refused, for programs. Empty means accepted.

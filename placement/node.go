@@ -90,6 +90,11 @@ type Node struct {
 	// These are known from feature level 8 on.
 	Conditions []Condition // sorted by kind; immutable
 	NonVoter   bool        // it must never vote
+
+	// These are known from feature level 13 on.
+	PullRate int64 // bytes per second of its last large copies, within a factor of 2; 0 = unknown
+	Relief   Relief
+	Arrivals []Arrival // of late, the oldest first; immutable
 }
 
 // Drain is what a node had when its drain began. The progress of a drain is relative to it.

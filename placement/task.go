@@ -50,7 +50,8 @@ type Task struct {
 	// (docs/internals/rules.md#s1).
 	First    bool
 	Spec     Spec
-	Deadline Time // when the move is cancelled unless it progresses; Never = none
+	Cause    Cause // of the move that makes the copy; "" = there is none
+	Deadline Time  // when the move is cancelled unless it progresses; Never = none
 	// Adopt says that the node already has the copy under AdoptEpoch. It keeps the bytes
 	// and changes their epoch.
 	Adopt      bool

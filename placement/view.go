@@ -59,6 +59,7 @@ type View struct {
 	RestoreGuard     []NodeID // nodes whose inventory a restore waits for; nil = no guard
 	Forced           []Forced // in queue order
 	OpenMoves        OpenMoves
+	Assigned         uint64 // how many missing copies have been assigned at feature level 13 or higher
 
 	Chains Table[ChainID, *Chain]
 	Nodes  Table[NodeID, *Node]

@@ -25,11 +25,13 @@
 // # Files
 //
 //	pass, plan, planner                                         a pass; start with pass.go
-//	forced, ending, repair, leave, excess, balance, swap, room  its stages
+//	balance                                                     the rebalancer's rule
+//	forced, ending, repair, leave, excess, balancestage         the stages of a pass
+//	victim, donors, swap, room, relief, slowcopy                what the stages share, and special moves
 //	target, gate, crowding, reservations                        where a copy may go
 //	index, copyindex, wait, stuck                               which chains need work
 //	scorer, simple, registry, ranker                            scorers
 //	owners, nextowner, successor, ownerload                     which copy owns a chain
 //	pool, projection, byname                                    pools that the scorer places
-//	explain, explainnode, gatetext, nodetext                    the reasons, in words
+//	explain, explainbalance, explainnode, gatetext, nodetext    the reasons, in words
 package scheduler

@@ -84,6 +84,9 @@ func (p *pass) ending(c *placement.Chain, m *placement.Move) (placement.Kind, pl
 			Name: placement.ReasonReturned, Detail: fmt.Sprintf("%d live copies exist without it", c.Spec.Desired),
 		}
 	}
+	if why := p.tooSlow(c, m); why != "" {
+		return placement.KindCallOff, placement.Reason{Name: placement.ReasonTooSlow, Detail: why}
+	}
 	if !p.view.Overdue(m) {
 		if p.Now < m.Deadline {
 			p.wake(m.Deadline)

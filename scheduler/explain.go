@@ -162,12 +162,6 @@ func (p *pass) explainForced(c *placement.Chain) {
 	}
 }
 
-func (p *pass) explainBalance(c *placement.Chain) {
-	if p.scores != nil || p.gate(GateScorer, false, scorerText) {
-		p.examineBalance(c)
-	}
-}
-
 // conclude sets the action and the text.
 func (e *Explanation) conclude(p *pass, c *placement.Chain) {
 	if len(p.plan.Decisions) == 0 {

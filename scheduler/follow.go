@@ -37,7 +37,7 @@ func (p *pass) follow(c *placement.Chain, from placement.NodeID) {
 				continue
 			}
 			if victim, _ := p.victim(f); victim == from && !p.holding[from] {
-				p.examineBalance(f)
+				p.evict(f, false)
 			}
 			to, _, ok := p.best(f, targetQuery{cause: placement.CauseBalance, from: from, booked: true, later: true}, placement.NoScore)
 			if ok && !p.touched[id] && f.Spec.Policy != placement.PolicyPinned {

@@ -19,10 +19,9 @@ type pass struct {
 	awaited   int // decisions up to the last one for which a client waits
 	textBytes int // approximate size of the decisions in bytes
 	touched   map[placement.ChainID]bool
-	waits     int               // chains of the present stage that wait for a busy node
-	returning placement.ChainID // the first chain of the present donor whose copy could only return; "" = none
-	trace     *trace            // nil unless explaining
-	pool      *projection       // nil unless the nodes stand for the workers of a pool
+	waits     int         // chains of the present stage that wait for a busy node
+	trace     *trace      // nil unless explaining
+	pool      *projection // nil unless the nodes stand for the workers of a pool
 	full      map[string]fullness
 	cooled    bool // balance has left a copy alone that might move after its cooldown
 

@@ -100,7 +100,7 @@ func (p *pass) explainInPool(c *placement.Chain) {
 		p.examineRefused(c)
 		if !p.touched[c.ID] && !waits(p.pool.whyKept(c)) {
 			p.trace.cause = placement.CauseBalance
-			p.examineBalance(c)
+			p.explainBalance(c)
 		}
 	}
 }

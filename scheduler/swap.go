@@ -35,8 +35,7 @@ func (p *pass) swap() {
 		}
 		p.balanceMove(first, from, to, score, placement.ReasonSwap,
 			fmt.Sprintf("no single move levels nodes %s and %s; chain %s moves the other way", from, to, second.ID))
-		p.returning = second.ID
-		p.examineBalance(second)
+		p.evict(second, true)
 		return true
 	})
 }

@@ -150,7 +150,7 @@ func renderTasks(v *fsm.View, id placement.NodeID) *api.Assignments {
 				Chain: string(a.Chain), Epoch: uint64(a.Epoch), Phase: a.Phase.String(), Content: renderContent(a.Content),
 				Sources: list(a.Sources, renderSource),
 				Spec:    api.SpecOf(&a.Spec), Deadline: api.ClusterTime(a.Deadline), First: a.First, Adopt: a.Adopt,
-				Successors: list(a.Successors, renderSource),
+				Successors: list(a.Successors, renderSource), Cause: string(a.Cause),
 			}
 		}),
 		Discard: list(d.Discard, func(c placement.Discard) api.CopyRef {

@@ -56,6 +56,7 @@ func Of(in *Input) []api.Finding {
 	r.restoring()
 	r.unused()
 	r.nodes()
+	r.followedChains()
 	r.nodesBehind()
 	r.staleState()
 	r.voters()

@@ -43,6 +43,8 @@ var kindRows = map[string][]kindRow{
 		{"node-cannot-catch-up", "the log grows faster than a node's link or disk takes it"},
 		{"node-service", "a node's service fails its health check"},
 		{"node-certificate", "a certificate has expired, or will soon"},
+		{"node-overloaded", "a node's run queue or memory is much higher than that of the healthiest node"},
+		{"overload-follows-chain", "a chain left an overloaded node, and its new node became overloaded"},
 		{"node-name", "a host name does not resolve, or resolves to a wrong address"},
 		{"node-gossip", "a node's gossip packets are lost in one direction or both, or its key differs"},
 		{"node-raft", "a node reaches the leader, but gets no raft messages from it"},

@@ -24,7 +24,8 @@ type Node struct {
 	Conditions    []api.Condition
 	QuarantineWhy string
 	Maintenance   *api.Maintenance
-	Unreachable   api.ClusterTime // since when; 0: it is alive, or the time is unknown
+	Unreachable   api.ClusterTime     // since when; 0: it is alive, or the time is unknown
+	Suspects      []placement.Arrival // the chains that its overload has followed
 }
 
 // NodeOf returns what findings depend on, of n.
@@ -153,6 +154,9 @@ func (n *Node) Troubles() []Trouble {
 			}
 			add("calls", c.Why, kind, "cannot exchange calls with the leader",
 				"cannot exchange calls with the leader", openPort)
+		case placement.ConditionOverloaded:
+			add("overloaded", c.Why, kind, "is overloaded", "are overloaded",
+				"Look for what uses its processors or memory. To see what leaves it: holdfast node explain NODE")
 		default: // of a later version
 			add(c.Kind, c.Why, kind, "has a problem", "have problems", "To see more: holdfast node show NODE")
 		}
@@ -287,6 +291,28 @@ func (r *report) nodes() {
 			plural.Grouped(n.Suspect+n.Sick+n.Dead+n.Full, "node is", "nodes are")+" down or full.",
 			"The list of nodes could not be read.", "To see which: holdfast node list")
 	}
+}
+
+// followedChains adds a finding for the chains that an overload follows from node to node.
+func (r *report) followedChains() {
+	var chains, nodes, causes []string
+	for i := range r.Nodes {
+		for _, a := range r.Nodes[i].Suspects {
+			id := r.Nodes[i].ID
+			chains = append(chains, string(a.Chain))
+			nodes = append(nodes, id)
+			causes = append(causes, fmt.Sprintf("%s left %s to relieve it, and %s became overloaded when it arrived.", a.Chain, a.From, id))
+		}
+	}
+	if len(chains) == 0 {
+		return
+	}
+	title := "An overload follows " + plural.Form(len(chains), "chain ", "chains ") + list(chains, "and") + "."
+	f := r.add(api.SeverityWarning, "overload-follows-chain", title,
+		causes[0]+" The rebalancer does not move the chain for that again.",
+		"Make it need less, or move it to a larger node: holdfast chain move "+chains[0]+" --to NODE")
+	f.Chain = api.NullString(chains[0])
+	f.Nodes = slices.Compact(nodes)
 }
 
 func (r *report) overCapacity() {

@@ -37,7 +37,8 @@ type LoadLog struct {
 type trackedLoad struct {
 	latest  int64
 	average float64
-	urgent  bool // latest differs enough from the state for hand-overs
+	first   placement.Time // when its first load came, if that was in this term
+	urgent  bool           // latest differs enough from the state for hand-overs
 }
 
 // NewLoadLog returns the LoadLog of a term that begins now. It proposes nothing for [LoadsEvery], so that
@@ -73,7 +74,7 @@ func (l *LoadLog) Next(v *placement.View, now placement.Time, measured map[place
 	if l.settled || v.LoadHalfLife() == 0 {
 		l.stepped = now // no average has changed in the time before
 	}
-	l.record(v, measured)
+	l.record(v, now, measured)
 	if v.LoadHalfLife() > 0 && !l.settled && now.Sub(l.stepped) >= stepOf(v) {
 		l.step(v, now)
 	}
@@ -89,7 +90,7 @@ func (l *LoadLog) Next(v *placement.View, now placement.Time, measured map[place
 }
 
 // record stores new loads.
-func (l *LoadLog) record(v *placement.View, measured map[placement.ChainID]int64) {
+func (l *LoadLog) record(v *placement.View, now placement.Time, measured map[placement.ChainID]int64) {
 	if len(measured) == 0 {
 		return
 	}
@@ -98,6 +99,9 @@ func (l *LoadLog) record(v *placement.View, measured map[placement.ChainID]int64
 		t := l.chains[id]
 		if _, known := v.Measured(id); !known || v.LoadHalfLife() == 0 {
 			t = &trackedLoad{average: float64(measured[id])} // a first load counts at once
+			if !known {
+				t.first = now
+			}
 			l.chains[id] = t
 		} else if t == nil {
 			t = l.resume(v, id)
@@ -129,7 +133,8 @@ type drift struct {
 
 // step advances the averages, and marks those that have drifted too far from the state.
 func (l *LoadLog) step(v *placement.View, now placement.Time) {
-	weight := smooth.Weight(now.Sub(l.stepped), v.LoadHalfLife())
+	passed := now.Sub(l.stepped)
+	weight := smooth.Weight(passed, v.LoadHalfLife())
 	l.stepped = now
 	l.settled = true
 	if v.Averages.Chains == nil {
@@ -141,7 +146,7 @@ func (l *LoadLog) step(v *placement.View, now placement.Time) {
 		if t == nil {
 			t = l.resume(v, id)
 		}
-		if !t.advance(weight) {
+		if !t.advance(max(weight, t.youngWeight(now, passed))) {
 			l.settled = false
 		}
 		if by := int64(math.Round(t.average)) - committed.Value; by != 0 {
@@ -150,6 +155,15 @@ func (l *LoadLog) step(v *placement.View, now placement.Time) {
 		return true
 	})
 	l.markDrifted(v, drifts)
+}
+
+// youngWeight returns the weight that makes the average the plain mean of all loads so far. A chain that has
+// just been created often has no load at first, and that must not count for a whole half-life.
+func (t *trackedLoad) youngWeight(now placement.Time, passed time.Duration) float64 {
+	if t.first == placement.Never {
+		return 0
+	}
+	return passed.Seconds() / (now.Sub(t.first) + passed).Seconds()
 }
 
 // advance moves the average towards the latest load, and reports whether it has arrived there.

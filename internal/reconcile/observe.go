@@ -16,13 +16,15 @@ type observing struct {
 	at       placement.Time // of the last one
 	news     bool           // there is new evidence since then
 	searched placement.Time // when all copies on unreachable nodes were last examined
+
+	overloads Overloads
 }
 
 // Notify tells the next pass that a probe has ended, or that gossip has changed.
 func (l *Leader) Notify() { l.observing.news = true }
 
-// observe proposes the observations that contradict the state: changed states of nodes, and copies that have
-// been unreachable for too long.
+// observe proposes the observations that contradict the state: changed states of nodes, copies that have
+// been unreachable for too long, and overloads.
 func (l *Leader) observe(view *fsm.View, now placement.Time) *Proposal {
 	o := &l.observing
 	if !o.news && now.Sub(o.at) < view.Config.TickInterval {
@@ -52,6 +54,10 @@ func (l *Leader) observe(view *fsm.View, now placement.Time) *Proposal {
 		}
 		return len(ops) < fsm.BatchOpsMax-1 // a node may need two
 	})
+	changes, _ := o.overloads.Next(view, l.cfg.Evidence.Facts(), now) // the next tick is soon enough
+	for _, change := range changes[:min(len(changes), fsm.BatchOpsMax-len(ops))] {
+		ops = append(ops, l.op(string(change.Kind), change))
+	}
 	return l.fenced(view, ops)
 }
 

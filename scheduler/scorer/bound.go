@@ -20,7 +20,8 @@ type bound struct {
 	at        map[placement.NodeID]int
 	open      []int // indexes of the nodes that may get copies
 	maxWeight placement.Score
-	adapters  bool // some node has an adapter
+	adapters  bool                // some node has an adapter
+	suspects  []placement.ChainID // that an overload has followed
 	domains
 	levels
 
@@ -51,6 +52,10 @@ type node struct {
 	health   float64              // 0..1; 1 if unknown
 	slow     *placement.Condition // nil = it is not slow
 	doubt    string               // the axis that is unknown for it, unlike for others; "" = none
+
+	overloaded bool // it has that condition
+	waits      bool // for the effect of a relief
+	rests      bool // after a relief, so level does not refill it
 }
 
 func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservations) *bound {
@@ -60,9 +65,11 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 		nodes: make([]node, 0, count), at: make(map[placement.NodeID]int, count), open: make([]int, 0, count),
 	}
 	view.Nodes.Ascend("", func(id placement.NodeID, p *placement.Node) bool {
-		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), readings: noReadings(), fullAt: math.MaxInt64}
-		if s, known := facts.Sample(id); known {
-			n.readings = readingsOf(p, s)
+		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), readings: sampled(p, facts), fullAt: math.MaxInt64}
+		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
+		n.rests = view.Now < p.RestsUntil()
+		for _, a := range view.Suspects(p) {
+			b.suspects = append(b.suspects, a.Chain)
 		}
 		if p.CapacityBytes > 0 {
 			n.fullAt = int64(view.Config.FullAt() * float64(p.CapacityBytes))

@@ -164,9 +164,9 @@ func (s *subject) fitnessParts(o *offer, n *node) (list []part) {
 	}
 	add("weight", n.weight, "%v of %v", n.Weight, s.maxWeight)
 	if c := n.slow; c != nil {
-		add("health", min(n.health, s.slowness(n, held)), "%s: %s", c.Kind, c.Why)
+		add("health", min(s.healthOn(o.node), s.slowness(n, held)), "%s: %s", c.Kind, c.Why)
 	} else if readings := n.readings.String(); readings != "" {
-		add("health", n.health, "%s", readings)
+		add("health", s.healthOn(o.node), "%s", readings)
 	}
 	if n.doubt != "" && !held {
 		add(n.doubt, unknown, "unknown")

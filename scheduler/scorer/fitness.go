@@ -12,10 +12,10 @@ import (
 const unknown = 0.5
 
 // fitness returns how fit node i is for chains with those preferences, from 0 to 1: its weight
-// times the worse of health and nearness, or of these and atMost.
+// times the worse of nearness and atMost, which includes its health.
 func (b *bound) fitness(w *preferences, i int, held bool, atMost float64) float64 {
 	n := &b.nodes[i]
-	worst := min(n.health, atMost, b.nearness(w, i, held))
+	worst := min(atMost, b.nearness(w, i, held))
 	if n.doubt != "" && !held {
 		worst = min(worst, unknown)
 	}

@@ -56,7 +56,7 @@ const margin = 1e-5
 func (b *bound) filterFor(class *scheduler.Class, v int) (*filter, target) {
 	n := &b.nodes[v]
 	c := b.rulesOf(class)
-	fitness, missed := b.fitness(c.preferences, v, true, 1), c.preferences.missed(v)
+	fitness, missed := b.fitness(c.preferences, v, true, n.healthFor(true, false, c.floor)), c.preferences.missed(v)
 	r, standard := c.spread.on(n), bar{c.floor, c.gap, min(millionths(fitness), c.floor)}
 	r[rankOver], r[rankRoom], r[rankFitness] = n.over(nil), n.full(0), standard.rank(fitness)
 	k := slices.IndexFunc(c.filters, func(f *filter) bool { return f.ranks == r && f.bar == standard })
@@ -116,8 +116,11 @@ func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
 		if limit[rankOver] == 0 && f.spread.inZone[n.zone] > limit[rankZone] || n.busy || c.floor == 0 || !f.preferences.suits(i) {
 			continue
 		}
-		r, fitness := f.spread.on(n), b.fitness(f.preferences, i, false, 1)
+		r, fitness := f.spread.on(n), b.fitness(f.preferences, i, false, n.healthFor(false, false, c.floor))
 		if r[rankRoom], r[rankFitness] = n.full(0), f.bar.rank(fitness); r.compare(&limit) > 0 {
+			continue
+		}
+		if n.rests && r == limit {
 			continue
 		}
 		t := target{n, surcharge(fitness, f.preferences.missed(i)), f.preferences.missed(i)}

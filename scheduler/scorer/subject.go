@@ -15,6 +15,7 @@ type chainContext struct {
 	preferences     *preferences    // nil = none
 	floor, gap      placement.Score
 	missing         int
+	suspect         bool  // an overload has followed it
 	held            []int // nodes with a holder in any phase
 	stay            []int // nodes whose copy stays
 	apart, together []scheduler.Peers
@@ -43,6 +44,7 @@ func (b *bound) choose(c *placement.Chain) {
 		cur.floor, cur.gap = b.view.Config.FloorFor(c.Spec), b.view.Config.GapFor(c.Spec)
 	}
 	cur.Chain, cur.missing, cur.held, cur.stay, cur.copies = c, b.view.Missing(c), cur.held[:0], cur.stay[:0], cur.copies[:0]
+	cur.suspect = slices.Contains(b.suspects, c.ID)
 	cur.apart, cur.together = b.r.Apart(c, cur.apart[:0]), b.r.Together(c, cur.together[:0])
 	for i := range c.Holders {
 		if at, known := b.at[c.Holders[i].Node]; known {
@@ -147,7 +149,12 @@ func (s *subject) standard() placement.Score {
 
 func (s *subject) fitnessOn(i int) float64 {
 	custom, _ := s.customScore(&s.nodes[i])
-	return s.fitness(s.current.preferences, i, s.current.holds(i), custom)
+	return s.fitness(s.current.preferences, i, s.current.holds(i), min(custom, s.healthOn(i)))
+}
+
+func (s *subject) healthOn(i int) float64 {
+	c := &s.current
+	return s.nodes[i].healthFor(c.holds(i), c.suspect, c.floor)
 }
 
 // refuses reports whether the custom scorer refuses n.
@@ -267,8 +274,11 @@ func (s *subject) target() *offer {
 
 // misleads reports whether a move for level would not last, although the price is lower: the copy
 // alone overloads the node, and more than its own is; or it has come back from there once before,
-// as it does if wishes contradict each other.
+// as it does if wishes contradict each other. Nor would a move for level or a wish to a node that rests.
 func (s *subject) misleads(o *offer) bool {
+	if !s.leaves && s.nodes[o.node].rests && o.ranks.differs(&s.here.ranks) > rankFitness {
+		return true
+	}
 	if s.leaves || o.ranks != s.here.ranks {
 		return false
 	}

@@ -129,7 +129,8 @@ func (b *bound) keepsGoals(c *placement.Chain, from, to int) bool {
 	s := b.copyOn(from)
 	here, there := s.here, s.offer(to)
 	here.ranks[rankRoom], there.ranks[rankRoom], here.ranks[rankOver], there.ranks[rankOver] = 0, 0, 0, 0
-	return s.allows(to) && len(s.wishes.followers) == 0 && there.ranks.compare(&here.ranks) <= 0 && there.unpreferred <= here.unpreferred
+	return s.allows(to) && !b.nodes[to].rests && len(s.wishes.followers) == 0 &&
+		there.ranks.compare(&here.ranks) <= 0 && there.unpreferred <= here.unpreferred
 }
 
 // Limits of the search for a larger node.

@@ -271,6 +271,18 @@ func (w *world) measureLoad() {
 	w.leader.Facts = placement.Facts{Samples: placement.TableOf(samples)}
 }
 
+// commitOverloads commits which nodes a leader would call overloaded.
+func (w *world) commitOverloads() error {
+	changes, wake := w.overload.Next(w.Machine.View(), w.leader.Facts, w.Clock)
+	w.planBy(wake)
+	for _, change := range changes {
+		if _, err := w.Do(reconcile.Op("leader", "overloaded", change)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (w *world) noiseOf(n *node) float64 {
 	if w.noise != nil {
 		return *w.noise

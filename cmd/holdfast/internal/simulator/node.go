@@ -1,10 +1,13 @@
 package simulator
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -21,20 +24,26 @@ type node struct {
 
 	drops   map[placement.ChainID]placement.Epoch // scheduled
 	pulls   map[placement.ChainID]*pull
-	waiting []*pull // for a slot
-	running int
+	waiting []*pull // for a slot, in order
+	running []*pull
 	reports []placement.ReportItem // to be committed
 }
 
 // pull is a copy that is being made, or waits for a slot.
 type pull struct {
-	chain   placement.ChainID
-	epoch   placement.Epoch
-	size    int64
-	running bool
-	ended   bool
-	begun   placement.Time
-	took    time.Duration // how long it takes in all
+	chain placement.ChainID
+	epoch placement.Epoch
+	cause placement.Cause
+	size  int64
+	ended bool
+	done  int64 // bytes that were copied before it was interrupted
+	begun placement.Time
+	took  time.Duration // how long it takes from then
+}
+
+// bytesAt returns how many bytes a running pull has copied.
+func (p *pull) bytesAt(now placement.Time) int64 {
+	return p.done + int64(float64(p.size-p.done)*min(float64(now.Sub(p.begun))/float64(p.took), 1))
 }
 
 // Times and sizes of what nodes do.
@@ -71,7 +80,7 @@ func (w *world) boot(n *node) error {
 
 // crash ends the process. The disk stays.
 func (n *node) crash() {
-	n.up, n.reports, n.waiting, n.running = false, nil, nil, 0
+	n.up, n.reports, n.waiting, n.running = false, nil, nil, nil
 	n.drops, n.pulls = map[placement.ChainID]placement.Epoch{}, map[placement.ChainID]*pull{}
 	n.life++
 }
@@ -147,37 +156,78 @@ func (w *world) instruct(n *node, id placement.ChainID, c *placement.Chain, h *p
 	case h == nil || !n.up:
 	case h.Phase == placement.Pulling && p == nil:
 		w.beginPull(n, c, h.Epoch)
+	case h.Phase == placement.Pulling && p.cause != causeOf(c, n.id): // the move has become a repair
+		p.cause = causeOf(c, n.id)
+		slices.SortFunc(n.waiting, inQueueOrder)
+		w.fillSlots(n)
 	case h.Phase == placement.Dropping:
 		w.dropAt(n, id, h.Epoch, h.Since.Add(w.Machine.View().Config.DropGrace))
 	}
 }
 
+// causeOf returns why a copy of c is made on a node.
+func causeOf(c *placement.Chain, node placement.NodeID) placement.Cause {
+	if i := slices.IndexFunc(c.Moves, func(m placement.Move) bool { return m.To == node }); i >= 0 {
+		return c.Moves[i].Cause
+	}
+	return ""
+}
+
+func inQueueOrder(a, b *pull) int {
+	return cmp.Compare(pulls.Rank(a.cause, a.epoch), pulls.Rank(b.cause, b.epoch))
+}
+
 // beginPull makes a copy as soon as there is a slot. One that is on the disk
 // already is reported at once.
 func (w *world) beginPull(n *node, c *placement.Chain, epoch placement.Epoch) {
-	p := &pull{chain: c.ID, epoch: epoch, size: w.sizeOf(c)}
-	n.pulls[c.ID] = p
+	p := &pull{chain: c.ID, epoch: epoch, cause: causeOf(c, n.id), size: w.sizeOf(c)}
 	if _, present := n.disk[c.ID]; present {
 		w.pulled(n, p)
 		return
 	}
-	n.waiting = append(n.waiting, p)
+	n.enqueue(p)
 	w.fillSlots(n)
 }
 
+func (n *node) enqueue(p *pull) {
+	n.pulls[p.chain] = p
+	i, _ := slices.BinarySearchFunc(n.waiting, p, inQueueOrder)
+	n.waiting = slices.Insert(n.waiting, i, p)
+}
+
+// fillSlots starts waiting pulls by the rules of a real node.
 func (w *world) fillSlots(n *node) {
-	for n.running < w.scenario.Pulls && len(n.waiting) > 0 {
-		p := n.waiting[0]
-		n.waiting = n.waiting[1:]
-		if p.ended {
+	for len(n.waiting) > 0 {
+		p, slots := n.waiting[0], pulls.Slots{Max: w.scenario.Pulls}
+		for _, running := range n.running {
+			slots.Add(running.cause, running.size)
+		}
+		if slots.Interrupts(p.cause) {
+			w.interruptBalance(n)
 			continue
 		}
-		n.running++
+		if !slots.Admit(p.cause) {
+			return
+		}
+		n.waiting = n.waiting[1:]
+		n.running = append(n.running, p)
 		jitter := 0.9 + 0.2*w.rng.Float64()
-		p.running, p.begun = true, w.Clock
-		p.took = pullOverhead + time.Duration(float64(p.size)/n.bandwidth*jitter*float64(time.Second))
+		p.begun = w.Clock
+		p.took = pullOverhead + time.Duration(float64(p.size-p.done)/n.bandwidth*jitter*float64(time.Second))
 		w.continuePull(n, p, w.Clock.Add(p.took))
 	}
+}
+
+// interruptBalance puts the rebalancer's running pulls back into the queue.
+func (w *world) interruptBalance(n *node) {
+	n.running = slices.DeleteFunc(n.running, func(p *pull) bool {
+		if p.cause != placement.CauseBalance {
+			return false
+		}
+		p.ended = true
+		n.enqueue(&pull{chain: p.chain, epoch: p.epoch, cause: p.cause, size: p.size, done: p.bytesAt(w.Clock)})
+		return true
+	})
 }
 
 // continuePull returns to a pull when it is done, or earlier to report progress
@@ -185,12 +235,12 @@ func (w *world) fillSlots(n *node) {
 func (w *world) continuePull(n *node, p *pull, at placement.Time) {
 	at = min(at, w.Clock.Add(w.Machine.View().Config.MoveDeadline/4))
 	w.later(n, at, func() error {
-		done := w.Clock.Sub(p.begun)
 		switch {
 		case p.ended:
-		case done < p.took:
-			bytes := int64(float64(p.size) * float64(done) / float64(p.took))
-			w.say(n, placement.ReportItem{Chain: p.chain, Epoch: p.epoch, Phase: placement.ReportPulling, BytesDone: bytes, BytesTotal: p.size})
+		case w.Clock.Sub(p.begun) < p.took:
+			w.say(n, placement.ReportItem{
+				Chain: p.chain, Epoch: p.epoch, Phase: placement.ReportPulling, BytesDone: p.bytesAt(w.Clock), BytesTotal: p.size,
+			})
 			w.continuePull(n, p, p.begun.Add(p.took))
 		case !w.hasSource(n, p.chain):
 			w.continuePull(n, p, w.Clock.Add(pullRetry))
@@ -228,10 +278,10 @@ func (w *world) pulled(n *node, p *pull) {
 func (w *world) endPull(n *node, p *pull) {
 	p.ended = true
 	delete(n.pulls, p.chain)
-	if p.running {
-		n.running--
-		w.fillSlots(n)
-	}
+	is := func(other *pull) bool { return other == p }
+	n.running = slices.DeleteFunc(n.running, is)
+	n.waiting = slices.DeleteFunc(n.waiting, is)
+	w.fillSlots(n)
 }
 
 // dropAt deletes a copy at a time, and reports it.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -40,6 +41,7 @@ type world struct {
 	groups   map[string]int              // how many chains
 	sizes    map[placement.ChainID]int64 // real sizes that differ from the spec's
 	loads    loads
+	overload reconcile.Overloads
 	yielding []placement.ChainID // their owners may have been asked to give them back
 	drains   []*drain
 	followed *fsm.View // what the nodes have acted on
@@ -153,7 +155,7 @@ func (w *world) planAt(t placement.Time) {
 // decides on them.
 func (w *world) pass() error {
 	w.lastPass, w.nextPass = w.Clock, endOfTime
-	for _, do := range []func() error{w.commitReports, w.continueDrains, w.commitLoads, w.manageOwners} {
+	for _, do := range []func() error{w.commitReports, w.continueDrains, w.commitOverloads, w.commitLoads, w.manageOwners} {
 		if err := do(); err != nil {
 			return err
 		}

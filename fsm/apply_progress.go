@@ -1,0 +1,144 @@
+package fsm
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/tidwall/btree"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// progress extends a move's deadline if bytes have arrived (docs/internals/rules.md#s8). It reports
+// whether anything changed. The chain keeps its revision.
+func (t *tx) progress(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
+	m := moveTo(c, h.Node, h.Epoch)
+	if m == nil || item.BytesDone <= m.BytesDone {
+		return false
+	}
+	m.BytesDone, m.BytesTotal = item.BytesDone, max(item.BytesTotal, item.BytesDone)
+	m.Deadline = t.now.Add(t.config.MoveDeadline)
+	if t.level < feature.Steady {
+		return true
+	}
+	t.renewWaiting(c, m)
+	// The bytes that an adapter reports only show that its copy advances, not how fast.
+	if took := t.now.Sub(max(m.Marked, h.Since)); took >= t.config.MoveDeadline && c.Spec.Acks == nil {
+		m.Rate = rateOf(m.BytesDone-m.MarkedBytes, took)
+		m.Marked = t.now
+		m.MarkedBytes = m.BytesDone
+		t.notePullRate(h.Node, m.Rate)
+	}
+	return true
+}
+
+// timedCopy is the size from which the duration of a finished copy says something about its node.
+const timedCopy = 16 << 20
+
+// pullEnded records that the target h of a move has finished a copy of that size.
+func (t *tx) pullEnded(c *placement.Chain, h *placement.Holder, size int64) {
+	m := moveTo(c, h.Node, h.Epoch)
+	if m == nil || t.level < feature.Steady {
+		return
+	}
+	t.renewWaiting(c, m)
+	if size < timedCopy || h.Source == "" || c.Spec.Acks != nil || t.adopting(c, h.Node) {
+		return
+	}
+	// The copy may have waited for a part of the time, so the node is at least this fast.
+	if rate := rateOf(size-m.MarkedBytes, t.now.Sub(max(m.Marked, h.Since))); rate > t.node(h.Node).PullRate {
+		t.notePullRate(h.Node, rate)
+	}
+}
+
+// rateOf returns bytes per second, but at least 1.
+func rateOf(bytes int64, took time.Duration) int64 {
+	return max(bytes/int64(max(took/time.Second, 1)), 1)
+}
+
+// notePullRate stores how fast a node copies, if that has doubled or halved.
+func (t *tx) notePullRate(id placement.NodeID, rate int64) {
+	n := *t.node(id)
+	if rate >= 2*n.PullRate || rate <= n.PullRate/2 {
+		n.PullRate = rate
+		t.putNode(&n)
+	}
+}
+
+// renewWaiting extends the deadlines of the moves that wait for their turn on a node, because the move
+// running of the chain c has advanced there (docs/internals/rules.md#s35). It does so at most every tenth
+// of the deadline.
+func (t *tx) renewWaiting(c *placement.Chain, running *placement.Move) {
+	deadline := t.now.Add(t.config.MoveDeadline)
+	recent := deadline.Add(-t.config.MoveDeadline / 10)
+	var waiting []*placement.Chain
+	t.deadlines.Ascend(moveDeadline{node: running.To}, func(d moveDeadline) bool {
+		if d.node != running.To || d.at > recent {
+			return false
+		}
+		if other := t.chain(d.chain); d.chain != c.ID && t.waitsFor(other, c, running) {
+			waiting = append(waiting, other.Clone())
+		}
+		return true
+	})
+	for _, other := range waiting {
+		m := moveTo(other, running.To, other.Holder(running.To).Epoch)
+		m.Deadline = deadline
+		m.Marked = t.now
+		m.MarkedBytes = m.BytesDone
+		t.setChain(other)
+	}
+}
+
+// waitsFor reports whether the pull of c is behind the running move of the chain ahead, in the queue of
+// their node. A pull that has begun, or that much younger ones pass, is stuck instead, unless it has to give
+// way to a more urgent one.
+func (t *tx) waitsFor(c, ahead *placement.Chain, running *placement.Move) bool {
+	h, v := c.Holder(running.To), t.live()
+	if h == nil || c.Spec.Acks != nil || c.AwaitsContent || v.LiveCount(c) == 0 {
+		return false // it needs no slot, or could not use one
+	}
+	m := moveTo(c, h.Node, h.Epoch)
+	if m == nil {
+		return false
+	}
+	passed := ahead.Holder(running.To).Since > h.Since.Add(t.config.MoveDeadline)
+	return pulls.Urgency(running.Cause) < pulls.Urgency(m.Cause) || m.BytesDone == 0 && !passed
+}
+
+// moveDeadline is an entry in the index of the moves that are pulling.
+type moveDeadline struct {
+	node  placement.NodeID
+	at    placement.Time
+	chain placement.ChainID
+}
+
+func newDeadlines() *btree.BTreeG[moveDeadline] {
+	return btree.NewBTreeGOptions(func(a, b moveDeadline) bool {
+		if a.node != b.node {
+			return a.node < b.node
+		}
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.chain, b.chain)) < 0
+	}, btree.Options{NoLocks: true})
+}
+
+// indexDeadline adds (sign +1) or removes (-1) the deadline of a move.
+func (s *state) indexDeadline(c *placement.Chain, m *placement.Move, sign int) {
+	switch d := (moveDeadline{m.To, m.Deadline, c.ID}); {
+	case m.Phase != placement.MovePulling || m.Deadline == placement.Never:
+	case sign > 0:
+		s.deadlines.Set(d)
+	default:
+		s.deadlines.Delete(d)
+	}
+}
+
+// leaveSlowTarget keeps the next copy of c away from a node that was too slow for it. That is no failure
+// of the node, but it counts for the chain, so that the copy is not begun again and again.
+func (t *tx) leaveSlowTarget(c *placement.Chain, node placement.NodeID) {
+	backoff := placement.Backoff{Node: node, Until: t.now.Add(t.config.MoveDeadline)}
+	c.Backoffs = append(withoutBackoff(c.Backoffs, node), backoff)
+	c.Failures++
+}

@@ -1,0 +1,140 @@
+package scheduler
+
+import (
+	"cmp"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// balanceStage applies the rebalancer's rule, see [pass.rule], to the copies that the scorer calls movable.
+// Ranked scores add moves that pay only together with others.
+func (p *pass) balanceStage() {
+	if p.spent(placement.CauseBalance) {
+		return
+	}
+	if p.ranker == nil {
+		p.shedAll(newDonors(p))
+		return
+	}
+	p.wakeReliefs()
+	p.followOpenMoves()
+	p.upsize()
+	g := newDonors(p)
+	p.unblock(g)
+	if p.shedAll(g) && len(p.touched) == 0 && p.index.ending.Len() == 0 && !p.cooled {
+		p.swap()
+	}
+}
+
+// shedAll moves copies off nodes, starting with the most urgent one, and goes on to the next node when a copy
+// has gone and that one is more urgent. It reports whether it has left nothing to the next pass, or to
+// hand-overs.
+func (p *pass) shedAll(g *donors) (complete bool) {
+	handsOver := p.handOversHelp(g)
+	complete = true
+	waiting := false
+	for node, copies := range g.from(p.Cursor.BalanceNode, p.Cursor.Balance) {
+		if p.spent(placement.CauseBalance) {
+			return false
+		}
+		if !p.view.Budget(placement.CauseBalance, node, "").OK() {
+			waiting = waiting || g.outranks(node)
+			continue
+		}
+		if p.holding[node] || waiting && !g.outranks(node) {
+			continue // level would fill the nodes that a higher goal needs in a moment
+		}
+		urgentOnly := handsOver(node) // the leader levels load by hand-overs first, see Owners
+		if urgentOnly {
+			complete = false
+		}
+		if urgentOnly && !p.averaged() {
+			continue // that takes only a moment
+		}
+		if !p.shed(g, node, copies, urgentOnly) {
+			return false
+		}
+	}
+	return complete
+}
+
+// handOversHelp returns a function that reports whether a hand-over would lower the load of a node.
+func (p *pass) handOversHelp(g *donors) func(placement.NodeID) bool {
+	if p.view.Loads.Chains == nil || !p.view.NodesOwn() || len(g.nodes) == 0 {
+		return func(placement.NodeID) bool { return false }
+	}
+	return newOwnerLevels(p.view, p.Now, func(id placement.NodeID) int64 {
+		if p.Down.On(p.view.Node(id)) {
+			return -1
+		}
+		return p.r.Load(id)
+	}).helps
+}
+
+// shed moves one of the copies off node; they come with the highest gain first. If urgentOnly is true, it must be
+// for a goal above level. A copy returns to a node that it has left only if no other copy can go. going is
+// false if the stage must end.
+func (p *pass) shed(g *donors, node placement.NodeID, copies copySeq, urgentOnly bool) (going bool) {
+	going = true
+	var returning *placement.Chain
+	for id, class := range copies {
+		if g.exhausted() {
+			going = false
+			break
+		}
+		g.last = nodeCopy{node, id}
+		g.examined++
+		c := p.view.Chain(id)
+		if p.touched[id] || !p.leavesFirst(g, c, class, node) {
+			continue
+		}
+		if urgentOnly && (p.ranker == nil || !p.ranker.Outranked(id, node, node)) {
+			continue
+		}
+		if p.evict(c, false) == returns {
+			returning = cmp.Or(returning, c)
+		}
+		if p.touched[id] {
+			p.follow(c, node)
+			return true
+		}
+	}
+	if returning != nil && !p.filled() {
+		p.evict(returning, true)
+	}
+	return going
+}
+
+// exhausted reports whether the pass may examine no more copies. The next one then continues after the last.
+func (g *donors) exhausted() bool {
+	p, all := g.p, 0
+	if p.Work > 0 && g.examined >= p.Work {
+		all = g.length()
+	}
+	if !p.stop("", g.examined, all) {
+		return false
+	}
+	p.plan.Next.BalanceNode, p.plan.Next.Balance = g.last.node, g.last.chain
+	return true
+}
+
+// leavesFirst reports whether the copy on node might move, and is the worst one of c. If another is
+// worse, that is examined on its own node.
+func (p *pass) leavesFirst(g *donors, c *placement.Chain, class *Class, node placement.NodeID) bool {
+	if !g.order.MayLeave(class, node, c) {
+		return false
+	}
+	p.wakeTimers(c) // which copy is the worst may depend on these
+	if p.cooling(p.view.CoolingUntil(c)) {
+		p.cooled = true
+		return false
+	}
+	if len(c.Holders) == 1 {
+		return true
+	}
+	if p.ranker != nil && !p.hasTarget(c, node) {
+		return false
+	}
+	victim, _ := p.victim(c)
+	return victim == node
+}

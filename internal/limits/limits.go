@@ -36,8 +36,9 @@ const (
 
 // Limits of a scenario of the simulator.
 const (
-	ScenarioNodes  = 20_000
-	ScenarioChains = 5_000_000
+	ScenarioNodes     = 20_000
+	ScenarioChains    = 5_000_000
+	ScenarioLoadCells = 10_000_000 // of its file of loads
 )
 
 // Limits of answers.

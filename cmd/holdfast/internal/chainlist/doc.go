@@ -4,4 +4,6 @@
 // [Read] checks the whole list, so that a bad one changes nothing. It keeps only the text, which
 // [List.Batches] parses again, because decoded specs need many times as much memory. The package
 // does not talk to a cluster.
+//
+// [ReadSheet] reads the cells of any other table in the same way.
 package chainlist

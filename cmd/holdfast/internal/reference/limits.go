@@ -153,6 +153,7 @@ func fileLimits() []Limit {
 		{"YAML: levels of nesting", units.FormatInt(yamlfile.DepthMax), refused},
 		{"nodes of a scenario", units.FormatInt(limits.ScenarioNodes), refused},
 		{"chains of a scenario", units.FormatInt(limits.ScenarioChains), refused},
+		{"cells of a scenario's file of loads", units.FormatInt(limits.ScenarioLoadCells), refused},
 		{"token file", units.FormatSize(limits.TokenFileBytes), refused},
 		{"list of chains", units.FormatSize(limits.ListBytes), refused},
 		{"lines or chains of a list", units.FormatInt(limits.ListChains), refused},

@@ -27,6 +27,9 @@ func (p *program) simCommand() *cobra.Command {
 but in virtual time. It shows how many copies move, how long that takes, and what each node holds in
 the end. No cluster is needed. The same scenario and seed give the same result.
 
+With "loads: {file: day.csv, every: 5m}", a scenario replays measured loads from a CSV file. sim
+then shows the moves, the bytes and the busiest node beside those of a run without the rebalancer.
+
 With --snapshot it starts from a real cluster, as "holdfast snapshot save" has saved it. A scenario
 may then add events, config and a duration. docs/reference/scenarios.md describes scenarios and
 results.`,
@@ -68,6 +71,7 @@ results.`,
 		took := time.Since(began)
 		return p.print(func(w io.Writer) {
 			writeSim(w, r, took)
+			writeSimLoads(w, r.Loads)
 			writeSimNodes(w, r.PerNode, *allNodes)
 		}, false)
 	}
@@ -92,13 +96,14 @@ func (p *program) readScenario(path, snapshot string) (*simulator.Scenario, erro
 	if bytes.HasPrefix(data, []byte("HOLDFAST-STATE")) {
 		return nil, usage("--scenario: %s is a snapshot; give it with --snapshot", path)
 	}
-	parse := simulator.Parse
+	files := filesBeside(path)
+	parse := files.Parse
 	if snapshot != "" {
 		saved, err := readSimSnapshot(snapshot)
 		if err != nil {
 			return nil, usage("--snapshot: %w", err)
 		}
-		parse = func(data []byte) (*simulator.Scenario, error) { return simulator.ParseFrom(saved, data) }
+		parse = func(data []byte) (*simulator.Scenario, error) { return files.ParseFrom(saved, data) }
 	}
 	s, err := parse(data)
 	if err != nil {

@@ -29,13 +29,16 @@ const (
 const loadUsual = 0.5
 
 // Parse reads a scenario and fills in its defaults. An error names the line and the key
-// that is wrong.
-func Parse(data []byte) (*Scenario, error) {
+// that is wrong. The scenario cannot name a file.
+func Parse(data []byte) (*Scenario, error) { return Files(noFiles).Parse(data) }
+
+// Parse is like the function [Parse], and also reads the files that the scenario names.
+func (open Files) Parse(data []byte) (*Scenario, error) {
 	s, file, err := decode(data)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.check(); err != nil {
+	if err := s.check(open, file); err != nil {
 		return nil, file.Locate(err)
 	}
 	return s, nil
@@ -112,7 +115,7 @@ func digits(f float64) string {
 	return fmt.Sprint(f)
 }
 
-func (s *Scenario) check() error {
+func (s *Scenario) check(open Files, file *yamlfile.Value) error {
 	s.Placement = cmp.Or(s.Placement, "even")
 	if k, ok := strings.CutPrefix(s.Placement, "on-first-"); ok {
 		s.onFirst, _ = strconv.Atoi(k)
@@ -121,7 +124,6 @@ func (s *Scenario) check() error {
 		problem{s.Name == "", "name: give one"},
 		problem{s.Duration.Duration <= 0 || s.Duration.Duration > 10*placement.DurationMax, "duration: must be above 0 and at most ten years"},
 		problem{s.Tick.Duration < time.Millisecond, "tick: must be at least 1ms"},
-		problem{s.Sample.Duration < s.Tick.Duration || s.Duration.Duration/s.Sample.Duration > 100_000, "sample: must be at least tick, and at least duration/100000"},
 		problem{s.Telemetry.Duration < s.Tick.Duration, "telemetry: must be at least tick"},
 		problem{s.Bandwidth < 1, "bandwidth: must be at least 1 byte per second"},
 		problem{s.Pulls < 1, "pulls: must be at least 1"},
@@ -150,6 +152,12 @@ func (s *Scenario) check() error {
 			return fmt.Errorf("chains[%d].%w", i, err)
 		}
 		chains += s.Chains[i].Count
+	}
+	if err := s.readLoads(open, file); err != nil { // it may change the duration
+		return err
+	}
+	if s.Sample.Duration < s.Tick.Duration || s.Duration.Duration/s.Sample.Duration > 100_000 {
+		return errors.New("sample: must be at least tick, and at least duration/100000")
 	}
 	for i := range s.Events {
 		e := &s.Events[i]

@@ -30,6 +30,8 @@ type Result struct {
 	PerNode []NodeResult `json:"per_node"`        // the members at the end, in the order of their creation
 	Notes   []string     `json:"notes,omitempty"` // conditions without an effect; how the start differs from the snapshot
 
+	Loads *Comparison `json:"loads,omitempty"` // only if the scenario has a file of loads
+
 	Events  []Mark   `json:"events"`
 	Samples []Sample `json:"samples"`
 }

@@ -27,10 +27,11 @@ type Scenario struct {
 	Nodes     []NodeGroup  `json:"nodes"`
 	Chains    []ChainGroup `json:"chains"`
 	Events    []Event      `json:"events"`
+	Loads     *LoadFile    `json:"loads"` // nil = none
 
 	onFirst  int       // K of on-first-K, else 0
 	snapshot *fsm.View // the state at the start; nil = Nodes and Chains describe it
-	notes    []string  // what was changed in the snapshot
+	notes    []string  // what was changed in the snapshot; how the loads were read
 }
 
 // NodeGroup describes nodes that are alike. Their ids are the group's name and a

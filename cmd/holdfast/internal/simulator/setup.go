@@ -36,6 +36,7 @@ func (w *world) setUp(ctx context.Context) error {
 			return err
 		}
 	}
+	w.setLoadsOf(0)
 	if err := w.commitFirstLoads(); err != nil {
 		return err
 	}

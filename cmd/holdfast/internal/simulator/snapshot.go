@@ -16,6 +16,11 @@ const addedGroup = "new"
 // ParseFrom is [Parse] for a scenario that starts from the state of a real cluster. It may give
 // everything but the nodes, the chains and their placement, and it may be empty.
 func ParseFrom(saved *fsm.View, data []byte) (*Scenario, error) {
+	return Files(noFiles).ParseFrom(saved, data)
+}
+
+// ParseFrom is like the function [ParseFrom], and also reads the files that the scenario names.
+func (open Files) ParseFrom(saved *fsm.View, data []byte) (*Scenario, error) {
 	s, file, err := decode(data)
 	if err != nil {
 		return nil, err
@@ -31,7 +36,7 @@ func ParseFrom(saved *fsm.View, data []byte) (*Scenario, error) {
 	if s.snapshot, s.notes, err = released(saved); err != nil {
 		return nil, err
 	}
-	if err := s.check(); err != nil {
+	if err := s.check(open, file); err != nil {
 		return nil, file.Locate(err)
 	}
 	return s, nil
@@ -135,6 +140,7 @@ func (w *world) resume(cfg placement.Config) error {
 		})
 	}
 	w.measureLoad()
+	w.setLoadsOf(0)
 	return each(w.nodes, w.resumeNode)
 }
 

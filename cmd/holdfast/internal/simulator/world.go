@@ -51,7 +51,17 @@ type world struct {
 
 // Run simulates the scenario and returns what was measured. An error other than
 // ctx's means that the scenario cannot be set up, or a bug in this package.
-func Run(ctx context.Context, s *Scenario) (*Result, error) { return run(ctx, s, nil) }
+// A scenario with a file of loads runs a second time, without the rebalancer.
+func Run(ctx context.Context, s *Scenario) (*Result, error) {
+	r, err := run(ctx, s, nil)
+	if err != nil || s.Loads == nil {
+		return r, err
+	}
+	if r.Loads, err = compare(ctx, s, r); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
 
 func run(ctx context.Context, s *Scenario, log func(index, term uint64, data []byte) error) (*Result, error) {
 	w, err := begin(ctx, s, log)
@@ -89,6 +99,7 @@ func begin(ctx context.Context, s *Scenario, log func(index, term uint64, data [
 	}
 	w.start = w.Clock
 	w.beginMeasuring()
+	w.beginReplay()
 	for i := range s.Events {
 		e := &s.Events[i]
 		w.measured.pending++

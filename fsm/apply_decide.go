@@ -160,6 +160,7 @@ func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdic
 		m.ToEpoch = t.addHolder(c, d)
 	}
 	t.addMove(c, d, m)
+	t.countOpened(c, &d)
 	t.stamp(c, d.Cause, d.From, d.To)
 	t.record(c, d, placement.Accepted)
 	t.dequeue(func(f placement.Forced) bool { return f.ID == d.Forced })

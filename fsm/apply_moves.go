@@ -43,6 +43,7 @@ func (t *tx) targetReady(c *placement.Chain, m *placement.Move) {
 	if m.From == "" || m.Mode == placement.EvictFirst || victim == nil {
 		t.completeRelief(c, m)
 		t.record(c, end(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
+		t.countCompleted(c, m)
 		removeMove(c, m.ID)
 		return
 	}
@@ -57,6 +58,7 @@ func (t *tx) targetReady(c *placement.Chain, m *placement.Move) {
 // (docs/internals/rules.md#s9). The move stays open until the victim is gone.
 func (t *tx) complete(c *placement.Chain, m *placement.Move) {
 	t.record(c, end(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
+	t.countCompleted(c, m)
 	m.Phase, m.Deadline = placement.MoveDropping, placement.Never
 	t.stamp(c, m.Cause, m.From, m.To)
 	t.completeRelief(c, m)

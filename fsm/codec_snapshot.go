@@ -74,8 +74,10 @@ type headerRecord struct {
 	Pools     poolsRecord          `cbor:"25,keyasint,omitzero"`
 	Stretched bool                 `cbor:"26,keyasint,omitempty"`
 
-	UnitLead int64  `cbor:"28,keyasint,omitempty"` // by how much the unit of the averages exceeds LoadUnit; level 13
-	Assigned uint64 `cbor:"29,keyasint,omitempty"` // level 13
+	// These are of level 13.
+	Churn    churnBuckets `cbor:"27,keyasint,omitempty"`
+	UnitLead int64        `cbor:"28,keyasint,omitempty"` // by how much the unit of the averages exceeds LoadUnit
+	Assigned uint64       `cbor:"29,keyasint,omitempty"`
 }
 
 func (v *View) header() headerRecord {
@@ -99,7 +101,7 @@ func (v *View) header() headerRecord {
 		History: v.decisions.len(), Heartbeat: recordHeartbeat(v.Heartbeat), Acts: v.acts.len(),
 		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
 		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
-		UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned,
+		Churn: v.churn, UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned,
 	}
 }
 

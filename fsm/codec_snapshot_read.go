@@ -291,6 +291,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.loads.latest.unit = h.LoadUnit
 	s.loads.average.unit = h.LoadUnit + h.UnitLead
 	s.owners.stretched = h.Stretched
+	s.churn = h.Churn
 	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
 	s.changesCut = s.rev // changes before a snapshot are not kept: readers must list again

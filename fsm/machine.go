@@ -53,6 +53,7 @@ type View struct {
 	requests    *btree.Map[string, *request]
 	past        pastTable
 	pools       *poolTable // nil = it is empty
+	churn       churnBuckets
 	changesCut  placement.Revision
 	timers      placement.Time
 	chainMemory int64

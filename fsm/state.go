@@ -48,10 +48,11 @@ type state struct {
 	unlisted   unlistedCopies
 	tombstones *btree.Map[placement.ChainID, Tombstone]
 	requests   *btree.Map[string, *request]
-	owners     ownerTable // level 4
-	loads      loadTables // level 4
-	past       pastTable  // level 6
-	pools      poolTable  // level 10
+	owners     ownerTable   // level 4
+	loads      loadTables   // level 4
+	past       pastTable    // level 6
+	pools      poolTable    // level 10
+	churn      churnBuckets // level 13
 
 	// Derived fields are never encoded, but rebuilt on restore.
 	on                nodeIndex
@@ -95,6 +96,7 @@ func (s *state) immutableView() *View {
 		tombstones: s.tombstones.Copy(), requests: s.requests.Copy(), past: s.past.copy(),
 		changesCut: s.changesCut, timers: s.timers, chainMemory: s.chainMemory, next: make(chan struct{}),
 	}
+	v.churn = s.churn
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()
 	on := s.on.snapshot()
 	v.Usages, v.Held, v.Uses = usageTable{on}, heldTable{on}, usesTable{on.nodes}

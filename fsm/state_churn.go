@@ -1,0 +1,117 @@
+package fsm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Apply depends on these constants, so a change needs a new feature level.
+const (
+	churnWindow = time.Hour
+	churnStep   = 5 * time.Minute // the length of a bucket
+	// A copy that balance moves again within repeatWindow has gained little from its last move.
+	repeatWindow = 6 * time.Hour
+	// churnBytesMax keeps a sum of bytes from overflowing, and within the numbers of all JSON readers.
+	churnBytesMax = 1<<53 - 1
+)
+
+// Churn counts the moves of copies from one node to another. Repairs and hand-overs are not among them.
+type Churn struct {
+	Moves int   // completed moves
+	Bytes int64 // the size of their copies
+
+	// Balance is how many moves the rebalancer has opened. Repeated is how many of them took a copy that
+	// it had moved within six hours before, although no operator and no new node gave it a reason.
+	Balance  int
+	Repeated int
+	Example  placement.ChainID // of the last repeated move; the chain may be deleted by now
+}
+
+// Churn returns the moves of the hour before now. They are counted in steps of five minutes, so a move
+// leaves the result after 55 to 60 minutes. now may be later than v.Now, because an idle cluster commits
+// no time. ok is false below feature level 13, where nothing is counted.
+func (v *View) Churn(now placement.Time) (sum Churn, ok bool) {
+	for _, b := range v.churn.recent(now) {
+		sum.Moves += b.Moves
+		sum.Bytes = min(sum.Bytes+b.Bytes, churnBytesMax)
+		sum.Balance += b.Balance
+		sum.Repeated += b.Repeated
+		if b.Example != "" {
+			sum.Example = b.Example
+		}
+	}
+	return sum, v.FeatureLevel >= feature.Steady
+}
+
+// churnBucket is the [Churn] of one churnStep. It is also the record in a snapshot.
+type churnBucket struct {
+	Start    placement.Time    `cbor:"1,keyasint"`
+	Moves    int               `cbor:"2,keyasint,omitempty"`
+	Bytes    int64             `cbor:"3,keyasint,omitempty"`
+	Balance  int               `cbor:"4,keyasint,omitempty"`
+	Repeated int               `cbor:"5,keyasint,omitempty"`
+	Example  placement.ChainID `cbor:"6,keyasint,omitempty"`
+}
+
+// churnBuckets has the buckets in which something was counted, oldest first. It is immutable, because
+// views and forks share it.
+type churnBuckets []churnBucket
+
+// recent returns the buckets that began less than churnWindow before now.
+func (all churnBuckets) recent(now placement.Time) churnBuckets {
+	for len(all) > 0 && now.Sub(all[0].Start) >= churnWindow {
+		all = all[1:]
+	}
+	return all
+}
+
+// writableBucket returns the bucket of the present time, and removes the expired ones.
+func (s *state) writableBucket() *churnBucket {
+	start := s.now - s.now%placement.Time(churnStep)
+	s.churn = slices.Clone(s.churn.recent(s.now))
+	if len(s.churn) == 0 || s.churn[len(s.churn)-1].Start != start {
+		s.churn = append(s.churn, churnBucket{Start: start})
+	}
+	return &s.churn[len(s.churn)-1]
+}
+
+// countCompleted counts a move of c that has just completed, unless it is a repair.
+func (s *state) countCompleted(c *placement.Chain, m *placement.Move) {
+	if s.level < feature.Steady || m.From == "" {
+		return
+	}
+	v := s.live()
+	b := s.writableBucket()
+	b.Moves++
+	b.Bytes = min(b.Bytes+v.SizeOf(c), churnBytesMax)
+}
+
+// countOpened counts a move of c if balance opens it. It must be called before stamp changes the return
+// bans.
+func (s *state) countOpened(c *placement.Chain, d *placement.Decision) {
+	if s.level < feature.Steady || d.Cause != placement.CauseBalance {
+		return
+	}
+	b := s.writableBucket()
+	b.Balance++
+	if s.repeats(c, s.node(d.From), s.node(d.To)) {
+		b.Repeated++
+		b.Example = c.ID
+	}
+}
+
+// repeats reports whether a move takes a copy that balance itself has lately put on the node from. The
+// return bans remember when it did.
+//
+// The move is no repetition if balance could not have known better then: an operator has changed one of
+// the nodes since, or the target has joined or come back. A second new node, for example, rightly takes
+// copies from the first one.
+func (s *state) repeats(c *placement.Chain, from, to *placement.Node) bool {
+	changed := max(from.OperatorChangedAt, to.OperatorChangedAt, to.Since)
+	return slices.ContainsFunc(c.ReturnBans, func(b placement.ReturnBan) bool {
+		return b.Copy == from.ID && b.At >= changed && s.now.Sub(b.At) < repeatWindow
+	})
+}

@@ -36,6 +36,8 @@ type ClusterStatus struct {
 	Now ClusterTime `json:"now,omitempty"`
 	// Scorers has the name of each voter's scorer, as far as the answering node knows them.
 	Scorers map[string]string `json:"scorers,omitempty"`
+	// LastHour has the moves of the last hour of cluster time. It is left out below feature level 13.
+	LastHour *Churn `json:"last_hour,omitempty"`
 
 	// Pools is left out if there is none. Chains and Owned include the chains of pools, which have no
 	// copies and count as healthy.

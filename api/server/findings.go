@@ -54,6 +54,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	s.health.AddExamples(v, in, renderChainAs)
 	in.Suspects = s.health.Suspects(v)
 	in.Pools = s.poolFindings(v)
+	in.Rebalancing = s.rebalancing(v)
 	return in
 }
 

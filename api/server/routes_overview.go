@@ -134,6 +134,8 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	out.Status.Now = api.ClusterTime(s.now(v))
 	out.Status.Stale = stale
 	out.Status.Scorers = s.scorers()
+	out.Status.LastHour = s.lastHour(v)
+	in.Rebalancing = s.rebalancing(v)
 	out.Status.Owned.Down, out.Status.Owned.Stuck, out.Status.Owned.WorkerRenewals = owned.Down, owned.Stuck, owned.WorkerRenewals
 	out.Status.Owned.WorkerLateness = owned.WorkerLateness
 	setReplication(&out.Status, s.replicationStatus(v, c.replication.Load()))

@@ -280,6 +280,7 @@ func New(cfg Config) (*Server, error) {
 		cfg.Metrics.Register(newFindingsCollector(s)), cfg.Metrics.Register(newPoolCollector(s)), registerQuotaMetrics(&s.cfg),
 		cfg.Metrics.Register(newReplicationCollector(s)), s.registerStaleMetrics(),
 		cfg.Metrics.Register(s.gate.gauge()),
+		cfg.Metrics.Register(newChurnCollector(s)),
 	); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}

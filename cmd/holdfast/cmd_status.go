@@ -210,9 +210,22 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 	if s.Pools != nil {
 		writePoolCounts(w, s.Pools, stale)
 	}
-	fmt.Fprintf(w, "moves\t%d open\n", s.MovesOpen)
+	fmt.Fprintf(w, "moves\t%s\n", movesText(s))
 	if wide {
 		writeDetails(w, s)
+	}
+}
+
+// movesText counts the open moves, and those of the last hour if the cluster knows them.
+func movesText(s *api.ClusterStatus) string {
+	open := fmt.Sprintf("%d open", s.MovesOpen)
+	switch churn := s.LastHour; {
+	case churn == nil:
+		return open
+	case churn.Moves == 0:
+		return open + ", 0 in the last hour"
+	default:
+		return fmt.Sprintf("%s, %d in the last hour (%s)", open, churn.Moves, formatBytes(churn.Bytes))
 	}
 }
 

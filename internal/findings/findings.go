@@ -26,7 +26,8 @@ type Input struct {
 	// RestoringBackup is the id of the backup with which the whole cluster is being filled; "" = none.
 	RestoringBackup string
 
-	Unused Unused
+	Unused      Unused
+	Rebalancing Rebalancing
 
 	Suspects []Suspect
 	Pools    []Pool // all, sorted by name
@@ -72,6 +73,7 @@ func Of(in *Input) []api.Finding {
 	r.under()
 	r.quarantined()
 	r.stuckMoves()
+	r.futileMoves()
 	r.overCapacity()
 	r.exposure()
 	r.lease()

@@ -25,7 +25,9 @@ func (s *Singles) Add(chain string, desired int) {
 // Summarize returns the headline and the answers to three questions. The status of the input must have
 // its findings. singles is nil if the chains are too many to look at each.
 func Summarize(in *Input, briefs []api.NodeBrief, singles *Singles) *api.Summary {
-	return &api.Summary{Headline: in.headline(), Safe: in.safe(singles), Stop: in.stop(briefs), Doing: in.doing()}
+	doing := in.doing()
+	doing.Detail = join(doing.Detail, in.lastHour())
+	return &api.Summary{Headline: in.headline(), Safe: in.safe(singles), Stop: in.stop(briefs), Doing: doing}
 }
 
 func says(severity, title, detail string) api.Statement {

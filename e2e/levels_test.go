@@ -64,13 +64,16 @@ func TestUpgradeFromLevel3(t *testing.T) {
 	m.equalStates()
 }
 
-// TestUpgradeFromRelease: three nodes of the release are replaced one after the other by this
+// TestUpgradeFromRelease: three nodes of a release are replaced one after the other by this
 // build, under load. In each mixture an old and a new node lead in turn, and a node that was
 // away catches up from the other build. All nodes have the same state at the same index, and no
 // acknowledged write is lost. The released program still works as a client afterwards.
 func TestUpgradeFromRelease(t *testing.T) {
 	t.Parallel()
-	const releasedLevel = 5
+	forReleases(t, level010, upgradeFromRelease)
+}
+
+func upgradeFromRelease(t *testing.T, releasedLevel int) {
 	old := olderBinary(t, releasedLevel)
 	m := prepare(t, t.TempDir(), 3)
 	m.bins = map[int]string{1: old, 2: old, 3: old}

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -39,26 +40,22 @@ type services struct {
 	acked map[string][]string // by chain with acks: the values that a replica has confirmed
 }
 
-// serve adds the nodes 4 to 6, which run an older build and the adapter for Redis, and one worker of each
-// build. They are used until the test ends.
-func (m *machines) serve(old string) *services {
+// serve adds the nodes 4 to 6, which run the release of a feature level and the adapter for Redis, and one
+// worker of each build. They are used until the test ends.
+func (m *machines) serve(level int) *services {
 	t := m.t
 	t.Helper()
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		t.Fatal("redis-server is missing: run `make debian`")
 	}
 	s := &services{m: m, c: m.any(), jobs: t.TempDir(), acked: map[string][]string{}}
-	source := t.TempDir() // the older build has no adapter of its own, so it gets the example of 0.2.0
-	extract := exec.Command("sh", "-c", `git -C .. archive b1c0e2f8 examples/redis | tar -x -C "$0"`, source)
-	if out, err := extract.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	adapter := filepath.Join(source, "examples", "redis", "adapter.py")
+	old := olderBinary(t, level)
+	adapter := redisAdapter(t, level)
 	m.must("pool", "create", "jobs", "--slots", strconv.Itoa(jobSlots))
 	s.startWorker(old)
 	s.startWorker(m.bin)
 	for i := 4; i <= 6; i++ {
-		command := fmt.Sprintf("exec python3 %q %q 127.0.0.1", adapter, m.data(i)+"-redis")
+		command := fmt.Sprintf("exec %s %q 127.0.0.1", adapter, m.data(i)+"-redis")
 		m.own[i] = []string{"--voter=false", "--adapter", command}
 		m.bins[i] = old
 		m.start(i)
@@ -74,6 +71,22 @@ func (m *machines) serve(old string) *services {
 	}
 	s.intact()
 	return s
+}
+
+// redisAdapter returns the shell command of the adapter for a release. The built-in adapter is that of
+// the node's build, so each build opens the copies that the other has written. Release 0.2.0 has none,
+// and keeps its example throughout.
+func redisAdapter(t *testing.T, level int) string {
+	t.Helper()
+	if level >= level030 {
+		return `"$HOLDFAST_EXECUTABLE" adapter redis`
+	}
+	source := t.TempDir()
+	extract := exec.Command("sh", "-c", `git -C .. archive b1c0e2f8 examples/redis | tar -x -C "$0"`, source)
+	if out, err := extract.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return fmt.Sprintf("python3 %q", filepath.Join(source, "examples", "redis", "adapter.py"))
 }
 
 func redisChains() []string { return []string{"redis-a", "redis-b"} }

@@ -13,24 +13,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// The feature levels of the releases.
-const (
-	level010 = 5
-	level020 = 11
-)
-
 // TestRollback: under load, all nodes of a release are replaced by this build with --feature-level-max.
 // They write raft snapshots. Then they go back to the release in place, one of them after a kill. No
-// acknowledged write is lost, and the release restores a snapshot file of this build. With 0.2.0,
+// acknowledged write is lost, and the release restores a snapshot file of this build. From 0.2.0 on,
 // workers and Redis run meanwhile.
 func TestRollback(t *testing.T) {
 	t.Parallel()
-	for name, level := range map[string]int{"0.1.0": level010, "0.2.0": level020} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			rollBack(t, level)
-		})
-	}
+	forReleases(t, level010, rollBack)
 }
 
 func rollBack(t *testing.T, level int) {
@@ -39,7 +28,7 @@ func rollBack(t *testing.T, level int) {
 	m.set(map[string]any{"drop_grace": "100ms"})
 	intact := func() {}
 	if level >= level020 {
-		intact = m.serve(old).intact
+		intact = m.serve(level).intact
 	}
 	files := []file{newFile("large", 300_000, 1), newFile("small", 100, 2)}
 	m.put(m.any(), files[0], 2)
@@ -81,13 +70,17 @@ func rollBack(t *testing.T, level int) {
 	m.equalStates()
 }
 
-// TestOldDataOfServices: the servers of 0.2.0 are killed while they have workers and chains with acks. This
+// TestOldDataOfServices: the servers of a release are killed while they have workers and chains with acks. This
 // build opens their directories. The machines with adapters follow one by one, and the level rises when the
 // last limit is removed. Then this build restores a snapshot file of the release. Nothing is lost.
 func TestOldDataOfServices(t *testing.T) {
 	t.Parallel()
-	m, old := bootOlder(t, level020)
-	services := m.serve(old)
+	forReleases(t, level020, openOldServices)
+}
+
+func openOldServices(t *testing.T, level int) {
+	m, _ := bootOlder(t, level)
+	services := m.serve(level)
 	saved := filepath.Join(t.TempDir(), "old.snap")
 	m.must("snapshot", "save", saved)
 	m.restoreFile(saved) // raft writes a snapshot
@@ -96,7 +89,7 @@ func TestOldDataOfServices(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		m.kill(i)
 	}
-	limit := []string{"--feature-level-max", strconv.Itoa(level020)}
+	limit := []string{"--feature-level-max", strconv.Itoa(level)}
 	m.own[2] = limit
 	for i := 1; i <= 3; i++ {
 		m.bins[i] = ""
@@ -107,7 +100,7 @@ func TestOldDataOfServices(t *testing.T) {
 		m.replace(i, "")
 		services.intact()
 	}
-	if got := m.level(); got != level020 {
+	if got := m.level(); got != level {
 		t.Fatalf("feature level %d, although n2 has a limit", got)
 	}
 	m.own[2] = nil
@@ -123,7 +116,7 @@ func TestOldDataOfServices(t *testing.T) {
 	m.start(2)
 	late := m.process(2)
 	log := m.ends(2)
-	if late.ExitCode() != 2 || !strings.Contains(log, "--feature-level-max is 11, but") {
+	if late.ExitCode() != 2 || !strings.Contains(log, fmt.Sprintf("--feature-level-max is %d, but", level)) {
 		t.Errorf("a limit below the level: exit code %d", late.ExitCode())
 	}
 }

@@ -29,8 +29,33 @@ func nextBinary(t *testing.T) string {
 	return bin
 }
 
+// The feature levels of the releases.
+const (
+	level010 = 5
+	level020 = 11
+	level030 = 12
+)
+
+// releases returns the names of the releases by their feature levels.
+func releases() map[int]string {
+	return map[int]string{level010: "0.1.0", level020: "0.2.0", level030: "0.3.0"}
+}
+
 // released reports whether a release has that feature level.
-func released(level int) bool { return level == level010 || level == level020 }
+func released(level int) bool { return releases()[level] != "" }
+
+// forReleases runs a parallel subtest for each release that has at least the feature level first.
+func forReleases(t *testing.T, first int, test func(t *testing.T, level int)) {
+	for level, name := range releases() {
+		if level < first {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, level)
+		})
+	}
+}
 
 // olderBinary returns the path of the last build of an earlier feature level. Unless that was released,
 // it skips the test in `make e2e`.

@@ -20,13 +20,19 @@ const repository = "../.."
 type release struct {
 	name  string
 	edits []edit
+	// metrics is the path of the page that lists its metrics.
+	metrics string
 	// vague means that its OpenAPI document gives every success as 200.
 	vague bool
 }
 
 // This tree must offer all that each release did. The other subtests check the check.
 func TestCompatible(t *testing.T) {
-	releases := []release{{"0.1.0", editsOf010(), true}, {"0.2.0", editsOf020(), false}}
+	releases := []release{
+		{name: "0.1.0", edits: editsOf010(), metrics: "docs/METRICS.md", vague: true},
+		{name: "0.2.0", edits: editsOf020(), metrics: "docs/METRICS.md"},
+		{name: "0.3.0", edits: editsOf030(), metrics: "docs/reference/metrics.md"},
+	}
 	commits := strings.Fields(os.Getenv("HOLDFAST_RELEASED"))
 	if len(commits) != len(releases) {
 		t.Fatalf("HOLDFAST_RELEASED has %d commits, want %d: run `make compat`", len(commits), len(releases))
@@ -49,7 +55,7 @@ func keeps(t *testing.T, present *surface, r release, commit string) {
 		}
 	})
 	t.Run("every documented metric is compared", func(t *testing.T) {
-		page, err := os.ReadFile(filepath.Join(dir, "docs", "METRICS.md"))
+		page, err := os.ReadFile(filepath.Join(dir, r.metrics))
 		rows := regexp.MustCompile("(?m)^\\| `(holdfast_\\w+)`").FindAllSubmatch(page, -1)
 		if len(rows) == 0 {
 			t.Fatalf("no metric is documented: %v", err)
@@ -114,6 +120,21 @@ func editsOf020() []edit {
 			"cmd/holdfast/internal/backup/manifest.go", `json:"checksum"`, `json:"harmless"`,
 			"protocol cmd/holdfast/internal/backup.manifest .checksum: gone",
 		},
+	}
+}
+
+// editsOf030 breaks only what 0.2.0 did not have.
+func editsOf030() []edit {
+	return []edit{
+		{"api/client/supply.go", "// SupplyContents ", "func Harmless() {}\n\n// SupplyContents ", ""},
+		{"api/header.go", "SupplyContentsMax = 128", "SupplyContentsMax = 64", "go api.SupplyContentsMax: value changed"},
+		{"cmd/holdfast/cmd_run.go", `"idle", 0`, `"idle", 1`, "flag holdfast run --idle default: changed"},
+		{"api/server/routes_supply.go", `"/v1/chains:supply"`, `"/v1/chains:harmless"`, "route POST /v1/chains:supply: gone"},
+		{"api/adapter.go", `json:"aside,`, `json:"harmless,`, "json api.Step .aside: gone"},
+		{"api/server/http_stale.go", "_state_stale", "_harmless", "metric holdfast_state_stale: gone"},
+		{"agent/program.go", `"HOLDFAST_EXECUTABLE="`, `"HARMLESS="`, "variable HOLDFAST_EXECUTABLE: gone"},
+		{"cluster/rpc/contact.go", `= "last-contact"`, `= "harmless"`, `protocol call "last-contact": gone`},
+		{"cluster/rpc/contact.go", `json:"ago"`, `json:"harmless"`, "protocol cluster/rpc.ContactAnswer .ago: gone"},
 	}
 }
 

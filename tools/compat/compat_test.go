@@ -133,8 +133,17 @@ func editsOf030() []edit {
 		{"api/adapter.go", `json:"aside,`, `json:"harmless,`, "json api.Step .aside: gone"},
 		{"api/server/http_stale.go", "_state_stale", "_harmless", "metric holdfast_state_stale: gone"},
 		{"agent/program.go", `"HOLDFAST_EXECUTABLE="`, `"HARMLESS="`, "variable HOLDFAST_EXECUTABLE: gone"},
-		{"cluster/rpc/contact.go", `= "last-contact"`, `= "harmless"`, `protocol call "last-contact": gone`},
+		{"cluster/rpc/contact.go", `= "last-contact"`, `= "other"`, `protocol call "last-contact": gone`},
 		{"cluster/rpc/contact.go", `json:"ago"`, `json:"harmless"`, "protocol cluster/rpc.ContactAnswer .ago: gone"},
+		{"internal/replicas/driver/renew.go", `= "renew-primary"`, `= "harmless"`, `protocol call "renew-primary": gone`},
+		{
+			"internal/replicas/steps/renewal.go", `json:"ttl"`, `json:"harmless"`,
+			"protocol internal/replicas/driver.RenewRequest .renewals[].ttl: gone",
+		},
+		{
+			"cmd/holdfast/internal/adapter/redis/proof.go", `json:"offset"`, `json:"harmless"`,
+			"protocol cmd/holdfast/internal/adapter/redis.mark .offset: gone",
+		},
 	}
 }
 

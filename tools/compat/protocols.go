@@ -14,7 +14,8 @@ import (
 func protocolPackages() []string {
 	return []string{
 		"cluster/datadir", "cluster/internal/digest", "cluster/internal/standings", "cluster/rpc",
-		"cmd/holdfast/internal/backup", "holder/filestore", "internal/sessions",
+		"cmd/holdfast/internal/adapter/redis", "cmd/holdfast/internal/backup", "holder/filestore",
+		"internal/replicas/driver", "internal/sessions",
 	}
 }
 
@@ -32,7 +33,7 @@ func (f facts) addProtocols(all []*packages.Package) {
 					f.addJSON("protocol "+dir+"."+name+" ", o.Type(), nil)
 				}
 			case *types.Const:
-				if strings.HasPrefix(name, "Method") {
+				if strings.HasPrefix(name, "Method") || strings.HasSuffix(name, "Method") {
 					f["protocol call "+o.Val().ExactString()] = ""
 				}
 			}

@@ -28,9 +28,10 @@ type release struct {
 
 // This tree must offer all that each release did. The other subtests check the check.
 func TestCompatible(t *testing.T) {
+	oldPage := filepath.Join("docs", "METRICS.md") // in the source of a release, not in this tree
 	releases := []release{
-		{name: "0.1.0", edits: editsOf010(), metrics: "docs/METRICS.md", vague: true},
-		{name: "0.2.0", edits: editsOf020(), metrics: "docs/METRICS.md"},
+		{name: "0.1.0", edits: editsOf010(), metrics: oldPage, vague: true},
+		{name: "0.2.0", edits: editsOf020(), metrics: oldPage},
 		{name: "0.3.0", edits: editsOf030(), metrics: "docs/reference/metrics.md"},
 	}
 	commits := strings.Fields(os.Getenv("HOLDFAST_RELEASED"))

@@ -58,13 +58,13 @@ func rateOf(bytes int64, took time.Duration) int64 {
 	return max(bytes/int64(max(took/time.Second, 1)), 1)
 }
 
-// notePullRate stores how fast a node copies, if that has doubled or halved.
+// notePullRate stores how fast a node copies. As with progress, no reader waits for that, so the node keeps its
+// revision.
 func (t *tx) notePullRate(id placement.NodeID, rate int64) {
 	n := *t.node(id)
-	if rate >= 2*n.PullRate || rate <= n.PullRate/2 {
-		n.PullRate = rate
-		t.putNode(&n)
-	}
+	n.PullRate = rate
+	old, _ := t.nodes.Set(id, &n)
+	t.counted.replace(old, &n)
 }
 
 // renewWaiting extends the deadlines of the moves that wait for their turn on a node, because the move

@@ -45,6 +45,7 @@ func samples() []Body {
 	config.WriteCopies, config.MoveBandwidth = 2, 1<<20
 	config.BalanceResources, config.DiskFull, config.StateQuota = "load,cpu", 0.9, 1<<30
 	config.ReturnBanCooldowns = 3
+	config.LoadHalfLife = placement.HalfLife(time.Hour)
 	return []Body{
 		&Genesis{"cluster", "name", "lineage"}, announce,
 		&Observe{"n1", 7, placement.NodeSuspect}, &MarkCopiesLost{"n1", 7}, &Leave{"n1", "i1", 7}, &RemoveNode{"n1", true},
@@ -62,12 +63,12 @@ func samples() []Body {
 		NewDecide(placement.Decision{
 			Kind: placement.KindOpenMove, Cause: placement.CauseForced, Chain: "c1", ChainRevision: 13, Move: 14, From: "n1", To: "n2",
 			Source: "n3", Mode: placement.EvictFirst, ScoreFrom: 15, ScoreTo: 16, Forced: 17,
-			Reason: placement.Reason{Name: placement.ReasonForced, Detail: "words"},
+			Reason: placement.Reason{Name: placement.ReasonForced, Detail: "words"}, Relief: true,
 		}),
 		NewEvictChain(placement.Decision{
 			Kind: placement.KindHandOver, Cause: placement.CauseBalance, Chain: "c1", ChainRevision: 13, Move: 14,
 			From: "p:34", To: "p:35", Source: "n3", Mode: placement.PlaceFirst, ScoreFrom: 15, ScoreTo: 16, Forced: 17,
-			Reason: placement.Reason{Name: placement.ReasonBelowFloor, Detail: "words"},
+			Reason: placement.Reason{Name: placement.ReasonBelowFloor, Detail: "words"}, Relief: true,
 		}, 27),
 		&PutConfig{Config: configRecord(config), IfGeneration: 18}, &SetFreeze{time.Minute}, &Thaw{}, &ResumeRepair{},
 		&Force{"c1", "n1", "n2"},
@@ -98,6 +99,7 @@ func samples() []Body {
 		&ResizeWorker{34, 41, 39}, &SetWorkerCondition{34, placement.WorkerFailing, "why"},
 		&SetWorkerEligibility{"p", 34, "pod", placement.Draining}, &EvictWorker{"p", 34},
 		&RegrantChains{34, []Ownership{{"c1", 27}}}, &RecordCrash{34, true, true}, &StretchLeases{true},
+		&SetAverages{[]placement.ChainID{"c1"}, []int64{1500}, []int64{1200}},
 	}
 }
 
@@ -204,6 +206,29 @@ func TestGoldenLevel1Ops(t *testing.T) {
 		if diff := cmp.Diff(sampleBatch(body), got, cmp.Exporter(func(reflect.Type) bool { return true })); diff != "" {
 			t.Errorf("decoded golden bytes (-want +got):\n%s", diff)
 		}
+	}
+}
+
+// The same for the fields that level 13 has added.
+func TestGoldenLevel12Ops(t *testing.T) {
+	for _, body := range samples() {
+		switch b := body.(type) {
+		case *Decide:
+			b.Decision.Relief = false
+		case *EvictChain:
+			b.Decision.Relief = false
+		case *PutConfig:
+			b.Config.LoadHalfLife = 0
+		case *ApplyPlan:
+			b.Config.LoadHalfLife = 0
+		default:
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level12-"+kindName(body), data)
 	}
 }
 

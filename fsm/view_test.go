@@ -184,6 +184,7 @@ func TestTasks(t *testing.T) {
 	equal(task("c"), placement.Task{
 		Chain: "x", Epoch: r.holder("x", "c").Epoch, Phase: placement.Pulling, Content: content, Settled: true, Deadline: deadline,
 		Sources: []placement.Source{{Node: "a", Address: "a:7400"}, {Node: "b", Address: "b:7400"}},
+		Cause:   placement.CauseBalance,
 	})
 	// An unreachable source must not be used.
 	r.observe("a", placement.NodeSuspect)

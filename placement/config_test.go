@@ -83,6 +83,10 @@ func TestConfigValidate(t *testing.T) {
 			},
 			[]change{func(c *Config) { c.ReturnBanCooldowns = -2 }, func(c *Config) { c.ReturnBanCooldowns = 101 }},
 		},
+		"load_half_life": {
+			[]change{func(c *Config) { c.LoadHalfLife = NoAverage }, func(c *Config) { c.LoadHalfLife = HalfLife(DurationMax) }},
+			[]change{func(c *Config) { c.LoadHalfLife = -2 }, func(c *Config) { c.LoadHalfLife = HalfLife(DurationMax + 1) }},
+		},
 		"disk_full": {
 			[]change{func(c *Config) { c.DiskFull = 0.1 }, func(c *Config) { c.DiskFull = 1 }},
 			[]change{func(c *Config) { c.DiskFull = 0.09 }, func(c *Config) { c.DiskFull = 95 }, func(c *Config) { c.DiskFull = math.NaN() }},

@@ -92,7 +92,7 @@ type Node struct {
 	NonVoter   bool        // it must never vote
 
 	// These are known from feature level 13 on.
-	PullRate int64 // bytes per second of its last large copies, within a factor of 2; 0 = unknown
+	PullRate int64 // bytes per second of its last large copies; 0 = unknown
 	Relief   Relief
 	Arrivals []Arrival // of late, the oldest first; immutable
 }

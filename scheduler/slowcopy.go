@@ -28,7 +28,7 @@ func (p *pass) tooSlow(c *placement.Chain, m *placement.Move) string {
 	}
 	rate := m.Rate
 	if m.BytesDone == 0 {
-		rate = p.view.Node(m.To).PullRate // it waits behind copies of that speed
+		rate = p.View.Node(m.To).PullRate // it waits behind copies of that speed
 	}
 	size := max(m.BytesTotal, p.view.SizeOf(c))
 	seconds := float64(size-m.BytesDone) / float64(max(rate, 1))
@@ -50,16 +50,17 @@ func (p *pass) fasterNode(c *placement.Chain, m *placement.Move, rate float64) p
 	without := c.Clone()
 	without.Holders = slices.DeleteFunc(without.Holders, func(h placement.Holder) bool { return h.Node == m.To })
 	without.Moves = slices.DeleteFunc(without.Moves, func(other placement.Move) bool { return other.ID == m.ID })
+	// A node's rate changes without a revision, so the index may have an old one.
+	rateOf := func(id placement.NodeID) int64 { return p.View.Node(id).PullRate }
+	others := slices.DeleteFunc(slices.Clone(p.index.nodes.ids), func(id placement.NodeID) bool { return id == m.To })
 	assumed := max(pullRateLeast, p.view.Config.MoveBandwidth)
-	for _, n := range p.index.nodes.nodes {
-		if n.ID != m.To {
-			assumed = max(assumed, n.PullRate)
-		}
+	for _, id := range others {
+		assumed = max(assumed, rateOf(id))
 	}
 	w := targetQuery{cause: m.Cause, from: m.From, booked: true}
-	for _, n := range p.index.nodes.nodes {
-		if n.ID != m.To && float64(cmp.Or(n.PullRate, assumed)) >= rate && p.admit(without, w, n.ID).OK() {
-			return n.ID
+	for _, id := range others {
+		if float64(cmp.Or(rateOf(id), assumed)) >= rate && p.admit(without, w, id).OK() {
+			return id
 		}
 	}
 	return ""

@@ -1,235 +1,138 @@
 package reconcile
 
 import (
-	"maps"
 	"math"
 	"slices"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/smooth"
 	"github.com/holdfast-cluster/holdfast/placement"
-	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// LoadsEvery is the minimum time between two log entries with loads.
-const LoadsEvery = 10 * time.Second
-
-// averageEvery is the longest time between two steps of the slow averages.
-const averageEvery = time.Minute
-
-// driftShare says when slow averages are committed: when that of a chain, or the total of a node, is
-// 1/driftShare of a node's mean load away from the state. A failover loses no more than that.
-const driftShare = 200
-
-// LoadLog decides which measured loads go into the log, and computes their slow averages
-// (docs/concepts/scoring.md#measured-load). A new leader's LoadLog goes on from the committed averages.
-// It must be used by one goroutine.
-type LoadLog struct {
-	chains  map[placement.ChainID]*trackedLoad
-	unsent  map[placement.ChainID]bool // chains whose load or average must be committed
-	checked placement.Time             // when an entry was last proposed, or the term began
-	stepped placement.Time             // when the averages last advanced
-	settled bool                       // all averages have reached their loads
-}
+// Differences of loads, as shares of a node's mean load.
+const (
+	// A smaller difference does not matter. The state may be that far behind the averages, so a failover loses
+	// no more.
+	driftShare = 0.005
+	// A node whose load is that far from its average has shifted. If that lasts for 1/shiftLasts of the
+	// half-life, it is no noise, and the averages of the chains that caused it begin again.
+	shiftShare = 0.4
+	shiftLasts = 3
+)
 
 // trackedLoad is what the leader knows of the load of a chain, in thousandths.
 type trackedLoad struct {
 	latest  int64
 	average float64
-	first   placement.Time // when its first load came, if that was in this term
 	urgent  bool           // latest differs enough from the state for hand-overs
+	first   placement.Time // when the average began; Never = in an earlier term
+	shifted placement.Time // since when latest is far from the average; Never = it is not
 }
 
-// NewLoadLog returns the LoadLog of a term that begins now. It proposes nothing for [LoadsEvery], so that
-// every node has sent its loads by the first entry.
-func NewLoadLog(now placement.Time) *LoadLog {
-	return &LoadLog{
-		chains: map[placement.ChainID]*trackedLoad{}, unsent: map[placement.ChainID]bool{}, checked: now, stepped: now,
-	}
+func (t *trackedLoad) rounded() int64 { return int64(math.Round(t.average)) }
+
+// outdates reports whether both the latest load and the average are more than a twentieth to the same side of a
+// committed load. That is no noise, however small it is.
+func (t *trackedLoad) outdates(load int64) bool {
+	return min(t.latest, t.rounded())-load > load/20 || load-max(t.latest, t.rounded()) > load/20
 }
 
-// Ready reports whether [LoadLog.Next] may be called.
-func (l *LoadLog) Ready(now placement.Time) bool { return now.Sub(l.checked) >= LoadsEvery }
-
-// Wake returns when [LoadLog.Next] has something to do without new loads, or Never.
-func (l *LoadLog) Wake(v *placement.View) placement.Time {
-	switch {
-	case len(l.unsent) > 0:
-		return l.checked.Add(LoadsEvery)
-	case l.settled || v.LoadHalfLife() == 0 || v.Averages.Chains == nil:
-		return placement.Never
+// advance moves the average towards the latest load. A young average is the plain mean of the loads so far,
+// because its first one may be far off: a chain that has just been created often has none.
+func (t *trackedLoad) advance(now placement.Time, passed, halfLife time.Duration) {
+	weight := smooth.Weight(passed, halfLife)
+	if t.first != placement.Never {
+		weight = max(weight, passed.Seconds()/(now.Sub(t.first)+passed).Seconds())
 	}
-	return max(l.stepped.Add(stepOf(v)), l.checked.Add(LoadsEvery))
+	t.average += (float64(t.latest) - t.average) * weight
+}
+
+// watchShift lets the average begin again if the chain has been far from it for long. began says whether a node
+// of the chain has shifted; the chain may leave that node meanwhile.
+func (t *trackedLoad) watchShift(now placement.Time, halfLife time.Duration, began bool) {
+	latest := float64(t.latest)
+	switch far := math.Abs(latest-t.average) > max(latest, t.average)/4; {
+	case !far:
+		t.shifted = placement.Never
+	case t.shifted == placement.Never && began:
+		t.shifted = now
+	case t.shifted != placement.Never && now.Sub(t.shifted) >= halfLife/shiftLasts:
+		t.shifted = placement.Never
+		t.first = now
+	}
 }
 
 // stepOf returns the time between two steps of the averages.
-func stepOf(v *placement.View) time.Duration { return min(v.LoadHalfLife()/4, averageEvery) }
-
-// Next takes the loads that have been measured since the last call. It returns the operation to commit, or
-// nil, and the chains in it.
-func (l *LoadLog) Next(v *placement.View, now placement.Time, measured map[placement.ChainID]int64) (
-	fsm.Body, []placement.ChainID,
-) {
-	if l.settled || v.LoadHalfLife() == 0 {
-		l.stepped = now // no average has changed in the time before
-	}
-	l.record(v, now, measured)
-	if v.LoadHalfLife() > 0 && !l.settled && now.Sub(l.stepped) >= stepOf(v) {
-		l.step(v, now)
-	}
-	body := l.take(v)
-	if len(body.Chains) == 0 {
-		return nil, nil
-	}
-	l.checked = now
-	if v.LoadHalfLife() == 0 {
-		return &fsm.SetLoads{Chains: body.Chains, Loads: body.Loads}, body.Chains
-	}
-	return body, body.Chains
-}
-
-// record stores new loads.
-func (l *LoadLog) record(v *placement.View, now placement.Time, measured map[placement.ChainID]int64) {
-	if len(measured) == 0 {
-		return
-	}
-	l.settled = false
-	for _, id := range slices.Sorted(maps.Keys(measured)) {
-		t := l.chains[id]
-		if _, known := v.Measured(id); !known || v.LoadHalfLife() == 0 {
-			t = &trackedLoad{average: float64(measured[id])} // a first load counts at once
-			if !known {
-				t.first = now
-			}
-			l.chains[id] = t
-		} else if t == nil {
-			t = l.resume(v, id)
-		}
-		t.latest = measured[id]
-	}
-	for _, id := range scheduler.ChangedLoads(v, measured) {
-		l.chains[id].urgent = true
-		l.unsent[id] = true
-	}
-	if len(l.chains) > 2*(v.Chains.Len()+len(measured)) {
-		maps.DeleteFunc(l.chains, func(id placement.ChainID, _ *trackedLoad) bool { return v.Chain(id) == nil })
-	}
-}
-
-// resume begins to track a measured chain where the state is.
-func (l *LoadLog) resume(v *placement.View, id placement.ChainID) *trackedLoad {
-	load, _ := v.Measured(id)
-	average, _ := v.Averages.Chains.Get(id)
-	l.chains[id] = &trackedLoad{latest: load.Value, average: float64(average.Value)}
-	return l.chains[id]
-}
-
-// drift is how far the average of a chain is from the committed one.
-type drift struct {
-	chain *placement.Chain
-	placement.Load
-}
+func stepOf(v *placement.View) time.Duration { return min(v.LoadHalfLife()/4, time.Minute) }
 
 // step advances the averages, and marks those that have drifted too far from the state.
 func (l *LoadLog) step(v *placement.View, now placement.Time) {
 	passed := now.Sub(l.stepped)
-	weight := smooth.Weight(passed, v.LoadHalfLife())
 	l.stepped = now
 	l.settled = true
 	if v.Averages.Chains == nil {
 		return
 	}
-	var drifts []drift
+	drifts, gaps := newDifferences(v), newDifferences(v)
 	v.Averages.Chains.Ascend("", func(id placement.ChainID, committed placement.Load) bool {
 		t := l.chains[id]
 		if t == nil {
 			t = l.resume(v, id)
 		}
-		if !t.advance(max(weight, t.youngWeight(now, passed))) {
-			l.settled = false
-		}
-		if by := int64(math.Round(t.average)) - committed.Value; by != 0 {
-			drifts = append(drifts, drift{v.Chain(id), placement.Load{Value: by, Owner: committed.Owner}})
-		}
+		t.advance(now, passed, v.LoadHalfLife())
+		drifts.add(id, t.rounded()-committed.Value, committed.Owner)
+		gaps.add(id, t.latest-t.rounded(), committed.Owner)
 		return true
 	})
-	l.markDrifted(v, drifts)
-}
-
-// youngWeight returns the weight that makes the average the plain mean of all loads so far. A chain that has
-// just been created often has no load at first, and that must not count for a whole half-life.
-func (t *trackedLoad) youngWeight(now placement.Time, passed time.Duration) float64 {
-	if t.first == placement.Never {
-		return 0
-	}
-	return passed.Seconds() / (now.Sub(t.first) + passed).Seconds()
-}
-
-// advance moves the average towards the latest load, and reports whether it has arrived there.
-func (t *trackedLoad) advance(weight float64) (arrived bool) {
-	latest := float64(t.latest)
-	t.average += (latest - t.average) * weight
-	if math.Abs(latest-t.average) > max(t.average/driftShare, 1) {
-		return false
-	}
-	t.average = latest
-	return true
-}
-
-// markDrifted marks the averages that must be committed. The noise of many small chains cancels out on
-// their node, and so causes no entries.
-func (l *LoadLog) markDrifted(v *placement.View, drifts []drift) {
-	total := int64(0)
-	v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
-		total += v.Usage(id).Weight + v.Averages.Excess(id)
-		return true
-	})
-	least := total / int64(max(v.Nodes.Len(), 1)) / driftShare
-	matters := func(by int64) bool { return v.Averages.WeightOf(max(by, -by)) >= least }
-	onNode := map[placement.NodeID]int64{}
-	for _, d := range drifts {
-		for _, h := range d.chain.Holders {
-			onNode[h.Node] += d.On(d.chain, h.Node)
-		}
-	}
-	for _, d := range drifts {
-		if matters(d.Value) || slices.ContainsFunc(d.chain.Holders, func(h placement.Holder) bool { return matters(onNode[h.Node]) }) {
+	for _, d := range drifts.list {
+		if drifts.exceeds(d, driftShare) {
 			l.unsent[d.chain.ID] = true
 		}
 	}
+	for _, d := range gaps.list {
+		l.settled = l.settled && !gaps.exceeds(d, driftShare)
+		l.chains[d.chain.ID].watchShift(now, v.LoadHalfLife(), gaps.exceeds(d, shiftShare))
+	}
 }
 
-// take returns as much of what is unsent as fits one entry. Loads that hand-overs wait for come first.
-func (l *LoadLog) take(v *placement.View) *fsm.SetAverages {
-	var urgent, others []placement.ChainID
-	for _, id := range slices.Sorted(maps.Keys(l.unsent)) {
-		switch {
-		case v.Chain(id) == nil:
-			delete(l.unsent, id)
-		case l.chains[id].urgent:
-			urgent = append(urgent, id)
-		default:
-			others = append(others, id)
-		}
+// differences has differences between two loads of chains, and their totals on each node. The noise of many small
+// chains cancels out there, and a shift of all of them adds up.
+type differences struct {
+	view   *placement.View
+	mean   float64 // the weight of a node
+	list   []difference
+	onNode map[placement.NodeID]int64
+}
+
+type difference struct {
+	chain *placement.Chain
+	by    int64
+}
+
+func newDifferences(v *placement.View) *differences {
+	x := &differences{view: v, onNode: map[placement.NodeID]int64{}}
+	v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
+		x.mean += float64(v.Usage(id).Weight+v.Averages.Excess(id)) / float64(v.Nodes.Len())
+		return true
+	})
+	return x
+}
+
+func (x *differences) add(id placement.ChainID, by int64, owner placement.NodeID) {
+	if by == 0 {
+		return
 	}
-	body := &fsm.SetAverages{}
-	bytes := 0
-	for _, id := range append(urgent, others...) {
-		bytes += len(id) + 21
-		if bytes > fsm.BatchBytesMax/2 || len(body.Chains) == fsm.ItemsMax {
-			break
-		}
-		t := l.chains[id]
-		load, _ := v.Measured(id)
-		if t.urgent {
-			load.Value = t.latest
-		}
-		body.Chains = append(body.Chains, id)
-		body.Loads = append(body.Loads, load.Value)
-		body.Averages = append(body.Averages, int64(math.Round(t.average)))
-		t.urgent = false
-		delete(l.unsent, id)
+	c := x.view.Chain(id)
+	x.list = append(x.list, difference{c, by})
+	for _, h := range c.Holders {
+		x.onNode[h.Node] += placement.Load{Value: by, Owner: owner}.On(c, h.Node)
 	}
-	return body
+}
+
+// exceeds reports whether a difference is more than a share of a node's mean load, by itself or together with
+// the others on one of the chain's nodes.
+func (x *differences) exceeds(d difference, share float64) bool {
+	large := func(by int64) bool { return float64(x.view.Averages.WeightOf(max(by, -by))) > share*x.mean }
+	onNode := func(h placement.Holder) bool { return large(x.onNode[h.Node]) }
+	return large(d.by) || slices.ContainsFunc(d.chain.Holders, onNode)
 }

@@ -120,26 +120,31 @@ func (w *world) loadsSettled() bool {
 	return len(l.changing)+len(l.sent) == 0 && (l.log == nil || l.log.Wake(&w.Machine.View().View) == placement.Never)
 }
 
-// realWeights returns a function with the weight of each node. A measured chain counts with what its service
-// measures now, whatever the state knows, and only where its copy is ready.
-func (w *world) realWeights() func(placement.NodeID) int64 {
-	v := w.Machine.View()
+// realLoads returns the total of the measured chains on each node, in thousandths. A chain counts with what its
+// service measures now, whatever the state knows, and only where its copy is ready.
+func (w *world) realLoads() map[placement.NodeID]int64 {
+	v, onNode := w.Machine.View(), map[placement.NodeID]int64{}
 	if v.Loads.Chains == nil {
-		return v.Weight
+		return onNode
 	}
-	measured := map[placement.NodeID]int64{}
 	v.Loads.Chains.Ascend("", func(id placement.ChainID, load placement.Load) bool {
 		load.Value, _ = placement.LoadOf(w.loads.values[id])
 		c := v.Chain(id)
 		for _, h := range c.Holders {
 			if h.Phase == placement.Ready {
-				measured[h.Node] += load.On(c, h.Node)
+				onNode[h.Node] += load.On(c, h.Node)
 			}
 		}
 		return true
 	})
-	return func(id placement.NodeID) int64 {
-		total, _ := v.Loads.Nodes.Get(id)
-		return v.Usage(id).Weight - total.Weight + v.Loads.WeightOf(measured[id])
+	return onNode
+}
+
+// realWeight is [placement.View.Weight] for a node whose measured chains have that load.
+func realWeight(v *fsm.View, node placement.NodeID, load int64) int64 {
+	if v.Loads.Chains == nil {
+		return v.Weight(node)
 	}
+	measured, _ := v.Loads.Nodes.Get(node)
+	return v.Usage(node).Weight - measured.Weight + v.Loads.WeightOf(load)
 }

@@ -165,7 +165,7 @@ func (w *world) sinceEvent(t placement.Time, ok bool) *float64 {
 }
 
 func (w *world) sample() {
-	loads := utilisation(w.Machine.View(), w.realWeights())
+	loads := utilisation(w.Machine.View(), w.realLoads())
 	s := Sample{Seconds: w.seconds(), Nodes: len(loads), Open: w.gauge.open, Under: w.gauge.under, Unavailable: w.gauge.unavailable}
 	if len(loads) > 0 {
 		s.Min, s.Max = slices.Min(loads), slices.Max(loads)
@@ -179,7 +179,7 @@ func (w *world) sample() {
 
 // utilisation returns the weight per capacity of each node that may be given
 // copies, relative to the mean.
-func utilisation(v *fsm.View, weight func(placement.NodeID) int64) []float64 {
+func utilisation(v *fsm.View, measured map[placement.NodeID]int64) []float64 {
 	var nodes []*placement.Node
 	plain := &placement.Chain{Spec: &placement.Spec{}}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
@@ -190,7 +190,7 @@ func utilisation(v *fsm.View, weight func(placement.NodeID) int64) []float64 {
 	})
 	loads, sum, capacity := make([]float64, len(nodes)), 0.0, loadCapacity(nodes)
 	for i, n := range nodes {
-		loads[i] = float64(weight(n.ID)) / capacity(n)
+		loads[i] = float64(realWeight(v, n.ID, measured[n.ID])) / capacity(n)
 		sum += loads[i]
 	}
 	for i := range loads {

@@ -8,6 +8,7 @@ import (
 // nodeResults describes the members.
 func (w *world) nodeResults() []NodeResult {
 	v, groups := w.Machine.View(), w.copiesByGroup()
+	measured := w.realLoads()
 	list := make([]NodeResult, 0, v.Nodes.Len())
 	for _, machine := range w.nodes {
 		n := v.Node(machine.id)
@@ -15,18 +16,14 @@ func (w *world) nodeResults() []NodeResult {
 			continue
 		}
 		u := v.Usage(n.ID)
-		r := NodeResult{
+		list = append(list, NodeResult{
 			ID: n.ID, Zone: n.Zone, Rack: n.Rack, State: n.State, Eligibility: n.Eligibility,
 			Copies: u.Ready, Groups: groups[n.ID], Owned: v.OwnedOn(n.ID).Len(),
 			Bytes: u.UsedBytes, CapacityBytes: n.CapacityBytes,
-			Load: float64(v.Weight(n.ID)) / float64(placement.ScoreOne), LoadCapacity: n.LoadCapacity.Float(),
+			Load:         float64(realWeight(v, n.ID, measured[n.ID])) / float64(placement.ScoreOne),
+			MeasuredLoad: float64(measured[n.ID]) / 1000, LoadCapacity: n.LoadCapacity.Float(),
 			Uses: v.Used(n.ID).Map(), Resources: n.Resources.Map(),
-		}
-		if v.Loads.Chains != nil {
-			total, _ := v.Loads.Nodes.Get(n.ID)
-			r.MeasuredLoad = float64(total.Load) / 1000
-		}
-		list = append(list, r)
+		})
 	}
 	return list
 }

@@ -277,6 +277,9 @@ func (h *harness) wantCalls(want string) {
 	}
 }
 
+// largeCopy is the size from which a copy takes a whole slot.
+const largeCopy = 16 << 20
+
 func task(id placement.ChainID, phase placement.Phase, epoch placement.Epoch, sha string) placement.Task {
 	d := placement.Task{Phase: phase, Settled: true}
 	d.Chain, d.Epoch, d.Sources = id, epoch, []placement.Source{{Node: "n2", Address: "n2:7400"}}

@@ -21,7 +21,7 @@ func (p *pass) balanceStage() {
 	p.upsize()
 	g := newDonors(p)
 	p.unblock(g)
-	if p.shedAll(g) && len(p.touched) == 0 && p.index.ending.Len() == 0 && !p.cooled {
+	if p.shedAll(g) && len(p.touched) == 0 && p.index.ending.Len() == 0 && !p.cooled && p.shares() == nil {
 		p.swap()
 	}
 }

@@ -27,6 +27,7 @@ const (
 	GateRoom               = "room"
 	GateGap                = "gap"
 	GateCost               = "cost"
+	GateLasting            = "lasting"
 	GatePool               = "pool"
 )
 

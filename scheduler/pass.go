@@ -25,6 +25,9 @@ type pass struct {
 	full      map[string]fullness
 	cooled    bool // balance has left a copy alone that might move after its cooldown
 
+	shared      map[placement.NodeID]int64 // see pass.shares
+	sharesKnown bool
+
 	roomWork  int                                     // spent on making room, see roomWorkMax
 	holding   map[placement.NodeID]bool               // nodes that count a copy which waits for room there
 	residents map[placement.NodeID][]*placement.Chain // copies that might make room

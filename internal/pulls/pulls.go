@@ -4,10 +4,10 @@ package pulls
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// Work on a copy of at least LargeCopy bytes uses a whole slot. Work on a smaller one uses a fraction in
+// Work on a copy of at least largeCopy bytes uses a whole slot. Work on a smaller one uses a fraction in
 // proportion, but at least 1/smallShare.
 const (
-	LargeCopy  = 16 << 20
+	largeCopy  = 16 << 20
 	smallShare = 16
 )
 
@@ -36,7 +36,7 @@ type Slots struct {
 
 // Add counts work on a copy of that size.
 func (s *Slots) Add(cause placement.Cause, size int64) {
-	cost := min(max(size, LargeCopy/smallShare), LargeCopy)
+	cost := min(max(size, largeCopy/smallShare), largeCopy)
 	s.used += cost
 	if cause == placement.CauseBalance {
 		s.balance += cost
@@ -46,14 +46,14 @@ func (s *Slots) Add(cause placement.Cause, size int64) {
 // Admit reports whether more work with that cause may start. The rebalancer leaves one slot to other
 // causes, unless there is only one.
 func (s *Slots) Admit(cause placement.Cause) bool {
-	if cause == placement.CauseBalance && s.balance >= int64(max(s.Max-1, 1))*LargeCopy {
+	if cause == placement.CauseBalance && s.balance >= int64(max(s.Max-1, 1))*largeCopy {
 		return false
 	}
-	return s.used < int64(s.Max)*LargeCopy
+	return s.used < int64(s.Max)*largeCopy
 }
 
 // Interrupts reports whether the rebalancer's pulls must stop for one with that cause, because they hold
 // every slot. They go back into the queue.
 func (s *Slots) Interrupts(cause placement.Cause) bool {
-	return cause != placement.CauseBalance && s.balance >= int64(s.Max)*LargeCopy
+	return cause != placement.CauseBalance && s.balance >= int64(s.Max)*largeCopy
 }

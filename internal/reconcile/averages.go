@@ -14,10 +14,12 @@ const (
 	// A smaller difference does not matter. The state may be that far behind the averages, so a failover loses
 	// no more.
 	driftShare = 0.005
-	// A node whose load is that far from its average has shifted. If that lasts for 1/shiftLasts of the
-	// half-life, it is no noise, and the averages of the chains that caused it begin again.
-	shiftShare = 0.4
-	shiftLasts = 3
+	// A node has shifted if its load is that far from its average, and shiftNoises times as far as that of the
+	// median node. If that lasts for 1/shiftLasts of the half-life, it is no noise, and the averages of the
+	// chains that caused it begin again.
+	shiftShare  = 0.3
+	shiftNoises = 10
+	shiftLasts  = 6
 )
 
 // trackedLoad is what the leader knows of the load of a chain, in thousandths.
@@ -89,9 +91,12 @@ func (l *LoadLog) step(v *placement.View, now placement.Time) {
 			l.unsent[d.chain.ID] = true
 		}
 	}
+	median := gaps.median()
+	l.noise = max(median, l.noise+(median-l.noise)*smooth.Weight(passed, v.LoadHalfLife()))
+	shift := max(shiftShare, shiftNoises*l.noise)
 	for _, d := range gaps.list {
 		l.settled = l.settled && !gaps.exceeds(d, driftShare)
-		l.chains[d.chain.ID].watchShift(now, v.LoadHalfLife(), gaps.exceeds(d, shiftShare))
+		l.chains[d.chain.ID].watchShift(now, v.LoadHalfLife(), gaps.exceeds(d, shift))
 	}
 }
 
@@ -129,10 +134,29 @@ func (x *differences) add(id placement.ChainID, by int64, owner placement.NodeID
 	}
 }
 
+// shareOf returns the size of a difference as a share of a node's mean load.
+func (x *differences) shareOf(by int64) float64 {
+	return float64(x.view.Averages.WeightOf(max(by, -by))) / max(x.mean, 1)
+}
+
+// median returns the share of the median node among those with measured chains, the lower of two.
+func (x *differences) median() float64 {
+	var shares []float64
+	x.view.Averages.Nodes.Ascend("", func(id placement.NodeID, _ placement.LoadTotal) bool {
+		shares = append(shares, x.shareOf(x.onNode[id]))
+		return true
+	})
+	if len(shares) == 0 {
+		return 0
+	}
+	slices.Sort(shares)
+	return shares[(len(shares)-1)/2]
+}
+
 // exceeds reports whether a difference is more than a share of a node's mean load, by itself or together with
 // the others on one of the chain's nodes.
 func (x *differences) exceeds(d difference, share float64) bool {
-	large := func(by int64) bool { return float64(x.view.Averages.WeightOf(max(by, -by))) > share*x.mean }
+	large := func(by int64) bool { return x.shareOf(by) > share }
 	onNode := func(h placement.Holder) bool { return large(x.onNode[h.Node]) }
 	return large(d.by) || slices.ContainsFunc(d.chain.Holders, onNode)
 }

@@ -22,6 +22,7 @@ type LoadLog struct {
 	checked placement.Time             // when an entry was last proposed, or the term began
 	stepped placement.Time             // when the averages last advanced
 	settled bool                       // the averages are as near to their loads as matters
+	noise   float64                    // the recent peak of how far the median node is from its average, as a share
 }
 
 // NewLoadLog returns the LoadLog of a term that begins now. It proposes nothing for [LoadsEvery], so that

@@ -1,0 +1,90 @@
+package scheduler
+
+import (
+	"fmt"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// While the loads of owned chains vary, hand-overs keep taking them from copy to copy. Where such a load is at
+// the moment then says little about where copies belong, however long the load itself has been averaged. So a
+// move for load must also pay if each copy takes an equal share of its chain's load, which no hand-over changes.
+const (
+	variesShare = 20   // the loads vary if they are more than a twentieth away from their averages
+	sharedLead  = 0.04 // how much more the victim must have than the target with the copy, as in package scorer
+)
+
+// shares returns by how much equal shares would raise the planned weight of each node, or nil if hand-overs have
+// no reason to go on.
+func (p *pass) shares() map[placement.NodeID]int64 {
+	if !p.sharesKnown && p.averaged() && p.view.NodesOwn() {
+		p.shared = p.findShares()
+	}
+	p.sharesKnown = true
+	return p.shared
+}
+
+func (p *pass) findShares() map[placement.NodeID]int64 {
+	more := map[placement.NodeID]int64{}
+	var total, away int64
+	p.view.Loads.Chains.Ascend("", func(id placement.ChainID, average placement.Load) bool {
+		c := p.view.Chain(id)
+		if !c.Spec.Owned || c.Spec.Desired == 1 {
+			return true
+		}
+		latest, _ := p.View.Measured(id)
+		total += average.Value
+		away += max(latest.Value-average.Value, average.Value-latest.Value)
+		for node := range planned(c) {
+			like := node
+			if m := c.Rebalance(); m != nil && m.To == node && m.From == average.Owner {
+				like = m.From // an owner moves with its copy
+			}
+			more[node] += p.shareOf(c) - p.view.WeightOn(c, like)
+		}
+		return true
+	})
+	if away <= total/variesShare {
+		return nil
+	}
+	return more
+}
+
+// shareOf returns the mean weight of the copies of c.
+func (p *pass) shareOf(c *placement.Chain) int64 {
+	other := p.view.WeightOn(c, "")
+	if load, measured := p.view.Measured(c.ID); measured && c.Spec.Owned {
+		return other + p.view.Loads.OwnerWeight(load)/int64(c.Spec.Desired)
+	}
+	return other
+}
+
+// moveShare follows a move that the pass has opened.
+func (p *pass) moveShare(c *placement.Chain, from, to placement.NodeID) {
+	if p.shared != nil {
+		more := p.shareOf(c) - p.view.WeightOn(c, from)
+		p.shared[from] -= more
+		p.shared[to] += more
+	}
+}
+
+// outlastsHandOvers reports whether a move would still pay after the next hand-overs.
+func (p *pass) outlastsHandOvers(e *ruling) bool {
+	more := p.shares()
+	if more == nil {
+		return true
+	}
+	if axis, _ := p.limiting(e.chain, e.from); axis != LoadAxis {
+		return true
+	}
+	size, share := sizes(p.view, p.index.nodes.open), p.shareOf(e.chain)
+	from := float64(p.r.Load(e.from)+more[e.from]) / size(e.from)
+	to := float64(p.r.Load(e.to)+more[e.to]+share) / size(e.to)
+	return p.gate(GateLasting, from-to > sharedLead*from, func() gateText {
+		text := fmt.Sprintf("node %s has more load than node %s, whichever copies own their chains", e.from, e.to)
+		if from-to <= sharedLead*from {
+			text = fmt.Sprintf("node %s has more load than node %s only with the present owners, which hand-overs change", e.from, e.to)
+		}
+		return gateText{text: text, change: "the loads of the owned chains become steady"}
+	})
+}

@@ -100,3 +100,20 @@ func TestLoads(t *testing.T) {
 		t.Errorf("a negative load was answered %q", res.Items[0])
 	}
 }
+
+// The averages have totals and a unit of their own, which a snapshot keeps.
+func TestAveragesSurviveSnapshot(t *testing.T) {
+	r := newRig(t, "a")
+	r.chain("x", spec(1), "a")
+	r.do(&SetAverages{[]placement.ChainID{"x"}, []int64{9000}, []int64{2000}})
+	r.refuses(placement.Invalid, &SetAverages{[]placement.ChainID{"x"}, []int64{1}, nil})
+	v, err := ReadSnapshot(bytes.NewReader(r.bytes()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	latest, _ := v.Loads.Nodes.Get("a")
+	average, _ := v.Averages.Nodes.Get("a")
+	if latest.Load != 9000 || v.Loads.Unit != 9000 || average.Load != 2000 || v.Averages.Unit != 2000 {
+		t.Errorf("load %d with unit %d, average %d with unit %d", latest.Load, v.Loads.Unit, average.Load, v.Averages.Unit)
+	}
+}

@@ -322,6 +322,8 @@ func (p *pass) floorText(c *placement.Chain, victim placement.NodeID, score, flo
 		w.text = fmt.Sprintf("all copies are on nodes that suit them: the lowest is node %s with a score of %s, and balance moves copies only from nodes below %v (score_floor)", victim, rounded(score), floor)
 		if text, change, ok := p.reliefText(c); ok {
 			w.text, w.change = text, change
+		} else if text, change, ok := p.averageText(c); ok {
+			w.text, w.change = text, change
 		} else if text, change := p.shortfall(c, victim); text != "" {
 			w.text, w.change = text, change
 		}

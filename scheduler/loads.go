@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -47,4 +48,21 @@ func (in *Input) weighed() *placement.View {
 	v := *in.View
 	v.Loads = v.Averages
 	return &v
+}
+
+// averageText says that a node with a copy of c has a load which its slow average does not show yet, and what
+// would change that. ok is false if there is no such node.
+func (p *pass) averageText(c *placement.Chain) (text, change string, ok bool) {
+	if !p.averaged() {
+		return "", "", false
+	}
+	for _, h := range c.Holders {
+		latest, _ := p.View.Loads.Nodes.Get(h.Node)
+		average, _ := p.View.Averages.Nodes.Get(h.Node)
+		if latest.Load-average.Load > average.Load/loadChange {
+			return fmt.Sprintf("node %s has a measured load of %.4g, but copies follow its slow average of %.4g (load_half_life %s)",
+				h.Node, float64(latest.Load)/1000, float64(average.Load)/1000, brief(p.view.LoadHalfLife())), "that load lasts", true
+		}
+	}
+	return "", "", false
 }

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -19,5 +21,11 @@ func (w *World) loads() []fsm.Op {
 		}
 	}
 	w.note("loads %v of %v", body.Loads, body.Chains)
-	return []fsm.Op{{Actor: fsm.NodeActor(placement.NodeID("leader")), Reason: "measured", Body: body}}
+	op := fsm.Op{Actor: fsm.NodeActor(placement.NodeID("leader")), Reason: "measured", Body: body}
+	if w.Machine.View().FeatureLevel >= feature.Steady { // any averages will do that differ from the loads
+		averages := slices.Clone(body.Loads)
+		slices.Reverse(averages)
+		op.Body = &fsm.SetAverages{Chains: body.Chains, Loads: body.Loads, Averages: averages}
+	}
+	return []fsm.Op{op}
 }

@@ -1,0 +1,165 @@
+package testcluster_test
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/agent"
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
+	"github.com/holdfast-cluster/holdfast/testcluster"
+)
+
+// machines is a cluster of four nodes with ten chains each, whose gauges follow the chains.
+type machines struct {
+	*testcluster.Cluster
+	queue, memory map[placement.ChainID]float64 // what a chain adds to the gauges of its node
+
+	mu      sync.Mutex
+	samples map[int]placement.Sample
+}
+
+const machineMemory = 1 << 30
+
+func startMachines(t *testing.T, scores scheduler.PlacementScorer) *machines {
+	m := &machines{
+		queue: map[placement.ChainID]float64{}, memory: map[placement.ChainID]float64{}, samples: map[int]placement.Sample{},
+	}
+	for i := 1; i <= 4; i++ {
+		m.samples[i] = placement.Sample{MemoryFreeBytes: machineMemory}
+	}
+	m.Cluster = testcluster.Start(t, testcluster.Options{Nodes: 4, Config: func(i int, cfg *agent.Config) {
+		cfg.Scorer = scores
+		cfg.Testing.Capabilities = func() placement.Capabilities {
+			return placement.Capabilities{{Key: placement.CapabilityMemoryBytes, Number: machineMemory, IsNumber: true}}
+		}
+		cfg.Testing.Telemetry = func() placement.Sample {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return m.samples[i]
+		}
+	}})
+	m.Advance(5 * time.Second) // until the leader has all samples
+	for i := range 40 {
+		if _, err := m.Client().PutChain(t.Context(), fmt.Sprintf("c%02d", i), api.Spec{Desired: new(1)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m.Settle()
+	return m
+}
+
+// on returns the chains that are ready on a node.
+func (m *machines) on(node int) (chains []placement.ChainID) {
+	m.View(m.WaitLeader()).ChainsOn(m.ID(node), func(c *placement.Chain, h *placement.Holder) bool {
+		if h.Phase == placement.Ready {
+			chains = append(chains, c.ID)
+		}
+		return true
+	})
+	return chains
+}
+
+// run lets time pass. As on Linux, the run queue follows the chains with a lag of one minute.
+func (m *machines) run(d time.Duration) {
+	const step = 5 * time.Second
+	for range d / step {
+		for i := 1; i <= 4; i++ {
+			queue, memory := 0.0, 0.0
+			for _, id := range m.on(i) {
+				queue += m.queue[id]
+				memory += m.memory[id]
+			}
+			m.mu.Lock()
+			m.samples[i] = placement.Sample{
+				Load:            queue + (m.samples[i].Load-queue)*math.Exp(-step.Minutes()),
+				MemoryFreeBytes: int64((1 - memory) * machineMemory),
+			}
+			m.mu.Unlock()
+		}
+		m.Advance(step)
+	}
+}
+
+// moved returns the chains of all moves so far.
+func (m *machines) moved() (chains []placement.ChainID) {
+	for _, r := range m.Decisions() {
+		if r.Decision.Kind == placement.KindOpenMove && r.Verdict == placement.Accepted {
+			chains = append(chains, r.Decision.Chain)
+		}
+	}
+	return chains
+}
+
+// S36: a node with a high run queue gives up about as many chains as cure it, and is not refilled, although its
+// gauge lags and the leader changes.
+func TestBusyNodeGivesUpALittle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := startMachines(t, nil)
+		for _, id := range m.on(4) {
+			m.queue[id] = 0.39
+		}
+		m.run(150 * time.Second)
+		leader := m.Leader()
+		m.Kill(leader)
+		m.WaitLeader()
+		m.Restart(leader)
+		m.run(8 * time.Minute)
+		if left, moves := len(m.on(4)), len(m.moved()); left != 7 || moves != 3 {
+			t.Errorf("the node has %d chains after %d moves, want 7 after 3", left, moves)
+		}
+	})
+}
+
+// S36: a chain that fills the memory of any node moves once, and a finding names it.
+func TestOverloadFollowsChain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := startMachines(t, nil)
+		hog := m.on(4)[1]
+		m.memory[hog] = 0.99
+		m.run(15 * time.Minute)
+		if moves := slices.DeleteFunc(m.moved(), func(id placement.ChainID) bool { return id != hog }); len(moves) != 1 {
+			t.Errorf("chain %s was moved %d times", hog, len(moves))
+		}
+		status, err := m.Client().Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.ContainsFunc(status.Findings, func(f api.Finding) bool {
+			return f.Kind == "overload-follows-chain" && f.Title == "An overload follows chain "+string(hog)+"."
+		}) {
+			t.Errorf("no finding names only chain %s: %+v", hog, status.Findings)
+		}
+	})
+}
+
+// S36: a user's score empties a node at once, also one that waits for the effect of a relief.
+func TestUsersScoreDoesNotWait(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var bad atomic.Bool
+		m := startMachines(t, scorer.With(&scheduler.Custom{Score: func(_ *placement.Chain, n *placement.Node) (float64, bool) {
+			return 0.1, bad.Load() && n.ID == "n4"
+		}}))
+		for _, id := range m.on(4) {
+			m.memory[id] = 0.099
+		}
+		m.run(time.Minute)
+		before := len(m.on(4))
+		bad.Store(true)
+		m.run(15 * time.Second)
+		if left := len(m.on(4)); before != 9 || left > 0 {
+			t.Errorf("the node had %d chains, and %d are left", before, left)
+		}
+	})
+}

@@ -69,16 +69,31 @@ func (t *tx) storeLoads(chains []placement.ChainID, loads, averages []int64) Res
 
 // loadTables has the loads that hand-overs follow, and the slow averages that copies follow. Both have the
 // same chains, except that those of pools have no average. Below level 13, they also have the same values.
-type loadTables struct{ latest, average loadTable }
+type loadTables struct {
+	latest, average loadTable
+	away            int64 // see placement.Loads; derived
+}
 
 func (t *loadTables) set(c *placement.Chain, load, average int64, o *placement.Owner) {
-	t.latest.set(c, load, o)
-	if c.Spec.Pool == "" {
-		t.average.set(c, average, o)
+	if c.Spec.Pool != "" {
+		t.latest.set(c, load, o)
+		return
 	}
+	t.away += max(load-average, average-load) - t.awayOf(c.ID)
+	t.latest.set(c, load, o)
+	t.average.set(c, average, o)
+}
+
+func (t *loadTables) awayOf(id placement.ChainID) int64 {
+	load, _ := t.latest.chains.Get(id)
+	average, _ := t.average.chains.Get(id)
+	return max(load.Value-average.Value, average.Value-load.Value)
 }
 
 func (t *loadTables) follow(was, is *placement.Chain, o *placement.Owner) {
+	if is == nil {
+		t.away -= t.awayOf(was.ID)
+	}
 	t.latest.follow(was, is, o)
 	t.average.follow(was, is, o)
 }
@@ -86,6 +101,7 @@ func (t *loadTables) follow(was, is *placement.Chain, o *placement.Owner) {
 func (t *loadTables) show(v *placement.View) {
 	v.Loads = t.latest.view()
 	v.Averages = t.average.view()
+	v.Averages.Away = t.away
 }
 
 // loadTable has the measured load of chains. Only the values and the unit are encoded; the

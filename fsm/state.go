@@ -78,7 +78,7 @@ func newState() *state {
 		tombstones:        new(btree.Map[placement.ChainID, Tombstone]),
 		requests:          new(btree.Map[string, *request]),
 		owners:            newOwnerTable(),
-		loads:             loadTables{newLoadTable(), newLoadTable()},
+		loads:             loadTables{latest: newLoadTable(), average: newLoadTable()},
 		past:              newPastTable(),
 		pools:             newPoolTable(),
 		on:                nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},

@@ -105,7 +105,7 @@ type Config struct {
 	// that it has left. Default 10; [NoReturnBan] turns the ban off.
 	ReturnBanCooldowns BanLength
 	// LoadHalfLife is the half-life of the slow average of measured loads, which copies follow. A longer
-	// one makes fewer moves, and answers a shift later. Default 45 min; [NoAverage] turns it off.
+	// one makes fewer moves, and answers a shift later. Default 40 min; [NoAverage] turns it off.
 	LoadHalfLife HalfLife
 }
 

@@ -8,13 +8,13 @@ import (
 )
 
 // HalfLife is the half-life of the slow average of measured loads: a duration up to [DurationMax], or
-// [NoAverage]. Zero means 45 minutes in the state, and "as before" in a change of the configuration.
+// [NoAverage]. Zero means 40 minutes in the state, and "as before" in a change of the configuration.
 type HalfLife time.Duration
 
 // NoAverage lets copies follow the same loads as hand-overs.
 const NoAverage HalfLife = -1
 
-const halfLifeDefault = HalfLife(45 * time.Minute)
+const halfLifeDefault = HalfLife(40 * time.Minute)
 
 // ParseHalfLife reads a half-life as users write it: 0 turns the slow average off.
 func ParseHalfLife(text string) (HalfLife, error) {

@@ -9,15 +9,14 @@ import (
 // While the loads of owned chains vary, hand-overs keep taking them from copy to copy. Where such a load is at
 // the moment then says little about where copies belong, however long the load itself has been averaged. So a
 // move for load must also pay if each copy takes an equal share of its chain's load, which no hand-over changes.
-const (
-	variesShare = 20   // the loads vary if they are more than a twentieth away from their averages
-	sharedLead  = 0.04 // how much more the victim must have than the target with the copy, as in package scorer
-)
+
+// sharedLead is how much more the victim must have than the target with the copy, as in package scorer.
+const sharedLead = 0.04
 
 // shares returns by how much equal shares would raise the planned weight of each node, or nil if hand-overs have
 // no reason to go on.
 func (p *pass) shares() map[placement.NodeID]int64 {
-	if !p.sharesKnown && p.averaged() && p.view.NodesOwn() {
+	if !p.sharesKnown && p.view.Loads.Variation() > 0 && p.view.NodesOwn() {
 		p.shared = p.findShares()
 	}
 	p.sharesKnown = true
@@ -26,15 +25,11 @@ func (p *pass) shares() map[placement.NodeID]int64 {
 
 func (p *pass) findShares() map[placement.NodeID]int64 {
 	more := map[placement.NodeID]int64{}
-	var total, away int64
 	p.view.Loads.Chains.Ascend("", func(id placement.ChainID, average placement.Load) bool {
 		c := p.view.Chain(id)
 		if !c.Spec.Owned || c.Spec.Desired == 1 {
 			return true
 		}
-		latest, _ := p.View.Measured(id)
-		total += average.Value
-		away += max(latest.Value-average.Value, average.Value-latest.Value)
 		for node := range planned(c) {
 			like := node
 			if m := c.Rebalance(); m != nil && m.To == node && m.From == average.Owner {
@@ -44,7 +39,7 @@ func (p *pass) findShares() map[placement.NodeID]int64 {
 		}
 		return true
 	})
-	if away <= total/variesShare {
+	if len(more) == 0 {
 		return nil
 	}
 	return more

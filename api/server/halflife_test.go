@@ -16,7 +16,7 @@ func TestLoadHalfLifeSetting(t *testing.T) {
 	b := newBackend(t)
 	b.must(&fsm.RaiseLevel{Level: fsm.Level})
 	_, s := b.serve("n1")
-	for value, want := range map[string]api.HalfLife{`"0"`: "0s", `"2 h"`: "2h0m0s", `null`: "45m0s"} {
+	for value, want := range map[string]api.HalfLife{`"0"`: "0s", `"2 h"`: "2h0m0s", `null`: "40m0s"} {
 		ask(t, s, http.MethodPatch, "/v1/config", `{"load_half_life":"1m"}`)
 		ask(t, s, http.MethodPatch, "/v1/config", `{"load_half_life":`+value+`}`)
 		put := into[api.Config](t, ask(t, s, http.MethodPut, "/v1/config", `{"moves_max":70}`), http.StatusOK)

@@ -24,40 +24,43 @@ func (b *bound) isNew() bool {
 	return c.LastRebalance == placement.Never && !slices.ContainsFunc(c.Holders, old)
 }
 
-// takeTurns returns the offer that gets a copy of a new chain: best, unless its node lags and it is another's turn.
+// takeTurns returns the offer that gets a copy of a new chain: best, unless its node lags, and it is the turn of
+// the nodes that do not.
 func (s *subject) takeTurns(best offer, passes func(*offer) bool) offer {
-	lagging := s.skipsTurn(&best)
-	if lagging == nil {
+	if load := &s.resources[resourceLoad]; !s.lags(best.node, load.use/load.capacity) {
 		return best
 	}
-	other := s.search(func(o *offer) bool { return !slices.Contains(lagging, o.node) && passes(o) })
-	if other.node == none || other.ranks != best.ranks || other.unpreferred != best.unpreferred {
+	peers := s.peersOf(&best)
+	mean := s.meanLoad(peers)
+	others := slices.DeleteFunc(slices.Clone(peers), func(i int) bool { return s.lags(i, mean) })
+	share := 1 - s.capacityOf(others)/s.capacityOf(peers)
+	// Multiples of the golden ratio spread the turns evenly, even if only every third copy can come here.
+	_, turn := math.Modf(float64(s.view.Assigned%(1<<32)) * math.Phi)
+	if !s.lags(best.node, mean) || turn < catchUp*share {
+		return best
+	}
+	other := s.search(func(o *offer) bool {
+		_, found := slices.BinarySearch(others, o.node)
+		return found && passes(o)
+	})
+	if other.node == none {
 		return best
 	}
 	return other
 }
 
-// skipsTurn returns the nodes that leave a copy of a new chain to others this time, or nil. best is the offer
-// that would get it. Only nodes that are as good above level are compared, so no higher goal suffers.
-func (s *subject) skipsTurn(best *offer) (lagging []int) {
-	if load := &s.resources[resourceLoad]; !s.lags(best.node, load.use/load.capacity) {
-		return nil
-	}
-	peers := slices.DeleteFunc(slices.Clone(s.open), func(i int) bool {
-		if !s.takesCopy(i) {
+// peersOf returns the nodes that differ from that of an offer only in level, so that no higher goal suffers if
+// they get the copy. If every zone gets a copy of the chain, only those of one zone compete for it.
+func (s *subject) peersOf(best *offer) []int {
+	spec := s.current.spec
+	everyZone := spec.Desired >= s.zones && spec.Spread != placement.SpreadNone
+	return slices.DeleteFunc(slices.Clone(s.open), func(i int) bool {
+		if !s.takesCopy(i) || everyZone && s.nodes[i].zone != s.nodes[best.node].zone {
 			return true
 		}
 		o := s.offer(i)
 		return o.ranks != best.ranks || o.unpreferred != best.unpreferred
 	})
-	lags := s.lagsAmong(peers)
-	lagging = slices.DeleteFunc(slices.Clone(peers), func(i int) bool { return !lags(i) })
-	// Multiples of the golden ratio spread the turns evenly, even if only every third copy can come here.
-	_, turn := math.Modf(float64(s.view.Assigned%(1<<32)) * math.Phi)
-	if !lags(best.node) || turn < catchUp*s.capacityOf(lagging)/s.capacityOf(peers) {
-		return nil
-	}
-	return lagging
 }
 
 // capacityOf returns the total load capacity of some nodes.
@@ -68,14 +71,13 @@ func (b *bound) capacityOf(nodes []int) (capacity float64) {
 	return capacity
 }
 
-// lagsAmong returns a function that reports whether a node has far less load than its share among some nodes.
-func (b *bound) lagsAmong(nodes []int) func(int) bool {
+// meanLoad returns the load per capacity of some nodes.
+func (b *bound) meanLoad(nodes []int) float64 {
 	load := 0.0
 	for _, i := range nodes {
 		load += float64(b.nodes[i].gauges[resourceLoad].use)
 	}
-	mean := load / b.capacityOf(nodes)
-	return func(i int) bool { return b.lags(i, mean) }
+	return load / b.capacityOf(nodes)
 }
 
 // lags reports whether node i has far less load per capacity than mean.

@@ -22,6 +22,13 @@ const (
 	// one, with the copy there. In a zone that is far from the mean, less would look like much.
 	guard = 0.4
 
+	// While measured loads vary, their averages are uncertain, and the last few per cent are not worth a copy.
+	// Load then moves one only off a node that is so many bands above the mean, or to a node that is
+	// doubtBelow times as far below it. Varying by as much as the loads themselves adds doubtMore.
+	doubtAbove = 0.55
+	doubtMore  = 0.5
+	doubtBelow = 3
+
 	// The reference of bytes is at least this share of the disks, so nearly empty ones hardly count.
 	fillMin = 0.5
 	// Beside named resources, that of load is at least this weight per copy, in millionths. A weight
@@ -45,6 +52,7 @@ type levels struct {
 	resources []resource
 	balanced  []int   // indexes of the resources that are levelled
 	light     float64 // the size that lighter copies count as
+	doubt     float64 // in bands, see doubtAbove; 0 = the loads are steady
 }
 
 // resource is something that copies take of nodes. Totals are those of the open nodes.
@@ -91,6 +99,9 @@ func (b *bound) findResources() {
 	b.resources = make([]resource, len(names)+1) // the last stands for those that no node has
 	for k, name := range names {
 		b.resources[k].name = name
+	}
+	if variation := b.view.Loads.Variation(); variation > 0 {
+		b.doubt = doubtAbove + doubtMore*variation
 	}
 	size, gauges := scheduler.LoadCapacities(open), make([]gauge, len(b.nodes)*len(b.resources))
 	for i := range b.nodes {
@@ -287,10 +298,14 @@ func beyondHinge(level float64) float64 {
 }
 
 // lead returns by how many guards the use of a resource on from exceeds that on to, after adding
-// an amount there.
+// an amount there. A lead that the variation of loads makes doubtful is none.
 func (l *levels) lead(from, to *node, k int, amount float64) float64 {
 	r, g := &l.resources[k], &to.gauges[k]
-	return (r.level(&from.gauges[k]) - r.level(g) - amount*g.per*r.scale) / guard
+	high, low := r.level(&from.gauges[k]), r.level(g)
+	if k == resourceLoad && l.doubt > 0 && high < l.doubt && low > -doubtBelow*l.doubt {
+		return 0
+	}
+	return (high - low - amount*g.per*r.scale) / guard
 }
 
 // heat returns the highest use of any resource on n, relative to the reference.

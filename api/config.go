@@ -53,8 +53,9 @@ type Config struct {
 	StateQuota Quota `json:"state_quota,omitempty" required:"false" doc:"memory that the state may take: a size, auto, warn (auto without refusals) or off"`
 	// ReturnBanCooldowns is a whole number. It stays as it is if a PUT leaves it out.
 	ReturnBanCooldowns json.Number `json:"return_ban_cooldowns,omitempty" required:"false" doc:"cooldowns before the rebalancer may move a copy back; 0 turns the ban off"`
-	// LoadHalfLife stays as it is if a PUT leaves it out.
-	LoadHalfLife HalfLife `json:"load_half_life,omitempty" required:"false" doc:"half-life of the average load that copies follow; longer makes fewer moves"`
+	// LoadHalfLife trades moves for balance: a longer one makes fewer moves, and "0s" turns the slow average
+	// off. It stays as it is if a PUT leaves it out.
+	LoadHalfLife HalfLife `json:"load_half_life,omitempty" required:"false" doc:"half-life of the load that copies follow"`
 }
 
 // HalfLife is a duration as text, such as "30m". Unlike with a [Duration], "0s" differs from no value.

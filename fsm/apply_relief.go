@@ -19,7 +19,8 @@ func (t *tx) openRelief(victim placement.NodeID) placement.Verdict {
 	n, v := *t.node(victim), t.live()
 	round, ok := v.NextRelief(victim, n.Relief)
 	if !ok {
-		return placement.Refuse(placement.Cooling, "node %s waits for the effect of giving up %d copies", victim, n.Relief.Given)
+		return placement.Refuse(placement.Cooling, "node %s waits for the effect of giving up %d copies",
+			victim, n.Relief.Given)
 	}
 	if round.Given == 1 {
 		t.clearSuspects(&n)

@@ -53,5 +53,6 @@ func TestSteadyNeedsItsLevel(t *testing.T) {
 	r.chain("x", spec(1), "a")
 	r.refuses(placement.Unsupported, r.relief("x", "a", "b"))
 	r.refuses(placement.Unsupported, &SetAverages{[]placement.ChainID{"x"}, []int64{2}, []int64{1}})
-	r.refuses(placement.Invalid, &SetCondition{"a", r.m.View().Node("a").Incarnation, placement.ConditionOverloaded, "why"})
+	run := r.m.View().Node("a").Incarnation
+	r.refuses(placement.Invalid, &SetCondition{"a", run, placement.ConditionOverloaded, "why"})
 }

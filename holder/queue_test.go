@@ -28,8 +28,8 @@ func TestLoopRepairsGoFirst(t *testing.T) {
 		h.state.only(tasks...)
 		h.advance(10 * time.Second)
 		h.wantCalls("pull a 1")
-		h.state.only(append(tasks,
-			pullFor(placement.CauseDrain, "c", 3), pullFor(placement.CauseRepair, "d", 4), pullFor(placement.CauseRepair, "e", 5))...)
+		h.state.only(append(tasks, pullFor(placement.CauseDrain, "c", 3),
+			pullFor(placement.CauseRepair, "d", 4), pullFor(placement.CauseRepair, "e", 5))...)
 		h.advance(115 * time.Second)
 		h.wantCalls("pull a 1, pull d 4, pulled a 1, pull e 5, pulled d 4, pull c 3, pulled e 5, pull b 2")
 	})

@@ -60,8 +60,10 @@ func (p *pass) averageText(c *placement.Chain) (text, change string, ok bool) {
 		latest, _ := p.View.Loads.Nodes.Get(h.Node)
 		average, _ := p.View.Averages.Nodes.Get(h.Node)
 		if latest.Load-average.Load > average.Load/loadChange {
-			return fmt.Sprintf("node %s has a measured load of %.4g, but copies follow its slow average of %.4g (load_half_life %s)",
-				h.Node, float64(latest.Load)/1000, float64(average.Load)/1000, brief(p.view.LoadHalfLife())), "that load lasts", true
+			text = fmt.Sprintf(
+				"node %s has a measured load of %g, but copies follow its slow average of %g (load_half_life %s)",
+				h.Node, float64(latest.Load)/1000, float64(average.Load)/1000, brief(p.view.LoadHalfLife()))
+			return text, "that load lasts", true
 		}
 	}
 	return "", "", false

@@ -75,11 +75,13 @@ func (p *pass) outlastsHandOvers(e *ruling) bool {
 	size, share := sizes(p.view, p.index.nodes.open), p.shareOf(e.chain)
 	from := float64(p.r.Load(e.from)+more[e.from]) / size(e.from)
 	to := float64(p.r.Load(e.to)+more[e.to]+share) / size(e.to)
-	return p.gate(GateLasting, from-to > sharedLead*from, func() gateText {
-		text := fmt.Sprintf("node %s has more load than node %s, whichever copies own their chains", e.from, e.to)
-		if from-to <= sharedLead*from {
-			text = fmt.Sprintf("node %s has more load than node %s only with the present owners, which hand-overs change", e.from, e.to)
+	lasts := from-to > sharedLead*from
+	return p.gate(GateLasting, lasts, func() gateText {
+		when := "whichever copies own their chains"
+		if !lasts {
+			when = "only with the present owners, which hand-overs change"
 		}
+		text := fmt.Sprintf("node %s has more load than node %s %s", e.from, e.to, when)
 		return gateText{text: text, change: "the loads of the owned chains become steady"}
 	})
 }

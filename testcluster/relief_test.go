@@ -148,9 +148,8 @@ func TestUsersScoreDoesNotWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var bad atomic.Bool
-		m := startMachines(t, scorer.With(&scheduler.Custom{Score: func(_ *placement.Chain, n *placement.Node) (float64, bool) {
-			return 0.1, bad.Load() && n.ID == "n4"
-		}}))
+		score := func(_ *placement.Chain, n *placement.Node) (float64, bool) { return 0.1, bad.Load() && n.ID == "n4" }
+		m := startMachines(t, scorer.With(&scheduler.Custom{Score: score}))
 		for _, id := range m.on(4) {
 			m.memory[id] = 0.099
 		}

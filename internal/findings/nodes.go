@@ -301,7 +301,8 @@ func (r *report) followedChains() {
 			id := r.Nodes[i].ID
 			chains = append(chains, string(a.Chain))
 			nodes = append(nodes, id)
-			causes = append(causes, fmt.Sprintf("%s left %s to relieve it, and %s became overloaded when it arrived.", a.Chain, a.From, id))
+			causes = append(causes,
+				fmt.Sprintf("Chain %s left the overloaded %s, and %s became overloaded when it arrived.", a.Chain, a.From, id))
 		}
 	}
 	if len(chains) == 0 {

@@ -110,13 +110,13 @@ func (l *LoadLog) resume(v *placement.View, id placement.ChainID) *trackedLoad {
 func (l *LoadLog) take(v *placement.View) *fsm.SetAverages {
 	var urgent, others []placement.ChainID
 	for _, id := range slices.Sorted(maps.Keys(l.unsent)) {
-		switch {
-		case v.Chain(id) == nil:
-			delete(l.unsent, id)
-		case l.chains[id].urgent:
+		switch _, measured := v.Measured(id); {
+		case v.Chain(id) != nil && l.chains[id].urgent:
 			urgent = append(urgent, id)
-		default:
+		case measured:
 			others = append(others, id)
+		default: // it has been deleted
+			delete(l.unsent, id)
 		}
 	}
 	body := &fsm.SetAverages{}

@@ -65,7 +65,8 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 		nodes: make([]node, 0, count), at: make(map[placement.NodeID]int, count), open: make([]int, 0, count),
 	}
 	view.Nodes.Ascend("", func(id placement.NodeID, p *placement.Node) bool {
-		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), readings: sampled(p, facts), fullAt: math.MaxInt64}
+		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), fullAt: math.MaxInt64}
+		n.readings = sampled(p, facts)
 		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
 		n.rests = view.Now < p.RestsUntil()
 		for _, a := range view.Suspects(p) {

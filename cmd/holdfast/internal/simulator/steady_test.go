@@ -87,13 +87,16 @@ func TestQueueOfCopies(t *testing.T) {
 		{"one node crawls", `config: {balance_moves_max: 0}
 nodes: [{count: 4}, {name: slow, count: 1, bandwidth: 20kB}]
 chains: [{count: 8, desired: 2, size: {fixed: 10GiB}, start: {group: n}}]`, true, 0.5},
-		{"all are slow", "bandwidth: 1MB\nnodes: [{count: 6}]\nchains: [{count: 12, desired: 2, size: {fixed: 20GiB}}]", false, 24},
+		{"all are slow", `bandwidth: 1MB
+nodes: [{count: 6}]
+chains: [{count: 12, desired: 2, size: {fixed: 20GiB}}]`, false, 24},
 		{"nowhere else", `nodes: [{count: 2}, {name: slow, count: 1, bandwidth: 20kB}]
 chains: [{count: 1, desired: 2, size: {fixed: 1GiB}, start: {group: n}}]`, false, 40},
 	} {
 		r := play(t, c.yaml+lose)
 		if !r.Refilled || *r.RefillSeconds > c.refillMax*3600 || c.calledOff != (r.CalledOff.Total > 0) {
-			t.Errorf("%s: refilled %v in a run of %v s, %d moves called off", c.name, r.Refilled, r.SimulatedSeconds, r.CalledOff.Total)
+			t.Errorf("%s: refilled %v in a run of %v s, %d moves called off",
+				c.name, r.Refilled, r.SimulatedSeconds, r.CalledOff.Total)
 		}
 	}
 }
@@ -122,7 +125,8 @@ func TestNoHerdOnNewNode(t *testing.T) {
 		nodes, desired int
 		zones          string
 	}{{3, 1, ""}, {11, 3, ""}, {15, 3, "a, b, c"}} {
-		for _, puts := range []string{oneByOne, "- {at: 70s, put: {name: new, count: 24, desired: DESIRED, size: {fixed: 0}}}"} {
+		const atOnce = "- {at: 70s, put: {name: new, count: 24, desired: DESIRED, size: {fixed: 0}}}"
+		for _, puts := range []string{oneByOne, atOnce} {
 			r := play(t, strings.ReplaceAll(fmt.Sprintf(`
 name: x
 duration: 4m
@@ -146,7 +150,10 @@ func TestOverloadedNodeIsRelieved(t *testing.T) {
 name: x
 nodes: [{count: 3}, {name: busy, count: 1, load: 4.2}]
 chains: [{count: 200, desired: 1, size: {fixed: 1MB}}]`)
-	if left := r.PerNode[3].Copies; left > 0 || !r.Quiet || *r.RestSeconds < 6*60 || *r.RestSeconds > 10*60 || r.Refused > 0 {
+	if !r.Quiet {
+		t.Fatal("the run is not quiet")
+	}
+	if left := r.PerNode[3].Copies; left > 0 || *r.RestSeconds < 6*60 || *r.RestSeconds > 10*60 || r.Refused > 0 {
 		t.Errorf("%d copies are left after %v s; %d decisions were refused", left, *r.RestSeconds, r.Refused)
 	}
 }

@@ -166,7 +166,8 @@ func (w *world) planAt(t placement.Time) {
 // decides on them.
 func (w *world) pass() error {
 	w.lastPass, w.nextPass = w.Clock, endOfTime
-	for _, do := range []func() error{w.commitReports, w.continueDrains, w.commitOverloads, w.commitLoads, w.manageOwners} {
+	stages := []func() error{w.commitReports, w.continueDrains, w.commitOverloads, w.commitLoads, w.manageOwners}
+	for _, do := range stages {
 		if err := do(); err != nil {
 			return err
 		}

@@ -33,10 +33,10 @@ type trackedLoad struct {
 
 func (t *trackedLoad) rounded() int64 { return int64(math.Round(t.average)) }
 
-// outdates reports whether both the latest load and the average are more than a twentieth to the same side of a
-// committed load. That is no noise, however small it is.
+// outdates reports whether both the latest load and the average are more than a quarter to the same side of a
+// committed load. Hand-overs must learn of that, even if the chain is too small to matter by itself.
 func (t *trackedLoad) outdates(load int64) bool {
-	return min(t.latest, t.rounded())-load > load/20 || load-max(t.latest, t.rounded()) > load/20
+	return min(t.latest, t.rounded())-load > load/4 || load-max(t.latest, t.rounded()) > load/4
 }
 
 // advance moves the average towards the latest load. A young average is the plain mean of the loads so far,

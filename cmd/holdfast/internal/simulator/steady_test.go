@@ -73,6 +73,18 @@ events: [{at: 1m, load: {group: hot, factor: 1.2}}]`)
 	settled(t, r, 30, 0.13) // from 0.18, to a node at most 6 % above the mean
 }
 
+// Hand-overs level a lasting shift of owned chains that are each too small to matter by themselves.
+func TestShiftOfSmallOwnedChains(t *testing.T) {
+	r := play(t, `
+name: x
+nodes: [{count: 2}]
+chains:
+- {name: hot, count: 300, desired: 2, spec: {owned: true}, load: {fixed: 100}, start: {owners: [n1]}}
+- {count: 300, desired: 2, spec: {owned: true}, load: {fixed: 100}, start: {owners: [n2]}}
+events: [{at: 10m, load: {group: hot, factor: 2}}]`)
+	settled(t, r, 0, 0.2) // from 0.55
+}
+
 // S35: copies that take longer than the deadline wait for their turn without being called off. A repair leaves a node
 // that crawls, but not if all nodes are as slow, or no other can take it.
 func TestQueueOfCopies(t *testing.T) {

@@ -21,6 +21,8 @@ type SetAverages struct {
 	Chains   []placement.ChainID `cbor:"1,keyasint"`
 	Loads    []int64             `cbor:"2,keyasint"`
 	Averages []int64             `cbor:"3,keyasint"`
+
+	Variation uint8 `cbor:"4,keyasint,omitempty"` // of all loads, see placement.Loads
 }
 
 func (*SetLoads) kind() opKind    { return opSetLoads }
@@ -36,7 +38,11 @@ func (t *tx) setAverages(b *SetAverages) Result {
 	if len(b.Averages) != len(b.Chains) {
 		return refuse(placement.Invalid, "averages: %d given for %d chains", len(b.Averages), len(b.Chains))
 	}
-	return t.storeLoads(b.Chains, b.Loads, b.Averages)
+	r := t.storeLoads(b.Chains, b.Loads, b.Averages)
+	if r.OK() {
+		t.loads.variation = b.Variation
+	}
+	return r
 }
 
 // storeLoads gives the chains no new revision: only the scheduler waits for a new load.
@@ -71,29 +77,17 @@ func (t *tx) storeLoads(chains []placement.ChainID, loads, averages []int64) Res
 // same chains, except that those of pools have no average. Below level 13, they also have the same values.
 type loadTables struct {
 	latest, average loadTable
-	away            int64 // see placement.Loads; derived
+	variation       uint8 // see placement.Loads
 }
 
 func (t *loadTables) set(c *placement.Chain, load, average int64, o *placement.Owner) {
-	if c.Spec.Pool != "" {
-		t.latest.set(c, load, o)
-		return
-	}
-	t.away += max(load-average, average-load) - t.awayOf(c.ID)
 	t.latest.set(c, load, o)
-	t.average.set(c, average, o)
-}
-
-func (t *loadTables) awayOf(id placement.ChainID) int64 {
-	load, _ := t.latest.chains.Get(id)
-	average, _ := t.average.chains.Get(id)
-	return max(load.Value-average.Value, average.Value-load.Value)
+	if c.Spec.Pool == "" {
+		t.average.set(c, average, o)
+	}
 }
 
 func (t *loadTables) follow(was, is *placement.Chain, o *placement.Owner) {
-	if is == nil {
-		t.away -= t.awayOf(was.ID)
-	}
 	t.latest.follow(was, is, o)
 	t.average.follow(was, is, o)
 }
@@ -101,7 +95,7 @@ func (t *loadTables) follow(was, is *placement.Chain, o *placement.Owner) {
 func (t *loadTables) show(v *placement.View) {
 	v.Loads = t.latest.view()
 	v.Averages = t.average.view()
-	v.Averages.Away = t.away
+	v.Averages.Variation = t.variation
 }
 
 // loadTable has the measured load of chains. Only the values and the unit are encoded; the

@@ -105,8 +105,8 @@ func TestLoads(t *testing.T) {
 func TestAveragesSurviveSnapshot(t *testing.T) {
 	r := newRig(t, "a")
 	r.chain("x", spec(1), "a")
-	r.do(&SetAverages{[]placement.ChainID{"x"}, []int64{9000}, []int64{2000}})
-	r.refuses(placement.Invalid, &SetAverages{[]placement.ChainID{"x"}, []int64{1}, nil})
+	r.do(&SetAverages{[]placement.ChainID{"x"}, []int64{9000}, []int64{2000}, 100})
+	r.refuses(placement.Invalid, &SetAverages{[]placement.ChainID{"x"}, []int64{1}, nil, 0})
 	v, err := ReadSnapshot(bytes.NewReader(r.bytes()))
 	if err != nil {
 		t.Fatal(err)
@@ -115,5 +115,8 @@ func TestAveragesSurviveSnapshot(t *testing.T) {
 	average, _ := v.Averages.Nodes.Get("a")
 	if latest.Load != 9000 || v.Loads.Unit != 9000 || average.Load != 2000 || v.Averages.Unit != 2000 {
 		t.Errorf("load %d with unit %d, average %d with unit %d", latest.Load, v.Loads.Unit, average.Load, v.Averages.Unit)
+	}
+	if v.Averages.Variation != 100 {
+		t.Errorf("variation %d", v.Averages.Variation)
 	}
 }

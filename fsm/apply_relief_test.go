@@ -52,7 +52,7 @@ func TestSteadyNeedsItsLevel(t *testing.T) {
 	r := newRigAt(t, feature.Steady-1, "a", "b")
 	r.chain("x", spec(1), "a")
 	r.refuses(placement.Unsupported, r.relief("x", "a", "b"))
-	r.refuses(placement.Unsupported, &SetAverages{[]placement.ChainID{"x"}, []int64{2}, []int64{1}})
+	r.refuses(placement.Unsupported, &SetAverages{[]placement.ChainID{"x"}, []int64{2}, []int64{1}, 50})
 	run := r.m.View().Node("a").Incarnation
 	r.refuses(placement.Invalid, &SetCondition{"a", run, placement.ConditionOverloaded, "why"})
 }

@@ -75,9 +75,10 @@ type headerRecord struct {
 	Stretched bool                 `cbor:"26,keyasint,omitempty"`
 
 	// These are of level 13.
-	Churn    churnBuckets `cbor:"27,keyasint,omitempty"`
-	UnitLead int64        `cbor:"28,keyasint,omitempty"` // by how much the unit of the averages exceeds LoadUnit
-	Assigned uint64       `cbor:"29,keyasint,omitempty"`
+	Churn     churnBuckets `cbor:"27,keyasint,omitempty"`
+	UnitLead  int64        `cbor:"28,keyasint,omitempty"` // by how much the unit of the averages exceeds LoadUnit
+	Assigned  uint64       `cbor:"29,keyasint,omitempty"`
+	Variation uint8        `cbor:"30,keyasint,omitempty"`
 }
 
 func (v *View) header() headerRecord {
@@ -101,7 +102,7 @@ func (v *View) header() headerRecord {
 		History: v.decisions.len(), Heartbeat: recordHeartbeat(v.Heartbeat), Acts: v.acts.len(),
 		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
 		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
-		Churn: v.churn, UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned,
+		Churn: v.churn, UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned, Variation: v.Averages.Variation,
 	}
 }
 

@@ -288,6 +288,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.heartbeat = h.Heartbeat.heartbeat()
 	s.owners.ttlMax, s.pools.held = h.LeaseMax, h.Pools.Held
 	s.assigned = h.Assigned
+	s.loads.variation = h.Variation
 	s.loads.latest.unit = h.LoadUnit
 	s.loads.average.unit = h.LoadUnit + h.UnitLead
 	s.owners.stretched = h.Stretched

@@ -99,7 +99,7 @@ func samples() []Body {
 		&ResizeWorker{34, 41, 39}, &SetWorkerCondition{34, placement.WorkerFailing, "why"},
 		&SetWorkerEligibility{"p", 34, "pod", placement.Draining}, &EvictWorker{"p", 34},
 		&RegrantChains{34, []Ownership{{"c1", 27}}}, &RecordCrash{34, true, true}, &StretchLeases{true},
-		&SetAverages{[]placement.ChainID{"c1"}, []int64{1500}, []int64{1200}},
+		&SetAverages{[]placement.ChainID{"c1"}, []int64{1500}, []int64{1200}, 25},
 	}
 }
 

@@ -37,7 +37,7 @@ func (v *View) Fork() *Fork {
 	s.unlisted = unlistedCopies{fork(v.unlisted.byNode), fork(v.unlisted.byChain)}
 	s.tombstones = fork(v.tombstones)
 	s.owners = ownersOf(&v.View)
-	s.loads = loadTables{loadsOf(&v.Loads), loadsOf(&v.Averages), v.Averages.Away}
+	s.loads = loadTables{loadsOf(&v.Loads), loadsOf(&v.Averages), v.Averages.Variation}
 	s.pools = poolsOf(v)
 	s.past = v.past.fork()
 	s.openMoves, s.timers, s.chainMemory = v.OpenMoves, v.timers, v.chainMemory

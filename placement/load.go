@@ -50,17 +50,9 @@ type Loads struct {
 	Unit int64
 	// Pooled has the measured chains of pools, which count in none of the above. nil = none.
 	Pooled Table[ChainID, Load]
-	// Away is the sum of how far each chain's latest load is from its average. Only [View.Averages] has it.
-	Away int64
-}
-
-// Variation returns how far the latest loads are from these averages, as a share of their total. It returns 0
-// if the loads are steady, that is within 2 %.
-func (l *Loads) Variation() float64 {
-	if l.Away <= l.Total.Load/50 {
-		return 0
-	}
-	return min(float64(l.Away)/float64(l.Total.Load), 1)
+	// Variation is how far the latest loads are from their averages, in per cent of the total; 0 = the loads
+	// are steady. Only [View.Averages] has it.
+	Variation uint8
 }
 
 // WeightOf converts a measured load to a weight in millionths.

@@ -16,7 +16,7 @@ const sharedLead = 0.04
 // shares returns by how much equal shares would raise the planned weight of each node, or nil if hand-overs have
 // no reason to go on.
 func (p *pass) shares() map[placement.NodeID]int64 {
-	if !p.sharesKnown && p.view.Loads.Variation() > 0 && p.view.NodesOwn() {
+	if !p.sharesKnown && p.view.Loads.Variation > 0 && p.view.NodesOwn() {
 		p.shared = p.findShares()
 	}
 	p.sharesKnown = true

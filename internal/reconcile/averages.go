@@ -22,6 +22,9 @@ const (
 	shiftLasts  = 6
 )
 
+// steadyPercent is the variation below which loads count as steady.
+const steadyPercent = 2
+
 // trackedLoad is what the leader knows of the load of a chain, in thousandths.
 type trackedLoad struct {
 	latest  int64
@@ -67,13 +70,14 @@ func (t *trackedLoad) watchShift(now placement.Time, halfLife time.Duration, beg
 // stepOf returns the time between two steps of the averages.
 func stepOf(v *placement.View) time.Duration { return min(v.LoadHalfLife()/4, time.Minute) }
 
-// step advances the averages, and marks those that have drifted too far from the state.
-func (l *LoadLog) step(v *placement.View, now placement.Time) {
+// step advances the averages, and marks those that have drifted too far from the state. It returns the
+// variation of the loads.
+func (l *LoadLog) step(v *placement.View, now placement.Time) (variation uint8) {
 	passed := now.Sub(l.stepped)
 	l.stepped = now
 	l.settled = true
 	if v.Averages.Chains == nil {
-		return
+		return 0
 	}
 	drifts, gaps := newDifferences(v), newDifferences(v)
 	v.Averages.Chains.Ascend("", func(id placement.ChainID, committed placement.Load) bool {
@@ -98,6 +102,11 @@ func (l *LoadLog) step(v *placement.View, now placement.Time) {
 		l.settled = l.settled && !gaps.exceeds(d, driftShare)
 		l.chains[d.chain.ID].watchShift(now, v.LoadHalfLife(), gaps.exceeds(d, shift))
 	}
+	percent := 100 * gaps.total / max(float64(v.Averages.Total.Load), 1)
+	if l.settled || percent < steadyPercent {
+		return 0
+	}
+	return uint8(min(percent, 100))
 }
 
 // differences has differences between two loads of chains, and their totals on each node. The noise of many small
@@ -106,6 +115,7 @@ type differences struct {
 	view   *placement.View
 	mean   float64 // the weight of a node
 	list   []difference
+	total  float64 // of their sizes
 	onNode map[placement.NodeID]int64
 }
 
@@ -129,6 +139,7 @@ func (x *differences) add(id placement.ChainID, by int64, owner placement.NodeID
 	}
 	c := x.view.Chain(id)
 	x.list = append(x.list, difference{c, by})
+	x.total += math.Abs(float64(by))
 	for _, h := range c.Holders {
 		x.onNode[h.Node] += placement.Load{Value: by, Owner: owner}.On(c, h.Node)
 	}

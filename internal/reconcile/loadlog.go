@@ -56,11 +56,13 @@ func (l *LoadLog) Next(v *placement.View, now placement.Time, measured map[place
 		l.stepped = now // no average has changed in the time before
 	}
 	l.record(v, now, measured)
+	variation := v.Averages.Variation
 	if v.LoadHalfLife() > 0 && !l.settled && now.Sub(l.stepped) >= stepOf(v) {
-		l.step(v, now)
+		variation = l.step(v, now)
 	}
 	body := l.take(v)
-	if len(body.Chains) == 0 {
+	body.Variation = variation
+	if len(body.Chains) == 0 && (variation == 0) == (v.Averages.Variation == 0) {
 		return nil, nil
 	}
 	l.checked = now

@@ -100,8 +100,8 @@ func (b *bound) findResources() {
 	for k, name := range names {
 		b.resources[k].name = name
 	}
-	if variation := b.view.Loads.Variation(); variation > 0 {
-		b.doubt = doubtAbove + doubtMore*variation
+	if variation := b.view.Loads.Variation; variation > 0 {
+		b.doubt = doubtAbove + doubtMore*float64(variation)/100
 	}
 	size, gauges := scheduler.LoadCapacities(open), make([]gauge, len(b.nodes)*len(b.resources))
 	for i := range b.nodes {

@@ -25,7 +25,8 @@ func (w *World) loads() []fsm.Op {
 	if w.Machine.View().FeatureLevel >= feature.Steady { // any averages will do that differ from the loads
 		averages := slices.Clone(body.Loads)
 		slices.Reverse(averages)
-		op.Body = &fsm.SetAverages{Chains: body.Chains, Loads: body.Loads, Averages: averages}
+		variation := []uint8{0, 5, 100}[len(averages)%3]
+		op.Body = &fsm.SetAverages{Chains: body.Chains, Loads: body.Loads, Averages: averages, Variation: variation}
 	}
 	return []fsm.Op{op}
 }

@@ -70,7 +70,7 @@ chains:
 - {name: hot, count: 300, desired: 1, size: {fixed: 0}, load: {fixed: 100}, start: {nodes: [n1]}}
 - {count: 300, desired: 1, size: {fixed: 0}, load: {fixed: 100}, start: {nodes: [n2]}}
 events: [{at: 1m, load: {group: hot, factor: 1.2}}]`)
-	settled(t, r, 30, 0.13) // from 0.18, to a node at most 6 % above the mean
+	settled(t, r, 30, 0.1) // from 0.18
 }
 
 // Hand-overs level a lasting shift of owned chains that are each too small to matter by themselves.

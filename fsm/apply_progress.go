@@ -7,7 +7,6 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
-	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -30,8 +29,23 @@ func (t *tx) progress(c *placement.Chain, h *placement.Holder, item *placement.R
 		m.Marked = t.now
 		m.MarkedBytes = m.BytesDone
 		t.notePullRate(h.Node, m.Rate)
+		t.noteCrawling(c, m)
 	}
 	return true
+}
+
+// crawlDeadlines is for how many move deadlines a node counts as crawling after it was last seen to.
+const crawlDeadlines = 3
+
+// noteCrawling marks the target of a move if other nodes should be much faster, so that they get the next copies.
+func (t *tx) noteCrawling(c *placement.Chain, m *placement.Move) {
+	v := t.live()
+	size := max(m.BytesTotal, v.SizeOf(c))
+	if v.FasterNodes(m.To, size, float64(size-m.BytesDone)/float64(m.Rate)) != nil {
+		n := *t.node(m.To)
+		n.CrawlsUntil = t.now.Add(crawlDeadlines * t.config.MoveDeadline)
+		t.putNode(&n)
+	}
 }
 
 // timedCopy is the size from which the duration of a finished copy says something about its node.
@@ -78,7 +92,7 @@ func (t *tx) renewWaiting(c *placement.Chain, running *placement.Move) {
 		if d.node != running.To || d.at > recent {
 			return false
 		}
-		if other := t.chain(d.chain); d.chain != c.ID && t.waitsFor(other, c, running) {
+		if other := t.chain(d.chain); d.chain != c.ID && t.waitsFor(other, running) {
 			waiting = append(waiting, other.Clone())
 		}
 		return true
@@ -92,20 +106,15 @@ func (t *tx) renewWaiting(c *placement.Chain, running *placement.Move) {
 	}
 }
 
-// waitsFor reports whether the pull of c is behind the running move of the chain ahead, in the queue of
-// their node. A pull that has begun, or that much younger ones pass, is stuck instead, unless it has to give
-// way to a more urgent one.
-func (t *tx) waitsFor(c, ahead *placement.Chain, running *placement.Move) bool {
+// waitsFor reports whether the pull of c is behind a running move in the queue of their node. A pull that has
+// begun and stopped is stuck instead, unless it had to give way to a more urgent one.
+func (t *tx) waitsFor(c *placement.Chain, running *placement.Move) bool {
 	h, v := c.Holder(running.To), t.live()
 	if h == nil || c.Spec.Acks != nil || c.AwaitsContent || v.LiveCount(c) == 0 {
 		return false // it needs no slot, or could not use one
 	}
 	m := moveTo(c, h.Node, h.Epoch)
-	if m == nil {
-		return false
-	}
-	passed := ahead.Holder(running.To).Since > h.Since.Add(t.config.MoveDeadline)
-	return pulls.Urgency(running.Cause) < pulls.Urgency(m.Cause) || m.BytesDone == 0 && !passed
+	return m != nil && (m.BytesDone == 0 || running.Cause.Urgency() < m.Cause.Urgency())
 }
 
 // moveDeadline is an entry in the index of the moves that are pulling.

@@ -45,18 +45,20 @@ func TestS35WaitingIsNoFailure(t *testing.T) {
 	}
 }
 
-// S35: a copy that never begins while much younger ones do is stuck, unless those are more urgent.
-func TestS35PassedCopyIsStuck(t *testing.T) {
+// S35: a copy that has begun waits if it has to give way to a more urgent one. A finished copy is progress, too.
+func TestS35InterruptedCopyWaits(t *testing.T) {
 	r := newRig(t, "a", "b")
-	r.chain("repair", spec(2), "a")
+	r.chain("stopped", spec(2), "a")
 	r.chain("balance", spec(1), "a")
-	r.chain("young", spec(2), "a")
-	r.do(r.assign("repair", "b"))
+	r.chain("repair", spec(2), "a")
+	r.do(r.assign("stopped", "b"))
 	r.do(r.move(placement.CauseBalance, "balance", "a", "b"))
+	r.advances("stopped", "b")
+	r.advances("balance", "b")
 	r.pass(11 * time.Minute)
-	r.do(r.assign("young", "b"))
-	r.ready("young", "b")
-	if !r.overdue("repair") || r.overdue("balance") {
-		t.Errorf("overdue are the repair %v, the balance move %v", r.overdue("repair"), r.overdue("balance"))
+	r.do(r.assign("repair", "b"))
+	r.ready("repair", "b")
+	if !r.overdue("stopped") || r.overdue("balance") {
+		t.Errorf("overdue are the repair %v, the balance move %v", r.overdue("stopped"), r.overdue("balance"))
 	}
 }

@@ -158,6 +158,7 @@ type nodeRecord struct {
 	PullRate          int64                 `cbor:"35,keyasint,omitempty"` // this and the following: level 13
 	Relief            reliefRecord          `cbor:"36,keyasint,omitzero"`
 	Arrivals          []arrivalRecord       `cbor:"37,keyasint,omitempty"`
+	CrawlsUntil       placement.Time        `cbor:"38,keyasint,omitempty"`
 }
 
 type drainRecord struct {
@@ -195,7 +196,7 @@ func nodeToRecord(n *placement.Node) nodeRecord {
 		(*absenceRecord)(n.Absence), drainToRecord(n.Drain), n.Surveyed,
 		n.Rack, resourcesToRecords(n.Resources), n.LoadCapacity, conditionsToRecords(n.Conditions), n.NonVoter,
 		n.PullRate, reliefRecord(n.Relief),
-		convert(n.Arrivals, func(a placement.Arrival) arrivalRecord { return arrivalRecord(a) }),
+		convert(n.Arrivals, func(a placement.Arrival) arrivalRecord { return arrivalRecord(a) }), n.CrawlsUntil,
 	}
 }
 
@@ -210,7 +211,7 @@ func (r *nodeRecord) node() *placement.Node {
 		Absence: (*placement.Absence)(r.Absence), Drain: r.Drain.drain(), Surveyed: r.Surveyed,
 		Rack: r.Rack, Resources: resourcesFromRecords(r.Resources), LoadCapacity: r.LoadCapacity,
 		Conditions: conditionsFromRecords(r.Conditions), NonVoter: r.NonVoter,
-		PullRate: r.PullRate, Relief: placement.Relief(r.Relief),
+		PullRate: r.PullRate, CrawlsUntil: r.CrawlsUntil, Relief: placement.Relief(r.Relief),
 		Arrivals: convert(r.Arrivals, func(a arrivalRecord) placement.Arrival { return placement.Arrival(a) }),
 	}
 }

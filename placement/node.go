@@ -92,9 +92,10 @@ type Node struct {
 	NonVoter   bool        // it must never vote
 
 	// These are known from feature level 13 on.
-	PullRate int64 // bytes per second of its last large copies; 0 = unknown
-	Relief   Relief
-	Arrivals []Arrival // of late, the oldest first; immutable
+	PullRate    int64 // bytes per second of its last large copies; 0 = unknown
+	CrawlsUntil Time  // it has been much slower at a copy than other nodes should be, so it is their turn until then
+	Relief      Relief
+	Arrivals    []Arrival // of late, the oldest first; immutable
 }
 
 // Drain is what a node had when its drain began. The progress of a drain is relative to it.

@@ -53,7 +53,7 @@ func (n *Node) RestsUntil() Time {
 }
 
 // Suspects returns the chains that seem to have brought an overload to n: each one's leaving cured another
-// node, and n became overloaded when it arrived. They do not move for a node's health.
+// node, and n became overloaded when it arrived.
 func (v *View) Suspects(n *Node) []Arrival {
 	overload := n.Condition(ConditionOverloaded)
 	if overload == nil {
@@ -67,6 +67,21 @@ func (v *View) Suspects(n *Node) []Arrival {
 	}
 	return list
 }
+
+// Staying returns the chains that do not move for a node's health: the suspects of n, and those that have
+// arrived there so lately that they may become suspects.
+func (v *View) Staying(n *Node) []Arrival {
+	list := v.Suspects(n)
+	for _, a := range n.Arrivals {
+		if v.Now < a.StaysUntil() && v.Holds(n.ID, a.Chain) {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// StaysUntil returns until when an overload of the chain's new node may be due to it.
+func (a Arrival) StaysUntil() Time { return a.At.Add(reliefSpan) }
 
 // Near reports whether the arrival is close enough to t to belong to the same trouble.
 func (a Arrival) Near(t Time) bool { return a.At.Sub(t).Abs() < reliefSpan }

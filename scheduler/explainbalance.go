@@ -14,12 +14,26 @@ func (p *pass) explainBalance(c *placement.Chain) {
 	}
 	switch e := p.rule(c); e.outcome {
 	case stays:
+		p.explainOverload(c)
 	case noTarget:
 		p.explainNoTarget(&e)
 	case awaitsRoom:
 		p.gate(GateRoom, false, func() gateText { return roomText(e.to, nil) })
 	case returns, moves:
 		p.openEviction(&e)
+	}
+}
+
+// explainOverload replaces a failed floor by its cause, if that is a poor health which does not count for now.
+func (p *pass) explainOverload(c *placement.Chain) {
+	t := p.trace
+	if last := t.gates[len(t.gates)-1]; last.Name != GateFloor || p.ranker == nil {
+		return
+	}
+	if gate, w := p.overloadText(c); gate != "" {
+		t.gates = t.gates[:len(t.gates)-1]
+		t.failed = t.failed[:len(t.failed)-1]
+		p.gate(gate, false, func() gateText { return w })
 	}
 }
 

@@ -27,6 +27,8 @@ const (
 	GateRoom               = "room"
 	GateGap                = "gap"
 	GateCost               = "cost"
+	GateRelief             = "relief"
+	GateSuspect            = "suspect"
 	GateLasting            = "lasting"
 	GatePool               = "pool"
 )

@@ -199,7 +199,9 @@ func (p *pass) moveText(c *placement.Chain) gateText {
 	default:
 		w.text = fmt.Sprintf("a copy is being moved from node %s to %s", m.From, m.To)
 	}
-	if m.BytesTotal > 0 {
+	if m.BytesDone == 0 && m.Marked != placement.Never {
+		w.text += ", and waits for its turn there"
+	} else if m.BytesTotal > 0 {
 		w.text += fmt.Sprintf(", %d%% done", 100*m.BytesDone/m.BytesTotal)
 	}
 	return w
@@ -320,9 +322,7 @@ func (p *pass) floorText(c *placement.Chain, victim placement.NodeID, score, flo
 	}
 	if score >= floor {
 		w.text = fmt.Sprintf("all copies are on nodes that suit them: the lowest is node %s with a score of %s, and balance moves copies only from nodes below %v (score_floor)", victim, rounded(score), floor)
-		if text, change, ok := p.reliefText(c); ok {
-			w.text, w.change = text, change
-		} else if text, change, ok := p.averageText(c); ok {
+		if text, change, ok := p.averageText(c); ok {
 			w.text, w.change = text, change
 		} else if text, change := p.shortfall(c, victim); text != "" {
 			w.text, w.change = text, change

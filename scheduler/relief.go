@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
-	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -37,34 +36,38 @@ func (p *pass) wakeReliefs() {
 	for _, n := range p.index.nodes.nodes {
 		p.cooling(n.Relief.WaitsUntil())
 		p.cooling(n.RestsUntil())
+		p.cooling(n.CrawlsUntil)
+		for _, a := range n.Arrivals {
+			p.cooling(a.StaysUntil())
+		}
 	}
 }
 
-// reliefText says why the poor health of a node does not move its copy of c, and what would change that.
-// ok is false if nothing holds the copy back.
-func (p *pass) reliefText(c *placement.Chain) (text, change string, ok bool) {
-	if p.ranker == nil {
-		return "", "", false
-	}
-	for i := range c.Holders {
-		n := p.view.Node(c.Holders[i].Node)
-		if n == nil {
+// overloadText says why the poor health of a node does not move its copy of c, with the name of that gate. It returns
+// "" if nothing holds the copy back.
+func (p *pass) overloadText(c *placement.Chain) (gate string, w gateText) {
+	for _, h := range c.Holders {
+		n := p.view.Node(h.Node)
+		if n == nil || p.ignores(c, n.ID) {
 			continue
 		}
 		suspects := p.view.Suspects(n)
 		if k := slices.IndexFunc(suspects, func(a placement.Arrival) bool { return a.Chain == c.ID }); k >= 0 {
-			return fmt.Sprintf("the overload of node %s followed this chain to node %s, so it does not move for that again",
-				suspects[k].From, n.ID), fmt.Sprintf("node %s recovers, or an operator moves the chain", n.ID), true
+			w.text = fmt.Sprintf("the overload of node %s has followed the chain to node %s, so the chain stays there",
+				suspects[k].From, n.ID)
+			w.change = fmt.Sprintf("node %s recovers, or an operator moves the chain", n.ID)
+			return GateSuspect, w
 		}
 		if p.r.MayRelieve(n.ID) {
 			continue
 		}
-		change = "the moves off node " + string(n.ID) + " end, and it stays overloaded"
-		if p.Now < n.Relief.WaitsUntil() {
-			change = fmt.Sprintf("node %s is overloaded in %s", n.ID, p.span(n.Relief.WaitsUntil()))
+		w.text = fmt.Sprintf("node %s gives up copies in rounds because of its run queue or memory, "+
+			"and waits for the effect of the last round", n.ID)
+		w.change = fmt.Sprintf("the moves off node %s have ended, and that has not helped", n.ID)
+		if until := n.Relief.WaitsUntil(); p.Now < until {
+			w.change = fmt.Sprintf("%s have passed, and node %s has not recovered", p.span(until), n.ID)
 		}
-		return fmt.Sprintf("node %s gives up %s for its run queue or memory, and waits for the effect",
-			n.ID, plural.Grouped(n.Relief.Given, "copy", "copies")), change, true
+		return GateRelief, w
 	}
-	return "", "", false
+	return "", w
 }

@@ -308,11 +308,13 @@ func (r *report) followedChains() {
 	if len(chains) == 0 {
 		return
 	}
+	example := chains[0]
+	chains = slices.Compact(slices.Sorted(slices.Values(chains))) // several copies of a chain may be suspects
 	title := "An overload follows " + plural.Form(len(chains), "chain ", "chains ") + list(chains, "and") + "."
 	f := r.add(api.SeverityWarning, "overload-follows-chain", title,
 		causes[0]+" The rebalancer does not move the chain for that again.",
-		"Make it need less, or move it to a larger node: holdfast chain move "+chains[0]+" --to NODE")
-	f.Chain = api.NullString(chains[0])
+		"Make it need less, or move it to a larger node: holdfast chain move "+example+" --to NODE")
+	f.Chain = api.NullString(example)
 	f.Nodes = slices.Compact(nodes)
 }
 

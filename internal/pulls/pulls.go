@@ -11,20 +11,9 @@ const (
 	smallShare = 16
 )
 
-// Urgency returns 0 for repairs, 2 for the rebalancer's moves, and 1 for all others. Lower goes first.
-func Urgency(cause placement.Cause) int64 {
-	switch cause { //nolint:exhaustive // all others are alike
-	case placement.CauseRepair, "":
-		return 0
-	case placement.CauseBalance:
-		return 2
-	}
-	return 1
-}
-
 // Rank returns the place of a pull in the queue: by urgency, and then the oldest first.
 func Rank(cause placement.Cause, epoch placement.Epoch) int64 {
-	return Urgency(cause)<<60 + int64(epoch) //nolint:gosec // epochs have 53 bits
+	return int64(cause.Urgency())<<60 + int64(epoch) //nolint:gosec // epochs have 53 bits
 }
 
 // Slots counts the work that is running on a node.

@@ -14,11 +14,11 @@ const (
 	// A smaller difference does not matter. The state may be that far behind the averages, so a failover loses
 	// no more.
 	driftShare = 0.005
-	// A node has shifted if its load is that far from its average, and shiftNoises times as far as that of the
-	// median node. If that lasts for 1/shiftLasts of the half-life, it is no noise, and the averages of the
+	// A node has shifted if its load is that far from its average, and shiftNoises times as far as the median
+	// node usually is. If that lasts for 1/shiftLasts of the half-life, it is no noise, and the averages of the
 	// chains that caused it begin again.
 	shiftShare  = 0.3
-	shiftNoises = 10
+	shiftNoises = 15
 	shiftLasts  = 6
 )
 
@@ -42,14 +42,15 @@ func (t *trackedLoad) outdates(load int64) bool {
 	return min(t.latest, t.rounded())-load > load/4 || load-max(t.latest, t.rounded()) > load/4
 }
 
-// advance moves the average towards the latest load. A young average is the plain mean of the loads so far,
-// because its first one may be far off: a chain that has just been created often has none.
-func (t *trackedLoad) advance(now placement.Time, passed, halfLife time.Duration) {
+// weightOf returns the weight of a value in an average that began at first, or long ago if that is Never. A young
+// average is the plain mean of the values so far, because its first one may be far off: a chain that has just been
+// created often has no load.
+func weightOf(now, first placement.Time, passed, halfLife time.Duration) float64 {
 	weight := smooth.Weight(passed, halfLife)
-	if t.first != placement.Never {
-		weight = max(weight, passed.Seconds()/(now.Sub(t.first)+passed).Seconds())
+	if first == placement.Never {
+		return weight
 	}
-	t.average += (float64(t.latest) - t.average) * weight
+	return max(weight, passed.Seconds()/(now.Sub(first)+passed).Seconds())
 }
 
 // watchShift lets the average begin again if the chain has been far from it for long. began says whether a node
@@ -85,7 +86,7 @@ func (l *LoadLog) step(v *placement.View, now placement.Time) (variation uint8) 
 		if t == nil {
 			t = l.resume(v, id)
 		}
-		t.advance(now, passed, v.LoadHalfLife())
+		t.average += (float64(t.latest) - t.average) * weightOf(now, t.first, passed, v.LoadHalfLife())
 		drifts.add(id, t.rounded()-committed.Value, committed.Owner)
 		gaps.add(id, t.latest-t.rounded(), committed.Owner)
 		return true
@@ -95,8 +96,7 @@ func (l *LoadLog) step(v *placement.View, now placement.Time) (variation uint8) 
 			l.unsent[d.chain.ID] = true
 		}
 	}
-	median := gaps.median()
-	l.noise = max(median, l.noise+(median-l.noise)*smooth.Weight(passed, v.LoadHalfLife()))
+	l.noise += (gaps.median() - l.noise) * weightOf(now, l.began, passed, v.LoadHalfLife())
 	shift := max(shiftShare, shiftNoises*l.noise)
 	for _, d := range gaps.list {
 		l.settled = l.settled && !gaps.exceeds(d, driftShare)

@@ -22,14 +22,16 @@ type LoadLog struct {
 	checked placement.Time             // when an entry was last proposed, or the term began
 	stepped placement.Time             // when the averages last advanced
 	settled bool                       // the averages are as near to their loads as matters
-	noise   float64                    // the recent peak of how far the median node is from its average, as a share
+	noise   float64                    // the slow average of how far the median node is from its own, as a share
+	began   placement.Time             // the term
 }
 
 // NewLoadLog returns the LoadLog of a term that begins now. It proposes nothing for [LoadsEvery], so that
 // every node has sent its loads by the first entry.
 func NewLoadLog(now placement.Time) *LoadLog {
 	return &LoadLog{
-		chains: map[placement.ChainID]*trackedLoad{}, unsent: map[placement.ChainID]bool{}, checked: now, stepped: now,
+		chains: map[placement.ChainID]*trackedLoad{}, unsent: map[placement.ChainID]bool{},
+		began: now, checked: now, stepped: now,
 	}
 }
 

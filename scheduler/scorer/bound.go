@@ -21,7 +21,7 @@ type bound struct {
 	open      []int // indexes of the nodes that may get copies
 	maxWeight placement.Score
 	adapters  bool                // some node has an adapter
-	suspects  []placement.ChainID // that an overload has followed
+	suspects  []placement.ChainID // that may take an overload with them
 	domains
 	levels
 
@@ -56,6 +56,7 @@ type node struct {
 	overloaded bool // it has that condition
 	waits      bool // for the effect of a relief
 	rests      bool // after a relief, so level does not refill it
+	crawls     bool // its last large copy was much too slow
 }
 
 func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservations) *bound {
@@ -68,8 +69,9 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), fullAt: math.MaxInt64}
 		n.readings = sampled(p, facts)
 		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
+		n.crawls = view.Now < p.CrawlsUntil
 		n.rests = view.Now < p.RestsUntil()
-		for _, a := range view.Suspects(p) {
+		for _, a := range view.Staying(p) {
 			b.suspects = append(b.suspects, a.Chain)
 		}
 		if p.CapacityBytes > 0 {

@@ -165,6 +165,8 @@ func (s *subject) fitnessParts(o *offer, n *node) (list []part) {
 	add("weight", n.weight, "%v of %v", n.Weight, s.maxWeight)
 	if c := n.slow; c != nil {
 		add("health", min(s.healthOn(o.node), s.slowness(n, held)), "%s: %s", c.Kind, c.Why)
+	} else if n.crawls && !held {
+		add("health", s.healthOn(o.node), "a copy to it has been much slower than to other nodes")
 	} else if readings := n.readings.String(); readings != "" {
 		add("health", s.healthOn(o.node), "%s", readings)
 	}

@@ -35,8 +35,11 @@ func (b *bound) slowness(n *node, held bool) float64 {
 	if held && b.view.Now.Sub(n.slow.Since) < slowLasts {
 		return 0.6
 	}
-	return 0.25
+	return slow
 }
+
+// slow is the health of a slow node.
+const slow = 0.25
 
 // customScore returns the custom score of n for the current chain, or 1 if there is none.
 func (b *bound) customScore(n *node) (score float64, known bool) {

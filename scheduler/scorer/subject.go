@@ -15,7 +15,7 @@ type chainContext struct {
 	preferences     *preferences    // nil = none
 	floor, gap      placement.Score
 	missing         int
-	suspect         bool  // an overload has followed it
+	suspect         bool  // it may take an overload with it
 	held            []int // nodes with a holder in any phase
 	stay            []int // nodes whose copy stays
 	apart, together []scheduler.Peers
@@ -150,11 +150,6 @@ func (s *subject) standard() placement.Score {
 func (s *subject) fitnessOn(i int) float64 {
 	custom, _ := s.customScore(&s.nodes[i])
 	return s.fitness(s.current.preferences, i, s.current.holds(i), min(custom, s.healthOn(i)))
-}
-
-func (s *subject) healthOn(i int) float64 {
-	c := &s.current
-	return s.nodes[i].healthFor(c.holds(i), c.suspect, c.floor)
 }
 
 // refuses reports whether the custom scorer refuses n.

@@ -73,6 +73,21 @@ events: [{at: 1m, load: {group: hot, factor: 1.2}}]`)
 	settled(t, r, 30, 0.1) // from 0.18
 }
 
+// Hand-overs spread a shift over many nodes at once. What they cannot level, copies still do soon.
+func TestShiftOfOwnedChains(t *testing.T) {
+	r := play(t, `
+name: x
+duration: 80m
+nodes: [{count: 9}]
+chains:
+- {name: hot, count: 9, spec: {owned: true}, load: {fixed: 100}, start: {nodes: [n1, n2, n3]}}
+- {count: 18, spec: {owned: true}, load: {fixed: 100}, start: {nodes: [n4, n5, n6, n7, n8, n9]}}
+events: [{at: 1h, load: {group: hot, factor: 3}}]`)
+	if last := r.Samples[len(r.Samples)-1]; last.Max > 1.3 {
+		t.Errorf("after 20 minutes, the busiest node has %.2f of the mean, which was 1.8 without moves", last.Max)
+	}
+}
+
 // Hand-overs level a lasting shift of owned chains that are each too small to matter by themselves.
 func TestShiftOfSmallOwnedChains(t *testing.T) {
 	r := play(t, `
@@ -99,6 +114,9 @@ func TestQueueOfCopies(t *testing.T) {
 		{"one node crawls", `config: {balance_moves_max: 0}
 nodes: [{count: 4}, {name: slow, count: 1, bandwidth: 20kB}]
 chains: [{count: 8, desired: 2, size: {fixed: 10GiB}, start: {group: n}}]`, true, 0.5},
+		{"five nodes crawl", `config: {balance_moves_max: 0}
+nodes: [{count: 5}, {name: slow, count: 5, bandwidth: 20kB}]
+chains: [{count: 20, size: {fixed: 20GiB}, start: {group: n}}]`, true, 1.5},
 		{"all are slow", `bandwidth: 1MB
 nodes: [{count: 6}]
 chains: [{count: 12, desired: 2, size: {fixed: 20GiB}}]`, false, 24},
@@ -113,6 +131,21 @@ chains: [{count: 1, desired: 2, size: {fixed: 1GiB}, start: {group: n}}]`, false
 	}
 }
 
+// A crawling move of the rebalancer does not hold up a node that must be emptied.
+func TestCrawlingMoveGivesWay(t *testing.T) {
+	for _, event := range []string{"drain: {nodes: [n1]}", "weight: {nodes: [n1], weight: 0.2}"} {
+		r := play(t, `
+name: x
+duration: 3h
+nodes: [{count: 5}, {name: slow, count: 1, bandwidth: 20kB}]
+chains: [{count: 20, size: {fixed: 10GiB}, start: {group: n}}]
+events: [{at: 5m, `+event+`}]`)
+		if left := r.PerNode[0].Copies; left > 0 {
+			t.Errorf("%s: %d copies are left", event, left)
+		}
+	}
+}
+
 // If no node is faster after all, a repair is begun again only a few times.
 func TestSlowCopyIsNotTriedEverywhere(t *testing.T) {
 	r := play(t, `
@@ -122,7 +155,7 @@ bandwidth: 20kB
 nodes: [{count: 12}]
 chains: [{count: 1, desired: 2, size: {fixed: 1GiB}, start: {holders: [[n1, n2]]}}]
 events: [{at: 1m, lose: {nodes: [n1]}}]`)
-	if !r.Refilled || r.CalledOff.Total != 3 {
+	if !r.Refilled || r.CalledOff.Total == 0 || r.CalledOff.Total > 10 {
 		t.Errorf("refilled %v, after %d moves were called off", r.Refilled, r.CalledOff.Total)
 	}
 }

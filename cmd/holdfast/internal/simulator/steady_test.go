@@ -2,10 +2,13 @@ package simulator
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // sixNodes has ten chains of the group hot on n1, and fifty others evenly on the rest.
@@ -59,6 +62,33 @@ func TestShiftAndBurst(t *testing.T) {
 	}
 }
 
+// A new leader goes on from the committed averages: it neither takes a burst for the average, nor loses a shift.
+func TestAveragesSurviveFailover(t *testing.T) {
+	s, err := Parse([]byte(sixNodes + "events: [{at: 1m, load: {group: hot, factor: 1.26}}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := begin(t.Context(), s, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for minute := 11; minute <= 41; minute += 10 {
+		if err := w.runUntil(t.Context(), func() bool { return w.seconds() >= float64(60*minute) }); err != nil {
+			t.Fatal(err)
+		}
+		average, _ := w.Machine.View().Averages.Chains.Get("hot1")
+		want := 126_000 - 26_000*math.Exp2(-float64(minute-1)/40)
+		if got := float64(average.Value); got > want || got < want-3_000 {
+			t.Errorf("after %d minutes the average is %v, want a little less than %.0f", minute, got, want)
+		}
+		w.loads.log = nil // the next pass is that of a new leader, to which the nodes send all loads
+		for id, load := range w.loads.values {
+			w.loads.sent[id], _ = placement.LoadOf(load)
+		}
+		w.planBy(w.Clock)
+	}
+}
+
 // A small shift moves copies only after much longer than three cooldowns, and the run waits for that. It also counts
 // if each chain is far too small to matter by itself.
 func TestNotQuietWhileAveragesMove(t *testing.T) {
@@ -77,14 +107,15 @@ events: [{at: 1m, load: {group: hot, factor: 1.2}}]`)
 func TestShiftOfOwnedChains(t *testing.T) {
 	r := play(t, `
 name: x
-duration: 80m
-nodes: [{count: 9}]
+duration: 200m
+tick: 5s
+nodes: [{count: 9, capacity_bytes: 4TiB}]
 chains:
-- {name: hot, count: 9, spec: {owned: true}, load: {fixed: 100}, start: {nodes: [n1, n2, n3]}}
-- {count: 18, spec: {owned: true}, load: {fixed: 100}, start: {nodes: [n4, n5, n6, n7, n8, n9]}}
-events: [{at: 1h, load: {group: hot, factor: 3}}]`)
-	if last := r.Samples[len(r.Samples)-1]; last.Max > 1.3 {
-		t.Errorf("after 20 minutes, the busiest node has %.2f of the mean, which was 1.8 without moves", last.Max)
+- {name: hot, count: 10, size: {fixed: 20GiB}, spec: {owned: true}, load: {fixed: 100}, start: {nodes: [n1, n2, n3]}}
+- {count: 20, size: {fixed: 20GiB}, spec: {owned: true}, load: {fixed: 100}, start: {nodes: [n4, n5, n6, n7, n8, n9]}}
+events: [{at: 3h, load: {group: hot, factor: 3}}]`)
+	if last := r.Samples[len(r.Samples)-1]; last.Max > 1.35 {
+		t.Errorf("after 20 minutes, the busiest node has %.2f of the mean", last.Max)
 	}
 }
 

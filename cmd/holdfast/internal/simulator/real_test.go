@@ -41,8 +41,8 @@ func (r *slowRunner) Pull(ctx context.Context, a holder.Assignment) error {
 	return r.Runner.Pull(ctx, a)
 }
 
-// noisyLoads returns the loads of each step and chain. They wander and jump, and those that hot selects triple after
-// an hour.
+// noisyLoads returns the loads of each step and chain. They wander and jump, and those that hot selects grow
+// fivefold after an hour.
 func noisyLoads(seed int64, hot func(chain int) bool) [][]float64 {
 	rng := rand.New(rand.NewPCG(uint64(seed), 1))
 	loads, levels := make([][]float64, realSteps), make([]float64, realChains)
@@ -54,7 +54,7 @@ func noisyLoads(seed int64, hot func(chain int) bool) [][]float64 {
 				load = 100
 			}
 			if hot(chain) && time.Duration(step)*realStep >= time.Hour {
-				load *= 3
+				load *= 5
 			}
 			loads[step] = append(loads[step], math.Round(load))
 		}

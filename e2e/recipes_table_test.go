@@ -86,6 +86,7 @@ var otherRecipes = map[source]string{
 	{"docs/build/workers.md", "Host: ann"}:              "TestStockServers",
 	{"docs/operate/forecasts.md", "a rack is lost"}:     "a scenario needs no cluster",
 	{"docs/operate/forecasts.md", "file: day.csv"}:      "a scenario needs no cluster",
+	{"docs/internals/benchmarks.md", "file: day.csv"}:   "a scenario needs no cluster",
 	{"docs/operate/postgres.md", "archive_mode"}:        "TestBackups",
 	{"docs/operate/runbooks.md", "xargs"}:               "needs databases; make runbooks runs the grant",
 	{"docs/start/cluster.md", "insecure: true"}:         "the subtest backup uses the secured form",

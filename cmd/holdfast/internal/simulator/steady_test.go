@@ -43,6 +43,30 @@ events: [{at: 1m, drift: {share: 1, factor: [0.4, 2], every: 3m}}]`).Moves.Total
 	}
 }
 
+// A node that is 6 % above the mean gives up copies if the loads are steady, but not while they vary.
+func TestSmallDifferenceStaysWhileLoadsVary(t *testing.T) {
+	moves := func(swing int) int {
+		var csv strings.Builder
+		for chain := range 200 {
+			csv.WriteString("100")
+			mean := []int{106, 94}[chain%2] // on n1 and n2
+			for step := range 72 {
+				sign := []int{1, -1}[(chain/2+step)%2] // the swings on a node cancel out
+				fmt.Fprint(&csv, ",", mean+sign*swing)
+			}
+			csv.WriteString("\n")
+		}
+		return replay(t, `
+name: x
+loads: {file: f, every: 5m}
+nodes: [{count: 2}]
+chains: [{count: 200, desired: 1, start: {holders: [[n1], [n2]]}}]`, csv.String()).Moves.Total
+	}
+	if steady, varying := moves(0), moves(30); steady == 0 || varying > 0 {
+		t.Errorf("%d moves with steady loads, and %d with varying ones", steady, varying)
+	}
+}
+
 // A large shift is answered within minutes, and levelled within an hour. A short burst is not answered at all.
 func TestShiftAndBurst(t *testing.T) {
 	for _, factor := range []float64{1.5, 2, 3} {

@@ -141,7 +141,9 @@ func (t *tx) pullAgain(c *placement.Chain, h *placement.Holder) {
 	// An open move to this node, even one that was waiting, continues under the new epoch.
 	if m := moveTo(c, h.Node, h.Epoch); m != nil && m.Phase != placement.MoveDropping {
 		m.Phase, m.ToEpoch, m.BytesDone, m.BytesTotal = placement.MovePulling, epoch, 0, c.SizeBytes()
-		m.Marked, m.MarkedBytes, m.Rate = placement.Never, 0, 0
+		m.Rate = 0 // it is measured anew
+		m.Marked = placement.Never
+		m.MarkedBytes = 0
 		m.Deadline = t.now.Add(t.config.MoveDeadline)
 	} else {
 		t.addMove(c, placement.Decision{To: h.Node, ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore}, placement.Move{

@@ -93,7 +93,7 @@ type Node struct {
 
 	// These are known from feature level 13 on.
 	PullRate    int64 // bytes per second of its last large copies; 0 = unknown
-	CrawlsUntil Time  // it has been much slower at a copy than other nodes should be, so it is their turn until then
+	CrawlsUntil Time  // other nodes get the new copies until then, because this one was much too slow
 	Relief      Relief
 	Arrivals    []Arrival // of late, the oldest first; immutable
 }

@@ -65,7 +65,7 @@ func TestLastHour(t *testing.T) {
 		}
 		check(api.Churn{Moves: 10, Bytes: 10240}, true, "In the last hour: 10 moves, 10.0 KiB.",
 			"holdfast_last_hour_moves 10", "holdfast_last_hour_moved_bytes 10240")
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour) // of simulated time, so that the moves expire
 		check(api.Churn{}, false, "No copy is being made or moved.",
 			"holdfast_last_hour_moves 0", "holdfast_last_hour_moved_bytes 0")
 	})

@@ -36,8 +36,8 @@ type trackedLoad struct {
 
 func (t *trackedLoad) rounded() int64 { return int64(math.Round(t.average)) }
 
-// outdates reports whether both the latest load and the average are more than a quarter to the same side of a
-// committed load. Hand-overs must learn of that, even if the chain is too small to matter by itself.
+// outdates reports whether the latest load and the average are both above, or both below, a committed load by more
+// than a quarter. Hand-overs must learn of that, even if the chain is too small to matter by itself.
 func (t *trackedLoad) outdates(load int64) bool {
 	return min(t.latest, t.rounded())-load > load/4 || load-max(t.latest, t.rounded()) > load/4
 }

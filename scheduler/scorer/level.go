@@ -23,8 +23,8 @@ const (
 	guard = 0.4
 
 	// While measured loads vary, their averages are uncertain, and the last few per cent are not worth a copy.
-	// Load then moves one only off a node that is so many bands above the mean, or to a node that is
-	// doubtBelow times as far below it. Varying by as much as the loads themselves adds doubtMore.
+	// Load then moves one only off a node that is doubtAbove bands above the mean, or to a node that is
+	// doubtBelow times as far below it. A variation of 100 % adds doubtMore bands, a smaller one less.
 	doubtAbove = 0.55
 	doubtMore  = 0.5
 	doubtBelow = 3

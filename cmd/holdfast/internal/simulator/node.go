@@ -80,7 +80,9 @@ func (w *world) boot(n *node) error {
 
 // crash ends the process. The disk stays.
 func (n *node) crash() {
-	n.up, n.reports, n.waiting, n.running = false, nil, nil, nil
+	n.up, n.reports = false, nil
+	n.waiting = nil
+	n.running = nil
 	n.drops, n.pulls = map[placement.ChainID]placement.Epoch{}, map[placement.ChainID]*pull{}
 	n.life++
 }

@@ -187,6 +187,7 @@ type configRecord struct {
 
 	ReturnBanCooldowns placement.BanLength `cbor:"38,keyasint,omitempty"` // level 12
 	LoadHalfLife       placement.HalfLife  `cbor:"39,keyasint,omitempty"` // level 13
+	EvictAfter         time.Duration       `cbor:"40,keyasint,omitempty"` // level 13
 }
 
 type reportRecord struct {

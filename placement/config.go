@@ -107,6 +107,9 @@ type Config struct {
 	// LoadHalfLife is the half-life of the slow average of measured loads, which copies follow. A longer
 	// one makes fewer moves, and answers a shift later. Default 40 min; [NoAverage] turns it off.
 	LoadHalfLife HalfLife
+	// EvictAfter is how long a copy must stay below the floor before the rebalancer evicts it, or hands its
+	// ownership over. Default 0: at once.
+	EvictAfter time.Duration
 }
 
 // DefaultConfig returns the configuration of a new cluster.
@@ -147,6 +150,9 @@ func (c Config) WithoutOwnership() Config {
 // AtLevel returns c as a cluster of that feature level stores it: without the settings that it does
 // not know yet.
 func (c Config) AtLevel(level int) Config {
+	if level < feature.Steady {
+		c.EvictAfter = 0
+	}
 	if level < feature.Steady || c.LoadHalfLife == halfLifeDefault {
 		c.LoadHalfLife = 0
 	}
@@ -186,6 +192,7 @@ func (c Config) Validate() error {
 		at, end time.Duration
 	}{
 		{"cooldown", c.Cooldown, 0, DurationMax},
+		{"evict_after", c.EvictAfter, 0, DurationMax},
 		{"constraint_cooldown", c.ConstraintCooldown, 0, DurationMax},
 		{"tick_interval", c.TickInterval, 100 * time.Millisecond, 10 * time.Second},
 		{"repair_delay", c.RepairDelay, 0, DurationMax},

@@ -95,6 +95,8 @@ type View struct {
 	// Averages has the slow averages of Loads.Chains, which copies follow; see [View.LoadHalfLife].
 	Averages Loads
 
+	Scores []*ScoreTable // the pushed scores, sorted by source; expired tables stay until they are cleared
+
 	Uses Table[NodeID, Resources] // totals of Spec.Uses over each node's holders; nil = none
 }
 

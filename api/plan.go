@@ -26,6 +26,9 @@ type PlanChange struct {
 	DrainWorker []string `json:"drain_worker,omitempty"`
 	// SetPool changes some settings of pools, by pool. Null is the default of a setting.
 	SetPool map[string]map[string]any `json:"set_pool,omitempty"`
+
+	// Scores replaces the pushed scores of some sources, by source. In a forecast, no table expires.
+	Scores map[string][]ScoreRow `json:"scores,omitempty"`
 }
 
 // PlanAdd is a number of empty nodes that join. They have the zone, rack, labels, capabilities,
@@ -87,6 +90,9 @@ type Plan struct {
 
 	// Pools has those whose chains move, wait, or end without a fit owner. It is empty without a quorum.
 	Pools []PlanPool `json:"pools,omitempty" required:"false"`
+
+	// Warnings names the rows of [PlanChange.Scores] that have no effect.
+	Warnings []string `json:"warnings,omitempty" required:"false"`
 }
 
 // PlanPool is what a plan does to the chains of a pool. They are not among its moves and owner changes.

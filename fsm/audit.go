@@ -52,9 +52,10 @@ type subject struct {
 // fromClient reports whether a client of the API sent the operation. Nodes, the leader and
 // the scheduler send no key. Uploads are left out: a busy program would soon replace all
 // other acts. So are a plan, whose parts are acts, and a join, whose process must not be shown.
+// Pushed scores record their few acts themselves.
 func (op *Op) fromClient() bool {
 	switch op.Body.(type) {
-	case *CommitContent, *ApplyPlan, *JoinPool:
+	case *CommitContent, *ApplyPlan, *JoinPool, *PutScores, *RenewScores, *ClearScores:
 		return false
 	}
 	return op.Request.Key != ""

@@ -117,7 +117,7 @@ func internalField(of reflect.Type, name string) bool {
 		"Absence", "Drain", "Surveyed",
 		"Pools", "Members", "Workers", "PoolsHeld", "FormerPoolChains", "PoolOwners", "NodeProcesses", "Created",
 		"Starting", "Holds", "Crashes", "LeasesStretched",
-		"Averages", "Assigned", "PullRate", "CrawlsUntil", "Relief", "Arrivals":
+		"Averages", "Assigned", "PullRate", "CrawlsUntil", "Relief", "Arrivals", "Scores":
 		return true
 	}
 	return false

@@ -73,6 +73,9 @@ const (
 	opEvictChain
 	opStretchLeases
 	opSetAverages
+	opPutScores
+	opRenewScores
+	opClearScores
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -191,6 +194,9 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opEvictChain:           applied((*tx).evictChain),
 	opStretchLeases:        applied((*tx).stretchLeases),
 	opSetAverages:          applied((*tx).setAverages),
+	opPutScores:            applied((*tx).putScores),
+	opRenewScores:          applied((*tx).renewScores),
+	opClearScores:          applied((*tx).clearScores),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

@@ -44,6 +44,7 @@ const (
 	recPool  // this and the following: level 10
 	recWorker
 	recFormer
+	recScores // level 13
 )
 
 type headerRecord struct {
@@ -79,6 +80,7 @@ type headerRecord struct {
 	UnitLead  int64        `cbor:"28,keyasint,omitempty"` // by how much the unit of the averages exceeds LoadUnit
 	Assigned  uint64       `cbor:"29,keyasint,omitempty"`
 	Variation uint8        `cbor:"30,keyasint,omitempty"`
+	Scores    int          `cbor:"31,keyasint,omitempty"`
 }
 
 func (v *View) header() headerRecord {
@@ -103,6 +105,7 @@ func (v *View) header() headerRecord {
 		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
 		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
 		Churn: v.churn, UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned, Variation: v.Averages.Variation,
+		Scores: len(v.Scores),
 	}
 }
 
@@ -181,6 +184,9 @@ func (v *View) WriteTo(out io.Writer) (int64, error) {
 	w.loads(v.Loads.Chains, v.Averages.Chains)
 	w.loads(v.Loads.Pooled, v.Loads.Pooled)
 	v.past.byChain.Scan(func(_ placement.ChainID, p *past) bool { return w.record(recPast, pastToRecord(p)) })
+	for _, t := range v.Scores {
+		w.record(recScores, scoresRecord{t.Source, t.Put, t.Expires, rowsToRecord(t.Rows)})
+	}
 	w.bytes([]byte{byte(recEnd)})
 	sum := w.sum.Sum(nil)
 	w.bytes(sum)

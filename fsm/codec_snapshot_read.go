@@ -177,6 +177,8 @@ func (s *loader) load(kind recordKind, body []byte) error {
 		return s.loadPool(body)
 	case recWorker:
 		return decodeInto(body, s.loadWorker)
+	case recScores:
+		return s.loadScores(body)
 	case recFormer:
 		return decodeInto(body, func(id *placement.ChainID) { s.pools.former.Set(*id, struct{}{}) })
 	default:
@@ -309,6 +311,7 @@ func (s *loader) complete() error {
 	})
 	got := [5]int{s.nodes.Len(), s.chains.Len(), s.tombstones.Len(), s.unlisted.byNode.Len(), s.requests.Len()}
 	if got != s.head.Counts || s.decisions.len() != s.head.History || s.acts.len() != s.head.Acts ||
+		len(s.scores) != s.head.Scores ||
 		s.owners.all.Len() != s.head.Owners || s.loads.latest.chains.Len()+s.loads.latest.pooled.Len() != s.head.Loads ||
 		s.past.byChain.Len() != s.head.Pasts || s.pools.header(s.pools.held) != s.head.Pools || s.pools.members.Len() != s.pools.all.Len() {
 		return fmt.Errorf("%w: it has fewer records than its header says", errSnapshot)

@@ -46,6 +46,7 @@ func samples() []Body {
 	config.BalanceResources, config.DiskFull, config.StateQuota = "load,cpu", 0.9, 1<<30
 	config.ReturnBanCooldowns = 3
 	config.LoadHalfLife = placement.HalfLife(time.Hour)
+	config.EvictAfter = time.Minute
 	return []Body{
 		&Genesis{"cluster", "name", "lineage"}, announce,
 		&Observe{"n1", 7, placement.NodeSuspect}, &MarkCopiesLost{"n1", 7}, &Leave{"n1", "i1", 7}, &RemoveNode{"n1", true},
@@ -100,6 +101,8 @@ func samples() []Body {
 		&SetWorkerEligibility{"p", 34, "pod", placement.Draining}, &EvictWorker{"p", 34},
 		&RegrantChains{34, []Ownership{{"c1", 27}}}, &RecordCrash{34, true, true}, &StretchLeases{true},
 		&SetAverages{[]placement.ChainID{"c1"}, []int64{1500}, []int64{1200}, 25},
+		&PutScores{"probe", time.Minute, rowsRecord{[]string{"c1", "n1"}, [][4]uint32{{1, 2, 3, 42}}}},
+		&RenewScores{"probe", time.Minute, []byte{44}}, &ClearScores{"probe"},
 	}
 }
 
@@ -219,8 +222,10 @@ func TestGoldenLevel12Ops(t *testing.T) {
 			b.Decision.Relief = false
 		case *PutConfig:
 			b.Config.LoadHalfLife = 0
+			b.Config.EvictAfter = 0
 		case *ApplyPlan:
 			b.Config.LoadHalfLife = 0
+			b.Config.EvictAfter = 0
 		default:
 			continue
 		}

@@ -68,6 +68,9 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	if s.rev = max(s.rev, present.Revision); s.level >= feature.Owners {
 		s.rev = skipToClock(s.rev, act.Wall)
 	}
+	if from == otherCluster { // its clock says nothing about the age of the scores, so they keep the time they had left
+		s.delayScores(max(present.Now.Sub(s.now), 0))
+	}
 	s.now = max(s.now, present.Now)
 	s.keepHistory(present, from)
 	s.keepPast(present, from)

@@ -54,6 +54,8 @@ type state struct {
 	pools      poolTable    // level 10
 	churn      churnBuckets // level 13
 
+	scores []*placement.ScoreTable // level 13; views share the slice, so it is replaced instead of changed
+
 	// Derived fields are never encoded, but rebuilt on restore.
 	on                nodeIndex
 	counted           *census // nil until state.census is called
@@ -62,7 +64,7 @@ type state struct {
 	expiries          *btree.Map[string, string]            // request keys by expiry
 	tombstoneExpiries *btree.Map[string, placement.ChainID] // tombstones by expiry
 	reqBytes          int64
-	chainMemory       int64 // of chains, pools and workers; see memoryOfChain
+	chainMemory       int64 // of chains, pools, workers and scores; see memoryOfChain
 	openMoves         placement.OpenMoves
 	deadlines         *btree.BTreeG[moveDeadline] // a fork has only those of its own moves
 	timers            placement.Time              // upper bound of all cooldowns, backoffs and quarantines of chains
@@ -117,7 +119,7 @@ func (s *state) live() placement.View {
 		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.on}, Held: heldTable{s.on}, Uses: usesTable{s.on.nodes},
 		Owners: s.owners.all, Leases: s.owners.leases, LeaseMax: s.owners.ttlMax, LeasesStretched: s.owners.stretched,
 		Pools: s.pools.all, Workers: s.pools.workers, PoolsHeld: s.pools.held, FormerPoolChains: s.pools.former,
-		Members: membersTable{s.pools.members},
+		Members: membersTable{s.pools.members}, Scores: s.scores,
 	}
 }
 

@@ -40,6 +40,7 @@ func (v *View) Fork() *Fork {
 	s.loads = loadTables{loadsOf(&v.Loads), loadsOf(&v.Averages), v.Averages.Variation}
 	s.pools = poolsOf(v)
 	s.past = v.past.fork()
+	s.scores = v.Scores
 	s.openMoves, s.timers, s.chainMemory = v.OpenMoves, v.timers, v.chainMemory
 	m := &Machine{s: s}
 	m.publish(nil)

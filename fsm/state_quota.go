@@ -23,6 +23,8 @@ const (
 	versionMemory   = 512
 	poolMemory      = 2048
 	workerMemory    = 1024
+	tableMemory     = 512 // of pushed scores
+	rowMemory       = 96
 )
 
 // keptShare says for which part of the quota deleted chains and kept versions do not count. Otherwise
@@ -72,6 +74,18 @@ func memoryOfWorker(w *placement.Worker) int64 {
 		n += memoryOfText(l.Key) + memoryOfText(l.Value)
 	}
 	return n
+}
+
+// memoryOfScores returns the estimate for a table, or 0 without one.
+func memoryOfScores(t *placement.ScoreTable) int64 {
+	if t == nil {
+		return 0
+	}
+	n := tableMemory
+	for _, r := range t.Rows {
+		n += rowMemory + len(r.Chain) + len(r.Node) + len(r.Zone)
+	}
+	return int64(n)
 }
 
 // memory returns the estimate for the kept versions of a chain.

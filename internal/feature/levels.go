@@ -51,7 +51,7 @@ const (
 	RoleChange   = 12 // a node's kept versions end with its role
 	Stretch      = 12 // leases are longer while the servers are at their limit
 
-	Steady = 13 // slow load averages, reliefs of nodes in poor health, and moves that wait for their turn
+	Steady = 13 // slow load averages, reliefs of nodes in poor health, moves that wait for their turn, pushed scores
 
 	Latest = 13 // the highest level in this table
 )

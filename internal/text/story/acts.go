@@ -143,6 +143,10 @@ func actTitle(a *fsm.Act, put string) string {
 			settings.add(fmt.Sprintf("%s %v", key, value))
 		}
 		return "Settings: " + settings.list()
+	case "put-scores":
+		return fmt.Sprintf("Source %v begins to push scores", after["source"])
+	case "clear-scores":
+		return fmt.Sprintf("Scores of source %v cleared", fields(a.Before)["source"])
 	case "put-pool":
 		return "Pool " + a.Target + " " + put
 	case "set-worker-eligibility":

@@ -1,0 +1,263 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Limits of pushed scores. The longest TTL is [placement.DurationMax].
+const (
+	ScoreRowsMax    = 10_000 // of one table
+	ScoreSourcesMax = 32
+	ScoreTTLMin     = time.Second
+)
+
+// PutScores replaces the table of a source (docs/concepts/scorers.md#push-scores). Level 13.
+type PutScores struct {
+	Source string        `cbor:"1,keyasint"`
+	TTL    time.Duration `cbor:"2,keyasint"`
+	Rows   rowsRecord    `cbor:"3,keyasint"`
+}
+
+// RenewScores is a small [PutScores] for an unchanged table. It is refused with [placement.StaleGeneration]
+// unless the source still has these rows. Level 13.
+type RenewScores struct {
+	Source string        `cbor:"1,keyasint"`
+	TTL    time.Duration `cbor:"2,keyasint"`
+	SHA256 []byte        `cbor:"3,keyasint"` // of the rows
+}
+
+// ClearScores deletes the table of a source, if it has one. Level 13.
+type ClearScores struct {
+	Source string `cbor:"1,keyasint"`
+}
+
+func (*PutScores) kind() opKind   { return opPutScores }
+func (*RenewScores) kind() opKind { return opRenewScores }
+func (*ClearScores) kind() opKind { return opClearScores }
+
+// NewPutScores returns the operation that gives a source these rows. They must be sorted as in a
+// [placement.ScoreTable].
+func NewPutScores(source string, rows []placement.ScoreRow, ttl time.Duration) *PutScores {
+	return &PutScores{Source: source, TTL: ttl, Rows: rowsToRecord(rows)}
+}
+
+// Renewal returns the operation that has the same effect if the source already has these rows.
+func (b *PutScores) Renewal() *RenewScores {
+	return &RenewScores{Source: b.Source, TTL: b.TTL, SHA256: b.Rows.hash()}
+}
+
+func (t *tx) putScores(b *PutScores) Result {
+	if r := t.checkPush(b.Source, b.TTL); !r.OK() {
+		return r
+	}
+	rows, err := b.Rows.rows()
+	if err != nil {
+		return refuse(placement.Invalid, "%v", err)
+	}
+	old := t.scoreTable(b.Source)
+	if old == nil && len(t.scores) >= ScoreSourcesMax {
+		return refuse(placement.Invalid, "source: %d sources have a table, which is the limit: "+
+			"remove one with holdfast scores clear", len(t.scores))
+	}
+	table := &placement.ScoreTable{Source: b.Source, Rows: rows, Put: t.now, Expires: t.now.Add(b.TTL)}
+	if size, ok := t.hasRoom(t.enforcedQuota(), memoryOfScores(table)-memoryOfScores(old)); !ok {
+		return refuse(placement.QuotaExceeded, "%s", size.refusal("this table of scores"))
+	}
+	t.setScores(b.Source, table)
+	t.nextRevision()
+	if old == nil {
+		t.noteScoresAct("put-scores", nil, table)
+	}
+	return Result{}
+}
+
+func (t *tx) renewScores(b *RenewScores) Result {
+	if r := t.checkPush(b.Source, b.TTL); !r.OK() {
+		return r
+	}
+	old := t.scoreTable(b.Source)
+	if old == nil || !bytes.Equal(rowsToRecord(old.Rows).hash(), b.SHA256) {
+		return refuse(placement.StaleGeneration, "source %s has other scores now; put the whole table", b.Source)
+	}
+	t.setScores(b.Source, &placement.ScoreTable{Source: b.Source, Rows: old.Rows, Put: t.now, Expires: t.now.Add(b.TTL)})
+	t.nextRevision()
+	return Result{}
+}
+
+func (t *tx) clearScores(b *ClearScores) Result {
+	if old := t.scoreTable(b.Source); old != nil {
+		t.setScores(b.Source, nil)
+		t.nextRevision()
+		t.noteScoresAct("clear-scores", old, nil)
+	}
+	return Result{}
+}
+
+// checkPush checks what a put and a renewal have in common.
+func (t *tx) checkPush(source string, ttl time.Duration) Result {
+	if t.level < feature.Steady {
+		return refuse(placement.Unsupported,
+			"scores: every server must first be upgraded; the cluster is at feature level %d", t.level)
+	}
+	if err := placement.CheckScoreSource(source); err != nil {
+		return refuse(placement.Invalid, "source: %v", err)
+	}
+	if ttl < ScoreTTLMin || ttl > placement.DurationMax {
+		return refuse(placement.Invalid, "ttl: %v is not within %v..%v", ttl, ScoreTTLMin, placement.DurationMax)
+	}
+	return Result{}
+}
+
+// noteScoresAct records that a client has added or removed a source. The pushes in between are not
+// recorded, because a pusher would soon replace all other acts.
+func (t *tx) noteScoresAct(name string, before, after *placement.ScoreTable) {
+	if t.op.Request.Key == "" {
+		return
+	}
+	describe := func(table *placement.ScoreTable) string {
+		var all fields
+		if table != nil {
+			all.add("source", jsonText(table.Source))
+			all.add("rows", strconv.Itoa(len(table.Rows)))
+		}
+		return all.String()
+	}
+	t.noteAct(Act{
+		Revision: t.rev, Actor: t.op.Actor, Reason: t.op.Reason, At: t.now, Wall: t.batch.Wall,
+		Act: name, Before: describe(before), After: describe(after),
+	})
+}
+
+func findScores(tables []*placement.ScoreTable, source string) (int, bool) {
+	return slices.BinarySearchFunc(tables, source, func(t *placement.ScoreTable, source string) int {
+		return cmp.Compare(t.Source, source)
+	})
+}
+
+// scoreTable returns the table of a source, or nil.
+func (s *state) scoreTable(source string) *placement.ScoreTable {
+	if i, found := findScores(s.scores, source); found {
+		return s.scores[i]
+	}
+	return nil
+}
+
+// setScores stores the table of a source, or deletes it if table is nil. It adds no [Change]: only the
+// scheduler waits for scores, and it compares the tables of its views.
+func (s *state) setScores(source string, table *placement.ScoreTable) {
+	s.chainMemory += memoryOfScores(table) - memoryOfScores(s.scoreTable(source))
+	s.scores = withTable(s.scores, source, table)
+}
+
+// withTable returns a copy of tables in which source has that table, or none if it is nil.
+func withTable(tables []*placement.ScoreTable, source string, table *placement.ScoreTable) []*placement.ScoreTable {
+	i, found := findScores(tables, source)
+	rest := tables[i+btoi(found):]
+	if table == nil {
+		return slices.Concat(tables[:i], rest)
+	}
+	return slices.Concat(tables[:i], []*placement.ScoreTable{table}, rest)
+}
+
+// WithScores returns a copy of v in which table replaces that of its source, to try it out in a [Fork].
+func (v *View) WithScores(table *placement.ScoreTable) *View {
+	out := *v
+	out.Scores = withTable(v.Scores, table.Source, table)
+	return &out
+}
+
+// delayScores moves the times of all tables by d, for a clock that has jumped although no time has passed.
+func (s *state) delayScores(d time.Duration) {
+	for _, old := range s.scores {
+		table := *old
+		table.Put = old.Put.Add(d)
+		table.Expires = old.Expires.Add(d)
+		s.setScores(table.Source, &table)
+	}
+}
+
+// rowsRecord has the rows of a table. It has each name once, so that a large table fits one entry.
+type rowsRecord struct {
+	Names []string    `cbor:"1,keyasint,omitempty"` // in the order of their first use
+	Cells [][4]uint32 `cbor:"2,keyasint,omitempty"` // chain, node and zone as indexes of Names; then the score
+}
+
+func rowsToRecord(rows []placement.ScoreRow) (r rowsRecord) {
+	indexes := map[string]uint32{}
+	index := func(name string) uint32 {
+		i, known := indexes[name]
+		if !known {
+			i = uint32(len(r.Names)) //nolint:gosec // a table is far smaller
+			indexes[name] = i
+			r.Names = append(r.Names, name)
+		}
+		return i
+	}
+	for _, row := range rows {
+		score := uint32(min(uint64(row.Score), uint64(placement.ScoreOne)+1)) //nolint:gosec // a bad score stays bad
+		r.Cells = append(r.Cells, [4]uint32{index(row.Chain), index(string(row.Node)), index(row.Zone), score})
+	}
+	return r
+}
+
+// rows returns the rows, or an error unless they are valid, in order, and within the limit.
+func (r rowsRecord) rows() ([]placement.ScoreRow, error) {
+	if len(r.Cells) > ScoreRowsMax {
+		return nil, fmt.Errorf("rows: %d given, at most %d are allowed", len(r.Cells), ScoreRowsMax)
+	}
+	rows := make([]placement.ScoreRow, len(r.Cells))
+	for i, c := range r.Cells {
+		if int64(max(c[0], c[1], c[2])) >= int64(len(r.Names)) {
+			return nil, errors.New("rows: a name is missing")
+		}
+		rows[i] = placement.ScoreRow{
+			Chain: r.Names[c[0]], Node: placement.NodeID(r.Names[c[1]]), Zone: r.Names[c[2]], Score: placement.Score(c[3]),
+		}
+		if err := rows[i].Check(); err != nil {
+			return nil, fmt.Errorf("rows[%d].%w", i, err)
+		}
+		if i > 0 && rows[i-1].Compare(rows[i]) >= 0 {
+			return nil, fmt.Errorf("rows[%d]: the rows must be sorted by chain, node and zone, and not repeat", i)
+		}
+	}
+	return rows, nil
+}
+
+func (r rowsRecord) hash() []byte {
+	sum := sha256.New()
+	if err := modes.enc.NewEncoder(sum).Encode(r); err != nil {
+		panic(err) // all fields are plain
+	}
+	return sum.Sum(nil)
+}
+
+// scoresRecord is a table in a snapshot.
+type scoresRecord struct {
+	Source  string         `cbor:"1,keyasint"`
+	Put     placement.Time `cbor:"2,keyasint"`
+	Expires placement.Time `cbor:"3,keyasint"`
+	Rows    rowsRecord     `cbor:"4,keyasint"`
+}
+
+func (s *loader) loadScores(body []byte) error {
+	var r scoresRecord
+	if err := decodeRecord(body, &r); err != nil {
+		return err
+	}
+	rows, err := r.Rows.rows()
+	if err != nil {
+		return fmt.Errorf("%w: the scores of source %.80q: %w", errSnapshot, r.Source, err)
+	}
+	s.setScores(r.Source, &placement.ScoreTable{Source: r.Source, Rows: rows, Put: r.Put, Expires: r.Expires})
+	return nil
+}

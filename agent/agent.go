@@ -179,19 +179,21 @@ func (a *Agent) run(ctx context.Context) error {
 		ln.Close()
 		return err
 	}
-	defer r.parts.Wait()
-	defer r.own.stop()
+	// No wait is deferred. After a panic, nothing would end the parts, and the process would hang.
 	r.launch(func() error { return r.own.serve(ln, a.ports.listen) })
 	a.log.Info("serving the API; the node is not ready yet", "http", a.HTTPAddr())
 	opened := context.AfterFunc(ctx, func() { a.beginStop(nil) })
 	stopStore, err := r.startStore()
 	opened()
-	if err != nil {
-		return err
+	if err == nil {
+		stopMeasuring := r.startMeasuring()
+		err = r.run(ctx)
+		stopMeasuring()
+		stopStore()
 	}
-	defer stopStore()
-	defer r.startMeasuring()()
-	return r.run(ctx)
+	r.own.stop()
+	r.parts.Wait()
+	return err
 }
 
 // bind binds the API port.

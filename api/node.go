@@ -55,7 +55,7 @@ type Node struct {
 
 // Condition is something that is wrong with a node.
 type Condition struct {
-	Kind  string      `json:"kind"` // failing (why it is not alive), slow-disk, slow-link, service, certificate, name, gossip, raft, calls
+	Kind  string      `json:"kind"` // failing (why it is not alive), slow-disk, slow-link, service, certificate, name, gossip, raft, calls, stalled
 	Why   string      `json:"why"`
 	Since ClusterTime `json:"since"`
 }

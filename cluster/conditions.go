@@ -39,5 +39,8 @@ func (n *Node) OwnConditions() []placement.Condition {
 	for _, kind := range slices.Sorted(maps.Keys(c.why)) {
 		list = append(list, placement.Condition{Kind: kind, Why: c.why[kind]})
 	}
+	if why := n.leader.Stalled(); why != "" {
+		list = append(list, placement.Condition{Kind: placement.ConditionStalled, Why: why})
+	}
 	return list
 }

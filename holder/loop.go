@@ -92,7 +92,6 @@ func New(cfg Config) (*Loop, error) {
 func (l *Loop) Run(ctx context.Context) error {
 	r := newRun(ctx, l.cfg)
 	r.lineage = &l.lineage
-	defer r.workers.Wait()
 	r.spawn(r.watch)
 	var lost <-chan struct{}
 	if watcher, ok := l.cfg.Runner.(Watcher); ok {
@@ -103,6 +102,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
+			r.workers.Wait()
 			return ctx.Err()
 		case event := <-r.events:
 			event()

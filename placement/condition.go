@@ -38,9 +38,12 @@ const (
 // ConditionOverloaded says that the run queue or the memory of a node is too high, and has not recovered.
 const ConditionOverloaded ConditionKind = "overloaded"
 
+// ConditionStalled says that a pass which a node began as the leader makes no progress.
+const ConditionStalled ConditionKind = "stalled"
+
 // Level returns the feature level from which the state has conditions of a known kind.
 func (k ConditionKind) Level() int {
-	if k == ConditionOverloaded {
+	if k == ConditionOverloaded || k == ConditionStalled {
 		return feature.Steady
 	}
 	if k == ConditionGossip || k == ConditionRaft || k == ConditionCalls {
@@ -53,7 +56,7 @@ func (k ConditionKind) Level() int {
 func (k ConditionKind) Known() bool {
 	switch k { //nolint:exhaustive // the others are those of workers
 	case ConditionFailing, ConditionSlowDisk, ConditionSlowLink, ConditionService, ConditionCertificate, ConditionName,
-		ConditionGossip, ConditionRaft, ConditionCalls, ConditionOverloaded:
+		ConditionGossip, ConditionRaft, ConditionCalls, ConditionOverloaded, ConditionStalled:
 		return true
 	}
 	return false

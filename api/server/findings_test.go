@@ -164,3 +164,28 @@ func TestFailingServicesDoNotTakeOver(t *testing.T) {
 	expect(true, api.SeverityCritical)
 	into[api.Chain](t, ask(t, s, "POST", "/v1/chains/a/handover", `{"to":"n2"}`), http.StatusAccepted)
 }
+
+// A stalled node must not be ready. While it leads, the finding must be critical at every node.
+func TestStalledNode(t *testing.T) {
+	const why = "its pass for pools has made no progress"
+	b := newBackend(t)
+	_, s := b.serve("n2", func(c *Config) {
+		c.OwnConditions = func() []placement.Condition {
+			return []placement.Condition{{Kind: placement.ConditionStalled, Why: why}}
+		}
+	})
+	ready := ask(t, s, "GET", "/readyz", "")
+	if ready.Code != http.StatusServiceUnavailable || !strings.Contains(ready.Body.String(), why) {
+		t.Errorf("/readyz: %d %s", ready.Code, ready.Body)
+	}
+	b.condition("n1", placement.ConditionStalled, why)
+	status := into[api.ClusterStatus](t, ask(t, s, "GET", "/v1/status", ""), http.StatusOK)
+	var got []string
+	for _, f := range status.Findings {
+		got = append(got, f.Severity+" "+f.Title)
+	}
+	want := []string{"critical n1 has stalled as the leader.", "warning n2 has stalled as the leader."}
+	if !slices.Equal(got, want) {
+		t.Errorf("the findings are %q, want %q", got, want)
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/openapi"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // addRoutes adds all routes.
@@ -76,6 +77,7 @@ func (s *Server) getLive(w http.ResponseWriter, _ *http.Request) error {
 func (s *Server) getReady(w http.ResponseWriter, r *http.Request) error {
 	status := s.cfg.Leadership.Status()
 	join := s.joinStatus()
+	stalled := s.whyStalled()
 	leader := r.URL.Query().Get("leader")
 	switch {
 	case leader != "" && leader != "0" && leader != "1":
@@ -84,6 +86,8 @@ func (s *Server) getReady(w http.ResponseWriter, r *http.Request) error {
 		return nodeFailed()
 	case join != nil:
 		return notJoined(join)
+	case stalled != "":
+		return api.NewProblem(api.NotReady, "the node has stalled as the leader: %s", stalled)
 	case status.Behind != "":
 		return api.NewProblem(api.NotReady, "%s", status.Behind)
 	case !status.Ready:
@@ -92,6 +96,19 @@ func (s *Server) getReady(w http.ResponseWriter, r *http.Request) error {
 		return api.NewProblem(api.NotReady, "the log is replayed, but no leader is known")
 	}
 	return text(w, "ok\n")
+}
+
+// whyStalled returns the cause of this node's condition [placement.ConditionStalled], or "".
+func (s *Server) whyStalled() string {
+	if s.cfg.OwnConditions == nil {
+		return ""
+	}
+	for _, c := range s.cfg.OwnConditions() {
+		if c.Kind == placement.ConditionStalled {
+			return c.Why
+		}
+	}
+	return ""
 }
 
 func text(w http.ResponseWriter, s string) error {

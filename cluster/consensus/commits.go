@@ -146,7 +146,6 @@ func (n *commitNews) reset() {
 // run sends the news until closed closes, and returns when all are answered.
 func (n *commitNews) run(closed <-chan struct{}) {
 	var sending sync.WaitGroup
-	defer sending.Wait()
 	var next time.Time // of the next round, if there were no bursts
 	for {
 		changed := n.changed.Next()
@@ -171,6 +170,7 @@ func (n *commitNews) run(closed <-chan struct{}) {
 		case <-changed:
 		case <-rested:
 		case <-closed:
+			sending.Wait()
 			return
 		}
 	}

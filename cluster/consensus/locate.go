@@ -114,11 +114,11 @@ func (r *Runtime) candidates(instance string) []string {
 // until ctx ends.
 func (r *Runtime) Locate(ctx context.Context) error {
 	var searches sync.WaitGroup
-	defer searches.Wait()
 	for l := r.locator; ; {
 		select {
 		case <-l.wake:
 		case <-ctx.Done():
+			searches.Wait()
 			return nil
 		}
 		l.mu.Lock()

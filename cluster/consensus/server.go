@@ -98,9 +98,10 @@ func (r *Runtime) stopServer(s *server) error {
 	s.trans.Close()
 	r.cfg.Port.CloseStreams(transport.KindRaft)
 	s.trans.CloseStreams()
-	defer s.forwarding.Wait()
-	defer s.trans.repeating.Wait()
-	return down.Error()
+	err := down.Error()
+	s.trans.repeating.Wait()
+	s.forwarding.Wait()
+	return err
 }
 
 // heartbeatChange is a request to the goroutine of Run.

@@ -26,7 +26,6 @@ func (t *Term) WatchLog(ctx context.Context) {
 	r := t.runtime
 	log := r.storage.Load().log
 	var asking sync.WaitGroup
-	defer asking.Wait()
 	others := newLeaseVerifier(r, t.raft, t.Number)
 	others.write = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() } // this node does not count
 	for wait.Sleep(ctx, stallEvery) {
@@ -44,6 +43,7 @@ func (t *Term) WatchLog(ctx context.Context) {
 		// raft learns of the next term only when the write ends, so the outcome is not known here.
 		_ = t.handOver(ctx, r.successors(t.otherVoters()), t.CommitIndex())
 	}
+	asking.Wait()
 }
 
 // successors returns the voters that are not slow and not failing, or all if there is none. Of these,
@@ -52,7 +52,7 @@ func (r *Runtime) successors(voters []raft.Server) []raft.Server {
 	nodes := NodesByInstance(r.View())
 	fit := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		n := nodes[string(s.ID)]
-		return n != nil && (n.Slow() || n.State == placement.NodeSick)
+		return n != nil && (n.Slow() || n.State == placement.NodeSick || n.Condition(placement.ConditionStalled) != nil)
 	})
 	if len(fit) == 0 {
 		return voters

@@ -123,14 +123,14 @@ func (v *verifier) confirm(ctx context.Context) error {
 // share the next round.
 func (v *verifier) run(ctx context.Context) {
 	var asking sync.WaitGroup
-	defer asking.Wait()
-	defer close(v.closed)
 	for {
 		var waiting []chan error
 		select {
 		case one := <-v.queue:
 			waiting = append(waiting, one)
 		case <-ctx.Done():
+			close(v.closed)
+			asking.Wait()
 			return
 		}
 		if v.gather > 0 {

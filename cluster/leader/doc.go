@@ -10,14 +10,15 @@
 // This package does not know how nodes join, what a probe checks, or how entries are
 // replicated.
 //
-// New starts nothing. Lead returns when all its goroutines have ended. The other methods
-// are safe for concurrent use.
+// New starts nothing. Lead returns when all its goroutines have ended, unless a pass hangs
+// (watchdog.go). Nothing recovers their panics. The other methods are safe for concurrent use.
 //
 // # Files
 //
 //	loop, pass, evidence                     a term, and the calls of package reconcile
 //	probe, examine, slow, links, conditions  what the leader observes of nodes
 //	leases, yield, workers, ownertimes       renewals and hand-overs
+//	watchdog                                 passes that make no progress
 //	clock, heardclock, outage                cluster time, and the times without a leader
 //	voters, removal, level                   changes of the membership and the feature level
 //

@@ -72,12 +72,12 @@ func (r *readings) confirmed(kind placement.ConditionKind, why string) string {
 // examine runs until ctx ends.
 func (t *leadership) examine(ctx context.Context, cutOff *time.Time) {
 	e := &examiner{leadership: t, nodes: map[placement.NodeID]*readings{}, results: make(chan func()), cutOff: cutOff}
-	defer e.inFlight.Wait()
 	tick := time.NewTicker(examineEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
+			e.inFlight.Wait()
 			return
 		case record := <-e.results:
 			record()
@@ -184,6 +184,7 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 		if r == nil { // it is dead, and that says it all
 			ops = append(ops, e.condition(view, n, placement.ConditionSlowDisk, "")...)
 			ops = append(ops, e.condition(view, n, placement.ConditionSlowLink, "")...)
+			ops = append(ops, e.condition(view, n, placement.ConditionStalled, "")...)
 			return true
 		}
 		disk, link := whySlowDisk(r.answer.Disk, disks), r.link.whySlow(links, e.inOtherZone(view, n))
@@ -207,7 +208,9 @@ func (e *examiner) judge(ctx context.Context, view *fsm.View) {
 			ops = append(ops, e.slowness(view, n, placement.ConditionSlowLink, link)...)
 		}
 		if !r.answered.IsZero() {
-			for _, kind := range []placement.ConditionKind{placement.ConditionCertificate, placement.ConditionName} {
+			for _, kind := range []placement.ConditionKind{
+				placement.ConditionCertificate, placement.ConditionName, placement.ConditionStalled,
+			} {
 				ops = append(ops, e.condition(view, n, kind, r.answer.Conditions[kind])...)
 			}
 		}

@@ -81,8 +81,10 @@ type Config struct {
 type Loop struct {
 	cfg     Config
 	current atomic.Pointer[leadership] // nil while this node does not lead
-	cutOff  time.Time                  // when it last handed over because it could not probe the voters
+	cutOff  time.Time                  // when it last handed over without knowing a fit successor
 	heard   heardClock
+
+	watchdog atomic.Pointer[watchdog] // of the last term that this node has led
 
 	contacts contacts
 	led      uint64 // the last term that this node has led
@@ -104,7 +106,8 @@ type leadership struct {
 	workersChanged      chan struct{} // size 1: another worker can get chains
 	standings           standings.Table
 	standingsChanged    chan struct{} // size 1: they have news
-	ownerTimes          ownerTimes    // belongs to the goroutine of the passes
+	watchdog            *watchdog
+	ownerTimes          ownerTimes // belongs to the goroutine of the passes
 }
 
 // Lead leads one term, from the election to its end. The consensus runtime calls it.
@@ -120,9 +123,12 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		observationsChanged: make(chan struct{}, 1),
 		workersChanged:      make(chan struct{}, 1),
 		standingsChanged:    make(chan struct{}, 1),
+		watchdog:            new(watchdog),
 	}
 	t.steward = t.newSteward()
+	ctx, cancel := context.WithCancel(ctx)
 	defer term.Start(ctx, t.clock.read)()
+	defer cancel() // before the wait, which would otherwise hold a panic back for ever
 	if !t.commitFirstEntry(ctx) {
 		return
 	}
@@ -130,15 +136,10 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	t.lineage = t.Consensus.View().Lineage
 	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
 		"scorer", t.Registry.Name())
-	var parts sync.WaitGroup
-	defer parts.Wait()
+	l.watchdog.Store(t.watchdog)
 	l.current.Store(t)
 	withdraw := term.Serve()
-	defer func() {
-		withdraw()
-		l.current.Store(nil)
-		t.Logger.Info("no longer leader", "term", term.Number)
-	}()
+	var parts sync.WaitGroup
 	if t.Contact != nil && l.led != term.Number && t.Consensus.View().FeatureLevel >= fsm.OutageLevel {
 		parts.Go(func() { t.recordOutage(ctx, l.contacts.before(term.Number)) })
 	}
@@ -152,7 +153,17 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	if t.Echo != nil {
 		parts.Go(func() { t.examine(ctx, &l.cutOff) })
 	}
-	t.run(ctx)
+	parts.Go(func() { t.run(ctx) })
+	ended := make(chan struct{})
+	go func() {
+		parts.Wait()
+		close(ended)
+	}()
+	t.watch(ctx, ctx.Done())
+	withdraw()
+	l.current.Store(nil)
+	t.Logger.Info("no longer leader", "term", term.Number)
+	t.watch(ctx, ended)
 }
 
 // commitFirstEntry commits the first entry of the term, which advances cluster time. In a

@@ -34,6 +34,7 @@ func (t *leadership) newLeader() *reconcile.Leader {
 
 // run makes passes until ctx ends.
 func (t *leadership) run(ctx context.Context) {
+	defer t.watchdog.nodes.wait()
 	for first := true; ctx.Err() == nil; first = false {
 		view := t.Consensus.View()
 		began := time.Now()
@@ -55,6 +56,7 @@ func (t *leadership) run(ctx context.Context) {
 // pass proposes the entries of one pass. It reports whether any had operations.
 func (t *leadership) pass(ctx context.Context) (busy bool) {
 	for ctx.Err() == nil {
+		t.watchdog.nodes.step()
 		t.ownerTimes.observe(t.Consensus.View(), t.Metrics)
 		p := t.leader.Next()
 		if p == nil {
@@ -94,7 +96,9 @@ func (t *leadership) propose(ctx context.Context, p *reconcile.Proposal) {
 	t.reportNodes(p)
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
+	t.watchdog.nodes.wait()
 	results, err := t.term.Propose(ctx, consensus.Fence{Term: p.Term, ConfigAt: p.ConfigAt}, p.Ops...)
+	t.watchdog.nodes.step()
 	pause := t.leader.Settle(p, results, err)
 	switch {
 	case err == nil && pause:

@@ -33,7 +33,6 @@ type prober struct {
 // probe probes every member, including this node, until ctx ends.
 func (t *leadership) probe(ctx context.Context) {
 	p := &prober{term: t, slots: make(chan struct{}, probesMax), probing: map[placement.NodeID]bool{}}
-	defer p.inFlight.Wait()
 	for ctx.Err() == nil {
 		began := time.Now()
 		var due []*placement.Node
@@ -48,6 +47,7 @@ func (t *leadership) probe(ctx context.Context) {
 		}
 		wait.Sleep(ctx, probeEvery-time.Since(began))
 	}
+	p.inFlight.Wait()
 }
 
 // start probes one node, unless a probe of it is in progress. It waits while too many

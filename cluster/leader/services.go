@@ -106,7 +106,6 @@ func (t *leadership) checkRound(ctx context.Context, view *fsm.View, cases []ser
 		return true
 	})
 	var all sync.WaitGroup
-	defer all.Wait()
 	slots := make(chan struct{}, servicesMax)
 	for _, c := range cases {
 		others := alive // in a cluster of one, the node checks itself
@@ -121,6 +120,7 @@ func (t *leadership) checkRound(ctx context.Context, view *fsm.View, cases []ser
 			}
 		})
 	}
+	all.Wait()
 }
 
 // askWitnesses has some nodes check one service at the same time.

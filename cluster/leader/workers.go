@@ -90,12 +90,15 @@ func (t *leadership) commitRound(ctx context.Context, f consensus.Fence, round *
 // for nodes delays it, nor it them.
 func (t *leadership) runPools(ctx context.Context) {
 	scored := scoredPools{running: map[placement.PoolID]context.CancelFunc{}}
-	defer scored.all.Wait()
+	defer t.watchdog.pools.wait()
 	for ctx.Err() == nil {
+		t.watchdog.pools.step()
 		view := t.Consensus.View()
 		scored.follow(ctx, t, view)
 		round, more := t.steward.Pass()
+		t.watchdog.pools.wait()
 		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number}, round)
+		t.watchdog.pools.step()
 		progress := t.steward.Settle(round, results)
 		t.reportPools(round.Ops, results)
 		if err != nil && ctx.Err() == nil {
@@ -106,9 +109,12 @@ func (t *leadership) runPools(ctx context.Context) {
 		case len(round.Ops) > 0:
 			wait.Sleep(ctx, proposeRetry)
 		default:
+			t.watchdog.pools.wait()
 			t.awaitPools(ctx, view)
 		}
 	}
+	t.watchdog.pools.step() // so that the term does not wait for ever for a scorer that hangs
+	scored.all.Wait()
 }
 
 // awaitPools waits until a pass may find something to do. Without a pool, only a new state can cause that.

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -16,8 +17,8 @@ import (
 const (
 	yieldFailures = 2               // consecutive failed probes
 	yieldEvery    = 2 * time.Second // between two attempts
-	// cutOffEvery is the time between two hand-overs of one node that cannot probe the voters. The next
-	// leader may fare no better.
+	// cutOffEvery is the time between two hand-overs of one node that knows no fit successor: it cannot probe
+	// the voters, or their passes have stalled, too. The next leader may fare no better.
 	cutOffEvery = time.Minute
 )
 
@@ -49,7 +50,8 @@ func (t *leadership) voterHealth(view *fsm.View) (v voterHealth) {
 			if silent++; silent == 1 || seen.Failures < failures {
 				failures = seen.Failures
 			}
-		case seen.Successes > 0 && n.State == placement.NodeAlive && !n.Slow() && connected(n):
+		case seen.Successes > 0 && n.State == placement.NodeAlive && !n.Slow() && connected(n) &&
+			n.Condition(placement.ConditionStalled) == nil:
 			v.fit = append(v.fit, s)
 		}
 	}
@@ -59,16 +61,21 @@ func (t *leadership) voterHealth(view *fsm.View) (v voterHealth) {
 	return v
 }
 
-// yield hands leadership over if this node is slow, fails its own check, or cannot probe the voters.
+// yield hands leadership over if this node is slow, fails its own check, cannot probe the voters, or has a
+// pass that has stalled.
 // slow is why it is slow or unreachable by the latest readings, or "". It reports whether the node has handed over.
 func (e *examiner) yield(ctx context.Context, view *fsm.View, slow string) bool {
 	if time.Since(e.yielded) < yieldEvery {
 		return false
 	}
-	v, why := e.voterHealth(view), slow
+	stalled := e.watchdog.whyStalled()
+	v, why := e.voterHealth(view), cmp.Or(stalled, slow)
+	mayGuess := e.cutOff.IsZero() || time.Since(*e.cutOff) >= cutOffEvery
 	switch self := view.Node(e.Node); {
-	case v.silent >= yieldFailures && (e.cutOff.IsZero() || time.Since(*e.cutOff) >= cutOffEvery):
+	case v.silent >= yieldFailures && mayGuess:
 		why, *e.cutOff = "no majority of the voters answers its probes", time.Now()
+	case len(v.fit) == 0 && stalled != "" && mayGuess:
+		*e.cutOff = time.Now()
 	case len(v.fit) == 0:
 		return false
 	case v.own.Failures >= yieldFailures:
@@ -78,7 +85,8 @@ func (e *examiner) yield(ctx context.Context, view *fsm.View, slow string) bool 
 	case why == "":
 		return false
 	}
-	e.Logger.Warn("this node should not lead: handing over", "why", why)
+	// A log that nobody reads may be what has stalled the pass, so the hand-over does not wait for it.
+	e.inFlight.Go(func() { e.Logger.Warn("this node should not lead: handing over", "why", why) })
 	transferring, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	err := e.term.TransferAmong(transferring, v.fit)

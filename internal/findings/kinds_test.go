@@ -20,6 +20,7 @@ var kindRows = map[string][]kindRow{
 	api.SeverityCritical: {
 		{"no-leader", "the answering node knows no leader"},
 		{"not-joined", "the answering node has not joined a cluster"},
+		{"node-stalled", "a pass of the leader makes no progress; a warning once another node leads"},
 		{"states-differ", "the nodes' replicated states differ"},
 		{"chains-unavailable", "chains have no live copy"},
 		{"seals-missing", "chains with acks have lost their primary, and have no new one"},

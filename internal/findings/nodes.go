@@ -157,6 +157,9 @@ func (n *Node) Troubles() []Trouble {
 		case placement.ConditionOverloaded:
 			add("overloaded", c.Why, kind, "is overloaded", "are overloaded",
 				"Look for what uses its processors or memory. To see what leaves it: holdfast node explain NODE")
+		case placement.ConditionStalled:
+			add("stalled", c.Why, kind, "has stalled as the leader", "have stalled as leaders",
+				"Save its /debug/pprof/goroutine?debug=2 for a bug report, and then restart it.")
 		default: // of a later version
 			add(c.Kind, c.Why, kind, "has a problem", "have problems", "To see more: holdfast node show NODE")
 		}
@@ -269,7 +272,8 @@ func (r *report) nodes() {
 		critical := kind == "node-service" && r.allServicesFail()
 		for i := range all {
 			ids = append(ids, all[i].id)
-			if critical {
+			leads := r.Status.Leader != nil && r.Status.Leader.Node == all[i].id
+			if critical || (kind == "node-stalled" && leads) {
 				all[i].severity = api.SeverityCritical
 			}
 		}
@@ -278,7 +282,11 @@ func (r *report) nodes() {
 			r.add(t.severity, kind, r.machines(ids)+" "+plural.Form(len(ids), t.one, t.many)+".",
 				fmt.Sprintf("%s does not hear %s by gossip.", r.Status.Node, list(ids, "and")), "").Nodes = ids
 		case len(all) > NamesMax:
-			r.add(t.severity, kind, r.machines(ids)+" "+t.many+".",
+			severity := t.severity
+			if slices.ContainsFunc(all, func(t troubled) bool { return t.severity == api.SeverityCritical }) {
+				severity = api.SeverityCritical
+			}
+			r.add(severity, kind, r.machines(ids)+" "+t.many+".",
 				fmt.Sprintf("They are %s. %s (%s): %s.", list(ids, "and"), t.id, t.State, t.Why), "To see each with its cause: holdfast node list").Nodes = ids
 		default:
 			for _, t := range all {

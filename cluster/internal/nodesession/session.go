@@ -80,11 +80,15 @@ func New(node Node, own holder.Own, clock func() time.Duration, log hclog.Logger
 
 // Run renews the lease, gives chains back and runs the keeper until ctx ends.
 func (s *Session) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var asking sync.WaitGroup
-	defer asking.Wait()
 	asking.Go(func() { s.renew(ctx) })
 	asking.Go(func() { s.send(ctx) })
-	return s.Keeper.Run(ctx)
+	err := s.Keeper.Run(ctx)
+	cancel()
+	asking.Wait()
+	return err
 }
 
 // Next implements [keeper.Session].

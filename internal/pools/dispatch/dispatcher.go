@@ -64,8 +64,6 @@ func New(node Node, usage pace.Usage) *Dispatcher {
 // Run works until ctx ends, and returns nil. Then all requests are answered at once.
 func (d *Dispatcher) Run(ctx context.Context) error {
 	var queues sync.WaitGroup
-	defer queues.Wait()
-	defer close(d.stopped)
 	for _, q := range []*queue{d.renewals, d.joins, d.uses} {
 		queues.Go(func() { q.run(ctx) })
 	}
@@ -73,6 +71,8 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 		select {
 		case <-view.Next():
 		case <-ctx.Done():
+			close(d.stopped)
+			queues.Wait()
 			return nil
 		}
 	}

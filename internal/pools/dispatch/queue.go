@@ -108,7 +108,6 @@ func (q *queue) add(t *ticket) bool {
 // run sends batches until ctx ends. No timer runs while the queue is empty.
 func (q *queue) run(ctx context.Context) {
 	var lagging sync.WaitGroup
-	defer lagging.Wait()
 	for q.due(ctx) {
 		tickets, changed := q.take(), q.node.LeaderChanged()
 		if len(tickets) == 0 {
@@ -131,6 +130,7 @@ func (q *queue) run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+	lagging.Wait()
 }
 
 // due waits until a batch must be sent. It returns false when ctx ends.

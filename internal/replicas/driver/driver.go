@@ -99,8 +99,6 @@ func (d *Driver) Run(ctx context.Context) error {
 		return nil
 	}
 	var reporting sync.WaitGroup
-	defer reporting.Wait()
-	defer d.stop()
 	reporting.Go(func() { d.report(ctx) })
 	reporting.Go(func() { d.renew(ctx) })
 	ticker := time.NewTicker(lookEvery)
@@ -110,9 +108,12 @@ func (d *Driver) Run(ctx context.Context) error {
 		view, process := d.look()
 		d.mu.Unlock()
 		if sleep.For(ctx, lookGap) != nil || !d.awaitChange(ctx, view, process, ticker.C) {
-			return nil
+			break
 		}
 	}
+	d.stop()
+	reporting.Wait()
+	return nil
 }
 
 // awaitChange waits until another look is needed. It returns false if ctx ends first.

@@ -47,10 +47,10 @@ type asking struct {
 // disk, and one call to each member.
 func (d *Driver) renew(ctx context.Context) {
 	var calls sync.WaitGroup
-	defer calls.Wait()
 	for {
 		select {
 		case <-ctx.Done():
+			calls.Wait()
 			return
 		case <-d.asked:
 		}

@@ -47,7 +47,6 @@ func Load(ctx context.Context, cfg FailoverConfig) (_ *Report, err error) {
 	loaded, stop := context.WithTimeout(ctx, cfg.Load)
 	defer stop()
 	var working sync.WaitGroup
-	defer working.Wait()
 	for range runtime.NumCPU() {
 		working.Go(func() { keepBusy(loaded) })
 	}

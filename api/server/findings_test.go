@@ -15,8 +15,8 @@ import (
 // condition gives a node a condition, or ends it.
 func (b *backend) condition(id placement.NodeID, kind placement.ConditionKind, why string) {
 	b.t.Helper()
-	if b.m.View().FeatureLevel < placement.ConditionsLevel {
-		b.must(&fsm.RaiseLevel{Level: placement.ConditionsLevel})
+	if b.m.View().FeatureLevel < kind.Level() {
+		b.must(&fsm.RaiseLevel{Level: kind.Level()})
 	}
 	b.must(&fsm.SetCondition{Node: id, Incarnation: b.m.View().Node(id).Incarnation, Kind: kind, Why: why})
 }

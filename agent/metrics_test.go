@@ -136,6 +136,9 @@ func (w *world) scrapeOne() string {
 	if _, err := c.PutPool(w.t.Context(), "p", api.PoolPut{}); err != nil {
 		w.t.Fatal(err)
 	}
+	if _, err := c.PutScores(w.t.Context(), "", nil, 0); err != nil {
+		w.t.Fatal(err)
+	}
 	text := ""
 	w.until("the node has made a decision", func() bool {
 		resp, err := web.Get("https://" + n.HTTPAddr() + "/metrics")

@@ -54,6 +54,9 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	s.health.AddExamples(v, in, renderChainAs)
 	in.Suspects = s.health.Suspects(v)
 	in.Pools = s.poolFindings(v)
+	for _, t := range v.Scores {
+		in.Scores = append(in.Scores, findings.ScoreTable{Source: t.Source, Rows: len(t.Rows), Expires: api.ClusterTime(t.Expires)})
+	}
 	in.Rebalancing = s.rebalancing(v)
 	return in
 }

@@ -152,6 +152,8 @@ func TestRoles(t *testing.T) {
 		"POST /v1/thaw":                         api.RoleOperate,
 		"POST /v1/repair/resume":                api.RoleOperate,
 		"POST /v1/plan/apply":                   api.RoleOperate,
+		"PUT /v1/scores/{source}":               api.RoleOperate,
+		"DELETE /v1/scores/{source}":            api.RoleOperate,
 
 		"POST " + workersPath + "/{worker}/cordon":   api.RoleOperate,
 		"POST " + workersPath + "/{worker}/uncordon": api.RoleOperate,

@@ -98,7 +98,7 @@ func TestOpenAPIRequiredBodies(t *testing.T) {
 		if op.Request.Type == nil {
 			continue
 		}
-		path := strings.NewReplacer("{id}", "n1", "{chain}", "c").Replace(op.Path)
+		path := strings.NewReplacer("{id}", "n1", "{chain}", "c", "{source}", "s").Replace(op.Path)
 		var p api.Problem
 		w := ask(t, s.Peers(), op.Method, path, "")
 		if w.Code == http.StatusBadRequest {

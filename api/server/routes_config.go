@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -61,13 +62,20 @@ func showConfig(x *exchange, v *fsm.View) *api.Config {
 	}
 	if v.FeatureLevel >= feature.Steady {
 		out.LoadHalfLife = api.HalfLife(v.Config.LoadHalfLife.String())
+		out.EvictAfter = v.Config.EvictAfter.String()
 	}
 	return out
 }
 
 func (s *Server) putConfig(ctx context.Context, _ *WriteParams) (*api.Config, error) {
 	x := exchangeOf(ctx)
-	cfg, err := merge(x.body, placement.DefaultConfig())
+	v, err := s.cfg.State.Read(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	base := placement.DefaultConfig()
+	base.EvictAfter = v.Config.EvictAfter // a client that does not know the key must not reset it
+	cfg, err := merge(x.body, base)
 	if err != nil {
 		return nil, err
 	}
@@ -180,6 +188,17 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 			return base, api.InvalidField("load_half_life", "%v", err)
 		}
 	}
+	switch string(keys["evict_after"]) {
+	case "":
+		cfg.EvictAfter = base.EvictAfter
+	case "null":
+		cfg.EvictAfter = def.EvictAfter
+	default:
+		cfg.EvictAfter, err = units.ParseDuration(out.EvictAfter)
+		if err != nil {
+			return base, api.InvalidField("evict_after", "evict_after: %v", err)
+		}
+	}
 	if err := cfg.Validate(); err != nil {
 		return cfg, api.InvalidField(fieldOf(err), "%v", err)
 	}
@@ -219,6 +238,11 @@ func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (place
 	}
 	if cfg.LoadHalfLife.Duration() != placement.DefaultConfig().LoadHalfLife.Duration() {
 		if err := s.awaitLevel(ctx, feature.Steady, "setting load_half_life"); err != nil {
+			return cfg, err
+		}
+	}
+	if cfg.EvictAfter != 0 {
+		if err := s.awaitLevel(ctx, feature.Steady, "setting evict_after"); err != nil {
 			return cfg, err
 		}
 	}

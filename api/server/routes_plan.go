@@ -33,11 +33,11 @@ func plansMax() int { return min(max(runtime.GOMAXPROCS(0)/2, 1), 2) }
 func (s *Server) addPlanRoutes() {
 	handle(s, route{
 		method: http.MethodPost, path: "/v1/plan", id: "plan", summary: "What the cluster would do after a change, until it is at rest",
-		kind: read, body: api.PlanRequest{}, wait: api.PlanWaitDefault,
+		kind: read, body: api.PlanRequest{}, bodyMax: limits.ScoresBytes, wait: api.PlanWaitDefault,
 	}, s.plan)
 	handle(s, route{
 		method: http.MethodPost, path: "/v1/plan/apply", id: "apply-plan", summary: "Make the change of a plan, if nodes and configuration are unchanged",
-		kind: write, body: api.ApplyPlanRequest{},
+		kind: write, body: api.ApplyPlanRequest{}, bodyMax: limits.ScoresBytes,
 	}, s.applyPlan)
 }
 
@@ -69,6 +69,10 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 		return nil, err
 	}
 	workers, err := s.resolvePools(ctx, v, &body.PlanChange)
+	if err != nil {
+		return nil, err
+	}
+	v, warnings, err := s.previewScores(ctx, v, &body.PlanChange)
 	if err != nil {
 		return nil, err
 	}
@@ -115,6 +119,7 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if checkApplicable(&body.PlanChange) == nil {
 		out.ID = api.NullString(planID(fsm.BasisOf(&v.View), &body.PlanChange))
 	}
+	out.Warnings = warnings
 	service.Forecast = f
 	out.Service = service.Service()
 	out.Pools = service.Pools()
@@ -220,6 +225,8 @@ func checkApplicable(c *api.PlanChange) error {
 		return api.InvalidField("drain_worker", "drain_worker: it can only be forecast; use holdfast pool drain")
 	case len(c.SetPool) > 0:
 		return api.InvalidField("set_pool", "set_pool: it can only be forecast; use holdfast pool update")
+	case len(c.Scores) > 0:
+		return api.InvalidField("scores", "scores: they can only be forecast; use holdfast scores put")
 	case len(c.Add) > 0:
 		return api.InvalidField("add", "add: new nodes can only be forecast; to add one, start its agent with --join")
 	case len(c.Drain)+len(c.Weight)+len(c.Set) == 0:

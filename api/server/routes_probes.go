@@ -18,6 +18,7 @@ func (s *Server) addRoutes() {
 	s.addNodeRoutes()
 	s.addDrainRoutes()
 	s.addPlanRoutes()
+	s.addScoreRoutes()
 	s.addRunnerRoutes()
 	s.addOwnershipRoute()
 	s.addStepsRoute()

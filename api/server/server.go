@@ -281,6 +281,7 @@ func New(cfg Config) (*Server, error) {
 		cfg.Metrics.Register(newReplicationCollector(s)), s.registerStaleMetrics(),
 		cfg.Metrics.Register(s.gate.gauge()),
 		cfg.Metrics.Register(newChurnCollector(s)),
+		cfg.Metrics.Register(newScoresCollector(s)),
 	); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}

@@ -121,7 +121,7 @@ func typedConfigValue(key, text string) (any, error) {
 		switch kind := f.Type.Kind(); {
 		case f.Type == reflect.TypeFor[api.Names]():
 			return strings.Fields(strings.ReplaceAll(text, ",", " ")), nil
-		case f.Type == reflect.TypeFor[api.Duration](), f.Type == reflect.TypeFor[api.HalfLife]():
+		case f.Type == reflect.TypeFor[api.Duration](), f.Type == reflect.TypeFor[api.HalfLife](), key == "evict_after":
 			d, err := units.ParseDuration(text)
 			return units.FormatDurationExact(d), err
 		case isBytes(key):

@@ -28,6 +28,7 @@ type Input struct {
 
 	Unused      Unused
 	Rebalancing Rebalancing
+	Scores      []ScoreTable // all, sorted by source
 
 	Suspects []Suspect
 	Pools    []Pool // all, sorted by name
@@ -63,6 +64,7 @@ func Of(in *Input) []api.Finding {
 	r.voters()
 	r.zoneQuorum()
 	r.scorers()
+	r.pushedScores()
 	r.services()
 	r.databases()
 	r.members()

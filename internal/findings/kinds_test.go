@@ -58,6 +58,8 @@ var kindRows = map[string][]kindRow{
 		{"quota-near", "the state has 80 % of its quota, or exceeds one that is not enforced"},
 		{"quorum-at-risk", "voters are down or far behind, and one more failure stops the cluster"},
 		{"scorers-differ", "the voters have different scorers, so a failover can move chains"},
+		{"scores-expired", "a source has not renewed its pushed scores in time, so they no longer count"},
+		{"scores-ignored", "the leader's scorer does not use pushed scores"},
 		{"service-down", "a service is not running"},
 		{"service-stuck", "a service still works on a chain that it has lost"},
 		{"state-stale", "the answering node knows a leader, but does not keep up with it"},

@@ -32,6 +32,7 @@ const (
 	JSONDepth    = 32        // a chain, as returned by GET, has six levels
 	JSONEntries  = 10_000    // of one list or object, such as the chains of a batch
 	DecodedBytes = 192 << 20 // estimated memory of one decoded body
+	ScoresBytes  = 4 << 20   // of a body with pushed scores: 10,000 rows with the longest ids
 )
 
 // Limits of a scenario of the simulator.

@@ -63,7 +63,8 @@ type Forecast struct {
 
 // Run applies a change to a copy of the state, ends a freeze and a restore guard, and plays leader
 // and nodes until nothing more would happen. The cluster's budgets and timers apply. No copy fails,
-// and telemetry and loads stay as they are. in is the current input of the cluster's scheduler.
+// and telemetry, loads and pushed scores stay as they are. in is the current input of the cluster's
+// scheduler.
 func Run(v *fsm.View, in scheduler.Input, change *Change, opts Options) (*Forecast, error) {
 	in.Down, in.Renewed = downNow(&v.View, in.Down), nil
 	r := newRun(newTrial(v, in), opts)

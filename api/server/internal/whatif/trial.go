@@ -25,6 +25,14 @@ type Trial struct {
 }
 
 func newTrial(v *fsm.View, in scheduler.Input) *Trial {
+	// A forecast skips time, in which the sources would renew their scores.
+	for _, table := range v.Scores {
+		if table.Expires > max(in.Now, v.Now) {
+			lasting := *table
+			lasting.Expires = forever
+			v = v.WithScores(&lasting)
+		}
+	}
 	return &Trial{fork: v.Fork(), in: in, planner: scheduler.NewPlanner(), stranded: stranded{}}
 }
 

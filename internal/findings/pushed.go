@@ -1,0 +1,51 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// ScoreTable is the table that a source has pushed.
+type ScoreTable struct {
+	Source  string
+	Rows    int
+	Expires api.ClusterTime
+}
+
+// List joins names for a sentence, and counts those after the first few.
+func List(names []string) string { return list(names, "and") }
+
+// ScorerWithoutScores returns the name of the leader's scorer if that ignores pushed scores, or else "".
+func (in *Input) ScorerWithoutScores() string {
+	name := in.leadersScorer()
+	if name == builtInScorer || strings.HasPrefix(name, builtInScorer+" with ") {
+		return ""
+	}
+	return name
+}
+
+// pushedScores finds tables that do not count.
+func (r *report) pushedScores() {
+	var live []string
+	for _, t := range r.Scores {
+		age := time.Duration(r.now() - t.Expires)
+		switch {
+		case age >= 0:
+			r.add(api.SeverityWarning, "scores-expired", fmt.Sprintf("The scores of source %s have expired.", t.Source),
+				fmt.Sprintf("Their TTL ended %s ago without a new push, so they no longer count.", span(age)),
+				fmt.Sprintf("Check the program that runs holdfast scores put --source %s. "+
+					"To remove the table: holdfast scores clear --source %[1]s", t.Source))
+		case t.Rows > 0:
+			live = append(live, t.Source)
+		}
+	}
+	if scorer := r.ScorerWithoutScores(); scorer != "" && len(live) > 0 {
+		r.add(api.SeverityWarning, "scores-ignored", "Pushed scores have no effect.",
+			fmt.Sprintf("The leader's scorer %q ignores the scores of %s.", scorer, List(live)),
+			"Install the built-in scorer, alone or with your own score. "+
+				"To remove a table: holdfast scores clear --source "+live[0])
+	}
+}

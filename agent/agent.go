@@ -260,7 +260,7 @@ func (a *Agent) assemble() (*running, error) {
 		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,
 		JoinStatus:    b.joinStatus,
 		OwnConditions: r.node.OwnConditions, Workers: r.workers, PoolLeader: r.node, Serves: a.serves, Standings: r.node.Standings,
-		ClusterTime: r.node.ClusterTime, Scorers: r.node.Scorers,
+		ClusterTime: r.node.ClusterTime, Scorers: r.node.Scorers, ScorerReport: r.node.ScorerReport,
 		RenewalsLate: func() time.Duration { return r.node.WorkerBacklog().Late }, WorkerLateness: r.node.WorkerLateness,
 		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		CatchingUp: b.catchingUp,

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 )
 
 // meter creates the metrics for /metrics and registers them.
@@ -63,6 +64,7 @@ func (m *meter) cluster() *cluster.Metrics {
 		ChainsRevoked:   m.counter("worker_chains_revoked_total", "Chains that this node revoked as the leader, because a worker did not yield in time."),
 		Brakes:          m.counter("pool_brakes_total", "Times this node engaged the brake of a pool as the leader."),
 		WorkerHandOver:  m.workerHandOvers(),
+		ScorerFaults:    m.scorerFaults(),
 
 		Calls: m.counter("node_calls_total", "Calls of other nodes that this node answered: probes, reports, renewals of leases and others, but not raft or gossip."),
 
@@ -112,6 +114,19 @@ func (m *meter) workerHandOvers() func(cause string) {
 		count.WithLabelValues(cause) // a rate needs the zero
 	}
 	return func(cause string) { count.WithLabelValues(cause).Inc() }
+}
+
+// scorerFaults returns the function that counts useless answers of the scorer.
+func (m *meter) scorerFaults() func(kind string, n int) {
+	count := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Namespace: "holdfast", Name: "scorer_faults_total",
+		Help: "Useless answers of a Go scorer while this node was the leader, by kind.",
+	}, []string{"kind"})
+	m.registry.MustRegister(count)
+	for _, kind := range scoring.FaultKinds() {
+		count.WithLabelValues(kind) // a rate needs the zero
+	}
+	return func(kind string, n int) { count.WithLabelValues(kind).Add(float64(n)) }
 }
 
 func (m *meter) gauge(name, help string) prometheus.Gauge {

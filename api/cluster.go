@@ -36,6 +36,8 @@ type ClusterStatus struct {
 	Now ClusterTime `json:"now,omitempty"`
 	// Scorers has the name of each voter's scorer, as far as the answering node knows them.
 	Scorers map[string]string `json:"scorers,omitempty"`
+	// ScorerFaults has the useless answers that the leader's scorer has given lately, by kind.
+	ScorerFaults []ScorerFault `json:"scorer_faults,omitempty"`
 	// LastHour has the moves of the last hour of cluster time. It is left out below feature level 13.
 	LastHour *Churn `json:"last_hour,omitempty"`
 
@@ -65,6 +67,14 @@ type ClusterStatus struct {
 	// Findings is all that is unusual, the worst first. It is empty if all is well, and nil in the answer
 	// of an older server.
 	Findings []Finding `json:"findings"`
+}
+
+// ScorerFault counts the useless answers of one kind that a Go scorer has given. The count begins again when there
+// has been none for a minute or two.
+type ScorerFault struct {
+	Kind    string `json:"kind"` // panic, late, out-of-range, unknown-node or repair-waits
+	Count   int    `json:"count"`
+	Example string `json:"example"`
 }
 
 // Excess says that the copies on a node take more of a resource than it has.

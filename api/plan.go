@@ -91,7 +91,7 @@ type Plan struct {
 	// Pools has those whose chains move, wait, or end without a fit owner. It is empty without a quorum.
 	Pools []PlanPool `json:"pools,omitempty" required:"false"`
 
-	// Warnings names the rows of [PlanChange.Scores] that have no effect.
+	// Warnings names the rows of [PlanChange.Scores] that have no effect, and says if the scorer does not work.
 	Warnings []string `json:"warnings,omitempty" required:"false"`
 }
 

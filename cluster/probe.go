@@ -28,6 +28,9 @@ func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, e
 	}
 	request.CatchingUp = n.catchUpsToTell(node.Instance)
 	request.Scorers = new(n.Scorers())
+	if r := n.ScorerReport(); len(r.Faults) > 0 {
+		request.ScorerReport = &r
+	}
 	answer, err := rpc.CallTargetOften[rpc.ProbeAnswer](ctx, n.caller, n.consensus.Target(node.Instance), rpc.MethodProbe, request)
 	if err == nil {
 		n.scorers.set(node.ID, answer.Scorer)
@@ -61,6 +64,7 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 	if asked.Scorers != nil {
 		n.scorers.replace(*asked.Scorers)
 	}
+	n.scorers.hear(asked.ScorerReport)
 	n.catchUps.Store(&toldCatchUps{asked.CatchingUp, time.Now()})
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -73,7 +77,7 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 	}
 	snapshot, _ := n.consensus.Receiving()
 	return rpc.ProbeAnswer{
-		Index: n.consensus.Raft().LastIndex(), Scorer: n.cfg.Registry.Name(), Received: snapshot.SnapshotDone,
+		Index: n.consensus.Raft().LastIndex(), Scorer: n.scorers.own.Name(n.cfg.Registry), Received: snapshot.SnapshotDone,
 	}, nil
 }
 

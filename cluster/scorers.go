@@ -2,7 +2,10 @@ package cluster
 
 import (
 	"sync"
+	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -11,6 +14,11 @@ import (
 type scorerNames struct {
 	mu    sync.Mutex
 	names map[placement.NodeID]string
+
+	own guard.Namer
+
+	report scoring.Report // of the leader
+	told   time.Time      // when
 }
 
 func (s *scorerNames) get(node placement.NodeID) string {
@@ -41,11 +49,39 @@ func (n *Node) Scorers() map[placement.NodeID]string {
 	for _, s := range n.consensus.Status().Servers {
 		name := n.scorers.get(s.Node)
 		if s.Node == n.cfg.Node {
-			name = n.cfg.Registry.Name()
+			name = n.scorers.own.Name(n.cfg.Registry)
 		}
 		if s.Voter && name != "" {
 			names[s.Node] = name
 		}
 	}
 	return names
+}
+
+// reportLasts is how long a node shows what the leader has told it about the scorer.
+const reportLasts = 10 * time.Second
+
+// hear stores the report of a probe, which is nil if nothing is wrong.
+func (s *scorerNames) hear(report *scoring.Report) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.report = scoring.Report{}
+	if report != nil {
+		s.report = *report
+	}
+	s.told = time.Now()
+}
+
+// ScorerReport returns what the leader has found wrong with its scorer lately.
+func (n *Node) ScorerReport() scoring.Report {
+	if r, leads := n.leader.ScorerReport(); leads {
+		return r
+	}
+	s := &n.scorers
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.told) > reportLasts {
+		return scoring.Report{}
+	}
+	return s.report
 }

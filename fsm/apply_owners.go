@@ -184,12 +184,34 @@ func (t *tx) handOver(b *HandOver) Result {
 	return Result{Chain: t.chain(b.Chain)}
 }
 
-// handOverCopy asks the owner of c to hand over, because its copy must leave the node d.From.
+// handOverCopy asks the owner of c to hand over, because its copy must leave the node d.From, or because
+// that node scores below the floor.
 func (t *tx) handOverCopy(c *placement.Chain, d placement.Decision) placement.Verdict {
 	if o := t.owners.of(c.ID); o.Vacant() || o.Node != d.From || o.Yielding != "" {
 		return placement.Refuse(placement.StaleDecision, "node %s does not own chain %s, or hands it over already", d.From, c.ID)
 	}
+	if d.Reason.Name == placement.ReasonBelowFloor && t.level >= feature.Steady {
+		return t.evictOwner(c, d)
+	}
 	return t.requestHandOver(c, d.To, placement.YieldMove)
+}
+
+// evictOwner asks an owner that scores below the floor to hand over, and records the decision with its scores
+// (docs/internals/rules.md#o14).
+func (t *tx) evictOwner(c *placement.Chain, d placement.Decision) placement.Verdict {
+	o, v := t.owners.of(c.ID), t.live()
+	if o.Pool != "" || d.To == o.Node {
+		return placement.Refuse(placement.StaleDecision, "node %s cannot hand chain %s over to %s", o.Node, c.ID, d.To)
+	}
+	if verdict := v.MayOwn(c, d.To); !verdict.OK() {
+		return verdict
+	}
+	next := *o
+	next.To = d.To
+	next.Yielding = placement.YieldBalance
+	t.record(nil, d, placement.Accepted)
+	t.owners.set(c.ID, &next)
+	return placement.Verdict{}
 }
 
 // requestHandOver asks the owner of c to hand over to another node. With to "", it chooses

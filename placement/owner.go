@@ -83,7 +83,7 @@ const (
 	YieldLeaving  YieldCause = "leaving"    // the node drains, is in maintenance, stops, or has left
 	YieldMove     YieldCause = "move"       // the owner's copy moves to another node
 	YieldCopyGone YieldCause = "copy-gone"  // the owner no longer has a copy
-	YieldBalance  YieldCause = "balance"    // the node owns more than its share
+	YieldBalance  YieldCause = "balance"    // the node owns more than its share, or scores below the floor
 	YieldImpaired YieldCause = "impaired"   // the node is slow, or its service does not answer; level 8
 	YieldUnowned  YieldCause = "not-owned"  // the chain's spec no longer has owned
 	YieldDeleted  YieldCause = "chain-gone" // the chain was deleted
@@ -245,8 +245,9 @@ func (v *View) Unable(c *Chain, from, to *Node) string {
 
 // NextOwner returns the best node to own c besides the present owner, or nil. It prefers a
 // node that has not given the chain up lately, then one that keeps its copy, then one that is not
-// impaired, then one that takes new chains, and then the one that owns least for its weight. owned returns how much a
-// node would own with c, or -1 if it cannot become an owner now. No node owns a chain of a pool.
+// impaired, then one that takes new chains, then one whose [View.OwnerScore] reaches the floor, and then the one
+// that owns least for its weight. owned returns how much a node would own with c, or -1 if it cannot become an
+// owner now. No node owns a chain of a pool.
 func (v *View) NextOwner(c *Chain, owned func(*Node) int) *Node {
 	if v.formerlyPooled(c.ID) {
 		return nil
@@ -292,6 +293,7 @@ type ownerRank struct {
 	leaves   bool // the node, or the chain's copy from the node
 	impaired bool
 	closed   bool // the node gets no new chains
+	low      int  // see View.lowness
 	load     float64
 }
 
@@ -301,7 +303,30 @@ func (v *View) ownerRank(c *Chain, o *Owner, n *Node) ownerRank {
 	if b := o.BackedOff(n.ID, v.Now); b != nil {
 		r.failures = b.Failures
 	}
+	r.low = v.lowness(c, n)
 	return r
+}
+
+// lowness returns 0 unless the [View.OwnerScore] of n is below the floor of c. Then it returns 2 if another holder
+// is better by more than the gap, because the chain would be handed over again, and else 1.
+func (v *View) lowness(c *Chain, n *Node) int {
+	if v.OwnerScore == nil {
+		return 0
+	}
+	score, known := v.OwnerScore(c, n)
+	if !known || score == NoScore || score >= v.Config.FloorFor(c.Spec) {
+		return 0
+	}
+	for i := range c.Holders {
+		other := v.Node(c.Holders[i].Node)
+		if !other.CanOwn() || !LiveOn(c, &c.Holders[i], other) {
+			continue
+		}
+		if its, _ := v.OwnerScore(c, other); its > score+v.Config.GapFor(c.Spec) {
+			return 2
+		}
+	}
+	return 1
 }
 
 func (r ownerRank) before(than ownerRank) bool {
@@ -314,6 +339,8 @@ func (r ownerRank) before(than ownerRank) bool {
 		return than.impaired
 	case r.closed != than.closed:
 		return than.closed
+	case r.low != than.low:
+		return r.low < than.low
 	}
 	return r.load < than.load
 }

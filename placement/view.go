@@ -97,6 +97,11 @@ type View struct {
 
 	Scores []*ScoreTable // the pushed scores, sorted by source; expired tables stay until they are cleared
 
+	// OwnerScore is no part of the state. Whoever chooses owners sets it in a copy of the view, so that the scores
+	// of users count (docs/internals/rules.md#o14). It returns [NoScore] for no opinion, and false if the scorer
+	// has not been asked yet. nil = there are no such scores.
+	OwnerScore func(*Chain, *Node) (score Score, known bool)
+
 	Uses Table[NodeID, Resources] // totals of Spec.Uses over each node's holders; nil = none
 }
 

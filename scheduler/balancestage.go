@@ -108,7 +108,7 @@ func (p *pass) shed(g *donors, node placement.NodeID, copies copySeq, urgentOnly
 // exhausted reports whether the pass may examine no more copies. The next one then continues after the last.
 func (g *donors) exhausted() bool {
 	p, all := g.p, 0
-	if p.Work > 0 && g.examined >= p.Work {
+	if p.Work > 0 && (g.examined >= p.Work || p.overtime(g.examined)) {
 		all = g.length()
 	}
 	if !p.stop("", g.examined, all) {

@@ -40,7 +40,7 @@ func ExampleDecide() {
 	}
 	// Output:
 	// open-move books: cellar → hall, place-first
-	// below-floor: node cellar scores 0.3, below the floor 0.5; node hall would score 0.8
+	// below-floor: node cellar scores 0.3, below the floor 0.5; node hall would score 0.8 (scorer scheduler.Custom)
 }
 
 // measured is a scorer that rates each node by one number, whatever the chain.
@@ -69,5 +69,5 @@ func ExampleFromSimple() {
 	in := simpleInput(nil, 1)
 	in.Scorer = registry.Current()
 	fmt.Println(scheduler.Decide(in).Decisions[0].Reason)
-	// Output: below-floor: node a scores 0.3, below the floor 0.5; node c would score 0.8
+	// Output: below-floor: node a scores 0.3, below the floor 0.5; node c would score 0.8 (scorer scheduler_test.measured)
 }

@@ -62,10 +62,11 @@ func Explain(in Input, id placement.ChainID) (e Explanation, ok bool) {
 	if c == nil {
 		return Explanation{}, false
 	}
-	p := newPass(in, indexPending(in.weighed(), refusal(in.Scorer)))
+	p := newPass(in, indexPending(in.weighed(), in.refusal()))
 	e = p.trial(c, "")
 	e.Goal = p.decidingGoal(c, e.Decision, "")
 	e.Holders, e.Candidates = p.holders(c), p.candidates(c)
+	p.explainFaults(&e)
 	return e, true
 }
 
@@ -76,10 +77,11 @@ func ExplainPair(in Input, id placement.ChainID, node placement.NodeID) (e Expla
 	if c == nil || in.View.Node(node) == nil {
 		return Explanation{}, false
 	}
-	p := newPass(in, indexPending(in.weighed(), refusal(in.Scorer)))
+	p := newPass(in, indexPending(in.weighed(), in.refusal()))
 	e = p.pair(c, node)
 	p.trace.node = ""
 	e.Goal = p.decidingGoal(c, e.Decision, node)
+	p.explainFaults(&e)
 	return e, true
 }
 
@@ -109,6 +111,7 @@ func (p *pass) trial(c *placement.Chain, node placement.NodeID) Explanation {
 	p.trace, p.plan = &trace{node: node}, Plan{}
 	delete(p.touched, c.ID)
 	p.explain(c)
+	p.withdrawEvictions()
 	e := Explanation{Chain: c.ID, Action: ActionNone, Gates: p.trace.gates}
 	for _, w := range p.trace.failed {
 		if w.change != "" && !slices.Contains(e.WouldChange, w.change) {
@@ -141,6 +144,7 @@ func (p *pass) explain(c *placement.Chain) {
 		{placement.CauseConstraint, p.examineConstraint},
 		{placement.CauseExcess, p.examineExcess},
 		{placement.CauseBalance, p.explainBalance},
+		{placement.CauseOwner, p.examineOwner},
 	} {
 		p.trace.cause = stage.cause
 		if stage.examine(c); p.trace.done || p.touched[c.ID] {

@@ -31,6 +31,8 @@ const (
 	GateSuspect            = "suspect"
 	GateLasting            = "lasting"
 	GatePool               = "pool"
+	GateBan                = "ban"
+	GateEvictAfter         = "evict-after"
 )
 
 // Gate is a checked condition.

@@ -43,6 +43,9 @@ func rounded(s placement.Score) string {
 	return strconv.FormatFloat(math.Round(1000*s.Float())/1000, 'f', -1, 64)
 }
 
+// roundedDown is like rounded, but a score that is below the floor stays so.
+func roundedDown(s placement.Score) string { return rounded(s - s%1000) }
+
 // copiesAre returns "1 of 3 copies is" or "2 of 3 copies are".
 func copiesAre(n, all int) string {
 	if n == 1 {
@@ -368,4 +371,11 @@ func costText(k cost, gain, gap placement.Score) gateText {
 
 func scorerText() gateText {
 	return gateText{text: "no scorer rates the nodes, so there is no balance", value: "none", limit: "installed", change: "a scorer is installed"}
+}
+
+func pausedText(why string) gateText {
+	return gateText{
+		text: "evictions pause because of the scorer: " + why, value: "late, or panics", limit: "answers",
+		change: "the scorer answers in time, or another one is installed",
+	}
 }

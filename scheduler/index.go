@@ -29,6 +29,7 @@ type workIndex struct {
 	excess     chainSet
 	hopeless   chainSet // chains to repair, drain or constrain for which no node is open
 	requiring  int      // number of chains that need a target and have required expressions
+	ownFloors  int      // number of owned chains with a floor of their own
 	copiesOn   map[placement.NodeID]*copyIndex
 
 	pendingChanges
@@ -95,6 +96,9 @@ func (a *workIndex) insert(c *placement.Chain) {
 	if f.requiring(c) {
 		a.requiring++
 	}
+	if c.Spec.Owned && c.Spec.Floor != nil {
+		a.ownFloors++
+	}
 	if f.balanced {
 		a.indexCopies(c, nodes, true)
 	}
@@ -111,6 +115,9 @@ func (a *workIndex) remove(c *placement.Chain) {
 	}
 	if f.requiring(c) {
 		a.requiring--
+	}
+	if c.Spec.Owned && c.Spec.Floor != nil {
+		a.ownFloors--
 	}
 	if f.balanced {
 		a.indexCopies(c, nodes, false)

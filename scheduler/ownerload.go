@@ -127,7 +127,8 @@ func (l *ownerLevels) successor(x *ownedLoad) placement.NodeID {
 		id := x.chain.Holders[i].Node
 		load, open := l.load[id]
 		if load += x.weight / l.size(id); open && load < least && id != x.owner.Node &&
-			x.owner.BackedOff(id, l.now) == nil && l.view.MayOwn(x.chain, id).OK() && l.fit(x.chain, id) {
+			x.owner.BackedOff(id, l.now) == nil && l.view.MayOwn(x.chain, id).OK() && l.fit(x.chain, id) &&
+			reachesFloor(l.view, x.chain, l.view.Node(id)) {
 			next, least = id, load
 		}
 	}

@@ -182,11 +182,11 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 		}
 		var next *placement.Node
 		if cause == placement.YieldBalance {
-			next = p.view.Successor(c, within(c, p.Lag, placement.LagSmall, p.with(c, p.owned)))
+			next = p.view.Successor(c, within(c, p.Lag, placement.LagSmall, p.reachingFloor(c)))
 		} else {
 			next = successor(p.view, c, p.Lag, p.with(c, p.owned))
 		}
-		if next == nil || cause == placement.YieldBalance && !p.hasRoom(next) || cause == placement.YieldImpaired && next.Impaired() && c.Wanted(node) {
+		if next == nil || cause == placement.YieldBalance && !p.hasRoom(node, next) || cause == placement.YieldImpaired && next.Impaired() && c.Wanted(node) {
 			return true
 		}
 		p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{id, next.ID, cause})
@@ -197,6 +197,45 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 		limit--
 		return limit > 0
 	})
+}
+
+// reachingFloor is [ownerPass.with] for the nodes to which balance may hand c over.
+func (p *ownerPass) reachingFloor(c *placement.Chain) func(*placement.Node) int {
+	with := p.with(c, p.owned)
+	return func(n *placement.Node) int {
+		if !reachesFloor(p.view, c, n) {
+			return -1
+		}
+		return with(n)
+	}
+}
+
+// reachesFloor reports whether no score of a user speaks against n as the owner of c, and none is awaited.
+func reachesFloor(v *placement.View, c *placement.Chain, n *placement.Node) bool {
+	if v.OwnerScore == nil {
+		return true
+	}
+	score, known := v.OwnerScore(c, n)
+	return known && (score == placement.NoScore || score >= v.Config.FloorFor(c.Spec))
+}
+
+// shunnedSample is how many chains of a node decide whether it is shunned.
+const shunnedSample = 32
+
+// shunned reports whether n owns nothing, and seems to be below the floor for all of its chains. It then has no share.
+func (p *ownerPass) shunned(n *placement.Node) bool {
+	if p.view.OwnerScore == nil || p.count(n) > 0 {
+		return false
+	}
+	low, reaches := 0, false
+	p.view.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
+		if c.Spec.Owned {
+			reaches = reachesFloor(p.view, c, n)
+			low++
+		}
+		return !reaches && low < shunnedSample
+	})
+	return low > 0 && !reaches
 }
 
 // mayBalance reports whether balance may ask the owner of c to hand it over.
@@ -223,7 +262,10 @@ func (p *ownerPass) balanceAmong(adapters bool) {
 func (p *ownerPass) balance() {
 	total, weights := 0, 0.0
 	p.eachBalanced(func(n *placement.Node, owned int) {
-		total, weights = total+owned, weights+n.Weight.Float()
+		if !p.shunned(n) {
+			total += owned
+			weights += n.Weight.Float()
+		}
 	})
 	if weights == 0 {
 		return
@@ -253,8 +295,14 @@ func (p *ownerPass) share(n *placement.Node) (share, band float64) {
 	return share, max(share/10, 1)
 }
 
-// hasRoom reports whether balance may hand another chain over to n.
-func (p *ownerPass) hasRoom(n *placement.Node) bool {
+// hasRoom reports whether balance may hand another chain over from a node to n. If scores keep some nodes from
+// owning their share, the others must own more. Then it is enough that n owns clearly less than from.
+func (p *ownerPass) hasRoom(from placement.NodeID, n *placement.Node) bool {
 	share, band := p.share(n)
-	return n.Eligibility == placement.Eligible && !n.Impaired() && float64(p.count(n)+1) <= share+band/2
+	limit := share + band/2
+	if p.view.OwnerScore != nil {
+		level := float64(p.owned[from]) / max(p.view.Node(from).Weight.Float(), 1e-6)
+		limit = max(limit, level*n.Weight.Float()-band)
+	}
+	return n.Eligibility == placement.Eligible && !n.Impaired() && float64(p.count(n)+1) <= limit
 }

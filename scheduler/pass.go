@@ -3,7 +3,9 @@ package scheduler
 import (
 	"iter"
 	"strings"
+	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -25,6 +27,12 @@ type pass struct {
 	full      map[string]fullness
 	cooled    bool // balance has left a copy alone that might move after its cooldown
 
+	pushed     scoring.Pushed            // the tables that the scorer uses
+	stageBegan time.Duration             // see pass.overtime
+	lowSince   map[string]placement.Time // see Cursor.Waiting
+	yielding   map[placement.NodeID]int  // hand-overs from each node, once counted
+	incoming   map[placement.NodeID]int  // hand-overs to each node that this pass has asked for
+
 	shared      map[placement.NodeID]int64 // see pass.shares
 	sharesKnown bool
 
@@ -40,10 +48,18 @@ func newPass(in Input, a *workIndex) *pass {
 	p := &pass{Input: in, view: &view, index: a, touched: map[placement.ChainID]bool{}, full: map[string]fullness{}, plan: Plan{Passes: 1}}
 	p.residents, p.holding = map[placement.NodeID][]*placement.Chain{}, map[placement.NodeID]bool{}
 	p.r = newReservations(&view, a.nodes, &a.pendingChanges)
+	p.r.watch = in.Watch
+	p.lowSince = map[string]placement.Time{}
+	p.yielding, p.incoming = map[placement.NodeID]int{}, map[placement.NodeID]int{}
 	if in.Scorer != nil {
-		p.scores = in.Scorer.Bind(&view, in.Facts, p.r)
+		p.scores = p.bind()
 		p.ranker = rankerOf(p.scores)
 	}
+	if p.ranker != nil {
+		p.pushed = scoring.PushedIn(&view, in.Now)
+		p.wake(p.pushed.Expires)
+	}
+	view.OwnerScore = p.ownerScore()
 	return p
 }
 
@@ -54,16 +70,29 @@ func (p *pass) decideAll() Plan {
 	p.run(stageEnding, &a.ending, p.examineEnding)
 	p.run(stageRefill, &a.refill, p.examineRefill)
 	if p.frozen() {
-		return p.plan // open moves finish, no others start (docs/internals/rules.md#s12)
+		p.ownerStage() // it only renews the scores of holders
+		return p.plan  // open moves finish, no others start (docs/internals/rules.md#s12)
 	}
 	p.repairStage()
 	p.run(stageDrain, &a.drain, p.examineDrain)
 	p.run(stageConstraint, &a.constraint, p.examineConstraint)
 	p.run(stageExcess, &a.excess, p.examineExcess)
-	if p.scores != nil {
-		p.balanceStage()
-	}
+	p.rebalance()
 	return p.plan
+}
+
+// rebalance runs the stages that only scores call for.
+func (p *pass) rebalance() {
+	if p.scores != nil && p.paused() == "" {
+		p.recallWaiting()
+		p.balanceStage()
+		p.ownerStage()
+		p.keepWaiting()
+	}
+	p.withdrawEvictions()
+	if p.Watch != nil && p.Watch.Repeats && (p.paused() != "" || len(p.Watch.Faults()) > 0) {
+		p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when the scorer works again
+	}
 }
 
 // stage is a stage of a pass.
@@ -139,6 +168,11 @@ func (p *pass) examine(id placement.ChainID, examine func(*placement.Chain)) {
 func (p *pass) stop(cause placement.Cause, examined, all int) bool {
 	if p.Work > 0 && examined >= p.Work {
 		p.plan.More, p.plan.Passes = true, max(p.plan.Passes, (all+p.Work-1)/p.Work)
+		return true
+	}
+	if p.overtime(examined) {
+		p.plan.More = true
+		p.plan.Passes = max(p.plan.Passes, all) // each examines at least one chain
 		return true
 	}
 	if p.filled() {

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -45,6 +46,8 @@ type Input struct {
 	Lag func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
 	// Pools returns what only the leader knows about a pool; nil = nothing. [Decide] does not call it.
 	Pools func(placement.PoolID) PoolFacts
+	// Watch is set by a node to protect itself from the scorer. With nil, a panic of the scorer propagates.
+	Watch *scoring.Watch
 }
 
 // Cursor says where each stage continues if the last pass could not examine all of its
@@ -59,6 +62,9 @@ type Cursor struct {
 	// Balance continues after a copy on a node.
 	BalanceNode placement.NodeID
 	Balance     placement.ChainID
+	Owner       placement.ChainID
+	// Waiting has the times since when copies wait for [placement.Config.EvictAfter]; nil = none does.
+	Waiting placement.Table[string, placement.Time]
 }
 
 // RepairCursor is a position in the repair queues of one kind, which are sorted by live

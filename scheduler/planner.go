@@ -46,7 +46,7 @@ func (p *Planner) Plan(in Input, changes Changes) Plan {
 	view := in.weighed()
 	p.follow(view, changes)
 	index := p.index
-	if refuse := refusal(in.Scorer); refuse != nil {
+	if refuse := in.refusal(); refuse != nil {
 		index = indexAll(view, refuse)
 	}
 	p.last, p.plan = in, newPass(in, index).decideAll()
@@ -66,11 +66,12 @@ func (p *Planner) nothingNew(in *Input) bool {
 // steady reports whether scores change only with the input of a pass.
 func steady(s PlacementScorer) bool { return s == nil || !s.Traits().Volatile }
 
-func refusal(s PlacementScorer) refuseFunc {
-	if s == nil {
+// refusal returns the scorer's Refuse for one pass, or nil.
+func (in *Input) refusal() refuseFunc {
+	if in.Scorer == nil {
 		return nil
 	}
-	return s.Traits().Refuse
+	return watchedRefuse(in.Watch, in.View, in.Scorer.Traits().Refuse)
 }
 
 // same reports whether two values are comparable and equal.

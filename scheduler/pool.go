@@ -35,7 +35,7 @@ func DecidePool(in Input, id placement.PoolID) Plan {
 	x := project(&in, id, facts)
 	p := x.pass(in, true)
 	p.run(stageConstraint, &p.index.constraint, p.examineRefused)
-	p.balanceStage()
+	p.rebalance()
 	for i := range p.plan.Decisions {
 		x.handOver(&p.plan.Decisions[i])
 	}
@@ -73,6 +73,7 @@ func ExplainInPool(in Input, id ChainID, worker NodeID) (e Explanation, ok bool)
 	if m := c.Rebalance(); m != nil { // the successor is no owner yet
 		e.Holders = slices.DeleteFunc(e.Holders, func(r NodeRating) bool { return r.Node == m.To })
 	}
+	p.explainFaults(&e)
 	x.reword(&e)
 	return e, true
 }

@@ -38,7 +38,7 @@ func project(in *Input, id placement.PoolID, facts *PoolFacts) *projection {
 	}
 	x.view = placement.View{
 		Lineage: v.Lineage, FeatureLevel: v.FeatureLevel, Revision: v.Revision, Index: v.Index, Now: v.Now,
-		Config: poolConfig(in.Config), Freeze: v.Freeze, Pools: v.Pools,
+		Config: poolConfig(in.Config), Freeze: v.Freeze, Pools: v.Pools, Scores: v.Scores,
 		Loads: placement.Loads{Pooled: v.Loads.Pooled, Unit: loadUnit(v, id)},
 	}
 	x.addWorkers()
@@ -218,7 +218,8 @@ func (x *projection) use(node NodeID, u placement.Usage) { x.usages[node] = x.us
 // pass prepares a pass over the projection. Without queues, it can only explain and place single chains.
 func (x *projection) pass(in Input, queues bool) *pass {
 	a := newWorkIndex(&x.view, indexNodes(&x.view))
-	a.refuse = refusal(in.Scorer)
+	in.View = &x.view
+	a.refuse = in.refusal()
 	x.view.Chains.Ascend("", func(_ ChainID, c *placement.Chain) bool {
 		if queues {
 			a.insert(c)
@@ -230,6 +231,7 @@ func (x *projection) pass(in Input, queues bool) *pass {
 	a.recount(x.view.Chains, a.nodes)
 	p := newPass(Input{
 		View: &x.view, Now: in.Now, Config: x.view.Config, Scorer: in.Scorer, Cursor: in.Cursor, Work: in.Work,
+		Watch: in.Watch,
 	}, a)
 	p.pool = x
 	return p

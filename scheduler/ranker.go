@@ -8,6 +8,7 @@ type ranker struct {
 	orderer
 	comparer
 	exchanger
+	rater
 }
 
 // rankerOf returns nil unless the scores rank goals.
@@ -15,10 +16,19 @@ func rankerOf(s Scores) *ranker {
 	o, orders := s.(orderer)
 	c, compares := s.(comparer)
 	e, exchanges := s.(exchanger)
-	if !orders || !compares || !exchanges {
+	r, rates := s.(rater)
+	if !orders || !compares || !exchanges || !rates {
 		return nil
 	}
-	return &ranker{o, c, e}
+	return &ranker{o, c, e, r}
+}
+
+// rater has the scores that do not depend on the other nodes.
+type rater interface {
+	// Fitness returns how fit node is for chain, or NoScore.
+	Fitness(chain placement.ChainID, node placement.NodeID) placement.Score
+	// OwnerScore returns [placement.View.OwnerScore].
+	OwnerScore() ownerScoreFunc
 }
 
 // exchanger finds moves that pay only together with others.
@@ -82,7 +92,7 @@ func (a Axis) Goal() string {
 		return GoalZones
 	case "rack":
 		return GoalRacks
-	case "free", "weight", "health", "near", CustomAxis:
+	case "free", "weight", "health", "near", "pushed", CustomAxis:
 		return GoalFitness
 	case "colocate", "anti-affinity", "prefer":
 		return GoalWishes

@@ -1,6 +1,9 @@
 package scheduler
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // PlacementScorer scores nodes for chains.
 //
@@ -35,7 +38,8 @@ type Traits struct {
 type refuseFunc = func(chain *placement.Chain, node *placement.Node) (reason string)
 
 // Scores are the scores of one pass. A score is in [0,1], and is rounded to millionths;
-// finite scores outside are clamped. NaN and ±Inf mean that the node has no score.
+// finite scores outside are clamped. NaN and ±Inf mean that the node has no score. A node reports both
+// as useless answers.
 type Scores interface {
 	// Score returns how good node is, or would be, for chain. ok is false if the node has
 	// no score; balance never moves a copy off such a node.
@@ -96,7 +100,15 @@ type Custom struct {
 
 // Bind implements [PlacementScorer].
 func (c *Custom) Bind(view *placement.View, _ placement.Facts, r *Reservations) Scores {
-	return customScores{c, view, r}
+	return c.bind(view, r)
+}
+
+func (c *Custom) bind(view *placement.View, r *Reservations) customScores {
+	var watch *scoring.Watch
+	if r != nil { // a test of a scorer may have none
+		watch = r.watch
+	}
+	return customScores{c.watched(watch, view), view, r, watch}
 }
 
 // Traits implements [PlacementScorer].
@@ -105,9 +117,13 @@ func (c *Custom) Traits() Traits { return Traits{Refuse: c.Refuse, Volatile: tru
 // customScores are the scores of a [Custom] for one pass.
 type customScores struct {
 	*Custom
-	view *placement.View
-	r    *Reservations
+	view  *placement.View
+	r     *Reservations
+	watch *scoring.Watch
 }
+
+// Functions returns the user's functions as this pass must call them. Package scorer uses it.
+func (s customScores) Functions() *Custom { return s.Custom }
 
 func (s customScores) Score(chain placement.ChainID, node placement.NodeID) (float64, bool) {
 	c, n := s.view.Chain(chain), s.view.Node(node)

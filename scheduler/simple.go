@@ -3,6 +3,7 @@ package scheduler
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -19,7 +20,7 @@ type (
 //
 // Scores are from 0 to 1. Finite scores outside are clamped; NaN and ±Inf count as no score.
 // The methods may be called concurrently. They should be fast, because the leader asks about
-// every copy on every tick.
+// every copy on every tick. While they hang or panic, evictions pause, and all else goes on.
 //
 // In a pool that the scorer places, the nodes are workers, POOL:SESSION. If Score has no opinion of
 // one, it is asked about the worker's name. BestAlternative may return either, and exclude has both.
@@ -65,7 +66,7 @@ type simpleScorer struct {
 }
 
 func (s *simpleScorer) Bind(view *placement.View, _ placement.Facts, r *Reservations) Scores {
-	return simpleScores{customScores{&s.Custom, view, r}, withNames(s.simple, view)}
+	return simpleScores{s.bind(view, r), withNames(s.simple, view)}
 }
 
 // simpleScores are the scores of a [Simple] for one pass.
@@ -90,7 +91,7 @@ func (s simpleScores) Choose(chain ChainID, _ NodeID, above placement.Score, adm
 		exclude = append(exclude, c.Holders[i].Node)
 	}
 	for try := range s.view.Nodes.Len() + strangersMax {
-		node, value, ok := s.simple.BestAlternative(chain, slices.Clone(exclude))
+		node, value, ok := s.alternative(chain, exclude)
 		score, finite := placement.ScoreOf(value)
 		if !ok || slices.Contains(exclude, node) || finite && score <= above {
 			break
@@ -109,4 +110,14 @@ func (s simpleScores) Choose(chain ChainID, _ NodeID, above placement.Score, adm
 		exclude = append(exclude, node)
 	}
 	return "", 0, false
+}
+
+// alternative makes one call of BestAlternative.
+func (s simpleScores) alternative(chain ChainID, exclude []NodeID) (node NodeID, score float64, ok bool) {
+	call := scoring.Call{Method: "BestAlternative", Chain: chain}
+	s.watch.Do(call, func() { node, score, ok = s.simple.BestAlternative(chain, slices.Clone(exclude)) })
+	if ok {
+		checkChoice(s.watch, s.view, call, node, score)
+	}
+	return node, score, ok
 }

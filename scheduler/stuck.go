@@ -33,7 +33,7 @@ const stuckChecksMax = 1 << 21
 // ExamineDrain returns the progress of a drain. The node need not be draining yet. It
 // applies the planner's conditions for targets, except the budgets of moves.
 func ExamineDrain(in Input, node placement.NodeID) DrainProgress {
-	x := drainExam{in: in, view: in.View, node: in.View.Node(node), refuse: refusal(in.Scorer)}
+	x := drainExam{in: in, view: in.View, node: in.View.Node(node), refuse: in.refusal()}
 	var p DrainProgress
 	in.View.ChainsOn(node, func(c *placement.Chain, h *placement.Holder) bool {
 		p.Left++

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 const (
@@ -238,10 +239,6 @@ func (s *Server) afterwards(ctx context.Context, v *fsm.View, sel *selection) (*
 		return nil, err
 	}
 	defer release()
-	trial, err := whatif.New(v, s.cfg.Decider.DecideInput(v))
-	if err != nil {
-		return nil, err //nolint:wrapcheck // a defect
-	}
 	var ids []placement.ChainID
 	var puts []fsm.Body
 	for _, entry := range splitBatch(s.expressionReader(false), items, true, make([]api.BatchResult, len(items))) {
@@ -250,14 +247,27 @@ func (s *Server) afterwards(ctx context.Context, v *fsm.View, sel *selection) (*
 			ids = append(ids, entry.items[i].Chain)
 		}
 	}
-	if err := trial.Apply(puts...); err != nil {
-		return nil, err //nolint:wrapcheck // as above
+	var next whatif.Outlook
+	s.withScorer(ctx, v, func(in scheduler.Input) { next, err = outlookAfter(v, in, puts, ids) })
+	if err != nil {
+		return nil, err
 	}
-	if err := trial.FinishPulls(ids); err != nil {
-		return nil, err //nolint:wrapcheck // as above
-	}
-	next := trial.Next(forecastMovesMax)
 	return renderForecast(&next), nil
+}
+
+// outlookAfter returns what the scheduler would do once the chains with those ids have been put, and are ready.
+func outlookAfter(v *fsm.View, in scheduler.Input, puts []fsm.Body, ids []placement.ChainID) (whatif.Outlook, error) {
+	trial, err := whatif.New(v, in)
+	if err == nil {
+		err = trial.Apply(puts...)
+	}
+	if err == nil {
+		err = trial.FinishPulls(ids)
+	}
+	if err != nil {
+		return whatif.Outlook{}, err //nolint:wrapcheck // a defect
+	}
+	return trial.Next(forecastMovesMax), nil
 }
 
 // forecasting waits until no other forecast is being computed. The caller must call release.

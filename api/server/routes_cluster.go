@@ -93,6 +93,7 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 	out.Exposure = s.health.Exposed(v)
 	out.Now = api.ClusterTime(s.now(v))
 	out.Scorers = s.scorers()
+	out.ScorerFaults = s.scorerFaults()
 	out.LastHour = s.lastHour(v)
 	out.Stale = s.staleness(v, &status)
 	out.Replicas, out.OverCapacity = s.replicas(), overCapacity(v)

@@ -55,7 +55,9 @@ func (s *Server) forecastDrain(ctx context.Context, in *nodeRead) (*api.DrainFor
 		return nil, err
 	}
 	defer release()
-	p, more, err := whatif.Drain(v, s.cfg.Decider.DecideInput(v), n.ID, forecastMovesMax)
+	var p scheduler.DrainProgress
+	var more bool
+	s.withScorer(ctx, v, func(in scheduler.Input) { p, more, err = whatif.Drain(v, in, n.ID, forecastMovesMax) })
 	if err != nil {
 		return nil, err //nolint:wrapcheck // a defect
 	}
@@ -117,7 +119,8 @@ func (s *Server) drainOf(v *fsm.View, n *placement.Node) *api.Drain {
 	default:
 		return nil
 	}
-	p := scheduler.ExamineDrain(s.cfg.Decider.DecideInput(v), n.ID)
+	var p scheduler.DrainProgress
+	s.withScorer(context.Background(), v, func(in scheduler.Input) { p = scheduler.ExamineDrain(in, n.ID) })
 	out := &api.Drain{
 		Left: p.Left, Moving: p.Moving, Stuck: renderStuck(&v.View, n.ID, p.Examples), StuckAll: p.Stuck,
 		Total: n.Drain.Copies, Began: api.ClusterTime(n.Drain.Began), Deadline: api.ClusterTime(n.DrainDeadline),

@@ -27,20 +27,21 @@ func (s *Server) explain(ctx context.Context, in *explainRead) (*api.Explanation
 		return nil, err
 	}
 	if c.Spec.Pool != "" {
-		return s.explainInPool(v, c, in.Node)
+		return s.explainInPool(ctx, v, c, in.Node)
 	}
+	var e scheduler.Explanation
 	if in.Node == "" {
-		e, _ := scheduler.Explain(s.cfg.Decider.DecideInput(v), c.ID)
+		s.explainWithScorer(ctx, v, func(in scheduler.Input) { e, _ = scheduler.Explain(in, c.ID) })
 		return s.explanationOf(v, c, &e), nil
 	}
 	node, err := nodeID("node", in.Node)
 	if err != nil {
 		return nil, err
 	}
-	e, ok := scheduler.ExplainPair(s.cfg.Decider.DecideInput(v), c.ID, node)
-	if !ok {
+	if v.Node(node) == nil {
 		return nil, unknownNode(node)
 	}
+	s.explainWithScorer(ctx, v, func(in scheduler.Input) { e, _ = scheduler.ExplainPair(in, c.ID, node) })
 	return s.explanationOf(v, c, &e), nil
 }
 
@@ -53,8 +54,10 @@ func (s *Server) explanationOf(v *fsm.View, c *placement.Chain, e *scheduler.Exp
 }
 
 // explainInPool says why a chain of a pool has its owner and keeps it, or why it has none.
-func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*api.Explanation, error) {
-	e, err := s.scoresInPool(v, c, node)
+func (s *Server) explainInPool(
+	ctx context.Context, v *fsm.View, c *placement.Chain, node string,
+) (*api.Explanation, error) {
+	e, err := s.scoresInPool(ctx, v, c, node)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +91,9 @@ func (s *Server) explainInPool(v *fsm.View, c *placement.Chain, node string) (*a
 }
 
 // scoresInPool returns the scheduler's explanation if the scorer places the chain's pool, or else an empty one.
-func (s *Server) scoresInPool(v *fsm.View, c *placement.Chain, node string) (scheduler.Explanation, error) {
+func (s *Server) scoresInPool(
+	ctx context.Context, v *fsm.View, c *placement.Chain, node string,
+) (scheduler.Explanation, error) {
 	none := scheduler.Explanation{Chain: c.ID, Action: scheduler.ActionNone}
 	switch scored := v.Pool(c.Spec.Pool).Policy().Scored; {
 	case !scored && node != "":
@@ -97,7 +102,10 @@ func (s *Server) scoresInPool(v *fsm.View, c *placement.Chain, node string) (sch
 	case !scored:
 		return none, nil
 	}
-	e, ok := scheduler.ExplainInPool(s.cfg.Decider.DecideInput(v), c.ID, placement.NodeID(node))
+	e, ok := none, false
+	s.explainWithScorer(ctx, v, func(in scheduler.Input) {
+		e, ok = scheduler.ExplainInPool(in, c.ID, placement.NodeID(node))
+	})
 	if !ok {
 		return none, api.InvalidField("node",
 			"node: %.80q is no session of pool %s; to list them: holdfast pool show %[2]s", node, c.Spec.Pool)
@@ -170,7 +178,8 @@ func (s *Server) explainNode(ctx context.Context, in *nodeRead) (*api.NodeExplan
 	if err != nil {
 		return nil, err
 	}
-	e, _ := scheduler.ExplainNode(s.cfg.Decider.DecideInput(v), n.ID)
+	var e scheduler.NodeExplanation
+	s.explainWithScorer(ctx, v, func(in scheduler.Input) { e, _ = scheduler.ExplainNode(in, n.ID) })
 	group := func(g scheduler.ChainGroup) api.ChainGroup {
 		return api.ChainGroup{Chains: g.Chains, Action: string(g.Action), Cause: api.NullString(g.Cause), Gate: api.NullString(g.Gate), Code: api.NullString(g.Code), Example: string(g.Example), Text: g.Text}
 	}

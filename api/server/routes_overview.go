@@ -134,6 +134,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	out.Status.Now = api.ClusterTime(s.now(v))
 	out.Status.Stale = stale
 	out.Status.Scorers = s.scorers()
+	out.Status.ScorerFaults = s.scorerFaults()
 	out.Status.LastHour = s.lastHour(v)
 	in.Rebalancing = s.rebalancing(v)
 	out.Status.Owned.Down, out.Status.Owned.Stuck, out.Status.Owned.WorkerRenewals = owned.Down, owned.Stuck, owned.WorkerRenewals

@@ -48,7 +48,7 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	switch c := v.Chain(id); {
 	case c == nil || v.Answered(x.request.Key): // the state machine has the answer
 	case c.Spec.Pool == "":
-		op.To, err = s.nextNode(v, c, string(body.To))
+		op.To, err = s.nextNode(ctx, v, c, string(body.To))
 	case body.To != "": // else the leader chooses at the release, because only it knows who has a lease then
 		op.To, err = findWorker(v, c.Spec.Pool, string(body.To))
 	}
@@ -67,8 +67,18 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 	return showChain(x, v, c), nil
 }
 
+// bestNext returns the best successor of the owner of c. scored is v with the scores that choose owners.
+func (s *Server) bestNext(v *fsm.View, scored *placement.View, c *placement.Chain) (placement.NodeID, placement.Verdict) {
+	if v.Replication(c.ID) != nil {
+		return s.nextMember(v, scored, c, "")
+	}
+	return scheduler.NextOwner(scored, c, s.serviceDown)
+}
+
 // nextNode returns the node to which c is handed over: the named one, or else the best.
-func (s *Server) nextNode(v *fsm.View, c *placement.Chain, name string) (to placement.NodeID, err error) {
+func (s *Server) nextNode(
+	ctx context.Context, v *fsm.View, c *placement.Chain, name string,
+) (to placement.NodeID, err error) {
 	var verdict placement.Verdict
 	if name != "" {
 		if to, err = nodeID("to", name); err != nil {
@@ -78,10 +88,10 @@ func (s *Server) nextNode(v *fsm.View, c *placement.Chain, name string) (to plac
 	switch {
 	case to != "" && v.MayOwn(c, to).OK() && s.serviceDown(v.Node(to)): // the state machine checks the rest
 		verdict = placement.Refuse(placement.IneligibleTarget, "node %s cannot own chain %s: its service is not running", to, c.ID)
-	case v.Replication(c.ID) != nil:
-		to, verdict = s.nextMember(v, c, to)
 	case to == "":
-		to, verdict = scheduler.NextOwner(&v.View, c, s.serviceDown)
+		s.withScorer(ctx, v, func(in scheduler.Input) { to, verdict = s.bestNext(v, scheduler.WithOwnerScores(in), c) })
+	case v.Replication(c.ID) != nil:
+		to, verdict = s.nextMember(v, &v.View, c, to)
 	}
 	if verdict.OK() {
 		verdict = wouldComeBack(v, c, to)

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 const (
@@ -91,24 +92,18 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	out := &api.Plan{Revision: uint64(v.Revision), Frozen: v.Freeze != nil, RestoreGuard: v.RestoreGuard != nil, OpenMoves: v.OpenMoves.Total}
 	out.Bandwidth, out.BandwidthFrom = planBandwidth(body.Bandwidth, v, change)
 	out.NoQuorum = whyNoQuorum != ""
-	before := whatif.Survey(&v.View)
-	in := s.cfg.Decider.DecideInput(v)
-	expired := func() bool { return ctx.Err() != nil || !time.Now().Before(deadline) }
 	service := outage.Plan{
 		Present: &v.View, Known: known, NoQuorum: out.NoQuorum,
 		Loss: outage.Loss{Nodes: change.Lose, Zones: body.LoseZone, Racks: body.LoseRack, Workers: workers.lost},
 	}
-	// The pools come first, because copies may use up the time.
-	err = service.PlayPools(func(c whatif.PoolChange) (*whatif.PoolForecast, error) {
-		c.Ops = slices.Concat([]fsm.Body{&fsm.Thaw{}}, change.Plan.Parts(&v.View), workers.ops, c.Ops)
-		return whatif.RunPools(v, in, c, expired)
-	})
-	if err != nil {
-		return nil, err //nolint:wrapcheck // a defect
-	}
-	f, err := whatif.Run(v, in, change, whatif.Options{
+	opts := whatif.Options{
 		Bandwidth: out.Bandwidth, MovesMax: planMovesMax, NoQuorum: out.NoQuorum, Known: known,
-		Expired: expired,
+		Expired: func() bool { return ctx.Err() != nil || !time.Now().Before(deadline) },
+	}
+	empty := *out
+	warning := s.forecastWithScorer(ctx, v, func(in scheduler.Input) {
+		*out = empty // of an attempt that was given up
+		err = fillPlan(out, v, in, change, workers.ops, service, opts)
 	})
 	if err == nil {
 		err = x.r.Context().Err()
@@ -120,14 +115,37 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 		out.ID = api.NullString(planID(fsm.BasisOf(&v.View), &body.PlanChange))
 	}
 	out.Warnings = warnings
-	service.Forecast = f
-	out.Service = service.Service()
-	out.Pools = service.Pools()
+	if warning != "" {
+		out.Warnings = append(out.Warnings, warning)
+	}
 	out.Service.Voters = len(status.Voters)
 	out.Service.VotersLeft = votersLeft
 	out.Service.WhyNoQuorum = api.NullString(whyNoQuorum)
-	renderPlan(out, v, &before, f)
 	return out, nil
+}
+
+// fillPlan forecasts a change of nodes and one of workers, and writes the result to out.
+func fillPlan(
+	out *api.Plan, v *fsm.View, in scheduler.Input, change *whatif.Change, workers []fsm.Body, service outage.Plan,
+	opts whatif.Options,
+) error {
+	before := whatif.Survey(&v.View)
+	// The pools come first, because copies may use up the time.
+	err := service.PlayPools(func(c whatif.PoolChange) (*whatif.PoolForecast, error) {
+		c.Ops = slices.Concat([]fsm.Body{&fsm.Thaw{}}, change.Plan.Parts(&v.View), workers, c.Ops)
+		return whatif.RunPools(v, in, c, opts.Expired)
+	})
+	if err != nil {
+		return err //nolint:wrapcheck // a defect
+	}
+	service.Forecast, err = whatif.Run(v, in, change, opts)
+	if err != nil {
+		return err //nolint:wrapcheck // a defect
+	}
+	out.Service = service.Service()
+	out.Pools = service.Pools()
+	renderPlan(out, v, &before, service.Forecast)
+	return nil
 }
 
 // beginPlan waits briefly for the turn to compute a forecast. If it returns true, endPlan must follow.
@@ -151,7 +169,12 @@ func (s *Server) playBriefly(ctx context.Context, v *fsm.View) outage.PlayPools 
 		defer s.endPlan()
 		ctx, cancel := context.WithTimeout(ctx, stopForecastMax)
 		defer cancel()
-		return whatif.RunPools(v, s.cfg.Decider.DecideInput(v), c, func() bool { return ctx.Err() != nil })
+		var f *whatif.PoolForecast
+		var err error
+		s.withScorer(ctx, v, func(in scheduler.Input) {
+			f, err = whatif.RunPools(v, in, c, func() bool { return ctx.Err() != nil })
+		})
+		return f, err //nolint:wrapcheck // a defect
 	}
 }
 

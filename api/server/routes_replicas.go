@@ -148,7 +148,9 @@ func whyPrimary(v *fsm.View, o *placement.Owner) string {
 
 // nextMember returns the member to which a chain with acks is handed over: the named one, or else the best
 // of those that are caught up (docs/internals/rules.md#r5).
-func (s *Server) nextMember(v *fsm.View, c *placement.Chain, to placement.NodeID) (placement.NodeID, placement.Verdict) {
+func (s *Server) nextMember(
+	v *fsm.View, scored *placement.View, c *placement.Chain, to placement.NodeID,
+) (placement.NodeID, placement.Verdict) {
 	known := s.known(v)
 	if v.Owner(c.ID).Vacant() {
 		return "", placement.Refuse(placement.NoOwner, "chain %s has no owner now: %s", c.ID, known.WhyVacant(&v.View, c))
@@ -163,7 +165,7 @@ func (s *Server) nextMember(v *fsm.View, c *placement.Chain, to placement.NodeID
 	if to != "" {
 		return to, fit(to)
 	}
-	if next := v.Successor(c, func(n *placement.Node) int {
+	if next := scored.Successor(c, func(n *placement.Node) int {
 		if !fit(n.ID).OK() || s.serviceDown(n) {
 			return -1
 		}

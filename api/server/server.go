@@ -16,6 +16,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/api/ui"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	scorerguard "github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -154,6 +156,8 @@ type Config struct {
 	FixedHeartbeat bool
 	// Scorers returns the name of each voter's scorer. Optional.
 	Scorers func() map[placement.NodeID]string
+	// ScorerReport returns what the leader has found wrong with its scorer. Optional.
+	ScorerReport func() scoring.Report
 	// Serves returns the token with which this node acts for a chain at this moment. It must not block.
 	// nil: it owns nothing.
 	Serves func(placement.ChainID) (token placement.Token, ok bool)
@@ -221,6 +225,8 @@ func (c *Config) Validate() error {
 
 // Server handles all routes. Create it with [New].
 type Server struct {
+	guard scorerguard.Guard // of all requests that call the scorer
+
 	cfg     Config
 	mux     *http.ServeMux
 	handler http.Handler      // serve; tests wrap it

@@ -16,6 +16,7 @@
 // # Files
 //
 //	loop, pass, evidence                     a term, and the calls of package reconcile
+//	scorer, scored                           plans with a user's scorer, and pools that a scorer places
 //	probe, examine, slow, links, conditions  what the leader observes of nodes
 //	leases, yield, workers, ownertimes       renewals and hand-overs
 //	watchdog                                 passes that make no progress

@@ -5,6 +5,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -72,10 +74,14 @@ func (l *Loop) Standings() placement.Standings {
 // Input returns the current input of a scheduler pass over the view. Any node can use it
 // to compute what the leader would plan.
 func (l *Loop) Input(view *fsm.View) scheduler.Input {
+	install := l.cfg.Registry.Installs()
 	in := scheduler.Input{
 		View: &view.View, Facts: l.cfg.Facts(), Now: l.ClusterTime(view), Config: view.Config,
 		Scorer: l.cfg.Registry.Current(),
 		Down:   func(n *placement.Node) bool { return l.LastRenewal(n).Down },
+	}
+	if guard.Needed(in.Scorer) {
+		in.Watch = &scoring.Watch{Install: install}
 	}
 	if t := l.current.Load(); t != nil {
 		in.Now = max(t.clock.read(), view.Now)

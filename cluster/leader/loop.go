@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -83,6 +84,7 @@ type Loop struct {
 	current atomic.Pointer[leadership] // nil while this node does not lead
 	cutOff  time.Time                  // when it last handed over without knowing a fit successor
 	heard   heardClock
+	namer   guard.Namer
 
 	watchdog atomic.Pointer[watchdog] // of the last term that this node has led
 
@@ -107,6 +109,7 @@ type leadership struct {
 	standings           standings.Table
 	standingsChanged    chan struct{} // size 1: they have news
 	watchdog            *watchdog
+	scorer              userScorer
 	ownerTimes          ownerTimes // belongs to the goroutine of the passes
 }
 
@@ -126,6 +129,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		watchdog:            new(watchdog),
 	}
 	t.steward = t.newSteward()
+	t.watchScorer()
 	ctx, cancel := context.WithCancel(ctx)
 	defer term.Start(ctx, t.clock.read)()
 	defer cancel() // before the wait, which would otherwise hold a panic back for ever
@@ -135,7 +139,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	t.leader = t.newLeader()
 	t.lineage = t.Consensus.View().Lineage
 	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
-		"scorer", t.Registry.Name())
+		"scorer", l.namer.Name(t.Registry))
 	l.watchdog.Store(t.watchdog)
 	l.current.Store(t)
 	withdraw := term.Serve()
@@ -146,6 +150,8 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	l.led = term.Number
 	parts.Go(func() { t.probe(ctx) })
 	parts.Go(func() { t.runPools(ctx) })
+	parts.Go(func() { t.planWithScores(ctx) })
+	parts.Go(func() { t.planWithoutScores(ctx) })
 	parts.Go(func() { t.checkServices(ctx) })
 	parts.Go(func() { t.keepVoters(ctx) })
 	parts.Go(func() { term.TuneHeartbeat(ctx) })

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -24,12 +25,19 @@ func (t *leadership) newLeader() *reconcile.Leader {
 		Evidence: evidence{t},
 		Registry: t.Registry,
 		Plan: func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
-			began := time.Now()
-			plan := planner.Plan(in, changes)
-			t.Metrics.PassSeconds.Observe(time.Since(began).Seconds())
-			return plan
+			return t.timedPlan(planner, in, changes)
 		},
+		Apart:       guard.Needed,
+		OwnerScores: t.ownerScores,
 	})
+}
+
+// timedPlan makes a pass of the scheduler, and measures it.
+func (t *leadership) timedPlan(p *scheduler.Planner, in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
+	began := time.Now()
+	plan := p.Plan(in, changes)
+	t.Metrics.PassSeconds.Observe(time.Since(began).Seconds())
+	return plan
 }
 
 // run makes passes until ctx ends.

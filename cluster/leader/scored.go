@@ -8,7 +8,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 // scoredPools has the goroutines of the pools that the scorer places (docs/internals/rules.md#w18). Each pool has
@@ -42,7 +45,17 @@ func (s *scoredPools) follow(ctx context.Context, t *leadership, view *fsm.View)
 
 // advise lets the scorer choose the owners of a pool's chains until ctx ends.
 func (t *leadership) advise(ctx context.Context, pool placement.PoolID) {
+	g := guard.Guard{Log: &t.scorer.log, Registry: t.Registry}
+	var last *scoring.Watch
 	adviser := t.steward.NewAdviser(pool)
+	adviser.Run = func(in scheduler.Input, work func(scheduler.Input)) {
+		in = t.watched(in)
+		if in.Watch != nil && last != nil && last.Install == in.Watch.Install && !last.Abandoned() {
+			in.Watch = last // so that the adviser can go on with its placer
+		}
+		last = in.Watch
+		_ = g.Run(ctx, in, guard.Patience{Total: guard.LateAfter}, work) // the log has the trouble
+	}
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -60,7 +73,15 @@ func (t *leadership) advise(ctx context.Context, pool placement.PoolID) {
 
 // evict commits the evictions of a pool until ctx ends.
 func (t *leadership) evict(ctx context.Context, pool placement.PoolID) {
+	g := guard.Guard{Log: &t.scorer.log, Registry: t.Registry}
 	evictor := t.steward.NewEvictor(pool)
+	evictor.Run = func(in scheduler.Input, work func(scheduler.Input)) {
+		if in = t.watched(in); in.Watch == nil {
+			work(in)
+			return
+		}
+		_ = g.Try(ctx, in, guard.Patience{Call: hangAfter}, work) // the log has the trouble
+	}
 	for ctx.Err() == nil {
 		e := evictor.Plan(t.Registry.Installs())
 		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number, ConfigAt: e.ConfigAt}, &e.Round)

@@ -68,6 +68,8 @@ type Metrics struct {
 	// Decision counts a decision proposed by this node. The verdict is "accepted" or a
 	// code.
 	Decision func(cause, verdict string)
+	// ScorerFaults counts the useless answers that this node has got as the leader. It may be nil.
+	ScorerFaults func(kind string, count int)
 	// Probe counts a probe of a member; ok says whether it succeeded.
 	Probe func(ok bool)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/pledge"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -129,6 +130,8 @@ type ProbeRequest struct {
 	Clock ClockReading `json:"clock,omitzero"`
 	// Scorers has the names of the voters' scorers, as far as the leader knows them.
 	Scorers *map[placement.NodeID]string `json:"scorers,omitempty"` // a pointer keeps the type comparable
+	// ScorerReport says what is wrong with the leader's scorer, or is nil.
+	ScorerReport *scoring.Report `json:"scorer_report,omitempty"`
 }
 
 // ClockReading is the cluster time by the clock of one leader.

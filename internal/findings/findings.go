@@ -65,6 +65,7 @@ func Of(in *Input) []api.Finding {
 	r.zoneQuorum()
 	r.scorers()
 	r.pushedScores()
+	r.scorerFaults()
 	r.services()
 	r.databases()
 	r.members()

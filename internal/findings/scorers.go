@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
@@ -30,4 +31,33 @@ func (r *report) scorers() {
 	r.add(api.SeverityWarning, "scorers-differ", "The voters have different scorers.",
 		strings.Join(groups, "; ")+". Only the leader's is used, so a failover can move chains.",
 		"Set the same agent.Config.Scorer on every node.").Nodes = voters
+}
+
+// scorerFaults finds the useless answers of the leader's scorer.
+func (r *report) scorerFaults() {
+	const goesOn = " Evictions pause, and missing copies are placed without its scores."
+	for _, f := range r.Status.ScorerFaults {
+		example := f.Example + "."
+		if f.Count > 1 {
+			example = fmt.Sprintf("%s (%d times).", f.Example, f.Count)
+		}
+		switch f.Kind {
+		case scoring.FaultNoRefusal:
+			r.add(api.SeverityCritical, "scorer-blocks-repair", "Repair waits for the scorer.",
+				"The scorer may refuse nodes, so no copy is placed without it: "+f.Example+".",
+				"Fix the scorer's Refuse, or install another scorer.")
+		case scoring.FaultPanic:
+			r.add(api.SeverityWarning, "scorer-panics", "The scorer panics.", example+goesOn,
+				"Fix the scorer. The leader's log has the stack.")
+		case scoring.FaultLate:
+			r.add(api.SeverityWarning, "scorer-late", "The scorer is late.", "The scorer's "+f.Example+"."+goesOn,
+				"Let the scorer answer from memory, and fetch its data in the background.")
+		case scoring.FaultOutOfRange:
+			r.add(api.SeverityWarning, "scorer-out-of-range", "The scorer gives scores outside 0 to 1.", example,
+				"Scale the scores to 0 to 1, and return false for no opinion.")
+		case scoring.FaultUnknownNode:
+			r.add(api.SeverityWarning, "scorer-unknown-node", "The scorer offers nodes that do not exist.", example,
+				"Use the ids that holdfast node list shows.")
+		}
+	}
 }

@@ -26,7 +26,7 @@ type Evidence interface {
 	Standings(*placement.View) placement.Standings
 }
 
-// Config is what a [Leader] needs. All fields are required.
+// Config is what a [Leader] needs. All fields but the last two are required.
 type Config struct {
 	Node     placement.NodeID
 	Term     uint64
@@ -34,8 +34,12 @@ type Config struct {
 	Clock    Clock
 	Evidence Evidence
 	Registry *scheduler.Registry
-	// Plan is the method of a new [scheduler.Planner], which the caller may time or check.
-	Plan func(scheduler.Input, scheduler.Changes) scheduler.Plan
+	Plan     PlanFunc
+
+	// Apart reports whether the passes must not call a scorer. The caller then plans with [Leader.NewPlanning].
+	Apart func(scheduler.PlacementScorer) bool
+	// OwnerScores replaces [scheduler.WithOwnerScores]. While the scores are not current, owners are not balanced.
+	OwnerScores func(scheduler.Input) (v *placement.View, current bool)
 }
 
 // Leader decides for one term.
@@ -49,7 +53,7 @@ type Leader struct {
 
 	observing    observing
 	owning       owning
-	planning     planning
+	planning     *Planning
 	ticking      ticking
 	loadLog      *LoadLog
 	primaries    primaries.Planner
@@ -64,6 +68,7 @@ func New(cfg Config) *Leader {
 		Clock:       cfg.Clock,
 		Unreachable: func(n *placement.Node) bool { return l.Probes.Of(n).Failures > 0 },
 	})
+	l.planning = l.NewPlanning(cfg.Plan)
 	l.ticking.committed = l.now()
 	l.loadLog = NewLoadLog(l.now())
 	return l
@@ -140,7 +145,7 @@ func (l *Leader) decide(s stage, view *fsm.View, now placement.Time) *Proposal {
 func (l *Leader) Settle(p *Proposal, results []fsm.Result, err error) (pause bool) {
 	l.Leases.Decide(p.undecided, err == nil)
 	if p.stage == stagePlan {
-		l.settlePlan(p, results)
+		l.planning.Settle(p, results)
 	}
 	if err != nil {
 		l.Loads.again(p.measured)

@@ -50,9 +50,10 @@ func (l *Leader) manageOwners(view *fsm.View, now placement.Time) *Proposal {
 	if !view.NodesOwn() {
 		return nil
 	}
-	balance := now.Sub(l.owning.balanced) >= view.Config.TickInterval
+	scored, current := l.withOwnerScores(view, now)
+	balance := current && now.Sub(l.owning.balanced) >= view.Config.TickInterval
 	plan := scheduler.Owners(scheduler.OwnerInput{
-		View: &view.View, Now: now, Balance: balance,
+		View: scored, Now: now, Balance: balance,
 		Renewed:  l.renewed(view, now),
 		Down:     l.serviceDown,
 		Stopping: l.Leases.Stopping(),
@@ -71,6 +72,15 @@ func (l *Leader) manageOwners(view *fsm.View, now placement.Time) *Proposal {
 		p.more = more
 	}
 	return p
+}
+
+// withOwnerScores returns the view with the scores that choose owners, and whether these are current.
+func (l *Leader) withOwnerScores(view *fsm.View, now placement.Time) (_ *placement.View, current bool) {
+	in := scheduler.Input{View: &view.View, Now: now, Config: view.Config, Scorer: l.cfg.Registry.Current()}
+	if l.cfg.OwnerScores != nil {
+		return l.cfg.OwnerScores(in)
+	}
+	return scheduler.WithOwnerScores(in), true
 }
 
 // endLeases frees what processes without a valid lease own. From then on, they are not renewed. It also records

@@ -14,6 +14,7 @@ func (l *Leader) managePrimaries(view *fsm.View, now placement.Time) *Proposal {
 	if in.Standings == nil {
 		return nil
 	}
+	in.View, _ = l.withOwnerScores(view, now)
 	plan := l.primaries.Plan(in)
 	l.primariesDue = plan.Wake
 	if end := l.Leases.NextExpiry(view, (*placement.Node).HasAdapter); end > now {
@@ -43,7 +44,7 @@ func (l *Leader) primariesInput(view *fsm.View, now placement.Time) primaries.In
 type LagFunc = func(*placement.Chain, placement.NodeID) (time.Duration, bool)
 
 // Lag returns the function with which the scheduler finds successors for primaries. It does not know the
-// hand-overs that have failed in this term, which belong to the goroutine of the passes.
+// hand-overs that have failed in this term.
 func (l *Leader) Lag(view *fsm.View, now placement.Time) LagFunc {
 	return l.lag(new(primaries.Planner), view, now)
 }

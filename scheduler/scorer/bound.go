@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -15,6 +16,7 @@ type bound struct {
 	r      *scheduler.Reservations
 	facts  placement.Facts
 	custom scheduler.Custom
+	pushed scoring.Pushed
 
 	nodes     []node // by id
 	at        map[placement.NodeID]int
@@ -53,6 +55,8 @@ type node struct {
 	slow     *placement.Condition // nil = it is not slow
 	doubt    string               // the axis that is unknown for it, unlike for others; "" = none
 
+	pushedHeld, pushedNew scoring.Opinion // see pushedFor
+
 	overloaded bool // it has that condition
 	waits      bool // for the effect of a relief
 	rests      bool // after a relief, so level does not refill it
@@ -62,12 +66,14 @@ type node struct {
 func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservations) *bound {
 	count, zoned := view.Nodes.Len(), 0
 	b := &bound{
-		view: view, r: r, facts: facts,
+		view: view, r: r, facts: facts, pushed: scoring.PushedIn(view, view.Now),
 		nodes: make([]node, 0, count), at: make(map[placement.NodeID]int, count), open: make([]int, 0, count),
 	}
 	view.Nodes.Ascend("", func(id placement.NodeID, p *placement.Node) bool {
 		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), fullAt: math.MaxInt64}
 		n.readings = sampled(p, facts)
+		n.pushedHeld = b.pushed.General.Of(p, true)
+		n.pushedNew = b.pushed.General.Of(p, false)
 		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
 		n.crawls = view.Now < p.CrawlsUntil
 		n.rests = view.Now < p.RestsUntil()

@@ -6,7 +6,7 @@
 //  1. Rules: the node must be allowed to hold the copy, and have room for it, also after growth.
 //  2. Zones: the fewest other copies of the chain in the zone.
 //  3. Racks: the same for the rack.
-//  4. Fitness: the disk is not full; weight, health, round trip and a custom score reach the floor.
+//  4. Fitness: the disk is not full; weight, health, round trip, pushed and custom scores reach the floor.
 //  5. Wishes: colocation, then anti-affinity.
 //  6. Level: the lowest price for the load, bytes and named resources that the copy takes
 //     (docs/internals/rules.md#s22). A missed preference adds to the price.

@@ -53,5 +53,5 @@ func ExampleWith() {
 	}
 	// Output:
 	// chat: n1 → n3
-	// below-floor: node n1 scores 0.3 (model not in memory), below the floor 0.5; node n3 would score 1
+	// below-floor: node n1 scores 0.3 (model not in memory), below the floor 0.5; node n3 would score 1 (scorer built-in with a custom score)
 }

@@ -65,12 +65,30 @@ func (b *bound) Contrast(chain placement.ChainID, from, node, other placement.No
 	found := func(o *offer) string {
 		parts := s.parts(o)
 		if k := slices.IndexFunc(parts, func(p part) bool { return p.Name == g.Axis }); k >= 0 {
-			return cmp.Or(parts[k].Input, fmt.Sprintf("%.3g", parts[k].Value))
+			return parts[k].found()
 		}
-		return cmp.Or(s.exclusion(o.node), "nothing against it")
+		return cmp.Or(s.exclusion(o.node), s.unfitness(o), "nothing against it")
 	}
 	g.Other, g.Found, g.OtherFound = b.nodes[j].ID, found(&x), found(&y)
 	return g
+}
+
+// found returns the numbers of a part.
+func (p *part) found() string {
+	if p.Name == "pushed" {
+		return fmt.Sprintf("%.3g, %s", p.Value, p.Input)
+	}
+	return cmp.Or(p.Input, fmt.Sprintf("%.3g", p.Value))
+}
+
+// unfitness says why the node of o is not fit enough for the copy, or returns "" if it is.
+func (s *subject) unfitness(o *offer) string {
+	if millionths(o.fitness) >= s.current.floor {
+		return ""
+	}
+	parts := s.fitnessParts(o, &s.nodes[o.node])
+	worst := slices.MinFunc(parts, func(x, y part) int { return cmp.Compare(x.Value, y.Value) })
+	return fmt.Sprintf("its fitness is %.3g (%s)", o.fitness, worst.Name)
 }
 
 // deciding returns the axis because of which o is worse than best.
@@ -179,6 +197,9 @@ func (s *subject) fitnessParts(o *offer, n *node) (list []part) {
 		} else if !held {
 			add("near", unknown, "unknown")
 		}
+	}
+	if x := s.opinion(o.node); x.Source != "" {
+		add("pushed", x.Score.Float(), "%v", x)
 	}
 	if score, known := s.customScore(n); known && s.custom.Explain != nil {
 		add(scheduler.CustomAxis, score, "%s", s.custom.Explain(c.Chain, n.Node))

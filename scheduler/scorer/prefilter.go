@@ -56,7 +56,7 @@ const margin = 1e-5
 func (b *bound) filterFor(class *scheduler.Class, v int) (*filter, target) {
 	n := &b.nodes[v]
 	c := b.rulesOf(class)
-	fitness, missed := b.fitness(c.preferences, v, true, n.healthFor(true, false, c.floor)), c.preferences.missed(v)
+	fitness, missed := b.classFitness(c, v, true), c.preferences.missed(v)
 	r, standard := c.spread.on(n), bar{c.floor, c.gap, min(millionths(fitness), c.floor)}
 	r[rankOver], r[rankRoom], r[rankFitness] = n.over(nil), n.full(0), standard.rank(fitness)
 	k := slices.IndexFunc(c.filters, func(f *filter) bool { return f.ranks == r && f.bar == standard })
@@ -64,6 +64,12 @@ func (b *bound) filterFor(class *scheduler.Class, v int) (*filter, target) {
 		k, c.filters = len(c.filters), append(c.filters, b.newFilter(c, r, standard))
 	}
 	return c.filters[k], target{n, surcharge(fitness, missed), missed}
+}
+
+// classFitness returns the fitness of node i for those chains of a class that no pushed row names.
+func (b *bound) classFitness(c *classRules, i int, held bool) float64 {
+	n := &b.nodes[i]
+	return b.fitness(c.preferences, i, held, min(n.healthFor(held, false, c.floor), n.pushedFor(held).Score.Float()))
 }
 
 // rulesOf returns the rules of a class.
@@ -116,7 +122,7 @@ func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
 		if limit[rankOver] == 0 && f.spread.inZone[n.zone] > limit[rankZone] || n.busy || c.floor == 0 || !f.preferences.suits(i) {
 			continue
 		}
-		r, fitness := f.spread.on(n), b.fitness(f.preferences, i, false, n.healthFor(false, false, c.floor))
+		r, fitness := f.spread.on(n), b.classFitness(c, i, false)
 		if r[rankRoom], r[rankFitness] = n.full(0), f.bar.rank(fitness); r.compare(&limit) > 0 {
 			continue
 		}
@@ -174,7 +180,7 @@ func (b *bound) Movable(class *scheduler.Class, id placement.NodeID) bool {
 	if v == none || b.nodes[v].Draining() || b.nodes[v].State != placement.NodeAlive || b.spent {
 		return false
 	}
-	if b.custom.Score != nil {
+	if b.unfiltered() {
 		return true
 	}
 	f, here := b.filterFor(class, v)
@@ -226,7 +232,7 @@ func (b *bound) Gain(class *scheduler.Class, id placement.NodeID, c *placement.C
 		slack = 1
 	}
 	gain, ok = b.prospect(f, here, c, slack)
-	return gain, ok || b.custom.Score != nil || b.r.Colocates(id) || class.Apart && b.crowded(f, here.node)
+	return gain, ok || b.unfiltered() || b.r.Colocates(id) || class.Apart && b.crowded(f, here.node)
 }
 
 // MayLeave reports whether the copy of c on a node might move.
@@ -234,7 +240,7 @@ func (b *bound) MayLeave(class *scheduler.Class, id placement.NodeID, c *placeme
 	b.refresh()
 	v := b.at[id]
 	f, here := b.filterFor(class, v)
-	if _, ok := b.prospect(f, here, c, 1); ok || b.custom.Score != nil {
+	if _, ok := b.prospect(f, here, c, 1); ok || b.custom.Score != nil || b.pushed.Names(c) {
 		return true
 	}
 	b.choose(c)

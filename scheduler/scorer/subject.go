@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -19,6 +20,8 @@ type chainContext struct {
 	held            []int // nodes with a holder in any phase
 	stay            []int // nodes whose copy stays
 	apart, together []scheduler.Peers
+	named           bool             // pushed rows name the chain, or one of its labels
+	opinions        scoring.Opinions // its rows, if it is named
 
 	copies []*subject // those asked about; the rest of its capacity is for reuse
 }
@@ -44,6 +47,10 @@ func (b *bound) choose(c *placement.Chain) {
 		cur.floor, cur.gap = b.view.Config.FloorFor(c.Spec), b.view.Config.GapFor(c.Spec)
 	}
 	cur.Chain, cur.missing, cur.held, cur.stay, cur.copies = c, b.view.Missing(c), cur.held[:0], cur.stay[:0], cur.copies[:0]
+	cur.named = b.pushed.Names(c)
+	if cur.named {
+		cur.opinions = b.pushed.For(c)
+	}
 	cur.suspect = slices.Contains(b.suspects, c.ID)
 	cur.apart, cur.together = b.r.Apart(c, cur.apart[:0]), b.r.Together(c, cur.together[:0])
 	for i := range c.Holders {
@@ -147,9 +154,12 @@ func (s *subject) standard() placement.Score {
 	return most - c.gap
 }
 
-func (s *subject) fitnessOn(i int) float64 {
-	custom, _ := s.customScore(&s.nodes[i])
-	return s.fitness(s.current.preferences, i, s.current.holds(i), min(custom, s.healthOn(i)))
+func (s *subject) fitnessOn(i int) float64 { return s.fitnessWith(i, s.healthOn(i)) }
+
+// fitnessWith returns the fitness of node i for the current chain, if it has that health.
+func (b *bound) fitnessWith(i int, health float64) float64 {
+	custom, _ := b.customScore(&b.nodes[i])
+	return b.fitness(b.current.preferences, i, b.current.holds(i), min(custom, health, b.opinion(i).Score.Float()))
 }
 
 // refuses reports whether the custom scorer refuses n.

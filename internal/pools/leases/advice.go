@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/pools/assign"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -125,19 +126,22 @@ func (a *advice) wake() {
 // Adviser asks the scorer who should own the chains of one pool (docs/internals/rules.md#w18). It must be used
 // by one goroutine.
 type Adviser struct {
+	Run RunFunc // by default, it just calls work
+
 	steward *Steward
 	pool    placement.PoolID
 	asked   chan struct{}
 
 	// A placer serves for a while, because a new one takes time in proportion to the pool.
 	placer *scheduler.Placer
+	watch  *scoring.Watch // of the placer
 	until  placement.Time
 	live   int
 }
 
 // NewAdviser returns the adviser of a pool. Without one, a pool that the scorer places gets no owners.
 func (s *Steward) NewAdviser(pool placement.PoolID) *Adviser {
-	return &Adviser{steward: s, pool: pool, asked: make(chan struct{}, 1)}
+	return &Adviser{Run: runDirectly, steward: s, pool: pool, asked: make(chan struct{}, 1)}
 }
 
 // Asked returns a channel that receives when [Adviser.Advise] has work, once that has been called. Call it
@@ -151,6 +155,7 @@ type consultation struct {
 	live     int
 	open     []*question
 	promised []question // answers that the state does not show yet
+	renewed  bool       // the placer is of this consultation
 }
 
 // Advise answers waiting questions. If it returns true, a pass may find something to do, and more may wait.
@@ -162,21 +167,13 @@ func (a *Adviser) Advise() (progress bool) {
 		}
 		return progress
 	}
-	fresh := a.placer == nil || x.in.Now >= a.until || grown(a.live, x.live)
-	if fresh {
-		a.renew(x)
-	}
-	answers := make([]placement.Incarnation, len(x.open))
-	for i, q := range x.open {
-		admit := x.admits(q)
-		answers[i] = a.placer.Place(q.chain, admit)
-		if answers[i] == 0 && !fresh { // a worker may have come, or got room
-			fresh = true
-			a.renew(x)
-			answers[i] = a.placer.Place(q.chain, admit)
+	var answers []placement.Incarnation
+	a.Run(x.in, func(in scheduler.Input) {
+		x.in = in
+		for _, q := range x.open[len(answers):] { // a second run goes on where the first has ended
+			answers = append(answers, a.answer(x, q))
 		}
-		x.promised = append(x.promised, question{chain: q.chain, to: answers[i]})
-	}
+	})
 	s := a.steward
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -187,6 +184,22 @@ func (a *Adviser) Advise() (progress bool) {
 		q.live = x.live
 	}
 	return true
+}
+
+// answer returns the worker that should own the chain of a question, or 0.
+func (a *Adviser) answer(x *consultation, q *question) placement.Incarnation {
+	outdated := x.in.Now >= a.until || grown(a.live, x.live)
+	if a.placer == nil || a.watch != x.in.Watch || (outdated && !x.renewed) {
+		a.renew(x)
+	}
+	admit := x.admits(q)
+	to := a.placer.Place(q.chain, admit)
+	if to == 0 && !x.renewed { // a worker may have come, or got room
+		a.renew(x)
+		to = a.placer.Place(q.chain, admit)
+	}
+	x.promised = append(x.promised, question{chain: q.chain, to: to})
+	return to
 }
 
 // begin takes the next questions, and forgets outdated answers. starved says that a choice has waited for it.
@@ -229,6 +242,8 @@ func (a *Adviser) renew(x *consultation) {
 	}
 	a.until = began.Add(a.steward.restAfter(began))
 	a.live = x.live
+	a.watch = x.in.Watch
+	x.renewed = true
 }
 
 // admits returns which workers are in question.

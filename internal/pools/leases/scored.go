@@ -68,9 +68,17 @@ func (s *Steward) facts(id placement.PoolID) scheduler.PoolFacts {
 	return facts
 }
 
+// RunFunc calls work, which calls the scorer, with in or with another scorer. It may end work within such a call,
+// and may then call it again.
+type RunFunc = func(in scheduler.Input, work func(scheduler.Input))
+
+func runDirectly(in scheduler.Input, work func(scheduler.Input)) { work(in) }
+
 // Evictor plans the evictions of one pool that the scorer places (docs/internals/rules.md#w18). It calls the
 // scorer without the steward's lock. It must be used by one goroutine.
 type Evictor struct {
+	Run RunFunc // by default, it just calls work
+
 	steward *Steward
 	pool    placement.PoolID
 
@@ -90,7 +98,9 @@ type Evictions struct {
 }
 
 // NewEvictor returns the evictor of a pool.
-func (s *Steward) NewEvictor(pool placement.PoolID) *Evictor { return &Evictor{steward: s, pool: pool} }
+func (s *Steward) NewEvictor(pool placement.PoolID) *Evictor {
+	return &Evictor{Run: runDirectly, steward: s, pool: pool}
+}
 
 // Plan returns the evictions that are due. Budgets count what the state shows, so the outcome of the last
 // ones must be known. installs must change whenever another scorer is installed.
@@ -102,16 +112,18 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 	s.mu.Unlock()
 
 	r := &Evictions{Round: Round{actor: s.cfg.Actor}, ConfigAt: in.View.ConfigGeneration, Rest: in.Config.TickInterval}
-	if in.Scorer == nil || (installs == e.installs && e.nothingNew(&in, &facts)) {
-		return r
-	}
 	in.Pools = func(placement.PoolID) scheduler.PoolFacts { return facts }
 	in.Cursor, in.Work = e.plan.Next, scheduler.WorkUsual
-	e.in = in
-	e.facts = facts
-	e.installs = installs
-	e.plan = scheduler.DecidePool(in, e.pool)
-	r.Decisions = e.plan.Decisions
+	e.Run(in, func(in scheduler.Input) {
+		if in.Scorer == nil || (installs == e.installs && e.nothingNew(&in, &facts)) {
+			return
+		}
+		e.plan = scheduler.DecidePool(in, e.pool)
+		e.in = in
+		e.facts = facts
+		e.installs = installs
+		r.Decisions = e.plan.Decisions
+	})
 	for _, d := range r.Decisions {
 		r.add(string(d.Cause), fsm.NewEvictChain(d, in.View.Owner(d.Chain).Token))
 	}

@@ -3,6 +3,7 @@ package primaries
 import (
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -30,9 +31,12 @@ type Plan struct {
 	Wake placement.Time // when the first wait ends; Never = nothing waits for time
 }
 
-// Planner plans for one term of a leader. The zero value is ready to use.
+// Planner plans for one term of a leader. The zero value is ready to use. One goroutine may plan, and any
+// may use [Planner.Lag].
 type Planner struct {
+	mu     sync.Mutex // guards missed
 	missed map[placement.ChainID]miss
+
 	stalls map[placement.ChainID]stall
 	blank  map[copyOn]placement.Time // since when these copies outside of S have had no position
 }
@@ -47,7 +51,7 @@ type copyOn struct {
 func (p *Planner) Plan(in Input) Plan {
 	view := *in.View
 	view.Now, in.View = in.Now, &view
-	maps.DeleteFunc(p.missed, func(_ placement.ChainID, m miss) bool { return in.Now > m.until.Add(missPauseMax) })
+	p.forgetMisses(in.Now)
 	p.forgetStalls(in.View)
 	x := pass{Input: in, planner: p, granted: map[placement.NodeID]int{}, blank: map[copyOn]placement.Time{}}
 	x.each("", x.grant)
@@ -176,8 +180,24 @@ type miss struct {
 	until placement.Time
 }
 
+// forgetMisses forgets the misses whose pause is long over.
+func (p *Planner) forgetMisses(now placement.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.missed, func(_ placement.ChainID, m miss) bool { return now > m.until.Add(missPauseMax) })
+}
+
+// pausedUntil returns the end of the pause after the last miss of a chain, or Never.
+func (p *Planner) pausedUntil(chain placement.ChainID) placement.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.missed[chain].until
+}
+
 // noteGrant records that the vacant o goes to node.
 func (p *Planner) noteGrant(o *placement.Owner, node placement.NodeID, now placement.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	switch last := p.missed[o.Chain]; {
 	case o.To == "" || last.seal == o.Replication.Seal:
 	case o.To == node:
@@ -196,7 +216,7 @@ func (p *Planner) noteGrant(o *placement.Owner, node placement.NodeID, now place
 // owner's process is stopping.
 func (p *Planner) Lag(in Input, stopping map[placement.Incarnation]bool) func(*placement.Chain, placement.NodeID) (time.Duration, bool) {
 	return func(c *placement.Chain, node placement.NodeID) (time.Duration, bool) {
-		waits := in.Now < p.missed[c.ID].until || isBusy(&in, c)
+		waits := in.Now < p.pausedUntil(c.ID) || isBusy(&in, c)
 		if waits && !stopping[in.View.Owner(c.ID).Incarnation] {
 			return 0, false
 		}

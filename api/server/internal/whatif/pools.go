@@ -83,10 +83,17 @@ func RunPools(v *fsm.View, in scheduler.Input, change PoolChange, expired func()
 	if err := r.Apply(change.Ops...); err != nil {
 		return nil, err
 	}
+	watched := func(own scheduler.Input, work func(scheduler.Input)) {
+		own.Watch = in.Watch
+		work(own)
+	}
 	r.eachPool(func(p *placement.Pool) {
 		if p.Policy().Scored {
-			r.advisers = append(r.advisers, r.steward.NewAdviser(p.ID))
-			r.evictors = append(r.evictors, r.steward.NewEvictor(p.ID))
+			adviser, evictor := r.steward.NewAdviser(p.ID), r.steward.NewEvictor(p.ID)
+			adviser.Run = watched
+			evictor.Run = watched
+			r.advisers = append(r.advisers, adviser)
+			r.evictors = append(r.evictors, evictor)
 		}
 	})
 	for active := began; r.in.Now.Sub(active) <= poolsRest; {

@@ -150,9 +150,10 @@ func (r *run) limited() bool {
 // planOwners grants vacant chains, and then asks for hand-overs.
 func (r *run) planOwners() {
 	for v := r.fork.View(); v.NodesOwn() && !r.limited(); v = r.fork.View() {
-		plan := scheduler.Owners(scheduler.OwnerInput{View: &v.View, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true})
+		scored := scheduler.WithOwnerScores(r.input())
+		plan := scheduler.Owners(scheduler.OwnerInput{View: scored, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true})
 		standings := r.stranded.silence(simcluster.IdealStandings(&v.View, r.runs))
-		primaries := simcluster.PrimaryOpsWith(&v.View, r.runs, standings)
+		primaries := simcluster.PrimaryOpsWith(scored, r.runs, standings)
 		ops := append(simcluster.OwnerOps(plan), primaries...)
 		if len(ops) == 0 {
 			return

@@ -1,0 +1,204 @@
+package leader
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+)
+
+// This file runs the scheduler with a user's scorer, apart from the passes that detect failures and choose owners
+// (docs/internals/rules.md#s37).
+
+// hangAfter is how long the leader waits for one call of the scorer before it asks again.
+const hangAfter = 10 * time.Second
+
+// userScorer is what a term knows about a user's scorer.
+type userScorer struct {
+	log   guard.Log
+	guard guard.Guard // of the plans for copies
+
+	mu      sync.RWMutex
+	install uint64
+	holders map[placement.ChainID][]scoring.HolderScore // its last answers about owned chains
+}
+
+// watchScorer prepares the term for users' scorers.
+func (t *leadership) watchScorer() {
+	s := &t.scorer
+	s.guard.Log = &s.log
+	s.guard.Registry = t.Registry
+	s.log.Observe = func(f scoring.Fault, first bool) {
+		if t.Metrics.ScorerFaults != nil {
+			t.Metrics.ScorerFaults(f.Kind, f.Count)
+		}
+		switch {
+		case first && f.Stack != "":
+			t.Logger.Error("the scorer has panicked; evictions pause", "example", f.Example, "stack", f.Stack)
+		case first:
+			t.Logger.Warn("the scorer gives useless answers", "kind", f.Kind, "example", f.Example)
+		}
+	}
+}
+
+// watched returns in with the installed scorer, and a new watch if that is a user's.
+func (t *leadership) watched(in scheduler.Input) scheduler.Input {
+	install := t.Registry.Installs() // first, so that a scorer is never blamed for the calls of the one before
+	in.Scorer = t.Registry.Current()
+	if guard.Needed(in.Scorer) {
+		in.Watch = &scoring.Watch{Install: install, Repeats: true, Paused: t.scorer.log.Report(install).Paused}
+	}
+	return in
+}
+
+// scorerReport returns what is wrong with the scorer.
+func (t *leadership) scorerReport() scoring.Report {
+	install := t.Registry.Installs()
+	r := t.scorer.log.Report(install)
+	if late := t.scorer.guard.Trouble(install); late != nil {
+		r.Paused = late.Error()
+	}
+	return r
+}
+
+// ScorerReport returns what is wrong with the scorer. ok is false if this node does not lead.
+func (l *Loop) ScorerReport() (r scoring.Report, ok bool) {
+	if t := l.current.Load(); t != nil {
+		return t.scorerReport(), true
+	}
+	return r, false
+}
+
+// planWithScores commits the plans of a user's scorer until ctx ends.
+func (t *leadership) planWithScores(ctx context.Context) {
+	planner := scheduler.NewPlanner()
+	active := func() bool { return guard.Needed(t.Registry.Current()) }
+	t.keepPlanning(ctx, active, func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
+		plan := scheduler.Plan{Next: in.Cursor}
+		again := true
+		if in = t.watched(in); in.Watch != nil {
+			in.Watch.Holders = map[placement.ChainID][]scoring.HolderScore{}
+			err := t.scorer.guard.Try(ctx, in, guard.Patience{Call: hangAfter}, func(in scheduler.Input) {
+				plan = t.timedPlan(planner, in, changes)
+				again = in.Scorer.Traits().Volatile
+			})
+			if err != nil {
+				planner = scheduler.NewPlanner() // the call that hangs may still read the old one
+			} else {
+				t.scorer.remember(in.Watch, in.View)
+			}
+		}
+		if again {
+			plan.Wake = reconcile.Earlier(plan.Wake, in.Now.Add(in.Config.TickInterval))
+		}
+		return plan
+	})
+}
+
+// planWithoutScores commits repairs, drains and the like while a user's scorer is late, until ctx ends.
+func (t *leadership) planWithoutScores(ctx context.Context) {
+	var planner *scheduler.Planner
+	var trouble error
+	active := func() bool {
+		trouble = t.scorer.guard.Trouble(t.Registry.Installs())
+		if trouble == nil {
+			planner = nil // its index takes memory
+		}
+		return trouble != nil
+	}
+	t.keepPlanning(ctx, active, func(in scheduler.Input, changes scheduler.Changes) (plan scheduler.Plan) {
+		if planner == nil {
+			planner = scheduler.NewPlanner()
+		}
+		if in = t.watched(in); in.Watch != nil {
+			t.scorer.guard.Without(ctx, in, trouble, func(in scheduler.Input) { plan = t.timedPlan(planner, in, changes) })
+		}
+		plan.Wake = reconcile.Earlier(plan.Wake, in.Now.Add(in.Config.TickInterval)) // Refuse may answer again
+		return plan
+	})
+}
+
+// keepPlanning commits the results of plan while active returns true, until ctx ends.
+func (t *leadership) keepPlanning(ctx context.Context, active func() bool, plan reconcile.PlanFunc) {
+	planning := t.leader.NewPlanning(plan)
+	for ctx.Err() == nil {
+		view := t.Consensus.View()
+		if !active() {
+			wait.Sleep(ctx, view.Config.TickInterval)
+			continue
+		}
+		began := time.Now()
+		p := planning.Next()
+		gap := passGap
+		if p != nil {
+			t.commitPlan(ctx, planning, p)
+		} else if !planning.More() {
+			gap = min(max(gap, idleShare*time.Since(began)), passGapMax)
+		}
+		wait.Sleep(ctx, gap)
+		if !planning.More() {
+			timer := time.NewTimer(view.Config.TickInterval - gap)
+			select {
+			case <-ctx.Done():
+			case <-view.Next():
+			case <-timer.C:
+			}
+			timer.Stop()
+		}
+	}
+}
+
+// commitPlan commits the decisions of a plan. It only logs a failure, because the next pass decides again.
+func (t *leadership) commitPlan(ctx context.Context, planning *reconcile.Planning, p *reconcile.Proposal) {
+	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	results, err := t.term.Propose(proposing, consensus.Fence{Term: p.Term, ConfigAt: p.ConfigAt}, p.Ops...)
+	planning.Settle(p, results)
+	if err == nil {
+		t.reportDecisions(p.Decisions, results)
+	} else if ctx.Err() == nil {
+		t.Logger.Warn("a proposal of the leader failed", "operations", len(p.Ops), "error", err)
+	}
+}
+
+// remember keeps the scores of holders that a pass over v has collected.
+func (s *userScorer) remember(watch *scoring.Watch, v *placement.View) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.holders == nil || s.install != watch.Install || v.Owners == nil {
+		s.install = watch.Install
+		s.holders = map[placement.ChainID][]scoring.HolderScore{}
+	} else if len(s.holders) > 2*v.Owners.Len() {
+		maps.DeleteFunc(s.holders, func(id placement.ChainID, _ []scoring.HolderScore) bool { return v.Owner(id) == nil })
+	}
+	maps.Copy(s.holders, watch.Holders)
+}
+
+// ownerScores implements [reconcile.Config].OwnerScores. It has the last answers of a user's scorer, so a vacant
+// chain never waits for one.
+func (t *leadership) ownerScores(in scheduler.Input) (_ *placement.View, current bool) {
+	if !guard.Needed(in.Scorer) {
+		return scheduler.WithOwnerScores(in), true
+	}
+	s, install := &t.scorer, t.Registry.Installs()
+	v := *in.View
+	v.OwnerScore = func(c *placement.Chain, n *placement.Node) (placement.Score, bool) {
+		s.mu.RLock()
+		defer s.mu.RUnlock()
+		for _, h := range s.holders[c.ID] {
+			if h.Node == n.ID && s.install == install {
+				return h.Score, true
+			}
+		}
+		return placement.NoScore, false
+	}
+	return &v, t.scorerReport().Paused == ""
+}

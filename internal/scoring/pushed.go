@@ -1,0 +1,216 @@
+package scoring
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// allChains is the chain of the rows that apply to every chain.
+const allChains = "*"
+
+// Missing is what a node without a row counts for a copy that it does not have. It must not attract copies,
+// because its exporter may be dead.
+const Missing = placement.ScoreOne / 2
+
+// Pushed has the pushed tables that count in one view. The zero value has none.
+type Pushed struct {
+	tables []*placement.ScoreTable
+	// General has the rows that apply to every chain.
+	General Opinions
+	// Specific says that some rows name a chain or a label.
+	Specific bool
+	// Expires is when the first table expires, or Never.
+	Expires placement.Time
+}
+
+// PushedIn returns the tables that have not expired at now, and that name a node of v or its zone. So
+// a table about workers says nothing about nodes, and the other way round.
+func PushedIn(v *placement.View, now placement.Time) Pushed {
+	var p Pushed
+	if len(v.Scores) == 0 {
+		return p
+	}
+	present := presentIn(v)
+	for _, t := range v.Scores {
+		expired := t.Expires != placement.Never && now >= t.Expires
+		if expired || !slices.ContainsFunc(t.Rows, present) {
+			continue
+		}
+		p.tables = append(p.tables, t)
+		general := rowsFor(t.Rows, allChains)
+		if len(general) > 0 {
+			p.General = append(p.General, sourceRows{source: t.Source, general: general})
+		}
+		p.Specific = p.Specific || len(general) < len(t.Rows)
+		if p.Expires == placement.Never || (t.Expires != placement.Never && t.Expires < p.Expires) {
+			p.Expires = t.Expires
+		}
+	}
+	return p
+}
+
+// presentIn returns a function that reports whether a row is about a node of v.
+func presentIn(v *placement.View) func(placement.ScoreRow) bool {
+	names, zones := map[placement.NodeID]bool{}, map[string]bool{}
+	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		names[id] = true
+		names[placement.NodeID(n.Name())] = true
+		zones[n.Zone] = true
+		return true
+	})
+	return func(r placement.ScoreRow) bool {
+		if r.Node != "" {
+			return names[r.Node]
+		}
+		return zones[r.Zone]
+	}
+}
+
+// Names reports whether a row names c, or one of its labels.
+func (p *Pushed) Names(c *placement.Chain) bool {
+	return p.Specific && slices.ContainsFunc(p.tables, func(t *placement.ScoreTable) bool {
+		return len(rowsFor(t.Rows, string(c.ID))) > 0 || len(labelRows(t, c)) > 0
+	})
+}
+
+// For returns the rows that apply to c.
+func (p *Pushed) For(c *placement.Chain) Opinions {
+	if !p.Names(c) {
+		return p.General
+	}
+	var all Opinions
+	for _, t := range p.tables {
+		s := sourceRows{
+			source:  t.Source,
+			own:     rowsFor(t.Rows, string(c.ID)),
+			labels:  labelRows(t, c),
+			general: rowsFor(t.Rows, allChains),
+		}
+		if len(s.own)+len(s.labels)+len(s.general) > 0 {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// Below returns a function that reports whether any row gives a node less than floor.
+func (p *Pushed) Below(floor placement.Score) func(*placement.Node) bool {
+	names, zones := map[placement.NodeID]bool{}, map[string]bool{}
+	for _, t := range p.tables {
+		for i := range t.Rows {
+			switch r := &t.Rows[i]; {
+			case r.Score >= floor:
+			case r.Node != "":
+				names[r.Node] = true
+			default:
+				zones[r.Zone] = true
+			}
+		}
+	}
+	return func(n *placement.Node) bool { return names[n.ID] || zones[n.Zone] }
+}
+
+// OwnerScore returns [placement.View.OwnerScore] for these tables, or nil if there are none.
+func (p *Pushed) OwnerScore(v *placement.View) func(*placement.Chain, *placement.Node) (placement.Score, bool) {
+	if len(p.tables) == 0 {
+		return nil
+	}
+	return func(c *placement.Chain, n *placement.Node) (placement.Score, bool) {
+		return p.For(c).Of(n, v.Owns(c.ID, n.ID)).Score, true
+	}
+}
+
+// Opinions has the rows that apply to one chain, for each source that has any.
+type Opinions []sourceRows
+
+// sourceRows has the rows of one source for a chain, the most specific first.
+type sourceRows struct {
+	source  string
+	own     []placement.ScoreRow
+	labels  [][]placement.ScoreRow
+	general []placement.ScoreRow
+}
+
+// Opinion is the pushed score of a node for a chain.
+type Opinion struct {
+	Score   placement.Score
+	Source  string // "" = no source has an opinion, and the score is 1
+	Missing bool   // the source has no row for the node
+}
+
+// String says where the score comes from.
+func (x Opinion) String() string {
+	if x.Missing {
+		return "source " + x.Source + " has no row for the node"
+	}
+	return "pushed by source " + x.Source
+}
+
+// Of returns the lowest score that any source gives n. held says that n has the copy, or the ownership, that is
+// in question. Such a node keeps it if it has no row.
+func (o Opinions) Of(n *placement.Node, held bool) Opinion {
+	lowest := Opinion{Score: placement.ScoreOne}
+	for i := range o {
+		x := Opinion{Score: o[i].score(n), Source: o[i].source}
+		if x.Score == placement.NoScore {
+			if held {
+				continue
+			}
+			x.Score = Missing
+			x.Missing = true
+		}
+		if lowest.Source == "" || x.Score < lowest.Score {
+			lowest = x
+		}
+	}
+	return lowest
+}
+
+// score returns the score of the most specific row for n, or NoScore. An id beats a label, which beats "*". Then a
+// node beats a zone. Of several labels, the lowest score counts.
+func (s *sourceRows) score(n *placement.Node) placement.Score {
+	for _, level := range [...][][]placement.ScoreRow{{s.own}, s.labels, {s.general}} {
+		for _, key := range [...]placement.ScoreRow{{Node: n.ID}, {Node: placement.NodeID(n.Name())}, {Zone: n.Zone}} {
+			if score := lowestOf(level, key); score != placement.NoScore {
+				return score
+			}
+		}
+	}
+	return placement.NoScore
+}
+
+// lowestOf returns the lowest score that any list has for the node or zone of key, or NoScore.
+func lowestOf(lists [][]placement.ScoreRow, key placement.ScoreRow) placement.Score {
+	lowest := placement.NoScore
+	for _, rows := range lists {
+		i, found := slices.BinarySearchFunc(rows, key, func(a, b placement.ScoreRow) int {
+			return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Zone, b.Zone))
+		})
+		if found && (lowest == placement.NoScore || rows[i].Score < lowest) {
+			lowest = rows[i].Score
+		}
+	}
+	return lowest
+}
+
+// labelRows returns the rows of t for each label of c that has any.
+func labelRows(t *placement.ScoreTable, c *placement.Chain) (lists [][]placement.ScoreRow) {
+	for _, l := range c.Spec.Labels {
+		if rows := rowsFor(t.Rows, l.Key+"="+l.Value); len(rows) > 0 {
+			lists = append(lists, rows)
+		}
+	}
+	return lists
+}
+
+// rowsFor returns the rows whose chain is exactly that text.
+func rowsFor(rows []placement.ScoreRow, chain string) []placement.ScoreRow {
+	rows = rows[sort.Search(len(rows), func(i int) bool { return rows[i].Chain >= chain }):]
+	if len(rows) == 0 || rows[0].Chain != chain {
+		return nil
+	}
+	return rows[:sort.Search(len(rows), func(i int) bool { return rows[i].Chain > chain })]
+}

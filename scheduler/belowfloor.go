@@ -1,0 +1,121 @@
+package scheduler
+
+import (
+	"math"
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// LowCopy is a copy that scores below the floor. In a pool, it is a chain on its worker.
+type LowCopy struct {
+	Chain ChainID
+	Node  NodeID
+	Score placement.Score
+	// Waits is what keeps the copy there: [GateMove] if the chain is moving, or the first that applies of
+	// [GatePinned], [GateFreeze], [GateScorer], [GateDesired], [GateCooldown], [GateBan], [GateGap],
+	// [GateEvictAfter] and [GateBudget].
+	Waits string
+}
+
+// BelowFloor calls visit for each copy that scores below the floor, until visit returns false. With the built-in
+// scorer, that includes the copies on unfit nodes for which there is no better one. It leaves out copies that
+// must move anyway, as in a drain. It takes time in proportion to the number of copies.
+func BelowFloor(in Input, visit func(LowCopy) bool) {
+	if in.Scorer == nil {
+		return
+	}
+	// Without budgets, the scorer's prefilter skips only copies that have no reason to move.
+	budgets := in.Config
+	in.Config.MovesMax, in.Config.BalanceMovesMax = math.MaxInt32, math.MaxInt32
+	in.Config.NodeMovesInMax, in.Config.NodeMovesOutMax = math.MaxInt32, math.MaxInt32
+	going := newPass(in, indexPending(in.weighed(), in.refusal())).visitLow(budgets, visit)
+	if in.View.Pools == nil {
+		return
+	}
+	in.View.Pools.Ascend("", func(id placement.PoolID, pool *placement.Pool) bool {
+		if going && pool.Policy().Scored {
+			going = project(&in, id, in.poolFacts(id)).pass(in, false).visitLow(budgets, visit)
+		}
+		return going
+	})
+}
+
+// visitLow is [BelowFloor] for the view of one pass. It reports whether visit wants more.
+func (p *pass) visitLow(budgets Config, visit func(LowCopy) bool) (going bool) {
+	going = true
+	budgeted := *p.view
+	budgeted.Config = budgets
+	p.view.Chains.Ascend("", func(id ChainID, c *placement.Chain) bool {
+		if p.pool == nil && withCopies(c) == nil {
+			return true
+		}
+		for i := 0; i < len(c.Holders) && going; i++ {
+			h := &c.Holders[i]
+			if score, low := p.lowScore(c, h); low {
+				going = visit(LowCopy{Chain: id, Node: h.Node, Score: score, Waits: p.waitsFor(c, h.Node, score, &budgeted)})
+			}
+		}
+		return going
+	})
+	return going
+}
+
+// lowScore returns the score of a copy, if that is below the floor.
+func (p *pass) lowScore(c *placement.Chain, h *placement.Holder) (_ placement.Score, low bool) {
+	if !p.view.Live(c, h) || p.mustDrain(h) || p.mustLeave(c, h) {
+		return 0, false
+	}
+	floor := p.view.Config.FloorFor(c.Spec)
+	if score := p.merit(c, h.Node); score < floor || p.ranker == nil {
+		return score, score != placement.NoScore && score < floor
+	}
+	class := ClassOf(p.view, c, h)
+	if !p.scores.Movable(&class, h.Node) || !p.ranker.MayLeave(&class, h.Node, c) {
+		return 0, false
+	}
+	score := p.score(c, h.Node)
+	return score, score != placement.NoScore && score < floor
+}
+
+// merit returns the score of node for c or, if scores are relative to the best node, its fitness.
+func (p *pass) merit(c *placement.Chain, node NodeID) placement.Score {
+	if p.ranker != nil {
+		return p.ranker.Fitness(c.ID, node)
+	}
+	return p.score(c, node)
+}
+
+// waitsFor returns [LowCopy.Waits]. budgeted is the view of the pass with the real budgets.
+func (p *pass) waitsFor(c *placement.Chain, node NodeID, score placement.Score, budgeted *placement.View) string {
+	switch {
+	case c.Rebalance() != nil:
+		return GateMove
+	case c.Spec.Policy == placement.PolicyPinned || p.Now < c.PinnedUntil:
+		return GatePinned
+	case p.view.Freeze != nil:
+		return GateFreeze
+	case p.paused() != "":
+		return GateScorer
+	case p.Now < p.view.CoolingUntil(c):
+		return GateCooldown
+	case !p.mayBalance(c):
+		return GateDesired
+	}
+	bar := score + p.view.Config.GapFor(c.Spec) + p.costOf(c).score
+	query := targetQuery{cause: placement.CauseBalance, from: node, later: p.ranker != nil}
+	if _, _, found := p.best(c, query, bar); found {
+		if p.view.Config.EvictAfter > 0 && budgeted.Budget(placement.CauseBalance, node, "").OK() {
+			return GateEvictAfter
+		}
+		return GateBudget
+	}
+	banned := slices.ContainsFunc(c.ReturnBans, func(b placement.ReturnBan) bool {
+		return b.Copy == node && p.view.EligibleTarget(c, b.Node).OK() && !p.view.MayReturn(c, node, b.Node).OK() &&
+			p.merit(c, b.Node) > bar
+	})
+	if banned {
+		return GateBan
+	}
+	return GateGap
+}

@@ -1,0 +1,56 @@
+package scorer
+
+import (
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// opinion returns the pushed score of node i for the current chain.
+func (b *bound) opinion(i int) scoring.Opinion {
+	c := &b.current
+	if c.named {
+		return c.opinions.Of(b.nodes[i].Node, c.holds(i))
+	}
+	return b.nodes[i].pushedFor(c.holds(i))
+}
+
+// pushedFor returns the pushed score of n for the chains that no row names. held says that n has the copy.
+func (n *node) pushedFor(held bool) scoring.Opinion {
+	if held {
+		return n.pushedHeld
+	}
+	return n.pushedNew
+}
+
+// unfiltered reports whether scores may depend on the chain in ways that the prefilter does not know.
+func (b *bound) unfiltered() bool { return b.custom.Score != nil || b.pushed.Specific }
+
+// Fitness returns how fit a node is for a chain, whatever the other nodes are like.
+func (b *bound) Fitness(chain placement.ChainID, node placement.NodeID) placement.Score {
+	i := b.index(node)
+	if i == none || !b.setChain(chain) {
+		return placement.NoScore
+	}
+	c := &b.current
+	return millionths(b.fitnessWith(i, b.nodes[i].healthFor(c.holds(i), c.suspect, c.floor)))
+}
+
+// OwnerScore returns the scores of users as they count for owners: the lower of the custom and the pushed score.
+// It returns nil if there are none.
+func (b *bound) OwnerScore() func(*placement.Chain, *placement.Node) (placement.Score, bool) {
+	pushed := b.pushed.OwnerScore(b.view)
+	if b.custom.Score == nil {
+		return pushed
+	}
+	return func(c *placement.Chain, n *placement.Node) (placement.Score, bool) {
+		score := placement.ScoreOne
+		if pushed != nil {
+			score, _ = pushed(c, n)
+		}
+		value, ok := b.custom.Score(c, n)
+		if custom, finite := placement.ScoreOf(value); ok && finite {
+			score = min(score, custom)
+		}
+		return score, true
+	}
+}

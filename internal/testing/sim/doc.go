@@ -15,6 +15,8 @@
 // content are lost, and so is the end of the log. The newest acknowledged version on any disk must
 // then be served or listed.
 //
+// In a fifth of the seeds, sources push scores, renew them, clear them, and let them expire.
+//
 // The files of testdata/scenarios are scripted histories without random events. Package pools
 // simulates workers, and package replicas chains with acks.
 package sim

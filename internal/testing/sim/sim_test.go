@@ -96,6 +96,7 @@ var kinds = []string{
 	"owner's view stale", "renewal not confirmed", "renewal lost", "end of a process not proven", "put without the owner's token",
 	"existing data", "existing data found late", "false ready", "wrong successor", "copy chosen", "put without a live copy",
 	"chain undeleted", "chain reverted", "versions purged", "grace changed", "last copies lost", "end of the log lost",
+	"scores pushed", "scores renewed", "scores cleared", "scores expired", "evict_after changed",
 }
 
 // summary is what many worlds have lived through.

@@ -68,6 +68,7 @@ type World struct {
 	stopping         *node                      // an operator stops it after the present command
 
 	undoing undoing
+	pushing pushing
 	goals   *rand.Rand // see newGoals
 
 	steady  placement.Time                           // since when the leader's clock has discarded no time
@@ -94,7 +95,7 @@ func New(o Options) *World {
 		Options: o, Cluster: simcluster.New(),
 		rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), check: invariant.New(),
 		rates: map[string]int{}, Faults: map[string]int{}, lostDisks: map[placement.ChainID]bool{}, givenUp: map[placement.ChainID]bool{},
-		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o), goals: newGoals(o),
+		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o), goals: newGoals(o), pushing: newPushing(o),
 		start: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
 	w.scorers.Install(scorer.New())
@@ -126,6 +127,7 @@ func (w *World) Run() error {
 		w.inject()
 		w.undo()
 		w.grow()
+		w.push()
 		if err = w.failed; err == nil {
 			err = w.step(w.Pace)
 		}

@@ -102,6 +102,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		s.writeProblem(out, p)
 		return
 	}
+	if err := s.checkRouteLevel(rt); err != nil {
+		s.writeProblem(out, s.describe(r.Context(), err))
+		return
+	}
 	x.r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, x))
 	if s.needsLeader(x) {
 		s.viaLeader(out, x)

@@ -16,3 +16,19 @@ func levelHeldBy(v *fsm.View) []string {
 	})
 	return levelcap.Below(&v.View, min(v.FeatureLevel+1, highest))
 }
+
+// checkRouteLevel refuses a route whose feature level the leader does not support. The receiving node checks
+// that, because an older leader would only answer that the path does not exist.
+func (s *Server) checkRouteLevel(rt *route) error {
+	if rt.level == 0 {
+		return nil
+	}
+	leader := s.cfg.Leadership.Status().Leader
+	if leader == nil {
+		return nil
+	}
+	if n := s.cfg.State.View().Node(leader.Node); n == nil || n.FeatureLevel >= rt.level {
+		return nil
+	}
+	return s.requireLevel(rt.level, rt.pattern())
+}

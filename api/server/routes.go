@@ -33,6 +33,7 @@ type route struct {
 	long    bool // without a time limit
 	body    any  // a value of the type of the JSON body; nil: none
 	bodyMax int64
+	level   int             // feature level from which every server has the route; 0: not checked
 	wait    time.Duration   // default of ?wait=
 	query   map[string]bool // known parameters; nil: not checked
 	params  []param         // the same, in order

@@ -21,15 +21,15 @@ import (
 func (s *Server) addScoreRoutes() {
 	handle(s, route{
 		method: http.MethodGet, path: "/v1/scores", id: "list-scores", summary: "The pushed scores of all sources",
-		kind: read,
+		kind: read, level: feature.Steady,
 	}, s.listScores)
 	handle(s, route{
 		method: http.MethodPut, path: "/v1/scores/{source}", id: "put-scores", summary: "Replace the scores of a source",
-		kind: write, body: api.ScoresRequest{}, bodyMax: limits.ScoresBytes,
+		kind: write, level: feature.Steady, body: api.ScoresRequest{}, bodyMax: limits.ScoresBytes,
 	}, s.putScores)
 	handle(s, route{
 		method: http.MethodDelete, path: "/v1/scores/{source}", id: "clear-scores", summary: "Delete the scores of a source",
-		kind: write, body: api.Act{},
+		kind: write, level: feature.Steady, body: api.Act{},
 	}, s.clearScores)
 }
 

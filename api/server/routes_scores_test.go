@@ -225,6 +225,8 @@ func TestScoresNeedLevel(t *testing.T) {
 		} {
 			refusedWith(t, ask(t, s, r[0], r[1], r[2]), api.Unsupported, "")
 		}
+		_, follower := b.serve("n2") // it does not ask the leader, which may not know the route
+		refusedWith(t, ask(t, follower, http.MethodPut, "/v1/scores/s", `{"rows":[]}`), api.Unsupported, "")
 		if b.index != before {
 			t.Error("a refused request is in the log")
 		}

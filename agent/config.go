@@ -332,6 +332,9 @@ func (a *Agent) nodeConfig(http string) (cluster.Config, error) {
 	if c.filestore() {
 		n.Runner, n.Space, n.CheckContent = a.store, a.store.Space, a.store.Check
 	}
+	if hooks.WrapRunner != nil && n.Runner != nil {
+		n.Runner = hooks.WrapRunner(n.Runner)
+	}
 	n.Own, n.ServiceCheck, n.Adapter = c.Own, c.ServiceCheck, c.Adapter
 	if a.desk != nil {
 		n.Own, n.OwnProgram, n.OwnDown = a.desk.Own, true, a.desk.Down

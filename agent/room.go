@@ -35,7 +35,9 @@ func (a *Agent) measureRoom() (room, error) {
 	c := a.cfg
 	r, measured := room{capacityBytes: c.CapacityBytes}, c.Testing.Capabilities().Map()
 	if c.filestore() {
-		measured[placement.CapabilityEmptyCopies] = "ready"
+		if c.Testing.WrapRunner == nil {
+			measured[placement.CapabilityEmptyCopies] = "ready"
+		}
 		_, total, err := c.Testing.Volume()
 		switch {
 		case err == nil:

@@ -23,6 +23,7 @@ func (c *Cluster) Address(i int) int {
 // value that stays the same.
 func (c *Cluster) RestartAt(i, address int) {
 	c.t.Helper()
+	c.note("RestartAt n%d: address %d", i, address)
 	m := c.member(i)
 	if m.running() {
 		c.t.Fatalf("testcluster: RestartAt: node %s is still running: call Kill or Stop first", m.name)
@@ -37,7 +38,7 @@ func (c *Cluster) RestartAt(i, address int) {
 		other.address.Store(0)
 	}
 	c.move(m, address)
-	c.Restart(i)
+	c.restart(m)
 }
 
 // move gives a machine an address that no other has.

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,11 +26,13 @@ type Cluster struct {
 	rng   *rand.Rand
 	root  string
 	logs  *logs
+	notes journal
 	audit *audit // nil with NoChecks
 	// services knows what the nodes' services own, and checks it unless NoChecks is set.
 	services *invariant.Services
 	end      chan struct{}
 	parts    sync.WaitGroup
+	lingered atomic.Int64 // how many calls of Own have outlived the start of a successor
 
 	mu      sync.Mutex // never held while waiting
 	members []*member
@@ -50,17 +53,21 @@ func Start(t testing.TB, opts Options) *Cluster {
 	if opts.NonVoters < 0 || opts.NonVoters >= opts.Nodes {
 		t.Fatalf("testcluster: NonVoters: %d is not within 0..%d", opts.NonVoters, opts.Nodes-1)
 	}
+	if opts.CopyTime < 0 {
+		t.Fatalf("testcluster: CopyTime: %v is negative", opts.CopyTime)
+	}
 	c := &Cluster{
 		t: t, opts: opts, net: simnet.New(opts.Seed), rng: rand.New(rand.NewPCG(uint64(opts.Seed), 1)),
-		root: t.TempDir(), logs: new(logs), end: make(chan struct{}),
+		root: t.TempDir(), logs: newLogs(opts.FullLogs), end: make(chan struct{}),
 	}
 	c.services = invariant.NewServices(func(err error) {
 		if !opts.NoChecks {
-			t.Errorf("after %v: %v", c.age(), err)
+			c.failf("%v", err)
 		}
 	})
+	c.services.OnLinger = c.lingers
 	if !opts.NoChecks {
-		c.audit = newAudit(func(err error) { t.Errorf("after %v: %v", c.age(), err) })
+		c.audit = newAudit(func(err error) { c.failf("%v", err) })
 		c.parts.Go(c.watch)
 	}
 	t.Cleanup(c.close)
@@ -97,6 +104,7 @@ func (c *Cluster) replicate() {
 func (c *Cluster) close() {
 	c.CheckSame()
 	c.checkEnds()
+	c.logs.mark()
 	state := c.describe()
 	close(c.end)
 	c.parts.Wait()
@@ -112,7 +120,7 @@ func (c *Cluster) close() {
 	c.net.Close()
 	time.Sleep(time.Minute) // let the remaining timers of libraries expire
 	if c.t.Failed() {
-		c.t.Logf("seed %d, at the end %sthe nodes' logs:\n%s", c.opts.Seed, state, c.logs)
+		c.t.Logf("testcluster, with the seed %d:\n%s%s%s", c.opts.Seed, &c.notes, state, c.logs)
 	}
 }
 
@@ -135,7 +143,7 @@ func (c *Cluster) watch() {
 			}
 		}
 		if err := cmp.Or(seen.observe(claims), c.alarm()); err != nil {
-			c.t.Errorf("after %v: %v", c.age(), err)
+			c.failf("%v", err)
 			return
 		}
 		c.checkOwners()
@@ -153,12 +161,6 @@ func (c *Cluster) alarm() error {
 		}
 	}
 	return nil
-}
-
-// age returns the fake time since the bubble started, which is always at the start of the
-// year 2000.
-func (c *Cluster) age() time.Duration {
-	return time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))
 }
 
 // Len returns the number of nodes, running or not.

@@ -14,14 +14,16 @@
 // ([Cluster.Kill], [Cluster.Partition], [Cluster.Wipe], [Cluster.Pause],
 // [Cluster.StallDisk], [Cluster.Skew], [Cluster.RestartAt] and others), let time pass
 // ([Cluster.Advance], [Cluster.WaitFor]), use the HTTP API ([Cluster.Client]), and wait until
-// the cluster has recovered ([Cluster.Settle]). The cluster ends with the test. If the test
-// fails, the logs of all nodes are printed in one sequence.
+// the cluster has recovered ([Cluster.Settle]). [Cluster.RandomFaults] does all that from a seed.
+// The cluster ends with the test. If the test fails, it prints the faults in order, the state,
+// and the last lines of the nodes' logs.
 //
 // # Services with owners
 //
 // Set Own in [Options].Config to run your service on every node. [Cluster.WaitOwner] returns the
 // node whose service owns a chain. The cluster checks in true time that no chain ever has two
 // owners, that tokens grow, and that a chain does not stay without an owner if it can have one.
+// It logs a call of Own that still runs when its successor starts; see [Options].StrictOwners.
 //
 // # Adapters
 //
@@ -59,7 +61,7 @@
 //
 // # Testing
 //
-// The package's own tests are failure scenarios of the whole system, and a nemesis that
-// causes random faults (-nemesis.seeds=N runs more of them). The nodes write real files:
+// The package's own tests are failure scenarios of the whole system, and runs of
+// RandomFaults (-nemesis.seeds=N makes more of them). The nodes write real files:
 // tests are faster if TMPDIR is on a memory file system.
 package testcluster

@@ -7,6 +7,7 @@ import "time"
 // replaces the previous partition. Clients and workers can reach every node.
 func (c *Cluster) Partition(groups ...[]int) {
 	c.t.Helper()
+	c.note("Partition %v", groups)
 	group := map[int]int{}
 	for g, nodes := range groups {
 		for _, i := range nodes {
@@ -23,6 +24,7 @@ func (c *Cluster) Partition(groups ...[]int) {
 // other direction is not affected.
 func (c *Cluster) CutOneWay(from, to int) {
 	c.t.Helper()
+	c.note("CutOneWay from n%d to n%d", from, to)
 	way := [2]int{c.member(from).number, c.member(to).number}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -33,6 +35,7 @@ func (c *Cluster) CutOneWay(from, to int) {
 // Heal ends the partition and all one-way cuts, also those of workers. Stalled data arrives.
 // Delays and losses stay.
 func (c *Cluster) Heal() {
+	c.note("Heal")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.group, c.oneWay = nil, nil
@@ -44,10 +47,18 @@ func (c *Cluster) Heal() {
 
 // Pause makes node i appear stopped: its disk hangs, and it cannot communicate with other
 // nodes or clients. Unlike in a stopped process, its timers continue.
-func (c *Cluster) Pause(i int) { c.pause(i, true) }
+func (c *Cluster) Pause(i int) {
+	c.t.Helper()
+	c.note("Pause n%d", i)
+	c.pause(i, true)
+}
 
 // Resume ends the pause of node i: its writes complete, and stalled data arrives.
-func (c *Cluster) Resume(i int) { c.pause(i, false) }
+func (c *Cluster) Resume(i int) {
+	c.t.Helper()
+	c.note("Resume n%d", i)
+	c.pause(i, false)
+}
 
 func (c *Cluster) pause(i int, paused bool) {
 	c.t.Helper()
@@ -89,12 +100,14 @@ func (c *Cluster) cut() {
 // itself; see Ended.
 func (c *Cluster) StallDisk(i int) {
 	c.t.Helper()
+	c.note("StallDisk n%d", i)
 	c.member(i).disk.stall()
 }
 
 // MendDisk lets the writes of node i continue.
 func (c *Cluster) MendDisk(i int) {
 	c.t.Helper()
+	c.note("MendDisk n%d", i)
 	c.member(i).disk.resume(nil)
 }
 
@@ -102,12 +115,14 @@ func (c *Cluster) MendDisk(i int) {
 // clock, and the clock from which a leader derives cluster time. Timers are not affected.
 func (c *Cluster) Skew(i int, by time.Duration) {
 	c.t.Helper()
+	c.note("Skew the clocks of n%d by %v", i, by)
 	c.member(i).clock.add(by)
 }
 
 // Delay sets the one-way delay between nodes i and j.
 func (c *Cluster) Delay(i, j int, d time.Duration) {
 	c.t.Helper()
+	c.note("Delay between n%d and n%d: %v", i, j, d)
 	c.net.Delay(c.member(i).name, c.member(j).name, d)
 }
 
@@ -115,6 +130,7 @@ func (c *Cluster) Delay(i, j int, d time.Duration) {
 // direction. 0 removes the limit.
 func (c *Cluster) Throttle(i, bitsPerSecond int) {
 	c.t.Helper()
+	c.note("Throttle n%d: %d bit/s", i, bitsPerSecond)
 	for _, other := range c.all() {
 		if other != c.member(i) {
 			c.net.Throttle(c.member(i).name, other.name, bitsPerSecond)
@@ -126,6 +142,7 @@ func (c *Cluster) Throttle(i, bitsPerSecond int) {
 // packets; streams are not affected.
 func (c *Cluster) Loss(i, j int, chance float64) {
 	c.t.Helper()
+	c.note("Loss between n%d and n%d: %.2g", i, j, chance)
 	c.net.Loss(c.member(i).name, c.member(j).name, chance)
 }
 

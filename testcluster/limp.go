@@ -10,6 +10,7 @@ import (
 // 0 ends it.
 func (c *Cluster) SlowDisk(i int, takes time.Duration) {
 	c.t.Helper()
+	c.note("SlowDisk n%d: %v per write", i, takes)
 	c.member(i).disk.takes.Store(int64(takes))
 }
 
@@ -17,5 +18,6 @@ func (c *Cluster) SlowDisk(i int, takes time.Duration) {
 // arrives only after a retransmission, and what is longer than mtu bytes does not arrive. Zeros end it.
 func (c *Cluster) FlawLink(i int, loss float64, mtu int) {
 	c.t.Helper()
+	c.note("FlawLink n%d: loss %.2g, MTU %d", i, loss, mtu)
 	c.net.SetFlaw(c.member(i).name, simnet.Flaw{Loss: loss, MTU: mtu})
 }

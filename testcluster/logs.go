@@ -3,47 +3,83 @@ package testcluster
 import (
 	"log/slog"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 )
 
-// logLinesMax is the maximum number of kept lines. The cause of a failure is usually in the
-// last ones.
-const logLinesMax = 4000
+// How many lines are kept. The cause of a failure is usually in the last ones.
+const (
+	logLinesFew = 25
+	logLinesMax = 4000
+)
+
+const logVariable = "HOLDFAST_TEST_LOG"
+
+// ofLibraries matches the lines of raft and gossip.
+var ofLibraries = regexp.MustCompile(` logger=(raft|raft-net|snapshot|gossip)\b`)
 
 // logs keeps the last log lines of all nodes in one sequence.
 type logs struct {
-	mu    sync.Mutex
-	lines []string // a ring buffer when it is full
-	next  int
+	full bool // see Options.FullLogs
+
+	mu     sync.Mutex
+	lines  []string // a ring buffer when it is full
+	next   int
+	marked bool
 }
+
+func newLogs(full bool) *logs { return &logs{full: full || os.Getenv(logVariable) != ""} }
 
 // Write implements io.Writer. slog writes whole lines.
 func (l *logs) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.lines) < logLinesMax {
-		l.lines = append(l.lines, string(line))
-		return len(line), nil
+	most := logLinesFew
+	if l.full {
+		most = logLinesMax
 	}
-	l.lines[l.next] = string(line)
-	l.next = (l.next + 1) % logLinesMax
+	switch {
+	case !l.full && (l.marked || ofLibraries.Match(line)):
+	case len(l.lines) < most:
+		l.lines = append(l.lines, string(line))
+	default:
+		l.lines[l.next] = string(line)
+		l.next = (l.next + 1) % most
+	}
 	return len(line), nil
 }
 
-// String returns the lines, oldest first.
+// mark says that a check has failed, or that the test ends. Later lines do not displace the few that led there.
+func (l *logs) mark() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.marked = true
+}
+
+// String returns a heading and the lines, oldest first.
 func (l *logs) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Join(slices.Concat(l.lines[l.next:], l.lines[:l.next]), "")
+	heading := "the nodes' logs:\n"
+	if !l.full {
+		heading = "the nodes' last log lines (" + logVariable + "=info shows all, and those of raft and gossip):\n"
+	}
+	return heading + strings.Join(slices.Concat(l.lines[l.next:], l.lines[:l.next]), "")
 }
 
 // logger returns the logger of a node. HOLDFAST_TEST_LOG sets its level; default info.
 func (l *logs) logger(node string) *slog.Logger {
 	var level slog.Level
-	if err := level.UnmarshalText([]byte(os.Getenv("HOLDFAST_TEST_LOG"))); err != nil {
+	if err := level.UnmarshalText([]byte(os.Getenv(logVariable))); err != nil {
 		level = slog.LevelInfo
 	}
-	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: level})).With("host", node)
+	shorten := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
+			return slog.String(a.Key, age(a.Value.Time())) // as in the list of faults
+		}
+		return a
+	}
+	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: level, ReplaceAttr: shorten})).With("host", node)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/testhook"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -35,6 +36,8 @@ type member struct {
 	volume  atomic.Int64 // see Cluster.ResizeVolume
 
 	external bool // the test runs its external runner and reports its inventory
+	stock    bool // it has the built-in store and the default scorer
+	nonVoter bool // a random fault has taken its vote
 
 	disk   disk
 	clock  skewedClock
@@ -114,6 +117,11 @@ func (c *Cluster) config(m *member) agent.Config {
 		c.opts.Config(m.number, &cfg)
 	}
 	m.external = cfg.ExternalRunner
+	m.stock = cfg.Runner == nil && !cfg.ExternalRunner && cfg.Adapter == nil && cfg.Scorer == nil
+	cfg.NonVoter = cfg.NonVoter || m.nonVoter
+	if takes := c.opts.CopyTime; takes > 0 {
+		cfg.Testing.WrapRunner = func(r holder.Runner) holder.Runner { return slowCopies{r, takes} }
+	}
 	m.adapter.Store(cfg.Adapter != nil)
 	m.https.Store(cfg.TLSCert != "" || cfg.HTTPTLSCert != "")
 	m.setHooks(&cfg.Testing)
@@ -232,6 +240,7 @@ func (c *Cluster) kill(m *member) {
 // connections reset. Its disk is kept.
 func (c *Cluster) Kill(i int) {
 	c.t.Helper()
+	c.note("Kill n%d%s", i, c.role(i))
 	m := c.member(i)
 	if !m.running() {
 		c.t.Fatalf("testcluster: Kill: node %s is not running", m.name)
@@ -243,6 +252,7 @@ func (c *Cluster) Kill(i int) {
 // leadership first.
 func (c *Cluster) Stop(i int) {
 	c.t.Helper()
+	c.note("Stop n%d%s", i, c.role(i))
 	m := c.member(i)
 	if !m.running() {
 		c.t.Fatalf("testcluster: Stop: node %s is not running", m.name)
@@ -251,7 +261,7 @@ func (c *Cluster) Stop(i int) {
 	p.cancel()
 	<-p.done
 	if p.err != nil {
-		c.t.Errorf("stop node %s: %v", m.name, p.err)
+		c.failf("stop node %s: %v", m.name, p.err)
 	}
 }
 
@@ -259,10 +269,16 @@ func (c *Cluster) Stop(i int) {
 // not wait until the node is ready.
 func (c *Cluster) Restart(i int) {
 	c.t.Helper()
+	c.note("Restart n%d", i)
 	m := c.member(i)
 	if m.running() {
 		c.t.Fatalf("testcluster: Restart: node %s is still running: call Kill or Stop first", m.name)
 	}
+	c.restart(m)
+}
+
+func (c *Cluster) restart(m *member) {
+	c.t.Helper()
 	c.checkEnd(m)
 	if m.address.Load() == 0 {
 		c.move(m, c.unusedAddress())
@@ -274,6 +290,7 @@ func (c *Cluster) Restart(i int) {
 // replaced by one with the same name and address.
 func (c *Cluster) Wipe(i int) {
 	c.t.Helper()
+	c.note("Wipe n%d%s", i, c.role(i))
 	m := c.member(i)
 	c.kill(m)
 	if err := os.RemoveAll(m.dir); err != nil {
@@ -297,6 +314,7 @@ func (c *Cluster) Readmit() bool {
 		}
 		all = false
 		if n != nil && running != nil && n.State == placement.NodeDead {
+			c.note("Readmit: remove the old %s", n.ID)
 			ctx, cancel := context.WithTimeout(context.Background(), verifyMax)
 			_, _ = c.Client(leader).RemoveNode(ctx, string(n.ID), api.NodeRemoval{AllowDataLoss: true, Reason: "its disk was replaced"}) // Readmit is called again
 			cancel()
@@ -313,6 +331,7 @@ func (c *Cluster) Add() int {
 		c.t.Fatalf("testcluster: Add: there are already %d nodes", nodesMax)
 	}
 	m := c.newMember()
+	c.note("Add %s", m.name)
 	c.launch(m)
 	return m.number
 }
@@ -339,10 +358,14 @@ func (c *Cluster) checkEnd(m *member) {
 	c.t.Helper()
 	if p := m.process(); p != nil && !m.running() && !p.expected {
 		p.expected = true
-		c.t.Errorf("node %s has ended by itself: %v", m.name, p.err)
+		c.failf("node %s has ended by itself: %v", m.name, p.err)
 	}
 }
 
 // ResizeVolume sets the size of the content volume of node i, all of which is free. A volume that is
 // smaller than the disk reserve is full. 0 restores the usual 1 TiB.
-func (c *Cluster) ResizeVolume(i int, totalBytes int64) { c.member(i).volume.Store(totalBytes) }
+func (c *Cluster) ResizeVolume(i int, totalBytes int64) {
+	c.t.Helper()
+	c.note("ResizeVolume n%d: %d bytes", i, totalBytes)
+	c.member(i).volume.Store(totalBytes)
+}

@@ -106,7 +106,7 @@ func TestRollingRestart(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := testcluster.Start(t, testcluster.Options{Nodes: 5, Seed: seed})
 				kept := archive(t, c, 4)
-				l := startLoad(t, c, seed, 3, time.Minute)
+				stopLoad, checkLoad := c.StartLoad(seed, 3, time.Minute)
 				stop := checkLiveCopies(t, c, kept, 2)
 				term, led := c.View(c.WaitLeader()).Term, uint64(0)
 				for _, i := range c.Nodes() {
@@ -130,10 +130,9 @@ func TestRollingRestart(t *testing.T) {
 					t.Errorf("the term went from %d to %d, but only %d leaders were stopped", term, now, led)
 				}
 				stop()
-				l.stop()
-				t.Log(l)
+				stopLoad()
 				c.Settle()
-				l.check(c)
+				checkLoad()
 				wantArchive(t, c, kept)
 			})
 		})
@@ -150,7 +149,7 @@ func TestEveryNodeReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := testcluster.Start(t, testcluster.Options{Nodes: 3, Replicated: func(cfg *placement.Config) { cfg.MaxVoters = 3 }})
 		kept := archive(t, c, 4)
-		l := startLoad(t, c, 1, 2, 0)
+		stopLoad, checkLoad := c.StartLoad(1, 2, 0)
 		stop := checkLiveCopies(t, c, kept, 3)
 		first := c.Nodes()
 		for _, old := range first {
@@ -177,8 +176,7 @@ func TestEveryNodeReplaced(t *testing.T) {
 			c.WaitFor("there are three voters, all running", time.Minute, func() bool { return votersRun(c, 3) })
 		}
 		stop()
-		l.stop()
-		t.Log(l)
+		stopLoad()
 		c.Settle()
 		for _, i := range alive(c) {
 			c.Kill(i) // none of the first nodes is running
@@ -192,7 +190,7 @@ func TestEveryNodeReplaced(t *testing.T) {
 				t.Errorf("node %s is still known as %s", n.ID, n.State)
 			}
 		}
-		l.check(c)
+		checkLoad()
 		wantArchive(t, c, kept)
 	})
 }

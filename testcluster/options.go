@@ -1,6 +1,8 @@
 package testcluster
 
 import (
+	"time"
+
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -27,6 +29,15 @@ type Options struct {
 	Replicated func(cfg *placement.Config)
 	// NoChecks disables the invariant checks.
 	NoChecks bool
+	// CopyTime is how much longer each new copy takes, with the built-in store or your Runner, so that faults
+	// can hit a move. Content that is on the node already takes no longer. Default: 0.
+	CopyTime time.Duration
+	// StrictOwners fails the test if a call of Own has not returned when the next one for its chain starts.
+	// By default, that is only logged.
+	StrictOwners bool
+	// FullLogs makes a failed test print the last 4,000 lines of the logs, with those of raft and gossip. So does
+	// the environment variable HOLDFAST_TEST_LOG, which also sets their level, such as info or debug.
+	FullLogs bool
 }
 
 // nodesMax is the number of available addresses.

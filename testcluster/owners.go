@@ -59,6 +59,20 @@ func (c *Cluster) ownerUnsettled(v *fsm.View, ch *placement.Chain) string {
 	return ""
 }
 
+// lingersMax limits the reports of calls of Own that linger. A service that does it, does it for every chain.
+const lingersMax = 10
+
+// lingers reports a call of Own that has outlived the start of its successor.
+func (c *Cluster) lingers(err error) {
+	switch {
+	case c.lingered.Add(1) > lingersMax:
+	case c.opts.StrictOwners:
+		c.failf("%v", err)
+	default:
+		c.t.Logf("after %s: %v; Options.StrictOwners makes that a failure", age(time.Now()), err)
+	}
+}
+
 // checkOwners checks no-orphaned-chain. While a node is impaired, nothing is expected of it.
 func (c *Cluster) checkOwners() {
 	c.checkPrimaries()

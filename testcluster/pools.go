@@ -115,7 +115,7 @@ func (c *Cluster) checkWorkerEnds() {
 	c.t.Helper()
 	for _, w := range c.Workers() {
 		if !w.Running() && !w.expected {
-			c.t.Errorf("worker %s has ended by itself: %v", w, w.Ended())
+			c.failf("worker %s has ended by itself: %v", w, w.Ended())
 		}
 	}
 }

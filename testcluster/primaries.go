@@ -28,7 +28,7 @@ func (c *Cluster) checkPrimaries() {
 		}
 		m.view().OwnedOn(placement.NodeID(m.name)).Ascend("", func(chain placement.ChainID, _ struct{}) bool {
 			if nodes := c.primaries(chain); len(nodes) > 1 {
-				c.t.Errorf("after %v: one-owner: nodes %v serve chain %s", c.age(), nodes, chain)
+				c.failf("one-owner: nodes %v serve chain %s", nodes, chain)
 			}
 			return true
 		})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster"
@@ -23,12 +22,12 @@ const (
 )
 
 // WaitFor waits until ok returns true. If that takes longer than most, it fails the test
-// with what and the state.
+// with what.
 func (c *Cluster) WaitFor(what string, most time.Duration, ok func() bool) {
 	c.t.Helper()
 	for began := time.Now(); !ok(); time.Sleep(waitStep) {
 		if time.Since(began) >= most {
-			c.t.Fatalf("timeout after %v: %s\n%s", most, what, c.describe())
+			c.t.Fatalf("timeout after %v: %s", most, what)
 		}
 	}
 }
@@ -78,7 +77,7 @@ func (c *Cluster) Settle() {
 			break
 		}
 		if time.Since(began) > settleMax {
-			c.t.Fatalf("not settled within %v: %s\n%s", settleMax, why, c.describe())
+			c.t.Fatalf("not settled within %v: %s", settleMax, why)
 		}
 		time.Sleep(settleStep)
 	}
@@ -165,54 +164,4 @@ func (c *Cluster) CheckSame() {
 		c.audit.report(c.audit.state(m.name, m.view()))
 	}
 	c.audit.report(c.audit.accounts())
-}
-
-// describe formats the state for a failed test.
-func (c *Cluster) describe() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "after %v:\n", c.age())
-	for _, m := range c.all() {
-		if s, ok := m.status(); ok {
-			fmt.Fprintf(&b, "  %s leads=%t term=%d applied=%d committed=%d voters=%v incarnation=%d\n", m.name, s.IsLeader, s.Term, s.Index, s.CommitIndex, s.Voters, s.Incarnation)
-		} else {
-			fmt.Fprintf(&b, "  %s is not running, applied=%d\n", m.name, m.view().Index)
-		}
-	}
-	for _, w := range c.Workers() {
-		if w.Running() {
-			fmt.Fprintf(&b, "  %s has the session %q\n", w, w.Node())
-		}
-	}
-	v := c.newest()
-	fmt.Fprintf(&b, "  the state at index %d, revision %d, cluster time %.3f s:\n", v.Index, v.Revision, v.Now.Seconds())
-	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		fmt.Fprintf(&b, "    node %s %s %s incarnation=%d inventoried=%t\n", id, n.State, n.Eligibility, n.Incarnation, n.Inventoried)
-		return true
-	})
-	shown := 0
-	v.Chains.Ascend("", func(id placement.ChainID, ch *placement.Chain) bool {
-		fmt.Fprintf(&b, "    chain %s %s, desired %d\n", id, v.HealthOf(ch), ch.Spec.Desired)
-		if o := v.Owner(id); o != nil {
-			fmt.Fprintf(&b, "      owner %q token=%d yielding=%q\n", o.Node, o.Token, o.Yielding)
-		}
-		if r := v.Replication(id); r != nil {
-			fmt.Fprintf(&b, "      members %v seal=%d doubted=%t\n", r.Members, r.Seal, r.Doubted)
-		}
-		for _, h := range ch.Holders {
-			fmt.Fprintf(&b, "      on %s %s epoch=%d lost=%t unconfirmed=%t\n", h.Node, h.Phase, h.Epoch, h.Lost, h.Unconfirmed)
-		}
-		for _, m := range ch.Moves {
-			fmt.Fprintf(&b, "      move %d %s %s from=%s to=%s\n", m.ID, m.Cause, m.Phase, m.From, m.To)
-		}
-		shown++
-		return shown < 30
-	})
-	shown = 0
-	v.Decisions(0, func(r *placement.Record) bool {
-		d := r.Decision
-		fmt.Fprintf(&b, "    %.3f s term %d: %s %s %s %s→%s %s: %s\n", r.At.Seconds(), r.Term, d.Cause, d.Kind, d.Chain, d.From, d.To, d.Reason, r.Verdict)
-		shown++
-		return shown < 20
-	})
-	return b.String()
 }

@@ -202,20 +202,3 @@ func TestNonVoters(t *testing.T) {
 		waitVoting(c, 1, 2, 6)
 	})
 }
-
-// nonVoter restarts a node with --voter=false for a while.
-func (n *nemesis) nonVoter() fault {
-	i := n.victim()
-	if i == 0 || !n.Running(i) || n.Node(i).Node() == nil || n.Node(i).Node().Status().ClusterID == "" {
-		return fault{}
-	}
-	d := n.between(time.Second, 40*time.Second)
-	n.logf("%d must not vote for %v", i, d)
-	restart := func(nonVoter bool) {
-		n.Kill(i)
-		n.nonVoters[i] = nonVoter
-		n.Restart(i)
-	}
-	restart(true)
-	return n.lasting(i, d, func() { restart(false) })
-}

@@ -20,6 +20,7 @@ import (
 type Worker struct {
 	c       *Cluster
 	host    string
+	cfg     worker.Config // as the test gave it, for a replacement
 	pool    placement.PoolID
 	process *worker.Worker
 	cancel  context.CancelFunc
@@ -49,8 +50,10 @@ func (c *Cluster) startWorker(cfg worker.Config, wrap func(http.RoundTripper) ht
 	c.t.Helper()
 	k := len(c.Workers()) + 1
 	w := &Worker{
-		c: c, host: fmt.Sprintf("w%d", k), pool: placement.PoolID(cfg.Pool), done: make(chan struct{}), cuts: map[cut]bool{},
+		c: c, host: fmt.Sprintf("w%d", k), cfg: cfg, pool: placement.PoolID(cfg.Pool),
+		done: make(chan struct{}), cuts: map[cut]bool{},
 	}
+	c.note("StartWorker %s in pool %s", w, cfg.Pool)
 	host, tr := c.net.Host(w.host, fmt.Sprintf("10.1.%d.%d", k/256, k%256)), c.transport()
 	tr.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // as a worker's own client does
@@ -116,17 +119,19 @@ func (w *Worker) Running() bool {
 // Stop ends the worker gracefully, like SIGTERM, and waits for its end. It hands its chains over first.
 func (w *Worker) Stop() {
 	w.c.t.Helper()
+	w.c.note("Stop worker %s", w)
 	w.mustRun("Stop")
 	w.Resume()
 	w.cancel()
 	if err := w.Ended(); err != nil {
-		w.c.t.Errorf("stop worker %s: %v", w, err)
+		w.c.failf("stop worker %s: %v", w, err)
 	}
 }
 
 // Kill ends the worker like kill -9. Its chains are free when its lease has expired.
 func (w *Worker) Kill() {
 	w.c.t.Helper()
+	w.c.note("Kill worker %s", w)
 	w.mustRun("Kill")
 	w.end()
 }
@@ -161,6 +166,7 @@ func (w *Worker) Ended() error {
 // those of the next owner. The cluster allows that. Use it to test your fencing
 // (docs/concepts/ownership.md#fencing).
 func (w *Worker) Pause() {
+	w.c.note("Pause worker %s", w)
 	w.c.services.Pause(placement.NodeID(w.host))
 	w.change(func() { w.frozen.CompareAndSwap(0, int64(awake())) })
 }
@@ -168,6 +174,7 @@ func (w *Worker) Pause() {
 // Resume ends a pause. The worker's clock has counted it.
 func (w *Worker) Resume() {
 	if w.paused() {
+		w.c.note("Resume worker %s", w)
 		w.change(func() { w.frozen.Store(0) })
 		w.c.services.Resume(placement.NodeID(w.host))
 	}
@@ -179,33 +186,43 @@ func (w *Worker) paused() bool { return w.frozen.Load() != 0 }
 // addition to earlier cuts. [Worker.Heal] and [Cluster.Heal] end it.
 func (w *Worker) Partition(nodes ...int) {
 	w.c.t.Helper()
-	w.CutRequests(nodes...)
-	w.CutAnswers(nodes...)
+	w.addCuts("Partition", nodes, false, true)
 }
 
 // CutRequests is like Partition, but only for the direction from the worker to the nodes.
 func (w *Worker) CutRequests(nodes ...int) {
 	w.c.t.Helper()
-	w.addCuts(nodes, false)
+	w.addCuts("CutRequests", nodes, false)
 }
 
 // CutAnswers is like Partition, but only for the direction from the nodes to the worker.
 func (w *Worker) CutAnswers(nodes ...int) {
 	w.c.t.Helper()
-	w.addCuts(nodes, true)
+	w.addCuts("CutAnswers", nodes, true)
 }
 
 // Heal ends all cuts of this worker.
-func (w *Worker) Heal() { w.change(func() { clear(w.cuts) }) }
+func (w *Worker) Heal() {
+	w.change(func() {
+		if len(w.cuts) > 0 {
+			w.c.note("Heal worker %s", w)
+		}
+		clear(w.cuts)
+	})
+}
 
-func (w *Worker) addCuts(nodes []int, toWorker bool) {
+// addCuts cuts the given directions between the worker and some nodes, on behalf of a method.
+func (w *Worker) addCuts(method string, nodes []int, toWorker ...bool) {
 	w.c.t.Helper()
 	if len(nodes) == 0 {
 		nodes = w.c.Nodes()
 	}
+	w.c.note("%s worker %s: nodes %v", method, w, nodes)
 	for _, i := range nodes {
-		way := cut{w.c.member(i).number, toWorker}
-		w.change(func() { w.cuts[way] = true })
+		for _, direction := range toWorker {
+			way := cut{w.c.member(i).number, direction}
+			w.change(func() { w.cuts[way] = true })
+		}
 	}
 }
 

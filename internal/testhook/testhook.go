@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -33,6 +34,10 @@ type Hooks struct {
 	// OnApply is called with each log entry before the node applies it. See
 	// [cluster.Config].
 	OnApply func(index, term uint64, data []byte)
+
+	// WrapRunner returns what the node uses instead of its runner, which may be the built-in store.
+	// Then it also gets tasks for copies without content, which that store does not need.
+	WrapRunner func(holder.Runner) holder.Runner
 
 	// Volume returns the free and total size of the volume of the content directory.
 	Volume func() (freeBytes, totalBytes int64, err error)

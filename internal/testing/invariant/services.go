@@ -20,6 +20,10 @@ import (
 //
 // It is safe for concurrent use.
 type Services struct {
+	// OnLinger, if set before the first call, is told of each call that has not returned when the next one for its
+	// chain starts, although its context has ended. That breaks no invariant: the service is at fault.
+	OnLinger func(error)
+
 	fail func(error)
 
 	mu     sync.Mutex
@@ -31,8 +35,10 @@ type Services struct {
 type service struct {
 	token placement.Token // of the last call
 	calls []*ownCall      // without those that are over
-	ended time.Time       // when the last of them was seen to be over, or could first begin
-	lease time.Duration   // the longest that may have run since then
+	// unreturned has the calls that have not returned, whatever their contexts say.
+	unreturned []*ownCall
+	ended      time.Time     // when the last of them was seen to be over, or could first begin
+	lease      time.Duration // the longest that may have run since then
 	// overlaps says that an owner that is cut off goes on (docs/internals/rules.md#w13).
 	overlaps bool
 }
@@ -62,6 +68,8 @@ func (s *Services) Watch(node placement.NodeID, own holder.Own) holder.Own {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			c.returned = true
+			is := s.chains[o.Chain]
+			is.unreturned = slices.DeleteFunc(is.unreturned, func(other *ownCall) bool { return other == c })
 		}()
 		return own(ctx, o)
 	}
@@ -75,6 +83,14 @@ func (s *Services) began(chain placement.ChainID, c *ownCall) {
 		s.fail(fmt.Errorf("token-grows: node %s owns chain %s with token %d after %d", c.node, chain, c.token, is.token))
 	}
 	is.token = max(is.token, c.token)
+	for _, old := range is.unreturned {
+		if old.ctx.Err() != nil && !is.overlaps && s.OnLinger != nil {
+			s.OnLinger(fmt.Errorf("lingering-owner: Own for chain %s has started on %s with token %d, "+
+				"while the call on %s with token %d has not returned, although its context has ended",
+				chain, c.node, c.token, old.node, old.token))
+		}
+	}
+	is.unreturned = append(is.unreturned, c)
 	is.calls = append(is.calls, c)
 	s.oneOwner(chain, is)
 }

@@ -1,10 +1,12 @@
-package testcluster_test
+package testcluster
 
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"strconv"
 	"sync"
@@ -13,14 +15,13 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
 // load is a set of clients that write continuously, each to its own chain, and record what
 // was acknowledged. Every write is conditional on the previous one, so a write whose
 // outcome is unknown cannot be applied late and undo another.
 type load struct {
-	t       *testing.T
+	c       *Cluster
 	cancel  context.CancelFunc
 	clients sync.WaitGroup
 	writers []*writer
@@ -28,10 +29,11 @@ type load struct {
 
 // writer is one client and its chain.
 type writer struct {
-	t     *testing.T
-	api   *client.Client
-	rng   *rand.Rand
-	chain string
+	t      testing.TB
+	api    *client.Client
+	rng    *rand.Rand
+	chain  string
+	copies int
 
 	sent       int            // the number of the last write
 	generation uint64         // last known, of the spec
@@ -40,24 +42,26 @@ type writer struct {
 	stored     int            // the last write of the content that was acknowledged
 	bodies     map[string]int // hash → number of each content that was sent
 	timeout    time.Duration  // 0 = failed writes are allowed
-
-	acks, refusals, unknown, reads int
 }
 
 // startLoad starts clients that write through all nodes. If timeout is set, every write
 // must be acknowledged within it, including retries.
-func startLoad(t *testing.T, c *testcluster.Cluster, seed int64, count int, timeout time.Duration) *load {
+func (c *Cluster) startLoad(seed int64, count int, timeout time.Duration) *load {
+	t := c.t
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	l := &load{t: t, cancel: cancel}
+	l := &load{c: c, cancel: cancel}
 	for k := range count {
 		rng := rand.New(rand.NewPCG(uint64(seed), uint64(100+k)))
 		nodes := c.Nodes()
 		rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-		w := &writer{t: t, api: c.Client(nodes...), rng: rng, chain: fmt.Sprintf("w%d", k), bodies: map[string]int{}, timeout: timeout}
+		w := &writer{
+			t: t, api: c.Client(nodes...), rng: rng, chain: fmt.Sprintf("testcluster-%d", k),
+			copies: min(3, c.Len()), bodies: map[string]int{}, timeout: timeout,
+		}
 		w.put(ctx)
 		w.store(ctx) // unconditional, since there is no content yet
-		if w.acks != 2 {
+		if w.acked == 0 || w.stored == 0 {
 			t.Fatalf("cannot create chain %s with content", w.chain)
 		}
 		l.writers = append(l.writers, w)
@@ -70,14 +74,6 @@ func startLoad(t *testing.T, c *testcluster.Cluster, seed int64, count int, time
 func (l *load) stop() {
 	l.cancel()
 	l.clients.Wait()
-}
-
-func (l *load) String() string {
-	var acks, refusals, unknown, reads int
-	for _, w := range l.writers {
-		acks, refusals, unknown, reads = acks+w.acks, refusals+w.refusals, unknown+w.unknown, reads+w.reads
-	}
-	return fmt.Sprintf("%d writes acknowledged, %d refused, %d of unknown fate, %d linearizable reads", acks, refusals, unknown, reads)
 }
 
 func (w *writer) run(ctx context.Context) {
@@ -109,9 +105,9 @@ func (w *writer) put(ctx context.Context) {
 	if w.generation != 0 {
 		only = client.IfGeneration(w.generation)
 	}
-	got, err := w.api.PutChain(calling, w.chain, api.Spec{Labels: map[string]string{"sent": strconv.Itoa(w.sent)}}, only)
+	spec := api.Spec{Desired: &w.copies, Labels: map[string]string{"sent": strconv.Itoa(w.sent)}}
+	got, err := w.api.PutChain(calling, w.chain, spec, only)
 	if err == nil {
-		w.acks++
 		w.generation, w.acked = got.Generation, w.sent
 		return
 	}
@@ -121,7 +117,11 @@ func (w *writer) put(ctx context.Context) {
 // store changes the content of the chain.
 func (w *writer) store(ctx context.Context) {
 	w.sent++
-	data, sum := content(uint64(w.sent), 1+w.rng.IntN(20_000))
+	data := make([]byte, 1+w.rng.IntN(20_000))
+	for i := range data {
+		data[i] = byte(w.rng.Uint32())
+	}
+	sum := fmt.Sprintf("%x", sha256.Sum256(data))
 	w.bodies[sum] = w.sent
 	calling, cancel := context.WithTimeout(ctx, max(callMax, w.timeout))
 	defer cancel()
@@ -131,23 +131,16 @@ func (w *writer) store(ctx context.Context) {
 	}
 	_, err := w.api.PutContent(calling, w.chain, bytes.NewReader(data), int64(len(data)), only)
 	if err == nil {
-		w.acks++
 		w.sum, w.stored = sum, w.sent
 		return
 	}
 	w.failed(ctx, "content", err)
 }
 
-// failed counts a write that was not acknowledged, and reads the current state.
+// failed reads the current state after a write that was not acknowledged.
 func (w *writer) failed(ctx context.Context, what string, err error) {
 	if ctx.Err() != nil {
 		return
-	}
-	p, answered := errors.AsType[*api.Problem](err)
-	if answered && p.Code != api.OutcomeUnknown {
-		w.refusals++
-	} else {
-		w.unknown++
 	}
 	if w.timeout > 0 {
 		w.t.Errorf("write %d, the %s of chain %s: %v", w.sent, what, w.chain, err)
@@ -167,7 +160,6 @@ func (w *writer) read(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	w.reads++
 	w.verify(got)
 }
 
@@ -192,16 +184,43 @@ func (w *writer) verify(got *api.Chain) {
 
 // check fails the test unless every acknowledged write is there and every running node
 // returns the same content.
-func (l *load) check(c *testcluster.Cluster) {
-	l.t.Helper()
+func (l *load) check() {
+	c := l.c
+	c.t.Helper()
 	for _, w := range l.writers {
-		got, err := c.Client().Chain(l.t.Context(), w.chain, client.At(api.Linearizable))
+		got, err := c.Client().Chain(c.t.Context(), w.chain, client.At(api.Linearizable))
 		if err != nil {
-			l.t.Errorf("chain %s: %v", w.chain, err)
+			c.failf("chain %s: %v", w.chain, err)
 			continue
 		}
 		w.verify(got)
-		data, _ := content(uint64(w.stored), int(got.Content.Size))
-		wantContent(l.t, c, w.chain, data, w.sum)
+		for _, i := range c.Nodes() {
+			if !c.Running(i) {
+				continue
+			}
+			if sum, err := c.contentSum(i, w.chain); err != nil || sum != w.sum {
+				c.failf("the content of chain %s through node %d has the hash %q, not %q: %v", w.chain, i, sum, w.sum, err)
+			}
+		}
+	}
+}
+
+// contentSum returns the hash of the content that node i returns for a chain.
+func (c *Cluster) contentSum(i int, chain string) (string, error) {
+	content, err := c.Client(i).Content(c.t.Context(), chain)
+	if err != nil {
+		return "", err
+	}
+	defer content.Close()
+	data, err := io.ReadAll(content)
+	return fmt.Sprintf("%x", sha256.Sum256(data)), err
+}
+
+// deleteChains deletes the chains of the clients.
+func (l *load) deleteChains() {
+	for _, w := range l.writers {
+		if _, err := w.api.DeleteChain(l.c.t.Context(), w.chain, "the random faults have ended"); err != nil {
+			l.c.failf("delete chain %s: %v", w.chain, err)
+		}
 	}
 }

@@ -1,20 +1,15 @@
-package testcluster_test
+package testcluster
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
+	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// spareAddresses is how many more addresses there are than nodes. There are at least three nodes,
-// so one always has an address from the --join lists.
+// spareAddresses is how many more addresses there are than nodes. Nodes change them only if
+// there are more nodes than that, so that one always has an address from the --join lists.
 const spareAddresses = 2
 
 // freeAddress draws an address at which no node runs: an unused one, or that of a node that is down.
@@ -25,11 +20,6 @@ func (n *nemesis) freeAddress() int {
 			return address
 		}
 	}
-}
-
-func (n *nemesis) restartAt(i, address int) {
-	n.logf("restart %d at address %d", i, address)
-	n.RestartAt(i, address)
 }
 
 // halt kills or stops a node.
@@ -44,13 +34,12 @@ func (n *nemesis) halt(i int) {
 // move restarts a node at any address.
 func (n *nemesis) move() fault {
 	i := n.victim()
-	if i == 0 {
+	if i == 0 || n.Len() <= spareAddresses {
 		return fault{}
 	}
 	d := n.between(100*time.Millisecond, 20*time.Second)
-	n.logf("end %d for %v", i, d)
 	n.halt(i)
-	return n.lasting(i, d, func() { n.restartAt(i, n.freeAddress()) })
+	return n.lasting(i, d, func() { n.RestartAt(i, n.freeAddress()) })
 }
 
 // exchange restarts two or three nodes at once, each at the address of the next.
@@ -68,7 +57,7 @@ func (n *nemesis) exchange() fault {
 		n.halt(i)
 	}
 	for k, i := range nodes {
-		n.restartAt(i, addresses[(k+1)%len(nodes)])
+		n.RestartAt(i, addresses[(k+1)%len(nodes)])
 	}
 	return n.lasting(0, 0, func() {})
 }
@@ -76,18 +65,20 @@ func (n *nemesis) exchange() fault {
 // outage kills all nodes. Fewer than half of them come back first, one at the address of a node
 // that is still down. They fail again while the others come back, at any addresses.
 func (n *nemesis) outage() fault {
-	n.logf("end all faults before an outage")
+	if n.Len() <= spareAddresses {
+		return fault{}
+	}
 	n.endAll()
-	n.WaitFor("the operator readmits the wiped nodes", 20*time.Minute, n.Readmit)
+	n.readmit()
 	nodes := n.Nodes()
 	n.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	for _, i := range nodes {
 		n.Kill(i)
 	}
 	first, rest := nodes[:(len(nodes)-1)/2], nodes[(len(nodes)-1)/2:]
-	n.restartAt(first[0], n.Address(rest[0]))
+	n.RestartAt(first[0], n.Address(rest[0]))
 	for _, i := range first[1:] {
-		n.restartAt(i, n.Address(i))
+		n.RestartAt(i, n.Address(i))
 	}
 	n.Advance(n.between(5*time.Second, 15*time.Second))
 	n.checkNoQuorum(first)
@@ -95,36 +86,26 @@ func (n *nemesis) outage() fault {
 		n.Kill(i)
 	}
 	for _, i := range rest {
-		n.restartAt(i, n.freeAddress())
+		n.RestartAt(i, n.freeAddress())
 	}
 	n.Advance(n.between(time.Second, 15*time.Second))
 	for _, i := range first {
-		n.restartAt(i, n.freeAddress())
+		n.RestartAt(i, n.freeAddress())
 	}
 	return n.lasting(0, 0, func() {})
 }
 
-// checkNoQuorum fails the test if the running nodes acknowledge a write without being a majority
-// of the voters.
+// checkNoQuorum fails the test if the running nodes commit an entry without being a majority of the voters.
 func (n *nemesis) checkNoQuorum(running []int) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 3*time.Second)
 	defer cancel()
-	if _, err := n.Client(running...).PutChain(ctx, "outage", api.Spec{}); err != nil {
-		return
-	}
-	if voters := n.Node(running[0]).Node().Status().Voters; 2*len(running) <= len(voters) {
-		n.t.Errorf("nodes %v acknowledged a write alone; the voters are %v", running, voters)
-	}
-}
-
-// Restarts at reused, exchanged and unused addresses break no invariant and lose no write. It takes
-// the flags of TestNemesis, which mixes these faults with all others.
-func TestNemesisOfAddresses(t *testing.T) {
-	sweep.ChangesAddresses(t)
-	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(1, 6)); seed++ {
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { runNemesis(t, seed, 10, "move", "exchange", "outage") })
-		})
+	for _, i := range running {
+		s, ok := n.member(i).status()
+		if !ok || 2*len(running) > len(s.Voters) {
+			continue
+		}
+		if _, err := n.Node(i).Node().Propose(ctx, fsm.Op{Actor: "testcluster", Body: &fsm.ResumeRepair{}}); err == nil {
+			n.failf("nodes %v acknowledged a write alone; the voters are %v", running, s.Voters)
+		}
 	}
 }

@@ -1,0 +1,63 @@
+package testcluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// slowCopies is a runner whose new copies take longer; see [Options].CopyTime. It has all optional methods, and
+// does what the holder loop does where the runner lacks one.
+type slowCopies struct {
+	holder.Runner
+	takes time.Duration
+}
+
+// Pull implements [holder.Runner]. It reports progress, so that the move does not count as stuck.
+func (r slowCopies) Pull(ctx context.Context, a holder.Assignment) error {
+	held, err := r.HeldOf(ctx, a.Chain)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(held, func(c holder.Copy) bool { return c.SHA256 == a.SHA256() }) {
+		return r.Runner.Pull(ctx, a)
+	}
+	for waited := time.Duration(0); waited < r.takes; waited += time.Second {
+		if a.Progress != nil {
+			a.Progress(waited.Milliseconds(), r.takes.Milliseconds())
+		}
+		if err := sleep.For(ctx, min(time.Second, r.takes-waited)); err != nil {
+			return err
+		}
+	}
+	return r.Runner.Pull(ctx, a)
+}
+
+// HeldOf implements [holder.Lister].
+func (r slowCopies) HeldOf(ctx context.Context, chain placement.ChainID) ([]holder.Copy, error) {
+	if lister, ok := r.Runner.(holder.Lister); ok {
+		return lister.HeldOf(ctx, chain)
+	}
+	all, err := r.Held(ctx)
+	return slices.DeleteFunc(slices.Clone(all), func(c holder.Copy) bool { return c.Chain != chain }), err
+}
+
+// Lost implements [holder.Watcher].
+func (r slowCopies) Lost() <-chan struct{} {
+	if watcher, ok := r.Runner.(holder.Watcher); ok {
+		return watcher.Lost()
+	}
+	return nil
+}
+
+// Prove implements [holder.Prover].
+func (r slowCopies) Prove(ctx context.Context, c holder.Copy, successor placement.Source) error {
+	if prover, ok := r.Runner.(holder.Prover); ok {
+		return prover.Prove(ctx, c, successor)
+	}
+	return nil
+}

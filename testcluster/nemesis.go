@@ -1,0 +1,233 @@
+package testcluster
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Faults configures [Cluster.RandomFaults]. The zero value causes 30 faults of kinds that the seed draws.
+type Faults struct {
+	// Steps is how many faults to draw; default 30. Some are not possible at their moment, and are left out.
+	Steps int
+	// Kinds are the kinds of fault to draw from. By default, the seed chooses between few and most of them.
+	//
+	//	processes  kill, stop, pause, transfer (of the lead), non-voter, worker
+	//	disks      wipe, disk (it hangs), limp (it is slow), volume (it is full, or has another size)
+	//	network    partition, isolate (the leader), one-way, hiccup, slow, loss, flaw, throttle
+	//	addresses  move, exchange, outage (all nodes end, and return at other addresses)
+	//	clocks     skew
+	Kinds []string
+	// Custom adds kinds of fault by name, such as a scorer that hangs. A function begins its fault on a node
+	// that has no other, and returns a function that ends it. That is called up to 30 s later.
+	Custom map[string]func(node int) (end func())
+}
+
+const (
+	defaultSteps = 30
+	workerKind   = "worker"        // not drawn like the others: it comes with every step
+	repairMax    = 2 * time.Minute // how long a wipe waits until the node has no last copy
+)
+
+// RandomFaults breaks the cluster at random, ends all faults, and checks that it recovers. Create your chains,
+// pools and workers first; all nodes must be running. [Options].Seed draws the faults, but does not repeat the
+// exact run.
+//
+// Faults overlap, and may hit a majority. A disk is lost only if the cluster can survive that. Workers that are
+// stopped or killed are replaced by new ones. Clocks stay wrong, and nodes keep their new addresses.
+//
+// The invariants are checked all the time. At the end, the cluster must settle, and stop making decisions. If the
+// nodes have the built-in store and the default scorer, three clients also write to chains of their own, and no
+// acknowledged write may be lost.
+func (c *Cluster) RandomFaults(faults Faults) {
+	c.t.Helper()
+	n := c.newNemesis(faults)
+	c.note("RandomFaults of the kinds %v", n.kinds)
+	writers := 0
+	if !slices.ContainsFunc(c.all(), func(m *member) bool { return !m.stock }) {
+		writers = 3 // a test's own runner or scorer need not cope with chains that it does not know
+	}
+	l := c.startLoad(c.opts.Seed, writers, 0)
+	defer l.stop()
+	for range cmp.Or(faults.Steps, defaultSteps) {
+		n.step()
+	}
+	n.endAll()
+	n.readmit()
+	n.mendWorkers()
+	c.note("all random faults have ended")
+	c.Advance(10 * time.Second)
+	l.stop()
+	c.Settle()
+	l.check()
+	l.deleteChains()
+	n.awaitIdle()
+}
+
+// nemesis is one call of [Cluster.RandomFaults].
+type nemesis struct {
+	*Cluster
+	begin       map[string]func(*nemesis) fault // by kind
+	kinds       []string                        // that this run uses, without workerKind
+	withWorkers bool
+	active      []fault // faults that have not ended
+}
+
+// fault is a fault that lasts for some time.
+type fault struct {
+	kind  string
+	node  int // the affected node; 0 = the network
+	until time.Time
+	end   func()
+}
+
+// newNemesis fails the test if faults is not valid.
+func (c *Cluster) newNemesis(faults Faults) *nemesis {
+	c.t.Helper()
+	if faults.Steps < 0 {
+		c.t.Fatalf("testcluster: RandomFaults: Steps: %d is negative", faults.Steps)
+	}
+	for _, m := range c.all() {
+		if !m.running() {
+			c.t.Fatalf("testcluster: RandomFaults: node %s is not running: call Restart first", m.name)
+		}
+	}
+	n := &nemesis{Cluster: c, begin: builtinFaults()}
+	for kind, begin := range faults.Custom {
+		if begin == nil || n.begin[kind] != nil || kind == workerKind {
+			c.t.Fatalf("testcluster: RandomFaults: Custom: %q needs a function, and a name that no built-in kind has", kind)
+		}
+		n.begin[kind] = func(n *nemesis) fault { return n.custom(kind, begin) }
+	}
+	known := slices.Sorted(maps.Keys(n.begin))
+	for _, kind := range faults.Kinds {
+		switch {
+		case kind == workerKind:
+			n.withWorkers = true
+		case n.begin[kind] != nil:
+			n.kinds = append(n.kinds, kind)
+		default:
+			c.t.Fatalf("testcluster: RandomFaults: Kinds: unknown kind %q: use %s or %s",
+				kind, strings.Join(known, ", "), workerKind)
+		}
+	}
+	if len(faults.Kinds) == 0 {
+		n.swarm(known, faults)
+	}
+	return n
+}
+
+// swarm draws which kinds of fault this run uses, between few and most of them. With few, each goes deeper.
+// The test's own kinds are always used.
+func (n *nemesis) swarm(known []string, faults Faults) {
+	n.withWorkers = true
+	keep := 0.3 + 0.6*n.rng.Float64()
+	for _, kind := range known {
+		drawn := n.rng.Float64() < keep
+		races := sweep.Race && slices.Contains([]string{"move", "exchange", "outage"}, kind) // see Cluster.RestartAt
+		if (drawn && !races) || faults.Custom[kind] != nil {
+			n.kinds = append(n.kinds, kind)
+		}
+	}
+	if len(n.kinds) == 0 {
+		n.kinds = []string{"kill"}
+	}
+}
+
+// between draws a duration, in whole milliseconds.
+func (n *nemesis) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(n.rng.Int64N(int64(most-least))).Truncate(time.Millisecond)
+}
+
+// step waits, ends faults whose time is over, and starts a new one.
+func (n *nemesis) step() {
+	n.Advance(n.between(0, 4*time.Second))
+	n.active = slices.DeleteFunc(n.active, func(x fault) bool {
+		if time.Now().Before(x.until) {
+			return false
+		}
+		x.end()
+		return true
+	})
+	if len(n.kinds) > 0 {
+		kind := n.kinds[n.rng.IntN(len(n.kinds))]
+		if x := n.begin[kind](n); x.end != nil {
+			x.kind = kind
+			n.active = append(n.active, x)
+		}
+	}
+	if n.withWorkers {
+		n.breakWorker()
+	}
+}
+
+func (n *nemesis) endAll() {
+	for _, x := range n.active {
+		x.end()
+	}
+	n.active = nil
+}
+
+// readmit waits until the nodes that have lost their disks are members again.
+func (n *nemesis) readmit() { n.WaitFor("the operator readmits the wiped nodes", settleMax, n.Readmit) }
+
+// victim draws a node without a fault, or returns 0.
+func (n *nemesis) victim() int {
+	i := 1 + n.rng.IntN(n.Len())
+	if leader := n.Leader(); leader != 0 && n.rng.IntN(3) == 0 {
+		i = leader // more often, since its faults are the most interesting
+	}
+	if slices.ContainsFunc(n.active, func(x fault) bool { return x.node == i }) {
+		return 0
+	}
+	return i
+}
+
+// cuts reports whether a part of the network is cut.
+func (n *nemesis) cuts() bool {
+	return slices.ContainsFunc(n.active, func(x fault) bool {
+		return x.kind == "partition" || x.kind == "isolate" || x.kind == "one-way" || x.kind == "hiccup"
+	})
+}
+
+// lasting returns a fault of a node that ends after d.
+func (n *nemesis) lasting(node int, d time.Duration, end func()) fault {
+	return fault{node: node, until: time.Now().Add(d), end: end}
+}
+
+// custom begins a fault of [Faults].Custom.
+func (n *nemesis) custom(kind string, begin func(node int) (end func())) fault {
+	i := n.victim()
+	if i == 0 {
+		return fault{}
+	}
+	n.note("%s on n%d", kind, i)
+	end := begin(i)
+	return n.lasting(i, n.between(time.Second, 30*time.Second), func() {
+		n.note("end of %s on n%d", kind, i)
+		if end != nil {
+			end()
+		}
+	})
+}
+
+// awaitIdle waits until there has been no decision for three minutes. Balance may have to
+// move a chain several times, and pauses for the cooldown in between.
+func (n *nemesis) awaitIdle() {
+	n.t.Helper()
+	decided := placement.Revision(0)
+	n.WaitFor("the cluster still makes decisions after all faults have ended", settleMax, func() bool {
+		before := decided
+		if decided = n.View(n.WaitLeader()).Decided(); decided == before {
+			return true
+		}
+		n.Advance(3 * time.Minute)
+		return false
+	})
+	n.Settle()
+}

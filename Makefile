@@ -98,7 +98,7 @@ GOLANGCI          = GOGC=200 GOLANGCI_LINT_CACHE=$(GOLANGCI_DIR)/cache $(GOLANGC
 
 # These packages cannot have data races: they start no goroutines.
 SINGLE_THREADED := api api/server/internal/(openapi|outage|whatif) api/ui cluster/(pledge|voters) \
-	cmd/holdfast/internal/(chainlist|loadfile|reference|simulator) internal/(findings|reconcile) internal/pools/(leases|pace) \
+	cmd/holdfast/internal/(chainlist|loadfile|reference|scorefile|simulator) internal/(findings|reconcile) internal/pools/(leases|pace) \
 	internal/replicas/(primaries|steps) internal/testing/(replicamodel|sim|sim/pools|sim/replicas|tidy) \
 	internal/text/.* placement scheduler scheduler/scorer
 RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(subst $() ,|,$(strip $(SINGLE_THREADED))))$$'))

@@ -5,5 +5,5 @@
 // [List.Batches] parses again, because decoded specs need many times as much memory. The package
 // does not talk to a cluster.
 //
-// [ReadSheet] reads the cells of any other table in the same way.
+// [ReadSheet] reads the cells of any other table in the same way, and [ReadText] its text.
 package chainlist

@@ -50,7 +50,7 @@ type List struct {
 
 // Read reads and checks a list. An error about its text names the line.
 func Read(in io.Reader, opts Options) (*List, error) {
-	text, err := readText(in)
+	text, err := ReadText(in)
 	if err != nil {
 		return nil, err
 	}
@@ -70,8 +70,8 @@ func Read(in io.Reader, opts Options) (*List, error) {
 	return l, nil
 }
 
-// readText returns all of in as UTF-8, with \n as the only line end.
-func readText(in io.Reader) (string, error) {
+// ReadText returns all of in as UTF-8, with \n as the only line end.
+func ReadText(in io.Reader) (string, error) {
 	data, err := readAll(in)
 	if err != nil {
 		return "", err

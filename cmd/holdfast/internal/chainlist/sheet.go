@@ -31,7 +31,7 @@ func IsIDColumn(name string) bool { return idRank(name) > 0 }
 
 // ReadSheet reads a table of at most cellsMax cells, with the encodings, separators and quotes of a list.
 func ReadSheet(in io.Reader, cellsMax int) (*Sheet, error) {
-	text, err := readText(in)
+	text, err := ReadText(in)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,177 @@
+package scorefile
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/api"
+)
+
+// read returns the rows and warnings of a text in one line, or its error.
+func read(text, nodeLabel string) string {
+	file, err := Read(strings.NewReader(text), nodeLabel)
+	if err != nil {
+		return "error: " + err.Error()
+	}
+	var parts []string
+	for _, row := range file.Rows {
+		parts = append(parts, fmt.Sprint(row.Chain, " ", cmp.Or(row.Node, "zone:"+row.Zone), " ", row.Score))
+	}
+	for _, text := range file.Warnings {
+		parts = append(parts, "warning: "+text)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// vector returns an answer of Prometheus. Each series is given as its labels and its value.
+func vector(series ...string) string {
+	var items []string
+	for i := 0; i < len(series); i += 2 {
+		items = append(items, fmt.Sprintf(`{"metric":{%s},"value":[1767030000.5,%q]}`, series[i], series[i+1]))
+	}
+	return `{"status":"success","data":{"resultType":"vector","result":[` + strings.Join(items, ",") + `]}}`
+}
+
+// The same table gives the same rows, and no warning, in each format and however it was saved.
+func TestFormats(t *testing.T) {
+	const plain = "node,score\nn1,0.9\nn2,1\n"
+	const rows = `[{"node":"n1","score":0.9},{"chain":"*","node":"n2","score":1}]`
+	for _, text := range []string{
+		plain,
+		"\ufeffnode,score\r\nn1,0.9\r\nn2,1",
+		"\xff\xfe" + strings.Join(strings.Split(plain, ""), "\x00") + "\x00",
+		"Node ID ; SCORE;;\n\nn1;0,9;;\n;;;\nn2;1,000;;\n;;;\n",
+		"sep=;\nnode;score\nn1;90 %\nn2;100%\n",
+		"score\tnode\n9E-01\tn1\n1.000\tn2\n",
+		"# by cost\n\"node\",\"score\"\n\"n1\",\"0,9\"\nn2,1\n",
+		",chain,node,zone,score\n0,,n1,,.9\n1,*,n2,,1\n",
+		plain + plain,
+		rows,
+		"\ufeff\r\n" + rows,
+		`{"rows":` + rows + `,"ttl":"5m"}`,
+		`{"now":3,"tables":[{"source":"a","rows":` + rows + `,"warnings":[]}]}`,
+		"{\"Node\":\"n1\",\"zone\":null,\"score\":\"0.9\"}\n{\"node\":\"n2\",\"score\":1}\n",
+		vector(`"job":"j","node":"n1","zone":"a"`, "0.9", `"node":"n2"`, "1", `"node":"n2","cpu":"1"`, "1"),
+		`[{"metric":{"node":"n1"},"value":[1,"0.9"]},{"metric":{"node":"n2"},"value":[1,"1"]}]`,
+	} {
+		if got, want := read(text, ""), "* n1 0.9, * n2 1"; got != want {
+			t.Errorf("%q gives %s, want %s", text, got, want)
+		}
+	}
+}
+
+// Chains, zones and other labels are read, and whatever is left out is named.
+func TestRows(t *testing.T) {
+	for _, c := range []struct{ text, nodeLabel, want string }{
+		{"chain,node,zone,score\n007,n1,,0\ntier = gold,,a,0.5\n", "", "007 n1 0, tier=gold zone:a 0.5"},
+		{`[{"chain":17,"zone":"a","score":0}]`, "", "17 zone:a 0"},
+		{vector(`"chain":"web","zone":"a"`, "1e-3"), "", "web zone:a 0.001"},
+		{vector(`"instance":"n1:9100","node":"x"`, "1"), "instance", "* n1 1"},
+		{vector(`"pod":"jobs:12"`, "1"), "pod", "* jobs:12 1"},
+		{"host,score\nn1,1\n", "host", "* n1 1"},
+		{"node,score\n", "", ""},
+		{vector(), "", ""},
+		{
+			"Costs of May\nnode,score,note\nn1,1,new\n", "",
+			`* n1 1, warning: column "note" is left out; a table has chain, node, zone and score, ` +
+				"warning: line 1 is taken for a title; the header is line 2",
+		},
+		{
+			vector(`"node":"n1"`, "NaN", `"node":"n2"`, "0"), "",
+			`* n2 0, warning: series {node="n1"} is NaN, so it gives no row`,
+		},
+		{
+			vector(`"instance":"n1:9100","zone":"a"`, "0"), "",
+			"* zone:a 0, warning: series without the label node count for their whole zone; " +
+				"--node-label names another label",
+		},
+		{`{"data":{"resultType":"vector","result":[]},"warnings":["cut"]}`, "", "warning: Prometheus warns: cut"},
+	} {
+		if got := read(c.text, c.nodeLabel); got != c.want {
+			t.Errorf("%q gives\n%s, want\n%s", c.text, got, c.want)
+		}
+	}
+}
+
+// A bad file is refused with its cause, and with the line or series that has it.
+func TestRefusals(t *testing.T) {
+	for text, want := range map[string]string{
+		" \n":                                 "it is empty",
+		"n1,0.9\n":                            `expected a header such as node,score, or JSON`,
+		"<html>502 Bad Gateway</html>":        "expected a header",
+		"node,score,Score\nn1,1,1\n":          "line 1: score is given twice",
+		"node,score\nn1,1\n\nn2,1.5\n":        `line 4: node "n2": the score 1.5 is outside 0 to 1`,
+		"zone,score\na,-0.1\n":                `line 2: zone "a": the score -0.1 is outside 0 to 1`,
+		"node,score\nn1,NaN\n":                `line 2: node "n1": the score "NaN" is not a number`,
+		"node,score\nn1,#DIV/0!\n":            `line 2: node "n1": the score "#DIV/0!" is not a number`,
+		"node,score\nn1,\n":                   `line 2: node "n1": the score is missing`,
+		"node,score,,\nn1,0,9,\n":             "line 2: 3 values for 2 columns",
+		"node,score\n,1\n":                    "line 2: the row names neither",
+		"node,zone,score\nn1,a,1\n":           "line 2: the row names both",
+		"chain,node,score\n,n1,1\n*,n1,0.5\n": "two scores for the same chains, 0.5 here and 1 in line 2",
+
+		"[\n{\"node\":\"n1\",\"score\":1},\n{\"node\":\"n2\",\"score\":90}]": `line 3: node "n2": the score 90`,
+		"{\"node\":\"n1\",\"score\":1}\n\n{\"node\":n2}":                     "line 3: invalid JSON",
+
+		`[{"node":"n1","score":1}`:               "cut short",
+		`[{"node":"n1","score":null}]`:           "the score is missing",
+		`[{"node":["n1"],"score":1}]`:            "line 1: node: expected one value",
+		`{"n1":0.9}`:                             "line 1: expected a row such as",
+		`[1767030000,"1"]`:                       "line 1: expected a row such as",
+		`{"rows":null}`:                          "expected a list of rows",
+		`{"tables":[{},{}]}`:                     "it has 2 tables",
+		`{"status":"error","error":"bad input"}`: "the query has failed: bad input",
+
+		`{"data":{"resultType":"scalar","result":[1,"1"]}}`: "the result of the query is a scalar",
+		`{"data":{"resultType":"matrix","result":[]}}`:      "the result of the query is a matrix",
+		`[{"metric":{"node":"n1"},"values":[[1,"1"]]}]`:     `series {node="n1"} has no single value`,
+
+		vector(`"job":"j"`, "1"):                         `series {job="j"} has no label node`,
+		vector(`"__name__":"up","node":"n1"`, "2"):       `series up{node="n1"}: node "n1": the score 2 is outside`,
+		vector(`"node":"n1"`, "-Inf"):                    "the score -Inf is outside 0 to 1; scale",
+		vector(`"node":"n1"`, "1", `"node":"n1"`, "0.5"): "combine them, as in min by (node)",
+	} {
+		if got := read(text, ""); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) {
+			t.Errorf("%q gives %s, want an error with %s", text, got, want)
+		}
+	}
+	if got := read(vector(`"host":"n1","zone":"a"`, "0"), "hots"); !strings.Contains(got, "has no label hots") {
+		t.Errorf("a mistyped label gives %s, and must not score the zone", got)
+	}
+}
+
+// A table may have as many rows as the cluster takes, and no more.
+func TestRowsMax(t *testing.T) {
+	var text strings.Builder
+	text.WriteString("node,score\n")
+	for i := range api.ScoreRowsMax {
+		fmt.Fprintf(&text, "n%d,1\n", i)
+	}
+	if _, err := Read(strings.NewReader(text.String()), ""); err != nil {
+		t.Error(err)
+	}
+	if got := read(text.String()+"last,1\n", ""); !strings.Contains(got, "line 10002: a table may have at most 10,000") {
+		t.Errorf("one more row gives %.100s", got)
+	}
+}
+
+// No text makes the reader panic, and each row that it returns has a place, one target and a valid score.
+func FuzzRead(f *testing.F) {
+	f.Add("sep=;\nchain;node;zone;score\nk=v;\"n1\";;0,5\n;;a;9%\n")
+	f.Add(`{"tables":[{"rows":[{"chain":1,"node":"n1","score":0.5}]}]} {"zone":"a","score":"1"}`)
+	f.Add(vector(`"node":"n1"`, "NaN", `"zone":"a","chain":"c"`, "1"))
+	f.Fuzz(func(t *testing.T, text string) {
+		file, err := Read(strings.NewReader(text), "")
+		if err != nil {
+			return
+		}
+		for i, row := range file.Rows {
+			valid := row.Score >= 0 && row.Score <= 1
+			if !valid || (row.Node == "") == (row.Zone == "") || file.Places[i] == "" {
+				t.Fatalf("%s: %+v", file.Places[i], row)
+			}
+		}
+	})
+}

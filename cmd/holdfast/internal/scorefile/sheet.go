@@ -1,0 +1,78 @@
+package scorefile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/chainlist"
+)
+
+const (
+	titleRowsMax = 10                     // above the header
+	cellsMax     = 100 * api.ScoreRowsMax // leaves room for columns that are left out
+)
+
+// readSheet reads a table with a header.
+func (r *reader) readSheet(text string) error {
+	sheet, err := chainlist.ReadSheet(strings.NewReader(text), cellsMax)
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(sheet.Rows[:min(len(sheet.Rows), titleRowsMax+1)], r.isHeader)
+	if at < 0 {
+		first, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+		return fmt.Errorf("expected a header such as %s,score, or JSON, but it begins with %.60q",
+			cmp.Or(r.nodeLabel, "node"), first)
+	}
+	header, line := textsOf(sheet.Rows[at]), sheet.Rows[at][0].Row
+	fields, err := r.fieldsOf(header)
+	if err != nil {
+		return fmt.Errorf("line %d: %w", line, err)
+	}
+	for _, title := range sheet.Rows[:at] {
+		r.warn("line %d is taken for a title; the header is line %d", title[0].Row, line)
+	}
+	for _, row := range sheet.Rows[at+1:] {
+		place, cells := fmt.Sprint("line ", row[0].Row), textsOf(row)
+		if len(cells) == 0 || slices.EqualFunc(cells, header, strings.EqualFold) { // as in files that were joined
+			continue
+		}
+		if len(cells) > len(header) { // n1,0,9 must not become a score of 0
+			return fmt.Errorf(`%s: %d values for %d columns; a value with a comma needs quotes, as in "0,9"`,
+				place, len(cells), len(header))
+		}
+		texts := map[string]string{}
+		for i, cell := range cells {
+			texts[fields[i]] = cell
+		}
+		if err := r.add(place, texts); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isHeader reports whether a row names the columns that a table needs.
+func (r *reader) isHeader(row []chainlist.Cell) bool {
+	has := map[string]bool{}
+	for _, cell := range row {
+		has[r.fieldOf(cell.Text)] = true
+	}
+	return has["score"] && (has["node"] || has["zone"] && r.nodeLabel == "")
+}
+
+// textsOf returns the texts of a row, without the empty cells at its end.
+func textsOf(row []chainlist.Cell) []string {
+	var texts []string
+	width := 0
+	for i, cell := range row {
+		texts = append(texts, cell.Text)
+		if cell.Text != "" {
+			width = i + 1
+		}
+	}
+	return texts[:width]
+}

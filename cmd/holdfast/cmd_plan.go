@@ -34,11 +34,16 @@ loads stay as they are, and that nodes that are out of reach stay so unless they
   holdfast plan --lose-zone a
   holdfast plan --add 2 --like n1 --add 2 --like n2
   holdfast plan --weight n2=0.2 --set balance_moves_max=4
+  holdfast plan --scores costs.csv --source costs
   holdfast plan --drain-worker rooms/pod-3 --set-pool rooms/worker_chains_max=20`,
 		Args: unknownCommand,
 	}
 	var flags changeFlags
 	flags.addTo(cmd.Flags())
+	scoresPath := cmd.Flags().String("scores", "",
+		"this `FILE` of scores is pushed, as by \"holdfast scores put\"; - is standard input")
+	var scores scoreFlags
+	scores.addTo(cmd)
 	var bandwidth bytesValue
 	cmd.Flags().Var(rateValue{&bandwidth}, "bandwidth", "`BYTES` per second that a node can receive, and send (default: move_bandwidth if it is set, else 100MiB)")
 	wait := cmd.Flags().Duration("wait", api.PlanWaitDefault, "`TIME` after which the forecast stops and shows how far it got")
@@ -52,11 +57,21 @@ loads stay as they are, and that nodes that are out of reach stay so unless they
 			return usage("--wait: %v is not above 0", *wait)
 		case bandwidth == 0 && cmd.Flags().Changed("bandwidth"):
 			return usage("--bandwidth: it must be above 0")
+		case *scoresPath == "" && slices.ContainsFunc([]string{"scores", "source", "node-label"}, cmd.Flags().Changed):
+			return usage("--scores: the name of the file is missing")
+		}
+		var file scoresFile
+		if *scoresPath != "" {
+			if file, err = scores.read(s, *scoresPath); err != nil {
+				return err
+			}
+			change.Scores = map[string][]api.ScoreRow{scores.source: file.Rows}
 		}
 		p, err := s.Plan(cmd.Context(), api.PlanRequest{PlanChange: change, Bandwidth: int64(bandwidth)}, at(), client.ComputeFor(*wait))
 		if err != nil {
-			return err
+			return file.explain(err)
 		}
+		defer s.warn(p.Warnings)
 		defer s.warnOfUnknownResources(cmd.Context(), change.Set)
 		if err := s.print(func(w io.Writer) { writePlan(w, p, s.wide) }); err != nil || s.json || p.ID == "" {
 			return err

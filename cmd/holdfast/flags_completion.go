@@ -29,10 +29,10 @@ func (p *program) completeNames(cmd *cobra.Command) {
 			return p.names(cmd, args[len(before)], start)
 		}
 	}
-	for _, flag := range []string{"from", "to", "node", "owner", "drain", "lose", "like", "pool"} {
+	for _, flag := range []string{"from", "to", "node", "owner", "drain", "lose", "like", "pool", "source"} {
 		kind := "NODE"
-		if flag == "pool" {
-			kind = "POOL"
+		if flag == "pool" || flag == "source" {
+			kind = strings.ToUpper(flag)
 		}
 		if cmd.Flags().Lookup(flag) != nil {
 			_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, start string) ([]string, cobra.ShellCompDirective) {
@@ -42,7 +42,8 @@ func (p *program) completeNames(cmd *cobra.Command) {
 	}
 }
 
-// names returns the ids of chains, nodes or pools that begin with start. They may be out of date.
+// names returns the ids of chains, nodes, pools or sources of scores that begin with start. They may be
+// out of date.
 func (p *program) names(cmd *cobra.Command, kind, start string) ([]string, cobra.ShellCompDirective) {
 	a := &access{p: p, output: "table", timeout: time.Second}
 	a.addr, _ = cmd.Flags().GetString("addr")
@@ -81,6 +82,16 @@ func (p *program) names(cmd *cobra.Command, kind, start string) ([]string, cobra
 		for _, p := range pools {
 			if strings.HasPrefix(p.ID, start) {
 				found = append(found, p.ID)
+			}
+		}
+	case "SOURCE":
+		all, err := s.Scores(cmd.Context(), client.At(api.Stale))
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveError
+		}
+		for _, table := range all.Tables {
+			if strings.HasPrefix(table.Source, start) {
+				found = append(found, table.Source)
 			}
 		}
 	default:

@@ -263,6 +263,7 @@ func clusterColumns() []column {
 			inPool: undisturbed(line),
 		}
 	}
+	const putLowScore = "scores put - < chain,node,score\nCHAIN,HOLDER,0.1\nCHAIN,SPARE,1"
 	blocks := func(hold, release string) cells {
 		return cells{withCopies: holdsBack(hold, release), inPool: undisturbed(hold, release)}
 	}
@@ -296,6 +297,28 @@ func clusterColumns() []column {
 		{"config show", cells{anyKind: shows("config show", "score_floor")}},
 		{"config set", blocks("config set score_floor=0.3", "config set score_floor=0.5")},
 		{"config reset", blocks("config set hysteresis_gap=0.9", "config reset hysteresis_gap")},
+		{"scores put", cells{
+			withCopies: func(x *cell) {
+				x.do(putLowScore)
+				defer x.do("scores clear")
+				x.leaves()
+			},
+			inPool: func(x *cell) {
+				x.workers()
+				x.do("scores put - < chain,node,score\nCHAIN,OWNER,0.1\nCHAIN,OTHER,1", "pools that ignore scores")
+				defer x.do("scores clear")
+				x.stays()
+				x.do("pool update p --placement scorer --cooldown 1s")
+				defer x.do("pool update p --reset placement,cooldown")
+				x.goesTo("OTHER")
+			},
+		}},
+		{"scores show", cells{anyKind: func(x *cell) {
+			x.do("scores put - < chain,node,score\nCHAIN,HOLDER,1")
+			defer x.do("scores clear")
+			x.do("scores show", "CHAIN HOLDER - 1")
+		}}},
+		{"scores clear", cells{anyKind: undisturbed("freeze", putLowScore, "scores clear", "thaw")}},
 		{"freeze", blocks("freeze --for 3s", "status")},
 		{"thaw", blocks("freeze", "thaw")},
 		{"node cordon", blocks("node cordon SPARE", "node uncordon SPARE")},

@@ -55,7 +55,7 @@ do next.`,
 			historyCommand(a), decisionsCommand(a), auditCommand(a), eventsCommand(a),
 		}},
 		{"Manage chains, pools and configuration", true, []*cobra.Command{
-			chainCommand(a), poolCommand(a), contentCommand(a), configCommand(a),
+			chainCommand(a), poolCommand(a), contentCommand(a), configCommand(a), scoresCommand(a),
 		}},
 		{"Operate a cluster", true, []*cobra.Command{
 			nodeCommand(a), planCommand(a), freezeCommand(a), thawCommand(a), repairCommand(a),

@@ -84,6 +84,8 @@ var otherRecipes = map[source]string{
 	{"docs/build/embedding.md", "curl"}:                 "TestOwnerExample",
 	{"docs/build/workers.md", "/readyz"}:                "the subtest workers asks the same probe",
 	{"docs/build/workers.md", "Host: ann"}:              "TestStockServers",
+	{scoresPage, "scrape_configs"}:                      "TestScoresFromPrometheus",
+	{scoresPage, "curl"}:                                "TestScoresFromPrometheus",
 	{"docs/operate/forecasts.md", "a rack is lost"}:     "a scenario needs no cluster",
 	{"docs/operate/forecasts.md", "file: day.csv"}:      "a scenario needs no cluster",
 	{"docs/internals/benchmarks.md", "file: day.csv"}:   "a scenario needs no cluster",

@@ -138,6 +138,9 @@ func scoresClearCommand(a *access) *cobra.Command {
 moved. Stop the job that puts the table first, or it comes back.`,
 		Example: "  holdfast scores clear\n  holdfast scores clear --source costs --reason \"wrong prices\"",
 	}, func(ctx context.Context, s *session, _ []string, why string) (string, error) {
+		if source == "" {
+			return "", errEmptySource()
+		}
 		_, err := s.ClearScores(ctx, source, why)
 		if isCode(err, api.NotFound) { // either the source or the route
 			if _, cause := s.scoresOf(ctx, source); cause != nil {
@@ -182,6 +185,9 @@ func errNoScores() error {
 		"the node runs an older version, which has no pushed scores; upgrade all servers")
 }
 
+// errEmptySource keeps a script whose variable is not set from changing the default source.
+func errEmptySource() error { return usage("--source: the name is empty") }
+
 // scoreFlags say how to read a file of scores, and whose table it is.
 type scoreFlags struct{ source, nodeLabel string }
 
@@ -200,8 +206,8 @@ type scoresFile struct {
 
 // read reads a file of scores, and prints its warnings, also with -o json.
 func (f *scoreFlags) read(s *session, path string) (scoresFile, error) {
-	if f.source == "" { // as from a variable that is not set
-		return scoresFile{}, usage("--source: the name is empty")
+	if f.source == "" {
+		return scoresFile{}, errEmptySource()
 	}
 	in, name := s.p.stdin, "standard input"
 	if path != "-" {

@@ -31,6 +31,7 @@ func TestScoresCommands(t *testing.T) {
 		c.fails("scores put FILE", "no such file")
 		c.fails("scores put - --ttl 0 < node,score", "--ttl")
 		c.fails("scores put - --source= < node,score", "--source")
+		c.fails("scores clear --source=", "--source")
 		c.fails("scores put - --source a/b < node,score", "--source")
 		c.do("scores show --source default", "n1 - 0.9")
 		c.do("__complete scores clear --source c", "costs")

@@ -35,14 +35,17 @@ func (r *reader) readSheet(text string) error {
 	for _, title := range sheet.Rows[:at] {
 		r.warn("line %d is taken for a title; the header is line %d", title[0].Row, line)
 	}
+	score := slices.Index(fields, "score")
 	for _, row := range sheet.Rows[at+1:] {
 		place, cells := fmt.Sprint("line ", row[0].Row), textsOf(row)
 		if len(cells) == 0 || slices.EqualFunc(cells, header, strings.EqualFold) { // as in files that were joined
 			continue
 		}
-		if len(cells) > len(header) { // n1,0,9 must not become a score of 0
+		// The row n1,0,9 must not give a score of 0, even if the 9 lands in a column that is left out.
+		isSplit := len(row) > len(sheet.Rows[at]) && len(cells) > score+1 && cells[score] == "0"
+		if len(cells) > len(header) || isSplit {
 			return fmt.Errorf(`%s: %d values for %d columns; a value with a comma needs quotes, as in "0,9"`,
-				place, len(cells), len(header))
+				place, len(row), len(header))
 		}
 		texts := map[string]string{}
 		for i, cell := range cells {

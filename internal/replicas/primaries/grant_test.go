@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 // R1: the first grant needs k + 1 empty copies, and makes them S. It waits briefly for the others, which
@@ -236,4 +237,42 @@ func TestManyChains(t *testing.T) {
 		w.sealChain(id, 90, "n2", "n3")
 	}
 	failOver(len(ids)/2, len(ids)/2)
+}
+
+// O14: scores break the ties of a failover, but never let a lower position win.
+func TestScoresBreakOnlyTies(t *testing.T) {
+	for offset, want := range map[uint64]nodeID{100: "n3", 99: "n2"} {
+		w := serving(t, 3, 1)
+		w.powerOff("n1")
+		w.seal(100, "n2")
+		w.seal(offset, "n3")
+		in := w.input()
+		scored := *in.View
+		scored.OwnerScore = func(_ *placement.Chain, n *placement.Node) (placement.Score, bool) {
+			return map[nodeID]placement.Score{"n2": 100_000, "n3": 900_000}[n.ID], true
+		}
+		in.View = &scored
+		w.commit(w.planner.Plan(in).Ops)
+		if got := w.view().Owner("c").Node; got != want {
+			t.Errorf("with n3 at offset %d, the primary is %q, want %s", offset, got, want)
+		}
+	}
+}
+
+// O14: a primary below the floor is asked to hand over only to a replica that has caught up (R5).
+func TestLowPrimaryWaitsForItsReplica(t *testing.T) {
+	w := serving(t, 2, 1)
+	low := &scheduler.Custom{Score: func(_ *placement.Chain, n *placement.Node) (float64, bool) {
+		return map[nodeID]float64{"n1": 0.1, "n2": 0.9}[n.ID], true
+	}}
+	for _, lag := range []time.Duration{time.Minute, 0} {
+		w.pass(2 * time.Minute)
+		w.follow("c", map[nodeID]time.Duration{"n2": lag})
+		v := w.view()
+		in := scheduler.Input{View: v, Now: w.Clock, Config: v.Config, Scorer: low, Lag: w.planner.Lag(w.input(), nil)}
+		w.commit(w.Proposal(scheduler.Decide(in).Decisions).Ops)
+		if o := w.view().Owner("c"); (o.Yielding == placement.YieldBalance && o.To == "n2") != (lag == 0) {
+			t.Errorf("at a lag of %v, the owner is %+v", lag, o)
+		}
+	}
 }

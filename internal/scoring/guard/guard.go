@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
@@ -47,6 +48,7 @@ type Guard struct {
 	Registry *scheduler.Registry
 
 	scores, refusals lane
+	last             atomic.Pointer[described] // the traits that were read last
 }
 
 // Run does work with the scorer if that answers, and else without its scores. In that case it returns why.
@@ -64,7 +66,10 @@ func (g *Guard) Run(ctx context.Context, in scheduler.Input, patience Patience, 
 
 // Try does work with the scorer. It returns an error if it has given up.
 func (g *Guard) Try(ctx context.Context, in scheduler.Input, patience Patience, work Work) error {
-	return g.attempt(ctx, &g.scores, in, patience, work)
+	return g.attempt(ctx, &g.scores, in, patience, func(in scheduler.Input) {
+		g.last.Store(&described{traits: in.Scorer.Traits(), install: in.Watch.Install})
+		work(in)
+	})
 }
 
 // Without does work with the built-in scorer in place of in.Scorer, and without evictions. The Refuse of in.Scorer
@@ -72,6 +77,9 @@ func (g *Guard) Try(ctx context.Context, in scheduler.Input, patience Patience, 
 func (g *Guard) Without(ctx context.Context, in scheduler.Input, trouble error, work Work) {
 	install := watchOf(&in).Install
 	in.Watch = &scoring.Watch{Install: install, Paused: trouble.Error()}
+	if last := g.last.Load(); last != nil && last.install == install {
+		in.Scorer = last // Traits may wait for the same lock as the call that hangs
+	}
 	err := g.attempt(ctx, &g.refusals, in, Patience{Call: LateAfter}, func(in scheduler.Input) {
 		in.Scorer = standIn(in.Scorer.Traits().Refuse)
 		work(in)

@@ -44,7 +44,8 @@ func nameOf(s scheduler.PlacementScorer) string {
 // described is a scorer whose traits have been read once, because they are code of the user, too.
 type described struct {
 	scheduler.PlacementScorer
-	traits scheduler.Traits
+	traits  scheduler.Traits
+	install uint64
 }
 
 func (d *described) read() {

@@ -83,9 +83,9 @@ func (p *pass) lowOwners() map[NodeID]bool {
 	if p.index.ownFloors > 0 {
 		floor = placement.ScoreOne
 	}
-	below, low := p.pushed.Below(floor), map[NodeID]bool{}
+	rangeOf, low := p.pushed.Ranges(), map[NodeID]bool{}
 	for _, n := range p.index.nodes.nodes {
-		if below(n) && p.view.OwnedOn(n.ID).Len() > 0 {
+		if rangeOf(n).Held < floor && p.view.OwnedOn(n.ID).Len() > 0 {
 			low[n.ID] = true
 		}
 	}

@@ -154,7 +154,7 @@ func TestPushedRowOfOneChain(t *testing.T) {
 		t.Fatalf("the first decision is %+v", d)
 	}
 
-	f.do(&fsm.Freeze{Reason: "test"})
+	f.do(&fsm.SetFreeze{})
 	f.push(time.Minute, rowsOf("*", 0.1, 0.9, 0.9))
 	if got, want := scheduler.Decide(f.input()).Wake, f.Clock.Add(time.Minute); got != want {
 		t.Errorf("the planner wakes at %v, want %v", got, want)
@@ -265,13 +265,13 @@ func TestScoresChooseOwners(t *testing.T) {
 // more than its share.
 func TestOwnersBalanceAroundLowNode(t *testing.T) {
 	f := newScoredFleet(t, 3)
-	f.create(placement.Spec{}, "c", 31, "n1", "n2", "n3")
+	f.create(placement.Spec{}, "c", 25, "n1", "n2", "n3")
 	f.push(time.Hour, append(rowsOf("*", 0.1, 0.9, 0.1), rowsOf("c00000", 0.9, 0.1, 0.1)...))
 	f.run(time.Minute)
-	f.owns(0, 1, 30, 0)
+	f.owns(0, 1, 24, 0)
 	f.push(time.Hour, append(rowsOf("*", 0.1, 0.9, 0.9), rowsOf("c00000", 0.9, 0.1, 0.1)...))
 	f.run(5 * time.Minute)
-	f.owns(0, 1, 15, 15)
+	f.owns(0, 1, 12, 12)
 }
 
 // O14: neither a pinned chain nor one in a frozen cluster changes its owner because of scores.
@@ -281,7 +281,7 @@ func TestScoresLeavePinnedAndFrozenOwners(t *testing.T) {
 	f.create(placement.Spec{}, "free", 1, "n1", "n2")
 	f.push(time.Hour, rowsOf("*", 0.9, 0.1))
 	f.run(time.Minute)
-	f.do(&fsm.Freeze{Reason: "test"})
+	f.do(&fsm.SetFreeze{})
 	f.push(time.Hour, rowsOf("*", 0.1, 0.9))
 	f.run(3 * time.Minute)
 	f.owns(0, 2, 0)
@@ -300,7 +300,8 @@ func BenchmarkPushedScores(b *testing.B) {
 	for i := range nodes {
 		f.create(placement.Spec{}, fmt.Sprint("c", i, "-"), chains/nodes, node(i), node(i+1), node(i+2))
 		for k := range 99 {
-			own = append(own, placement.ScoreRow{Chain: fmt.Sprintf("c%d-%05d", i, k), Node: node(i), Score: 900_000})
+			score := placement.Score(600_000 + 4000*k)
+			own = append(own, placement.ScoreRow{Chain: fmt.Sprintf("c%d-%05d", i, k), Node: node(i + k%5), Score: score})
 		}
 	}
 	f.settle()

@@ -21,7 +21,7 @@ func (c *Cluster) CreatePool(name string, put api.PoolPut) {
 func (c *Cluster) Workers() []*Worker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clip(c.workers)
+	return slices.Clone(c.workers)
 }
 
 // WorkerOf returns the worker whose service owns the chain now: its Own runs, and the context has not

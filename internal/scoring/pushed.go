@@ -1,7 +1,6 @@
 package scoring
 
 import (
-	"cmp"
 	"slices"
 	"sort"
 
@@ -17,11 +16,10 @@ const Missing = placement.ScoreOne / 2
 
 // Pushed has the pushed tables that count in one view. The zero value has none.
 type Pushed struct {
-	tables []*placement.ScoreTable
-	// General has the rows that apply to every chain.
-	General Opinions
-	// Specific says that some rows name a chain or a label.
-	Specific bool
+	tables   []*placement.ScoreTable
+	general  Opinions // the rows that apply to every chain
+	specific bool     // some rows name a chain or a label
+
 	// Expires is when the first table expires, or Never.
 	Expires placement.Time
 }
@@ -42,9 +40,9 @@ func PushedIn(v *placement.View, now placement.Time) Pushed {
 		p.tables = append(p.tables, t)
 		general := rowsFor(t.Rows, allChains)
 		if len(general) > 0 {
-			p.General = append(p.General, sourceRows{source: t.Source, general: general})
+			p.general = append(p.general, sourceRows{source: t.Source, general: general})
 		}
-		p.Specific = p.Specific || len(general) < len(t.Rows)
+		p.specific = p.specific || len(general) < len(t.Rows)
 		if p.Expires == placement.Never || (t.Expires != placement.Never && t.Expires < p.Expires) {
 			p.Expires = t.Expires
 		}
@@ -69,17 +67,20 @@ func presentIn(v *placement.View) func(placement.ScoreRow) bool {
 	}
 }
 
-// Names reports whether a row names c, or one of its labels.
-func (p *Pushed) Names(c *placement.Chain) bool {
-	return p.Specific && slices.ContainsFunc(p.tables, func(t *placement.ScoreTable) bool {
+// names reports whether a row names c, or one of its labels.
+func (p *Pushed) names(c *placement.Chain) bool {
+	return p.specific && slices.ContainsFunc(p.tables, func(t *placement.ScoreTable) bool {
 		return len(rowsFor(t.Rows, string(c.ID))) > 0 || len(labelRows(t, c)) > 0
 	})
 }
 
+// Specific reports whether the scores may depend on the chain.
+func (p *Pushed) Specific() bool { return p.specific }
+
 // For returns the rows that apply to c.
 func (p *Pushed) For(c *placement.Chain) Opinions {
-	if !p.Names(c) {
-		return p.General
+	if !p.names(c) {
+		return p.general
 	}
 	var all Opinions
 	for _, t := range p.tables {
@@ -96,30 +97,65 @@ func (p *Pushed) For(c *placement.Chain) Opinions {
 	return all
 }
 
-// Below returns a function that reports whether any row gives a node less than floor.
-func (p *Pushed) Below(floor placement.Score) func(*placement.Node) bool {
-	names, zones := map[placement.NodeID]bool{}, map[string]bool{}
+// Range has bounds of the pushed scores of a node over all chains.
+type Range struct {
+	Held placement.Score // the lowest for a copy that it has
+	New  placement.Score // the highest for a copy that it would get
+}
+
+// Ranges returns a function that gives the range of a node. It takes time in proportion to the rows.
+func (p *Pushed) Ranges() func(*placement.Node) Range {
+	type place struct {
+		node placement.NodeID
+		zone string
+	}
+	specific := map[place]*Range{}
 	for _, t := range p.tables {
-		for i := range t.Rows {
-			switch r := &t.Rows[i]; {
-			case r.Score >= floor:
-			case r.Node != "":
-				names[r.Node] = true
-			default:
-				zones[r.Zone] = true
+		for i := 0; i < len(t.Rows) && p.specific; i++ {
+			row := &t.Rows[i]
+			if r := specific[place{row.Node, row.Zone}]; r != nil {
+				r.widen(Range{row.Score, row.Score})
+			} else {
+				specific[place{row.Node, row.Zone}] = &Range{row.Score, row.Score}
 			}
 		}
 	}
-	return func(n *placement.Node) bool { return names[n.ID] || zones[n.Zone] }
+	return func(n *placement.Node) Range {
+		r := Range{Held: p.general.Of(n, true).Score, New: p.general.Of(n, false).Score}
+		if p.specific {
+			for _, key := range [...]place{{node: n.ID}, {node: placement.NodeID(n.Name())}, {zone: n.Zone}} {
+				if other := specific[key]; other != nil {
+					r.widen(*other)
+				}
+			}
+		}
+		return r
+	}
 }
 
-// OwnerScore returns [placement.View.OwnerScore] for these tables, or nil if there are none.
+func (r *Range) widen(other Range) {
+	r.Held = min(r.Held, other.Held)
+	r.New = max(r.New, other.New)
+}
+
+// OwnerScore returns [placement.View.OwnerScore] for these tables, or nil if there are none. The function
+// must be used by one goroutine.
 func (p *Pushed) OwnerScore(v *placement.View) func(*placement.Chain, *placement.Node) (placement.Score, bool) {
 	if len(p.tables) == 0 {
 		return nil
 	}
+	var last *placement.Chain
+	var rows Opinions
 	return func(c *placement.Chain, n *placement.Node) (placement.Score, bool) {
-		return p.For(c).Of(n, v.Owns(c.ID, n.ID)).Score, true
+		if c != last { // the holders of a chain are compared one after the other
+			last = c
+			rows = p.For(c)
+		}
+		x := rows.Of(n, false)
+		if x.Missing && v.Owns(c.ID, n.ID) {
+			x = rows.Of(n, true)
+		}
+		return x.Score, true
 	}
 }
 
@@ -173,22 +209,31 @@ func (o Opinions) Of(n *placement.Node, held bool) Opinion {
 // node beats a zone. Of several labels, the lowest score counts.
 func (s *sourceRows) score(n *placement.Node) placement.Score {
 	for _, level := range [...][][]placement.ScoreRow{{s.own}, s.labels, {s.general}} {
-		for _, key := range [...]placement.ScoreRow{{Node: n.ID}, {Node: placement.NodeID(n.Name())}, {Zone: n.Zone}} {
-			if score := lowestOf(level, key); score != placement.NoScore {
-				return score
-			}
+		if len(level) == 0 || len(level[0]) == 0 {
+			continue
+		}
+		score := lowestOf(level, n.ID, "")
+		if score == placement.NoScore {
+			score = lowestOf(level, placement.NodeID(n.Name()), "")
+		}
+		if score == placement.NoScore {
+			score = lowestOf(level, "", n.Zone)
+		}
+		if score != placement.NoScore {
+			return score
 		}
 	}
 	return placement.NoScore
 }
 
-// lowestOf returns the lowest score that any list has for the node or zone of key, or NoScore.
-func lowestOf(lists [][]placement.ScoreRow, key placement.ScoreRow) placement.Score {
+// lowestOf returns the lowest score that any list has for a node or a zone, or NoScore.
+func lowestOf(lists [][]placement.ScoreRow, node placement.NodeID, zone string) placement.Score {
 	lowest := placement.NoScore
 	for _, rows := range lists {
-		i, found := slices.BinarySearchFunc(rows, key, func(a, b placement.ScoreRow) int {
-			return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Zone, b.Zone))
+		i := sort.Search(len(rows), func(i int) bool {
+			return rows[i].Node > node || (rows[i].Node == node && rows[i].Zone >= zone)
 		})
+		found := i < len(rows) && rows[i].Node == node && rows[i].Zone == zone
 		if found && (lowest == placement.NoScore || rows[i].Score < lowest) {
 			lowest = rows[i].Score
 		}

@@ -55,7 +55,7 @@ type node struct {
 	slow     *placement.Condition // nil = it is not slow
 	doubt    string               // the axis that is unknown for it, unlike for others; "" = none
 
-	pushedHeld, pushedNew scoring.Opinion // see pushedFor
+	pushed scoring.Range // exact, unless rows name chains
 
 	overloaded bool // it has that condition
 	waits      bool // for the effect of a relief
@@ -69,11 +69,11 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 		view: view, r: r, facts: facts, pushed: scoring.PushedIn(view, view.Now),
 		nodes: make([]node, 0, count), at: make(map[placement.NodeID]int, count), open: make([]int, 0, count),
 	}
+	rangeOf := b.pushed.Ranges()
 	view.Nodes.Ascend("", func(id placement.NodeID, p *placement.Node) bool {
 		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), fullAt: math.MaxInt64}
 		n.readings = sampled(p, facts)
-		n.pushedHeld = b.pushed.General.Of(p, true)
-		n.pushedNew = b.pushed.General.Of(p, false)
+		n.pushed = rangeOf(p)
 		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
 		n.crawls = view.Now < p.CrawlsUntil
 		n.rests = view.Now < p.RestsUntil()

@@ -198,7 +198,7 @@ func (s *subject) fitnessParts(o *offer, n *node) (list []part) {
 			add("near", unknown, "unknown")
 		}
 	}
-	if x := s.opinion(o.node); x.Source != "" {
+	if x := c.opinions.Of(n.Node, held); x.Source != "" {
 		add("pushed", x.Score.Float(), "%v", x)
 	}
 	if score, known := s.customScore(n); known && s.custom.Explain != nil {

@@ -11,7 +11,8 @@ import (
 
 // A copy moves only to a node with budget that has a better rank, or the same rank and a price that
 // is lower by enough. The prefilter bounds both without looking at the chain, so it ignores what only
-// excludes targets: holders, bans, backoffs and isolation.
+// excludes targets: holders, bans, backoffs and isolation. Of the pushed scores of a node, it takes the
+// lowest for the copies that are there, and the highest for those that would come.
 //
 // A difference of prices is a weighted mean of differences of slopes, and slopes rise with use. So
 // it is enough to try the targets that no other one beats in every resource.
@@ -54,9 +55,14 @@ const margin = 1e-5
 
 // filterFor returns the filter for the copies of a class on node v, and that node as a target.
 func (b *bound) filterFor(class *scheduler.Class, v int) (*filter, target) {
+	return b.filterAt(class, v, b.nodes[v].pushed.Held)
+}
+
+// filterAt is filterFor for the copies whose pushed score on node v is at least pushed.
+func (b *bound) filterAt(class *scheduler.Class, v int, pushed placement.Score) (*filter, target) {
 	n := &b.nodes[v]
 	c := b.rulesOf(class)
-	fitness, missed := b.classFitness(c, v, true), c.preferences.missed(v)
+	fitness, missed := b.fitness(c.preferences, v, true, n.atMost(true, pushed, c.floor)), c.preferences.missed(v)
 	r, standard := c.spread.on(n), bar{c.floor, c.gap, min(millionths(fitness), c.floor)}
 	r[rankOver], r[rankRoom], r[rankFitness] = n.over(nil), n.full(0), standard.rank(fitness)
 	k := slices.IndexFunc(c.filters, func(f *filter) bool { return f.ranks == r && f.bar == standard })
@@ -66,10 +72,9 @@ func (b *bound) filterFor(class *scheduler.Class, v int) (*filter, target) {
 	return c.filters[k], target{n, surcharge(fitness, missed), missed}
 }
 
-// classFitness returns the fitness of node i for those chains of a class that no pushed row names.
-func (b *bound) classFitness(c *classRules, i int, held bool) float64 {
-	n := &b.nodes[i]
-	return b.fitness(c.preferences, i, held, min(n.healthFor(held, false, c.floor), n.pushedFor(held).Score.Float()))
+// atMost returns the lower of a pushed score and the health of n, as that counts for a class.
+func (n *node) atMost(held bool, pushed, floor placement.Score) float64 {
+	return min(n.healthFor(held, false, floor), pushed.Float())
 }
 
 // rulesOf returns the rules of a class.
@@ -122,7 +127,7 @@ func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
 		if limit[rankOver] == 0 && f.spread.inZone[n.zone] > limit[rankZone] || n.busy || c.floor == 0 || !f.preferences.suits(i) {
 			continue
 		}
-		r, fitness := f.spread.on(n), b.classFitness(c, i, false)
+		r, fitness := f.spread.on(n), b.fitness(f.preferences, i, false, n.atMost(false, n.pushed.New, c.floor))
 		if r[rankRoom], r[rankFitness] = n.full(0), f.bar.rank(fitness); r.compare(&limit) > 0 {
 			continue
 		}
@@ -180,7 +185,7 @@ func (b *bound) Movable(class *scheduler.Class, id placement.NodeID) bool {
 	if v == none || b.nodes[v].Draining() || b.nodes[v].State != placement.NodeAlive || b.spent {
 		return false
 	}
-	if b.unfiltered() {
+	if b.custom.Score != nil {
 		return true
 	}
 	f, here := b.filterFor(class, v)
@@ -232,15 +237,19 @@ func (b *bound) Gain(class *scheduler.Class, id placement.NodeID, c *placement.C
 		slack = 1
 	}
 	gain, ok = b.prospect(f, here, c, slack)
-	return gain, ok || b.unfiltered() || b.r.Colocates(id) || class.Apart && b.crowded(f, here.node)
+	return gain, ok || b.custom.Score != nil || b.r.Colocates(id) || class.Apart && b.crowded(f, here.node)
 }
 
 // MayLeave reports whether the copy of c on a node might move.
 func (b *bound) MayLeave(class *scheduler.Class, id placement.NodeID, c *placement.Chain) bool {
 	b.refresh()
 	v := b.at[id]
-	f, here := b.filterFor(class, v)
-	if _, ok := b.prospect(f, here, c, 1); ok || b.custom.Score != nil || b.pushed.Names(c) {
+	pushed := b.nodes[v].pushed.Held
+	if b.pushed.Specific() {
+		pushed = b.pushed.For(c).Of(b.nodes[v].Node, true).Score
+	}
+	f, here := b.filterAt(class, v, pushed)
+	if _, ok := b.prospect(f, here, c, 1); ok || b.custom.Score != nil {
 		return true
 	}
 	b.choose(c)

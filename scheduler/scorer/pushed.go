@@ -1,29 +1,18 @@
 package scorer
 
-import (
-	"github.com/holdfast-cluster/holdfast/internal/scoring"
-	"github.com/holdfast-cluster/holdfast/placement"
-)
+import "github.com/holdfast-cluster/holdfast/placement"
 
-// opinion returns the pushed score of node i for the current chain.
-func (b *bound) opinion(i int) scoring.Opinion {
-	c := &b.current
-	if c.named {
-		return c.opinions.Of(b.nodes[i].Node, c.holds(i))
+// pushedScore returns the pushed score of node i for the current chain.
+func (b *bound) pushedScore(i int) placement.Score {
+	n := &b.nodes[i]
+	switch {
+	case b.pushed.Specific():
+		return b.current.opinions.Of(n.Node, b.current.holds(i)).Score
+	case n.pushed.Held != n.pushed.New && b.current.holds(i):
+		return n.pushed.Held
 	}
-	return b.nodes[i].pushedFor(c.holds(i))
+	return n.pushed.New
 }
-
-// pushedFor returns the pushed score of n for the chains that no row names. held says that n has the copy.
-func (n *node) pushedFor(held bool) scoring.Opinion {
-	if held {
-		return n.pushedHeld
-	}
-	return n.pushedNew
-}
-
-// unfiltered reports whether scores may depend on the chain in ways that the prefilter does not know.
-func (b *bound) unfiltered() bool { return b.custom.Score != nil || b.pushed.Specific }
 
 // Fitness returns how fit a node is for a chain, whatever the other nodes are like.
 func (b *bound) Fitness(chain placement.ChainID, node placement.NodeID) placement.Score {

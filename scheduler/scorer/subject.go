@@ -20,8 +20,7 @@ type chainContext struct {
 	held            []int // nodes with a holder in any phase
 	stay            []int // nodes whose copy stays
 	apart, together []scheduler.Peers
-	named           bool             // pushed rows name the chain, or one of its labels
-	opinions        scoring.Opinions // its rows, if it is named
+	opinions        scoring.Opinions // its pushed rows
 
 	copies []*subject // those asked about; the rest of its capacity is for reuse
 }
@@ -47,10 +46,7 @@ func (b *bound) choose(c *placement.Chain) {
 		cur.floor, cur.gap = b.view.Config.FloorFor(c.Spec), b.view.Config.GapFor(c.Spec)
 	}
 	cur.Chain, cur.missing, cur.held, cur.stay, cur.copies = c, b.view.Missing(c), cur.held[:0], cur.stay[:0], cur.copies[:0]
-	cur.named = b.pushed.Names(c)
-	if cur.named {
-		cur.opinions = b.pushed.For(c)
-	}
+	cur.opinions = b.pushed.For(c)
 	cur.suspect = slices.Contains(b.suspects, c.ID)
 	cur.apart, cur.together = b.r.Apart(c, cur.apart[:0]), b.r.Together(c, cur.together[:0])
 	for i := range c.Holders {
@@ -159,7 +155,7 @@ func (s *subject) fitnessOn(i int) float64 { return s.fitnessWith(i, s.healthOn(
 // fitnessWith returns the fitness of node i for the current chain, if it has that health.
 func (b *bound) fitnessWith(i int, health float64) float64 {
 	custom, _ := b.customScore(&b.nodes[i])
-	return b.fitness(b.current.preferences, i, b.current.holds(i), min(custom, health, b.opinion(i).Score.Float()))
+	return b.fitness(b.current.preferences, i, b.current.holds(i), min(custom, health, b.pushedScore(i).Float()))
 }
 
 // refuses reports whether the custom scorer refuses n.

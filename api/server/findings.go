@@ -55,7 +55,8 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	in.Suspects = s.health.Suspects(v)
 	in.Pools = s.poolFindings(v)
 	for _, t := range v.Scores {
-		in.Scores = append(in.Scores, findings.ScoreTable{Source: t.Source, Rows: len(t.Rows), Expires: api.ClusterTime(t.Expires)})
+		table := findings.ScoreTable{Source: t.Source, Rows: len(t.Rows), Expires: api.ClusterTime(t.Expires)}
+		in.Scores = append(in.Scores, table)
 	}
 	in.Rebalancing = s.rebalancing(v)
 	return in

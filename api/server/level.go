@@ -23,11 +23,11 @@ func (s *Server) checkRouteLevel(rt *route) error {
 	if rt.level == 0 {
 		return nil
 	}
-	leader := s.cfg.Leadership.Status().Leader
-	if leader == nil {
+	status := s.cfg.Leadership.Status()
+	if status.Leader == nil || status.IsLeader {
 		return nil
 	}
-	if n := s.cfg.State.View().Node(leader.Node); n == nil || n.FeatureLevel >= rt.level {
+	if n := s.cfg.State.View().Node(status.Leader.Node); n == nil || n.FeatureLevel >= rt.level {
 		return nil
 	}
 	return s.requireLevel(rt.level, rt.pattern())

@@ -199,7 +199,7 @@ func (l *load) check() {
 				continue
 			}
 			if sum, err := c.contentSum(i, w.chain); err != nil || sum != w.sum {
-				c.failf("the content of chain %s through node %d has the hash %q, not %q: %v", w.chain, i, sum, w.sum, err)
+				c.failf("chain %s through node %d has the hash %q, not %q: %v", w.chain, i, sum, w.sum, err)
 			}
 		}
 	}

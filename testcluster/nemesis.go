@@ -100,7 +100,7 @@ func (c *Cluster) newNemesis(faults Faults) *nemesis {
 	n := &nemesis{Cluster: c, begin: builtinFaults()}
 	for kind, begin := range faults.Custom {
 		if begin == nil || n.begin[kind] != nil || kind == workerKind {
-			c.t.Fatalf("testcluster: RandomFaults: Custom: %q needs a function, and a name that no built-in kind has", kind)
+			c.t.Fatalf("testcluster: RandomFaults: Custom: %q is nil, or the name of a built-in kind", kind)
 		}
 		n.begin[kind] = func(n *nemesis) fault { return n.custom(kind, begin) }
 	}

@@ -98,7 +98,9 @@ func (n *nemesis) expendable(i int) bool {
 	v := n.newest()
 	safe := true
 	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-		elsewhere := slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Node != n.ID(i) && v.Live(c, &h) })
+		elsewhere := slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
+			return h.Node != n.ID(i) && v.Live(c, &h)
+		})
 		safe = safe && (elsewhere || !c.EverReady)
 		return safe
 	})

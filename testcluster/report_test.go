@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 	"github.com/holdfast-cluster/holdfast/worker"
 )
@@ -119,8 +120,39 @@ func TestFailureListsFaults(t *testing.T) {
 		"Partition CutOneWay Heal Pause Resume StallDisk MendDisk SlowDisk ResizeVolume FlawLink Delay Loss " +
 		"Throttle Skew Stop Restart Kill RestartAt Add Wipe"
 	if !failed || strings.Join(faults, " ") != want || strings.Count(out, "the state after") != 1 ||
-		strings.Contains(out, "logger=raft") || strings.Contains(out, "logger=gossip") || strings.Count(out, "\n") > 100 {
+		strings.Contains(out, "logger=raft") || strings.Contains(out, "logger=gossip") ||
+		strings.Count(out, "\n") > 100 {
 		t.Errorf("the test has printed:\n%s", out)
+	}
+}
+
+// A scorer that hangs or panics must keep neither Settle nor the report of a failure from working.
+func TestFailureWithBrokenScorer(t *testing.T) {
+	t.Parallel()
+	for _, panics := range []bool{false, true} {
+		var broken atomic.Pointer[context.Context]
+		s := &scheduler.Custom{Score: func(*placement.Chain, *placement.Node) (float64, bool) {
+			if test := broken.Load(); test != nil {
+				if panics {
+					panic("a bug in the scorer")
+				}
+				<-(*test).Done()
+			}
+			return 0.9, true
+		}}
+		opts := testcluster.Options{Nodes: 4, Config: func(_ int, cfg *agent.Config) { cfg.Scorer, cfg.Own = s, obey }}
+		out, _ := asUser(t, opts, func(t *testing.T, c *testcluster.Cluster) {
+			putOwned(t, c)
+			c.Settle()
+			broken.Store(new(t.Context()))
+			c.Advance(5 * time.Second)
+			c.Kill(c.WaitLeader())
+			c.Settle()
+			c.WaitFor("what never happens", time.Second, func() bool { return false })
+		})
+		if !strings.HasPrefix(out, "timeout after 1s: what never happens") || !strings.Contains(out, "chain a healthy") {
+			t.Errorf("panics: %t; the test has printed:\n%s", panics, out)
+		}
 	}
 }
 
@@ -172,11 +204,12 @@ func TestCopyTime(t *testing.T) {
 	const takes = 3 * time.Minute
 	for _, own := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			c := testcluster.Start(t, testcluster.Options{Nodes: 1, CopyTime: takes, Config: func(_ int, cfg *agent.Config) {
+			configure := func(_ int, cfg *agent.Config) {
 				if own {
 					cfg.Runner = &slowRunner{copies: map[placement.ChainID]holder.Copy{}}
 				}
-			}})
+			}
+			c := testcluster.Start(t, testcluster.Options{Nodes: 1, CopyTime: takes, Config: configure})
 			if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1)}); err != nil {
 				t.Fatal(err)
 			}
@@ -257,7 +290,7 @@ func TestRandomFaultsRefuses(t *testing.T) {
 	for want, faults := range map[string]testcluster.Faults{
 		"Steps: -1 is negative":     {Steps: -1},
 		`unknown kind "crash": use`: {Kinds: []string{"crash"}},
-		`Custom: "kill" needs`:      {Custom: map[string]func(int) func(){"kill": func(int) func() { return nil }}},
+		`Custom: "kill" is`:         {Custom: map[string]func(int) func(){"kill": func(int) func() { return nil }}},
 	} {
 		out, failed := asUser(t, testcluster.Options{Nodes: 1}, func(_ *testing.T, c *testcluster.Cluster) {
 			c.RandomFaults(faults)

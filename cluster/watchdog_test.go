@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -185,7 +186,7 @@ func TestPanicOfLeaderEndsProcess(t *testing.T) {
 				p.do.Store(new(func() { panic(bug) }))
 				pass.provoke(w)
 				advance(time.Minute)
-				t.Fatal("the process still runs")
+				fmt.Println("the process still runs") // at once, since the end of the test may let the panic through
 			})
 		})
 	}

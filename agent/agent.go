@@ -228,6 +228,7 @@ type running struct {
 	room      room             // that the node was created with
 	content   *content.Service // nil without the filestore
 	workers   *dispatch.Dispatcher
+	api       *server.Server
 	own       *service // the API port
 	forwarded *service // the API on the node port
 	pulls     *service // content on the node port; nil without the filestore
@@ -283,6 +284,7 @@ func (a *Agent) assemble() (*running, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.api = handler
 	if r.content != nil {
 		r.pulls = newService("content on the node port", "pull", meter, a.store)
 	}
@@ -356,6 +358,7 @@ func (r *running) run(ctx context.Context) error {
 	stop()
 	r.own.stop()
 	r.forwarded.stop()
+	r.api.Close()
 	if r.pulls != nil {
 		r.pulls.stop()
 	}

@@ -75,6 +75,9 @@ type Chain struct {
 	// state of a single chain and a list that is filtered by risk have it.
 	Exposure *Exposure `json:"exposure,omitempty"`
 
+	// BelowFloor has the copies that score below the floor. Only a list that is filtered by below_floor has it.
+	BelowFloor []LowCopy `json:"below_floor,omitempty" required:"false"`
+
 	// Stale is set if no leader confirms health, holders and owner: to unconfirmed, expired or continuing.
 	// Only an answer about one chain has it; a list has the header Holdfast-Stale.
 	Stale string `json:"stale,omitempty" required:"false"`

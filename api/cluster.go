@@ -40,6 +40,8 @@ type ClusterStatus struct {
 	ScorerFaults []ScorerFault `json:"scorer_faults,omitempty"`
 	// LastHour has the moves of the last hour of cluster time. It is left out below feature level 13.
 	LastHour *Churn `json:"last_hour,omitempty"`
+	// Balance is left out if no copy is below the floor, and no chain is in cooldown.
+	Balance *Balance `json:"balance,omitempty"`
 
 	// Pools is left out if there is none. Chains and Owned include the chains of pools, which have no
 	// copies and count as healthy.

@@ -12,15 +12,17 @@ type LowCopy struct {
 	Chain ChainID
 	Node  NodeID
 	Score placement.Score
+	Floor placement.Score // of the chain
 	// Waits is what keeps the copy there: [GateMove] if the chain is moving, or the first that applies of
-	// [GatePinned], [GateFreeze], [GateScorer], [GateDesired], [GateCooldown], [GateBan], [GateGap],
-	// [GateEvictAfter] and [GateBudget].
+	// [GatePinned], [GateFreeze], [GateScorer], [GateCooldown], [GateDesired], [GateBan], [GateGap],
+	// [GateLasting], [GateEvictAfter] and [GateBudget]. A copy that the next pass will move has GateBudget, too.
 	Waits string
 }
 
 // BelowFloor calls visit for each copy that scores below the floor, until visit returns false. With the built-in
 // scorer, that includes the copies on unfit nodes for which there is no better one. It leaves out copies that
-// must move anyway, as in a drain. It takes time in proportion to the number of copies.
+// must move anyway, as in a drain, and those on nodes in maintenance. It takes time in proportion to the number
+// of copies.
 func BelowFloor(in Input, visit func(LowCopy) bool) {
 	if in.Scorer == nil {
 		return
@@ -52,8 +54,12 @@ func (p *pass) visitLow(budgets Config, visit func(LowCopy) bool) (going bool) {
 		}
 		for i := 0; i < len(c.Holders) && going; i++ {
 			h := &c.Holders[i]
-			if score, low := p.lowScore(c, h); low {
-				going = visit(LowCopy{Chain: id, Node: h.Node, Score: score, Waits: p.waitsFor(c, h.Node, score, &budgeted)})
+			score, low := p.lowScore(c, h)
+			if low && !p.view.Node(h.Node).Absent() && !p.mustDrain(h) && !p.mustLeave(c, h) {
+				going = visit(LowCopy{
+					Chain: id, Node: h.Node, Score: score, Floor: p.view.Config.FloorFor(c.Spec),
+					Waits: p.waitsFor(c, h.Node, score, &budgeted),
+				})
 			}
 		}
 		return going
@@ -63,7 +69,7 @@ func (p *pass) visitLow(budgets Config, visit func(LowCopy) bool) (going bool) {
 
 // lowScore returns the score of a copy, if that is below the floor.
 func (p *pass) lowScore(c *placement.Chain, h *placement.Holder) (_ placement.Score, low bool) {
-	if !p.view.Live(c, h) || p.mustDrain(h) || p.mustLeave(c, h) {
+	if !p.view.Live(c, h) {
 		return 0, false
 	}
 	floor := p.view.Config.FloorFor(c.Spec)
@@ -104,10 +110,13 @@ func (p *pass) waitsFor(c *placement.Chain, node NodeID, score placement.Score, 
 	}
 	bar := score + p.view.Config.GapFor(c.Spec) + p.costOf(c).score
 	query := targetQuery{cause: placement.CauseBalance, from: node, later: p.ranker != nil}
-	if _, _, found := p.best(c, query, bar); found {
-		if p.view.Config.EvictAfter > 0 && budgeted.Budget(placement.CauseBalance, node, "").OK() {
-			return GateEvictAfter
-		}
+	switch to, _, found := p.best(c, query, bar); {
+	case !found:
+	case !p.outlastsHandOvers(&ruling{chain: c, from: node, to: to}):
+		return GateLasting
+	case p.view.Config.EvictAfter > 0 && budgeted.Budget(placement.CauseBalance, node, to).OK():
+		return GateEvictAfter
+	default:
 		return GateBudget
 	}
 	banned := slices.ContainsFunc(c.ReturnBans, func(b placement.ReturnBan) bool {

@@ -55,6 +55,9 @@ type Page struct {
 	Limit  int
 	Risk   string // only chains that are "exposed" or "crowded"; "" = any
 	Pool   string // only the chains of this pool; "" = any
+
+	// BelowFloor selects the chains with a copy that scores below the floor; see [api.Chain.BelowFloor].
+	BelowFloor bool
 }
 
 // Chains returns one page of the chains, sorted by id.
@@ -64,6 +67,9 @@ func (c *Client) Chains(ctx context.Context, p Page, opts ...CallOption) (*api.C
 		set("after", p.After, "limit", limit(p.Limit))
 	if p.Vacant {
 		k.set("vacant", "true")
+	}
+	if p.BelowFloor {
+		k.set("below_floor", "true")
 	}
 	return get[api.ChainList](ctx, c, k)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -17,6 +18,10 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 		return nil, err
 	}
 	if err := checkRisk(in); err != nil {
+		return nil, err
+	}
+	onlyLow, err := belowFloorOnly(in)
+	if err != nil {
 		return nil, err
 	}
 	sel, err := selectChains(in.Prefix, in.Pool)
@@ -46,6 +51,12 @@ func (s *Server) getChains(ctx context.Context, in *chainsRead) (*api.ChainList,
 	v, err := s.view(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if onlyLow {
+		sel.low, err = s.knownCount(ctx, v)
+		if err != nil {
+			return nil, err
+		}
 	}
 	return listChains(s.present(v), s.known(v), in, sel, limit, by, owned), nil
 }
@@ -79,6 +90,9 @@ func listChains(
 		addChain(out, v, c, in.Fields, known)
 		if in.Risk != "" && in.Fields == "" {
 			out.Chains[len(out.Chains)-1].Exposure = chainindex.ExposureOf(v, domains, c)
+		}
+		if sel.low != nil && in.Fields == "" {
+			out.Chains[len(out.Chains)-1].BelowFloor = sel.low.copies[c.ID]
 		}
 		room.take(c, in.Fields)
 		last = c.ID
@@ -117,6 +131,21 @@ func firstAfter(prefix, after string) string {
 		return prefix
 	}
 	return max(prefix, after+"\x00")
+}
+
+// belowFloorOnly reports whether only chains with a copy below the floor are wanted.
+func belowFloorOnly(in *chainsRead) (bool, error) {
+	if in.BelowFloor == "" {
+		return false, nil
+	}
+	only, err := units.ParseBool(in.BelowFloor)
+	switch {
+	case err != nil:
+		return false, api.InvalidField("below_floor", "below_floor: %.40q is neither true nor false", in.BelowFloor)
+	case only && in.Since+in.At != "":
+		return false, api.InvalidField("below_floor", "below_floor: cannot be combined with since or at")
+	}
+	return only, nil
 }
 
 func checkRisk(in *chainsRead) error {

@@ -35,6 +35,8 @@ type (
 		Since  string `query:"since" doc:"only chains changed after this revision; the default consistency is then stale"`
 		At     string `query:"at" doc:"the chains and node states of an earlier time: RFC 3339, or a duration ago such as 2h"`
 		Fields string `query:"fields" doc:"owners: of each chain, only its owner and the nodes with a copy"`
+
+		BelowFloor string `query:"below_floor" doc:"true: only chains with a copy below the floor; not with since or at"`
 	}
 )
 
@@ -59,6 +61,7 @@ type chainPut struct {
 	Unplaceable       any `json:"unplaceable"`
 	Unadopted         any `json:"unadopted"`
 	Exposure          any `json:"exposure"`
+	BelowFloor        any `json:"below_floor"`
 	Shortfall         any `json:"shortfall"`
 	NeedsRoom         any `json:"needs_room"`
 	Key               any `json:"key"`

@@ -66,7 +66,9 @@ func (s *Server) getStatus(ctx context.Context, _ *ReadParams) (*api.ClusterStat
 	if len(s.health.WithAcks(v)) > 0 && !exchangeOf(ctx).forwarded {
 		s.askLeader(ctx)
 	}
-	return s.status(v), nil
+	out := s.status(v)
+	out.Balance = s.balance(ctx, v)
+	return out, nil
 }
 
 // status returns the state of the cluster as this node knows it.

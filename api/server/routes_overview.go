@@ -59,7 +59,7 @@ func (s *Server) getOverview(ctx context.Context, _ *ReadParams) (*api.Overview,
 	if v.Owners != nil && v.Owners.Len() > 0 {
 		s.askLeader(ctx)
 	}
-	return s.overview(v), nil
+	return s.overview(ctx, v), nil
 }
 
 // askLeader asks the leader which services are down or stuck, and which replicas lag. That is not in the
@@ -101,7 +101,8 @@ func (s *Server) askLeader(ctx context.Context) {
 }
 
 // overview returns the overview of a view, or the last one if that is young.
-func (s *Server) overview(v *fsm.View) *api.Overview {
+func (s *Server) overview(ctx context.Context, v *fsm.View) *api.Overview {
+	balance := s.balance(ctx, v) // it may wait, so not under the lock
 	status := s.cfg.Leadership.Status()
 	leader := ""
 	if status.Leader != nil {
@@ -136,6 +137,7 @@ func (s *Server) overview(v *fsm.View) *api.Overview {
 	out.Status.Scorers = s.scorers()
 	out.Status.ScorerFaults = s.scorerFaults()
 	out.Status.LastHour = s.lastHour(v)
+	out.Status.Balance = balance
 	in.Rebalancing = s.rebalancing(v)
 	out.Status.Owned.Down, out.Status.Owned.Stuck, out.Status.Owned.WorkerRenewals = owned.Down, owned.Stuck, owned.WorkerRenewals
 	out.Status.Owned.WorkerLateness = owned.WorkerLateness

@@ -65,14 +65,14 @@ func TestOverview(t *testing.T) {
 func TestOverviewIsShared(t *testing.T) {
 	b := newBackend(t)
 	_, s := b.serve("n1")
-	first := s.overview(b.m.View())
+	first := s.overview(t.Context(), b.m.View())
 	s.overviews.until = time.Now().Add(time.Hour)
 	b.must(fsm.NewPutChain("new", placement.Spec{Desired: 1}))
-	if got := s.overview(b.m.View()); got.Status.Revision != first.Status.Revision {
+	if got := s.overview(t.Context(), b.m.View()); got.Status.Revision != first.Status.Revision {
 		t.Error("the overview was computed again")
 	}
 	b.setLeader("n2")
-	if got := s.overview(b.m.View()); got.Status.Leader == nil || got.Status.Leader.Node != "n2" || got.Status.Chains.Total != 1 {
+	if got := s.overview(t.Context(), b.m.View()); got.Status.Leader == nil || got.Status.Leader.Node != "n2" || got.Status.Chains.Total != 1 {
 		t.Errorf("after an election, the overview is %+v", got.Status)
 	}
 }

@@ -36,7 +36,7 @@ func (s *Server) addPage() {
 func (s *Server) getPage(w http.ResponseWriter, r *http.Request) {
 	v, data := s.cfg.State.View(), ""
 	if s.cfg.Authenticate == nil && s.checkHost(r) == nil && v.Nodes.Len() <= pageNodesMax {
-		text, err := json.Marshal(s.overview(v))
+		text, err := json.Marshal(s.overview(r.Context(), v))
 		if err != nil {
 			s.cfg.OnError(fmt.Errorf("encode the overview: %w", err))
 		}

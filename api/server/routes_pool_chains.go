@@ -16,6 +16,8 @@ type chainFilter struct {
 	pool   placement.PoolID // it need not exist
 	// unpooled selects the chains that belong to no pool.
 	unpooled bool
+	// low selects the chains with a copy below the floor, unless it is nil.
+	low *floorCount
 }
 
 // noPool is the value of the parameter pool for what belongs to none. No pool can have this name.
@@ -31,7 +33,8 @@ func selectChains(prefix, pool string) (sel chainFilter, err error) {
 
 // has reports whether a chain is selected. c may be nil.
 func (sel chainFilter) has(c *placement.Chain) bool {
-	return c != nil && strings.HasPrefix(string(c.ID), sel.prefix) && sel.covers(c.Spec.Pool)
+	return c != nil && strings.HasPrefix(string(c.ID), sel.prefix) && sel.covers(c.Spec.Pool) &&
+		(sel.low == nil || sel.low.copies[c.ID] != nil)
 }
 
 func (sel chainFilter) covers(pool placement.PoolID) bool {

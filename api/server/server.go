@@ -250,6 +250,7 @@ type Server struct {
 	overviews   overviewCache
 	activities  activityCache
 	stories     storyCache
+	counter     floorCounter
 	started     time.Time
 	page        *ui.Page
 
@@ -274,6 +275,7 @@ func New(cfg Config) (*Server, error) {
 	s.gate = newGate(cfg.RenewalsLate)
 	s.stopping = make(chan struct{}, 1)
 	s.started = time.Now()
+	s.counter.ctx, s.counter.cancel = context.WithCancel(context.Background())
 	s.decoded.max, s.decodedOwn.max = 2*s.limits.BodyBytes, s.limits.BodyBytes
 	s.clients, s.peers = newPortLimits(s.limits, m, "http"), newPortLimits(s.limits, m, "node")
 	if err := cfg.Metrics.Register(newStateCollector(s)); err != nil {
@@ -288,6 +290,7 @@ func New(cfg Config) (*Server, error) {
 		cfg.Metrics.Register(s.gate.gauge()),
 		cfg.Metrics.Register(newChurnCollector(s)),
 		cfg.Metrics.Register(newScoresCollector(s)),
+		cfg.Metrics.Register(newBalanceCollector(s)),
 	); err != nil {
 		return nil, fmt.Errorf("api server: register metrics: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -57,7 +58,7 @@ func chainListCommand(a *access) *cobra.Command {
 		Use:   "list",
 		Short: "List the chains",
 		Example: "  holdfast chain list --prefix tenant- --limit 20\n  holdfast chain list --health unavailable\n" +
-			"  holdfast chain list --risk exposed\n  holdfast chain list --vacant\n" +
+			"  holdfast chain list --risk exposed\n  holdfast chain list --vacant\n  holdfast chain list --below-floor\n" +
 			"  holdfast chain list --pool rooms\n  holdfast chain list --owner rooms:57",
 	}
 	var page paging
@@ -68,12 +69,16 @@ func chainListCommand(a *access) *cobra.Command {
 	owner := cmd.Flags().String("owner", "", "only chains that this `NODE` owns, or this worker: POOL:ID")
 	pool := cmd.Flags().String("pool", "", "only the chains of this `POOL`")
 	vacant := cmd.Flags().Bool("vacant", false, "only chains that need an owner and have none, and why")
+	low := cmd.Flags().Bool("below-floor", false, "only chains with a copy below the floor, and what it waits for")
 	at := level(cmd)
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
 		l, err := s.Chains(cmd.Context(), client.Page{
 			Prefix: *prefix, Health: *health, Risk: *risk, Owner: *owner, Pool: *pool, Vacant: *vacant,
-			After: page.after, Limit: page.limit,
+			BelowFloor: *low, After: page.after, Limit: page.limit,
 		}, at())
+		if *low && isCode(err, api.Invalid) && strings.Contains(err.Error(), `"below_floor" is not a parameter`) {
+			return api.NewProblem(api.Unsupported, "--below-floor: the server is too old for this filter; upgrade it")
+		}
 		if err != nil {
 			return err
 		}
@@ -94,6 +99,9 @@ func chainListCommand(a *access) *cobra.Command {
 			return s.say("No chain matches.")
 		}
 		defer s.more(l.Next)
+		if *low {
+			return s.print(func(w io.Writer) { writeLowCopies(w, l.Chains) })
+		}
 		if *vacant && !s.json && len(l.Chains) == 0 && s.stale() != "" {
 			return s.say("Which chains have an owner is %s.", leaseWords(s.stale()))
 		}

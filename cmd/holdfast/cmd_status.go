@@ -211,6 +211,7 @@ func writeStatus(w io.Writer, s *api.ClusterStatus, wide bool) {
 		writePoolCounts(w, s.Pools, stale)
 	}
 	fmt.Fprintf(w, "moves\t%s\n", movesText(s))
+	writeBalance(w, s)
 	if wide {
 		writeDetails(w, s)
 	}

@@ -11,6 +11,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
+// Titles that say that there is nothing to tell.
+const (
+	allWell = "All is well."
+	idle    = "Nothing."
+)
+
 // Singles are the chains with a single live copy.
 type Singles struct {
 	Chains   []string
@@ -25,9 +31,10 @@ func (s *Singles) Add(chain string, desired int) {
 // Summarize returns the headline and the answers to three questions. The status of the input must have
 // its findings. singles is nil if the chains are too many to look at each.
 func Summarize(in *Input, briefs []api.NodeBrief, singles *Singles) *api.Summary {
-	doing := in.doing()
-	doing.Detail = join(doing.Detail, in.lastHour())
-	return &api.Summary{Headline: in.headline(), Safe: in.safe(singles), Stop: in.stop(briefs), Doing: doing}
+	out := &api.Summary{Headline: in.headline(), Safe: in.safe(singles), Stop: in.stop(briefs), Doing: in.doing()}
+	in.addBalance(out)
+	out.Doing.Detail = join(out.Doing.Detail, in.lastHour())
+	return out
 }
 
 func says(severity, title, detail string) api.Statement {
@@ -64,11 +71,11 @@ func (in *Input) headline() api.Statement {
 		f := &s.Findings[0]
 		return says(f.Severity, f.Title, join(f.Cause, string(f.Advice)))
 	case in.onlyPools():
-		return says("", "All is well.", strings.TrimSuffix(pools, ".")+", served by "+nodes+".")
+		return says("", allWell, strings.TrimSuffix(pools, ".")+", served by "+nodes+".")
 	case s.Chains.Total == 0:
 		return says("", nodes+", and nothing to hold yet.", "Give it a file, and watch where its copies go: holdfast content put web /etc/hosts")
 	}
-	return says("", "All is well.",
+	return says("", allWell,
 		join(fmt.Sprintf("%s on %s, each with all its copies.", plural.Grouped(in.copied(), "chain", "chains"), nodes),
 			pools))
 }
@@ -209,7 +216,7 @@ func (in *Input) doing() api.Statement {
 	case in.onlyPools():
 		return says("", "Renewing leases.", "")
 	case len(down) > 0 && s.Chains.Quarantined == 0:
-		return says("", "Nothing.", "Every chain has all its copies again.")
+		return says("", idle, "Every chain has all its copies again.")
 	}
-	return says("", "Nothing.", "No copy is being made or moved.")
+	return says("", idle, "No copy is being made or moved.")
 }

@@ -120,7 +120,7 @@ export interface APIChain {
   id: string;
   revision: number;
   key?: string;
-  spec: { desired: number; owned: boolean; pool?: string; acks?: number; cooldown: string | null };
+  spec: { desired: number; owned: boolean; pool?: string; acks?: number; cooldown: string | null; policy?: string | null; floor?: number | null; gap?: number | null };
   holders: { node: string; phase: string; marks: string[]; source: string | null }[];
   moves: { from: string | null; to: string; bytes_done: number; bytes_total: number }[];
   last_rebalance: number | null;
@@ -208,7 +208,15 @@ export interface Config {
   repair_delay: string;
   cooldown: string;
   score_floor: number;
+  lazy_floor: number;
   hysteresis_gap: number;
+}
+
+export interface Axis {
+  name: string;
+  value: number | null;
+  input: string | null;
+  goal: string;
 }
 
 export interface Score {
@@ -217,7 +225,7 @@ export interface Score {
   why: string | null;
   score: number | null;
   limiting: string | null;
-  axes: { name: string; input: string | null }[];
+  axes: Axis[];
 }
 
 export interface Explanation {

@@ -1,6 +1,6 @@
 // One chain: where it is, where it was, why there, and what would change that.
 import { h } from 'preact';
-import { APIChain, Explanation, Score } from './api';
+import { APIChain, Axis, Explanation, Score } from './api';
 import { Acts } from './acts';
 import { useAnswer } from './ask';
 import { Live } from './live';
@@ -12,7 +12,7 @@ import { Rich, Says } from './parts';
 import { Replicas, useStandings } from './replicas';
 import { link, visit } from './state';
 import { fold } from './time';
-import { Head, clock, day, list, plural, span } from './words';
+import { Head, clock, day, list, plural, sentence, span } from './words';
 
 export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) {
   const c = w.chains.find((x) => x.id === id), log = f.log.filter((d) => d.chain === id);
@@ -171,22 +171,31 @@ function kept(f: Film, t: number): string {
 
 function Why({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) {
   const { data: e, error } = useAnswer<Explanation>(live, w.past || !f.leader ? null : `/v1/chains/${encodeURIComponent(id)}/explain`, `${f.log.length} ${Math.floor(f.now / 10000)}`); // its text has times
+  const spec = useAnswer<APIChain>(live, e ? `/v1/chains/${encodeURIComponent(id)}` : null, Math.floor(f.now / 10000)).data?.spec;
   if (w.past || !e) {
     return <section><h2>Why there</h2><p class="muted">{w.past ? 'The decisions tell why. The scores are those of now.' : !f.leader ? 'Only a leader can tell.' : error}</p></section>;
   }
+  const floor = spec?.floor ?? (spec?.policy === 'lazy' ? f.settings.lazyFloor : f.settings.floor);
+  const gap = spec?.gap ?? f.settings.gap;
+  const worst = Math.min(floor, ...e.holders.map((s) => s.score ?? 1));
+  const rule: Rule = { floor, from: worst, to: Math.min(1, worst + gap) };
+  const pause = e.gates.find((g) => !g.pass && (g.name === 'scorer' || g.name === 'evict-after') && !e.text.includes(g.text));
   return (
     <section class="scores">
       <h2>Why there</h2>
       <table>
         <thead class="hidden"><tr><th>Node</th><th>Score</th><th>Value</th><th>What limits it</th></tr></thead>
         <tbody>
-          <tr class="cap"><td /><td class="plot"><svg width="100%" height="16" aria-hidden="true"><text x={`${f.settings.floor * 100}%`} y="12">floor {f.settings.floor}</text></svg></td><td /><td /></tr>
-          {e.holders.map((s) => <Rated s={s} has floor={f.settings.floor} w={w} />)}
+          <tr class="cap"><td /><td class="plot"><svg width="100%" height="16" aria-hidden="true"><text x={percent(floor)} y="12">floor {floor}</text></svg></td><td /><td /></tr>
+          {e.holders.map((s) => <Rated s={s} has rule={rule} w={w} />)}
           {e.candidates.length > 0 && <tr class="sep"><td colSpan={4}>other nodes</td></tr>}
-          {e.candidates.slice(0, 8).map((s) => <Rated s={s} floor={f.settings.floor} w={w} />)}
+          {e.candidates.slice(0, 8).map((s) => <Rated s={s} rule={rule} w={w} />)}
+          <tr class="cap"><td /><td class="plot"><svg width="100%" height="16" aria-hidden="true"><text x={percent((rule.from + rule.to) / 2)} y="12">gap {gap}</text></svg></td><td /><td /></tr>
         </tbody>
       </table>
+      <p class="muted">A copy moves if it is below the floor, and another node is better by more than the gap.</p>
       <p class="verdict"><b>{e.action === 'none' ? 'Nothing is done.' : `Next: ${e.action}.`}</b> {e.text[0].toUpperCase() + e.text.slice(1)}.</p>
+      {pause && <p>{sentence(pause.text)}</p>}
       {e.goal?.other && <p class="muted">The goal “{e.goal.goal}” decides between {e.goal.node} ({e.goal.found}) and {e.goal.other} ({e.goal.other_found}).</p>}
       <details>
         <summary>{plural(e.gates.length, 'condition')} tried, in order</summary>
@@ -196,15 +205,36 @@ function Why({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) 
   );
 }
 
-function Rated({ s, has, floor, w }: { s: Score; has?: boolean; floor: number; w: World }) {
-  const axis = s.axes.find((a) => a.name === s.limiting), at = `${(s.score ?? 0) * 100}%`;
-  const why = s.why ?? (s.score === null ? 'does not answer' : !axis || s.score > 0.9 ? 'nothing against it' : `${axis.name}: ${axis.input ?? ''}`);
+/** Rule is what the scores are measured by. The gap begins at the worst copy, or at the floor if none is below it. */
+interface Rule {
+  floor: number;
+  from: number;
+  to: number;
+}
+
+const percent = (score: number) => `${score * 100}%`;
+
+/** against says what counts most against a node. Scores are relative to the best node, so an unfit one may score 1. */
+function against(s: Score, floor: number): string {
+  if (s.score === null) return 'does not answer';
+  const good = Math.max(0.9, floor), value = (a: Axis) => a.value ?? 1;
+  const unfit = s.axes.filter((a) => a.goal === 'fitness' && value(a) < good).sort((a, b) => value(a) - value(b));
+  const axis = s.limiting && s.score <= good ? s.axes.find((a) => a.name === s.limiting) : unfit[0];
+  if (!axis) return s.score < floor ? 'below the floor' : 'nothing against it';
+  const own = `${+value(axis).toFixed(3)}`;
+  if (axis.name === 'pushed') return `${own}, ${axis.input}`;
+  return `${axis.name}: ${axis.input || own}`;
+}
+
+function Rated({ s, has, rule, w }: { s: Score; has?: boolean; rule: Rule; w: World }) {
+  const at = percent(s.score ?? 0), why = s.why ?? against(s, rule.floor);
   return (
     <tr class={(has ? 'has' : 'not') + (s.score === null ? ' none' : '')}>
       <th scope="row"><Rich text={s.node} w={w} /></th>
       <td class="plot">
         <svg width="100%" height="30" aria-hidden="true">
-          <line class="rail" x1="0" x2="100%" y1="15" y2="15" /><line class="floor" x1={`${floor * 100}%`} x2={`${floor * 100}%`} y1="0" y2="30" />
+          <rect class="gap" x={percent(rule.from)} width={percent(rule.to - rule.from)} y="0" height="30" />
+          <line class="rail" x1="0" x2="100%" y1="15" y2="15" /><line class="floor" x1={percent(rule.floor)} x2={percent(rule.floor)} y1="0" y2="30" />
           {s.score !== null && <svg x={at}><rect class="score" x="-4" y="5" width="8" height="20" rx="4" /></svg>}
         </svg>
       </td>

@@ -107,6 +107,7 @@ export interface Settings {
   repairDelay: number;
   cooldown: number;
   floor: number;
+  lazyFloor: number;
   gap: number;
 }
 

@@ -49,7 +49,7 @@ export class Live {
   private log: APIDecision[] = []; // newest first
   private whole = true; // log has all decisions that the node keeps
   private acts: APIAct[] = [];
-  private settings: Settings = { repairDelay: 6e4, cooldown: 3e5, floor: 0.5, gap: 0.2 };
+  private settings: Settings = { repairDelay: 6e4, cooldown: 3e5, floor: 0.5, lazyFloor: 0.25, gap: 0.2 };
   private activity: Activity | null = null;
   private asked = 0; // when activity was asked for
   private story: Story | null = null;
@@ -173,7 +173,7 @@ export class Live {
     const c = await this.call<Config>('/v1/config?consistency=stale');
     this.settings = {
       repairDelay: parseDuration(c.repair_delay), cooldown: parseDuration(c.cooldown),
-      floor: c.score_floor, gap: c.hysteresis_gap,
+      floor: c.score_floor, lazyFloor: c.lazy_floor, gap: c.hysteresis_gap,
     };
     if (this.small) await this.list();
     await this.traffic();

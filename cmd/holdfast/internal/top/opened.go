@@ -123,7 +123,8 @@ func (p *Picture) rating(w *world, v *View, c *api.Candidate, names, width, floo
 		axis[min(width-1, int(*c.Score*float64(width)))] = '●'
 		score = fmt.Sprintf("%.2f", *c.Score)
 	}
-	p.add(v.Width-1, span{plain, " " + sign + " " + pad(c.Node, names) + "  "}, span{plain, string(axis)}, span{plain, "  " + score + "  " + w.against(c)})
+	why := w.against(c, w.floor(v.Chain))
+	p.add(v.Width-1, span{plain, " " + sign + " " + pad(c.Node, names) + "  "}, span{plain, string(axis)}, span{plain, "  " + score + "  " + why})
 }
 
 // machine draws the page of the chosen machine: whether it may be stopped, and what it has.

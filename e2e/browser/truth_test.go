@@ -129,3 +129,27 @@ func TestOwnerWithoutSuccessor(t *testing.T) {
 	c.serveOn("n2")
 	tab.sees("You may stop n1.")
 }
+
+// The page must say that copies wait below the floor, and the chain's page must draw the gap, and name what is
+// wrong with an unfit node, even if there is no better one.
+func TestBelowFloor(t *testing.T) {
+	browser, c := launch(t), start(t)
+	c.send(http.MethodPut, "/v1/chains/everywhere", `{"spec":{"desired":5,"floor":0.6,"gap":0.3}}`)
+	tab := browser.open(c.http["n2"] + "/ui/")
+	tab.sees("All is well. 1 chain")
+	c.create("shard", 10)
+	tab.sees("All is well. 11 chains")
+	c.send(http.MethodPost, "/v1/nodes/n5/weight", `{"weight":0.2,"reason":"slow disk"}`)
+	c.send(http.MethodPut, "/v1/scores/latency", `{"rows":[{"chain":"everywhere","node":"n4","score":0.35}]}`)
+	tab.sees("No fault, but 2 copies are below the floor.")
+	tab.sees("2 wait for a node that is better by the gap.")
+	tab.sees("chains are in cooldown.")
+	tab.fits("below-floor")
+
+	tab.do(`location.hash = '#/chain/everywhere'`)
+	tab.sees("weight: 0.2 of 1")
+	tab.sees("0.35, pushed by source latency")
+	tab.until(`/floor 0.6.*gap 0.3/s.test(document.querySelector('.scores').textContent)`)
+	tab.until(`document.querySelector('.scores .gap').getBBox().width > 0`)
+	tab.fits("below-floor-chain")
+}

@@ -409,3 +409,19 @@ func TestFindings(t *testing.T) {
 		}
 	}
 }
+
+// An unfit node is never without blame, even if it scores 1 because no node is better.
+func TestAgainst(t *testing.T) {
+	weight := func(value float64) []api.Axis {
+		return []api.Axis{{Name: "weight", Goal: "fitness", Value: &value, Input: "a part of 1"}}
+	}
+	for want, c := range map[string]api.Candidate{
+		"nothing against it":  {Score: new(1.0), Axes: weight(1)},
+		"weight: a part of 1": {Score: new(1.0), Axes: weight(0.2)},
+		"below the floor":     {Score: new(0.1)},
+	} {
+		if got := new(world).against(&c, 0.5); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -23,8 +23,8 @@ func TestBelowFloorCommands(t *testing.T) {
 		c.until("the copy has moved", func() bool { return len(c.state().Chain("web").Holders) == 1 && holder() != first })
 		c.do("node weight " + holder() + " 0.2 --reason slow")
 		c.do("status", "1 copy is below it; the lowest is web on "+holder()+", with 0.2",
-			"1 waits for the cooldown to end", "cooldown  1 chain")
-		c.do("chain list --below-floor", "web    "+holder()+"    0.2    0.5    the cooldown to end, in ")
+			"1 waits for the cooldown to end", "cooldown 1 chain")
+		c.do("chain list --below-floor", "web "+holder()+" 0.2 0.5 the cooldown to end, in ")
 	})
 }
 
@@ -48,7 +48,7 @@ func TestBelowFloorOnOlderServer(t *testing.T) {
 	c := newCluster(t, map[string]any{
 		"GET /v1/chains": api.InvalidField("below_floor", `"below_floor" is not a parameter of GET /v1/chains`),
 	})
-	if got := execute(t, c.environ(), "", "chain", "list", "--below-floor"); !strings.Contains(got.stderr, "too old") {
+	if got := execute(t, c.environ(), "", "chain", "list", "--below-floor"); !strings.Contains(got.err, "too old") {
 		t.Errorf("got %+v", got)
 	}
 }

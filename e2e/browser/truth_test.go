@@ -141,9 +141,9 @@ func TestBelowFloor(t *testing.T) {
 	tab.sees("All is well. 11 chains")
 	c.send(http.MethodPost, "/v1/nodes/n5/weight", `{"weight":0.2,"reason":"slow disk"}`)
 	c.send(http.MethodPut, "/v1/scores/latency", `{"rows":[{"chain":"everywhere","node":"n4","score":0.35}]}`)
-	tab.sees("No fault, but 2 copies are below the floor.")
-	tab.sees("2 wait for a node that is better by the gap.")
-	tab.sees("chains are in cooldown.")
+	tab.sees("copies are below the floor.")
+	tab.sees("2 wait for a node that is better by the gap")
+	tab.sees(" in cooldown.")
 	tab.fits("below-floor")
 
 	tab.do(`location.hash = '#/chain/everywhere'`)

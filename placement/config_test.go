@@ -65,6 +65,7 @@ func TestConfigValidate(t *testing.T) {
 		},
 		"lease_ttl":        of(checkDuration(func(c *Config) *time.Duration { return &c.LeaseTTL }, time.Second, 5*time.Minute)),
 		"handover_timeout": of(checkDuration(func(c *Config) *time.Duration { return &c.HandoverTimeout }, time.Second, time.Hour)),
+		"evict_after":      of(checkDuration(func(c *Config) *time.Duration { return &c.EvictAfter }, 0, DurationMax)),
 		"delete_grace":     of(checkDuration(func(c *Config) *time.Duration { return &c.DeleteGrace }, 0, DurationMax)),
 		"owner_cooldown":   of(checkDuration(func(c *Config) *time.Duration { return &c.OwnerCooldown }, time.Second, DurationMax)),
 		"move_horizon":     of(checkDuration(func(c *Config) *time.Duration { return &c.MoveHorizon }, time.Minute, DurationMax)),

@@ -6,7 +6,7 @@
 // code.
 //
 // A pass runs its stages in a fixed order: forced moves, ends of open moves, repair, drain,
-// constraint, excess, balance. It makes at most one decision per chain, because a decision
+// constraint, excess, balance, owners. It makes at most one decision per chain, because a decision
 // names the chain's revision, which the first accepted one changes. Later stages take
 // earlier decisions into account, see [Reservations].
 //
@@ -25,13 +25,13 @@
 // # Files
 //
 //	pass, plan, planner                                         a pass; start with pass.go
-//	balance                                                     the rebalancer's rule
+//	balance, evictafter, belowfloor                             the rebalancer's rule, and what waits for it
 //	forced, ending, repair, leave, excess, balancestage         the stages of a pass
 //	victim, donors, swap, room, relief, slowcopy                what the stages share, and special moves
 //	target, gate, crowding, reservations                        where a copy may go
 //	index, copyindex, wait, stuck                               which chains need work
-//	scorer, simple, registry, ranker                            scorers
-//	owners, nextowner, successor, ownerload                     which copy owns a chain
+//	scorer, simple, registry, ranker, calls                     scorers, and the calls of users' code
+//	owners, nextowner, successor, ownerload, ownerscores        which copy owns a chain
 //	pool, projection, byname                                    pools that the scorer places
 //	explain, explainbalance, explainnode, gatetext, nodetext    the reasons, in words
 package scheduler

@@ -72,3 +72,20 @@ func TestPushedScoresSurvive(t *testing.T) {
 		}
 	})
 }
+
+// The expiry of a table must be committed, even in an idle cluster. Otherwise the table would count again after
+// a restart of all nodes, which know only the committed time.
+func TestExpiryOfScoresIsCommitted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 1})
+		c.Settle()
+		if _, err := c.Client().PutScores(t.Context(), "", nil, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		c.Advance(time.Minute + 5*time.Second)
+		if v := c.View(1); v.Now < v.Scores[0].Expires {
+			t.Errorf("the committed time is %v, and the table expires at %v", v.Now.Seconds(), v.Scores[0].Expires.Seconds())
+		}
+	})
+}

@@ -35,7 +35,6 @@ func (r *report) scorers() {
 
 // scorerFaults finds the useless answers of the leader's scorer.
 func (r *report) scorerFaults() {
-	const goesOn = " Evictions pause, and missing copies are placed without its scores."
 	for _, f := range r.Status.ScorerFaults {
 		example := f.Example + "."
 		if f.Count > 1 {
@@ -44,13 +43,14 @@ func (r *report) scorerFaults() {
 		switch f.Kind {
 		case scoring.FaultNoRefusal:
 			r.add(api.SeverityCritical, "scorer-blocks-repair", "Repair waits for the scorer.",
-				"The scorer may refuse nodes, so no copy is placed without it: "+f.Example+".",
+				"No copy is placed on a node that the scorer might refuse: "+f.Example+".",
 				"Fix the scorer's Refuse, or install another scorer.")
 		case scoring.FaultPanic:
-			r.add(api.SeverityWarning, "scorer-panics", "The scorer panics.", example+goesOn,
+			r.add(api.SeverityWarning, "scorer-panics", "The scorer panics.", example+" Evictions pause while it does.",
 				"Fix the scorer. The leader's log has the stack.")
 		case scoring.FaultLate:
-			r.add(api.SeverityWarning, "scorer-late", "The scorer is late.", "The scorer's "+f.Example+"."+goesOn,
+			r.add(api.SeverityWarning, "scorer-late", "The scorer is late.",
+				f.Example+". Meanwhile, evictions pause, and missing copies are placed without its scores.",
 				"Let the scorer answer from memory, and fetch its data in the background.")
 		case scoring.FaultOutOfRange:
 			r.add(api.SeverityWarning, "scorer-out-of-range", "The scorer gives scores outside 0 to 1.", example,

@@ -46,7 +46,7 @@ func (t *ticking) tickDue(view *fsm.View, now placement.Time) bool {
 	age := now.Sub(t.committed)
 	doubled := t.committed.Sub(t.changed)
 	switch {
-	case hasDeadline(view) || versionsDue:
+	case hasDeadline(view) || versionsDue || scoresExpired(view, now):
 		return age >= tickEvery
 	case timerRunning(view, now) && doubled < tickDoubles: // the leader may not live for longer
 		return age >= tickEvery
@@ -79,6 +79,17 @@ func hasDeadline(view *fsm.View) bool {
 		return !ends
 	})
 	return ends
+}
+
+// scoresExpired reports whether a table of scores has expired since the committed time. Without a tick, it
+// would count again after a restart of all nodes.
+func scoresExpired(view *fsm.View, now placement.Time) bool {
+	for _, t := range view.Scores {
+		if view.Now < t.Expires && t.Expires <= now {
+			return true
+		}
+	}
+	return false
 }
 
 // timerRunning reports whether a chain or a node waits for time to pass.

@@ -21,6 +21,9 @@ import (
 // LateAfter is how long the calls for one piece of work may take before the scorer is late.
 const LateAfter = 2 * time.Second
 
+// endGrace is how long work may go on after its context has ended. Only a call that hangs is left behind then.
+const endGrace = time.Second
+
 // sampleEvery is how often a guard looks whether a call is running.
 const sampleEvery = 50 * time.Millisecond
 
@@ -154,15 +157,20 @@ func (g *Guard) await(ctx context.Context, j *job, patience Patience) error {
 	defer ticker.Stop()
 	began := j.watch.Spent()
 	var last scoring.Progress
+	var overdue time.Duration
 	var hangs time.Duration // counted in samples, so that a pause of the process does not count
 	news := 1               // the work counts as one late answer
 	for {
 		select {
 		case <-j.done:
 			return nil
-		case <-ctx.Done():
-			return errEnded
 		case <-ticker.C:
+		}
+		if ctx.Err() != nil {
+			overdue += sampleEvery
+		}
+		if overdue > endGrace {
+			return errEnded
 		}
 		if g.Registry != nil && g.Registry.Installs() != j.watch.Install {
 			return errReplaced
@@ -174,14 +182,15 @@ func (g *Guard) await(ctx context.Context, j *job, patience Patience) error {
 		hangs += sampleEvery
 		last = now
 		spent := j.watch.Spent() - began
-		if spent < LateAfter {
+		exhausted := (patience.Call > 0 && hangs >= patience.Call) || (patience.Total > 0 && spent >= patience.Total)
+		if spent < LateAfter && !exhausted {
 			continue
 		}
 		late := lateness(now.Last, hangs, spent)
 		j.lane.setTrouble(j.watch.Install, late)
 		g.Log.late(j.watch.Install, late, news)
 		news = 0
-		if (patience.Call > 0 && hangs >= patience.Call) || (patience.Total > 0 && spent >= patience.Total) {
+		if exhausted {
 			return late
 		}
 	}

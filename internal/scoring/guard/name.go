@@ -10,7 +10,7 @@ import (
 )
 
 // nameTime is how long a user's scorer may take to tell its name.
-const nameTime = 100 * time.Millisecond
+const nameTime = 200 * time.Millisecond
 
 // Namer reads the name of the installed scorer, for which it must call code of the user. The zero value is ready
 // to use.
@@ -25,9 +25,9 @@ func (n *Namer) Name(r *scheduler.Registry) string {
 	if !Needed(in.Scorer) {
 		return nameOf(in.Scorer)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), nameTime)
-	defer cancel()
-	_ = n.guard.Try(ctx, in, Patience{}, func(in scheduler.Input) { n.last.Store(new(in.Scorer.Traits().Name)) })
+	_ = n.guard.Try(context.Background(), in, Patience{Total: nameTime}, func(in scheduler.Input) {
+		n.last.Store(new(in.Scorer.Traits().Name))
+	})
 	if last := n.last.Load(); last != nil {
 		return *last
 	}

@@ -135,6 +135,9 @@ func (p *pass) leavesFirst(g *donors, c *placement.Chain, class *Class, node pla
 	if p.ranker != nil && !p.hasTarget(c, node) {
 		return false
 	}
+	if p.ranker == nil && p.score(c, node) >= p.view.Config.FloorFor(c.Spec) {
+		return false // without asking about the other copies
+	}
 	victim, _ := p.victim(c)
 	return victim == node
 }

@@ -336,7 +336,7 @@ func TestSlowScorer(t *testing.T) {
 		s.WaitFor("its copies", 5*time.Second, func() bool { return slices.Equal(s.on("z"), followers[:3]) })
 
 		s.set(s.only(followers[0], followers[1], followers[3]), slow)
-		s.WaitFor("an eviction", 10*time.Second, func() bool { return s.View(s.Leader()).Usage(s.ID(followers[3])).Ready > 0 })
+		s.WaitFor("an eviction", 10*time.Second, func() bool { return !slices.Contains(s.on("c00"), followers[2]) })
 		if f := s.finding(s.Leader(), "scorer-late"); f != nil {
 			t.Errorf("a slow scorer has the finding %+v", f)
 		}
@@ -472,39 +472,4 @@ func TestPushedScoresInPool(t *testing.T) {
 			t.Errorf("%s owns the chain, want %s", got, others[1])
 		}
 	})
-}
-
-// BenchmarkFailoverWithSlowScorer measures how long a chain has no owner after its node is killed, among 200 other
-// chains. It runs in real time.
-func BenchmarkFailoverWithSlowScorer(b *testing.B) {
-	for _, takes := range []time.Duration{0, 50 * time.Millisecond} {
-		b.Run(fmt.Sprint("call=", takes), func(b *testing.B) {
-			f := &faulty{scores: scoreTable{"n1": 1, "n2": 1, "n3": 1}}
-			c := testcluster.Start(b, testcluster.Options{Nodes: 3, Config: func(_ int, cfg *agent.Config) {
-				cfg.Scorer = scheduler.FromSimple(f)
-				cfg.Own = obey
-			}})
-			var items []api.BatchItem
-			for i := range 200 {
-				items = append(items, api.BatchItem{ID: fmt.Sprint("c", i), Spec: api.Spec{Owned: new(true)}})
-			}
-			if _, err := c.Client().PutChains(b.Context(), items); err != nil {
-				b.Fatal(err)
-			}
-			leader := c.WaitLeader()
-			victim := leader%3 + 1
-			owns := func(node placement.NodeID) int { return c.View(leader).OwnedOn(node).Len() }
-			f.set(f.scores, func(scheduler.ChainID) { <-time.After(takes) })
-			for b.Loop() {
-				b.StopTimer()
-				c.WaitFor("chains on the victim", 5*time.Minute, func() bool { return owns("") == 0 && owns(c.ID(victim)) > 0 })
-				b.StartTimer()
-				c.Kill(victim)
-				c.WaitFor("the failover", time.Minute, func() bool { return owns("")+owns(c.ID(victim)) == 0 })
-				b.StopTimer()
-				c.Restart(victim)
-				b.StartTimer()
-			}
-		})
-	}
 }

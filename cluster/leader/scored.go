@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -47,15 +48,19 @@ func (s *scoredPools) follow(ctx context.Context, t *leadership, view *fsm.View)
 func (t *leadership) advise(ctx context.Context, pool placement.PoolID) {
 	g := guard.Guard{Log: &t.scorer.log, Registry: t.Registry}
 	var last *scoring.Watch
-	adviser := t.steward.NewAdviser(pool)
-	adviser.Run = func(in scheduler.Input, work func(scheduler.Input)) {
-		in = t.watched(in)
-		if in.Watch != nil && last != nil && last.Install == in.Watch.Install && !last.Abandoned() {
-			in.Watch = last // so that the adviser can go on with its placer
+	within := func(limit time.Duration) leases.RunFunc {
+		return func(in scheduler.Input, work func(scheduler.Input)) {
+			in = t.watched(in)
+			if in.Watch != nil && last != nil && last.Install == in.Watch.Install && !last.Abandoned() {
+				in.Watch = last // so that the adviser can go on with its placer
+			}
+			last = in.Watch
+			_ = g.Run(ctx, in, guard.Patience{Total: limit}, work) // the log has the trouble
 		}
-		last = in.Watch
-		_ = g.Run(ctx, in, guard.Patience{Total: guard.LateAfter}, work) // the log has the trouble
 	}
+	adviser := t.steward.NewAdviser(pool)
+	adviser.Run = within(guard.LateAfter)
+	adviser.RunFirstUses = within(hangAfter)
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for ctx.Err() == nil {

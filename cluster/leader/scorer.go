@@ -80,13 +80,18 @@ func (l *Loop) ScorerReport() (r scoring.Report, ok bool) {
 // planWithScores commits the plans of a user's scorer until ctx ends.
 func (t *leadership) planWithScores(ctx context.Context) {
 	planner := scheduler.NewPlanner()
+	progress := &t.watchdog.scored
+	progress.wait()
+	patience := guard.Patience{Call: hangAfter, Alive: progress.step}
 	active := func() bool { return guard.Needed(t.Registry.Current()) }
 	t.keepPlanning(ctx, active, func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
 		plan := scheduler.Plan{Next: in.Cursor}
 		again := true
 		if in = t.watched(in); in.Watch != nil {
 			in.Watch.Holders = map[placement.ChainID][]scoring.HolderScore{}
-			err := t.scorer.guard.Try(ctx, in, guard.Patience{Call: hangAfter}, func(in scheduler.Input) {
+			progress.step()
+			defer progress.wait()
+			err := t.scorer.guard.Try(ctx, in, patience, func(in scheduler.Input) {
 				plan = t.timedPlan(planner, in, changes)
 				again = in.Scorer.Traits().Volatile
 			})

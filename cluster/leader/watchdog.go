@@ -48,9 +48,10 @@ func (p *progress) add(d time.Duration) time.Duration {
 	return p.still
 }
 
-// watchdog has the progress of the two passes of a term.
+// watchdog has the progress of the passes of a term.
 type watchdog struct {
 	nodes, pools progress
+	scored       progress // of the scheduler between the calls of a user's scorer
 }
 
 // whyStalled returns which pass has stalled, or "".
@@ -61,6 +62,8 @@ func (w *watchdog) whyStalled() string {
 		return fmt.Sprintf(why, "nodes and chains", stallAfter)
 	case w.pools.add(0) >= stallAfter:
 		return fmt.Sprintf(why, "pools", stallAfter)
+	case w.scored.add(0) >= stallAfter:
+		return fmt.Sprintf(why, "the scorer's plans", stallAfter)
 	}
 	return ""
 }
@@ -94,7 +97,7 @@ func (t *leadership) watch(ctx context.Context, ended <-chan struct{}) {
 		if t.Lag != nil {
 			passed = watchEvery * starvedLag / (starvedLag + t.Lag())
 		}
-		still := max(t.watchdog.nodes.add(passed), t.watchdog.pools.add(passed))
+		still := max(t.watchdog.nodes.add(passed), t.watchdog.pools.add(passed), t.watchdog.scored.add(passed))
 		if over && still >= abandonAfter {
 			t.Logger.Warn("a pass has not ended with its term: leaving it behind", "term", t.term.Number)
 			return

@@ -126,7 +126,9 @@ func (a *advice) wake() {
 // Adviser asks the scorer who should own the chains of one pool (docs/internals/rules.md#w18). It must be used
 // by one goroutine.
 type Adviser struct {
-	Run RunFunc // by default, it just calls work
+	// Run asks about vacant chains and hand-overs. RunFirstUses asks only about chains that do not exist yet, which
+	// can wait for longer. By default, both just call work.
+	Run, RunFirstUses RunFunc
 
 	steward *Steward
 	pool    placement.PoolID
@@ -141,7 +143,7 @@ type Adviser struct {
 
 // NewAdviser returns the adviser of a pool. Without one, a pool that the scorer places gets no owners.
 func (s *Steward) NewAdviser(pool placement.PoolID) *Adviser {
-	return &Adviser{Run: runDirectly, steward: s, pool: pool, asked: make(chan struct{}, 1)}
+	return &Adviser{Run: runDirectly, RunFirstUses: runDirectly, steward: s, pool: pool, asked: make(chan struct{}, 1)}
 }
 
 // Asked returns a channel that receives when [Adviser.Advise] has work, once that has been called. Call it
@@ -167,8 +169,12 @@ func (a *Adviser) Advise() (progress bool) {
 		}
 		return progress
 	}
+	run := a.RunFirstUses
+	if slices.ContainsFunc(x.open, func(q *question) bool { return x.in.View.Chain(q.chain.ID) != nil }) {
+		run = a.Run
+	}
 	var answers []placement.Incarnation
-	a.Run(x.in, func(in scheduler.Input) {
+	run(x.in, func(in scheduler.Input) {
 		x.in = in
 		for _, q := range x.open[len(answers):] { // a second run goes on where the first has ended
 			answers = append(answers, a.answer(x, q))

@@ -7,8 +7,6 @@ package guard
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -21,16 +19,12 @@ import (
 // LateAfter is how long the calls for one piece of work may take before the scorer is late.
 const LateAfter = 2 * time.Second
 
-// endGrace is how long work may go on after its context has ended. Only a call that hangs is left behind then.
-const endGrace = time.Second
-
-// sampleEvery is how often a guard looks whether a call is running.
-const sampleEvery = 50 * time.Millisecond
-
 // Patience says when work is given up. A zero field is no limit.
 type Patience struct {
 	Call  time.Duration // for one call
 	Total time.Duration // for all calls
+	// Alive is called regularly while the work calls the scorer or waits for it. It may be nil.
+	Alive func()
 }
 
 // Work is anything that calls the scheduler with that input. If it is given up, it ends within a call of the
@@ -119,127 +113,4 @@ func watchOf(in *scheduler.Input) *scoring.Watch {
 		in.Watch = new(scoring.Watch)
 	}
 	return in.Watch
-}
-
-// Reasons to give up that are no fault of the scorer.
-var (
-	errReplaced = errors.New("another scorer was installed")
-	errEnded    = errors.New("it has not answered in time")
-)
-
-// attempt does work in a new goroutine, and waits until that has returned, or is given up.
-func (g *Guard) attempt(ctx context.Context, l *lane, in scheduler.Input, patience Patience, work Work) error {
-	watch := watchOf(&in)
-	if err := l.admit(watch.Install); err != nil {
-		g.Log.late(watch.Install, err, 0)
-		return err
-	}
-	j := &job{watch: watch, done: make(chan struct{}), lane: l}
-	go j.run(in, work)
-	err := g.await(ctx, j, patience)
-	if err != nil && watch.Abandon() {
-		l.leaveBehind(j, err)
-		l.setTrouble(watch.Install, err)
-		return err
-	}
-	<-j.done
-	if g.Log != nil {
-		g.Log.add(watch.Install, watch.TakeFaults())
-	}
-	err = j.failure(err)
-	l.setTrouble(watch.Install, err)
-	return err
-}
-
-// await waits until a job has ended, or returns why it should be given up.
-func (g *Guard) await(ctx context.Context, j *job, patience Patience) error {
-	ticker := time.NewTicker(sampleEvery)
-	defer ticker.Stop()
-	began := j.watch.Spent()
-	var last scoring.Progress
-	var overdue time.Duration
-	var hangs time.Duration // counted in samples, so that a pause of the process does not count
-	news := 1               // the work counts as one late answer
-	for {
-		select {
-		case <-j.done:
-			return nil
-		case <-ticker.C:
-		}
-		if ctx.Err() != nil {
-			overdue += sampleEvery
-		}
-		if overdue > endGrace {
-			return errEnded
-		}
-		if g.Registry != nil && g.Registry.Installs() != j.watch.Install {
-			return errReplaced
-		}
-		now := j.watch.Sample(sampleEvery)
-		if now.Calls != last.Calls || !now.Running {
-			hangs = 0
-		}
-		hangs += sampleEvery
-		last = now
-		spent := j.watch.Spent() - began
-		exhausted := (patience.Call > 0 && hangs >= patience.Call) || (patience.Total > 0 && spent >= patience.Total)
-		if spent < LateAfter && !exhausted {
-			continue
-		}
-		late := lateness(now.Last, hangs, spent)
-		j.lane.setTrouble(j.watch.Install, late)
-		g.Log.late(j.watch.Install, late, news)
-		news = 0
-		if exhausted {
-			return late
-		}
-	}
-}
-
-// lateness describes calls that have taken spent in all, of which the last has taken hangs so far.
-func lateness(last scoring.Call, hangs, spent time.Duration) error {
-	if hangs >= LateAfter/2 {
-		return fmt.Errorf("%v has not returned within %v", last, hangs.Truncate(time.Second))
-	}
-	return fmt.Errorf("%v and other calls have taken %v for one plan", last, spent.Truncate(time.Second))
-}
-
-// job is the goroutine that does one piece of work.
-type job struct {
-	watch *scoring.Watch
-	lane  *lane
-	done  chan struct{}
-
-	// These may be read once done is closed.
-	complete bool
-	broken   error // the scorer has not told its traits
-
-	// These belong to the lane's lock.
-	ended, stuck bool
-}
-
-func (j *job) run(in scheduler.Input, work Work) {
-	defer close(j.done)
-	defer j.lane.end(j)
-	known := &described{PlacementScorer: in.Scorer}
-	if !j.watch.Do(scoring.Call{Method: "Traits"}, known.read) {
-		j.broken = errors.New(scoring.Find(j.watch.Faults(), scoring.FaultPanic).Example)
-		return
-	}
-	in.Scorer = known
-	work(in)
-	j.complete = true
-}
-
-// failure returns why a job that has ended is not complete, or nil. givenUp is why it was given up, if it was.
-func (j *job) failure(givenUp error) error {
-	switch {
-	case j.complete:
-		return nil
-	case j.broken != nil:
-		return j.broken
-	case givenUp != nil:
-		return givenUp
-	}
-	return fmt.Errorf("%v has ended its goroutine", j.watch.Sample(0).Last)
 }

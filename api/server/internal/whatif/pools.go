@@ -91,6 +91,7 @@ func RunPools(v *fsm.View, in scheduler.Input, change PoolChange, expired func()
 		if p.Policy().Scored {
 			adviser, evictor := r.steward.NewAdviser(p.ID), r.steward.NewEvictor(p.ID)
 			adviser.Run = watched
+			adviser.RunFirstUses = watched
 			evictor.Run = watched
 			r.advisers = append(r.advisers, adviser)
 			r.evictors = append(r.evictors, evictor)

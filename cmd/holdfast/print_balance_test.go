@@ -6,7 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
@@ -25,6 +28,21 @@ func TestBelowFloorCommands(t *testing.T) {
 		c.do("status", "1 copy is below it; the lowest is web on "+holder()+", with 0.2",
 			"1 waits for the cooldown to end", "cooldown 1 chain")
 		c.do("chain list --below-floor", "web "+holder()+" 0.2 0.5 the cooldown to end, in ")
+	})
+}
+
+// If the scorer panics, the status says so, and the list fails instead of being empty.
+func TestBelowFloorUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 1, Config: func(_ int, cfg *agent.Config) {
+			cfg.Scorer = &scheduler.Custom{Score: func(*placement.Chain, *placement.Node) (float64, bool) {
+				panic("no table")
+			}}
+		}})
+		c.do("chain create web --desired 1")
+		c.Settle()
+		c.do("status", "floor not known: the scorer's Score(web, n1) panicked: no table")
+		c.fails("chain list --below-floor", "below the floor is not known", "no table")
 	})
 }
 

@@ -98,7 +98,7 @@ func (c *cluster) act(tab *tab) {
 	tab.sees("by anonymous: “slow disk, ticket 4711”")
 	tab.sees("Now 0.2.")
 	tab.do(`location.hash = '#/'`)
-	tab.sees("All is well.")
+	tab.sees("each with all its copies.") // some may wait below the floor
 }
 
 // handOver checks that the page shows who owns a chain, and can change that.

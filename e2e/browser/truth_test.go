@@ -152,4 +152,14 @@ func TestBelowFloor(t *testing.T) {
 	tab.until(`/floor 0.6.*gap 0.3/s.test(document.querySelector('.scores').textContent)`)
 	tab.until(`document.querySelector('.scores .gap').getBBox().width > 0`)
 	tab.fits("below-floor-chain")
+
+	c.send(http.MethodPatch, "/v1/config", `{"evict_after":"1h"}`)
+	c.send(http.MethodPut, "/v1/chains/patient", `{"spec":{"desired":3,"require":["zone!=z4"],"cooldown":"0s"}}`)
+	tab.do(`location.hash = '#/chain/patient'`)
+	tab.sees("patient is on n1, n2 and n3.")
+	c.send(http.MethodPut, "/v1/chains/patient", `{"spec":{"desired":3,"cooldown":"0s"}}`)
+	c.send(http.MethodPut, "/v1/scores/latency", `{"rows":[{"chain":"patient","node":"n3","score":0.1}]}`)
+	tab.load("chain/patient")
+	tab.sees("once that has lasted for 1h")
+	tab.fits("evict-after")
 }

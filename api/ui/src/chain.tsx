@@ -223,7 +223,7 @@ function against(s: Score, floor: number): string {
   if (!axis) return s.score < floor ? 'below the floor' : 'nothing against it';
   const own = `${+value(axis).toFixed(3)}`;
   if (axis.name === 'pushed') return `${own}, ${axis.input}`;
-  return `${axis.name}: ${axis.input || own}`;
+  return axis.input?.startsWith(axis.name) ? axis.input : `${axis.name}: ${axis.input || own}`;
 }
 
 function Rated({ s, has, rule, w }: { s: Score; has?: boolean; rule: Rule; w: World }) {

@@ -58,7 +58,8 @@ type floorCounter struct {
 	rested        time.Time // when the counts so far have had their rest
 }
 
-// Close ends the work that requests have left running, and waits for it. It does not wait for a call of a scorer.
+// Close ends the work that requests have left running, and waits for it. A call of a scorer that hangs is left
+// behind once it has run for two seconds.
 func (s *Server) Close() {
 	k := &s.counter
 	k.cancel()
@@ -132,6 +133,8 @@ func (s *Server) count(v *fsm.View, c *floorCount) {
 		}
 		if in.Watch != nil {
 			in.Watch.Paused = s.scorerReport().Paused
+			stop := context.AfterFunc(k.ctx, func() { in.Watch.Abandon() }) // sooner than the guard would
+			defer stop()
 		}
 		c.fill(k.ctx, in)
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	scorerguard "github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -154,13 +155,16 @@ func TestCountsAreRare(t *testing.T) {
 		expect("during the rest", false, 0)
 		time.Sleep(10 * time.Second)
 		expect("after the rest", true, countWait)
+		began := time.Now()
 		s.Close()
-		time.Sleep(time.Second) // the last call returns
+		if took := time.Since(began); took > time.Duration(delay.Load()) {
+			t.Errorf("Close took %v, longer than one call", took)
+		}
 	})
 }
 
 // A scorer that hangs or panics makes the count unknown, until it works again. It keeps neither a status nor Close
-// waiting.
+// waiting for long.
 func TestCountWithBrokenScorer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var trouble atomic.Value
@@ -189,7 +193,7 @@ func TestCountWithBrokenScorer(t *testing.T) {
 			time.Sleep(2500 * time.Millisecond)
 			got, list := balanceAt(t, s), ask(t, s, http.MethodGet, "/v1/chains?below_floor=true", "")
 			known := step.unknown == ""
-			if !strings.Contains(got.Unknown, step.unknown) || (got.BelowFloor == 12) != known {
+			if got == nil || !strings.Contains(got.Unknown, step.unknown) || (got.BelowFloor == 12) != known {
 				t.Errorf("%q: the status has %+v", step.trouble, got)
 			}
 			if (list.Code == http.StatusOK) != known || !strings.Contains(list.Body.String(), step.unknown) {
@@ -201,7 +205,7 @@ func TestCountWithBrokenScorer(t *testing.T) {
 		balanceAt(t, s)
 		began := time.Now()
 		s.Close()
-		if took := time.Since(began); took > 0 {
+		if took := time.Since(began); took > scorerguard.LateAfter {
 			t.Errorf("Close took %v", took)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -41,7 +42,7 @@ const crawlDeadlines = 3
 func (t *tx) noteCrawling(c *placement.Chain, m *placement.Move) {
 	v := t.live()
 	size := max(m.BytesTotal, v.SizeOf(c))
-	if v.FasterNodes(m.To, size, float64(size-m.BytesDone)/float64(m.Rate)) != nil {
+	if pulls.FasterNodes(&v, m.To, size, float64(size-m.BytesDone)/float64(m.Rate)) != nil {
 		n := *t.node(m.To)
 		n.CrawlsUntil = t.now.Add(crawlDeadlines * t.config.MoveDeadline)
 		t.putNode(&n)
@@ -114,7 +115,7 @@ func (t *tx) waitsFor(c *placement.Chain, running *placement.Move) bool {
 		return false // it needs no slot, or could not use one
 	}
 	m := moveTo(c, h.Node, h.Epoch)
-	return m != nil && (m.BytesDone == 0 || running.Cause.Urgency() < m.Cause.Urgency())
+	return m != nil && (m.BytesDone == 0 || pulls.Urgency(running.Cause) < pulls.Urgency(m.Cause))
 }
 
 // moveDeadline is an entry in the index of the moves that are pulling.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -17,7 +18,7 @@ func (t *tx) openRelief(victim placement.NodeID) placement.Verdict {
 		return placement.Refuse(placement.Unsupported, "relief: it is not known at feature level %d", t.level)
 	}
 	n, v := *t.node(victim), t.live()
-	round, ok := v.NextRelief(victim, n.Relief)
+	round, ok := relief.Next(&v, victim, n.Relief)
 	if !ok {
 		return placement.Refuse(placement.Cooling, "node %s waits for the effect of giving up %d copies",
 			victim, n.Relief.Given)
@@ -33,7 +34,7 @@ func (t *tx) openRelief(victim placement.NodeID) placement.Verdict {
 // clearSuspects forgets the copies that left a node in its last round. The node needs another one, so they
 // were not the cause of its trouble.
 func (t *tx) clearSuspects(from *placement.Node) {
-	innocent := func(a placement.Arrival) bool { return a.From == from.ID && a.Near(t.now) }
+	innocent := func(a placement.Arrival) bool { return a.From == from.ID && relief.Near(a, t.now) }
 	var changed []placement.Node
 	t.nodes.Scan(func(_ placement.NodeID, n *placement.Node) bool {
 		if slices.ContainsFunc(n.Arrivals, innocent) {
@@ -61,9 +62,9 @@ func (t *tx) completeRelief(c *placement.Chain, m *placement.Move) {
 	}
 	target := *t.node(m.To)
 	v := t.live()
-	kept := v.Suspects(&target)
+	kept := relief.Suspects(&v, &target)
 	if kept == nil {
-		kept = slices.DeleteFunc(slices.Clone(target.Arrivals), func(a placement.Arrival) bool { return !a.Near(t.now) })
+		kept = slices.DeleteFunc(slices.Clone(target.Arrivals), func(a placement.Arrival) bool { return !relief.Near(a, t.now) })
 	}
 	kept = append(kept, placement.Arrival{Chain: c.ID, From: m.From, At: t.now})
 	target.Arrivals = kept[max(len(kept)-arrivalsMax, 0):]

@@ -18,13 +18,21 @@ func (p *pass) because(c *placement.Chain, node placement.NodeID) string {
 	}
 	axes, limiting := p.scores.Axes(c.ID, node)
 	i := slices.IndexFunc(axes, func(a Axis) bool { return a.Name == limiting })
-	switch {
-	case i < 0:
+	if i < 0 {
 		return ""
-	case axes[i].Input == "":
-		return " (" + limiting + ")"
 	}
-	return fmt.Sprintf(" (%s: %s)", limiting, axes[i].Input)
+	return " (" + axisText(axes[i]) + ")"
+}
+
+// axisText returns the name of an axis with its input.
+func axisText(a Axis) string {
+	switch {
+	case a.Input == "":
+		return a.Name
+	case a.Name == "pushed": // its input says so
+		return a.Input
+	}
+	return a.Name + ": " + a.Input
 }
 
 // shortfall says which goal c misses although no node is better for it, and what would help. It
@@ -43,7 +51,7 @@ func (p *pass) shortfall(c *placement.Chain, worst placement.NodeID) (text, chan
 	if i < 0 {
 		return "", ""
 	}
-	text = fmt.Sprintf("node %s is not fit for the copy (%s), but ", worst, strings.TrimSuffix(axes[i].Name+": "+axes[i].Input, ": "))
+	text = fmt.Sprintf("node %s is not fit for the copy (%s), but ", worst, axisText(axes[i]))
 	w := targetQuery{cause: placement.CauseBalance, from: worst}
 	if to, _, ok := p.best(c, w, placement.NoScore); !ok {
 		none := p.targetText(c, w)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -15,13 +16,13 @@ func (r *Reservations) MayRelieve(node placement.NodeID) bool {
 	return ok
 }
 
-// nextRelief is [placement.View.NextRelief] with the decisions of the pass.
+// nextRelief is [relief.Next] with the decisions of the pass.
 func (r *Reservations) nextRelief(node placement.NodeID) (placement.Relief, bool) {
 	last, planned := r.reliefs[node]
 	if !planned {
 		last = r.view.Node(node).Relief
 	}
-	return r.view.NextRelief(node, last)
+	return relief.Next(r.view, node, last)
 }
 
 // isRelief reports whether a copy that leaves node because of that axis counts in the node's round. A slow disk
@@ -34,11 +35,11 @@ func (p *pass) isRelief(node placement.NodeID, axis string) bool {
 // wakeReliefs requests passes for the times at which nodes may give up copies again, and get some.
 func (p *pass) wakeReliefs() {
 	for _, n := range p.index.nodes.nodes {
-		p.cooling(n.Relief.WaitsUntil())
-		p.cooling(n.RestsUntil())
+		p.cooling(relief.WaitsUntil(n.Relief))
+		p.cooling(relief.RestsUntil(n))
 		p.cooling(n.CrawlsUntil)
 		for _, a := range n.Arrivals {
-			p.cooling(a.StaysUntil())
+			p.cooling(relief.StaysUntil(a))
 		}
 	}
 }
@@ -51,7 +52,7 @@ func (p *pass) overloadText(c *placement.Chain) (gate string, w gateText) {
 		if n == nil || p.ignores(c, n.ID) {
 			continue
 		}
-		suspects := p.view.Suspects(n)
+		suspects := relief.Suspects(p.view, n)
 		if k := slices.IndexFunc(suspects, func(a placement.Arrival) bool { return a.Chain == c.ID }); k >= 0 {
 			w.text = fmt.Sprintf("the overload of node %s has followed the chain to node %s, so the chain stays there",
 				suspects[k].From, n.ID)
@@ -64,7 +65,7 @@ func (p *pass) overloadText(c *placement.Chain) (gate string, w gateText) {
 		w.text = fmt.Sprintf("node %s gives up copies in rounds because of its run queue or memory, "+
 			"and waits for the effect of the last round", n.ID)
 		w.change = fmt.Sprintf("the moves off node %s have ended, and that has not helped", n.ID)
-		if until := n.Relief.WaitsUntil(); p.Now < until {
+		if until := relief.WaitsUntil(n.Relief); p.Now < until {
 			w.change = fmt.Sprintf("%s have passed, and node %s has not recovered", p.span(until), n.ID)
 		}
 		return GateRelief, w

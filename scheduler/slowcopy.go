@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -29,7 +30,7 @@ func (p *pass) tooSlow(c *placement.Chain, m *placement.Move) string {
 		return ""
 	}
 	// The rates of nodes change without a revision, so those of the index may be old.
-	faster := p.View.FasterNodes(m.To, size, seconds)
+	faster := pulls.FasterNodes(p.View, m.To, size, seconds)
 	if faster == nil || !p.hurries(c, m) {
 		return ""
 	}

@@ -473,3 +473,43 @@ func TestPushedScoresInPool(t *testing.T) {
 		}
 	})
 }
+
+// BenchmarkFailoverWithSlowScorer measures how long the chains of a killed node have no owner, among 200 chains. It
+// runs outside a bubble, in real time.
+func BenchmarkFailoverWithSlowScorer(b *testing.B) {
+	f := &faulty{scores: scoreTable{"n1": 1, "n2": 1, "n3": 1}}
+	c := testcluster.Start(b, testcluster.Options{Nodes: 3, NoChecks: true, Config: func(_ int, cfg *agent.Config) {
+		cfg.Scorer = scheduler.FromSimple(f)
+		cfg.Own = obey
+	}})
+	s := scored{Cluster: c, faulty: f}
+	if _, err := c.Client().PatchConfig(b.Context(), map[string]any{"owner_cooldown": "1s"}); err != nil {
+		b.Fatal(err)
+	}
+	var items []api.BatchItem
+	for i := range 200 {
+		items = append(items, api.BatchItem{ID: fmt.Sprint("c", i), Spec: api.Spec{Owned: new(true)}})
+	}
+	if _, err := c.Client().PutChains(b.Context(), items); err != nil {
+		b.Fatal(err)
+	}
+	owns := func(node placement.NodeID) int { return c.View(c.WaitLeader()).OwnedOn(node).Len() }
+	for _, takes := range []time.Duration{0, 50 * time.Millisecond} {
+		b.Run(fmt.Sprint("call=", takes), func(b *testing.B) {
+			for b.Loop() {
+				b.StopTimer()
+				victim := s.followers()[0]
+				f.set(f.scores, nil)
+				c.WaitFor("its share", time.Minute, func() bool { return owns("") == 0 && owns(c.ID(victim)) > 50 })
+				f.set(f.scores, func(scheduler.ChainID) { <-time.After(takes) })
+				c.Advance(2 * time.Second)
+				b.StartTimer()
+				c.Kill(victim)
+				c.WaitFor("the failover", time.Minute, func() bool { return owns("")+owns(c.ID(victim)) == 0 })
+				b.StopTimer()
+				c.Restart(victim)
+				b.StartTimer()
+			}
+		})
+	}
+}

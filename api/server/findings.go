@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -24,7 +25,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 				ID: string(id), Zone: n.Zone, State: string(n.State), Eligibility: string(n.Eligibility), NoSpace: n.NoSpace,
 				Conditions: s.conditionsOf(n, self), QuarantineWhy: fsm.WhyQuarantined(n), Maintenance: renderMaintenance(n),
 				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n), NonVoter: n.NonVoter, CanOwn: n.CanOwn(),
-				MustRejoin: mustRejoin(n, recovery), Suspects: v.Suspects(n),
+				MustRejoin: mustRejoin(n, recovery), Suspects: relief.Suspects(&v.View, n),
 			})
 		}
 		return true

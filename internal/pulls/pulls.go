@@ -13,7 +13,7 @@ const (
 
 // Rank returns the place of a pull in the queue: by urgency, and then the oldest first.
 func Rank(cause placement.Cause, epoch placement.Epoch) int64 {
-	return int64(cause.Urgency())<<60 + int64(epoch) //nolint:gosec // epochs have 53 bits
+	return int64(Urgency(cause))<<60 + int64(epoch) //nolint:gosec // epochs have 53 bits
 }
 
 // Slots counts the work that is running on a node.

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -76,8 +77,8 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 		n.pushed = rangeOf(p)
 		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
 		n.crawls = view.Now < p.CrawlsUntil
-		n.rests = view.Now < p.RestsUntil()
-		for _, a := range view.Staying(p) {
+		n.rests = view.Now < relief.RestsUntil(p)
+		for _, a := range relief.Staying(view, p) {
 			b.suspects = append(b.suspects, a.Chain)
 		}
 		if p.CapacityBytes > 0 {

@@ -1,0 +1,78 @@
+// Package relief has the rules by which a node whose run queue or memory is too high gives up its copies. It does
+// so in rounds, because its gauges show the effect of a move only later (docs/internals/rules.md#s36). The
+// scheduler and the state machine share them. The package is pure.
+package relief
+
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+const (
+	reliefShare = 10               // the first round is a tenth of the copies
+	reliefWait  = 2 * time.Minute  // between rounds; the load average of Linux has a lag of one minute
+	reliefSpan  = 10 * time.Minute // events that are closer than this belong to the same trouble
+	reliefRest  = 30 * time.Minute // after the last round, until load balance may refill the node
+)
+
+// WaitsUntil returns when the node's gauges will show the effect of the round.
+func WaitsUntil(r placement.Relief) placement.Time { return r.At.Add(reliefWait) }
+
+// Next returns the round of a node after one more copy has left it. last is its round so far. ok is
+// false if the node must first wait for the effect of that round. A node that is still overloaded then gives
+// up twice as many.
+func Next(v *placement.View, node placement.NodeID, last placement.Relief) (next placement.Relief, ok bool) {
+	u := v.Usage(node)
+	if last.At != placement.Never && (v.Now < WaitsUntil(last) || u.MovesOut > 0) {
+		return placement.Relief{At: v.Now, Size: last.Size, Given: last.Given + 1}, last.Given < last.Size
+	}
+	size := max(u.Ready/reliefShare, 1)
+	if v.Now < last.At.Add(reliefSpan) {
+		size = max(size, 2*last.Given)
+	}
+	return placement.Relief{At: v.Now, Size: size, Given: 1}, true
+}
+
+// RestsUntil returns when load balance may move copies to a node that has been relieved, or Never if
+// nothing forbids that. A change of the node's weight or eligibility ends its rest.
+func RestsUntil(n *placement.Node) placement.Time {
+	if n.OperatorChangedAt > n.Relief.At {
+		return placement.Never
+	}
+	return n.Relief.At.Add(reliefRest)
+}
+
+// Suspects returns the chains that seem to have brought an overload to n: each one's leaving cured another
+// node, and n became overloaded when it arrived.
+func Suspects(v *placement.View, n *placement.Node) []placement.Arrival {
+	overload := n.Condition(placement.ConditionOverloaded)
+	if overload == nil {
+		return nil
+	}
+	var list []placement.Arrival
+	for _, a := range n.Arrivals {
+		if Near(a, overload.Since) && v.Holds(n.ID, a.Chain) {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// Staying returns the chains that do not move for a node's health: the suspects of n, and those that have
+// arrived there so lately that they may become suspects.
+func Staying(v *placement.View, n *placement.Node) []placement.Arrival {
+	list := Suspects(v, n)
+	for _, a := range n.Arrivals {
+		if v.Now < StaysUntil(a) && v.Holds(n.ID, a.Chain) {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// StaysUntil returns until when an overload of the chain's new node may be due to it.
+func StaysUntil(a placement.Arrival) placement.Time { return a.At.Add(reliefSpan) }
+
+// Near reports whether the arrival is close enough to t to belong to the same trouble.
+func Near(a placement.Arrival, t placement.Time) bool { return a.At.Sub(t).Abs() < reliefSpan }

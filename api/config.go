@@ -58,7 +58,7 @@ type Config struct {
 	LoadHalfLife HalfLife `json:"load_half_life,omitempty" required:"false" doc:"half-life of the load that copies follow"`
 	// EvictAfter is a duration such as "30s"; with "0s", a copy does not wait. It stays as it is if a PUT leaves
 	// it out.
-	EvictAfter string `json:"evict_after,omitempty" required:"false" doc:"how long a copy must stay below the floor before the rebalancer moves it"`
+	EvictAfter string `json:"evict_after,omitempty" required:"false" doc:"wait below the floor before a move"`
 }
 
 // HalfLife is a duration as text, such as "30m". Unlike with a [Duration], "0s" differs from no value.

@@ -55,7 +55,8 @@ type Node struct {
 
 // Condition is something that is wrong with a node.
 type Condition struct {
-	Kind  string      `json:"kind"` // failing (why it is not alive), slow-disk, slow-link, service, certificate, name, gossip, raft, calls, stalled
+	// failing (why it is not alive), slow-disk, slow-link, service, certificate, name, gossip, raft, calls, stalled
+	Kind  string      `json:"kind"`
 	Why   string      `json:"why"`
 	Since ClusterTime `json:"since"`
 }

@@ -64,7 +64,8 @@ func (t *tx) completeRelief(c *placement.Chain, m *placement.Move) {
 	v := t.live()
 	kept := relief.Suspects(&v, &target)
 	if kept == nil {
-		kept = slices.DeleteFunc(slices.Clone(target.Arrivals), func(a placement.Arrival) bool { return !relief.Near(a, t.now) })
+		old := func(a placement.Arrival) bool { return !relief.Near(a, t.now) }
+		kept = slices.DeleteFunc(slices.Clone(target.Arrivals), old)
 	}
 	kept = append(kept, placement.Arrival{Chain: c.ID, From: m.From, At: t.now})
 	target.Arrivals = kept[max(len(kept)-arrivalsMax, 0):]

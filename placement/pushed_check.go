@@ -21,6 +21,9 @@ func (r ScoreRow) Check() error {
 	if (r.Node == "") == (r.Zone == "") {
 		return FieldErrorf("node", "give either a node or a zone")
 	}
+	if r.Node == "*" || r.Zone == "*" {
+		return FieldErrorf("node", "* is only for chains: give a row for each node or zone")
+	}
 	if err := CheckText("name", string(r.Node)); err != nil {
 		return FieldErrorf("node", "%w", err)
 	}

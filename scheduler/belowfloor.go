@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"math"
-	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -119,12 +118,20 @@ func (p *pass) waitsFor(c *placement.Chain, node NodeID, score placement.Score, 
 	default:
 		return GateBudget
 	}
-	banned := slices.ContainsFunc(c.ReturnBans, func(b placement.ReturnBan) bool {
-		return b.Copy == node && p.view.EligibleTarget(c, b.Node).OK() && !p.view.MayReturn(c, node, b.Node).OK() &&
-			p.merit(c, b.Node) > bar
-	})
-	if banned {
+	if p.bannedFrom(c, node, bar) != "" {
 		return GateBan
 	}
 	return GateGap
+}
+
+// bannedFrom returns a node whose merit is above bar, and to which only a return ban keeps the copy on from from
+// moving. It returns "" if there is none.
+func (p *pass) bannedFrom(c *placement.Chain, from NodeID, bar placement.Score) NodeID {
+	for _, b := range c.ReturnBans {
+		banned := b.Copy == from && p.view.EligibleTarget(c, b.Node).OK() && !p.view.MayReturn(c, from, b.Node).OK()
+		if banned && p.merit(c, b.Node) > bar {
+			return b.Node
+		}
+	}
+	return ""
 }

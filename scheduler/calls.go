@@ -132,13 +132,18 @@ func watchedRefuse(w *scoring.Watch, v *placement.View, refuse refuseFunc) refus
 	return func(c *placement.Chain, n *placement.Node) string {
 		return known.get(c, n, func() (reason string) {
 			call := scoring.Call{Method: "Refuse", Chain: c.ID, Node: n.ID}
-			answered := !w.Silent && w.Do(call, func() { reason = refuse(c, n) })
+			silent := w.Silent || slices.Contains(w.Hung, c.ID)
+			answered := !silent && w.Do(call, func() { reason = refuse(c, n) })
 			if answered || c.Holder(n.ID) != nil {
 				return reason
 			}
 			if v.Missing(c) > 0 {
 				w.Note(scoring.FaultNoRefusal, func(f *scoring.Fault) {
-					f.Example = fmt.Sprintf("chain %s lacks a copy, but %v gives no answer", c.ID, call)
+					lacks := "a copy"
+					if c.Spec.Pool != "" {
+						lacks = "an owner"
+					}
+					f.Example = fmt.Sprintf("chain %s lacks %s, but %v gives no answer", c.ID, lacks, call)
 				})
 			}
 			return noAnswer

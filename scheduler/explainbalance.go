@@ -52,6 +52,9 @@ func (p *pass) explainNoTarget(e *ruling) {
 	to, better, ok := p.best(c, w, placement.NoScore)
 	if ok {
 		e.to = to
+	} else if _, possible := p.leastLoaded(c, w); possible && p.ranker == nil {
+		p.gate(GateTarget, false, func() gateText { return noOfferText(e.from) })
+		return
 	}
 	e.better = better
 	if p.gains(e) {
@@ -59,5 +62,13 @@ func (p *pass) explainNoTarget(e *ruling) {
 			text := fmt.Sprintf("node %s is better, but not by enough to move a copy", to)
 			return gateText{text: text, value: "node " + string(to), limit: "a clearly better node"}
 		})
+	}
+}
+
+func noOfferText(from NodeID) gateText {
+	return gateText{
+		text: fmt.Sprintf("node %s scores below the floor, but the scorer offers no other node that can take the copy",
+			from),
+		value: "none", limit: "a node with a score", change: "the scorer offers another node",
 	}
 }

@@ -52,6 +52,12 @@ func (p *pass) shortfall(c *placement.Chain, worst placement.NodeID) (text, chan
 		return "", ""
 	}
 	text = fmt.Sprintf("node %s is not fit for the copy (%s), but ", worst, axisText(axes[i]))
+	gap := p.view.Config.GapFor(c.Spec)
+	if better := p.bannedFrom(c, worst, p.merit(c, worst)+gap); better != "" {
+		left := p.span(p.view.ReturnsUntil(c, worst, better))
+		text += fmt.Sprintf("the copy may not return to node %s for another %s (return_ban_cooldowns)", better, left)
+		return text, left + " have passed"
+	}
 	w := targetQuery{cause: placement.CauseBalance, from: worst}
 	if to, _, ok := p.best(c, w, placement.NoScore); !ok {
 		none := p.targetText(c, w)
@@ -59,7 +65,6 @@ func (p *pass) shortfall(c *placement.Chain, worst placement.NodeID) (text, chan
 	} else if !p.ranker.Spreads(c.ID, worst, to) {
 		return text + "on every other node it would share a zone or rack with another copy", "a fit node in such a zone or rack can take it"
 	}
-	gap := p.view.Config.GapFor(c.Spec)
 	return text + fmt.Sprintf("no node with room is fitter by more than %v (hysteresis_gap)", gap), fmt.Sprintf("another node is better by more than %v", gap)
 }
 

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -145,7 +146,7 @@ func (p *ownerPass) grantVacant() {
 		if n == nil {
 			n, among = p.view.NextOwner(c, p.with(c, p.down)), p.down
 		}
-		if n == nil {
+		if n == nil || p.awaitsBetterCopy(c, n) {
 			return true
 		}
 		if b := o.BackedOff(n.ID, p.Now); b != nil && p.Now < o.Since.Add(b.RetryPause()) {
@@ -163,6 +164,30 @@ func (p *ownerPass) grantVacant() {
 		p.plan.Grants[i].Chains = append(p.plan.Grants[i].Chains, id)
 		among[n.ID] += ownedPart(p.View, c)
 		return true
+	})
+}
+
+// firstOwnerWait is how long a new chain waits for a copy that would be a better owner.
+const firstOwnerWait = time.Second
+
+// awaitsBetterCopy reports whether the new chain c should not go to n yet. Its copies become ready at about the same
+// time. If the first were below the floor, it would keep the chain for all of owner_cooldown.
+func (p *ownerPass) awaitsBetterCopy(c *placement.Chain, n *placement.Node) bool {
+	if p.view.OwnerScore == nil {
+		return false
+	}
+	score, known := p.view.OwnerScore(c, n)
+	isNew := p.Now < c.Holder(n.ID).Since.Add(firstOwnerWait)
+	if !known || !isNew || reachesFloor(p.view, c, n) {
+		return false
+	}
+	return slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
+		other := p.view.Node(h.Node)
+		if h.Phase != placement.Pulling || !other.CanOwn() {
+			return false
+		}
+		its, _ := p.view.OwnerScore(c, other)
+		return its > score+p.view.Config.GapFor(c.Spec)
 	})
 }
 
@@ -186,7 +211,8 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 		} else {
 			next = successor(p.view, c, p.Lag, p.with(c, p.owned))
 		}
-		if next == nil || cause == placement.YieldBalance && !p.hasRoom(node, next) || cause == placement.YieldImpaired && next.Impaired() && c.Wanted(node) {
+		if next == nil || cause == placement.YieldBalance && !p.hasRoom(node, next) ||
+			cause == placement.YieldImpaired && next.Impaired() && c.Wanted(node) {
 			return true
 		}
 		p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{id, next.ID, cause})

@@ -50,9 +50,9 @@ func (p *pass) ownerStage() {
 			p.plan.Next.Owner = last
 			return
 		}
-		if c := withCopies(p.view.Chain(o.Chain)); c != nil {
-			p.recordHolders(c)
-			p.examine(c.ID, p.examineOwner)
+		if c := withCopies(p.view.Chain(o.Chain)); c != nil && !p.touched[c.ID] {
+			p.recordHolders(c, "")
+			p.examineOwner(c)
 		}
 		last = o.Chain
 		examined++
@@ -95,15 +95,21 @@ func (p *pass) lowOwners() map[NodeID]bool {
 // collects reports whether the leader wants the scores of the holders.
 func (p *pass) collects() bool { return p.Watch != nil && p.Watch.Holders != nil }
 
-// recordHolders puts the scores of the holders of c into the watch, if that collects them.
-func (p *pass) recordHolders(c *placement.Chain) {
-	if !p.collects() {
+// recordHolders puts the scores of the holders of an owned chain into the watch, if that collects them. next is a
+// node that is about to get a copy, or "".
+func (p *pass) recordHolders(c *placement.Chain, next NodeID) {
+	if !p.collects() || !c.Spec.Owned {
 		return
 	}
-	list := make([]scoring.HolderScore, len(c.Holders))
+	var list []scoring.HolderScore
+	add := func(node NodeID) {
+		list = append(list, scoring.HolderScore{Node: node, Score: p.scoreAsOwner(c, node)})
+	}
 	for i := range c.Holders {
-		node := c.Holders[i].Node
-		list[i] = scoring.HolderScore{Node: node, Score: p.scoreAsOwner(c, node)}
+		add(c.Holders[i].Node)
+	}
+	if next != "" && c.Holder(next) == nil {
+		add(next)
 	}
 	p.Watch.Holders[c.ID] = list
 }

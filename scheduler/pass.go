@@ -233,6 +233,7 @@ type fullness struct {
 
 // decide adds a decision about c to the plan.
 func (p *pass) decide(c *placement.Chain, d placement.Decision) {
+	p.recordHolders(c, d.To) // so that the leader knows them before the copy is ready
 	d.Chain, d.ChainRevision = c.ID, c.Revision
 	d.Reason.Detail = clipDetail(d.Reason.Detail)
 	p.textBytes += 256 + len(d.Chain) + len(d.From) + len(d.To) + len(d.Source) + 2*len(d.Reason.Detail)

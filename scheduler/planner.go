@@ -39,6 +39,7 @@ func (p *Planner) Plan(in Input, changes Changes) Plan {
 	if in.View.RestoreGuard != nil {
 		return Plan{Passes: 1} // docs/internals/rules.md#s5: nothing is dropped, moved or repaired
 	}
+	p.last = Input{} // a guard may end this plan within a call of the scorer
 	if in.averaged() != p.averaged {
 		p.index = nil // the weights of all measured chains have changed
 		p.averaged = in.averaged()
@@ -57,7 +58,7 @@ func (p *Planner) Plan(in Input, changes Changes) Plan {
 // only the time has changed and no timer has expired.
 func (p *Planner) nothingNew(in *Input) bool {
 	old, plan := &p.last, &p.plan
-	return p.index != nil && len(plan.Decisions) == 0 && !plan.More && plan.Next == (Cursor{}) &&
+	return old.View != nil && len(plan.Decisions) == 0 && !plan.More && plan.Next == (Cursor{}) &&
 		in.Now >= old.Now && (plan.Wake == placement.Never || in.Now < plan.Wake) &&
 		in.View.Lineage == old.View.Lineage && in.View.Index == old.View.Index && in.View.Revision == old.View.Revision &&
 		in.Config == old.Config && in.Work == old.Work && steady(in.Scorer) && same(in.Scorer, old.Scorer) && same(in.Facts.Samples, old.Facts.Samples)

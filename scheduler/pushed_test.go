@@ -149,7 +149,8 @@ func TestPushedRowOfOneChain(t *testing.T) {
 	f.spread(30, "n1", "n2", "n3")
 	f.push(time.Hour, rowsOf("n1-00007", 0.12345, 0.2, 0.9))
 	f.run(time.Minute)
-	want := "node n1 scores 0.123 (pushed by source cpu), below the floor 0.5; node n3 would score 1"
+	want := "node n1 scores 0.123 (pushed by source cpu), below the floor 0.5; " +
+		"node n3 would score 1, with a fitness of 0.9"
 	if d := f.decided[0]; d.Chain != "n1-00007" || d.Reason.Detail != want {
 		t.Fatalf("the first decision is %+v", d)
 	}
@@ -272,6 +273,44 @@ func TestOwnersBalanceAroundLowNode(t *testing.T) {
 	f.push(time.Hour, append(rowsOf("*", 0.1, 0.9, 0.9), rowsOf("c00000", 0.9, 0.1, 0.1)...))
 	f.run(5 * time.Minute)
 	f.owns(0, 1, 12, 12)
+}
+
+// O14: if the first ready copy of a new chain is below the floor, the chain waits for a better one, but only briefly.
+func TestFirstOwnerAwaitsBetterCopy(t *testing.T) {
+	f := newScoredFleet(t, 1)
+	a := &fsm.Announce{Node: "n2", Instance: "n2", Process: "1", Role: placement.RoleServer, FeatureLevel: fsm.Level}
+	a.SetCapabilities(placement.Capabilities{{Key: placement.CapabilityOwner, Text: "yes"}}) // its copies take time
+	f.do(a)
+	if _, err := f.Do(f.Report("n2", true, nil)...); err != nil {
+		t.Fatal(err)
+	}
+	f.push(time.Hour, rowsOf("*", 0.1, 0.9))
+	f.create(placement.Spec{}, "c", 1, "n1", "n2")
+	if grants := f.planOwners().Grants; len(grants) > 0 {
+		t.Errorf("node %s gets the chain at once", grants[0].Node.ID)
+	}
+	f.Clock = f.Clock.Add(time.Second)
+	if grants := f.planOwners().Grants; len(grants) != 1 || grants[0].Node.ID != "n1" {
+		t.Errorf("after a second, the grants are %+v", grants)
+	}
+}
+
+// An explanation must name a return ban, and a scorer that offers no other node.
+func TestExplainWhyLowCopyStays(t *testing.T) {
+	f := newScoredFleet(t, 3)
+	f.spread(1, "n1")
+	f.push(time.Hour, rowsOf("*", 0, 1, 0))
+	f.run(10 * time.Minute)
+	f.push(time.Hour, rowsOf("*", 1, 0, 0))
+	if text := f.explain("n1-00000"); !strings.Contains(text, "may not return to node n1") {
+		t.Errorf("during a ban: %q", text)
+	}
+	f.leader.Scorer = &scheduler.Custom{Score: func(_ *placement.Chain, n *placement.Node) (float64, bool) {
+		return 0.1, n.ID == "n2"
+	}}
+	if text := f.explain("n1-00000"); !strings.Contains(text, "the scorer offers no other node") {
+		t.Errorf("without an offer: %q", text)
+	}
 }
 
 // O14: neither a pinned chain nor one in a frozen cluster changes its owner because of scores.

@@ -188,7 +188,8 @@ func TestW18Gates(t *testing.T) {
 		if gate != x.gate || (len(decisions) == 1) != (gate == "") {
 			t.Errorf("case %d: it stops at %q, want %q; decisions: %+v", i, gate, x.gate, decisions)
 		}
-		want := fmt.Sprintf("worker %s scores 0.4, below the floor 0.5; worker %s would score 0.9 (scorer scheduler_test.byRank)", p.node(0), p.node(1))
+		want := fmt.Sprintf("worker %s scores 0.4, below the floor 0.5; worker %s would score 0.9 (scorer %s)",
+			p.node(0), p.node(1), "scheduler_test.byRank")
 		if i == 0 && decisions[0].Reason.Detail != want {
 			t.Errorf("the reason is %q, want %q", decisions[0].Reason.Detail, want)
 		}

@@ -35,7 +35,10 @@ func TestPushedScoresSurvive(t *testing.T) {
 			must(err)
 			return all.Tables
 		}
-		rows := []api.ScoreRow{{Chain: "*", Node: string(c.ID(1)), Score: 0.1}, {Chain: "*", Node: string(c.ID(2)), Score: 0.9}}
+		rows := []api.ScoreRow{
+			{Chain: "*", Node: string(c.ID(1)), Score: 0.1},
+			{Chain: "*", Node: string(c.ID(2)), Score: 0.9},
+		}
 		_, err := cl.PutScores(t.Context(), "", rows, 2*time.Minute)
 		must(err)
 		want := tables()

@@ -92,8 +92,9 @@ func (c *Cluster) describe() string {
 	decisions := c.Decisions()
 	for _, r := range decisions[max(len(decisions)-decisionsShown, 0):] {
 		d := r.Decision
-		fmt.Fprintf(&b, "%10.3fs  term %d: %s %s %s %s→%s %s: %s\n",
-			r.At.Seconds(), r.Term, d.Cause, d.Kind, d.Chain, d.From, d.To, d.Reason, r.Verdict)
+		outcome := strings.TrimSuffix(fmt.Sprintf("%s: %s", d.Reason, r.Verdict), ": ")
+		fmt.Fprintf(&b, "%10.3fs  term %d: %s %s %s %s→%s %s\n",
+			r.At.Seconds(), r.Term, d.Cause, d.Kind, d.Chain, d.From, d.To, outcome)
 	}
 	return b.String()
 }

@@ -51,7 +51,9 @@ func (f *faulty) Score(chain scheduler.ChainID, node scheduler.NodeID) (float64,
 	return f.table(chain).Score(chain, node)
 }
 
-func (f *faulty) BestAlternative(chain scheduler.ChainID, exclude []scheduler.NodeID) (scheduler.NodeID, float64, bool) {
+func (f *faulty) BestAlternative(
+	chain scheduler.ChainID, exclude []scheduler.NodeID,
+) (scheduler.NodeID, float64, bool) {
 	return f.table(chain).BestAlternative(chain, exclude)
 }
 
@@ -317,6 +319,33 @@ func checkRefuse(t *testing.T, fault string) {
 	if got := s.on("a"); !slices.Equal(got, want) || critical != (fault != "none") {
 		t.Errorf("the chain is on %v, want %v; the finding is %+v", got, want, f)
 	}
+}
+
+// S37: if Refuse hangs for one chain from its creation on, that chain waits, and the others get their copies.
+func TestRefuseHangsForOneChain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startFaulty(t, 3, func(f *faulty) scheduler.PlacementScorer {
+			return &scheduler.Custom{Refuse: func(c *placement.Chain, _ *placement.Node) string {
+				f.table(c.ID)
+				return ""
+			}}
+		})
+		hang := s.hang()
+		s.set(nil, func(chain scheduler.ChainID) {
+			if chain == "a" {
+				hang(chain)
+			}
+		})
+		for _, chain := range []string{"a", "b"} {
+			s.must(s.Client().PutChain(t.Context(), chain, api.Spec{Desired: new(2)}))
+		}
+		s.WaitFor("the copies of b", 15*time.Second, func() bool { return len(s.on("b")) == 2 })
+		f := s.finding(s.Leader(), "scorer-blocks-repair")
+		if len(s.on("a")) > 0 || f == nil || !strings.Contains(f.Cause, "chain a lacks a copy") {
+			t.Errorf("chain a is on %v, and the finding is %+v", s.on("a"), f)
+		}
+	})
 }
 
 // S37: with a scorer that takes 50 ms for each call, a round over all chains takes longer than a lease. A dead owner

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -67,6 +68,8 @@ func (s *Server) explainInPool(
 	}
 	o := v.Owner(c.ID)
 	switch {
+	case o.Vacant() && len(e.Gates) > 0 && e.Gates[len(e.Gates)-1].Value == scoring.FaultNoRefusal:
+		e.Text = e.Gates[len(e.Gates)-1].Text
 	case o.Vacant():
 		e.Text = "it has no owner: " + cmp.Or(why, v.WhyVacant(c))
 	case scorerDecides(&e) || (why == "" && len(e.Gates) > 0):

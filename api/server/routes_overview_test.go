@@ -72,7 +72,8 @@ func TestOverviewIsShared(t *testing.T) {
 		t.Error("the overview was computed again")
 	}
 	b.setLeader("n2")
-	if got := s.overview(t.Context(), b.m.View()); got.Status.Leader == nil || got.Status.Leader.Node != "n2" || got.Status.Chains.Total != 1 {
+	if got := s.overview(t.Context(), b.m.View()); got.Status.Leader == nil || got.Status.Leader.Node != "n2" ||
+		got.Status.Chains.Total != 1 {
 		t.Errorf("after an election, the overview is %+v", got.Status)
 	}
 }

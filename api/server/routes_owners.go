@@ -68,7 +68,9 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 }
 
 // bestNext returns the best successor of the owner of c. scored is v with the scores that choose owners.
-func (s *Server) bestNext(v *fsm.View, scored *placement.View, c *placement.Chain) (placement.NodeID, placement.Verdict) {
+func (s *Server) bestNext(
+	v *fsm.View, scored *placement.View, c *placement.Chain,
+) (placement.NodeID, placement.Verdict) {
 	if v.Replication(c.ID) != nil {
 		return s.nextMember(v, scored, c, "")
 	}

@@ -110,7 +110,8 @@ func TestBadScores(t *testing.T) {
 		refusedWith(t, w, api.Invalid, "scores.s[1]."+field)
 	}
 	for body, field := range map[string]string{
-		`{}`: "rows", `{"rows":[],"ttl":"0s"}`: "ttl", `{"rows":[],"ttl":"366d"}`: "ttl", `{"rows":[` + good + `],"ttl":"-1m"}`: "ttl",
+		`{}`: "rows", `{"rows":[],"ttl":"0s"}`: "ttl", `{"rows":[],"ttl":"366d"}`: "ttl",
+		`{"rows":[` + good + `],"ttl":"-1m"}`: "ttl",
 	} {
 		refusedWith(t, ask(t, s, http.MethodPut, "/v1/scores/s", body), api.Invalid, field)
 	}
@@ -166,8 +167,12 @@ func TestScoreWarnings(t *testing.T) {
 		{"gpu", known, []string{`the leader's scorer "gpu" ignores pushed scores`}},
 		{"built-in", "", []string{"the table has no rows, so this source has no opinion"}},
 		{
-			"built-in", `{"chain":"team=red","node":"n1:9100","score":1},{"chain":"mail","zone":"x","score":1},{"node":"n9","score":1}`,
-			[]string{"unknown nodes: n1:9100 and n9", "unknown zones: x", "unknown chains: mail", "labels that no chain has: team=red"},
+			"built-in",
+			`{"chain":"team=red","node":"n1:9100","score":1},{"chain":"mail","zone":"x","score":1},{"node":"n9","score":1}`,
+			[]string{
+				"unknown nodes: n1:9100 and n9", "unknown zones: x", "unknown chains: mail",
+				"labels that no chain has: team=red",
+			},
 		},
 		{"built-in", `{"chain":"rooms-0","node":"w0","score":1}`, []string{
 			"workers in pools that ignore scores, because their placement is not scorer: w0",

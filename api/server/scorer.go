@@ -25,7 +25,8 @@ func (s *Server) withScorer(ctx context.Context, v *fsm.View, work scorerguard.W
 // scorer has given no answers, or useless ones.
 func (s *Server) forecastWithScorer(ctx context.Context, v *fsm.View, work scorerguard.Work) (warning string) {
 	var faults []scoring.Fault
-	trouble := s.guard.Run(ctx, s.cfg.Decider.DecideInput(v), scorerguard.Patience{Call: scorerguard.LateAfter}, func(in scheduler.Input) {
+	patience := scorerguard.Patience{Call: scorerguard.LateAfter}
+	trouble := s.guard.Run(ctx, s.cfg.Decider.DecideInput(v), patience, func(in scheduler.Input) {
 		work(in)
 		faults = in.Watch.Faults()
 	})

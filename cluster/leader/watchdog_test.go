@@ -14,6 +14,7 @@ func TestWatchCountsWorkingTime(t *testing.T) {
 		go term.watch(t.Context(), t.Context().Done())
 		term.watchdog.nodes.wait()
 		term.watchdog.pools.wait()
+		term.watchdog.scored.wait()
 		time.Sleep(time.Hour)
 		term.watchdog.nodes.step()
 		time.Sleep(4*stallAfter - time.Second)

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/scorefile"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 func scoresCommand(a *access) *cobra.Command {
@@ -208,6 +209,9 @@ type scoresFile struct {
 func (f *scoreFlags) read(s *session, path string) (scoresFile, error) {
 	if f.source == "" {
 		return scoresFile{}, errEmptySource()
+	}
+	if err := placement.CheckScoreSource(f.source); err != nil {
+		return scoresFile{}, usage("--source: %v", err)
 	}
 	in, name := s.p.stdin, "standard input"
 	if path != "-" {

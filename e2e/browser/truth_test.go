@@ -142,7 +142,7 @@ func TestBelowFloor(t *testing.T) {
 	c.send(http.MethodPost, "/v1/nodes/n5/weight", `{"weight":0.2,"reason":"slow disk"}`)
 	c.send(http.MethodPut, "/v1/scores/latency", `{"rows":[{"chain":"everywhere","node":"n4","score":0.35}]}`)
 	tab.sees("copies are below the floor.")
-	tab.sees("2 wait for a node that is better by the gap")
+	tab.sees("2 wait for a node that can take it and is better by the gap")
 	tab.sees(" in cooldown.")
 	tab.fits("below-floor")
 

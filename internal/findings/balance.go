@@ -23,7 +23,7 @@ type Wait struct {
 func Waits() []Wait {
 	return []Wait{
 		{"cooldown", "the cooldown to end"},
-		{"gap", "a node that is better by the gap"},
+		{"gap", "a node that can take it and is better by the gap"},
 		{"ban", "a return ban to end"},
 		{"budget", "the budget of moves"},
 		{"evict-after", "evict_after to pass"},

@@ -181,7 +181,8 @@ func chainExamples() []example {
 // kind. None may advise a recovery. The golden file has the sentences.
 func TestOf(t *testing.T) {
 	var text strings.Builder
-	all := slices.Concat(nodeExamples(), chainExamples(), poolExamples(), replicationExamples(), churnExamples(), pushedExamples())
+	all := slices.Concat(nodeExamples(), chainExamples(), poolExamples(), replicationExamples(), churnExamples(),
+		pushedExamples())
 	for _, c := range all {
 		in := well(c.nodes)
 		c.change(in, in.Status)

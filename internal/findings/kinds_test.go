@@ -59,7 +59,7 @@ var kindRows = map[string][]kindRow{
 		{"quota-near", "the state has 80 % of its quota, or exceeds one that is not enforced"},
 		{"quorum-at-risk", "voters are down or far behind, and one more failure stops the cluster"},
 		{"scorers-differ", "the voters have different scorers, so a failover can move chains"},
-		{"scorer-late", "a Go scorer takes more than 2 s for a plan; evictions pause"},
+		{"scorer-late", "a Go scorer takes more than 2 s for a plan; evictions wait"},
 		{"scorer-panics", "a Go scorer has panicked in the last two minutes; evictions pause"},
 		{"scorer-out-of-range", "a Go scorer gives scores outside 0 to 1"},
 		{"scorer-unknown-node", "a Go scorer offers nodes that do not exist"},

@@ -23,7 +23,7 @@ func pushedExamples() []example {
 		{"a scorer that panics", 3, fault("panic", "Score(a, n1) panicked: a bug"), "scorer-panics"},
 		{"per cent", 3, fault("out-of-range", "Score(a, n1) returned 90"), "scorer-out-of-range"},
 		{"a stranger", 3, fault("unknown-node", `BestAlternative(a) returned the node "x"`), "scorer-unknown-node"},
-		{"no refusal", 3, fault("repair-waits", "chain a lacks a copy, but Refuse(a, n1) gives no answer"), "scorer-blocks-repair"},
+		{"no refusal", 3, fault("repair-waits", "Refuse(a, n1) gives no answer"), "scorer-blocks-repair"},
 		{"pushed scores", 3, pushed(3, time.Second, "built-in"), ""},
 		{"pushed scores beside a custom score", 3, pushed(3, time.Second, "built-in with gpu"), ""},
 		{"expired scores", 3, pushed(3, -time.Minute, "gpu"), "scores-expired"},

@@ -43,14 +43,14 @@ func (r *report) scorerFaults() {
 		switch f.Kind {
 		case scoring.FaultNoRefusal:
 			r.add(api.SeverityCritical, "scorer-blocks-repair", "Repair waits for the scorer.",
-				"No copy is placed on a node that the scorer might refuse: "+f.Example+".",
+				"Nothing is placed where the scorer might refuse it: "+f.Example+".",
 				"Fix the scorer's Refuse, or install another scorer.")
 		case scoring.FaultPanic:
 			r.add(api.SeverityWarning, "scorer-panics", "The scorer panics.", example+" Evictions pause while it does.",
 				"Fix the scorer. The leader's log has the stack.")
 		case scoring.FaultLate:
 			r.add(api.SeverityWarning, "scorer-late", "The scorer is late.",
-				f.Example+". Meanwhile, evictions pause, and missing copies are placed without its scores.",
+				f.Example+". Evictions wait for its answers, and missing copies are placed without its scores.",
 				"Let the scorer answer from memory, and fetch its data in the background.")
 		case scoring.FaultOutOfRange:
 			r.add(api.SeverityWarning, "scorer-out-of-range", "The scorer gives scores outside 0 to 1.", example,

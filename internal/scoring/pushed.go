@@ -177,12 +177,15 @@ type Opinion struct {
 	Missing bool   // the source has no row for the node
 }
 
+// PushedBy goes before the name of a source in the reason of a decision.
+const PushedBy = "pushed by source "
+
 // String says where the score comes from.
 func (x Opinion) String() string {
 	if x.Missing {
 		return "source " + x.Source + " has no row for the node"
 	}
-	return "pushed by source " + x.Source
+	return PushedBy + x.Source
 }
 
 // Of returns the lowest score that any source gives n. held says that n has the copy, or the ownership, that is

@@ -17,6 +17,8 @@ type Watch struct {
 	Paused string
 	// Silent says that the scorer's Refuse does not answer, and must not be called.
 	Silent bool
+	// Hung has the chains about which a call of Refuse still hangs. It is not asked about them again.
+	Hung []placement.ChainID
 	// Repeats says that the caller makes passes in real time, and should ask again soon after a useless answer.
 	Repeats bool
 	// Install identifies the installed scorer; see scheduler.Registry.Installs.

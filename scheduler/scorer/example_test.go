@@ -2,6 +2,7 @@ package scorer_test
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -19,6 +20,7 @@ func ExampleWith() {
 			}
 			return 0.3, true // below the floor of 0.5: copies move away
 		},
+		Name: "models",
 		Explain: func(_ *placement.Chain, n *placement.Node) string {
 			if loaded[n.ID] {
 				return "model in memory"
@@ -49,9 +51,10 @@ func ExampleWith() {
 		Now: 1, Config: scheduler.DefaultConfig(), Scorer: scorer.With(own),
 	})
 	for _, d := range plan.Decisions {
-		fmt.Printf("%s: %s → %s\n%s\n", d.Chain, d.From, d.To, d.Reason)
+		fmt.Printf("%s: %s → %s\n%s\n", d.Chain, d.From, d.To, strings.ReplaceAll(d.Reason.String(), "; ", "\n"))
 	}
 	// Output:
 	// chat: n1 → n3
-	// below-floor: node n1 scores 0.3 (model not in memory), below the floor 0.5; node n3 would score 1 (scorer built-in with a custom score)
+	// below-floor: node n1 scores 0.3 (model not in memory), below the floor 0.5
+	// node n3 would score 1 (scorer built-in with models)
 }

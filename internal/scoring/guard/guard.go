@@ -73,7 +73,7 @@ func (g *Guard) Try(ctx context.Context, in scheduler.Input, patience Patience, 
 // still holds. If that does not answer either, work runs a second time, and no node gets a copy.
 func (g *Guard) Without(ctx context.Context, in scheduler.Input, trouble error, work Work) {
 	install := watchOf(&in).Install
-	in.Watch = &scoring.Watch{Install: install, Paused: trouble.Error()}
+	in.Watch = &scoring.Watch{Install: install, Paused: trouble.Error(), Hung: g.refusals.hungChains(install)}
 	if last := g.last.Load(); last != nil && last.install == install {
 		in.Scorer = last // Traits may wait for the same lock as the call that hangs
 	}

@@ -38,10 +38,10 @@ func (g *Guard) attempt(ctx context.Context, l *lane, in scheduler.Input, patien
 		return err
 	}
 	<-j.done
+	err = j.failure(err)
 	if g.Log != nil {
 		g.Log.add(watch.Install, watch.TakeFaults())
 	}
-	err = j.failure(err)
 	l.setTrouble(watch.Install, err)
 	return err
 }
@@ -110,7 +110,7 @@ func (t *timing) sample(ctx context.Context, watch *scoring.Watch) {
 
 // lateness describes the calls.
 func (t *timing) lateness() error {
-	if t.call >= LateAfter/2 {
+	if t.call >= LateAfter {
 		return fmt.Errorf("%v has not returned within %v", t.last.Last, t.call.Truncate(time.Second))
 	}
 	return fmt.Errorf("%v and other calls have taken %v for one plan", t.last.Last, t.total.Truncate(time.Second))
@@ -126,8 +126,7 @@ type job struct {
 	complete bool
 	broken   error // the scorer has not told its traits
 
-	// These belong to the lane's lock.
-	ended, stuck bool
+	ended bool // belongs to the lane's lock
 }
 
 func (j *job) run(in scheduler.Input, work Work) {
@@ -153,5 +152,7 @@ func (j *job) failure(givenUp error) error {
 	case givenUp != nil:
 		return givenUp
 	}
-	return fmt.Errorf("%v has ended its goroutine", j.watch.Sample(0).Last)
+	err := fmt.Errorf("%v has ended its goroutine", j.watch.Sample(0).Last)
+	j.watch.Note(scoring.FaultPanic, func(f *scoring.Fault) { f.Example = err.Error() })
+	return err
 }

@@ -2,8 +2,11 @@ package guard
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // A call that never returns keeps its goroutine and its view of the state. So the scorer is tried again after
@@ -17,9 +20,9 @@ const (
 type lane struct {
 	mu      sync.Mutex
 	install uint64
-	trouble error // nil = the last work was in time
-	stuck   int   // calls that were given up
-	hung    error // why the last of them was
+	trouble error  // nil = the last work was in time
+	stuck   []*job // whose calls were given up, and have not returned
+	hung    error  // why the last of them was
 	retry   time.Time
 }
 
@@ -28,7 +31,7 @@ func (l *lane) is(install uint64) bool {
 	if install > l.install {
 		l.install = install
 		l.trouble = nil
-		l.stuck = 0
+		l.stuck = nil
 	}
 	return install == l.install
 }
@@ -37,10 +40,23 @@ func (l *lane) is(install uint64) bool {
 func (l *lane) admit(install uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.is(install) && l.stuck > 0 && (l.stuck >= stuckMax || time.Now().Before(l.retry)) {
+	if l.is(install) && len(l.stuck) > 0 && (len(l.stuck) >= stuckMax || time.Now().Before(l.retry)) {
 		return l.hung
 	}
 	return nil
+}
+
+// hungChains returns the chains of the calls that have not returned.
+func (l *lane) hungChains(install uint64) (chains []placement.ChainID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.is(install) {
+		return nil
+	}
+	for _, j := range l.stuck {
+		chains = append(chains, j.watch.Sample(0).Last.Chain)
+	}
+	return chains
 }
 
 func (l *lane) troubleOf(install uint64) error {
@@ -67,12 +83,11 @@ func (l *lane) leaveBehind(j *job, why error) {
 	if !l.is(j.watch.Install) || j.ended {
 		return
 	}
-	j.stuck = true
 	l.hung = why
 	if !errors.Is(why, errEnded) { // else the call may have just begun
-		l.retry = time.Now().Add(retryMin << min(l.stuck, stuckMax))
+		l.retry = time.Now().Add(retryMin << min(len(l.stuck), stuckMax))
 	}
-	l.stuck++
+	l.stuck = append(l.stuck, j)
 }
 
 // end records the end of a job. If its call was stuck, the scorer may work again.
@@ -80,8 +95,8 @@ func (l *lane) end(j *job) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	j.ended = true
-	if j.stuck && l.is(j.watch.Install) {
-		l.stuck--
+	if i := slices.Index(l.stuck, j); i >= 0 {
+		l.stuck = slices.Delete(l.stuck, i, i+1)
 		l.retry = time.Time{}
 	}
 }

@@ -16,7 +16,7 @@ func shownFor(kind string) time.Duration {
 	switch kind {
 	case scoring.FaultPanic:
 		return 2 * time.Minute
-	case scoring.FaultNoRefusal:
+	case scoring.FaultLate, scoring.FaultNoRefusal:
 		return 15 * time.Second // longer than any tick_interval
 	default:
 		return time.Minute

@@ -3,9 +3,11 @@ package story
 import (
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -48,6 +50,7 @@ type grouper struct {
 	open   map[sortOfBurst]*burst
 	pulls  map[copyOn]*burst                      // that have not ended
 	owners map[placement.ChainID]placement.NodeID // the last one that has lost each
+	pushed map[placement.ChainID]bool             // its last hand-over was due to a pushed score
 }
 
 // decisions tells of the copies and grants, each with the event that it followed from.
@@ -55,6 +58,7 @@ func (t *teller) decisions() {
 	g := &grouper{
 		causes: t.events, active: map[*event]time.Time{}, open: map[sortOfBurst]*burst{},
 		pulls: map[copyOn]*burst{}, owners: map[placement.ChainID]placement.NodeID{},
+		pushed: map[placement.ChainID]bool{},
 	}
 	for _, e := range t.entries {
 		for i := range e.Records {
@@ -82,6 +86,9 @@ func (g *grouper) add(r *placement.Record) {
 	switch d.Kind {
 	case placement.KindGrant:
 		g.join(r)
+		delete(g.pushed, d.Chain)
+	case placement.KindHandOver:
+		g.pushed[d.Chain] = strings.Contains(d.Reason.Detail, scoring.PushedBy)
 	case placement.KindAssign, placement.KindOpenMove:
 		g.pulls[target] = g.join(r)
 	case placement.KindRelease, placement.KindExpire:
@@ -133,6 +140,9 @@ func (g *grouper) join(r *placement.Record) *burst {
 // a node that had a copy of that chain, and is still down. All else follows from the last event about it.
 func (g *grouper) causeOf(r *placement.Record) *event {
 	d := &r.Decision
+	if d.Kind == placement.KindGrant && g.pushed[d.Chain] {
+		return nil // a put is no event
+	}
 	end := sort.Search(len(g.causes), func(i int) bool { return g.causes[i].at.After(r.Wall) })
 	recent := g.causes[max(0, end-causesMax):end]
 	for i, e := range slices.Backward(recent) {

@@ -151,7 +151,9 @@ func (r *run) limited() bool {
 func (r *run) planOwners() {
 	for v := r.fork.View(); v.NodesOwn() && !r.limited(); v = r.fork.View() {
 		scored := scheduler.WithOwnerScores(r.input())
-		plan := scheduler.Owners(scheduler.OwnerInput{View: scored, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true})
+		plan := scheduler.Owners(scheduler.OwnerInput{
+			View: scored, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true,
+		})
 		standings := r.stranded.silence(simcluster.IdealStandings(&v.View, r.runs))
 		primaries := simcluster.PrimaryOpsWith(scored, r.runs, standings)
 		ops := append(simcluster.OwnerOps(plan), primaries...)

@@ -124,7 +124,8 @@ func (p *Picture) rating(w *world, v *View, c *api.Candidate, names, width, floo
 		score = fmt.Sprintf("%.2f", *c.Score)
 	}
 	why := w.against(c, w.floor(v.Chain))
-	p.add(v.Width-1, span{plain, " " + sign + " " + pad(c.Node, names) + "  "}, span{plain, string(axis)}, span{plain, "  " + score + "  " + why})
+	p.add(v.Width-1, span{plain, " " + sign + " " + pad(c.Node, names) + "  "}, span{plain, string(axis)},
+		span{plain, "  " + score + "  " + why})
 }
 
 // machine draws the page of the chosen machine: whether it may be stopped, and what it has.

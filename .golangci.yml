@@ -72,6 +72,9 @@ linters:
           allow:
             - $gostd
             - github.com/holdfast-cluster/holdfast/internal/feature$
+            - github.com/holdfast-cluster/holdfast/internal/pulls$
+            - github.com/holdfast-cluster/holdfast/internal/relief$
+            - github.com/holdfast-cluster/holdfast/internal/scoring$
             - github.com/holdfast-cluster/holdfast/internal/text/units
             - github.com/holdfast-cluster/holdfast/placement
             - github.com/holdfast-cluster/holdfast/scheduler

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -156,7 +157,7 @@ func TestScoresInAudit(t *testing.T) {
 	for i, body := range []Body{
 		NewPutScores("s", someScores(1), time.Minute), second, second.Renewal(), &ClearScores{"s"}, &ClearScores{"s"},
 	} {
-		request := Request{fmt.Sprint(i), make([]byte, HashBytes)}
+		request := Request{strconv.Itoa(i), make([]byte, HashBytes)}
 		r.batch(Batch{Ops: []Op{{Actor: actor, Request: request, Body: body}}})
 	}
 	var got []string

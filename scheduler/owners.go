@@ -170,8 +170,8 @@ func (p *ownerPass) grantVacant() {
 // firstOwnerWait is how long a new chain waits for a copy that would be a better owner.
 const firstOwnerWait = time.Second
 
-// awaitsBetterCopy reports whether the new chain c should not go to n yet. Its copies become ready at about the same
-// time. If the first were below the floor, it would keep the chain for all of owner_cooldown.
+// awaitsBetterCopy reports whether the new chain c should not go to n yet. Its holders get their copies and their
+// leases at about the same time. If the first were below the floor, it would keep the chain for all of owner_cooldown.
 func (p *ownerPass) awaitsBetterCopy(c *placement.Chain, n *placement.Node) bool {
 	if p.view.OwnerScore == nil {
 		return false
@@ -183,7 +183,7 @@ func (p *ownerPass) awaitsBetterCopy(c *placement.Chain, n *placement.Node) bool
 	}
 	return slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
 		other := p.view.Node(h.Node)
-		if h.Phase != placement.Pulling || !other.CanOwn() {
+		if !other.CanOwn() {
 			return false
 		}
 		its, _ := p.view.OwnerScore(c, other)

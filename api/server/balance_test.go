@@ -83,8 +83,8 @@ func TestBelowFloorIsSeen(t *testing.T) {
 			t.Errorf("status (-want +got):\n%s", diff)
 		}
 		o := fetch[api.Overview](t, s, "/v1/overview")
-		doing := "3 copies are below the floor: 1 waits for the cooldown to end, 2 wait for a node that is better by " +
-			"the gap. The lowest is moved on " + holder + ", with 0.25. 1 chain is in cooldown."
+		doing := "3 copies are below the floor: 1 waits for the cooldown to end, 2 wait for a node that can take " +
+			"it and is better by the gap. The lowest is moved on " + holder + ", with 0.25. 1 chain is in cooldown."
 		if len(o.Status.Findings) > 0 || o.Summary.Headline.Title != "No fault, but 3 copies are below the floor." ||
 			o.Summary.Doing.Title != "Waiting." || !strings.HasPrefix(o.Summary.Doing.Detail, doing) {
 			t.Errorf("the page says %+v, with findings %+v", o.Summary, o.Status.Findings)

@@ -92,7 +92,7 @@ func (s *Server) putScores(ctx context.Context, in *scoresWrite) (*api.ScoresPut
 		unchanged = false
 		r, err = s.submit(ctx, reason, fsm.Request{Key: x.request.Key + "/1", Hash: x.request.Hash}, put)
 	}
-	if err = cmp.Or(err, refused(r)); err != nil {
+	if err := cmp.Or(err, refused(r)); err != nil {
 		return nil, err
 	}
 	return &api.ScoresPut{

@@ -95,7 +95,8 @@ func (t *leadership) watch(ctx context.Context, ended <-chan struct{}) {
 		// It counts ticks and reads no clock, so that a pause of the process counts as one tick.
 		passed := watchEvery
 		if t.Lag != nil {
-			passed = watchEvery * starvedLag / (starvedLag + t.Lag())
+			share := float64(starvedLag) / float64(starvedLag+t.Lag())
+			passed = time.Duration(share * float64(watchEvery))
 		}
 		still := max(t.watchdog.nodes.add(passed), t.watchdog.pools.add(passed), t.watchdog.scored.add(passed))
 		if over && still >= abandonAfter {

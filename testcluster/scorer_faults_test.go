@@ -504,7 +504,7 @@ func TestPushedScoresInPool(t *testing.T) {
 }
 
 // BenchmarkFailoverWithSlowScorer measures how long the chains of a killed node have no owner, among 200 chains. It
-// runs outside a bubble, in real time.
+// runs outside a bubble, in real time. Use -benchtime 2x, because a node that dies often is quarantined.
 func BenchmarkFailoverWithSlowScorer(b *testing.B) {
 	f := &faulty{scores: scoreTable{"n1": 1, "n2": 1, "n3": 1}}
 	c := testcluster.Start(b, testcluster.Options{Nodes: 3, NoChecks: true, Config: func(_ int, cfg *agent.Config) {
@@ -523,11 +523,11 @@ func BenchmarkFailoverWithSlowScorer(b *testing.B) {
 		b.Fatal(err)
 	}
 	owns := func(node placement.NodeID) int { return c.View(c.WaitLeader()).OwnedOn(node).Len() }
-	for _, takes := range []time.Duration{0, 50 * time.Millisecond} {
+	for i, takes := range []time.Duration{0, 50 * time.Millisecond} {
 		b.Run(fmt.Sprint("call=", takes), func(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
-				victim := s.followers()[0]
+				victim := s.followers()[i]
 				f.set(f.scores, nil)
 				c.WaitFor("its share", time.Minute, func() bool { return owns("") == 0 && owns(c.ID(victim)) > 50 })
 				f.set(f.scores, func(scheduler.ChainID) { <-time.After(takes) })

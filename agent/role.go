@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -203,6 +204,38 @@ func (r *running) storeIsEmpty(last *lastRun) bool {
 	return err == nil && len(held) == 0
 }
 
+// listTimeout is how long an embedded runner may take to list its copies before the node starts.
+const listTimeout = 30 * time.Second
+
+// runnerHasAll reports whether the embedded runner lists every copy that the stored state knows on the node.
+func (r *running) runnerHasAll(last *lastRun) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
+	defer cancel()
+	held, err := r.agent.cfg.Runner.Held(ctx)
+	if err != nil {
+		r.agent.log.Warn("the embedded runner cannot list its copies", "error", err)
+		return false
+	}
+	type copyID struct {
+		chain placement.ChainID
+		epoch placement.Epoch
+	}
+	has := map[copyID]bool{}
+	for _, c := range held {
+		has[copyID{c.Chain, c.Epoch}] = true
+	}
+	all := true
+	last.state().ChainsOn(last.self().ID, func(c *placement.Chain, h *placement.Holder) bool {
+		all = all && (h.Phase != placement.Ready || has[copyID{c.ID, h.Epoch}])
+		return all
+	})
+	last.state().UnlistedCopies(last.self().ID, func(c fsm.UnlistedCopy) bool {
+		all = all && (c.Verdict == fsm.CopyDiscard || has[copyID{c.Chain, c.Epoch}])
+		return all
+	})
+	return all
+}
+
 // checkRole reports whether the node's role changes. It returns an error if that could hide data.
 func (r *running) checkRole(last *lastRun) (changes bool, err error) {
 	a := r.agent
@@ -214,6 +247,9 @@ func (r *running) checkRole(last *lastRun) (changes bool, err error) {
 	}
 	has := strings.Join(last.holdings(), ", and ")
 	switch {
+	case was == roleExternal && now == roleEmbedded && last.listed() && r.runnerHasAll(last):
+		a.log.Info("the embedded runner has all copies of the external one")
+		return true, nil
 	case has != "":
 		has = "It has " + has
 	case last.listed(), was == roleStore && r.storeIsEmpty(last):

@@ -151,6 +151,26 @@ func TestRoleChange(t *testing.T) {
 	}
 }
 
+// An embedded runner that has the copies of the external one takes its place without ForceRole.
+func TestExternalRunnerBecomesEmbedded(t *testing.T) {
+	withChanger(t, func(c *changer) {
+		c.run(roleExternal, c.create)
+		same := func(cfg *Config) {
+			c.as(roleEmbedded)(cfg)
+			cfg.Runner = &c.external
+		}
+		m := c.start(1, same)
+		defer m.stop()
+		select {
+		case <-m.Ready():
+		case <-m.done:
+			c.t.Fatal(m.err)
+		}
+		c.until("an inventory", func() bool { return c.view().Node("n1").Inventoried })
+		c.hasCopy()
+	})
+}
+
 // A drained node keeps its role for the content of a deleted chain. ForceRole gives that up, the state
 // stops offering it, and the setting does not cover the next change.
 func TestRoleChangeWithKeptVersion(t *testing.T) {

@@ -27,8 +27,9 @@ const (
 
 // codec is the CBOR configuration of log and snapshot.
 type codec struct {
-	enc cbor.UserBufferEncMode
-	dec cbor.DecMode
+	enc     cbor.UserBufferEncMode
+	dec     cbor.DecMode
+	lenient cbor.DecMode // skips the fields of later builds
 }
 
 // modes is immutable.
@@ -39,7 +40,7 @@ func newCodec() codec {
 	if err != nil {
 		panic(err) // the options are constant
 	}
-	dec, err := cbor.DecOptions{
+	strict := cbor.DecOptions{
 		DupMapKey:         cbor.DupMapKeyEnforcedAPF,
 		IndefLength:       cbor.IndefLengthForbidden,
 		TagsMd:            cbor.TagsForbidden,
@@ -48,11 +49,18 @@ func newCodec() codec {
 		UTF8:             cbor.UTF8DecodeInvalid,
 		MaxArrayElements: 1 << 20,
 		MaxMapPairs:      1 << 16,
-	}.DecMode()
+	}
+	lenient := strict
+	lenient.ExtraReturnErrors = cbor.ExtraDecErrorNone
+	return codec{enc, decMode(strict), decMode(lenient)}
+}
+
+func decMode(options cbor.DecOptions) cbor.DecMode {
+	mode, err := options.DecMode()
 	if err != nil {
 		panic(err) // the options are constant
 	}
-	return codec{enc, dec}
+	return mode
 }
 
 // batchRecord and opRecord are used only to decode a batch.

@@ -12,6 +12,9 @@ import (
 // and spec once; each chain is a sequence of numbers that refer to them. So a million
 // chains are encoded without reflection on each. Where a frame ends depends on the state
 // alone, so that equal states have equal snapshots.
+//
+// Released programs save backups of later clusters with [ReadOutline]. So a later level may add marks, fields
+// and kinds of records, but no number to the sequence of a chain.
 const (
 	frameChains = 1024 // maximum chains per frame
 	frameSpecs  = 128  // maximum different specs per frame: they may be large
@@ -168,6 +171,8 @@ type frameReader struct {
 	specs []*placement.Spec
 	at    int // number of chains decoded
 	bad   bool
+
+	lenient bool // ignore the marks of later builds
 }
 
 // next returns the next chain. It does not check the chain's id.
@@ -184,7 +189,7 @@ func (f *frameReader) next() (*placement.Chain, error) {
 		c.Content = &placement.Content{Version: placement.Revision(f.number()), Size: int64(f.number()), SHA256: word(f, f.Hashes)} //nolint:gosec // see signed
 	}
 	n := f.number()
-	if n > uint64(len(f.Numbers)) || marks > markEverReady|markContent|markAwaits {
+	if n > uint64(len(f.Numbers)) || (!f.lenient && marks > markEverReady|markContent|markAwaits) {
 		f.bad = true
 	}
 	if !f.bad && n > 0 {
@@ -209,7 +214,7 @@ func (f *frameReader) holder() placement.Holder {
 	}
 	marks := f.number()
 	h.Phase, h.Lost, h.Unconfirmed = placement.Phase(marks&markPhase), marks&markLost != 0, marks&markUnconfirmed != 0
-	f.bad = f.bad || h.Phase == 0 || marks > markPhase|markLost|markUnconfirmed
+	f.bad = f.bad || h.Phase == 0 || (!f.lenient && marks > markPhase|markLost|markUnconfirmed)
 	return h
 }
 

@@ -134,7 +134,7 @@ func (w *recordWriter) pools(t *poolTable) {
 
 func (s *loader) loadPool(body []byte) error {
 	var r poolRecord
-	if err := decodeRecord(body, &r); err != nil {
+	if err := s.decode(body, &r); err != nil {
 		return err
 	}
 	p := &placement.Pool{
@@ -147,7 +147,7 @@ func (s *loader) loadPool(body []byte) error {
 	for _, h := range r.Holds {
 		p.Holds = p.Holds.With(h.Name, h.Eligibility)
 	}
-	if err := p.Check(); err != nil {
+	if err := p.Check(); err != nil && !s.lenient {
 		return fmt.Errorf("%w: a pool cannot be read: %w", errSnapshot, err)
 	}
 	s.setPool(p)

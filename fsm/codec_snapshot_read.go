@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/tidwall/btree"
@@ -79,50 +80,82 @@ func (r *hashingReader) next(buf []byte) (recordKind, []byte, error) {
 
 // readSnapshot reads a state. It gives up as soon as that takes more than bytesMax of memory, unless that is 0.
 func readSnapshot(in io.Reader, bytesMax int64) (*state, error) {
+	l := newLoader()
+	err := readRecords(in, func(kind recordKind, body []byte) error {
+		if err := l.load(kind, body); err != nil {
+			return err
+		}
+		if bytesMax > 0 && l.chainMemory+keptMemory(l.tombstones.Len(), l.past) > bytesMax {
+			return fmt.Errorf("%w: its state takes more than %s, the limit for these servers; give them more memory, "+
+				"or first run holdfast config set state_quota=off", errSnapshot, units.FormatSize(bytesMax))
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return l.state, l.complete()
+}
+
+// ReadOutline reads and checks a snapshot of any feature level, also of a later build. The view has only its
+// header, nodes, chains, pools and workers, as far as this build knows their fields. So it serves to describe
+// and to save a snapshot, and must never be restored.
+func ReadOutline(in io.Reader) (*View, error) {
+	l := newLoader()
+	l.lenient = true
+	err := readRecords(in, func(kind recordKind, body []byte) error {
+		if slices.Contains([]recordKind{recHeader, recNode, recChains, recPool, recWorker}, kind) {
+			return l.load(kind, body)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return l.immutableView(), nil
+}
+
+// readRecords calls load for each record of a snapshot, and then checks its checksum.
+func readRecords(in io.Reader, load func(recordKind, []byte) error) error {
 	r := &hashingReader{r: bufio.NewReaderSize(in, snapshotBufSize), sum: sha256.New()}
 	magic := make([]byte, len(snapshotMagic))
 	if err := r.full(magic); err != nil {
-		return nil, err
+		return err
 	}
 	if string(magic) != snapshotMagic {
-		return nil, fmt.Errorf("%w: it is not a snapshot of this format", errSnapshot)
+		return fmt.Errorf("%w: it is not a snapshot of this format", errSnapshot)
 	}
-	l := &loader{state: newState(), names: map[placement.NodeID]placement.NodeID{}, at: map[placement.NodeID]*nodeEntry{}}
 	buf := make([]byte, 0, 64<<10)
 	for first := true; ; first = false {
 		kind, body, err := r.next(buf)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if cap(body) > cap(buf) {
 			buf = body
 		}
 		if first != (kind == recHeader) {
-			return nil, fmt.Errorf("%w: its records are out of order", errSnapshot)
+			return fmt.Errorf("%w: its records are out of order", errSnapshot)
 		}
 		if kind == recEnd {
 			break
 		}
-		if err := l.load(kind, body); err != nil {
-			return nil, err
-		}
-		if bytesMax > 0 && l.chainMemory+keptMemory(l.tombstones.Len(), l.past) > bytesMax {
-			return nil, fmt.Errorf("%w: its state takes more than %s, the limit for these servers; give them more memory, "+
-				"or first run holdfast config set state_quota=off", errSnapshot, units.FormatSize(bytesMax))
+		if err := load(kind, body); err != nil {
+			return err
 		}
 	}
 	sum := r.sum.Sum(nil)
 	got := make([]byte, len(sum))
 	if err := r.full(got); err != nil {
-		return nil, err
+		return err
 	}
 	if !bytes.Equal(got, sum) {
-		return nil, fmt.Errorf("%w: its checksum does not match", errSnapshot)
+		return fmt.Errorf("%w: its checksum does not match", errSnapshot)
 	}
 	if _, err := r.r.ReadByte(); err != io.EOF {
-		return nil, fmt.Errorf("%w: unexpected data after its end", errSnapshot)
+		return fmt.Errorf("%w: unexpected data after its end", errSnapshot)
 	}
-	return l.state, l.complete()
+	return nil
 }
 
 // loader is a state being read from a snapshot.
@@ -131,18 +164,42 @@ type loader struct {
 	head  headerRecord
 	names map[placement.NodeID]placement.NodeID // interned node ids
 	at    map[placement.NodeID]*nodeEntry       // entries of state.on
+
+	lenient bool // skip what a later build has added
+}
+
+func newLoader() *loader {
+	return &loader{
+		state: newState(), names: map[placement.NodeID]placement.NodeID{}, at: map[placement.NodeID]*nodeEntry{},
+	}
+}
+
+// decode decodes a record that [ReadOutline] needs.
+func (s *loader) decode(body []byte, rec any) error {
+	if s.lenient && modes.lenient.Unmarshal(body, rec) == nil {
+		return nil
+	}
+	return decodeRecord(body, rec)
 }
 
 // load adds one record of a snapshot to the state.
 func (s *loader) load(kind recordKind, body []byte) error {
 	switch kind {
 	case recHeader:
-		if err := decodeRecord(body, &s.head); err != nil {
+		if err := s.decode(body, &s.head); err != nil {
 			return err
+		}
+		if s.lenient {
+			s.head.Level = min(s.head.Level, Level)
 		}
 		return s.setHeader(&s.head)
 	case recNode:
-		return decodeInto(body, func(r *nodeRecord) { s.nodes.Set(s.intern(r.ID), r.node()) })
+		var r nodeRecord
+		if err := s.decode(body, &r); err != nil {
+			return err
+		}
+		s.nodes.Set(s.intern(r.ID), r.node())
+		return nil
 	case recChains:
 		return s.loadChains(body)
 	case recTombstone:
@@ -176,7 +233,12 @@ func (s *loader) load(kind recordKind, body []byte) error {
 	case recPool:
 		return s.loadPool(body)
 	case recWorker:
-		return decodeInto(body, s.loadWorker)
+		var r workerRecord
+		if err := s.decode(body, &r); err != nil {
+			return err
+		}
+		s.loadWorker(&r)
+		return nil
 	case recScores:
 		return s.loadScores(body)
 	case recFormer:
@@ -197,8 +259,8 @@ func (s *loader) loadUnlisted(x UnlistedCopy) {
 
 // loadChains adds the chains of one frame.
 func (s *loader) loadChains(body []byte) error {
-	var f frameReader
-	if err := decodeRecord(body, &f.frameRecord); err != nil {
+	f := frameReader{lenient: s.lenient}
+	if err := s.decode(body, &f.frameRecord); err != nil {
 		return err
 	}
 	for i, name := range f.Nodes {

@@ -11,6 +11,8 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
+
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -83,6 +85,55 @@ func rebuild(t *testing.T, good []byte, change func(kind recordKind, body []byte
 	sum := sha256.Sum256(out.Bytes())
 	out.Write(sum[:])
 	return out.Bytes()
+}
+
+// The outline of a snapshot must be readable if a later build has written it: with a higher level, a new field in
+// every record, and a new kind of record. Damage must still be noticed.
+func TestOutlineOfLaterBuild(t *testing.T) {
+	good := richRig(t, Level).bytes()
+	want, err := ReadSnapshot(bytes.NewReader(good))
+	if err != nil {
+		t.Fatal(err)
+	}
+	later := rebuild(t, good, func(kind recordKind, body []byte) []byte {
+		var fields map[int]cbor.RawMessage
+		if cbor.Unmarshal(body, &fields) != nil {
+			return body
+		}
+		fields[99] = cbor.RawMessage{1}
+		if kind == recHeader {
+			fields[4] = cbor.RawMessage{Level + 1}
+		}
+		body, err := modes.enc.Marshal(fields)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return body
+	})
+	later = append(later[:len(later)-1-sha256.Size], 99, 1, 0, byte(recEnd))
+	sum := sha256.Sum256(later)
+	later = append(later, sum[:]...)
+	if _, err := ReadSnapshot(bytes.NewReader(later)); err == nil {
+		t.Fatal("this build can read all of the snapshot")
+	}
+
+	got, err := ReadOutline(bytes.NewReader(later))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got.Revision != want.Revision || got.Nodes.Len() != want.Nodes.Len() || got.Chains.Len() != want.Chains.Len() {
+		t.Errorf("the outline has revision %d, %d nodes and %d chains", got.Revision, got.Nodes.Len(), got.Chains.Len())
+	}
+	want.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
+		if read := got.Chain(id); read.SHA256() != c.SHA256() || !read.Spec.Equal(c.Spec) {
+			t.Errorf("chain %s is %+v, want %+v", id, read, c)
+		}
+		return true
+	})
+	later[len(later)/2] ^= 1
+	if _, err := ReadOutline(bytes.NewReader(later)); err == nil {
+		t.Error("a damaged snapshot has an outline")
+	}
 }
 
 // A snapshot of a newer build, or one with missing records, must be refused even if its

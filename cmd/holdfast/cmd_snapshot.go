@@ -54,7 +54,7 @@ exist. It is created when the snapshot is complete and its checksum correct.`,
 	return cmd
 }
 
-// saveSnapshot writes a snapshot to a new file, and returns its state and size.
+// saveSnapshot writes a snapshot to a new file, and returns its outline and size.
 func saveSnapshot(name string, saved io.Reader) (view *fsm.View, size int64, err error) {
 	err = writeWhole(name, 0o600, os.Link, func(f *os.File) error { // a link does not replace an existing file
 		if size, err = io.Copy(f, saved); err != nil {
@@ -63,7 +63,7 @@ func saveSnapshot(name string, saved io.Reader) (view *fsm.View, size int64, err
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
 			return err
 		}
-		view, err = fsm.ReadSnapshot(f)
+		view, err = fsm.ReadOutline(f) // the servers may be newer than this program
 		return err
 	})
 	if errors.Is(err, os.ErrExist) {

@@ -126,16 +126,16 @@ func (d dir) readState(ctx context.Context, m *manifest) (*fsm.View, error) {
 	if err := check(ctx, d.snapshot(m.ID), m.Snapshot, nil); err != nil {
 		return nil, err
 	}
-	return readSnapshot(d.snapshot(m.ID))
+	return readSnapshot(d.snapshot(m.ID), fsm.ReadSnapshot)
 }
 
-func readSnapshot(path string) (*fsm.View, error) {
+func readSnapshot(path string, read func(io.Reader) (*fsm.View, error)) (*fsm.View, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return fsm.ReadSnapshot(f)
+	return read(f)
 }
 
 // List describes the backups in a directory, oldest first.

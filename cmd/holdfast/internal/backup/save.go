@@ -48,7 +48,7 @@ type saver struct {
 	SaveOptions
 	dir     dir
 	cluster *client.Client
-	state   *fsm.View
+	state   *fsm.View       // only its outline
 	last    *manifest       // the newest readable backup of this cluster; may be nil
 	durable map[string]bool // contents that last refers to, which have been synced
 	count   *counter
@@ -138,7 +138,8 @@ func (s *saver) begin(ctx context.Context) (*manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.state, err = readSnapshot(s.dir.snapshot(m.ID)); err != nil {
+	s.state, err = readSnapshot(s.dir.snapshot(m.ID), fsm.ReadOutline) // the servers may be newer than this program
+	if err != nil {
 		return nil, err
 	}
 	if mark := findMark(s.state); mark != nil {

@@ -164,6 +164,12 @@ func (v *View) RepairBudget(c *Chain, node NodeID) Verdict {
 	return v.Budget(CauseRepair, "", node)
 }
 
+// Supplied reports whether a client is bringing back the content of c, which has no live copy, as in the restore of
+// a backup. A freeze does not keep such a chain from getting holders (docs/internals/rules.md#s12).
+func (v *View) Supplied(c *Chain) bool {
+	return v.FeatureLevel >= feature.Steady && c.AwaitsContent && c.Content != nil && v.LiveCount(c) == 0
+}
+
 // mayOpen checks what applies to every new copy: restore guard, freeze, repair pause and
 // quarantine. A freeze lets open moves finish, so it does not stop a refill
 // (docs/internals/rules.md#s12).
@@ -172,7 +178,7 @@ func (v *View) mayOpen(c *Chain, cause Cause, refill bool) Verdict {
 		return verdict
 	}
 	switch {
-	case v.Freeze != nil && cause != CauseForced && !refill:
+	case v.Freeze != nil && cause != CauseForced && !refill && !(cause == CauseRepair && v.Supplied(c)):
 		return Refuse(Frozen, "frozen: %s", v.Freeze.Reason)
 	case cause == CauseRepair && v.RepairPaused(c, v.LiveCount(c)):
 		return Refuse(RepairPaused, "repair is paused: %d nodes vanished at once", len(v.RepairPause.Nodes))

@@ -154,7 +154,13 @@ func (p *pass) explain(c *placement.Chain) {
 }
 
 // explainFreeze ends the explanation if the cluster is frozen.
-func (p *pass) explainFreeze(*placement.Chain) {
+func (p *pass) explainFreeze(c *placement.Chain) {
+	if p.view.Freeze != nil && p.view.Supplied(c) {
+		p.trace.cause = placement.CauseRepair
+		p.examineRepair(c)
+		p.trace.done = true
+		return
+	}
 	p.trace.done = p.frozen() && !p.gate(GateFreeze, false, p.freezeText)
 }
 

@@ -70,6 +70,7 @@ func (p *pass) decideAll() Plan {
 	p.run(stageEnding, &a.ending, p.examineEnding)
 	p.run(stageRefill, &a.refill, p.examineRefill)
 	if p.frozen() {
+		p.assignSupplied()
 		p.ownerStage() // it only renews the scores of holders
 		return p.plan  // open moves finish, no others start (docs/internals/rules.md#s12)
 	}

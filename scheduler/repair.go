@@ -39,6 +39,18 @@ func (p *pass) repairStage() {
 	}
 }
 
+// assignSupplied is what remains of the repair stage during a freeze.
+func (p *pass) assignSupplied() {
+	for id := range after(&p.index.awaited, "") {
+		if p.filled() {
+			return
+		}
+		if p.view.Supplied(p.view.Chain(id)) {
+			p.examine(id, p.examineRepair)
+		}
+	}
+}
+
 // lastCopiesMax limits the chains that go before the cursor, since they may have no target.
 const lastCopiesMax = 100
 

@@ -30,7 +30,8 @@ type eviction struct {
 // moves, so pins, cooldowns and return bans hold. It ends, because each time a copy is placed that
 // had no place, and no copy goes back to a node that it has left.
 func (p *pass) makeRoom(c *placement.Chain, w targetQuery, than placement.NodeID) bool {
-	if p.ranker == nil || w.cause == placement.CauseForced || p.view.Config.BalanceMovesMax == 0 || p.roomWork >= roomWorkMax {
+	if p.ranker == nil || w.cause == placement.CauseForced || p.view.Config.BalanceMovesMax == 0 ||
+		p.roomWork >= roomWorkMax || p.view.Freeze != nil {
 		return false
 	}
 	nodes := p.ranker.Cramped(c.ID, w.from, than)

@@ -156,7 +156,7 @@ func (s *Supply) isLacking(v *fsm.View) bool {
 	default:
 		s.Content = *c.Content
 		s.Refusal = v.Guarded().Detail
-		if v.Freeze != nil {
+		if v.Freeze != nil && v.FeatureLevel < feature.Steady {
 			s.Refusal = "the cluster is frozen, so chains get no holders"
 		}
 		return v.LiveCount(c) == 0

@@ -54,6 +54,7 @@ func (s *step) mayBegin(d placement.Decision) error {
 	}
 	b := s.before.Chain(d.Chain)
 	alive, _, _ := count(s.before, b)
+	supplies := d.Kind == placement.KindAssign && b.AwaitsContent && b.Content != nil && s.before.LiveCount(b) == 0
 	refills := b.MoveByID(d.Move) != nil
 	if asked, ok := s.op.Body.(*fsm.Decide); ok {
 		if m := b.MoveByID(asked.Decision.Move); m != nil && m.Mode == placement.EvictFirst && m.ToEpoch == 0 {
@@ -63,7 +64,7 @@ func (s *step) mayBegin(d placement.Decision) error {
 	switch {
 	case s.before.RestoreGuard != nil:
 		return fmt.Errorf("restore-guard: %s of chain %s is accepted while a restore waits for %v", d.Kind, d.Chain, s.before.RestoreGuard)
-	case s.before.Freeze != nil && d.Cause != placement.CauseForced && !refills:
+	case s.before.Freeze != nil && d.Cause != placement.CauseForced && !refills && !supplies:
 		return fmt.Errorf("freeze: %s %s of chain %s is accepted while frozen", d.Cause, d.Kind, d.Chain)
 	case s.before.RepairPause != nil && d.Cause == placement.CauseRepair && b.MoveByID(d.Move) == nil && b.EverReady && alive != 1:
 		return fmt.Errorf("repair-pause: chain %s, with %d live copies, is repaired during a repair pause", d.Chain, alive)

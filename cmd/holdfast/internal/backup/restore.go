@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -194,7 +195,7 @@ func (r *restorer) checkCluster(v *fsm.View) error {
 		v.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool { first = string(id); return p.Deleted })
 		return api.NewProblem(api.Exists, "cluster %s is not empty: it has pool %q, which the restore would replace. "+
 			"Restore into a new cluster, or run holdfast pool delete first", v.ClusterName, first)
-	case v.Freeze != nil && r.manifest.info().Contents > 0:
+	case v.Freeze != nil && v.FeatureLevel < feature.Steady && r.manifest.info().Contents > 0:
 		return api.NewProblem(api.Frozen, "the cluster is frozen, so no chain gets a node for its content: run holdfast thaw")
 	case r.saved.FeatureLevel > v.FeatureLevel:
 		return api.NewProblem(api.Unsupported,

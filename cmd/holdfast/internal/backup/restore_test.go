@@ -231,10 +231,6 @@ func TestRestoreWithUnmetRequirement(t *testing.T) {
 		w.spec("picky", api.Spec{})
 		_, err = w.api.Freeze(t.Context(), time.Minute, "test")
 		must(t, err)
-		_, err = w.tryRestore()
-		wantError(t, err, "holdfast thaw")
-		_, err = w.api.Thaw(t.Context(), "test")
-		must(t, err)
 		w.restore()
 		w.want("picky", "picky")
 	})
@@ -318,6 +314,31 @@ func TestRestoreLargeContents(t *testing.T) {
 		must(w.t, err)
 		for _, id := range ids {
 			w.want(id, text)
+		}
+	})
+}
+
+// S12: a backup can be restored into a frozen cluster, which stays frozen.
+func TestRestoreIntoFrozenCluster(t *testing.T) {
+	t.Parallel()
+	dir, large := t.TempDir(), strings.Repeat("large", 400_000)
+	run(t, dir, testcluster.Options{}, func(w *world) {
+		w.create("small", "small", api.Spec{})
+		w.create("large", large, api.Spec{})
+		w.save()
+	})
+	run(t, dir, testcluster.Options{}, func(w *world) {
+		_, err := w.api.Freeze(w.t.Context(), 0, "test")
+		must(w.t, err)
+		if why := w.restore().OneByOne; why != "" {
+			w.t.Errorf("the contents went one by one: %s", why)
+		}
+		w.want("small", "small")
+		w.want("large", large)
+		w.spec("new", api.Spec{})
+		w.Advance(time.Minute)
+		if v := w.View(w.WaitLeader()); v.Freeze == nil || len(v.Chain("new").Holders) > 0 {
+			w.t.Errorf("the freeze is %+v, and a new chain has the holders %+v", v.Freeze, v.Chain("new").Holders)
 		}
 	})
 }

@@ -72,13 +72,22 @@ func TestRestoreExplainsSingleUploads(t *testing.T) {
 	run(t, dir, testcluster.Options{}, func(w *world) {
 		t, opts := w.t, w.confirmed()
 		opts.Progress = atStart("restoring", func() {
-			_, err := w.api.Freeze(t.Context(), time.Minute, "test")
-			must(t, err)
+			for _, i := range w.Nodes() { // no node takes a copy for a minute
+				_, err := w.api.Cordon(t.Context(), string(w.ID(i)), "test")
+				must(t, err)
+			}
+			time.AfterFunc(time.Minute, func() {
+				for _, i := range w.Nodes() {
+					if _, err := w.api.Uncordon(t.Context(), string(w.ID(i)), "test"); err != nil {
+						t.Error(err)
+					}
+				}
+			})
 		})
 		opts.Wait = 2 * time.Minute
 		done, err := backup.Restore(t.Context(), w.api, dir, opts)
 		must(t, err)
-		if !strings.Contains(done.OneByOne, "frozen") {
+		if !strings.Contains(done.OneByOne, "too few disks") {
 			t.Errorf("the reason is %q", done.OneByOne)
 		}
 		w.want("a", "text")
@@ -125,9 +134,6 @@ func TestSupplyChangesNoContent(t *testing.T) {
 		supply("unknown", "", api.UnknownChain, "unknown")
 		supply("p-0", "", api.Invalid, "pool")
 		_, err = w.api.Freeze(t.Context(), time.Hour, "test")
-		must(t, err)
-		supply("lost", "lost", api.TooFewHolders, "frozen")
-		_, err = w.api.Thaw(t.Context(), "test")
 		must(t, err)
 		supply("lost", "lost", "", "")
 		supply("lost", "lost", "", "")

@@ -41,7 +41,8 @@ func (l *Log) add(install uint64, faults []scoring.Fault) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.forget(install); install != l.install {
+	l.forget(install)
+	if install != l.install {
 		return
 	}
 	for _, f := range faults {

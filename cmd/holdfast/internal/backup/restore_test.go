@@ -307,8 +307,7 @@ func TestRestoreLargeContents(t *testing.T) {
 		_, err := backup.Restore(ctx, w.api, dir, opts)
 		wantError(w.t, err, "repeat the command")
 		opts.Progress = atStart("restoring", func() { // the scheduler then sees all uploads at once
-			_, err := w.api.Freeze(w.t.Context(), 2*time.Second, "test")
-			must(w.t, err)
+			w.cordonAll(2 * time.Second)
 		})
 		_, err = backup.Restore(w.t.Context(), w.api, dir, opts)
 		must(w.t, err)

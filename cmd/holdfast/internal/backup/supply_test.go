@@ -71,19 +71,7 @@ func TestRestoreExplainsSingleUploads(t *testing.T) {
 	})
 	run(t, dir, testcluster.Options{}, func(w *world) {
 		t, opts := w.t, w.confirmed()
-		opts.Progress = atStart("restoring", func() {
-			for _, i := range w.Nodes() { // no node takes a copy for a minute
-				_, err := w.api.Cordon(t.Context(), string(w.ID(i)), "test")
-				must(t, err)
-			}
-			time.AfterFunc(time.Minute, func() {
-				for _, i := range w.Nodes() {
-					if _, err := w.api.Uncordon(t.Context(), string(w.ID(i)), "test"); err != nil {
-						t.Error(err)
-					}
-				}
-			})
-		})
+		opts.Progress = atStart("restoring", func() { w.cordonAll(time.Minute) })
 		opts.Wait = 2 * time.Minute
 		done, err := backup.Restore(t.Context(), w.api, dir, opts)
 		must(t, err)
@@ -142,6 +130,21 @@ func TestSupplyChangesNoContent(t *testing.T) {
 		w.want("written", "newer")
 		if lost, wrong := w.chain("lost"), w.chain("wrong"); lost.Content.Version != version || len(wrong.Holders) > 0 {
 			t.Errorf("the chains are %+v and %+v", lost, wrong)
+		}
+	})
+}
+
+// cordonAll keeps all nodes from taking copies for some time.
+func (w *world) cordonAll(d time.Duration) {
+	for _, i := range w.Nodes() {
+		_, err := w.api.Cordon(w.t.Context(), string(w.ID(i)), "test")
+		must(w.t, err)
+	}
+	time.AfterFunc(d, func() {
+		for _, i := range w.Nodes() {
+			if _, err := w.api.Uncordon(w.t.Context(), string(w.ID(i)), "test"); err != nil {
+				w.t.Error(err)
+			}
 		}
 	})
 }

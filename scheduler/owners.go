@@ -248,7 +248,8 @@ func reachesFloor(v *placement.View, c *placement.Chain, n *placement.Node) bool
 // shunnedSample is how many chains of a node decide whether it is shunned.
 const shunnedSample = 32
 
-// shunned reports whether n owns nothing, and seems to be below the floor for all of its chains. It then has no share.
+// shunned reports whether n owns nothing, and seems to be below the floor for all of its chains. It then has
+// no share. Otherwise the other nodes would exceed theirs, and every pass would search all their chains in vain.
 func (p *ownerPass) shunned(n *placement.Node) bool {
 	if p.view.OwnerScore == nil || p.count(n) > 0 {
 		return false

@@ -268,7 +268,9 @@ func TestOwnersBalanceAroundLowNode(t *testing.T) {
 	f := newScoredFleet(t, 3)
 	f.create(placement.Spec{}, "c", 25, "n1", "n2", "n3")
 	f.push(time.Hour, append(rowsOf("*", 0.1, 0.9, 0.1), rowsOf("c00000", 0.9, 0.1, 0.1)...))
-	f.run(time.Minute)
+	if balanced := f.run(3 * time.Minute); balanced > 0 {
+		t.Errorf("balance has handed %d chains to nodes below the floor", balanced)
+	}
 	f.owns(0, 1, 24, 0)
 	f.push(time.Hour, append(rowsOf("*", 0.1, 0.9, 0.9), rowsOf("c00000", 0.9, 0.1, 0.1)...))
 	f.run(5 * time.Minute)

@@ -139,14 +139,13 @@ func TestClusterRestoreCanBeRepeated(t *testing.T) {
 			c := startConsole(t, testcluster.Options{Nodes: 1})
 			line := "backup restore " + dir + " --confirm CLUSTER --reason fire"
 			c.do("freeze")
-			c.fails(line, "holdfast thaw")
-			c.do("thaw")
 			c.fails("backup restore "+dir, "state_quota auto ->", "would set content_size_max to 5")
 			cut = c.killAfter(writes, line)
 			if cut {
 				c.do(line)
 			}
 			c.do("content get shop", "first")
+			c.check(c.state().Freeze != nil, "the freeze has ended")
 			c.check(c.state().Config.ContentSizeMax == 2, "a setting stays changed")
 			c.do("audit -o wide", "restore-snapshot", "restore of backup", "fire")
 			c.fails(line, "has ended")
@@ -296,7 +295,7 @@ func TestStatusFindsUnfinishedRestore(t *testing.T) {
 	}
 }
 
-// A freeze keeps a restore only from storing contents, so it is no obstacle to a backup without any.
+// A freeze is no obstacle to the restore of a backup without contents either.
 func TestFrozenClusterTakesBackupWithoutContents(t *testing.T) {
 	dir := t.TempDir() + "/backup"
 	synctest.Test(t, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -142,7 +143,7 @@ func (m *machines) writer(prefix string) (stop func() []string) {
 // feature level ahead, while chains are written. The level stays until the last node is
 // upgraded, and a downgrade is possible until then. Afterwards the old build refuses to
 // run: with a data directory of the new level, when it joins, and when it reads a snapshot.
-// No acknowledged write is lost.
+// It can still save a snapshot and a backup. No acknowledged write is lost.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	next := nextBinary(t)
@@ -182,9 +183,15 @@ func TestRollingUpgrade(t *testing.T) {
 
 	newer := fmt.Sprintf("feature level %d", fsm.Level+1)
 	saved := filepath.Join(t.TempDir(), "newer.snap")
-	out, err := m.holdfast("snapshot", "save", saved) // m.bin: the old build
+	backup := filepath.Join(t.TempDir(), "backup")
+	m.must("snapshot", "save", saved) // m.bin: the old build
+	m.must("backup", "save", backup)
+	out, err := m.holdfast("snapshot", "inspect", saved)
 	if err == nil || !strings.Contains(err.Error(), newer) || !strings.Contains(err.Error(), "upgrade") {
-		t.Errorf("the old build saved a snapshot of %s: %s, %v", newer, out, err)
+		t.Errorf("the old build has read all of a snapshot of %s: %s, %v", newer, out, err)
+	}
+	if out, err := exec.CommandContext(t.Context(), next, "backup", "verify", backup).CombinedOutput(); err != nil {
+		t.Errorf("the new build cannot use the backup of the old one: %s, %v", out, err)
 	}
 	m.kill(3)
 	m.bins[3] = m.bin

@@ -15,7 +15,7 @@ func TestWatchCountsWorkingTime(t *testing.T) {
 		term.watchdog.nodes.wait()
 		term.watchdog.pools.wait()
 		term.watchdog.scored.wait()
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour) // of simulated time, as below; a pass that waits never stalls
 		term.watchdog.nodes.step()
 		time.Sleep(4*stallAfter - time.Second)
 		if why := term.watchdog.whyStalled(); why != "" {

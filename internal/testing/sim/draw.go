@@ -39,6 +39,11 @@ func (w *World) draw() {
 // seed leaves out some kinds of faults and triples others, because one fault can hide
 // the effect of another.
 func (w *World) chance(kind string, n int) bool {
+	if w.scripted[kind] > 0 {
+		w.scripted[kind]--
+		w.note("%s", kind)
+		return true
+	}
 	if w.healed || w.Quiet {
 		return false
 	}

@@ -169,7 +169,8 @@ const turnsMax = 20
 // with a candidate gets an owner within a few turns, and what a dead process owned is free once
 // leaseMax has passed. That is the longest lease in the state that the leader acted on: the turn
 // itself may have shortened it. What a leader has proposed may be late, so the turns count from
-// the last proposal that was not.
+// the last proposal that was not. If the outcome of an entry about the process was unknown, its lease
+// expires in the pass after the one that has learned it (docs/internals/rules.md#o4).
 func (w *World) noOrphans(leaseMax time.Duration) error {
 	v := w.Machine.View()
 	if v.Owners == nil || len(w.late) > 0 {
@@ -200,7 +201,8 @@ func (w *World) noOrphans(leaseMax time.Duration) error {
 		if _, seen := w.dead[process]; !seen {
 			w.dead[process] = w.Clock
 		}
-		if gone := w.Clock.Sub(max(w.dead[process], w.steady)); gone > leaseMax {
+		gone := w.Clock.Sub(max(w.dead[process], w.steady))
+		if gone > leaseMax && !w.leader.JustLearned(process) {
 			failed = fmt.Errorf("no-orphaned-chain: process %d of node %s ended %v ago and owns %d chains", process, lease.Node, gone, lease.Chains)
 		}
 		return failed == nil

@@ -29,6 +29,7 @@ import (
 //	pulls n1 take=6m | fail | well
 //	reports n1 stuck | free       its reports are held back, or are not
 //	plans stuck | free            the same for the leader's plans
+//	fault proposal lost times=2   a fault of the random histories strikes at its next chances
 //	arrive                        the oldest batch that is stuck reaches the log
 //	leader-change [commits]       what the old one appended is committed first
 //	scores n1=0.1 n2=0.9          what a scorer thinks of the nodes, for any chain
@@ -100,6 +101,15 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) error {
 	case "show":
 		s.shows = s.picture()
 		return nil
+	case "fault":
+		times := 0
+		d.ScanArgs(t, "times", &times)
+		var words []string
+		for _, a := range d.CmdArgs[:len(d.CmdArgs)-1] {
+			words = append(words, a.Key)
+		}
+		s.scripted[strings.Join(words, " ")] = times
+		return nil
 	case "scores":
 		scores := map[placement.NodeID]float64{}
 		for _, a := range d.CmdArgs {
@@ -130,6 +140,7 @@ func (s *script) begin(t *testing.T, d *datadriven.TestData) error {
 	d.MaybeScanArgs(t, "capacity", &capacity)
 	s.World = New(Options{Nodes: nodes, Quiet: true, Trace: true})
 	s.sampled = 1
+	s.scripted = map[string]int{}
 	s.scorers.Install(nil)
 	s.read = 0
 	for i, n := range s.nodes {

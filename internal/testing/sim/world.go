@@ -50,6 +50,7 @@ type World struct {
 	deliveries    []delivery     // reports on their way to the log
 	late          []fsm.Batch    // batches that reach the log later than they were made
 	rates         map[string]int // how often a kind of fault occurs, see chance
+	scripted      map[string]int // how many more times a kind of fault strikes for certain, in a script
 	healed        bool           // in the liveness phase: no more faults
 	holds         bool           // the leader's plans are held back, in a script
 	made          int            // chains ever created

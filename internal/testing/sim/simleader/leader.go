@@ -33,6 +33,9 @@ type Leader struct {
 	appended *reconcile.Proposal // in the log, and not yet committed
 	awaited  bool                // the leader has not given up on appended
 	inPass   bool                // the last turn has ended before its pass
+
+	doubted []fsm.Op // of entries with an unknown outcome, until a later entry is committed
+	cleared []fsm.Op // those that were doubted until an entry of the last pass
 }
 
 // New returns the leader of a term that begins.
@@ -61,6 +64,7 @@ func (l *Leader) Turn() bool {
 	if l.inPass && !l.finishPass() {
 		return false
 	}
+	l.cleared = nil
 	l.inPass = !l.finishPass()
 	return !l.inPass
 }
@@ -89,14 +93,31 @@ func (l *Leader) propose(p *reconcile.Proposal) bool {
 			return false
 		}
 	default:
-		l.Settle(p, l.log.Commit(p.Batch), nil)
+		l.settle(p, l.log.Commit(p.Batch), nil)
 		if anyTime && l.log.Chance("plan repeated", 50) {
 			l.log.Late(p.Batch)
 		}
 		return true
 	}
-	l.Settle(p, nil, errUnknown)
+	l.settle(p, nil, errUnknown)
 	return false
+}
+
+// settle tells the leader the outcome of an entry.
+func (l *Leader) settle(p *reconcile.Proposal, results []fsm.Result, err error) {
+	l.Settle(p, results, err)
+	if err != nil {
+		l.doubted = append(l.doubted, p.Ops...)
+		return
+	}
+	l.cleared = append(l.cleared, l.doubted...)
+	l.doubted = nil
+}
+
+// JustLearned reports whether it took an entry of the last pass to learn the outcome of an earlier one about a
+// process. The leader could not propose the expiry of its lease before that.
+func (l *Leader) JustLearned(process placement.Incarnation) bool {
+	return slices.ContainsFunc(l.cleared, func(op fsm.Op) bool { return judged(op) == process })
 }
 
 // judged returns the process whose state or lease an operation changes, or 0.
@@ -129,6 +150,6 @@ func (l *Leader) Flush() {
 	l.appended = nil
 	results := l.log.Commit(p.Batch)
 	if l.awaited {
-		l.Settle(p, results, nil)
+		l.settle(p, results, nil)
 	}
 }

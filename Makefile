@@ -3,8 +3,8 @@
 GO       ?= go
 TAGS     ?= hashicorpmetrics
 PKGS     ?= ./...
-# For make sim: SEED=7 repeats one run, SEEDS=n runs n new seeds. The default is what CI
-# runs.
+# For make sim and make forecasts: SEED=7 repeats one run, SEEDS=n runs n new seeds. Without
+# either, make sim runs the seeds of make sweep.
 SEED     ?=
 SEEDS    ?=
 # The number of cases per property test, and the duration of each fuzz target.
@@ -269,8 +269,8 @@ sim-replicas: ## simulate chains with acks with faults; SEEDS=n tries n new hist
 model-check: ## check the model of chains with acks for DURATION, in larger worlds
 	GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Schedules|EveryState' ./internal/testing/replicamodel -long $(DURATION)
 
-forecasts: ## compare plan and can-stop with what happens in SEEDS=200 clusters
-	HOLDFAST_FORECASTS=$(or $(SEEDS),200) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -v -run ForecastsComeTrue ./testcluster
+forecasts: ## compare plan and can-stop with what happens in SEEDS=200 new clusters
+	HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(or $(SEEDS),200) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -v -run ForecastsComeTrue ./testcluster
 
 properties: ## try each property CHECKS times (default 2000), with new seeds
 	$(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(call tests_with,pgregory.net/rapid)) -rapid.checks=$(CHECKS)

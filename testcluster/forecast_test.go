@@ -3,9 +3,7 @@ package testcluster_test
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,21 +11,24 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // What plan and can-stop say about a random loss in a random cluster must agree with what happens when
-// those machines are switched off: they may neither reassure nor warn falsely. `make forecasts` tries 200.
+// those machines are switched off: they may neither reassure nor warn falsely. `make forecasts` tries new seeds.
 func TestForecastsComeTrue(t *testing.T) {
 	t.Parallel()
-	seeds, err := strconv.ParseInt(cmp.Or(os.Getenv("HOLDFAST_FORECASTS"), "3"), 10, 64)
-	if err != nil {
-		t.Fatal(err)
+	first, count := sweep.Asked(t)
+	if count == 0 {
+		first, count = 0, 3
 	}
 	if testing.Short() {
-		seeds = 1
+		count = 1
 	}
-	for seed := range seeds {
+	t.Logf("seeds %d to %d; one repeats with: make forecasts SEED=n", first, first+count-1)
+	for i := range count {
+		seed := int64(first + i)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { startMixed(t, seed).checkForecasts() })

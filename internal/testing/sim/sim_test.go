@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -26,12 +25,11 @@ const swept = 3900
 // every operation, and at the end the cluster must heal and be quiet.
 // HOLDFAST_SEED=n repeats one seed, HOLDFAST_SEEDS=n tries n from a random one on.
 func TestSim(t *testing.T) {
-	first, count, failed := uint64(1), uint64(sweep.Seeds(30, swept)), regressions(t)
-	if n, ok := number(t, "HOLDFAST_SEEDS"); ok {
-		first, count, failed = rand.Uint64N(1<<62), n, nil
-	}
-	if n, ok := number(t, "HOLDFAST_SEED"); ok {
-		first, count, failed = n, 1, nil
+	var failed []uint64
+	first, count := sweep.Asked(t)
+	if count == 0 {
+		first, count = 1, uint64(sweep.Seeds(30, swept))
+		failed = regressions(t)
 	}
 	t.Logf("seeds %v, then %d to %d; one repeats with: make sim SEED=n", failed, first, first+count-1)
 	all := slices.Clone(failed)
@@ -193,18 +191,4 @@ func regressions(t *testing.T) []uint64 {
 		list = append(list, n)
 	}
 	return list
-}
-
-// number reads an environment variable.
-func number(t *testing.T, name string) (uint64, bool) {
-	t.Helper()
-	s := os.Getenv(name)
-	if s == "" {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return n, true
 }

@@ -3,7 +3,9 @@
 package sweep
 
 import (
+	"math/rand/v2"
 	"os"
+	"strconv"
 	"testing"
 )
 
@@ -19,6 +21,31 @@ func Seeds(few, all int64) int64 {
 		return all
 	}
 	return few
+}
+
+// Asked returns the seeds that make was asked for: with SEED=n that one, and with SEEDS=n that many from a random
+// one on. If it was asked for none, count is 0.
+func Asked(t testing.TB) (first, count uint64) {
+	t.Helper()
+	if seed, ok := Number(t, "HOLDFAST_SEED"); ok {
+		return seed, 1
+	}
+	count, _ = Number(t, "HOLDFAST_SEEDS")
+	return rand.Uint64N(1 << 62), count
+}
+
+// Number returns the value of an environment variable, and whether it has one.
+func Number(t testing.TB, name string) (uint64, bool) {
+	t.Helper()
+	text := os.Getenv(name)
+	if text == "" {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return n, true
 }
 
 // Long leaves a test that takes seconds of processor time to `make sweep` and `make race`.

@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -21,24 +19,15 @@ import (
 // faulty is how long faults strike in one run.
 const faulty = 10 * time.Minute
 
-func number(t *testing.T, name string) (uint64, bool) {
-	text := os.Getenv(name)
-	n, err := strconv.ParseUint(text, 10, 64)
-	if text != "" && err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return n, text != ""
-}
-
 // In seeded histories with faults, no chain of a pool with on_silence stop may ever have two owners, no
 // token may go back, and at the end every chain must have an owner. HOLDFAST_SEED=n repeats one seed, and
 // HOLDFAST_DAYS=n simulates that many days with faults, from a random seed on.
 func TestSimPools(t *testing.T) {
 	first, count := uint64(1), uint64(sweep.Seeds(4, 150))
-	if days, ok := number(t, "HOLDFAST_DAYS"); ok {
+	if days, ok := sweep.Number(t, "HOLDFAST_DAYS"); ok {
 		first, count = rand.Uint64N(1<<62), days*uint64(24*time.Hour/faulty)
 	}
-	if seed, ok := number(t, "HOLDFAST_SEED"); ok {
+	if seed, ok := sweep.Number(t, "HOLDFAST_SEED"); ok {
 		first, count = seed, 1
 	}
 	sum, failed := simulate(first, count)

@@ -265,7 +265,7 @@ func (a *Agent) assemble() (*running, error) {
 		RenewalsLate: func() time.Duration { return r.node.WorkerBacklog().Late }, WorkerLateness: r.node.WorkerLateness,
 		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
 		CatchingUp: b.catchingUp,
-		LateVoters: r.node.LateVoters,
+		LateVoters: r.node.LateVoters, RecordedSpecs: r.node.RecordedSpecs,
 		LastProbed: r.node.LastProbed, FixedHeartbeat: cfg.Profile != "" && cfg.Profile != cluster.ProfileAuto,
 		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
 	}

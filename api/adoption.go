@@ -5,11 +5,12 @@ package api
 type AdoptRequest struct {
 	Node    NullString `json:"node" required:"false"`    // only chains that this node has a copy of; if copies differ, its copy is used
 	Prefix  NullString `json:"prefix" required:"false"`  // only chains whose id has this prefix
-	Desired *int       `json:"desired" required:"false"` // null: the number of existing copies
+	Desired *int       `json:"desired" required:"false"` // null: as recorded, or else the number of existing copies
 	DryRun  bool       `json:"dry_run" required:"false"` // change nothing, but show what the scheduler would do
 	After   NullString `json:"after" required:"false"`   // next of the previous page
 	Reason  NullString `json:"reason" required:"false"`
-	// Acks is for the copies of adapters, which do not record it. Default: 1, or 0 if only one node has an adapter.
+	// Acks is for the copies of adapters. Default: what their nodes have recorded; without a record 1, or 0 if
+	// only one node has an adapter.
 	Acks *int `json:"acks,omitempty" required:"false"`
 }
 
@@ -34,8 +35,13 @@ type AdoptedChain struct {
 	Desired int        `json:"desired"` // 0 with a code
 	Code    NullString `json:"code"`    // why it is refused
 	Detail  NullString `json:"detail"`
-	// Acks is set for the copies of adapters. Such a chain has no labels, and waits for a grant.
+	// Acks is set for the copies of adapters. Such a chain waits for a grant.
 	Acks *int `json:"acks,omitempty" required:"false"`
+	// Spec is the last one that the nodes have recorded for the copies of adapters, with the request's desired and
+	// acks. Without it, the chain has no labels and no other settings.
+	Spec *Spec `json:"spec,omitempty" required:"false"`
+	// Warnings say what is doubtful about the spec, such as a port that another chain has.
+	Warnings []string `json:"warnings,omitempty" required:"false"`
 }
 
 // ForecastChainsMax limits the chains of a forecast, which is computed on the leader.

@@ -68,6 +68,10 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 		parts.run("holder loop", n.holder.Run)
 	}
 	if n.driver != nil {
+		parts.run("specs of copies", func(ctx context.Context) error {
+			n.driver.Record(ctx, dir)
+			return nil
+		})
 		parts.run("adapter", n.driver.Run)
 	}
 	if n.owners != nil {
@@ -191,6 +195,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodCheck:     rpc.Handle(n.answerCheck),
 			rpc.MethodLoad:      rpc.Handle(n.answerLoads),
 			rpc.MethodSync:      rpc.Handle(n.answerSync),
+			rpc.MethodSpecs:     rpc.Handle(n.answerSpecs),
 			standings.Method:    rpc.Handle(n.answerStandings),
 			driver.RenewMethod:  rpc.Handle(n.answerRenewals),
 			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),

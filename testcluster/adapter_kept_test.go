@@ -141,7 +141,9 @@ func (d *databases) awaitVersion(state string, nodes int) (found api.Version) {
 func (d *databases) loseEveryLog(joining []int) {
 	d.t.Helper()
 	for _, i := range d.Nodes() {
-		d.powerOff(i)
+		if d.Running(i) {
+			d.powerOff(i)
+		}
 		d.set(i, 0)
 	}
 	d.drill.alone = d.Len() + 1

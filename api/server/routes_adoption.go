@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -61,8 +62,14 @@ func (s *Server) adoptedFrom(from api.NullString) (placement.NodeID, error) {
 type selection struct {
 	node    placement.NodeID // "": any
 	prefix  string
-	desired int // 0: the number of existing copies
-	acks    int // for the copies of adapters
+	desired int // 0: as recorded, or else the number of existing copies
+
+	// The rest is for the copies of adapters.
+	acks      int
+	acksGiven bool // acks also replaces recorded ones
+	records   func(placement.NodeID) recorded
+	ports     map[nodePort]placement.ChainID // who has the ports that adopted chains need
+	reader    *expressionReader              // takes conditions verbatim, as they are recorded
 }
 
 // adoptChains creates chains for reported copies. It does not use the idempotency key: a retry
@@ -85,6 +92,9 @@ func (s *Server) adoptChains(ctx context.Context, _ *WriteParams) (*api.Adoption
 	if err != nil {
 		return nil, err
 	}
+	sel.records = s.askOnce(ctx)
+	sel.ports = map[nodePort]placement.ChainID{}
+	sel.reader = s.expressionReader(true)
 	out := &api.Adoption{Chains: []api.AdoptedChain{}}
 	size := 0
 	sel.each(v, firstAfter(sel.prefix, string(body.After)), func(c api.AdoptedChain) bool {
@@ -92,7 +102,8 @@ func (s *Server) adoptChains(ctx context.Context, _ *WriteParams) (*api.Adoption
 			out.Next = api.NullString(out.Chains[n-1].ID)
 			return false
 		}
-		size += 256 + len(c.ID) + len(c.Detail) + len(strings.Join(c.Nodes, "  "))
+		text, _ := json.Marshal(c) // what cannot be encoded fails with the answer
+		size += len(text)
 		out.Chains = append(out.Chains, c)
 		return true
 	})
@@ -122,6 +133,7 @@ func (s *Server) readSelection(v *fsm.View, body *api.AdoptRequest) (sel selecti
 	sel.acks = defaultAcks(v, sel.desired)
 	if body.Acks != nil {
 		sel.acks = *body.Acks
+		sel.acksGiven = true
 		if most := cmp.Or(sel.desired, placement.DesiredMax) - 1; sel.acks < 0 || sel.acks > most {
 			return sel, api.InvalidField("acks", "acks: %d is not within 0..%d, one less than desired", sel.acks, most)
 		}
@@ -178,8 +190,7 @@ func (sel *selection) describe(v *fsm.View, id placement.ChainID, all []fsm.Unli
 			out.Desired = min(len(copies), placement.DesiredMax)
 		}
 		if copies[0].Data != "" {
-			out.Acks = &sel.acks
-			out.Desired = max(out.Desired, sel.acks+1)
+			sel.describeDatabase(v, &out, copies)
 		}
 	} else {
 		copies = all
@@ -196,6 +207,9 @@ func (sel *selection) describe(v *fsm.View, id placement.ChainID, all []fsm.Unli
 func (sel *selection) item(c *api.AdoptedChain) api.BatchItem {
 	item := api.BatchItem{ID: c.ID, From: api.NullString(sel.node), Spec: api.Spec{Desired: &c.Desired}}
 	item.Spec.Acks = c.Acks
+	if c.Spec != nil {
+		item.Spec = *c.Spec
+	}
 	if c.SHA256 == "" && c.Acks == nil {
 		item.Spec.SizeBytes = &c.Size
 	}
@@ -212,7 +226,7 @@ func (s *Server) adopt(ctx context.Context, reason string, sel *selection, chain
 		}
 	}
 	results := make([]api.BatchResult, len(items))
-	err := s.putEntries(ctx, reason, fsm.Request{}, splitBatch(s.expressionReader(false), items, true, results), results)
+	err := s.putEntries(ctx, reason, fsm.Request{}, splitBatch(sel.reader, items, true, results), results)
 	for i, r := range results {
 		if c := &chains[at[i]]; r.Code != "" {
 			c.Code, c.Detail, c.Desired = r.Code, r.Detail, 0
@@ -241,7 +255,7 @@ func (s *Server) afterwards(ctx context.Context, v *fsm.View, sel *selection) (*
 	defer release()
 	var ids []placement.ChainID
 	var puts []fsm.Body
-	for _, entry := range splitBatch(s.expressionReader(false), items, true, make([]api.BatchResult, len(items))) {
+	for _, entry := range splitBatch(sel.reader, items, true, make([]api.BatchResult, len(items))) {
 		puts = append(puts, &fsm.PutChains{Items: entry.items})
 		for i := range entry.items {
 			ids = append(ids, entry.items[i].Chain)

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/api/ui"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/driver"
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	scorerguard "github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -171,6 +172,8 @@ type Config struct {
 	WorkerLateness func() time.Duration
 	// Standings returns what nodes have told the leader about their copies of chains with acks. Optional.
 	Standings func() placement.Standings
+	// RecordedSpecs asks a node for the last specs that it has seen for the copies of its adapter. Optional.
+	RecordedSpecs func(context.Context, placement.NodeID) ([]*driver.Record, error)
 	// TakeVote makes a running node a standby before it is removed, or refuses. It works only on the
 	// leader. nil: the node keeps its vote until it is removed.
 	TakeVote func(context.Context, *placement.Node) error

@@ -14,6 +14,7 @@
 //	program     last run of the program that the agent supervises, and whether it has ended
 //	role        what manages the node's copies: the built-in store, a runner or an adapter
 //	content-label  the label of the node's content directory, which has it in its file "label"
+//	specs/      a file for each copy of an adapter, with its chain's last spec; damage is ignored
 //
 // Every file is one line of text and a checksum. It is replaced atomically: written to a
 // temporary file, synced, renamed, and the directory synced. After a crash, it has either

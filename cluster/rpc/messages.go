@@ -28,6 +28,7 @@ const (
 	MethodCheck     = "check-service" // makes the health check of another node's service
 	MethodLoad      = "load"          // the loads of chains on a node
 	MethodSync      = "sync"          // a batch of requests of workers
+	MethodSpecs     = "specs"         // what a node has recorded of its adapter's copies
 
 	// MethodJoinNonVoter is MethodJoin for a new node that must not vote. A build that would give it a
 	// vote does not know the method.
@@ -48,7 +49,7 @@ func bytesMax(method string) int {
 	switch method {
 	case MethodPledge:
 		return PledgeBytesMax
-	case MethodReport, MethodHistory, MethodSync:
+	case MethodReport, MethodHistory, MethodSync, MethodSpecs:
 		return transport.RPCBodyMax
 	}
 	return CallBytesMax

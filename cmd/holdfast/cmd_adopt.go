@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
+	"github.com/holdfast-cluster/holdfast/internal/text/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -57,17 +58,19 @@ code is 3 (0 with --dry-run). Decide which copy is right. The others are kept, b
   one chain:            holdfast chain create CHAIN --from NODE
   all chains of a node: holdfast chain adopt --node NODE (its copies win)
 
-The copies of an adapter become a chain with acks, which waits for "holdfast chain grant". They
-record neither acks nor labels. To give both: holdfast chain create CHAIN --acks K --label port=N`,
+The copies of an adapter become a chain with acks, which waits for "holdfast chain grant". It gets
+the last spec that their nodes have recorded, with its acks and labels. --desired and --acks replace
+those two. For another spec: holdfast chain create CHAIN --acks K --label port=N`,
 		Example: "  holdfast chain adopt --dry-run\n  holdfast chain adopt --reason \"takeover of the old fleet\"\n" +
 			"  holdfast chain adopt --prefix tenant- --desired 2\n  holdfast chain adopt --node n1 --dry-run",
 	}
 	why := reason(cmd)
 	node := cmd.Flags().String("node", "", "only chains of this `NODE`; where copies differ, its copy is the right one")
 	prefix := cmd.Flags().String("prefix", "", "only chains whose id begins with this `TEXT`")
-	desired := cmd.Flags().Int("desired", 0, "`NUMBER` of copies that each chain should have, 1 to 9 (default: as many as were found)")
+	desired := cmd.Flags().Int("desired", 0,
+		"`NUMBER` of copies that each chain should have, 1 to 9 (default: as recorded, or as many as were found)")
 	acks := cmd.Flags().Int("acks", 0,
-		"`NUMBER` of acks for the copies of adapters (default: 1, or 0 if there can be no replica)")
+		"`NUMBER` of acks for the copies of adapters (default: as recorded; else 1, or 0 if there can be no replica)")
 	dry := cmd.Flags().Bool("dry-run", false, "only show what would be done")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
 		r := api.AdoptRequest{Node: api.NullString(*node), Prefix: api.NullString(*prefix), Reason: api.NullString(*why)}
@@ -153,6 +156,9 @@ func reserveAdopted(size *fsm.Size, c *api.AdoptedChain) {
 		return
 	}
 	spec, err := placement.Spec{Desired: c.Desired, Acks: c.Acks}.Normalize()
+	if c.Spec != nil {
+		spec, err = specs.Read(c.Spec, func(*placement.Spec) error { return nil })
+	}
 	if err != nil || size.Reserve(placement.ChainID(c.ID), &spec) {
 		return
 	}

@@ -75,6 +75,14 @@ func TestAdopt(t *testing.T) {
 		{ID: "c", Nodes: []string{"n1", "n3"}, Size: 10, Code: differ},
 		{ID: "d" + strings.Repeat("d", 90), Nodes: []string{"n2", "n3"}, Size: 10, Code: differ},
 	}
+	databases := []api.AdoptedChain{
+		{ID: "old", Nodes: []string{"n1", "n2"}, Desired: 2, Acks: new(1)},
+		{
+			ID: "shop", Nodes: []string{"n1", "n2"}, Desired: 3, Acks: new(2),
+			Spec:     &api.Spec{Desired: new(3), Acks: new(2), Labels: map[string]string{"port": "6410"}},
+			Warnings: []string{"chain new has port 6410 on node n1, too"},
+		},
+	}
 	var text strings.Builder
 	all := slices.Concat(equal, odd)
 	for _, c := range []struct {
@@ -91,6 +99,7 @@ func TestAdopt(t *testing.T) {
 		{"", odd[1:], exitRefused, 1, 0, 0, []string{"true"}},
 		{"", nil, exitDone, 0, 0, 0, []string{"true"}},
 		{"--node n3 --prefix odd-", nil, exitDone, 0, 0, 0, []string{"true n3"}},
+		{"--dry-run", databases, exitDone, 0, 0, 0, []string{"true", "true  old"}},
 	} {
 		o := &takeovers{t: t, chains: c.chains}
 		server := httptest.NewServer(o)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
@@ -20,12 +21,7 @@ func (d *adoption) writeFound(w io.Writer) {
 	}
 	fmt.Fprintf(w, "found\t%s with %s on %s%s\n",
 		plural.Of(d.Chains, "chain"), copies(&d.Copies), plural.Of(d.Nodes, "node"), bytes)
-	if n := len(d.WithAcks); n > 0 {
-		fmt.Fprintf(w, "databases\t%s, to be created with acks %d and no labels:\n", plural.Of(n, "chain"),
-			*d.WithAcks[0].Acks)
-		writeCopies(w, d.WithAcks)
-		fmt.Fprintln(w, "\tCopies record no settings. For others: holdfast chain create CHAIN --acks K …")
-	}
+	writeDatabases(w, d.WithAcks)
 	if len(d.Conflicts) > 0 {
 		fmt.Fprintf(w, "conflicts\tthe copy on %s wins for %s:\n", d.asked.Node, plural.Of(len(d.Conflicts), "chain"))
 		writeCopies(w, d.Conflicts)
@@ -36,6 +32,30 @@ func (d *adoption) writeFound(w io.Writer) {
 	}
 	if len(d.Refused) < d.Chains { // else it would be about other chains only
 		writeForecast(w, d.Afterwards)
+	}
+}
+
+// writeDatabases lists the spec that each chain with acks gets, and all warnings.
+func writeDatabases(w io.Writer, all []api.AdoptedChain) {
+	var unknown []api.AdoptedChain
+	for _, c := range all {
+		if c.Spec == nil {
+			unknown = append(unknown, c)
+			continue
+		}
+		fmt.Fprintf(w, "database\t%s on %s: %s\n", c.ID, list(c.Nodes), strings.Join(specWords(c.Spec), ", "))
+	}
+	if len(unknown) > 0 {
+		fmt.Fprintf(w, "databases\t%s, to be created with acks %d and no labels:\n",
+			plural.Of(len(unknown), "chain"), *unknown[0].Acks)
+		writeCopies(w, unknown)
+		fmt.Fprintln(w, "\tNo node has a record of their spec. Releases up to 0.3.0 kept none.")
+		fmt.Fprintln(w, "\tTo give one, first run: holdfast chain create CHAIN --acks K --label port=N")
+	}
+	for _, c := range all {
+		for _, warning := range c.Warnings {
+			fmt.Fprintf(w, "warning\t%s: %s\n", c.ID, warning)
+		}
 	}
 }
 

@@ -4,5 +4,6 @@
 // node's [holder.Own]. Package steps makes all decisions; this one adds time, goroutines and the calls.
 //
 // The methods of a Driver are safe for concurrent use. Run has one goroutine that follows the state, one that
-// reports, one that renews leases directly, and one for each step or call that runs.
+// reports, one that renews leases directly, and one for each step or call that runs. Record runs beside it,
+// so that a slow disk delays no step.
 package driver

@@ -60,6 +60,7 @@ type Driver struct {
 	listed  atomic.Bool   // Held has succeeded
 	relook  chan struct{} // size 1: a step has ended in a way that may change the set
 	reports chan struct{} // size 1: a report may be due
+	looked  chan struct{} // size 1: the copies or their specs may have changed
 	asked   chan struct{} // size 1: asks has grown
 	calls   sync.WaitGroup
 
@@ -89,7 +90,7 @@ func New(cfg Config) *Driver {
 	return &Driver{
 		cfg: cfg, relook: make(chan struct{}, 1), reports: make(chan struct{}, 1), answered: cfg.Awake(),
 		runs: map[*steps.Copy]*run{}, told: map[placement.ChainID]*placement.Standing{},
-		asked: make(chan struct{}, 1), asks: map[*steps.Copy]*steps.Ask{},
+		asked: make(chan struct{}, 1), asks: map[*steps.Copy]*steps.Ask{}, looked: make(chan struct{}, 1),
 	}
 }
 
@@ -211,6 +212,7 @@ func (d *Driver) look() (*fsm.View, placement.Incarnation) {
 		d.advance(c)
 	}
 	signal(d.reports)
+	signal(d.looked)
 	return view, process
 }
 

@@ -11,8 +11,11 @@ import (
 // This file keeps the data of deleted chains, and what an operator's grant leaves behind
 // (docs/internals/rules.md#r10).
 
-// portLabel is the label from which adapters take the port of a chain's servers.
-const portLabel = "port"
+// PortOf returns the label from which adapters take the port of a chain's servers, or "".
+func PortOf(spec *placement.Spec) string {
+	port, _ := spec.Labels.Get("port")
+	return port
+}
 
 // keptStep returns the step for a copy that is kept as a version, if it needs one. s seals it.
 func (c *Copy) keptStep(s holder.Step) (_ holder.Step, ok bool) {
@@ -49,9 +52,8 @@ func (c *Copy) obstructs(next *Copy) bool {
 
 // clashes reports whether a version of the chain "of" has the port or the name of another chain's servers.
 func clashes(of placement.ChainID, kept *fsm.Version, id placement.ChainID, spec *placement.Spec) bool {
-	port, _ := kept.Spec.Labels.Get(portLabel)
-	wanted, _ := spec.Labels.Get(portLabel)
-	return (port != "" && port == wanted) || (of == id && kept.State == fsm.VersionDeleted)
+	port := PortOf(kept.Spec)
+	return (port != "" && port == PortOf(spec)) || (of == id && kept.State == fsm.VersionDeleted)
 }
 
 // GivingWay returns the chains whose kept data is erased where a chain with this id and spec gets a new copy,

@@ -20,21 +20,26 @@ const existingMin = 1000
 
 // discover puts a copy on a node's disk that the cluster did not make: of a chain
 // that will be created, or that exists already. Some are equal on several nodes,
-// some have no hash.
+// some have no hash. In the built-in store, each has a hash, and the numbers of the cluster
+// that made it. They are small, so that this cluster uses them too.
 func (w *World) discover(n *node) {
 	w.pieces++
 	c := holder.Copy{Chain: chainID(1 + w.rng.IntN(w.made+w.Chains+2)), SizeBytes: existingMin + int64(w.pieces), Foreign: true}
 	if n.hasForeign(c.Chain) {
 		return
 	}
-	if w.rng.IntN(3) > 0 {
+	if w.rng.IntN(3) > 0 || w.emptyReady() {
 		sum := sha256.Sum256(fmt.Append(nil, "existing", w.pieces))
 		c.SHA256 = hex.EncodeToString(sum[:])
 	}
+	if w.emptyReady() {
+		c.Epoch = placement.Epoch(1 + w.rng.IntN(200))
+		c.Version = placement.Revision(1 + w.rng.IntN(200))
+	}
 	w.note("%s has had data of %s before", n.id, c.Chain)
-	n.disk, n.seen, n.lastFull = append(n.disk, c), nil, 0
+	n.disk, n.seen, n.listed = append(n.disk, c), nil, 0
 	if other := w.nodes[w.rng.IntN(len(w.nodes))]; c.SHA256 != "" && w.rng.IntN(2) == 0 && !other.hasForeign(c.Chain) {
-		other.disk, other.seen, other.lastFull = append(other.disk, c), nil, 0
+		other.disk, other.seen, other.listed = append(other.disk, c), nil, 0
 	}
 }
 
@@ -45,14 +50,15 @@ func (n *node) hasForeign(id placement.ChainID) bool {
 // keepsExisting checks that a piece of existing data that is removed from a disk is on
 // another one, unless somebody gave it up.
 func (w *World) keepsExisting(n *node, c holder.Copy) error {
-	if c.SizeBytes < existingMin || w.givenUp[c.Chain] || w.Machine.View().FeatureLevel < feature.Adoption {
+	givenUp := w.purged[fsm.PurgeOrphan{Node: n.id, Chain: c.Chain}] || w.givenUp[c.Chain] && !c.Foreign
+	if c.SizeBytes < existingMin || givenUp || w.Machine.View().FeatureLevel < feature.Adoption {
 		return nil
 	}
 	same := func(x holder.Copy) bool { return x.Chain == c.Chain && x.SizeBytes == c.SizeBytes }
 	if slices.ContainsFunc(w.nodes, func(o *node) bool { return slices.ContainsFunc(o.disk, same) }) {
 		return nil
 	}
-	return fmt.Errorf("existing-data: node %s was told to remove the only copy of what existed before chain %s did", n.id, c.Chain)
+	return fmt.Errorf("existing-data: node %s was told to remove the only copy of what existed before chain %s did: %+v", n.id, c.Chain, c)
 }
 
 // giveUp notes which existing data an operation allows to be deleted.
@@ -67,7 +73,7 @@ func (w *World) giveUp(op fsm.Op) {
 	case *fsm.CommitContent:
 		w.givenUp[b.Chain] = true
 	case *fsm.PurgeOrphan:
-		w.givenUp[b.Chain] = true
+		w.purged[*b] = true
 	case *fsm.RemoveNode:
 		if n := w.node(b.Node); b.AllowDataLoss && n != nil {
 			for _, c := range n.disk {

@@ -56,7 +56,7 @@ func (w *World) grow() {
 		return
 	}
 	n := w.nodes[w.goals.IntN(len(w.nodes))]
-	if !n.up || len(n.disk) == 0 || n.inventoried == 0 {
+	if !n.up || len(n.disk) == 0 || n.inventoried.incarnation == 0 {
 		return
 	}
 	x := &n.disk[w.goals.IntN(len(n.disk))]
@@ -66,7 +66,7 @@ func (w *World) grow() {
 	x.SizeBytes = 1 + w.goals.Int64N(existingMin-1)
 	w.Faults["copy grown"]++
 	w.note("%s on %s has %d bytes", x.Chain, n.id, x.SizeBytes)
-	n.send(placement.Tasks{Lineage: n.view.Lineage, Incarnation: n.inventoried, Revision: n.view.Revision}, false, []placement.ReportItem{x.Item()})
+	n.send(placement.Tasks{Lineage: n.view.Lineage, Incarnation: n.inventoried.incarnation, Revision: n.view.Revision}, false, []placement.ReportItem{x.Item()})
 }
 
 // mayGet reports whether its named resources and its isolation let c get another copy on n.

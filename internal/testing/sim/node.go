@@ -28,10 +28,12 @@ type node struct {
 	orders   map[holder.Copy]time.Time
 	wrong    map[holder.Copy]bool // copies on the disk that are reported, and have other bytes
 
-	inventoried placement.Incarnation
-	lastFull    placement.Time
-	seen        *fsm.View      // the view that asked for nothing
-	idle        placement.Time // until when nothing happens by time alone
+	inventoried run              // for which it has sent an inventory
+	listed      placement.Time   // when it made its last regular listing
+	tasked      []placement.Task // in its last view
+	left        bool             // a task has ended since its last inventory, and has left a copy behind
+	seen        *fsm.View        // the view that asked for nothing
+	idle        placement.Time   // until when nothing happens by time alone
 
 	service service
 	ended   placement.Incarnation // of an earlier process on the same disk, 0 = not known
@@ -39,6 +41,12 @@ type node struct {
 	slow  time.Duration // how long pulls take in a script; 0 = a second
 	fails bool          // pulls fail, in a script
 	holds bool          // reports are held back, in a script
+}
+
+// run is one process of a node in one lineage.
+type run struct {
+	lineage     string
+	incarnation placement.Incarnation
 }
 
 func newNode(w *World, i int) *node {
@@ -56,6 +64,7 @@ func newNode(w *World, i int) *node {
 func (n *node) start() {
 	n.up, n.process, n.pulls = true, n.process+1, nil
 	n.view, n.seen, n.orders = n.w.Machine.View(), nil, map[holder.Copy]time.Time{}
+	n.tasked = nil
 	n.service.restart()
 	if n.process > 1 && n.w.chance("node changed", 3) {
 		n.changeHardware()
@@ -121,8 +130,9 @@ func (n *node) work() error {
 	if n.seen != nil && n.seen.Revision == n.view.Revision && n.seen.Lineage == n.view.Lineage && w.now < n.idle {
 		return nil
 	}
-	n.seen, n.idle = n.view, n.lastFull.Add(time.Minute)
+	n.seen, n.idle = n.view, n.listed.Add(time.Minute)
 	d := n.tasks()
+	n.noteEndedTasks(d)
 	n.pull(d)
 	plan := holder.Diff(d, n.disk, n.wall())
 	if err := n.drop(plan.Drops); err != nil {
@@ -132,9 +142,14 @@ func (n *node) work() error {
 		return err
 	}
 	n.begin(plan.Pulls)
-	switch {
-	case n.inventoried != m.Incarnation, d.WantInventory, w.now.Sub(n.lastFull) >= time.Minute:
-		n.inventoried, n.lastFull = m.Incarnation, w.now
+	regular := w.now.Sub(n.listed) >= time.Minute
+	if regular {
+		n.listed = w.now
+	}
+	switch run := (run{d.Lineage, d.Incarnation}); {
+	case n.inventoried != run, d.WantInventory, regular && (n.left || n.hasOrphan(d)):
+		n.inventoried = run
+		n.left = false
 		n.send(d, true, n.listing())
 	case len(plan.Reports) > 0 && !w.chance("node busy", 2):
 		n.send(d, false, plan.Reports)

@@ -231,11 +231,10 @@ func (w *World) restoreOver(present *fsm.View) error {
 	}
 	w.told = w.Machine.View().Revision
 	w.restoredContents = map[placement.ChainID]placement.Revision{}
-	for nth := range w.made + w.Chains + 3 { // the restored state may not know what was adopted
-		w.givenUp[chainID(nth)] = true
-	}
 	for _, c := range w.chains() {
-		w.restoredContents[c.ID] = version(c)
+		if w.gone(c) {
+			w.restoredContents[c.ID] = version(c)
+		}
 	}
 	return w.elect() // the leader's loop starts as if newly elected
 }

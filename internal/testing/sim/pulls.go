@@ -81,11 +81,12 @@ func (n *node) pull(d placement.Tasks) {
 	}
 }
 
-// newest returns the copy with that hash that another node pulls, or nil.
+// newest returns the copy with that hash that another node pulls, or nil. The store finds a content by its
+// hash, whoever made the copy.
 func (n *node) newest(id placement.ChainID, sha string) *holder.Copy {
 	var found *holder.Copy
 	for _, c := range n.disk {
-		if c.Chain == id && c.SHA256 == sha && !c.Foreign && !n.wrong[c] && (found == nil || c.Epoch > found.Epoch) {
+		if c.Chain == id && c.SHA256 == sha && (sha != "" || !c.Foreign) && !n.wrong[c] && (found == nil || c.Epoch > found.Epoch) {
 			found = &c
 		}
 	}
@@ -138,9 +139,9 @@ func (n *node) transfer(a *placement.Task) bool {
 		return false
 	}
 	size := from.SizeBytes
-	if from.Foreign { // the copy is the cluster's now
-		n.disk = slices.DeleteFunc(n.disk, func(x holder.Copy) bool { return x == *from })
-	}
+	n.disk = slices.DeleteFunc(n.disk, func(x holder.Copy) bool { // these are the cluster's now
+		return x.Foreign && x.Chain == a.Chain && x.SHA256 == sha && (sha != "" || x == *from)
+	})
 	made := holder.Copy{Chain: a.Chain, Epoch: a.Epoch, SHA256: sha, SizeBytes: size}
 	if a.Content != nil {
 		made.Version = a.Content.Version

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -26,6 +27,34 @@ func (n *node) listing() []placement.ReportItem {
 	return items
 }
 
+// untasked returns the copies that have no task, and are not kept as versions.
+func (n *node) untasked(d placement.Tasks) []holder.Copy {
+	return slices.DeleteFunc(slices.Clone(n.disk), func(c holder.Copy) bool {
+		kept := !c.Foreign && slices.Contains(d.Keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
+		return kept || hasTask(d.List, c.Chain)
+	})
+}
+
+func hasTask(list []placement.Task, id placement.ChainID) bool {
+	return slices.ContainsFunc(list, func(t placement.Task) bool { return t.Chain == id })
+}
+
+// hasOrphan reports whether a copy makes the node send its regular listing, as in [holder.Loop]. Otherwise
+// the state gets only the inventories that it asks for.
+func (n *node) hasOrphan(d placement.Tasks) bool {
+	return slices.ContainsFunc(n.untasked(d), func(c holder.Copy) bool {
+		return !d.EmptyReady || c.Foreign || c.SHA256 != "" && !c.Staged
+	})
+}
+
+// noteEndedTasks makes the node send its next regular listing if a chain has lost its task but not its copy.
+func (n *node) noteEndedTasks(d placement.Tasks) {
+	for _, c := range n.untasked(d) {
+		n.left = n.left || hasTask(n.tasked, c.Chain)
+	}
+	n.tasked = d.List
+}
+
 // send puts a report on its way to the log. It may be lost, late or repeated, and an
 // inventory may be sent in parts.
 func (n *node) send(d placement.Tasks, inventory bool, items []placement.ReportItem) {
@@ -43,7 +72,7 @@ func (n *node) send(d placement.Tasks, inventory bool, items []placement.ReportI
 	switch {
 	case w.chance("report lost", 10):
 		if inventory {
-			n.inventoried, n.lastFull = 0, 0
+			n.inventoried = run{}
 		}
 		return
 	case w.chance("report late", 10):

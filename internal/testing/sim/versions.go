@@ -97,7 +97,20 @@ func (w *World) recoverSaved() error {
 			delete(w.undoing.written, id)
 		}
 	}
-	return w.restoreOver(saved)
+	for _, n := range w.nodes { // every node must be stopped for a recovery
+		if n.up {
+			n.crash()
+		}
+	}
+	if err := w.restoreOver(saved); err != nil {
+		return err
+	}
+	for _, n := range w.nodes {
+		if w.undoing.rng.IntN(4) > 0 { // the others return later
+			n.start()
+		}
+	}
+	return nil
 }
 
 // noteVersions records what an accepted operation means for the versions of chains.

@@ -62,6 +62,18 @@ func TestPlanOfDatabase(t *testing.T) {
 	}
 }
 
+// A replica that lags stops doing so when it becomes the primary. So the plan must say that writes wait only for
+// a new replica.
+func TestPlanPromotesReplicaThatLags(t *testing.T) {
+	f := newReplicated(t, 2, 1)
+	f.addMachine(9)
+	f.delay("m2", 5*time.Second)
+	all := askPlan(t, f.Server, `{"lose":["m1"]}`).Service.Databases.First
+	if len(all) != 1 || all[0].Outcome != api.ServiceRepair || !strings.HasSuffix(all[0].Why, "1 would be left") {
+		t.Errorf("got %+v", all)
+	}
+}
+
 // R1: no forecast may let a copy leave whose chain has no primary.
 func TestDrainWithoutPrimaryIsStuck(t *testing.T) {
 	f := newReplicated(t, 3, 1)

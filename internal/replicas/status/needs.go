@@ -89,6 +89,11 @@ func (c *Chain) WhyUnfit(node placement.NodeID) string {
 	return ""
 }
 
+// Lags reports whether the copy on a node is connected to the primary, but behind it.
+func (c *Chain) Lags(node placement.NodeID) bool {
+	return slices.ContainsFunc(c.copies, func(x copyState) bool { return x.node == node && x.fault == lagging })
+}
+
 // IsMember reports whether the copy on a node counts.
 func (c *Chain) IsMember(node placement.NodeID) bool { return c.set.Member(node) != nil }
 

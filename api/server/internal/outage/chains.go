@@ -70,7 +70,7 @@ func (p *Plan) members(c *status.Chain, v *placement.View) (fit int, faults []st
 	for _, m := range v.Replication(c.ID).Members {
 		switch why := c.WhyUnfit(m.Node); {
 		case !alive(v.Node(m.Node)):
-		case why != "":
+		case why != "" && !p.endsLag(c, m.Node):
 			faults = append(faults, why)
 		case p.Present.Node(m.Node).Absent():
 			faults = append(faults, inMaintenance(m.Node))
@@ -79,6 +79,13 @@ func (p *Plan) members(c *status.Chain, v *placement.View) (fit int, faults []st
 		}
 	}
 	return fit, faults
+}
+
+// endsLag reports whether a replica that lags would replace the lost primary, and so have nobody to lag behind.
+// With acks 0 its lag still counts, since it says which writes are lost.
+func (p *Plan) endsLag(c *status.Chain, node placement.NodeID) bool {
+	promoted := !p.keeps(p.Present.Owner(c.ID)) && p.After.View.Owner(c.ID).Node == node
+	return promoted && *c.Spec.Acks > 0 && c.Lags(node)
 }
 
 // owned returns whether a chain without acks would have an owner whose service works.

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -20,15 +21,25 @@ const existingMin = 1000
 
 // discover puts a copy on a node's disk that the cluster did not make: of a chain
 // that will be created, or that exists already. Some are equal on several nodes,
-// some have no hash. In the built-in store, each has a hash, and the numbers of the cluster
-// that made it. They are small, so that this cluster uses them too.
+// some have no hash.
 func (w *World) discover(n *node) {
-	w.pieces++
-	c := holder.Copy{Chain: chainID(1 + w.rng.IntN(w.made+w.Chains+2)), SizeBytes: existingMin + int64(w.pieces), Foreign: true}
-	if n.hasForeign(c.Chain) {
+	id := chainID(1 + w.rng.IntN(w.made+w.Chains+2))
+	c := w.newPiece(id, w.rng.IntN(3) > 0)
+	if n.hasForeign(id) {
 		return
 	}
-	if w.rng.IntN(3) > 0 || w.emptyReady() {
+	n.find(c)
+	if other := w.nodes[w.rng.IntN(len(w.nodes))]; c.SHA256 != "" && w.rng.IntN(2) == 0 && !other.hasForeign(id) {
+		other.find(c)
+	}
+}
+
+// newPiece returns a copy of data that is like no other. In the built-in store, it always has a hash, and the
+// numbers of the cluster that made it. They are small, so that this cluster uses them too.
+func (w *World) newPiece(id placement.ChainID, hashed bool) holder.Copy {
+	w.pieces++
+	c := holder.Copy{Chain: id, SizeBytes: existingMin + int64(w.pieces), Foreign: true}
+	if hashed || w.emptyReady() {
 		sum := sha256.Sum256(fmt.Append(nil, "existing", w.pieces))
 		c.SHA256 = hex.EncodeToString(sum[:])
 	}
@@ -36,10 +47,26 @@ func (w *World) discover(n *node) {
 		c.Epoch = placement.Epoch(1 + w.rng.IntN(200))
 		c.Version = placement.Revision(1 + w.rng.IntN(200))
 	}
-	w.note("%s has had data of %s before", n.id, c.Chain)
-	n.disk, n.seen, n.listed = append(n.disk, c), nil, 0
-	if other := w.nodes[w.rng.IntN(len(w.nodes))]; c.SHA256 != "" && w.rng.IntN(2) == 0 && !other.hasForeign(c.Chain) {
-		other.disk, other.seen, other.listed = append(other.disk, c), nil, 0
+	return c
+}
+
+// find puts existing data on the disk, and makes the node list it at once.
+func (n *node) find(c holder.Copy) {
+	n.w.note("%s has had data of %s before", n.id, c.Chain)
+	n.disk = append(n.disk, c)
+	n.seen = nil
+	n.listed = n.w.now.Add(-time.Minute)
+}
+
+// forgetOrigin makes every copy foreign, as the store does if its record of who made them is damaged.
+func (n *node) forgetOrigin() {
+	n.w.note("%s does not know who made its copies", n.id)
+	for i, c := range n.disk {
+		n.disk[i].Foreign = true
+		if n.wrong[c] {
+			delete(n.wrong, c)
+			n.wrong[n.disk[i]] = true
+		}
 	}
 }
 
@@ -50,8 +77,12 @@ func (n *node) hasForeign(id placement.ChainID) bool {
 // keepsExisting checks that a piece of existing data that is removed from a disk is on
 // another one, unless somebody gave it up.
 func (w *World) keepsExisting(n *node, c holder.Copy) error {
-	givenUp := w.purged[fsm.PurgeOrphan{Node: n.id, Chain: c.Chain}] || w.givenUp[c.Chain] && !c.Foreign
-	if c.SizeBytes < existingMin || givenUp || w.Machine.View().FeatureLevel < feature.Adoption {
+	switch {
+	case c.SizeBytes < existingMin, w.Machine.View().FeatureLevel < feature.Adoption:
+		return nil
+	case w.wasPurged(n, c), w.givenUp[c.Chain] && !c.Foreign:
+		return nil
+	case w.undoing.listed[c.SHA256]: // it was a version, which has expired (docs/internals/rules.md#s29)
 		return nil
 	}
 	same := func(x holder.Copy) bool { return x.Chain == c.Chain && x.SizeBytes == c.SizeBytes }
@@ -59,6 +90,11 @@ func (w *World) keepsExisting(n *node, c holder.Copy) error {
 		return nil
 	}
 	return fmt.Errorf("existing-data: node %s was told to remove the only copy of what existed before chain %s did: %+v", n.id, c.Chain, c)
+}
+
+// wasPurged reports whether an operator has purged the orphans of the copy's chain on n.
+func (w *World) wasPurged(n *node, c holder.Copy) bool {
+	return w.purged[fsm.PurgeOrphan{Node: n.id, Chain: c.Chain}]
 }
 
 // giveUp notes which existing data an operation allows to be deleted.

@@ -58,6 +58,9 @@ func (w *World) breakNode(n *node) {
 		n.start()
 	case n.up && w.chance("restart", 100):
 		n.crash()
+		if w.emptyReady() && w.Machine.View().FeatureLevel >= feature.Adoption && w.chance("origin damaged", 4) {
+			n.forgetOrigin()
+		}
 		n.start()
 	case !n.cut && w.chance("node cut off", 80):
 		n.cut = true

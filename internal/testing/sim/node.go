@@ -202,7 +202,11 @@ func (n *node) drop(drops []holder.Copy) error {
 		}
 		v := w.Machine.View()
 		chain := v.Chain(c.Chain)
-		if chain == nil || !chain.EverReady || chain.SHA256() != c.SHA256 || w.excused(chain) || c.Foreign {
+		if chain == nil || !chain.EverReady || chain.SHA256() != c.SHA256 || w.excused(chain) {
+			continue
+		}
+		if c.Foreign && w.wasPurged(n, c) { // it may have been the last copy (docs/internals/rules.md#s1)
+			w.lostDisks[c.Chain] = w.gone(chain)
 			continue
 		}
 		if tomb, deleted := v.Tombstone(c.Chain); deleted && c.Epoch <= tomb.Epoch {

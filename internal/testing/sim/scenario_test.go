@@ -20,8 +20,9 @@ import (
 // events. Every invariant is checked on every operation, and every plan is compared
 // with the full Decide. A command prints what happened while it ran:
 //
-//	cluster nodes=3 [zones= capacity= services] [cooldown=10s …]   found one, with this configuration
-//	chain c1 desired=2 [min_ready=1 …]                    create it, or change its spec
+//	cluster nodes=3 [zones= capacity= services store] [cooldown=10s …]   found one, with this configuration
+//	chain c1 desired=2 [min_ready=1 from=n1 …]            create it, or change its spec
+//	existing c1 n1 n2             these nodes have the same data from before the cluster
 //	put c1 [late]                 new content, stored on disks, then committed
 //	advance 70s                   time passes, in steps of 0.5 s
 //	pause 10m                     all processes are suspended for that long
@@ -97,7 +98,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) error {
 				return err
 			}
 		}
-		return nil
+		return s.contentKept()
 	case "show":
 		s.shows = s.picture()
 		return nil
@@ -139,6 +140,9 @@ func (s *script) begin(t *testing.T, d *datadriven.TestData) error {
 	d.MaybeScanArgs(t, "zones", &zones)
 	d.MaybeScanArgs(t, "capacity", &capacity)
 	s.World = New(Options{Nodes: nodes, Quiet: true, Trace: true})
+	if d.HasArg("store") {
+		s.Seed = 1 // see emptyReady
+	}
 	s.sampled = 1
 	s.scripted = map[string]int{}
 	s.scorers.Install(nil)
@@ -151,7 +155,7 @@ func (s *script) begin(t *testing.T, d *datadriven.TestData) error {
 		}
 	}
 	cfg, err := configured(slices.DeleteFunc(d.CmdArgs, func(a datadriven.CmdArg) bool {
-		return a.Key == "nodes" || a.Key == "zones" || a.Key == "capacity" || a.Key == "services"
+		return a.Key == "nodes" || a.Key == "zones" || a.Key == "capacity" || a.Key == "services" || a.Key == "store"
 	}), placement.DefaultConfig())
 	if err != nil {
 		return err
@@ -229,6 +233,12 @@ func (s *script) toCluster(d *datadriven.TestData, name string) error {
 	switch d.Cmd {
 	case "chain":
 		return s.chain(d, id)
+	case "existing":
+		piece := s.newPiece(id, true)
+		for _, a := range d.CmdArgs[1:] {
+			s.node(placement.NodeID(a.Key)).find(piece)
+		}
+		return nil
 	case "delete":
 		return s.order(&fsm.DeleteChain{Chain: id})
 	case "put":
@@ -303,10 +313,19 @@ func (s *script) toLog(d *datadriven.TestData, how string) error {
 // chain creates a chain or changes its spec.
 func (s *script) chain(d *datadriven.TestData, id placement.ChainID) error {
 	spec := placement.Spec{Desired: 2}
-	if err := set(&spec, d.CmdArgs[1:]); err != nil {
+	args := d.CmdArgs[1:]
+	from, chosen := d.Arg("from")
+	if chosen {
+		args = slices.DeleteFunc(args, func(a datadriven.CmdArg) bool { return a.Key == "from" })
+	}
+	if err := set(&spec, args); err != nil {
 		return err
 	}
-	return s.order(fsm.NewPutChain(id, spec))
+	body := fsm.NewPutChain(id, spec)
+	if chosen {
+		body.From = placement.NodeID(from.Vals[0])
+	}
+	return s.order(body)
 }
 
 // order commits what an operator wants.

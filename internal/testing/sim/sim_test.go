@@ -92,7 +92,8 @@ var kinds = []string{
 	"restored replica leads", "snapshot restored", "founded at level 1", "level raised",
 	"hand-over", "lease ended", "lease expired", "release lost", "release late", "service gave up",
 	"owner's view stale", "renewal not confirmed", "renewal lost", "end of a process not proven", "put without the owner's token",
-	"existing data", "existing data found late", "false ready", "wrong successor", "copy chosen", "put without a live copy",
+	"existing data", "existing data found late", "origin damaged",
+	"false ready", "wrong successor", "copy chosen", "put without a live copy",
 	"chain undeleted", "chain reverted", "versions purged", "grace changed", "last copies lost", "end of the log lost",
 	"scores pushed", "scores renewed", "scores cleared", "scores expired", "evict_after changed",
 }

@@ -138,8 +138,8 @@ func (w *World) noteVersions(op fsm.Op) {
 			delete(u.written, b.Chain)
 		}
 	}
-	for id := range u.written {
-		for _, x := range v.Versions(id) {
+	for nth := range w.made {
+		for _, x := range v.Versions(chainID(nth + 1)) {
 			u.listed[x.SHA256] = u.listed[x.SHA256] || x.Kept != 0
 		}
 	}

@@ -138,6 +138,7 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 	if adoptsData {
 		t.adoptData(c, existing)
 	} else if len(existing) > 0 {
+		t.keepLost(c, existing[0].SHA256)
 		t.adoptCopies(c, existing)
 		t.noteAdopted(c, existing[0], b.From != "")
 	}
@@ -146,6 +147,17 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 	}
 	t.putChain(c)
 	return Result{Created: old == nil, Chain: c}
+}
+
+// keepLost keeps the content of c as a version before an operator's choice replaces it. Its copies count as
+// lost, but their nodes may return (docs/internals/rules.md#s29).
+func (t *tx) keepLost(c *placement.Chain, chosen string) {
+	if t.level < feature.Steady || c.SHA256() == chosen || len(t.contentAsVersion(c, VersionReplaced).Copies) == 0 {
+		return
+	}
+	p := t.past.edit(c.ID)
+	t.keepContent(p, c, VersionReplaced)
+	t.past.set(p) // nodes learn of it with the change of the chain
 }
 
 // keep copies the fields that the operation leaves as they were from old to spec.

@@ -108,6 +108,10 @@ func (w *World) giveUp(op fsm.Op) {
 		w.givenUp[b.Chain] = true
 	case *fsm.CommitContent:
 		w.givenUp[b.Chain] = true
+	case *fsm.PutChain:
+		if b.From != "" && !w.emptyReady() { // another runner keeps no versions (docs/internals/rules.md#s29)
+			w.givenUp[b.Chain] = true
+		}
 	case *fsm.PurgeOrphan:
 		w.purged[*b] = true
 	case *fsm.RemoveNode:

@@ -90,10 +90,14 @@ func (n *node) wipe() {
 	n.w.note("wipe %s", n.id)
 	for _, c := range n.disk {
 		chain := n.w.Machine.View().Chain(c.Chain)
-		if chain == nil || c.SizeBytes >= existingMin || !n.w.elsewhere(chain, n) || n.w.undoing.rng != nil && c.SHA256 != chain.SHA256() {
-			n.w.lostDisks[c.Chain] = true // one that is created later may count on what was reported
+		existing := c.SizeBytes >= existingMin
+		other := chain == nil || c.SHA256 != chain.SHA256()
+		// The state may count on the copy later, by what was reported of it. Without a hash, no proof stops that.
+		counted := chain == nil || existing && (other || c.SHA256 == "") || other && n.w.undoing.rng != nil
+		if counted || !n.w.elsewhere(chain, n) {
+			n.w.lostDisks[c.Chain] = true
+			n.w.givenUp[c.Chain] = n.w.givenUp[c.Chain] || existing
 		}
-		n.w.givenUp[c.Chain] = n.w.givenUp[c.Chain] || c.SizeBytes >= existingMin
 	}
 	n.disk, n.instance, n.ended = nil, n.instance+1, 0
 }

@@ -92,9 +92,16 @@ func (w *World) keepsExisting(n *node, c holder.Copy) error {
 	return fmt.Errorf("existing-data: node %s was told to remove the only copy of what existed before chain %s did: %+v", n.id, c.Chain, c)
 }
 
-// wasPurged reports whether an operator has purged the orphans of the copy's chain on n.
+// orphan names a copy that an operator can purge.
+type orphan struct {
+	node  placement.NodeID
+	chain placement.ChainID
+	epoch placement.Epoch
+}
+
+// wasPurged reports whether an operator has purged a copy on n.
 func (w *World) wasPurged(n *node, c holder.Copy) bool {
-	return w.purged[fsm.PurgeOrphan{Node: n.id, Chain: c.Chain}]
+	return w.purged[orphan{n.id, c.Chain, c.Epoch}]
 }
 
 // giveUp notes which existing data an operation allows to be deleted.
@@ -113,7 +120,12 @@ func (w *World) giveUp(op fsm.Op) {
 			w.givenUp[b.Chain] = true
 		}
 	case *fsm.PurgeOrphan:
-		w.purged[*b] = true
+		w.Machine.View().UnlistedCopies(b.Node, func(s fsm.UnlistedCopy) bool {
+			if s.Chain == b.Chain && s.Verdict == fsm.CopyDiscard {
+				w.purged[orphan{s.Node, s.Chain, s.Epoch}] = true
+			}
+			return true
+		})
 	case *fsm.RemoveNode:
 		if n := w.node(b.Node); b.AllowDataLoss && n != nil {
 			for _, c := range n.disk {

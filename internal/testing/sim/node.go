@@ -209,7 +209,7 @@ func (n *node) drop(drops []holder.Copy) error {
 		if chain == nil || !chain.EverReady || chain.SHA256() != c.SHA256 || w.excused(chain) {
 			continue
 		}
-		if c.Foreign && w.wasPurged(n, c) { // it may have been the last copy (docs/internals/rules.md#s1)
+		if w.wasPurged(n, c) { // it may have been the last copy (docs/internals/rules.md#s1)
 			w.lostDisks[c.Chain] = w.gone(chain)
 			continue
 		}

@@ -22,7 +22,7 @@ import (
 //
 //	cluster nodes=3 [zones= capacity= services store] [cooldown=10s …]   found one, with this configuration
 //	chain c1 desired=2 [min_ready=1 from=n1 …]            create it, or change its spec
-//	existing c1 n1 n2             these nodes have the same data from before the cluster
+//	existing c1 n1 n2             these nodes have data from before the cluster; only a store hashes it
 //	put c1 [late]                 new content, stored on disks, then committed
 //	advance 70s                   time passes, in steps of 0.5 s
 //	pause 10m                     all processes are suspended for that long
@@ -234,7 +234,7 @@ func (s *script) toCluster(d *datadriven.TestData, name string) error {
 	case "chain":
 		return s.chain(d, id)
 	case "existing":
-		piece := s.newPiece(id, true)
+		piece := s.newPiece(id, false)
 		for _, a := range d.CmdArgs[1:] {
 			s.node(placement.NodeID(a.Key)).find(piece)
 		}

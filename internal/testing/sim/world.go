@@ -66,7 +66,7 @@ type World struct {
 	lostDisks        map[placement.ChainID]bool // whose last disk was replaced
 	pieces           int                        // of data that existed before its chain did
 	givenUp          map[placement.ChainID]bool // whose existing data may be deleted
-	purged           map[fsm.PurgeOrphan]bool   // the orphans that an operator has given up
+	purged           map[orphan]bool            // the orphans that an operator has given up
 	stopping         *node                      // an operator stops it after the present command
 
 	undoing undoing
@@ -98,7 +98,7 @@ func New(o Options) *World {
 		rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), check: invariant.New(),
 		rates: map[string]int{}, Faults: map[string]int{}, lostDisks: map[placement.ChainID]bool{}, givenUp: map[placement.ChainID]bool{},
 		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o), goals: newGoals(o), pushing: newPushing(o),
-		purged: map[fsm.PurgeOrphan]bool{},
+		purged: map[orphan]bool{},
 		start:  time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
 	w.scorers.Install(scorer.New())

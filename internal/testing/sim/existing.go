@@ -138,17 +138,22 @@ func (w *World) giveUp(op fsm.Op) {
 }
 
 // choose adopts, as an operator would, the right copy of each chain that has no holder
-// any more and whose data has no hash. A restore during an adoption can cause that.
+// any more and whose data has no hash. A restore during an adoption can cause that, and so
+// can a copy that the state has reason to doubt.
 func (w *World) choose() error {
 	v := w.Machine.View()
 	for _, c := range w.chains() {
-		if len(c.Holders) > 0 || c.Content == nil || c.Content.SHA256 != "" || v.RestoreGuard != nil {
+		if len(c.Holders) > 0 || !c.EverReady || c.SHA256() != "" || v.RestoreGuard != nil {
 			continue
 		}
 		for _, n := range w.nodes {
 			right := false
 			v.UnlistedCopies(n.id, func(s fsm.UnlistedCopy) bool {
-				right = right || s.Chain == c.ID && s.SizeBytes == c.Content.Size && s.Verdict == fsm.CopyWait
+				fits := s.Doubted && s.SHA256 == ""
+				if c.Content != nil {
+					fits = s.SizeBytes == c.Content.Size
+				}
+				right = s.Chain == c.ID && s.Verdict == fsm.CopyWait && fits
 				return !right
 			})
 			if right {

@@ -89,7 +89,8 @@ func (w *World) keepsExisting(n *node, c holder.Copy) error {
 	if slices.ContainsFunc(w.nodes, func(o *node) bool { return slices.ContainsFunc(o.disk, same) }) {
 		return nil
 	}
-	return fmt.Errorf("existing-data: node %s was told to remove the only copy of what existed before chain %s did: %+v", n.id, c.Chain, c)
+	return fmt.Errorf("existing-data: node %s was told to remove the only copy of what existed before chain %s did: %+v",
+		n.id, c.Chain, c)
 }
 
 // orphan names a copy that an operator can purge.

@@ -66,7 +66,8 @@ func (w *World) grow() {
 	x.SizeBytes = 1 + w.goals.Int64N(existingMin-1)
 	w.Faults["copy grown"]++
 	w.note("%s on %s has %d bytes", x.Chain, n.id, x.SizeBytes)
-	n.send(placement.Tasks{Lineage: n.view.Lineage, Incarnation: n.inventoried.incarnation, Revision: n.view.Revision}, false, []placement.ReportItem{x.Item()})
+	d := placement.Tasks{Lineage: n.view.Lineage, Incarnation: n.inventoried.incarnation, Revision: n.view.Revision}
+	n.send(d, false, []placement.ReportItem{x.Item()})
 }
 
 // mayGet reports whether its named resources and its isolation let c get another copy on n.

@@ -86,7 +86,8 @@ func (n *node) pull(d placement.Tasks) {
 func (n *node) newest(id placement.ChainID, sha string) *holder.Copy {
 	var found *holder.Copy
 	for _, c := range n.disk {
-		if c.Chain == id && c.SHA256 == sha && (sha != "" || !c.Foreign) && !n.wrong[c] && (found == nil || c.Epoch > found.Epoch) {
+		same := c.Chain == id && c.SHA256 == sha && (sha != "" || !c.Foreign)
+		if same && !n.wrong[c] && (found == nil || c.Epoch > found.Epoch) {
 			found = &c
 		}
 	}

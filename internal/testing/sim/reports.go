@@ -18,6 +18,15 @@ type delivery struct {
 	op   fsm.Op
 }
 
+// turn is lower for the first part of an inventory than for other reports. The last part cannot overtake it,
+// because a node sends that only when the first is committed.
+func (l delivery) turn() int {
+	if r, ok := l.op.Body.(*fsm.Report); ok && r.Until != "" {
+		return 0
+	}
+	return 1
+}
+
 // listing returns all copies on the disk.
 func (n *node) listing() []placement.ReportItem {
 	var items []placement.ReportItem
@@ -123,6 +132,7 @@ func (w *World) deliver() error {
 	w.deliveries = rest
 	if len(due) > 1 && w.chance("reports reordered", 4) {
 		w.rng.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
+		slices.SortStableFunc(due, func(a, b delivery) int { return cmp.Compare(a.turn(), b.turn()) })
 	}
 	for _, l := range due {
 		if err := w.apply(l.op); err != nil {

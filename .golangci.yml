@@ -71,6 +71,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/holdfast-cluster/holdfast/internal/erasure$
             - github.com/holdfast-cluster/holdfast/internal/feature$
             - github.com/holdfast-cluster/holdfast/internal/pulls$
             - github.com/holdfast-cluster/holdfast/internal/relief$

@@ -70,7 +70,7 @@ func (r *running) storeConfig(stored []string) filestore.Config {
 	return filestore.Config{
 		Cluster: func() []string {
 			if now := node.ClusterIDs(); len(now) > 0 {
-				return now
+				return node.View().Origins(now)
 			}
 			return stored
 		},

@@ -233,6 +233,9 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 	if t.foundedWithQuota() {
 		t.config.StateQuota = placement.QuotaAuto // unless the new level is too low for it
 	}
+	if t.level < feature.Steady && b.Level >= feature.Steady {
+		t.beginProofs()
+	}
 	t.config = raisedConfig(t.config, t.level, b.Level)
 	t.level = b.Level
 	t.leaseChanged()

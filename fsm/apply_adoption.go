@@ -43,7 +43,7 @@ func (t *tx) adoptReported(id placement.ChainID) {
 	// meant to be the chain's first copy.
 	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" }
 	all := slices.DeleteFunc(t.unlisted.ofUse(id, t.tombstones), hasAcks)
-	all = without(all, func(s UnlistedCopy) bool { return !s.Foreign && s.SHA256 == "" })
+	all = without(all, func(s UnlistedCopy) bool { return s.ofCluster() && s.SHA256 == "" })
 	if copies, verdict := choose(all, id, ""); verdict.OK() && len(copies) > 0 && t.adapterWith(copies) == "" {
 		c := old.Clone()
 		t.adoptCopies(c, copies)
@@ -78,7 +78,7 @@ func (t *tx) adoptAfterGuard() {
 
 // existing returns the copies that a chain can adopt. See choose.
 func (u unlistedCopies) existing(id placement.ChainID, from placement.NodeID, deleted tombstones) ([]UnlistedCopy, placement.Verdict) {
-	empty := func(s UnlistedCopy) bool { return !s.Foreign && s.SHA256 == "" && s.SizeBytes == 0 }
+	empty := func(s UnlistedCopy) bool { return s.ofCluster() && s.SHA256 == "" && s.SizeBytes == 0 }
 	return choose(without(u.ofUse(id, deleted), empty), id, from)
 }
 
@@ -99,7 +99,7 @@ func (u unlistedCopies) ofUse(id placement.ChainID, deleted tombstones) []Unlist
 
 // choose returns the copies that a chain can adopt, at most one per node, all with the same
 // bytes. If their content differs, or may differ because hashes are missing, from must name
-// the node with the right copy, unless they are versions that this cluster made and can order.
+// the node with the right copy, unless they are versions that one cluster made, and can be ordered.
 func choose(all []UnlistedCopy, id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
 	var chosen *UnlistedCopy
 	for i := range all {
@@ -114,8 +114,16 @@ func choose(all []UnlistedCopy, id placement.ChainID, from placement.NodeID) ([]
 		return nil, placement.Verdict{}
 	}
 	right := *chosen
-	latest, ordered := newestCopy(slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from }))
-	if ordered = ordered && (from != "" || !slices.ContainsFunc(all, func(s UnlistedCopy) bool { return s.Foreign })); ordered {
+	choice := slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from })
+	mixed := slices.ContainsFunc(choice, func(s UnlistedCopy) bool { return s.Origin != right.Origin })
+	if mixed && from != "" { // take those of this cluster, or else of any one; the others stay listed
+		right = slices.MinFunc(choice, func(a, b UnlistedCopy) int { return strings.Compare(a.Origin, b.Origin) })
+		choice = slices.DeleteFunc(choice, func(s UnlistedCopy) bool { return s.Origin != right.Origin })
+	}
+	latest, ordered := newestCopy(choice)
+	unknown := slices.ContainsFunc(all, func(s UnlistedCopy) bool { return !s.ofCluster() })
+	ordered = ordered && (from != "" || (!unknown && !mixed))
+	if ordered {
 		right = latest
 	}
 	same := func(s UnlistedCopy) bool { return s == right || s.SHA256 != "" && s.SHA256 == right.SHA256 }
@@ -176,6 +184,11 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	}
 	slices.SortStableFunc(copies, func(a, b UnlistedCopy) int { return away(a) - away(b) })
 	for i, s := range copies {
+		if t.level >= feature.Steady && s.SHA256 != "" {
+			s.Doubted = false // it has the current content
+			t.unlisted.set(s)
+			t.listedAt(s.Node, t.rev) // an earlier inventory may lack it
+		}
 		h := c.Holder(s.Node)
 		switch {
 		case h == nil && i > 0 && listed >= c.Spec.Desired:
@@ -241,7 +254,7 @@ func (u unlistedCopies) adopted(node placement.NodeID, chain placement.ChainID) 
 // one: the adopted copy has become that one, and the node drops older ones itself.
 func (t *tx) forgetSuperseded(c *placement.Chain, node placement.NodeID) {
 	for _, s := range t.unlisted.on(node, c.ID) {
-		if s.Verdict == CopyDiscard && t.hasNoTask(c, node) {
+		if s.Verdict == CopyDiscard && (t.hasNoTask(c, node) || t.level >= feature.Steady) {
 			continue
 		}
 		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.unrelated()) {

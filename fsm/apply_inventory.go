@@ -33,7 +33,8 @@ func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyA
 		t.markInventoried(b.Node)
 	}
 	n := t.node(b.Node)
-	if b.Until == "" && (!n.HasRunner() || !t.outdated(b)) {
+	marks := n.HasRunner() || t.level >= feature.Steady // then answerUnlisted must see its first list
+	if b.Until == "" && (!marks || !t.outdated(b)) {
 		t.surveyed(b)
 	}
 	if t.level < feature.Adoption {

@@ -143,7 +143,7 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 		t.noteAdopted(c, existing[0], b.From != "")
 	}
 	if t.level >= feature.Adoption && spec.Pool == "" {
-		c.Foreign = t.unlisted.foreign(c.ID)
+		c.Foreign = t.foreignNodes(c.ID)
 	}
 	t.putChain(c)
 	return Result{Created: old == nil, Chain: c}
@@ -152,7 +152,7 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 // keepLost keeps the content of c as a version before an operator's choice replaces it. Its copies count as
 // lost, but their nodes may return (docs/internals/rules.md#s29).
 func (t *tx) keepLost(c *placement.Chain, chosen string) {
-	if t.level < feature.Steady || c.SHA256() == chosen || len(t.contentAsVersion(c, VersionReplaced).Copies) == 0 {
+	if t.level < feature.Steady || c.SHA256() == chosen || t.contentAsVersion(c, VersionReplaced).SHA256 == "" {
 		return
 	}
 	p := t.past.edit(c.ID)
@@ -181,7 +181,7 @@ func (b *PutChain) keep(spec, old *placement.Spec) {
 // node that the operator names.
 func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([]UnlistedCopy, placement.Verdict) {
 	if spec.Acks != nil && old == nil && t.level >= placement.KeptDataLevel {
-		return t.unlisted.dataToAdopt(b.Chain, b.From)
+		return t.unlisted.dataToAdopt(b.Chain, b.From, t.level)
 	}
 	if t.level < feature.Adoption || spec.Pool != "" || spec.Acks != nil ||
 		b.From == "" && (old != nil || t.guard != nil) {
@@ -267,7 +267,9 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	t.forgetAdoption(c)
 	for _, h := range c.Holders {
 		t.dropUnlisted(h.Node, c.ID, h.Epoch, false)
-		if i := kept.on(h.Node); !asVersion && (i < 0 || kept.Copies[i].Epoch != h.Epoch) {
+		// A store may have the kept content without the state knowing. It lists what is left when its task ends.
+		lists := t.level >= feature.Steady && kept.SHA256 != "" && t.keepsVersions(h.Node)
+		if i := kept.on(h.Node); !asVersion && !lists && (i < 0 || kept.Copies[i].Epoch != h.Epoch) {
 			t.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: h.SHA256, SizeBytes: h.SizeBytes, Verdict: CopyDiscard})
 		}
 		t.endDrain(h.Node)
@@ -288,6 +290,7 @@ func (t *tx) purgeOrphan(b *PurgeOrphan) Result {
 	for _, s := range t.unlisted.on(b.Node, b.Chain) {
 		if s.Unadopted() {
 			s.Verdict = CopyDiscard
+			s.Purged = s.Origin != ""
 			t.unlisted.set(s)
 			purged++
 		}
@@ -298,6 +301,9 @@ func (t *tx) purgeOrphan(b *PurgeOrphan) Result {
 	if t.level >= placement.KeptDataLevel {
 		t.adoptReported(b.Chain) // the copies that are left may agree
 		t.updateForeign(b.Chain)
+	}
+	if c := t.chain(b.Chain); t.level >= feature.Steady && c != nil && c.Holder(b.Node) != nil {
+		t.putChain(c.Clone()) // the node has been told to keep the copy
 	}
 	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
 	return Result{}

@@ -167,7 +167,8 @@ func (t *tx) keepUnlisted(old *placement.Chain, node placement.NodeID, item *pla
 	next := old.Holder(item.Successor)
 	v := t.live()
 	for _, s := range t.unlisted.on(node, old.ID) {
-		if s.Epoch != item.Epoch || s.Verdict != CopyDiscard || s.Foreign || s.SHA256 != old.SHA256() || next == nil || !v.Live(old, next) || v.LiveCount(old) > 1 {
+		if s.Epoch != item.Epoch || s.Verdict != CopyDiscard || !s.ofCluster() || s.SHA256 != old.SHA256() ||
+			next == nil || !v.Live(old, next) || v.LiveCount(old) > 1 {
 			continue
 		}
 		s.Verdict = CopyAdopt
@@ -299,6 +300,12 @@ func checkItem(r *placement.ReportItem, level int) error {
 	}
 	if r.Data != "" && level < placement.KeptDataLevel {
 		return fmt.Errorf("data: it is not known at feature level %d", level)
+	}
+	if r.Origin != "" && level < feature.Steady {
+		return fmt.Errorf("origin: it is not known at feature level %d", level)
+	}
+	if err := placement.CheckText("origin", r.Origin); err != nil {
+		return err
 	}
 	if len(r.Data) > placement.DataIDMax {
 		return fmt.Errorf("data: %.80q has more than %d bytes", r.Data, placement.DataIDMax)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/erasure"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -11,6 +12,16 @@ import (
 // judged them differently, see apply_unlisted_level1.go.
 
 type tombstones = *btree.Map[placement.ChainID, Tombstone]
+
+// evidence is the part of a state that verdicts depend on.
+type evidence struct {
+	*placement.View
+	deleted  tombstones
+	restored placement.Revision // see recoveries.Restored
+}
+
+func (s *state) evidence() evidence { return evidence{new(s.live()), s.tombstones, s.past.Restored} }
+func (v *View) evidence() evidence  { return evidence{&v.View, v.tombstones, v.past.Restored} }
 
 // deletedWith reports whether the copy belongs to a deleted chain.
 func (s UnlistedCopy) deletedWith(all tombstones) bool {
@@ -21,47 +32,76 @@ func (s UnlistedCopy) deletedWith(all tombstones) bool {
 // judge returns the verdict on an unlisted copy on a node that is not a holder of c. c is
 // nil if the chain does not exist. old is the previous verdict, or "". The first case that
 // applies decides.
-func judge(v *placement.View, deleted tombstones, c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
-	if c != nil && (c.Spec.Pool != "" || s.ofOtherKind(v, c)) {
-		c = nil // the copy is that of another chain with the same id
-	}
-	_, wasDeleted := deleted.Get(s.Chain)
+func (e evidence) judge(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
+	c = s.chainOf(e.View, c)
+	facts := e.facts(c, s, old)
 	switch {
-	case old == CopyDiscard && (c == nil || s.unrelated()): // an operator purged it
+	case erasure.Allowed(facts):
 		return CopyDiscard
-	case v.RestoreGuard != nil && (c != nil || wasDeleted) && old != CopyAdopt && !s.onlyCurrent(v, c, deleted): // see docs/internals/rules.md#s5
+	case facts.Guarded:
 		return CopyWait
-	case s.deletedWith(deleted):
-		return CopyDiscard
 	case c == nil:
 		return CopyOrphan
 	case !c.EverReady: // adoptReported decides when it has seen all copies
 		return CopyWait
 	}
-	live := v.LiveCount(c)
-	switch {
-	case live >= c.Spec.Desired && !s.unrelated() && !s.onlyData(v, c):
-		return CopyDiscard
-	case live < c.Spec.Desired && s.contentOf(c, old) && (live == 0 || mayStay(v, c, s.Node)):
+	live := e.LiveCount(c)
+	fits := s.contentOf(c, old) && (old == CopyAdopt || !e.mayBeStranger(c, s))
+	if live < c.Spec.Desired && fits && (live == 0 || mayStay(e.View, c, s.Node)) {
 		return CopyAdopt
 	}
 	return CopyWait
 }
 
+// chainOf returns c, which may be nil, or nil if s is the copy of another kind of chain with the same id.
+func (s UnlistedCopy) chainOf(v *placement.View, c *placement.Chain) *placement.Chain {
+	if c != nil && (c.Spec.Pool != "" || s.ofOtherKind(v, c)) {
+		return nil
+	}
+	return c
+}
+
+// facts returns what the state knows about an unlisted copy of c, which may be nil.
+func (e evidence) facts(c *placement.Chain, s UnlistedCopy, old CopyVerdict) erasure.Facts {
+	_, wasDeleted := e.deleted.Get(s.Chain)
+	whole := c != nil && c.EverReady && e.LiveCount(c) >= c.Spec.Desired
+	// Only a purge or the end of a version orders such a copy to go. One with an origin may be a duplicate instead.
+	released := old == CopyDiscard && (c == nil || s.unrelated()) && (s.Origin == "" || s.Purged)
+	guarded := e.RestoreGuard != nil && (c != nil || wasDeleted) // see docs/internals/rules.md#s5
+	return erasure.Facts{
+		Guarded:   guarded && !released && old != CopyAdopt && !s.onlyCurrent(e.View, c, e.deleted),
+		Released:  released,
+		Duplicate: whole && s.Origin != "" && (s.SHA256 == "" || s.SHA256 == c.SHA256()),
+		Unproven:  s.unrelated(),
+		Obsolete:  s.deletedWith(e.deleted) || (whole && !s.onlyData(e.View, c)),
+	}
+}
+
+// mayBeStranger reports whether a doubted copy without a hash may have other data than c. No restore has made the
+// state forget a copy of a chain that was created after it.
+func (e evidence) mayBeStranger(c *placement.Chain, s UnlistedCopy) bool {
+	return e.FeatureLevel >= feature.Steady && s.Doubted && placement.Revision(c.Generation) > e.restored
+}
+
 // judgeBeside returns the verdict on an unlisted copy on a node that is a holder of c. It
 // returns "" if the state need not know of the copy: it is the listed one, an older
 // version, or work in progress.
-func judgeBeside(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
+func (e evidence) judgeBeside(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
 	h := c.Holder(s.Node)
+	steady := e.FeatureLevel >= feature.Steady
+	// Two clusters may have used one epoch for different bytes.
+	other := steady && s.unrelated() && s.SHA256 != c.SHA256()
 	switch {
-	case s.Epoch == h.Epoch:
+	case s.Epoch == h.Epoch && !other:
 		return ""
 	case old == CopyAdopt && (h.Phase == placement.Pulling || h.Lost || h.Unconfirmed):
 		return CopyAdopt // the node has not taken over the epoch yet
-	case s.unrelated() && old == CopyDiscard:
-		return CopyDiscard // an operator purged it
+	case s.unrelated() && erasure.Allowed(e.facts(c, s, old)):
+		return CopyDiscard
 	case s.unrelated(), !c.EverReady:
 		return CopyWait
+	case steady && old == CopyDiscard:
+		return CopyDiscard // its version has ended, or it has given way
 	}
 	return ""
 }
@@ -105,7 +145,7 @@ func (v *View) wanted(s UnlistedCopy) bool {
 	c := v.Chain(s.Chain)
 	return c != nil && v.FeatureLevel >= feature.Adoption && v.RestoreGuard == nil && s.Verdict != CopyDiscard &&
 		c.Holder(s.Node) == nil && !c.BackedOff(s.Node, v.Now) && v.Missing(c) > 0 &&
-		judge(&v.View, v.tombstones, c, s, s.Verdict) == CopyAdopt
+		v.evidence().judge(c, s, s.Verdict) == CopyAdopt
 }
 
 // needless reports whether the next inventory would discard s, a copy of a chain with acks. Its server runs until
@@ -113,7 +153,7 @@ func (v *View) wanted(s UnlistedCopy) bool {
 func (v *View) needless(s UnlistedCopy) bool {
 	c := v.Chain(s.Chain)
 	return c != nil && c.Spec.Acks != nil && s.Verdict != CopyDiscard && c.Holder(s.Node) == nil &&
-		judge(&v.View, v.tombstones, c, s, s.Verdict) == CopyDiscard
+		v.evidence().judge(c, s, s.Verdict) == CopyDiscard
 }
 
 // superfluous reports whether a copy may still be discarded when the node is told so: the
@@ -121,5 +161,5 @@ func (v *View) needless(s UnlistedCopy) bool {
 // (docs/internals/rules.md#s5).
 func (v *View) superfluous(s UnlistedCopy) bool {
 	return s.Verdict == CopyDiscard && v.RestoreGuard == nil &&
-		judge(&v.View, v.tombstones, v.Chain(s.Chain), s, CopyDiscard) == CopyDiscard
+		v.evidence().judge(v.Chain(s.Chain), s, CopyDiscard) == CopyDiscard
 }

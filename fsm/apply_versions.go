@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -46,11 +47,17 @@ func (s *state) keepsVersions(node placement.NodeID) bool {
 }
 
 // contentAsVersion returns the current content of c as a version that expires, with the copies that
-// can be kept. It has no hash if there are none.
+// can be kept. It has no hash if no built-in store can have it.
 func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 	v := Version{State: why, Kept: s.rev, Expires: s.now.Add(s.config.DeleteGrace)}
 	if c.SHA256() == "" {
 		return v
+	}
+	steady := s.level >= feature.Steady
+	inRunner := func(h placement.Holder) bool { return !s.keepsVersions(h.Node) }
+	if steady && !slices.ContainsFunc(c.Holders, inRunner) { // a store may yet list it
+		v.SHA256 = c.Content.SHA256
+		v.SizeBytes = c.Content.Size
 	}
 	add := func(node placement.NodeID, epoch placement.Epoch) {
 		if s.keepsVersions(node) && v.on(node) < 0 {
@@ -66,7 +73,7 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 		}
 	}
 	for _, x := range s.unlisted.of(c.ID) { // such as those of a chain that has just been undeleted
-		if x.SHA256 == c.SHA256() && !x.Foreign && x.Verdict != CopyDiscard {
+		if x.SHA256 == c.SHA256() && !x.Foreign && (steady || x.Verdict != CopyDiscard) {
 			add(x.Node, x.Epoch)
 		}
 	}
@@ -124,19 +131,24 @@ func (v *Version) unlisted(id placement.ChainID, c VersionCopy) UnlistedCopy {
 }
 
 // release lets the nodes delete the copies of a version that is no longer kept. A node with a
-// task for the chain needs no order: it deletes superseded versions by itself.
+// task for the chain needs no order for that epoch: it deletes superseded versions by itself.
 func (s *state) release(id placement.ChainID, v Version) {
 	c := s.chain(id)
 	for _, at := range v.Copies {
 		if v.Data != "" {
 			s.listedAt(at.Node, s.nextRevision()) // an earlier inventory would withdraw the order
 		}
-		if v.Data != "" || c == nil || c.Holder(at.Node) == nil || c.Content == nil {
-			x := v.unlisted(id, at)
-			x.Verdict = CopyDiscard
-			s.unlisted.set(x)
+		hasTask := v.Data == "" && c != nil && c.Content != nil && c.Holder(at.Node) != nil
+		if !hasTask || (s.level >= feature.Steady && c.Holder(at.Node).Epoch != at.Epoch) {
+			s.discard(v.unlisted(id, at))
 		}
 	}
+}
+
+// discard orders a node to delete a copy that is no longer kept.
+func (s *state) discard(x UnlistedCopy) {
+	x.Verdict = CopyDiscard
+	s.unlisted.set(x)
 }
 
 // releaseAll gives up all versions in p.
@@ -236,7 +248,7 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	if v.SHA256 != "" || len(p.gaps) > 0 { // nodes that return have copies of this chain, not of a deleted one
 		t.forgetTombstone(c.ID)
 	}
-	c.Foreign = t.unlisted.foreign(c.ID)
+	c.Foreign = t.foreignNodes(c.ID)
 	t.putChain(c)
 	t.putPast(p)
 	return Result{Created: true, Chain: t.chain(c.ID)}
@@ -318,7 +330,7 @@ func (t *tx) switchTo(p *past, c *placement.Chain, v Version) {
 			h.SHA256 = "" // p says whether the node still has it
 		}
 	}
-	c.Foreign, c.AwaitsContent = t.unlisted.foreign(c.ID), false
+	c.Foreign, c.AwaitsContent = t.foreignNodes(c.ID), false
 	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // they concern another content
 	t.fenceOwner(p)
 }
@@ -345,13 +357,21 @@ func (t *tx) purgeVersions(b *PurgeVersions) Result {
 		return t.tooEarly("purge")
 	}
 	p := t.past.edit(b.Chain)
+	doubted := slices.DeleteFunc(t.unlisted.of(b.Chain), func(s UnlistedCopy) bool {
+		listed := t.chain(b.Chain) != nil && s.SHA256 != "" && s.Verdict == CopyWait // as found: see versionsOf
+		return t.level < feature.Steady || !s.Doubted || !listed
+	})
 	switch {
 	case t.op.Reason == "":
 		return refuse(placement.Invalid, "reason: erasing versions needs one")
 	case p.search != 0:
 		return refuse(placement.LastCopy, "chain %s has nothing but these versions; choose one with holdfast chain revert, or delete the chain", b.Chain)
-	case len(p.versions) == 0:
+	case len(p.versions)+len(doubted) == 0:
 		return refuse(placement.UnknownChain, "no versions of a chain %s are kept", b.Chain)
+	}
+	for _, s := range doubted {
+		t.discard(s)
+		t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(s.Node)})
 	}
 	t.releaseAll(p)
 	t.putPast(p)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -13,14 +14,15 @@ import (
 func (s *state) forgetVersionsOn(node placement.NodeID) {
 	for _, id := range s.past.chainsOn(node) {
 		p := s.past.edit(id)
-		p.forget(func(_ *Version, c VersionCopy) bool { return c.Node == node })
+		s.forget(p, func(_ *Version, c VersionCopy) bool { return c.Node == node })
 		s.putPast(p)
 	}
 }
 
 // forget removes the copies that are gone, and reports whether there were any. A version without
-// copies is removed, too, unless it says that a deleted chain had content.
-func (p *past) forget(gone func(*Version, VersionCopy) bool) bool {
+// copies is removed, too, unless it says that a deleted chain had content, or a node may yet list it within its
+// grace.
+func (s *state) forget(p *past, gone func(*Version, VersionCopy) bool) bool {
 	changed := false
 	for i := range p.versions {
 		v := &p.versions[i]
@@ -28,7 +30,30 @@ func (p *past) forget(gone func(*Version, VersionCopy) bool) bool {
 		v.Copies = slices.DeleteFunc(v.Copies, func(c VersionCopy) bool { return gone(v, c) })
 		changed = changed || len(v.Copies) < before
 	}
-	p.versions = slices.DeleteFunc(p.versions, func(v Version) bool { return len(v.Copies) == 0 && v.State != VersionDeleted })
+	p.versions = slices.DeleteFunc(p.versions, func(v Version) bool {
+		awaited := s.level >= feature.Steady && v.State == VersionReplaced && v.Data == "" && p.search == 0
+		return len(v.Copies) == 0 && v.State != VersionDeleted && !awaited
+	})
+	return changed
+}
+
+// follow gives each kept copy on a node the epoch under which an inventory lists its bytes. It reports whether
+// that has changed p.
+func (p *past) follow(node placement.NodeID, listed placement.Revision, items []placement.ReportItem) (changed bool) {
+	for i := range p.versions {
+		v := &p.versions[i]
+		var epochs []placement.Epoch
+		for _, item := range items {
+			if !item.Foreign && item.SHA256 == v.SHA256 {
+				epochs = append(epochs, item.Epoch)
+			}
+		}
+		k := v.on(node)
+		if k >= 0 && v.Kept <= listed && len(epochs) > 0 && !slices.Contains(epochs, v.Copies[k].Epoch) {
+			v.Copies[k].Epoch = slices.Max(epochs)
+			changed = true
+		}
+	}
 	return changed
 }
 
@@ -38,7 +63,7 @@ func (t *tx) lostVersion(b *placement.Report, item *placement.ReportItem) {
 		return
 	}
 	p := t.past.edit(item.Chain)
-	if p.forget(func(v *Version, c VersionCopy) bool {
+	if t.forget(p, func(v *Version, c VersionCopy) bool {
 		return c.Node == b.Node && c.Epoch == item.Epoch && v.SHA256 == item.SHA256 && v.Kept <= b.Revision
 	}) {
 		t.putPast(p)
@@ -77,12 +102,15 @@ func (s *state) makeRoom(node placement.NodeID) {
 		if excess <= 0 {
 			return
 		}
-		if p.forget(func(v *Version, c VersionCopy) bool {
+		if s.forget(p, func(v *Version, c VersionCopy) bool {
 			if c.Node != node || v.Data != "" || v.Expires == placement.Never || excess <= 0 {
 				return false
 			}
 			excess -= v.SizeBytes
 			s.release(id, Version{SHA256: v.SHA256, SizeBytes: v.SizeBytes, Copies: []VersionCopy{c}})
+			if s.level >= feature.Steady { // else the node would keep it, as a copy that the state does not know
+				s.discard(v.unlisted(id, c))
+			}
 			return true
 		}) {
 			s.putPast(p)

@@ -52,34 +52,6 @@ func (t *tx) keepUndecided(c *placement.Chain) {
 	t.past.set(p) // nodes learn of it with the change of the chain
 }
 
-// isDoubted reports whether s is [UnlistedCopy].Doubted. was says whether it has been so far. n is its node
-// before the inventory, and c may be nil.
-func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, n *placement.Node, was bool) bool {
-	restored := t.past.Restored
-	tomb, deleted := t.tombstones.Get(s.Chain)
-	switch {
-	case s.Foreign || (c != nil && s.SHA256 != "" && s.SHA256 == c.SHA256()):
-		return false
-	case n.Surveyed >= restored || placement.Revision(s.Epoch) >= restored || !n.HasRunner():
-		return was
-	case deleted && s.Epoch <= tomb.Epoch && placement.Revision(tomb.Epoch) < restored:
-		return was // the state knew the copy when its chain was deleted
-	}
-	return was || c == nil || !c.EverReady || t.mayBeForgotten(n, c) || t.onlyInStores(c)
-}
-
-// onlyInStores reports whether c has copies, and none of them in a runner.
-func (t *tx) onlyInStores(c *placement.Chain) bool {
-	inRunner := func(h placement.Holder) bool { return !t.node(h.Node).EmptyReady() }
-	return len(c.Holders) > 0 && !slices.ContainsFunc(c.Holders, inRunner)
-}
-
-// mayBeForgotten reports whether a node that has not listed its copies since the last restore may have one under
-// the id of c that the state knows nothing of.
-func (t *tx) mayBeForgotten(n *placement.Node, c *placement.Chain) bool {
-	return n.Surveyed < t.past.Lost || placement.Revision(c.Generation) > t.past.Restored
-}
-
 // keepUnadopted keeps what a chain that is deleted without content might still have adopted.
 func (t *tx) keepUnadopted(p *past) {
 	t.keepOrphans(p, "")
@@ -88,50 +60,13 @@ func (t *tx) keepUnadopted(p *past) {
 	}
 }
 
-// isPassedOver reports whether n lists a content for the first time since a restore or recovery, and nothing
-// proves that a write has replaced it: lost entries may have deleted, created or reverted its chain. all are
-// the copies on n under that id. c may be nil.
-func (t *tx) isPassedOver(
-	p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem, all []placement.ReportItem,
-) bool {
-	first := n.Surveyed < t.past.Restored && placement.Revision(item.Epoch) < t.past.Restored
-	switch {
-	case t.level < placement.KeptDataLevel || isOverwritten(item, all):
-		return false
-	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.deletedWith(t.tombstones):
-		return p.lastDeleted() >= 0 && (first || p.inGap(n, VersionCopy{n.ID, item.Epoch, orderOf(item)}))
-	case !first || c == nil || !c.EverReady || item.SHA256 == c.SHA256():
-		return false
-	}
-	h := c.Holder(n.ID)
-	lags := h != nil && h.Epoch == item.Epoch && c.Content != nil && orderOf(item) < committed(c.Content.Version)
-	return !lags && t.mayBeForgotten(n, c)
-}
-
-// isOverwritten reports whether two later writes have followed a copy under its epoch. One is no proof, because
-// its commit may have failed.
-func isOverwritten(item *placement.ReportItem, all []placement.ReportItem) bool {
-	var later placement.Revision
-	for i := range all {
-		x := &all[i]
-		if x.Foreign || x.Epoch != item.Epoch || x.Version <= item.Version {
-			continue
-		}
-		if later != 0 && later != x.Version {
-			return true
-		}
-		later = x.Version
-	}
-	return false
-}
-
 // searchAgain forgets the copies on a node that keepUnknown has kept, if their chain has lost its content since.
 // The search then finds them, and they no longer expire.
 func (t *tx) searchAgain(p *past, on placement.NodeID) bool {
 	if p.search == 0 || t.level < placement.KeptDataLevel {
 		return false
 	}
-	return p.forget(func(v *Version, at VersionCopy) bool {
+	return t.forget(p, func(v *Version, at VersionCopy) bool {
 		deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.deletedWith(t.tombstones)
 		return at.Node == on && v.State == VersionReplaced && v.Actor == "" && !deleted
 	})

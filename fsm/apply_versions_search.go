@@ -106,7 +106,7 @@ func (v *View) Search(id placement.ChainID) (awaited []placement.NodeID, searchi
 func (t *tx) finishSearch(p *past, c *placement.Chain) {
 	v := t.live()
 	inState := func(states ...VersionState) []Version {
-		other := func(x Version) bool { return x.Data != "" || !slices.Contains(states, x.State) }
+		other := func(x Version) bool { return x.Data != "" || x.isAwaited() || !slices.Contains(states, x.State) }
 		return slices.DeleteFunc(slices.Clone(p.versions), other)
 	}
 	found, current := inState(VersionFound, VersionReplaced), p.index(c.SHA256())

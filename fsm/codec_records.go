@@ -218,6 +218,7 @@ type reportItemRecord struct {
 	Data       string                `cbor:"13,keyasint,omitempty"` // this and the following: level 12
 	LeftBehind bool                  `cbor:"14,keyasint,omitempty"`
 	NoSpace    bool                  `cbor:"15,keyasint,omitempty"`
+	Origin     string                `cbor:"16,keyasint,omitempty"` // level 13
 }
 
 // MarshalCBOR implements cbor.Marshaler.

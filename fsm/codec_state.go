@@ -284,7 +284,9 @@ type unlistedRecord struct {
 	Order     Order             `cbor:"8,keyasint,omitempty"` // level 6
 	Data      string            `cbor:"9,keyasint,omitempty"` // level 12
 
-	Doubted bool `cbor:"10,keyasint,omitempty"` // level 12
+	Doubted bool   `cbor:"10,keyasint,omitempty"` // level 12
+	Origin  string `cbor:"11,keyasint,omitempty"` // this and the following: level 13
+	Purged  bool   `cbor:"12,keyasint,omitempty"`
 }
 
 type tombstoneRecord struct {

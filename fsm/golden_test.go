@@ -58,7 +58,7 @@ func samples() []Body {
 			Items: []placement.ReportItem{{
 				Chain: "c1", Epoch: 9, Phase: placement.ReportReady, SHA256: sha(1), SizeBytes: 10,
 				BytesDone: 11, BytesTotal: 12, Error: "why", Foreign: true, Staged: true, Successor: "n2", Version: 28,
-				Data: "lineage-39", LeftBehind: true, NoSpace: true,
+				Data: "lineage-39", LeftBehind: true, NoSpace: true, Origin: "c0",
 			}},
 		},
 		NewDecide(placement.Decision{
@@ -226,6 +226,8 @@ func TestGoldenLevel12Ops(t *testing.T) {
 		case *ApplyPlan:
 			b.Config.LoadHalfLife = 0
 			b.Config.EvictAfter = 0
+		case *Report:
+			b.Items[0].Origin = ""
 		default:
 			continue
 		}
@@ -288,6 +290,7 @@ func withoutKeptData(body Body) bool {
 		b.Items[0].Data = ""
 		b.Items[0].LeftBehind = false
 		b.Items[0].NoSpace = false
+		b.Items[0].Origin = ""
 	case *GrantPrimary:
 		b.Keep = false
 	case *ChangeMembers:

@@ -151,7 +151,7 @@ func (v *View) ReportedChains(first placement.ChainID, visit func(placement.Chai
 func (v *View) CopiesToAdopt(id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
 	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" && s.Foreign }
 	if slices.ContainsFunc(v.unlisted.ofUse(id, v.tombstones), hasAcks) {
-		return v.unlisted.dataToAdopt(id, from)
+		return v.unlisted.dataToAdopt(id, from, v.FeatureLevel)
 	}
 	return v.unlisted.existing(id, from, v.tombstones)
 }

@@ -280,9 +280,11 @@ type UnlistedCopy struct {
 	Foreign   bool   // not made by this cluster
 	Order     Order  // level 6
 	Data      string // the [placement.Replication].ID, if the chain has acks; level 12
-	// Doubted marks a copy that a restore or recovery has found in a runner, which keeps no versions. No other
-	// copy is known to replace it, so it stays until it is adopted or purged. Level 12.
+	// Doubted marks a copy that its node had before it joined, or before a restore or recovery, and that is no
+	// kept version. No other copy is known to replace it, so it stays until it is adopted or purged. Level 12.
 	Doubted bool
+	Origin  string // the id of the cluster that made a foreign copy, if known; level 13
+	Purged  bool   // an operator has purged this copy with an Origin
 }
 
 // Tombstone records a deleted chain.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"time"
@@ -63,6 +64,8 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 		return err
 	}
 	from := originOf(s.clusterID, s.lineage, present)
+	savedOrigin := cmp.Or(s.past.Origin, s.clusterID)
+	savedLineage := s.lineage
 	s.clusterID, s.name, s.lineage = present.ClusterID, present.ClusterName, lineage
 	s.config, s.level = raisedConfig(s.config, s.level, present.FeatureLevel), present.FeatureLevel
 	if s.rev = max(s.rev, present.Revision); s.level >= feature.Owners {
@@ -81,6 +84,7 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	}
 	s.keepContents(present, from)
 	s.keepDoubted(present)
+	s.keepOrigin(present, from, savedOrigin, savedLineage)
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
 	s.churn = present.churn         // a restore does not undo the moves of the last hour

@@ -20,6 +20,10 @@ type recoveries struct {
 	Survey placement.Revision `cbor:"3,keyasint,omitempty"`
 	// Restored is the first revision after the last restore or recovery of any kind. Level 12.
 	Restored placement.Revision `cbor:"4,keyasint,omitempty"`
+	// Origin is the id of the cluster whose counter this state continues. "" = its own. Level 13.
+	Origin string `cbor:"5,keyasint,omitempty"`
+	// Lineage is that of the state whose later log entries were last lost. Level 13.
+	Lineage string `cbor:"6,keyasint,omitempty"`
 }
 
 // awaits reports whether n may have files that the state does not know, because it has not listed its copies
@@ -162,7 +166,8 @@ func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placemen
 	if t.level >= placement.KeptDataLevel && n.HasAdapter() {
 		return t.surveyData(b, held)
 	}
-	if !t.keepsVersions(b.Node) || t.past.byChain.Len() == 0 && n.Surveyed >= max(t.past.Lost, t.past.Restored) {
+	known := n.Surveyed >= max(t.past.Lost, t.listedFrom())
+	if !t.keepsVersions(b.Node) || (t.past.byChain.Len() == 0 && known) {
 		return held
 	}
 	var chains []placement.ChainID
@@ -189,7 +194,8 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 	missing := func(v *Version, at VersionCopy) bool {
 		return at.Node == n.ID && !slices.ContainsFunc(items, func(x placement.ReportItem) bool { return !x.Foreign && x.Epoch == at.Epoch && x.SHA256 == v.SHA256 })
 	}
-	changed := p.forget(func(v *Version, at VersionCopy) bool { return v.Kept <= b.Revision && missing(v, at) })
+	changed := t.level >= feature.Steady && p.follow(n.ID, b.Revision, items)
+	changed = t.forget(p, func(v *Version, at VersionCopy) bool { return v.Kept <= b.Revision && missing(v, at) }) || changed
 	changed = t.searchAgain(p, n.ID) || changed
 	var foreign []Version
 	for i := range items {
@@ -197,6 +203,7 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 		at := t.copyAt(p, c, n, item)
 		switch k := p.index(item.SHA256); {
 		case item.SHA256 == "" || item.Epoch == 0:
+		case item.Foreign && t.level >= feature.Steady: // its numbers are those of another cluster
 		case item.Foreign:
 			foreign = append(foreign, Version{State: VersionForeign, SHA256: item.SHA256, SizeBytes: item.SizeBytes, Copies: []VersionCopy{at}})
 		case k >= 0 && p.versions[k].on(n.ID) >= 0:
@@ -216,7 +223,7 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 				Kept: t.rev, Expires: expires, Wall: t.batch.Wall,
 			})
 			changed = true
-		case k >= 0 && placement.Revision(item.Epoch) <= p.versions[k].Kept && !t.hasVerdict(n.ID, item, CopyDiscard):
+		case k >= 0 && t.belongsTo(&p.versions[k], c, item) && !t.hasVerdict(n.ID, item, CopyDiscard):
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
 		case t.isPassedOver(p, c, n, item, items):
 			t.keepUnknown(p, item.SHA256, item.SizeBytes, at)
@@ -224,7 +231,8 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 		}
 	}
 	if c != nil && p.search == 0 && t.goForward(p, c, n, foreign) {
-		p.forget(func(v *Version, at VersionCopy) bool { return v.SHA256 == c.SHA256() && missing(v, at) }) // the node may have deleted what is replaced
+		// The node may have deleted what is replaced.
+		t.forget(p, func(v *Version, at VersionCopy) bool { return v.SHA256 == c.SHA256() && missing(v, at) })
 		t.keepReported(p, c, n.ID, items)
 		changed = true
 	}
@@ -236,6 +244,13 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 		return !x.Foreign && slices.Contains(kept, placement.Kept{Chain: id, Epoch: x.Epoch, SHA256: x.SHA256}) &&
 			(current == nil || x.SHA256 != current.SHA256())
 	})
+}
+
+// belongsTo reports whether a reported copy with the bytes of v is one of its copies, and not one of the
+// current content of c, which may be nil.
+func (t *tx) belongsTo(v *Version, c *placement.Chain, item *placement.ReportItem) bool {
+	replaced := t.level >= feature.Steady && (c == nil || c.SHA256() != item.SHA256)
+	return replaced || placement.Revision(item.Epoch) <= v.Kept
 }
 
 // copyAt returns the place of a reported copy among the versions of c, which may be nil. The first upload of a
@@ -322,7 +337,7 @@ func (t *tx) uncommitted(p *past, c *placement.Chain, item *placement.ReportItem
 // cluster made: they count while the snapshot of such a cluster is being restored.
 func (t *tx) goForward(p *past, old *placement.Chain, n *placement.Node, foreign []Version) bool {
 	g, open := t.openGap(p, old)
-	if !open {
+	if !open || t.needsOperator(old) {
 		return false
 	}
 	intact := slices.ContainsFunc(old.Holders, func(h placement.Holder) bool { return h.Phase == placement.Ready && h.SHA256 == old.SHA256() })
@@ -350,6 +365,15 @@ func (t *tx) goForward(p *past, old *placement.Chain, n *placement.Node, foreign
 	return true
 }
 
+// needsOperator reports whether only an operator may replace the content of c, because a runner has it, which
+// would not keep it.
+func (t *tx) needsOperator(c *placement.Chain) bool {
+	held := func(h placement.Holder) bool { return t.node(h.Node).HasRunner() }
+	unlisted := func(s UnlistedCopy) bool { return !s.unrelated() && t.node(s.Node).HasRunner() }
+	return t.level >= feature.Steady &&
+		(slices.ContainsFunc(c.Holders, held) || slices.ContainsFunc(t.unlisted.of(c.ID), unlisted))
+}
+
 // latest returns the newest copy of v.
 func (v *Version) latest() VersionCopy {
 	last := v.Copies[0]
@@ -364,12 +388,17 @@ func (v *Version) latest() VersionCopy {
 // surveyed records that a node has listed all copies that it had at a revision.
 func (t *tx) surveyed(b *placement.Report) {
 	old := t.node(b.Node)
-	runner := t.level >= placement.KeptDataLevel && old.HasRunner() && old.Surveyed < t.past.Restored
-	if (!t.keepsVersions(b.Node) && !runner) || b.Revision <= old.Surveyed {
+	runner := t.level >= placement.KeptDataLevel && old.HasRunner() && old.Surveyed < t.listedFrom()
+	at := b.Revision
+	if t.level >= feature.Steady {
+		at = max(at, 1) // a report need not name a revision
+	}
+	if (!t.keepsVersions(b.Node) && !runner) || at <= old.Surveyed {
 		return
 	}
 	n := *old
-	if n.Surveyed = min(b.Revision, t.rev); old.Surveyed < max(t.past.Survey, t.past.Restored) {
+	n.Surveyed = min(at, t.rev)
+	if old.Surveyed < max(t.past.Survey, t.past.Restored) {
 		t.putNode(&n) // its tasks change
 	} else {
 		t.nodes.Set(n.ID, &n)

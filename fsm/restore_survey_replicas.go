@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -23,7 +24,7 @@ func (t *tx) surveyData(b *placement.Report, held []placement.ReportItem) (rest 
 			return at.Node == b.Node && v.Data != "" && v.Kept <= b.Revision && !slices.ContainsFunc(held, is)
 		}
 		p := t.past.edit(id)
-		if b.Covers(id) && p.forget(gone) {
+		if b.Covers(id) && t.forget(p, gone) {
 			t.putPast(p)
 		}
 	}
@@ -89,15 +90,20 @@ func (t *tx) continues(c *placement.Chain, r *placement.Replication, data string
 	case !r.Doubted:
 		return len(r.Members) == 0 && t.guard != nil
 	}
-	return placement.Revision(c.Generation) < t.past.Lost && createdAfter(data, r.ID)
+	unchanged := placement.Revision(c.Generation)
+	lineage, created := placement.ParseDataID(data)
+	byLostEntries := t.past.Lineage != "" && lineage != "" && strings.HasPrefix(t.past.Lineage, lineage) &&
+		placement.Revision(created) > unchanged
+	return unchanged < t.past.Lost && (byLostEntries || createdAfter(data, r.ID, t.level))
 }
 
 // createdAfter reports whether the chain with the data ID a is known to be younger than that with b.
-// Revisions of different lineages compare only if a restore has advanced them to the clock.
-func createdAfter(a, b string) bool {
+// Different lineages may be those of different clusters. Level 12 compares them if a restore has advanced the
+// counter to the clock.
+func createdAfter(a, b string, level int) bool {
 	lineageA, createdA := placement.ParseDataID(a)
 	lineageB, createdB := placement.ParseDataID(b)
-	return createdA > createdB && (lineageA == lineageB || createdA > tokensSkipped)
+	return createdA > createdB && (lineageA == lineageB || (level < feature.Steady && createdA > tokensSkipped))
 }
 
 // goForwardTo gives c the data that node has reported, and says so in the audit.
@@ -125,7 +131,9 @@ func (t *tx) skipForeignTokens() {
 
 // dataToAdopt returns the orphans that a new chain with acks takes. Of several chains with its id, that is
 // the youngest, or the youngest on the node from. Data that was set aside comes last.
-func (u unlistedCopies) dataToAdopt(id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
+func (u unlistedCopies) dataToAdopt(
+	id placement.ChainID, from placement.NodeID, level int,
+) ([]UnlistedCopy, placement.Verdict) {
 	all := slices.DeleteFunc(u.of(id), func(s UnlistedCopy) bool { return s.Data == "" || !s.Foreign || s.released() })
 	choice := slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from })
 	choice = without(choice, func(s UnlistedCopy) bool { return placement.IsAsideID(s.Data) })
@@ -137,7 +145,7 @@ func (u unlistedCopies) dataToAdopt(id placement.ChainID, from placement.NodeID)
 		return nil, placement.Verdict{}
 	}
 	data := slices.MaxFunc(choice, func(a, b UnlistedCopy) int { return cmp.Compare(a.Epoch, b.Epoch) }).Data
-	unordered := func(s UnlistedCopy) bool { return s.Data != data && !createdAfter(data, s.Data) }
+	unordered := func(s UnlistedCopy) bool { return s.Data != data && !createdAfter(data, s.Data, level) }
 	if from == "" && slices.ContainsFunc(choice, unordered) {
 		where := convert(choice, func(s UnlistedCopy) string { return string(s.Node) + " (" + s.Data + ")" })
 		return nil, placement.Refuse(placement.CopiesDiffer, "nodes have the data of several chains %s: %s; "+

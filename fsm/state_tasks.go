@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -12,11 +15,15 @@ func (v *View) Tasks(node placement.NodeID) placement.Tasks {
 	v.ChainsOn(node, func(c *placement.Chain, h *placement.Holder) bool {
 		if v.hasTask(&tasks, c, h) {
 			tasks.List = append(tasks.List, v.task(c, h))
+			tasks.Keep = v.keptOn(tasks.Keep, node, c.ID, true)
 		}
 		return true
 	})
+	byChain := func(t placement.Task, id placement.ChainID) int { return cmp.Compare(t.Chain, id) }
 	for _, id := range v.past.chainsOn(node) {
-		tasks.Keep = v.past.keptOn(tasks.Keep, node, id)
+		if _, listed := slices.BinarySearchFunc(tasks.List, id, byChain); !listed {
+			tasks.Keep = v.keptOn(tasks.Keep, node, id, false)
+		}
 	}
 	return tasks
 }
@@ -26,14 +33,15 @@ func (v *View) TasksFor(node placement.NodeID, chains []placement.ChainID) place
 	tasks := v.tasksWithoutList(node)
 	tasks.Partial = true
 	for _, id := range chains {
-		tasks.Keep = v.past.keptOn(tasks.Keep, node, id)
 		c := v.Chain(id)
 		if c != nil {
 			if h := c.Holder(node); h != nil && v.hasTask(&tasks, c, h) {
 				tasks.List = append(tasks.List, v.task(c, h))
+				tasks.Keep = v.keptOn(tasks.Keep, node, id, true)
 				continue
 			}
 		}
+		tasks.Keep = v.keptOn(tasks.Keep, node, id, false)
 		tasks.Gone = append(tasks.Gone, id)
 	}
 	return tasks
@@ -103,7 +111,7 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 // would be the only live one left.
 func (v *View) onlySuccessor(s UnlistedCopy) placement.Source {
 	c := v.Chain(s.Chain)
-	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || s.Foreign || s.deletedWith(v.tombstones) ||
+	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || !s.ofCluster() || s.deletedWith(v.tombstones) ||
 		v.FeatureLevel < feature.Adoption {
 		return placement.Source{}
 	}

@@ -90,6 +90,10 @@ func (s UnlistedCopy) Unadopted() bool {
 // unrelated reports whether no copy of its chain replaces s.
 func (s UnlistedCopy) unrelated() bool { return s.Foreign || s.Doubted }
 
+// ofCluster reports whether s is known to be the work of a cluster, this one or another. Other data was on its
+// node before Holdfast.
+func (s UnlistedCopy) ofCluster() bool { return !s.Foreign || s.Origin != "" }
+
 // unlistedIn returns the known unlisted copies that the inventory, or its part, covers.
 func (t *tx) unlistedIn(b *placement.Report) []UnlistedCopy {
 	return slices.DeleteFunc(t.unlisted.on(b.Node, ""), func(s UnlistedCopy) bool { return !b.Covers(s.Chain) })
@@ -135,7 +139,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		item := &held[i]
 		s := UnlistedCopy{
 			Node: b.Node, Chain: item.Chain, Epoch: item.Epoch, SHA256: item.SHA256, SizeBytes: item.SizeBytes,
-			Foreign: item.Foreign || item.Epoch == 0, Data: item.Data,
+			Foreign: item.Foreign || item.Epoch == 0, Data: item.Data, Origin: item.Origin,
 		}
 		if t.keepsVersions(b.Node) {
 			s.Order = orderOf(item)
@@ -144,16 +148,17 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		old := CopyVerdict("")
 		if k.Foreign == s.Foreign {
 			old = k.Verdict
+			s.Purged = k.Purged || (old == CopyDiscard && k.Origin == "" && s.Origin != "")
 		}
-		c, v := t.chain(s.Chain), t.live()
+		c, e := t.chain(s.Chain), t.evidence()
 		s.Doubted = t.isDoubted(s, c, n, k.Doubted)
 		if c != nil && c.Holder(b.Node) != nil {
-			if s.Verdict = judgeBeside(c, s, old); s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
+			if s.Verdict = e.judgeBeside(c, s, old); s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
 				s.Verdict = CopyDiscard
-			} else if s.Verdict == "" || s.deletedWith(t.tombstones) {
+			} else if s.Verdict == "" || (s.deletedWith(t.tombstones) && s.Verdict != CopyDiscard) {
 				continue // the listed copy itself, an older version, or work in progress
 			}
-		} else if s.Verdict = judge(&v, t.tombstones, c, s, old); s.Verdict == CopyAdopt && !c.BackedOff(s.Node, t.now) {
+		} else if s.Verdict = e.judge(c, s, old); s.Verdict == CopyAdopt && !c.BackedOff(s.Node, t.now) {
 			t.adopt(c, b.Node)
 		}
 		t.unlisted.set(s)
@@ -209,19 +214,21 @@ func (t *tx) updateForeign(id placement.ChainID) {
 	if old == nil || t.level < feature.Adoption {
 		return
 	}
-	if nodes := t.unlisted.foreign(id); !slices.Equal(nodes, old.Foreign) {
+	if nodes := t.foreignNodes(id); !slices.Equal(nodes, old.Foreign) {
 		c := old.Clone()
 		c.Foreign = nodes
 		t.putChain(c)
 	}
 }
 
-// foreign returns the nodes with such a copy, in order.
-func (u unlistedCopies) foreign(chain placement.ChainID) []placement.NodeID {
+// foreignNodes returns the nodes with such a copy, in order. A doubted one counts only in a runner, where a new
+// copy might take its place.
+func (s *state) foreignNodes(chain placement.ChainID) []placement.NodeID {
 	var nodes []placement.NodeID
-	for _, s := range u.of(chain) {
-		if s.unrelated() && s.Verdict != CopyAdopt && !s.released() && !slices.Contains(nodes, s.Node) {
-			nodes = append(nodes, s.Node)
+	for _, x := range s.unlisted.of(chain) {
+		stored := x.Doubted && s.level >= feature.Steady && s.keepsVersions(x.Node)
+		if x.unrelated() && !stored && x.Verdict != CopyAdopt && !x.released() && !slices.Contains(nodes, x.Node) {
+			nodes = append(nodes, x.Node)
 		}
 	}
 	return nodes

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/erasure"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -64,6 +65,9 @@ type VersionCopy struct {
 func (v *Version) on(node placement.NodeID) int {
 	return slices.IndexFunc(v.Copies, func(c VersionCopy) bool { return c.Node == node })
 }
+
+// isAwaited reports whether the state remembers v only because a node may yet list it.
+func (v *Version) isAwaited() bool { return len(v.Copies) == 0 && v.State != VersionDeleted }
 
 // past is what the state knows of a chain's other versions. A stored one is immutable.
 type past struct {
@@ -245,7 +249,7 @@ func (s *state) putPast(p *past) {
 // versionsOf returns the versions in p, and those that the state knows nodes to have without
 // keeping them.
 func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies) []Version {
-	list := slices.Clone(p.versions)
+	list := slices.DeleteFunc(slices.Clone(p.versions), func(v Version) bool { return v.isAwaited() })
 	kept := len(list)
 	add := func(state VersionState, sha string, size int64, at VersionCopy) {
 		i := slices.IndexFunc(list, func(v Version) bool { return v.SHA256 == sha })
@@ -269,6 +273,8 @@ func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies) []Version 
 			list[slices.IndexFunc(list, func(v Version) bool { return v.SHA256 == name })].Data = s.Data
 		case s.Foreign:
 			add(VersionForeign, s.SHA256, s.SizeBytes, at)
+		case s.Doubted:
+			add(VersionFound, s.SHA256, s.SizeBytes, at)
 		default:
 			add(VersionOlder, s.SHA256, s.SizeBytes, at)
 		}
@@ -331,7 +337,8 @@ func (v *View) Expendable(node placement.NodeID, visit func(placement.Kept) bool
 	v.past.expiries.Scan(func(_ string, id placement.ChainID) bool {
 		for _, x := range v.past.of(id).versions {
 			i, c := x.on(node), v.Chain(id)
-			if i < 0 || x.Expires == placement.Never || c != nil && c.SHA256() == x.SHA256 { // the same bytes may have been written again
+			current := c != nil && c.SHA256() == x.SHA256 // the same bytes may have been written again
+			if i < 0 || !erasure.Allowed(erasure.Facts{Kept: current, Released: x.Expires != placement.Never}) {
 				continue
 			}
 			if !visit(placement.Kept{Chain: id, Epoch: x.Copies[i].Epoch, SHA256: x.SHA256}) {

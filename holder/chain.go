@@ -129,7 +129,7 @@ func (r *run) updateTask(c *chain, task placement.Task, d *placement.Tasks, now 
 // removeTask forgets a task that the state no longer has.
 func (r *run) removeTask(c *chain, now time.Time) {
 	c.task = nil
-	if len(unkept(c.copies, c.keep)) > 0 {
+	if slices.ContainsFunc(c.copies, func(x Copy) bool { return !x.named(c.keep) }) {
 		// The chain was deleted. Report its copy soon, in one inventory with those of
 		// other chains deleted at the same time.
 		r.listing.left = true

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/erasure"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -27,16 +28,15 @@ type Proof struct {
 
 // Diff compares what the state wants of this node with the copies it holds.
 //
-// A copy is removed only by one of three rules:
+// A copy is removed only in one of three cases, and only if [erasure.Allowed] agrees:
 //   - Its task is dropping under its epoch, and the grace period is over.
 //   - A discard names its epoch, and no task does.
 //   - It is superseded, and its chain's task is ready, settled and held in the current
 //     version.
 //
-// None of them applies to a copy that the tasks say to keep (docs/internals/rules.md#s29).
-// Every other copy is kept, too. A copy without a task waits until the state adopts or discards
-// it. A foreign copy is removed only by a discard. If at most one other copy is left, Diff
-// returns a proof or a "kept" report instead of the drop.
+// So a copy that the tasks say to keep stays, and a foreign one is removed only by a discard
+// (docs/internals/rules.md#s38). A copy without a task waits until the state adopts or discards it. If at most
+// one other copy is left, Diff returns a proof or a "kept" report instead of the drop.
 func Diff(d placement.Tasks, held []Copy, now time.Time) Plan {
 	held = slices.SortedFunc(slices.Values(held), compareCopies)
 	tasks, discards := map[placement.ChainID]*placement.Task{}, map[placement.ChainID][]placement.Discard{}
@@ -52,7 +52,7 @@ func Diff(d placement.Tasks, held []Copy, now time.Time) Plan {
 		p.task(*tasks[id], keep[id], copiesOf(held, id), now)
 	}
 	for _, id := range slices.Sorted(maps.Keys(discards)) {
-		p.discards(tasks[id], discards[id], unkept(copiesOf(held, id), keep[id]))
+		p.discards(tasks[id], discards[id], keep[id], copiesOf(held, id))
 	}
 	for _, id := range slices.Sorted(maps.Keys(keep)) {
 		p.keeps(keep[id], copiesOf(held, id))
@@ -67,7 +67,7 @@ func (p *Plan) compare(task *placement.Task, discards []placement.Discard, keep 
 	if task != nil {
 		p.task(*task, keep, copies, now)
 	}
-	p.discards(task, discards, unkept(copies, keep))
+	p.discards(task, discards, keep, copies)
 	p.keeps(keep, copies)
 }
 
@@ -78,30 +78,54 @@ func (p *Plan) task(task placement.Task, keep []placement.Kept, copies []Copy, n
 	case placement.Ready:
 		p.ready(task, keep, copies)
 	case placement.Dropping:
-		p.dropping(task, unkept(copies, keep), now)
+		p.dropping(task, keep, copies, now)
 	}
 }
 
 // keeps reports the copies that are to be kept, but are gone.
 func (p *Plan) keeps(keep []placement.Kept, copies []Copy) {
 	for _, k := range keep {
-		if !slices.ContainsFunc(copies, func(c Copy) bool { return c.kept(keep) && c.Epoch == k.Epoch && c.SHA256 == k.SHA256 }) {
+		if k.Epoch != 0 && keptAs(k, copies) < 0 {
 			p.report(Copy{Chain: k.Chain, Epoch: k.Epoch, SHA256: k.SHA256}, placement.ReportLost)
 		}
 	}
 }
 
-// kept reports whether c is one of the copies to keep.
-func (c Copy) kept(keep []placement.Kept) bool {
-	return !c.foreign() && slices.Contains(keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
+// keptAs returns the index of the copy that k means among those of its chain, or -1. The state may not know
+// under which epoch the node has the bytes.
+func keptAs(k placement.Kept, copies []Copy) int {
+	found := -1
+	for i, c := range copies {
+		switch {
+		case c.foreign() || c.SHA256 != k.SHA256:
+		case c.Epoch == k.Epoch:
+			return i
+		case c.SHA256 != "":
+			found = i
+		}
+	}
+	return found
 }
 
-// unkept returns the copies that need not be kept.
-func unkept(copies []Copy, keep []placement.Kept) []Copy {
-	if len(keep) == 0 {
-		return copies
+// kept reports whether c is to be kept. copies are all of its chain.
+func (c Copy) kept(keep []placement.Kept, copies []Copy) bool {
+	return slices.ContainsFunc(keep, func(k placement.Kept) bool {
+		i := keptAs(k, copies)
+		return i >= 0 && copies[i] == c
+	})
+}
+
+// erasable returns the copies of a chain that may be erased. known returns what the order says about one.
+func erasable(copies []Copy, keep []placement.Kept, known func(Copy) erasure.Facts) (list []Copy) {
+	for _, c := range copies {
+		facts := known(c)
+		facts.Kept = facts.Kept || c.kept(keep, copies)
+		facts.Unproven = facts.Unproven || c.foreign()
+		if erasure.Allowed(facts) {
+			list = append(list, c)
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.kept(keep) })
+	return list
 }
 
 func keptByChain(all []placement.Kept) map[placement.ChainID][]placement.Kept {
@@ -144,18 +168,17 @@ func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) 
 		task.Adopt = true
 		p.Pulls = append(p.Pulls, task)
 	}
-	for _, c := range copies {
-		if task.Settled && superseded(task, c) && !c.kept(keep) {
-			p.Drops = append(p.Drops, c)
-		}
-	}
+	old := erasable(copies, keep, func(c Copy) erasure.Facts {
+		return erasure.Facts{Obsolete: task.Settled && superseded(task, c)}
+	})
+	p.Drops = append(p.Drops, old...)
 }
 
-func (p *Plan) dropping(task placement.Task, copies []Copy, now time.Time) {
-	own := ofEpoch(copies, task.Epoch, false)
-	if task.Content == nil { // the state does not know these bytes, and has to decide about them first
-		own = slices.DeleteFunc(own, func(c Copy) bool { return c.SHA256 != "" })
-	}
+func (p *Plan) dropping(task placement.Task, keep []placement.Kept, copies []Copy, now time.Time) {
+	own := erasable(copies, keep, func(c Copy) erasure.Facts {
+		unknown := task.Content == nil && c.SHA256 != "" // the state has to decide about these bytes first
+		return erasure.Facts{Unproven: unknown, Obsolete: c.Epoch == task.Epoch}
+	})
 	switch {
 	case len(own) == 0:
 		p.report(Copy{Chain: task.Chain, Epoch: task.Epoch}, placement.ReportDropped)
@@ -169,12 +192,6 @@ func (p *Plan) dropping(task placement.Task, copies []Copy, now time.Time) {
 	default:
 		p.Drops = append(p.Drops, own...)
 	}
-}
-
-// ofEpoch returns the copies of an epoch: either those that this cluster made, or the
-// foreign ones.
-func ofEpoch(copies []Copy, epoch placement.Epoch, foreign bool) []Copy {
-	return slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.Epoch != epoch || c.foreign() != foreign })
 }
 
 // dropProved drops copies of one epoch. If one of them has the current content, none is
@@ -193,13 +210,20 @@ func (p *Plan) dropProved(copies []Copy, sha string, successors []placement.Sour
 }
 
 // discards drops the copies that the state refused to adopt, and reports those that are
-// gone. A task of the same epoch contradicts a discard; the copy then stays.
-func (p *Plan) discards(task *placement.Task, discards []placement.Discard, held []Copy) {
+// gone. A task of the same epoch contradicts a discard, and the copy then stays. Another cluster may have used
+// that epoch for other bytes, though.
+func (p *Plan) discards(task *placement.Task, discards []placement.Discard, keep []placement.Kept, held []Copy) {
 	for _, d := range discards {
-		if task != nil && task.Epoch == d.Epoch {
+		assigned := task != nil && task.Epoch == d.Epoch
+		if assigned && !d.Foreign {
 			continue
 		}
-		copies := ofEpoch(held, d.Epoch, d.Foreign)
+		copies := erasable(held, keep, func(c Copy) erasure.Facts {
+			return erasure.Facts{
+				Kept:     assigned && c.SHA256 == task.SHA256(),
+				Released: c.Epoch == d.Epoch && c.foreign() == d.Foreign,
+			}
+		})
 		switch {
 		case len(copies) == 0:
 			p.report(Copy{Chain: d.Chain, Epoch: d.Epoch, Foreign: d.Foreign}, placement.ReportDropped)
@@ -222,6 +246,7 @@ func itemOf(c Copy, phase placement.ReportPhase) placement.ReportItem {
 // Item returns c as an item of an inventory.
 func (c Copy) Item() placement.ReportItem {
 	item := itemOf(c, placement.ReportReady)
+	item.Origin = c.Origin
 	if item.Version = c.Version; c.Staged {
 		item.Version = c.Base
 	}
@@ -239,12 +264,9 @@ func current(task placement.Task, copies []Copy) *Copy {
 
 // superseded reports whether c is not the task's current copy and can never become it. A
 // copy of an older epoch cannot, since the state compares epochs for equality. Staged bytes
-// of the same epoch can, until the content has moved past their base. Foreign copies are
-// never superseded (docs/internals/rules.md#s1).
+// of the same epoch can, until the content has moved past their base.
 func superseded(task placement.Task, c Copy) bool {
 	switch {
-	case c.foreign():
-		return false
 	case c.Epoch != task.Epoch:
 		return c.Epoch < task.Epoch
 	case c.SHA256 == task.SHA256():
@@ -264,4 +286,24 @@ func copiesOf(sorted []Copy, chain placement.ChainID) []Copy {
 		return i
 	}
 	return sorted[at(chain, 1):at(chain, -1)]
+}
+
+// named reports whether the state keeps c, and knows its epoch.
+func (c Copy) named(keep []placement.Kept) bool {
+	return !c.foreign() && slices.Contains(keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
+}
+
+// needsVerdict reports whether a chain has a copy that the tasks do not account for.
+func needsVerdict(hasTask, emptyReady bool, keep []placement.Kept, copies []Copy) bool {
+	return slices.ContainsFunc(copies, func(c Copy) bool {
+		switch {
+		case c.named(keep):
+			return false
+		case c.foreign() || c.kept(keep, copies):
+			return true
+		}
+		// With EmptyReady, the node has no tasks for ready empty copies, so a staged upload to
+		// such a chain has no task either.
+		return !hasTask && (!emptyReady || (c.SHA256 != "" && !c.Staged))
+	})
 }

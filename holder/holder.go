@@ -98,6 +98,9 @@ type Copy struct {
 	// discard names it, never because it is superseded (docs/internals/rules.md#s1). A copy with
 	// epoch 0 is foreign, too.
 	Foreign bool
+	// Origin is the id of the cluster that made a foreign copy. "" = not known. Only the built-in store
+	// records it.
+	Origin string
 }
 
 func (c Copy) foreign() bool { return c.Foreign || c.Epoch == 0 }

@@ -121,14 +121,11 @@ func (r *run) setCopies(c *chain, copies []Copy, at stamp) {
 	}
 }
 
-// hasOrphan reports whether a copy has no task. Such copies are reported again at each
-// regular listing, until the state adopts or discards them.
+// hasOrphan reports whether a copy needs a verdict. Such copies are reported again at each
+// regular listing, until the state adopts, keeps or discards them.
 func (r *run) hasOrphan() bool {
-	// With EmptyReady, the node has no tasks for ready empty copies, so a staged upload to
-	// such a chain has no task either.
-	wanted := func(x Copy) bool { return !r.tasks.EmptyReady || x.foreign() || x.SHA256 != "" && !x.Staged }
 	for _, c := range r.chains {
-		if c.task == nil && slices.ContainsFunc(unkept(c.copies, c.keep), wanted) {
+		if needsVerdict(c.task != nil, r.tasks.EmptyReady, c.keep, c.copies) {
 			return true
 		}
 	}

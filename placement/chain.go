@@ -147,8 +147,7 @@ type Chain struct {
 	// missing. Holders are then assigned without a source, and wait for the client's bytes.
 	AwaitsContent bool
 	// Foreign lists the nodes with a copy that this cluster neither made nor adopted, in
-	// order. The copy is kept, and the node gets no other copy of the chain. The slice is
-	// immutable.
+	// order. The copy is kept; see [View.Occupied]. The slice is immutable.
 	Foreign []NodeID
 	Key     string // for which a pool has created the chain on demand; level 10
 }

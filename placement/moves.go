@@ -98,6 +98,13 @@ func (v *View) ReadyAtOnce(c *Chain, node NodeID) bool {
 	return v.Node(node).EmptyReady()
 }
 
+// Occupied reports whether n gets no copy of c, because it has other data under that id. The built-in store can
+// keep both, so it waits only while the chain may yet adopt that data (docs/internals/rules.md#s38).
+func (v *View) Occupied(c *Chain, n *Node) bool {
+	both := v.FeatureLevel >= feature.Steady && c.EverReady && n.EmptyReady()
+	return slices.Contains(c.Foreign, n.ID) && !both
+}
+
 // EmptyReady reports whether n needs no task for a copy without content. n may be nil.
 func (n *Node) EmptyReady() bool {
 	if n == nil {

@@ -64,4 +64,6 @@ type ReportItem struct {
 	LeftBehind bool `json:",omitempty"`
 	// NoSpace says, for ReportFailed, that the disk had no room. Builds below feature level 12 refuse it.
 	NoSpace bool `json:",omitempty"`
+	// Origin is the id of the cluster that made a foreign copy, if known. Builds below feature level 13 refuse it.
+	Origin string `json:",omitempty"`
 }

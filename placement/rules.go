@@ -231,7 +231,7 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 	if slices.Contains(c.Foreign, node) && c.Spec.Acks != nil {
 		return blocker{IneligibleTarget, "has the data of another chain %s, which an operator must purge", string(c.ID)}
 	}
-	if slices.Contains(c.Foreign, node) {
+	if v.Occupied(c, n) {
 		return blocker{IneligibleTarget, "has data of its own for chain %s, which an operator must adopt or purge", string(c.ID)}
 	}
 	if v.Unable(c, nil, n) != "" {

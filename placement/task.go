@@ -30,7 +30,8 @@ type Tasks struct {
 }
 
 // Kept is a copy that a node must not delete, although it may be superseded or have the epoch of a
-// copy that it must delete (docs/internals/rules.md#s29).
+// copy that it must delete (docs/internals/rules.md#s29). If the node has these bytes only under another epoch,
+// it keeps that copy, and lists it. Epoch 0 says that the node is not known to have them.
 type Kept struct {
 	Chain  ChainID
 	Epoch  Epoch

@@ -142,13 +142,16 @@ func (d *Service) Report(ctx context.Context, r placement.Report) error {
 	if needless {
 		return nil
 	}
-	if level := d.consensus.View().FeatureLevel; level < fsm.VersionsLevel { // older builds reject newer fields
+	if level := d.consensus.View().FeatureLevel; level < feature.Steady { // older builds reject newer fields
 		r.Items = slices.Clone(r.Items)
 		for i := range r.Items {
 			item := &r.Items[i]
 			item.Foreign = item.Foreign && level >= feature.Adoption
 			item.Staged = item.Staged && level >= feature.Adoption
-			item.Version = 0
+			item.Origin = ""
+			if level < fsm.VersionsLevel {
+				item.Version = 0
+			}
 		}
 	}
 	_, err := sendInParts(r, func(part placement.Report) (fsm.Result, error) { return d.report(ctx, part) })

@@ -6,7 +6,7 @@
 //
 //	<dir>/LOCK                      locked while a Store is open
 //	<dir>/label                     written by the agent, which recognizes the directory by it
-//	<dir>/origin                    the id of the cluster that made the copies, and a list of foreign copies
+//	<dir>/origin                    the origin of the copies, and a list of foreign ones (package origin)
 //	<dir>/small.db                  contents of up to SmallBytes and their records (package kvfile)
 //	<dir>/small.db.bad-*            damaged versions and entries of it, set aside for the operator
 //	<dir>/chains/<name>/            name = lower-case base32 of the SHA-256 of the chain id (docs/internals/rules.md#s6)
@@ -27,7 +27,7 @@
 // with all its records: small ones stay in files if they were stored before Config.ShareSmall.
 //
 // Copies that another cluster made are listed as foreign until a Pull of the same content
-// adopts them.
+// adopts them, or the node's cluster continues that one.
 //
 // # What it does not do
 //

@@ -38,8 +38,8 @@ type Config struct {
 	// Accept reports whether this node may store an upload for the chain under that epoch,
 	// and returns the node's incarnation. nil = uploads are refused.
 	Accept func(chain placement.ChainID, epoch placement.Epoch) (placement.Incarnation, error)
-	// Cluster returns the ids of the node's cluster: the current one, then those from
-	// before each recovery. It returns none before the node has joined a cluster. Copies
+	// Cluster returns the ids of the node's cluster: the one under which it makes copies, then earlier ones
+	// whose copies are its own, too. It returns none before the node has joined a cluster. Copies
 	// made by any other cluster are listed as foreign. nil = no copy becomes foreign.
 	Cluster func() []string
 	// ShareSmall reports whether new copies of up to [SmallBytes] go into the shared file. It
@@ -137,7 +137,7 @@ type Store struct {
 	// challenges are those that successors have not answered yet.
 	challenges map[key]*challenge
 
-	origin origin
+	origin originFile
 }
 
 type blobName struct {

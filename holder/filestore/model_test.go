@@ -86,7 +86,10 @@ func TestStoreAgainstModel(t *testing.T) {
 				if old.Staged {
 					base = max(base, old.Base)
 				}
-				model[k] = holder.Copy{Chain: "x", Epoch: epoch, SHA256: k.sha, SizeBytes: v.content.Size, Staged: true, Base: base, Foreign: old.Foreign}
+				model[k] = holder.Copy{
+					Chain: "x", Epoch: epoch, SHA256: k.sha, SizeBytes: v.content.Size, Staged: true, Base: base,
+					Foreign: old.Foreign, Origin: old.Origin,
+				}
 			case "abandon":
 				if len(tickets) == 0 {
 					continue
@@ -121,11 +124,12 @@ func TestStoreAgainstModel(t *testing.T) {
 			case "restart", "move":
 				s.Close()
 				if step == "move" {
-					id++
 					for k, c := range model {
 						c.Foreign = true
+						c.Origin = cmp.Or(c.Origin, cfg.Cluster()[0])
 						model[k] = c
 					}
+					id++
 				}
 				if s, err = Open(dir, cfg); err != nil {
 					t.Fatal(err)

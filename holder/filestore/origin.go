@@ -10,35 +10,24 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/internal/origin"
 )
 
 const originName = "origin"
 
-// origin records which copies in the directory were not made by the node's cluster. It is a
-// separate file, because older builds refuse a record with an unknown field.
-type origin struct {
-	mu   sync.Mutex // held while the file is written
-	path string
-	file originFile
-}
-
-// originFile is encoded as a line of JSON and a line with its hash, like a record.
+// originFile records which copies in the directory were not made by the node's cluster. It is a
+// separate file, because older builds refuse a record with an unknown field. It has a line of JSON and a line
+// with its hash, like a record.
 type originFile struct {
-	// Cluster is the id of the cluster that made every copy except the foreign ones. "" =
-	// the node had not joined one yet.
-	Cluster string `json:"cluster"`
-	// Foreign refers to records, some of which may have been removed since.
-	Foreign []foreignCopy `json:"foreign,omitempty"`
+	mu      sync.Mutex // held while the file is written
+	path    string
+	file    origin.Record
+	foreign map[origin.Name]string // file.Origins()
 }
 
-type foreignCopy struct {
-	Chain  placement.ChainID `json:"chain"`
-	Epoch  placement.Epoch   `json:"epoch"`
-	SHA256 string            `json:"sha256"`
+func (r record) name() origin.Name {
+	return origin.Name{Chain: r.Chain, Epoch: r.Epoch, SHA256: r.SHA256}
 }
-
-func (r record) origin() foreignCopy { return foreignCopy{r.Chain, r.Epoch, r.SHA256} }
 
 var errNoCluster = errors.New("the node has not joined a cluster yet, so it is unknown which copies are foreign")
 
@@ -54,7 +43,7 @@ func (s *Store) openOrigin() error {
 		if s.cfg.Cluster == nil {
 			return nil
 		}
-		first := originFile{}
+		first := origin.Record{}
 		if ids := s.cfg.Cluster(); len(ids) > 0 {
 			first.Cluster = ids[0]
 		}
@@ -67,8 +56,9 @@ func (s *Store) openOrigin() error {
 		// It is unknown who made the copies, so all are foreign. Those that the state lists
 		// are adopted; the others stay until an operator decides.
 		s.setAside(o.path, "its hash is wrong")
-		return o.write(originFile{})
+		return o.write(origin.Record{})
 	}
+	o.foreign = o.file.Origins()
 	s.markForeign(o.file.Foreign)
 	for _, r := range s.all() {
 		if err := s.dropAdopted(r); err != nil {
@@ -79,7 +69,7 @@ func (s *Store) openOrigin() error {
 }
 
 // write replaces the file. The caller holds o.mu, unless the store is being opened.
-func (o *origin) write(f originFile) error {
+func (o *originFile) write(f origin.Record) error {
 	line, err := json.Marshal(f)
 	if err != nil {
 		return err
@@ -88,11 +78,12 @@ func (o *origin) write(f originFile) error {
 		return fmt.Errorf("record which cluster made the copies: %w", noSpace(err))
 	}
 	o.file = f
+	o.foreign = f.Origins()
 	return nil
 }
 
-// updateOrigin marks all copies as foreign if the node has joined another cluster than the
-// one that made them. It must be called before the first copy is listed or made in a new
+// updateOrigin marks the copies as foreign whose origin is not that of the node's cluster, and unmarks the
+// others. It must be called before the first copy is listed or made in a new
 // cluster.
 func (s *Store) updateOrigin() error {
 	if s.cfg.Cluster == nil {
@@ -108,27 +99,28 @@ func (s *Store) updateOrigin() error {
 	if o.file.Cluster == ids[0] {
 		return nil
 	}
-	next := originFile{ids[0], o.file.Foreign}
-	if !slices.Contains(ids, o.file.Cluster) {
-		next.Foreign = nil
-		for _, r := range s.all() {
-			next.Foreign = append(next.Foreign, r.origin())
-		}
+	var held []origin.Name
+	for _, r := range s.all() {
+		held = append(held, r.name())
 	}
+	was := o.file.Foreign
+	next := o.file.Join(ids, held)
 	if err := o.write(next); err != nil {
 		return err
 	}
 	if n := len(next.Foreign); n > 0 {
 		s.log.Warn("found copies that another cluster made; they are kept until a chain adopts them or an operator purges them", "copies", n)
 	}
-	s.markForeign(next.Foreign)
+	s.markForeign(slices.Concat(was, next.Foreign))
 	return nil
 }
 
-func (s *Store) markForeign(names []foreignCopy) {
+// markForeign makes the index say of some copies what the file says. The caller holds the file's mutex, unless
+// the store is being opened.
+func (s *Store) markForeign(names []origin.Foreign) {
 	for _, f := range names {
 		if r, here := s.find(key{f.Chain, f.Epoch, f.SHA256}); here {
-			r.foreign = true
+			r.origin, r.foreign = s.origin.foreign[f.Name]
 			s.set(r)
 		}
 	}
@@ -139,11 +131,11 @@ func (s *Store) unmarkForeign(r record) error {
 	o := &s.origin
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	i := slices.Index(o.file.Foreign, r.origin())
-	if i < 0 {
+	if _, listed := o.foreign[r.name()]; !listed {
 		return nil
 	}
-	return o.write(originFile{o.file.Cluster, slices.Delete(slices.Clone(o.file.Foreign), i, i+1)})
+	rest := slices.DeleteFunc(slices.Clone(o.file.Foreign), func(f origin.Foreign) bool { return f.Name == r.name() })
+	return o.write(origin.Record{Cluster: o.file.Cluster, Foreign: rest})
 }
 
 // dropAdopted removes the foreign records of the content of r, once the cluster has

@@ -178,3 +178,22 @@ func TestForeignCopyOutlivesUpload(t *testing.T) {
 	receive(t, s, Upload{Chain: "x", Epoch: 40}, b) // the same record, now made by this cluster
 	wantForeign(t, reopen(t, s))
 }
+
+// S38: a node joins a new cluster, which later continues the first one by restoring its snapshot. Each copy is
+// foreign exactly while the node is in a cluster of another origin, and says who made it.
+func TestOriginComesBack(t *testing.T) {
+	b, _ := content(94, 1000)
+	s := openStore(t, t.TempDir(), Config{Cluster: cluster("a")})
+	receive(t, s, Upload{Chain: "x", Epoch: 40}, b)
+	s.cfg.Cluster = cluster("b")
+	receive(t, s, Upload{Chain: "y", Epoch: 50}, b)
+	for _, step := range []struct{ in, foreign, made string }{{"b", "x 4", "a"}, {"a", "y 5", "b"}, {"b", "x 4", "a"}} {
+		s.cfg.Cluster = cluster(step.in)
+		for range 2 {
+			if got := wantForeign(t, s, step.foreign)[0].Origin; got != step.made {
+				t.Errorf("in cluster %s, the foreign copy has the origin %q, want %q", step.in, got, step.made)
+			}
+			s = reopen(t, s)
+		}
+	}
+}

@@ -150,6 +150,7 @@ func (s *Store) stage(ctx context.Context, r record, content *draft) (ticket str
 		r.Base = max(r.Base, old.Base)
 	}
 	r.foreign = old.foreign
+	r.origin = old.origin
 	if err := s.commitLocked(r, content); err != nil {
 		return "", fmt.Errorf("record the content of chain %s: %w", r.Chain, noSpace(err))
 	}

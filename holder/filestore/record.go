@@ -25,7 +25,8 @@ type record struct {
 	// Older builds, which refuse unknown fields, ignore it unless the record is staged.
 	Base placement.Revision `json:"base"`
 
-	foreign bool // stored in the origin file
+	foreign bool // this and the following are stored in the origin file
+	origin  string
 	small   bool // the record and its content are in the shared file
 }
 
@@ -42,6 +43,7 @@ func (r record) blob() blobName { return blobName{r.Chain, r.SHA256} }
 
 func (r record) copy() holder.Copy {
 	c := holder.Copy{Chain: r.Chain, Epoch: r.Epoch, SHA256: r.SHA256, SizeBytes: r.Size, Staged: r.Staged, Foreign: r.foreign}
+	c.Origin = r.origin
 	if r.Staged {
 		c.Base = r.Base
 	} else {

@@ -166,7 +166,7 @@ func (s *subject) refuses(n *node) bool {
 // allows reports whether the rules let node i get the copy, if it is open and has room.
 func (s *subject) allows(i int) bool {
 	c, n := &s.current, &s.nodes[i]
-	return !c.holds(i) && c.preferences.suits(i) && !c.BackedOff(n.ID, s.view.Now) && !slices.Contains(c.Foreign, n.ID) &&
+	return !c.holds(i) && c.preferences.suits(i) && !c.BackedOff(n.ID, s.view.Now) && !s.view.Occupied(c.Chain, n.Node) &&
 		(!s.particular || s.view.Unable(c.Chain, s.fromNode, n.Node) == "") &&
 		s.view.Isolated(c.Chain, s.from, n.Node) && !s.refuses(n)
 }

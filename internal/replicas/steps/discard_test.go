@@ -25,3 +25,42 @@ func TestLeftBehindCopyIsNotReportedDropped(t *testing.T) {
 		t.Fatalf("the report has %+v", report.Items)
 	}
 }
+
+// S38: a node has seen its copy in a recovered state, which then went on with other data under that id. The
+// deletion of that chain says nothing about the copy.
+func TestDeletionSparesADoubtedCopy(t *testing.T) {
+	m := fsm.New()
+	for _, op := range []fsm.Body{
+		&fsm.Genesis{ClusterID: "c", Name: "test", Lineage: "recovered"},
+		&fsm.RaiseLevel{Level: fsm.Level},
+		fsm.NewAnnounce(&placement.Node{
+			ID: "a", Instance: "i", Process: "p", Role: placement.RoleServer, FeatureLevel: fsm.Level,
+		}),
+		fsm.NewPutChain("db", placement.Spec{Desired: 1}),
+		&fsm.DeleteChain{Chain: "db"},
+	} {
+		data, err := fsm.EncodeBatch(fsm.Batch{Ops: []fsm.Op{{Actor: "test", Reason: "test", Body: op}}})
+		if err == nil {
+			_, err = m.Apply(m.View().Index+1, 1, data)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	deleted := m.View()
+	for _, doubted := range []bool{true, false} {
+		earlier := *deleted
+		earlier.Chains = placement.TableOf(map[placement.ChainID]*placement.Chain{
+			"db": {ID: "db", Spec: &placement.Spec{Acks: new(0)}},
+		})
+		earlier.Owners = placement.TableOf(map[placement.ChainID]*placement.Owner{
+			"db": {Replication: &placement.Replication{ID: "lost-2", Doubted: doubted}},
+		})
+		s := NewSet("a", []holder.Replica{{Chain: "db", ID: "lost-2"}})
+		s.See(&earlier, deleted.Node("a").Incarnation)
+		s.See(deleted, deleted.Node("a").Incarnation)
+		if drop := s.copies[0].drop; drop == doubted {
+			t.Errorf("the members were doubted: %t; the copy is dropped: %t", doubted, drop)
+		}
+	}
+}

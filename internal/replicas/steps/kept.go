@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/erasure"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -39,7 +40,7 @@ func (s *Set) makeWay(c *Copy) {
 		case x.drop && x.Chain == c.Chain:
 			c.runs = false
 		case x.kept != nil && x.obstructs(c):
-			x.drop = !s.Features.Stop && s.view.RestoreGuard == nil
+			x.drop = erasure.Allowed(erasure.Facts{Guarded: s.view.RestoreGuard != nil, Released: !s.Features.Stop})
 			c.runs = false
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/erasure"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -143,7 +144,11 @@ func (s *Set) inform(c *Copy) {
 	c.hasAside = r.Lossy != nil && slices.ContainsFunc(s.named(c.Chain), func(x *Copy) bool {
 		return x.ID == r.Lossy.AsideID()
 	})
-	c.chain, c.owner, c.lineage, c.deleted = chain, v.Owner(c.Chain), v.Lineage, false
+	c.chain, c.owner, c.deleted = chain, v.Owner(c.Chain), false
+	c.lineage = v.Lineage
+	if r.Doubted { // the chain may yet turn out to have other data
+		c.lineage = ""
+	}
 	c.forgotten = s.forgottenUntil(c)
 	var epoch placement.Epoch
 	if h := chain.Holder(s.node); h != nil {
@@ -157,7 +162,7 @@ func (s *Set) inform(c *Copy) {
 	owns := c.owner.Node == s.node && c.owner.Token > r.Seal
 	wanted := chain.Wanted(s.node) && !c.isGone()
 	c.runs = c.exists || (s.current && (wanted || owns))
-	c.drop = s.current && s.isNeedless(c)
+	c.drop = erasure.Allowed(s.listedFacts(c))
 }
 
 // informUnlisted is inform for a copy that belongs to no chain of the state.
@@ -165,17 +170,22 @@ func (s *Set) informUnlisted(c *Copy) {
 	c.runs = false
 	c.epoch = 0
 	settled := s.current && s.view.RestoreGuard == nil
-	switch {
-	case c.released && settled:
-		c.deleted = true
-	case s.view.KeptData("", c.Chain, c.ID) != nil: // an inventory adds it to that version
-		c.deleted = false
-	case s.isDeleted(c):
-		c.deleted = true
-	case settled && !c.deleted:
+	// An inventory adds the copy to a version with its data.
+	kept := !c.released && s.view.KeptData("", c.Chain, c.ID) != nil
+	c.drop = erasure.Allowed(erasure.Facts{
+		Guarded: !settled,
+		Kept:    kept,
+		// From level 12 on, the order names the ID. It stands when the state has forgotten it.
+		Released: c.released || c.deleted || (!c.keepsData && s.isDiscarded(c, true)),
+		Unproven: !s.knowsHistory(c),
+		Obsolete: s.isDeleted(c),
+	})
+	if settled || kept {
+		c.deleted = c.drop
+	}
+	if settled && !kept && !c.deleted {
 		c.lineage = "" // it is an orphan, which a later deletion of its id does not concern
 	}
-	c.drop = settled && c.deleted
 }
 
 // isGone reports whether only an outdated state believes that the node has the copy. An empty one must not
@@ -185,34 +195,35 @@ func (c *Copy) isGone() bool {
 	return !c.exists && c.owner.Replication.Doubted && h != nil && h.Phase == placement.Ready
 }
 
-// isNeedless reports whether the copy of an existing chain is to be dropped. One that counts never is. Nor is
+// listedFacts returns what is known about the copy of an existing chain. One that counts is kept. So is
 // one that an operator may need as the last resort (docs/internals/rules.md#r7).
-func (s *Set) isNeedless(c *Copy) bool {
+func (s *Set) listedFacts(c *Copy) erasure.Facts {
 	r, h := c.owner.Replication, c.chain.Holder(s.node)
 	empty := c.fresh || len(r.Members) == 0
-	switch {
-	case c.isMember() || r.Doubted || c.owner.Vacant() && !empty:
-		return false
-	case h == nil:
-		return c.fresh || s.isDiscarded(c, false)
+	facts := erasure.Facts{
+		Guarded:  !s.current,
+		Kept:     c.isMember() || (c.owner.Vacant() && !empty),
+		Unproven: r.Doubted,
 	}
-	return h.Phase == placement.Dropping
+	if h == nil {
+		facts.Obsolete = c.fresh || s.isDiscarded(c, false)
+	} else {
+		facts.Obsolete = h.Phase == placement.Dropping
+	}
+	return facts
 }
 
-// isDeleted reports whether the state has ordered a copy to be deleted whose chain it does not have. Other
-// such copies are orphans, and stay (docs/internals/rules.md#s1).
+// knowsHistory reports whether the state has followed the chain of an unlisted copy until it ended: this lineage
+// has created it, or has had it. Revisions of another lineage say nothing about this one.
+func (s *Set) knowsHistory(c *Copy) bool {
+	prefix, _ := placement.ParseDataID(c.ID)
+	return c.lineage == s.view.Lineage || (prefix != "" && strings.HasPrefix(s.view.Lineage, prefix))
+}
+
+// isDeleted reports whether the state has deleted a chain with the id of an unlisted copy since that copy's chain
+// was created. Other such copies are orphans, and stay (docs/internals/rules.md#s1).
 func (s *Set) isDeleted(c *Copy) bool {
-	if !s.current || s.view.RestoreGuard != nil {
-		return false
-	}
-	if !c.keepsData && s.isDiscarded(c, true) { // from that level on, the order names the ID
-		return true
-	}
-	// Revisions of another lineage say nothing about this one.
-	prefix, created := placement.ParseDataID(c.ID)
-	if c.lineage != s.view.Lineage && (prefix == "" || !strings.HasPrefix(s.view.Lineage, prefix)) {
-		return false
-	}
+	_, created := placement.ParseDataID(c.ID)
 	tomb, ok := s.view.Tombstone(c.Chain)
 	return ok && tomb.Epoch >= created || slices.ContainsFunc(s.tasks.Discard, func(d placement.Discard) bool {
 		return d.Chain == c.Chain && !d.Foreign && d.Epoch >= created

@@ -172,7 +172,8 @@ func (s *step) existing() error {
 			versioned := s.before.ReleasedData(c.Node, c.Chain, c.Data) || s.before.KeptData(c.Node, c.Chain, c.Data) != nil
 			r := s.before.Replication(c.Chain)
 			empty := r != nil && r.ID == c.Data && len(r.Members) == 0 && !r.Doubted // it has had no primary
-			if c.Foreign && c.Verdict == fsm.CopyDiscard && !versioned && !empty && !s.k.purged[fsm.PurgeOrphan{Node: c.Node, Chain: c.Chain}] {
+			purged := s.k.purged[fsm.PurgeOrphan{Node: c.Node, Chain: c.Chain}]
+			if c.Foreign && c.Verdict == fsm.CopyDiscard && !versioned && !empty && !purged && !s.duplicate(c) {
 				lost = &c
 			}
 			return lost == nil
@@ -182,6 +183,22 @@ func (s *step) existing() error {
 		}
 	}
 	return nil
+}
+
+// duplicate reports whether another cluster has made c, and its chain has the same bytes, or c has none
+// (docs/internals/rules.md#s38). An inventory that is outdated, or covers other chains, leaves an earlier order.
+func (s *step) duplicate(c fsm.UnlistedCopy) bool {
+	ordered := false
+	s.before.UnlistedCopies(c.Node, func(was fsm.UnlistedCopy) bool {
+		ordered = ordered || was == c
+		return !ordered
+	})
+	chain := s.after.Chain(c.Chain)
+	if c.Origin == "" || chain == nil || ordered {
+		return c.Origin != "" && ordered
+	}
+	alive, _, _ := count(s.after, chain)
+	return alive >= chain.Spec.Desired && (c.SHA256 == "" || c.SHA256 == content(chain))
 }
 
 // foreignOn returns the copies of a chain on node that the cluster neither made nor

@@ -88,7 +88,9 @@ func (s *step) target(d placement.Decision) error {
 	if acks := s.before.Chain(d.Chain).Spec.Acks != nil; acks != hasAdapter(n) && s.before.FeatureLevel >= placement.ReplicationLevel {
 		return fmt.Errorf("eligible: chain %s (acks: %t) is assigned to node %s (adapter: %t)", d.Chain, acks, d.To, !acks)
 	}
-	if own := foreignOn(s.before, d.To, d.Chain); len(own) > 0 {
+	// The built-in store keeps both copies (docs/internals/rules.md#s38).
+	both := s.before.FeatureLevel >= feature.Steady && s.before.Chain(d.Chain).EverReady && n.EmptyReady()
+	if own := foreignOn(s.before, d.To, d.Chain); len(own) > 0 && !both {
 		return fmt.Errorf("existing-data: chain %s is assigned to node %s, which has unadopted data of it: %+v", d.Chain, d.To, own)
 	}
 	if u := s.after.Usage(d.To); n.CapacityBytes > 0 && u.ReservedBytes > 0 && u.UsedBytes+u.ReservedBytes > n.CapacityBytes {

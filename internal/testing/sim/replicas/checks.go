@@ -202,7 +202,8 @@ func (w *World) servesFiles(id placement.ChainID) bool {
 	hidden := func(x holder.Copy) bool {
 		served := c != nil && c.SHA256() == x.SHA256 && v.LiveCount(c) > 0
 		listed := slices.ContainsFunc(v.Versions(id), func(y fsm.Version) bool { return y.SHA256 == x.SHA256 })
-		return x.Chain == id && x.SHA256 != "" && w.files[file{id, x.SHA256}] == "" && !served && !listed
+		why, confirmed := w.files[file{id, x.SHA256}]
+		return x.Chain == id && x.SHA256 != "" && confirmed && why == "" && !served && !listed
 	}
 	return !slices.ContainsFunc(w.machines, func(n *node) bool { return slices.ContainsFunc(n.files, hidden) })
 }

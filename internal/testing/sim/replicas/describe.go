@@ -57,7 +57,8 @@ func (w *World) dump(id placement.ChainID) string {
 	for _, n := range w.machines {
 		for _, c := range n.files {
 			if c.Chain == id {
-				text += fmt.Sprintf("\n  %s has %.6q of epoch %d, foreign %t", n.id, c.SHA256, c.Epoch, c.Foreign)
+				text += fmt.Sprintf("\n  %s has %.6q of epoch %d, order %d, foreign %t %s",
+					n.id, c.SHA256, c.Epoch, c.Base+c.Version, c.Foreign, c.Origin)
 			}
 		}
 	}

@@ -8,6 +8,7 @@
 //
 // In two seeds of three, the state also has stored, external and owned chains and those of pools, and an id
 // changes its kind. Operators delete, undelete, purge, revert and adopt, and every log may be lost.
+// Files are damaged, and uploads fail after they are stored.
 //
 // In one seed of four, chains have on_silence continue, all servers fail for a while, and settings change.
 //
@@ -19,8 +20,7 @@
 //   - member-stays: no member that leads or follows is ordered to be dropped, or dropped under the present token.
 //   - erased: confirmed data that the chain does not go on with is erased only by a purge, at the end of its
 //     grace, by giving way, or by an overwrite that the preview of a grant has named. The exceptions
-//     are a failover with 0 acks, and an external runner's copy of a deleted or reverted chain. The revert
-//     of a file that a recovery loses counts as a write.
+//     are a failover with 0 acks, and an external runner's copy of a deleted or reverted chain.
 //   - same-state: a server that loads a snapshot knows the same chains, versions and orders.
 //
 // Then the faults end. Every chain must confirm writes again, and its members must be its holders. It may

@@ -16,15 +16,16 @@ import (
 // excuse is why confirmed data may be erased; "" = it may not.
 type excuse string
 
+// Each excuse is a proof of docs/internals/rules.md#s38, and names the rule that allows it.
 const (
-	surplus    excuse = "surplus"    // the primary, or another disk, has it
-	superseded excuse = "superseded" // a client has replaced that content
-	purged     excuse = "purged"
-	expired    excuse = "expired"
-	gaveWay    excuse = "gave way"
-	previewed  excuse = "previewed"
-	noAcks     excuse = "0 acks"    // docs/internals/rules.md#r7
-	discarded  excuse = "discarded" // an external runner keeps no versions
+	surplus    excuse = "surplus"    // R1: the primary has it
+	superseded excuse = "superseded" // S3: a client has replaced that content
+	purged     excuse = "purged"     // S38: by an operator
+	expired    excuse = "expired"    // S29, S30, R10: it has been listed for the whole grace
+	gaveWay    excuse = "gave way"   // R10: its adapter cannot stop it, and another copy needs its port
+	previewed  excuse = "previewed"  // R6, R10: the preview of a grant has called it overwritten
+	noAcks     excuse = "0 acks"     // R7
+	discarded  excuse = "discarded"  // S29: an external runner keeps no versions
 )
 
 // file is a content or, without a hash, the data of an external runner.
@@ -194,6 +195,9 @@ func isPresent(v *fsm.View, s *server) bool {
 func (w *World) noteTime(before *fsm.View) {
 	v := w.Machine.View()
 	for _, id := range w.chains {
+		if c := v.Chain(id); c != nil && c.SHA256() != "" && v.LiveCount(c) > 0 {
+			w.forfeitFile(id, c.SHA256(), "") // it may have been given up before, but clients can read it now
+		}
 		for _, version := range before.Versions(id) {
 			name := file{id, version.SHA256}
 			if _, known := w.listed[name]; !known {

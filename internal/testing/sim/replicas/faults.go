@@ -19,14 +19,7 @@ func (w *World) allFaults() []fault {
 	suffer := func(t trouble) func(*node) { return func(n *node) { n.suffer(t) } }
 	return []fault{
 		{"power off", 3, func(n *node) { n.stop(); suffer(off)(n) }},
-		{"disk lost", 1, func(n *node) {
-			if n.runs == database {
-				n.stop()
-				n.servers = nil
-				n.disk++
-				n.suffer(off)
-			}
-		}},
+		{"disk lost", 1, (*node).loseDisk},
 		{"server restarted", 2, func(n *node) {
 			if len(n.servers) > 0 {
 				n.servers[w.rng.IntN(len(n.servers))].restart()
@@ -69,6 +62,7 @@ func (w *World) procedures() []fault {
 			w.save()
 			w.undelete(id)
 		})},
+		{"file damaged", 2, func(*node) { pick(w, w.machines[len(w.nodes):]...).damageFile() }},
 		{"revert", 8, each(w.revert)},
 		{"purge", 1, func(*node) { w.operate("chain purged", &fsm.PurgeChain{Chain: w.chain()}) }},
 		{"purge versions", 2, func(*node) { w.operate("versions purged", &fsm.PurgeVersions{Chain: w.chain()}) }},

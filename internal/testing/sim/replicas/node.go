@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/origin"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/steps"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -44,6 +45,9 @@ type node struct {
 	runs     kind
 	features holder.Features // of its adapter
 	files    []holder.Copy   // if it has none
+	origins  origin.Record   // of the files in a built-in store
+	clusters []string        // the ids in its data directory, the present one first
+	listAt   time.Duration   // when it next looks for files that need a verdict
 
 	servers []*server
 	view    *fsm.View

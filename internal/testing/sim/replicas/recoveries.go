@@ -39,6 +39,7 @@ func (w *World) restartAll() {
 	for _, n := range w.machines {
 		n.stop()
 		n.view = w.Machine.View()
+		n.clusters = slices.Insert(n.clusters, 0, n.view.ClusterID) // as after raft recover --rejoin
 		if w.now > 0 && w.chance(3) {
 			n.suffer(off)
 		}
@@ -49,11 +50,6 @@ func (w *World) restartAll() {
 // any node has joined, or some time later.
 func (w *World) loseLogs() {
 	w.bootstrap()
-	for _, n := range w.machines {
-		for i := range n.files {
-			n.files[i].Foreign = true
-		}
-	}
 	switch draw := w.rng.IntN(4); {
 	case w.saved == nil || draw == 0:
 		w.Counts["new cluster without a snapshot"]++
@@ -81,13 +77,6 @@ func (w *World) recoverLog() {
 	if w.saved == nil || w.saved.ClusterID != w.Machine.View().ClusterID {
 		w.save()
 		return
-	}
-	for _, id := range w.chains { // the disks do not tell a revert from a write
-		for _, version := range w.Machine.View().Versions(id) {
-			if version.State == fsm.VersionReplaced && version.Kept >= w.saved.Revision {
-				w.forfeitFile(id, version.SHA256, superseded)
-			}
-		}
 	}
 	survivor := *w.saved
 	survivor.ClusterID = w.newName()

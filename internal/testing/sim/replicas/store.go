@@ -8,13 +8,15 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/origin"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Nodes without an adapter hold the other chains. The real [holder.Diff] says what they do. Their pulls take
-// no time, and their disks stay whole: package sim has those faults.
+// Nodes without an adapter hold the other chains. The real [holder.Diff] says what they do, and the real
+// [origin.Record] which files of a built-in store are foreign. An external runner does not know that. Pulls take
+// no time: package sim has slow ones.
 
-// listEvery is how often such a node sends an inventory without being asked.
+// listEvery is how often such a node looks for files that need a verdict.
 const listEvery = 10 * time.Second
 
 // holdFiles is one turn of a node without an adapter.
@@ -30,7 +32,11 @@ func (n *node) holdFiles() {
 		}
 		return true
 	})
+	n.updateOrigins()
 	tasks := n.view.Tasks(n.id)
+	if n.runs == external {
+		tasks.Keep = nil // its protocol has no such list
+	}
 	for i := range tasks.List {
 		tasks.List[i].DropAfter = w.wall()
 	}
@@ -48,7 +54,11 @@ func (n *node) holdFiles() {
 		n.pull(&plan.Pulls[i])
 	}
 	r := &fsm.Report{Node: n.id, Lineage: tasks.Lineage, Incarnation: process, Revision: tasks.Revision}
-	r.Inventory = tasks.WantInventory || w.now%listEvery == 0
+	r.Inventory = tasks.WantInventory
+	if w.now >= n.listAt {
+		n.listAt = w.now + listEvery
+		r.Inventory = r.Inventory || slices.ContainsFunc(n.files, func(c holder.Copy) bool { return isStray(&tasks, c) })
+	}
 	if r.Inventory {
 		for _, c := range n.files {
 			r.Items = append(r.Items, c.Item())
@@ -58,6 +68,63 @@ func (n *node) holdFiles() {
 	}
 	if n.reachable() && (r.Inventory || len(r.Items) > 0) {
 		w.send(string(n.id), r)
+	}
+}
+
+// isStray reports whether c makes the holder loop send an inventory without being asked.
+func isStray(tasks *placement.Tasks, c holder.Copy) bool {
+	hasTask := slices.ContainsFunc(tasks.List, func(t placement.Task) bool { return t.Chain == c.Chain })
+	sameBytes := func(k placement.Kept) bool { return k.Chain == c.Chain && k.SHA256 == c.SHA256 && c.SHA256 != "" }
+	switch {
+	case c.Foreign:
+		return true
+	case slices.Contains(tasks.Keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256}):
+		return false
+	case slices.ContainsFunc(tasks.Keep, sameBytes):
+		return true
+	}
+	return !hasTask && (!tasks.EmptyReady || (c.SHA256 != "" && !c.Staged))
+}
+
+// updateOrigins marks the files of other clusters, as the built-in store does before it lists or makes a copy.
+func (n *node) updateOrigins() {
+	ids := n.view.Origins(n.clusters)
+	if n.runs != stored || n.origins.Cluster == ids[0] {
+		return
+	}
+	n.origins.Foreign = slices.DeleteFunc(n.origins.Foreign, func(f origin.Foreign) bool { // pulled again since
+		return !slices.ContainsFunc(n.files, func(c holder.Copy) bool { return c.Foreign && nameOf(c) == f.Name })
+	})
+	var held []origin.Name
+	for _, c := range n.files {
+		held = append(held, nameOf(c))
+	}
+	n.origins = n.origins.Join(ids, held)
+	foreign := n.origins.Origins()
+	for i, name := range held {
+		n.files[i].Origin, n.files[i].Foreign = foreign[name]
+	}
+}
+
+func nameOf(c holder.Copy) origin.Name {
+	return origin.Name{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256}
+}
+
+// loseDisk replaces the disk of a node with an empty one.
+func (n *node) loseDisk() {
+	n.stop()
+	n.servers = nil
+	n.files = nil
+	n.origins = origin.Record{}
+	n.disk++
+	n.suffer(off)
+}
+
+// damageFile removes one file of a node, as a scrub does that finds it damaged.
+func (n *node) damageFile() {
+	if len(n.files) > 0 {
+		c := pick(n.w, n.files...)
+		n.files = slices.DeleteFunc(n.files, func(x holder.Copy) bool { return x.Chain == c.Chain && x.SHA256 == c.SHA256 })
 	}
 }
 
@@ -80,7 +147,7 @@ func (n *node) pull(t *placement.Task) {
 		made.SizeBytes = t.Content.Size
 	}
 	n.files = slices.DeleteFunc(n.files, func(c holder.Copy) bool {
-		return c.Chain == made.Chain && c.SHA256 == made.SHA256 && (c.Epoch == made.Epoch || (c.Foreign && t.Adopt))
+		return c.Chain == made.Chain && c.SHA256 == made.SHA256 && (c.Epoch == made.Epoch || c.Foreign)
 	})
 	n.files = append(n.files, made)
 }
@@ -104,14 +171,24 @@ func (w *World) put(c *placement.Chain) {
 			op.Holders = append(op.Holders, fsm.StoredCopy{Node: n.id, Incarnation: n.incarnation(v), Epoch: h.Epoch})
 		}
 	}
-	if len(op.Holders) == 0 || !w.command(op).OK() {
-		return
-	}
 	for _, h := range op.Holders {
 		n := w.node(h.Node)
+		n.updateOrigins()
 		n.files = append(n.files, holder.Copy{
 			Chain: c.ID, Epoch: h.Epoch, SHA256: sha, SizeBytes: op.Size, Staged: true, Base: op.Base,
 		})
+	}
+	if len(op.Holders) == 0 || w.chance(20) { // the node that has received it fails
+		return
+	}
+	if !w.command(op).OK() {
+		for _, h := range op.Holders {
+			n := w.node(h.Node)
+			if !w.chance(4) { // it learns of the refusal
+				n.files = n.files[:len(n.files)-1]
+			}
+		}
+		return
 	}
 	w.note("%s has content %.6s after %.6s", c.ID, sha, c.SHA256())
 	w.Counts["contents confirmed"]++

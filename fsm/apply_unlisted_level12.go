@@ -1,0 +1,72 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Feature level 12 doubts a copy only in certain cases, instead of by default. Its log entries must still be
+// applied as they were.
+
+// isDoubtedLevel12 is isDoubted below level 13. It is false for the built-in store.
+func (t *tx) isDoubtedLevel12(s UnlistedCopy, c *placement.Chain, n *placement.Node, was bool) bool {
+	restored := t.past.Restored
+	tomb, deleted := t.tombstones.Get(s.Chain)
+	switch {
+	case s.Foreign || (c != nil && s.SHA256 != "" && s.SHA256 == c.SHA256()):
+		return false
+	case n.Surveyed >= restored || placement.Revision(s.Epoch) >= restored || !n.HasRunner():
+		return was
+	case deleted && s.Epoch <= tomb.Epoch && placement.Revision(tomb.Epoch) < restored:
+		return was // the state knew the copy when its chain was deleted
+	}
+	return was || c == nil || !c.EverReady || t.mayBeForgotten(n, c) || t.onlyInStores(c)
+}
+
+// onlyInStores reports whether c has copies, and none of them in a runner.
+func (t *tx) onlyInStores(c *placement.Chain) bool {
+	inRunner := func(h placement.Holder) bool { return !t.node(h.Node).EmptyReady() }
+	return len(c.Holders) > 0 && !slices.ContainsFunc(c.Holders, inRunner)
+}
+
+// mayBeForgotten reports whether a node that has not listed its copies since the last restore may have one under
+// the id of c that the state knows nothing of.
+func (t *tx) mayBeForgotten(n *placement.Node, c *placement.Chain) bool {
+	return n.Surveyed < t.past.Lost || placement.Revision(c.Generation) > t.past.Restored
+}
+
+// isPassedOverLevel12 is isPassedOver below level 13.
+func (t *tx) isPassedOverLevel12(
+	p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem, all []placement.ReportItem,
+) bool {
+	first := n.Surveyed < t.past.Restored && placement.Revision(item.Epoch) < t.past.Restored
+	switch {
+	case t.level < placement.KeptDataLevel || isOverwritten(item, all):
+		return false
+	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.deletedWith(t.tombstones):
+		return p.lastDeleted() >= 0 && (first || p.inGap(n, VersionCopy{n.ID, item.Epoch, orderOf(item)}))
+	case !first || c == nil || !c.EverReady || item.SHA256 == c.SHA256():
+		return false
+	}
+	h := c.Holder(n.ID)
+	lags := h != nil && h.Epoch == item.Epoch && c.Content != nil && orderOf(item) < committed(c.Content.Version)
+	return !lags && t.mayBeForgotten(n, c)
+}
+
+// isOverwritten reports whether two later writes have followed a copy under its epoch. One is no proof, because
+// its commit may have failed.
+func isOverwritten(item *placement.ReportItem, all []placement.ReportItem) bool {
+	var later placement.Revision
+	for i := range all {
+		x := &all[i]
+		if x.Foreign || x.Epoch != item.Epoch || x.Version <= item.Version {
+			continue
+		}
+		if later != 0 && later != x.Version {
+			return true
+		}
+		later = x.Version
+	}
+	return false
+}

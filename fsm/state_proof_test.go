@@ -1,0 +1,320 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// The tests of this file are orders of events in which a copy was once erased, or hidden, without proof
+// (docs/internals/rules.md#s38).
+
+// erases reports whether a node with some copies would delete one with a write, once all grace periods of its
+// tasks have passed.
+func (r *rig) erases(n placement.NodeID, write int, items ...placement.ReportItem) bool {
+	var held []holder.Copy
+	for _, x := range items {
+		c := holder.Copy{Chain: x.Chain, Epoch: x.Epoch, SHA256: x.SHA256, Foreign: x.Foreign, Staged: x.Staged}
+		c.Base = x.Version
+		held = append(held, c)
+	}
+	now := time.Unix(1, 0)
+	tasks := r.m.View().Tasks(n)
+	for i := range tasks.List {
+		tasks.List[i].DropAfter = now
+	}
+	plan := holder.Diff(tasks, held, now)
+	for _, p := range plan.Proofs {
+		plan.Drops = append(plan.Drops, p.Copy)
+	}
+	return slices.ContainsFunc(plan.Drops, func(c holder.Copy) bool { return c.SHA256 == sha(write) })
+}
+
+func (d *disks) wantSafe(n placement.NodeID, write int) {
+	d.Helper()
+	if d.erases(n, write, d.held[n]...) {
+		d.Fatalf("node %s erases write %d", n, write)
+	}
+	listed := func(v Version) bool { return v.SHA256 == sha(write) && v.on(n) >= 0 }
+	if !slices.ContainsFunc(d.m.View().Versions("x"), listed) {
+		d.Fatalf("write %d on node %s is not among the versions %+v", write, n, d.m.View().Versions("x"))
+	}
+}
+
+// fileOf returns a copy of x that this cluster may have made.
+func fileOf(write int, epoch placement.Epoch, version placement.Revision) placement.ReportItem {
+	return placement.ReportItem{
+		Chain: "x", Epoch: epoch, Phase: placement.ReportReady, SHA256: sha(write), Version: version,
+	}
+}
+
+// madeBy returns a copy as the built-in store lists it if it has another origin.
+func madeBy(origin string, item placement.ReportItem) placement.ReportItem {
+	item.Foreign = true
+	item.Origin = origin
+	return item
+}
+
+// snapshotOf returns the state of r as another cluster would have saved it.
+func snapshotOf(r *rig, cluster string) []byte {
+	s, err := readSnapshot(bytes.NewReader(r.bytes()), 0)
+	if err != nil {
+		r.Fatal(err)
+	}
+	s.clusterID = cluster
+	s.lineage = "lineage-of-" + cluster
+	return viewBytes(r, s.immutableView())
+}
+
+// A runner joins with a copy that an earlier cluster has numbered. No order of events lets the chain with its id
+// replace or erase it.
+func TestS38RunnerJoinsWithACopy(t *testing.T) {
+	for name, story := range map[string]func(*rig){
+		"the chain is whole":     func(r *rig) { r.chain("x", spec(1), "a") },
+		"the chain lacks a copy": func(r *rig) { r.chain("x", spec(2), "a") },
+		"the chain was deleted": func(r *rig) {
+			r.chain("x", spec(1), "a")
+			r.do(&DeleteChain{Chain: "x"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, "a")
+			story(r)
+			r.start("old", "disk-old", "run-1")
+			held := placement.ReportItem{Chain: "x", Epoch: 3, Phase: placement.ReportReady}
+			for range 2 {
+				r.report("old", true, held)
+				if n := r.m.View().OrphanCount(); n != 1 || len(r.m.View().Tasks("old").Discard) > 0 {
+					t.Fatalf("there are %d orphans, and the node has the tasks %+v", n, r.m.View().Tasks("old"))
+				}
+			}
+		})
+	}
+}
+
+// A new cluster writes x, and then restores the snapshot of the old one, whose numbers are higher. The chain must
+// not go "forward" to the old content, which stays until an operator decides.
+func TestS38NumbersOfTwoClusters(t *testing.T) {
+	old := newDisks(t, Level)
+	for write := 2; write <= 5; write++ {
+		old.do(old.upload(write, "a", "b", "c"))
+	}
+	content := old.is("x").Content
+	d := newDisks(t, Level)
+	d.do(d.upload(9, "a", "b"))
+	d.restoreOver(snapshotOf(old.rig, "old"), d.m.View().ClusterID)
+	if got := d.m.View().Origins([]string{"new", "old"}); !slices.Equal(got, []string{"old"}) {
+		t.Fatalf("the cluster makes copies under %v", got)
+	}
+	d.held["d"] = []placement.ReportItem{fileOf(5, 20, content.Version)}
+	d.list("d")
+	d.pass(30 * 24 * time.Hour)
+	d.wantVersions("9 5:found")
+	d.wantSafe("d", 5)
+}
+
+// After a recovery, a node of an earlier cluster joins with a higher version of x.
+func TestS38NeverForwardToAnotherOrigin(t *testing.T) {
+	d := newDisks(t, Level)
+	d.restoreOver(snapshotOf(d.rig, "second"), d.m.View().ClusterID)
+	d.held["d"] = []placement.ReportItem{madeBy("first", fileOf(7, 900, 900))}
+	d.list("d")
+	d.wantVersions("1 7:foreign")
+}
+
+// A recovery finds a newer version, but only a runner has the present content, and would not keep it.
+func TestS38NotForwardOverARunner(t *testing.T) {
+	d := newDisks(t, Level)
+	d.start("runner", "disk-runner", "run-1")
+	d.inventory("runner")
+	d.do(NewPutChain("x", spec(4)))
+	d.do(d.assign("x", "runner"))
+	d.ready("x", "runner")
+	saved := d.bytes()
+	d.do(d.upload(2, "a", "b", "c"))
+	d.recoverFrom(saved)
+	d.list("a")
+	d.wantVersions("1 2:found")
+}
+
+// A runner's copy has been forgotten twice. Between the restores, its id has gone to another chain.
+func TestS38DoubtedAfterEachRestore(t *testing.T) {
+	r := newRig(t, "a", "b")
+	before := r.bytes()
+	r.chain("x", spec(1), "a")
+	held := fileOf(7, r.holder("x", "a").Epoch, 0)
+	r.restoreFrom(before)
+	r.do(NewPutChain("x", spec(1)))
+	r.restoreFrom(r.bytes())
+	r.do(&ReleaseGuard{})
+	r.report("b", true)
+	r.do(r.assign("x", "b"))
+	r.ready("x", "b")
+	r.do(&DeleteChain{Chain: "x"})
+	r.restoreFrom(r.bytes())
+	r.report("b", true)
+	for range 2 {
+		if got := answerFor(r.report("a", true, held), "x"); got != CopyOrphan {
+			t.Fatalf("the copy has the verdict %q", got)
+		}
+	}
+}
+
+// A chain is deleted while the state knows no copy of its content. A node that lists one later keeps it for the
+// undelete.
+func TestS38DeletedWithoutAKnownCopy(t *testing.T) {
+	d := newDisks(t, Level)
+	for _, n := range []placement.NodeID{"a", "b", "c"} {
+		d.report(n, true) // as if these lists had been taken before the upload
+	}
+	d.do(&DeleteChain{Chain: "x"})
+	d.list("a")
+	d.wantSafe("a", 1)
+	d.do(&UndeleteChain{Chain: "x"})
+	d.wantVersions("1")
+}
+
+// A node has pulled a content without saying so, when a revert replaces it. The other copies are lost, so the node
+// must not delete its own as superseded.
+func TestS38VersionOnAnUnknownNode(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do((*ReplaceContent)(d.upload(2, "a", "b")))
+	d.pull("c")
+	d.do(&RevertChain{Chain: "x", SHA256: sha(1)})
+	for _, n := range []placement.NodeID{"a", "b", "c"} {
+		d.pull(n)
+		d.ready("x", n)
+	}
+	for _, n := range []placement.NodeID{"a", "b"} {
+		d.held[n] = d.held[n][len(d.held[n])-1:]
+		d.list(n)
+	}
+	if d.erases("c", 2, d.held["c"]...) {
+		t.Fatal("the node erases the last copy of the replaced content")
+	}
+	d.list("c")
+	d.wantSafe("c", 2)
+	d.pass(25 * time.Hour)
+	if !d.erases("c", 2, d.held["c"]...) {
+		t.Error("the node keeps the version after its grace")
+	}
+}
+
+// Another cluster has used the epoch of a holder for other bytes. They are listed, and a purge erases only them.
+func TestS38SameEpochInTwoClusters(t *testing.T) {
+	d := newDisks(t, Level)
+	d.held["a"] = append(d.held["a"], madeBy("old", fileOf(7, d.holder("x", "a").Epoch, 900)))
+	d.list("a")
+	d.wantSafe("a", 7)
+	d.do(&PurgeOrphan{Node: "a", Chain: "x"})
+	d.list("a")
+	if !d.erases("a", 7, d.held["a"]...) || d.erases("a", 1, d.held["a"]...) {
+		t.Errorf("the node has the tasks %+v", d.m.View().Tasks("a"))
+	}
+}
+
+// A recovery loses the entries that kept write 2 as a version. On the disk, it looks as if two writes had
+// superseded it.
+func TestS38RecoveryLosesAVersion(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(d.upload(2, "a", "b", "c"))
+	d.do((*ReplaceContent)(d.upload(3, "a", "b", "c")))
+	d.do(d.upload(4, "a", "b", "c"))
+	d.do(&PurgeVersions{Chain: "x"}) // the state is now as if it had never kept write 2
+	d.recoverFrom(d.bytes())
+	d.list("a", "b", "c", "d")
+	d.wantSafe("a", 2)
+}
+
+// A recovery loses a revert, and the write before it.
+func TestS38RecoveryLosesARevert(t *testing.T) {
+	d := newDisks(t, Level)
+	saved := d.bytes()
+	d.do((*ReplaceContent)(d.upload(2, "a", "b", "c")))
+	d.do(&RevertChain{Chain: "x", SHA256: sha(1)})
+	d.pull("a")
+	d.ready("x", "a")
+	d.recoverFrom(saved)
+	d.list("a", "b", "c", "d")
+	d.wantVersions("2 1:replaced")
+}
+
+// The copy of another cluster goes if the chain has enough copies with its bytes, and only as long as it has.
+func TestS38ForeignDuplicate(t *testing.T) {
+	d := newDisks(t, Level)
+	d.held["d"] = []placement.ReportItem{madeBy("old", fileOf(1, 900, 900))}
+	d.list("d")
+	if !d.erases("d", 1, d.held["d"]...) {
+		t.Error("the node keeps a fourth copy")
+	}
+	d.loses("a")
+	if d.erases("d", 1, d.held["d"]...) {
+		t.Error("the node erases the third copy")
+	}
+}
+
+// Copies of one origin are ordered, and those of two are not.
+func TestS38AdoptsTheNewestOfOneOrigin(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(&PurgeChain{Chain: "x"})
+	d.report("a", true, madeBy("old", fileOf(7, 900, 901)))
+	d.report("b", true, madeBy("old", fileOf(8, 900, 902)))
+	d.report("c", true, madeBy("older", fileOf(9, 900, 903)))
+	d.refuses(placement.CopiesDiffer, NewPutChain("x", spec(2)))
+	d.do(&PurgeOrphan{Node: "c", Chain: "x"})
+	d.do(NewPutChain("x", spec(2)))
+	d.wantVersions("8 7:foreign")
+	d.ready("x", "b")
+	d.do(d.assign("x", "a")) // the built-in store can hold both
+}
+
+// The data of a database goes forward only to what the lost entries have created, not to that of a cluster whose
+// counter is merely higher.
+func TestS38DatabaseOfAnotherCluster(t *testing.T) {
+	d := &disks{rig: primaryRig(t)}
+	own := d.replication().ID
+	d.recoverFrom(d.bytes())
+	d.inventory("d", orphanData("db", "other-1900000000000000"))
+	if got := d.replication().ID; got != own {
+		t.Fatalf("the chain has gone from the data %s to %s", own, got)
+	}
+}
+
+// An upgrade makes no copy less safe, and leaves nothing behind on a node that was away for it.
+func TestS38Upgrade(t *testing.T) {
+	r := newRigAt(t, feature.Steady-1, "a", "b")
+	r.chain("x", spec(1), "a")
+	orphan := fileOf(7, 2, 0)
+	orphan.Chain = "y"
+	r.inventory("b", orphan)
+	r.do(&RaiseLevel{feature.Steady})
+	stale := placement.ReportItem{Chain: "x", Epoch: 2, Phase: placement.ReportReady}
+	if got := answerFor(r.inventory("b", orphan, stale), "x"); got != CopyDiscard {
+		t.Errorf("the surplus copy has the verdict %q", got)
+	}
+	r.m.View().UnlistedCopies("b", func(s UnlistedCopy) bool {
+		if s.Doubted != (s.Chain == "y") {
+			t.Errorf("the state has %+v", s)
+		}
+		return true
+	})
+}
+
+// chain versions --purge erases what it lists as found, also in a runner.
+func TestS38PurgeOfFoundCopies(t *testing.T) {
+	d := newDisks(t, Level)
+	d.start("runner", "disk-runner", "run-1")
+	d.held["runner"] = []placement.ReportItem{fileOf(7, 3, 0)}
+	d.list("runner")
+	d.wantVersions("1 7:found")
+	d.do(&PurgeVersions{Chain: "x"})
+	d.list("runner")
+	if !d.erases("runner", 7, d.held["runner"]...) {
+		t.Error("the purged copy stays")
+	}
+}

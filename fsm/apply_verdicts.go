@@ -68,19 +68,23 @@ func (e evidence) facts(c *placement.Chain, s UnlistedCopy, old CopyVerdict) era
 	// Only a purge or the end of a version orders such a copy to go. One with an origin may be a duplicate instead.
 	released := old == CopyDiscard && (c == nil || s.unrelated()) && (s.Origin == "" || s.Purged)
 	guarded := e.RestoreGuard != nil && (c != nil || wasDeleted) // see docs/internals/rules.md#s5
+	steady := e.FeatureLevel >= feature.Steady
+	replaced := whole && (!s.onlyData(e.View, c) || (steady && old == CopyDiscard)) // its version has ended
 	return erasure.Facts{
 		Guarded:   guarded && !released && old != CopyAdopt && !s.onlyCurrent(e.View, c, e.deleted),
+		Kept:      steady && !whole && !released && s.isContentOf(c),
 		Released:  released,
 		Duplicate: whole && s.Origin != "" && (s.SHA256 == "" || s.SHA256 == c.SHA256()),
 		Unproven:  s.unrelated(),
-		Obsolete:  s.deletedWith(e.deleted) || (whole && !s.onlyData(e.View, c)),
+		Obsolete:  s.deletedWith(e.deleted) || replaced,
 	}
 }
 
 // mayBeStranger reports whether a doubted copy without a hash may have other data than c. No restore has made the
-// state forget a copy of a chain that was created after it.
+// state forget a copy of a chain that was created after it. A chain without any holder has nothing to lose.
 func (e evidence) mayBeStranger(c *placement.Chain, s UnlistedCopy) bool {
-	return e.FeatureLevel >= feature.Steady && s.Doubted && placement.Revision(c.Generation) > e.restored
+	later := placement.Revision(c.Generation) > e.restored
+	return e.FeatureLevel >= feature.Steady && s.Doubted && s.SHA256 == "" && later && len(c.Holders) > 0
 }
 
 // judgeBeside returns the verdict on an unlisted copy on a node that is a holder of c. It
@@ -106,11 +110,16 @@ func (e evidence) judgeBeside(c *placement.Chain, s UnlistedCopy, old CopyVerdic
 	return ""
 }
 
+// isContentOf reports whether a hash shows that the copy has the current content of c, which may be nil.
+func (s UnlistedCopy) isContentOf(c *placement.Chain) bool {
+	return c != nil && s.SHA256 != "" && s.SHA256 == c.SHA256()
+}
+
 // onlyCurrent reports whether the copy has the current content of c, of which no copy is live. Not
 // even a restore guard keeps such a chain unavailable.
 func (s UnlistedCopy) onlyCurrent(v *placement.View, c *placement.Chain, deleted tombstones) bool {
-	return v.FeatureLevel >= VersionsLevel && v.Node(s.Node).EmptyReady() && c != nil &&
-		s.SHA256 != "" && s.SHA256 == c.SHA256() && !s.deletedWith(deleted) && v.LiveCount(c) == 0
+	return v.FeatureLevel >= VersionsLevel && v.Node(s.Node).EmptyReady() &&
+		s.isContentOf(c) && !s.deletedWith(deleted) && v.LiveCount(c) == 0
 }
 
 // onlyData reports whether the copy has content while its chain has none, so that nothing
@@ -148,11 +157,10 @@ func (v *View) wanted(s UnlistedCopy) bool {
 		v.evidence().judge(c, s, s.Verdict) == CopyAdopt
 }
 
-// needless reports whether the next inventory would discard s, a copy of a chain with acks. Its server runs until
-// then, and its node sends an inventory only when asked.
+// needless reports whether the next inventory would discard s. Its node may send one only when asked.
 func (v *View) needless(s UnlistedCopy) bool {
 	c := v.Chain(s.Chain)
-	return c != nil && c.Spec.Acks != nil && s.Verdict != CopyDiscard && c.Holder(s.Node) == nil &&
+	return s.Verdict != CopyDiscard && (c == nil || c.Holder(s.Node) == nil) &&
 		v.evidence().judge(c, s, s.Verdict) == CopyDiscard
 }
 

@@ -114,7 +114,11 @@ func (s *state) keep(p *past, v Version) {
 		s.unlisted.delete(v.unlisted(p.chain, c))
 	}
 	p.versions = append(p.versions, v)
-	if i := slices.IndexFunc(p.versions, func(x Version) bool { return x.Expires != placement.Never }); len(p.versions) > versionsMax && i >= 0 {
+	// What inventories have found does not count, or it would push out what an operator has been promised.
+	counts := func(x Version) bool { return s.level < feature.Steady || x.Actor != "" }
+	expires := func(x Version) bool { return counts(x) && x.Expires != placement.Never }
+	counted := slices.DeleteFunc(slices.Clone(p.versions), func(x Version) bool { return !counts(x) })
+	if i := slices.IndexFunc(p.versions, expires); len(counted) > versionsMax && i >= 0 {
 		s.release(p.chain, p.take(i))
 	}
 }

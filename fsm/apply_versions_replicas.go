@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -125,6 +126,9 @@ func (t *tx) takeData(c *placement.Chain, v Version) {
 		for _, at := range v.Copies {
 			r.Members = withMember(r.Members, placement.Member{Node: at.Node})
 		}
+	}
+	if t.level >= feature.Steady && v.Replication == nil && v.Spec != nil && v.Spec.Continues() {
+		r.DirectTTL = new(t.live()).LeaseTTL() // its last primary may still serve (docs/internals/rules.md#r11)
 	}
 	r.Revision = t.nextRevision()
 	r.Seal = placement.Token(t.rev)

@@ -22,6 +22,10 @@ func orderOf(item *placement.ReportItem) Order {
 	return committed(item.Version)
 }
 
+// firstUpload returns the order of an upload that follows no version. It is newer than any content of an earlier
+// chain with its id.
+func firstUpload(epoch placement.Epoch) Order { return committed(placement.Revision(epoch)) + 1 }
+
 // staged reports whether the copy is an upload. Its node does not record whether it was committed.
 func (o Order) staged() bool { return o%2 == 1 }
 
@@ -64,7 +68,8 @@ func (v *Version) newerThan(w *Version) bool {
 func newestCopy(all []UnlistedCopy) (UnlistedCopy, bool) {
 	i := slices.IndexFunc(all, func(s UnlistedCopy) bool {
 		return s.Order != 0 && !slices.ContainsFunc(all, func(x UnlistedCopy) bool {
-			return x.SHA256 != s.SHA256 && (x.Order == 0 || x.Order >= s.Order)
+			rivals := x.Order == firstUpload(x.Epoch) && s.Order == firstUpload(s.Epoch)
+			return x.SHA256 != s.SHA256 && (x.Order == 0 || x.Order >= s.Order || rivals)
 		})
 	})
 	if i < 0 {

@@ -38,13 +38,13 @@ func (s *state) predates(n *placement.Node, epoch placement.Epoch) bool {
 // isDoubted reports whether s is [UnlistedCopy].Doubted. was says whether it has been so far. n is its node
 // before the inventory, and c may be nil.
 func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, n *placement.Node, was bool) bool {
-	switch {
-	case t.level < feature.Steady:
+	if t.level < feature.Steady {
 		return t.isDoubtedLevel12(s, c, n, was)
-	case !s.mayBeDoubted(n) || (c != nil && s.SHA256 != "" && s.SHA256 == c.SHA256()):
-		return false
 	}
-	return was || t.predates(n, s.Epoch)
+	p := t.past.of(s.Chain)
+	i := p.index(s.SHA256)
+	twice := i >= 0 && p.versions[i].on(n.ID) >= 0 // the node keeps these bytes under another epoch
+	return s.mayBeDoubted(n) && !s.isContentOf(c) && !twice && (was || t.predates(n, s.Epoch))
 }
 
 // mayBeDoubted reports whether s, a copy on n, may have bytes, and only its epoch says whose they are. The copy
@@ -62,11 +62,13 @@ func (t *tx) isPassedOver(
 	switch {
 	case t.level < feature.Steady:
 		return t.isPassedOverLevel12(p, c, n, item, all)
+	case c != nil && item.SHA256 == c.SHA256():
+		return false
 	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.deletedWith(t.tombstones):
 		inGap := p.lastDeleted() >= 0 && p.inGap(n, VersionCopy{n.ID, item.Epoch, orderOf(item)})
 		return inGap || t.predates(n, item.Epoch)
 	}
-	return c != nil && c.EverReady && item.SHA256 != c.SHA256() && t.predates(n, item.Epoch)
+	return c != nil && c.EverReady && t.predates(n, item.Epoch)
 }
 
 // beginProofs is called when the state reaches level 13. The orphans that it has are doubted, and their nodes list

@@ -318,3 +318,59 @@ func TestS38PurgeOfFoundCopies(t *testing.T) {
 		t.Error("the purged copy stays")
 	}
 }
+
+// A node returns with an upload while its chain lacks a copy, and may not keep it. It lists an upload only when asked,
+// so the state asks once the chain is whole.
+func TestS38AsksForWhatHasBecomeSurplus(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(&SetEligibility{Node: "d", Eligibility: placement.Draining})
+	d.observe("a", placement.NodeSuspect)
+	d.report("d", true, fileOf(9, d.holder("x", "a").Epoch, 0))
+	if d.m.View().Tasks("d").WantInventory {
+		t.Fatal("the node is asked while the chain lacks a copy")
+	}
+	d.observe("a", placement.NodeAlive)
+	if !d.m.View().Tasks("d").WantInventory {
+		t.Error("the node is not asked for its copies")
+	}
+}
+
+// What a node lists after a recovery does not push out the version that an operator has kept.
+func TestS38FindsDoNotCountAsVersions(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do((*ReplaceContent)(d.upload(2, "a", "b", "c")))
+	for write := range 2 * versionsMax {
+		d.do(d.upload(3+write, "a", "b", "c"))
+	}
+	d.recoverFrom(d.bytes())
+	d.list("a", "b", "c", "d")
+	d.wantSafe("a", 1)
+}
+
+// A chain is deleted, created again and written once, before a restore forgets both. That upload follows no version,
+// and is still the newest.
+func TestS38AdoptsAFirstUpload(t *testing.T) {
+	d := newDisks(t, Level)
+	clear(d.held) // write 1 is superseded
+	d.do(d.upload(2, "a", "b", "c"))
+	d.do(&DeleteChain{Chain: "x"})
+	d.chain("x", spec(1), "d")
+	d.do(d.upload(3, "d"))
+	d.recoverFrom(beforeX(t))
+	d.list("a", "b", "c", "d")
+	d.do(NewPutChain("x", spec(1)))
+	d.wantVersions("3 2:replaced")
+}
+
+// The owner of a chain erases a foreign copy when it is purged. That is not the copy that it serves.
+func TestS38PurgeOnAnOwner(t *testing.T) {
+	d := newDisks(t, Level)
+	d.held["a"] = append(d.held["a"], madeBy("old", fileOf(7, 900, 900)))
+	d.list("a")
+	d.do(&PurgeOrphan{Node: "a", Chain: "x"})
+	v := *d.m.View()
+	v.Owners = placement.TableOf(map[placement.ChainID]*placement.Owner{"x": {Chain: "x", Node: "a", Token: 1}})
+	if !v.Owns("x", "a") || len(v.Tasks("a").Discard) != 1 {
+		t.Errorf("the owner has the tasks %+v", v.Tasks("a"))
+	}
+}

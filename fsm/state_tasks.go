@@ -83,9 +83,9 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	// them is superfluous, and requires a proof if one of them does.
 	var x placement.Discard
 	wanted := false
-	released := false // then it is not the copy that the node may own
+	other := false // it is not the copy that the node may own
 	end := func() {
-		if x.Chain != "" && !wanted && (released || !v.Owns(x.Chain, node)) {
+		if x.Chain != "" && !wanted && (other || !v.Owns(x.Chain, node)) {
 			tasks.Discard = append(tasks.Discard, x)
 		}
 	}
@@ -95,7 +95,7 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 			end()
 			x, wanted = placement.Discard{Chain: s.Chain, Epoch: s.Epoch, Foreign: s.Foreign}, false
 		}
-		released = s.released()
+		other = s.released() || (tasks.EmptyReady && v.Holds(node, s.Chain))
 		if !v.superfluous(s) {
 			wanted = true
 		} else if next := v.onlySuccessor(s); next.Node != "" {

@@ -143,6 +143,9 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		}
 		if t.keepsVersions(b.Node) {
 			s.Order = orderOf(item)
+			if t.level >= feature.Steady && item.Staged && item.Version == 0 {
+				s.Order = firstUpload(item.Epoch)
+			}
 		}
 		k, _ := known.has(s)
 		old := CopyVerdict("")

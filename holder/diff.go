@@ -292,18 +292,3 @@ func copiesOf(sorted []Copy, chain placement.ChainID) []Copy {
 func (c Copy) named(keep []placement.Kept) bool {
 	return !c.foreign() && slices.Contains(keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
 }
-
-// needsVerdict reports whether a chain has a copy that the tasks do not account for.
-func needsVerdict(hasTask, emptyReady bool, keep []placement.Kept, copies []Copy) bool {
-	return slices.ContainsFunc(copies, func(c Copy) bool {
-		switch {
-		case c.named(keep):
-			return false
-		case c.foreign() || c.kept(keep, copies):
-			return true
-		}
-		// With EmptyReady, the node has no tasks for ready empty copies, so a staged upload to
-		// such a chain has no task either.
-		return !hasTask && (!emptyReady || (c.SHA256 != "" && !c.Staged))
-	})
-}

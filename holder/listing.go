@@ -100,7 +100,7 @@ func (r *run) finishListing(held []Copy, err error, regular bool, now time.Time)
 	if regular {
 		s.regular = now.Add(r.cfg.InventoryEvery)
 		r.forgetAcks()
-		r.out.inventoryDue = r.out.inventoryDue || r.tasks.WantInventory || s.left || r.hasOrphan()
+		r.out.inventoryDue = r.hasOrphan() || r.out.inventoryDue || r.tasks.WantInventory || s.left
 		s.left, r.out.sizesDue = false, true
 	}
 }
@@ -115,21 +115,44 @@ func (r *run) setCopies(c *chain, copies []Copy, at stamp) {
 	if c.job != nil && c.job.settled != 0 && c.job.settled <= at.number {
 		r.clearJob(c)
 	}
+	if !slices.Equal(c.copies, copies) {
+		c.waited = 0
+	}
 	if !slices.Equal(c.copies, copies) || len(c.plan.Reports) > 0 {
 		c.copies = slices.Clone(copies)
 		r.markChanged(c)
 	}
 }
 
-// hasOrphan reports whether a copy needs a verdict. Such copies are reported again at each
+// uploadListings is how many regular listings must find an upload without a task, before it is reported.
+const uploadListings = 2
+
+// hasOrphan reports whether the tasks do not account for some copy. Such copies are reported again at each
 // regular listing, until the state adopts, keeps or discards them.
-func (r *run) hasOrphan() bool {
+func (r *run) hasOrphan() (found bool) {
 	for _, c := range r.chains {
-		if needsVerdict(c.task != nil, r.tasks.EmptyReady, c.keep, c.copies) {
-			return true
+		staged := false
+		for _, x := range c.copies {
+			switch {
+			case x.named(c.keep):
+			case x.foreign() || x.kept(c.keep, c.copies):
+				found = true
+			case c.task != nil:
+			case r.tasks.EmptyReady && x.Staged:
+				staged = true
+			default:
+				found = found || !r.tasks.EmptyReady || x.SHA256 != ""
+			}
 		}
+		// With EmptyReady, the node has no tasks for ready empty copies, so an upload to such a chain has none
+		// until it is committed. One that stays is reported once.
+		c.waited++
+		if !staged {
+			c.waited = 0
+		}
+		found = found || c.waited == uploadListings
 	}
-	return false
+	return found
 }
 
 // held returns all copies, sorted.

@@ -647,3 +647,17 @@ func TestLoopLeftoverOfUpload(t *testing.T) {
 		h.wantReports()
 	})
 }
+
+// An upload whose chain ends before the node has seen a task for it is reported once. The state can then decide.
+func TestLoopReportsAnUploadWithoutATask(t *testing.T) {
+	inBubble(t, Config{}, nil, func(h *harness) {
+		h.state.set(func(d *placement.Tasks) { d.EmptyReady = true })
+		h.advance(time.Minute)
+		h.reports.take()
+		h.runner.mu.Lock()
+		h.runner.copies[Copy{Chain: "x", Epoch: 5, SHA256: "v1", Staged: true}] = true
+		h.runner.mu.Unlock()
+		h.advance(time.Hour)
+		h.wantReports("inventory of 7/l1: x 5 ready v1")
+	})
+}

@@ -44,6 +44,9 @@ func (r *run) send(wake *wakeup) {
 		return // wait for a listing of this lineage and incarnation, and one that is new enough
 	default:
 		report.Inventory, o.sizesDue = true, false
+		for _, c := range r.chains {
+			c.waited = uploadListings // see hasOrphan
+		}
 		for _, c := range r.held() {
 			report.Items = append(report.Items, c.Item())
 		}

@@ -195,17 +195,41 @@ func (w *World) tidyChain(id placement.ChainID) {
 	}
 }
 
-// servesFiles reports whether each confirmed content on a disk can be read, is listed, or has been given up.
+// servesFiles reports whether each confirmed content on a disk is that of a holder, or is listed. One that has
+// been given up may stay only while its chain lacks a copy.
 func (w *World) servesFiles(id placement.ChainID) bool {
 	v := w.Machine.View()
 	c := v.Chain(id)
-	hidden := func(x holder.Copy) bool {
-		served := c != nil && c.SHA256() == x.SHA256 && v.LiveCount(c) > 0
-		listed := slices.ContainsFunc(v.Versions(id), func(y fsm.Version) bool { return y.SHA256 == x.SHA256 })
-		why, confirmed := w.files[file{id, x.SHA256}]
-		return x.Chain == id && x.SHA256 != "" && confirmed && why == "" && !served && !listed
+	lacks := c != nil && v.LiveCount(c) < c.Spec.Desired
+	for _, n := range w.machines {
+		for _, x := range n.files {
+			why, confirmed := w.files[file{id, x.SHA256}]
+			if x.Chain != id || x.SHA256 == "" || !confirmed || (why != "" && lacks) {
+				continue
+			}
+			served := c != nil && c.SHA256() == x.SHA256 && v.LiveCount(c) > 0 && (lacks || c.Holder(n.id) != nil)
+			listed := slices.ContainsFunc(v.Versions(id), func(y fsm.Version) bool { return y.SHA256 == x.SHA256 })
+			if !served && !listed {
+				return false
+			}
+		}
 	}
-	return !slices.ContainsFunc(w.machines, func(n *node) bool { return slices.ContainsFunc(n.files, hidden) })
+	return true
+}
+
+// checkForward checks forward after a report has changed the state before.
+func (w *World) checkForward(before *fsm.View) {
+	for _, id := range w.chains {
+		was, is := before.Chain(id), w.Machine.View().Chain(id)
+		_, lost := before.Search(id)
+		if was == nil || is == nil || lost || was.SHA256() == "" || was.SHA256() == is.SHA256() {
+			continue
+		}
+		w.Counts["went forward"]++
+		if w.chosen[is.SHA256()] < w.written[was.SHA256()] {
+			w.fail("forward: the content %.6s is replaced by an older one\n%s", was.SHA256(), w.dump(id))
+		}
+	}
 }
 
 // isWhole reports whether the servers with an id are those of a complete chain that confirms writes.

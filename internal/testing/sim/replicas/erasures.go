@@ -39,6 +39,8 @@ type ledger struct {
 	confirmed map[write]bool
 	files     map[file]excuse        // those that were confirmed
 	listed    map[file]time.Duration // when each version was first listed
+	written   map[string]int         // by hash: the number of entries when each content was uploaded
+	chosen    map[string]int         // the same, or when it last became current in another way
 	changed   time.Duration          // when the state last did
 }
 
@@ -197,6 +199,9 @@ func (w *World) noteTime(before *fsm.View) {
 	for _, id := range w.chains {
 		if c := v.Chain(id); c != nil && c.SHA256() != "" && v.LiveCount(c) > 0 {
 			w.forfeitFile(id, c.SHA256(), "") // it may have been given up before, but clients can read it now
+		}
+		if c, was := v.Chain(id), before.Chain(id); c != nil && (was == nil || was.SHA256() != c.SHA256()) {
+			w.chosen[c.SHA256()] = w.entries
 		}
 		for _, version := range before.Versions(id) {
 			name := file{id, version.SHA256}

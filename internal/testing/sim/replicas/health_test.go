@@ -9,12 +9,12 @@ import (
 
 // R1 to R10 must also hold while servers are busy, stop applying, and run out of space.
 func TestSimReplicasWithHealth(t *testing.T) {
-	count := uint64(sweep.Seeds(3, swept/4))
-	if n, ok := number(t, "HOLDFAST_SEEDS"); ok {
-		count = n
+	first, count := sweep.Asked(t)
+	if count == 0 {
+		first, count = 0, uint64(sweep.Seeds(3, swept/4))
 	}
 	var busy, full int
-	for seed := range count {
+	for seed := first; seed < first+count; seed++ {
 		w := New(Options{Seed: seed, Health: true})
 		if w.Run() != nil {
 			w = New(Options{Seed: seed, Health: true, Trace: true})
@@ -25,7 +25,7 @@ func TestSimReplicasWithHealth(t *testing.T) {
 		busy += w.Counts["busy"]
 		full += w.Counts["full"]
 	}
-	if busy == 0 || full == 0 {
+	if (first == 0 || count >= swept) && (busy == 0 || full == 0) {
 		t.Errorf("%d steps found a busy server, and %d a full volume", busy, full)
 	}
 }

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -122,4 +123,25 @@ func TestSimNoticesEarlySeals(t *testing.T) {
 		}
 	}
 	t.Error("no two primaries served at once")
+}
+
+// R11: a chain is deleted while its primary is cut off with its replicas, and goes on serving. A new chain without
+// on_silence continue is reverted to that data. Its grant must still ask that those machines be turned off.
+func TestSimRevertToDataThatIsServed(t *testing.T) {
+	w := calm(t, 1, placement.SilenceContinue)
+	r := w.Machine.View().Replication("a")
+	spare := slices.IndexFunc(r.Members, func(m placement.Member) bool { return m.Node != r.Primary })
+	for i, m := range r.Members {
+		if i != spare {
+			w.node(m.Node).until[cut] = time.Hour
+		}
+	}
+	w.remove("a")
+	w.longestPause(t, 10*time.Second)
+	w.command(fsm.NewPutChain("a", placement.Spec{Desired: 1, Acks: new(0)}))
+	w.revert("a")
+	v := w.Machine.View()
+	if r := v.Replication("a"); !r.Doubted || len(v.MayStillServe(v.Chain("a"), w.standing)) == 0 {
+		t.Errorf("no machine is named that may still serve: %s", w.dump("a"))
+	}
 }

@@ -2,10 +2,8 @@ package replicas
 
 import (
 	"maps"
-	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -16,25 +14,13 @@ import (
 // swept is how many seeds a sweep tries.
 const swept = 120
 
-func number(t *testing.T, name string) (uint64, bool) {
-	text := os.Getenv(name)
-	n, err := strconv.ParseUint(text, 10, 64)
-	if text != "" && err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return n, text != ""
-}
-
 // R1 to R11: in seeded histories with faults, no confirmed write may be lost, no two primaries may confirm, and at the
 // end every chain must be whole. HOLDFAST_SEED=n repeats one seed, HOLDFAST_SEEDS=n tries n from a random one on.
 // With CHAIN=id, the log of a failure has each change of that chain.
 func TestSimReplicas(t *testing.T) {
-	first, count := uint64(1), uint64(sweep.Seeds(6, swept))
-	if n, ok := number(t, "HOLDFAST_SEEDS"); ok {
-		first, count = rand.Uint64N(1<<62), n
-	}
-	if n, ok := number(t, "HOLDFAST_SEED"); ok {
-		first, count = n, 1
+	first, count := sweep.Asked(t)
+	if count == 0 {
+		first, count = 1, uint64(sweep.Seeds(6, swept))
 	}
 	sum, failures := map[string]int{}, 0
 	for seed := first; seed < first+count && failures < 5; seed++ {
@@ -59,7 +45,7 @@ func TestSimReplicas(t *testing.T) {
 		"deleted", "undeleted", "pool deleted", "kind changed", "chain purged", "versions purged", "orphan purged",
 		"reverted to deleted", "reverted to left-behind", "reverted to foreign", "stopped", "set aside",
 		"adopted: database", "adopted: stored", "file erased: purged", "file erased: expired",
-		"new cluster without a snapshot", "restored before nodes join", "restored after nodes join",
+		"new cluster without a snapshot", "restored before nodes join", "restored after nodes join", "went forward",
 	)
 	wanted = append(wanted, "renewed directly", "machines turned off")
 	for _, k := range []kind{database, stored, external, owned, slot, onDemand} {

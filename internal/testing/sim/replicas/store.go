@@ -40,6 +40,12 @@ func (n *node) holdFiles() {
 	for i := range tasks.List {
 		tasks.List[i].DropAfter = w.wall()
 	}
+	for _, old := range n.tasks {
+		same := func(t placement.Task) bool { return t.Chain == old.Chain }
+		remains := func(c holder.Copy) bool { return c.Chain == old.Chain && !isNamed(&tasks, c) }
+		n.left = n.left || (!slices.ContainsFunc(tasks.List, same) && slices.ContainsFunc(n.files, remains))
+	}
+	n.tasks = tasks.List
 	plan := holder.Diff(tasks, n.files, w.wall())
 	for _, p := range plan.Proofs {
 		if w.node(p.Successor.Node).hasFile(p.Chain, p.SHA256) {
@@ -55,13 +61,15 @@ func (n *node) holdFiles() {
 	}
 	r := &fsm.Report{Node: n.id, Lineage: tasks.Lineage, Incarnation: process, Revision: tasks.Revision}
 	r.Inventory = tasks.WantInventory
-	if w.now >= n.listAt {
+	if w.now >= n.listAt && n.reachable() {
 		n.listAt = w.now + listEvery
-		r.Inventory = r.Inventory || slices.ContainsFunc(n.files, func(c holder.Copy) bool { return isStray(&tasks, c) })
+		r.Inventory = n.hasStray(&tasks) || r.Inventory || n.left
+		n.left = false
 	}
 	if r.Inventory {
 		for _, c := range n.files {
 			r.Items = append(r.Items, c.Item())
+			n.waited[c] = 2
 		}
 	} else {
 		r.Items = plan.Reports
@@ -71,19 +79,32 @@ func (n *node) holdFiles() {
 	}
 }
 
-// isStray reports whether c makes the holder loop send an inventory without being asked.
-func isStray(tasks *placement.Tasks, c holder.Copy) bool {
-	hasTask := slices.ContainsFunc(tasks.List, func(t placement.Task) bool { return t.Chain == c.Chain })
-	sameBytes := func(k placement.Kept) bool { return k.Chain == c.Chain && k.SHA256 == c.SHA256 && c.SHA256 != "" }
-	switch {
-	case c.Foreign:
-		return true
-	case slices.Contains(tasks.Keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256}):
-		return false
-	case slices.ContainsFunc(tasks.Keep, sameBytes):
-		return true
+// hasStray reports whether a file makes the holder loop send an inventory without being asked. An upload without a
+// task does so once, and its report is not lost.
+func (n *node) hasStray(tasks *placement.Tasks) (found bool) {
+	for _, c := range n.files {
+		hasTask := slices.ContainsFunc(tasks.List, func(t placement.Task) bool { return t.Chain == c.Chain })
+		sameBytes := func(k placement.Kept) bool { return k.Chain == c.Chain && k.SHA256 == c.SHA256 && c.SHA256 != "" }
+		switch {
+		case isNamed(tasks, c):
+			n.waited[c] = 0
+		case c.Foreign || slices.ContainsFunc(tasks.Keep, sameBytes):
+			found = true
+		case hasTask:
+			n.waited[c] = 0
+		case tasks.EmptyReady && c.Staged:
+			n.waited[c]++
+			found = found || n.waited[c] == 2
+		default:
+			found = found || !tasks.EmptyReady || c.SHA256 != ""
+		}
 	}
-	return !hasTask && (!tasks.EmptyReady || (c.SHA256 != "" && !c.Staged))
+	return found
+}
+
+// isNamed reports whether the tasks say to keep exactly c.
+func isNamed(tasks *placement.Tasks, c holder.Copy) bool {
+	return !c.Foreign && slices.Contains(tasks.Keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
 }
 
 // updateOrigins marks the files of other clusters, as the built-in store does before it lists or makes a copy.
@@ -157,6 +178,8 @@ func (w *World) put(c *placement.Chain) {
 	v := w.Machine.View()
 	w.writes++
 	sha := fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, w.writes)))
+	w.written[sha] = w.entries
+	w.chosen[sha] = w.entries
 	op := &fsm.CommitContent{Chain: c.ID, SHA256: sha, Size: 1, Lineage: v.Lineage}
 	if c.Content != nil {
 		op.Base = c.Content.Version
@@ -181,7 +204,11 @@ func (w *World) put(c *placement.Chain) {
 	if len(op.Holders) == 0 || w.chance(20) { // the node that has received it fails
 		return
 	}
-	if !w.command(op).OK() {
+	var commit fsm.Body = op
+	if w.chance(10) {
+		commit = (*fsm.ReplaceContent)(op)
+	}
+	if !w.command(commit).OK() {
 		for _, h := range op.Holders {
 			n := w.node(h.Node)
 			if !w.chance(4) { // it learns of the refusal
@@ -192,6 +219,9 @@ func (w *World) put(c *placement.Chain) {
 	}
 	w.note("%s has content %.6s after %.6s", c.ID, sha, c.SHA256())
 	w.Counts["contents confirmed"]++
-	w.forfeitFile(c.ID, c.SHA256(), superseded)
+	inRunner := func(n *node) bool { return n.runs == external && n.hasFile(c.ID, c.SHA256()) }
+	if commit == fsm.Body(op) || slices.ContainsFunc(w.machines, inRunner) {
+		w.forfeitFile(c.ID, c.SHA256(), superseded)
+	}
 	w.files[file{c.ID, sha}] = ""
 }

@@ -78,9 +78,12 @@ type lateBatch struct {
 func New(o Options) *World {
 	w := &World{
 		Options: o, mixed: o.Seed%3 != 0, data: map[string]*history{}, Counts: map[string]int{},
-		kinds:  map[placement.ChainID]kind{},
-		ledger: ledger{confirmed: map[write]bool{}, files: map[file]excuse{}, listed: map[file]time.Duration{}},
-		rng:    rand.New(rand.NewPCG(o.Seed, 11)), //nolint:gosec // a seed must repeat
+		kinds: map[placement.ChainID]kind{},
+		ledger: ledger{
+			confirmed: map[write]bool{}, files: map[file]excuse{}, listed: map[file]time.Duration{},
+			written: map[string]int{}, chosen: map[string]int{},
+		},
+		rng: rand.New(rand.NewPCG(o.Seed, 11)), //nolint:gosec // a seed must repeat
 	}
 	w.continuing = o.Seed%4 == 1
 	w.durable = w.rng.IntN(2) == 0 || (w.mixed && w.rng.IntN(4) > 0)
@@ -88,7 +91,7 @@ func New(o Options) *World {
 	kinds := slices.Repeat([]kind{database}, adapters)
 	w.chains = []placement.ChainID{"a", "b"}[:1+w.rng.IntN(2)]
 	if w.mixed {
-		kinds = append(kinds, stored, stored, external, external)
+		kinds = append(kinds, stored, stored, pick(w, stored, external), external)
 		w.chains = []placement.ChainID{"a", slotID, keyID}
 	}
 	for i, k := range kinds {
@@ -242,6 +245,9 @@ func (w *World) commit(b fsm.Batch) []fsm.Result {
 	}
 	v := w.Machine.View()
 	if v.Revision != before.Revision {
+		if len(b.Ops) == 1 && isReport(b.Ops[0].Body) {
+			w.checkForward(before)
+		}
 		w.noteTime(before)
 	}
 	for i, r := range results {
@@ -259,4 +265,9 @@ func (w *World) commit(b fsm.Batch) []fsm.Result {
 		return true
 	})
 	return results
+}
+
+func isReport(body fsm.Body) bool {
+	_, ok := body.(*fsm.Report)
+	return ok
 }

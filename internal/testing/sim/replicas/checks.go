@@ -196,7 +196,8 @@ func (w *World) tidyChain(id placement.ChainID) {
 }
 
 // servesFiles reports whether each confirmed content on a disk is that of a holder, or is listed. One that has
-// been given up may stay only while its chain lacks a copy.
+// been given up may stay only while its chain lacks a copy, or while another one under its epoch is listed, since
+// an order covers a whole epoch.
 func (w *World) servesFiles(id placement.ChainID) bool {
 	v := w.Machine.View()
 	c := v.Chain(id)
@@ -208,7 +209,10 @@ func (w *World) servesFiles(id placement.ChainID) bool {
 				continue
 			}
 			served := c != nil && c.SHA256() == x.SHA256 && v.LiveCount(c) > 0 && (lacks || c.Holder(n.id) != nil)
-			listed := slices.ContainsFunc(v.Versions(id), func(y fsm.Version) bool { return y.SHA256 == x.SHA256 })
+			sameEpoch := func(at fsm.VersionCopy) bool { return at.Node == n.id && at.Epoch == x.Epoch }
+			listed := slices.ContainsFunc(v.Versions(id), func(y fsm.Version) bool {
+				return y.SHA256 == x.SHA256 || (why != "" && slices.ContainsFunc(y.Copies, sameEpoch))
+			})
 			if !served && !listed {
 				return false
 			}

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -28,20 +29,30 @@ const (
 	discarded  excuse = "discarded"  // S29: an external runner keeps no versions
 )
 
-// file is a content or, without a hash, the data of an external runner.
+// file is a content, or the data of an external runner.
 type file struct {
 	chain placement.ChainID
 	sha   string
 }
 
+// fileOf returns what c has. An external runner reports no hash for its own data, so the simulation numbers that in
+// the field Version, which the state ignores there.
+func fileOf(c holder.Copy) file {
+	if c.SHA256 == "" && c.Version != 0 {
+		return file{c.Chain, fmt.Sprint("data ", c.Version)}
+	}
+	return file{c.Chain, c.SHA256}
+}
+
 // ledger is what the check remembers.
 type ledger struct {
 	confirmed map[write]bool
-	files     map[file]excuse        // those that were confirmed
-	listed    map[file]time.Duration // when each version was first listed
-	written   map[string]int         // by hash: the number of entries when each content was uploaded
-	chosen    map[string]int         // the same, or when it last became current in another way
-	changed   time.Duration          // when the state last did
+	files     map[file]excuse            // those that were confirmed
+	listed    map[file]time.Duration     // when each version was first listed
+	served    map[placement.ChainID]file // the data of an external runner that was last live
+	written   map[string]int             // by hash: the number of entries when each content was uploaded
+	chosen    map[string]int             // the same, or when it last became current in another way
+	changed   time.Duration              // when the state last did
 }
 
 // forfeit is an excuse for one copy. It ends when the copy gets a write under a later token.
@@ -129,9 +140,11 @@ func versionOf(v *fsm.View, s *server) *fsm.Version {
 
 // judgeFile is called when a node without an adapter has deleted c.
 func (w *World) judgeFile(n *node, c holder.Copy) {
-	why, confirmed := w.files[file{c.Chain, c.SHA256}]
-	has := func(x *node) bool { return x.hasFile(c.Chain, c.SHA256) && (c.SHA256 != "" || x.runs == external) }
-	if !confirmed || (c.SHA256 == "" && n.runs != external) || slices.ContainsFunc(w.machines, has) {
+	why, confirmed := w.files[fileOf(c)]
+	has := func(x *node) bool {
+		return slices.ContainsFunc(x.files, func(y holder.Copy) bool { return fileOf(y) == fileOf(c) })
+	}
+	if !confirmed || slices.ContainsFunc(w.machines, has) {
 		return
 	}
 	if is := n.view.Chain(c.Chain); c.SHA256 == "" && is != nil && is.Content != nil {
@@ -154,7 +167,7 @@ func (w *World) forfeitFiles(id placement.ChainID, at placement.Revision, why ex
 	for _, n := range w.machines {
 		for _, c := range n.files {
 			if c.Chain == id && !c.Foreign && placement.Revision(c.Epoch) <= at {
-				w.forfeitFile(id, c.SHA256, why)
+				w.forfeitFile(id, fileOf(c).sha, why)
 			}
 		}
 	}
@@ -230,7 +243,7 @@ func (w *World) noteOperation(before *fsm.View, body fsm.Body) {
 	case *fsm.GrantPrimary:
 		w.granted(op)
 	case *fsm.Report:
-		w.noteExternal(before, w.node(op.Node))
+		w.noteExternal(w.node(op.Node))
 	case *fsm.DeleteChain:
 		w.forfeitExternal(before.Chain(op.Chain))
 	case *fsm.RevertChain:
@@ -247,7 +260,7 @@ func (w *World) noteOperation(before *fsm.View, body fsm.Body) {
 	case *fsm.PurgeOrphan:
 		before.UnlistedCopies(op.Node, func(u fsm.UnlistedCopy) bool {
 			if u.Chain == op.Chain && u.Unadopted() {
-				w.forfeitFile(u.Chain, u.SHA256, purged)
+				w.forfeitFile(u.Chain, w.node(u.Node).fileAt(u.Chain, u.Epoch, u.SHA256).sha, purged)
 				w.forfeitData(u.Chain, purged, func(s *server) bool { return s.node.id == u.Node && s.ID == u.Data })
 			}
 			return true
@@ -257,8 +270,13 @@ func (w *World) noteOperation(before *fsm.View, body fsm.Body) {
 
 // forfeitExternal excuses the erasure of what external runners have of c (docs/internals/rules.md#s29).
 func (w *World) forfeitExternal(c *placement.Chain) {
-	if c.Spec.Acks == nil {
-		w.forfeitFile(c.ID, "", discarded)
+	if data, ok := w.served[c.ID]; ok && c.Spec.Acks == nil && c.EverReady {
+		w.forfeitFile(c.ID, data.sha, discarded)
+	}
+	for _, h := range c.Holders {
+		if n := w.node(h.Node); n.runs == external {
+			w.forfeitFile(c.ID, n.fileAt(c.ID, h.Epoch, "").sha, discarded)
+		}
 	}
 	for _, n := range w.machines {
 		if n.runs == external && n.hasFile(c.ID, c.SHA256()) {
@@ -267,11 +285,13 @@ func (w *World) forfeitExternal(c *placement.Chain) {
 	}
 }
 
-// noteExternal counts the data of an external runner as confirmed when its chain has its first copy.
-func (w *World) noteExternal(before *fsm.View, n *node) {
-	w.Machine.View().ChainsOn(n.id, func(c *placement.Chain, h *placement.Holder) bool {
-		if n.runs == external && h.Phase == placement.Ready && !before.Chain(c.ID).EverReady {
-			w.files[file{c.ID, ""}] = ""
+// noteExternal counts the data of an external runner as confirmed while it is a live copy.
+func (w *World) noteExternal(n *node) {
+	v := w.Machine.View()
+	v.ChainsOn(n.id, func(c *placement.Chain, h *placement.Holder) bool {
+		if data := n.fileAt(c.ID, h.Epoch, ""); data.sha != "" && v.Live(c, h) {
+			w.files[data] = ""
+			w.served[c.ID] = data
 		}
 		return true
 	})

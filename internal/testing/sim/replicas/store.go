@@ -34,9 +34,6 @@ func (n *node) holdFiles() {
 	})
 	n.updateOrigins()
 	tasks := n.view.Tasks(n.id)
-	if n.runs == external {
-		tasks.Keep = nil // its protocol has no such list
-	}
 	for i := range tasks.List {
 		tasks.List[i].DropAfter = w.wall()
 	}
@@ -166,11 +163,47 @@ func (n *node) pull(t *placement.Task) {
 		}
 		made.Version = t.Content.Version
 		made.SizeBytes = t.Content.Size
+	} else if n.runs == external && !n.pullData(t, &made) {
+		return
 	}
 	n.files = slices.DeleteFunc(n.files, func(c holder.Copy) bool {
 		return c.Chain == made.Chain && c.SHA256 == made.SHA256 && (c.Epoch == made.Epoch || c.Foreign)
 	})
 	n.files = append(n.files, made)
+}
+
+// pullData gives the copy made the data of an external runner: its own, that of a source, or new data. It reports
+// whether there is any.
+func (n *node) pullData(t *placement.Task, made *holder.Copy) bool {
+	take := func(from *node, epoch placement.Epoch) bool {
+		i := slices.IndexFunc(from.files, func(c holder.Copy) bool { return c.Chain == t.Chain && c.Epoch == epoch })
+		if i >= 0 {
+			made.Version = from.files[i].Version
+		}
+		return i >= 0
+	}
+	if t.Adopt {
+		return take(n, t.AdoptEpoch)
+	}
+	for _, s := range t.Sources {
+		from := n.w.node(s.Node)
+		if from.runs != external || (from.reachable() && take(from, n.view.Chain(t.Chain).Holder(s.Node).Epoch)) {
+			return true
+		}
+	}
+	n.w.writes++
+	made.Version = placement.Revision(n.w.writes)
+	return t.First
+}
+
+// fileAt returns what the node has of a chain under an epoch. Its sha is the given one if there is nothing.
+func (n *node) fileAt(id placement.ChainID, epoch placement.Epoch, sha string) file {
+	for _, c := range n.files {
+		if c.Chain == id && c.Epoch == epoch && c.SHA256 == sha {
+			return fileOf(c)
+		}
+	}
+	return file{id, sha}
 }
 
 // put is a client that writes a new content, if c can have one now.

@@ -196,8 +196,8 @@ func (w *World) tidyChain(id placement.ChainID) {
 }
 
 // servesFiles reports whether each confirmed content on a disk is that of a holder, or is listed. One that has
-// been given up may stay only while its chain lacks a copy, or while another one under its epoch is listed, since
-// an order covers a whole epoch.
+// been given up may stay only in three cases: its chain lacks a copy; it is an upload that could still be committed
+// (docs/internals/rules.md#s3); or another one under its epoch is listed, since an order covers a whole epoch.
 func (w *World) servesFiles(id placement.ChainID) bool {
 	v := w.Machine.View()
 	c := v.Chain(id)
@@ -205,7 +205,8 @@ func (w *World) servesFiles(id placement.ChainID) bool {
 	for _, n := range w.machines {
 		for _, x := range n.files {
 			why, confirmed := w.files[file{id, x.SHA256}]
-			if x.Chain != id || x.SHA256 == "" || !confirmed || (why != "" && lacks) {
+			pending := c != nil && c.Content != nil && x.Staged && x.Base == c.Content.Version && c.Holder(n.id) != nil
+			if x.Chain != id || x.SHA256 == "" || !confirmed || (why != "" && (lacks || pending)) {
 				continue
 			}
 			served := c != nil && c.SHA256() == x.SHA256 && v.LiveCount(c) > 0 && (lacks || c.Holder(n.id) != nil)

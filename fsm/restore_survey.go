@@ -360,7 +360,14 @@ func (t *tx) goForward(p *past, old *placement.Chain, n *placement.Node, foreign
 			t.settle(&p.versions[k])
 		}
 	}
-	p.addGap(gapAfter(found[i].latest(), g.Before))
+	from := found[i].latest()
+	p.addGap(gapAfter(from, g.Before))
+	// What follows an upload also follows its epoch. A version between its base and its epoch is of another history,
+	// so an operator must choose.
+	if t.level >= feature.Steady && from.Order.staged() && from.Order < firstUpload(from.Epoch) {
+		from.Order = firstUpload(from.Epoch)
+		p.addGap(gapAfter(from, g.Before))
+	}
 	t.recoverTo(p, old, found[i], "go-forward", "node "+string(n.ID)+" has a newer version than the recovered state knew")
 	return true
 }

@@ -374,3 +374,21 @@ func TestS38PurgeOnAnOwner(t *testing.T) {
 		t.Errorf("the owner has the tasks %+v", v.Tasks("a"))
 	}
 }
+
+// Two recoveries lose writes. The one that came last has an older base than the other, but a later epoch.
+func TestS38NotForwardToALostBranch(t *testing.T) {
+	d := newDisks(t, Level)
+	base := d.is("x").Content.Version
+	upload := func(write int, epoch placement.Epoch, base placement.Revision) placement.ReportItem {
+		item := fileOf(write, epoch, base)
+		item.Staged = true
+		return item
+	}
+	early := d.holder("x", "a").Epoch
+	d.recoverFrom(d.bytes())
+	late := placement.Epoch(d.m.View().Revision + 1)
+	d.recoverFrom(d.bytes())
+	d.report("d", true, upload(3, late, base))
+	d.report("a", true, upload(2, early, base+5))
+	d.wantVersions("3 2:found 1:replaced")
+}

@@ -45,7 +45,9 @@ func (r *run) send(wake *wakeup) {
 	default:
 		report.Inventory, o.sizesDue = true, false
 		for _, c := range r.chains {
-			c.waited = uploadListings // see hasOrphan
+			if c.task == nil && len(c.keep) == 0 {
+				c.waited = uploadListings // this inventory has its uploads: see hasOrphan
+			}
 		}
 		for _, c := range r.held() {
 			report.Items = append(report.Items, c.Item())

@@ -205,7 +205,7 @@ func (w *World) servesFiles(id placement.ChainID) bool {
 	for _, n := range w.machines {
 		for _, x := range n.files {
 			why, confirmed := w.files[file{id, x.SHA256}]
-			pending := c != nil && c.Content != nil && x.Staged && x.Base == c.Content.Version && c.Holder(n.id) != nil
+			pending := c != nil && c.Content != nil && x.Staged && x.Base >= c.Content.Version && c.Holder(n.id) != nil
 			if x.Chain != id || x.SHA256 == "" || !confirmed || (why != "" && (lacks || pending)) {
 				continue
 			}
@@ -231,11 +231,14 @@ func (w *World) checkForward(before *fsm.View) {
 			continue
 		}
 		w.Counts["went forward"]++
-		if w.chosen[is.SHA256()] < w.written[was.SHA256()] {
-			w.fail("forward: the content %.6s is replaced by an older one\n%s", was.SHA256(), w.dump(id))
+		if !slices.Contains(w.chosen[is.SHA256()], w.origin) {
+			w.fail("forward: the content %.6s is replaced by that of another cluster\n%s", was.SHA256(), w.dump(id))
 		}
 	}
 }
+
+// chose records that the present cluster has taken a content, or was about to.
+func (w *World) chose(sha string) { w.chosen[sha] = append(w.chosen[sha], w.origin) }
 
 // isWhole reports whether the servers with an id are those of a complete chain that confirms writes.
 func (w *World) isWhole(id placement.ChainID) bool {

@@ -21,7 +21,7 @@
 //   - erased: confirmed data that the chain does not go on with is erased only by a purge, at the end of its
 //     grace, by giving way, or by an overwrite that the preview of a grant has named. The exceptions
 //     are a failover with 0 acks, and an external runner's copy of a deleted or reverted chain.
-//   - forward: a recovery replaces no content by one that was last chosen before that was written.
+//   - forward: a recovery replaces no content by one that only a cluster of another origin has had.
 //   - same-state: a server that loads a snapshot knows the same chains, versions and orders.
 //
 // Then the faults end. Every chain must confirm writes again, and its members must be its holders. It may

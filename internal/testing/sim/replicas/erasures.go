@@ -46,13 +46,14 @@ func fileOf(c holder.Copy) file {
 
 // ledger is what the check remembers.
 type ledger struct {
-	confirmed map[write]bool
-	files     map[file]excuse            // those that were confirmed
-	listed    map[file]time.Duration     // when each version was first listed
-	served    map[placement.ChainID]file // the data of an external runner that was last live
-	written   map[string]int             // by hash: the number of entries when each content was uploaded
-	chosen    map[string]int             // the same, or when it last became current in another way
-	changed   time.Duration              // when the state last did
+	confirmed   map[write]bool
+	files       map[file]excuse            // those that were confirmed
+	listed      map[file]time.Duration     // when each version was first listed
+	served      map[placement.ChainID]file // the data of an external runner that was last live
+	chosen      map[string][]string        // by hash: the origins of the clusters in which each content was current
+	origin      string                     // of the present cluster
+	savedOrigin string                     // of the saved state
+	changed     time.Duration              // when the state last did
 }
 
 // forfeit is an excuse for one copy. It ends when the copy gets a write under a later token.
@@ -214,7 +215,7 @@ func (w *World) noteTime(before *fsm.View) {
 			w.forfeitFile(id, c.SHA256(), "") // it may have been given up before, but clients can read it now
 		}
 		if c, was := v.Chain(id), before.Chain(id); c != nil && (was == nil || was.SHA256() != c.SHA256()) {
-			w.chosen[c.SHA256()] = w.entries
+			w.chose(c.SHA256())
 		}
 		for _, version := range before.Versions(id) {
 			name := file{id, version.SHA256}
@@ -245,9 +246,9 @@ func (w *World) noteOperation(before *fsm.View, body fsm.Body) {
 	case *fsm.Report:
 		w.noteExternal(w.node(op.Node))
 	case *fsm.DeleteChain:
-		w.forfeitExternal(before.Chain(op.Chain))
+		w.forfeitExternal(before, before.Chain(op.Chain))
 	case *fsm.RevertChain:
-		w.forfeitExternal(before.Chain(op.Chain))
+		w.forfeitExternal(before, before.Chain(op.Chain))
 	case *fsm.PurgeVersions:
 		purgeVersions(op.Chain)
 	case *fsm.PurgeChain:
@@ -269,13 +270,19 @@ func (w *World) noteOperation(before *fsm.View, body fsm.Body) {
 }
 
 // forfeitExternal excuses the erasure of what external runners have of c (docs/internals/rules.md#s29).
-func (w *World) forfeitExternal(c *placement.Chain) {
+func (w *World) forfeitExternal(v *fsm.View, c *placement.Chain) {
 	if data, ok := w.served[c.ID]; ok && c.Spec.Acks == nil && c.EverReady {
 		w.forfeitFile(c.ID, data.sha, discarded)
 	}
 	for _, h := range c.Holders {
 		if n := w.node(h.Node); n.runs == external {
 			w.forfeitFile(c.ID, n.fileAt(c.ID, h.Epoch, "").sha, discarded)
+			v.UnlistedCopies(n.id, func(u fsm.UnlistedCopy) bool {
+				if u.Chain == c.ID && u.Verdict == fsm.CopyAdopt {
+					w.forfeitFile(c.ID, n.fileAt(c.ID, u.Epoch, "").sha, discarded)
+				}
+				return true
+			})
 		}
 	}
 	for _, n := range w.machines {

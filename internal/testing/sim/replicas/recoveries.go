@@ -25,6 +25,7 @@ func (w *World) bootstrap() {
 	w.check = invariant.New()
 	w.OnEntry = w.check.Entry
 	w.command(&fsm.Genesis{ClusterID: w.newName(), Name: "sim", Lineage: w.newName()})
+	w.origin = w.Machine.View().ClusterID
 	w.command(&fsm.RaiseLevel{Level: fsm.Level})
 	if r := w.command(fsm.NewPutConfig(w.config)); !r.OK() {
 		w.fail("the configuration is refused: %s", r.Detail)
@@ -88,6 +89,7 @@ func (w *World) recoverLog() {
 func (w *World) save() {
 	w.note("snapshot saved")
 	w.saved = w.Machine.View()
+	w.savedOrigin = w.origin
 }
 
 func (w *World) rewrite(present *fsm.View) {
@@ -104,6 +106,12 @@ func (w *World) rewrite(present *fsm.View) {
 	}
 	w.note("restored as lineage %s", w.newName())
 	w.saved = nil
+	w.origin = w.savedOrigin
+	for _, id := range w.chains {
+		if c := w.Machine.View().Chain(id); c != nil {
+			w.chose(c.SHA256())
+		}
+	}
 	w.elect()
 }
 

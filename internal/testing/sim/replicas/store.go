@@ -38,9 +38,8 @@ func (n *node) holdFiles() {
 		tasks.List[i].DropAfter = w.wall()
 	}
 	for _, old := range n.tasks {
-		same := func(t placement.Task) bool { return t.Chain == old.Chain }
 		remains := func(c holder.Copy) bool { return c.Chain == old.Chain && !isNamed(&tasks, c) }
-		n.left = n.left || (!slices.ContainsFunc(tasks.List, same) && slices.ContainsFunc(n.files, remains))
+		n.left = n.left || (!hasTask(&tasks, old.Chain) && slices.ContainsFunc(n.files, remains))
 	}
 	n.tasks = tasks.List
 	plan := holder.Diff(tasks, n.files, w.wall())
@@ -66,7 +65,9 @@ func (n *node) holdFiles() {
 	if r.Inventory {
 		for _, c := range n.files {
 			r.Items = append(r.Items, c.Item())
-			n.waited[c] = 2
+			if !isNamed(&tasks, c) && !hasTask(&tasks, c.Chain) {
+				n.waited[c] = 2
+			}
 		}
 	} else {
 		r.Items = plan.Reports
@@ -80,14 +81,13 @@ func (n *node) holdFiles() {
 // task does so once, and its report is not lost.
 func (n *node) hasStray(tasks *placement.Tasks) (found bool) {
 	for _, c := range n.files {
-		hasTask := slices.ContainsFunc(tasks.List, func(t placement.Task) bool { return t.Chain == c.Chain })
 		sameBytes := func(k placement.Kept) bool { return k.Chain == c.Chain && k.SHA256 == c.SHA256 && c.SHA256 != "" }
 		switch {
 		case isNamed(tasks, c):
 			n.waited[c] = 0
 		case c.Foreign || slices.ContainsFunc(tasks.Keep, sameBytes):
 			found = true
-		case hasTask:
+		case hasTask(tasks, c.Chain):
 			n.waited[c] = 0
 		case tasks.EmptyReady && c.Staged:
 			n.waited[c]++
@@ -97,6 +97,10 @@ func (n *node) hasStray(tasks *placement.Tasks) (found bool) {
 		}
 	}
 	return found
+}
+
+func hasTask(tasks *placement.Tasks, id placement.ChainID) bool {
+	return slices.ContainsFunc(tasks.List, func(t placement.Task) bool { return t.Chain == id })
 }
 
 // isNamed reports whether the tasks say to keep exactly c.
@@ -211,8 +215,7 @@ func (w *World) put(c *placement.Chain) {
 	v := w.Machine.View()
 	w.writes++
 	sha := fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, w.writes)))
-	w.written[sha] = w.entries
-	w.chosen[sha] = w.entries
+	w.chose(sha)
 	op := &fsm.CommitContent{Chain: c.ID, SHA256: sha, Size: 1, Lineage: v.Lineage}
 	if c.Content != nil {
 		op.Base = c.Content.Version

@@ -195,7 +195,8 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 		return at.Node == n.ID && !slices.ContainsFunc(items, func(x placement.ReportItem) bool { return !x.Foreign && x.Epoch == at.Epoch && x.SHA256 == v.SHA256 })
 	}
 	changed := t.level >= feature.Steady && p.follow(n.ID, b.Revision, items)
-	changed = t.forget(p, func(v *Version, at VersionCopy) bool { return v.Kept <= b.Revision && missing(v, at) }) || changed
+	gone := func(v *Version, at VersionCopy) bool { return v.Kept <= b.Revision && missing(v, at) }
+	changed = t.forget(p, gone) || changed
 	changed = t.searchAgain(p, n.ID) || changed
 	var foreign []Version
 	for i := range items {

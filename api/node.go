@@ -252,4 +252,6 @@ type Orphan struct {
 	ChainExists bool `json:"chain_exists"` // its chain exists, with other copies or none
 
 	Data string `json:"data,omitempty" required:"false"` // its id at the adapter, if its chain had acks
+	// Doubted says that it is not known who made the copy: its node had it before it joined, or before a restore.
+	Doubted bool `json:"doubted,omitempty" required:"false"`
 }

@@ -187,7 +187,6 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 		if t.level >= feature.Steady && s.SHA256 != "" {
 			s.Doubted = false // it has the current content
 			t.unlisted.set(s)
-			t.listedAt(s.Node, t.rev) // an earlier inventory may lack it
 		}
 		h := c.Holder(s.Node)
 		switch {

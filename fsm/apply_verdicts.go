@@ -95,14 +95,16 @@ func (e evidence) judgeBeside(c *placement.Chain, s UnlistedCopy, old CopyVerdic
 	steady := e.FeatureLevel >= feature.Steady
 	// Two clusters may have used one epoch for different bytes.
 	other := steady && s.unrelated() && s.SHA256 != c.SHA256()
+	// The node supersedes neither such a copy, nor one with a later epoch, which a restore has left.
+	stays := s.unrelated() || (steady && s.Epoch > h.Epoch)
 	switch {
 	case s.Epoch == h.Epoch && !other:
 		return ""
 	case old == CopyAdopt && (h.Phase == placement.Pulling || h.Lost || h.Unconfirmed):
 		return CopyAdopt // the node has not taken over the epoch yet
-	case s.unrelated() && erasure.Allowed(e.facts(c, s, old)):
+	case stays && erasure.Allowed(e.facts(c, s, old)):
 		return CopyDiscard
-	case s.unrelated(), !c.EverReady:
+	case stays, !c.EverReady:
 		return CopyWait
 	case steady && old == CopyDiscard:
 		return CopyDiscard // its version has ended, or it has given way
@@ -160,8 +162,10 @@ func (v *View) wanted(s UnlistedCopy) bool {
 // needless reports whether the next inventory would discard s. Its node may send one only when asked.
 func (v *View) needless(s UnlistedCopy) bool {
 	c := v.Chain(s.Chain)
-	return s.Verdict != CopyDiscard && (c == nil || c.Holder(s.Node) == nil) &&
-		v.evidence().judge(c, s, s.Verdict) == CopyDiscard
+	if c != nil && c.Holder(s.Node) != nil {
+		return s.Verdict != CopyDiscard && v.evidence().judgeBeside(c, s, s.Verdict) == CopyDiscard
+	}
+	return s.Verdict != CopyDiscard && v.evidence().judge(c, s, s.Verdict) == CopyDiscard
 }
 
 // superfluous reports whether a copy may still be discarded when the node is told so: the

@@ -227,6 +227,10 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 			"or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
 	case i < 0:
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, was purged, or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
+	case t.level >= feature.Steady && p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0 &&
+		slices.ContainsFunc(p.versions, func(v Version) bool { return len(v.Copies) > 0 }):
+		return refuse(placement.LastCopy, "no node has the content with which chain %s was deleted, but there are "+
+			"others; create the chain, and then see: holdfast chain versions %[1]s", b.Chain)
 	case p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0:
 		return refuse(placement.LastCopy, "no copy of the deleted chain %s is left: they gave way to other data, or their nodes were removed", b.Chain)
 	}
@@ -276,7 +280,7 @@ func (t *tx) revertChain(b *RevertChain) Result {
 		return Result{Chain: old}
 	}
 	p := t.past.edit(b.Chain)
-	all := versionsOf(p, old, t.unlisted)
+	all := versionsOf(p, old, t.unlisted, t.level)
 	i := slices.IndexFunc(all, func(v Version) bool { return v.SHA256 == b.SHA256 && len(v.Copies) > 0 })
 	if i < 0 {
 		return refuse(placement.NotHolder, "no node is known to have version %.12s of chain %s; to list the versions: holdfast chain versions %[2]s", b.SHA256, b.Chain)
@@ -370,6 +374,9 @@ func (t *tx) purgeVersions(b *PurgeVersions) Result {
 		return refuse(placement.Invalid, "reason: erasing versions needs one")
 	case p.search != 0:
 		return refuse(placement.LastCopy, "chain %s has nothing but these versions; choose one with holdfast chain revert, or delete the chain", b.Chain)
+	case len(p.versions)+len(doubted) == 0 && t.level >= feature.Steady && len(t.foreignNodes(b.Chain)) > 0:
+		return refuse(placement.UnknownChain, "chain %s has only foreign versions, which are purged on each node: "+
+			"holdfast node orphans %s --purge %[1]s", b.Chain, t.foreignNodes(b.Chain)[0])
 	case len(p.versions)+len(doubted) == 0:
 		return refuse(placement.UnknownChain, "no versions of a chain %s are kept", b.Chain)
 	}

@@ -188,7 +188,7 @@ func (t *tx) revertData(b *RevertChain) Result {
 	}
 	old := t.chain(b.Chain)
 	p := t.past.edit(b.Chain)
-	all := versionsOf(p, old, t.unlisted)
+	all := versionsOf(p, old, t.unlisted, t.level)
 	i := slices.IndexFunc(all, func(v Version) bool { return v.SHA256 == b.SHA256 && len(v.Copies) > 0 })
 	if i < 0 || all[i].Data == "" {
 		return refuse(placement.NotHolder, "chain %s has acks, and no node with an adapter has version %.12s "+

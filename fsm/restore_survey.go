@@ -111,8 +111,14 @@ func (t *tx) noteCommit(old *placement.Chain, b *CommitContent, keep bool) {
 	p.refused = slices.DeleteFunc(p.refused, func(x refusedUpload) bool {
 		return x == refusedUpload{b.Base, b.SHA256} || settled && x.Base < old.Content.Version
 	})
+	if t.level >= feature.Steady && old.Content != nil {
+		keep = keep || p.chosen == old.Content.Version // the client may not know that its chain has taken old data
+	}
 	visible := p.search != 0 || keep
 	t.contentReplaced(p, old)
+	if _, lost := t.lostAfter(old); lost && t.level >= feature.Steady && old.Content != nil && live.LiveCount(old) == 0 {
+		p.addGap(gap{Before: t.past.Lost}) // the client could not read what it replaces, so an operator must decide
+	}
 	if p.fenced = 0; keep {
 		t.keepContent(p, old, VersionReplaced)
 	}
@@ -141,6 +147,9 @@ func (t *tx) noteAdopted(c *placement.Chain, adopted UnlistedCopy, byOperator bo
 	p := t.past.edit(c.ID)
 	if adopted.Order == 0 || adopted.Foreign || c.Content == nil {
 		t.keepOrphans(p, adopted.SHA256)
+		if t.level >= feature.Steady && c.Content != nil && !byOperator {
+			p.chosen = c.Content.Version
+		}
 		t.past.set(p)
 		return
 	}

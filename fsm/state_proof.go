@@ -120,7 +120,8 @@ func (s *state) separateNumbers(present *View) {
 			continue
 		}
 		c := old.Clone()
-		if old == is {
+		inRunner := func(h placement.Holder) bool { return present.Node(h.Node).HasRunner() }
+		if old == is || slices.ContainsFunc(is.Holders, inRunner) { // see continues and mayBeStranger
 			c.Generation = placement.Generation(s.nextRevision())
 		}
 		if old.Content != nil && old.Content == is.Content {

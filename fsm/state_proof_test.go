@@ -392,3 +392,82 @@ func TestS38NotForwardToALostBranch(t *testing.T) {
 	d.report("a", true, upload(2, early, base+5))
 	d.wantVersions("3 2:found 1:replaced")
 }
+
+// The inventory that makes a chain go forward also counts for the restore guard.
+func TestS38GoingForwardEndsTheGuard(t *testing.T) {
+	d := newDisks(t, Level)
+	saved := d.bytes()
+	d.do(d.upload(2, "a", "b"))
+	d.recoverFrom(saved)
+	d.list("a", "b", "c", "d")
+	if guard := d.m.View().RestoreGuard; guard != nil {
+		t.Errorf("the guard waits for %v", guard)
+	}
+}
+
+// A service creates its chain after an old node has joined, and saves. The chain has adopted the old content, which
+// the service may never have read.
+func TestS38FirstUploadKeepsWhatWasAdopted(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(&PurgeChain{Chain: "x"})
+	d.report("d", true, madeBy("old", fileOf(7, 900, 900)))
+	d.do(NewPutChain("x", spec(1)))
+	d.ready("x", "d")
+	d.do(d.upload(8, "d"))
+	d.do(d.upload(9, "d"))
+	d.wantVersions("9 7:replaced")
+}
+
+// A client uploads while the recovered chain is unavailable. The content that it could not read does not expire.
+func TestS38UploadOverAnUnavailableContent(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(NewPutChain("x", spec(1)))
+	d.recoverFrom(d.bytes())
+	d.do(d.upload(2, "b"))
+	d.list("a")
+	d.pass(30 * 24 * time.Hour)
+	d.wantVersions("2 1:found")
+}
+
+// A new cluster deletes its chain x, and restores the snapshot of the old one. The deleted content is now foreign,
+// and the chain can be reverted to it.
+func TestS38VersionBecomesForeign(t *testing.T) {
+	old := newDisks(t, Level)
+	d := newDisks(t, Level)
+	d.do(d.upload(9, "a", "b"))
+	d.do(&DeleteChain{Chain: "x"})
+	d.restoreOver(snapshotOf(old.rig, "old"), d.m.View().ClusterID)
+	d.report("a", true, madeBy("cluster-1", d.held["a"][1]))
+	d.report("b", true)
+	d.wantVersions("1 9:foreign")
+	d.do(&RevertChain{Chain: "x", SHA256: sha(9)})
+}
+
+// Runners of two clusters have data under one id. After the restore, the chain does not serve both as one.
+func TestS38RunnersOfTwoClusters(t *testing.T) {
+	old := newRig(t, "a", "b")
+	old.chain("x", spec(2), "a", "b")
+	r := newRig(t, "c")
+	r.chain("x", spec(1), "c")
+	own := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "c").Epoch, Phase: placement.ReportReady}
+	r.restoreOver(snapshotOf(old, "old"), r.m.View().ClusterID)
+	r.report("c", true, own)
+	r.report("c", true, own)
+	r.ready("x", "c")
+	r.start("a", "disk-a", "run-1")
+	held := placement.ReportItem{Chain: "x", Epoch: old.holder("x", "a").Epoch, Phase: placement.ReportReady}
+	if got := answerFor(r.report("a", true, held), "x"); got != CopyWait {
+		t.Errorf("the old copy has the verdict %q", got)
+	}
+}
+
+// A restore gives a holder its old epoch back. Its copy under a later one is discarded, since the node would never
+// supersede it.
+func TestS38CopyWithALaterEpoch(t *testing.T) {
+	d := newDisks(t, Level)
+	d.held["a"] = append(d.held["a"], fileOf(1, placement.Epoch(d.m.View().Revision), 0))
+	d.list("a")
+	if orders := d.m.View().Tasks("a").Discard; len(orders) != 1 || orders[0].Epoch != d.held["a"][1].Epoch {
+		t.Errorf("the node is to discard %+v", orders)
+	}
+}

@@ -248,8 +248,13 @@ func (s *state) putPast(p *past) {
 
 // versionsOf returns the versions in p, and those that the state knows nodes to have without
 // keeping them.
-func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies) []Version {
-	list := slices.DeleteFunc(slices.Clone(p.versions), func(v Version) bool { return v.isAwaited() })
+func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies, level int) []Version {
+	list := slices.DeleteFunc(slices.Clone(p.versions), func(v Version) bool {
+		// A restore that changes the origin makes the copies of a version foreign.
+		isCopy := func(s UnlistedCopy) bool { return s.Foreign && s.SHA256 == v.SHA256 && s.Unadopted() }
+		moved := level >= feature.Steady && c != nil && v.SHA256 != "" && len(v.Copies) == 0
+		return v.isAwaited() || (moved && slices.ContainsFunc(unlisted.of(c.ID), isCopy))
+	})
 	kept := len(list)
 	add := func(state VersionState, sha string, size int64, at VersionCopy) {
 		i := slices.IndexFunc(list, func(v Version) bool { return v.SHA256 == sha })
@@ -291,7 +296,7 @@ func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies) []Version 
 // probably newest first. The chain may be deleted.
 func (v *View) Versions(id placement.ChainID) []Version {
 	p := v.past.of(id)
-	list := versionsOf(&p, v.Chain(id), v.unlisted)
+	list := versionsOf(&p, v.Chain(id), v.unlisted, v.FeatureLevel)
 	slices.SortStableFunc(list, func(a, b Version) int { return cmp.Compare(b.Order(), a.Order()) })
 	return list
 }

@@ -21,7 +21,7 @@ type chain struct {
 	keep     []placement.Kept
 	copies   []Copy                 // as last listed, sorted
 	listed   stamp                  // of the listing that returned copies
-	waited   int                    // regular listings that have found an upload without a task among them
+	waited   int                    // see reportsUpload
 	job      *job                   // at work; nil = none
 	retry    *retry                 // nil = the last job did not fail
 	plan     Plan                   // from the last comparison

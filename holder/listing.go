@@ -3,6 +3,7 @@ package holder
 import (
 	"fmt"
 	"maps"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -98,9 +99,10 @@ func (r *run) finishListing(held []Copy, err error, regular bool, now time.Time)
 		}
 	}
 	if regular {
+		orphans := r.hasOrphan(s.number == 1)
 		s.regular = now.Add(r.cfg.InventoryEvery)
 		r.forgetAcks()
-		r.out.inventoryDue = r.hasOrphan() || r.out.inventoryDue || r.tasks.WantInventory || s.left
+		r.out.inventoryDue = r.out.inventoryDue || r.tasks.WantInventory || s.left || orphans
 		s.left, r.out.sizesDue = false, true
 	}
 }
@@ -124,12 +126,9 @@ func (r *run) setCopies(c *chain, copies []Copy, at stamp) {
 	}
 }
 
-// uploadListings is how many regular listings must find an upload without a task, before it is reported.
-const uploadListings = 2
-
 // hasOrphan reports whether the tasks do not account for some copy. Such copies are reported again at each
-// regular listing, until the state adopts, keeps or discards them.
-func (r *run) hasOrphan() (found bool) {
+// regular listing, until the state adopts, keeps or discards them. first says that this is the first listing.
+func (r *run) hasOrphan(first bool) (found bool) {
 	for _, c := range r.chains {
 		staged := false
 		for _, x := range c.copies {
@@ -138,21 +137,30 @@ func (r *run) hasOrphan() (found bool) {
 			case x.foreign() || x.kept(c.keep, c.copies):
 				found = true
 			case c.task != nil:
-			case r.tasks.EmptyReady && x.Staged:
-				staged = true
 			default:
-				found = found || !r.tasks.EmptyReady || x.SHA256 != ""
+				staged = staged || x.Staged
+				found = found || !r.tasks.EmptyReady || (x.SHA256 != "" && !x.Staged)
 			}
 		}
-		// With EmptyReady, the node has no tasks for ready empty copies, so an upload to such a chain has none
-		// until it is committed. One that stays is reported once.
-		c.waited++
-		if !staged {
-			c.waited = 0
-		}
-		found = found || c.waited == uploadListings
+		found = c.reportsUpload(staged, first) || found
 	}
 	return found
+}
+
+// reportsUpload is called at each regular listing, and reports whether an upload without a task needs an inventory.
+// With EmptyReady, the node has no tasks for ready empty copies, so such an upload is normal until it is committed.
+// It may also stay for long, so it is reported at ever longer intervals. The first inventory of a process is
+// repeated until the state accepts it, so that one is enough.
+func (c *chain) reportsUpload(staged, first bool) bool {
+	switch {
+	case !staged:
+		c.waited = 0
+	case first:
+		c.waited = -1
+	case c.waited >= 0:
+		c.waited++
+	}
+	return c.waited >= 2 && bits.OnesCount(uint(c.waited)) == 1
 }
 
 // held returns all copies, sorted.

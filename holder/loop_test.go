@@ -648,7 +648,7 @@ func TestLoopLeftoverOfUpload(t *testing.T) {
 	})
 }
 
-// An upload whose chain ends before the node has seen a task for it is reported once. The state can then decide.
+// An upload whose chain ends before the node has seen a task for it is reported, at ever longer intervals.
 func TestLoopReportsAnUploadWithoutATask(t *testing.T) {
 	inBubble(t, Config{}, nil, func(h *harness) {
 		h.state.set(func(d *placement.Tasks) { d.EmptyReady = true })
@@ -658,6 +658,6 @@ func TestLoopReportsAnUploadWithoutATask(t *testing.T) {
 		h.runner.copies[Copy{Chain: "x", Epoch: 5, SHA256: "v1", Staged: true}] = true
 		h.runner.mu.Unlock()
 		h.advance(time.Hour)
-		h.wantReports("inventory of 7/l1: x 5 ready v1")
+		h.wantReports(slices.Repeat([]string{"inventory of 7/l1: x 5 ready v1"}, 5)...)
 	})
 }

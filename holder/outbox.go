@@ -44,11 +44,6 @@ func (r *run) send(wake *wakeup) {
 		return // wait for a listing of this lineage and incarnation, and one that is new enough
 	default:
 		report.Inventory, o.sizesDue = true, false
-		for _, c := range r.chains {
-			if c.task == nil && len(c.keep) == 0 {
-				c.waited = uploadListings // this inventory has its uploads: see hasOrphan
-			}
-		}
 		for _, c := range r.held() {
 			report.Items = append(report.Items, c.Item())
 		}

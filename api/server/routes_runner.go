@@ -320,7 +320,7 @@ func (s *Server) getOrphans(ctx context.Context, in *orphansRead) (*api.OrphanLi
 		}
 		out.Orphans = append(out.Orphans, api.Orphan{
 			Chain: string(c.Chain), Epoch: uint64(c.Epoch), SHA256: api.NullString(c.SHA256), SizeBytes: c.SizeBytes,
-			Foreign: c.Foreign, ChainExists: v.Chain(c.Chain) != nil, Data: c.Data,
+			Foreign: c.Foreign, ChainExists: v.Chain(c.Chain) != nil, Data: c.Data, Doubted: c.Doubted,
 		})
 		return true
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
@@ -214,6 +215,10 @@ func (s *session) sayDrain(ctx context.Context, n *api.Node) error {
 			return s.say("node %s is drained, but keeps deleted or replaced data of %s\n"+
 				"A removal gives up those copies. To keep them, wait for delete_grace, or undelete the chains.\n"+
 				"next: %s", n.ID, plural.Of(n.KeptChains, "chain"), s.afterDrain(ctx, n))
+		}
+		if l, err := s.Orphans(ctx, n.ID, client.Page{Limit: 1}); err == nil && len(l.Orphans) > 0 {
+			return s.say("node %s is drained, but has orphans, which may be the only copies of their data\n"+
+				"Adopt or purge them first: holdfast node orphans %[1]s\nnext: %s", n.ID, s.afterDrain(ctx, n))
 		}
 		return s.say("node %s is drained: it has no copies left\nnext: %s", n.ID, s.afterDrain(ctx, n))
 	case "draining":

@@ -405,7 +405,11 @@ func listOrphans(s *session, cmd *cobra.Command, node string, at client.CallOpti
 			if o.Data != "" {
 				size = "database"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", o.Chain, yes(o.ChainExists), yes(!o.Foreign), size, dash(sum))
+			own := yes(!o.Foreign)
+			if o.Doubted {
+				own = "unknown"
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", o.Chain, yes(o.ChainExists), own, size, dash(sum))
 		}
 	})
 }

@@ -32,7 +32,8 @@ func (r *report) unused() {
 	}
 	who := plural.Form(u.Chains, u.Example+" does", num(u.Chains)+" chains do")
 	f := r.add(severity, "data-unused", who+" not use data that nodes have under the same id.",
-		"The data of "+u.Example+" on "+list(u.Nodes, "and")+" was not made by this cluster, and is kept.",
+		"The data of "+u.Example+" on "+list(u.Nodes, "and")+" is kept: it was made by another cluster, or "+
+			"before a recovery.",
 		"To delete it, see `holdfast node orphans "+u.Nodes[0]+"`. To use it, "+steps+
 			". Begin with: holdfast chain versions "+u.Example)
 	f.Chain = api.NullString(u.Example)

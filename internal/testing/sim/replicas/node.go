@@ -43,14 +43,14 @@ type node struct {
 	until [troubles]time.Duration
 
 	runs     kind
-	features holder.Features     // of its adapter
-	files    []holder.Copy       // if it has none
-	origins  origin.Record       // of the files in a built-in store
-	clusters []string            // the ids in its data directory, the present one first
-	waited   map[holder.Copy]int // how often in a row it has found an upload without a task
-	tasks    []placement.Task    // of its last turn
-	left     bool                // a task has ended, and has left a file
-	listAt   time.Duration       // when it next looks for files that need a verdict
+	features holder.Features      // of its adapter
+	files    []holder.Copy        // if it has none
+	origins  origin.Record        // of the files in a built-in store
+	clusters []string             // the ids in its data directory, the present one first
+	waited   map[holder.Copy]uint // how often in a row it has found an upload without a task
+	tasks    []placement.Task     // of its last turn
+	left     bool                 // a task has ended, and has left a file
+	listAt   time.Duration        // when it next looks for files that need a verdict
 
 	servers []*server
 	view    *fsm.View
@@ -112,7 +112,7 @@ func (n *node) start() {
 		held = append(held, s.Replica)
 	}
 	n.run++
-	n.waited = map[holder.Copy]int{}
+	n.waited = map[holder.Copy]uint{}
 	n.set, n.copies, n.used = steps.NewSet(n.id, held), map[*steps.Copy]*driven{}, map[placement.ChainID]placement.Token{}
 	n.set.Features = n.features
 	n.set.Started = n.w.now

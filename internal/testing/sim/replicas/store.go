@@ -3,6 +3,7 @@ package replicas
 import (
 	"crypto/sha256"
 	"fmt"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -65,9 +66,6 @@ func (n *node) holdFiles() {
 	if r.Inventory {
 		for _, c := range n.files {
 			r.Items = append(r.Items, c.Item())
-			if !isNamed(&tasks, c) && !hasTask(&tasks, c.Chain) {
-				n.waited[c] = 2
-			}
 		}
 	} else {
 		r.Items = plan.Reports
@@ -77,8 +75,7 @@ func (n *node) holdFiles() {
 	}
 }
 
-// hasStray reports whether a file makes the holder loop send an inventory without being asked. An upload without a
-// task does so once, and its report is not lost.
+// hasStray reports whether a file makes the holder loop send an inventory without being asked.
 func (n *node) hasStray(tasks *placement.Tasks) (found bool) {
 	for _, c := range n.files {
 		sameBytes := func(k placement.Kept) bool { return k.Chain == c.Chain && k.SHA256 == c.SHA256 && c.SHA256 != "" }
@@ -91,7 +88,7 @@ func (n *node) hasStray(tasks *placement.Tasks) (found bool) {
 			n.waited[c] = 0
 		case tasks.EmptyReady && c.Staged:
 			n.waited[c]++
-			found = found || n.waited[c] == 2
+			found = found || (n.waited[c] >= 2 && bits.OnesCount(n.waited[c]) == 1)
 		default:
 			found = found || !tasks.EmptyReady || c.SHA256 != ""
 		}

@@ -95,8 +95,9 @@ func (e evidence) judgeBeside(c *placement.Chain, s UnlistedCopy, old CopyVerdic
 	steady := e.FeatureLevel >= feature.Steady
 	// Two clusters may have used one epoch for different bytes.
 	other := steady && s.unrelated() && s.SHA256 != c.SHA256()
-	// The node supersedes neither such a copy, nor one with a later epoch, which a restore has left.
-	stays := s.unrelated() || (steady && s.Epoch > h.Epoch)
+	// The node does not supersede such a copy, nor one with a later epoch, which a restore has left, nor any while
+	// the chain is empty.
+	stays := s.unrelated() || (steady && (s.Epoch > h.Epoch || s.onlyData(e.View, c)))
 	switch {
 	case s.Epoch == h.Epoch && !other:
 		return ""
@@ -159,11 +160,13 @@ func (v *View) wanted(s UnlistedCopy) bool {
 		v.evidence().judge(c, s, s.Verdict) == CopyAdopt
 }
 
-// needless reports whether the next inventory would discard s. Its node may send one only when asked.
+// needless reports whether the next inventory would discard s, or forget it. Its node may send one only when asked.
 func (v *View) needless(s UnlistedCopy) bool {
 	c := v.Chain(s.Chain)
 	if c != nil && c.Holder(s.Node) != nil {
-		return s.Verdict != CopyDiscard && v.evidence().judgeBeside(c, s, s.Verdict) == CopyDiscard
+		next := v.evidence().judgeBeside(c, s, s.Verdict)
+		superseded := next == "" && c.Content != nil && v.Live(c, c.Holder(s.Node))
+		return s.Verdict != CopyDiscard && (next == CopyDiscard || superseded)
 	}
 	return s.Verdict != CopyDiscard && v.evidence().judge(c, s, s.Verdict) == CopyDiscard
 }

@@ -41,10 +41,14 @@ func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, n *placement.Node, wa
 	if t.level < feature.Steady {
 		return t.isDoubtedLevel12(s, c, n, was)
 	}
+	return s.mayBeDoubted(n) && !s.isContentOf(c) && !t.keptTwice(s, c) && (was || t.predates(n, s.Epoch))
+}
+
+// keptTwice reports whether the node of s keeps the same bytes as a version, under another epoch. c may be nil.
+func (t *tx) keptTwice(s UnlistedCopy, c *placement.Chain) bool {
 	p := t.past.of(s.Chain)
 	i := p.index(s.SHA256)
-	twice := i >= 0 && p.versions[i].on(n.ID) >= 0 // the node keeps these bytes under another epoch
-	return s.mayBeDoubted(n) && !s.isContentOf(c) && !twice && (was || t.predates(n, s.Epoch))
+	return t.level >= feature.Steady && !s.Foreign && !s.isContentOf(c) && i >= 0 && p.versions[i].on(s.Node) >= 0
 }
 
 // mayBeDoubted reports whether s, a copy on n, may have bytes, and only its epoch says whose they are. The copy

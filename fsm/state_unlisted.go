@@ -155,6 +155,9 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		}
 		c, e := t.chain(s.Chain), t.evidence()
 		s.Doubted = t.isDoubted(s, c, n, k.Doubted)
+		if t.keptTwice(s, c) {
+			old = CopyDiscard // the version does not need this copy
+		}
 		if c != nil && c.Holder(b.Node) != nil {
 			if s.Verdict = e.judgeBeside(c, s, old); s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
 				s.Verdict = CopyDiscard

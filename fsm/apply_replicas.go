@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -106,7 +107,9 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 	if len(r.Members) != len(old.Replication.Members) {
 		r.Revision = token
 	}
-	if b.Keep && t.level >= placement.KeptDataLevel {
+	// A copy that the last such grant would have set aside may lead first. Only it has what it begins with.
+	branch := t.level >= feature.Steady && r.Lossy != nil && r.From != nil && r.Lossy.MayLack(r.From)
+	if (b.Keep && t.level >= placement.KeptDataLevel) || branch {
 		members := convert(r.Members, func(m placement.Member) placement.NodeID { return m.Node })
 		r.Lossy = &placement.LossyGrant{Token: placement.Token(token), From: r.From, Unchecked: members}
 	}

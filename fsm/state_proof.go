@@ -1,24 +1,12 @@
 package fsm
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // The state knows the history of a copy only if it has followed the node since the copy was made. This file
 // finds the other copies, which are kept and listed (docs/internals/rules.md#s38).
-
-// Origins returns the ids of the clusters whose copies are this one's own, for a node that has been in the
-// clusters with the given ids, the present one first. New copies are made under the first id of the result.
-func (v *View) Origins(ids []string) []string {
-	if v.FeatureLevel < feature.Steady && v.past.Lost != 0 {
-		return ids // the state does not record which of them it continues
-	}
-	return []string{cmp.Or(v.past.Origin, ids[0])}
-}
 
 // listedFrom returns the revision from which on a node must have listed its copies once, before the state knows
 // what it has.
@@ -92,74 +80,4 @@ func (t *tx) beginProofs() {
 			t.nodes.Set(n.ID, &n)
 		}
 	}
-}
-
-// keepOrigin records that a restored state continues the counter of the saved one.
-func (s *state) keepOrigin(present *View, from origin, savedOrigin, savedLineage string) {
-	if s.level < feature.Steady {
-		return
-	}
-	s.past.Origin = savedOrigin
-	if from != ownSnapshot {
-		s.past.Lineage = savedLineage
-	}
-	if from != ownLog && savedOrigin != cmp.Or(present.past.Origin, present.ClusterID) {
-		s.separateNumbers(present)
-	}
-}
-
-// separateNumbers keeps the numbers of the present cluster apart from those of a restored state of another origin.
-// What the present cluster has made counts as made after the restore, so nothing on a disk can be newer.
-func (s *state) separateNumbers(present *View) {
-	for _, id := range s.past.byChain.Keys() {
-		p := s.past.edit(id)
-		p.gaps = nil
-		p.refused = nil
-		p.chosen = 0
-		s.past.set(p)
-	}
-	for _, old := range s.chains.Values() {
-		is := present.Chain(old.ID)
-		if is == nil {
-			continue
-		}
-		c := old.Clone()
-		inRunner := func(h placement.Holder) bool { return present.Node(h.Node).HasRunner() }
-		if old == is || slices.ContainsFunc(is.Holders, inRunner) { // see continues and mayBeStranger
-			c.Generation = placement.Generation(s.nextRevision())
-		}
-		if old.Content != nil && old.Content == is.Content {
-			c.Content = &placement.Content{Version: s.nextRevision(), SHA256: is.Content.SHA256, Size: is.Content.Size}
-			p := s.past.edit(c.ID)
-			p.addGap(gap{Before: s.past.Restored}) // nobody has chosen between this and the other cluster's contents
-			s.past.set(p)
-		}
-		s.chains.Set(c.ID, c)
-	}
-}
-
-// keptOn appends the copies of a chain that node must keep. A node with a task for the chain deletes superseded
-// copies without asking, so it is also told of those that it may have.
-func (v *View) keptOn(list []placement.Kept, node placement.NodeID, id placement.ChainID, task bool) []placement.Kept {
-	list = v.past.keptOn(list, node, id)
-	if !task || v.FeatureLevel < feature.Steady {
-		return list
-	}
-	var unlisted []UnlistedCopy
-	if v.unlisted.byNode.Len() > 0 {
-		unlisted = v.unlisted.on(node, id)
-	}
-	for _, s := range unlisted {
-		if s.Doubted && s.Verdict != CopyDiscard && s.Verdict != CopyAdopt {
-			list = append(list, placement.Kept{Chain: id, Epoch: s.Epoch, SHA256: s.SHA256})
-		}
-	}
-	for _, x := range v.past.of(id).versions {
-		gaveWay := func(s UnlistedCopy) bool { return s.SHA256 == x.SHA256 && s.Verdict == CopyDiscard }
-		replaced := x.SHA256 != "" && x.Data == "" && x.SHA256 != v.Chain(id).SHA256()
-		if replaced && x.on(node) < 0 && v.Node(node).EmptyReady() && !slices.ContainsFunc(unlisted, gaveWay) {
-			list = append(list, placement.Kept{Chain: id, SHA256: x.SHA256})
-		}
-	}
-	return list
 }

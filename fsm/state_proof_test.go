@@ -471,3 +471,19 @@ func TestS38CopyWithALaterEpoch(t *testing.T) {
 		t.Errorf("the node is to discard %+v", orders)
 	}
 }
+
+// R10: an operator's grant leaves writes on a, which a failover then chooses before they are set aside. The next
+// failover must not go back to a copy without them, or a would be overwritten.
+func TestS38FailoverToWhatAGrantLeftBehind(t *testing.T) {
+	r := primaryRig(t)
+	r.endPrimary()
+	op := r.primary("b", "b 9/50")
+	op.AllowLoss = true
+	op.Keep = true
+	r.do(op)
+	r.endPrimary()
+	r.do(r.primary("a", "a 9/60", "c 9/50"))
+	r.endPrimary()
+	r.refuses(placement.IneligibleTarget, r.primary("b", "b 9/50", "c 9/50"))
+	r.do(r.primary("a", "a 9/60", "c 9/50"))
+}

@@ -150,3 +150,29 @@ func (v *View) task(c *placement.Chain, h *placement.Holder) placement.Task {
 	}
 	return t
 }
+
+// keptOn appends the copies of a chain that node must keep. A node with a task for the chain deletes superseded
+// copies without asking, so it is also told of those that it may have.
+func (v *View) keptOn(list []placement.Kept, node placement.NodeID, id placement.ChainID, task bool) []placement.Kept {
+	list = v.past.keptOn(list, node, id)
+	if !task || v.FeatureLevel < feature.Steady {
+		return list
+	}
+	var unlisted []UnlistedCopy
+	if v.unlisted.byNode.Len() > 0 {
+		unlisted = v.unlisted.on(node, id)
+	}
+	for _, s := range unlisted {
+		if s.Doubted && s.Verdict != CopyDiscard && s.Verdict != CopyAdopt {
+			list = append(list, placement.Kept{Chain: id, Epoch: s.Epoch, SHA256: s.SHA256})
+		}
+	}
+	for _, x := range v.past.of(id).versions {
+		gaveWay := func(s UnlistedCopy) bool { return s.SHA256 == x.SHA256 && s.Verdict == CopyDiscard }
+		replaced := x.SHA256 != "" && x.Data == "" && x.SHA256 != v.Chain(id).SHA256()
+		if replaced && x.on(node) < 0 && v.Node(node).EmptyReady() && !slices.ContainsFunc(unlisted, gaveWay) {
+			list = append(list, placement.Kept{Chain: id, SHA256: x.SHA256})
+		}
+	}
+	return list
+}

@@ -155,6 +155,7 @@ func describe(copies []UnlistedCopy) string {
 // unlisted. c must be a writable clone.
 func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	t.endAdoption(c.ID)
+	first := !c.EverReady
 	c.EverReady, c.Content = true, nil
 	// An external runner may report neither hash nor size for a copy that has data. Only
 	// the file store knows that a copy is empty, and its copies never have epoch 0.
@@ -164,6 +165,10 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	for _, h := range slices.Clone(c.Holders) {
 		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // pulling nothing, or other content
 			t.callOff(c, m, placement.ReasonSuperseded, "the chain adopts the copy on node "+string(copies[0].Node))
+			// A runner may have made its first copy from nothing by now. Without a hash, it would pass for this data.
+			if t.level >= feature.Steady && first && t.node(h.Node).HasRunner() {
+				t.discard(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, Doubted: true})
+			}
 		}
 	}
 	listed := 0 // holders that continue, with the adopted content

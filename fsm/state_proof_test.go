@@ -487,3 +487,16 @@ func TestS38FailoverToWhatAGrantLeftBehind(t *testing.T) {
 	r.refuses(placement.IneligibleTarget, r.primary("b", "b 9/50", "c 9/50"))
 	r.do(r.primary("a", "a 9/60", "c 9/50"))
 }
+
+// A chain adopts the data of a runner while another one makes its first copy. That is no copy of this data.
+func TestS38FirstCopyIsNoReplica(t *testing.T) {
+	r := newRig(t, "a")
+	r.do(NewPutChain("x", spec(1)))
+	r.do(r.assign("x", "a"))
+	empty := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+	r.start("old", "disk-old", "run-1")
+	r.report("old", true, placement.ReportItem{Chain: "x", Epoch: 3, Phase: placement.ReportReady})
+	if got := answerFor(r.report("a", true, empty), "x"); got != CopyDiscard {
+		t.Errorf("the first copy has the verdict %q", got)
+	}
+}

@@ -216,11 +216,12 @@ func (s *session) sayDrain(ctx context.Context, n *api.Node) error {
 				"A removal gives up those copies. To keep them, wait for delete_grace, or undelete the chains.\n"+
 				"next: %s", n.ID, plural.Of(n.KeptChains, "chain"), s.afterDrain(ctx, n))
 		}
+		next := s.afterDrain(ctx, n)
 		if l, err := s.Orphans(ctx, n.ID, client.Page{Limit: 1}); err == nil && len(l.Orphans) > 0 {
-			return s.say("node %s is drained, but has orphans, which may be the only copies of their data\n"+
-				"Adopt or purge them first: holdfast node orphans %[1]s\nnext: %s", n.ID, s.afterDrain(ctx, n))
+			next += "\nBefore a removal, adopt or purge its orphans, which may be the only copies of their data:\n" +
+				"  holdfast node orphans " + n.ID
 		}
-		return s.say("node %s is drained: it has no copies left\nnext: %s", n.ID, s.afterDrain(ctx, n))
+		return s.say("node %s is drained: it has no copies left\nnext: %s", n.ID, next)
 	case "draining":
 		return s.say("draining node %s: %s\nto follow it: holdfast node drain %s --wait", n.ID, drainLine(n.Drain), n.ID)
 	}

@@ -48,6 +48,16 @@ func TestDrainWait(t *testing.T) {
 	}
 }
 
+// A drain moves no orphans, and a removal would hide them. So the command must name them.
+func TestDrainNamesOrphans(t *testing.T) {
+	c := newDrain(t, "drained")
+	c.answers["GET /v1/nodes/n1/orphans"] = api.OrphanList{Orphans: []api.Orphan{{Chain: "web"}}}
+	r := execute(t, c.environ(), "", "node", "drain", "n1", "--wait")
+	if r.code != exitDone || !strings.Contains(r.out, "holdfast node orphans n1") {
+		t.Errorf("exit %d, %q, %q", r.code, r.out, r.err)
+	}
+}
+
 // An interrupt must leave the drain running, and say so.
 func TestDrainInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/steps"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -143,8 +144,14 @@ func (w *World) mayForce(c *placement.Chain, standings placement.Standings) bool
 	if primaries.MayForce(v, c, standings, w.Clock, false).OK() {
 		return true
 	}
-	if w.healed || !primaries.MayForce(v, c, standings, w.Clock, true).OK() {
+	if !primaries.MayForce(v, c, standings, w.Clock, true).OK() {
 		return false
+	}
+	if w.healed { // all machines run, so only those that were replaced with their disks are off
+		unsealed := func(id placement.NodeID) bool {
+			return w.node(id).server(holder.Replica{Chain: c.ID, ID: v.Replication(c.ID).ID}) != nil
+		}
+		return !slices.ContainsFunc(v.MayStillServe(c, standings), unsealed)
 	}
 	w.Counts["machines turned off"]++
 	for _, id := range v.MayStillServe(c, standings) {

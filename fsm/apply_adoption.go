@@ -165,9 +165,8 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	for _, h := range slices.Clone(c.Holders) {
 		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // pulling nothing, or other content
 			t.callOff(c, m, placement.ReasonSuperseded, "the chain adopts the copy on node "+string(copies[0].Node))
-			// A runner may have made its first copy from nothing by now. Without a hash, it would pass for this data.
-			if t.level >= feature.Steady && first && t.node(h.Node).HasRunner() {
-				t.discard(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, Doubted: true})
+			if first && !slices.ContainsFunc(copies, func(s UnlistedCopy) bool { return s.Node == h.Node }) {
+				t.doubtFirstCopy(c.ID, h)
 			}
 		}
 	}
@@ -211,6 +210,23 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	}
 }
 
+// doubtFirstCopy is called when a chain adopts other data than the first copy h. A runner may have made that from
+// nothing by now. Without a hash, it would pass for a copy of the adopted data.
+func (t *tx) doubtFirstCopy(id placement.ChainID, h placement.Holder) {
+	if t.level >= feature.Steady && t.node(h.Node).HasRunner() {
+		t.unlisted.set(UnlistedCopy{Node: h.Node, Chain: id, Epoch: h.Epoch, Verdict: CopyWait, Doubted: true})
+		t.askForInventory(h.Node)
+	}
+}
+
+// askForInventory makes a node list its copies again.
+func (t *tx) askForInventory(id placement.NodeID) {
+	n := *t.node(id)
+	n.Inventoried = false
+	t.putNode(&n)
+	t.listedAt(id, t.rev)
+}
+
 // endAdoption cancels pending adoptions because the chain gets other content.
 func (t *tx) endAdoption(id placement.ChainID) {
 	for _, s := range t.unlisted.of(id) {
@@ -232,10 +248,7 @@ func (t *tx) forgetAdoption(c *placement.Chain) {
 		if t.node(s.Node) == nil {
 			continue // an older build has restored the copy of a removed node
 		}
-		n := *t.node(s.Node)
-		n.Inventoried = false
-		t.putNode(&n)
-		t.listedAt(s.Node, t.rev)
+		t.askForInventory(s.Node)
 	}
 }
 

@@ -16,12 +16,11 @@ type tombstones = *btree.Map[placement.ChainID, Tombstone]
 // evidence is the part of a state that verdicts depend on.
 type evidence struct {
 	*placement.View
-	deleted  tombstones
-	restored placement.Revision // see recoveries.Restored
+	deleted tombstones
 }
 
-func (s *state) evidence() evidence { return evidence{new(s.live()), s.tombstones, s.past.Restored} }
-func (v *View) evidence() evidence  { return evidence{&v.View, v.tombstones, v.past.Restored} }
+func (s *state) evidence() evidence { return evidence{new(s.live()), s.tombstones} }
+func (v *View) evidence() evidence  { return evidence{&v.View, v.tombstones} }
 
 // deletedWith reports whether the copy belongs to a deleted chain.
 func (s UnlistedCopy) deletedWith(all tombstones) bool {
@@ -80,11 +79,10 @@ func (e evidence) facts(c *placement.Chain, s UnlistedCopy, old CopyVerdict) era
 	}
 }
 
-// mayBeStranger reports whether a doubted copy without a hash may have other data than c. No restore has made the
-// state forget a copy of a chain that was created after it. A chain without any holder has nothing to lose.
+// mayBeStranger reports whether s may have other data than the holders of c. Without a hash, nothing shows that a
+// doubted copy is one of theirs. Adopting it would let either be dropped as surplus.
 func (e evidence) mayBeStranger(c *placement.Chain, s UnlistedCopy) bool {
-	later := placement.Revision(c.Generation) > e.restored
-	return e.FeatureLevel >= feature.Steady && s.Doubted && s.SHA256 == "" && later && len(c.Holders) > 0
+	return e.FeatureLevel >= feature.Steady && s.Doubted && s.SHA256 == "" && len(c.Holders) > 0
 }
 
 // judgeBeside returns the verdict on an unlisted copy on a node that is a holder of c. It

@@ -84,6 +84,7 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	}
 	s.keepContents(present, from)
 	s.keepDoubted(present)
+	s.keepProven(present, from)
 	s.keepOrigin(present, from, savedOrigin, savedLineage)
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
@@ -156,6 +157,27 @@ func (s *state) keepDoubted(present *View) {
 		if x.Doubted && x.Verdict != CopyDiscard {
 			x.Verdict = CopyWait
 			s.unlisted.set(x)
+		}
+	}
+}
+
+// keepProven records the copies in runners that the present state knows to be those of the restored chains. They
+// have no hash to show it, and would be doubted (docs/internals/rules.md#s38).
+func (s *state) keepProven(present *View, from origin) {
+	if s.level < feature.Steady || from != ownSnapshot {
+		return
+	}
+	for _, c := range s.chains.Values() {
+		is := present.Chain(c.ID)
+		tomb, _ := present.Tombstone(c.ID)
+		if is == nil || !c.EverReady || c.SHA256() != "" || placement.Revision(tomb.Epoch) >= c.Revision {
+			continue
+		}
+		for _, h := range is.Holders {
+			listed := c.Holder(h.Node) != nil && c.Holder(h.Node).Epoch == h.Epoch
+			if h.Phase != placement.Pulling && h.SHA256 == "" && !listed && present.Node(h.Node).HasRunner() {
+				s.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, Verdict: CopyWait})
+			}
 		}
 	}
 }

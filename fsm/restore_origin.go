@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -50,8 +49,7 @@ func (s *state) separateNumbers(present *View) {
 			continue
 		}
 		c := old.Clone()
-		inRunner := func(h placement.Holder) bool { return present.Node(h.Node).HasRunner() }
-		if old == is || slices.ContainsFunc(is.Holders, inRunner) { // see continues and mayBeStranger
+		if old == is { // see continues
 			c.Generation = placement.Generation(s.nextRevision())
 		}
 		if old.Content != nil && old.Content == is.Content {

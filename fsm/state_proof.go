@@ -23,13 +23,15 @@ func (s *state) predates(n *placement.Node, epoch placement.Epoch) bool {
 	return n.Surveyed == 0 || (n.Surveyed < s.past.Restored && placement.Revision(epoch) < s.past.Restored)
 }
 
-// isDoubted reports whether s is [UnlistedCopy].Doubted. was says whether it has been so far. n is its node
-// before the inventory, and c may be nil.
-func (t *tx) isDoubted(s UnlistedCopy, c *placement.Chain, n *placement.Node, was bool) bool {
+// isDoubted reports whether s is [UnlistedCopy].Doubted. known is what the state had on it, if anything. n is its
+// node before the inventory, and c may be nil.
+func (t *tx) isDoubted(s, known UnlistedCopy, c *placement.Chain, n *placement.Node) bool {
 	if t.level < feature.Steady {
-		return t.isDoubtedLevel12(s, c, n, was)
+		return t.isDoubtedLevel12(s, c, n, known.Doubted)
 	}
-	return s.mayBeDoubted(n) && !s.isContentOf(c) && !t.keptTwice(s, c) && (was || t.predates(n, s.Epoch))
+	proven := known.Verdict == CopyWait && s.SHA256 == "" && c != nil // see keepProven
+	doubted := known.Doubted || (!proven && t.predates(n, s.Epoch))
+	return doubted && s.mayBeDoubted(n) && !s.isContentOf(c) && !t.keptTwice(s, c)
 }
 
 // keptTwice reports whether the node of s keeps the same bytes as a version, under another epoch. c may be nil.

@@ -496,7 +496,40 @@ func TestS38FirstCopyIsNoReplica(t *testing.T) {
 	empty := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
 	r.start("old", "disk-old", "run-1")
 	r.report("old", true, placement.ReportItem{Chain: "x", Epoch: 3, Phase: placement.ReportReady})
-	if got := answerFor(r.report("a", true, empty), "x"); got != CopyDiscard {
+	if got := answerFor(r.report("a", true, empty), "x"); got != CopyWait {
 		t.Errorf("the first copy has the verdict %q", got)
+	}
+}
+
+// A recovery forgets a runner's first copy, so the chain begins again on another node. When that one is away, the
+// forgotten copy must not take its place.
+func TestS38NoReplicaWithoutAHash(t *testing.T) {
+	d := &disks{rig: newRig(t, "a", "b")}
+	d.do(NewPutChain("x", spec(1)))
+	saved := d.bytes()
+	d.chain("x", spec(1), "a")
+	held := placement.ReportItem{Chain: "x", Epoch: d.holder("x", "a").Epoch, Phase: placement.ReportReady}
+	d.recoverFrom(saved)
+	d.do(&ReleaseGuard{})
+	d.report("b", true)
+	d.chain("x", spec(1), "b")
+	d.loses("b")
+	if got := answerFor(d.report("a", true, held), "x"); got != CopyWait {
+		t.Errorf("the forgotten copy has the verdict %q", got)
+	}
+}
+
+// The copies of a runner's chain are made after a snapshot. After its restore, they are adopted again.
+func TestS38RestoreKeepsTheHoldersOfRunners(t *testing.T) {
+	r := newRig(t, "a", "b", "c")
+	r.chain("x", spec(3), "a")
+	saved := r.bytes()
+	r.chain("x", spec(3), "b", "c")
+	held := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "c").Epoch, Phase: placement.ReportReady}
+	r.restoreFrom(saved)
+	r.inventory("a")
+	r.inventory("b")
+	if got := answerFor(r.report("c", true, held), "x"); got != CopyAdopt {
+		t.Errorf("the copy has the verdict %q", got)
 	}
 }

@@ -154,7 +154,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 			s.Purged = k.Purged || (old == CopyDiscard && k.Origin == "" && s.Origin != "")
 		}
 		c, e := t.chain(s.Chain), t.evidence()
-		s.Doubted = t.isDoubted(s, c, n, k.Doubted)
+		s.Doubted = t.isDoubted(s, k, c, n)
 		if t.keptTwice(s, c) {
 			old = CopyDiscard // the version does not need this copy
 		}

@@ -99,6 +99,7 @@ func (w *World) checkGrant(c *placement.Chain, op *fsm.GrantPrimary) {
 	}
 	for _, s := range w.servers(c.ID) {
 		counts := s.ID == r.ID && !s.blank && (r.Member(s.node.id) != nil || r.Doubted) && versionOf(v, s) == nil
+		counts = counts && !v.ReleasedData(s.node.id, c.ID, s.ID) // its version has ended
 		if said := w.standing(c.ID, s.node.id); said != nil && said.Error != "" && s.bound == "" {
 			continue // another server has its port; erased checks that the preview names it
 		}

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/tidwall/btree"
 
 	"github.com/holdfast-cluster/holdfast/internal/erasure"
@@ -75,7 +77,7 @@ func (e evidence) facts(c *placement.Chain, s UnlistedCopy, old CopyVerdict) era
 		Released:  released,
 		Duplicate: whole && s.Origin != "" && (s.SHA256 == "" || s.SHA256 == c.SHA256()),
 		Unproven:  s.unrelated(),
-		Obsolete:  s.deletedWith(e.deleted) || replaced,
+		Obsolete:  s.deletedWith(e.deleted) || (replaced && !s.onlyInRunner(e.View, c)),
 	}
 }
 
@@ -127,6 +129,14 @@ func (s UnlistedCopy) onlyCurrent(v *placement.View, c *placement.Chain, deleted
 // could replace it.
 func (s UnlistedCopy) onlyData(v *placement.View, c *placement.Chain) bool {
 	return v.FeatureLevel >= feature.Adoption && s.SHA256 != "" && c.Content == nil
+}
+
+// onlyInRunner reports whether s is a runner's own data, while c has only the empty copies of the built-in store
+// (docs/internals/rules.md#s2).
+func (s UnlistedCopy) onlyInRunner(v *placement.View, c *placement.Chain) bool {
+	inRunner := func(h placement.Holder) bool { return h.Phase == placement.Ready && !v.Node(h.Node).EmptyReady() }
+	return v.FeatureLevel >= feature.Steady && v.Node(s.Node).HasRunner() && c.Content == nil &&
+		!slices.ContainsFunc(c.Holders, inRunner)
 }
 
 // contentOf reports whether the copy has the current content of c. A copy without a hash

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/tidwall/btree"
@@ -169,13 +170,21 @@ func (s *state) keepProven(present *View, from origin) {
 	}
 	for _, c := range s.chains.Values() {
 		is := present.Chain(c.ID)
-		tomb, _ := present.Tombstone(c.ID)
-		if is == nil || !c.EverReady || c.SHA256() != "" || placement.Revision(tomb.Epoch) >= c.Revision {
+		if is == nil || c.SHA256() != "" {
 			continue
 		}
+		inRunner := func(h placement.Holder) bool {
+			return h.Phase != placement.Pulling && h.SHA256 == "" && present.Node(h.Node).HasRunner()
+		}
+		stayed := func(h placement.Holder) bool {
+			was := c.Holder(h.Node)
+			return inRunner(h) && was != nil && was.Epoch == h.Epoch && was.Phase != placement.Pulling
+		}
+		if !slices.ContainsFunc(is.Holders, stayed) {
+			continue // only such a holder shows that the chain has had the same data all along
+		}
 		for _, h := range is.Holders {
-			listed := c.Holder(h.Node) != nil && c.Holder(h.Node).Epoch == h.Epoch
-			if h.Phase != placement.Pulling && h.SHA256 == "" && !listed && present.Node(h.Node).HasRunner() {
+			if inRunner(h) && !stayed(h) {
 				s.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, Verdict: CopyWait})
 			}
 		}

@@ -30,7 +30,10 @@ func (t *tx) isDoubted(s, known UnlistedCopy, c *placement.Chain, n *placement.N
 		return t.isDoubtedLevel12(s, c, n, known.Doubted)
 	}
 	proven := known.Verdict == CopyWait && s.SHA256 == "" && c != nil // see keepProven
-	doubted := known.Doubted || (!proven && t.predates(n, s.Epoch))
+	// The empty copies of the built-in store replace nothing.
+	unused := c != nil && c.EverReady && c.Holder(n.ID) == nil && !s.deletedWith(t.tombstones) &&
+		t.onlyInStores(c) && s.onlyInRunner(new(t.live()), c)
+	doubted := known.Doubted || unused || (!proven && t.predates(n, s.Epoch))
 	return doubted && s.mayBeDoubted(n) && !s.isContentOf(c) && !t.keptTwice(s, c)
 }
 

@@ -533,3 +533,15 @@ func TestS38RestoreKeepsTheHoldersOfRunners(t *testing.T) {
 		t.Errorf("the copy has the verdict %q", got)
 	}
 }
+
+// A chain has lost its last holder in a runner, and is whole with an empty copy. That does not replace the data of
+// another runner.
+func TestS38EmptyCopyReplacesNoRunner(t *testing.T) {
+	r := newRig(t, "runner", "store")
+	r.emptyReady("store")
+	r.chain("x", spec(1), "store")
+	held := placement.ReportItem{Chain: "x", Epoch: 3, Phase: placement.ReportReady}
+	if got := answerFor(r.report("runner", true, held), "x"); got != CopyWait || r.m.View().OrphanCount() != 1 {
+		t.Errorf("the copy has the verdict %q, and there are %d orphans", got, r.m.View().OrphanCount())
+	}
+}

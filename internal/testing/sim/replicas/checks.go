@@ -104,8 +104,8 @@ func (w *World) checkGrant(c *placement.Chain, op *fsm.GrantPrimary) {
 			continue // another server has its port; erased checks that the preview names it
 		}
 		if counts && h.keeps(s) && !h.keeps(w.node(op.Node).server(copied)) {
-			w.fail("kept: an operator grants chain %s to node %s, but only node %s has write %v",
-				c.ID, op.Node, s.node.id, h.last)
+			w.fail("kept: an operator grants chain %s to node %s, but only node %s has write %v; it says %+v",
+				c.ID, op.Node, s.node.id, h.last, w.standing(c.ID, s.node.id))
 		}
 	}
 	unfinished := lost > 0 && r.Lossy != nil && h.last == write{} // only its primary may have had the data
@@ -128,6 +128,9 @@ func (w *World) heal() {
 	w.outageEnd = min(w.outageEnd, w.now+step)
 	for _, n := range w.machines {
 		n.until = [troubles]time.Duration{}
+		for _, s := range n.servers {
+			s.health.busy = 0 // a grant passes over a server that does not answer
+		}
 	}
 	owned := map[placement.ChainID]time.Duration{}
 	for end := w.now + healMax; w.failed == nil; {

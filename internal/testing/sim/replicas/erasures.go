@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -44,11 +45,18 @@ func fileOf(c holder.Copy) file {
 	return file{c.Chain, c.SHA256}
 }
 
+// onNode is a copy on one node.
+type onNode struct {
+	node placement.NodeID
+	holder.Copy
+}
+
 // ledger is what the check remembers.
 type ledger struct {
 	confirmed   map[write]bool
 	files       map[file]excuse            // those that were confirmed
 	listed      map[file]time.Duration     // when each version was first listed
+	ordered     map[onNode]excuse          // a runner's copies that were given up, even if another has been served since
 	served      map[placement.ChainID]file // the data of an external runner that was last live
 	chosen      map[string][]string        // by hash: the origins of the clusters in which each content was current
 	origin      string                     // of the present cluster
@@ -148,6 +156,7 @@ func (w *World) judgeFile(n *node, c holder.Copy) {
 	if !confirmed || slices.ContainsFunc(w.machines, has) {
 		return
 	}
+	why = cmp.Or(why, w.ordered[onNode{n.id, c}])
 	if is := n.view.Chain(c.Chain); c.SHA256 == "" && is != nil && is.Content != nil {
 		why = superseded // by a content
 	}
@@ -158,8 +167,16 @@ func (w *World) judgeFile(n *node, c holder.Copy) {
 }
 
 func (w *World) forfeitFile(id placement.ChainID, sha string, why excuse) {
-	if _, confirmed := w.files[file{id, sha}]; confirmed {
-		w.files[file{id, sha}] = why
+	if _, confirmed := w.files[file{id, sha}]; !confirmed {
+		return
+	}
+	w.files[file{id, sha}] = why
+	for _, n := range w.machines {
+		for _, c := range n.files {
+			if why != "" && n.runs == external && fileOf(c) == (file{id, sha}) {
+				w.ordered[onNode{n.id, c}] = why
+			}
+		}
 	}
 }
 

@@ -81,7 +81,7 @@ func New(o Options) *World {
 		kinds: map[placement.ChainID]kind{},
 		ledger: ledger{
 			confirmed: map[write]bool{}, files: map[file]excuse{}, listed: map[file]time.Duration{},
-			served: map[placement.ChainID]file{}, chosen: map[string][]string{},
+			served: map[placement.ChainID]file{}, ordered: map[onNode]excuse{}, chosen: map[string][]string{},
 		},
 		rng: rand.New(rand.NewPCG(o.Seed, 11)), //nolint:gosec // a seed must repeat
 	}

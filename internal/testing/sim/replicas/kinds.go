@@ -118,7 +118,11 @@ func (w *World) undelete(id placement.ChainID) { w.operate("undeleted", &fsm.Und
 func (w *World) revert(id placement.ChainID) {
 	if all := w.Machine.View().Versions(id); len(all) > 0 {
 		v := pick(w, all...)
+		before := w.Machine.View().Replication(id)
 		w.operate("reverted to "+string(v.State), &fsm.RevertChain{Chain: id, SHA256: v.SHA256})
+		if after := w.Machine.View().Replication(id); before != nil && after != nil && after.Seal != before.Seal {
+			w.turnOffSilent(before)
+		}
 	}
 }
 

@@ -161,6 +161,18 @@ func (w *World) mayForce(c *placement.Chain, standings placement.Standings) bool
 	return true
 }
 
+// turnOffSilent is an operator who has reverted a chain with the members of r. The log cannot stop a primary that
+// does not read it, so the operator turns that machine off (docs/internals/rules.md#r11).
+func (w *World) turnOffSilent(r *placement.Replication) {
+	if r.DirectTTL == 0 || r.Primary == "" {
+		return
+	}
+	if n := w.node(r.Primary); n.has(cut) || n.has(stale) {
+		n.stop()
+		n.suffer(off)
+	}
+}
+
 // checkServing checks one-serves.
 func (w *World) checkServing() {
 	var serving []*server

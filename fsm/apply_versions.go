@@ -254,12 +254,25 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		t.adoptVersion(c, v)
 	}
 	if v.SHA256 != "" || len(p.gaps) > 0 { // nodes that return have copies of this chain, not of a deleted one
+		t.confirmDiscards(c.ID)
 		t.forgetTombstone(c.ID)
 	}
 	c.Foreign = t.foreignNodes(c.ID)
 	t.putChain(c)
 	t.putPast(p)
 	return Result{Created: true, Chain: t.chain(c.ID)}
+}
+
+// confirmDiscards lets the orders stand that a deletion has given to runners, although its tombstone ends. Their
+// copies without a hash would otherwise pass for those of the undeleted chain, which begins anew.
+func (t *tx) confirmDiscards(id placement.ChainID) {
+	for _, s := range t.unlisted.of(id) {
+		ordered := s.Verdict == CopyDiscard && s.SHA256 == "" && s.deletedWith(t.tombstones)
+		if t.level >= feature.Steady && ordered && t.node(s.Node).HasRunner() {
+			s.Doubted = true // the verdict on such a copy is final
+			t.unlisted.set(s)
+		}
+	}
 }
 
 func (t *tx) revertChain(b *RevertChain) Result {

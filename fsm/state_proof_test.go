@@ -545,3 +545,20 @@ func TestS38EmptyCopyReplacesNoRunner(t *testing.T) {
 		t.Errorf("the copy has the verdict %q, and there are %d orphans", got, r.m.View().OrphanCount())
 	}
 }
+
+// After a recovery, an undelete ends the tombstone of its chain. A runner's copy of the deleted chain must still go,
+// instead of joining the copies that the chain has now.
+func TestS38UndeleteAdoptsNoDiscardedCopy(t *testing.T) {
+	d := &disks{rig: newRig(t, "a", "b")}
+	d.chain("x", spec(2), "a")
+	held := placement.ReportItem{Chain: "x", Epoch: d.holder("x", "a").Epoch, Phase: placement.ReportReady}
+	d.recoverFrom(d.bytes())
+	d.inventory("a")
+	d.inventory("b")
+	d.do(&DeleteChain{Chain: "x"})
+	d.do(&UndeleteChain{Chain: "x"})
+	d.chain("x", spec(2), "b")
+	if got := answerFor(d.report("a", true, held), "x"); got != CopyDiscard {
+		t.Errorf("the deleted copy has the verdict %q", got)
+	}
+}

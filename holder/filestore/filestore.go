@@ -137,7 +137,7 @@ type Store struct {
 	// challenges are those that successors have not answered yet.
 	challenges map[key]*challenge
 
-	origin originFile
+	origin originState
 }
 
 type blobName struct {

@@ -15,15 +15,21 @@ import (
 
 const originName = "origin"
 
-// originFile records which copies in the directory were not made by the node's cluster. It is a
+// originState records which copies in the directory were not made by the node's cluster. That is in a
 // separate file, because older builds refuse a record with an unknown field. It has a line of JSON and a line
 // with its hash, like a record.
-type originFile struct {
+type originState struct {
 	mu      sync.Mutex // held while the file is written
 	path    string
-	file    origin.Record
+	file    originFile
 	foreign map[origin.Name]string // file.Origins()
 }
+
+// The file stores these types as JSON.
+type (
+	originFile  = origin.Record
+	foreignCopy = origin.Foreign
+)
 
 func (r record) name() origin.Name {
 	return origin.Name{Chain: r.Chain, Epoch: r.Epoch, SHA256: r.SHA256}
@@ -43,7 +49,7 @@ func (s *Store) openOrigin() error {
 		if s.cfg.Cluster == nil {
 			return nil
 		}
-		first := origin.Record{}
+		first := originFile{}
 		if ids := s.cfg.Cluster(); len(ids) > 0 {
 			first.Cluster = ids[0]
 		}
@@ -56,7 +62,7 @@ func (s *Store) openOrigin() error {
 		// It is unknown who made the copies, so all are foreign. Those that the state lists
 		// are adopted; the others stay until an operator decides.
 		s.setAside(o.path, "its hash is wrong")
-		return o.write(origin.Record{})
+		return o.write(originFile{})
 	}
 	o.foreign = o.file.Origins()
 	s.markForeign(o.file.Foreign)
@@ -69,7 +75,7 @@ func (s *Store) openOrigin() error {
 }
 
 // write replaces the file. The caller holds o.mu, unless the store is being opened.
-func (o *originFile) write(f origin.Record) error {
+func (o *originState) write(f originFile) error {
 	line, err := json.Marshal(f)
 	if err != nil {
 		return err
@@ -117,7 +123,7 @@ func (s *Store) updateOrigin() error {
 
 // markForeign makes the index say of some copies what the file says. The caller holds the file's mutex, unless
 // the store is being opened.
-func (s *Store) markForeign(names []origin.Foreign) {
+func (s *Store) markForeign(names []foreignCopy) {
 	for _, f := range names {
 		if r, here := s.find(key{f.Chain, f.Epoch, f.SHA256}); here {
 			r.origin, r.foreign = s.origin.foreign[f.Name]
@@ -134,8 +140,8 @@ func (s *Store) unmarkForeign(r record) error {
 	if _, listed := o.foreign[r.name()]; !listed {
 		return nil
 	}
-	rest := slices.DeleteFunc(slices.Clone(o.file.Foreign), func(f origin.Foreign) bool { return f.Name == r.name() })
-	return o.write(origin.Record{Cluster: o.file.Cluster, Foreign: rest})
+	rest := slices.DeleteFunc(slices.Clone(o.file.Foreign), func(f foreignCopy) bool { return f.Name == r.name() })
+	return o.write(originFile{Cluster: o.file.Cluster, Foreign: rest})
 }
 
 // dropAdopted removes the foreign records of the content of r, once the cluster has

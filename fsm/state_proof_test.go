@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The tests of this file are orders of events in which a copy was once erased, or hidden, without proof
+// The tests of this file are orders of events in which a copy could be erased, or hidden, without proof
 // (docs/internals/rules.md#s38).
 
 // erases reports whether a node with some copies would delete one with a write, once all grace periods of its
@@ -225,7 +225,7 @@ func TestS38RecoveryLosesAVersion(t *testing.T) {
 	d.do(d.upload(2, "a", "b", "c"))
 	d.do((*ReplaceContent)(d.upload(3, "a", "b", "c")))
 	d.do(d.upload(4, "a", "b", "c"))
-	d.do(&PurgeVersions{Chain: "x"}) // the state is now as if it had never kept write 2
+	d.do(&PurgeVersions{Chain: "x"}) // stands for the loss of the entry that kept write 2
 	d.recoverFrom(d.bytes())
 	d.list("a", "b", "c", "d")
 	d.wantSafe("a", 2)
@@ -429,7 +429,7 @@ func TestS38UploadOverAnUnavailableContent(t *testing.T) {
 	d.wantVersions("2 1:found")
 }
 
-// A new cluster deletes its chain x, and restores the snapshot of the old one. The deleted content is now foreign,
+// A new cluster deletes its chain x, and restores the snapshot of the old one. The deleted content turns foreign,
 // and the chain can be reverted to it.
 func TestS38VersionBecomesForeign(t *testing.T) {
 	old := newDisks(t, Level)

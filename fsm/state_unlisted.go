@@ -159,7 +159,8 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 			old = CopyDiscard // the version does not need this copy
 		}
 		if c != nil && c.Holder(b.Node) != nil {
-			if s.Verdict = e.judgeBeside(c, s, old); s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
+			s.Verdict = e.judgeBeside(c, s, old)
+			if s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
 				s.Verdict = CopyDiscard
 			} else if s.Verdict == "" || (s.deletedWith(t.tombstones) && s.Verdict != CopyDiscard) {
 				continue // the listed copy itself, an older version, or work in progress

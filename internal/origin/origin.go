@@ -39,7 +39,7 @@ func (r Record) Origins() map[Name]string {
 	return origins
 }
 
-// Join returns the record for a directory with the copies held, whose node is now in a cluster of the origin
+// Join returns the record for a directory with the copies held, whose node has joined a cluster of the origin
 // ids[0]. The other ids are earlier ones that this cluster continues. A foreign copy counts as the cluster's own
 // again if its origin is back, as after the restore of a snapshot.
 func (r Record) Join(ids []string, held []Name) Record {

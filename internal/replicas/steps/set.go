@@ -144,7 +144,9 @@ func (s *Set) inform(c *Copy) {
 	c.hasAside = r.Lossy != nil && slices.ContainsFunc(s.named(c.Chain), func(x *Copy) bool {
 		return x.ID == r.Lossy.AsideID()
 	})
-	c.chain, c.owner, c.deleted = chain, v.Owner(c.Chain), false
+	c.chain = chain
+	c.owner = v.Owner(c.Chain)
+	c.deleted = false
 	c.lineage = v.Lineage
 	if r.Doubted { // the chain may yet turn out to have other data
 		c.lineage = ""

@@ -1,10 +1,8 @@
 package consensus
 
 import (
-	"errors"
 	"io"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -52,13 +50,9 @@ func (s *pacedStream) Write(b []byte) (sent int, err error) {
 	return sent, nil
 }
 
-// Read implements net.Conn. If a small request such as a heartbeat gets no answer, the server is gone
-// rather than slow, and the large ones need not wait for their longer deadlines.
+// Read implements net.Conn.
 func (s *pacedStream) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
-	if errors.Is(err, os.ErrDeadlineExceeded) && s.written < pieceBytes {
-		s.transfers.expire(s.instance)
-	}
 	s.endTransfer()
 	return n, err
 }
@@ -79,7 +73,9 @@ func (s *pacedStream) endTransfer() {
 // transfers is the set of streams with a large request in progress.
 type transfers struct{ streams sync.Map }
 
-// expire makes the large requests to an instance fail.
+// expire makes the large requests to an instance fail. It is for a server that is gone rather than slow,
+// because it takes no stream or answers no heartbeat. Other small requests prove nothing: they may wait
+// behind a snapshot.
 func (t *transfers) expire(instance string) {
 	for key := range t.streams.Range {
 		if s, ok := key.(*pacedStream); ok && s.instance == instance {

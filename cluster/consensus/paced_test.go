@@ -59,3 +59,43 @@ func TestSnapshotOnSlowLink(t *testing.T) {
 		}
 	})
 }
+
+// The news of a commit may wait behind a snapshot until it times out. The snapshot must go on then, and end only
+// when a heartbeat gets no answer.
+func TestOnlyHeartbeatEndsSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := simnet.New(1)
+		a, _ := portTransport(t, sim, "a", "10.0.0.1")
+		b, _ := portTransport(t, sim, "b", "10.0.0.2")
+		go func() {
+			rpc := <-b.Consumer() // like raft, it takes nothing else meanwhile
+			_, err := io.Copy(io.Discard, rpc.Reader)
+			rpc.Respond(new(raft.InstallSnapshotResponse), err)
+		}()
+		const at, size = "10.0.0.2:1", 2 << 20
+		sim.Throttle("a", "b", 300_000)
+		sent := make(chan error, 1)
+		go func() {
+			request := &raft.InstallSnapshotRequest{Size: size}
+			sent <- a.InstallSnapshot("b", at, request, new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, size)))
+		}()
+		time.Sleep(time.Second)
+
+		news := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 5, LeaderCommitIndex: 5}
+		if a.commits.send("b", at, news, new(raft.AppendEntriesResponse)) == nil {
+			t.Fatal("the news has overtaken the snapshot")
+		}
+		synctest.Wait()
+		if len(sent) > 0 {
+			t.Fatalf("the snapshot has ended with the news: %v", <-sent)
+		}
+
+		if a.AppendEntries("b", at, &raft.AppendEntriesRequest{Term: 1}, new(raft.AppendEntriesResponse)) == nil {
+			t.Fatal("a server without raft has answered a heartbeat")
+		}
+		synctest.Wait()
+		if len(sent) == 0 || <-sent == nil {
+			t.Error("the leader still sends after a heartbeat has timed out")
+		}
+	})
+}

@@ -46,6 +46,8 @@ type serialTransport struct {
 	committed func(index uint64)
 	// stalled closes the stream of a snapshot that has stopped arriving.
 	stalled func()
+	// silent is called when a heartbeat to an instance has timed out.
+	silent func(instance string)
 	// sending is called when the transfer of a snapshot begins.
 	sending func(raft.ServerID, *raft.InstallSnapshotRequest)
 	once    sync.Once
@@ -68,6 +70,7 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 	t.diverged = func(*raft.AppendEntriesRequest) bool { return false }
 	t.committed, t.stalled = func(uint64) {}, func() {}
 	t.trim = func(*raft.AppendEntriesRequest) {}
+	t.silent = func(string) {}
 	t.sending = func(raft.ServerID, *raft.InstallSnapshotRequest) {}
 	t.trips.reset()
 	t.commits.reset()
@@ -130,6 +133,9 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 			t.repeatHeartbeat(id, to, *args, interval)
 		} else {
 			t.trips.miss(id)
+		}
+		if err != nil && took >= requestTimeout {
+			t.silent(string(id))
 		}
 		if _, down := errors.AsType[dialError](err); err == nil || down || took > interval {
 			return err

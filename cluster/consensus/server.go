@@ -45,6 +45,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
 	s.trans.sending = r.logTransfer
+	s.trans.silent = streams.transfers.expire
 	s.trans.agreed = func() time.Duration { return r.View().Heartbeat.Timeout }
 	disk.log.SetWriteLimit(logstore.WriteLimit(heartbeat))
 	err := disk.log.Guard(func() error {

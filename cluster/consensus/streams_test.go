@@ -41,6 +41,7 @@ func portTransport(t *testing.T, sim *simnet.Net, instance, ip string) (*serialT
 		Stream: streams, MaxPool: idleStreams, Timeout: time.Second, Logger: hclog.NewNullLogger(),
 		ServerAddressProvider: targets(func(id string) transport.Target { return transport.Target{Instance: id, Address: "10.0.0.2:1"} }),
 	}), time.Second)
+	trans.silent = streams.transfers.expire
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = port.Run(ctx) })

@@ -216,6 +216,10 @@ func (n *node) drop(drops []holder.Copy) error {
 		if tomb, deleted := v.Tombstone(c.Chain); deleted && c.Epoch <= tomb.Epoch {
 			continue // it belonged to a deleted chain of that name
 		}
+		if w.deletedIn(n.view.Lineage, c) { // the same, and the node has not heard of the restore since
+			w.lostDisks[c.Chain] = w.gone(chain)
+			continue
+		}
 		if chain.Content == nil && w.emptyReady() {
 			continue // it has no bytes, and the others are on no disk
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -213,6 +214,7 @@ func (w *World) restore() error { return w.restoreOver(w.Machine.View()) }
 // restoreOver is restore with the given present state.
 func (w *World) restoreOver(present *fsm.View) error {
 	w.lineages++
+	w.ended = append(w.ended, w.Machine.View())
 	w.note("snapshot restored as lineage %d", w.lineages)
 	var out bytes.Buffer
 	if err := fsm.Rewrite(bytes.NewReader(w.saved), present, fmt.Sprint("r", w.lineages), &out); err != nil {
@@ -237,4 +239,12 @@ func (w *World) restoreOver(present *fsm.View) error {
 		}
 	}
 	return w.elect() // the leader's loop starts as if newly elected
+}
+
+// deletedIn reports whether a copy belonged to a deleted chain when a restore ended that lineage.
+func (w *World) deletedIn(lineage string, c holder.Copy) bool {
+	return slices.ContainsFunc(w.ended, func(v *fsm.View) bool {
+		tomb, deleted := v.Tombstone(c.Chain)
+		return v.Lineage == lineage && deleted && c.Epoch <= tomb.Epoch
+	})
 }

@@ -63,6 +63,7 @@ type World struct {
 	// brought back: their copies may have been replaced since.
 	lineages         int
 	restoredContents map[placement.ChainID]placement.Revision
+	ended            []*fsm.View                // the last state of each lineage before the present one
 	lostDisks        map[placement.ChainID]bool // whose last disk was replaced
 	pieces           int                        // of data that existed before its chain did
 	givenUp          map[placement.ChainID]bool // whose existing data may be deleted

@@ -58,7 +58,8 @@ holdfast_chains_by_health * on (job, instance) group_left () (holdfast_leader ==
 
 The alert rules do so, too. They drop the label ` + "`instance`" + `, and use all nodes while there is no
 leader, so that an alert outlasts an election. ` + "`HoldfastAllNodesDown`" + ` fires if no node can be
-scraped. ` + "`holdfast_findings`" + ` counts the [findings](findings.md) of ` + "`holdfast status`" + `.
+scraped. ` + "`holdfast_findings`" + ` counts the [findings](findings.md) of ` + "`holdfast status`" + `. Each kind of
+warning or critical finding has a rule of its own, or raises ` + "`HoldfastFinding`" + ` after 15 minutes.
 
 The leader compares the servers' states about twice a minute, and tells every node the result
 ([S28](../internals/rules.md#s28)). If they differ, ` + "`holdfast_replicas_differing`" + ` is above 0 on every node, and the

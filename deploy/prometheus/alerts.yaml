@@ -168,12 +168,14 @@ groups:
           summary: Node {{ $labels.node }} has the condition {{ $labels.kind }}.
           description: '"holdfast node show {{ $labels.node }}" gives the cause.'
 
-      # The findings that no other rule covers. The alert has the severity of the finding.
+      # Every finding, except the kinds that have a rule of their own. The alert has the severity of the
+      # finding. Some are known only to the node that they concern, so every node counts, unless it is cut
+      # off from the leader.
       - alert: HoldfastFinding
         expr: >-
           max by (job, kind, severity) (holdfast_findings{severity!="notice",
-              kind=~"content-lost|quorum-at-risk|service-.+|node-quarantined|chains-quarantined|moves-stuck|drain-failed|restore-.+|pool-no-workers|pool-full|pool-failing|pool-quarantine|worker-.+|lease-short|renewals-.+"}
-            and on (job, instance) (holdfast_leader == 1 or on (job) holdfast_leader)) > 0
+              kind!~"no-leader|states-differ|chains-unavailable|chains-ownerless|seals-missing|no-writes|pool-vacant|pool-brake|chains-unplaceable|chains-under|chains-exposed|node-dead|node-sick|node-slow-disk|node-slow-link|quota-near"}
+            unless on (job, instance) (holdfast_findings{kind="no-leader"} and on (job) holdfast_leader == 1)) > 0
         for: 15m
         annotations:
           summary: The cluster {{ $labels.job }} has had the finding {{ $labels.kind }} for 15 minutes.

@@ -125,6 +125,36 @@ tests:
               summary: The cluster h has had the finding service-down for 15 minutes.
               description: '"holdfast status" gives the cause, and says what to do.'
 
+  # Every warning has an alert, also a kind that these rules do not know, and one that only a follower
+  # has. n3 is cut off, so its state is old.
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_leader{job="h", instance="n1"}', values: 1x16}
+      - {series: 'holdfast_leader{job="h", instance="n2"}', values: 0x16}
+      - {series: 'holdfast_leader{job="h", instance="n3"}', values: 0x16}
+      - {series: 'holdfast_findings{job="h", instance="n1", kind="volume-full", severity="warning"}', values: 1x16}
+      - {series: 'holdfast_findings{job="h", instance="n1", kind="new-kind", severity="critical"}', values: 1x16}
+      - {series: 'holdfast_findings{job="h", instance="n1", kind="node-dead", severity="warning"}', values: 1x16}
+      - {series: 'holdfast_findings{job="h", instance="n2", kind="state-stale", severity="warning"}', values: 1x16}
+      - {series: 'holdfast_findings{job="h", instance="n3", kind="no-leader", severity="critical"}', values: 1x16}
+      - {series: 'holdfast_findings{job="h", instance="n3", kind="node-silent", severity="warning"}', values: 1x16}
+    alert_rule_test:
+      - alertname: HoldfastFinding
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: h, kind: volume-full}
+            exp_annotations:
+              summary: The cluster h has had the finding volume-full for 15 minutes.
+              description: &cause '"holdfast status" gives the cause, and says what to do.'
+          - exp_labels: {severity: critical, job: h, kind: new-kind}
+            exp_annotations:
+              summary: The cluster h has had the finding new-kind for 15 minutes.
+              description: *cause
+          - exp_labels: {severity: warning, job: h, kind: state-stale}
+            exp_annotations:
+              summary: The cluster h has had the finding state-stale for 15 minutes.
+              description: *cause
+
   # The targets of h are gone from minute 3 on, and another cluster runs.
   - interval: 1m
     input_series:

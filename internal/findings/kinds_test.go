@@ -159,3 +159,41 @@ func TestKindsInSourceHaveRows(t *testing.T) {
 		}
 	}
 }
+
+// ownAlerts names the alert rule of each kind that the rule for all findings leaves out.
+var ownAlerts = map[string]string{
+	"no-leader":          "HoldfastNoLeader",
+	"states-differ":      "HoldfastReplicasDiffer",
+	"chains-unavailable": "HoldfastChainsUnavailable",
+	"chains-ownerless":   "HoldfastChainsWithoutOwner",
+	"seals-missing":      "HoldfastSealsMissing",
+	"no-writes":          "HoldfastChainsWithoutWrites",
+	"pool-vacant":        "HoldfastPoolChainsWithoutOwner",
+	"pool-brake":         "HoldfastPoolBrake",
+	"chains-unplaceable": "HoldfastChainsUnplaceable",
+	"chains-under":       "HoldfastChainsUnder",
+	"chains-exposed":     "HoldfastChainsExposed",
+	"node-dead":          "HoldfastNodesDown",
+	"node-sick":          "HoldfastNodesDown",
+	"node-slow-disk":     "HoldfastNodeCondition",
+	"node-slow-link":     "HoldfastNodeCondition",
+	"quota-near":         "HoldfastStateNearQuota",
+}
+
+// The alert rule for all findings may leave out only a kind that has a rule of its own.
+func TestEveryKindHasAnAlert(t *testing.T) {
+	rules, err := os.ReadFile("../../deploy/prometheus/alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	leftOut := regexp.MustCompile(`holdfast_findings\{severity!="notice",\s+kind!~"(.*)"\}`).FindSubmatch(rules)
+	if leftOut == nil {
+		t.Fatal("no rule takes all findings but some kinds")
+	}
+	for kind := range strings.SplitSeq(string(leftOut[1]), "|") {
+		wantRow(t, kind)
+		if !strings.Contains(string(rules), "- alert: "+ownAlerts[kind]+"\n") {
+			t.Errorf("the kind %s is left out, and has no rule of its own", kind)
+		}
+	}
+}

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"log"
 	"strconv"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -16,6 +18,8 @@ func everydayFaults() []fault {
 	return []fault{
 		{"all-stop", (*scene).stopAll, holdfastWith("")},
 		{"power-cut", (*scene).cutAllPower, holdfastWith("postgres")},
+		{"savepoints", (*scene).cutPowerInImport, holdfastWith("postgres")},
+		{"all-pause", (*scene).pauseAll, holdfastWith("")},
 		{"no-servers", (*scene).loseServers, holdfastWith("")},
 		{"slow-command", (*scene).runSlowCommand, holdfastWith("")},
 		{"no-connections", (*scene).useUpConnections, holdfastWith("")},
@@ -54,6 +58,48 @@ func (s *scene) cutAllPower(ctx context.Context) error {
 		if err := s.powerOff(ctx, m); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// cutPowerInImport turns all machines off during a transaction of more than 64 savepoints. After a checkpoint
+// in such a transaction, a standby starts without accepting connections.
+func (s *scene) cutPowerInImport(ctx context.Context) error {
+	client, err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer client.close()
+	const row = "; SAVEPOINT s; INSERT INTO writes VALUES (0); RELEASE s"
+	if err := client.do(ctx, "BEGIN"+strings.Repeat(row, 100)); err != nil {
+		return fmt.Errorf("%w: %w", errMissed, err)
+	}
+	if _, err := superuser(ctx, s.hit[0].primaryCopy(), "CHECKPOINT"); err != nil {
+		return fmt.Errorf("%w: %w", errMissed, err)
+	}
+	sleep(ctx, 500*time.Millisecond) // the replicas replay the checkpoint
+	for _, c := range s.hit[0].copies {
+		if _, err := superuser(ctx, c, "CHECKPOINT"); err != nil {
+			return fmt.Errorf("%w: %w", errMissed, err)
+		}
+	}
+	return s.cutAllPower(ctx)
+}
+
+// pauseAll stops all processes for longer than a lease, as a host does that takes snapshots of its guests.
+// The control machines may be among them.
+func (s *scene) pauseAll(ctx context.Context) error {
+	paused := s.machines()
+	if s.chance.IntN(2) == 0 {
+		s.notef("only the data machines")
+		paused = s.data
+	}
+	for _, m := range paused {
+		m.freeze()
+	}
+	sleep(ctx, s.lease+2*time.Second)
+	for _, i := range s.chance.Perm(len(paused)) {
+		paused[i].signal(syscall.SIGCONT, anyProcess)
 	}
 	return nil
 }

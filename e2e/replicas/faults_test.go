@@ -25,7 +25,7 @@ func TestSchedule(t *testing.T) {
 // Holdfast gets every kind of fault, except those that belong to the other database.
 func TestFaultsOfAStore(t *testing.T) {
 	for store, want := range map[store][]string{
-		redisStore{}:    {"power-cut", "grant", "alter-system"},
+		redisStore{}:    {"power-cut", "savepoints", "grant", "alter-system"},
 		postgresStore{}: {"full-memory"},
 	} {
 		kinds, err := options{}.chosenFaults([]manager{newHoldfast(&site{store: store})})

@@ -84,7 +84,7 @@ export GOFLAGS     := '-gcflags=all=$(strip $(GCFLAGS))' -ldflags=$(NO_DWARF) -v
 
 # CI installs what some targets need, when the first of them lacks a program.
 DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql redis-server haproxy iproute2 python3-psycopg2 \
-	curl jq nginx rclone python3-grpcio
+	curl jq nginx rclone python3-grpcio pgbouncer
 needs     = command -v $(1) >/dev/null || [ -z "$$CI" ] || $(MAKE) --no-print-directory debian
 
 # The tools have their own module, so that their dependencies are not ours. They are built into
@@ -341,6 +341,9 @@ replicas-rivals: build ## the same, side by side with Sentinel and Patroni (root
 replicas-outage: build ## write through HAProxy while no server and one replica run for OUTAGE (root)
 	$(REPLICAS) -outage $(OUTAGE)
 
+replicas-retries: build ## run the manual's code for clients through FAULTS=10 partitions (root)
+	$(REPLICAS) -faults 0 -retries $(call given,FAULTS,10)
+
 replicas-change: build ## change from the Python adapters to the built-in ones, under writes (root)
 	mkdir -p bin/python-adapters
 	git archive $(word 2,$(RELEASED)) examples/postgres examples/redis | tar -x -C bin/python-adapters
@@ -348,8 +351,9 @@ replicas-change: build ## change from the Python adapters to the built-in ones, 
 
 replicas-short: build ## cause ten of these faults; try the examples with HAProxy (root)
 	@$(call needs,haproxy)
+	@$(call needs,pgbouncer)
 	$(GO) test -C e2e/replicas .
-	$(REPLICAS) -lease 3s -tenants 3 -faults 10 -seed $(or $(SEED),1) -examples
+	$(REPLICAS) -lease 3s -tenants 3 -faults 10 -seed $(or $(SEED),1) -examples -retries 2
 
 runbooks: build ## follow each runbook while clients write; RUN=regexp
 	@$(call needs,pg_createcluster)

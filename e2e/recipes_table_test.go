@@ -90,6 +90,7 @@ var otherRecipes = map[source]string{
 	{"docs/operate/forecasts.md", "file: day.csv"}:      "a scenario needs no cluster",
 	{"docs/internals/benchmarks.md", "file: day.csv"}:   "a scenario needs no cluster",
 	{"docs/operate/postgres.md", "archive_mode"}:        "TestBackups",
+	{"docs/operate/postgres.md", "[pgbouncer]"}:         "make replicas-retries",
 	{"docs/operate/runbooks.md", "xargs"}:               "needs databases; make runbooks runs the grant",
 	{"docs/start/cluster.md", "insecure: true"}:         "the subtest backup uses the secured form",
 	{"docs/start/install.md", "kubectl port-forward"}:   "needs Kubernetes",

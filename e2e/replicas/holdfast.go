@@ -70,6 +70,9 @@ func (h *holdfast) start(ctx context.Context) error {
 		if t.continues() {
 			spec.OnSilence = api.OnSilenceContinue
 		}
+		if h.retries > 0 { // HAProxy needs a fixed port
+			spec.Labels = map[string]string{"port": retriesPort}
+		}
 		if err := await(ctx, func() error {
 			_, err := h.servers[0].PutChain(ctx, t.name, spec)
 			return err

@@ -35,12 +35,14 @@ type options struct {
 	lossy  bool          // a power-off loses what was not synced
 	python string        // a tree with the Python adapters, with which the machines start; "" = none
 	outage time.Duration // for which the examples run without their servers
+
+	retries int // partitions through which the manual's code for clients runs
 }
 
 // A job runs in a sandbox.
 type job struct {
 	store  string
-	system string // its name, or exampleJob
+	system string // its name, exampleJob or retriesJob
 }
 
 const exampleJob = "example"
@@ -61,6 +63,7 @@ func main() {
 	flag.BoolVar(&o.rivals, "rivals", false, "run the store's rival after Holdfast, with the faults that apply to both")
 	flag.BoolVar(&o.examples, "examples", false, "also try each example's cluster.sh, with HAProxy")
 	flag.DurationVar(&o.outage, "outage", 0, "only try the examples, and then kill their servers for this time")
+	flag.IntVar(&o.retries, "retries", 0, "also run the manual's code for clients through so many partitions")
 	flag.BoolVar(&o.lossy, "lossy", false, "let a power-off lose what was not synced; needs loop devices")
 	flag.StringVar(&o.python, "python", "", "start with the Python adapters in this tree, and change them under writes")
 	flag.BoolVar(&o.keep, "keep", false, "keep the logs, also if all went well")
@@ -103,7 +106,11 @@ func (o options) plan() ([][]job, error) {
 		if o.examples || o.outage > 0 {
 			lists = append(lists, []job{{store, exampleJob}})
 		}
-		if len(list) > 0 && o.outage == 0 {
+		if o.retries > 0 && retryRecipes()[store] != nil {
+			lists = append(lists, []job{{store, retriesJob}})
+		}
+		onlyRetries := o.retries > 0 && o.faults == 0
+		if len(list) > 0 && o.outage == 0 && !onlyRetries {
 			lists = append(lists, list)
 		}
 	}
@@ -182,6 +189,10 @@ func work(ctx context.Context, o options, j job, dir string) error {
 	if j.system == exampleJob {
 		return tryExample(ctx, o, j.store, dir)
 	}
+	if j.system == retriesJob {
+		return tryRetries(ctx, o, j.store, dir)
+	}
+	o.retries = 0 // they have a job of their own
 	i := slices.IndexFunc(all, func(s system) bool { return s.name == j.system })
 	r, err := newRun(ctx, o, all[i], dir)
 	if err != nil {

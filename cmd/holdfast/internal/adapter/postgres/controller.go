@@ -89,6 +89,7 @@ func (c *controller) Stop(ctx context.Context) error {
 	c.size.stop()
 	ctx, cancel := early(ctx)
 	defer cancel()
+	_ = c.server.lockOut(ctx) // the shutdown ends the sessions too, but one by one
 	c.server.stop(ctx, stopMax)
 	return nil
 }

@@ -146,7 +146,25 @@ func (s *server) evict(ctx context.Context, logins []string) error {
 			sessions = append(sessions, p.id)
 		}
 	}
+	terminateTogether(sessions)
 	return s.end(ctx, sessions)
+}
+
+// terminateTogether lets no session go on before all have been told to end. A session that ends while its commit
+// waits for replicas makes that commit visible. Another one could else find it there, and confirm a retry that
+// has nothing left to write.
+func terminateTogether(ids []int) {
+	var held []int
+	for _, id := range ids {
+		if readProcess(id).state != "T" { // somebody else has paused that one
+			held = append(held, id)
+		}
+	}
+	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGTERM, syscall.SIGCONT} {
+		for _, id := range held {
+			send(id, signal)
+		}
+	}
 }
 
 // end ends sessions. One whose peer does not read its last message needs a second signal.

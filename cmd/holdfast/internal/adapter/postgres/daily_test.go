@@ -118,6 +118,7 @@ func TestOpenRefuses(t *testing.T) {
 		{"\nfsync = off", "2", "fsync"},
 		{"\ufefffsync = off", "1", "must be on"},
 		{"\xff\xfef\x00s\x00y\x00n\x00c\x00=\x000\x00", "1", "must be on"},
+		{"# tuning\r\n\rfsync = off\r", "3", "must be on"},
 		{"\nshared_bufers = 1GB", "2", `unrecognized configuration parameter "shared_bufers"`},
 		{"work_mem = 1MB\n\nWork_Mem = 8mb", "3", `invalid value for parameter "Work_Mem": "8mb"; Valid units`},
 		{"work_mem = 8MB;", "1", `syntax error, near token ";"`},

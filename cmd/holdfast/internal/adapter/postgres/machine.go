@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
-	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
 const (
@@ -106,19 +106,12 @@ func (m *machine) readSecrets() error {
 }
 
 // readSettings runs before the process gives up root, who may be the only reader of the file.
-func (m *machine) readSettings() (err error) {
-	var text []byte
-	if m.Settings != "" {
-		text, err = os.ReadFile(m.Settings)
-		if err != nil {
-			return err
-		}
-	}
-	text, err = textfile.Decode(text)
+func (m *machine) readSettings() error {
+	text, err := adapter.ReadSettings(m.Settings)
 	if err != nil {
-		return fmt.Errorf("%s: %w", m.Settings, err)
+		return err
 	}
-	m.settings, err = newSettings(string(text))
+	m.settings, err = newSettings(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", m.Settings, err)
 	}
@@ -128,8 +121,8 @@ func (m *machine) readSettings() (err error) {
 	return nil
 }
 
-// trySettings fails if no installed version accepts the settings. One that only an unused version refuses must
-// not stop the other tenants.
+// trySettings fails if no installed version serves with the settings. One that only an unused version refuses
+// must not stop the other tenants.
 func (m *machine) trySettings(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "holdfast-postgres-")
 	if err == nil {
@@ -143,17 +136,18 @@ func (m *machine) trySettings(ctx context.Context) error {
 	var refusal error
 	for _, v := range m.programs.installed() {
 		out, err := m.command(ctx, v.path("postgres"), "-D", dir, "-C", "port").CombinedOutput()
+		switch line, why := m.settings.blame(string(out)); {
+		case err == nil:
+			err = m.tryServing(ctx, v)
+		case line > 0:
+			err = fmt.Errorf("%s: line %d: PostgreSQL %d refuses it: %s", m.Settings, line, v.major, why)
+		default:
+			err = fmt.Errorf("PostgreSQL %d refuses the settings: %w: %s", v.major, err, oneLine(string(out)))
+		}
 		if err == nil {
 			return nil
 		}
-		if refusal != nil {
-			continue
-		}
-		if line, why := m.settings.blame(string(out)); line > 0 {
-			refusal = fmt.Errorf("%s: line %d: PostgreSQL %d refuses it: %s", m.Settings, line, v.major, why)
-		} else {
-			refusal = fmt.Errorf("PostgreSQL %d refuses the settings: %w: %s", v.major, err, oneLine(string(out)))
-		}
+		refusal = cmp.Or(refusal, err)
 	}
 	return refusal
 }

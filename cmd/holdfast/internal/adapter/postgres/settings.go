@@ -121,26 +121,46 @@ type settings struct {
 	limits  limits
 	commit  string   // the value of synchronous_commit
 	ignored []string // names that the adapter overrides
+	custom  bool     // the file has a setting that the defaults lack
 }
 
 // newSettings checks the text of the operator's file.
 func newSettings(file string) (settings, error) {
 	s := settings{text: defaults + file + "\n", limits: stockLimits(), commit: "on"}
-	for _, text := range []string{defaults, file} {
-		for i, line := range strings.Split(text, "\n") {
-			if err := s.add(line); err != nil {
-				return settings{}, fmt.Errorf("line %d: %w", i+1, err)
+	var stock []setting
+	for line := range strings.Lines(defaults) {
+		one, _ := parseSetting(line) // every server reads them, so they are valid
+		stock = append(stock, one)
+		_ = s.add(one)
+	}
+	slots := 0 // the line that turns them off, unless a later one turns them on
+	for i, line := range strings.Split(file, "\n") {
+		one, err := parseSetting(line)
+		if err == nil {
+			err = s.add(one)
+		}
+		if err != nil {
+			return settings{}, fmt.Errorf("line %d: %w", i+1, err)
+		}
+		s.custom = s.custom || (one.name != "" && !slices.Contains(stock, one))
+		if one.name == "max_replication_slots" {
+			slots = 0
+			if isZero(one.value) {
+				slots = i + 1
 			}
 		}
+	}
+	if slots > 0 {
+		return settings{}, fmt.Errorf("line %d: max_replication_slots is 0, but must be at least 1, "+
+			"or no replica can be copied", slots)
 	}
 	return s, nil
 }
 
-func (s *settings) add(line string) error {
-	one, err := parseSetting(line)
-	if err != nil {
-		return err
-	}
+// isZero reports whether a number is 0, also in octal or hexadecimal, or with a point.
+func isZero(value string) bool { return strings.Trim(value, "+-0x.") == "" }
+
+func (s *settings) add(one setting) (err error) {
 	if err := one.check(); err != nil {
 		return err
 	}

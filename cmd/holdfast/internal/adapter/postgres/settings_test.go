@@ -23,6 +23,8 @@ func TestSettingsAreRefused(t *testing.T) {
 		"wal_receiver_status_interval = 0s": "above 0",
 		"max_wal_senders = 2":               "at least 4",
 		"superuser_reserved_connections 0":  "at least 1",
+		"max_replication_slots = 0":         "at least 1",
+		"max_replication_slots = '0x0'":     "at least 1",
 		"include 'other.conf'":              "one file",
 		"max_connections = many":            "number",
 		"work_mem = 'open":                  "syntax",
@@ -38,6 +40,7 @@ func TestSettingsAreRefused(t *testing.T) {
 // TestSettingsAreRead: the operator's file wins over the defaults, and those over PostgreSQL's.
 func TestSettingsAreRead(t *testing.T) {
 	s, err := newSettings("#fsync = off\nfsync = true\nmax_wal_senders = '12'\nport = 1\n" +
+		"max_replication_slots = 0\nmax_replication_slots = 0x10\n" +
 		"wal_receiver_status_interval = 10s\nsynchronous_commit = remote_apply")
 	if err != nil {
 		t.Fatal(err)

@@ -59,6 +59,9 @@ func Open(cfg adapter.Config) (adapter.Database, error) {
 	if err := m.trySettings(ctx); err != nil {
 		return nil, err
 	}
+	if err := m.tryServing(ctx); err != nil {
+		return nil, err
+	}
 	return func(dir string) adapter.Server { return &server{machine: m, dir: dir} }, nil
 }
 

@@ -3,13 +3,12 @@ package redis
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
 )
 
 // clientRules are the rights of clients. They cannot pose as replicas, change the server's role, or replace
@@ -100,18 +99,11 @@ type settings struct {
 // readSettings reads a file in the format of redis.conf. path may be "".
 func readSettings(path string) (settings, error) {
 	s := settings{maxClients: defaultMaxClients}
-	if path == "" {
-		return s, nil
-	}
-	text, err := os.ReadFile(path)
+	text, err := adapter.ReadSettings(path)
 	if err != nil {
 		return s, err
 	}
-	text, err = textfile.Decode(text)
-	if err != nil {
-		return s, fmt.Errorf("%s: %w", path, err)
-	}
-	for i, line := range strings.Split(string(text), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue

@@ -52,6 +52,7 @@ func TestRefusedSettings(t *testing.T) {
 func TestSettingsText(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeffhz 5\r\n":                   "hz 5",
+		"# tuning\rhz 5\r":                 "hz 5",
 		"\xff\xfeh\x00z\x00 \x005\x00":     "hz 5",
 		`proc-title-template "{title} #1"`: `proc-title-template "{title} #1"`,
 	} {

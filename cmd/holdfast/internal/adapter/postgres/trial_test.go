@@ -1,0 +1,46 @@
+//go:build e2e
+
+package postgres
+
+import (
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/holder"
+)
+
+// TestSettingsAreTried: a file that PostgreSQL reads without a complaint is refused if no client could ever log in.
+func TestSettingsAreTried(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, "a")[0]
+	for settings, want := range map[string]string{
+		"shared_preload_libraries = missing":  `"missing"`,
+		"session_preload_libraries = missing": `"missing"`,
+		"ssl = on":                            "server.crt",
+		"max_connections = 3":                 "reserved_connections",
+		"max_connections = 4":                 "slots are reserved",
+	} {
+		n.settings = settings
+		_, err := n.open()
+		wantError(t, err, n.file("settings")+": PostgreSQL ")
+		wantError(t, err, want)
+	}
+}
+
+// TestOddSettingsServe: settings that only restrict clients are not refused, and a tenant with them hands over.
+func TestOddSettingsServe(t *testing.T) {
+	t.Parallel()
+	nodes := newNodes(t, "ab")
+	for _, n := range nodes {
+		n.settings = "default_transaction_read_only = on\rdefault_transaction_isolation = serializable\r" +
+			"search_path = ''\rmax_replication_slots = 1\rmax_worker_processes = 0\r" +
+			"shared_preload_libraries = pg_stat_statements"
+		n.restart()
+	}
+	a, b := nodes[0], nodes[1]
+	a.until(holder.Step{Role: holder.RoleSealed}, hasPosition)
+	a.promote(1)
+	a.serve(b)
+	a.client("BEGIN READ WRITE; CREATE TABLE public.kept AS SELECT 1 AS v; COMMIT")
+	a.handOver(b)
+	b.want("SELECT v || current_setting('transaction_read_only') FROM public.kept", "1on")
+}

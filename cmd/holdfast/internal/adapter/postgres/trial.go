@@ -126,6 +126,26 @@ func (t *trial) logIn(ctx context.Context, ended <-chan struct{}) error {
 		return err
 	}
 	hangUp(client)
+	return t.checkTimeouts(ctx, admin)
+}
+
+// checkTimeouts fails if a replica would be disconnected before it can answer. That happens to those who mean
+// seconds, and leave the unit out.
+func (t *trial) checkTimeouts(ctx context.Context, admin *pgconn.PgConn) error {
+	rows, err := execute(ctx, admin, `SELECT name, setting FROM pg_settings
+		WHERE name IN ('wal_sender_timeout', 'wal_receiver_timeout') AND setting <> '0'`)
+	if err != nil {
+		return err
+	}
+	for _, r := range rows {
+		leastMS := uint64(2) // a server asks for a sign of life after half of the time
+		if r[0] == "wal_receiver_timeout" && t.version.major < 16 {
+			leastMS = 100 // it looks only so often
+		}
+		if r.number(1) < leastMS {
+			return fmt.Errorf("%s is %s ms, so no replica stays connected: write it with a unit, such as 5s", r[0], r[1])
+		}
+	}
 	return nil
 }
 

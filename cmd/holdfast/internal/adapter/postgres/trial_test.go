@@ -15,6 +15,7 @@ func TestSettingsAreTried(t *testing.T) {
 	for settings, want := range map[string]string{
 		"shared_preload_libraries = missing":  `"missing"`,
 		"session_preload_libraries = missing": `"missing"`,
+		"wal_sender_timeout = 1":              "with a unit",
 		"ssl = on":                            "server.crt",
 		"max_connections = 3":                 "reserved_connections",
 		"max_connections = 4":                 "slots are reserved",

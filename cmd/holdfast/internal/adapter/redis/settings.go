@@ -134,6 +134,9 @@ func (s *settings) add(line string) error {
 			return fmt.Errorf("%s must be %s: %s", name, f.value, f.why)
 		}
 	}
+	if name == "dual-channel-replication-enabled" && !strings.EqualFold(value, "no") { // only Valkey knows it
+		return fmt.Errorf("%s must be no: the login of a replica may not send SYNC, so none could be filled", name)
+	}
 	switch name {
 	case "user":
 		return s.addUser(words[1:])

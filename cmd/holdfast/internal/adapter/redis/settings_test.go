@@ -38,6 +38,7 @@ func TestRefusedSettings(t *testing.T) {
 		"user app on >x +@all":        "the only user can be default",
 		"user default on nopass":      "this line must be",
 
+		"dual-channel-replication-enabled yes":            "must be no",
 		"user default off " + clientRules + " +config":    "this line must be",
 		"user default off " + clientRules + " (+@all ~*)": "this line must be",
 	} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -46,12 +47,14 @@ func (m *machine) serveOnce(ctx context.Context) error {
 		s.Kill()
 		_, err = s.Do(ctx, step)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = s.link.tell(ctx, words("SET trial 1"))
 	}
-	err = s.link.tell(ctx, words("SET trial 1"))
-	if goredis.HasErrorPrefix(err, "OOM") {
+	switch {
+	case goredis.HasErrorPrefix(err, "OOM"):
 		return fmt.Errorf("an empty server already exceeds maxmemory; without a unit such as mb, it is in bytes: %w", err)
+	case err != nil && s.process != nil && strings.Contains(s.process.logged(), "output buffer limits"):
+		return fmt.Errorf("client-output-buffer-limit leaves no room for an answer: %w", err)
 	}
 	return err
 }

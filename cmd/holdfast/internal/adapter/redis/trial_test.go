@@ -15,6 +15,7 @@ func TestSettingsAreTried(t *testing.T) {
 	for settings, want := range map[string]string{
 		"maxmemory 100": "it is in bytes",
 		"maxmemory 100kb\nmaxmemory-policy allkeys-lru": "exceeds maxmemory",
+		"client-output-buffer-limit normal 1 1 0":       "no room for an answer",
 		"tls-cluster yes": "TLS",
 	} {
 		_, err := n.tryOpen(settings, nil)

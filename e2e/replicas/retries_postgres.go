@@ -80,7 +80,9 @@ func (b *bench) startPgBouncer(ctx context.Context, dsn string) error {
 	); err != nil {
 		return err
 	}
-	if err := b.keepRunning(ctx, "pgbouncer", "pgbouncer", "--user=postgres", b.file("pgbouncer.ini")); err != nil {
+	// As the manual says, it is restarted: version 1.18 can end when a client cancels.
+	const restart = `while sleep 0.1; do pgbouncer --user=postgres "$0"; done`
+	if err := b.keepRunning(ctx, "pgbouncer", "sh", "-c", restart, b.file("pgbouncer.ini")); err != nil {
 		return err
 	}
 	const optOut = `while sleep 0.1; do echo 'SET synchronous_commit = off;'; done | psql -Xq "$0"`

@@ -26,6 +26,6 @@ type LowCopy struct {
 	Score float64 `json:"score"`
 	Floor float64 `json:"floor"` // of its chain
 	// WaitsFor is what keeps it there: cooldown, gap, ban, budget, evict-after, open-move, pinned, freeze, scorer,
-	// desired or lasting. Later versions may add some.
+	// desired, lasting or unreplicated. Later versions may add some.
 	WaitsFor string `json:"waits_for"`
 }

@@ -63,12 +63,14 @@ func (p *pass) handOversHelp(g *donors) func(placement.NodeID) bool {
 	if p.view.Loads.Chains == nil || !p.view.NodesOwn() || len(g.nodes) == 0 {
 		return func(placement.NodeID) bool { return false }
 	}
-	return newOwnerLevels(p.view, p.Now, func(id placement.NodeID) int64 {
+	levels := newOwnerLevels(p.view, p.Now, func(id placement.NodeID) int64 {
 		if p.Down.On(p.view.Node(id)) {
 			return -1
 		}
 		return p.r.Load(id)
-	}).helps
+	})
+	levels.unreplicated = p.Unreplicated
+	return levels.helps
 }
 
 // shed moves one of the copies off node; they come with the highest gain first. If urgentOnly is true, it must be

@@ -13,8 +13,9 @@ type LowCopy struct {
 	Score placement.Score
 	Floor placement.Score // of the chain
 	// Waits is what keeps the copy there: [GateMove] if the chain is moving, or the first that applies of
-	// [GatePinned], [GateFreeze], [GateScorer], [GateCooldown], [GateDesired], [GateBan], [GateGap],
-	// [GateLasting], [GateEvictAfter] and [GateBudget]. A copy that the next pass will move has GateBudget, too.
+	// [GatePinned], [GateUnreplicated], [GateFreeze], [GateScorer], [GateCooldown], [GateDesired], [GateBan],
+	// [GateGap], [GateLasting], [GateEvictAfter] and [GateBudget]. A copy that the next pass will move has
+	// GateBudget, too.
 	Waits string
 }
 
@@ -98,6 +99,8 @@ func (p *pass) waitsFor(c *placement.Chain, node NodeID, score placement.Score, 
 		return GateMove
 	case c.Spec.Policy == placement.PolicyPinned || p.Now < c.PinnedUntil:
 		return GatePinned
+	case unreplicated(p.view, c, p.Unreplicated) != "":
+		return GateUnreplicated
 	case p.view.Freeze != nil:
 		return GateFreeze
 	case p.paused() != "":

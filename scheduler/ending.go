@@ -76,6 +76,9 @@ func (p *pass) ending(c *placement.Chain, m *placement.Move) (placement.Kind, pl
 			return placement.KindCallOff, placement.Reason{Name: placement.ReasonTargetLost, Detail: why}
 		}
 	}
+	if why := p.whyPrimaryStays(c, m); why != "" {
+		return placement.KindCallOff, placement.Reason{Name: GateUnreplicated, Detail: why}
+	}
 	if m.Phase == placement.MoveWaiting {
 		return p.waiting(c, m)
 	}

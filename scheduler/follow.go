@@ -40,7 +40,7 @@ func (p *pass) follow(c *placement.Chain, from placement.NodeID) {
 				p.evict(f, false)
 			}
 			to, _, ok := p.best(f, targetQuery{cause: placement.CauseBalance, from: from, booked: true, later: true}, placement.NoScore)
-			if ok && !p.touched[id] && f.Spec.Policy != placement.PolicyPinned {
+			if ok && !p.touched[id] && f.Spec.Policy != placement.PolicyPinned && p.replicatesAll(f) {
 				p.anticipate(f, from, to)
 			}
 		}

@@ -33,6 +33,7 @@ const (
 	GatePool               = "pool"
 	GateBan                = "ban"
 	GateEvictAfter         = "evict-after"
+	GateUnreplicated       = "unreplicated"
 )
 
 // Gate is a checked condition.

@@ -42,6 +42,8 @@ type ownerLevels struct {
 	size     func(placement.NodeID) float64
 	mean     float64 // of load
 	lag      lagFunc // nil = no member lags
+
+	unreplicated unreplicatedFunc // nil = no primary has more than its replicas
 }
 
 // Chains are handed over when the load of a node exceeds the least by ownerLoadBand, relative
@@ -97,7 +99,7 @@ func (l *ownerLevels) ownedBy(node placement.NodeID) []ownedLoad {
 		load, measured := l.view.Measured(id)
 		c, o := l.view.Chain(id), l.view.Owner(id)
 		if measured == l.declared || o.Yielding != "" || c.Spec.Policy == placement.PolicyPinned || l.now < c.PinnedUntil ||
-			!c.Wanted(node) {
+			!c.Wanted(node) || unreplicated(l.view, c, l.unreplicated) != "" {
 			return true
 		}
 		weight := declaredPart(c)
@@ -212,6 +214,7 @@ func idleWeights(v *placement.View) map[placement.NodeID]int64 {
 // fits elsewhere.
 func (p *ownerPass) level(l *ownerLevels) {
 	l.lag = p.Lag
+	l.unreplicated = p.Unreplicated
 	nodes := slices.Clone(l.open)
 	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load[b], l.load[a]) })
 	for _, node := range nodes {

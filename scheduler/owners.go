@@ -23,6 +23,8 @@ type OwnerInput struct {
 	Balance bool
 	// Lag is as in [Input].
 	Lag func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
+	// Unreplicated is as in [Input].
+	Unreplicated func(placement.ChainID, placement.NodeID) string
 }
 
 // OwnerPlan says which chains get an owner, and which owners must hand over.
@@ -267,7 +269,9 @@ func (p *ownerPass) shunned(n *placement.Node) bool {
 
 // mayBalance reports whether balance may ask the owner of c to hand it over.
 func (p *ownerPass) mayBalance(c *placement.Chain, o *placement.Owner) bool {
-	return c.Spec.Policy != placement.PolicyPinned && p.Now >= c.PinnedUntil && p.Now >= o.Since.Add(p.view.Config.OwnerCooldown)
+	pinned := c.Spec.Policy == placement.PolicyPinned || p.Now < c.PinnedUntil
+	cooling := p.Now < o.Since.Add(p.view.Config.OwnerCooldown)
+	return !pinned && !cooling && unreplicated(p.view, c, p.Unreplicated) == ""
 }
 
 // primaries reports whether n owns chains with acks, and no others.

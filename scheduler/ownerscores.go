@@ -158,6 +158,7 @@ func (p *pass) mayReplaceOwner(c *placement.Chain, o *placement.Owner) bool {
 	until := o.Since.Add(p.view.Config.OwnerCooldown)
 	return p.mayEvict() &&
 		p.gate(GatePinned, !pinned, func() gateText { return p.pinnedText(c) }) &&
+		p.replicatesAll(c) &&
 		p.gate(GateCooldown, !p.cooling(until), func() gateText { return p.ownerCooldownText(o, until) })
 }
 

@@ -44,6 +44,9 @@ type Input struct {
 	// Lag returns how far the copy of a chain with acks on a node is behind its primary, and whether it is
 	// fit to take over; see [placement.View.MaySucceed]. nil = no member lags.
 	Lag func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
+	// Unreplicated returns what the primary of a chain on a node has and its replicas lack, in words, or "".
+	// Balance leaves such a chain alone. nil = nothing.
+	Unreplicated func(placement.ChainID, placement.NodeID) string
 	// Pools returns what only the leader knows about a pool; nil = nothing. [Decide] does not call it.
 	Pools func(placement.PoolID) PoolFacts
 	// Watch is set by a node to protect itself from the scorer. With nil, a panic of the scorer propagates.

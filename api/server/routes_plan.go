@@ -77,7 +77,8 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	known := s.known(v).Snapshot(&v.View, s.health.WithAcks(v))
+	acked := s.health.WithAcks(v)
+	known := s.known(v).Snapshot(&v.View, acked)
 	status := s.cfg.Leadership.Status()
 	lost := func(n *placement.Node) bool { return slices.Contains(change.Lose, n.ID) }
 	votersLeft, whyNoQuorum := s.askVoters(ctx, &status).Without(&v.View, lost)
@@ -101,9 +102,10 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 		Expired: func() bool { return ctx.Err() != nil || !time.Now().Before(deadline) },
 	}
 	empty := *out
+	var end *placement.View
 	warning := s.forecastWithScorer(ctx, v, func(in scheduler.Input) {
 		*out = empty // of an attempt that was given up
-		err = fillPlan(out, v, in, change, workers.ops, service, opts)
+		end, err = fillPlan(out, v, in, change, workers.ops, service, opts)
 	})
 	if err == nil {
 		err = x.r.Context().Err()
@@ -114,7 +116,7 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if checkApplicable(&body.PlanChange) == nil {
 		out.ID = api.NullString(planID(fsm.BasisOf(&v.View), &body.PlanChange))
 	}
-	out.Warnings = warnings
+	out.Warnings = slices.Concat(warnings, unreplicatedWarnings(&v.View, end, acked, known.Standings))
 	if warning != "" {
 		out.Warnings = append(out.Warnings, warning)
 	}
@@ -124,11 +126,12 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	return out, nil
 }
 
-// fillPlan forecasts a change of nodes and one of workers, and writes the result to out.
+// fillPlan forecasts a change of nodes and one of workers, and writes the result to out. It returns the state
+// at the end.
 func fillPlan(
 	out *api.Plan, v *fsm.View, in scheduler.Input, change *whatif.Change, workers []fsm.Body, service outage.Plan,
 	opts whatif.Options,
-) error {
+) (*placement.View, error) {
 	before := whatif.Survey(&v.View)
 	// The pools come first, because copies may use up the time.
 	err := service.PlayPools(func(c whatif.PoolChange) (*whatif.PoolForecast, error) {
@@ -136,16 +139,16 @@ func fillPlan(
 		return whatif.RunPools(v, in, c, opts.Expired)
 	})
 	if err != nil {
-		return err //nolint:wrapcheck // a defect
+		return nil, err //nolint:wrapcheck // a defect
 	}
 	service.Forecast, err = whatif.Run(v, in, change, opts)
 	if err != nil {
-		return err //nolint:wrapcheck // a defect
+		return nil, err //nolint:wrapcheck // a defect
 	}
 	out.Service = service.Service()
 	out.Pools = service.Pools()
 	renderPlan(out, v, &before, service.Forecast)
-	return nil
+	return service.Forecast.After.View, nil
 }
 
 // beginPlan waits briefly for the turn to compute a forecast. If it returns true, endPlan must follow.

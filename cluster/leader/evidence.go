@@ -86,6 +86,7 @@ func (l *Loop) Input(view *fsm.View) scheduler.Input {
 	if t := l.current.Load(); t != nil {
 		in.Now = max(t.clock.read(), view.Now)
 		in.Lag = t.leader.Lag(view, in.Now)
+		in.Unreplicated = t.leader.Unreplicated(view)
 		in.Pools = t.steward.Facts
 	}
 	return in

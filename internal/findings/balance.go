@@ -33,6 +33,7 @@ func Waits() []Wait {
 		{"scorer", "the scorer to work again"},
 		{"desired", "a repair or another change of the chain"},
 		{"lasting", "the owners' loads to settle"},
+		{"unreplicated", "the primary to have nothing that its replicas lack"},
 	}
 }
 

@@ -58,6 +58,8 @@ func (l *Leader) manageOwners(view *fsm.View, now placement.Time) *Proposal {
 		Down:     l.serviceDown,
 		Stopping: l.Leases.Stopping(),
 		Lag:      l.lag(&l.primaries, view, now),
+
+		Unreplicated: l.Unreplicated(view),
 	})
 	ops, more := OwnerOps(fsm.NodeActor(l.cfg.Node), plan)
 	switch {

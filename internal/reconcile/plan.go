@@ -84,6 +84,8 @@ func (p *Planning) plan(view *fsm.View, now placement.Time, s installed) *Propos
 		Down:    l.serviceDown,
 		Renewed: l.renewed(view, now),
 		Lag:     l.lag(&l.primaries, view, now),
+
+		Unreplicated: l.Unreplicated(view),
 	}, view.Touched)
 	p.passes++
 	p.cursor = plan.Next

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -55,4 +56,9 @@ func (l *Leader) lag(planner *primaries.Planner, view *fsm.View, now placement.T
 		return func(*placement.Chain, placement.NodeID) (time.Duration, bool) { return 0, false }
 	}
 	return planner.Lag(in, l.Leases.Stopping())
+}
+
+// Unreplicated returns the function with which the scheduler learns what a primary has and its replicas lack.
+func (l *Leader) Unreplicated(view *fsm.View) func(placement.ChainID, placement.NodeID) string {
+	return unreplicated.In(l.cfg.Evidence.Standings(&view.View))
 }

@@ -51,7 +51,7 @@ func House() Rules {
 			"internal/replicas/status", "api/server/internal/whatif", "cmd/holdfast/internal/simulator",
 			"internal/text/condition", "internal/reconcile", "internal/replicas/steps",
 			"internal/findings", "internal/limits", "internal/text/plaintext", "internal/replicas/primaries",
-			"internal/erasure", "internal/origin",
+			"internal/erasure", "internal/origin", "internal/replicas/unreplicated",
 			"internal/feature", "internal/simcluster", "internal/pulls", "internal/relief", "internal/scoring/pushed.go",
 			"internal/pools/assign", "internal/pools/ranked", "internal/pools/leases", "internal/smooth",
 			"internal/text/plural", "internal/text/specs", "internal/text/textfile", "internal/text/units",

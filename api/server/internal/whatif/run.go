@@ -153,6 +153,7 @@ func (r *run) planOwners() {
 		scored := scheduler.WithOwnerScores(r.input())
 		plan := scheduler.Owners(scheduler.OwnerInput{
 			View: scored, Now: r.in.Now, Renewed: alive, Down: r.in.Down, Balance: true,
+			Unreplicated: r.in.Unreplicated,
 		})
 		standings := r.stranded.silence(simcluster.IdealStandings(&v.View, r.runs))
 		primaries := simcluster.PrimaryOpsWith(scored, r.runs, standings)

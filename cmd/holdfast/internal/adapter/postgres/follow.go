@@ -27,6 +27,9 @@ func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyS
 	if err != nil {
 		return holder.CopyState{}, err
 	}
+	if at != nil {
+		c.server.dropIdleSlots(ctx)
+	}
 	switch {
 	case streams:
 		c.failures = 0

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
 )
 
 const (
@@ -23,8 +25,9 @@ const (
 type warnings struct {
 	log *slog.Logger
 
-	mu     sync.Mutex
-	recent []warning // the newest first
+	mu           sync.Mutex
+	recent       []warning // the newest first
+	unreplicated string    // what only this primary has
 }
 
 type warning struct {
@@ -53,11 +56,25 @@ func (w *warnings) add(text string, keep time.Duration) {
 	w.recent = w.recent[:min(len(w.recent), warningsMax)]
 }
 
+// setUnreplicated warns of what only this primary has, until it is called with "".
+func (w *warnings) setUnreplicated(what string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	what = oneLine(what)
+	if what != "" && what != w.unreplicated {
+		w.log.Warn("the next primary will lack what is not replicated", "what", what)
+	}
+	w.unreplicated = what
+}
+
 func (w *warnings) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.recent = slices.DeleteFunc(w.recent, func(old warning) bool { return time.Now().After(old.until) })
 	var texts []string
+	if w.unreplicated != "" { // the leader looks for it at the beginning
+		texts = append(texts, unreplicated.Prefix+w.unreplicated)
+	}
 	for _, one := range w.recent {
 		texts = append(texts, one.text)
 	}

@@ -123,6 +123,8 @@ func (c *controller) lead(ctx context.Context, step holder.Step) (holder.CopySta
 	if err != nil {
 		return holder.CopyState{}, err
 	}
+	s.retainWAL(ctx, strings.Fields(s.links.replicas), at.Offset)
+	s.survey(ctx)
 	return holder.CopyState{Role: holder.RolePrimary, Position: at, Confirmed: confirmed}, nil
 }
 

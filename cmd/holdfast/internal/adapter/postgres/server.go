@@ -40,6 +40,10 @@ type server struct {
 	linked   bool  // the server has confirmed links, and all others are disconnected
 	open     bool  // clients may be in
 	sealed   bool  // it has no source, and has replayed all that it has
+
+	// These are for a primary.
+	retention retention
+	surveyDue time.Time
 }
 
 func (s *server) file(name string) string { return filepath.Join(s.home, name) }
@@ -206,6 +210,9 @@ func (s *server) kill() {
 		}
 		time.Sleep(pause)
 	}
+	s.forgetRetention()
+	s.surveyDue = time.Time{}
+	s.warnings.setUnreplicated("")
 	s.postmaster = nil
 	s.linked = false
 	s.open = false

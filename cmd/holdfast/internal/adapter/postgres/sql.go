@@ -23,6 +23,7 @@ const (
 	codeOutOfMemory        = "53200" // also if clients have filled the table of locks
 	codeTooManyConnections = "53300"
 	codeLockNotAvailable   = "55P03"
+	codeQueryCanceled      = "57014"
 )
 
 func hasCode(err error, codes ...string) bool {

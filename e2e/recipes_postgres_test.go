@@ -47,7 +47,9 @@ func TestPostgresBackupsAsServiceUser(t *testing.T) {
 	}
 	host, port, _ := strings.Cut(chain.Owner.Address, ":")
 
-	const check = "pg_restore -f - shop.dump | grep -x precious; grep 'CREATE ROLE app' shop.roles; rm shop.dump shop.roles\n"
+	const check = "pg_restore -f - shop.dump | grep -x precious\n" +
+		"grep 'CREATE ROLE app' shop.roles\n" +
+		"rm shop.dump shop.roles\n"
 	script := `PATH=$(ls -d /usr/lib/postgresql/*/bin | sort -V | tail -n 1):$PATH
 		trap 'pg_ctl stop -m immediate -D scratch 2>/dev/null || true' EXIT
 		psql -h $host -p $port -U app postgres -c "CREATE TABLE kept AS SELECT 'precious'"` + "\n" +

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/pauses"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -27,6 +29,7 @@ var (
 type Adapter struct {
 	watch
 	log      *slog.Logger
+	pauses   *pauses.Watch // of the agent
 	copies   map[holder.Replica]*replica
 	held     []holder.Replica // in the last request
 	features holder.Features  // in the last request
@@ -70,7 +73,13 @@ type result struct {
 func NewAdapter(cfg DeskConfig, log *slog.Logger) *Adapter {
 	// A program may outlive its agent. It would take a number that it knows for a step that it has done.
 	first := uint64(time.Now().UnixMicro())
-	return &Adapter{watch: newWatch(cfg), log: log, copies: map[holder.Replica]*replica{}, numbered: first}
+	return &Adapter{
+		watch:    newWatch(cfg),
+		log:      log,
+		pauses:   pauses.NewWatch(cfg.Awake, pauses.GraceMax),
+		copies:   map[holder.Replica]*replica{},
+		numbered: first,
+	}
 }
 
 // Held implements [holder.Adapter]. It waits for the first request of the program.
@@ -218,8 +227,12 @@ func (a *Adapter) Lost(ctx context.Context) {
 	}
 }
 
-// Run notes when the agent was paused, so that a kill is logged with its cause, until ctx ends.
+// Run notes when the agent was paused, until ctx ends. A lock-out then gets more time, and a kill is logged with
+// its cause.
 func (a *Adapter) Run(ctx context.Context) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { a.pauses.Run(ctx) })
 	for wait.Sleep(ctx, pauseMin/4) {
 		a.mu.Lock()
 		a.claims.tick(a.cfg.Awake())

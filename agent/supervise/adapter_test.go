@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,6 +30,7 @@ type machine struct {
 	t       *testing.T
 	now     func() time.Duration
 	ends    time.Duration // when the lease ends; 0 = it is renewed
+	paused  atomic.Int64  // by how much pauses have advanced now
 	process string
 	states  map[string]api.CopyState // what the program reports, by chain
 	killed  chan time.Duration
@@ -40,7 +42,7 @@ func onMachine(t *testing.T, test func(*testing.T, *machine)) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		m := &machine{t: t, process: first, states: map[string]api.CopyState{}, killed: make(chan time.Duration, 1000)}
-		m.now = func() time.Duration { return time.Since(began) + time.Second }
+		m.now = func() time.Duration { return time.Since(began) + time.Second + time.Duration(m.paused.Load()) }
 		m.Adapter = NewAdapter(DeskConfig{
 			Awake: m.now, Lease: func() time.Duration { return lease },
 			Promise: func(_ placement.ChainID, _ placement.Token, limit time.Duration) time.Duration {

@@ -14,7 +14,8 @@
 // left. If the agent dies, it kills them and records that in the data directory, and the next
 // agent frees the chains at once (docs/concepts/ownership.md). It also kills them shortly before a promise is
 // over, unless the program has got a longer one or confirmed that it has stopped. That deadline is a
-// timer of the kernel, so it holds while the agent is paused. Supervisors exist only on Linux.
+// timer of the kernel, so it holds while the agent is paused. A supervisor that was paused too gives an
+// adapter up to 2 s to confirm. Supervisors exist only on Linux.
 //
 // This package is a part of a node. To run a node in your program, use package agent.
 package supervise

@@ -26,6 +26,10 @@ const (
 // statusOverdue is the status of a program that its supervisor has killed at its deadline.
 const statusOverdue = "killed before its lease ended"
 
+// adapterVariable tells a supervisor that its program is an adapter. Only that gets a grace period after a pause:
+// its servers may have the only copy of a write, and seals keep them from confirming more (docs/internals/rules.md#r8).
+const adapterVariable = "HOLDFAST_SUPERVISES_ADAPTER"
+
 // Runner keeps a program running. All fields are required, but only one of Desk and Adapter.
 type Runner struct {
 	// Command is the command line of the program, for /bin/sh.
@@ -91,6 +95,9 @@ func (r *Runner) once(ctx, now context.Context) (status string, gone bool) {
 	client, watch := r.client()
 	cmd := exec.CommandContext(context.Background(), "/proc/self/exe", append(append([]string(nil), r.Supervisor...), r.DataDir, r.Command)...)
 	cmd.Env, cmd.Stderr = r.Environ, r.Output
+	if r.Adapter != nil {
+		cmd.Env = append(cmd.Environ(), adapterVariable+"=1")
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C must not reach the program before it has been asked to yield
 	deadline, err := newAlarm()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/pauses"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -218,11 +219,19 @@ func (a *Adapter) send() []api.Step {
 
 // lockOutTime returns how long the program may try to lock the clients of c out. It then has the margin to kill
 // that one server and to say so, before the step fails or the supervisor kills all servers.
+//
+// A pause uses that time up, and the program would kill a sound server. So it gets the grace period instead, for
+// which a supervisor waits that was paused too.
 func (a *Adapter) lockOutTime(c *replica, now time.Duration) time.Duration {
 	left := c.claim.until - now
 	if !c.step.deadline.IsZero() {
 		left = min(left, time.Until(c.step.deadline))
 	}
+	grace := a.pauses.Grace()
+	if grace == 0 && now >= c.claim.until-a.margin()/killParts {
+		grace = pauses.GraceMax // the program still lives, so its supervisor was paused for longer than the agent
+	}
+	left = max(left, grace)
 	return max(left-a.margin(), left/2) // a short step must not kill a sound server
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/pauses"
 	"github.com/holdfast-cluster/holdfast/internal/sys/proctree"
 )
 
@@ -33,14 +34,25 @@ const runVariable = "HOLDFAST_RUN"
 // Main runs a command line until none of its processes is left. It is the whole work of a
 // process that a [Runner] has started: stdin has its orders, and ends when the agent does;
 // stdout gets one line, once nothing is left; the program writes to stderr. File 3 is a timer, at
-// which the program is killed.
+// which the program is killed. If this process was paused, an adapter first gets a grace period.
 func Main(dataDir, command string) error {
 	runtime.LockOSThread()  // the program is killed when the thread that started it ends
 	proctree.CatchSignals() // only the agent ends this process
 	if err := proctree.Adopt(); err != nil {
 		return err
 	}
-	s := supervisor{orders: readOrders(os.Stdin), overdue: awaitAlarm(alarmFile), run: datadir.ProgramRun{Boot: awake.BootID(), Run: uuid.NewString()}}
+	watch := pauses.NewWatch(awake.Clock(), pauses.GraceMax)
+	if os.Getenv(adapterVariable) != "" {
+		os.Unsetenv(adapterVariable)
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		go watch.Run(ctx)
+	}
+	s := supervisor{
+		orders:  readOrders(os.Stdin),
+		overdue: awaitAlarm(alarmFile, watch.Grace),
+		run:     datadir.ProgramRun{Boot: awake.BootID(), Run: uuid.NewString()},
+	}
 	lock, err := s.lock(dataDir)
 	if err == nil {
 		defer lock.Close()

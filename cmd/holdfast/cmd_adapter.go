@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
+	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/pauses"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -42,6 +45,12 @@ func (p *program) runsAdapter(cmd *cobra.Command, open func(adapter.Config) (ada
 			return err
 		}
 		defer node.Close()
+		// The other half is for killing a server and saying so, before the supervisor kills all.
+		watch := pauses.NewWatch(awake.Clock(), pauses.GraceMax/2)
+		cfg.Grace = watch.Grace
+		watching, cancel := context.WithCancel(context.WithoutCancel(cmd.Context())) // also while the servers stop
+		defer cancel()
+		go watch.Run(watching)
 		database, err := open(cfg)
 		if err != nil {
 			return err

@@ -37,6 +37,12 @@ func (a Alarm) Set(at time.Duration) {
 	_ = unix.TimerfdSettime(int(a.Fd()), unix.TFD_TIMER_ABSTIME, &spec, nil) // fails only for invalid arguments
 }
 
+// Pending reports whether the alarm is set to a time that has not come.
+func (a Alarm) Pending() bool {
+	var spec unix.ItimerSpec
+	return unix.TimerfdGettime(int(a.Fd()), &spec) == nil && spec.Value.Nano() > 0
+}
+
 // Wait returns when the alarm rings.
 func (a Alarm) Wait() {
 	for {

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"log/slog"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -20,6 +21,9 @@ type Config struct {
 	// Env looks up a variable of the environment.
 	Env    func(name string) (value string, ok bool)
 	Logger *slog.Logger
+	// Grace returns for how long a server that has missed a deadline is still spared, because the adapter was
+	// paused itself. Usually that is 0.
+	Grace func() time.Duration
 }
 
 // Database returns the server of the copy in a directory, which exists. It starts nothing.

@@ -78,7 +78,7 @@ func awaitWork(ctx context.Context, p *process) bool {
 
 // lockOut returns without an error once no client can write. It kills a server that has not confirmed that
 // when a quarter of the time is left, because after the deadline the supervisor kills all servers of the
-// machine (docs/internals/rules.md#r8).
+// machine (docs/internals/rules.md#r8). Just after a pause of the adapter, it fails instead.
 func (s *server) lockOut(ctx context.Context) (killed bool, err error) {
 	if !s.open {
 		return false, nil
@@ -107,6 +107,10 @@ func (s *server) lockOut(ctx context.Context) (killed bool, err error) {
 			continue
 		}
 		if time.Now().Before(s.lockBy) { // ctx was cancelled
+			return false, err
+		}
+		if grace := s.Grace(); grace > 0 { // the server has not had its time, and the node will repeat the step
+			s.lockBy = time.Now().Add(grace)
 			return false, err
 		}
 		s.process.kill()

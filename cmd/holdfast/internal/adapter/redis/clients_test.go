@@ -178,3 +178,23 @@ func TestPause(t *testing.T) {
 	x.b.takeOver(6, x.b.sealed().Position, x.a)
 	x.b.dial().want("GET k", "v")
 }
+
+// R8: a primary must keep its data if the time of its lock-out has passed in a pause of the whole machine. The next
+// step locks its clients out.
+func TestPauseDuringLockOut(t *testing.T) {
+	t.Parallel()
+	x := newTenant(t, "", nil)
+	c := x.a.dial()
+	c.write("k", "v")
+	x.a.pause()
+	x.a.grace = patience
+	if state, err := x.a.attempt(100*time.Millisecond, holder.Step{Role: holder.RoleSealed}); err == nil {
+		t.Fatalf("a paused primary has the state %+v", state)
+	}
+	x.a.process.cmd.Process.Signal(syscall.SIGCONT)
+	if state := x.a.sealed(); state.Position == nil {
+		t.Fatalf("the copy has lost its position: %+v", state)
+	}
+	c.want("GET k", "closed")
+	x.a.operator().want("GET k", "v")
+}

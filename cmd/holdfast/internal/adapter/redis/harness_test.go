@@ -33,7 +33,8 @@ type node struct {
 	name    placement.NodeID
 	id      string // of the copy; unique, because another test may get a port that this one has used
 	root    string
-	scripts int // that have begun to loop
+	scripts int           // that have begun to loop
+	grace   time.Duration // that is left after a pause of the adapter
 }
 
 // tenant has a primary a, which serves under token 5, and a replica b, which has confirmed that token.
@@ -82,6 +83,7 @@ func (n *node) tryOpen(settings string, variables env) (adapter.Database, error)
 		Settings: path,
 		Env:      func(name string) (string, bool) { return variables[name], variables[name] != "" },
 		Logger:   slog.New(slog.NewTextHandler(n.t.Output(), nil)),
+		Grace:    func() time.Duration { return n.grace },
 	})
 }
 

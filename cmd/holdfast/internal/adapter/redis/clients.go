@@ -123,6 +123,22 @@ func (s *server) lockOut(ctx context.Context) (killed bool, err error) {
 	return true, nil
 }
 
+// sealAfterLockOut seals a primary that has just locked its clients out. That takes many more commands, and an error
+// would hide the lock-out, for which the supervisor waits. So if half of the time passes, it returns the state of a
+// primary. That is no seal, and the node repeats the step.
+func (s *server) sealAfterLockOut(ctx context.Context, step holder.Step) holder.CopyState {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	state, err := s.insist(ctx, step)
+	if err != nil {
+		return holder.CopyState{Role: holder.RolePrimary, Address: s.address, Position: s.ledAt, Health: s.health(nil)}
+	}
+	return state
+}
+
 // closeClients turns their user off, and closes their connections.
 func (s *server) closeClients(ctx context.Context) error {
 	s.steady = nil

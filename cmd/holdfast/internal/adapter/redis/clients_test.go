@@ -198,3 +198,21 @@ func TestPauseDuringLockOut(t *testing.T) {
 	c.want("GET k", "closed")
 	x.a.operator().want("GET k", "v")
 }
+
+// R8: a step that has locked clients out must say so even if its seal fails, or the supervisor would kill all
+// servers. The result must be no seal.
+func TestLockOutWithoutSeal(t *testing.T) {
+	t.Parallel()
+	x := newTenant(t, "", nil)
+	c := x.a.dial()
+	c.write("k", "v")
+	operator := x.a.operator().want("ACL SETUSER adapter -replicaof", "+OK")
+	if state := x.a.sealed(); state.Role != holder.RolePrimary || state.Position == nil {
+		t.Fatalf("without a seal, the state is %+v", state)
+	}
+	c.want("GET k", "closed")
+	operator.want("ACL SETUSER adapter +replicaof", "+OK")
+	if state := x.a.sealed(); state.Role != holder.RoleSealed || state.Position == nil {
+		t.Fatalf("after the next step, the state is %+v", state)
+	}
+}

@@ -49,6 +49,7 @@ func (s *server) lead(ctx context.Context, v view, step holder.Step) (holder.Cop
 	}
 	state := s.state(holder.RolePrimary, v)
 	state.Confirmed = confirmed
+	s.ledAt = state.Position
 	if step.Serve {
 		s.steady = &steady{step: step, state: state}
 	}

@@ -39,6 +39,8 @@ type run struct {
 	follows bool             // it does
 	tries   int              // to log in at a primary
 
+	ledAt *placement.Position // in its last step as a primary
+
 	open   bool      // clients may be in
 	lockBy time.Time // when it is killed unless it has locked them out; zero = nobody has asked for that
 
@@ -59,12 +61,16 @@ func (s *server) do(ctx context.Context, step holder.Step) (holder.CopyState, er
 	if step.Serve && step.Role == holder.RolePrimary && step.Token == s.led {
 		s.lockBy = time.Time{}
 	} else {
+		wasOpen := s.open
 		killed, err := s.lockOut(ctx)
 		if err != nil {
 			return holder.CopyState{}, err
 		}
 		if killed { // to start another server would take time that the step does not have
 			return holder.CopyState{Role: holder.RoleSealed, Address: s.address, Health: s.health(nil)}, nil
+		}
+		if wasOpen && step.Role == holder.RoleSealed {
+			return s.sealAfterLockOut(ctx, step), nil
 		}
 	}
 	if err := s.start(ctx, step); err != nil {

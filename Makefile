@@ -49,6 +49,10 @@ given     = $(if $(filter file,$(origin $(1))),$(2),$($(1)))
 REPLICAS  = $(GO) build -C e2e/replicas -o $(CURDIR)/bin/replicas . && \
 	$(if $(MEMORY),TMPDIR=$(MEMORY)) nice -n -10 bin/replicas -root . -holdfast $(HOLDFAST) \
 	-store $(STORE) -lease $(LEASE) -kinds '$(KINDS)' $(if $(LOSSY),-lossy)
+# The Redis of make replicas-new-redis.
+NEW_REDIS_VERSION := 8.8
+NEW_REDIS_DIR     := $(CURDIR)/bin/redis-$(NEW_REDIS_VERSION)
+NEW_REDIS         := $(NEW_REDIS_DIR)/bin/redis-server
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 BINARY   := bin/holdfast
@@ -341,19 +345,34 @@ replicas-rivals: build ## the same, side by side with Sentinel and Patroni (root
 replicas-outage: build ## write through HAProxy while no server and one replica run for OUTAGE (root)
 	$(REPLICAS) -outage $(OUTAGE)
 
-replicas-retries: build ## run the manual's code for clients through FAULTS=10 partitions (root)
+replicas-retries: build ioredis ## run the manual's code for clients through FAULTS=10 partitions (root)
 	$(REPLICAS) -faults 0 -retries $(call given,FAULTS,10)
+	@$(if $(findstring redis,$(STORE)),$(MAKE) --no-print-directory replicas-new-redis)
+
+# Debian's Redis is older than 7.2, which has changed WAIT.
+replicas-new-redis: build ioredis ## the same, only with a current Redis from conda-forge (root)
+ifeq ($(CI)$(wildcard $(NEW_REDIS))$(shell command -v micromamba),)
+	@echo "replicas-new-redis: skipped, because micromamba is missing, which installs Redis $(NEW_REDIS_VERSION)"
+else
+	[ -x $(NEW_REDIS) ] || micromamba create -q -y -p $(NEW_REDIS_DIR) -c conda-forge redis-server=$(NEW_REDIS_VERSION)
+	export REDIS_SERVER=$(NEW_REDIS) && $(REPLICAS) -store redis -faults 0 -retries $(call given,FAULTS,10)
+endif
+
+ioredis:
+	@mkdir -p bin/ioredis && cp e2e/replicas/ioredis/package*.json bin/ioredis
+	cd bin/ioredis && npm ci --ignore-scripts --no-audit --no-fund --silent
 
 replicas-change: build ## change from the Python adapters to the built-in ones, under writes (root)
 	mkdir -p bin/python-adapters
 	git archive $(word 2,$(RELEASED)) examples/postgres examples/redis | tar -x -C bin/python-adapters
 	$(REPLICAS) -tenants $(call given,TENANTS,20) -faults $(call given,FAULTS,4) -python $(CURDIR)/bin/python-adapters
 
-replicas-short: build ## cause ten of these faults; try the examples with HAProxy (root)
+replicas-short: build ioredis ## cause ten of these faults; try the examples with HAProxy (root)
 	@$(call needs,haproxy)
 	@$(call needs,pgbouncer)
 	$(GO) test -C e2e/replicas .
 	$(REPLICAS) -lease 3s -tenants 3 -faults 10 -seed $(or $(SEED),1) -examples -retries 2
+	@$(MAKE) --no-print-directory replicas-new-redis LEASE=3s FAULTS=1
 
 runbooks: build ## follow each runbook while clients write; RUN=regexp
 	@$(call needs,pg_createcluster)

@@ -45,10 +45,11 @@ type bench struct {
 func retryRecipes() map[string]func(*bench, context.Context) ([]writer, error) {
 	return map[string]func(*bench, context.Context) ([]writer, error){
 		"postgres": (*bench).postgresWriters,
+		"redis":    (*bench).redisWriters,
 	}
 }
 
-// tryRetries fails if a writer that follows the manual loses a write in a partition, or if the naive one loses none.
+// tryRetries fails if a writer that follows the manual loses a write in a partition, or if a naive one loses none.
 func tryRetries(ctx context.Context, o options, store, dir string) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -173,15 +174,15 @@ func (b *bench) endurePartitions(ctx context.Context) error {
 		if err := b.awaitWriters(ctx); err != nil {
 			return err
 		}
-		naiveHasLost, err := b.countLosses(ctx)
+		naiveHaveLost, err := b.countLosses(ctx)
 		if err != nil {
 			return err
 		}
-		if round >= b.retries && naiveHasLost {
+		if round >= b.retries && naiveHaveLost {
 			return nil
 		}
 	}
-	return errors.New("the naive client has lost no write, so the partitions prove nothing")
+	return errors.New("a naive client has lost no write, so the partitions prove nothing")
 }
 
 // isolate cuts the machine off from all others.
@@ -193,10 +194,12 @@ func (s *scene) isolate(ctx context.Context) error {
 	return s.failover(ctx)
 }
 
-// countLosses logs what each writer has lost so far. It fails if one that follows the manual has lost anything.
-func (b *bench) countLosses(ctx context.Context) (naiveHasLost bool, err error) {
+// countLosses logs what each writer has lost so far, and reports whether each naive one has lost a write. It fails
+// if one that follows the manual has lost anything.
+func (b *bench) countLosses(ctx context.Context) (naiveHaveLost bool, err error) {
 	ctx, cancel := b.patience(ctx)
 	defer cancel()
+	naiveHaveLost = true
 	for _, w := range b.writers {
 		confirmed := b.confirmed(w)
 		var stored []int64
@@ -215,7 +218,9 @@ func (b *bench) countLosses(ctx context.Context) (naiveHasLost bool, err error) 
 		if len(lost) > 0 && !w.naive {
 			return false, fmt.Errorf("%s follows the manual, and has lost %d", w.name, lost)
 		}
-		naiveHasLost = naiveHasLost || len(lost) > 0
+		if len(lost) == 0 && w.naive {
+			naiveHaveLost = false
+		}
 	}
-	return naiveHasLost, nil
+	return naiveHaveLost, nil
 }

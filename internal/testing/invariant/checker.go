@@ -26,6 +26,8 @@ type Checker struct {
 
 	// Decisions counts the accepted decisions by cause and kind.
 	Decisions map[string]int
+
+	restored bool // no entry has followed a restore, which may bring back what has expired
 }
 
 // departures says when balance moved the copies of a chain off other nodes, by the node
@@ -64,7 +66,8 @@ func (k *Checker) Entry(index, term uint64, data []byte) error {
 	}
 	ops := batch.Ops
 	batch.Ops = nil // first apply what only time causes, so that no operation is blamed for it
-	if v := k.shadow.View(); batch.Now > v.Now || v.Index == 0 {
+	if v := k.shadow.View(); batch.Now > v.Now || v.Index == 0 || k.restored {
+		k.restored = false
 		if err := k.one(term, batch); err != nil {
 			return fmt.Errorf("entry %d: %w", index, err)
 		}
@@ -85,6 +88,7 @@ func (k *Checker) Restored(snapshot []byte) error {
 	if err := k.shadow.Restore(bytes.NewReader(snapshot)); err != nil {
 		return err
 	}
+	k.restored = true
 	v := k.shadow.View()
 	k.opened, k.firstAnswers = map[placement.MoveID]placement.Decision{}, map[string]answered{}
 	k.lastMoves, k.departures = map[placement.ChainID]placement.Time{}, map[placement.ChainID]departures{}

@@ -91,9 +91,9 @@ func (w *World) recoverSaved() error {
 	now := w.Machine.View()
 	saved.ClusterID, saved.Index, saved.Term, saved.Now = now.ClusterID+"r", now.Index, now.Term, now.Now
 	for id := range w.undoing.written {
-		// The disks do not tell that a chain was deleted, nor what became of one that the state lacks.
+		// The disks do not tell that a chain was deleted (docs/internals/rules.md#s29).
 		was, wasDeleted := saved.Tombstone(id)
-		if is, deleted := now.Tombstone(id); saved.Chain(id) == nil || is != was || deleted != wasDeleted {
+		if is, deleted := now.Tombstone(id); is != was || deleted != wasDeleted {
 			delete(w.undoing.written, id)
 		}
 	}

@@ -1,8 +1,11 @@
 package adapter
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
@@ -23,4 +26,22 @@ func ReadSettings(path string) (string, error) {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil
+}
+
+// ErrNoReplicas is the cause of an error about settings under which a primary serves, but gets no replica.
+var ErrNoReplicas = errors.New("no replica would work")
+
+// UnlessInUse returns an error about the settings. If that is [ErrNoReplicas] and the machine has copies, it only
+// logs the error: their tenants may be serving with these settings, and an upgrade must not stop them.
+func (c Config) UnlessInUse(err error) error {
+	if !errors.Is(err, ErrNoReplicas) {
+		return err
+	}
+	entries, _ := os.ReadDir(c.Dir) // a new machine may have no directory
+	isCopy := func(e os.DirEntry) bool { return kindOf(filepath.Join(c.Dir, e.Name())) != "" }
+	if !slices.ContainsFunc(entries, isCopy) {
+		return err
+	}
+	c.Logger.Warn("correct the settings, and restart the agent", "file", c.Settings, "error", err)
+	return nil
 }

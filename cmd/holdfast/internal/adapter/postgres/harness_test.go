@@ -177,7 +177,7 @@ func (n *node) open() (adapter.Database, error) {
 	file := n.file("settings")
 	check(n.t, os.WriteFile(file, []byte(n.settings), 0o600))
 	return Open(adapter.Config{
-		Node: n.id, Dir: top, Host: n.host, Settings: file,
+		Node: n.id, Dir: filepath.Dir(n.home), Host: n.host, Settings: file,
 		Env:    func(name string) (string, bool) { return n.env[name], n.env[name] != "" },
 		Logger: slog.New(slog.NewTextHandler(n.t.Output(), nil)),
 	})

@@ -112,7 +112,7 @@ func (m *machine) readSettings() error {
 		return err
 	}
 	m.settings, err = newSettings(text)
-	if err != nil {
+	if m.UnlessInUse(err) != nil {
 		return fmt.Errorf("%s: %w", m.Settings, err)
 	}
 	for _, name := range m.settings.ignored {
@@ -138,7 +138,7 @@ func (m *machine) trySettings(ctx context.Context) error {
 		out, err := m.command(ctx, v.path("postgres"), "-D", dir, "-C", "port").CombinedOutput()
 		switch line, why := m.settings.blame(string(out)); {
 		case err == nil:
-			err = m.tryServing(ctx, v)
+			err = m.UnlessInUse(m.tryServing(ctx, v))
 		case line > 0:
 			err = fmt.Errorf("%s: line %d: PostgreSQL %d refuses it: %s", m.Settings, line, v.major, why)
 		default:

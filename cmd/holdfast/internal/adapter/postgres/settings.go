@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
 )
 
 //go:embed defaults.conf
@@ -124,7 +126,7 @@ type settings struct {
 	custom  bool     // the file has a setting that the defaults lack
 }
 
-// newSettings checks the text of the operator's file.
+// newSettings checks the text of the operator's file. With [adapter.ErrNoReplicas], it returns the settings too.
 func newSettings(file string) (settings, error) {
 	s := settings{text: defaults + file + "\n", limits: stockLimits(), commit: "on"}
 	var stock []setting
@@ -151,8 +153,7 @@ func newSettings(file string) (settings, error) {
 		}
 	}
 	if slots > 0 {
-		return settings{}, fmt.Errorf("line %d: max_replication_slots is 0, but must be at least 1, "+
-			"or no replica can be copied", slots)
+		return s, fmt.Errorf("line %d: max_replication_slots must be at least 1, or %w", slots, adapter.ErrNoReplicas)
 	}
 	return s, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
@@ -143,7 +144,7 @@ func (t *trial) checkTimeouts(ctx context.Context, admin *pgconn.PgConn) error {
 			leastMS = 100 // it looks only so often
 		}
 		if r.number(1) < leastMS {
-			return fmt.Errorf("%s is %s ms, so no replica stays connected: write it with a unit, such as 5s", r[0], r[1])
+			return fmt.Errorf("%s is %s ms, so %w: write it with a unit, such as 5s", r[0], r[1], adapter.ErrNoReplicas)
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"os"
 	"testing"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -44,4 +45,29 @@ func TestOddSettingsServe(t *testing.T) {
 	a.client("BEGIN READ WRITE; CREATE TABLE public.kept AS SELECT 1 AS v; COMMIT")
 	a.handOver(b)
 	b.want("SELECT v || current_setting('transaction_read_only') FROM public.kept", "1on")
+}
+
+// TestSettingsWithoutReplicas: settings that allow no replica are refused on a new machine. A tenant that has only
+// a primary goes on with them.
+func TestSettingsWithoutReplicas(t *testing.T) {
+	t.Parallel()
+	const settings = "max_replication_slots = 0\nwal_sender_timeout = 1"
+	n := newNodes(t, "a")[0]
+	n.home = n.file("copy") // the other tests must not see it
+	check(t, os.Mkdir(n.home, 0o700))
+	n.settings = settings
+	_, err := n.open()
+	wantError(t, err, "max_replication_slots must be at least 1")
+
+	n.settings = ""
+	n.restart()
+	check(t, os.WriteFile(n.file("chain"), []byte("shop"), 0o600))
+	n.until(holder.Step{Role: holder.RoleSealed}, hasPosition)
+
+	n.settings = settings
+	n.restart()
+	n.until(holder.Step{Role: holder.RoleSealed}, hasPosition)
+	n.promote(1)
+	n.serve()
+	n.want("SHOW max_replication_slots", "0")
 }

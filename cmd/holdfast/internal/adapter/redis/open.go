@@ -44,7 +44,7 @@ func Open(cfg adapter.Config) (adapter.Database, error) {
 		return nil, err
 	}
 	m.settings, err = readSettings(cfg.Settings)
-	if err != nil {
+	if cfg.UnlessInUse(err) != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)

@@ -96,13 +96,15 @@ type settings struct {
 	maxClients uint64
 }
 
-// readSettings reads a file in the format of redis.conf. path may be "".
+// readSettings reads a file in the format of redis.conf. path may be "". With [adapter.ErrNoReplicas], it returns
+// the settings too.
 func readSettings(path string) (settings, error) {
 	s := settings{maxClients: defaultMaxClients}
 	text, err := adapter.ReadSettings(path)
 	if err != nil {
 		return s, err
 	}
+	var noReplicas error
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
@@ -111,9 +113,16 @@ func readSettings(path string) (settings, error) {
 		if err := s.add(line); err != nil {
 			return s, fmt.Errorf("%s:%d: %w", path, i+1, err)
 		}
+		if dualChannel.MatchString(line) {
+			noReplicas = fmt.Errorf("%s:%d: dual-channel-replication-enabled must be no, or %w",
+				path, i+1, adapter.ErrNoReplicas)
+		}
 	}
-	return s, nil
+	return s, noReplicas
 }
+
+// dualChannel turns on Valkey's second channel. That needs the command SYNC, which a replica's login may not send.
+var dualChannel = regexp.MustCompile(`(?i)^dual-channel-replication-enabled\s+["']?yes`)
 
 // add takes one line, unless it would break what the adapter relies on.
 func (s *settings) add(line string) error {
@@ -133,9 +142,6 @@ func (s *settings) add(line string) error {
 		if f.name == name && !strings.EqualFold(value, f.value) {
 			return fmt.Errorf("%s must be %s: %s", name, f.value, f.why)
 		}
-	}
-	if name == "dual-channel-replication-enabled" && !strings.EqualFold(value, "no") { // only Valkey knows it
-		return fmt.Errorf("%s must be no: the login of a replica may not send SYNC, so none could be filled", name)
 	}
 	switch name {
 	case "user":

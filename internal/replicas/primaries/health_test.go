@@ -1,6 +1,7 @@
 package primaries_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -123,4 +124,29 @@ func TestUnprovenRanksCopies(t *testing.T) {
 	offered("n3")
 	w.seal(100, "n4")
 	offered("n4")
+}
+
+// R7: nobody is advised to accept a loss while a copy is still reading its data, since that one may have it all.
+func TestStartingCopyIsAwaited(t *testing.T) {
+	w := serving(t, 3, 1)
+	w.release("c", false)
+	w.seal(100, "n3")
+	for _, node := range []nodeID{"n1", "n2"} {
+		w.lose(node)
+		w.said["c"][node].Sealed = 0
+		w.said["c"][node].Error = primaries.NoPositionYet + "it replays its log"
+	}
+	w.pass(time.Hour)
+	w.expectPrimary("")
+	v := w.view()
+	if why := v.WhyNoPrimary(v.Chain("c"), w.standing, w.Clock); !strings.HasPrefix(why, "it waits for the seal") {
+		t.Errorf("the chain is vacant because %s", why)
+	}
+	_, verdict := primaries.OperatorGrant(v, v.Chain("c"), "", w.standing, w.Clock)
+	if verdict.Code != placement.NotReady || !strings.Contains(verdict.Detail, "n1 has no position yet") {
+		t.Errorf("a grant gets %+v", verdict)
+	}
+	if _, verdict := primaries.OperatorGrant(v, v.Chain("c"), "n3", w.standing, w.Clock); !verdict.OK() {
+		t.Errorf("a grant by name gets %+v", verdict)
+	}
 }

@@ -2,10 +2,20 @@ package primaries
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
+
+// NoPositionYet begins the error of a step whose server is still reading its data
+// (docs/reference/protocols.md#the-position).
+const NoPositionYet = "no position yet: "
+
+// IsStarting reports whether a copy will tell its position once its server has read its data. s may be nil.
+func IsStarting(s *placement.Standing) bool {
+	return s != nil && strings.HasPrefix(s.Error, NoPositionYet)
+}
 
 // OperatorGrant returns the operation with which an operator gives the vacant chain c a primary, although
 // seals may be missing (docs/internals/rules.md#r7). With to "", that is the best copy that works, on any
@@ -139,6 +149,8 @@ func works(n *placement.Node, c *placement.Chain, s *placement.Standing, seal pl
 		return placement.Refuse(placement.IneligibleTarget, "node %s runs no adapter", n.ID)
 	case s != nil && !s.Fresh(now):
 		return placement.Refuse(placement.IneligibleTarget, "node %s does not answer", n.ID)
+	case IsStarting(s):
+		return placement.Refuse(placement.NotReady, "the copy of chain %s on node %s has %s", c.ID, n.ID, s.Error)
 	case s != nil && s.Error != "":
 		return placement.Refuse(placement.IneligibleTarget, "the step of chain %s fails on node %s: %s", c.ID, n.ID, s.Error)
 	case s == nil || s.Sealed < seal:

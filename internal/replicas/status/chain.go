@@ -115,6 +115,8 @@ func (c *Chain) examine(x *copyState) (fault, string) {
 		return away, "is " + string(n.State)
 	case x.standing == nil:
 		return silent, "does not report its position"
+	case primaries.IsStarting(x.standing):
+		return failing, "has " + x.standing.Error
 	case x.standing.Error != "":
 		return failing, "fails its step (" + x.standing.Error + ")"
 	case x.standing.Position == nil && (c.filling(x.node) || c.isNew()):

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -83,7 +84,7 @@ func (s *Survey) addMembers(c *Chain) {
 		} else if settled && x.node != c.owner.Node && c.Wanted(x.node) {
 			n.Disconnected++
 		}
-		if x.standing != nil && x.standing.Position == nil {
+		if x.standing != nil && x.standing.Position == nil && !primaries.IsStarting(x.standing) {
 			n.Empty++
 		}
 		s.Nodes[x.node] = n

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -88,6 +89,7 @@ type call struct {
 	holder.Step
 	began     time.Duration
 	cancelled bool
+	locksOut  bool // clients may have been in before it, and must not be afterwards
 }
 
 // Copy is the state machine of one copy.
@@ -260,7 +262,9 @@ func (c *Copy) start(in Input, s holder.Step, a *Action) {
 	case c.last.Serve:
 		a.Timeout = stopTimeout(c.lease)
 	}
-	c.running, c.exists, c.serving = &call{Step: s, began: in.Now}, true, c.serving || s.Serve
+	c.running = &call{Step: s, began: in.Now, locksOut: c.serving && !s.Serve}
+	c.exists = true
+	c.serving = c.serving || s.Serve
 	c.followed = max(c.followed, s.Token)
 	a.reached(in.Now, in.Now+hangAfter)
 }
@@ -365,18 +369,26 @@ func (c *Copy) stand(now time.Duration) *placement.Standing {
 		s.Error = placement.CleanWhy(c.err.Error())
 	case c.stated.Role == "" || c.stated.Role == holder.RoleStopped:
 		return nil
+	case c.wasKilled():
+		s.Error = primaries.NoPositionYet + "its server was stopped to lock clients out"
 	}
 	s.Unproven = c.state.Unproven
 	s.Vitals = c.vitals.Vitals
 	s.Checked = c.checked()
 	s.SetsAside = c.keepsData && c.features.SetsAside()
-	if c.stated.Role == holder.RoleSealed && c.state.Role == holder.RoleSealed {
+	if c.stated.Role == holder.RoleSealed && c.state.Role == holder.RoleSealed && !c.wasKilled() {
 		s.Sealed = c.stated.Seal
 	}
 	if c.lead != nil && c.stated.Role == holder.RolePrimary && c.state.Role == holder.RolePrimary {
 		c.lead.stand(c, s)
 	}
 	return s
+}
+
+// wasKilled reports whether the last result is that of an adapter that has killed its server to lock clients out.
+// It has had no time to read the position, so the lack of one does not mean that data is lost.
+func (c *Copy) wasKilled() bool {
+	return c.stated.locksOut && c.state.Role == holder.RoleSealed && c.state.Position == nil && c.state.Unproven == nil
 }
 
 // Serves reports whether the copy lets clients in under a token, and has said so a moment ago.

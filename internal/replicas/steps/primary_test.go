@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/steps"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -183,5 +184,23 @@ func TestLags(t *testing.T) {
 	b, c := r.standing.Lags[0], r.standing.Lags[1]
 	if b.Offset != 2 || b.Time != steps.Tick || c.Offset != 200 || c.Time < 199*steps.Tick || c.Time > 200*steps.Tick {
 		t.Errorf("the lags are %v and %v, want one tick and about 199", b, c)
+	}
+}
+
+// R6: an adapter that has killed its server to lock clients out has not read the position. Only a later step can
+// say that the data is lost.
+func TestKilledPrimaryIsNotLost(t *testing.T) {
+	r := serving(t)
+	r.at = nil
+	r.own = steps.Ownership{}
+	r.owner = placement.Owner{}
+	r.repl.Seal = 20
+	r.expect(brief, "sealed 20")
+	if s := r.standing; s.Sealed != 0 || !primaries.IsStarting(s) {
+		t.Fatalf("after the lock-out, the standing is %+v", s)
+	}
+	r.run(steps.Tick)
+	if s := r.standing; s.Sealed != 20 || s.Error != "" {
+		t.Fatalf("after the next step, the standing is %+v", s)
 	}
 }

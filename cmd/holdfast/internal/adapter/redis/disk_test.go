@@ -146,13 +146,15 @@ func TestSlowLoad(t *testing.T) {
 	x.a.dial().want(`EVAL "for i=1,9999 do redis.call('SET', i, string.rep('x', 999)) end" 0`, "$-1")
 	seal := x.a.sealed().Position
 	x.a.restart("key-load-delay 20000\nloading-process-events-interval-bytes 1024", nil)
-	var state holder.CopyState
+	var failure error
 	until(t, "there is progress", func() bool {
-		state, _ = x.a.attempt(patience, holder.Step{Role: holder.RoleSealed})
+		state, err := x.a.attempt(patience, holder.Step{Role: holder.RoleSealed})
+		failure = err
 		return state.Progress > 0
 	})
-	wantPosition(t, state.Position, nil)
-	wantPosition(t, state.Unproven, seal)
+	if !errors.Is(failure, errStarting) {
+		t.Fatalf("the step ends with %v, so the copy counts as lost", failure)
+	}
 	x.a.operator().want("CONFIG SET key-load-delay 0", "+OK")
 	wantPosition(t, x.a.sealed().Position, seal)
 }

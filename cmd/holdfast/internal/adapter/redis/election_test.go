@@ -135,6 +135,10 @@ func TestChangesAreUndone(t *testing.T) {
 	wantWarning(t, x.a.serving(5, "b"), "min-replicas-to-write")
 	x.a.dial().write("k", "v")
 
+	operator.want("CONFIG SET bind 127.0.0.2", "+OK")
+	wantWarning(t, x.a.serving(5, "b"), "clients connect there")
+	x.a.dial().write("k", "v")
+
 	operator.want("ACL SETUSER guest on nopass ~* +@all", "+OK")
 	guest := x.a.dial().want("AUTH guest any", "+OK")
 	wantWarning(t, x.a.serving(5, "b"), "guest")

@@ -40,6 +40,12 @@ func (s *server) checkSettings(ctx context.Context, v view) error {
 		value: string(s.Node),
 		why:   "a primary knows its replicas by it",
 	})
+	// The adapter's connection would outlast a change of these, which keeps every new client out.
+	host, port, _ := net.SplitHostPort(s.address) // the adapter has made it
+	checked = append(checked,
+		fixed{name: "bind", value: host, why: "clients connect there"},
+		fixed{name: "port", value: port, why: "clients connect there"},
+	)
 	get := words("CONFIG GET")
 	for _, f := range checked {
 		get = append(get, f.name)

@@ -1,10 +1,13 @@
 package redis
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -13,6 +16,8 @@ const (
 	pollEvery = 5 * time.Millisecond // while the server starts, loads data, or ends a script
 	loadWait  = time.Second          // after which a step says that the server is still reading its file
 )
+
+var errStarting = errors.New(primaries.NoPositionYet + "redis-server is still reading its file")
 
 // server is the [adapter.Server] of one copy.
 type server struct {
@@ -99,9 +104,10 @@ func (s *server) insist(ctx context.Context, step holder.Step) (holder.CopyState
 		case !loads(err):
 			return state, s.explain(err)
 		case s.follows && s.source == sourceOf(step):
-			return s.filling(ctx, holder.RoleReplica)
+			return s.filling(ctx)
 		case !s.adopted && !step.Promote && time.Since(began) >= loadWait:
-			return s.filling(ctx, holder.RoleSealed)
+			_, err := s.filling(ctx) // for the progress
+			return holder.CopyState{}, cmp.Or(err, errStarting)
 		}
 		if sleep.For(ctx, pollEvery) != nil {
 			return holder.CopyState{}, err
@@ -153,13 +159,13 @@ func (s *server) state(role holder.Role, v view) holder.CopyState {
 	return state
 }
 
-// filling returns the state of a server that is loading data, and so cannot tell its position.
-func (s *server) filling(ctx context.Context, role holder.Role) (holder.CopyState, error) {
+// filling returns the state of a replica that is loading data, and so cannot tell its position.
+func (s *server) filling(ctx context.Context) (holder.CopyState, error) {
 	i, err := s.link.info(ctx)
 	if err != nil {
 		return holder.CopyState{}, err
 	}
-	state := holder.CopyState{Role: role, Address: s.address, Health: s.health(i)}
+	state := holder.CopyState{Role: holder.RoleReplica, Address: s.address, Health: s.health(i)}
 	if s.mark != nil {
 		state.Unproven = &placement.Position{Token: s.mark.Token, Offset: s.mark.Offset}
 	}

@@ -28,7 +28,7 @@ func (c *controller) audit(ctx context.Context, step holder.Step) error {
 	}
 	if !c.promoted { // a standby may still be starting
 		if ok, err := s.answers(ctx); !ok {
-			return err
+			return c.auditClosed(ctx, step, err)
 		}
 	}
 	r, err := s.queryRow(ctx, `SELECT pg_is_in_recovery(),
@@ -41,10 +41,24 @@ func (c *controller) audit(ctx context.Context, step holder.Step) error {
 		return s.start(ctx, "") // report tells of it, also after a restart
 	}
 	if s.linked && (r[1] != s.links.standbyNames() || r[2] != s.links.source || s.isEdited()) {
-		c.warnings.event("undid a change of the files in " + s.home + ": use the adapter's --settings")
+		c.warnEdited()
 		s.linked = false
 	}
 	return s.link(ctx, s.links)
+}
+
+// auditClosed restarts a standby without a session if its files were changed, and else returns the error of the
+// attempt to open one.
+func (c *controller) auditClosed(ctx context.Context, step holder.Step, err error) error {
+	if !c.server.isEdited() {
+		return err
+	}
+	c.warnEdited()
+	return c.start(ctx, step)
+}
+
+func (c *controller) warnEdited() {
+	c.warnings.event("undid a change of the files in " + c.server.home + ": use the adapter's --settings")
 }
 
 // isEdited reports whether a file differs from what the adapter has written.

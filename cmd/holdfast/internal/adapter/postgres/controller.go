@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"path/filepath"
@@ -25,12 +27,14 @@ type controller struct {
 	size     sizeCache
 
 	// The job does not use these.
-	job      *job
-	failures int               // of jobs, in a row
-	failure  error             // the last of them
-	follows  placement.Token   // for which it was last a replica; 0 = none
-	mayServe bool              // no step has succeeded since the last one with Serve
-	last     *holder.CopyState // of the last step, if that had Serve
+	job        *job
+	failures   int               // of jobs, in a row
+	failure    error             // the last of them
+	failsUnder placement.Token   // of the primary that those jobs were to follow
+	crashes    int               // of the server, since the copy last had a position
+	follows    placement.Token   // for which it was last a replica; 0 = none
+	mayServe   bool              // no step has succeeded since the last one with Serve
+	last       *holder.CopyState // of the last step, if that had Serve
 
 	mu       sync.Mutex
 	server   *server
@@ -57,6 +61,9 @@ func newController(m *machine, home string) *controller {
 
 // Do implements adapter.Server.
 func (c *controller) Do(ctx context.Context, s holder.Step) (state holder.CopyState, err error) {
+	if c.sparesJob(s) {
+		return c.failed(c.failure)
+	}
 	if s.Role != holder.RoleReplica || s.Token != c.follows {
 		c.stopFollowing()
 	}
@@ -74,13 +81,32 @@ func (c *controller) Do(ctx context.Context, s holder.Step) (state holder.CopySt
 		state, err = c.carryOut(ctx, s)
 	}
 	if err != nil {
-		return holder.CopyState{}, err
+		return c.failed(err)
+	}
+	if state.Position != nil {
+		c.crashes = 0
 	}
 	state.Address = net.JoinHostPort(c.machine.Host, strconv.Itoa(c.server.port))
 	state.SizeBytes = c.size.get(c.server.data)
 	state.Progress = c.progress.count.Load()
 	state.Warning = c.warnings.String()
 	return state, nil
+}
+
+// failed returns the result of a step that has failed. Progress keeps the node from replacing the copy, so only a
+// start reports it, and none that keeps starting over.
+func (c *controller) failed(err error) (holder.CopyState, error) {
+	var state holder.CopyState
+	state.Warning = c.warnings.String()
+	if !errors.Is(err, errStarting) {
+		return state, err
+	}
+	if c.crashes >= failuresMax {
+		return state, fmt.Errorf("postgres keeps ending while it starts; see %s", c.server.file("log"))
+	}
+	c.progress.replayed(c.server.startupProcess().switches + c.server.replayedSegment())
+	state.Progress = c.progress.count.Load()
+	return state, err
 }
 
 // Stop implements adapter.Server. It never fails: a server that is killed keeps its data and position.
@@ -191,6 +217,9 @@ func (c *controller) carryOut(ctx context.Context, s holder.Step) (holder.CopySt
 			return holder.CopyState{}, err
 		}
 	}
+	if err := c.checkSessions(ctx, s); err != nil {
+		return holder.CopyState{}, err
+	}
 	if err := c.audit(ctx, s); err != nil {
 		return holder.CopyState{}, err
 	}
@@ -216,7 +245,11 @@ func (c *controller) carryOut(ctx context.Context, s holder.Step) (holder.CopySt
 // (docs/internals/rules.md#r6), or one that an operator has granted the chain.
 func (c *controller) start(ctx context.Context, s holder.Step) error {
 	c.interruptJob()
+	if c.server.postmaster != nil && !c.server.isRunning() {
+		c.crashes++
+	}
 	c.server.kill()
+	c.follows = 0 // so that the step waits for the replay
 	c.promoted = false
 	c.leads = 0
 	port, err := c.machine.port(ctx, c.server.home, s.Labels["port"])

@@ -202,7 +202,7 @@ func TestRewind(t *testing.T) {
 }
 
 // TestFailingBackup: once several base backups in a row have failed, every step fails, also during the next
-// attempt. When one succeeds, the replica follows.
+// attempt, although the node seals the copy after each failure. When one succeeds, the replica follows.
 func TestFailingBackup(t *testing.T) {
 	t.Parallel()
 	a := newNodes(t, "a")[0]
@@ -215,12 +215,30 @@ func TestFailingBackup(t *testing.T) {
 		touch waits; until [ -e go ]; do sleep 0.05; done; exec $REAL "$@"`})
 	b.restart()
 	a.do(a.servingStep(b))
+	seal := sealedStep()
+	seal.Members = []placement.NodeID{a.id, b.id}
+	next := a.replicaStep()
+	var state holder.CopyState
+	var err error
+	stepLikeANode := func() {
+		state, err = b.doWithin(patience, next)
+		next = a.replicaStep()
+		if err != nil {
+			next = seal
+		}
+	}
 	eventually(t, func() error {
-		_, err := b.doWithin(patience, a.replicaStep())
+		stepLikeANode()
 		return unless(exists(b.file("waits")), "there is no fourth attempt; the step ends with %v", err)
 	})
-	_, err := b.doWithin(patience, a.replicaStep())
-	wantError(t, err, "no luck")
+	for range 3 {
+		stepLikeANode()
+		wantError(t, err, "no luck")
+	}
 	check(t, os.WriteFile(b.file("go"), nil, 0o600))
+	eventually(t, func() error {
+		stepLikeANode()
+		return unless(state.Role == holder.RoleReplica && hasPosition(state), "got %+v and %v", state, err)
+	})
 	a.serve(b)
 }

@@ -16,6 +16,10 @@ const (
 
 // follow carries out the step of a replica.
 func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyState, error) {
+	if c.failsUnder != step.Token {
+		c.failsUnder = step.Token
+		c.failures = 0
+	}
 	if c.follows != step.Token {
 		if _, err := c.seal(ctx); err != nil {
 			return holder.CopyState{}, err
@@ -27,7 +31,7 @@ func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyS
 	if err != nil {
 		return holder.CopyState{}, err
 	}
-	if at != nil {
+	if c.server.conn != nil {
 		c.server.dropIdleSlots(ctx)
 	}
 	switch {
@@ -49,7 +53,7 @@ func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyS
 		return holder.CopyState{}, failure
 	}
 	state, err := c.report(holder.RoleReplica, at)
-	if state.Position == nil {
+	if state.Position == nil || c.server.conn == nil { // a closed standby does not tell what it has applied
 		return state, err
 	}
 	state.Applied = new(at.Offset)
@@ -63,12 +67,12 @@ func (c *controller) follow(ctx context.Context, step holder.Step) (holder.CopyS
 // going.
 func (c *controller) observe(ctx context.Context) (at *placement.Position, streams bool, err error) {
 	s := c.server
-	if ok, err := s.answers(ctx); !ok {
+	at, err = s.locate(ctx)
+	if err != nil || at == nil {
 		return nil, false, err
 	}
-	at, err = s.position(ctx)
-	if err != nil {
-		return nil, false, err
+	if s.conn == nil {
+		return at, s.titled(streamingTitle) != 0, nil
 	}
 	r, err := s.queryRow(ctx, `SELECT pg_get_wal_replay_pause_state() <> 'not paused',
 		EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
@@ -119,7 +123,7 @@ func (c *controller) catchUp(ctx context.Context, step holder.Step) error {
 		switch {
 		case !ok || min(at.Offset, fork) < p.oldest:
 		case at.Offset <= fork:
-			return s.link(ctx, links{source: p.source()})
+			return s.stream(ctx, links{source: p.source()})
 		default:
 			c.log.Info("rewinding, because the primary lacks the copy's last writes")
 			err := c.rewind(ctx, p)
@@ -134,7 +138,7 @@ func (c *controller) catchUp(ctx context.Context, step holder.Step) error {
 			return err
 		}
 	}
-	if _, err := c.seal(ctx); err != nil { // it must confirm nothing that the backup lacks
+	if _, err := c.awaitSeal(ctx); err != nil { // it must confirm nothing that the backup lacks
 		return err
 	}
 	c.log.Info("copying the primary")
@@ -143,38 +147,41 @@ func (c *controller) catchUp(ctx context.Context, step holder.Step) error {
 
 // positionFor returns where the data ends, or nil. Only WAL of this primary can arrive afterwards.
 func (c *controller) positionFor(ctx context.Context, p *primary) (*placement.Position, error) {
-	if ok, err := c.server.answers(ctx); !ok {
-		return nil, err
-	}
 	if c.server.hasLinks(links{source: p.source()}) {
-		return c.server.position(ctx)
+		return c.server.locate(ctx)
 	}
-	return c.seal(ctx)
+	return c.awaitSeal(ctx)
 }
 
-// awaitStart waits for a server that has no position yet, for as long as its replay advances. One whose rewind
-// has lost its source never gets one.
+// awaitSeal seals the copy for the job, however long its server takes to start.
+func (c *controller) awaitSeal(ctx context.Context) (*placement.Position, error) {
+	for {
+		at, err := c.seal(ctx)
+		if !errors.Is(err, errStarting) {
+			return at, err
+		}
+		if err := c.pause(ctx, retryDelay); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// awaitStart waits for a server that has a source and no position yet, for as long as its replay advances.
 func (c *controller) awaitStart(ctx context.Context) error {
 	s := c.server
-	if ok, err := s.answers(ctx); ok || err != nil || !s.isRunning() {
-		return err
-	}
-	if s.hasLinks(links{}) {
-		fields, err := s.control(ctx)
-		if err != nil || fields["Backup start location"] != "0/0" {
-			return err
-		}
+	if !s.isRunning() || s.links.source == "" {
+		return nil
 	}
 	seen := c.progress.count.Load()
 	for advanced := time.Now(); time.Since(advanced) < stuckMax; {
-		if err := c.pause(ctx, 50*time.Millisecond); err != nil {
+		if at, err := s.locate(ctx); at != nil || err != nil {
+			return err
+		}
+		if err := c.pause(ctx, 200*time.Millisecond); err != nil {
 			return err
 		}
 		if !s.isRunning() { // the next step starts it, perhaps with higher limits
 			return errors.New("postgres has ended; see " + s.file("log"))
-		}
-		if ok, err := s.answers(ctx); ok || err != nil {
-			return err
 		}
 		if now := c.progress.count.Load(); now != seen {
 			seen = now

@@ -2,8 +2,10 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
@@ -14,7 +16,10 @@ const failuresMax = 3
 type job struct {
 	cancel context.CancelFunc
 	done   chan struct{}
-	err    error // may be read once done is closed
+
+	// These may be read once done is closed.
+	err       error
+	cancelled bool
 }
 
 func (j *job) isRunning() bool { return j != nil && !isClosed(j.done) }
@@ -29,12 +34,10 @@ func (c *controller) startJob(work func(context.Context) error) {
 		defer cancel()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if ctx.Err() != nil {
-			return
+		if ctx.Err() == nil {
+			j.err = work(ctx)
 		}
-		if err := work(ctx); ctx.Err() == nil {
-			j.err = err
-		}
+		j.cancelled = ctx.Err() != nil
 	}()
 }
 
@@ -54,15 +57,22 @@ func (c *controller) pause(ctx context.Context, d time.Duration) error {
 	return c.unlocked(ctx, func() error { return sleep.For(ctx, d) })
 }
 
-// stopFollowing ends the job, and forgets its result. The caller must not hold the mutex.
+// stopFollowing ends the job. Its failures still count, because the node seals a replica after each step that has
+// failed. The caller must not hold the mutex.
 func (c *controller) stopFollowing() {
 	if c.job != nil {
 		c.job.cancel()
 		<-c.job.done
 	}
-	c.job = nil
-	c.failures = 0
+	_ = c.collectJob() // if it matters, the next step of a replica returns it
 	c.follows = 0
+}
+
+// sparesJob reports whether a step would only cancel the next attempt of a job that keeps failing. That is the seal
+// which follows each failed step. No failover waits for it while the token lasts, so it fails like the others.
+func (c *controller) sparesJob(s holder.Step) bool {
+	isRetrying := c.failures >= failuresMax && c.job.isRunning()
+	return isRetrying && s.Role == holder.RoleSealed && s.Seal < c.follows && slices.Contains(s.Members, c.machine.Node)
 }
 
 // interruptJob ends the job before a step restarts the server. The caller holds the mutex.
@@ -78,16 +88,17 @@ func (c *controller) interruptJob() {
 // collectJob takes the result of a job that has ended, and returns the error for the step. That is a new failure,
 // or the last of several in a row: a backup that always fails must not look like one that advances.
 func (c *controller) collectJob() error {
-	if c.job != nil && !c.job.isRunning() {
-		err := c.job.err
+	if j := c.job; j != nil && !j.isRunning() {
 		c.job = nil
-		if err == nil {
+		switch {
+		case j.cancelled:
+		case j.err == nil:
 			c.failures = 0
-			return nil
+		default:
+			c.failure = j.err
+			c.failures++
+			return j.err
 		}
-		c.failure = err
-		c.failures++
-		return err
 	}
 	if c.failures >= failuresMax {
 		return c.failure

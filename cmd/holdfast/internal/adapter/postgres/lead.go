@@ -44,10 +44,7 @@ func (c *controller) promote(ctx context.Context, step holder.Step) error {
 	}
 	c.promoted = true
 	s.sealed = false
-	if err := s.exec(ctx, "SELECT pg_promote(false)"); err != nil {
-		return err
-	}
-	if err := s.untilTrue(ctx, "the promotion", "SELECT NOT pg_is_in_recovery()"); err != nil {
+	if err := s.endRecovery(ctx, at.Offset); err != nil {
 		return err
 	}
 	if err := signHistory(s.data, step.Token); err != nil {

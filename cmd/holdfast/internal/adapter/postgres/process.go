@@ -14,6 +14,7 @@ type process struct {
 	name        string
 	state       string // "R" = it runs or waits for a processor, "T" = it is paused
 	ignoresTerm bool
+	switches    uint64 // how often it has left a processor
 }
 
 func procFile(id int, name string) string { return "/proc/" + strconv.Itoa(id) + "/" + name }
@@ -32,6 +33,9 @@ func readProcess(id int) process {
 			p.state, _, _ = strings.Cut(value, " ")
 		case "PPid":
 			p.parent, _ = strconv.Atoi(value)
+		case "voluntary_ctxt_switches", "nonvoluntary_ctxt_switches":
+			count, _ := strconv.ParseUint(value, 10, 64)
+			p.switches += count
 		case "SigIgn":
 			mask, _ := strconv.ParseUint(value, 16, 64)
 			p.ignoresTerm = mask&(1<<(syscall.SIGTERM-1)) != 0

@@ -13,7 +13,7 @@ import (
 // Times for which a failover waits.
 const (
 	shutdownMax = 2 * time.Second // then the server is killed
-	startMax    = 2 * time.Second // then the step reports no position yet
+	startMax    = time.Second     // then the step fails with errStarting
 )
 
 // promotingFile exists from before a promotion until its timeline is signed, or the copy follows a primary.
@@ -60,7 +60,7 @@ func (c *controller) report(role holder.Role, at *placement.Position) (holder.Co
 }
 
 // seal makes the copy neither lead nor follow, and returns where its data ends. That is nil if it has no data, or
-// no consistent data yet.
+// none that is whole. While that cannot be told yet, the error is errStarting.
 func (c *controller) seal(ctx context.Context) (*placement.Position, error) {
 	s := c.server
 	if !s.isRunning() {
@@ -75,46 +75,63 @@ func (c *controller) seal(ctx context.Context) (*placement.Position, error) {
 		}
 	}
 	for !s.sealed {
-		ok, err := s.detach(ctx)
-		if ok {
+		err := s.detach(ctx)
+		switch {
+		case errors.Is(err, errStarting):
+			return nil, err
+		case err != nil:
+		case s.conn != nil:
 			err = s.finishReplay(ctx)
+		case isDamage(s.refusal):
+			c.warnings.event("the data is damaged, so the copy has no position until it is copied anew: " +
+				s.refusal.Error())
+			return nil, nil
+		default:
+			err = s.finishClosed(ctx)
 		}
 		if err != nil {
 			restarted := s.restartIfOutgrown(ctx)
 			if !restarted {
 				return nil, err
 			}
-		} else if !ok {
-			return nil, nil
 		}
 	}
-	return s.position(ctx)
+	return s.locate(ctx)
 }
 
-// detach takes a standby's source away, and reports whether it accepts connections.
-func (s *server) detach(ctx context.Context) (bool, error) {
+// detach takes a standby's source away. Afterwards the adapter has a session, or the data is damaged, or the server
+// is closed and has replayed all.
+func (s *server) detach(ctx context.Context) error {
 	ok, err := s.answers(ctx)
 	if err != nil {
-		return false, err
+		return err
 	}
-	if !ok && !s.hasLinks(links{}) {
+	// Without a session, only a restart proves that no more WAL arrives.
+	if !s.hasLinks(links{}) && (!ok || s.refusesSessions(ctx)) {
 		if err := s.start(ctx, ""); err != nil {
-			return false, err
+			return err
 		}
 	}
-	starting, cancel := context.WithTimeout(ctx, startMax)
-	defer cancel()
-	err = s.untilItAnswers(starting)
-	if isTimeout(err) {
-		ok, err = s.answers(ctx)
-		if !ok {
+	began := time.Now()
+	err = s.until(ctx, "postgres to start", func() (bool, error) {
+		ok, err := s.answers(ctx)
+		switch {
+		case err != nil:
 			return false, err
+		case ok || isDamage(s.refusal) || s.hasReplayedAll():
+			return true, nil
+		case time.Since(began) >= startMax:
+			return false, errStarting
 		}
+		return false, nil
+	})
+	if errors.Is(err, errStarting) {
+		return errStarting // the node knows it by the beginning of its text
 	}
-	if err == nil {
-		err = s.link(ctx, links{})
+	if err != nil {
+		return err
 	}
-	return err == nil, err
+	return s.link(ctx, links{})
 }
 
 // restartIfOutgrown starts a standby again if it has reached WAL that needs higher limits, and reports that.
@@ -142,8 +159,25 @@ func (s *server) finishReplay(ctx context.Context) error {
 		s.sealed = true
 		return nil
 	}
-	// It has followed a promotion, and got nothing of it. That timeline must be no ancestor of one that begins
-	// here, and its unfinished first segment may hide older WAL.
+	return s.restartWithout(ctx, file)
+}
+
+// finishClosed is finishReplay for a closed standby that has replayed all.
+func (s *server) finishClosed(ctx context.Context) error {
+	found, err := s.readStored(ctx)
+	if err != nil {
+		return err
+	}
+	if found.unreached != "" {
+		return s.restartWithout(ctx, found.unreached)
+	}
+	s.sealed = true
+	return nil
+}
+
+// restartWithout restarts a standby that has followed a promotion, and got nothing of it. The timeline of that
+// history file must be no ancestor of one that begins here, and its unfinished first segment may hide older WAL.
+func (s *server) restartWithout(ctx context.Context, file string) error {
 	s.stop(ctx, shutdownMax)
 	if err := forgetTimeline(file); err != nil {
 		return err

@@ -34,6 +34,9 @@ type server struct {
 	postmaster *os.Process   // nil if none was started since the last kill
 	ended      chan struct{} // closed when the postmaster has ended
 	conn       *pgconn.PgConn
+	refusal    error // of the last attempt to open conn
+	closed     closedState
+	prober     prober
 
 	links    links // that were last written
 	revision int   // counts those writes
@@ -85,7 +88,13 @@ func (s *server) until(ctx context.Context, what string, done func() (bool, erro
 }
 
 func (s *server) untilItAnswers(ctx context.Context) error {
-	return s.until(ctx, "postgres to start", func() (bool, error) { return s.answers(ctx) })
+	return s.until(ctx, "postgres to start", func() (bool, error) {
+		ok, err := s.answers(ctx)
+		if isDamage(s.refusal) {
+			return false, s.refusal
+		}
+		return ok, err
+	})
 }
 
 // start starts a standby that lets nobody in (docs/internals/rules.md#r4). source may be "".
@@ -192,6 +201,7 @@ func (s *server) stop(ctx context.Context, limit time.Duration) {
 // kill kills all processes of the server, and waits until they have ended.
 func (s *server) kill() {
 	s.disconnect()
+	s.prober.reset()
 	dying := map[int]process{} // one that exits loses its working directory before its sockets
 	// Each round reads all of /proc. On a busy machine, that would take the processors from those who must end.
 	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
@@ -214,6 +224,8 @@ func (s *server) kill() {
 	s.surveyDue = time.Time{}
 	s.warnings.setUnreplicated("")
 	s.postmaster = nil
+	s.refusal = nil
+	s.closed = closedState{}
 	s.linked = false
 	s.open = false
 	s.sealed = false

@@ -41,7 +41,7 @@ func pinned() []setting {
 	return []setting{
 		{"fsync", "on"},
 		{"full_page_writes", "on"},
-		{"hot_standby", "on"},          // the position is read with a query
+		{"hot_standby", "on"},          // the adapter checks a replica with queries
 		{"restart_after_crash", "off"}, // it would come back as a primary
 		{"data_sync_retry", "off"},
 		{"ignore_checksum_failure", "off"},

@@ -19,11 +19,20 @@ const answerMax = 10 * time.Second
 
 // Error codes of PostgreSQL.
 const (
+	codeInvalidValue       = "22023" // also if the directory of a database lacks PG_VERSION
 	codeWrongPassword      = "28P01"
+	codeNoDatabase         = "3D000"
+	codeNoPermission       = "42501" // the superuser lacks it only for files
+	codeWrongType          = "42809" // also of a file
 	codeOutOfMemory        = "53200" // also if clients have filled the table of locks
 	codeTooManyConnections = "53300"
+	codeNotAllowed         = "55000" // as by ALLOW_CONNECTIONS false
 	codeLockNotAvailable   = "55P03"
 	codeQueryCanceled      = "57014"
+	codeCannotConnectNow   = "57P03"
+
+	classSystem   = "58"
+	classInternal = "XX"
 )
 
 func hasCode(err error, codes ...string) bool {
@@ -112,20 +121,29 @@ func execute(ctx context.Context, conn *pgconn.PgConn, sql string) ([]row, error
 	return rows, nil
 }
 
+// localConfig describes a session of the superuser.
+func (s *server) localConfig() (*pgconn.Config, error) {
+	cfg, err := sessionConfig("unix", fmt.Sprintf("%s/.s.PGSQL.%d", s.socketDir(), s.port), "postgres", "")
+	if err != nil {
+		return nil, err
+	}
+	cfg.RuntimeParams["log_statement"] = "none" // some have passwords, and most repeat twice a second
+	cfg.RuntimeParams["log_min_duration_statement"] = "-1"
+	cfg.RuntimeParams["log_min_error_statement"] = "panic"
+	return cfg, nil
+}
+
 // dial opens the superuser's session, unless it is open. It is kept, so that clients cannot take its place.
 func (s *server) dial(ctx context.Context) error {
 	if s.conn != nil {
 		return nil
 	}
-	cfg, err := sessionConfig("unix", fmt.Sprintf("%s/.s.PGSQL.%d", s.socketDir(), s.port), "postgres", "")
+	cfg, err := s.localConfig()
 	if err != nil {
 		return err
 	}
-	cfg.RuntimeParams["log_statement"] = "none" // some have passwords, and most repeat twice a second
-	cfg.RuntimeParams["log_min_duration_statement"] = "-1"
-	cfg.RuntimeParams["log_min_error_statement"] = "panic"
-	s.conn, err = connect(ctx, cfg)
-	return err
+	s.conn, s.refusal = connect(ctx, cfg)
+	return s.refusal
 }
 
 func (s *server) disconnect() {
@@ -135,14 +153,18 @@ func (s *server) disconnect() {
 	}
 }
 
-// answers reports whether the server accepts connections, which it does once its data is consistent. A server
-// that neither accepts nor refuses one is an error.
+// answers reports whether the adapter has a session. It has none, and no error, if the server is closed, damaged or
+// does not run.
 func (s *server) answers(ctx context.Context) (bool, error) {
 	if !s.isRunning() {
 		return false, nil
 	}
 	err := s.dial(ctx)
-	if isTimeout(err) || errors.Is(err, context.Canceled) {
+	if hasCode(err, codeCannotConnectNow) || isDamage(err) {
+		return false, nil
+	}
+	_, refused := errors.AsType[*pgconn.PgError](err)
+	if refused || isTimeout(err) || errors.Is(err, context.Canceled) {
 		return false, err
 	}
 	return err == nil, nil

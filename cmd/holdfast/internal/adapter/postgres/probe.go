@@ -1,0 +1,179 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/holdfast-cluster/holdfast/holder"
+)
+
+// The adapter's session goes on answering when no new one can begin, as after the files were deleted. So a probe
+// opens a new one from time to time. Each costs the server a process, and a few milliseconds.
+const (
+	probePrimaryEvery = 5 * time.Second
+	probeStandbyEvery = 20 * time.Second
+	probeAgain        = 400 * time.Millisecond // after a failure, which is at the next step
+	probeFailuresMax  = 3                      // in a row, since the adapter itself may end a session that begins
+	probeSealMax      = 500 * time.Millisecond // for which a seal waits for a probe
+)
+
+// probeSQL reads a table, and asks whether the catalog admits clients. Their password may be one of their own, so
+// the adapter cannot log in as they do.
+const probeSQL = `SELECT (SELECT count(*) FROM holdfast.token), EXISTS (
+	SELECT FROM pg_authid a, pg_database d WHERE rolname = 'app' AND datname = 'postgres'
+		AND rolcanlogin AND rolconnlimit <> 0 AND datconnlimit <> 0 AND coalesce(rolvaliduntil > now(), true)
+		AND has_database_privilege(a.oid, d.oid, 'CONNECT'))`
+
+var errAppRefused = errors.New("the role app is missing, has expired, or may not log in to the database postgres")
+
+// prober runs one probe at a time in the background, so that a slow one delays no step.
+type prober struct {
+	began    time.Time
+	cancel   context.CancelFunc
+	result   chan error // nil = no probe runs
+	err      error      // of the last probe
+	failures int        // in a row, that were all broken or all not
+}
+
+// probeConfig describes the session of a probe. As a WAL sender, it takes none of max_connections from the clients,
+// and gets in when they have used them up.
+func (s *server) probeConfig() (*pgconn.Config, error) {
+	cfg, err := s.localConfig()
+	if err == nil {
+		cfg.RuntimeParams["replication"] = "database"
+	}
+	return cfg, err
+}
+
+func probe(ctx context.Context, cfg *pgconn.Config) error {
+	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	defer cancel()
+	conn, err := connect(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	defer hangUp(conn)
+	rows, err := execute(ctx, conn, probeSQL)
+	if err != nil {
+		return errors.Join(ctx.Err(), err)
+	}
+	if len(rows) != 1 || !rows[0].isTrue(1) {
+		return errAppRefused
+	}
+	return nil
+}
+
+// isBroken reports whether a probe has failed for a reason that a restart or another copy cures. Load and locks
+// follow the clients, and all copies have the same catalog.
+func isBroken(err error) bool {
+	if err == nil || isTimeout(err) || errors.Is(err, context.Canceled) || errors.Is(err, errAppRefused) {
+		return false
+	}
+	return !hasCode(err, codeOutOfMemory, codeTooManyConnections, codeLockNotAvailable, codeNotAllowed)
+}
+
+// isDamage reports whether a server refuses a session because files are missing, unreadable or corrupt.
+func isDamage(err error) bool {
+	refusal, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
+		return false
+	}
+	return strings.HasPrefix(refusal.Code, classSystem) || strings.HasPrefix(refusal.Code, classInternal) ||
+		hasCode(err, codeNoDatabase, codeInvalidValue, codeNoPermission, codeWrongType)
+}
+
+// poll starts a probe if one is due, and returns the error of the last ones if they keep failing.
+func (p *prober) poll(cfg func() (*pgconn.Config, error), every time.Duration) error {
+	select {
+	case err := <-p.result:
+		p.result = nil
+		p.note(err)
+	default:
+	}
+	if isBroken(p.err) {
+		every = probeAgain
+	}
+	if p.result == nil && time.Since(p.began) >= every {
+		session, err := cfg()
+		if err != nil {
+			return err
+		}
+		p.start(session)
+	}
+	if p.failures < probeFailuresMax {
+		return nil
+	}
+	return p.err
+}
+
+func (p *prober) start(cfg *pgconn.Config) {
+	ctx, cancel := context.WithCancel(context.Background())
+	result := make(chan error, 1)
+	p.began = time.Now()
+	p.cancel = cancel
+	p.result = result
+	go func() {
+		defer cancel()
+		result <- probe(ctx, cfg)
+	}()
+}
+
+func (p *prober) note(err error) {
+	if hasCode(err, codeTooManyConnections) { // replicas and backups have all slots, which says nothing
+		err = nil
+	}
+	if err == nil || isBroken(err) != isBroken(p.err) {
+		p.failures = 0
+	}
+	if err != nil {
+		p.failures++
+	}
+	p.err = err
+}
+
+// reset ends the probe, and forgets all results.
+func (p *prober) reset() {
+	if p.result != nil {
+		p.cancel()
+		<-p.result
+	}
+	*p = prober{began: time.Now()}
+}
+
+// checkSessions fails the step of a primary that lets no new session begin, so that it gives the chain up. It
+// restarts such a standby, which then works again, or has no position.
+func (c *controller) checkSessions(ctx context.Context, step holder.Step) error {
+	s := c.server
+	leads := step.Role == holder.RolePrimary && c.leads != 0 && c.leads == step.Token
+	every := probePrimaryEvery
+	if !leads {
+		every = probeStandbyEvery
+		if c.promoted || s.conn == nil { // it is about to be restarted, or the step itself opens a session
+			return nil
+		}
+	}
+	err := s.prober.poll(s.probeConfig, every)
+	switch {
+	case isBroken(err) && leads:
+		return fmt.Errorf("no new session can begin: %w", err)
+	case isBroken(err):
+		c.warnings.event("restarted the server, because no new session could begin: " + err.Error())
+		return c.start(ctx, step)
+	case err != nil && leads:
+		c.warnings.condition("clients cannot log in: " + err.Error())
+	}
+	return nil
+}
+
+// refusesSessions reports whether a probe finds the server broken now.
+func (s *server) refusesSessions(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeSealMax)
+	defer cancel()
+	cfg, err := s.probeConfig()
+	return err == nil && isBroken(probe(ctx, cfg))
+}

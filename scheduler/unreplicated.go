@@ -36,8 +36,8 @@ func (p *pass) replicatesAll(c *placement.Chain) bool {
 			text: fmt.Sprintf("balance leaves the chain alone, because the primary on node %s has what is not "+
 				"replicated: %s", p.view.Owner(c.ID).Node, what),
 			value: what, limit: "nothing",
-			change: fmt.Sprintf("the primary no longer has that, or an operator gives it up (holdfast chain handover %s)",
-				c.ID),
+			change: fmt.Sprintf("the primary no longer has that, or an operator gives it up "+
+				"(holdfast chain handover %s)", c.ID),
 		}
 	})
 }

@@ -195,7 +195,8 @@ func (s *server) senders(ctx context.Context) ([]sender, error) {
 	}
 	var senders []sender
 	for _, r := range rows {
-		senders = append(senders, sender{login: r[0], from: r.number(1), fills: time.Duration(r.number(2)) * time.Second})
+		fills := time.Duration(r.number(2)) * time.Second
+		senders = append(senders, sender{login: r[0], from: r.number(1), fills: fills})
 	}
 	return senders, nil
 }

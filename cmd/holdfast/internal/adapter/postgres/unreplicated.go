@@ -32,8 +32,8 @@ func (s *server) survey(ctx context.Context) {
 		return
 	}
 	// A session sees only the tables of its own database. Of the others, the files tell enough.
-	rows, err := s.query(ctx, `WITH unlogged AS (
-			SELECT datname FROM pg_database WHERE oid::text = ANY(`+literal("{"+strings.Join(suspects.databases, ",")+"}")+`))
+	oids := literal("{" + strings.Join(suspects.databases, ",") + "}")
+	rows, err := s.query(ctx, `WITH unlogged AS (SELECT datname FROM pg_database WHERE oid::text = ANY(`+oids+`))
 		SELECT slot_type || ' slot', slot_name::text FROM pg_replication_slots
 			WHERE NOT temporary AND slot_name <> '`+walSlot+`'
 		UNION ALL SELECT 'tablespace', spcname FROM pg_tablespace WHERE spcname NOT IN ('pg_default', 'pg_global')
@@ -61,11 +61,13 @@ func (s *server) suspects() suspects {
 		found, _ := fs.Glob(data, pattern) // only a bad pattern is an error
 		return found
 	}
+	isForeign := func(slot string) bool { return path.Base(slot) != walSlot }
 	x := suspects{
-		slots:       slices.ContainsFunc(find("pg_replslot/*"), func(dir string) bool { return path.Base(dir) != walSlot }),
+		slots:       slices.ContainsFunc(find("pg_replslot/*"), isForeign),
 		tablespaces: len(find("pg_tblspc/*")) > 0,
 	}
-	for _, fork := range append(find("base/*/*_init"), find("pg_tblspc/*/*/*/*_init")...) { // only unlogged ones have it
+	// Only an unlogged relation has a fork with this name.
+	for _, fork := range append(find("base/*/*_init"), find("pg_tblspc/*/*/*/*_init")...) {
 		x.databases = append(x.databases, path.Base(path.Dir(fork)))
 	}
 	x.databases = slices.Compact(x.databases)

@@ -351,7 +351,7 @@ replicas-retries: build ioredis ## run the manual's code for clients through FAU
 
 # Debian's Redis is older than 7.2, which has changed WAIT.
 replicas-new-redis: build ioredis ## the same, only with a current Redis from conda-forge (root)
-ifeq ($(CI)$(wildcard $(NEW_REDIS))$(shell command -v micromamba),)
+ifeq ($(wildcard $(NEW_REDIS))$(shell command -v micromamba),)
 	@echo "replicas-new-redis: skipped, because micromamba is missing, which installs Redis $(NEW_REDIS_VERSION)"
 else
 	[ -x $(NEW_REDIS) ] || micromamba create -q -y -p $(NEW_REDIS_DIR) -c conda-forge redis-server=$(NEW_REDIS_VERSION)

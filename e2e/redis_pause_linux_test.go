@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -104,7 +105,7 @@ func TestRedisPause(t *testing.T) {
 	}
 	paused.signal(syscall.SIGCONT, ofAgent, ofSupervisor)
 	f.eventually(time.Minute, "the adapter and all its servers are killed", func() error {
-		if stale.confirms(fmt.Sprint(time.Now().UnixNano()), 100*time.Millisecond) {
+		if stale.confirms(strconv.FormatInt(time.Now().UnixNano(), 10), 100*time.Millisecond) {
 			t.Fatal("two primaries confirm writes")
 		}
 		if slices.ContainsFunc(slices.Concat(paused[ofAdapter], paused[ofServers]), isAlive) {

@@ -43,7 +43,7 @@ func Main(dataDir, command string) error {
 	}
 	watch := pauses.NewWatch(awake.Clock(), pauses.GraceMax)
 	if os.Getenv(adapterVariable) != "" {
-		os.Unsetenv(adapterVariable)
+		_ = os.Unsetenv(adapterVariable) // it fails only on Windows
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		go watch.Run(ctx)

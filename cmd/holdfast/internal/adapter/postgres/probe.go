@@ -29,7 +29,8 @@ const probeSQL = `SELECT (SELECT count(*) FROM holdfast.token), EXISTS (
 		AND rolcanlogin AND rolconnlimit <> 0 AND datconnlimit <> 0 AND coalesce(rolvaliduntil > now(), true)
 		AND has_database_privilege(a.oid, d.oid, 'CONNECT'))`
 
-var errAppRefused = errors.New("the role app is missing, has expired, or may not log in to the database postgres")
+var errAppRefused = errors.New(
+	"the role app is missing, has expired, or may not log in to the database postgres, as with CONNECTION LIMIT 0")
 
 // prober runs one probe at a time in the background, so that a slow one delays no step.
 type prober struct {

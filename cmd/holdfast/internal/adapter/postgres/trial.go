@@ -127,24 +127,22 @@ func (t *trial) logIn(ctx context.Context, ended <-chan struct{}) error {
 		return err
 	}
 	hangUp(client)
-	return t.checkTimeouts(ctx, admin)
+	return checkTimeouts(ctx, admin)
 }
 
 // checkTimeouts fails if a replica would be disconnected before it can answer. That happens to those who mean
 // seconds, and leave the unit out.
-func (t *trial) checkTimeouts(ctx context.Context, admin *pgconn.PgConn) error {
+func checkTimeouts(ctx context.Context, admin *pgconn.PgConn) error {
+	const leastMS = 100
 	rows, err := execute(ctx, admin, `SELECT name, setting FROM pg_settings
 		WHERE name IN ('wal_sender_timeout', 'wal_receiver_timeout') AND setting <> '0'`)
 	if err != nil {
 		return err
 	}
 	for _, r := range rows {
-		leastMS := uint64(2) // a server asks for a sign of life after half of the time
-		if r[0] == "wal_receiver_timeout" && t.version.major < 16 {
-			leastMS = 100 // it looks only so often
-		}
 		if r.number(1) < leastMS {
-			return fmt.Errorf("%s is %s ms, so %w: write it with a unit, such as 5s", r[0], r[1], adapter.ErrNoReplicas)
+			return fmt.Errorf("%s is %s ms, so %w: write at least %d ms with a unit, such as 5s",
+				r[0], r[1], adapter.ErrNoReplicas, leastMS)
 		}
 	}
 	return nil

@@ -16,7 +16,8 @@ func TestSettingsAreTried(t *testing.T) {
 	for settings, want := range map[string]string{
 		"shared_preload_libraries = missing":  `"missing"`,
 		"session_preload_libraries = missing": `"missing"`,
-		"wal_sender_timeout = 1":              "with a unit",
+		"wal_sender_timeout = 5":              "with a unit",
+		"wal_receiver_timeout = 99":           "with a unit",
 		"ssl = on":                            "server.crt",
 		"max_connections = 3":                 "reserved_connections",
 		"max_connections = 4":                 "slots are reserved",

@@ -118,6 +118,10 @@ func readSettings(path string) (settings, error) {
 				path, i+1, adapter.ErrNoReplicas)
 		}
 	}
+	if s.maxClients == 1 {
+		return s, fmt.Errorf("%s: maxclients 1 leaves no connection for a client: "+
+			"the adapter takes one, and so does each replica", path)
+	}
 	return s, noReplicas
 }
 

@@ -14,6 +14,7 @@ func TestSettingsAreTried(t *testing.T) {
 	n := &node{t: t, name: "a", root: t.TempDir()}
 	for settings, want := range map[string]string{
 		"maxmemory 100": "it is in bytes",
+		"maxclients 1":  "no connection for a client",
 		"maxmemory 100kb\nmaxmemory-policy allkeys-lru": "exceeds maxmemory",
 		"client-output-buffer-limit normal 1 1 0":       "no room for an answer",
 		"tls-cluster yes": "TLS",
@@ -23,8 +24,8 @@ func TestSettingsAreTried(t *testing.T) {
 			t.Errorf("%q: got %v, want an error with %q", settings, err, want)
 		}
 	}
-	harmless := "maxmemory 100\nmaxmemory 4mb\nmaxclients 1\nloglevel warning\nrepl-diskless-sync-delay 60\n" +
-		"user default off " + clientRules + " -@write"
+	harmless := "maxmemory 100\nmaxmemory 4mb\nmaxclients 1\nmaxclients 2\nloglevel warning\n" +
+		"repl-diskless-sync-delay 60\nuser default off " + clientRules + " -@write"
 	if _, err := n.tryOpen(harmless, nil); err != nil {
 		t.Error(err)
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -27,8 +28,7 @@ func unreplicatedWarnings(now, end *placement.View, chains []placement.ChainID, 
 				"balance leaves chain %s alone, because its primary on node %s has what is not replicated: %s",
 				id, o.Node, what))
 		default:
-			all = append(all, fmt.Sprintf(
-				"chain %s loses its primary on node %s, and with it what is not replicated: %s", id, o.Node, what))
+			all = append(all, fmt.Sprintf(status.LossFormat, id, o.Node, what))
 		}
 	}
 	all = append(all, staying...)

@@ -51,6 +51,22 @@ func TestHealthOfCopies(t *testing.T) {
 	}
 }
 
+// The status and can-stop say that a primary takes with it what is not replicated. Its node may still stop.
+func TestUnreplicatedIsAnnounced(t *testing.T) {
+	f := newReplicated(t, 3, 1)
+	f.said["m1"].Vitals.Warning = "not replicated: unlogged table cache; something else"
+	for node, want := range map[string][]string{
+		"m1": {"chain db loses its primary on node m1, and with it what is not replicated: unlogged table cache"},
+		"m2": nil,
+	} {
+		got := into[api.CanStop](t, ask(t, f, "GET", "/v1/nodes/"+node+"/can-stop", ""), http.StatusOK)
+		if !got.OK || !slices.Equal(got.Notes, want) {
+			t.Errorf("%s: can-stop answers %+v, want yes and the notes %q", node, got, want)
+		}
+	}
+	f.says(ask(t, f, "GET", "/v1/status", "").Body.String(), "SET LOGGED")
+}
+
 // R7: after a power cut, the preview of a grant names the newest data on disk.
 func TestPreviewShowsUnproven(t *testing.T) {
 	const path = "/v1/chains/db/grant"

@@ -1,6 +1,11 @@
 package findings
 
-import "github.com/holdfast-cluster/holdfast/api"
+import (
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
+)
 
 // databases finds the trouble that adapters report about their servers.
 func (r *report) databases() {
@@ -14,5 +19,14 @@ func (r *report) databases() {
 	r.affected(&s.Busy, api.SeverityWarning, "database-busy", "has a busy server", "have a busy server",
 		"Wait, or end the command on "+on(&s.Busy)+". A hand-over kills a primary that is still busy.")
 	r.affected(&s.Warned, api.SeverityWarning, "adapter-warning", "has a warning from its adapter",
-		"have a warning from their adapter", "Read the adapter's log on "+on(&s.Warned)+".")
+		"have a warning from their adapter", warningAdvice(&s.Warned))
+}
+
+// warningAdvice says what to do about the warning that the finding quotes.
+func warningAdvice(warned *api.Affected) string {
+	if strings.Contains(warned.Why, " warns: "+unreplicated.Prefix) {
+		return "A hand-over or failover loses what is not replicated. " +
+			"Drop it, or change an unlogged table with ALTER TABLE and SET LOGGED."
+	}
+	return "Read the adapter's log on " + list(warned.Nodes, "and") + "."
 }

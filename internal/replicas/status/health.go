@@ -7,12 +7,16 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // busyLong is how long a server may be busy before the status reports it.
 const busyLong = 10 * time.Second
+
+// LossFormat takes a chain, the node of its primary, and what only that primary has.
+const LossFormat = "chain %s loses its primary on node %s, and with it what is not replicated: %s"
 
 // The functions named why… return a clause that continues the name of a node, or "" if all is well.
 
@@ -58,6 +62,18 @@ func whyWarned(s *placement.Standing) string {
 		return ""
 	}
 	return "warns: " + strings.TrimSuffix(s.Vitals.Warning, ".")
+}
+
+// UnreplicatedLoss says what the chain loses when it gets another primary, or returns "".
+func (c *Chain) UnreplicatedLoss() string {
+	if c.owner == nil || c.owner.Vacant() {
+		return ""
+	}
+	what := unreplicated.In(c.known.Standings)(c.ID, c.owner.Node)
+	if what == "" {
+		return ""
+	}
+	return fmt.Sprintf(LossFormat, c.ID, c.owner.Node, what)
 }
 
 // whyUnwell returns all that is wrong with the server of a copy, or with its volume.

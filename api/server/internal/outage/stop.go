@@ -60,6 +60,9 @@ func (s *Stop) Notes(play PlayPools) (notes []string, _ error) {
 			const text = "chain %s has acks 0: unless its primary hands over first, its last writes may be lost"
 			notes = append(notes, fmt.Sprintf(text, c.ID))
 		}
+		if loss := c.UnreplicatedLoss(); loss != "" && slices.Contains(s.Nodes, s.View.Owner(c.ID).Node) {
+			notes = append(notes, loss)
+		}
 	}
 	pools, err := s.poolNotes(play)
 	notes = append(notes, pools...)

@@ -28,7 +28,8 @@ const inventory = `SELECT format('%s %s %s', oid::regclass, relowner::regrole, r
 	UNION SELECT line FROM audit.log
 	ORDER BY 1`
 
-// TestRestoreWithExtensions runs the manual's commands on a tenant with extensions, schemas, roles and grants.
+// TestRestoreWithExtensions runs the manual's commands on a tenant with extensions, schemas, roles, grants and a
+// second database.
 // For a major upgrade, set HOLDFAST_NEXT_POSTGRES to the directory with the programs of a newer version.
 func TestRestoreWithExtensions(t *testing.T) {
 	t.Parallel()
@@ -46,7 +47,8 @@ func TestRestoreWithExtensions(t *testing.T) {
 	run := func(n *node, title string) {
 		t.Helper()
 		path := "PATH=" + c.env["POSTGRES_BIN"] + ":/usr/bin:/bin"
-		shell(t, dir, block(t, title), path, "host="+n.host, "port="+n.port(), "PGPASSWORD="+n.password)
+		shell(t, dir, block(t, title), path, "host="+n.host, "port="+n.port(), "PGPASSWORD="+n.password,
+			"db=second")
 	}
 	old.admin(furnishing)
 	old.client(`CREATE TABLE tools.users (name tools.citext PRIMARY KEY, hash bytea DEFAULT digest('x', 'sha1'));
@@ -66,8 +68,17 @@ func TestRestoreWithExtensions(t *testing.T) {
 		ALTER DATABASE postgres SET work_mem = '5MB'; ALTER ROLE app IN DATABASE postgres SET lock_timeout = '1h'`)
 	old.client(`GRANT SELECT ON kept TO auditor; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO auditor;
 		ALTER ROLE app SET search_path = public, tools; ALTER ROLE app PASSWORD 'mine'`)
+	const psql = "psql -h @holdfast-$host -p $port -U postgres -XAt second -c "
+	inSecond := func(n *node, script string) {
+		t.Helper()
+		shell(t, dir, psql+script, "host="+n.host, "port="+n.port())
+	}
+	old.admin("CREATE DATABASE second OWNER auditor")
+	inSecond(old, `"CREATE TABLE more AS SELECT 'precious'"`)
 	run(old, "Dump everything")
+	run(old, "Dump another database")
 	run(c, "Load everything")
+	run(c, "Load another database")
 	c.serve(d)
 	c.handOver(d)
 	plain := strings.NewReplacer("Dxtm/", "Dxt/") // version 17 has added the privilege MAINTAIN
@@ -75,6 +86,7 @@ func TestRestoreWithExtensions(t *testing.T) {
 	if want := plain.Replace(old.admin(inventory)); got != want {
 		t.Errorf("the new tenant has\n%s\nwant\n%s", got, want)
 	}
+	inSecond(d, `"TABLE more" | grep -x precious`)
 	d.password = "mine"
 	d.want(user, "Annmine20")
 }

@@ -210,7 +210,7 @@ func (s *server) lockOut(ctx context.Context) error {
 
 // carryOut gives the copy its role. Clients are locked out already, unless the step has Serve.
 func (c *controller) carryOut(ctx context.Context, s holder.Step) (holder.CopyState, error) {
-	isUp := c.server.isRunning() && exists(c.server.data)
+	isUp := c.server.isRunning() && c.server.missingFile() == ""
 	isRefilled := c.server.postmaster == nil && c.job.isRunning()
 	if !isUp && !isRefilled {
 		if err := c.start(ctx, s); err != nil {
@@ -268,6 +268,10 @@ func (c *controller) start(ctx context.Context, s holder.Step) error {
 		}
 	}
 	if c.server.lacksData() {
+		return nil
+	}
+	if name := c.server.missingFile(); name != "" {
+		c.warnings.condition("the data lacks " + name + ", so the copy has no position until it is copied anew")
 		return nil
 	}
 	return c.server.start(ctx, "")

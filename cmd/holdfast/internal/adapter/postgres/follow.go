@@ -114,7 +114,7 @@ func (c *controller) catchUp(ctx context.Context, step holder.Step) error {
 	if err != nil {
 		return err
 	}
-	if at != nil {
+	if at != nil && !s.isGarbled() {
 		h, _, err := readHistory(s.data)
 		if err != nil {
 			return err
@@ -133,7 +133,7 @@ func (c *controller) catchUp(ctx context.Context, step holder.Step) error {
 			c.log.Warn("cannot rewind", "error", err)
 		}
 	}
-	if !s.isRunning() && !s.lacksData() {
+	if !s.isRunning() && s.missingFile() == "" {
 		if err := s.start(ctx, ""); err != nil {
 			return err
 		}

@@ -83,16 +83,17 @@ func readHistory(data string) (h history, file string, err error) {
 }
 
 // signHistory adds the token to the timeline that has just begun. No replica may have connected yet.
-func signHistory(data string, token placement.Token) error {
+func signHistory(data string, token placement.Token) (historyFile, error) {
 	h, file, err := readHistory(data)
 	if err != nil {
-		return err
+		return historyFile{}, err
 	}
 	if file == "" {
-		return errors.New("the promotion has left no timeline history")
+		return historyFile{}, errors.New("the promotion has left no timeline history")
 	}
+	text := fmt.Sprintf("%s%s%d\n", h, signature, token)
 	// The name of the temporary file must not end like a history, which other copies would take for one.
-	return replaceFile(file, fmt.Sprintf("%s%s%d\n", h, signature, token), true)
+	return historyFile{file, history(text)}, replaceFile(file, text, true)
 }
 
 // forgetTimeline removes the timeline of a history file. Its first segment only repeats the end of the one before.

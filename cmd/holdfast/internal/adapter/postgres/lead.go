@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -47,7 +48,11 @@ func (c *controller) promote(ctx context.Context, step holder.Step) error {
 	if err := s.endRecovery(ctx, at.Offset); err != nil {
 		return err
 	}
-	if err := signHistory(s.data, step.Token); err != nil {
+	s.signed, err = signHistory(s.data, step.Token)
+	if err != nil {
+		return err
+	}
+	if err := removeDurably(filepath.Join(s.data, garbledFile)); err != nil { // an operator has granted the chain
 		return err
 	}
 	if err := s.writeToken(ctx, step.Token); err != nil {
@@ -97,6 +102,9 @@ func (c *controller) lead(ctx context.Context, step holder.Step) (holder.CopySta
 	s := c.server
 	if s.isPaused() {
 		return holder.CopyState{}, errPaused
+	}
+	if err := s.keepHistory(); err != nil {
+		return holder.CopyState{}, err
 	}
 	if !c.settled {
 		c.settle(ctx)

@@ -51,6 +51,9 @@ func (c *controller) report(role holder.Role, at *placement.Position) (holder.Co
 	case h != "" && !h.isSigned() && !exists(c.server.file(promotingFile)):
 		c.warnings.event("the server was promoted by hand: the copy has no position until it is copied anew")
 		state.Unproven = at
+	case c.server.isGarbled():
+		c.warnings.event("the replica has got WAL that it cannot replay: it has no position until it is copied anew")
+		state.Unproven = at
 	case at.Token != 0 && !h.has(at.Token):
 		c.warnings.condition("the table holdfast.token was changed by hand: the copy has no position while it is wrong")
 	default:
@@ -155,11 +158,12 @@ func (s *server) finishReplay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !h.isUnreached(end) {
-		s.sealed = true
-		return nil
+	if h.isUnreached(end) {
+		return s.restartWithout(ctx, file)
 	}
-	return s.restartWithout(ctx, file)
+	err = s.checkReceived(ctx, end, h.timelines(file))
+	s.sealed = err == nil
+	return err
 }
 
 // finishClosed is finishReplay for a closed standby that has replayed all.

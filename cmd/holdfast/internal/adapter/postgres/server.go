@@ -45,6 +45,7 @@ type server struct {
 	sealed   bool  // it has no source, and has replayed all that it has
 
 	// These are for a primary.
+	signed    historyFile
 	retention retention
 	surveyDue time.Time
 }

@@ -93,6 +93,21 @@ func (r *walReader) end(ctx context.Context, last walEnd) (walEnd, error) {
 	return last, ctx.Err()
 }
 
+// neededFor returns the LSN up to which the WAL must be there to tell whether the record at an LSN is valid. If less
+// has arrived, the record may only be unfinished.
+func (r *walReader) neededFor(lsn uint64) (uint64, error) {
+	defer r.close()
+	r.at = lsn
+	next, err := r.record(0)
+	switch {
+	case err == nil:
+		return next.lsn, nil
+	case errors.Is(err, errEndOfWAL), errors.Is(err, errOverwritten):
+		return r.at + roundUp(pageHeaderLen, r.multiple) + longHeaderExtra + recordHeaderLen, nil
+	}
+	return 0, err
+}
+
 // record reads the record that follows the one at an LSN.
 func (r *walReader) record(previous uint64) (walEnd, error) {
 	if err := r.load(); err != nil {

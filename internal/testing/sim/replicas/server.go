@@ -80,11 +80,12 @@ func (s *server) stop() {
 	s.bound = ""
 }
 
-// bind gives the server a port, unless another one holds it. Without a label, it finds a free one.
+// bind gives the server a port, unless another one holds it. Without a label, it finds a free one. A server that
+// has a port goes on with that, as real ones do until they restart.
 func (s *server) bind(port string) bool {
 	holds := func(x *server) bool { return x != s && x.bound == port }
 	if port != "" && slices.ContainsFunc(s.node.servers, holds) {
-		return false
+		return s.bound != ""
 	}
 	s.bound = port
 	return true

@@ -119,3 +119,17 @@ func TestSeedRepeats(t *testing.T) {
 		t.Errorf("two runs have logs of %d and %d lines that differ", len(a.Log()), len(b.Log()))
 	}
 }
+
+// Two running servers whose chains have swapped their port labels must go on. A stopped one cannot start.
+func TestSimSwappedPorts(t *testing.T) {
+	n := new(node)
+	a, b := &server{node: n, bound: "6401"}, &server{node: n, bound: "6402"}
+	n.servers = []*server{a, b}
+	if !a.bind("6402") || !b.bind("6401") {
+		t.Error("a running server fails")
+	}
+	a.stop()
+	if a.bind("6402") {
+		t.Error("a server has started at a port that is in use")
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -32,6 +33,20 @@ func (t *tx) storePool(p *placement.Pool) {
 	t.changed(Change{Revision: t.nextRevision(), Kind: ChangePool, ID: string(p.ID), Pool: p.ID})
 }
 
+// checkPoolGeneration refuses a write that requires another generation of the pool. 0 requires none.
+func (t *tx) checkPoolGeneration(id placement.PoolID, want placement.Generation) Result {
+	switch p := t.pool(id); {
+	case want == 0:
+	case t.level < feature.Steady:
+		return t.tooEarly("a conditional change of a pool")
+	case p == nil:
+		return refuse(placement.StaleGeneration, "pool %.80s does not exist, and so is not at generation %d", id, want)
+	case p.Generation != want:
+		return refuse(placement.StaleGeneration, "pool %s is at generation %d, not %d; read it again", id, p.Generation, want)
+	}
+	return Result{}
+}
+
 func (t *tx) putPool(b *PutPool) Result {
 	if t.level < placement.PoolsLevel {
 		return t.tooEarly("pool")
@@ -45,6 +60,9 @@ func (t *tx) putPool(b *PutPool) Result {
 	}
 	if err := p.Check(); err != nil {
 		return refuse(placement.Invalid, "%v", err)
+	}
+	if r := t.checkPoolGeneration(p.ID, b.IfGeneration); !r.OK() {
+		return r
 	}
 	switch old := t.pool(p.ID); {
 	case old == nil:
@@ -111,8 +129,9 @@ func (t *tx) deletePool(b *DeletePool) Result {
 		return t.tooEarly("pool")
 	case old == nil:
 		return refuse(placement.UnknownPool, "pool %.80s does not exist", b.Pool)
-	case old.Deleted:
-		return Result{}
+	}
+	if r := t.checkPoolGeneration(b.Pool, b.IfGeneration); !r.OK() || old.Deleted {
+		return r
 	}
 	p := *old
 	p.Deleted, p.Brake, p.Generation = true, placement.Brake{}, placement.Generation(t.rev+1)

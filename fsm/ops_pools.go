@@ -21,11 +21,14 @@ type PutPool struct {
 	CreateOnly bool              `cbor:"6,keyasint,omitempty"`
 	// Settings is nil if they stay as they are; see [PutPool.WithSettings].
 	Settings *poolSettingsRecord `cbor:"7,keyasint,omitempty"`
+	// IfGeneration is the generation that the pool must have; 0 = any, or no pool. It needs level 13.
+	IfGeneration placement.Generation `cbor:"8,keyasint,omitempty"`
 }
 
 // DeletePool deletes a pool and its chains, and stops its workers.
 type DeletePool struct {
-	Pool placement.PoolID `cbor:"1,keyasint"`
+	Pool         placement.PoolID     `cbor:"1,keyasint"`
+	IfGeneration placement.Generation `cbor:"2,keyasint,omitempty"` // as in [PutPool]
 }
 
 // JoinPool begins a session, unless the process has one. The result has its id as Incarnation.

@@ -11,7 +11,8 @@ import (
 func poolPath(id string) string { return "/v1/pools/" + segment(id) }
 
 // PutPool creates a pool, or changes its ChainsMax and Settings. With [CreateOnly], it fails if the
-// pool exists.
+// pool exists. To keep what others change meanwhile, pass the ETag of [Client.Pool] (see [WithMeta]) to
+// [IfGeneration], and start again after [api.StaleGeneration]. Below feature level 13, a pool has no ETag.
 func (c *Client) PutPool(ctx context.Context, id string, put api.PoolPut, opts ...CallOption) (*api.Pool, error) {
 	return get[api.Pool](ctx, c, newCall(http.MethodPut, poolPath(id), opts).with(put))
 }

@@ -20,7 +20,7 @@ type guard struct {
 // noGeneration is a generation that nothing has.
 const noGeneration = placement.Generation(math.MaxInt64)
 
-// guardedWrite is a write to a chain or to the configuration.
+// guardedWrite is a write to a chain, a pool or the configuration.
 type guardedWrite struct {
 	target  func(*fsm.View) resource
 	creates bool // it can create its target
@@ -53,13 +53,11 @@ func (s *Server) writeIf(ctx context.Context, w guardedWrite) (fsm.Result, error
 	if g, ok := x.conditions.asGuard(w.creates); ok {
 		return w.submit(x.request, g)
 	}
-	turn := s.turns[crc32.ChecksumIEEE([]byte(x.r.URL.Path))%uint32(len(s.turns))]
-	select {
-	case turn <- struct{}{}:
-		defer func() { <-turn }()
-	case <-ctx.Done():
-		return fsm.Result{}, ctx.Err()
+	release, err := s.turns.take(ctx, x.r.URL.Path)
+	if err != nil {
+		return fsm.Result{}, err
 	}
+	defer release()
 	for try, req := 1, x.request; ; try++ {
 		v, err := s.readLatest(ctx)
 		if err != nil {
@@ -92,7 +90,7 @@ func (s *Server) readLatest(ctx context.Context) (*fsm.View, error) {
 	return v, err
 }
 
-// turns keep the writes that writeIf evaluates from overtaking each other, which would repeat them
+// turns keep writes that first read the state from overtaking each other, which would repeat them
 // again and again. Writes to one path share a channel of size 1.
 type turns [64]chan struct{}
 
@@ -101,4 +99,15 @@ func newTurns() (t turns) {
 		t[i] = make(chan struct{}, 1)
 	}
 	return t
+}
+
+// take waits until no other write to path has its turn.
+func (t *turns) take(ctx context.Context, path string) (release func(), err error) {
+	turn := t[crc32.ChecksumIEEE([]byte(path))%uint32(len(t))]
+	select {
+	case turn <- struct{}{}:
+		return func() { <-turn }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }

@@ -56,7 +56,7 @@ type resource struct {
 	name       string // in messages
 	exists     bool
 	tag        string               // the ETag without quotes; "": it has none
-	generation placement.Generation // of a chain or the configuration
+	generation placement.Generation // of a chain, a pool or the configuration
 	stale      api.Code             // of a condition that does not hold
 }
 
@@ -113,7 +113,7 @@ func (x *exchange) readConditions() (p *api.Problem) {
 
 // tagged reports whether the resource of a route has an ETag. Its handler then evaluates the conditions.
 func (r *route) tagged() bool {
-	return r.path == "/v1/chains/{id}" || r.path == contentPath || r.path == "/v1/config"
+	return r.path == "/v1/chains/{id}" || r.path == contentPath || r.path == "/v1/config" || r.path == poolPath
 }
 
 func (c conditions) given() bool { return c.match.given || c.noneMatch.given }

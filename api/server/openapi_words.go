@@ -64,6 +64,7 @@ func generationTag() []openapi.Value {
 func (r *route) conditionHeaders() []openapi.Value {
 	out := []openapi.Value{header("If-Match", "fail with 412 unless the resource has one of these ETags; *: unless it exists")}
 	switch {
+	case r.path == poolPath: // only its PUT takes If-None-Match, and only *
 	case r.method != http.MethodGet:
 		return append(out, header("If-None-Match", "fail with 412 if the resource has one of these ETags; *: if it exists, for a chain with 409"))
 	case slices.Contains(r.doc.statuses, http.StatusNotModified):

@@ -14,7 +14,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// patchesMax is how often a PATCH is repeated because of concurrent changes.
+// patchesMax is how often a PATCH is repeated because of concurrent changes. Patches take turns, so
+// those are other writes.
 const patchesMax = 5
 
 // configChange names the body of a change in the OpenAPI document. Unlike an answer, it may lack keys.
@@ -96,6 +97,11 @@ func (s *Server) putConfig(ctx context.Context, _ *WriteParams) (*api.Config, er
 // earlier one is remembered.
 func (s *Server) patchConfig(ctx context.Context, _ *WriteParams) (*api.Config, error) {
 	x := exchangeOf(ctx)
+	release, err := s.turns.take(ctx, x.r.URL.Path)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	for try := 0; ; try++ {
 		v, err := s.readLatest(ctx)
 		if err != nil {

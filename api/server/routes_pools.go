@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/openapi"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/text/condition"
 	"github.com/holdfast-cluster/holdfast/internal/text/specs"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -52,22 +53,27 @@ type poolPut struct {
 	Brake   any `json:"brake"`
 }
 
+const poolPath = "/v1/pools/{pool}"
+
 func (s *Server) addPoolRoutes() {
-	const path = "/v1/pools/{pool}"
+	tag := header("ETag", `from feature level 13 on: the generation in quotes, such as "7", for If-Match`)
 	handle(s, route{method: http.MethodGet, path: "/v1/pools", id: "list-pools", summary: "List pools", kind: read}, s.getPools)
-	handle(s, route{method: http.MethodGet, path: path, id: "get-pool", summary: "Show a pool", kind: read}, s.getPool)
 	handle(s, route{
-		method: http.MethodPut, path: path, id: "put-pool", summary: "Create a pool, or change its settings",
+		method: http.MethodGet, path: poolPath, id: "get-pool", summary: "Show a pool",
+		kind: read, doc: routeDoc{gives: []openapi.Value{tag}},
+	}, s.getPool)
+	handle(s, route{
+		method: http.MethodPut, path: poolPath, id: "put-pool", summary: "Create a pool, or change its settings",
 		kind: write, body: poolPut{}, doc: routeDoc{
 			text: "If the pool exists, slots, on_demand and on_silence must be as they are. " +
 				"The body may be the answer of a GET.",
 			statuses: []int{http.StatusOK, http.StatusCreated},
 			takes:    []openapi.Value{header("If-None-Match", "*: fail with 409 if the pool exists")},
-			gives:    []openapi.Value{header("Location", "with 201: the new pool, relative to the request")},
+			gives:    []openapi.Value{header("Location", "with 201: the new pool, relative to the request"), tag},
 		},
 	}, s.putPool)
 	handle(s, route{
-		method: http.MethodDelete, path: path, id: "delete-pool", summary: "Delete a pool and its chains, and stop its workers",
+		method: http.MethodDelete, path: poolPath, id: "delete-pool", summary: "Delete a pool and its chains, and stop its workers",
 		kind: write, body: api.Act{}, doc: routeDoc{text: "Its name is taken until its workers have given back all chains."},
 	}, s.deletePool)
 	s.addPoolWorkerRoutes()
@@ -136,7 +142,46 @@ func (s *Server) getPool(ctx context.Context, in *poolRead) (*api.Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	return new(s.renderPool(v, p)), nil
+	x := exchangeOf(ctx)
+	if failed := x.conditions.checkMatch(poolResource(v, p.ID)); failed != nil {
+		return nil, failed
+	}
+	return s.showPool(x, v, p), nil
+}
+
+// showPool returns a pool as an answer, and sets its ETag.
+func (s *Server) showPool(x *exchange, v *fsm.View, p *placement.Pool) *api.Pool {
+	if r := poolResource(v, p.ID); r.tag != "" {
+		x.w.Header().Set("ETag", r.etag())
+	}
+	return new(s.renderPool(v, p))
+}
+
+// poolResource describes a pool. It has an ETag only if the state machine can check one, so that clients
+// can tell from a read whether a conditional write is possible.
+func poolResource(v *fsm.View, id placement.PoolID) resource {
+	name := "pool " + string(id)
+	switch p := v.Pool(id); {
+	case p == nil:
+		return resource{name: name, stale: api.StaleGeneration}
+	case v.FeatureLevel < feature.Steady:
+		return untagged(name)
+	default:
+		return generationResource(name, p.Generation)
+	}
+}
+
+// writePool commits w if the request's If-Match holds. The result may be a refusal.
+func (s *Server) writePool(ctx context.Context, w guardedWrite) (fsm.Result, error) {
+	x := exchangeOf(ctx)
+	match := x.conditions.match
+	if !match.given || match.star && !w.creates { // without a pool, the write fails anyway
+		return w.submit(x.request, guard{absent: x.conditions.noneMatch.star})
+	}
+	if err := s.awaitLevel(ctx, feature.Steady, "If-Match for a pool"); err != nil {
+		return fsm.Result{}, err
+	}
+	return s.writeIf(ctx, w)
 }
 
 func (s *Server) putPool(ctx context.Context, in *poolWrite) (*api.Pool, error) {
@@ -157,17 +202,21 @@ func (s *Server) putPool(ctx context.Context, in *poolWrite) (*api.Pool, error) 
 	if err != nil {
 		return nil, err
 	}
-	if x.conditions.match.given { // only * gets here, and it could not be checked together with the write
-		return nil, api.InvalidField("If-Match", "If-Match: a pool has no ETag: leave the header out")
-	}
-	op.CreateOnly = x.conditions.noneMatch.star
 	if err := s.awaitLevel(ctx, placement.PoolsLevel, "a pool"); err != nil {
 		return nil, err
 	}
 	if op, err = s.withSettings(ctx, op, &body.PoolPut); err != nil {
 		return nil, err
 	}
-	r, err := s.submit(ctx, reason, x.request, op)
+	r, err := s.writePool(ctx, guardedWrite{
+		target:  func(v *fsm.View) resource { return poolResource(v, id) },
+		creates: true,
+		submit: func(req fsm.Request, g guard) (fsm.Result, error) {
+			op.IfGeneration = g.generation
+			op.CreateOnly = g.absent
+			return s.submit(ctx, reason, req, op)
+		},
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +236,7 @@ func (s *Server) putPool(ctx context.Context, in *poolWrite) (*api.Pool, error) 
 		x.status = http.StatusCreated
 		x.w.Header().Set("Location", relativeTo(x.r, "/v1/pools/"+string(id)))
 	}
-	return new(s.renderPool(v, p)), nil
+	return s.showPool(x, v, p), nil
 }
 
 // readPool converts the settings of a pool. In the state, 0 means "not set", so an explicit 0 is refused.
@@ -240,7 +289,28 @@ func (s *Server) deletePool(ctx context.Context, in *poolWrite) (*api.Done, erro
 	if err := s.requireLevel(placement.PoolsLevel, "a pool"); err != nil {
 		return nil, err
 	}
-	return s.act(&fsm.DeletePool{Pool: id})(ctx, &in.WriteParams)
+	x := exchangeOf(ctx)
+	var body api.Act
+	if err := x.decode(&body, true); err != nil {
+		return nil, err
+	}
+	reason, err := x.reasonOf(body.Reason)
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.writePool(ctx, guardedWrite{
+		target: func(v *fsm.View) resource { return poolResource(v, id) },
+		submit: func(req fsm.Request, g guard) (fsm.Result, error) {
+			return s.submit(ctx, reason, req, &fsm.DeletePool{Pool: id, IfGeneration: g.generation})
+		},
+	})
+	if err == nil {
+		err = refused(r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &api.Done{Revision: uint64(r.Revision)}, nil
 }
 
 // renderPool takes no time in proportion to the pool's workers or chains.

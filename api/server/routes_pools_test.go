@@ -122,7 +122,6 @@ func TestBadPool(t *testing.T) {
 		refusedWith(t, ask(t, s, http.MethodPut, "/v1/pools/p", body), api.Invalid, field)
 	}
 	refusedWith(t, ask(t, s, http.MethodPut, "/v1/pools/a:b", `{}`), api.Invalid, "pool")
-	refusedWith(t, ask(t, s, http.MethodPut, "/v1/pools/p", `{}`, "If-Match", "*"), api.Invalid, "If-Match")
 	refusedWith(t, ask(t, s, http.MethodGet, "/v1/pools/p/workers", ""), api.UnknownPool, "")
 	refusedWith(t, ask(t, s, http.MethodGet, "/v1/pools/rooms/workers?after=x", ""), api.Invalid, "after")
 	for _, target := range []string{"/v1/chains", "/v1/events", "/v1/decisions"} {

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // nodeTimeoutMax is the longest ?timeout= that a node accepts.
@@ -43,7 +45,7 @@ changes that). The others follow. In a cluster of one node, a new chain gets one
 	match := cmd.Flags().String("if-match", "", "replace only content with this `SHA256`")
 	token := cmd.Flags().Uint64("token", 0, "`NUMBER`: fencing token of the chain's owner, which alone may write while there is one")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
-		f, size, err := openContent(args[1], cmd.InOrStdin())
+		f, size, err := s.openContent(cmd.Context(), args[1], cmd.InOrStdin())
 		if err != nil {
 			return err
 		}
@@ -81,12 +83,14 @@ changes that). The others follow. In a cluster of one node, a new chain gets one
 
 // openContent opens a file and returns its size. Standard input is first written to a
 // temporary file, as the API needs the size.
-func openContent(name string, stdin io.Reader) (f *os.File, size int64, err error) {
+func (s *session) openContent(ctx context.Context, name string, stdin io.Reader) (f *os.File, size int64, err error) {
 	if name != "-" {
 		if f, err = os.Open(name); err != nil {
 			return nil, 0, usage("FILE: %w", err)
 		}
-	} else if f, err = spool(stdin); err != nil {
+	} else if f, err = s.spool(ctx, stdin); errors.As(err, new(*api.Problem)) {
+		return nil, 0, err
+	} else if err != nil {
 		return nil, 0, fmt.Errorf("writing standard input to a temporary file: %w", err)
 	}
 	info, err := f.Stat()
@@ -101,14 +105,14 @@ func openContent(name string, stdin io.Reader) (f *os.File, size int64, err erro
 }
 
 // spool copies r to a file that is deleted when it is closed.
-func spool(r io.Reader) (*os.File, error) {
+func (s *session) spool(ctx context.Context, r io.Reader) (*os.File, error) {
 	f, err := os.CreateTemp("", "holdfast-put-")
 	if err != nil {
 		return nil, err
 	}
 	err = os.Remove(f.Name())
 	if err == nil {
-		_, err = io.Copy(f, r)
+		err = s.copyContent(ctx, f, r)
 	}
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)
@@ -118,6 +122,38 @@ func spool(r io.Reader) (*os.File, error) {
 		return nil, err
 	}
 	return f, nil
+}
+
+// spoolUnasked is how much of standard input is read before the cluster is asked for its limit.
+const spoolUnasked = 1 << 20
+
+// copyContent copies standard input, and stops at content_size_max, so that an endless one does not
+// fill the disk.
+func (s *session) copyContent(ctx context.Context, to io.Writer, from io.Reader) error {
+	size, err := io.Copy(to, io.LimitReader(from, spoolUnasked))
+	if err != nil || size < spoolUnasked {
+		return err
+	}
+	cfg, err := s.Config(ctx)
+	if problem, ok := errors.AsType[*api.Problem](err); err != nil && (!ok || !refused(problem)) {
+		// The servers may be back when the input ends, or reaches the default limit.
+		rest := placement.DefaultConfig().ContentSizeMax - size
+		more, copyErr := io.Copy(to, io.LimitReader(from, rest))
+		if copyErr != nil || more < rest {
+			return copyErr
+		}
+		size += more
+		cfg, err = s.Config(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	more, err := io.Copy(to, io.LimitReader(from, cfg.ContentSizeMax+1-size))
+	if err == nil && size+more > cfg.ContentSizeMax {
+		const text = "standard input has more than %d bytes, which is content_size_max"
+		return api.NewProblem(api.TooLarge, text, cfg.ContentSizeMax)
+	}
+	return err
 }
 
 // ensureChain creates a chain for size bytes. It returns nil if the chain exists.

@@ -3,6 +3,7 @@ package secure
 import (
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"sync"
@@ -61,7 +62,7 @@ func readAll(paths []string) ([][]byte, error) {
 		}
 		var text []byte
 		if err == nil {
-			text, err = os.ReadFile(path)
+			text, err = readLimited(path)
 		}
 		if err != nil {
 			return nil, err
@@ -69,6 +70,20 @@ func readAll(paths []string) ([][]byte, error) {
 		texts = append(texts, text)
 	}
 	return texts, nil
+}
+
+// readLimited reads a file whose size may be unknown, such as a pipe or a device.
+func readLimited(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
+	if len(text) > fileBytesMax {
+		return nil, fmt.Errorf("%s is too large: at most %d bytes are allowed", path, fileBytesMax)
+	}
+	return text, err
 }
 
 // validLabel reports whether a cluster name is a valid DNS label.

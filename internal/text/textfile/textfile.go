@@ -15,7 +15,7 @@ import (
 // Decode returns data as UTF-8 without a byte order mark. It converts UTF-16, with or without that
 // mark. For any other encoding, the error names the first line that is not UTF-8.
 func Decode(data []byte) ([]byte, error) {
-	if order := utf16Order(data); order != nil {
+	if order := UTF16Order(data); order != nil {
 		var err error
 		if data, err = fromUTF16(data, order); err != nil {
 			return nil, err
@@ -37,9 +37,9 @@ func lineAfter(text []byte) int {
 	return 1 + bytes.Count(text, []byte("\n")) + bytes.Count(text, []byte("\r")) - bytes.Count(text, []byte("\r\n"))
 }
 
-// utf16Order returns the byte order of UTF-16 text, or nil for other data. Without a byte order
+// UTF16Order returns the byte order of UTF-16 text, or nil for other data. Without a byte order
 // mark, the first character must be ASCII.
-func utf16Order(data []byte) binary.ByteOrder {
+func UTF16Order(data []byte) binary.ByteOrder {
 	switch {
 	case len(data) < 2:
 		return nil

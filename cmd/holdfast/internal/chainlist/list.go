@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io"
-	"io/fs"
 	"iter"
 	"reflect"
 	"strconv"
@@ -50,12 +49,9 @@ type List struct {
 
 // Read reads and checks a list. An error about its text names the line.
 func Read(in io.Reader, opts Options) (*List, error) {
-	text, err := ReadText(in)
+	text, err := readText(in, &meter{linesMax: limits.ListChains})
 	if err != nil {
 		return nil, err
-	}
-	if strings.Count(text, "\n") > limits.ListChains {
-		return nil, errTooMany
 	}
 	src, err := newSource(text, &opts)
 	if err != nil {
@@ -70,9 +66,14 @@ func Read(in io.Reader, opts Options) (*List, error) {
 	return l, nil
 }
 
-// ReadText returns all of in as UTF-8, with \n as the only line end.
-func ReadText(in io.Reader) (string, error) {
-	data, err := readAll(in)
+// ReadText returns all of in as UTF-8, with \n as the only line end. It stops reading a table that has more
+// than cellsMax cells.
+func ReadText(in io.Reader, cellsMax int) (string, error) {
+	return readText(in, &meter{cellsMax: cellsMax})
+}
+
+func readText(in io.Reader, m *meter) (string, error) {
+	data, err := readAll(in, m)
 	if err != nil {
 		return "", err
 	}
@@ -93,36 +94,6 @@ func ReadText(in io.Reader) (string, error) {
 	}
 	text = bytes.TrimSuffix(text, []byte("\x1a"))                // COPY of Windows ends a file with it
 	return unsafe.String(unsafe.SliceData(text), len(text)), nil // a copy would double the memory
-}
-
-func readAll(in io.Reader) ([]byte, error) {
-	tooLarge := fmt.Errorf("a list may have at most %d MiB: split it", limits.ListBytes>>20)
-	limited := io.LimitReader(in, limits.ListBytes+1)
-	var data []byte
-	var err error
-	if size := sizeOf(in); size > limits.ListBytes {
-		return nil, tooLarge
-	} else if size > 0 {
-		buffer := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
-		_, err = buffer.ReadFrom(limited)
-		data = buffer.Bytes()
-	} else {
-		data, err = io.ReadAll(limited)
-	}
-	if len(data) > limits.ListBytes {
-		return nil, tooLarge
-	}
-	return data, err
-}
-
-// sizeOf returns the size of a regular file, or 0.
-func sizeOf(in io.Reader) int64 {
-	if file, ok := in.(fs.File); ok {
-		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
-			return info.Size()
-		}
-	}
-	return 0
 }
 
 // mention is the first entry with some id.

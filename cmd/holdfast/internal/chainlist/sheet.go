@@ -31,7 +31,7 @@ func IsIDColumn(name string) bool { return idRank(name) > 0 }
 
 // ReadSheet reads a table of at most cellsMax cells, with the encodings, separators and quotes of a list.
 func ReadSheet(in io.Reader, cellsMax int) (*Sheet, error) {
-	text, err := ReadText(in)
+	text, err := ReadText(in, cellsMax)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func ReadSheet(in io.Reader, cellsMax int) (*Sheet, error) {
 		}
 		count += len(r.cells)
 		if count > cellsMax {
-			return nil, fmt.Errorf("row %d: the file may have at most %s cells", r.line, units.FormatInt(cellsMax))
+			return nil, errTooManyCells(r.line, cellsMax)
 		}
 		cells := make([]Cell, len(r.cells))
 		for i, text := range r.cells {

@@ -34,7 +34,7 @@ type reader struct {
 // Read reads a table, and recognises its format from the content. nodeLabel is the label, column or key
 // that names the node; "" means node. An error about a row begins with its line or series.
 func Read(in io.Reader, nodeLabel string) (*File, error) {
-	text, err := chainlist.ReadText(in)
+	text, err := chainlist.ReadText(in, cellsMax)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func proxyCommand(a *access) *cobra.Command {
 		Long: `Send HTTP requests, event streams, websockets and gRPC calls to the owner of their key. A request
 waits while the owner changes, and the first use of a key creates its chain in a pool with chains on
 demand. Without --pool, and in a pool with neither slots nor chains on demand, the key is a chain's
-id.
+id. If no server answers or the pool does not exist yet, the proxy waits before it listens.
 
 The service gets the headers Holdfast-Chain, Holdfast-Key and Holdfast-Owner-Token. If it does not
 own the chain, it must answer 421 before it has done anything. A request is sent again after that,
@@ -148,14 +148,30 @@ func (v *proxyFlags) loadTLS(ca string) (err error) {
 	return nil
 }
 
-// runProxy runs a proxy until ctx ends. It listens only when it knows the owners.
+// runProxy runs a proxy until ctx ends. It listens only when it knows the owners, but serves its probes
+// at once.
 func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags) error {
-	owners, err := proxyOwners(ctx, c, v.Pool)
-	if err != nil {
-		return err
-	}
 	v.Logger = slog.New(slog.NewTextHandler(p.stderr, nil))
-	server, err := proxy.Open(ctx, c, v.Config)
+	waiting := proxy.NewWaiting(v.Logger)
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var probesAt string
+	if v.admin != "" {
+		probes, err := net.Listen("tcp", v.admin)
+		if err != nil {
+			return fmt.Errorf("%w; choose another address with --admin", err)
+		}
+		admin := relay.NewServer(waiting, v.Logger)
+		defer admin.Close()
+		parts.Go(func() { _ = admin.Serve(probes) }) // it ends with Close
+		probesAt = fmt.Sprintf("\n/readyz, /livez and /metrics are on http://%s.", probes.Addr())
+	}
+	server, owners, err := awaitProxy(ctx, c, v.Config, waiting)
+	if err != nil && ctx.Err() != nil {
+		return nil //nolint:nilerr // a signal is the normal way to stop
+	}
 	if err != nil {
 		return err
 	}
@@ -165,19 +181,9 @@ func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags)
 		return fmt.Errorf("%w; choose another address with --listen", err)
 	}
 	defer listener.Close()
-	var parts sync.WaitGroup
-	defer parts.Wait()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	if v.admin != "" {
-		probes, err := net.Listen("tcp", v.admin)
-		if err != nil {
-			return fmt.Errorf("%w; choose another address with --admin", err)
-		}
-		admin := relay.NewServer(server.Admin(), v.Logger)
-		defer admin.Close()
-		parts.Go(func() { _ = admin.Serve(probes) }) // it ends with Close
-		owners += fmt.Sprintf("\n/readyz, /livez and /metrics are on http://%s.", probes.Addr())
+	waiting.End(server)
+	if v.Pool != "" {
+		parts.Go(func() { followPool(ctx, c, v.Pool, server, waiting) })
 	}
 	scheme := "http"
 	if v.certificates != nil {
@@ -186,7 +192,7 @@ func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags)
 		parts.Go(func() { followCertificate(ctx, v.certificates, v.Logger) })
 	}
 	fmt.Fprintf(p.stdout, "Listening on %s://%s. The key of a request is %v.\n", scheme, listener.Addr(), v.Key)
-	fmt.Fprintln(p.stdout, owners)
+	fmt.Fprintln(p.stdout, owners+probesAt)
 	return server.Run(ctx, listener, p.now)
 }
 
@@ -208,10 +214,7 @@ func proxyOwners(ctx context.Context, c *client.Client, name string) (string, er
 		_, err := c.Chains(ctx, client.Page{Limit: 1}, client.At(api.Stale))
 		return "Each request goes to the owner of the chain whose id is its key.", err
 	}
-	pool, err := c.Pool(ctx, name, client.At(api.Stale))
-	if isCode(err, api.UnknownPool) { // it may have been created just now
-		pool, err = c.Pool(ctx, name)
-	}
+	pool, err := livePool(ctx, c, name)
 	if err != nil {
 		return "", err
 	}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/proxy"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+)
+
+const (
+	proxyStartPause = 500 * time.Millisecond // between two attempts to start
+	proxyPatience   = 2 * time.Second        // with one attempt, before the log says so
+	proxyPoolPause  = 2 * time.Second        // between two looks at the pool of a running proxy
+)
+
+// awaitProxy opens a proxy as soon as the servers answer and its pool exists, and says where it sends
+// requests. It fails if ctx ends, or if waiting cannot help, as with a token that is refused.
+func awaitProxy(ctx context.Context, c *client.Client, cfg proxy.Config, waiting *proxy.Waiting) (
+	server *proxy.Proxy, owners string, err error,
+) {
+	for {
+		// The client tries for --timeout before it fails, and Open for ever.
+		slow := time.AfterFunc(proxyPatience, waiting.Slow)
+		owners, err = proxyOwners(ctx, c, cfg.Pool)
+		if err == nil {
+			server, err = proxy.Open(ctx, c, cfg)
+		}
+		slow.Stop()
+		problem, answered := errors.AsType[*api.Problem](err)
+		switch {
+		case err == nil:
+			return server, owners, nil
+		case ctx.Err() != nil:
+			return nil, "", ctx.Err()
+		case isCode(err, api.UnknownPool):
+			waiting.For("pool "+cfg.Pool, err)
+		case answered && refused(problem), adviseTLS(err) != "":
+			return nil, "", err
+		default:
+			waiting.For(proxy.Servers, err)
+		}
+		if err := sleep.For(ctx, proxyStartPause); err != nil {
+			return nil, "", err
+		}
+	}
+}
+
+// followPool lets a proxy wait while its pool is deleted, until ctx ends. The owners cannot tell that:
+// a pool may have no chains, and a proxy that is not ready gets no requests that would make it look.
+func followPool(ctx context.Context, c *client.Client, pool string, server *proxy.Proxy, waiting *proxy.Waiting) {
+	for sleep.For(ctx, proxyPoolPause) == nil {
+		switch _, err := livePool(ctx, c, pool); { // an outage of the servers changes nothing
+		case err == nil:
+			waiting.End(server)
+		case isCode(err, api.UnknownPool):
+			waiting.For("pool "+pool, err)
+		}
+	}
+}
+
+// livePool returns a pool that is not deleted. It needs a leader only to say that there is none.
+func livePool(ctx context.Context, c *client.Client, name string) (*api.Pool, error) {
+	pool, err := c.Pool(ctx, name, client.At(api.Stale))
+	if isCode(err, api.UnknownPool) || err == nil && pool.Deleted { // it may have been created just now
+		pool, err = c.Pool(ctx, name)
+	}
+	if err == nil && pool.Deleted {
+		return nil, api.NewProblem(api.UnknownPool, "pool %s is deleted", name)
+	}
+	return pool, err
+}

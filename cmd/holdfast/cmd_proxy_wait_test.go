@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/proxy"
+	"github.com/holdfast-cluster/holdfast/testcluster"
+)
+
+// A proxy waits for its servers and its pool, and again after the pool is deleted. Meanwhile it is live and
+// not ready. Once it has started, an outage of the servers leaves it ready.
+func TestProxyWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 1})
+		cfg := proxy.Config{Pool: "p", Wait: time.Second, Memory: 1 << 20, Logger: slog.New(slog.DiscardHandler)}
+		waiting := proxy.NewWaiting(cfg.Logger)
+		probe := func(path string) *httptest.ResponseRecorder {
+			w := httptest.NewRecorder()
+			waiting.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+			return w
+		}
+		expect := func(status int, words string) {
+			t.Helper()
+			c.Advance(20 * time.Second)
+			if got := probe("/readyz"); got.Code != status || !strings.Contains(got.Body.String(), words) {
+				t.Fatalf("/readyz answers %d %s, want %d %s", got.Code, got.Body, status, words)
+			}
+			if got := probe("/livez"); got.Code != http.StatusOK {
+				t.Fatalf("/livez answers %d", got.Code)
+			}
+		}
+		cluster := c.Client()
+		c.Stop(1)
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		running.Go(func() {
+			server, _, err := awaitProxy(ctx, cluster, cfg, waiting)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer server.Close()
+			waiting.End(server)
+			followPool(ctx, cluster, cfg.Pool, server, waiting)
+		})
+		expect(http.StatusServiceUnavailable, "waiting for the servers")
+		c.Restart(1)
+		expect(http.StatusServiceUnavailable, "waiting for pool p")
+		c.do("pool create p --on-demand")
+		expect(http.StatusOK, "knows the owners")
+		c.do("pool delete p --reason why")
+		expect(http.StatusServiceUnavailable, "waiting for pool p")
+		c.do("pool create p --on-demand")
+		expect(http.StatusOK, "knows the owners")
+		c.Stop(1)
+		expect(http.StatusOK, "knows the owners")
+		c.Restart(1)
+	})
+}
+
+// interrupter is a log that sends the signal to stop as soon as it has some words.
+type interrupter struct {
+	words string
+	stop  context.CancelFunc
+}
+
+func (i interrupter) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), i.words) {
+		i.stop()
+	}
+	return len(line), nil
+}
+
+// A proxy says that it waits for its pool, and a signal then ends it without an error.
+func TestProxyStopsWhileWaiting(t *testing.T) {
+	c := newCluster(t, map[string]any{"GET /v1/pools/p": api.NewProblem(api.UnknownPool, "pool p does not exist")})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	p := &program{stdout: io.Discard, stderr: interrupter{"waiting for pool p", stop}, environ: c.environ()}
+	if code := p.run(ctx, []string{"proxy", "--pool", "p", "--key", "host"}); code != exitDone || ctx.Err() == nil {
+		t.Errorf("exit %d; the signal: %v", code, ctx.Err())
+	}
+}
+
+// A proxy does not wait if its token is refused.
+func TestProxyWithRefusedToken(t *testing.T) {
+	c := newCluster(t, map[string]any{"GET /v1/pools/p": api.NewProblem(api.Forbidden, "the token is for pool q")})
+	r := execute(t, c.environ(), "", "proxy", "--pool", "p", "--key", "host")
+	if r.code != exitRefused || !strings.Contains(r.err, "the token is for pool q") {
+		t.Errorf("exit %d: %s", r.code, r.err)
+	}
+}

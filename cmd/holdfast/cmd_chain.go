@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/conflict"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -222,7 +223,7 @@ func chainUpdateCommand(a *access) *cobra.Command {
 		Use:   "update CHAIN",
 		Short: "Change the settings of a chain",
 		Long: `Changes the settings of a chain. Those without a flag stay as they are; --reset returns to the
-cluster's values. If somebody else changes the chain at the same time, the command is refused.`,
+cluster's values. What somebody else changes at the same time is kept.`,
 		Example: "  holdfast chain update web --desired 3 --cooldown 10m\n  holdfast chain update web --spread none --colocate chain=cache --reset cooldown",
 	}
 	why := reason(cmd)
@@ -243,22 +244,27 @@ cluster's values. If somebody else changes the chain at the same time, the comma
 	return cmd
 }
 
-// updateSpec changes the spec of a chain, unless somebody else changes it at the same time.
+// updateSpec changes the spec of a chain, and starts again if somebody else has changed it meanwhile.
 func (s *session) updateSpec(cmd *cobra.Command, id, why string, change func(*api.Spec) error, opts ...client.CallOption) error {
-	c, err := s.Chain(cmd.Context(), id)
-	if err != nil {
+	ctx := cmd.Context()
+	opts = append(opts, client.Because(why))
+	var c *api.Chain
+	err := conflict.Retry(ctx, func() (err error) {
+		c, err = s.Chain(ctx, id)
+		if err != nil {
+			return err
+		}
+		c.Spec.Owned = nil // unchanged; older nodes do not know the field
+		old := conditionsOf(&c.Spec)
+		if err := change(&c.Spec); err != nil {
+			return err
+		}
+		if err := s.translator(ctx).translate(&c.Spec, old); err != nil {
+			return usage("--%w", err)
+		}
+		c, err = s.PutChain(ctx, id, c.Spec, append(opts, client.IfGeneration(c.Generation))...)
 		return err
-	}
-	c.Spec.Owned = nil // unchanged; older nodes do not know the field
-	old := conditionsOf(&c.Spec)
-	if err := change(&c.Spec); err != nil {
-		return err
-	}
-	if err := s.translator(cmd.Context()).translate(&c.Spec, old); err != nil {
-		return usage("--%w", err)
-	}
-	opts = append(opts, client.IfGeneration(c.Generation), client.Because(why))
-	c, err = s.PutChain(cmd.Context(), id, c.Spec, opts...)
+	})
 	if err != nil {
 		return err
 	}
@@ -321,22 +327,23 @@ func unpin(spec *api.Spec) bool {
 // changePolicy applies change to the spec of a chain until nobody else changes the chain at
 // the same time.
 func (s *session) changePolicy(ctx context.Context, id, why string, change func(*api.Spec) bool) (done string, err error) {
-	for {
+	err = conflict.Retry(ctx, func() error {
 		c, err := s.Chain(ctx, id)
 		if err != nil {
-			return "", err
+			return err
 		}
 		if !change(&c.Spec) {
-			return fmt.Sprintf("the policy of chain %s is %s already", id, c.Spec.Policy), nil
+			done = fmt.Sprintf("the policy of chain %s is %s already", id, c.Spec.Policy)
+			return nil
 		}
 		c, err = s.PutChain(ctx, id, c.Spec, client.IfGeneration(c.Generation), client.Because(why))
-		if !isCode(err, api.StaleGeneration) {
-			if err != nil {
-				return "", err
-			}
-			return fmt.Sprintf("the policy of chain %s is now %s", id, c.Spec.Policy), nil
+		if err != nil {
+			return err
 		}
-	}
+		done = fmt.Sprintf("the policy of chain %s is now %s", id, c.Spec.Policy)
+		return nil
+	})
+	return done, err
 }
 
 // isCode reports whether err is an answer of the cluster with that code.

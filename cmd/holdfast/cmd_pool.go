@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/conflict"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -229,6 +230,7 @@ func poolUpdateCommand(a *access) *cobra.Command {
 		Short: "Change the settings of a pool",
 		Long: `Changes the settings of a pool while it runs. Those without a flag stay as they are; --reset returns
 to the defaults. A chain that has the pool's old --weight, --require or --prefer gets the new one.
+From feature level 13 on, what somebody else changes at the same time is kept.
 
 --slots, --on-demand and --on-silence cannot change, because callers and workers rely on them:
 create another pool instead.`,
@@ -249,28 +251,57 @@ create another pool instead.`,
 		case !given("chains-max") && len(*reset) == 0 && !slices.ContainsFunc(poolSettingFlags(), given):
 			return "", usage("no setting is given: name one, such as --chains-max 1000, or use --reset")
 		}
-		p, err := s.Pool(ctx, args[0])
+		var hasSettings bool
+		p, err := s.updatePool(ctx, args[0], func(old *api.Pool) (put api.PoolPut, err error) {
+			put = api.PoolPut{
+				Slots: old.Slots, OnDemand: old.OnDemand, OnSilence: api.NullString(old.OnSilence),
+				ChainsMax: old.ChainsMax, Reason: api.NullString(why),
+			}
+			if given("chains-max") || len(others) < len(*reset) {
+				put.ChainsMax = chainsMax
+			}
+			put.Settings, err = settings.changed(old.Settings, others)
+			hasSettings = put.Settings != nil
+			return put, err
+		})
 		if err != nil {
 			return "", err
 		}
-		if p.Deleted { // the request would create it again as soon as its name is free
-			return "", api.NewProblem(api.UnknownPool, "pool %s is deleted", p.ID)
-		}
-		put := api.PoolPut{
-			Slots: p.Slots, OnDemand: p.OnDemand, OnSilence: api.NullString(p.OnSilence),
-			ChainsMax: p.ChainsMax, Reason: api.NullString(why),
-		}
-		if given("chains-max") || len(others) < len(*reset) {
-			put.ChainsMax = chainsMax
-		}
-		if put.Settings, err = settings.changed(p.Settings, others); err != nil {
-			return "", err
-		}
-		if p, err = s.PutPool(ctx, p.ID, put); err != nil {
-			return "", err
-		}
-		return updatedPoolWords(p, put.Settings != nil), nil
+		return updatedPoolWords(p, hasSettings), nil
 	})
+}
+
+// updatePool writes what change makes of a pool, and starts again if somebody else has changed it meanwhile.
+func (s *session) updatePool(ctx context.Context, id string, change func(*api.Pool) (api.PoolPut, error)) (
+	updated *api.Pool, err error,
+) {
+	var tried string // the ETag of the last attempt
+	err = conflict.Retry(ctx, func() error {
+		var meta client.Meta
+		read := []client.CallOption{client.WithMeta(&meta)}
+		if tried != "" {
+			read = append(read, client.At(api.Linearizable))
+		}
+		old, err := s.Pool(ctx, id, read...)
+		if err != nil {
+			return err
+		}
+		if old.Deleted { // the request would create it again as soon as its name is free
+			return api.NewProblem(api.UnknownPool, "pool %s is deleted", old.ID)
+		}
+		put, err := change(old)
+		if err != nil {
+			return err
+		}
+		unchanged := conflict.IfUnchanged(meta.ETag)
+		if meta.ETag == tried { // nothing has changed: an older node on the way refuses every ETag of a pool
+			unchanged = nil
+		}
+		tried = meta.ETag
+		updated, err = s.PutPool(ctx, old.ID, put, unchanged...)
+		return err
+	})
+	return updated, err
 }
 
 // updatedPoolWords says what a pool has after an update of its settings, or only of its chains_max.

@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -33,7 +35,7 @@ together. A running node uses the new file within seconds.`,
 		if err := checkCertificates(r.Nodes, r.Hosts, r.Days); err != nil {
 			return err
 		}
-		renewed, err := secure.Renew(r)
+		renewed, err := renewAlone(r)
 		if len(renewed) == 0 {
 			return fmt.Errorf("nothing was renewed: %w", err)
 		}
@@ -52,4 +54,14 @@ together. A running node uses the new file within seconds.`,
 		return fmt.Errorf("the other certificates were not renewed: %w", err)
 	}
 	return cmd
+}
+
+// renewAlone renews certificates while no other command does. A renewal copies the hosts of the old
+// certificate, so it could undo the --host of another.
+func renewAlone(r secure.Renewal) ([]secure.Renewed, error) {
+	if dir, err := os.Open(r.Dir); err == nil { // else Renew says what is wrong
+		defer dir.Close()
+		_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX) // some file systems have no locks
+	}
+	return secure.Renew(r)
 }

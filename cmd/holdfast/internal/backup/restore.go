@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/conflict"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
@@ -294,18 +295,7 @@ func (r *restorer) restoreState(ctx context.Context, state *fsm.View, lineage st
 func (r *restorer) finish(ctx context.Context) error {
 	why := r.reason(r.manifest)
 	if len(r.out.Settings) > 0 {
-		cfg, err := r.cluster.Config(ctx, client.At(api.Linearizable))
-		if err != nil {
-			return err
-		}
-		now := map[string]int64{writeCopies: int64(cfg.WriteCopies), contentSizeMax: cfg.ContentSizeMax}
-		saved, patch := settingsOf(&r.saved.Config), map[string]any{}
-		for key := range now {
-			if value, set := r.out.Settings[key]; set && value == now[key] {
-				patch[key] = saved[key]
-			}
-		}
-		if _, err := r.cluster.PatchConfig(ctx, patch, client.Because(why)); err != nil {
+		if err := conflict.Retry(ctx, func() error { return r.restoreSettings(ctx, why) }); err != nil {
 			return err
 		}
 	}
@@ -313,6 +303,24 @@ func (r *restorer) finish(ctx context.Context) error {
 	if isCode(err, api.UnknownChain) {
 		return nil
 	}
+	return err
+}
+
+// restoreSettings writes the settings that still have the values which the restore has given them.
+func (r *restorer) restoreSettings(ctx context.Context, why string) error {
+	var meta client.Meta
+	cfg, err := r.cluster.Config(ctx, client.At(api.Linearizable), client.WithMeta(&meta))
+	if err != nil {
+		return err
+	}
+	now := map[string]int64{writeCopies: int64(cfg.WriteCopies), contentSizeMax: cfg.ContentSizeMax}
+	saved, patch := settingsOf(&r.saved.Config), map[string]any{}
+	for key := range now {
+		if value, set := r.out.Settings[key]; set && value == now[key] {
+			patch[key] = saved[key]
+		}
+	}
+	_, err = r.cluster.PatchConfig(ctx, patch, append(conflict.IfUnchanged(meta.ETag), client.Because(why))...)
 	return err
 }
 

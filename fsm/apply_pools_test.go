@@ -17,7 +17,7 @@ func inPool(pool placement.PoolID) placement.Spec { return placement.Spec{Pool: 
 // A pool is created with its slots, its kind never changes, and a bad setting is refused by name.
 func TestPutPool(t *testing.T) {
 	old := newRigAt(t, placement.PoolsLevel-1)
-	for _, body := range []Body{&PutPool{Pool: "p"}, &DeletePool{"p"}, &JoinPool{Pool: "p"}, NewPutChain("c", inPool("p"))} {
+	for _, body := range []Body{&PutPool{Pool: "p"}, &DeletePool{Pool: "p"}, &JoinPool{Pool: "p"}, NewPutChain("c", inPool("p"))} {
 		old.says(placement.Unsupported, "every server must first be upgraded", body)
 	}
 	r := newRig(t)
@@ -61,7 +61,7 @@ func TestW9ReservedIDs(t *testing.T) {
 
 	owner, idle := r.join("p", "owner"), r.join("p", "idle")
 	r.give(owner, "p-0")
-	r.do(&DeletePool{"p"})
+	r.do(&DeletePool{Pool: "p"})
 	r.lists(idle, "ended")
 	r.lists(owner, "p-0:chain-gone")
 	r.says(placement.Exists, "still own chains", &PutPool{Pool: "p", Slots: 1})
@@ -226,7 +226,7 @@ func TestPoolQuota(t *testing.T) {
 	if joined < 500 || joined == 2000 {
 		t.Errorf("%d workers have joined a full state", joined)
 	}
-	r.do(&DeletePool{"d"})
+	r.do(&DeletePool{Pool: "d"})
 	r.do(&ExpireLease{w})
 	if got := r.m.View().Size().Bytes; got != empty {
 		t.Errorf("%d bytes are left", got)
@@ -252,7 +252,7 @@ func TestPoolHistory(t *testing.T) {
 	client(&PutPool{Pool: "p", Slots: 1, ChainsMax: 5})
 	w := client(&JoinPool{Pool: "p", Process: processOf("secret"), Name: "web-0", Address: "10.0.0.7:80"}).Incarnation
 	r.give(w, "p-0")
-	client(&DeletePool{"p"})
+	client(&DeletePool{Pool: "p"})
 	r.do(&ExpireLease{w})
 	want := strings.Split(strings.ReplaceAll(`put-pool p {} {"slots":1,"on_silence":"stop"}
 put-pool p {"chains_max":0} {"chains_max":5}
@@ -275,7 +275,7 @@ func TestGoldenSnapshotWithPools(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, id := range []placement.PoolID{"p", "d"} {
-		v.Fork().Apply(Batch{Ops: []Op{{Body: &JoinPool{Pool: id, Process: processOf("new")}}, {Body: &DeletePool{id}}}})
+		v.Fork().Apply(Batch{Ops: []Op{{Body: &JoinPool{Pool: id, Process: processOf("new")}}, {Body: &DeletePool{Pool: id}}}})
 	}
 	all := func(v *View) []any {
 		members := v.MembersOf("p")

@@ -86,8 +86,8 @@ func samples() []Body {
 		&SetCondition{"n1", 7, placement.ConditionSlowDisk, "why"},
 		&PutPool{"p", 31, true, placement.SilenceContinue, 32, true, &poolSettingsRecord{
 			39, 40, 41, []string{"ssd"}, []string{"zone=a"}, true, time.Minute, time.Second, true,
-		}},
-		&DeletePool{"p"},
+		}, 45},
+		&DeletePool{"p", 45},
 		&JoinPool{"p", placement.ProcessHash{33}, "pod", "pod:80", "a", []labelRecord{{"team", "blue"}}, 41, 39, "why"},
 		&StopWorker{34},
 		&GrantChains{[]Grant{{"c1", 34}}}, &ReleaseChains{34, []WorkerRelease{{"c1", 27, true, 35}}},
@@ -228,6 +228,10 @@ func TestGoldenLevel12Ops(t *testing.T) {
 			b.Config.EvictAfter = 0
 		case *Report:
 			b.Items[0].Origin = ""
+		case *PutPool:
+			b.IfGeneration = 0
+		case *DeletePool:
+			b.IfGeneration = 0
 		default:
 			continue
 		}
@@ -245,6 +249,7 @@ func TestGoldenLevel11PoolOps(t *testing.T) {
 		switch b := body.(type) {
 		case *PutPool:
 			b.Settings = nil
+			b.IfGeneration = 0
 		case *JoinPool:
 			b.Weight, b.ChainsMax, b.NotReady = 0, 0, ""
 		default:

@@ -151,7 +151,7 @@ func pooledRig(r *rig) *rig {
 	r.do(&PutPool{Pool: "d", OnDemand: true})
 	r.do(&PutPool{Pool: "gone", Slots: 1})
 	r.give(r.join("gone", "g"), "gone-0")
-	r.do(&DeletePool{"gone"})
+	r.do(&DeletePool{Pool: "gone"})
 	a, b := r.join("p", "a"), r.join("p", "b")
 	r.give(a, "p-0", "p-1", "p-2")
 	r.do(r.givesBack("p-0", false, b))

@@ -22,6 +22,18 @@ GRACE = 1.0
 Log = Callable[[int, str], None]
 
 
+class Cancellation(threading.Event):
+    """An event that gives way to a late renewal when it is checked, as Ownership.owned does."""
+
+    def __init__(self, give_way: Callable[[], None]) -> None:
+        super().__init__()
+        self._give_way = give_way
+
+    def is_set(self) -> bool:
+        self._give_way()
+        return super().is_set()
+
+
 class Ownership:
     """The right to act alone for a chain. A Worker creates it, and passes it to own."""
 
@@ -32,7 +44,7 @@ class Ownership:
         #: The key for which the chain was created on demand.
         self.key = key
         #: Set when own must stop at once. With asyncio, its task is cancelled, too.
-        self.cancelled = threading.Event()
+        self.cancelled: threading.Event = Cancellation(keeper.give_way)
         self._keeper = keeper
         self._yielding = threading.Event()
         self._waiters: set[asyncio.Future[None]] = set()
@@ -79,13 +91,16 @@ class Ownership:
 class Keeper:
     """Runs own for what a process owns. Callers hold lock, except for owned, begin and returned."""
 
-    def __init__(self, launch: Callable[[Ownership], None], log: Log) -> None:
+    def __init__(
+        self, launch: Callable[[Ownership], None], give_way: Callable[[], None], log: Log
+    ) -> None:
         self.lock = threading.RLock()
         self.calls: dict[str, Ownership] = {}  # for which own has not returned
         self.released: dict[tuple[str, int], dict[str, Any]] = {}  # until the servers know
         self.lease = 0.0  # until when calls may begin
         self.end = 0.0  # until when they may go on; 0 = none goes on
         self.stopping = False
+        self.give_way = give_way  # to a late renewal
         self._launch = launch
         self._log = log
         self._listed: dict[str, Ownership] = {}  # by the servers, also if they were given back
@@ -96,7 +111,11 @@ class Keeper:
 
     def owned(self, chain: str) -> Ownership | None:
         """Return the ownership of a chain. It reads the clock, because tick may be late."""
-        with self.lock:
+        self.give_way()  # first, so that the answer is fresh
+        o = self.calls.get(chain)
+        if o and now() < self.end and o._live:
+            return o  # threads that queue for the lock could no longer give way
+        with self.lock:  # a renewal that is being applied must not contradict a denial
             o = self.calls.get(chain)
             return o if o and o._live and now() < self.end else None
 

@@ -1,24 +1,28 @@
-"""Chooses the server to ask, and speaks HTTP. http.client knows neither proxies nor redirects."""
+"""Chooses the server to ask, and speaks HTTP. It knows neither proxies nor redirects.
+
+Each system call gives up the interpreter's lock, which a busy program returns late. So a request is
+one write and one read, on a socket without a timeout: with one, Python would poll before each.
+"""
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import http.client
 import json
 import random
 import re
+import socket
 import ssl
 import threading
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
 from ._clock import now
+from ._keeper import Log
+from ._trust import CONNECT_TIMEOUT, Dialer, NoTLSError
 
-CONNECT_TIMEOUT = 3.0
 ANSWER_TIMEOUT = 15.0  # beyond the wait, also of a request that was abandoned
 SPARE_TIMEOUT = 10.0  # after which an unused connection is not used again
 ANSWER_BYTES_MAX = 256 << 20
@@ -39,10 +43,11 @@ class Reply:
     code: str = ""  # of a problem
     retry_after: int = 0
     tls_mismatch: bool = False
+    requires_tls: bool = False
 
 
 def parse_url(address: str) -> str:
-    """Return the URL of a server. An address without a scheme has no TLS."""
+    """Return the URL of a server. An address without a scheme gets http://."""
     url = address.strip()
     if "://" not in url:
         url = f"http://{url}"
@@ -55,16 +60,11 @@ def parse_url(address: str) -> str:
     raise ValueError(f"servers: {shown} is not of the form http://host:port or https://host:port")
 
 
-def trust(path: str) -> ssl.SSLContext:
-    """Return a context that trusts only the certificates of a file, however an editor saved it."""
-    try:
-        text = Path(path).read_bytes().replace(b"\0", b"")  # what UTF-16 adds to ASCII
-        blocks = re.findall(rb"-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----", text)
-        if not blocks:
-            raise ValueError("it has no certificate in PEM format")
-        return ssl.create_default_context(cadata=b"".join(map(base64.b64decode, blocks)))
-    except (OSError, ValueError) as error:
-        raise ValueError(f"ca (HOLDFAST_CACERT): cannot use {path}: {error}") from None
+def with_tls(url: str) -> str:
+    """Return an https URL for an http one, with the same port."""
+    parts = urlsplit(url)
+    netloc = parts.netloc if parts.port else f"{parts.netloc.rstrip(':')}:80"
+    return parts._replace(scheme="https", netloc=netloc).geturl()
 
 
 class Secret:
@@ -88,27 +88,37 @@ class Secret:
 class Servers:
     """The configured servers, and the fallbacks that answers name. post is safe in any thread."""
 
-    def __init__(self, addresses: Sequence[str], pool: str, secret: Secret, ca: str) -> None:
-        self.configured = [parse_url(address) for address in addresses]
-        if not self.configured:
+    def __init__(
+        self, addresses: Sequence[str], pool: str, secret: Secret, ca: str, log: Log
+    ) -> None:
+        urls = [parse_url(address) for address in addresses]
+        if not urls:
             raise ValueError("servers: name at least one, such as http://127.0.0.1:7401")
+        self._strict = {url for url in urls if url.startswith("https:")}
+        self._dialer = Dialer(ca, log)
+        if ca and self._strict:
+            self._dialer.load()
+        self.configured = [
+            self._try_tls(url) if ca and "://" not in address else url
+            for address, url in zip(addresses, urls)
+        ]
+        self.uses_tls = any(url.startswith("https:") for url in self.configured)
         random.shuffle(self.configured)  # so the workers of a failed server spread evenly, too
         self.present = self.configured[0]
         self._path = f"/v1/pools/{pool}/sync"
         self._secret = secret
-        self.secure = any(url.startswith("https:") for url in self.configured)
-        self._tls = trust(ca) if ca and self.secure else None
         self._at = 0  # in the configured servers, followed by the fallbacks
         self._named: list[str] = []
         self._fallbacks: list[str] = []
         self._usable: set[str] = set()  # fallbacks that have passed a probe
         self._probing: set[str] = set()
-        self._spare: dict[str, tuple[float, http.client.HTTPConnection]] = {}
+        self._spare: dict[str, tuple[float, socket.socket]] = {}
+        self._deadlines: dict[socket.socket, float] = {}  # of the connections in use
         self._closed = False
-        self._lock = threading.Lock()  # of the last two
+        self._lock = threading.Lock()  # of the last three
 
     def learn(self, named: list[str]) -> None:
-        """Replace the fallbacks. With TLS, the token goes to none that lacks it."""
+        """Replace the fallbacks. With https://, the token goes to none that lacks it."""
         if named == self._named:
             return
         self._named = named
@@ -116,8 +126,10 @@ class Servers:
         for address in named:
             with contextlib.suppress(ValueError):
                 urls.add(parse_url(address))
+        if self.uses_tls and not self._strict:  # a server may have got TLS since it was named
+            urls = {self._try_tls(url) if url.startswith("http:") else url for url in urls}
         urls -= set(self.configured)
-        safe = [url for url in urls if url.startswith("https:") or not self.secure]
+        safe = [url for url in urls if url.startswith("https:") or not self._strict]
         self._fallbacks = random.sample(safe, min(len(safe), FALLBACKS_MAX))
 
     def probe(self) -> None:
@@ -146,7 +158,7 @@ class Servers:
         except (OSError, ValueError, http.client.HTTPException) as error:
             mismatch = isinstance(error, ssl.SSLCertVerificationError)
             advice = "; name the cluster's CA with ca or HOLDFAST_CACERT" if mismatch else ""
-            mismatch = mismatch or getattr(error, "reason", "") == "WRONG_VERSION_NUMBER"
+            mismatch = mismatch or isinstance(error, NoTLSError)
             return Reply(error=f"{type(error).__name__}: {error}{advice}", tls_mismatch=mismatch)
         try:
             parsed = json.loads(data)
@@ -162,16 +174,34 @@ class Servers:
             reply.error = f"{reply.code}: {parsed.get('detail')}"
         elif b"HTTP request to an HTTPS server" in data:
             reply.error = "the server requires TLS: use an address with https://"
+            reply.requires_tls = True
         with contextlib.suppress(ValueError):
             reply.retry_after = min(max(int(response.getheader("Retry-After", "")), 0), 60)
         return reply
 
+    def expire(self) -> None:
+        """End the requests that have taken too long. Call it regularly."""
+        with self._lock:
+            for connection, deadline in list(self._deadlines.items()):
+                if self._closed or now() > deadline:
+                    del self._deadlines[connection]
+                    with contextlib.suppress(OSError):
+                        # The method of an SSLSocket would let its thread go on without TLS.
+                        socket.socket.shutdown(connection, socket.SHUT_RDWR)
+
     def close(self) -> None:
-        """Close the unused connections, and the others when their requests end."""
+        """Close all connections."""
         with self._lock:
             self._closed = True
             while self._spare:
                 self._spare.popitem()[1][1].close()
+        self.expire()
+
+    def _try_tls(self, plain: str) -> str:
+        url = with_tls(plain)
+        if url not in self._strict:
+            self._dialer.optional.add(url)
+        return url
 
     def _probe(self, url: str) -> None:
         with contextlib.suppress(OSError, ValueError, http.client.HTTPException):
@@ -184,32 +214,45 @@ class Servers:
     ) -> tuple[http.client.HTTPResponse, bytes]:
         timeout = ANSWER_TIMEOUT + body.get("wait_ms", 0) / 1000 if body else CONNECT_TIMEOUT
         deadline = now() + timeout
-        path = urlsplit(url).path + path
         connection = self._connect(url)
+        reusable = False
         try:
-            connection.sock.settimeout(timeout)
-            if body:
-                headers = {"Content-Type": "application/json", **self._secret.headers()}
-                connection.request("POST", path, json.dumps(body).encode(), headers)
-            else:
-                connection.request("GET", path)
+            with self._lock:
+                if self._closed:
+                    raise OSError("the worker has ended")
+                self._deadlines[connection] = deadline
+            connection.sendall(self._encode(url, path, body))
             data = bytearray()
-            with connection.getresponse() as response:
+            with http.client.HTTPResponse(connection) as response:
+                response.begin()
                 while chunk := response.read1(1 << 16):
                     data += chunk
-                    if now() > deadline or len(data) > ANSWER_BYTES_MAX:
+                    if len(data) > ANSWER_BYTES_MAX:
                         raise OSError("the answer does not end")
-        except BaseException:
-            connection.close()
-            raise
-        with self._lock:
-            if self._closed or url in self._spare or connection.sock is None:
-                connection.close()
-            else:
-                self._spare[url] = (now(), connection)
-        return response, bytes(data)
+            reusable = not response.will_close
+            return response, bytes(data)
+        finally:
+            with self._lock:
+                expired = self._deadlines.pop(connection, None) is None
+                if reusable and not (expired or self._closed or url in self._spare):
+                    self._spare[url] = (now(), connection)
+                else:
+                    connection.close()
 
-    def _connect(self, url: str) -> http.client.HTTPConnection:
+    def _encode(self, url: str, path: str, body: dict[str, Any] | None) -> bytes:
+        """Return a whole request. http.client would write its head and its body apart."""
+        parts = urlsplit(url)
+        content = json.dumps(body) if body else ""
+        headers = {"Host": parts.netloc, "Accept-Encoding": "identity"}
+        if body:
+            headers["Content-Type"] = "application/json"
+            headers["Content-Length"] = str(len(content))
+            headers.update(self._secret.headers())
+        lines = [f"{'POST' if body else 'GET'} {parts.path}{path} HTTP/1.1"]
+        lines += [f"{name}: {value}" for name, value in headers.items()]
+        return "\r\n".join([*lines, "", content]).encode("ascii")
+
+    def _connect(self, url: str) -> socket.socket:
         with self._lock:
             spare = self._spare.pop(url, None)
         if spare:
@@ -217,20 +260,8 @@ class Servers:
             if now() < since + SPARE_TIMEOUT:
                 return connection
             connection.close()
-        host = urlsplit(url).netloc
-        if url.startswith("https:"):
-            self._tls = self._tls or ssl.create_default_context()
-            connection = http.client.HTTPSConnection(
-                host, timeout=CONNECT_TIMEOUT, context=self._tls
-            )
-        else:
-            connection = http.client.HTTPConnection(host, timeout=CONNECT_TIMEOUT)
-        connection.set_debuglevel(0)  # a program may raise it for the class, which prints headers
-        try:
-            connection.connect()
-        except BaseException:
-            connection.close()
-            raise
+        connection = self._dialer.connect(url)
+        connection.settimeout(None)  # expire takes its place
         return connection
 
 

@@ -14,6 +14,7 @@ from typing import Any
 from ._clock import now
 from ._keeper import Keeper, Log
 from ._servers import JoinError, Reply, Secret, Servers
+from ._trust import Refusals
 
 # Times between requests, in seconds (docs/internals/rules.md#w14).
 OVERDUE = 0.5  # after which another server is asked, at the earliest
@@ -25,6 +26,8 @@ JITTER_MIN = 0.05
 JITTER_MAX = 1.0
 EARLY_PAUSE = 0.1  # between requests that are answered early, and without news
 YIELD_PAUSE = 0.01  # so that a quick release needs no second connection
+REFUSED_MAX = 10.0  # after which a worker that the servers refuse ends, once its lease has ended
+QUIET = 0.03  # for which a busy program is held, so that a request or its reply can pass
 
 STOP_TIMEOUT = 5.0  # for own to yield when the worker stops, unless the pool sets a time
 LOAD_REPEAT = 30.0  # a worker does not notice a new leader, which knows no loads
@@ -36,6 +39,7 @@ FAILURES_MAX = 128  # releases with an error in a request
 class Request:
     """A request whose reply still counts."""
 
+    url: str
     body: dict[str, Any] = field(repr=False)
     asked: float
     wait: float
@@ -62,7 +66,10 @@ class Session:
         self.told_stop = False
         self.released_at = 0.0  # when the servers last took releases
         self.joined = False  # at any time
+        self.in_place = False  # the thread of a request may read its reply and send the next one
+        self.quiet_until = -math.inf  # the program is held till then, so a reply may yet come
         self._servers = servers
+        self._refusals = Refusals(servers.configured)
         self._keeper = keeper
         self._secret = secret
         self._log = log
@@ -90,13 +97,21 @@ class Session:
         """Report whether the worker stops, and the servers have no session for it."""
         return self._keeper.stopping and not self._id and not self._request
 
+    def needs_quiet(self) -> bool:
+        """Report whether a request is about to be sent, or its reply to arrive."""
+        request = self._request
+        if not request or now() >= self.quiet_until:
+            return False
+        return not request.asked + QUIET < now() < request.asked + request.wait
+
     def step(self) -> float:
         """Read a reply or send a request, if it is time. Return when to be called again."""
+        self._servers.expire()
         request = self._request
         if request and request.reply:
             self._request = None
             self._receive(request, request.reply)
-        elif request and now() >= request.deadline:
+        elif request and now() >= max(request.deadline, self.quiet_until):
             self._request = None
             self._failed(request, Reply(error="no answer in time"))
             self._next = 0.0  # its deadline had the jitter
@@ -109,13 +124,22 @@ class Session:
             return math.inf
         if not self._request and (now() >= self._next or (self._calm and self._has_news())):
             self._send()
-        return min(self._request.overdue, self._request.deadline) if self._request else self._next
+        if not self._request:
+            return self._next
+        return min(self._request.overdue, max(self._request.deadline, self.quiet_until))
 
     def _has_news(self) -> bool:
         readiness = self._offered and (self.not_ready or "") != self._told_why
         return bool(self._keeper.released) or self._keeper.stopping != self.told_stop or readiness
 
     def _send(self) -> None:
+        request = self._prepare()
+        try:
+            threading.Thread(target=self._post, args=(request,), daemon=True).start()
+        except RuntimeError as error:  # the process may have no more threads
+            request.reply = Reply(error=str(error))
+
+    def _prepare(self) -> Request:
         if self._turn:  # only now, so that the probes have had time
             self._turn = False
             self._servers.advance()
@@ -124,24 +148,38 @@ class Session:
         asked = now()
         overdue = asked + wait + self._patience(wait)
         deadline = overdue + random.uniform(0, self._jitter_limit(overdue))
-        request = Request(body, asked, wait, overdue, deadline)
+        request = Request(self._servers.present, body, asked, wait, overdue, deadline)
         self._request = request
         self._next = 0.0
         self._calm = False
-        thread = threading.Thread(target=self._post, args=(self._servers.present, request))
-        thread.daemon = True
-        try:
-            thread.start()
-        except RuntimeError as error:  # the process may have no more threads
-            request.reply = Reply(error=str(error))
+        return request
 
-    def _post(self, url: str, request: Request) -> None:
-        reply = self._servers.post(url, request.body)
-        late = now() - request.asked - request.wait
-        if not reply.error and late >= 0:  # also if it was abandoned
-            self._lateness = max(late, self._lateness * 3 / 4)
-        request.reply = reply
+    def _post(self, first: Request) -> None:
+        request: Request | None = first
+        while request:
+            reply = self._servers.post(request.url, request.body)
+            late = now() - request.asked - request.wait
+            if not reply.error and late >= 0:  # also if it was abandoned
+                self._lateness = max(late, self._lateness * 3 / 4)
+            request = self._follow(request, reply)
         self._wake()
+
+    def _follow(self, request: Request, reply: Reply) -> Request | None:
+        """Leave a reply for step or, if it only renews the lease, return the next request.
+
+        Waking one thread and starting another would each have to wait for the interpreter's lock.
+        """
+        only_renews = not reply.error and reply.answer.get("owned") is None
+        if not (self.in_place and only_renews):
+            request.reply = reply
+            return None
+        with self._keeper.lock:
+            if not (self.in_place and self._id and request is self._request):
+                request.reply = reply
+                return None
+            self._request = None
+            self._receive(request, reply)
+            return self._prepare() if now() >= self._next else None
 
     def _renewal(self) -> dict[str, Any]:
         body = {
@@ -193,7 +231,12 @@ class Session:
     def _next_wait(self) -> float:
         """Return how long a request may wait. After a late answer, little of the lease is left."""
         left = self._keeper.lease - now()
-        return min(self._wait, left / 2) if left > 0 else self._wait
+        wait = min(self._wait, left / 2) if left > 0 else self._wait
+        return max(wait - self._lateness, wait / 4) if self._busy() else wait
+
+    def _busy(self) -> bool:
+        """Report whether the program has kept a step waiting within the last lease."""
+        return now() < self.quiet_until + 5 * self._wait
 
     def _patience(self, wait: float) -> float:
         """Return how late an answer may be. Changing servers only burdens busy ones more."""
@@ -205,6 +248,8 @@ class Session:
         if left <= 0:
             return min(max(OVERDUE * (1 << min(self._failures, 5)), slow), OVERDUE_MAX)
         spare = left - wait
+        if self._busy():  # a new connection would need the interpreter's lock many times
+            slow = spare
         usual = min(spare * min(self._failures + 1, 2) / 3, OVERDUE_USUAL)
         return max(OVERDUE, usual, min(slow, spare * 3 / 4))
 
@@ -220,6 +265,7 @@ class Session:
             self._log(logging.INFO, "the servers answer again")
         self._warned.clear()
         self._failures = 0
+        self._refusals.accepted()
         if reply.status == 410:
             if not self._keeper.stopping:
                 self._log(logging.WARNING, "the session has ended: giving up all chains to rejoin")
@@ -275,6 +321,7 @@ class Session:
         refused = reply.status in (400, 401, 403, 413)
         if not self.joined and (refused or (reply.tls_mismatch and last)):
             raise JoinError(f"cannot join the pool at {what}")
+        self._check_refused(request, reply, what)
         if reply.code in ("invalid", "unsupported"):
             self._offered = False  # an older cluster may have taken the place
         if not self._id and reply.status == 429:  # the server has told it its turn
@@ -294,6 +341,24 @@ class Session:
         if last and cause not in self._warned:
             self._warned.add(cause)
             self._log(logging.WARNING, f"cannot sync with the servers, trying again: {what}")
+
+    def _check_refused(self, request: Request, reply: Reply, what: str) -> None:
+        """Record a failure, and raise JoinError if the worker stays refused beyond its lease."""
+        refusals = self._refusals
+        if reply.tls_mismatch:
+            refusals.failed(request.url, f"this worker trusts none of the servers: {what}")
+        elif reply.status in (401, 403) or reply.requires_tls:
+            refusals.failed(request.url, f"the servers refuse this worker: {what}")
+        elif reply.status:
+            refusals.accepted()
+        else:
+            refusals.failed(request.url, "")
+        if now() >= max(refusals.since + REFUSED_MAX, self._keeper.lease):
+            raise JoinError(refusals.why)
+        if refusals.since < math.inf and "credentials" not in self._warned:
+            self._warned.add("credentials")
+            text = "the credentials no longer work: ending soon unless that changes"
+            self._log(logging.ERROR, f"{text}: {refusals.why}")
 
     def _probe(self) -> None:
         if self._failures + 1 >= len(self._servers.configured):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import inspect
 import logging
 import math
@@ -16,12 +17,16 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ._clock import now
+from ._gate import Gate
 from ._keeper import GRACE, Keeper, Ownership
 from ._servers import Secret, Servers
-from ._session import Session, clean
+from ._session import QUIET, Session, clean
 
 # Times in seconds (docs/internals/rules.md#o8).
 LOOK_EVERY = 0.1  # timers stand still while the machine sleeps
+LATE = 0.05  # a step that is so late shows that the program keeps the interpreter busy
+HOLD_MAX = 3.0  # for which a late step holds the threads that check a chain
+HOLD_MAX_LOOP = 0.5  # the same with asyncio, whose loop may be blocked for other reasons
 TELL_TIMEOUT = 1.0  # for the servers to choose the next owners, before own is asked to yield
 RELEASE_TIMEOUT = 2.0  # to reach a leader after own has yielded
 LINGER = 0.5  # after a stop, so that requests on their way get a refusal
@@ -79,8 +84,9 @@ class Worker:
         self._pool = pool
         self._own = own
         self._logger = logger or logging.getLogger("holdfast_worker")
-        self._servers = Servers(addresses, pool, self._secret, path)
-        self._keeper = Keeper(self._launch, self._log)
+        self._servers = Servers(addresses, pool, self._secret, path, self._log)
+        self._gate = Gate()
+        self._keeper = Keeper(self._launch, self._give_way, self._log)
         self._session = Session(self._servers, self._keeper, self._secret, self._log, self._wake)
         identity = {
             "name": name or socket.gethostname(),
@@ -97,14 +103,17 @@ class Worker:
         self._wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._lines: queue.SimpleQueue[tuple[int, str] | None] = queue.SimpleQueue()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._loop_thread = 0
+        self._loop_context = contextvars.Context()  # of run_async, for the tasks of own
         self._woken: asyncio.Event | None = None
+        self._holds = False  # the last step has left the gate closed
         self._ran = False
         self._error: BaseException | None = None
         self._stop_at: float | None = None  # when stop was called
         self._acted_at: float | None = None  # when own last ran, once it was asked to yield
         self._ended_at: float | None = None  # when the last ownership was cancelled for good
-        if path and not self._servers.secure:
-            self._log(logging.WARNING, "ca (HOLDFAST_CACERT) is not used: no server has https://")
+        if path and not self._servers.uses_tls:
+            self._log(logging.WARNING, "ca (HOLDFAST_CACERT) is not used: all servers have http://")
         if not_ready:
             self.set_not_ready(not_ready)
 
@@ -115,10 +124,12 @@ class Worker:
         """Join the pool, and call own in a thread for each chain, until stop has handed over.
 
         KeyboardInterrupt and SystemExit also hand over, and are then raised again. It raises
-        JoinError if the servers refuse the first request for good. After other failures it logs,
-        and keeps trying. A worker runs only once.
+        JoinError if the servers refuse the first request for good. It also does if later they
+        refuse the token, or it trusts none of them, for 10 s and beyond its lease. After other
+        failures it logs, and keeps trying. A worker runs only once.
         """
         self._begin(asynchronous=False)
+        self._session.in_place = True
         # This thread only writes the log, so that leases end even if nobody reads that.
         threading.Thread(target=self._drive, name="holdfast", daemon=True).start()
         try:
@@ -137,6 +148,8 @@ class Worker:
         """
         self._begin(asynchronous=True)
         self._woken = asyncio.Event()
+        self._loop_thread = threading.get_ident()
+        self._loop_context = contextvars.copy_context()
         self._loop = asyncio.get_running_loop()
         try:
             await self._drive_async(self._loop, self._woken)
@@ -190,7 +203,7 @@ class Worker:
 
     def _drive(self) -> None:
         try:
-            while (pause := self._step()) is not None:
+            while (pause := self._take_turn()) is not None:
                 with contextlib.suppress(queue.Empty):
                     self._wakes.get(timeout=pause)
                     while True:
@@ -199,7 +212,7 @@ class Worker:
             self._lines.put(None)
 
     async def _drive_async(self, loop: asyncio.AbstractEventLoop, woken: asyncio.Event) -> None:
-        while (pause := self._step()) is not None:
+        while (pause := self._take_turn()) is not None:
             self._write_log(wait=False)
             timer = loop.call_later(pause, woken.set)
             await woken.wait()
@@ -212,6 +225,30 @@ class Worker:
                 self._loop.call_soon_threadsafe(self._woken.set)
         elif self._ended_at is None:
             self._wakes.put(None)
+
+    def _give_way(self) -> None:
+        """Let a step that is late go first. The program calls this with each check of a chain."""
+        if not self._gate.closed() or self._ended_at is not None:
+            return
+        if threading.get_ident() == self._loop_thread:  # a turn of a busy loop may take seconds
+            self._loop_context.copy().run(self._take_turn)
+        else:
+            self._gate.wait(HOLD_MAX_LOOP if self._loop else HOLD_MAX)
+
+    def _take_turn(self) -> float | None:
+        """Take a step as _step does. If it is late, hold the program while a request needs that."""
+        if self._gate.closed() and not self._holds:
+            self._session.quiet_until = now() + QUIET
+        self._gate.close()
+        pause = self._step()
+        self._holds = self._session.needs_quiet()
+        if pause is None or self._ended_at is not None:
+            self._gate.open(math.inf)
+        elif self._holds:
+            pause = min(pause, max(self._session.quiet_until - now(), 0))
+        else:
+            self._gate.open(now() + pause + LATE)
+        return pause
 
     def _step(self) -> float | None:
         """Do what is due. Return how long to wait for the next step, or None after the last."""
@@ -252,6 +289,7 @@ class Worker:
     def _end(self) -> None:
         with self._keeper.lock:
             self._ended_at = self._ended_at or now()
+            self._session.in_place = False
             self._keeper.forget_session()
             self._servers.close()
 

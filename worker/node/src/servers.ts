@@ -3,9 +3,9 @@
 
 import * as http from 'node:http';
 import * as https from 'node:https';
-import type { TLSSocket } from 'node:tls';
+import { Dialer, MismatchError } from './dialer.js';
 import type { Grant } from './keeper.js';
-import { authorities } from './trust.js';
+import type { Logger } from './types.js';
 
 const PROBE_TIMEOUT_MS = 1000;
 const ANSWER_TIMEOUT_MS = 15_000; // beyond the wait, also of a request that was abandoned
@@ -41,6 +41,7 @@ export interface Reply {
   code?: string; // of a problem
   retryAfterMs?: number;
   tlsMismatch?: boolean;
+  requiresTLS?: boolean;
 }
 
 /** An access token. It has no printable form. */
@@ -70,10 +71,11 @@ export class Secret {
 /** The configured servers, and the fallbacks that answers name. */
 export class Servers {
   readonly configured: string[];
-  readonly secure: boolean;
+  readonly usesTLS: boolean;
   present: string;
   readonly #plainAgent: http.Agent;
-  readonly #tlsAgent: https.Agent;
+  readonly #tlsAgent: Dialer;
+  readonly #strict: string[]; // the servers that were given with https://
   readonly #usable = new Set<string>(); // fallbacks that have passed a probe
   readonly #probing = new Set<string>();
   #at = 0; // in the configured servers, followed by the fallbacks
@@ -85,27 +87,30 @@ export class Servers {
     private readonly pool: string,
     private readonly secret: Secret,
     ca: string,
+    log: Logger,
   ) {
     if (!addresses.length) throw new TypeError('servers: name at least one');
-    // In random order, so the workers of a failed server spread evenly, too.
-    this.configured = shuffled(addresses.map((address) => parseURL(address) ?? refuse(address)));
-    this.secure = this.configured.some(hasTLS);
-    this.present = this.configured[0];
+    const urls = addresses.map((address) => parseURL(address) ?? refuse(address));
     const options = { keepAlive: true, maxFreeSockets: 1, timeout: SPARE_TIMEOUT_MS };
     this.#plainAgent = new http.Agent(options);
-    this.#tlsAgent = new https.Agent({
-      ...options,
-      ca: this.secure ? authorities(ca) : undefined,
-      rejectUnauthorized: true, // whatever the environment says
-    });
+    this.#tlsAgent = new Dialer(options, ca, log);
+    this.#strict = urls.filter(hasTLS);
+    if (this.#strict.length) this.#tlsAgent.load();
+    const triesTLS = (i: number): boolean => Boolean(ca) && !addresses[i].includes('://');
+    // In random order, so the workers of a failed server spread evenly, too.
+    this.configured = shuffled(urls.map((url, i) => (triesTLS(i) ? this.#tryTLS(url) : url)));
+    this.usesTLS = this.configured.some(hasTLS);
+    this.present = this.configured[0];
   }
 
-  /** Replaces the fallbacks. With TLS, the token goes to none that lacks it. */
+  /** Replaces the fallbacks. With https://, the token goes to none that lacks it. */
   learn(named: string[]): void {
     if (named.join() === this.#named) return;
     this.#named = named.join();
     const urls = named.flatMap((address) => parseURL(address) ?? []);
-    const safe = urls.filter((url) => hasTLS(url) || !this.secure);
+    let safe = urls.filter((url) => hasTLS(url) || !this.#strict.length);
+    // A server may have got TLS since it was named.
+    if (this.usesTLS) safe = safe.map((url) => (hasTLS(url) ? url : this.#tryTLS(url)));
     const others = safe.filter((url) => !this.configured.includes(url));
     this.#fallbacks = shuffled(others).slice(0, FALLBACKS_MAX);
   }
@@ -147,7 +152,8 @@ export class Servers {
       return { ...reply, code: parsed.code, error: `${parsed.code}: ${parsed.detail}` };
     }
     if (text.includes('HTTP request to an HTTPS server')) {
-      return { ...reply, error: 'the server requires TLS: use an address with https://' };
+      const error = 'the server requires TLS: use an address with https://';
+      return { ...reply, error, requiresTLS: true };
     }
     return { ...reply, error: `the answer has the status ${reply.status}` };
   }
@@ -158,6 +164,16 @@ export class Servers {
     this.#tlsAgent.destroy();
   }
 
+  /** Returns an https URL for an http one, with the same port. TLS is optional there. */
+  #tryTLS(plain: string): string {
+    const { hostname, port, pathname } = new URL(plain);
+    const server = `${hostname}:${port || 80}`;
+    const url = new URL(`https://${server}${pathname}`);
+    const strict = this.#strict.some((other) => new URL(other).origin === url.origin);
+    if (!strict) this.#tlsAgent.optional.add(server);
+    return url.href.replace(/\/+$/, '');
+  }
+
   #exchange(url: string, timeoutMs: number, body?: string): Promise<Reply & { text?: string }> {
     return new Promise((resolve) => {
       const method = body ? 'POST' : 'GET';
@@ -166,11 +182,8 @@ export class Servers {
         : http.request(url, { method, agent: this.#plainAgent });
       const timer = setTimeout(() => request.destroy(new Error('no answer in time')), timeoutMs);
       const fail = (error: NodeJS.ErrnoException): void => {
-        const untrusted = Boolean((request.socket as TLSSocket | null)?.authorizationError);
-        const tlsMismatch = untrusted || error.message.includes('wrong version number');
-        const advice = untrusted ? "; name the cluster's CA with ca or HOLDFAST_CACERT" : '';
         const why = error.message.trim() || String(error.code);
-        resolve({ status: 0, error: why + advice, tlsMismatch });
+        resolve({ status: 0, error: why, tlsMismatch: error instanceof MismatchError });
       };
       timer.unref();
       request.on('close', () => clearTimeout(timer));
@@ -200,7 +213,7 @@ export class Servers {
   }
 }
 
-/** Returns the URL of a server, if the address is valid. One without a scheme has no TLS. */
+/** Returns the URL of a server, if the address is valid. One without a scheme gets http://. */
 function parseURL(address: string): string | undefined {
   const text = address.includes('://') ? address.trim() : `http://${address.trim()}`;
   if (!/^https?:\/\/[^/]/i.test(text) || /[@?#\s]/.test(text) || !URL.canParse(text)) return;

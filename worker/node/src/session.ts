@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { now } from './clock.js';
 import type { Keeper, Release } from './keeper.js';
 import type { Answer, Question, Reply, Secret, Servers } from './servers.js';
+import { Refusals } from './trust.js';
 import { JoinError, type Logger } from './types.js';
 
 // Times between requests, in milliseconds (docs/internals/rules.md#w14).
@@ -16,6 +17,7 @@ const JITTER_MIN = 50;
 const JITTER_MAX = 1000;
 const EARLY_PAUSE = 100; // between requests that are answered early, and without news
 const YIELD_PAUSE = 10; // so that a quick release needs no second connection
+const REFUSED_MAX = 10_000; // after which a refused worker ends, once its lease has ended
 
 const STOP_TIMEOUT = 5000; // for own to yield when the worker stops, unless the pool sets a time
 const LOAD_REPEAT = 30_000; // a worker does not notice a new leader, which knows no loads
@@ -66,6 +68,7 @@ export class Session {
   readonly #warned = new Set<string>(); // causes of failures since the last answer
   #ignored = ''; // settings that the last warning has named
   #loadsDue = 0;
+  readonly #refusals: Refusals;
 
   constructor(
     private readonly servers: Servers,
@@ -73,7 +76,9 @@ export class Session {
     private readonly secret: Secret,
     private readonly log: Logger,
     private readonly wake: () => void,
-  ) {}
+  ) {
+    this.#refusals = new Refusals(servers.configured);
+  }
 
   /** Reports whether the worker stops, and the servers have no session for it. */
   left(): boolean {
@@ -205,6 +210,7 @@ export class Session {
     if (this.#warned.size) this.log.info('the servers answer again');
     this.#warned.clear();
     this.#failures = 0;
+    this.#refusals.accepted();
     if (!reply.answer) return this.#forget();
     this.#learn(reply.answer);
     if (this.#id) return this.#renewed(request, reply.answer);
@@ -273,6 +279,7 @@ export class Session {
     if (!this.joined && (refused || (reply.tlsMismatch && last))) {
       throw new JoinError(`cannot join the pool at ${what}`);
     }
+    this.#checkRefused(reply, what);
     // An older cluster may have taken the place.
     if (reply.code === 'invalid' || reply.code === 'unsupported') this.#offered = false;
     const retryAfter = this.#id ? 0 : (reply.retryAfterMs ?? 0); // a renewal cannot wait
@@ -295,6 +302,29 @@ export class Session {
     if (last && !this.#warned.has(cause)) {
       this.#warned.add(cause);
       this.log.warn(`cannot sync with the servers, trying again: ${what}`);
+    }
+  }
+
+  /** Records a failure, and throws a JoinError if the worker stays refused beyond its lease. */
+  #checkRefused(reply: Reply, what: string): void {
+    const refusals = this.#refusals;
+    const server = this.servers.present;
+    if (reply.tlsMismatch) {
+      refusals.failed(server, `this worker trusts none of the servers: ${what}`);
+    } else if (reply.status === 401 || reply.status === 403 || reply.requiresTLS) {
+      refusals.failed(server, `the servers refuse this worker: ${what}`);
+    } else if (reply.status) {
+      refusals.accepted();
+    } else {
+      refusals.failed(server, '');
+    }
+    if (now() >= Math.max(refusals.since + REFUSED_MAX, this.keeper.lease)) {
+      throw new JoinError(refusals.why);
+    }
+    if (refusals.since < Infinity && !this.#warned.has('credentials')) {
+      this.#warned.add('credentials');
+      const text = 'the credentials no longer work: ending soon unless that changes';
+      this.log.warn(`${text}: ${refusals.why}`);
     }
   }
 

@@ -56,7 +56,7 @@ export class Worker {
       info: (text) => queueMicrotask(() => logger.info(line(text))),
       warn: (text) => queueMicrotask(() => logger.warn(line(text))),
     };
-    this.#servers = new Servers(addresses, pool, this.#secret, ca);
+    this.#servers = new Servers(addresses, pool, this.#secret, ca, this.#log);
     this.#keeper = new Keeper(own, this.#log, wake);
     this.#session = new Session(this.#servers, this.#keeper, this.#secret, this.#log, wake);
     const { name, address, zone, labels, weight = 1, chainsMax, notReady } = options;
@@ -65,15 +65,16 @@ export class Worker {
     if (weight !== 1) this.#session.size.weight = weight;
     if (chainsMax) this.#session.size.chains_max = chainsMax;
     if (notReady) this.setNotReady(notReady);
-    if (ca && !this.#servers.secure) {
-      this.#log.warn('ca (HOLDFAST_CACERT) is not used: no server has https://');
+    if (ca && !this.#servers.usesTLS) {
+      this.#log.warn('ca (HOLDFAST_CACERT) is not used: all servers have http://');
     }
   }
 
   /**
    * Joins the pool, and calls own for each chain, until stop has handed over. It rejects with a
-   * JoinError if the servers refuse the first request for good. After other failures it logs, and
-   * keeps trying. A worker runs only once.
+   * JoinError if the servers refuse the first request for good. It also does if later they refuse
+   * the token, or it trusts none of them, for 10 s and beyond its lease. After other failures it
+   * logs, and keeps trying. A worker runs only once.
    */
   async run(): Promise<void> {
     if (this.#ran) throw new Error('the worker has run before: create another one');

@@ -43,7 +43,7 @@ spec:
               value: holdfast-0.holdfast:7401,holdfast-1.holdfast:7401,holdfast-2.holdfast:7401 # insecure
               #secure value: "https://holdfast-0.holdfast:7401,https://holdfast-1.holdfast:7401,\
               #secure   https://holdfast-2.holdfast:7401"
-            #secure - {name: SSL_CERT_FILE, value: /etc/holdfast/ca.pem} # for "holdfast run": HOLDFAST_CACERT
+            #secure - {name: HOLDFAST_CACERT, value: /etc/holdfast/ca.pem}
             - name: HOLDFAST_TOKEN
               valueFrom: {secretKeyRef: {name: rooms-worker, key: token, optional: true}}
           ports:

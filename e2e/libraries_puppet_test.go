@@ -29,6 +29,7 @@ import (
 //	load              reports the load 42
 //	check             prints checked, with the token of the check for each request, or 0
 //	block             prints blocks, waits for a file, and checks; an event loop gets no turn meanwhile
+//	busy              in Python, starts eight threads or tasks whose calls keep the interpreter's lock for 250 ms
 
 // puppetArg makes the test binary the puppet in Go. The pool, the name and the file follow.
 const puppetArg = "e2e-puppet"
@@ -38,7 +39,7 @@ func runPuppet(pool, name, file string) {
 	config := worker.Config{
 		Servers: strings.Split(os.Getenv("HOLDFAST_ADDR"), ","), Token: os.Getenv("HOLDFAST_TOKEN"), Pool: pool,
 		Name: name, Address: "127.0.0.1:1", Zone: "east", Labels: map[string]string{"disk": "ssd"},
-		Weight: 2, ChainsMax: 7,
+		Weight: 2, ChainsMax: 7, CAFile: os.Getenv("HOLDFAST_CACERT"),
 	}
 	if name == "cold" {
 		config.NotReady = "cold"

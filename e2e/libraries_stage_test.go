@@ -79,7 +79,7 @@ type library struct {
 	runtime []string // the command that runs a program, in the directory of the packages
 	puppet  []string // its arguments for the puppet
 	manual  string   // words of its program in the manual
-	omits   []string // scenes: only an event loop can be blocked, and both kinds in Python join alike
+	omits   []string // scenes: only a loop can be blocked, only Python has a lock, and its two kinds connect alike
 }
 
 // trial is a stage for one library, in a cluster with TLS and tokens.
@@ -106,12 +106,8 @@ func newTrial(m *machines, l library, scene, project string, env []string) *tria
 	const entry = "- {name: %s, role: worker, pool: %[1]s, sha256: \"%x\"}\n"
 	fmt.Fprintf(file, entry, r.pool, sha256.Sum256([]byte(r.secret)))
 
-	caVariable := "HOLDFAST_CACERT="
-	if l.name == "go" {
-		caVariable = "SSL_CERT_FILE="
-	}
 	r.env = slices.Concat(env, []string{
-		"PYTHONPATH=site", caVariable + m.tls.file(1, "ca.pem"),
+		"PYTHONPATH=site", "HOLDFAST_CACERT=" + m.tls.file(1, "ca.pem"),
 		fmt.Sprintf("HOLDFAST_ADDR=https://%s,https://%s,https://%s", m.http(1), m.http(2), m.http(3)),
 		"HOLDFAST_TOKEN=" + r.secret + "\n", // as it comes from a file
 	})

@@ -33,6 +33,11 @@ var libraryScenes = map[string]func(*trial){
 	"on-demand": (*trial).idleAndFail,
 	"refused":   (*trial).beRefused,
 	"manual":    (*trial).followManual,
+	"new-ca":    (*trial).followAuthority,
+	"untrusted": (*trial).loseTrust,
+	"revoked":   (*trial).loseToken,
+	"tls-first": (*trial).tryTLSFirst,
+	"busy":      (*trial).keepInterpreterBusy,
 }
 
 // TestLibraries: workers in Go, Python and Node.js behave alike under the same faults. The packages are installed
@@ -47,13 +52,19 @@ func TestLibraries(t *testing.T) {
 	}
 	python := []string{"./python", "-S"} // it sees no other package
 	libraries := []library{
-		{name: "go", runtime: []string{self}, puppet: []string{puppetArg}, omits: []string{"blocked", "manual"}},
+		{
+			name: "go", runtime: []string{self}, puppet: []string{puppetArg},
+			omits: []string{"blocked", "manual", "busy"},
+		},
 		{
 			name: "threads", runtime: python, puppet: []string{"puppet_test.py", "threads"},
-			omits: []string{"blocked", "manual", "refused"},
+			omits: []string{"blocked", "manual", "refused", "new-ca", "untrusted"},
 		},
 		{name: "asyncio", runtime: python, puppet: []string{"puppet_test.py", "asyncio"}, manual: "run_async"},
-		{name: "node", runtime: []string{"node"}, puppet: []string{"puppet.mjs"}, manual: "new Worker"},
+		{
+			name: "node", runtime: []string{"node"}, puppet: []string{"puppet.mjs"}, manual: "new Worker",
+			omits: []string{"busy"},
+		},
 	}
 	project := installLibraries(t)
 	checkSettings(t, project)
@@ -69,6 +80,8 @@ func TestLibraries(t *testing.T) {
 		}
 		survivors = append(survivors, newTrial(m, l, "servers", project, env))
 	}
+	commands := library{name: "commands", runtime: []string{binary(t)}}
+	scenes[newTrial(m, commands, "credentials", project, env)] = (*trial).changeCredentialsOfCommands
 	m.startAll()
 	admin := m.any()
 	m.eventually(time.Minute, "the lease is set", func() error {

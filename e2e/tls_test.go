@@ -32,6 +32,8 @@ type security struct {
 	dir    string
 	tokens map[api.Role]string
 	roots  *x509.CertPool // trusted by the clients
+
+	editing sync.Mutex // the file of tokens
 }
 
 func (c *security) file(i int, file string) string {

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 )
 
 // Times between requests (docs/internals/rules.md#w14).
@@ -34,6 +34,7 @@ type retry struct {
 	delay    time.Duration // before the next request
 	calm     bool          // news ends the delay
 	logged   api.Code      // the cause of the last warning
+	refused  bool          // it has logged that all servers refuse it
 }
 
 func jitter(limit time.Duration) time.Duration { return rand.N(limit) }
@@ -135,6 +136,7 @@ func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 		}
 		if late {
 			to.abandon(cancel)
+			s.servers.noteFailure(&reply{})
 			s.turnAway(fmt.Errorf("no answer within %v", wait+patience))
 			return nil
 		}
@@ -145,14 +147,18 @@ func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 	}
 }
 
-// failed prepares the request after a failed one. It returns an error if the worker can never join.
+// failed prepares the request after a failed one. It returns an error if the worker can never join, or
+// stays refused.
 func (s *session) failed(ctx context.Context, in *api.SyncRequest, r *reply) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	lastOne := s.retry.failures+1 >= s.servers.configured
-	if !s.joined.Load() && (isRefusal(r.status) || isTLSMismatch(r.err) && lastOne) {
+	if !s.joined.Load() && (isRefusal(r.status) || trust.IsMismatch(r.err) && lastOne) {
 		return fmt.Errorf("worker: join pool %s at %s: %w", s.pool, s.servers.present().url, r.err)
+	}
+	if err := s.checkRefused(r); err != nil {
+		return err
 	}
 	if p, ok := errors.AsType[*api.Problem](r.err); ok && (p.Code == api.Invalid || p.Code == api.Unsupported) {
 		s.offered = false // an older cluster may have taken the place, and would never say that the session has ended
@@ -184,12 +190,6 @@ func isRefusal(status int) bool {
 		status == http.StatusForbidden || status == http.StatusRequestEntityTooLarge
 }
 
-// isTLSMismatch reports whether a server's certificate was rejected, or the server does not use TLS.
-func isTLSMismatch(err error) bool {
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	return untrusted || errors.Is(err, http.ErrSchemeMismatch)
-}
-
 // probe looks for fallbacks if the present server is the last configured one that has not failed.
 func (s *session) probe(ctx context.Context) {
 	if s.retry.failures+1 >= s.servers.configured {
@@ -219,4 +219,5 @@ func (s *session) succeeded() {
 		go s.log.Info("the servers answer again", "server", s.servers.present().url)
 	}
 	s.retry = retry{}
+	s.servers.refusals.Accepted()
 }

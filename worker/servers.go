@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
@@ -40,7 +41,10 @@ type servers struct {
 	shared bool // the client is the user's
 	path   string
 	token  string
-	secure bool // a configured server has TLS, so no fallback without it is used
+	secure bool // a configured server has https://, so no fallback without it is used
+
+	dialer   *trust.Dialer // nil with the user's client
+	refusals *trust.Refusals
 
 	list       []*server // the configured ones, and then the fallbacks; both in random order
 	configured int
@@ -62,22 +66,31 @@ type server struct {
 func newServers(cfg *Config) (*servers, error) {
 	s := &servers{
 		http: cfg.HTTPClient, shared: cfg.HTTPClient != nil, path: "/v1/pools/" + cfg.Pool + "/sync",
-		token: textfile.Trim(cfg.Token), configured: len(cfg.Servers),
+		token: textfile.Trim(cfg.Token), configured: len(cfg.Servers), refusals: trust.NewRefusals(len(cfg.Servers)),
 	}
-	for _, i := range rand.Perm(len(cfg.Servers)) { // so the workers of a failed server spread evenly, too
-		u, err := parseURL(cfg.Servers[i])
+	addresses := cfg.Servers
+	if !s.shared {
+		log := cfg.Logger
+		dialer, err := trust.NewDialer(cfg.TLS, cfg.CAFile, func(text string) { go log.Warn(text) })
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("worker: CAFile: %w", err)
+		}
+		addresses = dialer.Configured(addresses)
+		s.dialer = dialer
+		s.http = dialer.Client(&http.Transport{
+			DialContext: resolve.Dialer(dialTimeout), TLSHandshakeTimeout: dialTimeout,
+			IdleConnTimeout: spareTimeout, DisableCompression: true, ReadBufferSize: 1 << 10, WriteBufferSize: 1 << 10,
+		})
+	}
+	for _, i := range rand.Perm(len(addresses)) { // so the workers of a failed server spread evenly, too
+		u, err := parseURL(addresses[i])
+		if err != nil {
+			return nil, fmt.Errorf("worker: Servers: %w", err)
 		}
 		configured := &server{url: u}
 		configured.usable.Store(true)
-		s.list, s.secure = append(s.list, configured), s.secure || hasTLS(u)
-	}
-	if !s.shared {
-		s.http = &http.Client{Transport: &http.Transport{
-			DialContext: resolve.Dialer(dialTimeout), TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: dialTimeout,
-			IdleConnTimeout: spareTimeout, DisableCompression: true, ReadBufferSize: 1 << 10, WriteBufferSize: 1 << 10,
-		}}
+		s.list = append(s.list, configured)
+		s.secure = s.secure || hasTLS(u) && strings.Contains(cfg.Servers[i], "://")
 	}
 	return s, nil
 }
@@ -111,6 +124,9 @@ func (s *servers) learn(named []string) {
 	}
 	for _, i := range rand.Perm(len(named)) {
 		u, err := parseURL(named[i])
+		if err == nil && s.dialer != nil && !s.secure {
+			u = s.dialer.Learned(u)
+		}
 		known := slices.ContainsFunc(s.list, func(known *server) bool { return known.url == u })
 		if err == nil && !known && (hasTLS(u) || !s.secure) && len(s.list) < s.configured+fallbacksMax {
 			s.list = append(s.list, &server{url: u})
@@ -236,7 +252,7 @@ func (s *servers) problemOf(resp *http.Response) error {
 		return p
 	}
 	if bytes.Contains(data, []byte("HTTP request to an HTTPS server")) { // the text of net/http
-		return fmt.Errorf("the server requires TLS: use the address https://%s", resp.Request.URL.Host)
+		return fmt.Errorf("%w: use the address https://%s", errRequiresTLS, resp.Request.URL.Host)
 	}
 	return fmt.Errorf("the answer is %s", resp.Status)
 }

@@ -16,7 +16,8 @@ import (
 type Status struct {
 	Live bool // Run has not returned, whatever the servers do
 	// Ready says that a rollout may go on: the worker has joined, has proved itself, and its service does not
-	// fail. An outage of the servers does not end it. The servers are told only what [Worker.SetNotReady] says.
+	// fail. An outage of the servers does not end it, but their refusal does. The servers are told only what
+	// [Worker.SetNotReady] says.
 	Ready bool
 	Why   string // it is not ready; "" if it is
 
@@ -36,11 +37,14 @@ func (w *Worker) Status() Status {
 	s := Status{Live: w.life.Err() == nil, Node: w.Node()}
 	s.Owned, s.Lease = w.keeper.Holdings()
 	s.Why = w.session.record.judge(&s)
+	refused := w.session.servers.refusals.Err(0)
 	switch said := w.session.whyNotReady(); {
 	case !s.Live:
 		s.Why = "it has stopped"
 	case closed(w.session.stopping):
 		s.Why = "it is stopping"
+	case refused != nil:
+		s.Why = refused.Error()
 	case !w.session.joined.Load():
 		s.Why = fmt.Sprintf("it has not joined pool %s yet", w.session.pool)
 	case said != "":

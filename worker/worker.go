@@ -56,6 +56,11 @@ type Config struct {
 	// Otherwise, [Status] counts each call of Own as one start.
 	ReportsStarts bool
 
+	// CAFile is a PEM file with the authorities to trust, in place of TLS.RootCAs. It is read again for each new
+	// connection. With either, a server without a scheme is tried with TLS first. Only if it answers that it has
+	// none, the worker uses plain HTTP, and logs a warning.
+	CAFile string
+
 	Token      string       // access token with the role worker or operate
 	TLS        *tls.Config  // it has no effect together with HTTPClient
 	HTTPClient *http.Client // its Timeout must be 0
@@ -83,6 +88,8 @@ func (c *Config) validate() error {
 		return fmt.Errorf("worker: ChainsMax: %d is negative; 0 means the limit of the pool", c.ChainsMax)
 	case strings.ContainsFunc(textfile.Trim(c.Token), unicode.IsControl):
 		return errors.New("worker: Token: it has several lines, or a control character")
+	case c.HTTPClient != nil && c.CAFile != "":
+		return errors.New("worker: CAFile: it cannot be combined with HTTPClient")
 	case c.HTTPClient != nil && c.HTTPClient.Timeout != 0:
 		return errors.New("worker: HTTPClient: its Timeout must be 0, because requests wait for changes")
 	}
@@ -133,7 +140,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	servers, err := newServers(&cfg)
 	if err != nil {
-		return nil, fmt.Errorf("worker: Servers: %w", err)
+		return nil, err
 	}
 	w := &Worker{session: newSession(&cfg, servers, clock)}
 	if !cfg.ReportsStarts {
@@ -152,6 +159,7 @@ func New(cfg Config) (*Worker, error) {
 // returns 2 s after that, and the chains are free when the lease has expired.
 //
 // Run returns an error if the servers refuse its first request for good, as they do with a wrong token.
+// It also does if later they refuse the token, or it trusts none of them, for 10 s and beyond its lease.
 // After any other failure it logs, and keeps trying. A worker runs only once.
 func (w *Worker) Run(ctx context.Context) error {
 	if w.ran.Swap(true) {

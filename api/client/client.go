@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
@@ -30,10 +32,12 @@ type Client struct {
 	// have not gone there directly.
 	writer, forwarded atomic.Int64
 
-	http  *http.Client
-	token string
-	tls   *tls.Config
-	retry time.Duration
+	http     *http.Client
+	token    string
+	tls      *tls.Config
+	caFile   string
+	retry    time.Duration
+	refusals *trust.Refusals
 }
 
 // Option configures a [Client].
@@ -48,8 +52,15 @@ func WithToken(token string) Option { return func(c *Client) { c.token = textfil
 func WithHTTPClient(h *http.Client) Option { return func(c *Client) { c.http = h } }
 
 // WithTLS sets the TLS configuration, such as the trusted certificate authorities. It has no
-// effect together with [WithHTTPClient].
+// effect together with [WithHTTPClient]. With RootCAs, TLS is tried first, as with [WithCAFile].
 func WithTLS(cfg *tls.Config) Option { return func(c *Client) { c.tls = cfg } }
+
+// WithCAFile makes the client trust only the authorities in a PEM file, unless path is "". It reads the file again
+// for each new connection, and keeps the last content while the file is missing or invalid.
+//
+// An address without a scheme is then tried with TLS first. Only if the node answers that it has none, the client
+// uses plain HTTP, and warns with [slog.Default]. It cannot be combined with [WithHTTPClient].
+func WithCAFile(path string) Option { return func(c *Client) { c.caFile = path } }
 
 // WithRetry limits how long a call is retried; with 0, it tries each address once. Default:
 // [DefaultRetry].
@@ -58,7 +69,25 @@ func WithRetry(d time.Duration) Option { return func(c *Client) { c.retry = d } 
 // New returns a client for the nodes at addrs, such as "http://127.0.0.1:7401" or, behind a proxy,
 // "https://example.com/holdfast". It does not connect yet.
 func New(addrs []string, opts ...Option) (*Client, error) {
-	c := &Client{retry: DefaultRetry}
+	c := &Client{retry: DefaultRetry, refusals: trust.NewRefusals(len(addrs))}
+	for _, o := range opts {
+		o(c)
+	}
+	switch {
+	case c.http == nil:
+		dialer, err := trust.NewDialer(c.tls, c.caFile, func(text string) { slog.Warn(text) })
+		if err != nil {
+			return nil, fmt.Errorf("load the CA: %w", err)
+		}
+		addrs = dialer.Configured(addrs)
+		c.http = dialer.Client(&http.Transport{
+			DialContext:         resolve.Dialer(3 * time.Second),
+			MaxIdleConnsPerHost: idleMax,
+			IdleConnTimeout:     90 * time.Second,
+		})
+	case c.caFile != "":
+		return nil, errors.New("both WithCAFile and WithHTTPClient are given: use one of them")
+	}
 	for _, a := range addrs {
 		u, err := parseAddr(a)
 		if err != nil {
@@ -68,17 +97,6 @@ func New(addrs []string, opts ...Option) (*Client, error) {
 	}
 	if len(c.addrs) == 0 {
 		return nil, errors.New("no address given: use that of at least one node, such as http://127.0.0.1:7401")
-	}
-	for _, o := range opts {
-		o(c)
-	}
-	if c.http == nil {
-		c.http = &http.Client{Transport: &http.Transport{
-			DialContext:         resolve.Dialer(3 * time.Second),
-			TLSClientConfig:     c.tls,
-			MaxIdleConnsPerHost: idleMax,
-			IdleConnTimeout:     90 * time.Second,
-		}}
 	}
 	return c, nil
 }

@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 )
 
 // Waits between two rounds over the addresses.
@@ -136,7 +136,7 @@ func (c *Client) tryAll(ctx context.Context, try func(ctx context.Context, at in
 				best = err
 			}
 		}
-		if isTLSMismatch(err) || !time.Now().Add(backoff).Before(until) {
+		if trust.IsMismatch(err) || !time.Now().Add(backoff).Before(until) {
 			return best
 		}
 		if sleep.For(ctx, backoff) != nil {
@@ -144,13 +144,6 @@ func (c *Client) tryAll(ctx context.Context, try func(ctx context.Context, at in
 		}
 		backoff = min(2*backoff, backoffMax)
 	}
-}
-
-// isTLSMismatch reports whether a node's certificate was rejected, or the node does not use TLS.
-// A retry does not help.
-func isTLSMismatch(err error) bool {
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	return untrusted || errors.Is(err, http.ErrSchemeMismatch)
 }
 
 // ended returns why the context ended, together with the last error.
@@ -187,13 +180,18 @@ func (c *Client) send(ctx context.Context, at int, k *call, body io.Reader, size
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
 		}
-		return nil, &unanswered{err}
+		err = &unanswered{err}
+		c.noteOutcome(at, k, err)
+		return nil, err
 	}
 	if resp.StatusCode >= http.StatusBadRequest {
 		defer resp.Body.Close()
 		k.meta.fill(resp)
-		return nil, problemOf(resp)
+		err = problemOf(resp)
+		c.noteOutcome(at, k, err)
+		return nil, err
 	}
+	c.refusals.Accepted()
 	return resp, nil
 }
 
@@ -206,8 +204,8 @@ func problemOf(resp *http.Response) error {
 		return p
 	}
 	if strings.Contains(string(data), "HTTP request to an HTTPS server") { // the text of net/http
-		p = api.NewProblem(api.Invalid, "%s requires TLS: use the address https://%s", resp.Request.URL.Host, resp.Request.URL.Host)
-		return p
+		host := resp.Request.URL.Host
+		return api.NewProblem(api.Invalid, "%s"+requiresTLS+"use the address https://%s", host, host)
 	}
 	p = api.NewProblem(api.Internal, "%s answered %s without a problem document", resp.Request.URL.Host, resp.Status)
 	if resp.StatusCode == http.StatusRequestEntityTooLarge {

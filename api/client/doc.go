@@ -1,5 +1,4 @@
-// Package client is the Go client of the HTTP API. It needs only package api and the
-// standard library.
+// Package client is the Go client of the HTTP API. It needs no other module.
 //
 // A [Client] has the addresses of one or more nodes and starts with the one that answered
 // last. Any node accepts any request and forwards it to the leader if necessary. The client

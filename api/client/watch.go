@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 )
 
 // watchWait is how long a request waits for changes, without [Heartbeat].
@@ -61,7 +62,8 @@ func InPool(pool string) WatchOption { return func(w *watch) { w.pool = pool } }
 // starts with a reset and all chains, else with the changes since then. It works with any node,
 // also without a leader, and continues after restarts. If the changes are no longer known, or
 // the cluster was restored, it yields a reset and all chains again. It ends with ctx or with a
-// permanent error. If a node knows no leader, the watch asks the next one.
+// permanent error, or when [Client.Refused] has lasted for 10 s. If a node knows no leader, or
+// refuses the token, the watch asks the next one.
 //
 // When a node fails or returns, Watch yields the chains with a copy there again, at the same
 // revision, because the copy's Live has changed. This takes seconds, not until the copy counts as
@@ -120,10 +122,19 @@ func (w *watch) first() func(context.Context) error {
 // retry repeats a step until it succeeds or fails permanently.
 func (w *watch) retry(ctx context.Context, step func(context.Context) error) error {
 	backoff := backoffMin
+	untried := len(w.c.addrs) - 1
 	for {
 		err := step(ctx)
+		if isRefusal(http.MethodGet, err) && untried > 0 { // the files of the nodes may differ for a while
+			untried--
+			w.c.preferNext()
+			continue
+		}
 		if err == nil || !retryable(err) || ctx.Err() != nil {
 			return err
+		}
+		if refused := w.c.refusals.Err(trust.Patience); refused != nil {
+			return refused
 		}
 		if sleep.For(ctx, backoff) != nil {
 			return ended(ctx, err)

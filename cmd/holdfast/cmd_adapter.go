@@ -90,11 +90,12 @@ func (p *program) ownNode() (*client.Client, error) {
 	addr, _ := p.env("HOLDFAST_ADDR")
 	token, _ := p.env("HOLDFAST_TOKEN")
 	ca, _ := p.env(caVariable)
-	trusted, err := trust(ca)
+	dialer, err := p.dialer(ca)
 	if err != nil {
 		return nil, usage("%s: %w", caVariable, err)
 	}
-	node, err := client.New([]string{addr}, client.WithToken(token), client.WithTLS(trusted), client.WithRetry(0))
+	node, err := client.New([]string{addr}, client.WithToken(token), client.WithRetry(0),
+		client.WithTLS(dialer.Config()), client.WithCAFile(dialer.File()))
 	if err != nil {
 		return nil, usage("HOLDFAST_ADDR: %w", err)
 	}

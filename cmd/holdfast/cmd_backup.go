@@ -82,12 +82,17 @@ func (s *session) withStores(ctx context.Context, retry time.Duration) (*client.
 		return nil, err
 	}
 	const secure = "https://"
-	addrs := slices.Clone(s.addrs)
+	addrs := s.dialer.Configured(s.addrs)
+	wantsTLS := strings.HasPrefix(strings.TrimSpace(addrs[0]), secure)
+	needsTLS := strings.HasPrefix(strings.TrimSpace(s.addrs[0]), secure)
 	for _, n := range nodes {
 		addr := n.Addresses.HTTP
+		if wantsTLS && !needsTLS {
+			addr = s.dialer.Learned(addr)
+		}
 		known := slices.ContainsFunc(addrs, func(a string) bool { return strings.HasSuffix(a, addr) })
 		if !known && n.State == api.NodeAlive && n.Capabilities[placement.CapabilityEmptyCopies] != nil &&
-			strings.HasPrefix(addr, secure) == strings.HasPrefix(strings.TrimSpace(s.addrs[0]), secure) {
+			strings.HasPrefix(addr, secure) == wantsTLS {
 			addrs = append(addrs, addr)
 		}
 	}

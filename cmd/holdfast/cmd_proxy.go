@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
 	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -87,7 +89,8 @@ in time, 502 if the owner may have processed the request, and 508 if its address
 		// Unlike a session, this client keeps its connections, and not its answers.
 		token, _ := a.p.env("HOLDFAST_TOKEN")
 		c, err := client.New(s.addrs,
-			client.WithToken(token), client.WithTLS(s.answer.next.TLSClientConfig), client.WithRetry(a.timeout))
+			client.WithToken(token), client.WithRetry(a.timeout),
+			client.WithTLS(s.dialer.Config()), client.WithCAFile(s.dialer.File()))
 		if err != nil {
 			return err
 		}
@@ -139,11 +142,10 @@ func (v *proxyFlags) loadTLS(ca string) (err error) {
 		}
 	}
 	if ca != "" {
-		roots, err := secure.LoadMoreAuthorities(ca)
-		if err != nil {
+		v.Authorities = secure.NewAuthorities(ca, true)
+		if _, err := v.Authorities.Refresh(); err != nil {
 			return usage("--ca: %w", err)
 		}
-		v.Trust = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
 	}
 	return nil
 }
@@ -193,7 +195,37 @@ func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags)
 	}
 	fmt.Fprintf(p.stdout, "Listening on %s://%s. The key of a request is %v.\n", scheme, listener.Addr(), v.Key)
 	fmt.Fprintln(p.stdout, owners+probesAt)
-	return server.Run(ctx, listener, p.now)
+	refused := make(chan error, 1)
+	parts.Go(func() {
+		refused <- followCredentials(ctx, c, v.Authorities, v.Logger)
+		stop()
+	})
+	err = server.Run(ctx, listener, p.now)
+	stop()
+	return errors.Join(<-refused, err)
+}
+
+// followCredentials reloads the authorities for owners, which may be nil, until ctx ends. It returns an error if
+// the servers keep refusing the proxy: its owners would grow stale, and only a restart gives it another token.
+func followCredentials(ctx context.Context, c *client.Client, ca *secure.Authorities, log *slog.Logger) error {
+	var since time.Time
+	for sleep.For(ctx, time.Second) == nil {
+		if ca != nil {
+			if _, err := ca.Refresh(); err != nil {
+				log.Warn("cannot use the new CA file, keeping the old one", "error", err)
+			}
+		}
+		switch err := c.Refused(); {
+		case err == nil:
+			since = time.Time{}
+		case since.IsZero():
+			since = time.Now()
+			log.Error("the credentials no longer work: ending soon unless that changes", "error", err)
+		case time.Since(since) >= trust.Patience:
+			return err
+		}
+	}
+	return nil
 }
 
 // followCertificate reloads a certificate when its files change, until ctx ends.

@@ -40,6 +40,8 @@ func awaitProxy(ctx context.Context, c *client.Client, cfg proxy.Config, waiting
 			waiting.For("pool "+cfg.Pool, err)
 		case answered && refused(problem), adviseTLS(err) != "":
 			return nil, "", err
+		case c.Refused() != nil: // err may be that of a server that is down
+			return nil, "", c.Refused()
 		default:
 			waiting.For(proxy.Servers, err)
 		}

@@ -38,7 +38,8 @@ status is 1.
 
 With --admin, /readyz answers 200 once a process has run for 10s, or the worker has been given no
 chain for 20s. It answers 503 while most of the processes fail, so that a bad release stops its
-rollout. An outage of the servers fails neither /readyz nor /livez.`
+rollout. An outage of the servers fails neither /readyz nor /livez. If they refuse the token, or
+none is trusted, /readyz answers 503, and after 10s and the end of the lease this command fails.`
 
 // runFlags holds the flags of `holdfast run`.
 type runFlags struct {
@@ -85,7 +86,8 @@ func runCommand(a *access) *cobra.Command {
 			defer cfg.Listener.Close()
 		}
 		cfg.Worker.Servers = s.addrs
-		cfg.Worker.TLS = s.answer.next.TLSClientConfig
+		cfg.Worker.TLS = s.dialer.Config()
+		cfg.Worker.CAFile = s.dialer.File()
 		cfg.Worker.Token, _ = a.p.env("HOLDFAST_TOKEN")
 		cfg.Command = args
 		cfg.Environ = a.p.environ

@@ -131,7 +131,8 @@ func (s *session) statusToShow(cmd *cobra.Command) (*api.ClusterStatus, error) {
 
 // noneJoined reports whether some nodes answer, and all of them still ask their seeds.
 func (s *session) noneJoined(ctx context.Context) bool {
-	unrecorded := &session{p: s.p, http: &http.Client{Transport: s.answer.next}} // not for -o json
+	direct := &http.Client{Transport: s.answer.next, CheckRedirect: s.http.CheckRedirect} // not for -o json
+	unrecorded := &session{p: s.p, http: direct, dialer: s.dialer}
 	answered := false
 	for _, addr := range s.addrs {
 		c, err := unrecorded.dial(addr)

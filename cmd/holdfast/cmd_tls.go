@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -108,16 +109,10 @@ func (p *program) explainSet(set secure.Set, made []string) error {
 // caVariable is the environment variable for --ca.
 const caVariable = "HOLDFAST_CACERT"
 
-// trust returns a client's TLS configuration. It trusts the authorities in a file, or those
-// of the system if path is empty.
-func trust(path string) (*tls.Config, error) {
-	cfg := &tls.Config{MinVersion: tls.VersionTLS13}
-	if path == "" {
-		return cfg, nil
-	}
-	var err error
-	cfg.RootCAs, err = secure.LoadAuthorities(path)
-	return cfg, err
+// dialer returns the dialer of a client. It trusts the authorities in a file, or those of the system if ca is empty.
+func (p *program) dialer(ca string) (*trust.Dialer, error) {
+	warn := func(text string) { fmt.Fprintln(p.stderr, "Warning: "+text) }
+	return trust.NewDialer(&tls.Config{MinVersion: tls.VersionTLS13}, ca, warn)
 }
 
 // adviseTLS returns what to do about a TLS error of a client, or "".

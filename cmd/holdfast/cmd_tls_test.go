@@ -71,6 +71,8 @@ func TestClientTLS(t *testing.T) {
 	ca := filepath.Join(dir, secure.CAFile)
 	for _, tc := range []struct{ addr, ca, want string }{
 		{"https://127.0.0.1:" + port, ca, ""},
+		{"127.0.0.1:" + port, ca, ""},
+		{"127.0.0.2:" + port, ca, "the node's certificate is not valid for 127.0.0.2"},
 		{"https://127.0.0.1:" + port, "", "the node's certificate has an unknown authority: name the cluster's (ca.pem) with --ca or HOLDFAST_CACERT"},
 		{"https://127.0.0.2:" + port, ca, "the node's certificate is not valid for 127.0.0.2"},
 		{"http://127.0.0.1:" + port, ca, "requires TLS: use the address https://"},
@@ -80,5 +82,9 @@ func TestClientTLS(t *testing.T) {
 		if failed := r.code != exitDone; failed != (tc.want != "") || !strings.Contains(r.err, tc.want) || strings.Count(r.err, "\n") > 1 {
 			t.Errorf("%s with %q: exit %d, %s; want %q", tc.addr, tc.ca, r.code, r.err, tc.want)
 		}
+	}
+	r := execute(t, []string{"HOLDFAST_CACERT=" + ca}, "", "nodes", "--addr", strings.TrimPrefix(c.URL, "http://"))
+	if r.code != exitDone || strings.Count(r.err, "has no TLS although a CA is set") != 1 {
+		t.Errorf("a node without TLS: exit %d, %s; want one warning", r.code, r.err)
 	}
 }

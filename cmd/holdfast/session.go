@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 )
 
@@ -49,7 +50,8 @@ type session struct {
 	json   bool
 	wide   bool      // all columns, nothing shortened
 	answer *recorder // for -o json
-	addrs  []string
+	addrs  []string  // as the user gave them
+	dialer *trust.Dialer
 
 	saidStale bool // the user knows that there is no leader
 }
@@ -57,6 +59,7 @@ type session struct {
 // dial returns a client for one node, which tries once.
 func (s *session) dial(addr string) (*client.Client, error) {
 	token, _ := s.p.env("HOLDFAST_TOKEN")
+	addr = s.dialer.Learned(addr)
 	return client.New([]string{addr}, client.WithToken(token), client.WithHTTPClient(s.http), client.WithRetry(0))
 }
 
@@ -89,12 +92,11 @@ func (a *access) open(cmd *cobra.Command) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	trusted, err := trust(ca)
+	dialer, err := a.p.dialer(ca)
 	if err != nil {
 		return nil, usage("--ca: %w", err)
 	}
 	r := &recorder{forTables: a.output != "json", next: &http.Transport{
-		TLSClientConfig:   trusted,
 		DialContext:       resolve.Dialer(3 * time.Second),
 		DisableKeepAlives: true,
 	}}
@@ -102,13 +104,17 @@ func (a *access) open(cmd *cobra.Command) (*session, error) {
 		a.p.network(r.next)
 	}
 	token, _ := a.p.env("HOLDFAST_TOKEN")
-	over := &http.Client{Transport: r}
-	c, err := client.New(strings.Split(addr, ","), client.WithToken(token), client.WithRetry(a.timeout), client.WithHTTPClient(over))
+	over := dialer.Client(r.next)
+	over.Transport = r
+	addrs := strings.Split(addr, ",")
+	c, err := client.New(dialer.Configured(addrs),
+		client.WithToken(token), client.WithRetry(a.timeout), client.WithHTTPClient(over))
 	if err != nil {
 		return nil, usage("--addr: %w", err)
 	}
 	return &session{
-		Client: c, http: over, p: a.p, json: a.output == "json", wide: a.output == "wide", answer: r, addrs: strings.Split(addr, ","),
+		Client: c, http: over, p: a.p, json: a.output == "json", wide: a.output == "wide", answer: r,
+		addrs: addrs, dialer: dialer,
 	}, nil
 }
 

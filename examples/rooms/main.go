@@ -53,7 +53,7 @@ func run(listen, admin, pool string, idle time.Duration) error {
 	defer stop()
 	servers := cmp.Or(os.Getenv("HOLDFAST_ADDR"), "127.0.0.1:7401,127.0.0.1:7403,127.0.0.1:7405")
 	w, err := worker.New(worker.Config{
-		Servers: strings.Split(servers, ","), Token: os.Getenv("HOLDFAST_TOKEN"),
+		Servers: strings.Split(servers, ","), Token: os.Getenv("HOLDFAST_TOKEN"), CAFile: os.Getenv("HOLDFAST_CACERT"),
 		Pool: pool, Address: listener.Addr().String(), Own: rooms.own,
 	})
 	if err != nil {

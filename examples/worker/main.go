@@ -2,7 +2,7 @@
 //
 //	HOLDFAST_ADDR=URL,URL,... worker POOL
 //
-// With TLS, use https:// and, on Linux, SSL_CERT_FILE=ca.pem.
+// With TLS, also set HOLDFAST_CACERT=ca.pem.
 package main
 
 import (
@@ -24,7 +24,10 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	servers := strings.Split(cmp.Or(os.Getenv("HOLDFAST_ADDR"), "http://127.0.0.1:7401"), ",")
-	err := worker.Run(ctx, worker.Config{Servers: servers, Token: os.Getenv("HOLDFAST_TOKEN"), Pool: os.Args[1], Own: own})
+	err := worker.Run(ctx, worker.Config{
+		Servers: servers, Token: os.Getenv("HOLDFAST_TOKEN"), CAFile: os.Getenv("HOLDFAST_CACERT"),
+		Pool: os.Args[1], Own: own,
+	})
 	if stop(); err != nil {
 		log.Fatal(err)
 	}

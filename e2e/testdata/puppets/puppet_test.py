@@ -1,6 +1,7 @@
 """The puppet that libraries_puppet_test.go describes. Run: asyncio|threads POOL NAME FILE"""
 
 import asyncio
+import ctypes
 import os
 import signal
 import sys
@@ -43,6 +44,21 @@ async def own_in_task(o):
     say("yielded", o.token)
 
 
+def work():
+    worker.owned(f"{pool}-0")
+    ctypes.PyDLL(None).usleep(250_000)
+
+
+def work_in_thread():
+    while True:
+        work()
+
+
+def work_in_loop():
+    work()
+    asyncio.get_running_loop().call_soon(work_in_loop)
+
+
 def obey(command):
     if command == "ready":
         worker.set_ready()
@@ -50,6 +66,12 @@ def obey(command):
         worker.set_not_ready("busy")
     elif command == "load":
         worker.report_load(f"{pool}-0", 42)
+    elif command == "busy":
+        for _ in range(8):
+            if mode == "asyncio":
+                asyncio.get_running_loop().call_soon(work_in_loop)
+            else:
+                threading.Thread(target=work_in_thread, daemon=True).start()
     elif command == "block":
         say("blocks", 0)
         while not os.path.exists(file):

@@ -59,28 +59,6 @@ func readCertificates(path string) ([]*x509.Certificate, error) {
 	return parseCertificates(path, texts[0])
 }
 
-// LoadAuthorities returns the certificates of a PEM file, to be trusted.
-func LoadAuthorities(path string) (*x509.CertPool, error) {
-	certs, err := readCertificates(path)
-	return poolOf(certs), err
-}
-
-// LoadMoreAuthorities returns the authorities of the system, and those in a PEM file.
-func LoadMoreAuthorities(path string) (*x509.CertPool, error) {
-	certs, err := readCertificates(path)
-	if err != nil {
-		return nil, err
-	}
-	pool, err := x509.SystemCertPool()
-	if err != nil {
-		pool = x509.NewCertPool() // the system has none
-	}
-	for _, cert := range certs {
-		pool.AddCert(cert)
-	}
-	return pool, nil
-}
-
 func poolOf(certs []*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, cert := range certs {

@@ -52,7 +52,7 @@ func (m *metrics) count(w http.ResponseWriter) (ended func()) {
 func (m *metrics) noteOwn(status int) { m.own.WithLabelValues(strconv.Itoa(status)).Inc() }
 
 // Admin serves /readyz, /livez and /metrics. An outage of the servers fails neither probe, because the proxy
-// goes on with the owners that it knows.
+// goes on with the owners that it knows. Their refusal fails /readyz.
 func (p *Proxy) Admin() http.Handler {
 	gauge := func(name, help string, value func() float64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
@@ -72,6 +72,10 @@ func (p *Proxy) Admin() http.Handler {
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if p.stopping.Err() != nil {
 			http.Error(w, "not ready: it is stopping", http.StatusServiceUnavailable)
+			return
+		}
+		if err := p.servers.Refused(); err != nil {
+			http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintf(w, "ready: it knows the owners as of %v ago\n", p.owners.Age().Round(time.Second))

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"hash/maphash"
 	"log/slog"
@@ -14,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
+	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/route"
 )
 
@@ -34,15 +34,17 @@ type Config struct {
 	// TrustForwarded keeps the X-Forwarded headers of callers, because they are proxies themselves.
 	TrustForwarded bool
 	Logger         *slog.Logger
-	Dial           relay.Dial  // connects to owners; nil: TCP
-	OwnerTLS       bool        // also for owners whose address does not begin with https://
-	Trust          *tls.Config // for the certificates of owners; may be nil
+	Dial           relay.Dial // connects to owners; nil: TCP
+	OwnerTLS       bool       // also for owners whose address does not begin with https://
+	// Authorities are trusted for the certificates of owners; nil: those of the system. The caller refreshes them.
+	Authorities *secure.Authorities
 }
 
 // Proxy sends requests to the owners of their keys. Create it with [Open].
 type Proxy struct {
 	cfg     Config
 	owners  *route.Directory
+	servers *client.Client
 	relay   http.Handler
 	seed    maphash.Seed // of its pseudonyms
 	metrics metrics
@@ -60,15 +62,13 @@ func Open(ctx context.Context, c *client.Client, cfg Config) (*Proxy, error) {
 	if cfg.Dial == nil {
 		cfg.Dial = resolve.Dialer(dialMax)
 	}
-	base := relay.NewTransport(cfg.Dial, cfg.Trust)
-	base.AlwaysTLS = cfg.OwnerTLS
 	owners, err := route.Open(ctx, c, route.Options{
-		Pool: cfg.Pool, Wait: cfg.Wait, Headers: true, Logger: cfg.Logger, Base: base,
+		Pool: cfg.Pool, Wait: cfg.Wait, Headers: true, Logger: cfg.Logger, Base: &toOwners{cfg: &cfg},
 	})
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{cfg: cfg, owners: owners, seed: maphash.MakeSeed(), metrics: newMetrics()}
+	p := &Proxy{cfg: cfg, owners: owners, servers: c, seed: maphash.MakeSeed(), metrics: newMetrics()}
 	p.bodies.limit = cfg.Memory / BodyShare
 	p.waiting.limit = cfg.Memory - p.bodies.limit
 	p.stopping, p.stop = context.WithCancel(context.WithoutCancel(ctx))

@@ -1,0 +1,69 @@
+package client_test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api/client"
+)
+
+// byName is a network whose nodes behave as their names say.
+type byName struct{}
+
+func (byName) RoundTrip(r *http.Request) (*http.Response, error) {
+	status, body := http.StatusOK, "{}"
+	switch r.URL.Host {
+	case "down":
+		return nil, syscall.ECONNREFUSED
+	case "untrusted":
+		return nil, &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}
+	case "refusing":
+		status, body = http.StatusUnauthorized, `{"code": "unauthorized", "status": 401}`
+	}
+	return &http.Response{StatusCode: status, Body: io.NopCloser(strings.NewReader(body)), Request: r}, nil
+}
+
+// A watch passes over a node that refuses it, and outlasts an outage. It ends if the nodes refuse it.
+func TestWatchAndRefusals(t *testing.T) {
+	for _, test := range []struct {
+		nodes, want string
+		refused     bool
+	}{
+		{"refusing,refusing,well", "an update", false},
+		{"refusing,down,refusing", "unauthorized", true},
+		{"untrusted,down,untrusted", "trusts none of the servers", true},
+		{"untrusted,down,down", "the test is over", false},
+		{"down,down,down", "the test is over", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			network := &http.Client{Transport: byName{}}
+			c, err := client.New(strings.Split(test.nodes, ","), client.WithHTTPClient(network))
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			got := errors.New("an update")
+			for _, err := range c.Watch(ctx, "", client.Position{}) {
+				if ctx.Err() != nil {
+					got = errors.New("the test is over")
+				} else if err != nil {
+					got = err
+				}
+				break
+			}
+			if !strings.Contains(got.Error(), test.want) || (c.Refused() != nil) != test.refused {
+				t.Errorf("%+v: got %q, and Refused returns %v", test, got, c.Refused())
+			}
+		})
+	}
+}

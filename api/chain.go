@@ -232,6 +232,8 @@ type ChainOwner struct {
 	Zone    NullString `json:"zone,omitempty" required:"false"`
 	// Yielding says that the worker was asked to give the chain back. It may close its port soon.
 	Yielding bool `json:"yielding,omitempty" required:"false"`
+	// Failing says that the chain has no owner, and that workers have given it up again and again.
+	Failing bool `json:"failing,omitempty" required:"false"`
 
 	// Members has the address of each member of a chain with acks, by node. It replaces that of the node.
 	Members map[string]string `json:"members,omitempty" required:"false"`

@@ -76,6 +76,9 @@ const (
 	NoWorker            = Code(placement.NoWorker)            // no worker of the pool can take a chain now
 	PoolFull            = Code(placement.PoolFull)            // the pool has as many chains as chains_max allows
 
+	// Refusals that concern chains on demand.
+	CannotStart Code = "cannot-start" // workers could not start the key's new chain, which has just been deleted
+
 	// Refusals that concern chains with acks.
 	ReplicaNeeded Code = "replica-needed" // without the node, too few members of a chain would be caught up
 	SealsMissing  Code = "seals-missing"  // confirmed writes may be lost; allow_data_loss accepts that

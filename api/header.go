@@ -29,6 +29,9 @@ const (
 	// HeaderRelay is in an answer of a worker that passes requests on to a process, as holdfast run does. Its
 	// value is [RelayLost] or [RelayPassed]. Package route removes it.
 	HeaderRelay = "Holdfast-Relay"
+	// HeaderCannotStart is "true" in a worker's answer 421 if the reason is that the service of the chain
+	// cannot start there. Package route then stops waiting, unless another worker takes over soon.
+	HeaderCannotStart = "Holdfast-Cannot-Start"
 	// HeaderActor and HeaderRole are the caller of a forwarded request and the caller's
 	// role. Only the node port accepts them.
 	HeaderActor = "Holdfast-Actor"

@@ -40,6 +40,9 @@ type Released struct {
 	// the failure, for operators. Both may be sent once an answer offers [OfferHealth].
 	Reason string `json:"reason,omitempty" required:"false"`
 	Error  string `json:"error,omitempty" required:"false"`
+	// Worked says whether the service of a chain on demand has worked at any time under this token. Without
+	// it, a chain that fails within 10 s has not. It may be sent once an answer offers [OfferWorked].
+	Worked *bool `json:"worked,omitempty" required:"false"`
 
 	// These are ignored, so that an entry of owned can be sent back as it is.
 	Key   NullString `json:"key,omitempty" required:"false"`
@@ -55,6 +58,15 @@ const (
 // OfferHealth says that the servers accept a worker's weight, chains_max and readiness, and the reasons of
 // releases. It holds for the rest of the session.
 const OfferHealth = "health"
+
+// OfferWorked says that the servers accept Released.Worked. It holds for the rest of the session.
+const OfferWorked = "worked"
+
+// Values of SyncAnswer.Fault.
+const (
+	FaultKeys   = "keys"   // nothing speaks against the worker
+	FaultWorker = "worker" // it keeps failing at chains that work elsewhere
+)
 
 // SyncAnswer tells a worker what it owns, until ValidMS milliseconds after it asked.
 type SyncAnswer struct {
@@ -72,6 +84,9 @@ type SyncAnswer struct {
 	// this time, and not the cluster. Older servers leave both out.
 	HandoverMS   int64 `json:"handover_ms,omitempty" required:"false"`
 	PoolHandover bool  `json:"pool_handover,omitempty" required:"false"`
+	// Fault says whose fault it is if chains on demand do not start on this worker: keys or worker. It is
+	// left out if the leader cannot tell.
+	Fault string `json:"fault,omitempty" required:"false"`
 }
 
 // Assigned is a chain for which a worker may act alone.

@@ -117,6 +117,9 @@ func refused(err error) bool {
 	return ok && p.Status < http.StatusInternalServerError && !p.Code.Retryable()
 }
 
+// final reports whether it is of no use to repeat a lookup.
+func final(err error) bool { return refused(err) && !hasCode(err, api.CannotStart) }
+
 // use is one POST of a key's lookup, for all requests that need it (docs/internals/rules.md#w10). Its
 // answer is not kept: the watch brings the same news, and later that of the chain's deletion.
 type use struct {
@@ -136,7 +139,7 @@ func (d *Directory) use(key string) *use {
 	go func() {
 		defer close(u.done)
 		defer d.uses.Delete(key)
-		if u.err = d.lookUp(key, u); u.err != nil && !refused(u.err) {
+		if u.err = d.lookUp(key, u); u.err != nil && !final(u.err) {
 			select {
 			case <-time.After(usePause):
 			case <-d.life.Done():
@@ -148,7 +151,7 @@ func (d *Directory) use(key string) *use {
 
 func (d *Directory) lookUp(key string, u *use) error {
 	answer, err := d.client.Use(d.life, d.cfg.Pool, key)
-	if chain, _ := d.Chain(key); refused(err) && !hasCode(err, api.PoolFull) || err == nil && answer.Chain != chain {
+	if chain, _ := d.Chain(key); final(err) && !hasCode(err, api.PoolFull) || err == nil && answer.Chain != chain {
 		if _, readErr := d.readPool(d.life, api.FromLeader); readErr != nil {
 			return readErr
 		}
@@ -206,6 +209,11 @@ func (s *search) collect() error {
 		s.used = u
 	case s.d.life.Err() != nil:
 		return context.Cause(s.d.life)
+	case hasCode(u.err, api.CannotStart):
+		s.why = u.err
+		if s.starts.dropped(s.attempts > 0 || s.used != nil) {
+			return fmt.Errorf("%w: %w", ErrCannotStart, u.err)
+		}
 	case refused(u.err) && s.d.keys.Load().pool.OnDemand:
 		return u.err
 	default:

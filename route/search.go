@@ -38,6 +38,7 @@ type search struct {
 	using       *use // the lookup that is under way
 	used        *use // the last one that found an owner
 	misdirected bool // a worker has refused the request since the last lookup began
+	starts      starts
 
 	confirmed bool // the cluster says that the chain has owners
 	attempts  int
@@ -74,6 +75,9 @@ func (s *search) target(ctx context.Context) (Target, error) {
 			}
 			return to, nil
 		}
+		if wait = s.starts.limit(e, wait); wait <= 0 {
+			return Target{}, fmt.Errorf("chain %s: %w", s.chain, ErrCannotStart)
+		}
 		timer := time.NewTimer(min(wait, time.Until(s.deadline)))
 		select {
 		case <-ctx.Done():
@@ -85,7 +89,7 @@ func (s *search) target(ctx context.Context) (Target, error) {
 		}
 		timer.Stop()
 		if time.Until(s.deadline) <= 0 {
-			return Target{}, s.failure(e, fmt.Errorf("gave up after %v", s.d.cfg.Wait))
+			return Target{}, s.failure(e, s.starts.explain(fmt.Errorf("gave up after %v", s.d.cfg.Wait)))
 		}
 	}
 }

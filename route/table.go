@@ -28,6 +28,7 @@ type entry struct {
 	owned    bool     // the chain has an owner, or waits for one
 	owner    Target   // without an address, the chain has no owner
 	vacant   string   // why the chain has no owner
+	failing  bool     // it has none, because workers keep giving it up
 	on       []string // nodes with a copy that is live if the node is alive
 	copies   []Target // the live ones
 
@@ -50,7 +51,7 @@ func (d *Directory) newEntry(c *api.ChainOwner) *entry {
 	e := &entry{
 		revision: c.Revision, owned: c.Owner != "" || c.Vacant != "", vacant: shared(string(c.Vacant)),
 		owner: Target{Node: shared(string(c.Owner)), Token: c.Token}, on: make([]string, len(c.Copies)),
-		members: c.Members,
+		members: c.Members, failing: c.Failing,
 	}
 	if c.Pool != "" {
 		e.worker, e.owner.Address, e.owner.Zone = true, shared(string(c.Address)), shared(string(c.Zone))

@@ -87,7 +87,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		s.failed(err)
 		if r, err = rewind(r); err != nil {
-			return nil, err
+			return nil, s.starts.explain(err)
 		}
 	}
 }
@@ -211,6 +211,9 @@ func (s *search) reasonToRepeat(node Target, resp *http.Response) error {
 	case outcome == "":
 		err := s.d.refusal(s.chain, node, resp)
 		s.misdirected = s.misdirected || err != nil
+		if err != nil && resp.Header[api.HeaderCannotStart] != nil {
+			s.starts.refusedBy(node.Token)
+		}
 		return err
 	case outcome == api.RelayLost && s.expendable():
 		s.noteLost(node)

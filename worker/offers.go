@@ -34,6 +34,7 @@ func (s *session) whyNotReady() string {
 func (s *session) learn(a *api.SyncAnswer) {
 	s.servers.learn(a.Servers)
 	s.offered = s.offered || slices.Contains(a.Offers, api.OfferHealth)
+	s.asksWork = s.asksWork || slices.Contains(a.Offers, api.OfferWorked)
 	if !s.offered {
 		s.warnOfIgnored()
 	}

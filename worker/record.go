@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/keeper"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -38,6 +39,8 @@ type record struct {
 	everSound bool              // a run has ended well
 	suspects  int               // chains that have failed since the last such run: 0, 1, or 2 for several
 	suspect   placement.ChainID // the last of them
+
+	keys keys
 }
 
 type run struct {
@@ -64,7 +67,7 @@ func (r *record) noteSpare(spare bool) {
 		r.spareAt = now
 	}
 	r.spare = spare
-	r.proven = r.proven || now-r.spareAt >= spareAfter
+	r.proven = r.proven || (now-r.spareAt >= spareAfter && now >= r.keys.openUntil)
 }
 
 func (r *record) start(chain placement.ChainID) *run {
@@ -80,6 +83,7 @@ func (r *record) start(chain placement.ChainID) *run {
 func (r *record) end(x *run, err error) {
 	idle := errors.Is(err, ErrIdle)
 	failed := err != nil && !idle && !errors.Is(err, ErrLeaseEnded)
+	attempt, _ := errors.AsType[*keeper.Attempt](err)
 	text := ""
 	if failed {
 		text = placement.CleanWhy(fmt.Sprintf("%s: %v", x.chain, err))
@@ -91,12 +95,19 @@ func (r *record) end(x *run, err error) {
 	}
 	delete(r.running, x)
 	now := r.now()
+	if failed && attempt != nil && !attempt.Worked && !r.hasFailed(x.chain, now) {
+		r.lastFailure = text
+		r.failures++
+		r.keys.fail(x.chain, attempt.Lasted, now)
+		return
+	}
 	steady := r.isSteady(x, now)
 	r.proven = r.proven || steady || idle
 	if idle || (steady && !failed) || now-x.began >= forgetAfter {
 		r.ended[x.chain] = result{at: now}
 		r.everSound = true
 		r.suspects = 0
+		r.keys.work(x.chain)
 	}
 	if failed {
 		r.lastFailure = text
@@ -143,6 +154,8 @@ func (r *record) judge(s *Status) string {
 	defer r.mu.Unlock()
 	now := r.now()
 	steady, working, failing := r.count(now)
+	doubts := r.doubts(steady, now)
+	failing += doubts.recent
 	s.Running = len(r.running)
 	s.Failing = failing
 	s.Starts = r.starts
@@ -153,10 +166,12 @@ func (r *record) judge(s *Status) string {
 		return fmt.Sprintf("its chains fail (%d failing, %d working); last failure: %s", failing, working, r.lastFailure)
 	case steady > 0:
 		return ""
-	case r.suspects > 1 || (r.suspects == 1 && !r.everSound):
+	case r.suspects+doubts.all > 1 || (r.suspects+doubts.all == 1 && !r.everSound):
 		return "no chain has run steadily since its last failure: " + r.lastFailure
 	case r.proven:
 		return ""
+	case now < r.keys.openUntil:
+		return "no chain has run steadily yet, and the cause of a failure is still open: " + r.lastFailure
 	case s.Owned > 0:
 		return fmt.Sprintf("no chain has run for %v yet", steadyAfter)
 	}

@@ -162,6 +162,7 @@ func (s *session) failed(ctx context.Context, in *api.SyncRequest, r *reply) err
 	}
 	if p, ok := errors.AsType[*api.Problem](r.err); ok && (p.Code == api.Invalid || p.Code == api.Unsupported) {
 		s.offered = false // an older cluster may have taken the place, and would never say that the session has ended
+		s.asksWork = false
 	}
 	if in.Session == nil && r.status == http.StatusTooManyRequests { // the server has told it its turn
 		s.retry.delay = r.retryAfter + jitter(jitterMax)

@@ -65,6 +65,7 @@ type session struct {
 	retry    retry
 	listed   int    // chains in the last list
 	offered  bool   // an answer of this session had api.OfferHealth
+	asksWork bool   // one had api.OfferWorked
 	toldWhy  string // notReady, as of the last request that was answered
 	ignored  string // the settings that the last warning has named
 }
@@ -117,7 +118,7 @@ func (s *session) close() {
 
 // Release implements [keeper.Session].
 func (s *session) Release(r keeper.Release) {
-	out := api.Released{Chain: string(r.Chain), Token: r.Token, Idle: r.Idle}
+	out := api.Released{Chain: string(r.Chain), Token: r.Token, Idle: r.Idle, Worked: r.Worked}
 	switch {
 	case r.Lapsed:
 		out.Reason = api.ReleasedLease
@@ -252,6 +253,9 @@ func (s *session) releases() (list []api.Released) {
 			r.Reason = ""
 			r.Error = ""
 		}
+		if !s.asksWork {
+			r.Worked = nil
+		}
 		if r.Error != "" {
 			failures++
 		}
@@ -285,6 +289,9 @@ func (s *session) answered(in *api.SyncRequest, asked time.Duration, a *api.Sync
 		s.listed = len(a.Owned)
 	}
 	hadLease := s.clock.Now() < s.end
+	if a.ValidMS > 0 {
+		s.record.noteFault(a.Fault)
+	}
 	s.record.noteSpare(hadLease && s.listed == 0 && s.whyNotReady() == "")
 	if valid := time.Duration(a.ValidMS) * time.Millisecond; valid > 0 {
 		s.end, s.wait = max(s.end, asked+valid), (valid+200*time.Millisecond)*2/9 // valid is 90 % of it, less 200 ms
@@ -315,6 +322,7 @@ func (s *session) forget() {
 	s.id.Store(0)
 	s.process, s.revision, s.end = newProcess(), 0, 0
 	s.offered = false
+	s.asksWork = false
 	s.toldWhy = ""
 	s.loads.keep(nil)
 	s.mu.Lock()

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -65,16 +66,18 @@ func (w *Worker) ReportStart(chain placement.ChainID) (ended func(error)) {
 // reporting returns a service that does the same as own, and reports each call as a start.
 func (w *Worker) reporting(own holder.Own) holder.Own {
 	return func(ctx context.Context, o Ownership) error {
-		ended := w.ReportStart(o.Chain)
+		x := w.session.record.start(o.Chain)
+		ended := func(err error) { w.session.record.end(x, err) }
 		defer context.AfterFunc(ctx, func() { ended(nil) })() // a call that hangs does no work
 		err := own(ctx, o)
 		switch _, owned := w.Owned(o.Chain); {
 		case !owned || closed(o.Yield):
 			ended(nil)
-		case err == nil:
-			ended(keeper.ErrUnasked)
+		case o.Key != "":
+			lasted := w.session.record.now() - x.began
+			ended(&keeper.Attempt{Err: cmp.Or(err, keeper.ErrUnasked), Worked: lasted >= steadyAfter, Lasted: lasted})
 		default:
-			ended(err)
+			ended(cmp.Or(err, keeper.ErrUnasked))
 		}
 		return err
 	}

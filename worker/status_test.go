@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/keeper"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -64,7 +65,8 @@ func TestSpareWorker(t *testing.T) {
 }
 
 // Each story is a list of steps: +c starts the work for the chain c, -c stops it, !c lets it fail and =c lets
-// it be idle. A duration passes, and "yes" and "no" say whether the service is ready.
+// it be idle. ?c lets it fail before it was up, as with a bad key, and @x is the fault that the leader names.
+// A duration passes, and "yes" and "no" say whether the service is ready.
 func TestReadiness(t *testing.T) {
 	for name, story := range map[string]string{
 		"fails at once":          "+a +b no !a !b no +a +b 9s no !a !b no 1h no",
@@ -77,6 +79,13 @@ func TestReadiness(t *testing.T) {
 		"bad chains, and outage": "+a +b 10s +x +y !x !y yes -a -b yes 1h yes +a +b yes",
 		"a bad key among short":  "+a 1s =a yes +x !x yes 1h yes",
 		"breaks later":           "+a +b 1h !a !b no 1h +c !c 1h no +d 5s no 5s yes",
+		"typos":                  "+a 10s +x ?x +y ?y +z ?z yes 1h yes",
+		"typos while idle":       "+a 1s =a 5m +x ?x +y ?y yes",
+		"typo comes first":       "@keys _ 20s _ yes +x ?x yes 1h yes",
+		"typo while new":         "@keys +x 30s ?x _ 79s _ no 1s _ yes",
+		"no key starts":          "_ 20s _ yes +x ?x +y ?y no 1h no +a 10s yes",
+		"known keys stop":        "+a =a +b =b 5m +a ?a +b ?b no 1h no",
+		"starts nothing more":    "+a 10s +x ?x +y ?y yes @worker no",
 		"hands over early":       "+a 9s -a 1h no",
 	} {
 		var now time.Duration
@@ -88,6 +97,12 @@ func TestReadiness(t *testing.T) {
 				runs[chain] = r.start(chain)
 			case '-', '!', '=':
 				r.end(runs[chain], map[byte]error{'!': errors.New("broken"), '=': ErrIdle}[step[0]])
+			case '?':
+				r.end(runs[chain], &keeper.Attempt{Err: errors.New("broken"), Lasted: now - runs[chain].began})
+			case '@':
+				r.noteFault(step[1:])
+			case '_': // an answer without chains
+				r.noteSpare(true)
 			case 'y', 'n':
 				if why := r.judge(&Status{}); (why == "") != (step == "yes") {
 					t.Errorf("%s: step %d is %q, but the verdict is %q", name, i+1, step, why)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/server/internal/chainindex"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -148,6 +149,7 @@ func addChain(to *api.ChainList, v *fsm.View, c *placement.Chain, fields string,
 	case o == nil:
 	case o.Vacant():
 		out.Vacant = api.NullString(known.WhyVacant(&v.View, c))
+		out.Failing = c.Spec.Pool != "" && chainindex.GivenUp(o, v.Now) >= chainindex.FailingFrom
 	default:
 		out.Owner, out.Token = api.NullString(o.Node), o.Token
 		if w := v.WorkerAt(o.Node); w != nil {

@@ -27,6 +27,7 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 		if c := longestVacant(v, p.ID, now); c != nil {
 			pool.Longest = new(renderChain(v, c))
 			pool.Misfit = misfitOf(v, p, c)
+			pool.LongestFails = pool.Misfit == (findings.Misfit{}) && chainindex.GivenUp(v.Owner(c.ID), now) > 0
 		}
 		if c := revoked[p.ID]; c != nil {
 			pool.Revoked = new(renderChain(v, c))
@@ -51,7 +52,9 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 
 // longestVacant returns which of the first chainindex.ExplainedMax vacant chains of a pool has waited
 // longest, or nil. It leaves out those that wait for the end of a quarantine.
+// One that workers keep giving up is returned only if no other has waited for a lease, so that it hides none.
 func longestVacant(v *fsm.View, pool placement.PoolID, now placement.Time) (longest *placement.Chain) {
+	var unexplained *placement.Chain
 	seen := 0
 	ascendSets(v, vacantSets(v, pool), "", func(c *placement.Chain) bool {
 		if c.Quarantined(now) {
@@ -60,10 +63,15 @@ func longestVacant(v *fsm.View, pool placement.PoolID, now placement.Time) (long
 		if longest == nil || v.Owner(c.ID).Since < v.Owner(longest.ID).Since {
 			longest = c
 		}
+		o := v.Owner(c.ID)
+		overdue := chainindex.GivenUp(o, now) == 0 && now.Sub(o.Since) >= v.LeaseTTL()
+		if overdue && (unexplained == nil || o.Since < v.Owner(unexplained.ID).Since) {
+			unexplained = c
+		}
 		seen++
 		return seen < chainindex.ExplainedMax
 	})
-	return longest
+	return cmp.Or(unexplained, longest)
 }
 
 // onlyFailingGaveUp reports whether the failing workers explain why a chain was given up.

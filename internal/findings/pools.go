@@ -26,6 +26,8 @@ type Pool struct {
 	Failing string     // one that workers give up again and again; "": none
 	GivenUp int        // how often they have lately
 
+	LongestFails bool // Longest waits only because workers have given it up
+
 	Misfit   Misfit      // of Longest
 	Blamed   []api.Chain // those that are quarantined; first those that wait
 	Waiting  int         // how many of the vacant chains wait for the end of a quarantine; Longest is none of them
@@ -134,6 +136,9 @@ func (r *report) poolVacant(p *Pool) *api.Finding {
 	}
 	if r.left(c.Vacant.Since+api.ClusterTime(r.Lease)) > 0 {
 		return nil
+	}
+	if p.LongestFails && p.Failing != "" && (2*p.Vacant <= p.Chains || (p.OnDemand && p.Vacant == 1)) {
+		return nil // a few bad chains are no outage of the pool
 	}
 	n := p.Vacant - p.Waiting
 	return &api.Finding{

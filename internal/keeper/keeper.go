@@ -21,6 +21,20 @@ var ErrLapsed = errors.New("the lease was not renewed in time")
 // ErrUnasked is the failure of a call of Own that returns nil although it still owns its chain.
 var ErrUnasked = errors.New("the service gave the chain back unasked, with no error")
 
+// Attempt is the error of a service that knows whether its work for a chain on demand has ever been up, as one
+// does that waits for a process to listen. Other services are judged by how long they have run.
+type Attempt struct {
+	Err    error
+	Worked bool
+	Lasted time.Duration
+}
+
+// Error implements error.
+func (a *Attempt) Error() string { return a.Err.Error() }
+
+// Unwrap returns Err.
+func (a *Attempt) Unwrap() error { return a.Err }
+
 // Config describes a Keeper. Session, Own, Clock and Logger are required.
 type Config struct {
 	Session Session
@@ -214,7 +228,11 @@ func (k *Keeper) apply(a *Answer) {
 		case p.live && g.Yield:
 			k.ask(p, a.YieldTimeout)
 		case p.cancel == nil && (g.Yield || k.stopping || g.Token <= forgotten):
-			k.release(p, Release{})
+			r := Release{}
+			if g.Key != "" && g.Token > forgotten { // it has never been started
+				r.Worked = new(false)
+			}
+			k.release(p, r)
 		}
 	}
 	for p := range k.waits {
@@ -325,6 +343,9 @@ func (k *Keeper) start(p *pair) {
 // hasReturned gives a chain back after Own has returned.
 func (k *Keeper) hasReturned(p *pair, err error) {
 	r := Release{Idle: errors.Is(err, ErrIdle)}
+	if a, ok := errors.AsType[*Attempt](err); ok {
+		r.Worked = &a.Worked
+	}
 	lapsed := errors.Is(err, ErrLapsed)
 	if err == nil {
 		err = ErrUnasked

@@ -66,4 +66,5 @@ type Release struct {
 	// too, for a session that makes no difference.
 	Lapsed bool
 	Error  string // what has failed, if Failed is set and neither Idle nor Lapsed
+	Worked *bool  // whether the service was up, as an [Attempt] says; nil if that is not known
 }

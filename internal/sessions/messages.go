@@ -41,6 +41,10 @@ type Sync struct {
 	// has failed at one of Released; "" = it does not say.
 	Lapsed  []fsm.Ownership `json:"lapsed,omitempty"`
 	Failure string          `json:"failure,omitempty"`
+
+	// Worked has what the worker says of the tokens in Released: whether the service has worked. It needs
+	// feature level 13.
+	Worked map[placement.Token]bool `json:"worked,omitempty"`
 }
 
 // Join describes a new worker.
@@ -87,7 +91,12 @@ type Verdict struct {
 	Session placement.Incarnation `json:"session,omitempty"` // of a join
 	// Unrenewed says that the worker gets its list, but no time: it keeps naming an outdated revision.
 	Unrenewed bool `json:"unrenewed,omitempty"`
+	// Blameless says that bad keys explain all chains on demand that have not started on the worker.
+	Blameless bool `json:"blameless,omitempty"`
 }
+
+// CannotStart refuses the use of a key whose chain has just been deleted, because it never worked.
+const CannotStart placement.Code = "cannot-start"
 
 // RenewEvery returns the longest wait of a request. It follows lease_ttl even while the lease is longer, or the
 // servers would admit workers that they cannot carry afterwards.

@@ -85,9 +85,16 @@ func (p *Pool) next(
 		}
 		return until <= now && (o.Vacant() || o.Incarnation != w.id)
 	}
-	best = p.best(state, c, func(w *worker) bool {
+	untried := func(w *worker) bool {
 		return !w.probation && !avoid[w] && may(w) && p.backoff(o, w.id, now) == placement.Never
-	})
+	}
+	if p.awaitsWitness(state.ID) {
+		best = p.best(state, c, func(w *worker) bool { return p.trials.steady[w.id] && untried(w) })
+	}
+	if best == nil && p.whyUnplaced != WhyPending {
+		p.whyUnplaced = ""
+		best = p.best(state, c, untried)
+	}
 	if best == nil && p.whyUnplaced != WhyPending {
 		best = p.best(state, c, func(w *worker) bool { return !w.probation && may(w) })
 	}

@@ -25,6 +25,10 @@ type health struct {
 	accused  placement.Time // when it got the strikes for a verdict that is still open; Never = none is
 	verdicts int            // how often it has been called failing
 
+	badKey   placement.ChainID // the last chain at which it has failed in a trial
+	badKeyAt placement.Time
+	unclear  bool // it has failed at more than that one, so it may fail at everything
+
 	pause     placement.Time // until then it gets nothing for balance
 	distrusts int
 
@@ -114,12 +118,8 @@ func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, why string, now pla
 	if w == nil {
 		return
 	}
-	w.why = cmp.Or(why, w.why)
-	w.failures = slices.DeleteFunc(w.failures, func(f failure) bool { return now.Sub(f.at) >= placement.CrashMemory })
-	if len(w.failures) == failuresMax {
-		w.failures = slices.Delete(w.failures, 0, 1)
-	}
-	w.failures = append(w.failures, failure{chain: o.Chain, at: now})
+	w.noteFailure(o.Chain, why, now)
+	w.unclear = true
 
 	var others []*worker
 	for _, b := range o.Backoffs {
@@ -136,15 +136,31 @@ func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, why string, now pla
 			other.excuse(o.Chain)
 		}
 	}
-	if !w.failures[len(w.failures)-1].excused && w.accused == placement.Never && w.strikes() >= strikesMin {
-		w.accused = now
-		p.judged.Insert(w.id)
-		p.review(w, now)
+	if !w.failures[len(w.failures)-1].excused {
+		p.accuse(w, now)
 	}
 	othersFailed := slices.ContainsFunc(o.Backoffs, func(b placement.Backoff) bool { return b.Node != o.Node })
 	justMoved := o.Moved && now.Sub(o.Since) < v.Config.OwnerCooldown
 	if !othersFailed && !everywhere && (justMoved || why != "" || w.probation) {
 		p.distrust(v, w, now)
+	}
+}
+
+func (h *health) noteFailure(chain placement.ChainID, why string, now placement.Time) {
+	h.why = cmp.Or(why, h.why)
+	h.failures = slices.DeleteFunc(h.failures, func(f failure) bool { return now.Sub(f.at) >= placement.CrashMemory })
+	if len(h.failures) == failuresMax {
+		h.failures = slices.Delete(h.failures, 0, 1)
+	}
+	h.failures = append(h.failures, failure{chain: chain, at: now})
+}
+
+// accuse opens a verdict on a worker if it has the strikes for that.
+func (p *Pool) accuse(w *worker, now placement.Time) {
+	if w.accused == placement.Never && w.strikes() >= strikesMin {
+		w.accused = now
+		p.judged.Insert(w.id)
+		p.review(w, now)
 	}
 }
 
@@ -167,6 +183,7 @@ func (p *Pool) distrust(v *placement.View, w *worker, now placement.Time) {
 
 // Verdicts returns the operations that call workers failing, or sound again.
 func (p *Pool) Verdicts(v *placement.View, now placement.Time) (list []*fsm.SetWorkerCondition) {
+	p.settleTrials(v, now)
 	for _, id := range p.judged.Keys() {
 		w := p.workers[id]
 		strikes := w.strikes()

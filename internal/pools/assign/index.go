@@ -4,6 +4,8 @@ import "github.com/holdfast-cluster/holdfast/placement"
 
 // Index has the workers and chains of all pools.
 type Index struct {
+	trials map[placement.ChainID]*trial // nil while there has been none
+
 	pools  map[placement.PoolID]*Pool
 	chains map[placement.ChainID]chain
 	chosen map[placement.ChainID]bool // their entry shows a choice whose outcome is not known yet

@@ -25,6 +25,7 @@ type Pool struct {
 	workers map[placement.Incarnation]*worker
 	named   map[string][]*worker
 	roster  roster
+	trials  trials
 
 	all      amount  // all chains
 	shared   amount  // those of the workers that take chains

@@ -34,6 +34,7 @@ func parse(pool placement.PoolID, in *api.SyncRequest) (*sessions.Sync, error) {
 	}
 	if in.Session == nil || *in.Session == 0 {
 		out.Released = nil // a join owns nothing
+		out.Worked = nil
 		out.Lapsed = nil
 		out.Loads = nil
 		out.Join, err = parseJoin(in)
@@ -97,6 +98,12 @@ func parseLists(out *sessions.Sync, in *api.SyncRequest) error {
 			return invalid("released", i, "reason", "%.40q is none of failed, lease", r.Reason)
 		}
 		out.Released = append(out.Released, fsm.WorkerRelease{Chain: chain, Token: r.Token, Idle: r.Idle})
+		if r.Worked != nil {
+			if out.Worked == nil {
+				out.Worked = map[placement.Token]bool{}
+			}
+			out.Worked[r.Token] = *r.Worked
+		}
 	}
 	for i, l := range in.Load {
 		chain, err := placement.ParseChainID(l.Chain)

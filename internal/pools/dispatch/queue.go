@@ -49,7 +49,8 @@ func (t *ticket) bytes() int {
 	case t.sync == nil:
 		return 0
 	case t.sync.Join == nil:
-		return fixed + t.textBytes() + item*(len(t.sync.Released)+len(t.sync.Lapsed)+len(t.sync.Loads))
+		items := len(t.sync.Released) + len(t.sync.Worked) + len(t.sync.Lapsed) + len(t.sync.Loads)
+		return fixed + t.textBytes() + item*items
 	}
 	join := t.sync.Join
 	text := len(join.Name) + len(join.Address) + len(join.Zone)

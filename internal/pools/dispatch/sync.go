@@ -2,10 +2,12 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
@@ -110,6 +112,7 @@ func (d *Dispatcher) renew(
 	for rest := *asked; ; {
 		part := *asked
 		part.Released, rest.Released = cut(rest.Released)
+		part.Worked = workedOf(part.Released, asked.Worked)
 		part.Lapsed, rest.Lapsed = cut(rest.Lapsed)
 		part.Loads, rest.Loads = cut(rest.Loads)
 		t := &ticket{sync: &part}
@@ -118,6 +121,20 @@ func (d *Dispatcher) renew(
 			return t, err
 		}
 	}
+}
+
+// workedOf returns the entries of all that are about these releases.
+func workedOf(released []fsm.WorkerRelease, all map[placement.Token]bool) map[placement.Token]bool {
+	if len(all) == 0 {
+		return nil
+	}
+	part := map[placement.Token]bool{}
+	for _, r := range released {
+		if worked, ok := all[r.Token]; ok {
+			part[r.Token] = worked
+		}
+	}
+	return part
 }
 
 func cut[T any](all []T) (part, rest []T) {
@@ -130,6 +147,9 @@ func (d *Dispatcher) answer(view *fsm.View, w *placement.Worker, t *ticket) *api
 	out := d.terms(view, w.Pool)
 	out.Session = uint64(w.ID)
 	out.Revision = uint64(w.Revision)
+	if slices.Contains(out.Offers, api.OfferWorked) {
+		out.Fault = faultOf(w, t.verdict)
+	}
 	if !t.verdict.Unrenewed {
 		out.ValidMS = sessions.ValidFor(t.answer.TTL).Milliseconds()
 	}
@@ -151,17 +171,32 @@ func (d *Dispatcher) answer(view *fsm.View, w *placement.Worker, t *ticket) *api
 	return out
 }
 
+// faultOf returns whose fault it is if chains on demand do not start on a worker, or "" if that is not known.
+func faultOf(w *placement.Worker, verdict sessions.Verdict) string {
+	switch {
+	case w.Condition(placement.WorkerFailing) != nil:
+		return api.FaultWorker
+	case verdict.Blameless:
+		return api.FaultKeys
+	}
+	return ""
+}
+
 // terms returns the part of an answer that is the same for all workers of a pool.
 func (d *Dispatcher) terms(view *fsm.View, id placement.PoolID) *api.SyncAnswer {
 	out := &api.SyncAnswer{
 		OnSilence: api.OnSilenceStop, Servers: *d.servers.Load(), HandoverMS: view.HandoverTimeout(id).Milliseconds(),
 	}
-	if pool := view.Pool(id); pool != nil {
+	pool := view.Pool(id)
+	if pool != nil {
 		out.OnSilence = string(pool.OnSilence)
 		out.PoolHandover = pool.Policy().HandoverTimeout > 0
 	}
 	if view.FeatureLevel >= placement.PoolSettingsLevel {
 		out.Offers = []string{api.OfferHealth}
+	}
+	if pool != nil && pool.OnDemand && view.FeatureLevel >= feature.Steady {
+		out.Offers = append(out.Offers, api.OfferWorked)
 	}
 	return out
 }

@@ -31,6 +31,7 @@ func (s *Steward) Answer(r *Round, confirmed *fsm.View) (answer sessions.Answer,
 	for i := range b.Syncs {
 		if x := s.sessions[b.Syncs[i].Session]; x != nil && b.syncs[i].renewed && answer.Syncs[i].Code == "" {
 			wake = s.confirm(x, b.arrived) || wake
+			answer.Syncs[i].Blameless = s.isBlameless(x)
 		}
 	}
 	answer.Backlog = s.backlog()

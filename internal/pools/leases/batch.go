@@ -144,8 +144,10 @@ func (s *Steward) release(r *Round, x *session, asked *sessions.Sync) {
 		}
 		c, chooser := s.view.Chain(item.Chain), s.chooser(x.pool)
 		item.To = 0
+		finding := s.tryOut(x, o, asked, item.Idle)
+		item.Idle = item.Idle || finding == assign.BadKey
 		if c != nil && (!item.Idle || c.Key == "") && s.unread == nil {
-			if o.Yielding == "" && !x.stopping && !item.Idle {
+			if o.Yielding == "" && !x.stopping && !item.Idle && finding == assign.NoTrial {
 				chooser.GaveUp(&s.view.View, o, asked.Failure, s.now)
 			}
 			item.To = chooser.Successor(&s.view.View, o, s.now)
@@ -201,6 +203,9 @@ func (s *Steward) firstOwner(r *Round, u sessions.Use) (placement.Incarnation, s
 		return 0, sessions.Verdict{}
 	case !p.OnDemand:
 		return 0, refusal(placement.Invalid, "pool %s creates no chains on demand", p.ID)
+	case s.index.Pool(p.ID).JustDropped(id, s.now):
+		return 0, refusal(sessions.CannotStart,
+			"the workers of pool %s could not start the service for this key: check the key, and see their logs", p.ID)
 	case p.ChainsMax > 0 && s.view.MembersOf(p.ID).Chains.Len() >= p.ChainsMax:
 		return 0, useRefusal(p, placement.PoolFull)
 	case s.unread != nil:

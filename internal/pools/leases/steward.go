@@ -193,6 +193,7 @@ func (s *Steward) pool(id placement.PoolID) *pool {
 // readChain follows a chain, which need not be of a pool. If a hand-over has begun, it returns the cause.
 func (s *Steward) readChain(id placement.ChainID) placement.YieldCause {
 	s.index.Update(&s.view.View, id, s.now)
+	s.index.FollowTrial(&s.view.View, id)
 	o := s.view.Owner(id)
 	if o == nil || o.Pool == "" {
 		o = nil

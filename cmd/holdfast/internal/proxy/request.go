@@ -121,6 +121,8 @@ func explain(err error) (status int, text string) {
 		return http.StatusServiceUnavailable, "too many requests wait for an answer: try again"
 	case errors.Is(err, route.ErrOutcomeUnknown):
 		return http.StatusBadGateway, "the outcome is unknown: the owner did not answer, and may have processed the request"
+	case errors.Is(err, route.ErrCannotStart):
+		return http.StatusBadGateway, "the service for this key cannot start: check the key; the workers' logs say why"
 	case errors.Is(err, route.ErrNoAddress):
 		return http.StatusServiceUnavailable, "the worker that owns this key has no address: start the workers with one"
 	case errors.Is(err, errNotKept):

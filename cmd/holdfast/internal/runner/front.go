@@ -116,7 +116,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g := f.gates[placement.ChainID(chains[0])]
 	f.mu.RUnlock()
 	if g == nil || !f.pass(g, w, r) {
-		relay.Error(w, r, http.StatusMisdirectedRequest, "this worker does not serve that chain now")
+		refuse(g, w, r)
 	}
 }
 

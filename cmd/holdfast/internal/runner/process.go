@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/keeper"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/worker"
 )
@@ -29,6 +30,7 @@ type process struct {
 	backend *backend // nil without a listener
 	// started frees the process's place in service.starting. It may be called often.
 	started func()
+	up      func() // see service.once
 	// working tells the worker that the process does its work, and returns the function for the end of that.
 	working func() func(error)
 }
@@ -37,7 +39,9 @@ type process struct {
 type ending struct {
 	report
 	verdict
-	asked bool // to give the chain back
+	asked  bool          // to give the chain back
+	worked bool          // it has listened; without a listener, it has run steadily or ended well
+	lasted time.Duration // from its start
 }
 
 // verdict is what the requests and the port of a process have shown.
@@ -57,15 +61,18 @@ func (e ending) outcome(o holder.Ownership) error {
 		return nil
 	case e.idle(o):
 		return worker.ErrIdle
+	case !e.Success && o.Key != "":
+		return &keeper.Attempt{Err: errors.New(e.Status), Worked: e.worked, Lasted: e.lasted}
 	case !e.Success:
 		return errors.New(e.Status)
 	}
 	return nil
 }
 
-// once runs the command until its tree is gone. g is nil without a listener.
-func (s *service) once(ctx context.Context, o holder.Ownership, g *gate) (last ending) {
-	p := &process{service: s, gate: g, started: sync.OnceFunc(func() { <-s.starting })}
+// once runs the command until its tree is gone. g is nil without a listener. It calls up when the process
+// listens, or without a listener when it runs.
+func (s *service) once(ctx context.Context, o holder.Ownership, g *gate, up func()) (last ending) {
+	p := &process{service: s, gate: g, up: up, started: sync.OnceFunc(func() { <-s.starting })}
 	defer p.started()
 	p.working = sync.OnceValue(func() func(error) { return s.worker.ReportStart(o.Chain) })
 	defer func() { p.working()(last.outcome(o)) }()
@@ -82,7 +89,14 @@ func (s *service) once(ctx context.Context, o holder.Ownership, g *gate) (last e
 		environ = append(environ, portVariable+"="+port, usualPortVariable+"="+port)
 	}
 	p.tree = s.trees.start(o, s.command, environ, s.deadline(o))
+	began := s.now()
 	last = p.await(ctx)
+	last.lasted = s.now() - began
+	if g != nil {
+		last.worked = p.backend.found.Load() != nil
+	} else {
+		last.worked = last.Success || last.lasted >= steadyAfter
+	}
 	switch {
 	case last.asked:
 	case last.late:
@@ -142,6 +156,7 @@ func (p *process) attend(ctx context.Context, first report) verdict {
 	p.log.printf("%s: started with token %d (pid %d)", o.Chain, o.Token, first.PID)
 	if p.gate == nil {
 		p.started()
+		p.up()
 		p.working()
 		select {
 		case <-o.Yield:
@@ -194,6 +209,7 @@ func (p *process) serve(ctx context.Context, first report) verdict {
 			return verdict{}
 		}
 		listens()
+		p.up()
 		p.working()
 		p.log.printf("%s: listens on port %d", p.gate.Chain, p.backend.port)
 		if p.gate.admit(ctx, p.backend, lost) {

@@ -29,7 +29,8 @@ const (
 	pauseMax    = 30 * time.Second
 	steadyAfter = 10 * time.Second // a run of this length that ends with status 0 clears the count
 	failuresMax = 5                // in a row, after which each failure gives the chain back
-	forgetAfter = 10 * time.Minute // so does any run of this length, and as long a time on other workers
+	unprovenMax = 32               // chains that are not up; beyond that, a new key gets no restart
+	forgetAfter = 10 * time.Minute // any run of this length clears the count, and so does as long a time on other workers
 )
 
 // promiser keeps a lease. A worker is one, and so is the lease keeper of an agent.
@@ -77,6 +78,7 @@ type service struct {
 	front      *front       // nil without a listener
 	address    string       // that all processes share, or ""
 	owned      atomic.Int64 // calls of own
+	unproven   atomic.Int64 // those of them whose process has not been up yet
 	warnShared sync.Once
 
 	mu     sync.Mutex
@@ -88,12 +90,14 @@ type backoff struct {
 	ends, failures int           // in a row; exit status 0 is no failure
 	next           time.Duration // when the next process may start
 	used           time.Time     // by a request; only set once the chain has been given back
+	worked         bool          // a process has, in the present ownership
+	unstarted      bool          // it was given back after a process that never came up
 }
 
 // record counts an end, and returns the pause that follows it.
 func (b *backoff) record(now, ran time.Duration, success bool) time.Duration {
 	if ran >= forgetAfter || (success && ran >= steadyAfter) {
-		*b = backoff{}
+		*b = backoff{worked: b.worked}
 	}
 	if b.failures++; success {
 		b.failures = 0
@@ -133,7 +137,7 @@ func (s *service) deadline(o holder.Ownership) time.Duration {
 }
 
 // own implements [holder.Own]. It returns only when no process of the chain is left.
-func (s *service) own(ctx context.Context, o holder.Ownership) error {
+func (s *service) own(ctx context.Context, o holder.Ownership) (err error) {
 	if strings.ContainsRune(o.Key, 0) {
 		s.log.printf("%s: not started: its key has a NUL byte, which no variable can hold", o.Chain)
 		return worker.ErrIdle
@@ -145,9 +149,17 @@ func (s *service) own(ctx context.Context, o holder.Ownership) error {
 		g = s.front.add(o, b.used)
 		defer s.front.remove(g)
 	}
+	b.worked = false
+	defer func() { err = withWorked(o, err, b.worked) }()
+	s.unproven.Add(1)
+	proven := sync.OnceFunc(func() { s.unproven.Add(-1) })
+	defer proven()
+	g.setFailed(b.unstarted) // callers need not wait for the end of the pause
 	for s.awaitTurn(ctx, o, g, b.next) {
+		g.setFailed(false)
 		began := s.now()
-		last := s.once(ctx, o, g)
+		last := s.once(ctx, o, g, proven)
+		b.worked = b.worked || last.worked
 		if last.Killed && closed(s.stopping) {
 			s.killed.Add(1)
 		}
@@ -163,7 +175,7 @@ func (s *service) own(ctx context.Context, o holder.Ownership) error {
 			return nil
 		case last.unused && !g.shutIfUnused(0):
 			s.log.printf("%s: stopped (%s); starting it again for a new request", o.Chain, last.Status)
-			b = backoff{}
+			b = backoff{worked: true}
 			continue
 		case last.idle(o):
 			s.log.printf("%s: idle (%s)", o.Chain, last.Status)
@@ -190,8 +202,10 @@ func (s *service) count() (done func()) {
 // afterEnd records an end that nobody has asked for. It returns an error if the process is not restarted here.
 func (s *service) afterEnd(o holder.Ownership, g *gate, b *backoff, last ending, ran time.Duration) error {
 	pause := b.record(s.now(), ran, last.Success)
+	// In a flood of bad keys, restarts would keep all callers waiting. The next worker is the second chance then.
+	flooded := o.Key != "" && !b.worked && s.unproven.Load() > unprovenMax
 	switch {
-	case b.failures < failuresMax && !last.late: // callers cannot wait for several such starts
+	case b.failures < failuresMax && !last.late && !flooded: // callers cannot wait for several such starts
 		s.log.printf("%s: %s; restarting in %v", o.Chain, last.Status, pause)
 		return nil
 	case g == nil:
@@ -206,7 +220,9 @@ func (s *service) afterEnd(o holder.Ownership, g *gate, b *backoff, last ending,
 	} else {
 		s.log.printf("%s: %s; giving it back after %d failures", o.Chain, last.Status, b.failures)
 	}
+	b.unstarted = !last.worked
 	s.remember(o.Chain, *b)
+	g.setFailed(b.unstarted)
 	return gaveUp{last.Status, b.failures}
 }
 

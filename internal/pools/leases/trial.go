@@ -1,0 +1,87 @@
+package leases
+
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/pools/assign"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// recordsMax is how far a new leader reads the history for a trial that its predecessor has begun.
+const recordsMax = 4096
+
+// unstartedFor is how soon after its grant a chain may be handed on without having been started.
+const unstartedFor = time.Second
+
+// hasTrials reports whether all servers pass on what trials need (docs/internals/rules.md#w21).
+func (s *Steward) hasTrials() bool { return s.view.FeatureLevel >= feature.Steady }
+
+// tryOut judges the release of a chain that may never have worked.
+func (s *Steward) tryOut(x *session, o *placement.Owner, asked *sessions.Sync, idle bool) assign.Finding {
+	v, c := &s.view.View, s.view.Chain(o.Chain)
+	if c == nil || c.Key == "" || o.Yielding == placement.YieldDeleted || !s.hasTrials() {
+		return assign.NoTrial
+	}
+	chooser := s.chooser(x.pool)
+	yields := o.Yielding != "" || x.stopping
+	failed := asked.Failure != "" && !yields
+	worked, said := asked.Worked[o.Token]
+	switch lasted := s.now.Sub(o.Since); {
+	case said:
+	case asked.Failure != "":
+		worked = lasted >= assign.SteadyAfter
+	default:
+		worked = !yields || lasted >= unstartedFor
+	}
+	if worked || idle {
+		if !failed && (idle || said) {
+			chooser.Worked(v, c.ID, s.now)
+		}
+		return assign.NoTrial
+	}
+	if !failed && !yields {
+		return assign.NoTrial // it names no failure, so the usual rules judge the worker
+	}
+	first := !s.index.OnTrial(c.ID) && s.isUntried(c, o)
+	return chooser.Attempted(v, o, assign.Attempt{Failed: failed, Why: asked.Failure, First: first}, s.now)
+}
+
+// isUntried reports whether no owner before o can have run a chain.
+func (s *Steward) isUntried(c *placement.Chain, o *placement.Owner) bool {
+	// A first use takes three revisions in a row: for the token, for its record, and for the chain's generation.
+	// After any other grant, the third is the chain's revision, which leaves the generation alone.
+	if uint64(c.Generation) == o.Token+2 {
+		return true
+	}
+	if len(o.Backoffs) == 0 {
+		return false
+	}
+	// An earlier leader may have begun a trial. The history shows whether each owner gave up within moments.
+	untried, seen := false, 0
+	ended := placement.Never
+	s.view.Decisions(placement.Revision(o.Token), func(r *placement.Record) bool {
+		seen++
+		switch d := &r.Decision; {
+		case d.Chain != c.ID:
+		case d.Kind == placement.KindRelease && d.Reason.Name == placement.ReasonGaveUp && r.At <= s.began:
+			ended = r.At
+		case d.Kind != placement.KindGrant || ended == placement.Never || ended.Sub(r.At) >= assign.SteadyAfter:
+			return false
+		case d.Reason.Name == placement.ReasonFirstUse:
+			untried = s.began.Sub(r.At) < assign.SteadyAfter
+			return false
+		default:
+			ended = placement.Never
+		}
+		return seen < recordsMax
+	})
+	return untried
+}
+
+// isBlameless reports whether bad keys explain all chains on demand that have not started on a worker.
+func (s *Steward) isBlameless(x *session) bool {
+	p := s.view.Pool(x.pool.id)
+	return p != nil && p.OnDemand && s.hasTrials() && s.index.Pool(p.ID).Blameless(&s.view.View, x.id, s.now)
+}

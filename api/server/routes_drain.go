@@ -41,7 +41,7 @@ func (s *Server) drain(ctx context.Context, in *nodeWrite) (*api.Node, error) {
 // cancelDrain leaves the node cordoned. It does nothing if the node is not draining, so it may be
 // repeated.
 func (s *Server) cancelDrain(ctx context.Context, in *nodeWrite) (*api.Node, error) {
-	return s.actIf(ctx, in.ID, s.cordon, placement.Draining, placement.Drained, placement.DrainFailed)
+	return s.cordonIf(ctx, in.ID, placement.Draining, placement.Drained, placement.DrainFailed)
 }
 
 // forecastDrain drains the node in a copy of the state. Only one forecast is computed at a time.

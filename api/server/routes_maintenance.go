@@ -165,6 +165,11 @@ func (s *Server) endMaintenance(ctx context.Context, in *nodeWrite) (*api.Node, 
 
 // leaveMaintenance does nothing if the node is not in maintenance, so it may be repeated.
 func (s *Server) leaveMaintenance(ctx context.Context, nid placement.NodeID, reason api.NullString) (*api.Node, error) {
+	release, err := s.nodeTurn(ctx, nid)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	v, err := s.cfg.State.Read(ctx, false)
 	if err != nil {
 		return nil, err
@@ -174,9 +179,9 @@ func (s *Server) leaveMaintenance(ctx context.Context, nid placement.NodeID, rea
 	case n == nil:
 		return nil, unknownNode(nid)
 	case n.Absent():
-		return s.nodeAct(ctx, nid, reason, &fsm.EndMaintenance{Node: nid})
+		return s.nodeActInTurn(ctx, nid, reason, &fsm.EndMaintenance{Node: nid})
 	case n.Eligibility == placement.Maintenance: // an older build began it
-		return s.nodeAct(ctx, nid, reason, &fsm.SetEligibility{Node: nid, Eligibility: placement.Eligible})
+		return s.nodeActInTurn(ctx, nid, reason, &fsm.SetEligibility{Node: nid, Eligibility: placement.Eligible})
 	}
 	s.stamp(exchangeOf(ctx), v)
 	return new(s.node(v, n)), nil

@@ -94,6 +94,24 @@ func (s *Server) getNode(ctx context.Context, in *nodeRead) (*api.Node, error) {
 
 // nodeAct commits an operation and returns the changed node.
 func (s *Server) nodeAct(ctx context.Context, id placement.NodeID, reason api.NullString, op fsm.Body) (*api.Node, error) {
+	release, err := s.nodeTurn(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return s.nodeActInTurn(ctx, id, reason, op)
+}
+
+// nodeTurn keeps other requests from changing a node, so that none comes between a look at the node
+// and the operation that depends on it.
+func (s *Server) nodeTurn(ctx context.Context, id placement.NodeID) (release func(), err error) {
+	return s.turns.take(ctx, "/v1/nodes/"+string(id))
+}
+
+// nodeActInTurn is nodeAct for a caller that has the node's turn.
+func (s *Server) nodeActInTurn(ctx context.Context, id placement.NodeID, reason api.NullString, op fsm.Body) (
+	*api.Node, error,
+) {
 	text, err := exchangeOf(ctx).reasonOf(reason)
 	if err != nil {
 		return nil, err
@@ -146,12 +164,17 @@ func (s *Server) setWeight(ctx context.Context, in *nodeWrite) (*api.Node, error
 	return s.nodeAct(ctx, nid, body.Reason, &fsm.SetWeight{Node: nid, Weight: weight})
 }
 
-// actIf calls act if the node has one of the eligibilities, and returns the node.
-func (s *Server) actIf(ctx context.Context, id string, act func(context.Context, *nodeWrite) (*api.Node, error), when ...placement.Eligibility) (*api.Node, error) {
+// cordonIf cordons a node if it has one of these eligibilities, and else only returns it.
+func (s *Server) cordonIf(ctx context.Context, id string, when ...placement.Eligibility) (*api.Node, error) {
 	nid, err := nodeID("id", id)
 	if err != nil {
 		return nil, err
 	}
+	release, err := s.nodeTurn(ctx, nid)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	v, err := s.cfg.State.Read(ctx, false)
 	if err != nil {
 		return nil, err
@@ -161,7 +184,11 @@ func (s *Server) actIf(ctx context.Context, id string, act func(context.Context,
 		return nil, unknownNode(nid)
 	}
 	if slices.Contains(when, n.Eligibility) {
-		return act(ctx, &nodeWrite{IDParam: IDParam{ID: id}})
+		var body api.Act
+		if err := exchangeOf(ctx).decode(&body, true); err != nil {
+			return nil, err
+		}
+		return s.nodeActInTurn(ctx, nid, body.Reason, &fsm.SetEligibility{Node: nid, Eligibility: placement.Cordoned})
 	}
 	s.stamp(exchangeOf(ctx), v)
 	return new(s.node(v, n)), nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -76,6 +77,31 @@ func TestConcurrentUpdates(t *testing.T) {
 		}
 		c.atOnce("config set", keys, func() {})
 		c.do("config show", "cooldown 7m", "repair_delay 9m")
+	})
+}
+
+// The end of a drain does not cordon a node again whose uncordon is being committed.
+func TestCancelOfDrainDuringUncordon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 3})
+		leader := c.WaitLeader()
+		node, cluster := string(c.ID(leader%3+1)), c.Client(leader)
+		_, err := cluster.Drain(t.Context(), node, 0, "why")
+		c.check(err == nil, "drain: %v", err)
+		for _, i := range c.Nodes() {
+			if i != leader {
+				c.Delay(leader, i, 50*time.Millisecond)
+			}
+		}
+		uncordoned := make(chan error, 1)
+		go func() {
+			_, err := cluster.Uncordon(t.Context(), node, "why")
+			uncordoned <- err
+		}()
+		c.Advance(20 * time.Millisecond)
+		got, err := cluster.CancelDrain(t.Context(), node, "why")
+		err = errors.Join(err, <-uncordoned)
+		c.check(err == nil && got.Eligibility == "eligible", "got %+v, %v", got, err)
 	})
 }
 

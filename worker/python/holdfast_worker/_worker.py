@@ -106,6 +106,7 @@ class Worker:
         self._loop_thread = 0
         self._loop_context = contextvars.Context()  # of run_async, for the tasks of own
         self._woken: asyncio.Event | None = None
+        self._stepping = False  # a signal handler that checks a chain must not begin another step
         self._holds = False  # the last step has left the gate closed
         self._ran = False
         self._error: BaseException | None = None
@@ -230,17 +231,21 @@ class Worker:
         """Let a step that is late go first. The program calls this with each check of a chain."""
         if not self._gate.closed() or self._ended_at is not None:
             return
-        if threading.get_ident() == self._loop_thread:  # a turn of a busy loop may take seconds
-            self._loop_context.copy().run(self._take_turn)
-        else:
+        if threading.get_ident() != self._loop_thread:
             self._gate.wait(HOLD_MAX_LOOP if self._loop else HOLD_MAX)
+        elif not self._stepping:  # a turn of a busy loop may take seconds
+            self._loop_context.copy().run(self._take_turn)
 
     def _take_turn(self) -> float | None:
         """Take a step as _step does. If it is late, hold the program while a request needs that."""
         if self._gate.closed() and not self._holds:
             self._session.quiet_until = now() + QUIET
+        self._stepping = True
         self._gate.close()
-        pause = self._step()
+        try:
+            pause = self._step()
+        finally:
+            self._stepping = False
         self._holds = self._session.needs_quiet()
         if pause is None or self._ended_at is not None:
             self._gate.open(math.inf)

@@ -198,7 +198,7 @@ func (r *trial) followAuthority() {
 // ends checks that a puppet fails, and says why.
 func (p *puppet) ends(why string) {
 	p.trial.t.Helper()
-	p.trial.await("("+why+")", 1)
+	p.trial.await(".*("+why+")", 1)
 	if code := p.ExitCode(); code != 1 {
 		p.trial.t.Errorf("want status 1, got %d and:\n%s", code, p.Output())
 	}
@@ -261,7 +261,7 @@ func (r *trial) tryTLSFirst() {
 	}
 	g.restart(withoutTLS)
 	g.awaitReturn(ann)
-	r.await("("+warning+")", 1)
+	r.await(".*("+warning+")", 1)
 	g.restart(withTLS)
 	g.exposed.Store(false)
 	g.awaitReturn(ann)
@@ -304,8 +304,8 @@ func (r *trial) changeCredentialsOfCommands() {
 		gateways = append(gateways, g)
 		commands = append(commands, procs.Start(r.t, procs.Spec{Cmd: cmd, Log: r.out}))
 	}
-	probes := r.await(`/metrics (?:are )?on (http://[\d.]+:\d+)`, len(commands))
-	r.await("(joined the pool|Listening on)", len(commands))
+	probes := r.await(`.*/metrics (?:are )?on (http://[\d.]+:\d+)`, len(commands))
+	r.await(".*(joined the pool|Listening on)", len(commands))
 	r.link(file, newCA)
 	for _, g := range gateways {
 		g.restart(newTLS)

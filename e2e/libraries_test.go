@@ -33,6 +33,10 @@ var libraryScenes = map[string]func(*trial){
 	"on-demand": (*trial).idleAndFail,
 	"refused":   (*trial).beRefused,
 	"manual":    (*trial).followManual,
+}
+
+// laterScenes run after those, so that a small machine need not start all their processes at once.
+var laterScenes = map[string]func(*trial){
 	"new-ca":    (*trial).followAuthority,
 	"untrusted": (*trial).loseTrust,
 	"revoked":   (*trial).loseToken,
@@ -70,7 +74,7 @@ func TestLibraries(t *testing.T) {
 	checkSettings(t, project)
 	env := proxyTrap(t)
 	m, _ := prepareSecure(t)
-	scenes := map[*trial]func(*trial){}
+	scenes, later := map[*trial]func(*trial){}, map[*trial]func(*trial){}
 	var survivors []*trial // of the faults of the servers
 	for _, l := range libraries {
 		for name, scene := range libraryScenes {
@@ -78,10 +82,15 @@ func TestLibraries(t *testing.T) {
 				scenes[newTrial(m, l, name, project, env)] = scene
 			}
 		}
+		for name, scene := range laterScenes {
+			if !slices.Contains(l.omits, name) {
+				later[newTrial(m, l, name, project, env)] = scene
+			}
+		}
 		survivors = append(survivors, newTrial(m, l, "servers", project, env))
 	}
 	commands := library{name: "commands", runtime: []string{binary(t)}}
-	scenes[newTrial(m, commands, "credentials", project, env)] = (*trial).changeCredentialsOfCommands
+	later[newTrial(m, commands, "credentials", project, env)] = (*trial).changeCredentialsOfCommands
 	m.startAll()
 	admin := m.any()
 	m.eventually(time.Minute, "the lease is set", func() error {
@@ -89,16 +98,8 @@ func TestLibraries(t *testing.T) {
 		return err
 	})
 
-	var all sync.WaitGroup // the scenes mostly wait, so the number of processors must not limit them
-	for r, scene := range scenes {
-		all.Go(func() {
-			t.Run(r.pool, func(t *testing.T) {
-				r.begin(t)
-				scene(r)
-			})
-		})
-	}
-	all.Wait()
+	play(t, scenes)
+	play(t, later)
 	t.Run("servers", func(t *testing.T) {
 		cluster := *m
 		cluster.t = t
@@ -111,6 +112,20 @@ func TestLibraries(t *testing.T) {
 		loseLeader(&cluster, puppets)
 		loseAllServers(&cluster, puppets)
 	})
+}
+
+// play runs scenes at once. They mostly wait, so the number of processors must not limit them.
+func play(t *testing.T, scenes map[*trial]func(*trial)) {
+	var all sync.WaitGroup
+	for r, scene := range scenes {
+		all.Go(func() {
+			t.Run(r.pool, func(t *testing.T) {
+				r.begin(t)
+				scene(r)
+			})
+		})
+	}
+	all.Wait()
 }
 
 // begin creates the pool of a trial, and fails t in the end if a worker has printed its token.

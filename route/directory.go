@@ -81,6 +81,8 @@ type Directory struct {
 	failing sync.Map // has the addresses of the services that fail their health check
 	signs   sync.Map // address → *sign, while an earlier owner is asked for one
 
+	chainPace, addressPace pacer // of requests that have waited
+
 	unreachable unreachable
 	reporter    sync.WaitGroup
 

@@ -41,6 +41,7 @@ type search struct {
 	starts      starts
 
 	confirmed bool // the cluster says that the chain has owners
+	waited    bool // for an owner, or after an attempt
 	attempts  int
 	lostAt    string        // address of the attempt that ended without an answer, although it was sent
 	lost      time.Time     // when it did
@@ -78,6 +79,7 @@ func (s *search) target(ctx context.Context) (Target, error) {
 		if wait = s.starts.limit(e, wait); wait <= 0 {
 			return Target{}, fmt.Errorf("chain %s: %w", s.chain, ErrCannotStart)
 		}
+		s.waited = true
 		timer := time.NewTimer(min(wait, time.Until(s.deadline)))
 		select {
 		case <-ctx.Done():

@@ -69,7 +69,9 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if t.d.cfg.Headers {
 			r = withHeaders(r, key, chain, to.Token)
 		}
+		answered := s.pace(r.Context(), to)
 		resp, err := t.d.send(r, chain, to, s.expendable())
+		answered()
 		t.d.judge(r.Context(), to, err)
 		if err == nil {
 			err = s.reasonToRepeat(to, resp)

@@ -25,6 +25,18 @@ const (
 	SyncBytes      = 24 << 20 // of a request: 100,000 releases with the longest ids
 )
 
+// Limits of `holdfast proxy` and `holdfast run --listen`.
+const (
+	// Streams is for one HTTP/2 connection. Its window has room for those of all streams, and must stay below 2 GiB.
+	Streams     = 16_000
+	StreamBytes = 128 << 10 // that a stream may have sent and that are not passed on yet
+	KeysApart   = 1024      // keys whose gRPC calls to one service have connections of their own
+	// ReserveShare is the part of the proxy's memory that it may use in addition, for keys with at most
+	// ReserveRequests requests that wait for an answer.
+	ReserveShare    = 16
+	ReserveRequests = 16
+)
+
 // Limits of JSON bodies.
 const (
 	BodiesBytes  = 256 << 20 // of all bodies that one port has in memory

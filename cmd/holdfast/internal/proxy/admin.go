@@ -62,7 +62,7 @@ func (p *Proxy) Admin() http.Handler {
 		p.metrics.open, p.metrics.all, p.metrics.own, p.metrics.seconds,
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		gauge("holdfast_proxy_memory_bytes", "What requests and their kept bodies use of --memory.",
-			func() float64 { return float64(p.waiting.used.Load() + p.bodies.used.Load()) }),
+			func() float64 { return float64(p.waiting.used.Load() + p.bodies.used.Load() + p.reserve.used.Load()) }),
 		gauge("holdfast_proxy_owners_age_seconds", "For how long owners may have changed unnoticed.",
 			func() float64 { return p.owners.Age().Seconds() }),
 	)

@@ -1,8 +1,11 @@
 package proxy
 
 import (
+	"hash/maphash"
 	"net/http"
 	"sync/atomic"
+
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // requestBytes is what a request counts for besides its headers: its buffers, and the start of its body.
@@ -27,6 +30,27 @@ func (b *budget) take(n int64) bool {
 }
 
 func (b *budget) give(n int64) { b.used.Add(-n) }
+
+// keyCounters is the number of counters for the requests of all keys. Keys that share one count as one key.
+const keyCounters = 1 << 14
+
+// admit takes the memory for a request, and reports whether there is any. A key with few requests may use the
+// reserve, so that one with thousands does not keep it out.
+func (p *Proxy) admit(q *request) bool {
+	ofKey := &p.perKey[maphash.String(p.seed, q.key)%keyCounters]
+	few := ofKey.Add(1) <= limits.ReserveRequests
+	switch {
+	case p.waiting.take(q.size):
+		q.memory = &p.waiting
+	case few && p.reserve.take(q.size):
+		q.memory = &p.reserve
+	default:
+		ofKey.Add(-1)
+		return false
+	}
+	q.ofKey = ofKey
+	return true
+}
 
 // sizeOf returns what a request counts for while it waits for its answer.
 func sizeOf(r *http.Request) int64 {

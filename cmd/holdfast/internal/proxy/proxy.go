@@ -8,10 +8,12 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
 	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/route"
@@ -51,6 +53,9 @@ type Proxy struct {
 
 	waiting budget // for requests
 	bodies  budget // for what is kept of theirs
+	reserve budget // for requests of keys that have few, when waiting is used up
+
+	perKey [keyCounters]atomic.Int32 // requests that wait for an answer, by the hash of the key
 
 	stopping context.Context
 	stop     context.CancelFunc
@@ -71,6 +76,7 @@ func Open(ctx context.Context, c *client.Client, cfg Config) (*Proxy, error) {
 	p := &Proxy{cfg: cfg, owners: owners, servers: c, seed: maphash.MakeSeed(), metrics: newMetrics()}
 	p.bodies.limit = cfg.Memory / BodyShare
 	p.waiting.limit = cfg.Memory - p.bodies.limit
+	p.reserve.limit = cfg.Memory / limits.ReserveShare
 	p.stopping, p.stop = context.WithCancel(context.WithoutCancel(ctx))
 	p.relay = relay.New(relay.Config{
 		Transport: owners.Transport(func(r *http.Request) string { return requestOf(r).key }),

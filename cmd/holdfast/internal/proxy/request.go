@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync/atomic"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
@@ -22,7 +23,10 @@ type request struct {
 	key       string
 	pseudonym string
 	body      *body // nil without one
-	size      int64 // in Proxy.waiting
+
+	size   int64
+	memory *budget       // from which size is taken; nil once it is given back
+	ofKey  *atomic.Int32 // in Proxy.perKey
 }
 
 type requestKey struct{}
@@ -61,7 +65,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		p.fail(w, r, errLoop)
 		return
 	}
-	if !p.waiting.take(q.size) {
+	if !p.admit(q) {
 		p.fail(w, r, errFull)
 		return
 	}
@@ -79,8 +83,11 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 
 // settle frees the memory of a request that no longer waits for an answer.
 func (p *Proxy) settle(q *request) {
-	p.waiting.give(q.size)
-	q.size = 0
+	if q.memory != nil {
+		q.memory.give(q.size)
+		q.memory = nil
+		q.ofKey.Add(-1)
+	}
 	if q.body != nil {
 		q.body.forget()
 	}

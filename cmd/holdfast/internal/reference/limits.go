@@ -22,7 +22,8 @@ type Limit struct {
 
 // Limits returns all limits, with the values of the constants that enforce them.
 func Limits() []Limit {
-	return slices.Concat(chainLimits(), nodeLimits(), stateLimits(), bodyLimits(), portLimits(), answerLimits(), fileLimits())
+	return slices.Concat(chainLimits(), nodeLimits(), stateLimits(), bodyLimits(), portLimits(), relayLimits(),
+		answerLimits(), fileLimits())
 }
 
 // limitGroup returns the limits of one group from rows of name, value and consequence.
@@ -137,6 +138,26 @@ func portLimits() []Limit {
 		{"time for the headers", span(limits.HeaderTimeout), "the connection is closed"},
 		{"time for a JSON body", span(limits.BodyTimeout) + ", plus 1s per " + units.FormatSize(limits.BodyRate), limitRefusal(api.Invalid)},
 		{"pause within an upload or download", span(limits.Stall), "the transfer is ended"},
+	})
+}
+
+func relayLimits() []Limit {
+	count := units.FormatInt
+	window := units.FormatSize(limits.StreamBytes)
+	return limitGroup("The proxy and `holdfast run --listen`", [][3]string{
+		{"open streams of one HTTP/2 connection", count(limits.Streams), "the caller waits, or connects again"},
+		{"memory for the unread upload of a stream", window, "only that stream waits"},
+		{"memory for the unread answer to a gRPC call", window, "only that call waits"},
+		{
+			"memory for the unread uploads of one connection", units.FormatSize(limits.Streams * limits.StreamBytes),
+			"it is the sum of its streams",
+		},
+		{"keys with gRPC connections of their own to one service", count(limits.KeysApart), "further keys share them"},
+		{
+			"requests in the proxy without an answer", "[`--memory`](../build/routing.md#what-the-caller-gets)",
+			"503 for keys that have " + count(limits.ReserveRequests) + " of them",
+		},
+		{"further such requests, of other keys", fmt.Sprintf("1/%d of `--memory`", limits.ReserveShare), "503"},
 	})
 }
 

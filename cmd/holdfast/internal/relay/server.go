@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // Times of the connections of callers.
@@ -19,6 +21,21 @@ const (
 	callerIdleMax = 15 * time.Minute
 	lingerMax     = 5 * time.Second // to send the rest of a request that has been answered
 )
+
+// frameBytes is the largest frame of HTTP/2 that a peer may send. Go's client has a buffer of that size for each
+// open upload.
+const frameBytes = 16 << 10
+
+// http2Limits returns limits under which a stream that is not read holds up no other: the window of a connection
+// is the sum of those of its streams. Package net/http documents 4 MiB as the most, but takes up to 2 GiB.
+func http2Limits() *http.HTTP2Config {
+	return &http.HTTP2Config{
+		MaxConcurrentStreams:          limits.Streams,
+		MaxReceiveBufferPerStream:     limits.StreamBytes,
+		MaxReceiveBufferPerConnection: limits.Streams * limits.StreamBytes,
+		MaxReadFrameSize:              frameBytes,
+	}
+}
 
 // NewServer returns a server for HTTP/1 and HTTP/2, with and without TLS. Its handler may read a request while it
 // answers, and gets no Content-Type that it has not set.
@@ -30,6 +47,7 @@ func NewServer(handler http.Handler, log *slog.Logger) *http.Server {
 	return &http.Server{
 		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serve(handler, w, r) }),
 		Protocols:         &protocols,
+		HTTP2:             http2Limits(),
 		ReadHeaderTimeout: headerMax,
 		IdleTimeout:       callerIdleMax,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelInfo),

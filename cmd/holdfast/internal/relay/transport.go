@@ -30,7 +30,8 @@ type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
 type Transport struct {
 	AlwaysTLS bool // also for URLs with http
 
-	http1, http2 *sendonce.Transport
+	http1 *sendonce.Transport
+	http2 *keyedTransport
 }
 
 // NewTransport returns a transport. config is for URLs with https, and may be nil.
@@ -38,6 +39,7 @@ func NewTransport(dial Dial, config *tls.Config) *Transport {
 	with := func(protocols *http.Protocols) *sendonce.Transport {
 		return sendonce.New(&http.Transport{
 			Protocols:             protocols,
+			HTTP2:                 http2Limits(),
 			DialContext:           patiently(dial),
 			TLSClientConfig:       config.Clone(),
 			TLSHandshakeTimeout:   handshakeMax,
@@ -51,7 +53,13 @@ func NewTransport(dial Dial, config *tls.Config) *Transport {
 	http1.SetHTTP1(true)
 	http2.SetHTTP2(true)
 	http2.SetUnencryptedHTTP2(true)
-	return &Transport{http1: with(&http1), http2: with(&http2)}
+	return &Transport{
+		http1: with(&http1),
+		http2: &keyedTransport{
+			create: func() *sendonce.Transport { return with(&http2) },
+			hosts:  map[string]*assignment{},
+		},
+	}
 }
 
 // RoundTrip implements [http.RoundTripper].

@@ -81,6 +81,7 @@ var kindRows = map[string][]kindRow{
 		{"pool-starting", "a pool has fewer workers than `workers_min`, and grants nothing yet"},
 		{"worker-crashing", "two sessions or more with one name have fallen silent within 15 minutes"},
 		{"worker-failing", "a worker keeps giving up chains that others can run"},
+		{"worker-process-hangs", "a process of `holdfast run` has answered nothing, or could not run, for 30 s"},
 		{"worker-unreachable", "a caller keeps failing to connect to the address of a worker"},
 		{"worker-not-ready", "a worker has said for two minutes that it is not ready"},
 		{"worker-drain-stuck", "a chain of a draining worker fits on no other"},

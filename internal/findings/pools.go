@@ -64,6 +64,7 @@ func (r *report) pools() {
 	}
 	for _, find := range []func(*Pool) *api.Finding{
 		r.poolEmpty, r.poolStarting, r.poolBrake, r.poolQuarantine, r.poolVacant, r.workersCrashing, r.workersFailing,
+		r.workersHanging,
 		r.workersUnreachable, r.workersNotReady, r.drainsBlocked, r.poolRevoked, r.poolFailing, r.poolFull, r.workersHeld,
 	} {
 		var others []string

@@ -55,6 +55,9 @@ func poolExamples() []example {
 	}
 	return []example{
 		{"a failing worker", 3, troubled(Troubles{Failing: pod("exit status 1")}), "worker-failing"},
+		{"a process that hangs", 3, troubled(Troubles{
+			Unreachable: pod(Hangs("rooms-7", "process 812: it listens, but answers nothing")),
+		}), "worker-process-hangs"},
 		{"a dead port", 3, troubled(Troubles{Unreachable: pod("connection refused")}), "worker-unreachable"},
 		{"very many workers that are not ready", 3, troubled(Troubles{
 			NotReady: append(pod("no database"), Worker{}), Partial: true,

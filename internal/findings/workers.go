@@ -3,6 +3,7 @@ package findings
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -97,7 +98,7 @@ func (r *report) workersNotReady(p *Pool) *api.Finding {
 }
 
 func (r *report) workersUnreachable(p *Pool) *api.Finding {
-	all := p.Troubles.Unreachable
+	all := slices.DeleteFunc(slices.Clone(p.Troubles.Unreachable), func(w Worker) bool { return w.hungChain() != "" })
 	if len(all) == 0 {
 		return nil
 	}

@@ -33,7 +33,11 @@ func CatchSignals() {
 }
 
 // Process is a part of proc_pid_stat(5).
-type Process struct{ ID, Parent, Group, Session int }
+type Process struct {
+	ID, Parent, Group, Session int
+
+	Stopped bool // by a signal, and not by a debugger
+}
 
 // kill kills a process and its process group. A group cannot escape by forking.
 func (p Process) kill() {
@@ -83,7 +87,8 @@ func stat(id int, buffer []byte) (p Process, ok bool) {
 		n, _ := strconv.Atoi(string(fields[i]))
 		return n
 	}
-	return Process{ID: id, Parent: number(1), Group: number(2), Session: number(3)}, true
+	stopped := string(fields[0]) == "T"
+	return Process{ID: id, Parent: number(1), Group: number(2), Session: number(3), Stopped: stopped}, true
 }
 
 // Kill kills a process and its descendants, and removes those from the table. It does not wait for a

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -45,11 +47,13 @@ type backend struct {
 	transport *relay.Transport
 	relay     http.Handler
 	found     atomic.Pointer[endpoint] // the last one
+	traffic   traffic
 }
 
 // endpoint is a socket on which a process listens.
 type endpoint struct {
 	address string
+	queue   *listenQueue
 	held    func() bool   // reports whether the process still has that socket
 	lost    chan struct{} // closed when a connection has shown that it does not
 	lose    func()
@@ -61,7 +65,7 @@ func newBackend(log *journal) (*backend, error) {
 	if err != nil {
 		return nil, fmt.Errorf("no free port: %w", err)
 	}
-	b := &backend{port: port, claim: claim}
+	b := &backend{port: port, claim: claim, traffic: traffic{seed: maphash.MakeSeed()}}
 	b.transport = relay.NewTransport(b.dial, nil)
 	host := net.JoinHostPort("localhost", strconv.Itoa(port))
 	b.relay = relay.New(relay.Config{
@@ -71,13 +75,15 @@ func newBackend(log *journal) (*backend, error) {
 			out.URL.Host = host
 		},
 		Answer: func(resp *http.Response) error {
-			exchangeOf(resp.Request).noteAnswer(resp)
+			x := exchangeOf(resp.Request)
+			x.noteAnswer(resp)
+			b.traffic.noteAnswer(x, resp.Request)
 			if resp.StatusCode == http.StatusMisdirectedRequest && resp.Header[api.HeaderOwner] == nil {
 				resp.Header.Set(api.HeaderRelay, api.RelayPassed) // a stock server means something else by it
 			}
 			return nil
 		},
-		Fail:   fail,
+		Fail:   b.fail,
 		Logger: slog.New(handler{journal: log}),
 	})
 	return b, nil
@@ -120,7 +126,8 @@ func exchangeOf(r *http.Request) *exchange {
 }
 
 // fail handles a request without an answer. The transport never dials for one that it has sent before.
-func fail(w http.ResponseWriter, r *http.Request, err error) {
+func (b *backend) fail(w http.ResponseWriter, r *http.Request, err error) {
+	b.traffic.noteFailure(exchangeOf(r), r)
 	if errors.Is(err, errNoConnection) {
 		exchangeOf(r).unsent = err
 		return
@@ -166,7 +173,10 @@ func (b *backend) probe(ctx context.Context, first report) error {
 			return err
 		}
 		lost := make(chan struct{})
-		b.found.Store(&endpoint{address: address, held: held, lost: lost, lose: sync.OnceFunc(func() { close(lost) })})
+		b.found.Store(&endpoint{
+			address: address, queue: newListenQueue(netip.MustParseAddrPort(address)),
+			held: held, lost: lost, lose: sync.OnceFunc(func() { close(lost) }),
+		})
 		return nil
 	}
 	return errNotListening
@@ -177,7 +187,12 @@ func (b *backend) listens() bool { return !closed(b.found.Load().lost) }
 // dial connects to the process. If that has its socket before and after, nobody else had the port meanwhile.
 func (b *backend) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	to := b.found.Load()
+	x, _ := ctx.Value(exchangeKey{}).(*exchange) // ctx has the values of the request, but does not end with it
+	if err := to.queue.enter(ctx, x.over); err != nil {
+		return nil, fmt.Errorf("%w: %w", errNoConnection, err)
+	}
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", to.address)
+	to.queue.dialed()
 	refused := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 	switch {
 	case err == nil && to.held():

@@ -4,6 +4,7 @@ package runner
 
 import (
 	"errors"
+	"net/netip"
 	"os"
 )
 
@@ -17,3 +18,13 @@ func supported() error {
 func startGuard(Config, *os.File, *os.File) (func() string, error) { return nil, supported() }
 
 func findListener(int, report) (func() bool, error) { return nil, supported() }
+
+func freePlaces(netip.AddrPort) (int, error) { return 0, supported() }
+
+type machine struct{}
+
+func newMachine([]*os.File) *machine { return nil }
+
+func (*machine) connections(int) []connection { return nil }
+
+func (*machine) haltOf(report) string { return "" }

@@ -13,4 +13,6 @@
 //
 // With a listener, the front passes each request to the gate of its chain, which lasts as long as the
 // ownership. The gate holds it until there is a backend: one process that listens on a port of its own.
+//
+// One monitor looks at all processes every few seconds, and tells the cluster of those that hang.
 package runner

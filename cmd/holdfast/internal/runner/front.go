@@ -126,6 +126,7 @@ func (f *front) pass(g *gate, w http.ResponseWriter, r *http.Request) bool {
 	defer cut()
 	x := g.enter(cut)
 	defer g.leave(x)
+	x.over = ctx.Done()
 	r = r.WithContext(context.WithValue(ctx, exchangeKey{}, x))
 	r.Body = io.NopCloser(r.Body) // a try without a connection must not close it
 	if relay.IsGRPC(r) {
@@ -138,6 +139,7 @@ func (f *front) pass(g *gate, w http.ResponseWriter, r *http.Request) bool {
 			return false
 		}
 		x.unsent = nil
+		b.traffic.noteSent(x)
 		b.relay.ServeHTTP(w, r)
 		if x.unsent == nil {
 			return true

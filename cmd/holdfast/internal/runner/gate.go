@@ -40,7 +40,9 @@ type exchange struct {
 	gate    *gate
 	arrived time.Time
 	cut     context.CancelFunc
-	unsent  error // why the last try has found no connection
+	over    <-chan struct{} // closed when it has ended, or its caller has left
+	sent    time.Time       // when the last try has begun; zero once that has an answer, or has failed
+	unsent  error           // why the last try has found no connection
 
 	// sending says that a gRPC call has not ended its request. Until it has, it may be a stream.
 	sending atomic.Bool

@@ -11,10 +11,12 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/worker"
 )
 
@@ -36,13 +38,14 @@ const (
 
 // Config describes what to run. The fields up to Log are required.
 type Config struct {
-	Worker         worker.Config // without Own and Logger
-	Command        []string      // a program and its arguments
-	Environ        []string      // of the processes; the access token is removed
-	Stdout, Stderr *os.File      // of the processes
-	Log            io.Writer     // gets a line for each start and end
-	Admin          string        // host:port at which to serve the probes and the metrics
-	TermAlone      bool          // SIGTERM goes to the process that was started, and not to its process group
+	Worker         worker.Config  // without Own and Logger
+	Cluster        *client.Client // gets the reports of processes that hang
+	Command        []string       // a program and its arguments
+	Environ        []string       // of the processes; the access token is removed
+	Stdout, Stderr *os.File       // of the processes
+	Log            io.Writer      // gets a line for each start and end
+	Admin          string         // host:port at which to serve the probes and the metrics
+	TermAlone      bool           // SIGTERM goes to the process that was started, and not to its process group
 
 	// Listener gets the requests for all chains. Each process then has a port, and must listen on it within
 	// StartTimeout. Run closes the listener.
@@ -93,6 +96,13 @@ func New(cfg Config) (*Runner, error) {
 		s.front = newFront(cfg, w, s.log)
 	} else {
 		s.address = cfg.Worker.Address
+		_, port, _ := net.SplitHostPort(s.address)
+		s.monitor.port, _ = strconv.Atoi(port) // 0 without an address
+	}
+	s.monitor.outputs = []*os.File{cfg.Stdout, cfg.Stderr}
+	s.monitor.tell = func(ctx context.Context, why string) error {
+		_, err := cfg.Cluster.ReportUnreachable(ctx, cfg.Worker.Pool, string(w.Node()), why)
+		return err
 	}
 	return &Runner{cfg, s, w}, nil
 }
@@ -126,6 +136,7 @@ func (r *Runner) Run(ctx context.Context, now <-chan struct{}) (err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	s.stopping = ctx.Done()
+	parts.Go(func() { s.monitor.run(ctx) })
 	ended := make(chan error, 1)
 	parts.Go(func() { ended <- r.worker.Run(ctx) })
 	select {

@@ -23,14 +23,22 @@ func serveIfAsked() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	listener, err := net.Listen("tcp", net.JoinHostPort(os.Args[2], os.Getenv("PORT")))
+	listen := net.Listen
+	if os.Getenv("SERIAL") != "" {
+		listen = listenShort
+	}
+	listener, err := listen("tcp", net.JoinHostPort(os.Args[2], os.Getenv("PORT")))
 	if err != nil {
 		panic(err)
 	}
 	server := &http.Server{Handler: testRoutes(ctx, listener), Protocols: new(http.Protocols)}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
-	go server.Serve(listener)
+	if os.Getenv("SERIAL") != "" {
+		go serveSerially(server, listener)
+	} else {
+		go server.Serve(listener)
+	}
 	<-ctx.Done()
 	note("terminated")
 	if _, err := os.Stat("linger"); err == nil {

@@ -65,6 +65,7 @@ type service struct {
 	worker   observer
 	trees    *trees
 	log      *journal
+	monitor  *monitor
 	now      func() time.Duration
 	starting chan struct{}   // limits concurrent starts, which would leave no processor for renewals
 	unwanted chan struct{}   // size 1: held while a chain without a request waits for starting
@@ -113,6 +114,7 @@ func newService(command []string, log *journal) *service {
 		command: command, log: log, now: awake.Clock(),
 		starting: make(chan struct{}, runtime.GOMAXPROCS(0)), failed: map[placement.ChainID]backoff{},
 		unwanted: make(chan struct{}, 1), busy: processorsBusy, busyMax: busyMax,
+		monitor: &monitor{log: log, subjects: map[*subject]struct{}{}},
 	}
 }
 

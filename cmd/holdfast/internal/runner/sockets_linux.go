@@ -14,6 +14,20 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/sys/proctree"
 )
 
+// The columns of /proc/net/tcp, and the states in it.
+const (
+	addressField = 1
+	peerField    = 2
+	stateField   = 3
+	queuesField  = 4
+	userField    = 7
+	inodeField   = 9
+
+	stateEstablished = "01"
+	stateCloseWait   = "08"
+	stateListen      = "0A"
+)
+
 // sockets has the ids of the users that have opened some sockets. A key is as /proc/PID/fd shows it.
 type sockets map[string]string
 
@@ -62,13 +76,6 @@ func listening(port int) (sockets, error) {
 }
 
 func (s sockets) read(path string, port int) error {
-	const (
-		addressField = 1
-		stateField   = 3
-		userField    = 7
-		inodeField   = 9
-		stateListen  = "0A"
-	)
 	table, err := os.Open(path)
 	if err != nil {
 		return err

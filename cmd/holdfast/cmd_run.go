@@ -89,6 +89,7 @@ func runCommand(a *access) *cobra.Command {
 		cfg.Worker.TLS = s.dialer.Config()
 		cfg.Worker.CAFile = s.dialer.File()
 		cfg.Worker.Token, _ = a.p.env("HOLDFAST_TOKEN")
+		cfg.Cluster = s.Client
 		cfg.Command = args
 		cfg.Environ = a.p.environ
 		cfg.Stdout = os.Stdout

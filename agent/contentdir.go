@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 // contentPath returns the path of the content directory.
@@ -51,7 +52,7 @@ func (a *Agent) checkContentDir(last *lastRun, newRole bool) (datadir.Label, err
 		return label, fmt.Errorf("content directory %s %s; node %s does not start, because its copies would count as lost: "+
 			"mount its volume, put back what is missing, or correct --content-dir. If that content is lost for good, "+
 			"start once with --replace-content-dir %s: the node keeps what is there, and gets the other copies from other nodes",
-			dir, fault, label.Node, lost)
+			dir, fault, label.Node, shell.Word(lost))
 	}
 	a.log.Warn("replacing the content directory; copies that it does not have count as lost", "dir", dir, "why", "it "+fault)
 	label.ID = uuid.NewString() // so that the setting does not cover the next loss

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -262,7 +263,7 @@ func (r *running) checkRole(last *lastRun) (changes bool, err error) {
 	if a.cfg.ForceRole != id {
 		return false, fmt.Errorf("node %s ran with %s, and does not start with %s, because its data would count "+
 			"as lost: start it as before, and empty it first. %s. If that data is lost for good, or the new "+
-			"runner has it, start once with --force-role %s", a.cfg.Node, was.words(), now.words(), has, id)
+			"runner has it, start once with --force-role %s", a.cfg.Node, was.words(), now.words(), has, shell.Word(id))
 	}
 	a.log.Warn("changing the node's role; copies that the new one does not list count as lost",
 		"from", was, "to", now)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -36,10 +37,20 @@ func (s *Server) crossSite(x *exchange) *api.Problem {
 	}
 	advice := "use the command line, or open the address directly"
 	if undecided {
-		advice = fmt.Sprintf("if that is your proxy, start the node with --http-host %.200s", host)
+		advice = fmt.Sprintf("if that is your proxy, start the node with --http-host %s", hostArgument(host))
 	}
 	return api.NewProblem(api.CrossSite, "the request came from a web page of %.200s; only pages served by a node of the cluster may send requests: %s",
 		cmp.Or(origin, "another site"), advice)
+}
+
+// hostArgument returns a host that a request has named, as the value of --http-host. One that is too
+// long for DNS becomes a placeholder, so that the answer stays short.
+func hostArgument(host string) string {
+	const hostMax = 253 + len(":65535")
+	if len(host) > hostMax {
+		return "HOST"
+	}
+	return shell.Word(host)
 }
 
 // isAlias reports whether origin has the host and port of one of [Config.Aliases].
@@ -70,8 +81,8 @@ func (s *Server) checkHost(r *http.Request) *api.Problem {
 	if slices.ContainsFunc(s.cfg.Hosts, named) || slices.ContainsFunc(s.cfg.Aliases, named) {
 		return nil
 	}
-	p := api.NewProblem(api.CrossSite, "%.200q is not a known name of this node: use its IP address, start it with --http-host %.200s, "+
-		"or allow every name by requiring tokens with --auth-file", host, host)
+	p := api.NewProblem(api.CrossSite, "%.200q is not a known name of this node: use its IP address, start it with --http-host %s, "+
+		"or allow every name by requiring tokens with --auth-file", host, hostArgument(host))
 	p.Field = "Host"
 	return p
 }

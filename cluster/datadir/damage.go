@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 // DamageError reports a damaged file. The file is left as it is.
@@ -38,7 +40,7 @@ func (e *DamageError) Error() string {
 // RejoinAdvice says how a node whose copy of the cluster's state is unusable goes on without losing
 // its content. It is the end of an error message.
 func RejoinAdvice(dir string) string {
-	return "let the node get the state from the others again, which keeps its name and content: holdfast raft recover --rejoin --data-dir " + dir
+	return "let the node get the state from the others again, which keeps its name and content: holdfast raft recover --rejoin --data-dir " + shell.Word(dir)
 }
 
 // tolerate returns nil for the damage of a file that Reset can do without, if the directory was

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -43,7 +44,7 @@ func (d *Dir) BindName(name string) error {
 		return nil
 	}
 	if _, pledged, err := d.Pledge(); d.cluster.Name != "" && (d.WasMember() || pledged || err != nil) {
-		return fmt.Errorf("data directory %s belongs to cluster %q, not to %q: start it with --cluster %s or choose another directory", d.path, d.cluster.Name, name, d.cluster.Name)
+		return fmt.Errorf("data directory %s belongs to cluster %q, not to %q: start it with --cluster %s or choose another directory", d.path, d.cluster.Name, name, shell.Word(d.cluster.Name))
 	}
 	return d.saveCluster(Cluster{Name: name, ID: d.cluster.ID, Former: d.cluster.Former})
 }
@@ -58,7 +59,7 @@ func (d *Dir) SetClusterID(id string) error {
 	}
 	if d.cluster.ID != "" {
 		return fmt.Errorf("data directory %s belongs to cluster id %s, not to %s: check --join; to move the node and its content to "+
-			"that cluster, run: holdfast raft recover --rejoin --data-dir %[1]s", d.path, d.cluster.ID, id)
+			"that cluster, run: holdfast raft recover --rejoin --data-dir %s", d.path, d.cluster.ID, id, shell.Word(d.path))
 	}
 	return d.saveCluster(Cluster{Name: d.cluster.Name, ID: id, Former: d.cluster.Former})
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 // checkUser refuses root in the directory of a node that runs as another user, who could not read
@@ -28,10 +29,11 @@ func checkUser(dir string) error {
 	name := diskerr.User(owner)
 	sudo := name
 	if name == strconv.Itoa(owner) {
-		sudo = "'#" + name + "'"
+		sudo = "#" + name
 	}
 	return fmt.Errorf("data directory %s belongs to user %s, who could not use the files that root would write; nothing was changed: "+
-		"run this as that user (sudo -u %s …), or, if the node is to run as root from now on, first: chown -R root %[1]s", dir, name, sudo)
+		"run this as that user (sudo -u %s …), or, if the node is to run as root from now on, first: chown -R root %s",
+		dir, name, shell.Word(sudo), shell.Path(dir))
 }
 
 // givesFilesTo reports whether the files that this process creates in dir belong to that user, as

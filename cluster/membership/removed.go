@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 // ErrRemoved is wrapped by the error that ends a node which an operator has removed while it ran, and
@@ -28,7 +29,7 @@ const (
 )
 
 func removedError(dir *datadir.Dir) error {
-	return fmt.Errorf("%w; disable its service, or to join again, first run: holdfast raft recover --rejoin --data-dir %s", ErrRemoved, dir.Path())
+	return fmt.Errorf("%w; disable its service, or to join again, first run: holdfast raft recover --rejoin --data-dir %s", ErrRemoved, shell.Word(dir.Path()))
 }
 
 // checkNotRemoved keeps a supervisor that restarts a removed node from adding it again.

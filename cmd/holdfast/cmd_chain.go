@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/conflict"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -50,7 +51,7 @@ func (g *paging) flags(cmd *cobra.Command, limit int) {
 // more says how to list the next page.
 func (s *session) more(next api.NullString) {
 	if next != "" {
-		s.hint("For the next page, add: --after %s", next)
+		s.hint("For the next page, add: --after %s", shell.Word(string(next)))
 	}
 }
 

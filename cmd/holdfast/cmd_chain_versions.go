@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 func chainVersionsCommand(a *access) *cobra.Command {
@@ -161,7 +162,7 @@ cannot stop the servers of the replaced data, they give way to copies that need 
 	to := cmd.Flags().String("to", "", "the `VERSION`: its SHA-256, or at least the first 6 digits")
 	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
 		if *to == "" {
-			return usage("--to is missing; to list the versions: holdfast chain versions %s", args[0])
+			return usage("--to is missing; to list the versions: holdfast chain versions %s", shell.Word(args[0]))
 		}
 		c, err := s.RevertChain(cmd.Context(), args[0], *to, *why)
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 const (
@@ -179,7 +180,7 @@ func (d *dev) remove() {
 	users, err := d.users()
 	if len(users) > 0 {
 		fmt.Fprintf(d.p.stderr, "\nBut the data stays, as this still runs: %s.\nStop it with Ctrl-C where you started it, then delete the data:\n  rm -r %s\n",
-			strings.Join(users, ", "), shellWord(d.dir))
+			strings.Join(users, ", "), shell.Path(d.dir))
 		return
 	}
 	if err == nil {

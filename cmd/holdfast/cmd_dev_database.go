@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 const (
@@ -50,8 +51,8 @@ func (d *dev) adapterArgs(i int) []string {
 	if d.database == "" || i <= d.servers() {
 		return nil
 	}
-	copies := shellWord(filepath.Join(d.nodeDir(i), "copies"))
-	command := fmt.Sprintf("exec %s adapter %s %s 127.0.0.1", shellWord(d.exe), d.database, copies)
+	copies := shell.Path(filepath.Join(d.nodeDir(i), "copies"))
+	command := fmt.Sprintf("exec %s adapter %s %s 127.0.0.1", shell.Word(d.exe), d.database, copies)
 	return []string{"--voter=false", "--adapter", command}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 const (
@@ -23,13 +24,13 @@ func (d *dev) joinCommand(program string, members []api.Node) string {
 	args := d.agentArgsAt(d.nextNode(members), d.nextPort())
 	parts := []string{program}
 	if dir, err := os.Getwd(); err == nil && d.needsWorkingDir() {
-		parts = []string{"cd " + shellWord(dir) + " &&", program}
+		parts = []string{"cd " + shell.Word(dir) + " &&", program}
 	}
 	for _, arg := range args {
 		if strings.HasPrefix(arg, "--") {
-			parts = append(parts, shellWord(arg))
+			parts = append(parts, shell.Word(arg))
 		} else {
-			parts[len(parts)-1] += " " + shellWord(arg) // a value stays with its flag
+			parts[len(parts)-1] += " " + shell.Word(arg) // a value stays with its flag
 		}
 	}
 	return wrapCommand(parts)

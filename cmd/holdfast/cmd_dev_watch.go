@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 // wait waits until all nodes have joined the cluster, and returns them.
@@ -105,9 +106,9 @@ func (d *dev) hints(w io.Writer, leader int, primary string, nodes []api.Node) {
 	program := "holdfast"
 	if found, err := exec.LookPath(program); err != nil || !sameFile(found, d.exe) {
 		if filepath.Base(d.exe) == program {
-			fmt.Fprintf(w, "Let the shell find the program:\n  export PATH=%s:$PATH\n", shellWord(filepath.Dir(d.exe)))
+			fmt.Fprintf(w, "Let the shell find the program:\n  export PATH=%s:$PATH\n", shell.Word(filepath.Dir(d.exe)))
 		} else {
-			program = shellWord(d.exe)
+			program = shell.Word(d.exe)
 		}
 	}
 	if d.basePort != devBasePort {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
@@ -79,7 +80,7 @@ loads stay as they are, and that nodes that are out of reach stay so unless they
 		words := append([]string{"holdfast plan apply " + string(p.ID)}, flags.words()...)
 		for _, name := range []string{"addr", "ca"} {
 			if f := cmd.Flag(name); f.Changed {
-				words = append(words, "--"+name+" "+shellWord(f.Value.String()))
+				words = append(words, "--"+name+" "+shell.Word(f.Value.String()))
 			}
 		}
 		_, err = io.WriteString(s.p.stdout, "\nto make this change:\n"+commandLines(words))
@@ -244,7 +245,7 @@ func (c *changeFlags) words() []string {
 		values []string
 	}{{"--drain ", c.drain}, {"--weight ", c.weight}, {"--set ", c.set}} {
 		for _, value := range f.values {
-			words = append(words, f.name+shellWord(value))
+			words = append(words, f.name+shell.Word(value))
 		}
 	}
 	return words

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 const workerHelp = `
@@ -102,7 +103,7 @@ func poolUncordonCommand(a *access) *cobra.Command {
 		for _, h := range chosen.Holds {
 			if len(chosen.Workers) == 1 && string(chosen.Workers[0].Name) == h.Name {
 				text += fmt.Sprintf("\nlater workers with its name are still %s; to end that: holdfast pool uncordon %s %s",
-					h.Eligibility, chosen.pool, quoted(h.Name))
+					h.Eligibility, chosen.pool, shell.Name(h.Name))
 			}
 		}
 		return text, nil
@@ -167,7 +168,7 @@ func (s *session) waitWorkersDrained(ctx context.Context, chosen chosenWorkers) 
 		switch {
 		case time.Since(unblocked) > ownerSlack:
 			return "", api.NewProblem(api.IneligibleTarget, "%s: %s; the drain goes on, so start another worker, "+
-				"or end it: holdfast pool uncordon %s %s", owns, blocked, now.pool, quoted(now.worker))
+				"or end it: holdfast pool uncordon %s %s", owns, blocked, now.pool, shell.Name(now.worker))
 		case time.Since(moved) > limit:
 			return "", fmt.Errorf("%s, and none has left for %s; the drain goes on; to see why: holdfast pool show %s",
 				owns, formatSpan(limit), now.pool)

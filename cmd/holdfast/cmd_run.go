@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/runner"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 const runHelp = `Join a pool, and run a process for each chain that this worker owns. It needs Linux. If the
@@ -168,7 +169,8 @@ func (r *runFlags) checkListen(cmd *cobra.Command) error {
 	case !calledOK || isAnyHost(calledHost):
 		return usage("--address: %q is not a HOST:PORT to which callers can connect", r.Worker.Address)
 	case port == 0 && calledPort != 0:
-		return usage("--address: with --listen %s the port is not known yet; give port 0 here as well", r.listen)
+		return usage("--address: with --listen %s the port is not known yet; give port 0 here as well",
+			shell.Word(r.listen))
 	}
 	return nil
 }

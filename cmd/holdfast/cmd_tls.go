@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -93,15 +94,16 @@ func checkCertificates(nodes, hosts []string, days int) error {
 
 // explainSet lists the new files and says how to use them.
 func (p *program) explainSet(set secure.Set, made []string) error {
-	file := func(name string) string { return shellWord(filepath.Join(set.Dir, name)) }
+	fileArgument := func(name string) string { return shell.Word(filepath.Join(set.Dir, name)) }
 	var b strings.Builder
-	fmt.Fprintf(&b, "made in %s: %s\n\nFlags of the nodes, on machines that have only their own files and these two:\n", shellWord(set.Dir), strings.Join(made, " "))
+	fmt.Fprintf(&b, "made in %s: %s\n\nFlags of the nodes, on machines that have only their own files and these two:\n", shell.Word(set.Dir), strings.Join(made, " "))
 	for _, node := range set.Nodes {
 		fmt.Fprintf(&b, "  holdfast agent --node-id %s --cluster %s --tls-ca %s --tls-cert %s --tls-key %s --gossip-key-file %s …\n",
-			node, set.Cluster, file(secure.CAFile), file(node+".pem"), file(node+"-key.pem"), file(secure.GossipFile))
+			node, shell.Word(set.Cluster), fileArgument(secure.CAFile), fileArgument(node+".pem"),
+			fileArgument(node+"-key.pem"), fileArgument(secure.GossipFile))
 	}
 	fmt.Fprintf(&b, "\nClients:\n  export HOLDFAST_CACERT=%s HOLDFAST_ADDR=https://HOST:7401\n\nKeep %s where no node and no client is.\n",
-		file(secure.CAFile), file(secure.CAKeyFile))
+		fileArgument(secure.CAFile), fileArgument(secure.CAKeyFile))
 	_, err := fmt.Fprint(p.stdout, b.String())
 	return err
 }

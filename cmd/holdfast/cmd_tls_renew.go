@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 func (p *program) tlsRenewCommand() *cobra.Command {
@@ -40,7 +41,7 @@ together. A running node uses the new file within seconds.`,
 			return fmt.Errorf("nothing was renewed: %w", err)
 		}
 		var b strings.Builder
-		fmt.Fprintf(&b, "renewed in %s:\n", shellWord(r.Dir))
+		fmt.Fprintf(&b, "renewed in %s:\n", shell.Word(r.Dir))
 		for _, file := range renewed {
 			fmt.Fprintf(&b, "  %s, valid until %s\n", file.File, secure.Stamp(file.Until))
 		}

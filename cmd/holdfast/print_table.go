@@ -10,6 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -140,23 +141,24 @@ func clip(text string, width int) string {
 	return displaywidth.TruncateString(text, width, "…"+end)
 }
 
-// fold breaks a text into lines of at most width, if its words allow that. All lines have
-// the indentation of the text.
+// fold breaks a text into lines of at most width, if its words allow that. All lines have the
+// indentation of the text. A command is never broken, so that it can be pasted.
 func fold(text string, width int) []string {
-	indent := text[:len(text)-len(strings.TrimLeft(text, " "))]
-	var lines []string
-	for width > 0 && displaywidth.String(text) > width {
-		head := displaywidth.TruncateString(text, width+1, "")
-		cut := strings.LastIndexByte(head, ' ')
-		if cut <= len(indent) { // the first word is longer than the line
-			next := strings.IndexByte(text[len(indent):], ' ')
-			if next < 0 {
-				break
-			}
-			cut = len(indent) + next
-		}
-		lines = append(lines, strings.TrimRight(text[:cut], " "))
-		text = indent + strings.TrimLeft(text[cut:], " ")
+	if width <= 0 || displaywidth.String(text) <= width {
+		return []string{text}
 	}
-	return append(lines, text)
+	rest := strings.TrimLeft(text, " ")
+	indent := text[:len(text)-len(rest)]
+	pieces := shell.Split(rest)
+	var lines []string
+	line := indent + pieces[0]
+	for _, piece := range pieces[1:] {
+		if piece == "" || displaywidth.String(line+" "+piece) <= width {
+			line += " " + piece
+			continue
+		}
+		lines = append(lines, strings.TrimRight(line, " "))
+		line = indent + piece
+	}
+	return append(lines, line)
 }

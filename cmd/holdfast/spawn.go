@@ -2,12 +2,13 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
 	"strings"
 	"sync"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 // spawner starts child processes that do not outlive this one. On Linux a child is killed
@@ -93,18 +94,9 @@ func (c *child) Ended() <-chan struct{} { return c.ended }
 
 // commandLine returns a shell command that starts the process again.
 func (c *child) commandLine() string {
-	words := []string{shellWord(c.exe)}
+	words := []string{shell.Word(c.exe)}
 	for _, arg := range c.args {
-		words = append(words, shellWord(arg))
+		words = append(words, shell.Word(arg))
 	}
 	return strings.Join(words, " ")
-}
-
-// shellWord quotes a word for a shell if necessary.
-func shellWord(word string) string {
-	plain := strings.Trim(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=,@%+") == ""
-	if plain && word != "" {
-		return word
-	}
-	return fmt.Sprintf("'%s'", strings.ReplaceAll(word, "'", `'\''`))
 }

@@ -1,13 +1,13 @@
 package findings
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -52,6 +52,14 @@ func (w Worker) label() string {
 		return w.Node
 	}
 	return w.Node + " (" + quoted(w.Name) + ")"
+}
+
+// argument returns the worker as the last argument of a command.
+func (w Worker) argument() string {
+	if w.Node == "" {
+		return shell.Name(w.Name)
+	}
+	return w.Node
 }
 
 // ofWorkers returns a finding whose title says of one worker, or of several, what they are or do. Its cause
@@ -116,7 +124,7 @@ func (r *report) drainsBlocked(p *Pool) *api.Finding {
 	}
 	f := ofWorkers(p, all, "worker-drain-stuck", "cannot finish its drain", "cannot finish their drains")
 	f.Advice = api.NullString(fmt.Sprintf("Start a worker that can take its chains, "+
-		"or end the drain: holdfast pool uncordon %s %s", p.ID, cmp.Or(all[0].Node, quoted(all[0].Name))))
+		"or end the drain: holdfast pool uncordon %s %s", p.ID, all[0].argument()))
 	return f
 }
 
@@ -129,15 +137,11 @@ func (r *report) workersHeld(p *Pool) *api.Finding {
 	for i, w := range all {
 		labels[i] = w.label()
 	}
-	first := all[0].Node
-	if first == "" {
-		first = quoted(all[0].Name)
-	}
 	return &api.Finding{
 		Kind: "worker-cordoned", Severity: api.SeverityNotice,
 		Title:  "Pool " + p.ID + " gives no chains to " + list(labels, "and") + ".",
 		Cause:  "An operator has cordoned or drained " + plural.Form(len(all), "it.", "them."),
-		Advice: api.NullString("To end that: holdfast pool uncordon " + p.ID + " " + first),
+		Advice: api.NullString("To end that: holdfast pool uncordon " + p.ID + " " + all[0].argument()),
 	}
 }
 
@@ -158,7 +162,7 @@ func (r *report) workersCrashing(p *Pool) *api.Finding {
 			"The next ones start on probation, with few chains.",
 			all[0].Crashes, names[0], span(placement.CrashMemory), span(time.Duration(max(r.now()-all[0].Last, 0)))),
 		Advice: api.NullString("See its log, and whether it runs out of memory or loses the network. " +
-			"To keep all chains away meanwhile: holdfast pool drain " + p.ID + " " + names[0]),
+			"To keep all chains away meanwhile: holdfast pool drain " + p.ID + " " + shell.Name(all[0].Name)),
 	}
 }
 

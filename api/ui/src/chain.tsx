@@ -18,7 +18,8 @@ export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; l
   const c = w.chains.find((x) => x.id === id), log = f.log.filter((d) => d.chain === id);
   const told = useStandings(live, w, c);
   if (!c && f.counts) { // the page does not know each chain
-    const more = `This cluster has too many chains for that. On the command line, “holdfast chain show ${id}” tells of it.`;
+    const word = /^[A-Za-z0-9][\w.-]*$/.test(id) ? id : 'CHAIN'; // a link can have any text here, which a shell might run
+    const more = `This cluster has too many chains for that. On the command line, “holdfast chain show ${word}” tells of it.`;
     return <main><Says head={{ tone: 'blind', title: `“${id}” is not shown here.`, more }} w={null} /></main>;
   }
   if (!c) {

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 // Environmental reports whether err is caused by the environment of a file, which may be intact.
@@ -76,7 +78,7 @@ func remedy(err error) string {
 func access(dir string) string {
 	self := os.Geteuid()
 	owner, err := Owner(dir)
-	give := fmt.Sprintf("chown -R %s %s && chmod -R u+rwX %[2]s", User(self), dir)
+	give := fmt.Sprintf("chown -R %s %s && chmod -R u+rwX %[2]s", shell.Word(User(self)), shell.Path(dir))
 	switch {
 	case err != nil:
 		return fmt.Sprintf("give user %s permission to reach and create %s", User(self), dir)

@@ -17,23 +17,24 @@ import (
 // plainSigns are the characters besides ASCII letters and digits that mean nothing to a shell.
 const plainSigns = "-_./:=,@%+"
 
+// lineFeed spells a line feed at the end of a word, where a shell would drop it from the output of
+// printf. IFS is a space, a tab and a line feed.
+const lineFeed = `"${IFS#??}"`
+
 // Word returns text as one word of a command. It adds quotes only if they are necessary. The word
-// keeps its meaning in a terminal, a table and a web page: it has no invisible character, and no
-// two spaces in a row. The exception is a line feed at the end of text, which has no other spelling.
+// keeps its meaning in a terminal, a table and a web page: it has no line break, no invisible
+// character, and no two spaces in a row.
 //
 // Use it for the value of a flag. An argument that may begin with a dash needs [Name] or [Path].
 func Word(text string) string {
 	if isPlain(text) {
 		return text
 	}
-	body := strings.TrimRight(text, "\n")
-	if utf8.ValidString(body) && !strings.ContainsFunc(body, isInvisible) {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, isInvisible) {
 		return singleQuoted(text)
 	}
-	if body == text {
-		return printed(text)
-	}
-	return printed(body) + singleQuoted(text[len(body):]) // a shell drops the last line feeds of an output
+	body := strings.TrimRight(text, "\n")
+	return printed(body) + strings.Repeat(lineFeed, len(text)-len(body))
 }
 
 // Name returns a name that a user chose, as the last argument of a command. It always has quotes,

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -183,6 +184,16 @@ func (s *source) isIgnored(name string) bool {
 
 // unknownColumn returns the error for a column or key that names no setting.
 func unknownColumn(kind, name string) error {
-	return fmt.Errorf("unknown %s %.40[2]q: name it after a flag of this command, or label:KEY to keep it as a label, "+
-		"or leave it out with --ignore-column %.40[2]q", kind, name)
+	return fmt.Errorf("unknown %s %.40q: name it after a flag of this command, or label:KEY to keep it as a label, "+
+		"or leave it out with --ignore-column %s", kind, name, argument(name, "NAME"))
+}
+
+// argument returns text of the list as the value of a flag. Text that would flood the message becomes
+// the placeholder, since a part of it would be a wrong value.
+func argument(text, placeholder string) string {
+	const textMax = 200
+	if len(text) > textMax {
+		return placeholder
+	}
+	return shell.Word(text)
 }

@@ -124,7 +124,7 @@ func (s *source) checkComplete(n int) {
 	}
 	if s.export.next != "" {
 		s.warnOnce("page", "the list is only one page of the chains; for the next page: "+
-			"holdfast chain list -o json --after %.200s", s.export.next)
+			"holdfast chain list -o json --after %s", argument(s.export.next, "CHAIN"))
 	}
 }
 

@@ -62,8 +62,8 @@ func (h *candidate) chooseID() error {
 	}
 	for i, col := range h.columns {
 		if col.rank > 0 && i != h.id {
-			return fmt.Errorf("the columns %.40q and %.40[2]q may both be the id: call one label:KEY to keep it as a label, "+
-				"or leave it out, as in --ignore-column %.40[2]q", h.cells[h.id], h.cells[i])
+			return fmt.Errorf("the columns %.40q and %.40q may both be the id: call one label:KEY to keep it as a label, "+
+				"or leave it out, as in --ignore-column %s", h.cells[h.id], h.cells[i], argument(h.cells[i], "NAME"))
 		}
 	}
 	return nil

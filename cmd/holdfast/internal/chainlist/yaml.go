@@ -69,7 +69,7 @@ func (s *source) readYAML() error {
 			s.items = f.Value.Items
 		default:
 			return atLine(f.Line, fmt.Errorf(`key %.40q: expected one list of chains, such as "- id: web"; `+
-				"to leave the key out, add --ignore-column %.40[1]q", f.Key))
+				"to leave the key out, add --ignore-column %s", f.Key, argument(f.Key, "NAME")))
 		}
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"unicode"
 
 	"github.com/clipperhouse/displaywidth"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
 // style is how text looks. Only exceptions have a colour, which is the terminal's own.
@@ -80,25 +82,49 @@ func (p *Picture) add(width int, l ...span) {
 	p.lines = append(p.lines, l)
 }
 
-// wrap adds text that continues on the next lines, from column indent on.
+// wrap adds text that continues on the next lines, from column indent on. A command stays on one line
+// if it fits, and else continues after a backslash, so that it can be pasted.
 func (p *Picture) wrap(width, indent int, l ...span) {
 	var now line
-	at := 0
 	for _, s := range l {
-		for i, word := range strings.Split(s.text, " ") {
+		for i, piece := range shell.Split(s.text) {
 			gap := ""
 			if i > 0 {
 				gap = " "
 			}
-			if n := displaywidth.String(gap + word); at+n > width && at > indent {
-				p.add(width, now...)
-				now, at, gap = line{{plain, strings.Repeat(" ", indent)}}, indent, ""
+			for k, part := range continued(piece, width-indent) {
+				at := now.width()
+				if k > 0 || at+displaywidth.String(gap+part) > width && at > indent {
+					p.add(width, now...)
+					now = line{{plain, strings.Repeat(" ", indent)}}
+					gap = ""
+				}
+				now = append(now, span{s.style, gap + part})
 			}
-			now = append(now, span{s.style, gap + word})
-			at += displaywidth.String(gap + word)
 		}
 	}
 	p.add(width, now...)
+}
+
+// continued returns the lines of a piece of [shell.Split]. Only a command that is wider than width has
+// several, and each but the last ends with a backslash.
+func continued(piece string, width int) []string {
+	const backslash = ` \`
+	if !shell.IsCommand(piece) || displaywidth.String(piece) <= width {
+		return []string{piece}
+	}
+	words := shell.Words(piece)
+	var lines []string
+	text := words[0]
+	for _, word := range words[1:] {
+		if displaywidth.String(text+" "+word+backslash) <= width {
+			text += " " + word
+			continue
+		}
+		lines = append(lines, text+backslash)
+		text = word
+	}
+	return append(lines, text)
 }
 
 // beside adds pictures side by side.

@@ -72,6 +72,11 @@ func (c *console) connect(tr *http.Transport) {
 // try runs a command line. What follows " < " is its standard input.
 func (c *console) try(ctx context.Context, line string) ran {
 	line, stdin, _ := strings.Cut(c.expand(line), " < ")
+	return c.tryArgs(ctx, stdin, strings.Fields(line)...)
+}
+
+// tryArgs runs a command whose arguments may have spaces.
+func (c *console) tryArgs(ctx context.Context, stdin string, args ...string) ran {
 	var out, errs bytes.Buffer
 	p := &program{
 		stdin: strings.NewReader(stdin), stdout: &out, stderr: &errs, network: c.connect,
@@ -79,7 +84,7 @@ func (c *console) try(ctx context.Context, line string) ran {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	code := p.run(ctx, strings.Fields(line))
+	code := p.run(ctx, args)
 	return ran{code, out.String(), errs.String()}
 }
 

@@ -72,10 +72,10 @@ func Check(t testing.TB, text string, want ...string) {
 	}
 }
 
-// From returns text from the last place where it has start, and fails the test if there is none.
+// From returns text from the first place where it has start, and fails the test if there is none.
 func From(t testing.TB, text, start string) string {
 	t.Helper()
-	i := strings.LastIndex(text, start)
+	i := strings.Index(text, start)
 	if i < 0 {
 		t.Fatalf("%q is not in %q", start, text)
 	}

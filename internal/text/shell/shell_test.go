@@ -55,6 +55,7 @@ func TestSplit(t *testing.T) {
 		"run|`holdfast raft transfer n1`.|Then",
 		`if|"holdfast chain grant CHAIN"|says|so`,
 		`"holdfast|is|open`,
+		"add|--ignore-column 'a b',|or|--all|of|them",
 		"holdfast chain adopt --node NODE|(its|copies|win)",
 		"first:|chown -R me '/a b' && chmod -R u+rwX '/a b'",
 	}

@@ -8,18 +8,26 @@ import "strings"
 func Split(text string) []string {
 	var pieces []string
 	for {
-		end := len(text)
-		if IsCommand(text) {
-			end = commandLen(text)
-		} else if space := strings.IndexByte(text, ' '); space >= 0 {
-			end = space
-		}
+		end := pieceLen(text)
 		pieces = append(pieces, text[:end])
 		if end == len(text) {
 			return pieces
 		}
 		text = text[end+1:]
 	}
+}
+
+// pieceLen returns the length of the first piece of text: a command, a flag with a value in quotes, or
+// a word of the sentence.
+func pieceLen(text string) int {
+	if IsCommand(text) {
+		return commandLen(text)
+	}
+	word, rest, _ := strings.Cut(text, " ")
+	if strings.HasPrefix(word, "--") && (strings.HasPrefix(rest, "'") || strings.HasPrefix(rest, `"$(`)) {
+		return len(word) + 1 + wordLen(rest)
+	}
+	return len(word)
 }
 
 // Words returns the words of a command, with their quotes. Only between these may a backslash

@@ -1,6 +1,12 @@
 package top
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/paste"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
+)
 
 // Wide characters must not push a line past the terminal's edge, nor a column out of its place.
 func TestWideCharacters(t *testing.T) {
@@ -10,5 +16,22 @@ func TestWideCharacters(t *testing.T) {
 	p.add(7, span{plain, "東京都千代田区"})
 	if got, want := p.Text(), "東京  |\n🚀🚀… |\n東京都…\n"; got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+// A command must mean the same when it is pasted from a terminal of any width that its words fit in.
+func TestWrappedCommandsCanBePasted(t *testing.T) {
+	for _, name := range paste.Names() {
+		word := shell.Name(name)
+		for _, spare := range []int{4, 20, 60} {
+			var p Picture
+			p.wrap(len(word)+spare+len("holdfast"), 1, span{plain, " To end that: holdfast pool uncordon rooms " + word})
+			want := []string{"holdfast", "pool", "uncordon", "rooms"}
+			if strings.HasPrefix(name, "-") {
+				want = append(want, "--")
+			}
+			_, command, _ := strings.Cut(p.Text(), "that:")
+			paste.Check(t, command, append(want, name)...)
+		}
 	}
 }

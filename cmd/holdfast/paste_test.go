@@ -1,0 +1,93 @@
+package main
+
+import (
+	"encoding/csv"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/paste"
+	"github.com/holdfast-cluster/holdfast/testcluster"
+)
+
+// advised returns the arguments that sh finds in the line of text that has start, from there on.
+func advised(t *testing.T, text, start string) []string {
+	t.Helper()
+	line, _, _ := strings.Cut(paste.From(t, text, start), "\n")
+	calls := paste.Run(t, line)
+	if len(calls) != 1 {
+		t.Fatalf("pasting %q calls %q, want one command", line, calls)
+	}
+	return calls[0][1:]
+}
+
+// The command that status advises for a cordoned name must end that cordon, whatever the name is.
+func TestAdviceEndsTheCordonOfAnyName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 1})
+		run := func(args ...string) string {
+			r := c.tryArgs(t.Context(), "", args...)
+			c.check(r.code == exitDone, "%q: exit %d: %s", args, r.code, r.err)
+			return r.out
+		}
+		c.do("pool create rooms")
+		for _, name := range paste.Names() {
+			run("pool", "cordon", "--absent", "rooms", "--", name)
+			c.until("a finding", func() bool { return strings.Contains(run("status"), "gives no chains") })
+			args := advised(t, run("status"), "holdfast pool uncordon")
+			c.check(args[len(args)-1] == name, "the advice for %q has the arguments %q", name, args)
+			run(args...)
+			c.until("no finding", func() bool { return !strings.Contains(run("status"), "gives no chains") })
+		}
+	})
+}
+
+// Errors must repeat an awkward argument or column so that a shell reads the same text.
+func TestErrorsQuoteWhatTheyRepeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 1})
+		for _, text := range paste.Texts() {
+			r := c.tryArgs(t.Context(), "", "chain", "revert", "--", text)
+			args := advised(t, r.err, "holdfast chain versions")
+			c.check(args[len(args)-1] == text, "the advice for %q has the arguments %q", text, args)
+		}
+		for _, column := range []string{"$(touch ran)", "it's  `here`", strings.Repeat("long ", 12) + "one"} {
+			var list strings.Builder
+			err := csv.NewWriter(&list).WriteAll([][]string{{"id", column}, {"web", "1"}})
+			c.check(err == nil, "%v", err)
+			create := []string{"chain", "create", "--file", "-", "--dry-run"}
+			r := c.tryArgs(t.Context(), list.String(), create...)
+			flag := advised(t, "holdfast "+paste.From(t, r.err, "--ignore-column"), "holdfast")
+			r = c.tryArgs(t.Context(), list.String(), slices.Concat(create, flag)...)
+			c.check(r.code == exitDone, "with %q: exit %d: %s", flag, r.code, r.err)
+		}
+	})
+}
+
+// No width of a terminal may break a command, or change what is between its quotes.
+func TestFoldKeepsCommandsWhole(t *testing.T) {
+	const command = `holdfast raft recover --rejoin --data-dir '/srv/my data. Old; (one)'`
+	for width := 1; width < 120; width++ {
+		lines := fold("the log is damaged; to rejoin, run: "+command, width)
+		if !strings.HasSuffix(lines[len(lines)-1], command) {
+			t.Errorf("width %d: %q", width, lines)
+		}
+	}
+}
+
+// The commands of dev and plan must pass on each argument as it is, also on continued lines.
+func TestRepeatedCommandsKeepTheirArguments(t *testing.T) {
+	texts := paste.Texts()
+	node := child{exe: "holdfast", args: texts}
+	paste.Check(t, node.commandLine(), append([]string{"holdfast"}, texts...)...)
+
+	flags := changeFlags{set: texts}
+	want := []string{"holdfast"}
+	for _, text := range texts {
+		want = append(want, "--set", text)
+	}
+	words := append([]string{"holdfast"}, flags.words()...)
+	paste.Check(t, commandLines(words), want...)
+	paste.Check(t, wrapCommand(words), want...)
+}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/testing/paste"
 )
 
 // fromPage sends a request like a browser does for a web page: with the page's origin and, unless
@@ -102,6 +103,18 @@ func TestUnknownHosts(t *testing.T) {
 				t.Errorf("host %q, handler %d: answered %v, want %v: %s", host, i, got, want, w.Body)
 			}
 		}
+	}
+}
+
+// A caller chooses the host that a refusal advises to allow, so a shell must read it as one argument.
+func TestAdvisedHostCanBePasted(t *testing.T) {
+	_, s := newBackend(t).serve("n1", func(*Config) {})
+	long := strings.Repeat("$(x)", 100)
+	for host, want := range map[string]string{"a$(x);b": "a$(x);b", "it's*": "it's*", long: "HOST"} {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/nodes", http.NoBody)
+		r.Host = host
+		flag, _, _ := strings.Cut(paste.From(t, s.checkHost(r).Detail, "--http-host"), ", or allow")
+		paste.Check(t, "holdfast "+flag, "holdfast", "--http-host", want)
 	}
 }
 

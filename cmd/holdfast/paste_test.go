@@ -79,7 +79,7 @@ func TestFoldKeepsCommandsWhole(t *testing.T) {
 // The commands of dev and plan must pass on each argument as it is, also on continued lines.
 func TestRepeatedCommandsKeepTheirArguments(t *testing.T) {
 	texts := paste.Texts()
-	node := child{exe: "holdfast", args: texts}
+	node := child{childConfig: childConfig{exe: "holdfast", args: texts}}
 	paste.Check(t, node.commandLine(), append([]string{"holdfast"}, texts...)...)
 
 	flags := changeFlags{set: texts}

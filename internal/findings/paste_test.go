@@ -10,8 +10,7 @@ import (
 
 // Each advice that names a worker must pass exactly that name when a shell reads it.
 func TestAdviceOnWorkersCanBePasted(t *testing.T) {
-	r := &report{}
-	r.Status = &api.ClusterStatus{}
+	r := &report{Input: &Input{Status: &api.ClusterStatus{}}}
 	for _, name := range paste.Names() {
 		p := &Pool{}
 		p.ID = "rooms"

@@ -81,7 +81,8 @@ func (s *Server) checkHost(r *http.Request) *api.Problem {
 	if slices.ContainsFunc(s.cfg.Hosts, named) || slices.ContainsFunc(s.cfg.Aliases, named) {
 		return nil
 	}
-	p := api.NewProblem(api.CrossSite, "%.200q is not a known name of this node: use its IP address, start it with --http-host %s, "+
+	p := api.NewProblem(api.CrossSite, "%.200q is not a known name of this node: use its IP address, "+
+		"start it with --http-host %s, "+
 		"or allow every name by requiring tokens with --auth-file", host, hostArgument(host))
 	p.Field = "Host"
 	return p

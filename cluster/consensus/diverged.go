@@ -26,7 +26,9 @@ func (r *Runtime) hasDiverged(current *raft.Raft, a *raft.AppendEntriesRequest) 
 		return false
 	}
 	select {
-	case r.diverged <- fmt.Errorf("%w: a restore was interrupted, and the cluster continued without it; to rejoin and keep the content on this node, run: holdfast raft recover --rejoin --data-dir %s", errDiverged, shell.Word(disk.dir.Path())):
+	case r.diverged <- fmt.Errorf("%w: a restore was interrupted, and the cluster continued without it; "+
+		"to rejoin and keep the content on this node, run: holdfast raft recover --rejoin --data-dir %s",
+		errDiverged, shell.Word(disk.dir.Path())):
 	default: // the node is already stopping
 	}
 	return true

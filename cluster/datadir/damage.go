@@ -40,7 +40,8 @@ func (e *DamageError) Error() string {
 // RejoinAdvice says how a node whose copy of the cluster's state is unusable goes on without losing
 // its content. It is the end of an error message.
 func RejoinAdvice(dir string) string {
-	return "let the node get the state from the others again, which keeps its name and content: holdfast raft recover --rejoin --data-dir " + shell.Word(dir)
+	return "let the node get the state from the others again, which keeps its name and content: " +
+		"holdfast raft recover --rejoin --data-dir " + shell.Word(dir)
 }
 
 // tolerate returns nil for the damage of a file that Reset can do without, if the directory was

@@ -44,7 +44,9 @@ func (d *Dir) BindName(name string) error {
 		return nil
 	}
 	if _, pledged, err := d.Pledge(); d.cluster.Name != "" && (d.WasMember() || pledged || err != nil) {
-		return fmt.Errorf("data directory %s belongs to cluster %q, not to %q: start it with --cluster %s or choose another directory", d.path, d.cluster.Name, name, shell.Word(d.cluster.Name))
+		return fmt.Errorf("data directory %s belongs to cluster %q, not to %q: "+
+			"start it with --cluster %s or choose another directory",
+			d.path, d.cluster.Name, name, shell.Word(d.cluster.Name))
 	}
 	return d.saveCluster(Cluster{Name: name, ID: d.cluster.ID, Former: d.cluster.Former})
 }

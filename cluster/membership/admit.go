@@ -74,7 +74,8 @@ func (m *Member) Vet(peer transport.Identity) *transport.Refused {
 // RefusedBy ends this node if its cluster was recovered without it.
 func (m *Member) RefusedBy(r *transport.Refused) {
 	if r.Code == codeRecovered {
-		m.expel(fmt.Errorf("%s; to rejoin and keep the content on this node, run: holdfast raft recover --rejoin --data-dir %s", r.Detail, shell.Word(m.id.Load().dir)))
+		m.expel(fmt.Errorf("%s; to rejoin and keep the content on this node, run: "+
+			"holdfast raft recover --rejoin --data-dir %s", r.Detail, shell.Word(m.id.Load().dir)))
 	}
 }
 

@@ -29,7 +29,8 @@ const (
 )
 
 func removedError(dir *datadir.Dir) error {
-	return fmt.Errorf("%w; disable its service, or to join again, first run: holdfast raft recover --rejoin --data-dir %s", ErrRemoved, shell.Word(dir.Path()))
+	return fmt.Errorf("%w; disable its service, or to join again, first run: "+
+		"holdfast raft recover --rejoin --data-dir %s", ErrRemoved, shell.Word(dir.Path()))
 }
 
 // checkNotRemoved keeps a supervisor that restarts a removed node from adding it again.

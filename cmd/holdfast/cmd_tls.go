@@ -96,7 +96,8 @@ func checkCertificates(nodes, hosts []string, days int) error {
 func (p *program) explainSet(set secure.Set, made []string) error {
 	fileArgument := func(name string) string { return shell.Word(filepath.Join(set.Dir, name)) }
 	var b strings.Builder
-	fmt.Fprintf(&b, "made in %s: %s\n\nFlags of the nodes, on machines that have only their own files and these two:\n", shell.Word(set.Dir), strings.Join(made, " "))
+	fmt.Fprintf(&b, "made in %s: %s\n\nFlags of the nodes, on machines that have only their own files and these two:\n",
+		shell.Word(set.Dir), strings.Join(made, " "))
 	for _, node := range set.Nodes {
 		fmt.Fprintf(&b, "  holdfast agent --node-id %s --cluster %s --tls-ca %s --tls-cert %s --tls-key %s --gossip-key-file %s …\n",
 			node, shell.Word(set.Cluster), fileArgument(secure.CAFile), fileArgument(node+".pem"),

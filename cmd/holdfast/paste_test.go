@@ -47,7 +47,7 @@ func TestAdviceEndsTheCordonOfAnyName(t *testing.T) {
 func TestErrorsQuoteWhatTheyRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startConsole(t, testcluster.Options{Nodes: 1})
-		for _, text := range paste.Texts() {
+		for _, text := range append(paste.Names(), "two\nlines\n") {
 			r := c.tryArgs(t.Context(), "", "chain", "revert", "--", text)
 			args := advised(t, r.err, "holdfast chain versions")
 			c.check(args[len(args)-1] == text, "the advice for %q has the arguments %q", text, args)

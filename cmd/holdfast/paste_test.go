@@ -58,7 +58,8 @@ func TestErrorsQuoteWhatTheyRepeat(t *testing.T) {
 			c.check(err == nil, "%v", err)
 			create := []string{"chain", "create", "--file", "-", "--dry-run"}
 			r := c.tryArgs(t.Context(), list.String(), create...)
-			flag := advised(t, "holdfast "+paste.From(t, r.err, "--ignore-column"), "holdfast")
+			clause, _, _ := strings.Cut(paste.From(t, r.err, "--ignore-column"), "; no chain was created")
+			flag := advised(t, "holdfast "+clause, "holdfast")
 			r = c.tryArgs(t.Context(), list.String(), slices.Concat(create, flag)...)
 			c.check(r.code == exitDone, "with %q: exit %d: %s", flag, r.code, r.err)
 		}

@@ -54,7 +54,8 @@ func House() Rules {
 			"internal/erasure", "internal/origin", "internal/replicas/unreplicated",
 			"internal/feature", "internal/simcluster", "internal/pulls", "internal/relief", "internal/scoring/pushed.go",
 			"internal/pools/assign", "internal/pools/ranked", "internal/pools/leases", "internal/smooth",
-			"internal/text/plural", "internal/text/shell", "internal/text/specs", "internal/text/textfile", "internal/text/units",
+			"internal/text/plural", "internal/text/shell", "internal/text/specs", "internal/text/textfile",
+			"internal/text/units",
 		},
 		compiled: newCompiledTypes(),
 	}

@@ -55,7 +55,7 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 	}
 	renewed := 0
 	for _, verdict := range answer.Syncs {
-		if verdict == (sessions.Verdict{}) {
+		if verdict.Code == "" && verdict.Session == 0 && !verdict.Unrenewed {
 			renewed++
 		}
 	}

@@ -130,7 +130,7 @@ func TestOutdatedRevision(t *testing.T) {
 	for i := range 2 * int(lease/time.Second) {
 		w.Revision = r.view().Worker(w.Session).Revision
 		r.use("p", strconv.Itoa(i))
-		if r.run(time.Second); w.verdict != (sessions.Verdict{}) {
+		if r.run(time.Second); w.verdict != (sessions.Verdict{Blameless: true}) {
 			t.Fatalf("a worker that is one change behind is told %+v", w.verdict)
 		}
 	}

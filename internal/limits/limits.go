@@ -71,12 +71,11 @@ const (
 
 // Limits of flags and files.
 const (
-	ClusterNameBytes  = 128
-	HostNameBytes     = 253
-	AddressBytes      = 255 // what a handshake can carry
-	TokenFileBytes    = 1 << 20
-	KeyFileBytes      = 1 << 20
-	SettingsFileBytes = 16 << 20 // of a database
-	GossipKeys        = 16
-	DevNodes          = 99
+	ClusterNameBytes = 128
+	HostNameBytes    = 253
+	AddressBytes     = 255 // what a handshake can carry
+	TokenFileBytes   = 1 << 20
+	KeyFileBytes     = 1 << 20
+	GossipKeys       = 16
+	DevNodes         = 99
 )

@@ -3,13 +3,11 @@ package adapter
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
@@ -19,17 +17,9 @@ func ReadSettings(path string) (string, error) {
 	if path == "" {
 		return "", nil
 	}
-	f, err := os.Open(path)
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return "", err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, limits.SettingsFileBytes+1))
-	if err != nil {
-		return "", err
-	}
-	if len(text) > limits.SettingsFileBytes {
-		return "", fmt.Errorf("%s is too large: at most %d bytes are allowed", path, limits.SettingsFileBytes)
 	}
 	text, err = textfile.Decode(text)
 	if err != nil {

@@ -187,7 +187,6 @@ func fileLimits() []Limit {
 		{"lines or chains of a list", units.FormatInt(limits.ListChains), refused},
 		{"row or JSON of one chain in a list", units.FormatSize(limits.ListLineBytes), refused},
 		{"certificate or key file", units.FormatSize(limits.KeyFileBytes), refused},
-		{"file with the settings of a database", units.FormatSize(limits.SettingsFileBytes), refused},
 		{"gossip keys", units.FormatInt(limits.GossipKeys), refused},
 	})
 }

@@ -1,12 +1,18 @@
 package fsm
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // EvictChain asks a worker for a chain because the scorer prefers another one, and starts the chain's
 // cooldown. It is of [placement.PoolSettingsLevel] (docs/internals/rules.md#w18).
 type EvictChain struct {
 	Token    placement.Token `cbor:"1,keyasint"` // of the present owner
 	Decision decisionRecord  `cbor:"2,keyasint"`
+	// Arrival says that the chain moves for balance because workers have arrived. It need not wait for its
+	// cooldown, and gets no return ban. Level 13.
+	Arrival bool `cbor:"3,keyasint,omitempty"`
 }
 
 func (*EvictChain) kind() opKind { return opEvictChain }
@@ -22,6 +28,10 @@ func (t *tx) evictChain(b *EvictChain) Result {
 	switch {
 	case t.level < placement.PoolSettingsLevel:
 		return t.tooEarly("eviction")
+	case b.Arrival && t.level < feature.Steady:
+		return t.tooEarly("eviction for an arrival")
+	case b.Arrival && d.Cause != placement.CauseBalance:
+		return refuse(placement.Invalid, "cause: %.40q evicts no chain for an arrival", d.Cause)
 	case d.Kind != placement.KindHandOver:
 		return refuse(placement.Invalid, "kind: %.40q evicts no chain from a worker", d.Kind)
 	case old == nil:
@@ -33,7 +43,11 @@ func (t *tx) evictChain(b *EvictChain) Result {
 		return r
 	}
 	v := t.live()
-	if verdict := v.MayEvict(old, &d); !verdict.OK() {
+	verdict := v.MayEvict(old, &d)
+	if b.Arrival && verdict.Code == placement.Cooling { // only the ban is checked after the cooldown
+		verdict = v.MayReturn(old, o.Node, v.WorkerAt(d.To).Node())
+	}
+	if !verdict.OK() {
 		t.recordRefusal(d, verdict.Code)
 		return refused(verdict)
 	}
@@ -51,7 +65,11 @@ func (t *tx) evictChain(b *EvictChain) Result {
 	t.owners.set(o.Chain, &next)
 
 	c := old.Clone()
-	t.stamp(c, d.Cause, d.From, d.To)
+	if b.Arrival {
+		c.LastRebalance = t.now
+	} else {
+		t.stamp(c, d.Cause, d.From, d.To)
+	}
 	t.timers = max(t.timers, v.CoolingUntil(c)) // the pool's cooldown may be longer than the cluster's
 	t.record(c, d, placement.Accepted)
 	t.putChain(c)

@@ -98,3 +98,26 @@ func TestW18StaleEviction(t *testing.T) {
 	}
 	newRigAt(t, placement.PoolSettingsLevel-1).refuses(placement.Unsupported, &EvictChain{})
 }
+
+// An eviction for an arrival passes the cooldown and sets no ban. It still obeys a ban and a pin.
+func TestW18EvictionForArrival(t *testing.T) {
+	r, w := scoredRig(t)
+	forArrival := func(to placement.Incarnation) *EvictChain {
+		op := r.eviction(to)
+		op.Arrival = true
+		return op
+	}
+	r.do(forArrival(w[1]))
+	r.do(r.givesBack("p-0", false, w[1]))
+	r.refuses(placement.Cooling, r.eviction(w[0]))
+	r.do(forArrival(w[0]))
+	r.do(r.givesBack("p-0", false, w[0]))
+
+	r.pass(10 * time.Second)
+	r.do(r.eviction(w[1]))
+	r.do(r.givesBack("p-0", false, w[1]))
+	r.refuses(placement.Cooling, forArrival(w[0]))
+	r.do(&PinChain{"p-0", time.Hour})
+	r.refuses(placement.PinnedChain, forArrival(w[2]))
+	newRigAt(t, placement.PoolSettingsLevel).refuses(placement.Unsupported, &EvictChain{Arrival: true})
+}

@@ -116,7 +116,7 @@ func internalField(of reflect.Type, name string) bool {
 		"FailedPulls", "Listed", "Addresses", "Capabilities", "NoSpace", "Version", "FeatureLevel",
 		"Absence", "Drain", "Surveyed",
 		"Pools", "Members", "Workers", "PoolsHeld", "FormerPoolChains", "PoolOwners", "NodeProcesses", "Created",
-		"Starting", "Holds", "Crashes", "LeasesStretched", "OwnerScore",
+		"Starting", "Holds", "Crashes", "Losses", "LeasesStretched", "OwnerScore",
 		"Averages", "Assigned", "PullRate", "CrawlsUntil", "Relief", "Arrivals", "Scores":
 		return true
 	}

@@ -76,6 +76,7 @@ const (
 	opPutScores
 	opRenewScores
 	opClearScores
+	opSetLosses
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -197,6 +198,7 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opPutScores:            applied((*tx).putScores),
 	opRenewScores:          applied((*tx).renewScores),
 	opClearScores:          applied((*tx).clearScores),
+	opSetLosses:            applied((*tx).setLosses),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

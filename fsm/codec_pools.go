@@ -25,6 +25,8 @@ type poolRecord struct {
 	Starting bool                `cbor:"12,keyasint,omitempty"`
 	Holds    []holdRecord        `cbor:"13,keyasint,omitempty"`
 	Crashes  *crashesRecord      `cbor:"14,keyasint,omitempty"`
+
+	Losses *lossesRecord `cbor:"15,keyasint,omitempty"` // level 13
 }
 
 // poolSettingsRecord is also part of [PutPool].
@@ -119,7 +121,7 @@ func (w *recordWriter) pools(t *poolTable) {
 			p.ID, p.Slots, p.OnDemand, p.OnSilence, p.ChainsMax, p.Generation, p.Created, p.Deleted, p.Brake.Until, p.Brake.ChainsMax,
 			(*poolSettingsRecord)(p.Settings), p.Starting,
 			convert(p.Holds.List(), func(h placement.Hold) holdRecord { return holdRecord(h) }),
-			crashesToRecord(p.Crashes),
+			crashesToRecord(p.Crashes), lossesToRecord(p.Losses),
 		})
 	})
 	t.workers.Scan(func(_ placement.Incarnation, x *placement.Worker) bool {
@@ -143,6 +145,7 @@ func (s *loader) loadPool(body []byte) error {
 		Brake: placement.Brake{Until: r.BrakeUntil, ChainsMax: r.BrakeChainsMax},
 
 		Settings: (*placement.PoolSettings)(r.Settings), Starting: r.Starting, Crashes: r.Crashes.crashes(),
+		Losses: r.Losses.losses(),
 	}
 	for _, h := range r.Holds {
 		p.Holds = p.Holds.With(h.Name, h.Eligibility)

@@ -66,11 +66,11 @@ func samples() []Body {
 			Source: "n3", Mode: placement.EvictFirst, ScoreFrom: 15, ScoreTo: 16, Forced: 17,
 			Reason: placement.Reason{Name: placement.ReasonForced, Detail: "words"}, Relief: true,
 		}),
-		NewEvictChain(placement.Decision{
+		&EvictChain{27, decisionToRecord(placement.Decision{
 			Kind: placement.KindHandOver, Cause: placement.CauseBalance, Chain: "c1", ChainRevision: 13, Move: 14,
 			From: "p:34", To: "p:35", Source: "n3", Mode: placement.PlaceFirst, ScoreFrom: 15, ScoreTo: 16, Forced: 17,
 			Reason: placement.Reason{Name: placement.ReasonBelowFloor, Detail: "words"}, Relief: true,
-		}, 27),
+		}), true},
 		&PutConfig{Config: configRecord(config), IfGeneration: 18}, &SetFreeze{time.Minute}, &Thaw{}, &ResumeRepair{},
 		&Force{"c1", "n1", "n2"},
 		&CommitContent{"c1", 19, sha(2), 20, []StoredCopy{{"n1", 7, 9}}, "lineage", 26},
@@ -103,6 +103,7 @@ func samples() []Body {
 		&SetAverages{[]placement.ChainID{"c1"}, []int64{1500}, []int64{1200}, 25},
 		&PutScores{"probe", time.Minute, rowsRecord{[]string{"c1", "n1"}, [][4]uint32{{1, 2, 3, 42}}}},
 		&RenewScores{"probe", time.Minute, []byte{44}}, &ClearScores{"probe"},
+		&SetLosses{"p", &lossesRecord{1, []lapseRecord{{34, "pod", 2, 45}}, 3, []string{"pod"}, 46}},
 	}
 }
 
@@ -220,6 +221,7 @@ func TestGoldenLevel12Ops(t *testing.T) {
 			b.Decision.Relief = false
 		case *EvictChain:
 			b.Decision.Relief = false
+			b.Arrival = false
 		case *PutConfig:
 			b.Config.LoadHalfLife = 0
 			b.Config.EvictAfter = 0

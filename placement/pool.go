@@ -69,6 +69,8 @@ type Pool struct {
 	Starting bool     // it has a minimum of workers, and has made no grant since it had none
 	Holds    *Holds   // nil = none
 	Crashes  *Crashes // nil = none
+
+	Losses *Losses // nil = none; level 13
 }
 
 // Brake limits what the remaining workers get after many have fallen silent

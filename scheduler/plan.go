@@ -84,6 +84,10 @@ type Plan struct {
 	Wake      placement.Time       // when the first chain that waits for a timer becomes due; Never = none
 	More      bool                 // a limit ended a stage early: call again with Next
 	Passes    int                  // passes needed to examine everything if nothing changes: 1 unless Work ended a stage early
+
+	// ForArrival has the chains that [DecidePool] evicts under the exception for arriving workers
+	// (docs/internals/rules.md#w18).
+	ForArrival []ChainID
 }
 
 // Decide returns what should be done about the state. It is pure, and examines every chain;

@@ -11,6 +11,11 @@ type PoolFacts struct {
 	Closed map[placement.Incarnation]bool // workers that get no chain for balance now
 	Silent map[placement.Incarnation]bool // workers that have not renewed their lease lately
 	Paused string                         // why nothing is handed over for balance now, or ""
+
+	// Arrived is when the last worker arrived, if that was within the cooldown and none has left lately; else
+	// Never. Uneven says that a worker is then far from its share (docs/internals/rules.md#w7).
+	Arrived placement.Time
+	Uneven  bool
 }
 
 func (in *Input) poolFacts(id placement.PoolID) *PoolFacts {
@@ -37,7 +42,11 @@ func DecidePool(in Input, id placement.PoolID) Plan {
 	p.run(stageConstraint, &p.index.constraint, p.examineRefused)
 	p.rebalance()
 	for i := range p.plan.Decisions {
-		x.handOver(&p.plan.Decisions[i])
+		d := &p.plan.Decisions[i]
+		x.handOver(d)
+		if x.forArrival(d) {
+			p.plan.ForArrival = append(p.plan.ForArrival, d.Chain)
+		}
 	}
 	return p.plan
 }

@@ -22,6 +22,8 @@ type projection struct {
 	usages map[NodeID]placement.Usage
 	specs  map[*placement.Spec]*placement.Spec
 	uses   placement.Resources // of each chain; nil = no worker has a maximum
+
+	earlier map[ChainID]bool // see findEarlier
 }
 
 // resourceChains is the named resource that stands for a worker's maximum of chains.
@@ -42,6 +44,7 @@ func project(in *Input, id placement.PoolID, facts *PoolFacts) *projection {
 		Loads: placement.Loads{Pooled: v.Loads.Pooled, Unit: loadUnit(v, id)},
 	}
 	x.addWorkers()
+	x.findEarlier(in)
 	x.addChains()
 	return x
 }
@@ -159,6 +162,9 @@ func (x *projection) vacant(pooled *placement.Chain) *placement.Chain {
 	c := *pooled
 	c.Spec = spec
 	c.LastRebalance = x.state.CoolingSince(pooled)
+	if x.skipsCooldown(c.ID) {
+		c.LastRebalance = placement.Never
+	}
 	return &c
 }
 
@@ -249,5 +255,8 @@ func (x *projection) handOver(d *placement.Decision) {
 	d.Kind = placement.KindHandOver
 	d.Mode = ""
 	d.Source = ""
+	if x.forArrival(d) {
+		d.Reason.Detail += "; no return ban, since a worker has arrived"
+	}
 	d.Reason.Detail = clipDetail(x.words(d.Reason.Detail))
 }

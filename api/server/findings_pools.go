@@ -23,7 +23,7 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 	revoked := s.health.RevokedByPool(v)
 	failing := s.health.FailingByPool(v, now)
 	ascendPools(v, "", func(p *placement.Pool) bool {
-		pool := findings.Pool{Pool: s.renderPool(v, p), Troubles: troublesOf(v, p, now)}
+		pool := findings.Pool{Pool: s.renderPool(v, p), Troubles: troublesOf(v, p, now), Losses: p.Losses}
 		if c := longestVacant(v, p.ID, now); c != nil {
 			pool.Longest = new(renderChain(v, c))
 			pool.Misfit = misfitOf(v, p, c)

@@ -80,6 +80,8 @@ var kindRows = map[string][]kindRow{
 		{"pool-full", "a pool with chains on demand has reached `chains_max`"},
 		{"pool-starting", "a pool has fewer workers than `workers_min`, and grants nothing yet"},
 		{"worker-crashing", "two sessions or more with one name have fallen silent within 15 minutes"},
+		{"worker-loses-lease", "a worker runs, but has lost its lease twice or more within 5 minutes"},
+		{"workers-missing", "workers have neither returned after an outage, nor been replaced"},
 		{"worker-failing", "a worker keeps giving up chains that others can run"},
 		{"worker-process-hangs", "a process of `holdfast run` has answered nothing, or could not run, for 30 s"},
 		{"worker-unreachable", "a caller keeps failing to connect to the address of a worker"},

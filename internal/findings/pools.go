@@ -35,6 +35,7 @@ type Pool struct {
 	Open     int         // how many of them can take chains; only with Awaited
 	NoRoom   string      // why the next key of a pool on demand would get no worker; Misfit is then about that
 	Troubles Troubles
+	Losses   *placement.Losses // nil: none
 }
 
 // pooled returns the totals of all pools, which are zero if there is none.
@@ -63,8 +64,8 @@ func (r *report) pools() {
 			"Wait: the workers join again by themselves.")
 	}
 	for _, find := range []func(*Pool) *api.Finding{
-		r.poolEmpty, r.poolStarting, r.poolBrake, r.poolQuarantine, r.poolVacant, r.workersCrashing, r.workersFailing,
-		r.workersHanging,
+		r.poolEmpty, r.poolStarting, r.poolBrake, r.poolQuarantine, r.poolVacant,
+		r.workersMissing, r.workersLapsing, r.workersCrashing, r.workersFailing, r.workersHanging,
 		r.workersUnreachable, r.workersNotReady, r.drainsBlocked, r.poolRevoked, r.poolFailing, r.poolFull, r.workersHeld,
 	} {
 		var others []string

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // addPool adds a pool, and counts it as a server does.
@@ -53,11 +54,22 @@ func poolExamples() []example {
 			Until: now + api.ClusterTime(wait), Error: "the last 4 workers that crashed all owned it",
 		}}}
 	}
+	lost := func(l placement.Losses) func(*Input, *api.ClusterStatus) {
+		return changed(rooms(4, 0, 0), func(p *Pool) { p.Losses = &l })
+	}
+	lately := placement.Time(now).Add(-20 * time.Second)
+	lapses := []placement.Lapse{{Session: 31, Name: "pod-7", Count: 3, Last: lately}}
 	return []example{
 		{"a failing worker", 3, troubled(Troubles{Failing: pod("exit status 1")}), "worker-failing"},
 		{"a process that hangs", 3, troubled(Troubles{
 			Unreachable: pod(Hangs("rooms-7", "process 812: it listens, but answers nothing")),
 		}), "worker-process-hangs"},
+		{"a worker that loses its lease", 3, lost(placement.Losses{Lapsing: 1, Lapses: lapses}), "worker-loses-lease"},
+		{"workers that lose their leases", 3, lost(placement.Losses{Lapsing: 40, Lapses: lapses}), "worker-loses-lease"},
+		{"a worker has not returned", 3, lost(placement.Losses{Missing: 1, MissingSince: lately}), "workers-missing"},
+		{"workers have not returned", 3, lost(placement.Losses{
+			Missing: 2, MissingNames: []string{"pod-7", "pod-3"}, MissingSince: lately,
+		}), "workers-missing"},
 		{"a dead port", 3, troubled(Troubles{Unreachable: pod("connection refused")}), "worker-unreachable"},
 		{"very many workers that are not ready", 3, troubled(Troubles{
 			NotReady: append(pod("no database"), Worker{}), Partial: true,

@@ -212,6 +212,34 @@ func (p *Pool) nextMove(k *class) (c chain, to *worker) {
 // A pool is grossly uneven if a worker has that much more or less than its share.
 const gross = 0.5
 
+// grosslyUneven reports whether the highest fill, or that of a worker, is far from the share.
+func (p *Pool) grosslyUneven(most float64, w *worker) bool {
+	share := p.share()
+	return most > (1+gross)*share || p.fill(w, amount{}) < (1-gross)*share
+}
+
+// Arrivals tells the scheduler when the exceptions of [moves.spreadAtStart] and [moves.tryNewcomers] apply to a pool
+// that the scorer places (docs/internals/rules.md#w18). last is the last arrival, or Never if none applies. uneven
+// says that chains which moved before it need not wait for their cooldown.
+func (p *Pool) Arrivals(v *placement.View, now placement.Time) (last placement.Time, uneven bool) {
+	if now.Sub(p.roster.lastJoin) >= v.PoolCooldown(&placement.Spec{Pool: p.id}) {
+		return placement.Never, false
+	}
+	p.rank()
+	_, most, _ := p.fills.Highest()
+	idle := false
+	for id := range p.fills.Ascend() {
+		if w := p.workers[id]; p.Takes(id) && !w.probation {
+			idle = idle || w.awaitsTrial(now)
+			uneven = uneven || p.grosslyUneven(most, w)
+		}
+	}
+	if p.roster.replacing(now) && !idle {
+		return placement.Never, false
+	}
+	return p.roster.lastJoin, uneven
+}
+
 // spreadAtStart hands over chains in spite of their cooldown while workers only arrive, and the pool is grossly
 // uneven. It takes only those that moved before the last arrival, and that have no cooldown of their own.
 func (m *moves) spreadAtStart() {
@@ -237,7 +265,7 @@ func (m *moves) spreadAtStart() {
 		if to == nil || to.probation || from.open >= p.budget()/2 {
 			return
 		}
-		if share := p.share(); most <= (1+gross)*share && p.fill(to, amount{}) >= (1-gross)*share {
+		if !p.grosslyUneven(most, to) {
 			return
 		}
 		m.add(&c, to, placement.YieldBalance)
@@ -252,6 +280,12 @@ const (
 	triedMax = 64
 )
 
+// awaitsTrial reports whether a worker is new, and has been idle for long enough to get a chain in any case.
+func (w *worker) awaitsTrial(now placement.Time) bool {
+	age := now.Sub(w.state.Since)
+	return !w.tried && age >= tryAfter && age < tryUntil
+}
+
 // tryNewcomers gives each new worker that is still idle one chain, although balance waits or cooldowns last. An
 // idle worker seems sound, so a rollout would go on with a release that cannot run.
 func (m *moves) tryNewcomers() {
@@ -262,8 +296,7 @@ func (m *moves) tryNewcomers() {
 	}
 	for _, id := range p.fills.UpTo(0, p.fills.Len()) {
 		to := p.workers[id]
-		age := m.now.Sub(to.state.Since)
-		if !to.tried && age >= tryAfter && age < tryUntil && p.Takes(id) && m.more() && p.open < p.budget() {
+		if to.awaitsTrial(m.now) && p.Takes(id) && m.more() && p.open < p.budget() {
 			m.try(to)
 		}
 	}

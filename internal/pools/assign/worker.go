@@ -131,6 +131,9 @@ func (p *Pool) Takes(id placement.Incarnation) bool {
 	return w != nil && w.room && !w.distrusted && w.onTrial() == w.probation
 }
 
+// Named returns how many workers have a name.
+func (p *Pool) Named(name string) int { return len(p.named[name]) }
+
 func (p *Pool) workerAt(node placement.NodeID) *worker {
 	if _, id, ok := placement.ParseWorkerNode(node); ok {
 		return p.workers[id]

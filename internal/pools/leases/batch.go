@@ -100,6 +100,9 @@ func (s *Steward) join(r *Round, asked *sessions.Sync) outcome {
 func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
 	x := s.sessions[asked.Session]
 	if x == nil || x.process != (process{asked.Pool, asked.Process}) || x.expired() {
+		if p, known := s.pools.Get(asked.Pool); known {
+			p.losses.lapses.askAgain(asked, s.now)
+		}
 		return outcome{} // only the confirmed state can tell that it has ended
 	}
 	x.waits = x.waits || !asked.Polls

@@ -17,6 +17,8 @@
 // In a pool that the scorer places, an [Adviser] chooses the owners and an [Evictor] plans evictions. Only they
 // call the scorer, on their callers' goroutines and without the steward's lock.
 //
+// For the findings, it also counts the workers that keep losing their leases, and those that an outage has taken.
+//
 // The package proposes nothing, starts no goroutine and reads no clock. Simulations use it as the leader
 // does. All methods are safe for concurrent use, but a pass must be settled before the next one begins.
 package leases

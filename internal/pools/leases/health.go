@@ -59,6 +59,7 @@ func (s *Steward) regrant(r *Round, x *session, asked *sessions.Sync) (rest []fs
 		// One that hears no answers would lose the chain again.
 		if o != nil && o.Since < grantedBefore && o.Yielding == "" && !x.stopping && !x.unrenewed && s.hasSettings() {
 			lapsed = append(lapsed, fsm.Ownership{Chain: item.Chain, Token: item.Token})
+			s.noteLapse(x, o.Since)
 		} else {
 			rest = append(rest, item)
 		}
@@ -112,8 +113,22 @@ func (s *Steward) judgeCrashes(p *pool, due []placement.Incarnation) {
 	if len(due) == 0 || !s.hasSettings() {
 		return
 	}
-	first, half := s.sessions[due[0]], s.view.LeaseTTL()/2
-	silent := 0
+	first := s.sessions[due[0]]
+	silent, among := s.silentWith(p, first)
+	braked := p.brake.wanted != nil || s.view.Pool(p.id).Brake.Engaged(s.now)
+	if braked || (silent > 1 && 2*silent > among) {
+		first.crash = &fsm.RecordCrash{Session: first.id, Mass: true} // one is enough to clear all suspects
+		return
+	}
+	for _, id := range due {
+		s.sessions[id].crash = &fsm.RecordCrash{Session: id, Alone: silent == 1}
+	}
+}
+
+// silentWith returns how many workers fell silent within half a lease of one that is about to expire, with that one,
+// and how many the pool had.
+func (s *Steward) silentWith(p *pool, first *session) (silent, among int) {
+	half := s.view.LeaseTTL() / 2
 	for _, l := range p.brake.lost {
 		if first.renewed.Sub(l.renewed) <= half {
 			silent++
@@ -124,13 +139,5 @@ func (s *Steward) judgeCrashes(p *pool, due []placement.Incarnation) {
 			silent++
 		}
 	}
-	among := cmp.Or(first.among, p.brake.inherited)
-	braked := p.brake.wanted != nil || s.view.Pool(p.id).Brake.Engaged(s.now)
-	if braked || (silent > 1 && 2*silent > among) {
-		first.crash = &fsm.RecordCrash{Session: first.id, Mass: true} // one is enough to clear all suspects
-		return
-	}
-	for _, id := range due {
-		s.sessions[id].crash = &fsm.RecordCrash{Session: id, Alone: silent == 1}
-	}
+	return silent, cmp.Or(first.among, p.brake.inherited)
 }

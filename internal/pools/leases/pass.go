@@ -36,6 +36,7 @@ func (s *Steward) Pass() (r *Round, more bool) {
 	s.takeBack(r)
 	s.commitLoads(r)
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
+		s.commitLosses(r, p)
 		// Choices need the state after the expiries and the verdicts.
 		if !s.expire(r, p) && s.unread == nil && !s.judge(r, p) && s.now >= p.pause {
 			s.choose(r, p)
@@ -54,6 +55,7 @@ func (s *Steward) expire(r *Round, p *pool) bool {
 		due = nil // docs/internals/rules.md#w13
 	}
 	s.judgeCrashes(p, due)
+	s.noteExpiries(p, due)
 	for _, id := range due {
 		x := s.sessions[id]
 		p.brake.lose(x)

@@ -2,6 +2,7 @@ package leases
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -56,6 +57,7 @@ func (s *Steward) facts(id placement.PoolID) scheduler.PoolFacts {
 		Silent: map[placement.Incarnation]bool{},
 		Paused: chooser.Paused(&s.view.View, s.now),
 	}
+	facts.Arrived, facts.Uneven = chooser.Arrivals(&s.view.View, s.now)
 	s.view.MembersOf(id).Workers.Ascend(0, func(session placement.Incarnation, _ struct{}) bool {
 		if !chooser.Takes(session) {
 			facts.Closed[session] = true
@@ -125,7 +127,9 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 		r.Decisions = e.plan.Decisions
 	})
 	for _, d := range r.Decisions {
-		r.add(string(d.Cause), fsm.NewEvictChain(d, in.View.Owner(d.Chain).Token))
+		op := fsm.NewEvictChain(d, in.View.Owner(d.Chain).Token)
+		op.Arrival = slices.Contains(e.plan.ForArrival, d.Chain)
+		r.add(string(d.Cause), op)
 	}
 	r.Rest = max(r.Rest, s.restAfter(in.Now))
 	return r
@@ -136,6 +140,7 @@ func (e *Evictor) nothingNew(in *scheduler.Input, facts *scheduler.PoolFacts) bo
 	return e.in.View != nil && len(e.plan.Decisions) == 0 && !e.plan.More && !in.Scorer.Traits().Volatile &&
 		(e.plan.Wake == placement.Never || in.Now < e.plan.Wake) &&
 		in.View.Lineage == e.in.View.Lineage && in.View.Revision == e.in.View.Revision &&
+		facts.Arrived == e.facts.Arrived && facts.Uneven == e.facts.Uneven &&
 		facts.Paused == e.facts.Paused && maps.Equal(facts.Closed, e.facts.Closed) &&
 		maps.Equal(facts.Silent, e.facts.Silent)
 }

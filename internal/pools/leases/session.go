@@ -19,6 +19,7 @@ type process struct {
 type session struct {
 	id      placement.Incarnation
 	process process
+	name    string
 	pool    *pool
 
 	renewed   placement.Time // arrival of the last renewal, or when this leader first saw the session
@@ -30,10 +31,13 @@ type session struct {
 	stopping  bool
 	resumed   placement.Time // arrival of the last renewal before which it may have lost its lease
 	restored  placement.Time // when it last began to get the chains back that it had to stop
+	lapsed    placement.Time // when it last reported a new loss of its lease
 
 	outdated      placement.Revision // that it names instead of the present one
 	outdatedSince placement.Time     // Never = it names the present one
 	unrenewed     bool               // it has done so for a whole lease
+
+	missing bool // an outage has ended it
 
 	crash *fsm.RecordCrash // precedes its expiry; nil = none does
 
@@ -47,6 +51,7 @@ func (s *Steward) readSession(id placement.Incarnation) {
 	if w == nil {
 		if x != nil {
 			s.index.Pool(x.pool.id).Remove(id, s.now)
+			x.pool.losses.end(x)
 			x.stop()
 			x.pool.arrivals.Delete(id)
 			x.pool.fresh.Delete(id)
@@ -63,10 +68,11 @@ func (s *Steward) readSession(id placement.Incarnation) {
 		return
 	}
 	if x == nil {
-		x = &session{id: id, process: process{w.Pool, w.Process}, pool: s.pool(w.Pool), renewed: s.now}
+		x = &session{id: id, process: process{w.Pool, w.Process}, name: w.Name, pool: s.pool(w.Pool), renewed: s.now}
 		s.sessions[id], s.processes[x.process] = x, x
 		x.pool.arrivals.Put(id, s.now)
 		s.index.Pool(w.Pool).Add(w, s.now)
+		s.noteJoin(x.pool, w)
 	}
 	s.index.Pool(w.Pool).Read(w, s.now)
 	if c := w.Condition(placement.WorkerUnreachable); c != nil {

@@ -33,7 +33,8 @@ type Steward struct {
 	mu          sync.Mutex
 	view        *fsm.View // that the fields below have followed; nil = none yet
 	now, steady placement.Time
-	began       placement.Time // when this leader first saw the lineage
+	began       placement.Time     // when this leader first saw the lineage
+	inherited   placement.Revision // of the state at that time
 
 	pools     btree.Map[placement.PoolID, *pool]
 	sessions  map[placement.Incarnation]*session
@@ -58,6 +59,7 @@ type pool struct {
 	reported ranked.Set[placement.Incarnation, placement.Time]
 
 	advice advice
+	losses losses
 
 	brake brake
 	pause placement.Time // no choices before this time, because the last ones were refused
@@ -78,6 +80,7 @@ func (s *Steward) follow() {
 	case old == v:
 	case old == nil || old.Lineage != v.Lineage:
 		s.began = s.now
+		s.inherited = v.Revision
 		s.lateness = lateness{}
 		s.forgetSessions()
 		s.rebuild()
@@ -185,6 +188,7 @@ func (s *Steward) pool(id placement.PoolID) *pool {
 	p, ok := s.pools.Get(id)
 	if !ok {
 		p = &pool{id: id}
+		s.inheritLosses(p)
 		s.pools.Set(id, p)
 	}
 	return p

@@ -4,13 +4,16 @@ package e2e
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
@@ -20,9 +23,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
+	"github.com/holdfast-cluster/holdfast/worker"
 )
 
 // gateway is a reverse proxy before the servers whose TLS a scene can change. Its authorities are not the
@@ -218,6 +223,103 @@ func (r *trial) loseTrust() {
 	}
 }
 
+// In a pool that continues on silence, a worker that trusts no server keeps its chain, and recovers once its CA is
+// put right. One without a chain ends, and so does the first when its token is revoked.
+func (r *trial) continueWithoutTrust() {
+	oldCA, oldTLS := r.newAuthority()
+	newCA, newTLS := r.newAuthority()
+	file := filepath.Join(r.t.TempDir(), "ca.pem")
+	r.link(file, oldCA)
+	g := r.newGateway(oldTLS)
+	env := []string{"HOLDFAST_ADDR=https://" + g.Addr().String(), "HOLDFAST_CACERT=" + file}
+	ann := r.launch("ann", env...)
+	token := ann.owns()
+	cold := r.launch("cold", env...)
+	r.awaitWorker("cold", "has renewed its lease", func(w api.Worker) bool { return len(w.Conditions) > 0 })
+	g.restart(newTLS)
+	r.await(".*(keeping the chains).*trusts none of the servers", 1)
+	cold.ends("trusts none of the servers")
+	<-time.After(trust.Patience / 3) // ann may have noticed it later
+	if ann.check() != token || strings.Count(r.printed(), "ending soon") != 1 {
+		r.t.Fatalf("ann must keep its chain, and only cold may announce its end:\n%s", r.printed())
+	}
+	r.link(file, newCA)
+	g.awaitReturn(ann)
+	r.revoke()
+	ann.ends("the servers refuse this")
+}
+
+// A proxy that trusts no server is not ready, but keeps routing. It and the command events say why, and recover
+// once their CA is put right.
+func (r *trial) routeWithoutTrust() {
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "served")
+	}))
+	defer service.Close()
+	ctx, stop := context.WithCancel(r.t.Context())
+	var owner sync.WaitGroup
+	defer owner.Wait()
+	defer stop()
+	owner.Go(func() {
+		err := worker.Run(ctx, worker.Config{
+			Servers: []string{"https://" + r.http(1)}, Token: r.secret, CAFile: r.tls.file(1, "ca.pem"),
+			Pool: r.pool, Address: service.Listener.Addr().String(), Logger: slog.New(slog.DiscardHandler),
+			Own: func(ctx context.Context, o worker.Ownership) error {
+				select {
+				case <-o.Yield:
+				case <-ctx.Done():
+				}
+				return nil
+			},
+		})
+		if err != nil {
+			r.t.Error(err)
+		}
+	})
+	oldCA, oldTLS := r.newAuthority()
+	newCA, newTLS := r.newAuthority()
+	file := filepath.Join(r.t.TempDir(), "ca.pem")
+	r.link(file, oldCA)
+	g := r.newGateway(oldTLS)
+	for _, args := range [][]string{
+		{"proxy", "--pool", r.pool, "--admin", "127.0.0.1:0", "--listen", "127.0.0.1:0", "--key", "host"},
+		{"events", "--pool", r.pool},
+	} {
+		cmd := r.program(args, "HOLDFAST_ADDR=https://"+g.Addr().String(), "HOLDFAST_CACERT="+file)
+		procs.Start(r.t, procs.Spec{Cmd: cmd, Log: r.out})
+	}
+	proxy := r.await(`Listening on (http://[\d.]+:\d+)`, 1)[0]
+	probe := r.await(`.*/metrics are on (http://[\d.]+:\d+)`, 1)[0] + "/readyz"
+	r.awaitPage(proxy, http.StatusOK, "served")
+
+	g.restart(newTLS)
+	r.await(".*(TLS with the servers fails).*unknown authority", 2)
+	<-time.After(trust.Patience * 4 / 3)
+	r.awaitPage(probe, http.StatusServiceUnavailable, "trusts none of the servers")
+	r.awaitPage(proxy, http.StatusOK, "served")
+
+	r.link(file, newCA)
+	r.await(".*(TLS with the servers no longer fails)", 2)
+	r.awaitPage(probe, http.StatusOK, "ready")
+}
+
+// awaitPage waits until a URL answers with a status, and a body that contains a text.
+func (r *trial) awaitPage(address string, status int, text string) {
+	r.t.Helper()
+	r.eventually(time.Minute, address+" says "+text, func() error {
+		resp, err := http.Get(address)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		body, _ := io.ReadAll(resp.Body)
+		if resp.StatusCode != status || !bytes.Contains(body, []byte(text)) {
+			return fmt.Errorf("it answers %s: %s", resp.Status, body)
+		}
+		return nil
+	})
+}
+
 // A worker whose token is revoked ends.
 func (r *trial) loseToken() {
 	ann := r.launch("ann")
@@ -315,18 +417,7 @@ func (r *trial) changeCredentialsOfCommands() {
 	}
 	r.revoke()
 	for _, probe := range probes {
-		r.eventually(time.Minute, probe+" is not ready", func() error {
-			resp, err := http.Get(probe + "/readyz")
-			if err != nil {
-				return err
-			}
-			defer resp.Body.Close()
-			text, _ := io.ReadAll(resp.Body)
-			if resp.StatusCode != http.StatusServiceUnavailable || !bytes.Contains(text, []byte("refuse this client")) {
-				return fmt.Errorf("it answers %s: %s", resp.Status, text)
-			}
-			return nil
-		})
+		r.awaitPage(probe+"/readyz", http.StatusServiceUnavailable, "refuse this client")
 	}
 	r.await("holdfast: .*(the servers refuse this client)", len(commands))
 	for _, p := range commands {

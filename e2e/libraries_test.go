@@ -39,6 +39,7 @@ var libraryScenes = map[string]func(*trial){
 var laterScenes = map[string]func(*trial){
 	"new-ca":    (*trial).followAuthority,
 	"untrusted": (*trial).loseTrust,
+	"continue":  (*trial).continueWithoutTrust,
 	"revoked":   (*trial).loseToken,
 	"tls-first": (*trial).tryTLSFirst,
 	"busy":      (*trial).keepInterpreterBusy,
@@ -91,6 +92,7 @@ func TestLibraries(t *testing.T) {
 	}
 	commands := library{name: "commands", runtime: []string{binary(t)}}
 	later[newTrial(m, commands, "credentials", project, env)] = (*trial).changeCredentialsOfCommands
+	later[newTrial(m, commands, "untrusted", project, env)] = (*trial).routeWithoutTrust
 	m.startAll()
 	admin := m.any()
 	m.eventually(time.Minute, "the lease is set", func() error {
@@ -134,6 +136,9 @@ func (r *trial) begin(t *testing.T) {
 	put := api.PoolPut{Slots: new(1)}
 	if strings.HasSuffix(r.pool, "on-demand") {
 		put = api.PoolPut{OnDemand: true}
+	}
+	if strings.HasSuffix(r.pool, "continue") {
+		put.OnSilence = api.OnSilenceContinue
 	}
 	admin := r.any()
 	r.eventually(time.Minute, "the pool is created", func() error {

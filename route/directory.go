@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sendonce"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -36,8 +37,8 @@ type Options struct {
 	// resolve, it uses the address that it last had. Unlike the default, an http.Transport of your own
 	// repeats a GET by itself whenever a connection that it has used before breaks.
 	Base http.RoundTripper
-	// Logger receives a warning when the directory cannot follow the chains. Default:
-	// [slog.Default].
+	// Logger receives a warning when the directory cannot follow the chains, and an error every
+	// minute while the TLS check of the nodes fails. Default: [slog.Default].
 	Logger *slog.Logger
 	// Pool selects the chains of one pool, in place of Prefix. Requests then name keys, which
 	// belong to chains as the pool says. A token with the role worker is enough. The directory
@@ -174,6 +175,8 @@ func (d *Directory) Age() time.Duration {
 // follow keeps the map up to date until ctx ends. It gives up only before the first map is complete.
 func (d *Directory) follow(ctx context.Context) {
 	defer close(d.done)
+	stop := trust.Report(ctx, d.client.Refused, d.logRefusal)
+	defer stop()
 	for {
 		if d.err = d.watch(ctx); ctx.Err() != nil || !d.isReady() {
 			return
@@ -185,6 +188,16 @@ func (d *Directory) follow(ctx context.Context) {
 		case <-time.After(retryEvery):
 		}
 	}
+}
+
+// logRefusal logs a failure of TLS, through which the watch keeps trying silently, or with nil its end.
+func (d *Directory) logRefusal(cause error) {
+	if cause == nil {
+		d.cfg.Logger.Info("TLS with the servers no longer fails")
+		return
+	}
+	d.cfg.Logger.Error("TLS with the servers fails: trying again; the last map of owners stays in use",
+		"age", d.Age(), "error", cause)
 }
 
 func (d *Directory) watch(ctx context.Context) error {

@@ -13,13 +13,15 @@ var errRequiresTLS = errors.New("the server requires TLS")
 
 // noteFailure records what a failed request to the present server says about the worker's credentials.
 func (s *servers) noteFailure(r *reply) {
-	refused := r.status == http.StatusUnauthorized || r.status == http.StatusForbidden ||
-		trust.IsMismatch(r.err) || errors.Is(r.err, errRequiresTLS)
+	denied := r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
+	mismatch := trust.IsMismatch(r.err) || errors.Is(r.err, errRequiresTLS)
 	switch {
-	case !refused && r.status != 0:
+	case !denied && !mismatch && r.status != 0:
 		s.refusals.Accepted()
 	case s.at >= s.configured: // a fallback is not asked regularly, so its refusal would stay on record
-	case refused:
+	case denied:
+		s.refusals.Denied(s.at, r.err)
+	case mismatch:
 		s.refusals.Failed(s.at, r.err)
 	default:
 		s.refusals.Failed(s.at, nil)
@@ -30,12 +32,30 @@ func (s *servers) noteFailure(r *reply) {
 // keeps its chains for as long as its lease lasts, since the files may still be put right.
 func (s *session) checkRefused(r *reply) error {
 	s.servers.noteFailure(r)
-	if err := s.servers.refusals.Err(0); err != nil && !s.retry.refused {
-		s.retry.refused = true
-		go s.log.Error("the credentials no longer work: ending soon unless that changes", "error", err)
+	err := s.servers.refusals.Err(0)
+	if err == nil {
+		return nil
 	}
-	if err := s.servers.refusals.Err(trust.Patience); err != nil && s.clock.Now() >= s.end {
+	text := "the credentials no longer work: ending soon unless that changes"
+	if s.outlasts(err) {
+		text = "TLS with the servers fails: keeping the chains, and trying again"
+	}
+	if text != s.retry.refusal {
+		s.retry.refusal = text
+		go s.log.Error(text, "error", err)
+	}
+	if err := s.servers.refusals.Err(trust.Patience); err != nil && !s.outlasts(err) && s.clock.Now() >= s.end {
 		return fmt.Errorf("worker: pool %s: %w", s.pool, err)
 	}
 	return nil
+}
+
+// outlasts reports whether the worker goes on despite a refusal. A restart cures no failure of TLS, and would end
+// the chains that the pool lets it run without the servers.
+func (s *session) outlasts(refusal error) bool {
+	if !s.continues || errors.Is(refusal, trust.ErrDenied) {
+		return false
+	}
+	chains, _ := s.holdings()
+	return chains > 0
 }

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"errors"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -51,5 +53,26 @@ func TestOutlastsOneRefusingServer(t *testing.T) {
 		if s := r.Status(); !s.Live || strings.Contains(s.Why, "refuse") {
 			t.Errorf("its status is %+v", s)
 		}
+	})
+}
+
+// In a pool that continues on silence, a refused token ends a worker although it runs a chain.
+func TestRefusedTokenEndsContinuingWorker(t *testing.T) {
+	inBubble(t, Config{}, func(r *rig) {
+		r.join().reply(http.StatusOK, api.SyncAnswer{
+			Session: 1, Revision: r.revision, ValidMS: valid.Milliseconds(), OnSilence: api.OnSilenceContinue,
+		})
+		for began := time.Now(); time.Since(began) < 2*trust.Patience; {
+			select {
+			case q := <-r.requests:
+				q.fail(api.Unauthorized)
+			case err := <-r.ended:
+				if !errors.Is(err, trust.ErrDenied) {
+					t.Errorf("Run returns %v", err)
+				}
+				return
+			}
+		}
+		t.Error("it keeps trying")
 	})
 }

@@ -34,7 +34,7 @@ type retry struct {
 	delay    time.Duration // before the next request
 	calm     bool          // news ends the delay
 	logged   api.Code      // the cause of the last warning
-	refused  bool          // it has logged that all servers refuse it
+	refusal  string        // what it last logged about being refused
 }
 
 func jitter(limit time.Duration) time.Duration { return rand.N(limit) }

@@ -39,6 +39,8 @@ type session struct {
 	loads   loads
 	record  *record
 
+	holdings func() (chains int, lease time.Duration) // of the keeper
+
 	weight    float64 // 0 = the default
 	chainsMax int
 	longStop  bool
@@ -57,17 +59,18 @@ type session struct {
 	wasNotReady bool                       // at some time, so that each request says whether it is
 
 	// These belong to Next.
-	process  string
-	revision uint64
-	wait     time.Duration // for a change: a fifth of the lease
-	end      time.Duration // of the lease, also in a pool that ignores it
-	yields   bool          // the last answer has asked for a chain
-	retry    retry
-	listed   int    // chains in the last list
-	offered  bool   // an answer of this session had api.OfferHealth
-	asksWork bool   // one had api.OfferWorked
-	toldWhy  string // notReady, as of the last request that was answered
-	ignored  string // the settings that the last warning has named
+	process   string
+	revision  uint64
+	wait      time.Duration // for a change: a fifth of the lease
+	end       time.Duration // of the lease, also in a pool that ignores it
+	yields    bool          // the last answer has asked for a chain
+	continues bool          // the last answer lets chains run beyond the lease
+	retry     retry
+	listed    int    // chains in the last list
+	offered   bool   // an answer of this session had api.OfferHealth
+	asksWork  bool   // one had api.OfferWorked
+	toldWhy   string // notReady, as of the last request that was answered
+	ignored   string // the settings that the last warning has named
 }
 
 type ownership struct {
@@ -296,8 +299,9 @@ func (s *session) answered(in *api.SyncRequest, asked time.Duration, a *api.Sync
 	if valid := time.Duration(a.ValidMS) * time.Millisecond; valid > 0 {
 		s.end, s.wait = max(s.end, asked+valid), (valid+200*time.Millisecond)*2/9 // valid is 90 % of it, less 200 ms
 	}
+	s.continues = a.OnSilence == api.OnSilenceContinue
 	answer := keeper.Answer{
-		Until: s.end, Continue: a.OnSilence == api.OnSilenceContinue, Complete: a.Owned != nil,
+		Until: s.end, Continue: s.continues, Complete: a.Owned != nil,
 		YieldTimeout: keeper.Forever, // the servers take the chain off the list
 	}
 	for _, o := range a.Owned {

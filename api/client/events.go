@@ -13,7 +13,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
-	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 )
 
 // eventBytesMax limits a line of the stream and the data of an event.
@@ -28,8 +27,8 @@ type Event struct {
 
 // Events iterates over the events after the one with the given id or, if that is empty, from now
 // on. It leaves out the chains whose id does not start with prefix. It reconnects automatically and misses no event, unless it yields one of kind reset: then
-// list everything again. It ends with ctx, with a permanent error, or when [Client.Refused] has
-// lasted for 10 s.
+// list everything again. It ends with ctx or with a permanent error, such as a refused token.
+// It keeps trying through a failed TLS check; [Client.Refused] tells the cause.
 func (c *Client) Events(ctx context.Context, prefix, after string) iter.Seq2[Event, error] {
 	return c.events(ctx, "prefix", prefix, after)
 }
@@ -51,10 +50,6 @@ func (c *Client) events(ctx context.Context, filter, value, after string) iter.S
 				return // the caller left the loop
 			case ctx.Err() != nil || !retryable(err):
 				yield(Event{}, err)
-				return
-			}
-			if refused := c.refusals.Err(trust.Patience); refused != nil {
-				yield(Event{}, refused)
 				return
 			}
 			if after != before {

@@ -20,8 +20,10 @@ func (c *Client) Refused() error { return c.refusals.Err(0) }
 func (c *Client) noteOutcome(at int, k *call, err error) {
 	_, silent := errors.AsType[*unanswered](err)
 	switch {
-	case trust.IsMismatch(err) || isRefusal(k.method, err):
+	case trust.IsMismatch(err) || lacksTLS(err):
 		c.refusals.Failed(at, err)
+	case isRefusal(k.method, err):
+		c.refusals.Denied(at, err)
 	case silent:
 		c.refusals.Failed(at, nil)
 	default:
@@ -37,5 +39,11 @@ func isRefusal(method string, err error) bool {
 	}
 	return p.Status == http.StatusUnauthorized ||
 		p.Status == http.StatusForbidden && method == http.MethodGet ||
-		p.Code == api.Invalid && strings.Contains(p.Detail, requiresTLS)
+		lacksTLS(err)
+}
+
+// lacksTLS reports whether a request without TLS has reached a node with it.
+func lacksTLS(err error) bool {
+	p, ok := errors.AsType[*api.Problem](err)
+	return ok && p.Code == api.Invalid && strings.Contains(p.Detail, requiresTLS)
 }

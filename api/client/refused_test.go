@@ -32,7 +32,8 @@ func (byName) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: status, Body: io.NopCloser(strings.NewReader(body)), Request: r}, nil
 }
 
-// A watch passes over a node that refuses it, and outlasts an outage. It ends if the nodes refuse it.
+// A watch passes over a node that refuses it, and outlasts an outage and a failed TLS check. It ends if
+// the nodes refuse its token.
 func TestWatchAndRefusals(t *testing.T) {
 	for _, test := range []struct {
 		nodes, want string
@@ -40,7 +41,7 @@ func TestWatchAndRefusals(t *testing.T) {
 	}{
 		{"refusing,refusing,well", "an update", false},
 		{"refusing,down,refusing", "unauthorized", true},
-		{"untrusted,down,untrusted", "trusts none of the servers", true},
+		{"untrusted,down,untrusted", "the test is over", true},
 		{"untrusted,down,down", "the test is over", false},
 		{"down,down,down", "the test is over", false},
 	} {
@@ -66,4 +67,24 @@ func TestWatchAndRefusals(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A stream of events outlasts a failed TLS check, whose cause the client tells.
+func TestEventsOutlastDistrust(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.New([]string{"untrusted"}, client.WithHTTPClient(&http.Client{Transport: byName{}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for _, err := range c.Events(ctx, "", "") {
+			if ctx.Err() == nil {
+				t.Errorf("it has ended with %v", err)
+			}
+		}
+		if err := c.Refused(); err == nil || !strings.Contains(err.Error(), "trusts none of the servers") {
+			t.Errorf("Refused returns %v", err)
+		}
+	})
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
-	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 )
 
 // watchWait is how long a request waits for changes, without [Heartbeat].
@@ -62,8 +61,9 @@ func InPool(pool string) WatchOption { return func(w *watch) { w.pool = pool } }
 // starts with a reset and all chains, else with the changes since then. It works with any node,
 // also without a leader, and continues after restarts. If the changes are no longer known, or
 // the cluster was restored, it yields a reset and all chains again. It ends with ctx or with a
-// permanent error, or when [Client.Refused] has lasted for 10 s. If a node knows no leader, or
-// refuses the token, the watch asks the next one.
+// permanent error, such as a refused token. If a node knows no leader, or refuses the token, the
+// watch asks the next one first. It keeps trying through a failed TLS check; [Client.Refused] tells
+// the cause.
 //
 // When a node fails or returns, Watch yields the chains with a copy there again, at the same
 // revision, because the copy's Live has changed. This takes seconds, not until the copy counts as
@@ -132,9 +132,6 @@ func (w *watch) retry(ctx context.Context, step func(context.Context) error) err
 		}
 		if err == nil || !retryable(err) || ctx.Err() != nil {
 			return err
-		}
-		if refused := w.c.refusals.Err(trust.Patience); refused != nil {
-			return refused
 		}
 		if sleep.For(ctx, backoff) != nil {
 			return ended(ctx, err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
@@ -167,6 +169,8 @@ an event "reset" some events may be missing.`,
 			}
 			events = s.PoolEvents(cmd.Context(), *pool, *after)
 		}
+		stop := trust.Report(cmd.Context(), s.Refused, s.sayRefusal)
+		defer stop()
 		for e, err := range events {
 			if err == nil {
 				err = s.writeEvent(e)
@@ -181,6 +185,16 @@ an event "reset" some events may be missing.`,
 		return nil
 	})
 	return cmd
+}
+
+// sayRefusal tells the user of a failure of TLS through which a command keeps trying, or with nil of its end.
+func (s *session) sayRefusal(cause error) {
+	if cause == nil {
+		fmt.Fprintln(s.p.stderr, "TLS with the servers no longer fails.")
+		return
+	}
+	why := cmp.Or(adviseTLS(cause), cause.Error())
+	fmt.Fprintln(s.p.stderr, "Warning: TLS with the servers fails, trying again:", why)
 }
 
 func (s *session) writeEvent(e client.Event) error {

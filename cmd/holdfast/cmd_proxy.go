@@ -47,7 +47,10 @@ and after a refused connection. If it is a GET, HEAD, OPTIONS or TRACE, or has a
 it is also sent again if no answer comes, but only once.
 
 The proxy itself answers 400 without a valid key, 404 for an unknown chain, 503 if no owner answers
-in time, 502 if the owner may have processed the request, and 508 if its address leads back here.`,
+in time, 502 if the owner may have processed the request, and 508 if its address leads back here.
+
+If the servers refuse its token for 10s, the proxy fails. If their certificates stop passing its
+check, it goes on with the owners that it knows, and /readyz answers 503 until they pass again.`,
 		Example: `  holdfast proxy --pool rooms --key path:2
   holdfast proxy --pool shop --key header:X-Tenant --listen 0.0.0.0:8080 --admin :9100
   holdfast proxy --key host`,
@@ -206,7 +209,8 @@ func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags)
 }
 
 // followCredentials reloads the authorities for owners, which may be nil, until ctx ends. It returns an error if
-// the servers keep refusing the proxy: its owners would grow stale, and only a restart gives it another token.
+// the servers keep refusing the proxy's token, since only a restart gives it another. The proxy outlasts a failed
+// TLS check, which package route logs.
 func followCredentials(ctx context.Context, c *client.Client, ca *secure.Authorities, log *slog.Logger) error {
 	var since time.Time
 	for sleep.For(ctx, time.Second) == nil {
@@ -216,7 +220,7 @@ func followCredentials(ctx context.Context, c *client.Client, ca *secure.Authori
 			}
 		}
 		switch err := c.Refused(); {
-		case err == nil:
+		case !errors.Is(err, trust.ErrDenied):
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()

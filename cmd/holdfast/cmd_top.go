@@ -100,7 +100,7 @@ type drawn struct {
 // run draws until the user quits.
 func (t *topScreen) run(ctx context.Context, feed *top.Feed, in io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
-	states, keys, asks := make(chan *top.State), make(chan string), make(chan top.Ask)
+	states, keys, asks := make(chan loaded), make(chan string), make(chan top.Ask)
 	var loading sync.WaitGroup
 	loading.Go(func() { load(ctx, feed, asks, states) })
 	defer loading.Wait()
@@ -123,8 +123,10 @@ func (t *topScreen) run(ctx context.Context, feed *top.Feed, in io.Reader) error
 		case asking <- ask:
 			asked = ask
 		case s := <-states:
-			if t.view.Silent = s == nil; s != nil {
-				t.state = s
+			t.view.Silent = s.err != nil
+			t.view.Distrust = adviseTLS(s.err)
+			if s.err == nil {
+				t.state = s.state
 			}
 		case k, ok := <-keys:
 			if !ok || !t.view.Press(k, t.state) {
@@ -136,9 +138,15 @@ func (t *topScreen) run(ctx context.Context, feed *top.Feed, in io.Reader) error
 	}
 }
 
-// load sends the state of the cluster again and again, or nil if no node answers. A new question
+// loaded is the state of the cluster, or why no node gives it.
+type loaded struct {
+	state *top.State
+	err   error
+}
+
+// load sends the state of the cluster again and again, or why no node answers. A new question
 // does not wait.
-func load(ctx context.Context, feed *top.Feed, asks <-chan top.Ask, states chan<- *top.State) {
+func load(ctx context.Context, feed *top.Feed, asks <-chan top.Ask, states chan<- loaded) {
 	var ask top.Ask
 	wait := topEveryMin
 	for {
@@ -152,12 +160,12 @@ func load(ctx context.Context, feed *top.Feed, asks <-chan top.Ask, states chan<
 		s, err := feed.Load(ctx, ask)
 		wait = min(max(topShare*time.Since(began), topEveryMin), topEveryMax)
 		if err != nil {
-			s, wait = nil, topEveryMin
+			wait = topEveryMin
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case states <- s:
+		case states <- loaded{s, err}:
 		}
 	}
 }

@@ -109,7 +109,7 @@ func TestRefusals(t *testing.T) {
 		for i, outcome := range outcomes {
 			switch outcome {
 			case 'r':
-				r.Failed(i%3, errors.New("unauthorized"))
+				r.Denied(i%3, errors.New("unauthorized"))
 			case 's':
 				r.Failed(i%3, nil)
 			default:

@@ -69,6 +69,8 @@ export class Session {
   #ignored = ''; // settings that the last warning has named
   #loadsDue = 0;
   readonly #refusals: Refusals;
+  readonly #denials: Refusals; // only the refusals of the token
+  #refusalLogged = '';
 
   constructor(
     private readonly servers: Servers,
@@ -78,6 +80,7 @@ export class Session {
     private readonly wake: () => void,
   ) {
     this.#refusals = new Refusals(servers.configured);
+    this.#denials = new Refusals(servers.configured);
   }
 
   /** Reports whether the worker stops, and the servers have no session for it. */
@@ -211,6 +214,8 @@ export class Session {
     this.#warned.clear();
     this.#failures = 0;
     this.#refusals.accepted();
+    this.#denials.accepted();
+    this.#refusalLogged = '';
     if (!reply.answer) return this.#forget();
     this.#learn(reply.answer);
     if (this.#id) return this.#renewed(request, reply.answer);
@@ -307,24 +312,33 @@ export class Session {
 
   /** Records a failure, and throws a JoinError if the worker stays refused beyond its lease. */
   #checkRefused(reply: Reply, what: string): void {
-    const refusals = this.#refusals;
-    const server = this.servers.present;
+    const denied = reply.status === 401 || reply.status === 403;
+    let why = '';
     if (reply.tlsMismatch) {
-      refusals.failed(server, `this worker trusts none of the servers: ${what}`);
-    } else if (reply.status === 401 || reply.status === 403 || reply.requiresTLS) {
-      refusals.failed(server, `the servers refuse this worker: ${what}`);
+      why = `this worker trusts none of the servers: ${what}`;
+    } else if (denied || reply.requiresTLS) {
+      why = `the servers refuse this worker: ${what}`;
     } else if (reply.status) {
-      refusals.accepted();
-    } else {
-      refusals.failed(server, '');
+      this.#refusals.accepted();
+      this.#denials.accepted();
+      return;
     }
-    if (now() >= Math.max(refusals.since + REFUSED_MAX, this.keeper.lease)) {
-      throw new JoinError(refusals.why);
+    this.#refusals.failed(this.servers.present, why);
+    this.#denials.failed(this.servers.present, denied ? why : '');
+    // A restart cures no failure of TLS, and would end the chains that may run without servers.
+    const continues = this.keeper.end === Infinity && this.keeper.live().length > 0;
+    const fatal = continues ? this.#denials : this.#refusals;
+    if (now() >= Math.max(fatal.since + REFUSED_MAX, this.keeper.lease)) {
+      throw new JoinError(fatal.why);
     }
-    if (refusals.since < Infinity && !this.#warned.has('credentials')) {
-      this.#warned.add('credentials');
-      const text = 'the credentials no longer work: ending soon unless that changes';
-      this.log.warn(`${text}: ${refusals.why}`);
+    if (this.#refusals.since === Infinity) return;
+    const text =
+      fatal.since < Infinity
+        ? 'the credentials no longer work: ending soon unless that changes'
+        : 'TLS with the servers fails: keeping the chains, and trying again';
+    if (text !== this.#refusalLogged) {
+      this.#refusalLogged = text;
+      this.log.warn(`${text}: ${this.#refusals.why}`);
     }
   }
 

@@ -73,7 +73,8 @@ export class Worker {
   /**
    * Joins the pool, and calls own for each chain, until stop has handed over. It rejects with a
    * JoinError if the servers refuse the first request for good. It also does if later they refuse
-   * the token, or it trusts none of them, for 10 s and beyond its lease. After other failures it
+   * the token, or it trusts none of them, for 10 s and beyond its lease. If only trust is lacking,
+   * it goes on while it runs chains of a pool that continues on silence. After other failures it
    * logs, and keeps trying. A worker runs only once.
    */
   async run(): Promise<void> {

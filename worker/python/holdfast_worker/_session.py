@@ -70,6 +70,8 @@ class Session:
         self.quiet_until = -math.inf  # the program is held till then, so a reply may yet come
         self._servers = servers
         self._refusals = Refusals(servers.configured)
+        self._denials = Refusals(servers.configured)  # only the refusals of the token
+        self._refusal_logged = ""
         self._keeper = keeper
         self._secret = secret
         self._log = log
@@ -266,6 +268,8 @@ class Session:
         self._warned.clear()
         self._failures = 0
         self._refusals.accepted()
+        self._denials.accepted()
+        self._refusal_logged = ""
         if reply.status == 410:
             if not self._keeper.stopping:
                 self._log(logging.WARNING, "the session has ended: giving up all chains to rejoin")
@@ -344,21 +348,31 @@ class Session:
 
     def _check_refused(self, request: Request, reply: Reply, what: str) -> None:
         """Record a failure, and raise JoinError if the worker stays refused beyond its lease."""
-        refusals = self._refusals
+        denied = reply.status in (401, 403)
+        why = ""
         if reply.tls_mismatch:
-            refusals.failed(request.url, f"this worker trusts none of the servers: {what}")
-        elif reply.status in (401, 403) or reply.requires_tls:
-            refusals.failed(request.url, f"the servers refuse this worker: {what}")
+            why = f"this worker trusts none of the servers: {what}"
+        elif denied or reply.requires_tls:
+            why = f"the servers refuse this worker: {what}"
         elif reply.status:
-            refusals.accepted()
-        else:
-            refusals.failed(request.url, "")
-        if now() >= max(refusals.since + REFUSED_MAX, self._keeper.lease):
-            raise JoinError(refusals.why)
-        if refusals.since < math.inf and "credentials" not in self._warned:
-            self._warned.add("credentials")
+            self._refusals.accepted()
+            self._denials.accepted()
+            return
+        self._refusals.failed(request.url, why)
+        self._denials.failed(request.url, why if denied else "")
+        # A restart cures no failure of TLS, and would end the chains that may run without servers.
+        continues = self._keeper.end == math.inf and self._keeper.acts()
+        fatal = self._denials if continues else self._refusals
+        if now() >= max(fatal.since + REFUSED_MAX, self._keeper.lease):
+            raise JoinError(fatal.why)
+        if self._refusals.since == math.inf:
+            return
+        text = "TLS with the servers fails: keeping the chains, and trying again"
+        if fatal.since < math.inf:
             text = "the credentials no longer work: ending soon unless that changes"
-            self._log(logging.ERROR, f"{text}: {refusals.why}")
+        if text != self._refusal_logged:
+            self._refusal_logged = text
+            self._log(logging.ERROR, f"{text}: {self._refusals.why}")
 
     def _probe(self) -> None:
         if self._failures + 1 >= len(self._servers.configured):

@@ -112,6 +112,9 @@ func (p *Picture) head(w *world, v *View) {
 // sentences writes the findings, the worst first, and the answers to three questions.
 func (p *Picture) sentences(w *world, v *View) {
 	switch {
+	case v.Silent && !w.past && v.Distrust != "":
+		p.say(v, says{short, "TLS with the nodes fails.", "Asking all nodes again: " + v.Distrust + "."})
+		return
 	case v.Silent && !w.past:
 		p.say(v, says{
 			short, "No node answers.",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 )
 
 const (
@@ -74,7 +75,9 @@ func (f *Feed) Load(ctx context.Context, ask Ask) (*State, error) {
 		s, err := f.read(ctx, f.addrs[f.at], ask)
 		switch {
 		case err != nil:
-			failed = err
+			if !trust.IsMismatch(failed) { // that says more than the error of a node that is down
+				failed = err
+			}
 		case s.staleness() == "":
 			f.keep(s)
 			return s, nil

@@ -30,6 +30,7 @@ type View struct {
 	Now           time.Time // by the clock of this machine; its location is used for all times
 	At            time.Time // an earlier time, by the clock of the nodes; zero: now
 	Silent        bool      // no node answers
+	Distrust      string    // with Silent: why the TLS check of a node fails, if it does
 	Page          Page
 	Chains        bool   // the arrow keys choose a chain, not a machine
 	Chain, Node   string // chosen; "": none

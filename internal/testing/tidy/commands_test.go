@@ -85,6 +85,7 @@ func plainValues() map[string][]string {
 		"internal/findings/chains.go":             {"first", "health", "k.Risk"},
 		"internal/findings/churn.go":              {"b.Example"},
 		"internal/findings/cluster.go":            {"s.Voters[i]", "r.Lease.String()"},
+		"internal/findings/losses.go":             {"(2 * r.LeaseTTL).String()"},
 		"internal/findings/nodes.go":              {"example"},
 		"internal/findings/pools.go":              {"p.Failing", "needed.String()", "(2 * r.LeaseTTL).String()"},
 		"internal/findings/pushed.go":             {"live[0]"},

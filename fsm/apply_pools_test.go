@@ -17,7 +17,8 @@ func inPool(pool placement.PoolID) placement.Spec { return placement.Spec{Pool: 
 // A pool is created with its slots, its kind never changes, and a bad setting is refused by name.
 func TestPutPool(t *testing.T) {
 	old := newRigAt(t, placement.PoolsLevel-1)
-	for _, body := range []Body{&PutPool{Pool: "p"}, &DeletePool{Pool: "p"}, &JoinPool{Pool: "p"}, NewPutChain("c", inPool("p"))} {
+	bodies := []Body{&PutPool{Pool: "p"}, &DeletePool{Pool: "p"}, &JoinPool{Pool: "p"}, NewPutChain("c", inPool("p"))}
+	for _, body := range bodies {
 		old.says(placement.Unsupported, "every server must first be upgraded", body)
 	}
 	r := newRig(t)
@@ -275,7 +276,8 @@ func TestGoldenSnapshotWithPools(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, id := range []placement.PoolID{"p", "d"} {
-		v.Fork().Apply(Batch{Ops: []Op{{Body: &JoinPool{Pool: id, Process: processOf("new")}}, {Body: &DeletePool{Pool: id}}}})
+		join := &JoinPool{Pool: id, Process: processOf("new")}
+		v.Fork().Apply(Batch{Ops: []Op{{Body: join}, {Body: &DeletePool{Pool: id}}}})
 	}
 	all := func(v *View) []any {
 		members := v.MembersOf("p")

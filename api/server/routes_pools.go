@@ -73,8 +73,10 @@ func (s *Server) addPoolRoutes() {
 		},
 	}, s.putPool)
 	handle(s, route{
-		method: http.MethodDelete, path: poolPath, id: "delete-pool", summary: "Delete a pool and its chains, and stop its workers",
-		kind: write, body: api.Act{}, doc: routeDoc{text: "Its name is taken until its workers have given back all chains."},
+		method: http.MethodDelete, path: poolPath, id: "delete-pool",
+		summary: "Delete a pool and its chains, and stop its workers",
+		kind:    write, body: api.Act{},
+		doc: routeDoc{text: "Its name is taken until its workers have given back all chains."},
 	}, s.deletePool)
 	s.addPoolWorkerRoutes()
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/proxy"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
+	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
 	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
@@ -30,6 +32,7 @@ type proxyFlags struct {
 	key, listen, admin string
 	paths              secure.Paths
 	certificates       *secure.Certificates // nil without TLS
+	dialer             *trust.Dialer        // for the servers
 }
 
 func proxyCommand(a *access) *cobra.Command {
@@ -89,11 +92,21 @@ check, it goes on with the owners that it knows, and /readyz answers 503 until t
 		if err := v.loadTLS(ca); err != nil {
 			return err
 		}
+		v.Logger = slog.New(slog.NewTextHandler(a.p.stderr, nil))
+		// The proxy has a dialer of its own, so that the warnings about TLS go to its log.
+		v.dialer, err = trust.NewDialer(s.dialer.Config(), s.dialer.File(), func(text string) { v.Logger.Warn(text) })
+		if err != nil {
+			return usage("--ca: %w", err)
+		}
 		// Unlike a session, this client keeps its connections, and not its answers.
+		servers := v.dialer.Client(&http.Transport{
+			DialContext:         resolve.Dialer(3 * time.Second),
+			MaxIdleConnsPerHost: 1024,
+			IdleConnTimeout:     90 * time.Second,
+		})
 		token, _ := a.p.env("HOLDFAST_TOKEN")
-		c, err := client.New(s.addrs,
-			client.WithToken(token), client.WithRetry(a.timeout),
-			client.WithTLS(s.dialer.Config()), client.WithCAFile(s.dialer.File()))
+		c, err := client.New(v.dialer.Configured(s.addrs),
+			client.WithToken(token), client.WithRetry(a.timeout), client.WithHTTPClient(servers))
 		if err != nil {
 			return err
 		}
@@ -156,7 +169,6 @@ func (v *proxyFlags) loadTLS(ca string) (err error) {
 // runProxy runs a proxy until ctx ends. It listens only when it knows the owners, but serves its probes
 // at once.
 func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags) error {
-	v.Logger = slog.New(slog.NewTextHandler(p.stderr, nil))
 	waiting := proxy.NewWaiting(v.Logger)
 	var parts sync.WaitGroup
 	defer parts.Wait()
@@ -200,7 +212,7 @@ func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags)
 	fmt.Fprintln(p.stdout, owners+probesAt)
 	refused := make(chan error, 1)
 	parts.Go(func() {
-		refused <- followCredentials(ctx, c, v.Authorities, v.Logger)
+		refused <- v.followCredentials(ctx, c)
 		stop()
 	})
 	err = server.Run(ctx, listener, p.now)
@@ -208,23 +220,22 @@ func (p *program) runProxy(ctx context.Context, c *client.Client, v *proxyFlags)
 	return errors.Join(<-refused, err)
 }
 
-// followCredentials reloads the authorities for owners, which may be nil, until ctx ends. It returns an error if
+// followCredentials reloads the authorities for owners and servers until ctx ends. It returns an error if
 // the servers keep refusing the proxy's token, since only a restart gives it another. The proxy outlasts a failed
 // TLS check, which package route logs.
-func followCredentials(ctx context.Context, c *client.Client, ca *secure.Authorities, log *slog.Logger) error {
+func (v *proxyFlags) followCredentials(ctx context.Context, c *client.Client) error {
 	var since time.Time
 	for sleep.For(ctx, time.Second) == nil {
-		if ca != nil {
-			if _, err := ca.Refresh(); err != nil {
-				log.Warn("cannot use the new CA file, keeping the old one", "error", err)
-			}
+		if v.Authorities != nil {
+			_, _ = v.Authorities.Refresh() // the dialer reads the same file, and warns if it is bad
+			v.dialer.Refresh()
 		}
 		switch err := c.Refused(); {
 		case !errors.Is(err, trust.ErrDenied):
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
-			log.Error("the credentials no longer work: ending soon unless that changes", "error", err)
+			v.Logger.Error("the credentials no longer work: ending soon unless that changes", "error", err)
 		case time.Since(since) >= trust.Patience:
 			return err
 		}

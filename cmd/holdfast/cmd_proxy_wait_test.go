@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -100,5 +101,17 @@ func TestProxyWithRefusedToken(t *testing.T) {
 	r := execute(t, c.environ(), "", "proxy", "--pool", "p", "--key", "host")
 	if r.code != exitRefused || !strings.Contains(r.err, "the token is for pool q") {
 		t.Errorf("exit %d: %s", r.code, r.err)
+	}
+}
+
+// The warning that a server has no TLS must be a line of the proxy's log like any other.
+func TestProxyLogsMissingTLS(t *testing.T) {
+	dir := t.TempDir()
+	execute(t, nil, "", "tls", "init", "--dir", dir, "--nodes", "n1", "--host", "127.0.0.1")
+	c := newCluster(t, map[string]any{"GET /v1/pools/p": api.NewProblem(api.Forbidden, "no")})
+	environ := []string{"HOLDFAST_ADDR=" + c.Listener.Addr().String(), caVariable + "=" + filepath.Join(dir, "ca.pem")}
+	r := execute(t, environ, "", "proxy", "--pool", "p", "--key", "host")
+	if want := `level=WARN msg="` + c.Listener.Addr().String() + " has no TLS"; strings.Count(r.err, want) != 1 {
+		t.Errorf("the log is %q, want %q once", r.err, want)
 	}
 }

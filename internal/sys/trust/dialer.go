@@ -161,7 +161,7 @@ func (d *Dialer) dialTLS(ctx context.Context, t *http.Transport, network, addres
 	host, _, _ := net.SplitHostPort(address)
 	config.ServerName = cmp.Or(config.ServerName, host, "localhost")
 	if d.authorities != nil {
-		d.refresh()
+		d.Refresh()
 		config.RootCAs = d.authorities.Pool()
 	}
 	if t.TLSHandshakeTimeout > 0 {
@@ -177,8 +177,12 @@ func (d *Dialer) dialTLS(ctx context.Context, t *http.Transport, network, addres
 	return conn, nil
 }
 
-// refresh reads the authorities again. Like crypto/x509, it is silent about a bad SSL_CERT_FILE.
-func (d *Dialer) refresh() {
+// Refresh reads the authorities again, as each new connection does, and warns once of a bad file. Like crypto/x509,
+// it is silent about a bad SSL_CERT_FILE.
+func (d *Dialer) Refresh() {
+	if d.authorities == nil {
+		return
+	}
 	_, err := d.authorities.Refresh()
 	if err != nil && d.file != "" {
 		d.mu.Lock()

@@ -240,6 +240,9 @@ func TestWordsAboutWorkers(t *testing.T) {
 			{Chain: "rooms-7", Kind: kind, From: from, To: to, Verdict: "accepted", Reason: strings.Repeat("why ", 10)},
 		}}
 	}
+	hung := api.WorkerList{Workers: []api.Worker{{Node: "rooms:7", Conditions: []api.Condition{
+		{Kind: api.WorkerUnreachable, Why: "chain rooms-7 hangs: process 812: it is stopped by a signal"},
+	}}}}
 	for _, test := range []struct {
 		line, route string
 		answer      any
@@ -250,6 +253,8 @@ func TestWordsAboutWorkers(t *testing.T) {
 		{"decisions --node bob", "GET /v1/nodes/bob", api.NewProblem(api.UnknownNode, "no"), "--node POOL:ID"},
 		{"decisions", "GET /v1/decisions", decided("hand-over", long+"18", long+"33"), "0018 "},
 		{"pool show rooms", "GET /v1/pools/rooms/workers", api.NewProblem(api.Forbidden, "no"), "3; this token may not list them"},
+		{"pool show rooms", "GET /v1/pools/rooms/workers", hung, "1 with a hung process"},
+		{"pool show rooms", "GET /v1/pools/rooms/workers", hung, "hung process: chain rooms-7, process 812"},
 		{"chain create chat-new", "PUT /v1/chains/chat-new", api.NewProblem(api.Exists, "reserved"), "reserved (exists)\n"},
 		{"chain handover rooms-7", "GET /v1/decisions", decided("expire", "rooms:7", ""), "did not give it up"},
 	} {

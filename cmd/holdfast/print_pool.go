@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
@@ -228,6 +229,7 @@ func writeShares(w io.Writer, workers []api.Worker) {
 		{states["failing"], "failing"},
 		{states["not ready"], "not ready"},
 		{states["unreachable"], "unreachable"},
+		{states[hungProcess], "with a hung process"},
 		{states["cordoned"], "cordoned"},
 		{states["draining"], "draining"},
 		{states["drained"], "drained"},
@@ -277,6 +279,18 @@ func sortTroubledFirst(workers []api.Worker) bool {
 	return len(troubled) > 0
 }
 
+// hungProcess is the state of a worker that reports a process that hangs. The API calls it unreachable, but its
+// other processes may well answer.
+const hungProcess = "hung process"
+
+// conditionWords returns the state that a condition gives a worker, and its cause.
+func conditionWords(c api.Condition) (state, why string) {
+	if chain, details := findings.ParseHangs(c.Why); chain != "" && c.Kind == api.WorkerUnreachable {
+		return hungProcess, details
+	}
+	return strings.ReplaceAll(c.Kind, "-", " "), c.Why
+}
+
 // workerStates returns all that is special about a worker, the most important first, or else "active".
 func workerStates(k *api.Worker) (states []string) {
 	switch {
@@ -286,7 +300,8 @@ func workerStates(k *api.Worker) (states []string) {
 		states = append(states, "stopping")
 	}
 	for _, c := range k.Conditions {
-		states = append(states, strings.ReplaceAll(c.Kind, "-", " "))
+		state, _ := conditionWords(c)
+		states = append(states, state)
 	}
 	switch {
 	case k.Eligibility == "draining" && k.Chains == 0:
@@ -357,7 +372,8 @@ func writeWorkerCauses(w io.Writer, workers []api.Worker, now api.ClusterTime) {
 	for i := range workers {
 		k := &workers[i]
 		for _, c := range k.Conditions {
-			write(k, strings.ReplaceAll(c.Kind, "-", " "), c.Why)
+			state, why := conditionWords(c)
+			write(k, state, why)
 		}
 		if k.DrainBlocked != "" {
 			write(k, "draining", k.DrainBlocked)

@@ -21,13 +21,21 @@ func Hangs(chain placement.ChainID, how string) string {
 	return placement.CleanWhy(hangsPrefix + string(chain) + hangsInfix + how)
 }
 
-// hungChain returns the chain of a report that [Hangs] has made, or "".
-func (w Worker) hungChain() string {
-	rest, prefixed := strings.CutPrefix(w.Why, hangsPrefix)
-	chain, _, found := strings.Cut(rest, hangsInfix)
-	if !prefixed || !found || strings.HasPrefix(chain, "-") { // it becomes an argument, and anybody can send a report
-		return ""
+// ParseHangs returns the chain of a report that [Hangs] has made, and the words for a reader who already knows that
+// a process hangs. For any other report, both are "".
+func ParseHangs(why string) (chain, details string) {
+	rest, prefixed := strings.CutPrefix(why, hangsPrefix)
+	chain, how, found := strings.Cut(rest, hangsInfix)
+	// The chain becomes an argument, and anybody can send a report.
+	if !prefixed || !found || chain == "" || strings.HasPrefix(chain, "-") {
+		return "", ""
 	}
+	return chain, hangsPrefix + chain + ", " + how
+}
+
+// hungChain returns the chain whose process hangs according to the worker's report, or "".
+func (w Worker) hungChain() string {
+	chain, _ := ParseHangs(w.Why)
 	return chain
 }
 
@@ -36,9 +44,11 @@ func (r *report) workersHanging(p *Pool) *api.Finding {
 	if len(all) == 0 {
 		return nil
 	}
+	chain, details := ParseHangs(all[0].Why)
+	all[0].Why = details
 	f := ofWorkers(p, all, "worker-process-hangs", "has a process that hangs", "have a process that hangs")
-	f.Cause = join(f.Cause, "It is not stopped for that, because it may still finish its work.")
+	f.Cause = join(f.Cause, "Nothing is killed for that, because a process may still finish its work.")
 	f.Advice = api.NullString("See the worker's log. Kill the process to have it restarted, or move its chain: " +
-		"holdfast chain handover " + shell.Word(all[0].hungChain()))
+		"holdfast chain handover " + shell.Word(chain))
 	return f
 }

@@ -40,6 +40,21 @@ func (r *report) workersLapsing(p *Pool) *api.Finding {
 	return f
 }
 
+// onlyLosesLease reports whether the sessions of a name fell silent because a worker that runs has lost its lease.
+// Its own finding says so. The name is still crashing if two more sessions have fallen silent.
+func (p *Pool) onlyLosesLease(c Crashing) bool {
+	if p.Losses == nil {
+		return false
+	}
+	lost := 0
+	for _, lapse := range p.Losses.Lapses {
+		if lapse.Name == c.Name {
+			lost += lapse.Count
+		}
+	}
+	return lost > 0 && c.Crashes-lost < 2
+}
+
 // workersMissing finds workers that have not returned after an outage (docs/internals/rules.md#w22).
 func (r *report) workersMissing(p *Pool) *api.Finding {
 	if p.Losses == nil || p.Losses.Missing == 0 {
@@ -60,8 +75,16 @@ func (r *report) workersMissing(p *Pool) *api.Finding {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(p.Losses.MissingNames))) {
 		names = append(names, quoted(name))
 	}
-	if len(names) > 0 {
-		f.Cause = join(f.Cause, "Not back by name: "+list(names, "and")+".")
+	switch {
+	case len(names) > n: // nobody can tell which of them the new workers stand for
+		f.Title = fmt.Sprintf("Pool %s still lacks %s after an outage.", p.ID, plural.Grouped(n, "worker", "workers"))
+		f.Cause = fmt.Sprintf("Workers %s have not returned, but workers with other names have replaced all but %s. "+
+			"The last lost session ended %s. The pool has %s now.", list(names, "and"), num(n),
+			r.ago(p.Losses.MissingSince), plural.Grouped(p.Workers, "worker", "workers"))
+	case len(names) == n:
+		f.Cause = join(f.Cause, "Missing: "+list(names, "and")+".")
+	case len(names) > 0:
+		f.Cause = join(f.Cause, "Among the missing: "+list(names, "and")+".")
 	}
 	return f
 }

@@ -59,6 +59,12 @@ func poolExamples() []example {
 	}
 	lately := placement.Time(now).Add(-20 * time.Second)
 	lapses := []placement.Lapse{{Session: 31, Name: "pod-7", Count: 3, Last: lately}}
+	silenced := func(name string, sessions int) func(*Input, *api.ClusterStatus) {
+		return changed(rooms(4, 0, 0), func(p *Pool) {
+			p.Losses = &placement.Losses{Lapsing: 1, Lapses: lapses}
+			p.Troubles.Crashing = []Crashing{{name, sessions, api.ClusterTime(lately)}}
+		})
+	}
 	return []example{
 		{"a failing worker", 3, troubled(Troubles{Failing: pod("exit status 1")}), "worker-failing"},
 		{"a process that hangs", 3, troubled(Troubles{
@@ -70,6 +76,12 @@ func poolExamples() []example {
 		{"workers have not returned", 3, lost(placement.Losses{
 			Missing: 2, MissingNames: []string{"pod-7", "pod-3"}, MissingSince: lately,
 		}), "workers-missing"},
+		{"one of two workers is replaced", 3, lost(placement.Losses{
+			Missing: 1, MissingNames: []string{"pod-7", "pod-3"}, MissingSince: lately,
+		}), "workers-missing"},
+		{"a paused worker has not crashed", 3, silenced("pod-7", 3), "worker-loses-lease"},
+		{"a paused worker also crashes", 3, silenced("pod-7", 5), "worker-loses-lease worker-crashing"},
+		{"one worker is paused, another crashes", 3, silenced("pod-3", 2), "worker-loses-lease worker-crashing"},
 		{"a dead port", 3, troubled(Troubles{Unreachable: pod("connection refused")}), "worker-unreachable"},
 		{"very many workers that are not ready", 3, troubled(Troubles{
 			NotReady: append(pod("no database"), Worker{}), Partial: true,

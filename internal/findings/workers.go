@@ -146,7 +146,7 @@ func (r *report) workersHeld(p *Pool) *api.Finding {
 }
 
 func (r *report) workersCrashing(p *Pool) *api.Finding {
-	all := p.Troubles.Crashing
+	all := slices.DeleteFunc(slices.Clone(p.Troubles.Crashing), p.onlyLosesLease)
 	if len(all) == 0 {
 		return nil
 	}

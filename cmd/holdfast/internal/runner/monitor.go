@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -20,6 +21,12 @@ const (
 	lookEvery = 5 * time.Second
 	// repeatEvery is for a report, which the cluster forgets unless it is repeated.
 	repeatEvery = placement.UnreachableFor / 3
+)
+
+// Limits that keep a report within [placement.WhyMax].
+const (
+	shownKeyMax    = 40 // bytes
+	shownOthersMax = 2
 )
 
 // monitor finds the processes that hang, and reports them (docs/build/workers.md#a-process-that-hangs). It stops
@@ -41,8 +48,8 @@ type monitor struct {
 }
 
 // add watches a process until remove is called. b is nil without a listener.
-func (m *monitor) add(chain placement.ChainID, first report, b *backend) (remove func()) {
-	s := &subject{chain: chain, first: first, backend: b}
+func (m *monitor) add(chain placement.ChainID, key string, first report, b *backend) (remove func()) {
+	s := &subject{chain: chain, key: key, first: first, backend: b}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.subjects[s] = struct{}{}
@@ -128,12 +135,44 @@ func (m *monitor) report(ctx context.Context, hung []*subject, now time.Time) {
 	if s == nil {
 		s = hung[0]
 	}
-	how := fmt.Sprintf("process %d: %s", s.first.PID, s.hangs)
-	if len(hung) > 1 {
-		how += fmt.Sprintf("; %d chains of this worker hang", len(hung))
-	}
-	if m.tell(ctx, findings.Hangs(s.chain, how)) == nil {
+	if m.tell(ctx, findings.Hangs(s.chain, describeHang(s, hung))) == nil {
 		m.told = s
 		m.toldAt = now
 	}
+}
+
+// describeHang says how the process of s hangs, and names some of the others in hung.
+func describeHang(s *subject, hung []*subject) string {
+	text := fmt.Sprintf("process %d", s.first.PID)
+	if s.key != "" {
+		text += " (key " + shownKey(s.key) + ")"
+	}
+	text += ": " + s.hangs
+	var others []string
+	for _, other := range hung {
+		switch {
+		case other == s:
+		case other.key != "":
+			others = append(others, "key "+shownKey(other.key))
+		default:
+			others = append(others, "chain "+string(other.chain))
+		}
+	}
+	if len(others) > 0 {
+		text += "; also affected: " + strings.Join(others[:min(len(others), shownOthersMax)], ", ")
+	}
+	if more := len(others) - shownOthersMax; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// shownKey returns a key in quotes, short and printable, because any caller may have chosen it.
+func shownKey(key string) string {
+	for end, r := range key {
+		if len(plaintext.Line(key[:end]+string(r))) > shownKeyMax {
+			return plaintext.Quote(key[:end]) + "..."
+		}
+	}
+	return plaintext.Quote(key)
 }

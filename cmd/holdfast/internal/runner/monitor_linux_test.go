@@ -87,12 +87,12 @@ func TestStoppedProcessIsReported(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, `sh -c 'echo $$ >child; exec sleep 600'; true`)
 	w := newWatcher(r)
-	r.call("c", "")
+	r.call("c", "acme")
 	child := r.pid("child")
 	w.wantQuiet(func() {})
 	syscall.Kill(child, syscall.SIGSTOP)
 	w.await("stopped by a signal")
-	if !strings.HasPrefix(w.said, "chain c hangs: process ") {
+	if !strings.HasPrefix(w.said, "chain c hangs: process ") || !strings.Contains(w.said, `(key "acme")`) {
 		t.Errorf("the report is %q", w.said)
 	}
 	syscall.Kill(child, syscall.SIGCONT)
@@ -281,4 +281,14 @@ func (c serialConn) Close() error {
 func serveSerially(server *http.Server, listener net.Listener) {
 	server.SetKeepAlivesEnabled(false)
 	server.Serve(serialListener{listener, make(chan struct{}, 1)})
+}
+
+// A report must name the other chains that hang, and keep their keys short and on one line.
+func TestReportNamesKeys(t *testing.T) {
+	long := "a\n" + strings.Repeat("é", 200)
+	hung := []*subject{{chain: "a"}, {chain: "b", key: long, hangs: "how"}, {chain: "c", key: "acme"}, {chain: "d"}}
+	want := `process 0 (key "a\n` + strings.Repeat("é", 18) + `"...): how; also affected: chain a, key "acme" and 1 more`
+	if got := describeHang(hung[1], hung); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 }

@@ -154,7 +154,7 @@ func (p *process) await(ctx context.Context) (last ending) {
 func (p *process) attend(ctx context.Context, first report) verdict {
 	o := p.tree.Ownership
 	p.log.printf("%s: started with token %d (pid %d)", o.Chain, o.Token, first.PID)
-	defer p.monitor.add(o.Chain, first, p.backend)()
+	defer p.monitor.add(o.Chain, o.Key, first, p.backend)()
 	if p.gate == nil {
 		p.started()
 		p.up()

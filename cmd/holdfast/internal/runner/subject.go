@@ -27,6 +27,7 @@ const checkRequest = "OPTIONS * HTTP/1.1\r\nConnection: close\r\n\r\n"
 // subject is what the monitor remembers of a process.
 type subject struct {
 	chain   placement.ChainID
+	key     string // of a chain on demand, or ""
 	first   report
 	backend *backend // nil without a listener
 

@@ -30,7 +30,7 @@ const (
 	// value is [RelayLost] or [RelayPassed]. Package route removes it.
 	HeaderRelay = "Holdfast-Relay"
 	// HeaderCannotStart is "true" in a worker's answer 421 if the reason is that the service of the chain
-	// cannot start there. Package route then stops waiting, unless another worker takes over soon.
+	// cannot start there. Package route keeps waiting, and names that cause if it waits in vain.
 	HeaderCannotStart = "Holdfast-Cannot-Start"
 	// HeaderActor and HeaderRole are the caller of a forwarded request and the caller's
 	// role. Only the node port accepts them.

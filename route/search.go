@@ -76,9 +76,7 @@ func (s *search) target(ctx context.Context) (Target, error) {
 			}
 			return to, nil
 		}
-		if wait = s.starts.limit(e, wait); wait <= 0 {
-			return Target{}, fmt.Errorf("chain %s: %w", s.chain, ErrCannotStart)
-		}
+		s.starts.failed = s.starts.failed || e.failing
 		s.waited = true
 		timer := time.NewTimer(min(wait, time.Until(s.deadline)))
 		select {

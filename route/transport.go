@@ -214,7 +214,7 @@ func (s *search) reasonToRepeat(node Target, resp *http.Response) error {
 		err := s.d.refusal(s.chain, node, resp)
 		s.misdirected = s.misdirected || err != nil
 		if err != nil && resp.Header[api.HeaderCannotStart] != nil {
-			s.starts.refusedBy(node.Token)
+			s.starts.failed = true
 		}
 		return err
 	case outcome == api.RelayLost && s.expendable():

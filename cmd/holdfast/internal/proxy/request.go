@@ -128,8 +128,10 @@ func explain(err error) (status int, text string) {
 		return http.StatusServiceUnavailable, "too many requests wait for an answer: try again"
 	case errors.Is(err, route.ErrOutcomeUnknown):
 		return http.StatusBadGateway, "the outcome is unknown: the owner did not answer, and may have processed the request"
-	case errors.Is(err, route.ErrCannotStart):
+	case problem.Code == api.CannotStart: // the chain has never worked
 		return http.StatusBadGateway, "the service for this key cannot start: check the key; the workers' logs say why"
+	case errors.Is(err, route.ErrCannotStart):
+		return http.StatusServiceUnavailable, "the service for this key cannot start; the workers' logs say why"
 	case errors.Is(err, route.ErrNoAddress):
 		return http.StatusServiceUnavailable, "the worker that owns this key has no address: start the workers with one"
 	case errors.Is(err, errNotKept):

@@ -13,7 +13,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/worker"
 )
 
-const cannotStart = "502 the service for this key cannot start: check the key; the workers' logs say why\n"
+const (
+	badKey      = "502 the service for this key cannot start: check the key; the workers' logs say why\n"
+	cannotStart = "503 the service for this key cannot start; the workers' logs say why\n"
+)
 
 // failingWhile makes a worker fail at once at each chain, while broken is set.
 func failingWhile(broken *atomic.Bool) func(*worker.Config) {
@@ -40,7 +43,7 @@ func TestBadKey(t *testing.T) {
 			}
 			w.proxy("path:1", proxy.Config{Pool: "p"})
 			for range 3 {
-				w.within(5*time.Second, func() { w.want(w.ask("POST", "/typo", "x"), cannotStart) })
+				w.within(5*time.Second, func() { w.want(w.ask("POST", "/typo", "x"), badKey) })
 			}
 			pool, err := w.admin.Pool(w.Context(), "p")
 			w.must(err)
@@ -53,7 +56,8 @@ func TestBadKey(t *testing.T) {
 	}
 }
 
-// The caller of a fixed chain that cannot start is told so, too. The chain stays, and is no outage of its pool.
+// The caller of a fixed chain that cannot start is told so after its wait. The chain stays, and is no outage
+// of its pool.
 func TestBadSlot(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.pool(api.PoolPut{Slots: new(4)})
@@ -67,7 +71,7 @@ func TestBadSlot(t *testing.T) {
 		})
 		w.proxy("path:1", proxy.Config{Pool: "p"})
 		w.pass(40 * time.Second)
-		w.within(4*time.Second, func() { w.want(w.ask("GET", "/a", ""), cannotStart) })
+		w.want(w.ask("GET", "/a", ""), cannotStart)
 		status, err := w.admin.Status(w.Context())
 		w.must(err)
 		kinds := map[string]bool{}
@@ -80,15 +84,22 @@ func TestBadSlot(t *testing.T) {
 	})
 }
 
-// A request must not use up its wait at an owner that says that its service cannot start.
+// A request waits for an owner that says that its service cannot start. If that is in vain, it learns the cause.
 func TestOwnerCannotStart(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.pool(api.PoolPut{Slots: new(1)})
-		w.worker(func(out http.ResponseWriter, _ *http.Request) {
-			out.Header().Set(api.HeaderCannotStart, "true")
-			out.WriteHeader(http.StatusMisdirectedRequest)
+	for fault, want := range map[time.Duration]string{10 * time.Second: "200 repaired", time.Hour: cannotStart} {
+		inWorld(t, func(w *world) {
+			w.pool(api.PoolPut{Slots: new(1)})
+			repaired := time.Now().Add(fault)
+			w.worker(func(out http.ResponseWriter, _ *http.Request) {
+				if time.Now().After(repaired) {
+					_, _ = out.Write([]byte("repaired"))
+					return
+				}
+				out.Header().Set(api.HeaderCannotStart, "true")
+				out.WriteHeader(http.StatusMisdirectedRequest)
+			})
+			w.proxy("path:1", proxy.Config{Pool: "p"})
+			w.want(w.ask("GET", "/a", ""), want)
 		})
-		w.proxy("path:1", proxy.Config{Pool: "p"})
-		w.within(4*time.Second, func() { w.want(w.ask("GET", "/a", ""), cannotStart) })
-	})
+	}
 }

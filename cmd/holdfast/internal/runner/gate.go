@@ -24,7 +24,7 @@ type gate struct {
 	holder.Ownership
 	idle   time.Duration // after which the chain is stopped; 0 = never
 	wanted chan struct{} // size 1: a request has come
-	failed atomic.Bool   // its process cannot start, and none is being tried now
+	failed atomic.Bool   // the chain is given back because its process cannot start
 
 	mu      sync.Mutex
 	backend *backend      // nil while no process listens
@@ -104,7 +104,7 @@ func (g *gate) await(ctx context.Context) *backend {
 		shut := g.shut
 		changed := g.changed
 		g.mu.Unlock()
-		if shut || g.failed.Load() || closed(g.Yield) || ctx.Err() != nil {
+		if shut || closed(g.Yield) || ctx.Err() != nil {
 			return nil
 		}
 		if b != nil && b.listens() {

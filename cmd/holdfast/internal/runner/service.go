@@ -92,13 +92,13 @@ type backoff struct {
 	next           time.Duration // when the next process may start
 	used           time.Time     // by a request; only set once the chain has been given back
 	worked         bool          // a process has, in the present ownership
-	unstarted      bool          // it was given back after a process that never came up
+	workedBefore   bool          // one has, in an earlier ownership
 }
 
 // record counts an end, and returns the pause that follows it.
 func (b *backoff) record(now, ran time.Duration, success bool) time.Duration {
 	if ran >= forgetAfter || (success && ran >= steadyAfter) {
-		*b = backoff{worked: b.worked}
+		*b = backoff{worked: b.worked, workedBefore: b.workedBefore}
 	}
 	if b.failures++; success {
 		b.failures = 0
@@ -151,14 +151,13 @@ func (s *service) own(ctx context.Context, o holder.Ownership) (err error) {
 		g = s.front.add(o, b.used)
 		defer s.front.remove(g)
 	}
+	b.workedBefore = b.workedBefore || b.worked
 	b.worked = false
 	defer func() { err = withWorked(o, err, b.worked) }()
 	s.unproven.Add(1)
 	proven := sync.OnceFunc(func() { s.unproven.Add(-1) })
 	defer proven()
-	g.setFailed(b.unstarted) // callers need not wait for the end of the pause
 	for s.awaitTurn(ctx, o, g, b.next) {
-		g.setFailed(false)
 		began := s.now()
 		last := s.once(ctx, o, g, proven)
 		b.worked = b.worked || last.worked
@@ -222,9 +221,14 @@ func (s *service) afterEnd(o holder.Ownership, g *gate, b *backoff, last ending,
 	} else {
 		s.log.printf("%s: %s; giving it back after %d failures", o.Chain, last.Status, b.failures)
 	}
-	b.unstarted = !last.worked
+	if o.Key != "" && !b.worked && !b.workedBefore {
+		// The leader spaces out the attempts at one chain. A pause here would also hold up the key's next chain.
+		b.next = s.now()
+	}
 	s.remember(o.Chain, *b)
-	g.setFailed(b.unstarted)
+	if g != nil && !last.worked {
+		g.failed.Store(true)
+	}
 	return gaveUp{last.Status, b.failures}
 }
 

@@ -26,17 +26,6 @@ func withWorked(o holder.Ownership, err error, worked bool) error {
 	return err
 }
 
-// setFailed says whether requests are refused because the process cannot start. g is nil without a listener.
-func (g *gate) setFailed(failed bool) {
-	if g == nil {
-		return
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.failed.Store(failed)
-	g.change(nil, false) // no process runs; this wakes the requests that wait
-}
-
 // refuse answers a request that no process has got. g is nil if the chain has no gate. The answer has nothing of
 // the program's output or status, which are for operators.
 func refuse(g *gate, w http.ResponseWriter, r *http.Request) {

@@ -28,3 +28,16 @@ func TestCannotStart(t *testing.T) {
 		}
 	}
 }
+
+// A pause outlasts an ownership only if the chain has worked. Otherwise each repeated typo would take longer.
+func TestPauseNeedsWork(t *testing.T) {
+	r := newFrontRig(t, "exit 1")
+	for _, worked := range []bool{false, true} {
+		r.remember("ann", backoff{ends: 20, failures: 20, next: r.now(), worked: worked})
+		c, _ := r.open("ann", "key")
+		<-c.done
+		if pauses := r.recall("ann").next > r.now(); pauses != worked {
+			t.Errorf("worked: %v, but pauses: %v", worked, pauses)
+		}
+	}
+}

@@ -95,6 +95,7 @@ linters:
             - github.com/holdfast-cluster/holdfast/internal/sys/resolve
             - github.com/holdfast-cluster/holdfast/internal/sys/sendonce
             - github.com/holdfast-cluster/holdfast/internal/sys/sleep
+            - github.com/holdfast-cluster/holdfast/internal/sys/trust
             - github.com/holdfast-cluster/holdfast/internal/text/textfile
             - github.com/holdfast-cluster/holdfast/internal/text/units
             - github.com/holdfast-cluster/holdfast/placement
@@ -111,6 +112,7 @@ linters:
             - github.com/holdfast-cluster/holdfast/internal/sys/awake
             - github.com/holdfast-cluster/holdfast/internal/keeper
             - github.com/holdfast-cluster/holdfast/internal/sys/resolve
+            - github.com/holdfast-cluster/holdfast/internal/sys/trust
             - github.com/holdfast-cluster/holdfast/internal/text/textfile
             - github.com/holdfast-cluster/holdfast/placement
         api: # it sees the node through interfaces

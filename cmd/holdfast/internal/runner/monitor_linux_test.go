@@ -123,7 +123,7 @@ func TestSerialServer(t *testing.T) {
 	r.expect(r.send("c", "/", ""), "200 c")
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
-	go r.client.Do(r.request("c", "/slow", "").WithContext(ctx)) //nolint:bodyclose // it gets no answer
+	go r.client.Do(r.request("c", "/slow", "").WithContext(ctx))
 	r.read("slow")
 	w.wantQuiet(func() { r.giveUp(g, "/") })
 	leave()

@@ -93,6 +93,10 @@ func (s NullString) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON reads a string, or null as "".
 func (s *NullString) UnmarshalJSON(data []byte) error {
+	if string(data) == "null" { // most values are, and a decoder for each is expensive
+		*s = ""
+		return nil
+	}
 	var p *string
 	if err := json.Unmarshal(data, &p); err != nil {
 		return fmt.Errorf("%.40s is not a string", data)

@@ -38,6 +38,7 @@ type workload struct {
 
 	mu         sync.Mutex
 	last       map[string]lincheck.Answer // by chain
+	joined     int64                      // answers to joined writes
 	violations []string                   // errors that a single answer shows
 }
 
@@ -427,12 +428,16 @@ func (u *user) recordError(op *lincheck.Op, code api.Code) {
 
 // library sends an operation through package client, which retries it.
 func (u *user) library(r *request) {
-	op := &r.op
 	nodes := u.rng.Perm(u.m.count)
 	for i := range nodes {
 		nodes[i]++
 	}
-	c := u.m.retrying(5*time.Second, nodes...)
+	u.through(u.m.retrying(5*time.Second, nodes...), r)
+}
+
+// through sends an operation through a client, and records its answer.
+func (u *user) through(c *client.Client, r *request) {
+	op := &r.op
 	op.Sent, op.Node = 2, "any" // at least one
 	var at client.Meta
 	opts := []client.CallOption{client.Within(leaderWait), client.WithMeta(&at)}

@@ -31,8 +31,9 @@ const linearClients = 10
 
 // TestLinear: ten clients write, compare-and-set, delete and read a few chains through all
 // nodes, at every consistency level and with retries, while nodes are killed, suspended or
-// cut off. No answer may contradict docs/internals/rules.md#s20 or #s21. At the end, all nodes have
-// the same state and all acknowledged content.
+// cut off. Eight more share a Go client, which must join some of their writes. No answer may
+// contradict docs/internals/rules.md#s20 or #s21. At the end, all nodes have the same state and all
+// acknowledged content.
 //
 // `make linear` sets these variables: HOLDFAST_LINEAR is the duration of a run, and
 // HOLDFAST_LINEAR_RUNS, _NEMESIS, _NODES and _SEED are the number of runs, the kinds of
@@ -66,7 +67,8 @@ func TestLinear(t *testing.T) {
 			if kind == "netns" && why != "" {
 				t.Skipf("no partitions: %s", why)
 			}
-			fmt.Fprintln(t.Output(), "| run | nemesis | nodes | seed | put/delete/content/linearizable/leader/stale | ok/refused/failed/unknown | faults | porcupine |")
+			fmt.Fprintln(t.Output(), "| run | nemesis | nodes | seed | put/delete/content/linearizable/leader/stale "+
+				"| ok/refused/failed/unknown | joined | faults | porcupine |")
 			for run := range runs {
 				linear{kind: kind, nodes: nodes[run%len(nodes)], seed: seed + uint64(run), span: span, netns: why == ""}.run(t, run+1)
 			}
@@ -125,6 +127,12 @@ func (l linear) run(t *testing.T, number int) {
 			u := &user{workload: w, id: i, rng: rng(uint64(i))}
 			all.Go(func() { u.run(ctx) })
 		}
+		var joiners []*user
+		for i := range linearJoiners {
+			id := linearClients + 1 + i
+			joiners = append(joiners, &user{workload: w, id: id, rng: rng(uint64(id))})
+		}
+		all.Go(func() { w.joined = w.join(ctx, joiners) })
 		watching, stop := context.WithCancel(t.Context())
 		defer stop()
 		sees, states := w.watch(watching), w.compare(watching)
@@ -145,8 +153,11 @@ func (l linear) check(t *testing.T, w *workload, n *nemesis, number int) {
 	ops := w.history.Ops()
 	v := lincheck.Check(ops, lincheck.Options{Undisturbed: l.kind == "none" || l.kind == "kill", Timeout: time.Minute})
 	kinds, outcomes := lincheck.Counts(ops)
-	fmt.Fprintf(t.Output(), "| %d | %s | %d | %d | %s | %s | %v | %s, %d in %v |\n", number, l.kind, l.nodes, l.seed, kinds, outcomes, n,
-		v.Porcupine, v.Ordered, v.Took.Round(time.Millisecond))
+	fmt.Fprintf(t.Output(), "| %d | %s | %d | %d | %s | %s | %d | %v | %s, %d in %v |\n", number, l.kind, l.nodes,
+		l.seed, kinds, outcomes, w.joined, n, v.Porcupine, v.Ordered, v.Took.Round(time.Millisecond))
+	if w.joined == 0 {
+		t.Error("no write was joined with others")
+	}
 	for _, text := range w.violations[:min(5, len(w.violations))] {
 		t.Error(text)
 	}

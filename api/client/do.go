@@ -38,10 +38,18 @@ func (c *Client) do(ctx context.Context, k *call, out any) error {
 		k.header.Set(api.HeaderIdempotencyKey, NewKey())
 	}
 	forwarded := false
+	join := c.mayJoin(ctx, k)
+	send := func(ctx context.Context, at int) (*http.Response, error) {
+		if !join {
+			return c.sendBytes(ctx, at, k, body)
+		}
+		join = false // a retry goes alone, in case joining was the cause
+		return c.joiners[at].send(ctx, k, body)
+	}
 	try := func(ctx context.Context, at int) error {
 		ctx, cancel := context.WithTimeoutCause(ctx, k.timeout, &silence{c.addrs[at].Host, k.timeout})
 		defer cancel()
-		resp, err := c.send(ctx, at, k, bytes.NewReader(body), int64(len(body)))
+		resp, err := send(ctx, at)
 		if err != nil {
 			return err
 		}
@@ -172,10 +180,27 @@ func (c *Client) send(ctx context.Context, at int, k *call, body io.Reader, size
 	if k.body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
+	c.authorize(req)
+	resp, err := c.http.Do(req)
+	return c.received(ctx, at, k, resp, err)
+}
+
+// sendBytes is send for a body in memory.
+func (c *Client) sendBytes(ctx context.Context, at int, k *call, body []byte) (*http.Response, error) {
+	return c.send(ctx, at, k, bytes.NewReader(body), int64(len(body)))
+}
+
+// authorize adds the token to a request.
+func (c *Client) authorize(req *http.Request) {
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
-	resp, err := c.http.Do(req)
+}
+
+// received records the outcome of a request, and returns it as send does.
+func (c *Client) received(
+	ctx context.Context, at int, k *call, resp *http.Response, err error,
+) (*http.Response, error) {
 	if err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause

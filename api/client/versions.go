@@ -14,7 +14,8 @@ func KeepReplaced() CallOption { return func(c *call) { c.query.Set("keep", "tru
 // PurgeChain deletes a chain for good, with all its kept versions. The chain may be deleted already.
 // The reason is required.
 func (c *Client) PurgeChain(ctx context.Context, id, reason string, opts ...CallOption) (*api.Done, error) {
-	return get[api.Done](ctx, c, newCall(http.MethodDelete, chainPath(id), opts).with(api.ChainRemoval{Purge: true, Reason: api.NullString(reason)}))
+	removal := api.ChainRemoval{Purge: true, Reason: api.NullString(reason)}
+	return get[api.Done](ctx, c, newChainWrite(http.MethodDelete, id, opts).with(removal))
 }
 
 // DeletedChains returns one page of the chains whose deletion can be undone, sorted by id. Of p it

@@ -122,7 +122,7 @@ func (c *committer) exchange(ctx context.Context, body api.ContentCommit) (*exch
 	return x, nil
 }
 
-// buffer is an http.ResponseWriter that keeps the answer of the leader.
+// buffer is an http.ResponseWriter that keeps the answer.
 type buffer struct {
 	header http.Header
 	status int // 0: no answer

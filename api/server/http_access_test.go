@@ -117,6 +117,7 @@ func TestRoles(t *testing.T) {
 		"PUT /v1/chains/{id}":                   api.RoleOperate,
 		"DELETE /v1/chains/{id}":                api.RoleOperate,
 		"POST /v1/chains:batch":                 api.RoleOperate,
+		"POST /v1/chains:writes":                api.RoleOperate,
 		"POST /v1/chains:supply":                api.RoleOperate,
 		"POST /v1/chains:adopt":                 api.RoleOperate,
 		"PUT /v1/chains/{id}/content":           api.RoleOperate,

@@ -76,7 +76,7 @@ func (b *decodedBudget) release(n int64) {
 // decodedBudget returns the budget of a request. The node's own program has one for itself, so that its
 // reports and leases never wait for a client's batch.
 func (x *exchange) decodedBudget() *decodedBudget {
-	if x.route.kind == local && x.route.path != syncPath {
+	if x.route.kind == local && x.route.path != syncPath && x.route.path != writesPath {
 		return &x.server.decodedOwn
 	}
 	return &x.server.decoded

@@ -187,7 +187,8 @@ func (s *Server) open(w *outcomeWriter, r *http.Request, rt *route) (*exchange, 
 	if p != nil || rt.kind != write && rt.body == nil {
 		return x, p
 	}
-	if p = x.readBody(w); p == nil && rt.path != syncPath { // a sync is never remembered
+	p = x.readBody(w)
+	if p == nil && rt.path != syncPath && rt.path != writesPath { // these requests are never remembered
 		p = x.readKey()
 	}
 	return x, p

@@ -132,6 +132,8 @@ func (x *exchange) acquire() *api.Problem {
 	switch {
 	case x.route.path == "/livez", x.route.path == "/readyz", x.route.path == ownsPath, x.route.path == stepsPath:
 		return nil
+	case x.r.Context().Value(countedKey{}) != nil:
+		return nil
 	case open:
 		x.slot = l.pages
 	case x.route.path == syncPath:

@@ -19,7 +19,7 @@ type routeDoc struct {
 	needsBody bool   // although the body has no required field
 	upload    bool   // the body is bytes
 	media     string // of the answer of a plain route
-	answer    any    // a value of the type of the JSON answer
+	answer    any    // a value of the type of the JSON answer, or of each of its lines
 	statuses  []int  // of success; nil: 200
 	problems  []int  // statuses of errors that are special to the route
 	takes     []openapi.Value
@@ -106,7 +106,7 @@ func (r *route) operation() openapi.Operation {
 		op.Statuses = []int{http.StatusOK}
 	}
 	if r.doc.answer != nil {
-		op.Answer = openapi.Body{Media: openapi.JSON, Type: reflect.TypeOf(r.doc.answer)}
+		op.Answer = openapi.Body{Media: cmp.Or(r.doc.media, openapi.JSON), Type: reflect.TypeOf(r.doc.answer)}
 	}
 	switch {
 	case r.doc.upload:

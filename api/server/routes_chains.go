@@ -92,6 +92,7 @@ func (s *Server) addChainRoutes() {
 	s.addVersionRoutes()
 	s.addOwnerRoutes()
 	s.addGrantRoute()
+	s.addWritesRoute()
 	handle(s, route{
 		method: http.MethodPost, path: "/v1/chains:batch", id: "batch-chains", summary: "Create or replace many chains, item by item",
 		kind: write, body: api.BatchPut{}, bodyMax: api.BatchBodyBytesMax, doc: batchDoc(),

@@ -24,12 +24,21 @@ import (
 // write stores a value under a key, and returns when it is committed.
 type write func(ctx context.Context, key, value string) error
 
-// BenchmarkWrite lets goroutines write through one client that they share, to the leader of three
-// servers. Holdfast and etcd take turns, so that both meet the same machine.
+// connect returns the write of a new client, which is closed when the benchmark ends.
+type connect func(b *testing.B) write
+
+// BenchmarkWrite lets goroutines write to the leader of three servers: through one client that they share,
+// and through a client each. Holdfast and etcd take turns, so that both meet the same machine.
 func BenchmarkWrite(b *testing.B) {
-	ours, theirs := startHoldfast(b), startEtcd(b)
-	for _, goroutines := range []int{1, 64, 256} {
-		b.Run(fmt.Sprintf("goroutines=%d", goroutines), func(b *testing.B) {
+	toOurs, toTheirs := startHoldfast(b), startEtcd(b)
+	for _, c := range []struct{ goroutines, clients int }{{1, 1}, {64, 1}, {256, 1}, {64, 64}, {256, 256}} {
+		goroutines := c.goroutines
+		b.Run(fmt.Sprintf("goroutines=%d/clients=%d", goroutines, c.clients), func(b *testing.B) {
+			var ours, theirs []write
+			for range c.clients {
+				ours = append(ours, toOurs(b))
+				theirs = append(theirs, toTheirs(b))
+			}
 			rate(b, ours, goroutines) // creates the keys, and opens the connections
 			rate(b, theirs, goroutines)
 			var ourSum, theirSum float64
@@ -46,11 +55,12 @@ func BenchmarkWrite(b *testing.B) {
 }
 
 // rate writes for a second, and returns the writes per second. Each goroutine has eight keys.
-func rate(b *testing.B, put write, goroutines int) float64 {
+func rate(b *testing.B, clients []write, goroutines int) float64 {
 	var count atomic.Int64
 	var all sync.WaitGroup
 	began := time.Now()
 	for i := range goroutines {
+		put := clients[i%len(clients)]
 		all.Go(func() {
 			for n := 0; time.Since(began) < time.Second; n++ {
 				if err := put(b.Context(), fmt.Sprintf("k%d-%d", i, n%8), strconv.FormatInt(time.Now().UnixNano(), 10)); err != nil {
@@ -65,21 +75,22 @@ func rate(b *testing.B, put write, goroutines int) float64 {
 	return float64(count.Load()) / time.Since(began).Seconds()
 }
 
-func startHoldfast(b *testing.B) write {
+func startHoldfast(b *testing.B) connect {
 	peers, apis := addresses(b)
 	ids := []string{"n1", "n2", "n3"}
 	for i, id := range ids {
 		start(b, os.Getenv("HOLDFAST_BIN"), "agent", "--node-id", id, "--data-dir", b.TempDir(),
 			"--listen", peers[i], "--http", apis[i], "--bootstrap-expect", "3", "--join", strings.Join(peers, ","))
 	}
-	connect := func(addrs ...string) *client.Client {
+	open := func(b *testing.B, addrs ...string) *client.Client {
 		c, err := client.New(addrs)
 		if err != nil {
 			b.Fatal(err)
 		}
+		b.Cleanup(c.Close)
 		return c
 	}
-	anyNode := connect(apis...)
+	anyNode := open(b, apis...)
 	if _, err := anyNode.Freeze(b.Context(), 0, "only writes are measured"); err != nil {
 		b.Fatal(err)
 	}
@@ -87,14 +98,16 @@ func startHoldfast(b *testing.B) write {
 	if err != nil || status.Leader == nil {
 		b.Fatalf("no leader: %v", err)
 	}
-	leader := connect(apis[slices.Index(ids, status.Leader.Node)])
-	return func(ctx context.Context, key, value string) error {
-		_, err := leader.PutChain(ctx, key, api.Spec{Desired: new(1), Labels: map[string]string{"n": value}})
-		return err
+	return func(b *testing.B) write {
+		leader := open(b, apis[slices.Index(ids, status.Leader.Node)])
+		return func(ctx context.Context, key, value string) error {
+			_, err := leader.PutChain(ctx, key, api.Spec{Desired: new(1), Labels: map[string]string{"n": value}})
+			return err
+		}
 	}
 }
 
-func startEtcd(b *testing.B) write {
+func startEtcd(b *testing.B) connect {
 	peers, apis := addresses(b)
 	members := fmt.Sprintf("e0=http://%s,e1=http://%s,e2=http://%s", peers[0], peers[1], peers[2])
 	for i := range peers {
@@ -105,17 +118,24 @@ func startEtcd(b *testing.B) write {
 	}
 	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 	defer cancel()
-	for _, address := range apis {
+	open := func(b *testing.B, address string) *etcd.Client {
 		c, err := etcd.New(etcd.Config{Endpoints: []string{address}})
 		if err != nil {
 			b.Fatal(err)
 		}
 		b.Cleanup(func() { c.Close() })
-		status, err := c.Status(ctx, address) // a member answers once the cluster has a leader
+		return c
+	}
+	for _, address := range apis {
+		status, err := open(b, address).Status(ctx, address) // a member answers once the cluster has a leader
 		if err != nil {
 			b.Fatal(err)
 		}
-		if status.Leader == status.Header.MemberId {
+		if status.Leader != status.Header.MemberId {
+			continue
+		}
+		return func(b *testing.B) write {
+			c := open(b, address)
 			return func(ctx context.Context, key, value string) error {
 				_, err := c.Put(ctx, key, value)
 				return err

@@ -16,6 +16,10 @@ const (
 	Wait          = 10 * time.Minute // of ?timeout= and ?wait=
 )
 
+// JoinedBytes limits a write that the Go client joins with others, and each text but the body of any joined write.
+// As many as a request may carry stay well below the limit of its body.
+const JoinedBytes = 4 << 10
+
 // Limits of workers at one server.
 const (
 	Workers        = 50_000 // connections, in addition to those of the port

@@ -177,6 +177,8 @@ func (c *Checker) checkAnswerBody(declared *response, x *exchange) error {
 		return fmt.Errorf("the answer's Content-Type %q is not declared", kind)
 	case m.Events != nil:
 		return c.checkEvents(m.Events, body)
+	case kind == "application/x-ndjson":
+		return c.checkLines(m.Schema, body)
 	case isJSON(kind) && whole && x.request.Method != http.MethodHead:
 		return c.checkJSON("the answer", m.Schema, body)
 	}
@@ -184,6 +186,19 @@ func (c *Checker) checkAnswerBody(declared *response, x *exchange) error {
 }
 
 func isJSON(contentType string) bool { return strings.Contains(contentType, "json") }
+
+// checkLines checks the complete lines of a stream, each of which has the schema.
+func (c *Checker) checkLines(schema json.RawMessage, stream []byte) error {
+	for line := range bytes.Lines(stream) {
+		if !bytes.HasSuffix(line, []byte("\n")) {
+			break
+		}
+		if err := c.checkJSON("a line of the answer", schema, line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // checkEvents checks the complete events of a stream.
 func (c *Checker) checkEvents(schemas map[string]json.RawMessage, stream []byte) error {

@@ -79,6 +79,8 @@ func scalar(t reflect.Type) (schema object, null bool) {
 		return object{"type": "string", "description": "A duration such as 1m30s."}, false
 	case reflect.TypeFor[json.Number]():
 		return object{"type": "number"}, false
+	case reflect.TypeFor[json.RawMessage]():
+		return object{"type": "object"}, true
 	case reflect.TypeFor[api.NullString]():
 		return object{"type": "string"}, true
 	case reflect.TypeFor[api.Names]():

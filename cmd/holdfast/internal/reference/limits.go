@@ -109,6 +109,8 @@ func bodyLimits() []Limit {
 		{"files in `chains:supply`", count(api.SupplyContentsMax), tooLarge},
 		{"a file in `chains:supply`", units.FormatSize(api.SupplyBytesMax), tooLarge},
 		{"chains in a batch", count(api.BatchChainsMax), invalid},
+		{"writes in `chains:writes`", count(api.ChainWritesMax), invalid},
+		{"a text of such a write, except its body", count(limits.JoinedBytes) + " bytes", invalid + " for that write"},
 		{"entries of a list or object, except in reports and a worker's request", count(limits.JSONEntries), invalid},
 		{"levels of nesting", count(limits.JSONDepth), invalid},
 		{"reason", limitBytes(api.ReasonBytesMax), invalid},

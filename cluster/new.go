@@ -71,7 +71,11 @@ func (n *Node) newPort() (err error) {
 	})
 	if err == nil {
 		n.caller, n.echoes, n.batches = transport.NewCaller(n.port), transport.NewCaller(n.port), transport.NewCaller(n.port)
-		n.https, n.pulls = n.port.NodeTransport(transport.KindHTTP, n.instanceOf), n.port.NodeTransport(transport.KindPull, n.instanceOf)
+		n.pulls = n.port.NodeTransport(transport.KindPull, n.instanceOf)
+		n.https = &termTransport{
+			NodeTransport: n.port.NodeTransport(transport.KindHTTP, n.instanceOf),
+			consensus:     func() *consensus.Runtime { return n.consensus }, // it is created later
+		}
 	}
 	return err
 }

@@ -47,7 +47,7 @@ type Node struct {
 	echoes    *transport.Caller // for its measurements of links
 	batches   *transport.Caller // for the requests of workers
 	backlog   atomic.Pointer[heardBacklog]
-	https     *transport.NodeTransport
+	https     *termTransport
 	pulls     *transport.NodeTransport
 	consensus *consensus.Runtime
 	member    *membership.Member

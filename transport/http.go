@@ -14,7 +14,7 @@ import (
 const (
 	httpIdlePerHost    = 256 // one per concurrent forwarded request
 	httpIdle           = 512
-	httpIdleTimeout    = 90 * time.Second
+	httpIdleTimeout    = callerIdle // short, because a firewall may drop an idle stream without a reset
 	httpHeaderBytesMax = 64 << 10
 )
 

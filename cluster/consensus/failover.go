@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/transport"
 )
 
 // Times for replacing a leader early.
@@ -43,7 +44,7 @@ func (r *Runtime) LeaderDisconnected() bool { return r.server.Load().disconnecte
 
 // disconnectedLeader returns the leader of this follower if no stream from it is open, or else "".
 func (s *server) disconnectedLeader() raft.ServerID {
-	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && s.streams.from(leader) == 0 {
+	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && !s.streams.connected(leader) {
 		return leader
 	}
 	return ""
@@ -58,6 +59,7 @@ func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerI
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.heartbeat)
 	defer cancel()
+	r.caller.Store(transport.NewCaller(r.cfg.Port)) // a voter must not be left out because a kept stream is dead
 	for gone := false; lost() && ctx.Err() == nil; wait.Sleep(ctx, deadCheckEvery) {
 		gone = gone || r.cfg.Port.Gone(ctx, r.Target(string(leader))) // it may restart meanwhile
 		if gone && r.succeeds(ctx, s, leader) && !r.holdsBack(s, term+1) && lost() {

@@ -187,5 +187,6 @@ func (r *Runtime) askVoter(ctx context.Context, s raft.Server, request rpc.Heart
 	if string(s.ID) == r.Instance() {
 		return r.AnswerHeartbeat(ctx, transport.Identity{}, request)
 	}
-	return rpc.CallTargetOften[rpc.HeartbeatAnswer](ctx, r.caller, r.Target(string(s.ID)), rpc.MethodHeartbeat, request)
+	to := r.Target(string(s.ID))
+	return rpc.CallTargetOften[rpc.HeartbeatAnswer](ctx, r.caller.Load(), to, rpc.MethodHeartbeat, request)
 }

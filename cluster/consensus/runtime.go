@@ -80,7 +80,7 @@ type Runtime struct {
 	cfg     Config
 	log     hclog.Logger
 	machine *machine
-	caller  *transport.Caller // asks the voters about their heartbeat
+	caller  atomic.Pointer[transport.Caller] // asks the voters about their heartbeat
 
 	storage  atomic.Pointer[storage] // nil before Open
 	server   atomic.Pointer[server]  // nil before Open; replaced only by the goroutine of Run
@@ -118,12 +118,14 @@ func New(cfg Config) *Runtime {
 	m := newMachine(cfg.Metrics.ApplySeconds, cfg.OnApply)
 	m.sync = cfg.SyncEntries
 	m.fsm.Follow(cfg.OnEntry)
-	return &Runtime{
-		cfg: cfg, log: cfg.Logger, machine: m, caller: transport.NewCaller(cfg.Port), locator: newLocator(),
+	r := &Runtime{
+		cfg: cfg, log: cfg.Logger, machine: m, locator: newLocator(),
 		admitted: newAdmission(), diverged: make(chan error, 1),
 		restores: make(chan restoreRequest), changes: make(chan heartbeatChange), ended: make(chan struct{}), restoring: make(chan struct{}, 1),
 		lag: lag{tuning.RecentMax{Window: tuning.Brief}, tuning.RecentMax{Window: tuning.Fresh}},
 	}
+	r.caller.Store(transport.NewCaller(cfg.Port))
+	return r
 }
 
 // Open opens raft's storage and starts raft. Until the node is a member, raft is idle: it

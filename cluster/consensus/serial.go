@@ -35,6 +35,10 @@ type serialTransport struct {
 	behind     catchup.Tracker
 	received   atomic.Int64                           // bytes of the snapshot that is being installed
 	holdsBack  atomic.Pointer[func(term uint64) bool] // nil until raft is created
+	// generations is that of the streams below.
+	generations *generations
+	// yielded is the last term that this leader has given up. It sends nothing more in that term.
+	yielded atomic.Uint64
 	// agreed returns the heartbeat of the followers, or 0.
 	agreed func() time.Duration
 	// diverged checks entries before raft gets them; if it returns true, they are
@@ -66,6 +70,7 @@ const idleStreams = 3
 
 func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *serialTransport {
 	t := &serialTransport{NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), own: heartbeat}
+	t.generations = new(generations)
 	t.agreed = func() time.Duration { return 0 }
 	t.diverged = func(*raft.AppendEntriesRequest) bool { return false }
 	t.committed, t.stalled = func(uint64) {}, func() {}
@@ -83,6 +88,10 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 // after the next successful heartbeat: raft backs off after each failure and would leave
 // a server that is back without entries for up to 10 s.
 func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if yielded := t.yielded.Load(); yielded != 0 && yielded == args.Term {
+		return errYielded
+	}
+	t.generations.enter(id, args.Term)                    // a server without a vote has had no part in the election
 	if args.PrevLogEntry == 0 && len(args.Entries) == 0 { // a heartbeat
 		return t.sendHeartbeat(id, to, args, resp)
 	}

@@ -37,7 +37,7 @@ type server struct {
 func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	streams := &raftStreams{
 		Listener: r.cfg.Port.Accept(transport.KindRaft), port: r.cfg.Port, admitted: &r.admitted,
-		closed: make(chan struct{}), onDisconnect: r.disconnects.Notify, open: map[string]int{},
+		closed: make(chan struct{}), onDisconnect: r.disconnects.Notify, open: map[string]*accepted{},
 	}
 	s := &server{heartbeat: heartbeat, streams: streams, pending: make(chan struct{}, 1)}
 	s.trans = newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -45,6 +45,7 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
 	s.trans.sending = r.logTransfer
+	s.trans.generations = &streams.generations
 	s.trans.silent = streams.transfers.expire
 	s.trans.agreed = func() time.Duration { return r.View().Heartbeat.Timeout }
 	disk.log.SetWriteLimit(logstore.WriteLimit(heartbeat))

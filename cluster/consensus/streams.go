@@ -38,10 +38,11 @@ type raftStreams struct {
 	once         sync.Once
 
 	mu   sync.Mutex
-	open map[string]int // open accepted streams, by instance
+	open map[string]*accepted // by instance
 
-	transfers transfers
-	bulk      atomic.Uint64 // see [Runtime.BulkReceived]
+	generations generations
+	transfers   transfers
+	bulk        atomic.Uint64 // see [Runtime.BulkReceived]
 }
 
 // Close makes Accept and Dial fail, also calls in progress.
@@ -71,46 +72,84 @@ func (s *raftStreams) Accept() (net.Conn, error) {
 	}
 }
 
+// accepted is the open streams that one server has dialed.
+type accepted struct {
+	streams map[*countedStream]bool
+	lost    time.Time // when the last request arrived on a stream that has ended since
+}
+
+// abandonedAfter is how much longer a stream must have been idle than one that has ended, to count as
+// ended too. If a firewall has dropped it, its end never arrives.
+const abandonedAfter = time.Second
+
+// connected reports whether a stream is open that the server may still be using.
+func (a *accepted) connected() bool {
+	for c := range a.streams {
+		if a.lost.Sub(c.lastRead()) < abandonedAfter {
+			return true
+		}
+	}
+	return false
+}
+
 // counted counts an accepted stream until it is closed.
 func (s *raftStreams) counted(conn net.Conn, instance string) net.Conn {
+	c := &countedStream{Conn: conn, bulk: &s.bulk, opened: time.Now()}
+	c.ended = sync.OnceFunc(func() { s.ended(instance, c) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open[instance]++
-	return &countedStream{Conn: conn, bulk: &s.bulk, ended: sync.OnceFunc(func() { s.ended(instance) })}
+	if s.open[instance] == nil {
+		s.open[instance] = &accepted{streams: map[*countedStream]bool{}}
+	}
+	s.open[instance].streams[c] = true
+	return c
 }
 
 // ended records the end of an accepted stream.
-func (s *raftStreams) ended(instance string) {
+func (s *raftStreams) ended(instance string, c *countedStream) {
 	s.mu.Lock()
-	s.open[instance]--
-	last := s.open[instance] == 0
-	if last {
+	from := s.open[instance]
+	delete(from.streams, c)
+	if read := c.lastRead(); read.After(from.lost) {
+		from.lost = read
+	}
+	if len(from.streams) == 0 {
 		delete(s.open, instance)
 	}
+	connected := from.connected()
 	s.mu.Unlock()
-	if last {
+	if !connected {
 		s.onDisconnect()
 	}
 }
 
-// from returns the number of open streams that a server has opened.
-func (s *raftStreams) from(id raft.ServerID) int {
+// connected reports whether a server has opened a stream that it may still be using.
+func (s *raftStreams) connected(id raft.ServerID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.open[string(id)]
+	from := s.open[string(id)]
+	return from != nil && from.connected()
 }
 
 // countedStream is an accepted stream. raft closes it as soon as reading fails.
 type countedStream struct {
 	net.Conn
-	ended func()
-	bulk  *atomic.Uint64
-	read  atomic.Int64 // bytes of the current request
+	ended  func()
+	bulk   *atomic.Uint64
+	read   atomic.Int64 // bytes of the current request
+	opened time.Time
+	readAt atomic.Int64 // nanoseconds after opened
 }
+
+// lastRead returns when data last arrived, or when the stream was opened.
+func (c *countedStream) lastRead() time.Time { return c.opened.Add(time.Duration(c.readAt.Load())) }
 
 // Read implements net.Conn.
 func (c *countedStream) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
+	if n > 0 {
+		c.readAt.Store(int64(time.Since(c.opened)))
+	}
 	if c.read.Add(int64(n)) >= pieceBytes {
 		c.bulk.Add(uint64(n))
 	}
@@ -154,6 +193,19 @@ func (t targets) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 
 // Dial opens a stream to a server that [targets] has named.
 func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	instance, address, _ := strings.Cut(string(target), "@")
+	to := transport.Target{Instance: instance, Address: address}
+	stream := &pacedStream{
+		instance: instance, transfers: &s.transfers, generations: &s.generations,
+		dial: func() (net.Conn, error) { return s.dial(to, timeout) },
+	}
+	if err := stream.connect(); err != nil {
+		return nil, err
+	}
+	return stream, nil
+}
+
+func (s *raftStreams) dial(to transport.Target, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	go func() { // raft stops only when its dials have ended
@@ -163,11 +215,10 @@ func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 		case <-ctx.Done():
 		}
 	}()
-	instance, address, _ := strings.Cut(string(target), "@")
-	conn, err := s.port.DialTarget(ctx, transport.KindRaft, transport.Target{Instance: instance, Address: address})
+	conn, err := s.port.DialTarget(ctx, transport.KindRaft, to)
 	if err != nil {
 		if ctx.Err() != nil {
-			s.transfers.expire(instance)
+			s.transfers.expire(to.Instance)
 		}
 		return nil, dialError{err}
 	}
@@ -176,6 +227,6 @@ func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 		conn.Close()
 		return nil, net.ErrClosed
 	default:
-		return &pacedStream{Conn: conn, instance: instance, transfers: &s.transfers}, nil
+		return conn, nil
 	}
 }

@@ -107,21 +107,21 @@ func watchLeader(r *raft.Raft) (observations chan raft.Observation, unregister f
 
 // startTerm starts to lead. The returned function ends the term and waits for its end.
 func (r *Runtime) startTerm(ctx context.Context, current *raft.Raft) (stop func()) {
-	trans := r.server.Load().trans
-	trans.trips.reset()
-	trans.commits.reset()
+	s := r.server.Load()
+	s.trans.trips.reset()
+	s.trans.commits.reset()
 	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	var parts sync.WaitGroup
+	parts.Go(func() { r.watchQuorum(ctx, s) })
+	parts.Go(func() {
 		r.cfg.Lead(ctx, &Term{
 			Elected: time.Now(), runtime: r, raft: current,
-			changing: make(chan struct{}, 1), pending: r.server.Load().pending, ended: ctx.Done(),
+			changing: make(chan struct{}, 1), pending: s.pending, ended: ctx.Done(),
 		})
-	}()
+	})
 	return func() {
 		cancel()
-		<-done
+		parts.Wait()
 	}
 }
 

@@ -26,6 +26,7 @@ type roundTrips struct {
 type answers struct {
 	took []time.Duration // newest last, at most tripsKept
 	next wait.Notifier   // notified at each answer, and when a heartbeat is due at once
+	last time.Time       // of the newest answer
 	due  time.Time       // when the next heartbeat is to be sent
 	// standby is the number of rounds in a row in which the server was no voter.
 	standby int
@@ -51,9 +52,17 @@ func (t *roundTrips) add(id raft.ServerID, took time.Duration) {
 		a.standby = 0
 		a.due = time.Time{}
 	}
+	a.last = time.Now()
 	a.took = append(a.took, took)
 	a.took = a.took[max(len(a.took)-tripsKept, 0):]
 	a.next.Notify()
+}
+
+// lastAnswer returns when a server last answered a heartbeat, or zero.
+func (t *roundTrips) lastAnswer(id raft.ServerID) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.of(id).last
 }
 
 // miss records that a heartbeat has failed.

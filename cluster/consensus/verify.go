@@ -56,7 +56,7 @@ func (r *Runtime) AnswerTerm(ctx context.Context, _ transport.Identity, asked rp
 	if server.raft.State() == raft.Shutdown { // the server that replaces it may have voted in a later term
 		return rpc.TermAnswer{}, ErrStopped
 	}
-	return rpc.TermAnswer{Term: term}, nil
+	return rpc.TermAnswer{Term: term, Stalled: r.storage.Load().log.Stalled()}, nil
 }
 
 // leaseGather is how long the leader collects renewals of leases before it asks the voters:

@@ -245,6 +245,8 @@ type LoadAnswer struct {
 // TermAnswer contains a voter's raft term.
 type TermAnswer struct {
 	Term uint64 `json:"term"`
+	// Stalled is for how long a write to the voter's raft log has hung. Older releases leave it out.
+	Stalled time.Duration `json:"stalled,omitempty"`
 }
 
 // HistoryRequest asks for the block of a node's history that has the log entry Index, from

@@ -216,7 +216,7 @@ func FuzzAnswers(f *testing.F) {
 		JoinAnswer{ClusterID: "c-1", Incarnation: 2, Index: 3, Heartbeat: time.Second},
 		fsm.Result{Code: placement.Invalid, Detail: "no"},
 		ProbeAnswer{Index: 7},
-		TermAnswer{8},
+		TermAnswer{Term: 8},
 		HeartbeatAnswer{Report: tuning.Report{Heartbeat: time.Second, Why: "slow"}, Running: 300 * time.Millisecond},
 		"refused",
 	} {

@@ -1,0 +1,36 @@
+package cluster
+
+import (
+	"net/http"
+	"sync"
+
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// termTransport sends HTTP requests to other nodes, but not on streams that were idle when the raft term
+// changed. Those to the new leader may be dead, and each would cost a forwarded write one attempt.
+type termTransport struct {
+	*transport.NodeTransport
+	consensus func() *consensus.Runtime
+
+	mu   sync.Mutex
+	term uint64 // of the last request
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (t *termTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if raft := t.consensus().Raft(); raft != nil {
+		t.enter(raft.CurrentTerm())
+	}
+	return t.NodeTransport.RoundTrip(req)
+}
+
+func (t *termTransport) enter(term uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if term > t.term {
+		t.term = term
+		t.CloseIdleConnections()
+	}
+}

@@ -20,7 +20,7 @@ func TestBenchProcesses(t *testing.T) {
 	}{
 		{"write --clients 2 --seconds 0.1", "writes_per_second spread_writes_per_second fsyncs_per_second"},
 		{"failover --runs 1 --profile local", "kill_min_seconds kill_median_seconds kill_p90_seconds kill_max_seconds kill_max_seconds_ratio stop_max_seconds first_decision_max_seconds"},
-		{"failover --runs 1 --write-delay 5ms", "kill_max_seconds stop_max_seconds"},
+		{"failover --runs 1 --write-delay 5ms", "kill_max_seconds silent_median_seconds stop_max_seconds"},
 		{"failover --load 1s", "load_seconds writes"},
 		{"owners --runs 0 --nodes 3 --chains 3 --callers 50", "callers_renewals callers_leader_cpu cpu_idle cpu_owning leader_cpu_owning calls_idle calls_owning renewals"},
 		{"idle --streams 20", "leader_cpu follower_cpu write_seconds streams_write_seconds_ratio"},

@@ -240,7 +240,8 @@ func (p *program) benchFailover() *cobra.Command {
 		Use:   "failover",
 		Short: "Time without writes when the leader is killed, stopped, or replaced",
 		Long: `Starts a cluster of processes on loopback, and measures for how long no write succeeds when its
-leader is killed, is stopped gracefully, or hands over leadership.
+leader is killed, falls silent, is stopped gracefully, or hands over leadership. The cluster is
+aged first: every node has restarted, and before each kill all voters lead and a follower restarts.
 
 With --load nothing fails. Instead all CPUs are kept busy while clients write, and elections
 are counted: there should be none.`,

@@ -86,6 +86,9 @@ func (s *spawner) start(cfg childConfig) (*child, error) {
 // Terminate asks the process to stop in good order. It does nothing once that has ended.
 func (c *child) Terminate() { _ = c.cmd.Process.Signal(terminateSignal) }
 
+// Pause stops the process without ending it, so that it falls silent.
+func (c *child) Pause() error { return pauseProcess(c.cmd.Process) }
+
 // Kill ends the process at once.
 func (c *child) Kill() { _ = c.cmd.Process.Kill() }
 

@@ -14,7 +14,7 @@ import (
 
 // Limits of a failover.
 const (
-	killMedian    = 350 * time.Millisecond
+	killMedian    = 100 * time.Millisecond
 	killWorst     = 700 * time.Millisecond
 	gracefulWorst = 50 * time.Millisecond
 	firstDecision = time.Second
@@ -71,15 +71,17 @@ func (c FailoverConfig) Validate() error {
 // cause is a way to end the term of a leader.
 type cause struct {
 	key, what   string
-	limit       time.Duration // of the longest outage
+	limit       time.Duration // of the longest outage; 0 = none
 	limitMedian time.Duration // 0 = none
 	strike      func(ctx context.Context, leader *process) error
 	dies        bool // it ends the leader's process
+	pauses      bool // it leaves the leader's process paused
+	aged        bool // the cluster is aged before each run
 }
 
-// Failover measures how long writes fail when the leader is killed, is stopped, or transfers
-// leadership. The nodes are processes on loopback, and a client of each of the other nodes
-// writes all the time.
+// Failover measures how long writes fail when the leader is killed, falls silent, is stopped, or
+// transfers leadership. The nodes are processes on loopback that have all restarted, and a client of
+// each of the other nodes writes all the time.
 func Failover(ctx context.Context, cfg FailoverConfig) (_ *Report, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -89,12 +91,26 @@ func Failover(ctx context.Context, cfg FailoverConfig) (_ *Report, err error) {
 		return nil, err
 	}
 	defer p.close()
+	for _, one := range p.all {
+		if err := p.restart(ctx, one); err != nil {
+			return nil, err
+		}
+	}
 	report := new(Report)
 	var decisions []time.Duration
 	for _, c := range p.causes() {
 		var outages []time.Duration
 		for run := range cfg.Runs {
+			if c.aged {
+				if err := p.age(ctx, run); err != nil {
+					return nil, fmt.Errorf("before run %d of %d: %w", run+1, cfg.Runs, err)
+				}
+			}
 			outage, decided, err := p.failover(ctx, c)
+			if errors.Is(err, errors.ErrUnsupported) {
+				report.note("%s: not measured on this system", c.what)
+				break
+			}
 			if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Code == api.Unsupported {
 				report.note("%s: not measured, %s", c.what, problem.Detail)
 				break
@@ -155,8 +171,12 @@ func (p *processes) compareFailover(ctx context.Context, cfg FailoverConfig, hea
 func (p *processes) causes() []cause {
 	return []cause{
 		{
-			key: "kill", what: "leader killed", limit: killWorst, limitMedian: killMedian, dies: true,
+			key: "kill", what: "leader killed", limit: killWorst, limitMedian: killMedian, dies: true, aged: true,
 			strike: func(_ context.Context, leader *process) error { leader.running.Kill(); return nil },
+		},
+		{
+			key: "silent", what: "leader falls silent", pauses: true,
+			strike: func(_ context.Context, leader *process) error { return leader.running.Pause() },
 		},
 		{
 			key: "stop", what: "leader stopped in good order", limit: gracefulWorst, dies: true,
@@ -182,7 +202,9 @@ func (c cause) figures(outages []time.Duration) []Figure {
 	if c.limitMedian > 0 {
 		all[1].Goal, all[1].Limit = AtMost, c.limitMedian.Seconds()
 	}
-	all[3].Goal, all[3].Limit = AtMost, c.limit.Seconds()
+	if c.limit > 0 {
+		all[3].Goal, all[3].Limit = AtMost, c.limit.Seconds()
+	}
 	return all
 }
 
@@ -233,10 +255,66 @@ func (p *processes) failover(ctx context.Context, c cause) (outage, decided time
 		decided = time.Duration(seconds * float64(time.Second))
 		return !math.IsNaN(seconds)
 	})
-	if err == nil && c.dies {
+	if c.pauses {
+		old.running.Kill()
+		<-old.running.Ended()
+	}
+	if err == nil && (c.dies || c.pauses) {
 		err = p.start(old)
 	}
 	return outage, decided, err
+}
+
+// age leaves the nodes with the connections of a cluster that has been upgraded: each voter leads once and
+// gets forwarded writes, and then a follower restarts. It is another one from run to run.
+func (p *processes) age(ctx context.Context, run int) error {
+	for i := range p.all {
+		if err := p.makeLeader(ctx, p.all[(run+i)%len(p.all)]); err != nil {
+			return err
+		}
+	}
+	leader, err := p.whole(ctx)
+	if err != nil {
+		return err
+	}
+	followers := slices.DeleteFunc(slices.Clone(p.all), func(one *process) bool { return one == leader })
+	return p.restart(ctx, followers[run%len(followers)])
+}
+
+// makeLeader transfers leadership to a node, and writes through all nodes. It skips a node that may not
+// lead, such as one without a vote.
+func (p *processes) makeLeader(ctx context.Context, one *process) error {
+	if _, err := p.whole(ctx); err != nil {
+		return err
+	}
+	_, err := one.patient.TransferLeadership(ctx, one.name, "benchmark")
+	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Code == api.Invalid {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("transferring leadership to %s: %w", one.name, err)
+	}
+	for _, write := range writersOf(p.all) {
+		if err := write(ctx, 0); err != nil {
+			return fmt.Errorf("writing while %s leads: %w", one.name, err)
+		}
+	}
+	return nil
+}
+
+// restart stops a node gracefully, starts it again, and waits until the cluster is whole.
+func (p *processes) restart(ctx context.Context, one *process) error {
+	one.running.Terminate()
+	select {
+	case <-one.running.Ended():
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if err := p.start(one); err != nil {
+		return err
+	}
+	_, err := p.whole(ctx)
+	return err
 }
 
 // heartbeat returns the longest heartbeat timeout of all nodes, in seconds.

@@ -19,6 +19,7 @@ import (
 // Process is a running child process.
 type Process interface {
 	Terminate()             // asks it to shut down
+	Pause() error           // stops it without ending it
 	Kill()                  // kills it
 	Ended() <-chan struct{} // closed when it has ended
 }

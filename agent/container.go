@@ -4,6 +4,7 @@ import (
 	"math"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/agent/internal/cgroup"
@@ -19,6 +20,9 @@ type container struct {
 	groups    *cgroup.Reader
 	limitHeap func(bytes int64) int64 // follows the limit of the memory; may be nil
 
+	// What capabilities has last found to be unlimited, telemetry does not read. That takes many files.
+	anyMemory, anyProcessors atomic.Bool
+
 	mu   sync.Mutex
 	last cgroup.Processors // at the last reading
 	at   time.Time
@@ -29,8 +33,10 @@ type container struct {
 // capabilities returns the cores and the memory that the process may use.
 func (c *container) capabilities() placement.Capabilities {
 	list := machineCapabilities()
-	processors, _ := c.groups.Processors()
+	processors, fewer := c.groups.Processors()
 	memory, less := c.groups.Memory()
+	c.anyProcessors.Store(!fewer)
+	c.anyMemory.Store(!less)
 	if less && c.limitHeap != nil {
 		c.limitHeap(memory.LimitBytes / 100 * heapPercent)
 	}
@@ -58,11 +64,16 @@ func (c *container) processorTime() (used time.Duration, processors float64) {
 // telemetry returns the load of those cores, and how much of that memory is free.
 func (c *container) telemetry() placement.Sample {
 	s := machineTelemetry()
-	if memory, limited := c.groups.Memory(); limited && (s.MemoryFreeBytes < 0 || memory.FreeBytes < s.MemoryFreeBytes) {
-		s.MemoryFreeBytes = memory.FreeBytes
+	if !c.anyMemory.Load() {
+		memory, limited := c.groups.Memory()
+		if limited && (s.MemoryFreeBytes < 0 || memory.FreeBytes < s.MemoryFreeBytes) {
+			s.MemoryFreeBytes = memory.FreeBytes
+		}
 	}
-	if processors, limited := c.groups.Processors(); limited {
-		s.Load = c.loadPerCore(processors, time.Now())
+	if !c.anyProcessors.Load() {
+		if processors, limited := c.groups.Processors(); limited {
+			s.Load = c.loadPerCore(processors, time.Now())
+		}
 	}
 	return s
 }

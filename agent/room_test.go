@@ -89,3 +89,22 @@ func TestContainerLimitsCount(t *testing.T) {
 		}
 	})
 }
+
+// A limit that a process gets while it runs must count for its telemetry after the next measurement.
+func TestLaterLimitCounts(t *testing.T) {
+	root := fstest.MapFS{
+		"proc/self/mountinfo": {Data: []byte("30 23 0:26 / /cg rw - cgroup2 cgroup2 rw\n")},
+		"proc/self/cgroup":    {Data: []byte("0::/\n")},
+		"cg/memory.current":   {Data: []byte("1000")},
+	}
+	c := &container{groups: cgroup.New(root)}
+	c.capabilities()
+	root["cg/memory.max"] = &fstest.MapFile{Data: []byte("4000")}
+	if free := c.telemetry().MemoryFreeBytes; free == 3000 {
+		t.Error("telemetry has read the groups, although they had no limit")
+	}
+	c.capabilities()
+	if free := c.telemetry().MemoryFreeBytes; free != 3000 {
+		t.Errorf("%d bytes are free, want 3000", free)
+	}
+}

@@ -52,26 +52,36 @@ type Memory struct {
 func (r *Reader) Memory() (_ Memory, limited bool) {
 	const none = 1 << 62 // version 1 shows a larger number for no limit
 	m := Memory{none, none}
-	for _, dir := range r.groups("memory") {
+	dirs, v1 := r.groups("memory")
+	limits := []string{"memory.max", "memory.high"}
+	if v1 {
+		limits = []string{"memory.limit_in_bytes"}
+	}
+	for _, dir := range dirs {
 		limit := int64(none)
-		for _, name := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
+		for _, name := range limits {
 			if n, ok := number(r.text(dir, name)); ok {
 				limit = min(limit, n)
 			}
 		}
+		if limit == none && !v1 {
+			continue // without reading the statistics, which the kernel has to add up
+		}
 		stat := r.text(dir, "memory.stat")
 		if n, ok := number(field(stat, "hierarchical_memory_limit")); ok { // also of ancestors that are hidden
 			limit = min(limit, n)
+			if limit == none {
+				break // no ancestor has a limit either
+			}
 		}
 		if limit == none {
 			continue
 		}
-		used, v2 := number(r.text(dir, "memory.current"))
-		cached := []string{"active_file", "inactive_file", "slab_reclaimable"}
-		if !v2 {
-			used, _ = number(r.text(dir, "memory.usage_in_bytes"))
-			cached = []string{"total_active_file", "total_inactive_file"}
+		usage, cached := "memory.current", []string{"active_file", "inactive_file", "slab_reclaimable"}
+		if v1 {
+			usage, cached = "memory.usage_in_bytes", []string{"total_active_file", "total_inactive_file"}
 		}
+		used, _ := number(r.text(dir, usage))
 		for _, name := range cached {
 			n, _ := number(field(stat, name))
 			used -= n
@@ -95,13 +105,16 @@ type Processors struct {
 func (r *Reader) Processors() (_ Processors, limited bool) {
 	online := countList(r.text("/sys/devices/system/cpu/online"))
 	allowed := min(countList(field(r.text("/proc/self/status"), "Cpus_allowed_list:")), online) // the list may name absent ones
-	dirs, level := r.groups("cpu"), 0
+	dirs, v1 := r.groups("cpu")
+	level := 0
 	p := Processors{Cores: float64(allowed), Demand: -1}
 	limited = allowed > 0 && allowed < online
 	for i, dir := range dirs {
-		quotaText, periodText, v2 := strings.Cut(r.text(dir, "cpu.max"), " ")
-		if !v2 {
+		var quotaText, periodText string
+		if v1 {
 			quotaText, periodText = r.text(dir, "cpu.cfs_quota_us"), r.text(dir, "cpu.cfs_period_us")
+		} else {
+			quotaText, periodText, _ = strings.Cut(r.text(dir, "cpu.max"), " ")
 		}
 		quota, _ := number(quotaText)
 		period, _ := number(periodText)
@@ -123,7 +136,7 @@ func (r *Reader) demand(dirs []string, level int) time.Duration {
 		return time.Duration(ran+throttled) * time.Microsecond
 	}
 	// Version 1 counts in another hierarchy, which need not have the same groups.
-	if accounts := r.groups("cpuacct"); len(accounts) == len(dirs) {
+	if accounts, _ := r.groups("cpuacct"); len(accounts) == len(dirs) {
 		if ran, ok := number(r.text(accounts[level], "cpuacct.usage")); ok {
 			throttled, _ := number(field(stat, "throttled_time"))
 			return time.Duration(ran + throttled)
@@ -134,8 +147,8 @@ func (r *Reader) demand(dirs []string, level int) time.Duration {
 
 // groups returns the directories of the process's group for a controller, and of its visible ancestors,
 // from the inside out. A controller belongs to version 2 unless version 1 has it.
-func (r *Reader) groups(controller string) []string {
-	group, v1 := "", false
+func (r *Reader) groups(controller string) (dirs []string, v1 bool) {
+	group := ""
 	for line := range strings.Lines(r.text("/proc/self/cgroup")) {
 		switch f := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 3); {
 		case len(f) < 3:
@@ -145,7 +158,6 @@ func (r *Reader) groups(controller string) []string {
 			group = f[2]
 		}
 	}
-	var dirs []string
 	for _, m := range r.mounts {
 		below, inside := strings.CutPrefix(group+"/", strings.TrimSuffix(m.group, "/")+"/")
 		matches := v1 && slices.Contains(m.controllers, controller) || !v1 && m.controllers == nil
@@ -160,7 +172,7 @@ func (r *Reader) groups(controller string) []string {
 			dirs = found
 		}
 	}
-	return dirs
+	return dirs, v1
 }
 
 // text returns the content of a file, or "" if it cannot be read.

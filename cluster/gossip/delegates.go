@@ -23,8 +23,12 @@ func (d delegates) NodeMeta(int) []byte {
 // NotifyMsg handles a broadcast message.
 func (d delegates) NotifyMsg(message []byte) { d.g.cfg.Piggyback.Receive(message) }
 
-// GetBroadcasts returns messages that fit into the free space of a packet.
+// GetBroadcasts returns messages that fit into the free space of a packet. A packet that has no other
+// content and gets none is not sent, and the messages travel with the next probes.
 func (d delegates) GetBroadcasts(overhead, limit int) [][]byte {
+	if !d.g.fills(limit, d.g.queue.NumQueued()) {
+		return nil
+	}
 	return d.g.queue.GetBroadcasts(overhead, limit)
 }
 

@@ -108,6 +108,8 @@ type Gossip struct {
 	members map[string]Member
 	claims  map[string]claim  // by node id
 	logged  map[string]string // last text logged, by address or node
+	freeMax int               // the most free bytes that a packet has had
+	prompt  int               // how many more packets are sent for the last message about this node
 }
 
 // New checks the configuration and returns a Gossip that is not running.

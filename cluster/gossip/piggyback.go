@@ -28,12 +28,39 @@ type Piggyback interface {
 // thirty.
 const retransmitMult = 4
 
-// Broadcast sends a message to the other nodes in the free space of gossip packets. It
+// Each packet wakes its receiver, which costs more than its bytes do. So messages get packets of
+// their own only in two cases.
+const (
+	promptPackets = 3  // for a message about this node, so that it starts to spread at once
+	crowdedFrom   = 16 // waiting messages; so many samples of telemetry fill most of a packet
+)
+
+// fills reports whether a packet with so many free bytes gets some of the waiting messages.
+func (g *Gossip) fills(free, waiting int) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if free < g.freeMax {
+		return true // it has other content, so it is sent anyway
+	}
+	g.freeMax = free
+	if g.prompt > 0 {
+		g.prompt--
+		return true
+	}
+	return waiting >= crowdedFrom
+}
+
+// Broadcast sends a message to the other nodes in the free space of probes and gossip packets. It
 // replaces an earlier message about the same subject that has not been sent yet. It calls
 // message each time it sends it; the length of the result must not change. Broadcast may
 // be called before Run.
 func (g *Gossip) Broadcast(about string, message func() []byte) {
 	g.queue.QueueBroadcast(broadcast{about, message})
+	if about == g.cfg.NodeID {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.prompt = min(promptPackets, int(g.aliveCount.Load())-1)
+	}
 }
 
 // broadcast implements memberlist.NamedBroadcast.

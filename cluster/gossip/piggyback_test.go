@@ -93,3 +93,52 @@ func TestPiggyback(t *testing.T) {
 		}
 	})
 }
+
+// Messages that every node sends every five seconds, as telemetry does, must reach the others while
+// they add few packets to the two a second of a node's probes.
+func TestMessagesTravelWithProbes(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		var riders []*recorder
+		for i := 1; i <= 5; i++ {
+			riders = append(riders, &recorder{
+				own: fmt.Sprint("n", i), heard: map[string]int{}, all: map[string]int{}, measured: map[string]string{},
+			})
+		}
+		nodes := five(t, net, options{timing: LANTiming(), piggyback: func(i int) Piggyback { return riders[i-1] }})
+		for i, f := range riders {
+			f.gossip = nodes[i].Gossip
+		}
+		advance(5 * time.Second)
+		packets := func() (sum uint64) {
+			for _, n := range nodes {
+				sum += n.Packets()
+			}
+			return sum
+		}
+		const seconds = 100
+		before := packets()
+		for i := range seconds {
+			n := nodes[i%len(nodes)]
+			n.Broadcast(n.id, func() []byte { return fmt.Appendf(nil, "%s here, %d", n.id, i) })
+			advance(time.Second)
+		}
+		if each := float64(packets()-before) / float64(seconds*len(nodes)); each > 3.5 {
+			t.Errorf("each node got %.1f packets a second, want at most 3.5", each)
+		}
+		advance(3 * time.Second)
+		stopAll(nodes...)
+		for _, f := range riders {
+			f.mu.Lock()
+			others := 0
+			for message := range f.heard {
+				if message[:2] != f.own {
+					others++
+				}
+			}
+			f.mu.Unlock()
+			if sent := seconds * 4 / 5; others < sent*9/10 {
+				t.Errorf("%s heard %d of %d messages", f.own, others, sent)
+			}
+		}
+	})
+}

@@ -96,6 +96,11 @@ func (p *prober) probeNode(ctx context.Context, n *placement.Node) {
 		}
 	}
 	t.Metrics.Probe(err == nil)
+	// Another success of a healthy node is no news. The leader's own probe stands for all of those,
+	// so that a round causes one pass, and not one for each node.
+	if n.ID != t.Node && n.State == placement.NodeAlive && t.leader.Probes.Of(n).Successes > 1 {
+		return
+	}
 	select {
 	case t.observationsChanged <- struct{}{}:
 	default:

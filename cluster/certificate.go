@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
@@ -68,9 +69,9 @@ func (n *Node) watchCertificate(ctx context.Context) error {
 		}
 		last = own
 		n.judgeCertificate(ctx, own, voters)
-		pause := certificateEvery
+		pause := time.Until(beat.Next(ctx, certificateEvery))
 		if own.Invalid == nil && !own.Until.IsZero() {
-			pause = max(min(pause, time.Until(own.Until)), 0) + time.Millisecond
+			pause = min(pause, max(time.Until(own.Until), 0)+time.Millisecond)
 		}
 		if !wait.Sleep(ctx, pause) {
 			return nil

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 )
 
 // group runs the parts of a node. They start in the order in which they are added and
@@ -27,7 +29,7 @@ type stopper struct {
 
 func newGroup(log hclog.Logger) *group {
 	g := &group{log: log, failed: make(chan error, 1)}
-	g.all, g.cancel = context.WithCancel(context.Background())
+	g.all, g.cancel = context.WithCancel(beat.Start(context.Background()))
 	return g
 }
 

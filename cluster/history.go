@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -85,7 +86,7 @@ func (n *Node) showHistory(ctx context.Context) error {
 		if !began.IsZero() {
 			m.HistoryBegan.Set(float64(began.UnixMilli()) / 1000)
 		}
-		wait.Sleep(ctx, historyGauges)
+		beat.Wait(ctx, historyGauges)
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 )
 
 // Times of the comparison of a node's log with the leader's. Entries differ too much in size for
@@ -69,8 +69,14 @@ func (b *backlog) update(committed uint64, reached func(index uint64) bool) time
 func (n *Node) watchReadiness(ctx context.Context) error {
 	var pending backlog
 	var ready, late bool
-	for every := compareEarly; wait.Sleep(ctx, every); {
+	var compared [2]uint64 // the indexes of the last comparison
+	for every := compareEarly; beat.Wait(ctx, every); {
 		committed, applied := n.consensus.Committed(), n.View().Index
+		indexes := [2]uint64{committed, applied}
+		if ready && len(pending) == 0 && indexes == compared {
+			continue // the same result, for which it may have to read the log
+		}
+		compared = indexes
 		age, wasLate := pending.update(committed, n.consensus.HasApplied), late
 		late = age >= behindAfter
 		ready = ready || n.hasAppliedOwnStart()
@@ -110,7 +116,7 @@ type followerLag struct {
 // watchFollowers records and logs the followers that answer this leader but do not catch up, until ctx ends.
 func (n *Node) watchFollowers(ctx context.Context) error {
 	lags := map[string]followerLag{} // by instance
-	for wait.Sleep(ctx, compareEvery) {
+	for beat.Wait(ctx, compareEvery) {
 		before := lags
 		lags = map[string]followerLag{}
 		if !n.consensus.IsLeader() {

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -178,7 +179,7 @@ func (n *Node) gauges(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(gaugesEvery):
+		case <-time.After(time.Until(beat.Next(ctx, gaugesEvery))):
 		case <-leaders:
 		case <-next:
 			wait.Sleep(ctx, gaugesGap)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/internal/catchup"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -131,7 +131,7 @@ func (r *Runtime) PostponeSnapshots(ctx context.Context) error {
 	missing := func(index uint64) bool {
 		return errors.Is(r.storage.Load().log.GetLog(index, new(raft.Log)), raft.ErrLogNotFound)
 	}
-	for wait.Sleep(ctx, time.Second) {
+	for beat.Wait(ctx, time.Second) {
 		s := r.server.Load()
 		threshold := usual
 		if slices.ContainsFunc(s.retaining.SnapshotsInUse(), missing) {

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -159,7 +160,7 @@ func (r *Runtime) WatchElections(ctx context.Context) error {
 	var patience tuning.Patience
 	since := r.cfg.Elapsed()
 	began, standby, last := since, since, r.Heartbeat() // since when it has not voted, with that heartbeat
-	for wait.Sleep(ctx, time.Second) {
+	for beat.Wait(ctx, time.Second) {
 		now, votes, running := r.cfg.Elapsed(), r.isVoter(), r.Heartbeat()
 		r.patience.Store(int64(patience.Observe(now-began, r.View().Heartbeat.Timeout)))
 		if votes || running != last {

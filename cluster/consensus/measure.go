@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -22,6 +23,8 @@ const (
 	firstSamples = 5 // writes and timers that measure an unknown machine
 	firstTimer   = 2 * time.Millisecond
 	askTimeout   = time.Second
+	// standbyLagEvery replaces lagEvery on a server without a vote, on whose timers no election depends.
+	standbyLagEvery = time.Second
 )
 
 // lag is how late timers fire under load. Heartbeats and elections depend on timers.
@@ -30,7 +33,11 @@ type lag struct{ worst, fresh tuning.RecentMax }
 // WatchTimers measures how late timers fire, until ctx ends.
 func (r *Runtime) WatchTimers(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if late := r.timerDelay(ctx, lagEvery); late < tuning.Stall {
+		every := lagEvery
+		if r.Heartbeat() == tuning.Longest && !r.isVoter() {
+			every = standbyLagEvery
+		}
+		if late := r.timerDelay(ctx, time.Until(beat.Next(ctx, every))); late < tuning.Stall {
 			r.lag.worst.Add(time.Now(), late)
 			r.lag.fresh.Add(time.Now(), late)
 		}

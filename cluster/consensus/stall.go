@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -28,7 +28,7 @@ func (t *Term) WatchLog(ctx context.Context) {
 	var asking sync.WaitGroup
 	others := newLeaseVerifier(r, t.raft, t.Number)
 	others.write = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() } // this node does not count
-	for wait.Sleep(ctx, stallEvery) {
+	for beat.Wait(ctx, stallEvery) {
 		hung := log.Stalled()
 		if hung < stallAfter {
 			continue

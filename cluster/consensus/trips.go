@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 )
 
 // tripsKept is how many heartbeats are kept to estimate the round trip to a server. The
@@ -19,6 +20,7 @@ const tripsKept = 32
 // current or last term.
 type roundTrips struct {
 	mu      sync.Mutex
+	began   time.Time // of the term
 	servers map[raft.ServerID]*answers
 }
 
@@ -73,7 +75,7 @@ func (t *roundTrips) miss(id raft.ServerID) {
 }
 
 // pause returns how long to wait before the next heartbeat to a server, so that one is
-// sent per interval.
+// sent per interval. Those to all servers are due at the same moments, so that the leader wakes once for them.
 func (t *roundTrips) pause(id raft.ServerID, interval time.Duration) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,7 +87,7 @@ func (t *roundTrips) pause(id raft.ServerID, interval time.Duration) time.Durati
 	if a.standby > standbyRounds {
 		interval = tuning.Longest / tuning.HeartbeatsSent
 	}
-	a.due = a.due.Add(interval)
+	a.due = beat.After(t.began, a.due, interval)
 	return pause
 }
 
@@ -132,4 +134,5 @@ func (t *roundTrips) reset() {
 		a.next.Notify() // release those who waited in the last term
 	}
 	t.servers = map[raft.ServerID]*answers{}
+	t.began = time.Now()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -72,7 +73,7 @@ func (r *readings) confirmed(kind placement.ConditionKind, why string) string {
 // examine runs until ctx ends.
 func (t *leadership) examine(ctx context.Context, cutOff *time.Time) {
 	e := &examiner{leadership: t, nodes: map[placement.NodeID]*readings{}, results: make(chan func()), cutOff: cutOff}
-	tick := time.NewTicker(examineEvery)
+	tick := time.NewTimer(time.Until(beat.Next(ctx, examineEvery)))
 	defer tick.Stop()
 	for {
 		select {
@@ -82,6 +83,7 @@ func (t *leadership) examine(ctx context.Context, cutOff *time.Time) {
 		case record := <-e.results:
 			record()
 		case <-tick.C:
+			tick.Reset(time.Until(beat.Next(ctx, examineEvery)))
 			view := t.Consensus.View()
 			e.askDue(ctx, view)
 			e.askCallBacks(ctx)

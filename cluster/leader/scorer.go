@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -137,7 +138,7 @@ func (t *leadership) keepPlanning(ctx context.Context, active func() bool, plan 
 	for ctx.Err() == nil {
 		view := t.Consensus.View()
 		if !active() {
-			wait.Sleep(ctx, view.Config.TickInterval)
+			beat.Wait(ctx, view.Config.TickInterval)
 			continue
 		}
 		began := time.Now()

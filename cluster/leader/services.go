@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/internal/servicecheck"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -31,7 +32,8 @@ func (t *leadership) checkServices(ctx context.Context) {
 	}
 	var records serviceRecords
 	for ctx.Err() == nil {
-		began, view := time.Now(), t.Consensus.View()
+		due := beat.Next(ctx, serviceEvery)
+		view := t.Consensus.View()
 		records = records.of(view)
 		cases, ops := t.serviceCases(view, records)
 		t.checkRound(ctx, view, cases)
@@ -45,7 +47,7 @@ func (t *leadership) checkServices(ctx context.Context) {
 			}
 			cancel()
 		}
-		wait.Sleep(ctx, serviceEvery-time.Since(began))
+		wait.Sleep(ctx, time.Until(due))
 	}
 }
 

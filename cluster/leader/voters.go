@@ -9,8 +9,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/voters"
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -52,7 +52,7 @@ func (t *leadership) keepVoters(ctx context.Context) {
 			t.term.Unlock()
 		}
 		if !again {
-			wait.Sleep(ctx, votersEvery)
+			beat.Wait(ctx, votersEvery)
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 )
 
 // When a pass has stalled (docs/internals/rules.md#s33).
@@ -83,14 +85,12 @@ func (l *Loop) Stalled() string {
 // returns. So after the end of ctx, it leaves such a pass behind. That is safe, because the pass can
 // only propose through its own term.
 func (t *leadership) watch(ctx context.Context, ended <-chan struct{}) {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
 	for {
 		over := ctx.Err() != nil // read before the tick, so that the other goroutines have had time to end
 		select {
 		case <-ended:
 			return
-		case <-tick.C:
+		case <-time.After(time.Until(beat.Next(ctx, watchEvery))):
 		}
 		// It counts ticks and reads no clock, so that a pause of the process counts as one tick.
 		passed := watchEvery

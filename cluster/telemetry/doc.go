@@ -17,8 +17,8 @@
 // A sample has about 60 bytes and at most 256. The whole cluster publishes at most 100
 // samples a second: from 200 nodes on, the interval grows with the cluster, up to 10 s at
 // 1,000 nodes, and so does the allowed age, up to 50 s. A node sends each sample at most
-// 4·⌈log10(nodes+1)⌉ times, in the free space of gossip packets. With LAN timing, that is
-// at most 21 kB a second for any cluster size. With 1,000 nodes that change all the time,
+// 4·⌈log10(nodes+1)⌉ times, in the free space of probes and gossip packets. With LAN timing,
+// that is at most 21 kB a second for any cluster size. With 1,000 nodes that change all the time,
 // half of all samples are younger than one interval and 99 % younger than two (see
 // TestNewsReachesEverybody). A full exchange has about 60 kB at 1,000 nodes.
 //

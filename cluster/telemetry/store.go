@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -48,6 +48,7 @@ type Store struct {
 
 	mu      sync.Mutex // not held while other packages are called
 	entries map[placement.NodeID]entry
+	encoded map[string]bool // the encoded samples of entries
 	changed bool            // facts is outdated
 	expires time.Duration   // nothing expires before this time
 	facts   placement.Facts // last result of Facts
@@ -64,7 +65,7 @@ type entry struct {
 
 // New returns an empty Store.
 func New(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, entries: map[placement.NodeID]entry{}}
+	s := &Store{cfg: cfg, entries: map[placement.NodeID]entry{}, encoded: map[string]bool{}}
 	var err error
 	if s.mode, err = lenient(); err == nil {
 		s.locator, err = newLocator(s.mode)
@@ -80,10 +81,8 @@ func (s *Store) Run(ctx context.Context) error {
 	own := &publisher{store: s, last: Unknown()}
 	for {
 		own.read()
-		select {
-		case <-ctx.Done():
+		if !beat.Wait(ctx, readEvery) {
 			return nil
-		case <-time.After(readEvery - readEvery/8 + rand.N(readEvery/4)):
 		}
 	}
 }
@@ -152,6 +151,8 @@ func (s *Store) take(node placement.NodeID, e entry, forward bool) {
 		s.expires = e.at + validFor
 	}
 	s.entries[node] = e
+	delete(s.encoded, string(old.encoded))
+	s.encoded[string(e.encoded)] = true
 	s.mu.Unlock()
 	if !forward {
 		return
@@ -194,6 +195,7 @@ func (s *Store) expire(now time.Duration) {
 	for node, e := range s.entries {
 		if now-e.at > limit {
 			delete(s.entries, node)
+			delete(s.encoded, string(e.encoded))
 			s.locator.client.ForgetNode(string(node))
 			s.changed = true
 			continue
@@ -206,9 +208,17 @@ func (s *Store) expire(now time.Duration) {
 // Receive handles a broadcast message and forwards a newer sample.
 func (s *Store) Receive(msg []byte) { s.receive(msg, true) }
 
+// has reports whether a sample is stored already. Gossip brings each one many times, and this costs
+// much less than to decode it.
+func (s *Store) has(encoded []byte) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.encoded[string(encoded)]
+}
+
 func (s *Store) receive(msg []byte, forward bool) {
 	encoded, age, err := open(msg)
-	if err != nil {
+	if err != nil || s.has(encoded) {
 		return
 	}
 	node, at, sample, err := decode(s.mode, encoded)

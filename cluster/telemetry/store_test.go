@@ -292,3 +292,18 @@ func TestPlaces(t *testing.T) {
 		t.Error("a node that does not move has another place")
 	}
 }
+
+// A repeated sample must not be decoded again. Once it has expired or been replaced, the store must
+// keep nothing of it.
+func TestRepeatedSampleIsNotDecoded(t *testing.T) {
+	r := newRig(t)
+	r.store.Receive(loadMessage(t, "n1", 1, 1, 0.25, 0))
+	repeated := loadMessage(t, "n1", 1, 2, 0.5, 0)
+	if allocations := testing.AllocsPerRun(100, func() { r.store.Receive(repeated) }); allocations != 0 {
+		t.Errorf("a repeated sample takes %v allocations", allocations)
+	}
+	r.later(validFor + time.Second)
+	if load := r.load("n1"); !math.IsNaN(load) || len(r.store.encoded) != 0 {
+		t.Errorf("after the expiry, the load is %v and %d samples are kept", load, len(r.store.encoded))
+	}
+}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -19,7 +19,7 @@ const (
 // because it falls back to TCP. One peer is pinged at a time, and more only if that fails.
 func (c *Checker) WatchGossip(ctx context.Context) error {
 	var packets uint64 // received before the failures that make the next report
-	for turn := 0; wait.Sleep(ctx, Every(c.cfg.State().Nodes)); turn++ {
+	for turn := 0; beat.Wait(ctx, Every(c.cfg.State().Nodes)); turn++ {
 		s, peers, was := c.cfg.State(), c.cfg.Alive(), c.gossip.why()
 		doubt := c.gossip.failures > 0
 		if len(peers) == 0 || (!doubt && c.ping(ctx, peers[turn%len(peers)])) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -49,8 +50,9 @@ type leaderCheck struct {
 // WatchLeader checks raft and calls between this node and the leader, until ctx ends.
 func (c *Checker) WatchLeader(ctx context.Context) error {
 	l := &leaderCheck{Checker: c}
-	for began := time.Now(); wait.Sleep(ctx, Every(c.cfg.State().Nodes)-time.Since(began)); {
-		began = time.Now()
+	due := beat.Next(ctx, Every(c.cfg.State().Nodes))
+	for wait.Sleep(ctx, time.Until(due)) {
+		due = beat.Next(ctx, Every(c.cfg.State().Nodes)) // before the check, which may wait for a timeout
 		was := c.Faults()
 		l.check(ctx, c.cfg.State())
 		is := c.Faults()

@@ -266,7 +266,9 @@ func (n *Node) Facts() placement.Facts { return n.telemetry.Facts() }
 func (n *Node) NodeTransport() http.RoundTripper { return n.https }
 
 // HTTPListener accepts the requests that other nodes send with NodeTransport.
-func (n *Node) HTTPListener() net.Listener { return n.port.Accept(transport.KindHTTP) }
+func (n *Node) HTTPListener() net.Listener {
+	return hurryingListener{Listener: n.port.Accept(transport.KindHTTP), hurry: n.consensus.Hurry}
+}
 
 // PullTransport sends HTTP requests for content over the node port, as NodeTransport does.
 func (n *Node) PullTransport() http.RoundTripper { return n.pulls }

@@ -35,6 +35,7 @@ func (n *Node) probe(ctx context.Context, node *placement.Node) (index uint64, e
 	if err == nil {
 		n.scorers.set(node.ID, answer.Scorer)
 		n.consensus.LearnReceived(node.Instance, answer.Received)
+		n.consensus.LearnHeartbeat(node.Instance, answer.Heartbeat)
 	}
 	return answer.Index, err
 }
@@ -78,6 +79,7 @@ func (n *Node) answerProbe(ctx context.Context, _ transport.Identity, asked rpc.
 	snapshot, _ := n.consensus.Receiving()
 	return rpc.ProbeAnswer{
 		Index: n.consensus.Raft().LastIndex(), Scorer: n.scorers.own.Name(n.cfg.Registry), Received: snapshot.SnapshotDone,
+		Heartbeat: n.consensus.Heartbeat(),
 	}, nil
 }
 

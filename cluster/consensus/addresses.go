@@ -17,9 +17,18 @@ import (
 // message, and a cluster may have a thousand nodes.
 const bookMaxAge = 200 * time.Millisecond
 
+// A large book is costly to build, so it is kept longer while the state and the raft configuration still agree with
+// it. Only news from gossip waits that long, and the locator finds a node that has moved without it.
+const (
+	bookKeptPerNode = 30 * time.Millisecond
+	bookKeptMax     = 5 * time.Second
+)
+
 // addressBook maps each instance to its address and to its node in the state.
 type addressBook struct {
 	made    time.Time
+	checked time.Time // when it was last compared with the state and with servers
+	servers []raft.Server
 	address map[string]string
 	listed  map[string][]string // by the raft configuration, the state and gossip, in this order
 	node    map[string]*placement.Node
@@ -29,14 +38,26 @@ type addressBook struct {
 // overrides that from gossip, then come the state and the raft configuration.
 func (r *Runtime) addresses() *addressBook {
 	now := time.Now()
-	if b := r.book.Load(); b != nil && now.Sub(b.made) < bookMaxAge && len(b.node) == r.View().Nodes.Len() {
-		return b
+	view := r.View()
+	if b := r.book.Load(); b != nil && len(b.node) == view.Nodes.Len() {
+		if now.Sub(b.checked) < bookMaxAge {
+			return b
+		}
+		if b.stillHolds(now, view, r.configuration()) {
+			kept := *b
+			kept.checked = now
+			r.book.CompareAndSwap(b, &kept) // unless the locator has discarded it
+			return b
+		}
 	}
-	b := &addressBook{made: now, address: map[string]string{}, listed: map[string][]string{}, node: NodesByInstance(r.View())}
+	b := &addressBook{
+		made: now, checked: now, servers: r.configuration(), node: NodesByInstance(view),
+		address: map[string]string{}, listed: map[string][]string{},
+	}
 	list := func(instance, address string) {
 		b.address[instance], b.listed[instance] = address, append(b.listed[instance], address)
 	}
-	for _, s := range r.configuration() {
+	for _, s := range b.servers {
 		list(string(s.ID), dialable(s))
 	}
 	for instance, node := range b.node {
@@ -49,6 +70,20 @@ func (r *Runtime) addresses() *addressBook {
 	b.address[r.Instance()] = r.cfg.Port.AdvertiseAddr() // raft looks up its own address too
 	r.book.Store(b)
 	return b
+}
+
+// stillHolds reports whether the book of a large cluster may be kept.
+func (b *addressBook) stillHolds(now time.Time, view *fsm.View, servers []raft.Server) bool {
+	kept := min(time.Duration(len(servers))*bookKeptPerNode, bookKeptMax)
+	if len(servers) < manyServers || now.Sub(b.made) >= kept {
+		return false
+	}
+	same := slices.Equal(b.servers, servers)
+	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
+		same = same && b.node[n.Instance] == n // the state replaces a node that changes
+		return same
+	})
+	return same
 }
 
 // noAddress returns what the raft configuration lists for a server whose address another one

@@ -31,7 +31,7 @@ const (
 	leaderlessHeartbeats = 10
 	// A standby starts no election, so it needs few heartbeats. It switches to the longest
 	// heartbeat after standbyAfter. The leader sends it fewer only after standbyRounds of
-	// tuneEvery since its last absence, when the standby has switched.
+	// tuneEvery since its last absence, when the standby has switched, or as soon as it reports that.
 	standbyAfter  = 10 * time.Second
 	standbyRounds = 10
 )

@@ -32,6 +32,7 @@ type serialTransport struct {
 	repeating  sync.WaitGroup
 	trips      roundTrips
 	commits    commitNews
+	standbys   standbyPace
 	behind     catchup.Tracker
 	received   atomic.Int64                           // bytes of the snapshot that is being installed
 	holdsBack  atomic.Pointer[func(term uint64) bool] // nil until raft is created
@@ -79,7 +80,8 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 	t.sending = func(raft.ServerID, *raft.InstallSnapshotRequest) {}
 	t.trips.reset()
 	t.commits.reset()
-	t.commits.send = trans.AppendEntries
+	t.commits.send = t.sendNews
+	t.standbys = standbyPace{turns: make(chan struct{}, bulkTurns), servers: map[raft.ServerID]*pace{}}
 	trans.SetHeartbeatHandler(t.heartbeat)
 	return t
 }
@@ -98,15 +100,21 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	for {
 		heard := t.trips.nextAnswer(id)
 		end := t.commits.begin(id, to, args)
+		endTurn := t.awaitTurn(id, args)
 		began := time.Now()
 		err := t.NetworkTransport.AppendEntries(id, to, args, resp)
-		end(err == nil && resp.Success)
+		endTurn()
 		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term {
+			end(false)
 			return errEntriesRejected
 		}
 		if r := t.raft.Load(); r != nil && err == nil {
 			t.behind.Appended(id, args, resp, time.Since(began), r.CommitIndex())
 		}
+		if err == nil && resp.Success {
+			t.rest(id, args) // before end, which lets news follow
+		}
+		end(err == nil && resp.Success)
 		if err == nil || !t.awaitHeartbeat(id, args.Term, heard) {
 			return err
 		}

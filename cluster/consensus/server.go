@@ -165,6 +165,9 @@ func (r *Runtime) Heartbeat() time.Duration {
 // timeout returns the heartbeat from which waits for other voters follow. A leader may run with a shorter one.
 func (r *Runtime) timeout() time.Duration { return max(r.Heartbeat(), r.View().Heartbeat.Timeout) }
 
+// entriesMax is how many entries raft sends in one request.
+const entriesMax = 64
+
 func (r *Runtime) raftConfig(heartbeat time.Duration) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(r.Instance())
@@ -172,6 +175,7 @@ func (r *Runtime) raftConfig(heartbeat time.Duration) *raft.Config {
 	c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, heartbeat
 	c.LeaderLeaseTimeout = tuning.Lease(heartbeat)
 	c.CommitTimeout = time.Second // commitNews tells followers sooner
+	c.MaxAppendEntries = entriesMax
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
 	r.cfg.Snapshots.set(c)

@@ -259,6 +259,7 @@ func (t *Term) Promote(ctx context.Context, id raft.ServerID, address raft.Serve
 	if err := t.prepareVoter(ctx, raft.Server{ID: id, Address: address}); err != nil {
 		return fmt.Errorf("set the heartbeat of %s before it votes: %w", address, err)
 	}
+	t.runtime.Hurry(string(id)) // the next commit may need it
 	return t.change(ctx, "promote server", func() raft.Future {
 		return t.raft.AddVoter(id, address, 0, configTimeout)
 	})

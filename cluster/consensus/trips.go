@@ -33,6 +33,8 @@ type answers struct {
 	// standby is the number of rounds in a row in which the server was no voter.
 	standby int
 	missed  bool // the last heartbeat has failed
+	// switched says that it has reported the longest heartbeat, and voted that it has had or been promised a vote.
+	switched, voted bool
 }
 
 // of returns the answers of a server. The caller must hold t.mu.
@@ -51,6 +53,7 @@ func (t *roundTrips) add(id raft.ServerID, took time.Duration) {
 		// The server may have restarted, or lost its vote while it was away. Then it still runs with the
 		// heartbeat of a voter, and needs its time to switch.
 		a.missed = false
+		a.switched = false
 		a.standby = 0
 		a.due = time.Time{}
 	}
@@ -99,13 +102,25 @@ func (t *roundTrips) countRound(id raft.ServerID, votes bool) {
 	a := t.of(id)
 	if !votes {
 		a.standby++
+		// The report of a server that is about to vote may be older than its switch back.
+		if a.switched && !a.voted {
+			a.standby = standbyRounds + 1
+		}
 		return
 	}
+	a.voted = true
 	if a.standby > standbyRounds {
 		a.due = time.Time{}
 		a.next.Notify()
 	}
 	a.standby = 0
+}
+
+// setSwitched records whether a server runs with the heartbeat of a standby.
+func (t *roundTrips) setSwitched(id raft.ServerID, switched bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.of(id).switched = switched
 }
 
 // nextAnswer returns a channel that is closed at the next answer of a server.

@@ -98,7 +98,9 @@ func (m *Member) admitProcess(
 		return rpc.JoinAnswer{}, err
 	}
 	m.cfg.RaiseLevel(ctx, term) // a new cluster may now be complete
-	return joinAnswer(state.View(), result.Incarnation), nil
+	answer := joinAnswer(state.View(), result.Incarnation)
+	answer.Heartbeat = term.FirstHeartbeat()
+	return answer, nil
 }
 
 // enter commits the announcement of a process and its server in the raft configuration,

@@ -17,6 +17,9 @@ import (
 const (
 	checkSeedsAfter = 500 * time.Millisecond // most nodes have joined by then
 	checkSeedsEvery = 2 * time.Second
+	// A node that only waits for its turn leaves out so many checks in a row. When many join at once, their
+	// checks would keep the seeds from admitting them.
+	queuedChecksSkipped = 4
 )
 
 // JoinStatus says why a node is not in a cluster yet.
@@ -79,6 +82,18 @@ func (p *joinProgress) setResult(seed, address string, result seeds.Result) {
 	p.results[seed][address] = result
 }
 
+// isQueued reports whether a seed has named a leader at all its addresses, and no attempt to join has failed.
+func (p *joinProgress) isQueued(seed string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, result := range p.results[seed] {
+		if result.Code != seeds.Joining {
+			return false
+		}
+	}
+	return p.failure == nil
+}
+
 // lastAttempt explains the last attempt to join.
 func (p *joinProgress) lastAttempt() seeds.Result {
 	p.mu.Lock()
@@ -126,7 +141,13 @@ func (m *Member) watchSeeds(ctx context.Context, status pledge.Request) {
 	var watchers sync.WaitGroup
 	for _, seed := range slices.Compact(slices.Sorted(slices.Values(m.cfg.Seeds))) {
 		watchers.Go(func() {
+			skipped := 0
 			for pause := checkSeedsAfter; wait.Sleep(ctx, pause) && m.ClusterID() == ""; pause = checkSeedsEvery {
+				if skipped < queuedChecksSkipped && m.progress.isQueued(seed) {
+					skipped++
+					continue
+				}
+				skipped = 0
 				m.checkSeed(ctx, seed, status)
 			}
 		})

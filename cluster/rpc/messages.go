@@ -101,7 +101,7 @@ type JoinAnswer struct {
 	ClusterID   string                `json:"cluster_id"`
 	Incarnation placement.Incarnation `json:"incarnation"`
 	Index       uint64                `json:"index"`               // views from this index on include the incarnation
-	Heartbeat   time.Duration         `json:"heartbeat,omitempty"` // current heartbeat of the cluster; 0 = unknown
+	Heartbeat   time.Duration         `json:"heartbeat,omitempty"` // to run with; 0 = unknown
 	// LevelNeeded refuses a node whose feature level is lower. The other fields are empty then.
 	LevelNeeded int `json:"level_needed,omitempty"`
 }
@@ -149,6 +149,8 @@ type ProbeAnswer struct {
 	Scorer string `json:"scorer,omitempty"`
 	// Received is how many bytes it has of the snapshot that it is receiving.
 	Received int64 `json:"received,omitempty"`
+	// Heartbeat is that with which its raft runs. An older build leaves it out.
+	Heartbeat time.Duration `json:"heartbeat,omitempty"`
 }
 
 // EchoPadding is more than fits one packet, so that a link which loses large packets is noticed.

@@ -1,0 +1,49 @@
+package consensus
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A server that is about to vote must get the heartbeats of a voter, even if an older report of its longest
+// heartbeat arrives late.
+func TestLateReportDoesNotSpareVoter(t *testing.T) {
+	var trips roundTrips
+	trips.reset()
+	trips.countRound("promoted", true)
+	trips.setSwitched("promoted", true)
+	trips.countRound("promoted", false) // the configuration does not have its vote yet
+	trips.pause("promoted", time.Millisecond)
+	if pause := trips.pause("promoted", time.Millisecond); pause > 2*time.Millisecond {
+		t.Errorf("its next heartbeat is sent in %v", pause)
+	}
+}
+
+// Large requests to standbys must take turns, and standbys that do not answer must not keep theirs.
+func TestLargeRequestsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := standbyPace{turns: make(chan struct{}, bulkTurns)}
+		waited := func() (took time.Duration, end func()) {
+			began := time.Now()
+			end = p.takeTurn(nil, nil)
+			return time.Since(began), end
+		}
+		for range 3 * bulkTurns {
+			took, end := waited()
+			if took > 0 {
+				t.Fatalf("a request waited for %v, although all others were answered", took)
+			}
+			end()
+		}
+		for range bulkTurns {
+			_, end := waited()
+			defer end() // a late answer frees no second turn, so this does not block
+		}
+		took, end := waited()
+		if took != bulkTurnMax {
+			t.Errorf("a request waited for %v behind unanswered ones, want %v", took, bulkTurnMax)
+		}
+		end()
+	})
+}

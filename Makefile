@@ -18,7 +18,7 @@ COUNT    ?= 1
 RUN      ?= .
 # For make linearizability and make tenants-faults: the duration of a run. For make linearizability: the number of
 # runs per nemesis, and the kinds of nemesis. Without NODES, runs alternate between 3 and 5
-# nodes.
+# nodes. For make bench-size, NODES is the size of the cluster.
 DURATION ?= 60s
 RUNS     ?= 20
 NEMESIS  ?= none kill stop netns mixed
@@ -429,6 +429,10 @@ bench-busy-machine: build ## count elections while processors and disk are busy 
 	$(GO) build -C examples/tenants -tags $(TAGS) -o $(CURDIR)/bin/tenants .
 	HOLDFAST_BIN=$(abspath $(HOLDFAST)) HOLDFAST_TENANTS_BIN=$(abspath $(TENANTS)) HOLDFAST_BUSY=$(BUSY) \
 		$(GO) test -C e2e -tags $(TAGS),e2e -count=1 -timeout 0 -run '^TestBusy$$'
+
+bench-size: build ## measure NODES=25 nodes that join, place chains, drain one and lose the leader
+	$(if $(MEMORY),TMPDIR=$(MEMORY)) HOLDFAST_BIN=$(abspath $(or $(HOLDFAST_BIN),$(HOLDFAST))) HOLDFAST_NODES=$(or $(NODES),25) \
+		$(GO) test -C e2e -tags $(TAGS),e2e -count=$(COUNT) -timeout 0 -run '^TestSize$$'
 
 bench-handovers: ## count and time hand-overs in simulated pools of up to 10,000 workers
 	$(GO) test -tags $(TAGS) ./internal/pools/leases -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x

@@ -173,7 +173,7 @@ func (m *machines) place(i int) int {
 // node returns the address of node i for other nodes.
 func (m *machines) node(i int) string {
 	if m.network != nil {
-		return m.network.host(i) + ":7400"
+		return m.network.hostPort(i, 7400)
 	}
 	return fmt.Sprintf("127.0.0.1:%d", m.base+2*m.place(i))
 }
@@ -181,7 +181,7 @@ func (m *machines) node(i int) string {
 // http returns the address of node i's API.
 func (m *machines) http(i int) string {
 	if m.network != nil {
-		return m.network.host(i) + ":7401"
+		return m.network.hostPort(i, 7401)
 	}
 	return fmt.Sprintf("127.0.0.1:%d", m.base+2*m.place(i)+1)
 }

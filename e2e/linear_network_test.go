@@ -22,6 +22,7 @@ import (
 type network struct {
 	t         *testing.T
 	number    int
+	count     int // nodes with a namespace of their own; any further ones run on the router
 	mu        sync.Mutex
 	cuts      map[[2]int]bool // from, to
 	unplugged map[int]bool
@@ -46,7 +47,7 @@ func noNamespaces() string {
 // newNetwork creates a network for count nodes. It is removed when the test ends.
 func newNetwork(t *testing.T, count int) *network {
 	t.Helper()
-	w := &network{t: t, cuts: map[[2]int]bool{}, unplugged: map[int]bool{}}
+	w := &network{t: t, count: count, cuts: map[[2]int]bool{}, unplugged: map[int]bool{}}
 	lock := w.claim()
 	remove := func() { // also removes what a killed run has left
 		for i := 0; i <= count; i++ {
@@ -66,6 +67,7 @@ func newNetwork(t *testing.T, count int) *network {
 		fmt.Sprintf("link set %s up", w.link()),
 		fmt.Sprintf("-n %s addr add %s/30 dev up0", w.namespace(0), w.address(0, 2)),
 		fmt.Sprintf("-n %s link set up0 up", w.namespace(0)),
+		fmt.Sprintf("-n %s link set lo up", w.namespace(0)),
 		fmt.Sprintf("route add 198.18.%d.0/24 via %s", w.number, w.address(0, 2)),
 		fmt.Sprintf("-n %s route add default via %s", w.namespace(0), w.address(0, 1)),
 		fmt.Sprintf("netns exec %s sysctl -qw net.ipv4.ip_forward=1", w.namespace(0)),
@@ -108,6 +110,9 @@ func (w *network) namespace(i int) string {
 	if w == nil {
 		return ""
 	}
+	if i > w.count {
+		i = 0
+	}
 	return fmt.Sprintf("hf%d-%d", w.number, i)
 }
 
@@ -115,6 +120,14 @@ func (w *network) namespace(i int) string {
 func (w *network) address(i, end int) string { return fmt.Sprintf("198.18.%d.%d", w.number, 4*i+end) }
 
 func (w *network) host(i int) string { return w.address(i, 2) }
+
+// hostPort returns where node i listens. The nodes on the router share its address, so each has other ports.
+func (w *network) hostPort(i, port int) string {
+	if i > w.count {
+		return fmt.Sprintf("%s:%d", w.host(0), port+2*i)
+	}
+	return fmt.Sprintf("%s:%d", w.host(i), port)
+}
 
 func (w *network) ip(format string, args ...any) error {
 	line := fmt.Sprintf(format, args...)

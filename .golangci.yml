@@ -92,6 +92,7 @@ linters:
             - $gostd
             - github.com/holdfast-cluster/holdfast/api$
             - github.com/holdfast-cluster/holdfast/api/client
+            - github.com/holdfast-cluster/holdfast/internal/limits
             - github.com/holdfast-cluster/holdfast/internal/sys/resolve
             - github.com/holdfast-cluster/holdfast/internal/sys/sendonce
             - github.com/holdfast-cluster/holdfast/internal/sys/sleep

@@ -137,8 +137,12 @@ func TestWritingMajorityKeepsLeader(t *testing.T) {
 				others := w.except(leader)
 				for _, m := range others[:c.slow] {
 					disks[m.name].set(c.takes)
-					defer disks[m.name].set(0)
 				}
+				defer func() {
+					for _, disk := range disks {
+						disk.set(0)
+					}
+				}()
 				for _, m := range others[c.slow:][:c.far] {
 					w.net.Cut(leader.name, m.name)
 				}

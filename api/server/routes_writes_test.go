@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"net/http/httptrace"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -214,7 +215,7 @@ func createAll(ctx context.Context, t *testing.T, c *client.Client, prefix strin
 			var meta client.Meta
 			id := fmt.Sprint(prefix, i)
 			chain, err := c.PutChain(ctx, id, api.Spec{}, client.CreateOnly(), client.WithMeta(&meta))
-			if err != nil || chain.ID != id || !meta.Created || meta.ETag != fmt.Sprint(chain.Generation) {
+			if err != nil || chain.ID != id || !meta.Created || meta.ETag != strconv.FormatUint(chain.Generation, 10) {
 				t.Errorf("%s: %v, %+v", id, err, meta)
 			}
 		})

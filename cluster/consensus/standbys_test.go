@@ -36,14 +36,18 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 			}
 			end()
 		}
+		var unanswered []func()
 		for range bulkTurns {
 			_, end := waited()
-			defer end() // a late answer frees no second turn, so this does not block
+			unanswered = append(unanswered, end)
 		}
 		took, end := waited()
 		if took != bulkTurnMax {
 			t.Errorf("a request waited for %v behind unanswered ones, want %v", took, bulkTurnMax)
 		}
 		end()
+		for _, end := range unanswered {
+			end() // a late answer frees no second turn, so this does not block
+		}
 	})
 }

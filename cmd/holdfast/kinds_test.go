@@ -77,6 +77,8 @@ var (
 		"events", "get-activity", "get-overview", "get-raft", "transfer-leadership",
 		// It commits the same operation as patch-config.
 		"put-config",
+		// It carries requests to put-chain and delete-chain, whose handlers serve them.
+		"write-chains",
 	}
 )
 

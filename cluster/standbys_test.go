@@ -15,7 +15,6 @@ import (
 func TestManyStandbys(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const servers = 12
-		const lateByChance = 8 // a few writes take longer even if nothing holds them back
 		w.startAll(3, 3)
 		w.settle(3)
 		for i := 4; i < servers; i++ {
@@ -49,10 +48,10 @@ func TestManyStandbys(t *testing.T) {
 		if !standby.has("batched-39") {
 			t.Error("the standby does not have the last write after two pauses")
 		}
-		if late := w.lateWrites(w.members["n1"], "voted", func() {}); late > lateByChance {
+		if late := w.lateWrites(w.members["n1"], "voted", func() {}); late > 0 {
 			t.Errorf("%d writes were held back from a voter", late)
 		}
-		if late := w.lateWrites(standby, "read", forwarder(t, standby, w.lead())); late > lateByChance {
+		if late := w.lateWrites(standby, "read", forwarder(t, standby, w.lead())); late > 0 {
 			t.Errorf("%d writes were held back from a standby that forwards requests", late)
 		}
 	})

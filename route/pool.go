@@ -139,7 +139,8 @@ func (d *Directory) use(key string) *use {
 	go func() {
 		defer close(u.done)
 		defer d.uses.Delete(key)
-		if u.err = d.lookUp(key, u); u.err != nil && !final(u.err) {
+		u.err = d.lookUp(key, u)
+		if u.err != nil && !final(u.err) {
 			select {
 			case <-time.After(usePause):
 			case <-d.life.Done():

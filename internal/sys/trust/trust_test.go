@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -77,6 +78,35 @@ func TestTokenInClear(t *testing.T) {
 		get(t, c, url) // the second request must not warn again
 		if got := get(t, c, url); !strings.Contains(got, test.want) || warnings != test.warnings {
 			t.Errorf("%+v: got %q and %d warnings", test, got, warnings)
+		}
+	}
+}
+
+// A handshake that fails without an answer in HTTP must not lead to a second connection, which would be plain.
+func TestNoPlainWithoutHTTPAnswer(t *testing.T) {
+	dir := t.TempDir()
+	if _, err := secure.Init(secure.Set{Dir: dir, Cluster: "holdfast", Nodes: []string{"n1"}, Days: 1}); err != nil {
+		t.Fatal(err)
+	}
+	for _, answer := range []string{"", "SSH-2.0-server\r\n"} {
+		d, err := NewDialer(nil, filepath.Join(dir, secure.CAFile), func(text string) { t.Errorf("warning: %s", text) })
+		if err != nil {
+			t.Fatal(err)
+		}
+		dials := 0
+		dial := func(context.Context, string, string) (net.Conn, error) {
+			dials++
+			ours, theirs := net.Pipe()
+			go func() {
+				defer theirs.Close()
+				_, _ = theirs.Read(make([]byte, 1<<16)) // the first message of the client
+				_, _ = io.WriteString(theirs, answer)
+			}()
+			return ours, nil
+		}
+		got := get(t, d.Client(&http.Transport{DialContext: dial}), d.Configured([]string{"127.0.0.1:7401"})[0])
+		if dials != 1 {
+			t.Errorf("the answer %q has led to %d connections, want 1: %s", answer, dials, got)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func olderBinary(t *testing.T, level int) string {
 	}
 	bins := filepath.SplitList(os.Getenv("HOLDFAST_OLD_BINS"))
 	if level > len(bins) {
-		t.Fatalf("HOLDFAST_OLD_BINS has no build of level %d: add its last commit to LEVELS in the Makefile", level)
+		t.Fatalf("HOLDFAST_OLD_BINS has no build of level %d: add its last commit to LEVELS in tools/make/build.mk", level)
 	}
 	return bins[level-1]
 }

@@ -1,0 +1,56 @@
+# linters, formatting and compatibility
+
+check: fmt-check lint tidy compat race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except the steps that need root
+
+# The tools have their own module, so that their dependencies are not ours. They are built into
+# bin, because `go tool` ignores the flags above, and would compile the standard library again.
+BUILD_TOOL = $(GO) build -C tools -buildvcs=false '-gcflags=github.com/...=$(NO_INLINE)' -o $(CURDIR)/bin/
+# CI takes golangci-lint from conda-forge, because it takes minutes to compile.
+GOLANGCI_VERSION := 2.12.2
+GOLANGCI_DIR     := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
+# Its cache names files by their absolute paths, so checkouts cannot share one.
+GOLANGCI          = GOGC=200 GOLANGCI_LINT_CACHE=$(GOLANGCI_DIR)/cache $(GOLANGCI_DIR)/bin/golangci-lint run ./...
+
+lint: linters ## run the linters for Go, Python and TypeScript
+	tools/scripts/width.sh
+	tools/scripts/check.sh
+	$(GOLANGCI)
+	cd tools && $(GOLANGCI)
+	cd e2e/rival && $(GOLANGCI)
+	cd e2e/replicas && $(GOLANGCI)
+	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
+	bin/crossvet -os linux -C examples/tenants -tags $(TAGS) .
+	bin/crossvet -os linux -C examples/rooms .
+	bin/crossvet -os linux -C e2e/browser -tags browser .
+	bin/crossvet -os darwin -tags $(TAGS),e2e ./...
+
+linters: $(GOLANGCI_DIR)/bin/golangci-lint
+	$(BUILD_TOOL) ./crossvet
+
+$(GOLANGCI_DIR)/bin/golangci-lint:
+ifdef CI
+	micromamba create -q -y -p $(GOLANGCI_DIR) -c conda-forge golangci-lint=$(GOLANGCI_VERSION)
+else
+	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
+endif
+
+gofumpt:
+	@$(BUILD_TOOL) mvdan.cc/gofumpt
+
+bin/strictgo: $(wildcard tools/strictgo/*)
+	$(GO) build -C tools -o $(CURDIR)/$@ ./strictgo
+
+fmt: gofumpt ## format all Go files
+	bin/gofumpt -modpath $(MODULE) -w .
+
+fmt-check: gofumpt ## list the Go files that are not formatted
+	@bad=$$(bin/gofumpt -modpath $(MODULE) -l .) || exit 1; \
+	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
+
+tidy: ## check what no linter can: pure packages, links and names in the docs
+	$(GO) test -tags $(TAGS) -count=1 ./internal/testing/tidy
+
+compat: ## check that all that a release offered is still there
+	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./...
+
+## RUN=regexp chooses the tests.

@@ -33,6 +33,8 @@ const (
 // Any node must accept content and serve exactly its bytes and sections of them, and all
 // desired copies must appear. The chain is created and filled through a node that is not
 // the leader, and read through each node.
+//
+//race:sample
 func TestContentThroughAnyNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll()
@@ -252,6 +254,8 @@ func TestPutAnswersOnce(t *testing.T) {
 // Of two concurrent PUTs with the same base, one must win. When the loser's client gets
 // its answer, no disk may have the loser's content any longer. Both start before either
 // ends.
+//
+//race:sample
 func TestTwoWriters(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll()
@@ -295,6 +299,8 @@ func TestTwoWriters(t *testing.T) {
 
 // If a holder fails during a PUT, the PUT must fail with a clear error and leave nothing
 // behind. A second PUT must succeed once there are enough holders again.
+//
+//race:sample
 func TestHolderDiesMidway(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll()
@@ -531,6 +537,8 @@ func TestAnswersBeforeReady(t *testing.T) {
 
 // A leader that is stopped must transfer leadership: the next write through another node
 // is accepted at once, event streams end, and Run returns nil.
+//
+//race:sample
 func TestGracefulStop(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll()
@@ -566,6 +574,8 @@ func TestGracefulStop(t *testing.T) {
 // When an agent is stopped, writes in progress must be finished, both for a client and
 // for another node that stores a copy. The second half of the content arrives a moment
 // later. New connections must be refused.
+//
+//race:sample
 func TestFinishesWrites(t *testing.T) {
 	for what, role := range map[string]int{"the client's": 0, "another holder": 1} {
 		t.Run(what, func(t *testing.T) {
@@ -603,6 +613,8 @@ func TestFinishesWrites(t *testing.T) {
 }
 
 // Kill must end an agent at once, whatever is in progress.
+//
+//race:sample
 func TestKill(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll()

@@ -201,6 +201,8 @@ func TestSlowReader(t *testing.T) {
 // and those with a request must stay. A new connection must be served whatever the others
 // do: some never finish their headers, some never send the announced body, for which
 // net/http waits after the handler.
+//
+//race:sample
 func TestConnectionLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
@@ -263,6 +265,8 @@ func status(r *bufio.Reader) int {
 }
 
 // Connections of workers come on top of the limit of a port, up to one of their own.
+//
+//race:sample
 func TestConnectionsOfWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, dial := port(t, func(http.ResponseWriter, *http.Request) {}, func(s *service) { s.conns.max, s.conns.extra = 2, 3 })

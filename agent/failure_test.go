@@ -40,6 +40,8 @@ func (m *member) endsWithin(limit time.Duration) error {
 
 // A part that hangs on its disk must not keep a node running that has failed or was told to stop, and
 // /livez must fail at once. The data directory must stay locked until the part has ended.
+//
+//race:sample
 func TestStopWithHangingPart(t *testing.T) {
 	errDisk := errors.New("input/output error")
 	for name, fails := range map[string]bool{"failure": true, "request": false} {

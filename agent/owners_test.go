@@ -23,6 +23,8 @@ func (w *world) propose(body fsm.Body) {
 // While a chain has an owner, only its owner may write the content: others must be refused before
 // their bytes are stored, through any node. The retry of a write that was applied must get the
 // same answer, although the chain has another owner by then, who reads what was written.
+//
+//race:sample
 func TestOnlyTheOwnerWrites(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(func(c *Config) { c.Capabilities = map[string]any{placement.CapabilityOwner: "yes"} })

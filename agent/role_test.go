@@ -127,6 +127,8 @@ func (c *changer) asOfRelease() { must(c.t, os.Remove(filepath.Join(c.root, "n1"
 
 // A node with a copy refuses every other role, and loses nothing by trying. Without the copy it takes
 // the role, and holds chains in it.
+//
+//race:sample
 func TestRoleChange(t *testing.T) {
 	isRunner := func(r role) bool { return r == roleExternal || r == roleEmbedded }
 	for _, from := range allRoles {

@@ -63,6 +63,8 @@ func corrupt(t *testing.T, path, text string) (restore func()) {
 // must work, and addresses in answers must start with https. If files become invalid or
 // disappear while the nodes run, each node must log one line per file and continue.
 // Clients that use plain HTTP must get a clear error.
+//
+//race:sample
 func TestSecuredPorts(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		dir := filepath.Join(w.root, "tls")

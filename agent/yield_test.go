@@ -12,6 +12,8 @@ import (
 
 // A service must be able to save its state through its own node while the node stops. The node
 // with the only copy is the owner, and it asks its own API when it is asked to yield.
+//
+//race:sample
 func TestYieldBeforeAPICloses(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		saved := make(chan error, 1)

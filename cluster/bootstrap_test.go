@@ -12,6 +12,8 @@ import (
 
 // 1, 3 or 5 empty nodes that are started together must bootstrap one cluster, in which
 // all of them vote and which accepts writes.
+//
+//race:sample
 func TestBootstrap(t *testing.T) {
 	for _, count := range []int{1, 3, 5} {
 		t.Run(strconv.Itoa(count), func(t *testing.T) {

@@ -66,6 +66,8 @@ func (w *world) leaderOn(disk *brokenDisk, change ...func(*Config)) *member {
 
 // If a leader cannot write its log, it must end with an error that says so, and the
 // others must elect a new leader.
+//
+//race:sample
 func TestLogFailureEndsNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk := new(brokenDisk)
@@ -204,6 +206,8 @@ func TestHangWhileJoiningEndsNode(t *testing.T) {
 // A node that gossips but whose data directory hangs must be suspect at once and sick
 // after sick_after. When the disk works again, it must take three successful probes until
 // the node is alive (docs/internals/rules.md#s18).
+//
+//race:sample
 func TestSickNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disks := map[string]*brokenDisk{}

@@ -14,6 +14,8 @@ import (
 // alive as long as the runner asks for its assignments. If the runner is silent, the node
 // must become sick, with the reason in the leader's log, and recover by itself when the
 // runner is back. A long blocking request must not count as silence.
+//
+//race:sample
 func TestExternalRunner(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)

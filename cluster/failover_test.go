@@ -17,6 +17,8 @@ import (
 // When the leader is killed, another node must lead in a higher term, have all
 // acknowledged writes and accept new ones. The killed node must return with a new
 // incarnation.
+//
+//race:sample
 func TestLeaderKilled(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
@@ -54,6 +56,8 @@ func TestStoppedAtOnce(t *testing.T) {
 
 // A leader that is stopped must transfer leadership: another node accepts writes within a
 // tenth of the heartbeat timeout, and cluster time does not go back.
+//
+//race:sample
 func TestGracefulStop(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
@@ -85,6 +89,8 @@ func TestGracefulStop(t *testing.T) {
 }
 
 // After a crash of all nodes, the cluster must continue with all acknowledged writes.
+//
+//race:sample
 func TestAllRestart(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
@@ -109,6 +115,8 @@ func TestAllRestart(t *testing.T) {
 
 // A leader in a minority partition must step down, acknowledge nothing that it cannot
 // commit, and follow after the partition heals. No other node may lead in the same term.
+//
+//race:sample
 func TestLeaderPartitioned(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
@@ -210,6 +218,8 @@ func TestLostPlanIsRetried(t *testing.T) {
 
 // A linearizable read must see every acknowledged write. On a leader that has lost its
 // quorum, it must fail instead of returning stale data.
+//
+//race:sample
 func TestLinearizableRead(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)

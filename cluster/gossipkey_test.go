@@ -27,6 +27,8 @@ func (w *world) keyring(letters string) func(*Config) {
 }
 
 // A new node must be admitted exactly if it can gossip, also between any two steps of a rotation.
+//
+//race:sample
 func TestJoinNeedsGossipKey(t *testing.T) {
 	for _, c := range []struct {
 		cluster, node string

@@ -70,6 +70,8 @@ func (w *world) haveAll(names []placement.ChainID) func() bool {
 // When the disks of a majority become slow, the followers must switch at once to a heartbeat that it can
 // sustain, and back when they are fast again. The leader must stay, and no write may be lost. Two disks take
 // 80 ms per write, then none.
+//
+//race:sample
 func TestHeartbeatFollowsDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk := new(slowDisk)

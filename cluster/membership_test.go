@@ -17,6 +17,8 @@ func joinOnly(c *Config) { c.BootstrapExpect = 0 }
 
 // A fourth node that knows one seed must join. After three voters it gets no vote,
 // because an even number gains nothing; with a fifth node, both vote.
+//
+//race:sample
 func TestJoin(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
@@ -160,6 +162,8 @@ func TestLeaveKeepsMajority(t *testing.T) {
 
 // A node that leaves must be removed from raft, and its state must be "left". A leader
 // must transfer leadership first.
+//
+//race:sample
 func TestLeave(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)

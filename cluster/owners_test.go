@@ -381,6 +381,8 @@ func (m *member) number() int { return int(m.name[1] - '0') }
 // Each owned chain must get exactly one owner, and another one after its node has stopped: at once
 // if it was stopped in an orderly way or starts again on the same machine, and after its lease if
 // it was killed.
+//
+//race:sample
 func TestOwners(t *testing.T) {
 	withOwners(t, []float64{1, 1, 1}, 12, func(o *owners) {
 		first := o.owner(false)

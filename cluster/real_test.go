@@ -73,6 +73,8 @@ func leavesNothing(t *testing.T, before goleak.Option) {
 
 // Three nodes on real sockets must bootstrap a cluster, survive a shutdown of the leader
 // and of all nodes, serve HTTP over the node port, and leave no goroutine behind.
+//
+//race:sample
 func TestRealSockets(t *testing.T) {
 	defer leavesNothing(t, goleak.IgnoreCurrent())
 	root := t.TempDir()
@@ -188,6 +190,8 @@ func greet(t *testing.T, nodes []*realNode, leader *realNode) {
 
 // A single node on real sockets must accept a thousand writes from 16 concurrent callers,
 // and have them all after a restart.
+//
+//race:sample
 func TestRealSingle(t *testing.T) {
 	defer leavesNothing(t, goleak.IgnoreCurrent())
 	cfg := Config{Node: "n1", DataDir: t.TempDir(), BootstrapExpect: 1, Listen: "127.0.0.1:0", Profile: ProfileLocal}

@@ -16,6 +16,8 @@ import (
 // under a new cluster id and lineage and with a restore guard. The other survivor must
 // rejoin with its copies. The lost three, a majority of the old configuration, return
 // together: they must end themselves and have no effect.
+//
+//race:sample
 func TestRecover(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(5, 5)

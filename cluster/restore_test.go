@@ -18,6 +18,8 @@ import (
 // A restored snapshot must become a new lineage on every node. Later writes must be gone,
 // the guard must end once all nodes have reported their copies, the cluster must keep its
 // id, and writes must continue.
+//
+//race:sample
 func TestRestore(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)

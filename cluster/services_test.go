@@ -61,6 +61,8 @@ func (o *owners) tokens(chains int) (all []placement.Token) {
 // An owner whose service hangs, and does not even yield, must lose its chains within about 10 s,
 // whether it leads or not. Its condition has the cause, outlasts the leader, and ends when the service
 // answers again or the node restarts without a check.
+//
+//race:sample
 func TestServiceHangs(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		withOwners(t, []float64{1, 1, 1}, 3, func(o *owners) {

@@ -96,6 +96,8 @@ func TestEntryConfirmsBatch(t *testing.T) {
 
 // W10: concurrent batches share log entries, and their answers refer to a state with their chains. Renewals
 // write none. The metrics count renewals, hand-overs and expiries.
+//
+//race:sample
 func TestBatchesShareEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var renewed, expired, handOvers samples

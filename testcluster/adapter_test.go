@@ -158,6 +158,8 @@ func TestR4StartsSealed(t *testing.T) {
 
 // R5: a hand-over is a planned failover. A primary waits for a successor that has just begun to lag; one that never
 // catches up does not get the chain; and neither does a lagging replica when the primary's node stops.
+//
+//race:sample
 func TestR5HandOver(t *testing.T) {
 	withStores(t, 3, func(s *stores) {
 		handOver := func(to int) {

@@ -57,6 +57,8 @@ func wantContent(t *testing.T, c *testcluster.Cluster, id string, data []byte, s
 
 // Content whose PUT was acknowledged can be read from every node after a minority has
 // crashed and one of its disks is lost.
+//
+//race:sample
 func TestContentSurvivesMinority(t *testing.T) {
 	t.Parallel()
 	for seed := int64(1); seed <= sweep.Seeds(1, 3); seed++ {
@@ -149,6 +151,8 @@ func TestWipedNodeRejoins(t *testing.T) {
 
 // A write whose response is lost with the leader is applied once. The client retries it at
 // another node with the same key and gets the first response, and so does a later retry.
+//
+//race:sample
 func TestRetryAcrossFailover(t *testing.T) {
 	t.Parallel()
 	for seed := int64(1); seed <= sweep.Seeds(1, 3); seed++ {

@@ -12,6 +12,8 @@ import (
 
 // A failover in twenty lines: what a client wrote before the leader died is still there,
 // and all copies are rebuilt automatically.
+//
+//race:sample
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

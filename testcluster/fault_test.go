@@ -98,6 +98,8 @@ func TestLongPartitionHeals(t *testing.T) {
 
 // If all nodes crash at once, the cluster has everything that it acknowledged after a
 // restart, and moves nothing.
+//
+//race:sample
 func TestAllRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

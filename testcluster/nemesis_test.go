@@ -30,6 +30,8 @@ var (
 // When the faults end, the cluster recovers automatically, has all acknowledged writes with the
 // same content on every node, and becomes idle. Use -nemesis.seeds=N to run more seeds, starting
 // with -nemesis.seed. A seed repeats the schedule of faults, but not the exact run.
+//
+//race:sample
 func TestNemesis(t *testing.T) {
 	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(1, 6)); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

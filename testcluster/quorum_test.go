@@ -13,6 +13,8 @@ import (
 
 // Without a quorum, a node must say which others it hears now. The last committed state still
 // lists the dead ones as alive. The test kills two of three nodes at once.
+//
+//race:sample
 func TestStatusWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -145,6 +145,8 @@ func keepWriting(t *testing.T, c *testcluster.Cluster) (stop func()) {
 
 // A voter whose state differs in memory must be named by every node: in an idle cluster, when it
 // leads, and while it is stopped. A restart repairs it.
+//
+//race:sample
 func TestReplicaDiffers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -93,6 +93,8 @@ func TestDrainWhileContentIsSaved(t *testing.T) {
 
 // Maintenance must be allowed at some time, although each save makes all copies but one
 // outdated, and comes before they have pulled the last one.
+//
+//race:sample
 func TestMaintenanceWhileContentIsSaved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

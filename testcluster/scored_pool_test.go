@@ -68,6 +68,8 @@ func startScored(t *testing.T, nodes int, f *favourite, put api.PoolPut) (*testc
 
 // A two-method scorer evicts a chain from a worker, and the leader dies. The next one keeps the cooldown, although
 // the scorer wants the chain elsewhere, and moves it when that has ended.
+//
+//race:sample
 func TestW18CooldownSurvivesTheLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -114,6 +116,8 @@ func TestW18CooldownSurvivesTheLeader(t *testing.T) {
 
 // The scorer chooses the owner at a first use. While it takes longer than a lease for that, workers keep their
 // chains, and other pools get theirs.
+//
+//race:sample
 func TestW18FirstUses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

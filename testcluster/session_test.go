@@ -139,6 +139,8 @@ func workersContend(t *testing.T, p *played) contenders {
 
 // The session of an agent and that of a worker must give a service the same guarantees. Each clause begins
 // with the present owner, and returns the next one. The cluster checks that no two overlap.
+//
+//race:sample
 func TestSessionContract(t *testing.T) {
 	clauses := []func(contenders, *played, *ownCall) *ownCall{
 		handsOver, replacesFailure, takesFromHung, lapses, stopsInOrder,

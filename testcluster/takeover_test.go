@@ -17,6 +17,8 @@ import (
 // Existing data of a fleet is adopted in place: nothing is copied or deleted, even if the
 // copies of a chain differ. Without adoption, new chains would get new, empty copies, and
 // the existing ones would be discarded.
+//
+//race:sample
 func TestTakeover(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -14,6 +14,8 @@ import (
 // A watch shows within seconds that the copy on a dead node is not live, long before the
 // copy counts as lost, so that clients stop sending requests there. It shows the copy as
 // live again when the node is back.
+//
+//race:sample
 func TestWatchSeesDeadHolder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

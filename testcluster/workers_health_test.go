@@ -18,6 +18,8 @@ import (
 func chainsOf(w *testcluster.Worker) int { return w.Process().Status().Owned }
 
 // W16: a worker that is not ready gets nothing, and keeps what it has. A ready one gets what its limit allows.
+//
+//race:sample
 func TestW16WorkerIsNotReady(t *testing.T) {
 	withPool(t, 1, api.PoolPut{Slots: new(4)}, func(t *testing.T, c *testcluster.Cluster, _ *played) {
 		w := c.StartWorker(worker.Config{Pool: "p", Own: obey, NotReady: "the cache is cold", ChainsMax: 3})
@@ -39,6 +41,8 @@ func TestW16WorkerIsNotReady(t *testing.T) {
 }
 
 // W16: after an outage of the servers, chains return to their workers, and nothing counts as a failure.
+//
+//race:sample
 func TestW16ChainsReturnAfterOutage(t *testing.T) {
 	const slots = 9
 	withPool(t, 1, api.PoolPut{Slots: new(slots)}, func(t *testing.T, c *testcluster.Cluster, _ *played) {
@@ -73,6 +77,8 @@ func TestW16ChainsReturnAfterOutage(t *testing.T) {
 
 // W16: a worker whose service keeps failing, however slowly, loses its chains to a sound one. Operators see
 // the error, and only the sound worker is ready.
+//
+//race:sample
 func TestW16WorkerFails(t *testing.T) {
 	const slots = 8
 	fails := func(ctx context.Context, o worker.Ownership) error {

@@ -65,6 +65,8 @@ func TestWorkerExample(t *testing.T) {
 
 // W3: a chain that is not yielded in time leaves the list, and is freed at its release or one lease later.
 // The worker keeps its session.
+//
+//race:sample
 func TestW3WorkerDoesNotYield(t *testing.T) {
 	withPool(t, 1, api.PoolPut{Slots: new(1)}, func(t *testing.T, c *testcluster.Cluster, p *played) {
 		first, owner := twoWorkers(c, p)
@@ -87,6 +89,8 @@ func TestW3WorkerDoesNotYield(t *testing.T) {
 
 // W4: the lease is the only liveness. A closed connection frees nothing, and a worker that hears no
 // answers, or is paused, loses its chain and joins again.
+//
+//race:sample
 func TestW4WorkerFallsSilent(t *testing.T) {
 	withPool(t, 1, api.PoolPut{Slots: new(1)}, func(t *testing.T, c *testcluster.Cluster, p *played) {
 		first, owner := twoWorkers(c, p)
@@ -118,6 +122,8 @@ func TestW4WorkerFallsSilent(t *testing.T) {
 }
 
 // W6: a worker that restarts under the name of one that still runs inherits nothing.
+//
+//race:sample
 func TestW6WorkerRestarts(t *testing.T) {
 	withPool(t, 1, api.PoolPut{Slots: new(1)}, func(t *testing.T, c *testcluster.Cluster, p *played) {
 		old := c.StartWorker(worker.Config{Pool: "p", Name: "web-0", Own: p.own(1)})
@@ -134,6 +140,8 @@ func TestW6WorkerRestarts(t *testing.T) {
 
 // W6: a restore ends all sessions, and grants nothing while a worker that the snapshot does not know may
 // still act.
+//
+//race:sample
 func TestW6WorkersAfterRestore(t *testing.T) {
 	withPool(t, 1, api.PoolPut{Slots: new(1)}, func(t *testing.T, c *testcluster.Cluster, p *played) {
 		snapshot, err := c.Client().Snapshot(t.Context())
@@ -160,6 +168,8 @@ func TestW6WorkersAfterRestore(t *testing.T) {
 }
 
 // W13: with on_silence continue, an owner goes on while all servers are down, but obeys a 410.
+//
+//race:sample
 func TestW13WorkerContinues(t *testing.T) {
 	put := api.PoolPut{Slots: new(1), OnSilence: api.OnSilenceContinue}
 	withPool(t, 1, put, func(t *testing.T, c *testcluster.Cluster, p *played) {
@@ -203,6 +213,8 @@ func (tr *traffic) count(next http.RoundTripper) http.RoundTripper {
 
 // W14: no ownership is lost, and there is no storm, when the leader changes, hangs or dies. One worker
 // knows only the first leader, and learns the other servers from its answers.
+//
+//race:sample
 func TestW14WorkersChangeServers(t *testing.T) {
 	const workers = 6
 	withPool(t, 3, api.PoolPut{Slots: new(workers)}, func(t *testing.T, c *testcluster.Cluster, _ *played) {

@@ -2,7 +2,9 @@
 // that skips.txt does not list. CI gives it to make as GO, so that no test is lost to a missing
 // program or privilege.
 //
-// It prints the result of each package, and the output of the tests that did not pass.
+// It prints the result of each package as soon as it ends, the output of the tests that did not pass,
+// and every 20 seconds what is still running. "strictgo -allow-skips test" does only that, for
+// make test outside CI.
 package main
 
 import (
@@ -27,6 +29,10 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {
+	allowSkips := len(args) > 0 && args[0] == "-allow-skips"
+	if allowSkips {
+		args = args[1:]
+	}
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Stdin = os.Stdin
 	cmd.Stderr = os.Stderr
@@ -47,6 +53,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	err = newReport(out, expectedSkips).read(events)
+	report := newReport(out, expectedSkips)
+	err = report.read(events)
+	if err == nil && !allowSkips {
+		err = report.checkSkips()
+	}
 	return errors.Join(err, cmd.Wait())
 }

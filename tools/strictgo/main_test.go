@@ -2,10 +2,13 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 const sample = `package sample
@@ -35,21 +38,62 @@ func TestRun(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		flag  string
-		fails bool
-		want  string
+		command string
+		flag    string
+		fails   bool
+		want    string
 	}{
-		{"-run=Passes|Expected", false, "ok  \tsample"},
-		{"-run=Passes|Fails", true, "wrong answer"},
-		{"-run=Unexpected", true, "no python3\n--- SKIP: TestUnexpected/part"},
-		{"-run=Crashes", true, "last words"},
-		{"-tags=broken", true, "undefined: missing"},
+		{"test", "-run=Passes|Expected", false, "ok  \tsample"},
+		{"test", "-run=Passes|Fails", true, "wrong answer"},
+		{"test", "-run=Unexpected", true, "no python3\n--- SKIP: TestUnexpected/part"},
+		{"test", "-run=Crashes", true, "last words"},
+		{"test", "-tags=broken", true, "undefined: missing"},
+		{"-allow-skips test", "-run=Unexpected", false, "ok  \tsample"},
+		{"-allow-skips test", "-run=Unexpected", false, "(cached)"},
+		{"-allow-skips test", "-run=Unexpected|Fails", true, "wrong answer"},
 	} {
 		var out strings.Builder
-		err := run(t.Context(), []string{"test", "-C", dir, "-vet=off", c.flag, "."}, &out)
+		args := append(strings.Fields(c.command), "-C", dir, "-vet=off", c.flag, ".")
+		err := run(t.Context(), args, &out)
 		got := fmt.Sprint(&out, err)
 		if (err != nil) != c.fails || !strings.Contains(got, c.want) || strings.Contains(got, "noise") {
-			t.Errorf("%s: want failure %t and %q, got:\n%s", c.flag, c.fails, c.want, got)
+			t.Errorf("%s %s: want failure %t and %q, got:\n%s", c.command, c.flag, c.fails, c.want, got)
 		}
 	}
+}
+
+// While the go command is silent, the report must say what it waits for. A package that ends must be
+// printed at once, although one that started earlier still runs.
+func TestProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		events, goCommand := io.Pipe()
+		go func() {
+			defer goCommand.Close()
+			time.Sleep(progressInterval + time.Second)
+			fmt.Fprint(goCommand, `{"Action":"start","Package":"m/slow"}
+{"Action":"start","Package":"m/quick"}
+{"Action":"run","Package":"m/slow","Test":"TestPaused"}
+{"Action":"pause","Package":"m/slow","Test":"TestPaused"}
+{"Action":"run","Package":"m/slow","Test":"TestEnds"}
+{"Action":"pass","Package":"m/slow","Test":"TestEnds"}
+{"Action":"run","Package":"m/slow","Test":"TestHangs"}
+{"Action":"run","Package":"m/slow","Test":"TestHangs/part"}
+{"Action":"pass","Package":"m/slow","Test":"TestHangs/part"}
+{"Action":"output","Package":"m/quick","Output":"ok m/quick\n"}
+{"Action":"pass","Package":"m/quick"}
+`)
+			time.Sleep(progressInterval)
+		}()
+		var out strings.Builder
+		if err := newReport(&out, "").read(events); err != nil {
+			t.Fatal(err)
+		}
+		want := `... 20s: compiling
+ok m/quick
+... 40s: slow (1 done, in TestHangs)
+`
+		if out.String() != want {
+			t.Errorf("got:\n%swant:\n%s", &out, want)
+		}
+	})
 }

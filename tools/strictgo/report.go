@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 )
 
 // An event is a line of "go test -json". Test is empty if it is about the whole package.
@@ -24,11 +25,13 @@ type report struct {
 	reasons    []string
 	output     map[string][]event // by package, without that of the tests that have ended
 	unexpected []string
+	progress   progress
 }
 
 // newReport returns a report that expects the skips in list, which has the format of skips.txt.
 func newReport(out io.Writer, list string) *report {
 	r := &report{out: out, output: map[string][]event{}}
+	r.progress.running = map[string]*testedPackage{}
 	for line := range strings.Lines(list) {
 		line = strings.TrimSpace(line)
 		if line != "" && !strings.HasPrefix(line, "#") {
@@ -38,22 +41,52 @@ func newReport(out io.Writer, list string) *report {
 	return r
 }
 
-// read handles all events, and returns an error if a skip was not expected.
+// read handles all events, and prints the progress meanwhile.
 func (r *report) read(events io.Reader) error {
-	lines := bufio.NewReader(events)
+	lines := make(chan []byte)
+	var err error // valid once lines is closed
+	go func() {
+		defer close(lines)
+		err = sendLines(events, lines)
+	}()
+
+	began := time.Now()
+	ticker := time.NewTicker(progressInterval)
+	defer ticker.Stop()
 	for {
-		line, err := lines.ReadBytes('\n')
-		r.handle(line)
+		select {
+		case <-ticker.C:
+			r.progress.print(r.out, time.Since(began))
+		case line, more := <-lines:
+			if more {
+				r.handle(line)
+				continue
+			}
+			for pkg := range r.output { // the go command was interrupted
+				r.flush(pkg)
+			}
+			return err
+		}
+	}
+}
+
+// sendLines sends each line of the input, however long it is.
+func sendLines(in io.Reader, lines chan<- []byte) error {
+	reader := bufio.NewReader(in)
+	for {
+		line, err := reader.ReadBytes('\n')
+		lines <- line
 		if errors.Is(err, io.EOF) {
-			break
+			return nil
 		}
 		if err != nil {
 			return err
 		}
 	}
-	for pkg := range r.output { // the go command was interrupted
-		r.flush(pkg)
-	}
+}
+
+// checkSkips returns an error if a skip was not expected.
+func (r *report) checkSkips() error {
 	if len(r.unexpected) > 0 {
 		return fmt.Errorf("unexpected skips; make these tests run, or add the reason to tools/strictgo/skips.txt:\n%s",
 			strings.Join(r.unexpected, "\n"))
@@ -67,6 +100,7 @@ func (r *report) handle(line []byte) {
 		fmt.Fprintf(r.out, "%s", line)
 		return
 	}
+	r.progress.note(e)
 	switch e.Action {
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)

@@ -31,6 +31,11 @@ MEMORY   := $(shell test "$$(df --output=avail /dev/shm 2>/dev/null | tail -n 1)
 	f=$$(mktemp -p /dev/shm) && { cp "$$(command -v env)" "$$f" && chmod +x "$$f" && "$$f" true && echo /dev/shm; rm -f "$$f"; } 2>/dev/null)
 QUICK     = GOGC=400 $(if $(MEMORY),TMPDIR=$(MEMORY) GOTMPDIR=)
 
+# The time limit of a package only serves to end a hang, with a dump of the goroutines. So it is about
+# ten times what the slowest package needs on two idle processors: testcluster takes three minutes.
+# Targets with longer tests raise it.
+TIMEOUT := 30m
+
 # An empty package list would make `go test` test the root package.
 some = $(or $(strip $(1)),$(error no package has such tests))
 

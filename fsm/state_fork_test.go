@@ -19,7 +19,9 @@ func bytesOf(t *testing.T, v *View) []byte {
 }
 
 // A change on a fork must have the same effect as on the cluster, and must not reach the
-// cluster, even if both run concurrently. Run this test with -race.
+// cluster, even if both run concurrently.
+//
+//race:sample
 func TestFork(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	for i := range 200 {

@@ -13,6 +13,8 @@ import (
 
 // A view must not change while the state does. The test takes views during thousands of
 // operations and compares their bytes at the end. One is written while Apply runs.
+//
+//race:sample
 func TestViewsAreImmutable(t *testing.T) {
 	r := richRig(t, Level)
 	type taken struct {

@@ -50,6 +50,8 @@ func oneNode(t *testing.T) func(stdin, line string) string {
 
 // The list of one cluster must give another the same specs. Loading an edited list must count the rows
 // that differ, also beyond the first page, and change no chain.
+//
+//race:sample
 func TestListRoundTrip(t *testing.T) {
 	from := oneNode(t)
 	to := oneNode(t)

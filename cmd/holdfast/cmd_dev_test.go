@@ -105,6 +105,8 @@ func TestDevPortTaken(t *testing.T) {
 
 // A child must run until it is told to stop, write to its log, and be reported with the way
 // it ended. The child is this test's binary.
+//
+//race:sample
 func TestSpawner(t *testing.T) {
 	s := newSpawner()
 	defer s.close()

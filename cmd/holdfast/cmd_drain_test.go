@@ -59,6 +59,8 @@ func TestDrainNamesOrphans(t *testing.T) {
 }
 
 // An interrupt must leave the drain running, and say so.
+//
+//race:sample
 func TestDrainInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()

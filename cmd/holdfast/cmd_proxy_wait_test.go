@@ -20,6 +20,8 @@ import (
 
 // A proxy waits for its servers and its pool, and again after the pool is deleted. Meanwhile it is live and
 // not ready. Once it has started, an outage of the servers leaves it ready.
+//
+//race:sample
 func TestProxyWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startConsole(t, testcluster.Options{Nodes: 1})

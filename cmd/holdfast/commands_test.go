@@ -379,6 +379,8 @@ func TestContentWrong(t *testing.T) {
 }
 
 // Each event must be one line of text or JSON. An interrupt is not an error.
+//
+//race:sample
 func TestEvents(t *testing.T) {
 	for _, c := range []struct {
 		args []string

@@ -41,6 +41,8 @@ func (c *console) atOnce(command string, endings []string, meanwhile func()) {
 
 // Commands that change different settings at the same time all succeed and keep all changes, also if the
 // leader changes in the middle.
+//
+//race:sample
 func TestConcurrentUpdates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startConsole(t, testcluster.Options{Nodes: 3})

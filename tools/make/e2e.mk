@@ -1,14 +1,16 @@
 # tests with real processes
 
+# These tests take a quarter of an hour. They mostly wait, so a busy machine slows them less.
+e2e: TIMEOUT := 1h
 e2e: build builds libraries ## test the built binary with real processes, sockets and kills
 	@$(call needs,pg_createcluster)
 	@$(call needs,redis-server)
 	@$(call needs,rclone)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_NEXT_BIN=$(CURDIR)/$(BINARY)-next \
 		HOLDFAST_OLD_BINS=$(subst $() ,:,$(abspath $(OLD_BINS))) \
-		$(GO) test -tags $(TAGS),e2e -count=1 -timeout 30m -run '$(RUN)' ./e2e/...
+		$(GO) test -tags $(TAGS),e2e -count=1 -timeout $(TIMEOUT) -run '$(RUN)' ./e2e/...
 	$(GO) test -C examples/tenants -tags $(TAGS) -run '$(RUN)' .
-	$(GO) test -tags $(TAGS),e2e -count=1 -timeout 10m -run '$(RUN)' ./cmd/holdfast/internal/adapter/*/
+	$(GO) test -tags $(TAGS),e2e -count=1 -timeout $(TIMEOUT) -run '$(RUN)' ./cmd/holdfast/internal/adapter/*/
 
 ## RUN=regexp chooses the tests, also in make runbooks.
 
@@ -24,7 +26,7 @@ browser: build ## test the web page in Chromium; PICTURES=dir keeps pictures of 
 	@$(call needs,chromium)
 	@$(call needs,redis-server)
 	@mkdir -p $(or $(PICTURES),bin)
-	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_PICTURES=$(abspath $(PICTURES)) $(GO) test -C e2e/browser -tags browser -count=1 -timeout 15m .
+	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_PICTURES=$(abspath $(PICTURES)) $(GO) test -C e2e/browser -tags browser -count=1 -timeout $(TIMEOUT) .
 
 alerts: build ## check the alert rules with promtool, and with a real Prometheus
 	@$(call needs,promtool)

@@ -37,9 +37,6 @@ endif
 gofumpt:
 	@$(BUILD_TOOL) mvdan.cc/gofumpt
 
-bin/strictgo: $(wildcard tools/strictgo/*)
-	$(GO) build -C tools -o $(CURDIR)/$@ ./strictgo
-
 fmt: gofumpt ## format all Go files
 	bin/gofumpt -modpath $(MODULE) -w .
 

@@ -4,23 +4,34 @@
 # not change. `make properties` uses new seeds. Commit the failures that it finds, as files in
 # testdata/rapid: every later run tries them first.
 PROP_SEED ?= 1
-ALL_PKGS  = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS)))
-# The longest tests start first, so that no processor is idle at the end.
-SLOWEST   = $(MODULE)/testcluster $(MODULE)/cluster
-slow_first = $(foreach pkg,$(SLOWEST),$(filter $(pkg),$(1))) $(filter-out $(SLOWEST),$(1))
+ALL_PKGS  = $(call in_order,$(shell $(GO) list -tags $(TAGS) $(PKGS)))
 
-test: ## run the tests, without the long ones (make sweep has all)
-	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -tags $(TAGS) -p 4 -timeout 10m $(call some,$(ALL_PKGS))
+# The go command builds and starts packages in the order given. Two that need only the standard
+# library come first, so that results appear soon, even with an empty build cache. The longest tests
+# follow, so that no processor is idle at the end.
+FIRST    = $(addprefix $(MODULE)/,internal/text/units internal/text/textfile testcluster cluster)
+in_order = $(foreach pkg,$(FIRST),$(filter $(pkg),$(1))) $(filter-out $(FIRST),$(1))
+
+# The go command also prints results in that order, so it is silent while the longest tests run.
+# strictgo prints each result at once, and says what is still running.
+TEST_GO = $(if $(filter go,$(GO)),bin/strictgo -allow-skips,$(GO))
+
+test: bin/strictgo ## run the tests, without the long ones (make sweep has all)
+	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(TEST_GO) test -tags $(TAGS) -p 4 -timeout $(TIMEOUT) $(call some,$(ALL_PKGS))
 	$(QUICK) $(GO) test -tags $(TAGS),nextlevel '-gcflags=$(NO_INLINE)' -run NextLevel ./fsm
 
-## PKGS=./fsm/... tests only these packages, also in make race.
+## PKGS=./fsm/... tests only these packages, also in make race and race-short.
+## TIMEOUT=30m is the time after which a package counts as hanging.
+
+bin/strictgo: $(wildcard tools/strictgo/*)
+	$(GO) build -C tools -o $(CURDIR)/$@ ./strictgo
 
 # These packages cannot have data races: they start no goroutines.
 SINGLE_THREADED := api api/server/internal/(openapi|outage|whatif) api/ui cluster/(pledge|voters) \
 	cmd/holdfast/internal/(chainlist|loadfile|reference|scorefile|simulator) internal/(findings|reconcile) internal/pools/(leases|pace) \
 	internal/replicas/(primaries|steps) internal/testing/(replicamodel|sim|sim/pools|sim/replicas|tidy) \
 	internal/text/.* placement scheduler scheduler/scorer
-RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(subst $() ,|,$(strip $(SINGLE_THREADED))))$$'))
+RACE_PKGS = $(call in_order,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev '^$(MODULE)/($(subst $() ,|,$(strip $(SINGLE_THREADED))))$$'))
 
 # With -short, tests skip long parts that have no goroutines. By default, the race detector
 # waits a second at the end of each package.
@@ -29,37 +40,36 @@ RACE_PKGS = $(call slow_first,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -E
 # crashes when two threads fire timers at once (https://go.dev/issue/78156). The detector looks
 # for missing synchronization, so it also finds races on one thread.
 RACE = RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
-	$(GO) test -tags $(TAGS) -race -short -cpu 1 -p=2 -timeout 25m
+	$(GO) test -tags $(TAGS) -race -short -cpu 1 -p=2 -timeout $(TIMEOUT)
 
+# Under the detector, all of testcluster takes about 20 minutes.
+race: TIMEOUT := 4h
 race: ## run all concurrent tests under the race detector
 	@$(RACE) $(call some,$(RACE_PKGS))
 
 # The detector slows a simulated cluster down eight times, and its tests mostly run the same goroutines.
-# These cause random faults, or use a part that the others do not.
-RACE_SAMPLE := Nemesis Failover RetryAcrossFailover AllRestart ContentSurvivesMinority \
-	MaintenanceWhileContentIsSaved ReplicaDiffers StatusWithoutQuorum WatchSeesDeadHolder SessionContract \
-	W[0-9].* R5HandOver Takeover ExternalRunner Bootstrap Join JoinNeedsGossipKey Leave LeaderKilled \
-	LeaderPartitioned LinearizableRead Restore Recover Real.* Owners SickNode LogFailureEndsNode \
-	HeartbeatFollowsDisk ServiceHangs BatchesShareEntries \
-	ContentThroughAnyNode TwoWriters HolderDiesMidway GracefulStop Kill FinishesWrites ConnectionLimit \
-	ConnectionsOfWorkers SecuredPorts RoleChange OnlyTheOwnerWrites YieldBeforeAPICloses StopWithHangingPart
-RACE_SAMPLED = $(SLOWEST) $(MODULE)/agent
+# So the slowest packages mark a sample, with the line //race:sample directly above a test. Mark a test
+# that causes random faults, or runs goroutines that the others do not. A package without marks runs whole.
+# All sampled packages get one list of names, so a test also runs if its namesake in another is marked.
+RACE_SAMPLE  = $(sort $(shell grep -rhx -A1 --include='*_test.go' '//race:sample' . | \
+	sed -n 's/^func Test\([A-Za-z0-9_]*\).*/\1/p'))
+RACE_SAMPLED = $(filter $(patsubst ./%,$(MODULE)/%,$(call tests_with,//race:sample)),$(RACE_PKGS))
 
-# These take minutes under the detector, and their own code is mostly sequential.
-RACE_LATER := $(MODULE)/fsm $(MODULE)/cmd/holdfast $(MODULE)/cmd/holdfast/internal/backup \
-	$(MODULE)/cluster/logstore $(MODULE)/holder/filestore/internal/kvfile
+# $(call race_in,PACKAGES,FLAGS) is the command for these packages. PKGS may leave none.
+race_in = $(if $(1),$(RACE) $(2) $(1))
 
-race-short: ## the same, with only a sample of the slowest packages
-	@$(RACE) -run '^Test($(subst $() ,|,$(RACE_SAMPLE)))$$' $(RACE_SAMPLED)
-	@$(RACE) $(call some,$(filter-out $(RACE_SAMPLED) $(RACE_LATER),$(RACE_PKGS)))
+race-short: ## the same, with only the marked tests of the slowest packages
+	@$(call race_in,$(RACE_SAMPLED),-run '^Test($(subst $() ,|,$(RACE_SAMPLE)))$$')
+	@$(call race_in,$(filter-out $(RACE_SAMPLED),$(RACE_PKGS)))
 
 # The tests that match a pattern, as a regular expression; and the packages that try more in `make sweep`.
 swept     = $(shell grep -rhoE --include='*_test.go' '^func Test[A-Za-z0-9]+|$(1)' . | \
 	awk '/^func/ {name = $$2} !/^func/ {print "^" name "$$"}' | sort -u | paste -sd '|' -)
 SWEPT_PKGS = $(sort $(call tests_with,testing/sweep") $(call tests_with,.Sweep(t)))
 
-SWEEP = $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 30m $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
+SWEEP = $(QUICK) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout $(TIMEOUT) $(call some,$(filter-out $(EXCEPT),$(SWEPT_PKGS)))
 
+sweep: TIMEOUT := 4h
 sweep: ## run the long tests, and more random seeds
 	@HOLDFAST_SWEEP=1 $(SWEEP) -run '$(call swept,sweep\.[A-Z]|\.Sweep.t)'
 

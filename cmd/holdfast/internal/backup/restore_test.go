@@ -19,6 +19,8 @@ import (
 
 // A plain copy of a directory restores specs, configuration and contents, into as many nodes or
 // fewer. The first owner of a chain finds its content, and has a larger token than all before.
+//
+//race:sample
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	dir, specs, token := t.TempDir(), map[string]api.Spec{}, uint64(0)

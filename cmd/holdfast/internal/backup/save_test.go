@@ -47,6 +47,8 @@ func TestSaveCopiesWhatIsLacking(t *testing.T) {
 }
 
 // Chains that change between the snapshot and their download are restored as they were fetched.
+//
+//race:sample
 func TestSaveUnderWrites(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -83,6 +83,8 @@ func TestRestoreExplainsSingleUploads(t *testing.T) {
 }
 
 // S3: a supply stores only the bytes that a chain names, and only on enough disks.
+//
+//race:sample
 func TestSupplyChangesNoContent(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -1,7 +1,11 @@
 package fsm
 
 import (
+	"cmp"
+	"errors"
+
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -29,12 +33,27 @@ func (t *tx) setLosses(b *SetLosses) Result {
 	p := *old
 	p.Losses = b.Losses.losses()
 	if p.Losses != nil {
-		if err := p.Losses.Check(); err != nil {
+		if err := checkLosses(p.Losses); err != nil {
 			return refuse(placement.Invalid, "%v", err)
 		}
 	}
 	t.storePool(&p)
 	return Result{}
+}
+
+// checkLosses returns an error if l exceeds a limit.
+func checkLosses(l *placement.Losses) error {
+	if l.Lapsing < len(l.Lapses) || l.Missing < 0 || max(len(l.Lapses), len(l.MissingNames)) > limits.LostWorkers {
+		return errors.New("losses: a count is too low, or a list too long")
+	}
+	var err error
+	for _, lapse := range l.Lapses {
+		err = cmp.Or(err, placement.CheckText("name", lapse.Name))
+	}
+	for _, name := range l.MissingNames {
+		err = cmp.Or(err, placement.CheckText("name", name))
+	}
+	return err
 }
 
 // lossesRecord is also part of the snapshot.

@@ -2,23 +2,16 @@ package fsm
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/scoretable"
 	"github.com/holdfast-cluster/holdfast/placement"
-)
-
-// Limits of pushed scores. The longest TTL is [placement.DurationMax].
-const (
-	ScoreRowsMax    = 10_000 // of one table
-	ScoreSourcesMax = 32
-	ScoreTTLMin     = time.Second
 )
 
 // PutScores replaces the table of a source (docs/concepts/scorers.md#push-scores). Level 13.
@@ -65,7 +58,7 @@ func (t *tx) putScores(b *PutScores) Result {
 		return refuse(placement.Invalid, "%v", err)
 	}
 	old := t.scoreTable(b.Source)
-	if old == nil && len(t.scores) >= ScoreSourcesMax {
+	if old == nil && len(t.scores) >= limits.ScoreSources {
 		return refuse(placement.Invalid, "source: %d sources have a table, which is the limit: "+
 			"remove one with holdfast scores clear", len(t.scores))
 	}
@@ -109,11 +102,11 @@ func (t *tx) checkPush(source string, ttl time.Duration) Result {
 		return refuse(placement.Unsupported,
 			"scores: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	}
-	if err := placement.CheckScoreSource(source); err != nil {
+	if err := scoretable.CheckSource(source); err != nil {
 		return refuse(placement.Invalid, "source: %v", err)
 	}
-	if ttl < ScoreTTLMin || ttl > placement.DurationMax {
-		return refuse(placement.Invalid, "ttl: %v is not within %v..%v", ttl, ScoreTTLMin, placement.DurationMax)
+	if ttl < limits.ScoreTTLMin || ttl > placement.DurationMax {
+		return refuse(placement.Invalid, "ttl: %v is not within %v..%v", ttl, limits.ScoreTTLMin, placement.DurationMax)
 	}
 	return Result{}
 }
@@ -138,15 +131,9 @@ func (t *tx) noteScoresAct(name string, before, after *placement.ScoreTable) {
 	})
 }
 
-func findScores(tables []*placement.ScoreTable, source string) (int, bool) {
-	return slices.BinarySearchFunc(tables, source, func(t *placement.ScoreTable, source string) int {
-		return cmp.Compare(t.Source, source)
-	})
-}
-
 // scoreTable returns the table of a source, or nil.
 func (s *state) scoreTable(source string) *placement.ScoreTable {
-	if i, found := findScores(s.scores, source); found {
+	if i, found := scoretable.Find(s.scores, source); found {
 		return s.scores[i]
 	}
 	return nil
@@ -156,24 +143,7 @@ func (s *state) scoreTable(source string) *placement.ScoreTable {
 // scheduler waits for scores, and it compares the tables of its views.
 func (s *state) setScores(source string, table *placement.ScoreTable) {
 	s.chainMemory += memoryOfScores(table) - memoryOfScores(s.scoreTable(source))
-	s.scores = withTable(s.scores, source, table)
-}
-
-// withTable returns a copy of tables in which source has that table, or none if it is nil.
-func withTable(tables []*placement.ScoreTable, source string, table *placement.ScoreTable) []*placement.ScoreTable {
-	i, found := findScores(tables, source)
-	rest := tables[i+btoi(found):]
-	if table == nil {
-		return slices.Concat(tables[:i], rest)
-	}
-	return slices.Concat(tables[:i], []*placement.ScoreTable{table}, rest)
-}
-
-// WithScores returns a copy of v in which table replaces that of its source, to try it out in a [Fork].
-func (v *View) WithScores(table *placement.ScoreTable) *View {
-	out := *v
-	out.Scores = withTable(v.Scores, table.Source, table)
-	return &out
+	s.scores = scoretable.With(s.scores, source, table)
 }
 
 // delayScores moves the times of all tables by d, for a clock that has jumped although no time has passed.
@@ -212,8 +182,8 @@ func rowsToRecord(rows []placement.ScoreRow) (r rowsRecord) {
 
 // rows returns the rows, or an error unless they are valid, in order, and within the limit.
 func (r rowsRecord) rows() ([]placement.ScoreRow, error) {
-	if len(r.Cells) > ScoreRowsMax {
-		return nil, fmt.Errorf("rows: %d given, at most %d are allowed", len(r.Cells), ScoreRowsMax)
+	if len(r.Cells) > limits.ScoreRows {
+		return nil, fmt.Errorf("rows: %d given, at most %d are allowed", len(r.Cells), limits.ScoreRows)
 	}
 	rows := make([]placement.ScoreRow, len(r.Cells))
 	for i, c := range r.Cells {
@@ -223,10 +193,10 @@ func (r rowsRecord) rows() ([]placement.ScoreRow, error) {
 		rows[i] = placement.ScoreRow{
 			Chain: r.Names[c[0]], Node: placement.NodeID(r.Names[c[1]]), Zone: r.Names[c[2]], Score: placement.Score(c[3]),
 		}
-		if err := rows[i].Check(); err != nil {
+		if err := scoretable.CheckRow(rows[i]); err != nil {
 			return nil, fmt.Errorf("rows[%d].%w", i, err)
 		}
-		if i > 0 && rows[i-1].Compare(rows[i]) >= 0 {
+		if i > 0 && scoretable.Compare(rows[i-1], rows[i]) >= 0 {
 			return nil, fmt.Errorf("rows[%d]: the rows must be sorted by chain, node and zone, and not repeat", i)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -89,7 +90,7 @@ func TestBadScores(t *testing.T) {
 		{put(row{Chain: "=blue", Node: "a"}), "rows[0].chain"},
 		{put(row{Chain: "*", Node: "b"}, row{Chain: "*", Node: "a"}), "rows[1]"},
 		{put(row{Chain: "*", Node: "a"}, row{Chain: "*", Node: "a", Score: 1}), "rows[1]"},
-		{put(manyScores(ScoreRowsMax + 1)...), "rows: 10001 given"},
+		{put(manyScores(limits.ScoreRows + 1)...), "rows: 10001 given"},
 		{&PutScores{"s", time.Minute, rowsRecord{[]string{"*"}, [][4]uint32{{0, 1, 0, 0}}}}, "rows: a name"},
 		{NewPutScores("a b", nil, time.Minute), "source"},
 		{NewPutScores("s", nil, 0), "ttl"},
@@ -109,7 +110,7 @@ func TestBadScores(t *testing.T) {
 // The largest table fits one entry. Its renewal is small, and is refused once the table has changed.
 func TestRenewScores(t *testing.T) {
 	r := newRig(t, "a")
-	rows := manyScores(ScoreRowsMax)
+	rows := manyScores(limits.ScoreRows)
 	put := NewPutScores("s", rows, time.Minute)
 	r.refuses(placement.StaleGeneration, put.Renewal())
 	r.do(put)
@@ -143,7 +144,7 @@ func TestScoresAreLimited(t *testing.T) {
 	if got := r.m.View().Size(); got != empty {
 		t.Errorf("without tables, the size is %+v, want %+v", got, empty)
 	}
-	for i := range ScoreSourcesMax {
+	for i := range limits.ScoreSources {
 		r.do(NewPutScores(fmt.Sprint("s", i), nil, time.Minute))
 	}
 	r.refuses(placement.Invalid, NewPutScores("other", nil, time.Minute))

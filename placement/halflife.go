@@ -3,7 +3,6 @@ package placement
 import (
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
@@ -51,12 +50,4 @@ func checkHalfLife(d time.Duration) error {
 		return FieldErrorf("load_half_life", "%v is not within 0s..%v", d, DurationMax)
 	}
 	return nil
-}
-
-// LoadHalfLife returns the half-life of [View.Averages], or 0 if the cluster keeps no slow averages.
-func (v *View) LoadHalfLife() time.Duration {
-	if v.FeatureLevel < feature.Steady {
-		return 0
-	}
-	return v.Config.LoadHalfLife.Duration()
 }

@@ -1,10 +1,11 @@
 package placement
 
 import (
-	"fmt"
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/ident"
 )
 
 // ChainID is the id of a chain: 1 to 128 of A-Z a-z 0-9 . _ -, starting with a letter or
@@ -22,7 +23,7 @@ const (
 
 // ParseChainID checks and returns a chain id.
 func ParseChainID(s string) (ChainID, error) {
-	if err := checkID("chain id", s, ChainIDMax); err != nil {
+	if err := ident.Check("chain id", s, ChainIDMax); err != nil {
 		return "", err
 	}
 	return ChainID(s), nil
@@ -30,26 +31,10 @@ func ParseChainID(s string) (ChainID, error) {
 
 // ParseNodeID checks and returns a node id.
 func ParseNodeID(s string) (NodeID, error) {
-	if err := checkID("node id", s, NodeIDMax); err != nil {
+	if err := ident.Check("node id", s, NodeIDMax); err != nil {
 		return "", err
 	}
 	return NodeID(s), nil
-}
-
-func checkID(what, s string, limit int) error {
-	if s == "" {
-		return fmt.Errorf("%s is empty: give 1 to %d of A-Z a-z 0-9 . _ -", what, limit)
-	}
-	if len(s) > limit {
-		return fmt.Errorf("%s %.20q… has %d characters: at most %d are allowed", what, s, len(s), limit)
-	}
-	for i, c := range s {
-		alnum := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
-		if !alnum && (i == 0 || c != '.' && c != '_' && c != '-') {
-			return fmt.Errorf("%s %q: character %q at %d is not allowed; use A-Z a-z 0-9 . _ - and begin with a letter or digit", what, s, c, i+1)
-		}
-	}
-	return nil
 }
 
 // Revision is the replicated counter (docs/internals/rules.md#s4). Generations, epochs, move ids and

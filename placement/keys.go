@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/ident"
 )
 
 // Limits of the two parts of a key such as app.kubernetes.io/name, as in Kubernetes.
@@ -17,7 +19,7 @@ const (
 func checkKey(what, key string) error {
 	prefix, name, found := strings.Cut(key, "/")
 	if !found {
-		return checkID(what, key, LabelLengthMax)
+		return ident.Check(what, key, LabelLengthMax)
 	}
 	if len(prefix) > keyPrefixMax {
 		return fmt.Errorf("%s %.20q… has a prefix of %d characters: at most %d are allowed", what, key, len(prefix), keyPrefixMax)
@@ -27,7 +29,7 @@ func checkKey(what, key string) error {
 			return fmt.Errorf("%s %.80q: the part before the slash must be a DNS name in lower case, such as example.com", what, key)
 		}
 	}
-	if err := checkID("name", name, keyNameMax); err != nil {
+	if err := ident.Check("name", name, keyNameMax); err != nil {
 		return fmt.Errorf("%s %.80q: after the slash, the %w", what, key, err)
 	}
 	return nil

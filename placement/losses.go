@@ -1,13 +1,5 @@
 package placement
 
-import (
-	"cmp"
-	"errors"
-)
-
-// LossesMax is how many workers each list of [Losses] has at most.
-const LossesMax = 32
-
 // Losses is what the leader has seen of the lost leases of a pool (docs/internals/rules.md#w22). It serves only
 // the findings, and moves no chain. It is immutable.
 type Losses struct {
@@ -25,19 +17,4 @@ type Lapse struct {
 	Name    string
 	Count   int
 	Last    Time
-}
-
-// Check returns an error if l exceeds a limit.
-func (l *Losses) Check() error {
-	if l.Lapsing < len(l.Lapses) || l.Missing < 0 || max(len(l.Lapses), len(l.MissingNames)) > LossesMax {
-		return errors.New("losses: a count is too low, or a list too long")
-	}
-	var err error
-	for _, lapse := range l.Lapses {
-		err = cmp.Or(err, CheckText("name", lapse.Name))
-	}
-	for _, name := range l.MissingNames {
-		err = cmp.Or(err, CheckText("name", name))
-	}
-	return err
 }

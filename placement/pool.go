@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/text/ident"
 )
 
 // PoolsLevel is the feature level that adds pools and workers (docs/internals/rules.md#workers).
@@ -35,7 +36,7 @@ const (
 
 // ParsePoolID checks and returns the name of a pool.
 func ParsePoolID(s string) (PoolID, error) {
-	if err := checkID("pool name", s, PoolIDMax); err != nil {
+	if err := ident.Check("pool name", s, PoolIDMax); err != nil {
 		return "", err
 	}
 	return PoolID(s), nil

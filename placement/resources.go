@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/text/ident"
 )
 
 // GoalsLevel is the feature level from which the state has racks, isolation, named resources and
@@ -142,7 +143,7 @@ func checkResourceName(name string) error {
 	if name == ResourceLoad || name == ResourceBytes || name == ResourceCopies {
 		return fmt.Errorf("resource name %q is reserved: every cluster has load, bytes and copies", name)
 	}
-	return checkID("resource name", name, ResourceNameLengthMax)
+	return ident.Check("resource name", name, ResourceNameLengthMax)
 }
 
 // Get returns the amount of a resource.
@@ -272,7 +273,7 @@ func (c Config) validateGoals() error {
 		return FieldErrorf("balance_resources", "%d names given, at most %d are allowed", len(names), 2*ResourcesMax)
 	}
 	for i, name := range names {
-		if err := checkID("resource name", name, ResourceNameLengthMax); err != nil && name != BalanceNamed {
+		if err := ident.Check("resource name", name, ResourceNameLengthMax); err != nil && name != BalanceNamed {
 			return FieldErrorf("balance_resources", "%w", err)
 		}
 		if slices.Contains(names[:i], name) {

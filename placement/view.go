@@ -92,7 +92,7 @@ type View struct {
 	NodeProcesses Table[Incarnation, struct{}] // the keys of Leases that are no workers; nil = all
 
 	Loads Loads // measured loads
-	// Averages has the slow averages of Loads.Chains, which copies follow; see [View.LoadHalfLife].
+	// Averages has the slow averages of Loads.Chains, which copies follow; see [Config.LoadHalfLife].
 	Averages Loads
 
 	Scores []*ScoreTable // the pushed scores, sorted by source; expired tables stay until they are cleared

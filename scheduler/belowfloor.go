@@ -3,27 +3,15 @@ package scheduler
 import (
 	"math"
 
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
-
-// LowCopy is a copy that scores below the floor. In a pool, it is a chain on its worker.
-type LowCopy struct {
-	Chain ChainID
-	Node  NodeID
-	Score placement.Score
-	Floor placement.Score // of the chain
-	// Waits is what keeps the copy there: [GateMove] if the chain is moving, or the first that applies of
-	// [GatePinned], [GateUnreplicated], [GateFreeze], [GateScorer], [GateCooldown], [GateDesired], [GateBan],
-	// [GateGap], [GateLasting], [GateEvictAfter] and [GateBudget]. A copy that the next pass will move has
-	// GateBudget, too.
-	Waits string
-}
 
 // BelowFloor calls visit for each copy that scores below the floor, until visit returns false. With the built-in
 // scorer, that includes the copies on unfit nodes for which there is no better one. It leaves out copies that
 // must move anyway, as in a drain, and those on nodes in maintenance. It takes time in proportion to the number
-// of copies.
-func BelowFloor(in Input, visit func(LowCopy) bool) {
+// of copies. It serves the status of a node; other programs read that through the API.
+func BelowFloor(in Input, visit func(scoring.LowCopy) bool) {
 	if in.Scorer == nil {
 		return
 	}
@@ -44,7 +32,7 @@ func BelowFloor(in Input, visit func(LowCopy) bool) {
 }
 
 // visitLow is [BelowFloor] for the view of one pass. It reports whether visit wants more.
-func (p *pass) visitLow(budgets Config, visit func(LowCopy) bool) (going bool) {
+func (p *pass) visitLow(budgets Config, visit func(scoring.LowCopy) bool) (going bool) {
 	going = true
 	budgeted := *p.view
 	budgeted.Config = budgets
@@ -56,7 +44,7 @@ func (p *pass) visitLow(budgets Config, visit func(LowCopy) bool) (going bool) {
 			h := &c.Holders[i]
 			score, low := p.lowScore(c, h)
 			if low && !p.view.Node(h.Node).Absent() && !p.mustDrain(h) && !p.mustLeave(c, h) {
-				going = visit(LowCopy{
+				going = visit(scoring.LowCopy{
 					Chain: id, Node: h.Node, Score: score, Floor: p.view.Config.FloorFor(c.Spec),
 					Waits: p.waitsFor(c, h.Node, score, &budgeted),
 				})
@@ -92,7 +80,8 @@ func (p *pass) merit(c *placement.Chain, node NodeID) placement.Score {
 	return p.score(c, node)
 }
 
-// waitsFor returns [LowCopy.Waits]. budgeted is the view of the pass with the real budgets.
+// waitsFor returns the first gate that keeps a copy on its node. A copy that the next pass will move has
+// [GateBudget], too. budgeted is the view of the pass with the real budgets.
 func (p *pass) waitsFor(c *placement.Chain, node NodeID, score placement.Score, budgeted *placement.View) string {
 	switch {
 	case c.Rebalance() != nil:

@@ -15,7 +15,7 @@ import (
 // lowCopies returns what BelowFloor finds, in one line.
 func lowCopies(in scheduler.Input) string {
 	var all []string
-	scheduler.BelowFloor(in, func(c scheduler.LowCopy) bool {
+	scheduler.BelowFloor(in, func(c scoring.LowCopy) bool {
 		all = append(all, fmt.Sprintf("%s on %s %v<%v %s", c.Chain, c.Node, c.Score, c.Floor, c.Waits))
 		return true
 	})
@@ -86,7 +86,7 @@ func TestBelowFloorPaused(t *testing.T) {
 	in := inputOf(s, scorer.New())
 	in.Watch = &scoring.Watch{Paused: "it is late"}
 	var got []string
-	scheduler.BelowFloor(in, func(c scheduler.LowCopy) bool {
+	scheduler.BelowFloor(in, func(c scoring.LowCopy) bool {
 		got = append(got, c.Waits)
 		return false
 	})
@@ -136,7 +136,7 @@ func BenchmarkBelowFloor(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				found = 0
-				scheduler.BelowFloor(in, func(scheduler.LowCopy) bool {
+				scheduler.BelowFloor(in, func(scoring.LowCopy) bool {
 					found++
 					return true
 				})

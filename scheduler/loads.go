@@ -62,7 +62,8 @@ func (p *pass) averageText(c *placement.Chain) (text, change string, ok bool) {
 		if latest.Load-average.Load > average.Load/loadChange {
 			text = fmt.Sprintf(
 				"node %s has a measured load of %g, but copies follow its slow average of %g (load_half_life %s)",
-				h.Node, float64(latest.Load)/1000, float64(average.Load)/1000, brief(p.view.LoadHalfLife()))
+				h.Node, float64(latest.Load)/1000, float64(average.Load)/1000,
+				brief(p.view.Config.LoadHalfLife.Duration()))
 			return text, "that load lasts", true
 		}
 	}

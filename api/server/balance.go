@@ -160,7 +160,7 @@ func (c *floorCount) fill(ctx context.Context, in scheduler.Input) {
 	b := &c.balance
 	b.WaitFor = map[string]int{}
 	c.copies = map[placement.ChainID][]api.LowCopy{}
-	scheduler.BelowFloor(in, func(found scheduler.LowCopy) bool {
+	scheduler.BelowFloor(in, func(found scoring.LowCopy) bool {
 		low := api.LowCopy{
 			Chain: string(found.Chain), Node: string(found.Node), WaitsFor: found.Waits,
 			Score: found.Score.Float(), Floor: found.Floor.Float(),

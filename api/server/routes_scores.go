@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/scoretable"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -60,7 +61,7 @@ func renderScoreRow(r placement.ScoreRow) api.ScoreRow {
 
 func (s *Server) putScores(ctx context.Context, in *scoresWrite) (*api.ScoresPut, error) {
 	x := exchangeOf(ctx)
-	if err := placement.CheckScoreSource(in.Source); err != nil {
+	if err := scoretable.CheckSource(in.Source); err != nil {
 		return nil, api.InvalidField("source", "source: %v", err)
 	}
 	var body api.ScoresRequest
@@ -103,7 +104,7 @@ func (s *Server) putScores(ctx context.Context, in *scoresWrite) (*api.ScoresPut
 
 func (s *Server) clearScores(ctx context.Context, in *scoresWrite) (*api.Done, error) {
 	x := exchangeOf(ctx)
-	if err := placement.CheckScoreSource(in.Source); err != nil {
+	if err := scoretable.CheckSource(in.Source); err != nil {
 		return nil, api.InvalidField("source", "source: %v", err)
 	}
 	var body api.Act
@@ -145,27 +146,29 @@ func (s *Server) previewScores(ctx context.Context, v *fsm.View, c *api.PlanChan
 	if err := s.requireLevel(feature.Steady, "pushing scores"); err != nil {
 		return nil, nil, err
 	}
-	if len(c.Scores) > fsm.ScoreSourcesMax {
+	if len(c.Scores) > limits.ScoreSources {
 		return nil, nil, api.InvalidField("scores", "scores: %d sources given, at most %d are allowed",
-			len(c.Scores), fsm.ScoreSourcesMax)
+			len(c.Scores), limits.ScoreSources)
 	}
 	given := givenScores(exchangeOf(ctx).body).Scores
 	now := s.now(v)
+	preview := *v
 	var warnings []string
 	for _, source := range sortedNames(c.Scores) {
-		if err := placement.CheckScoreSource(source); err != nil {
+		if err := scoretable.CheckSource(source); err != nil {
 			return nil, nil, api.InvalidField("scores", "scores: %v", err)
 		}
 		rows, err := readScoreRows("scores."+source, c.Scores[source], given[source])
 		if err != nil {
 			return nil, nil, err
 		}
-		v = v.WithScores(&placement.ScoreTable{Source: source, Rows: rows, Put: now, Expires: now.Add(placement.DurationMax)})
-		for _, w := range s.scoreWarnings(v, rows) {
+		table := &placement.ScoreTable{Source: source, Rows: rows, Put: now, Expires: now.Add(placement.DurationMax)}
+		preview.Scores = scoretable.With(preview.Scores, source, table)
+		for _, w := range s.scoreWarnings(&preview, rows) {
 			warnings = append(warnings, "source "+source+": "+w)
 		}
 	}
-	return v, warnings, nil
+	return &preview, warnings, nil
 }
 
 // givenScore tells a row without a score from one with the score 0, which would evict copies.
@@ -194,7 +197,7 @@ func readScoreRows(field string, in []api.ScoreRow, given []givenScore) ([]place
 	first := map[placement.ScoreRow]int{} // the index in the request, by the row without its score
 	for i, r := range in {
 		row := placement.ScoreRow{Chain: cmp.Or(r.Chain, "*"), Node: placement.NodeID(r.Node), Zone: r.Zone}
-		err := row.Check()
+		err := scoretable.CheckRow(row)
 		score, _ := placement.ScoreOf(r.Score)
 		earlier, repeated := first[row]
 		switch {
@@ -216,7 +219,7 @@ func readScoreRows(field string, in []api.ScoreRow, given []givenScore) ([]place
 			return nil, api.InvalidField(name, "%s: %v", name, bad.Err)
 		}
 	}
-	slices.SortFunc(rows, placement.ScoreRow.Compare)
+	slices.SortFunc(rows, scoretable.Compare)
 	return rows, checkScoresFit(rows)
 }
 

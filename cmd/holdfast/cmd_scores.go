@@ -17,9 +17,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/scorefile"
+	"github.com/holdfast-cluster/holdfast/internal/scoretable"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
-	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 func scoresCommand(a *access) *cobra.Command {
@@ -210,7 +210,7 @@ func (f *scoreFlags) read(s *session, path string) (scoresFile, error) {
 	if f.source == "" {
 		return scoresFile{}, errEmptySource()
 	}
-	if err := placement.CheckScoreSource(f.source); err != nil {
+	if err := scoretable.CheckSource(f.source); err != nil {
 		return scoresFile{}, usage("--source: %v", err)
 	}
 	in, name := s.p.stdin, "standard input"

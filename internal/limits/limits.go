@@ -1,9 +1,17 @@
 // Package limits has the limits that users can meet and that no public package exports, so that the
-// code that enforces one and the page that states it use the same constant. Limits of the replicated
-// state are in packages placement and fsm, because they change only with a feature level.
+// code that enforces one and the page that states it use the same constant. Most limits of the replicated
+// state are in packages placement and fsm.
 package limits
 
 import "time"
+
+// Limits of the replicated state. Apply depends on them, so a change needs a new feature level.
+const (
+	ScoreRows    = 10_000 // of one table of pushed scores
+	ScoreSources = 32
+	ScoreTTLMin  = time.Second // the longest is placement.DurationMax
+	LostWorkers  = 32          // of each list in a placement.Losses
+)
 
 // Limits of connections and requests.
 const (

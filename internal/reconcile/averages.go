@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/smooth"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -68,8 +69,16 @@ func (t *trackedLoad) watchShift(now placement.Time, halfLife time.Duration, beg
 	}
 }
 
+// halfLifeOf returns the half-life of the slow averages, or 0 if the cluster keeps none.
+func halfLifeOf(v *placement.View) time.Duration {
+	if v.FeatureLevel < feature.Steady {
+		return 0
+	}
+	return v.Config.LoadHalfLife.Duration()
+}
+
 // stepOf returns the time between two steps of the averages.
-func stepOf(v *placement.View) time.Duration { return min(v.LoadHalfLife()/4, time.Minute) }
+func stepOf(v *placement.View) time.Duration { return min(halfLifeOf(v)/4, time.Minute) }
 
 // step advances the averages, and marks those that have drifted too far from the state. It returns the
 // variation of the loads.
@@ -86,7 +95,7 @@ func (l *LoadLog) step(v *placement.View, now placement.Time) (variation uint8) 
 		if t == nil {
 			t = l.resume(v, id)
 		}
-		t.average += (float64(t.latest) - t.average) * weightOf(now, t.first, passed, v.LoadHalfLife())
+		t.average += (float64(t.latest) - t.average) * weightOf(now, t.first, passed, halfLifeOf(v))
 		drifts.add(id, t.rounded()-committed.Value, committed.Owner)
 		gaps.add(id, t.latest-t.rounded(), committed.Owner)
 		return true
@@ -96,11 +105,11 @@ func (l *LoadLog) step(v *placement.View, now placement.Time) (variation uint8) 
 			l.unsent[d.chain.ID] = true
 		}
 	}
-	l.noise += (gaps.median() - l.noise) * weightOf(now, l.began, passed, v.LoadHalfLife())
+	l.noise += (gaps.median() - l.noise) * weightOf(now, l.began, passed, halfLifeOf(v))
 	shift := max(shiftShare, shiftNoises*l.noise)
 	for _, d := range gaps.list {
 		l.settled = l.settled && !gaps.exceeds(d, driftShare)
-		l.chains[d.chain.ID].watchShift(now, v.LoadHalfLife(), gaps.exceeds(d, shift))
+		l.chains[d.chain.ID].watchShift(now, halfLifeOf(v), gaps.exceeds(d, shift))
 	}
 	percent := 100 * gaps.total / max(float64(v.Averages.Total.Load), 1)
 	if l.settled || percent < steadyPercent {

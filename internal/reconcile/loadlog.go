@@ -43,7 +43,7 @@ func (l *LoadLog) Wake(v *placement.View) placement.Time {
 	switch {
 	case len(l.unsent) > 0:
 		return l.checked.Add(LoadsEvery)
-	case l.settled || v.LoadHalfLife() == 0 || v.Averages.Chains == nil:
+	case l.settled || halfLifeOf(v) == 0 || v.Averages.Chains == nil:
 		return placement.Never
 	}
 	return max(l.stepped.Add(stepOf(v)), l.checked.Add(LoadsEvery))
@@ -54,12 +54,12 @@ func (l *LoadLog) Wake(v *placement.View) placement.Time {
 func (l *LoadLog) Next(v *placement.View, now placement.Time, measured map[placement.ChainID]int64) (
 	fsm.Body, []placement.ChainID,
 ) {
-	if l.settled || v.LoadHalfLife() == 0 {
+	if l.settled || halfLifeOf(v) == 0 {
 		l.stepped = now // no average has changed in the time before
 	}
 	l.record(v, now, measured)
 	variation := v.Averages.Variation
-	if v.LoadHalfLife() > 0 && !l.settled && now.Sub(l.stepped) >= stepOf(v) {
+	if halfLifeOf(v) > 0 && !l.settled && now.Sub(l.stepped) >= stepOf(v) {
 		variation = l.step(v, now)
 	}
 	body := l.take(v)
@@ -68,7 +68,7 @@ func (l *LoadLog) Next(v *placement.View, now placement.Time, measured map[place
 		return nil, nil
 	}
 	l.checked = now
-	if v.LoadHalfLife() == 0 {
+	if halfLifeOf(v) == 0 {
 		return &fsm.SetLoads{Chains: body.Chains, Loads: body.Loads}, body.Chains
 	}
 	return body, body.Chains
@@ -82,7 +82,7 @@ func (l *LoadLog) record(v *placement.View, now placement.Time, measured map[pla
 	l.settled = false
 	for _, id := range slices.Sorted(maps.Keys(measured)) {
 		t := l.chains[id]
-		if _, known := v.Measured(id); !known || v.LoadHalfLife() == 0 {
+		if _, known := v.Measured(id); !known || halfLifeOf(v) == 0 {
 			t = &trackedLoad{average: float64(measured[id])} // a first load counts at once
 			if !known {
 				t.first = now

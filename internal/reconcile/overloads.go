@@ -5,8 +5,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
-	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
 )
 
 // overloadLasts is how long a node must look overloaded before that is committed. Health is relative to the
@@ -28,7 +28,7 @@ func (o *Overloads) Next(view *fsm.View, facts placement.Facts, now placement.Ti
 	}
 	before := o.since
 	o.since = map[placement.NodeID]placement.Time{}
-	why := scorer.Overloads(&view.View, facts)
+	why := relief.Overloads(&view.View, facts)
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		change := Condition(view, n, placement.ConditionOverloaded, why(n))
 		if change == nil {

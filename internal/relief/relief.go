@@ -1,6 +1,7 @@
 // Package relief has the rules by which a node whose run queue or memory is too high gives up its copies. It does
 // so in rounds, because its gauges show the effect of a move only later (docs/internals/rules.md#s36). The
-// scheduler and the state machine share them. The package is pure.
+// scheduler and the state machine share them. [Readings] rates the health of a node, for the scorer and the leader.
+// The package is pure.
 package relief
 
 import (

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"pgregory.net/rapid"
 
-	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 )
 
 // curves are the axes as functions of one or more numbers, which are joined by "/" in test
@@ -19,8 +19,8 @@ import (
 var curves = map[string]func(x []float64) float64{
 	"slope":  func(x []float64) float64 { return slopeAt(x[0]) },
 	"score":  func(x []float64) float64 { return scoreOf(x[0]) },
-	"busy":   func(x []float64) float64 { return queueHealth(x[0]) },
-	"memory": func(x []float64) float64 { return memoryHealth(x[0] / 100) },
+	"busy":   func(x []float64) float64 { return relief.QueueHealth(x[0]) },
+	"memory": func(x []float64) float64 { return relief.MemoryHealth(x[0] / 100) },
 	"near":   func(x []float64) float64 { return near(time.Duration(x[0] * float64(time.Millisecond))) },
 }
 
@@ -66,8 +66,8 @@ func TestAxesFallWithTrouble(t *testing.T) {
 		x, y := number.Draw(t, "x"), number.Draw(t, "y")
 		worse("slope", slopeAt, 100*x, 100*y)
 		worse("score", scoreOf, x, y)
-		worse("busy", queueHealth, x, y)
-		worse("memory", memoryHealth, x, y)
+		worse("busy", relief.QueueHealth, x, y)
+		worse("memory", relief.MemoryHealth, x, y)
 		worse("near", func(x float64) float64 { return near(time.Duration(min(x, 1e18))) }, x*1e6, y*1e6)
 	})
 }
@@ -83,29 +83,6 @@ func TestPriceIsAPotential(t *testing.T) {
 		a, b, c := use.Draw(t, "a"), use.Draw(t, "b"), use.Draw(t, "c")
 		if round := rise(a, b) + rise(b, c) + rise(c, a); math.Abs(round) > 1e-6 {
 			t.Errorf("from %d over %d and %d back, the potential rises by %v", a, b, c, round)
-		}
-	})
-}
-
-// Health must be the worst known reading. The test draws samples, including invalid
-// numbers.
-func TestHealthIsTheWorst(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		n := &placement.Node{Capabilities: placement.Capabilities{{Key: placement.CapabilityMemoryBytes, Number: 1000, IsNumber: true}}}
-		odd := rapid.SampledFrom([]float64{math.NaN(), math.Inf(1), math.Inf(-1), -1, math.Copysign(0, -1), 1e308})
-		s := placement.Sample{
-			Load:            rapid.OneOf(odd, rapid.Float64Range(0, 6)).Draw(t, "queue"),
-			MemoryFreeBytes: rapid.SampledFrom([]int64{-1, 0, 30, 100, 400, 5000}).Draw(t, "free"),
-		}
-		both, known := readingsOf(n, s).health()
-		if both < 0 || both > 1 || math.IsNaN(both) {
-			t.Fatalf("health is %v", both)
-		}
-		cpu, cpuKnown := readingsOf(&placement.Node{}, s).health()
-		s.Load = math.NaN()
-		memory, memoryKnown := readingsOf(n, s).health()
-		if want := min(cpu, memory); both != want || known != (cpuKnown || memoryKnown) {
-			t.Errorf("health is %v (%v), want %v (%v, %v)", both, known, want, cpuKnown, memoryKnown)
 		}
 	})
 }

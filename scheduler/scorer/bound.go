@@ -51,7 +51,7 @@ type node struct {
 	fullAt int64   // bytes beyond which its disk is full
 
 	weight   float64 // relative to the largest of the open nodes
-	readings healthReadings
+	readings relief.Readings
 	health   float64              // 0..1; 1 if unknown
 	slow     *placement.Condition // nil = it is not slow
 	doubt    string               // the axis that is unknown for it, unlike for others; "" = none
@@ -73,7 +73,7 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 	rangeOf := b.pushed.Ranges()
 	view.Nodes.Ascend("", func(id placement.NodeID, p *placement.Node) bool {
 		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), fullAt: math.MaxInt64}
-		n.readings = sampled(p, facts)
+		n.readings = relief.Sampled(p, facts)
 		n.pushed = rangeOf(p)
 		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
 		n.crawls = view.Now < p.CrawlsUntil
@@ -111,16 +111,16 @@ func (b *bound) index(id placement.NodeID) int {
 
 // rateNodes computes weights and health relative to those of the other nodes.
 func (b *bound) rateNodes() {
-	healthiest := noReadings()
+	healthiest := relief.NoReadings()
 	for _, i := range b.open {
-		healthiest = healthiest.least(b.nodes[i].readings)
+		healthiest = healthiest.Least(b.nodes[i].readings)
 	}
-	_, anyHealth := healthiest.health()
+	_, anyHealth := healthiest.Health()
 	anySize := slices.ContainsFunc(b.open, func(i int) bool { return b.nodes[i].CapacityBytes > 0 })
 	for i := range b.nodes {
 		n, known := &b.nodes[i], false
 		n.weight = min(float64(n.Weight)/float64(max(b.maxWeight, 1)), 1)
-		n.health, known = n.readings.less(healthiest).health()
+		n.health, known = n.readings.Less(healthiest).Health()
 		if anyHealth && !known {
 			n.doubt = "health"
 		} else if anySize && n.CapacityBytes <= 0 {

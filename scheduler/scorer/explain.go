@@ -282,15 +282,3 @@ func (s *subject) levelParts(o *offer, n *node) (list []part) {
 	}
 	return list
 }
-
-// String returns the known readings.
-func (v healthReadings) String() string {
-	var words []string
-	if !math.IsNaN(v.queue) {
-		words = append(words, fmt.Sprintf("run queue %.4g per core", v.queue))
-	}
-	if !math.IsNaN(v.memory) {
-		words = append(words, fmt.Sprintf("%.1f%% of the memory in use", 100*v.memory))
-	}
-	return strings.Join(words, ", ")
-}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -109,7 +110,7 @@ func (l *losses) summary(now placement.Time) *placement.Losses {
 		return nil
 	}
 	return &placement.Losses{
-		Lapsing: len(repeated), Lapses: repeated[:min(len(repeated), placement.LossesMax)],
+		Lapsing: len(repeated), Lapses: repeated[:min(len(repeated), limits.LostWorkers)],
 		Missing: l.absence.count, MissingSince: l.absence.since,
 		MissingNames: append([]string(nil), l.absence.names...), // nil if it is empty, as in the state
 	}

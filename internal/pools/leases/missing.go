@@ -5,6 +5,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -15,7 +16,7 @@ const missingFor = 15 * time.Minute
 // that returns is a new session, like one that replaces it. Each new session therefore stands for one that was lost.
 type absence struct {
 	count   int
-	names   []string       // that have not returned; at most placement.LossesMax
+	names   []string       // that have not returned; at most limits.LostWorkers
 	since   placement.Time // the last expiry
 	left    int            // other workers that have ended meanwhile, and whose successors have not joined
 	spare   []newcomer     // oldest first
@@ -74,7 +75,7 @@ func (a *absence) lose(x *session, name string, now placement.Time) {
 		a.spare = slices.Delete(a.spare, i, i+1)
 		return
 	}
-	if name != "" && len(a.names) < placement.LossesMax {
+	if name != "" && len(a.names) < limits.LostWorkers {
 		a.names = append(a.names, name)
 	}
 	a.count++

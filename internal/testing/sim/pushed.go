@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/scoretable"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -94,6 +95,6 @@ func (w *World) drawRows() (rows []placement.ScoreRow) {
 			rows = append(rows, placement.ScoreRow{Chain: chain, Zone: fmt.Sprint("z", 1+rng.IntN(3)), Score: score()})
 		}
 	}
-	slices.SortFunc(rows, placement.ScoreRow.Compare)
+	slices.SortFunc(rows, scoretable.Compare)
 	return rows
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/internal/scoretable"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -26,14 +27,15 @@ type Trial struct {
 
 func newTrial(v *fsm.View, in scheduler.Input) *Trial {
 	// A forecast skips time, in which the sources would renew their scores.
+	start := *v
 	for _, table := range v.Scores {
 		if table.Expires > max(in.Now, v.Now) {
 			lasting := *table
 			lasting.Expires = forever
-			v = v.WithScores(&lasting)
+			start.Scores = scoretable.With(start.Scores, table.Source, &lasting)
 		}
 	}
-	return &Trial{fork: v.Fork(), in: in, planner: scheduler.NewPlanner(), stranded: stranded{}}
+	return &Trial{fork: start.Fork(), in: in, planner: scheduler.NewPlanner(), stranded: stranded{}}
 }
 
 // New returns a trial that starts with the view's state, but without limits on the number

@@ -83,8 +83,8 @@ func stateLimits() []Limit {
 		{"memory of a state to restore", "half of the smallest server's, if the quota is enforced", limitRefusal(api.Invalid)},
 		{"answers remembered for `request_ttl`", count(fsm.RequestsMax) + " or " + units.FormatSize(fsm.RequestBytesMax), overloaded},
 		{"forced moves in the queue", count(fsm.ForcedMax), overloaded},
-		{"sources of pushed scores", count(fsm.ScoreSourcesMax), limitRefusal(api.Invalid)},
-		{"rows of a source's scores", count(fsm.ScoreRowsMax), limitRefusal(api.Invalid)},
+		{"sources of pushed scores", count(limits.ScoreSources), limitRefusal(api.Invalid)},
+		{"rows of a source's scores", count(limits.ScoreRows), limitRefusal(api.Invalid)},
 		{
 			"those rows in the log: about 13 bytes each, and each name once",
 			"about " + units.FormatSize(fsm.BatchBytesMax), limitRefusal(api.TooLarge),

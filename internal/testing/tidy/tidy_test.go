@@ -74,9 +74,18 @@ func TestUnreadable(t *testing.T) {
 	}
 }
 
-// checkText writes the files of a case to a new directory and checks them. "-- path --"
-// starts a file.
+// checkText checks the files of a case.
 func checkText(t *testing.T, input string, rules Rules) []Violation {
+	t.Helper()
+	found, err := Check(writeTree(t, input), rules)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+// writeTree writes the files of a case to a new directory, and returns that. "-- path --" starts a file.
+func writeTree(t *testing.T, input string) string {
 	t.Helper()
 	root := t.TempDir()
 	for part := range strings.SplitSeq("\n"+input, "\n-- ") {
@@ -92,11 +101,7 @@ func checkText(t *testing.T, input string, rules Rules) []Violation {
 			t.Fatal(err)
 		}
 	}
-	found, err := Check(root, rules)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return found
+	return root
 }
 
 // render formats one violation per line.

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -25,6 +26,20 @@ func buildVersion() string {
 // release describes this build in one line.
 func release() string {
 	return fmt.Sprintf("holdfast %s (%s, %s/%s)", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}
+
+// versionWriter makes --version print the same line as the command version, without the words that
+// cobra puts before it. SetVersionTemplate could do that too, but a template may call any method by
+// name, so the linker would keep every exported method: a fifth of the program.
+type versionWriter struct{ out io.Writer }
+
+func (w versionWriter) Write(text []byte) (int, error) {
+	line, found := strings.CutPrefix(string(text), "holdfast version ")
+	if !found || line != release()+"\n" {
+		return w.out.Write(text)
+	}
+	_, err := io.WriteString(w.out, line)
+	return len(text), err
 }
 
 func (p *program) versionCommand() *cobra.Command {

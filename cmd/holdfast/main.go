@@ -52,7 +52,7 @@ func (p *program) run(ctx context.Context, args []string) int {
 	root := p.rootCommand()
 	root.SetArgs(args)
 	root.SetIn(p.stdin)
-	root.SetOut(p.stdout)
+	root.SetOut(versionWriter{p.stdout})
 	root.SetErr(p.stderr)
 	return p.exit(root.ExecuteContext(ctx))
 }

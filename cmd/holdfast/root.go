@@ -73,7 +73,6 @@ do next.`,
 		}
 	}
 	root.AddCommand(p.versionCommand(), superviseCommand())
-	root.SetVersionTemplate("{{.Version}}\n")
 	addCompletion(root)
 	p.expandPaths(root)
 	p.completeNames(root)

@@ -2,6 +2,11 @@ module github.com/holdfast-cluster/holdfast
 
 go 1.26.0
 
+// Four modules of HashiCorp are held back, so that importers can use old or new ones. `make modules`
+// tests that. raft v1.8.0 and memberlist v0.7.0 need a go-metrics without the package compat.
+//   - raft-boltdb v2.3.1 and serf v0.10.2 import compat. Requiring them would break every importer
+//     that has the new raft or memberlist.
+//   - Requiring the new raft, memberlist or serf would break every importer that has raft-boltdb v2.3.1.
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/clipperhouse/displaywidth v0.11.0

@@ -182,32 +182,8 @@ func TestReadmeTour(t *testing.T) {
 
 // The failover tests of the README and the manual pass in a module outside this one.
 func TestReadmeFailoverTest(t *testing.T) {
-	const module = "github.com/holdfast-cluster/holdfast"
-	root, err := filepath.Abs("..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	sums, err := os.ReadFile("../go.sum")
-	if err != nil {
-		t.Fatal(err)
-	}
-	imports := fmt.Sprintf("package failover\nimport (%q; %q; %q; %q)\n",
-		"testing", "testing/synctest", module+"/api", module+"/testcluster")
-	dir := t.TempDir()
-	for name, text := range map[string]string{
-		"go.mod":           fmt.Sprintf("module failover\ngo 1.26\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, root),
-		"go.sum":           string(sums),
-		"readme_test.go":   imports + codeBlocks(t, "README.md", "Test a failover")[0],
-		"failover_test.go": codeBlocks(t, "docs/start/test-failover.md", "Test a failover")[0],
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	// With this tag, it shares the build cache with the examples.
-	cmd := exec.Command("go", "test", "-C", dir, "-mod=mod", "-vet=off", "-tags", "hashicorpmetrics", "-v")
-	out, err := cmd.CombinedOutput()
-	if err != nil || strings.Count(string(out), "--- PASS") != 2 {
-		t.Fatalf("want two tests to pass: %v\n%s", err, out)
-	}
+	m := newOutsideModule(t)
+	m.addFailoverTests()
+	m.run("go mod tidy")
+	m.passFailoverTests()
 }

@@ -1,6 +1,6 @@
 # linters, formatting and compatibility
 
-check: fmt-check lint tidy compat race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except the steps that need root
+check: fmt-check lint tidy compat modules race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except the steps that need root
 
 # The tools have their own module, so that their dependencies are not ours. They are built into
 # bin, because `go tool` ignores the flags above, and would compile the standard library again.
@@ -51,3 +51,13 @@ compat: ## check that all that a release offered is still there
 	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./...
 
 ## RUN=regexp chooses the tests.
+
+# go.mod has the oldest versions that Holdfast supports, and the manual names the newest.
+NEWEST = $(shell grep -oE 'github.com/hashicorp/(raft|memberlist|serf)@v[0-9.]+' docs/build/embedding.md)
+
+modules: ## test with the newest raft and memberlist, and in importers' modules
+	@mkdir -p bin && cp go.mod bin/newest.mod && cp go.sum bin/newest.sum
+	$(GO) get -modfile bin/newest.mod $(or $(NEWEST),$(error the manual names no versions))
+	RAPID_SEED=$(PROP_SEED) $(QUICK) $(GO) test -modfile bin/newest.mod -tags $(TAGS) \
+		./cluster/consensus ./cluster/logstore ./cluster/gossip ./cluster/telemetry ./transport
+	HOLDFAST_MODULES=1 $(QUICK) $(GO) test -tags $(TAGS),e2e -count=1 -run '^TestModule' ./e2e

@@ -254,33 +254,12 @@ func (a *Agent) assemble() (*running, error) {
 	if r.node, err = cluster.New(cfg); err != nil {
 		return nil, err
 	}
-	b := bridge{r.node}
+	b := bridge{r.node, a.desk}
 	r.workers = dispatch.New(r.node, a.cfg.Testing.ProcessorTime)
-	c := server.Config{
-		Version: a.cfg.Version, State: b, Writer: b, Leadership: b, Decider: b, Operator: b, TakeVote: b.takeVote, Telemetry: b, Heard: r.node.Heard, History: r.node, Metrics: meter.registry,
-		ReportLoad: r.node.ReportLoad, LeaderTime: r.node.LeaderTime, ServiceHealth: r.node.ServiceHealth, Replicas: b.replicas,
-		JoinStatus:    b.joinStatus,
-		OwnConditions: r.node.OwnConditions, Workers: r.workers, PoolLeader: r.node, Serves: a.serves, Standings: r.node.Standings,
-		ClusterTime: r.node.ClusterTime, Scorers: r.node.Scorers, ScorerReport: r.node.ScorerReport,
-		RenewalsLate: func() time.Duration { return r.node.WorkerBacklog().Late }, WorkerLateness: r.node.WorkerLateness,
-		Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
-		CatchingUp: b.catchingUp,
-		LateVoters: r.node.LateVoters, RecordedSpecs: r.node.RecordedSpecs,
-		LastProbed: r.node.LastProbed, FixedHeartbeat: cfg.Profile != "" && cfg.Profile != cluster.ProfileAuto,
-		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
-	}
-	if a.tokens != nil {
-		c.Authenticate = a.tokens.Authenticate
-	}
-	if a.cfg.ExternalRunner {
-		c.Runner = b
-	}
-	a.serveProgram(&c)
 	if a.cfg.filestore() {
 		r.content = content.New(placement.NodeID(a.cfg.Node), b, a.store, r.node.PullTransport())
-		c.Content = r.content
 	}
-	handler, err := server.New(c)
+	handler, err := server.New(a.serverConfig(cfg, b, r.workers, r.content, meter))
 	if err != nil {
 		return nil, err
 	}
@@ -293,6 +272,47 @@ func (a *Agent) assemble() (*running, error) {
 	r.own.http.ErrorLog = stdlog.New(httpLog{a.log}, "", 0)
 	a.node.Store(r.node)
 	return r, nil
+}
+
+// serverConfig connects the API to the parts, which all exist by now. contents is nil without the filestore.
+func (a *Agent) serverConfig(
+	cfg cluster.Config, b bridge, workers *dispatch.Dispatcher, contents *content.Service, meter *meter,
+) server.Config {
+	n := b.node
+	c := server.Config{
+		Version: a.cfg.Version, Hosts: a.cfg.hosts(), Aliases: a.cfg.HTTPHosts, Limits: requestLimits(cfg.Capabilities),
+		FixedHeartbeat: cfg.Profile != "" && cfg.Profile != cluster.ProfileAuto,
+		Workers:        workers, Metrics: meter.registry,
+		OnError: func(err error) { a.log.Error("internal error in a request", "error", err) },
+
+		// The node answers these itself.
+		History: n, PoolLeader: n, Inspector: n,
+		LeaderTime: n.LeaderTime, ClusterTime: n.ClusterTime, LastProbed: n.LastProbed, LateVoters: n.LateVoters,
+		Heard: n.Heard, OwnConditions: n.OwnConditions, ServiceHealth: n.ServiceHealth, Scorers: n.Scorers,
+		Standings: n.Standings, WorkerLateness: n.WorkerLateness, ReportLoad: n.ReportLoad,
+
+		// For these, the bridge converts its answers and errors.
+		State: b, Writer: b, Leadership: b, Decider: b, Operator: b, Telemetry: b,
+		TakeVote: b.takeVote, Replicas: b.replicas, JoinStatus: b.joinStatus, CatchingUp: b.catchingUp,
+		Serves: b.serves, RenewalsLate: b.renewalsLate,
+	}
+	// A missing part must leave its field nil, which a nil pointer in an interface would not.
+	if contents != nil {
+		c.Content = contents
+	}
+	if a.cfg.ExternalRunner {
+		c.Runner = b
+	}
+	if a.desk != nil {
+		c.Program = a.desk
+	}
+	if a.adapter != nil {
+		c.Adapter = a.adapter
+	}
+	if a.tokens != nil {
+		c.Authenticate = a.tokens.Authenticate
+	}
+	return c
 }
 
 // launch runs a part in a new goroutine. If the part returns an error, the agent stops.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/agent/supervise"
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/cluster"
@@ -18,7 +19,10 @@ import (
 )
 
 // bridge adapts a node to the interfaces of the API handlers.
-type bridge struct{ node *cluster.Node }
+type bridge struct {
+	node *cluster.Node
+	desk *supervise.Desk // nil without a Service
+}
 
 var (
 	_ server.State      = bridge{}
@@ -84,6 +88,15 @@ func (b bridge) replicas() *api.Replicas {
 	}
 	return &api.Replicas{Index: c.Index, Compared: c.Compared, Differ: c.Differ, Undecided: c.Undecided, Advice: api.NullString(c.Advice)}
 }
+
+// serves implements [server.Config.Serves]. A program acts for a chain only once it has been told.
+func (b bridge) serves(chain placement.ChainID) (token placement.Token, ok bool) {
+	token, ok = b.node.Serves(chain)
+	return token, ok && (b.desk == nil || b.desk.Told(chain, token))
+}
+
+// renewalsLate implements [server.Config.RenewalsLate].
+func (b bridge) renewalsLate() time.Duration { return b.node.WorkerBacklog().Late }
 
 // WaitLeader implements server.Leadership.
 func (b bridge) WaitLeader(ctx context.Context) (server.Leader, error) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent/supervise"
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -25,22 +24,6 @@ func (a *Agent) prepareProgram() {
 	if a.cfg.AdapterCommand != "" {
 		a.adapter = supervise.NewAdapter(cfg, a.log)
 	}
-}
-
-// serveProgram lets the API answer that program.
-func (a *Agent) serveProgram(c *server.Config) {
-	if a.desk != nil {
-		c.Program = a.desk
-	}
-	if a.adapter != nil {
-		c.Adapter = a.adapter
-	}
-}
-
-// serves implements [server.Config.Serves].
-func (a *Agent) serves(chain placement.ChainID) (token placement.Token, ok bool) {
-	token, ok = a.node.Load().Serves(chain)
-	return token, ok && (a.desk == nil || a.desk.Told(chain, token))
 }
 
 // Times for which an agent with an adapter stays after it has given back its chains. The leader waits for

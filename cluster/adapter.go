@@ -3,8 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/copies"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/driver"
@@ -18,26 +21,15 @@ const reportTimeout = 10 * time.Second
 // specsTimeout is how long a node has to answer with its recorded specs.
 const specsTimeout = 2 * time.Second
 
-// newDriver creates the part that runs the copies of chains with acks. It is the node's service.
-func (n *Node) newDriver() error {
-	if n.cfg.Adapter == nil {
+// newDriver creates the part that runs the copies of chains with acks, or returns nil without an adapter.
+func newDriver(cfg Config, node drivenNode, record *ownerRecord) *driver.Driver {
+	if cfg.Adapter == nil {
 		return nil
 	}
-	n.driver = driver.New(driver.Config{
-		ID: n.cfg.Node, Node: drivenNode{n}, Adapter: n.cfg.Adapter, Down: n.cfg.OwnDown,
-		Awake: n.cfg.Awake, Logger: n.log.Named("adapter"),
-		Peers: drivenPeers{n, transport.NewCaller(n.port)}, Ended: func() placement.Incarnation { return n.ended },
+	return driver.New(driver.Config{
+		ID: cfg.Node, Node: node, Peers: node, Adapter: cfg.Adapter, Down: cfg.OwnDown,
+		Ended: record.predecessor, Awake: cfg.Awake, Logger: cfg.Logger.Named("adapter"),
 	})
-	n.cfg.Own, n.cfg.OwnDown = n.driver.Own, n.driver.Down
-	return nil
-}
-
-// checkRunner checks what manages the copies in place of the holder loop.
-func (n *Node) checkRunner() error {
-	if n.driver != nil {
-		return n.driver.Check()
-	}
-	return n.external.check()
 }
 
 // RecordedSpecs asks a node for the last specs that it has seen for the copies of its adapter.
@@ -45,7 +37,7 @@ func (n *Node) RecordedSpecs(ctx context.Context, id placement.NodeID) ([]*drive
 	node := n.View().Node(id)
 	switch {
 	case id == n.cfg.Node:
-		return n.answerSpecs(ctx, transport.Identity{}, struct{}{})
+		return n.disks.answerSpecs(ctx, transport.Identity{}, struct{}{})
 	case node == nil || node.State == placement.NodeDead:
 		return nil, errors.New("it is down")
 	}
@@ -59,8 +51,8 @@ func (n *Node) RecordedSpecs(ctx context.Context, id placement.NodeID) ([]*drive
 	return records, err
 }
 
-func (n *Node) answerSpecs(context.Context, transport.Identity, struct{}) (records []*driver.Record, _ error) {
-	dir := n.dir.Load()
+func (d *disks) answerSpecs(context.Context, transport.Identity, struct{}) (records []*driver.Record, _ error) {
+	dir := d.dir.Load()
 	if dir == nil {
 		return nil, ErrStopped
 	}
@@ -73,24 +65,50 @@ func (n *Node) answerSpecs(context.Context, transport.Identity, struct{}) (recor
 	return records, err
 }
 
-// drivenNode implements [driver.Node].
-type drivenNode struct{ n *Node }
-
-func (d drivenNode) State() (*fsm.View, placement.Incarnation) {
-	return d.n.View(), d.n.member.Incarnation()
+// drivenNode implements [driver.Node] and [driver.Peers]. The latter needs no leader.
+type drivenNode struct {
+	core
+	ownership
+	caller    *transport.Caller
+	disks     *disks
+	copies    *copies.Service
+	standings *standings.Sender
 }
 
-func (d drivenNode) Promise(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration {
-	return d.n.PromiseOwned(chain, token, limit)
+func (d drivenNode) State() (*fsm.View, placement.Incarnation) {
+	return d.consensus.View(), d.member.Incarnation()
 }
 
 func (d drivenNode) Tell(chain placement.ChainID, s *placement.Standing) {
-	d.n.tellStanding(chain, s)
+	d.standings.Tell(chain, s)
 	if s != nil && s.Vitals.SizeBytes != nil {
-		d.n.ReportSize(chain, int64(*s.Vitals.SizeBytes))
+		d.copies.ReportSize(chain, int64(*s.Vitals.SizeBytes))
 	}
 }
 
 func (d drivenNode) Report(ctx context.Context, r placement.Report) (fsm.Result, error) {
-	return d.n.Report(ctx, r, reportTimeout)
+	return d.copies.Relay(ctx, r, reportTimeout)
+}
+
+func (d drivenNode) CheckDisk(ctx context.Context) error { return d.disks.write(ctx) }
+
+func (d drivenNode) Renew(ctx context.Context, id placement.NodeID, r driver.RenewRequest) (driver.RenewAnswer, error) {
+	node := d.consensus.View().Node(id)
+	if node == nil {
+		return driver.RenewAnswer{}, fmt.Errorf("node %s is not a member", id)
+	}
+	to := d.consensus.Target(node.Instance)
+	return rpc.CallTargetOften[driver.RenewAnswer](ctx, d.caller, to, driver.RenewMethod, r)
+}
+
+// answerRenewals returns the handler that renews the leases of another node's primaries. d may be nil.
+func answerRenewals(d *driver.Driver) rpc.Handler {
+	return rpc.Handle(func(
+		ctx context.Context, peer transport.Identity, r driver.RenewRequest,
+	) (driver.RenewAnswer, error) {
+		if d == nil {
+			return driver.RenewAnswer{}, errors.New("this node has no adapter")
+		}
+		return d.Renew(ctx, placement.NodeID(peer.Node), r)
+	})
 }

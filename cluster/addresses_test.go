@@ -137,7 +137,7 @@ func TestStreamsReachOnlyTheirInstance(t *testing.T) {
 			ctx, n := t.Context(), leader.node
 			files := filestore.Client{HTTP: &http.Client{Transport: n.PullTransport()}}
 			source := placement.Source{Node: record.ID, Address: record.Addresses.Node}
-			_, probed := n.probe(ctx, record)
+			_, probed := n.probes.probe(ctx, record)
 			_, _, fetched := files.Fetch(ctx, source, "c", "sum", 0)
 			_, proved := files.Prove(ctx, source, "c", "sum", nil, func() {})
 			_, stored := files.Store(ctx, source.Address, filestore.Upload{Chain: "c", Size: 1}, strings.NewReader("x"))
@@ -147,7 +147,7 @@ func TestStreamsReachOnlyTheirInstance(t *testing.T) {
 					t.Errorf("%s: %v", what, err)
 				}
 			}
-			n.fetchHistory(ctx, 1<<40) // no node has it, so all are asked
+			n.archive.fetch(ctx, 1<<40) // no node has it, so all are asked
 			if _, err := n.Read(ctx, Linearizable); err != nil {
 				t.Error(err)
 			}

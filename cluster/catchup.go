@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
@@ -27,21 +29,32 @@ type toldCatchUps struct {
 	at   time.Time
 }
 
+// catchUps tracks the followers that are behind the leader.
+type catchUps struct {
+	core
+	leader *leader.Loop
+
+	told    atomic.Pointer[toldCatchUps]
+	lagging atomic.Pointer[[]CatchUp] // according to this leader's probes
+}
+
 // CatchingUp returns the followers that are behind the leader and getting what they lack. A node that
 // does not lead knows up to eight of them from the leader's last probe, and its own snapshot.
-func (n *Node) CatchingUp() []CatchUp {
-	if n.consensus.IsLeader() {
-		return n.followersBehind()
+func (n *Node) CatchingUp() []CatchUp { return n.catchUps.list() }
+
+func (t *catchUps) list() []CatchUp {
+	if t.consensus.IsLeader() {
+		return t.followersBehind()
 	}
 	var all []CatchUp
-	if told := n.catchUps.Load(); told != nil && told.list != nil && time.Since(told.at) < catchUpsFor {
+	if told := t.told.Load(); told != nil && told.list != nil && time.Since(told.at) < catchUpsFor {
 		all = slices.Clone(*told.list)
 	}
-	own, ok := n.consensus.Receiving()
+	own, ok := t.consensus.Receiving()
 	if !ok {
 		return all
 	}
-	i := slices.IndexFunc(all, n.isOwnCatchUp)
+	i := slices.IndexFunc(all, t.isOwn)
 	if i < 0 {
 		return append(all, own)
 	}
@@ -52,9 +65,9 @@ func (n *Node) CatchingUp() []CatchUp {
 
 // followersBehind returns the followers that are behind this leader. Replication notices one only when a
 // request ends, and a single request with large entries can take minutes. The probes cover that time.
-func (n *Node) followersBehind() []CatchUp {
-	all := n.consensus.CatchingUp()
-	lagging := n.lagging.Load()
+func (t *catchUps) followersBehind() []CatchUp {
+	all := t.consensus.CatchingUp()
+	lagging := t.lagging.Load()
 	if lagging == nil {
 		return all
 	}
@@ -70,12 +83,12 @@ func (n *Node) followersBehind() []CatchUp {
 // second. A majority that needs one of them commits nothing. It returns nil if this node does not lead.
 func (n *Node) LateVoters(ctx context.Context) []placement.NodeID { return n.consensus.LateVoters(ctx) }
 
-func (n *Node) isOwnCatchUp(c CatchUp) bool { return c.Instance == n.member.Instance() }
+func (t *catchUps) isOwn(c CatchUp) bool { return c.Instance == t.member.Instance() }
 
-// catchUpsToTell returns the followers that a probe of an instance lists, or nil. It is among them if it
+// toTell returns the followers that a probe of an instance lists, or nil. It is among them if it
 // is behind.
-func (n *Node) catchUpsToTell(instance string) *[]CatchUp {
-	all := n.followersBehind()
+func (t *catchUps) toTell(instance string) *[]CatchUp {
+	all := t.followersBehind()
 	if len(all) == 0 {
 		return nil
 	}
@@ -86,9 +99,9 @@ func (n *Node) catchUpsToTell(instance string) *[]CatchUp {
 }
 
 // ownProgress returns the clauses that continue [Status.Behind], or "".
-func (n *Node) ownProgress() string {
-	all := n.CatchingUp()
-	i := slices.IndexFunc(all, n.isOwnCatchUp)
+func (t *catchUps) ownProgress() string {
+	all := t.list()
+	i := slices.IndexFunc(all, t.isOwn)
 	if i < 0 {
 		return ""
 	}
@@ -105,29 +118,19 @@ func (n *Node) ownProgress() string {
 	return text
 }
 
-// awaitCaughtUp waits until this node is not behind the leader, or ctx ends.
-func (n *Node) awaitCaughtUp(ctx context.Context) {
-	for {
-		_, behind := n.ready.get()
-		if behind == "" || !wait.Sleep(ctx, compareEarly) {
-			return
-		}
-	}
-}
-
 // logCatchUps logs the progress on the leader and on the follower itself, until ctx ends.
-func (n *Node) logCatchUps(ctx context.Context) error {
+func (t *catchUps) logCatchUps(ctx context.Context) error {
 	for wait.Sleep(ctx, catchUpLogEvery) {
-		for _, c := range n.CatchingUp() {
-			if n.consensus.IsLeader() || n.isOwnCatchUp(c) {
-				n.logCatchUp(c)
+		for _, c := range t.list() {
+			if t.consensus.IsLeader() || t.isOwn(c) {
+				t.logCatchUp(c)
 			}
 		}
 	}
 	return nil
 }
 
-func (n *Node) logCatchUp(c CatchUp) {
+func (t *catchUps) logCatchUp(c CatchUp) {
 	args := []any{"follower", c.Node, "entries_behind", c.Entries}
 	if c.SnapshotBytes > 0 {
 		args = append(args, "snapshot", units.FormatSize(c.SnapshotDone)+" of "+units.FormatSize(c.SnapshotBytes))
@@ -137,10 +140,10 @@ func (n *Node) logCatchUp(c CatchUp) {
 	}
 	switch {
 	case c.TooSlow():
-		n.log.Warn("cannot catch up: the follower's link or disk is too slow for the writes", args...)
+		t.log.Warn("cannot catch up: the follower's link or disk is too slow for the writes", args...)
 	case c.LogDropped:
-		n.log.Warn("the follower will need another snapshot: the leader's log has reached its bound", args...)
+		t.log.Warn("the follower will need another snapshot: the leader's log has reached its bound", args...)
 	default:
-		n.log.Info("catching up", args...)
+		t.log.Info("catching up", args...)
 	}
 }

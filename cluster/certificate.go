@@ -36,8 +36,12 @@ type CertificateState struct {
 	Warning string    // anything else that an operator should know about the node's certificates
 }
 
-// certificateWatch is what watchCertificate has found.
+// certificateWatch finds out whether the other nodes accept this node's certificate.
 type certificateWatch struct {
+	core
+	state      func() CertificateState // nil without a certificate
+	conditions *ownConditions
+
 	unusable atomic.Pointer[error]
 	retiring atomic.Bool
 }
@@ -53,22 +57,22 @@ func (w *certificateWatch) check() error {
 // watchCertificate takes the node out of service while the other nodes do not accept its certificate,
 // and prepares for that shortly before it expires (docs/internals/rules.md#s18). Certificates are checked
 // only when a stream is opened, so old streams would keep a leader in office that nobody can call.
-func (n *Node) watchCertificate(ctx context.Context) error {
+func (w *certificateWatch) watchCertificate(ctx context.Context) error {
 	var rejections uint64
 	var greeted time.Time
 	var voters []handshake
-	for last := n.cfg.Certificate(); ; {
-		own, now := n.cfg.Certificate(), n.port.Rejections()
+	for last := w.state(); ; {
+		own, now := w.state(), w.port.Rejections()
 		ending := !own.Until.IsZero() && time.Until(own.Until) < retireBefore
 		changed := !own.Until.Equal(last.Until) || (own.Invalid == nil) != (last.Invalid == nil)
 		switch {
-		case now == rejections && !ending && own.Invalid == nil && n.certificate.check() == nil:
+		case now == rejections && !ending && own.Invalid == nil && w.check() == nil:
 			voters = nil
-		case changed || voters == nil || n.consensus.IsLeader() || time.Since(greeted) >= greetEvery:
-			rejections, greeted, voters = now, time.Now(), n.greetVoters(ctx)
+		case changed || voters == nil || w.consensus.IsLeader() || time.Since(greeted) >= greetEvery:
+			rejections, greeted, voters = now, time.Now(), w.greetVoters(ctx)
 		}
 		last = own
-		n.judgeCertificate(ctx, own, voters)
+		w.judgeCertificate(ctx, own, voters)
 		pause := time.Until(beat.Next(ctx, certificateEvery))
 		if own.Invalid == nil && !own.Until.IsZero() {
 			pause = min(pause, max(time.Until(own.Until), 0)+time.Millisecond)
@@ -80,36 +84,35 @@ func (n *Node) watchCertificate(ctx context.Context) error {
 }
 
 // judgeCertificate acts on the state of the certificate. voters is nil if there was no reason to ask them.
-func (n *Node) judgeCertificate(ctx context.Context, own CertificateState, voters []handshake) {
-	w := &n.certificate
+func (w *certificateWatch) judgeCertificate(ctx context.Context, own CertificateState, voters []handshake) {
 	unusable, why := whyUnusable(own, voters), own.Warning
 	if unusable != nil {
 		why = unusable.Error()
 	}
-	n.ReportCondition(placement.ConditionCertificate, why)
+	w.conditions.report(placement.ConditionCertificate, why)
 	switch was := w.check(); {
-	case unusable != nil && len(n.consensus.Servers()) > 1: // a node that is alone opens no streams
+	case unusable != nil && len(w.consensus.Servers()) > 1: // a node that is alone opens no streams
 		if was == nil || was.Error() != why {
-			n.log.Error("this node cannot work with the others", "error", unusable)
+			w.log.Error("this node cannot work with the others", "error", unusable)
 		}
 		w.unusable.Store(&unusable)
 		if was == nil {
-			n.handOverTo(ctx, voters, func(h handshake) bool { return !h.untimely() })
-			n.port.CloseAllStreams()
+			w.handOverTo(ctx, voters, func(h handshake) bool { return !h.untimely() })
+			w.port.CloseAllStreams()
 		}
 		return
 	case was != nil:
-		n.log.Info("the certificate is accepted again")
+		w.log.Info("the certificate is accepted again")
 		w.unusable.Store(nil)
 	}
 	// If the certificates of all voters end together, no other node is a better place for anything.
 	outlives := func(h handshake) bool { return h.until.Sub(own.Until) > retireBefore }
 	retiring := time.Until(own.Until) < retireBefore && slices.ContainsFunc(voters, outlives)
 	if was := w.retiring.Swap(retiring); retiring && !was {
-		n.log.Warn("the certificate is about to expire: handing over leadership and owned chains", "expires", own.Until)
+		w.log.Warn("the certificate is about to expire: handing over leadership and owned chains", "expires", own.Until)
 	}
 	if retiring {
-		n.handOverTo(ctx, voters, outlives)
+		w.handOverTo(ctx, voters, outlives)
 	}
 }
 
@@ -162,11 +165,11 @@ func (h handshake) name() string {
 }
 
 // greetVoters opens a new stream to each voter. It returns the results, ordered by name.
-func (n *Node) greetVoters(ctx context.Context) []handshake {
+func (w *certificateWatch) greetVoters(ctx context.Context) []handshake {
 	ctx, cancel := context.WithTimeout(ctx, certificateEvery)
 	defer cancel()
 	var voters []handshake
-	for _, s := range n.consensus.Servers() {
+	for _, s := range w.consensus.Servers() {
 		if s.Voter {
 			voters = append(voters, handshake{Server: s})
 		}
@@ -174,8 +177,8 @@ func (n *Node) greetVoters(ctx context.Context) []handshake {
 	slices.SortFunc(voters, func(a, b handshake) int { return strings.Compare(a.name(), b.name()) })
 	var all sync.WaitGroup
 	for i := range voters {
-		if h := &voters[i]; h.Instance != n.member.Instance() {
-			all.Go(func() { h.until, h.err = n.greet(ctx, h.Instance) })
+		if h := &voters[i]; h.Instance != w.member.Instance() {
+			all.Go(func() { h.until, h.err = w.greet(ctx, h.Instance) })
 		}
 	}
 	all.Wait()
@@ -183,8 +186,8 @@ func (n *Node) greetVoters(ctx context.Context) []handshake {
 }
 
 // greet opens a stream to an instance, and returns when its certificate expires, if it has one.
-func (n *Node) greet(ctx context.Context, instance string) (until time.Time, err error) {
-	conn, err := n.port.DialTarget(ctx, transport.KindRPC, n.consensus.Target(instance))
+func (w *certificateWatch) greet(ctx context.Context, instance string) (until time.Time, err error) {
+	conn, err := w.port.DialTarget(ctx, transport.KindRPC, w.consensus.Target(instance))
 	if err != nil {
 		return until, err
 	}
@@ -196,18 +199,18 @@ func (n *Node) greet(ctx context.Context, instance string) (until time.Time, err
 }
 
 // handOverTo transfers leadership, if this node has it, to the first suitable voter that takes it.
-func (n *Node) handOverTo(ctx context.Context, voters []handshake, suitable func(handshake) bool) {
+func (w *certificateWatch) handOverTo(ctx context.Context, voters []handshake, suitable func(handshake) bool) {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	for _, h := range voters {
-		term := n.consensus.Term()
-		if term == nil || h.Instance == n.member.Instance() || !suitable(h) {
+		term := w.consensus.Term()
+		if term == nil || h.Instance == w.member.Instance() || !suitable(h) {
 			continue
 		}
 		err := term.TransferLeadership(ctx, &raft.Server{ID: raft.ServerID(h.Instance), Address: raft.ServerAddress(h.Address)})
 		if err == nil {
 			return
 		}
-		n.log.Info("cannot transfer leadership", "to", h.name(), "error", err)
+		w.log.Info("cannot transfer leadership", "to", h.name(), "error", err)
 	}
 }

@@ -10,8 +10,9 @@
 //	pledge, voters, tuning  the rules behind these, without I/O
 //	datadir, logstore       what they keep on disk
 //
-// The parts do not know the Node. Each gets what it needs of the others through its
-// Config, as a value, a small interface or a function.
+// The parts do not know the Node, whose methods forward to them. new.go makes each part from
+// earlier ones, and start.go runs and stops them. Where two parts need each other, an
+// interface in cycles.go says so.
 //
 // This package also connects the two loops of a node: the holder loop reads its tasks
 // from the local view and sends its reports to the leader.

@@ -12,15 +12,20 @@ import (
 // changed. Those to the new leader may be dead, and each would cost a forwarded write one attempt.
 type termTransport struct {
 	*transport.NodeTransport
-	consensus func() *consensus.Runtime
+	consensus *consensus.Runtime
 
 	mu   sync.Mutex
 	term uint64 // of the last request
 }
 
+func newTermTransport(port *transport.Mux, nodes directory) *termTransport {
+	streams := port.NodeTransport(transport.KindHTTP, nodes.instanceOf)
+	return &termTransport{NodeTransport: streams, consensus: nodes.consensus}
+}
+
 // RoundTrip implements [http.RoundTripper].
 func (t *termTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if raft := t.consensus().Raft(); raft != nil {
+	if raft := t.consensus.Raft(); raft != nil {
 		t.enter(raft.CurrentTerm())
 	}
 	return t.NodeTransport.RoundTrip(req)

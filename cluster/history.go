@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/cluster/history"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -32,31 +33,39 @@ const (
 // blocks, which can be long.
 const historyGauges = 10 * time.Second
 
-// Walk passes what the log of the cluster has changed, and where this node's history has
-// gaps, newest first.
-func (n *Node) Walk(w fsm.Walk) { n.history.Walk(w) }
-
-// openHistory opens the files of the history and starts to write them. A failure does not
-// stop the node, which then has only the history since its start.
-func (n *Node) openHistory(dir *datadir.Dir, parts *group) {
-	path, err := dir.Sub("history")
-	if err == nil {
-		err = n.history.Open(path)
-	}
-	if err != nil {
-		n.log.Warn("cannot open the history: this node only knows what happens from now on", "error", err)
-	}
-	parts.opened("history files", func() {
-		if err := n.history.Close(); err != nil {
-			n.log.Warn("close the history", "error", err)
-		}
-	})
-	parts.run("history", n.history.Run)
-	parts.run("history gauges", n.showHistory)
+// archive keeps this node's history: it opens the files, fills their gaps, and helps others to fill theirs.
+type archive struct {
+	core
+	store   *history.Store
+	ready   *readiness
+	metrics *Metrics
 }
 
-// fillHistory fetches from other nodes what this node's history lacks.
-func (n *Node) fillHistory(ctx context.Context) error {
+// Walk passes what the log of the cluster has changed, and where this node's history has
+// gaps, newest first.
+func (n *Node) Walk(w fsm.Walk) { n.archive.store.Walk(w) }
+
+// open opens the files of the history and starts to write them. A failure does not
+// stop the node, which then has only the history since its start.
+func (a archive) open(dir *datadir.Dir, parts *group) {
+	path, err := dir.Sub("history")
+	if err == nil {
+		err = a.store.Open(path)
+	}
+	if err != nil {
+		a.log.Warn("cannot open the history: this node only knows what happens from now on", "error", err)
+	}
+	parts.opened("history files", func() {
+		if err := a.store.Close(); err != nil {
+			a.log.Warn("close the history", "error", err)
+		}
+	})
+	parts.run("history", a.store.Run)
+	parts.run("history gauges", a.show)
+}
+
+// fill fetches from other nodes what this node's history lacks.
+func (a archive) fill(ctx context.Context) error {
 	delay := historyRetryMin
 	timer := time.NewTimer(delay)
 	defer timer.Stop()
@@ -64,22 +73,22 @@ func (n *Node) fillHistory(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-n.history.Missed():
+		case <-a.store.Missed():
 			delay = historyRetryMin
 		case <-timer.C:
 			delay = min(2*delay, historyRetryMax)
 		}
-		if !n.history.Fill(ctx, n.fetchHistory) {
+		if !a.store.Fill(ctx, a.fetch) {
 			timer.Reset(delay)
 		}
 	}
 }
 
-// showHistory updates the gauges for the history until ctx ends.
-func (n *Node) showHistory(ctx context.Context) error {
-	m := n.cfg.Metrics
+// show updates the gauges for the history until ctx ends.
+func (a archive) show(ctx context.Context) error {
+	m := a.metrics
 	for ctx.Err() == nil {
-		bytes, began, gaps := n.history.Stats()
+		bytes, began, gaps := a.store.Stats()
 		m.HistoryBytes.Set(float64(bytes))
 		m.HistoryGaps.Set(float64(gaps))
 		m.HistoryBegan.Set(math.NaN())
@@ -91,26 +100,26 @@ func (n *Node) showHistory(ctx context.Context) error {
 	return nil
 }
 
-// fetchHistory returns the block with the entry of that index from the first node that has
+// fetch returns the block with the entry of that index from the first node that has
 // it, or nil.
-func (n *Node) fetchHistory(ctx context.Context, index uint64) (block []byte) {
-	n.View().Nodes.Ascend("", func(id placement.NodeID, node *placement.Node) bool {
-		if id != n.cfg.Node && node.State == placement.NodeAlive {
-			block = n.fetchHistoryFrom(ctx, n.consensus.Target(node.Instance), index)
+func (a archive) fetch(ctx context.Context, index uint64) (block []byte) {
+	a.consensus.View().Nodes.Ascend("", func(id placement.NodeID, node *placement.Node) bool {
+		if id != a.id && node.State == placement.NodeAlive {
+			block = a.fetchFrom(ctx, a.consensus.Target(node.Instance), index)
 		}
 		return block == nil && ctx.Err() == nil
 	})
 	return block
 }
 
-func (n *Node) fetchHistoryFrom(ctx context.Context, from transport.Target, index uint64) []byte {
+func (a archive) fetchFrom(ctx context.Context, from transport.Target, index uint64) []byte {
 	var block []byte
 	size := historyPartMin
 	for {
-		n.awaitCaughtUp(ctx)
+		a.ready.awaitCaughtUp(ctx)
 		began := time.Now()
 		request := rpc.HistoryRequest{Index: index, Offset: len(block), MaxBytes: size}
-		answer, err := rpc.CallTarget[rpc.HistoryAnswer](ctx, n.port, from, rpc.MethodHistory, request)
+		answer, err := rpc.CallTarget[rpc.HistoryAnswer](ctx, a.port, from, rpc.MethodHistory, request)
 		if err != nil || len(answer.Part) == 0 { // an older build does not know the method
 			return nil
 		}
@@ -126,8 +135,10 @@ func (n *Node) fetchHistoryFrom(ctx context.Context, from transport.Target, inde
 	}
 }
 
-func (n *Node) answerHistory(_ context.Context, _ transport.Identity, asked rpc.HistoryRequest) (rpc.HistoryAnswer, error) {
-	block, err := n.history.Block(asked.Index)
+func (a archive) answerHistory(
+	_ context.Context, _ transport.Identity, asked rpc.HistoryRequest,
+) (rpc.HistoryAnswer, error) {
+	block, err := a.store.Block(asked.Index)
 	if err != nil || asked.Offset < 0 || asked.Offset >= len(block) {
 		return rpc.HistoryAnswer{}, err
 	}

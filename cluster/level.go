@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
@@ -35,37 +36,37 @@ func (c Config) validateLevel() error {
 }
 
 // checkStoredLevel refuses a limit that the data directory has passed, without waiting for a leader.
-func (n *Node) checkStoredLevel() error {
-	limit := n.cfg.FeatureLevelMax
+func (c Config) checkStoredLevel(raft *consensus.Runtime) error {
+	limit := c.FeatureLevelMax
 	if limit == 0 {
 		return nil
 	}
-	level, err := n.consensus.StoredLevel()
+	level, err := raft.StoredLevel()
 	if err != nil {
 		return err
 	}
 	if level > limit {
 		return levelcap.TooLow(limit, level)
 	}
-	n.warnOfHeldSettings(limit)
+	c.warnOfHeldSettings(limit)
 	return nil
 }
 
 // warnOfHeldSettings logs the settings that take effect only above the limit.
-func (n *Node) warnOfHeldSettings(limit int) {
+func (c Config) warnOfHeldSettings(limit int) {
 	for _, s := range []struct {
 		name  string
 		given bool
 		level int
 	}{
-		{"service", n.cfg.Own != nil, feature.Owners},
-		{"rack", n.cfg.Rack != "", placement.GoalsLevel},
-		{"resource", len(n.cfg.Resources) > 0, placement.GoalsLevel},
-		{"load-capacity", n.cfg.LoadCapacity != 0, placement.GoalsLevel},
-		{"service-check", n.cfg.ServiceCheck != "", placement.ConditionsLevel},
+		{"service", c.canOwn(), feature.Owners},
+		{"rack", c.Rack != "", placement.GoalsLevel},
+		{"resource", len(c.Resources) > 0, placement.GoalsLevel},
+		{"load-capacity", c.LoadCapacity != 0, placement.GoalsLevel},
+		{"service-check", c.ServiceCheck != "", placement.ConditionsLevel},
 	} {
 		if s.given && limit < s.level {
-			n.log.Warn("a setting has no effect while --feature-level-max holds the level",
+			c.Logger.Warn("a setting has no effect while --feature-level-max holds the level",
 				"setting", s.name, "limit", limit, "needed", s.level)
 		}
 	}

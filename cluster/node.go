@@ -12,20 +12,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
-	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/copies"
-	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
-	"github.com/holdfast-cluster/holdfast/cluster/history"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/hostnames"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/links"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/nodesession"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/leader"
-	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -38,50 +32,43 @@ import (
 // Node is a member of a cluster. Create one with New; it can run only once.
 type Node struct {
 	cfg Config
-	log hclog.Logger
 
-	// Created by New, run by Run.
+	// The parts are made by assemble and run by start. None of them knows the Node.
+	core
 	names     *hostnames.Network
-	port      *transport.Mux
-	caller    *transport.Caller // for the leader's probes
-	echoes    *transport.Caller // for its measurements of links
-	batches   *transport.Caller // for the requests of workers
-	backlog   atomic.Pointer[heardBacklog]
+	disks     *disks
+	nodes     directory
+	gossip    *gossip.Gossip
+	telemetry *telemetry.Store
+	leader    *leader.Loop
 	https     *termTransport
 	pulls     *transport.NodeTransport
-	consensus *consensus.Runtime
-	member    *membership.Member
+
 	copies    *copies.Service
-	leader    *leader.Loop
-	history   *history.Store
-	digests   *digest.Comparer
-	leases    *nodesession.Link
-	owners    *nodesession.Session  // nil without a service
-	ended     placement.Incarnation // an earlier process that has ended; set by Run
-	loads     *telemetry.Loads
-	standings *standings.Sender
-	gossip    *gossip.Gossip
-	links     *links.Checker
-	telemetry *telemetry.Store
 	holder    *holder.Loop   // nil with an external runner or an adapter
 	driver    *driver.Driver // nil without an adapter
+	external  *externalRunner
+	record    *ownerRecord
+	leases    *nodesession.Link
+	owners    *nodesession.Session // nil without a service
+	workers   *workerRelay
+	inbox     inbox
+	loads     *telemetry.Loads
+	standings *standings.Sender
 
-	dir       atomic.Pointer[datadir.Dir] // nil before Run
-	contents  *datadir.Volume
-	leaseDisk *datadir.Volume // for writes that confirm leases
-	external  externalRunner  // of an external runner
-	repeated  throttle
-	scorers   scorerNames
-
-	conditions  ownConditions
-	certificate certificateWatch
-
-	dataTimes, contentTimes checkTimes
+	conditions  *ownConditions
+	certificate *certificateWatch
+	services    serviceChecker
+	echoes      *echoer
+	links       *links.Checker
+	scorers     *scorerNames
+	catchUps    *catchUps
+	probes      *prober
+	ready       *readiness
+	digests     *digest.Comparer
+	archive     archive
 
 	ran      atomic.Bool
-	ready    readiness
-	catchUps atomic.Pointer[toldCatchUps]
-	lagging  atomic.Pointer[[]CatchUp] // followers that are behind according to this leader's probes
 	failed   context.Context
 	fail     context.CancelCauseFunc
 	bound    chan struct{} // closed once the node port is bound

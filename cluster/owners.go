@@ -5,36 +5,52 @@ import (
 	"errors"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/nodesession"
+	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
+// canOwn reports whether the node has a service that owns chains.
+func (c Config) canOwn() bool { return c.Own != nil || c.Adapter != nil }
+
 // newOwners creates the parts that renew leases, and run the node's service for the chains that it owns.
-func (n *Node) newOwners() error {
-	n.leases = &nodesession.Link{
-		Node: n.cfg.Node, Consensus: n.consensus, Member: n.member, Leader: n.leader, Caller: transport.NewCaller(n.port),
-		Probe: n.checkOwner, Down: n.cfg.OwnDown, Retiring: &n.certificate.retiring, ServiceCheck: n.cfg.ServiceCheck,
+// With an adapter, the driver is that service. Without a service, the session is nil.
+func newOwners(
+	cfg Config, c core, lead *leader.Loop, h health, certificate *certificateWatch,
+) (*nodesession.Link, *nodesession.Session) {
+	own, down := cfg.Own, cfg.OwnDown
+	if h.driver != nil {
+		own, down = h.driver.Own, h.driver.Down
 	}
-	if n.cfg.Own != nil {
-		n.owners = nodesession.New(n.leases, n.cfg.Own, n.cfg.Awake, n.log.Named("owners"))
+	leases := &nodesession.Link{
+		Node: c.id, Consensus: c.consensus, Member: c.member, Leader: lead, Caller: transport.NewCaller(c.port),
+		Probe: h.forLease, Down: down, Retiring: &certificate.retiring, ServiceCheck: cfg.ServiceCheck,
 	}
-	return nil
+	if own == nil {
+		return leases, nil
+	}
+	return leases, nodesession.New(leases, own, cfg.Awake, c.log.Named("owners"))
 }
 
-// checkOwner checks that this process can work before it renews its lease. Without a holder
-// loop, it must not use the check of the leader's probes: each would refuse the other.
-func (n *Node) checkOwner(ctx context.Context) error {
-	if n.holder != nil {
-		return n.holder.Probe(ctx)
-	}
-	if err := n.writeDisk(ctx); err != nil {
-		return err
-	}
-	return n.checkRunner()
+// ownerRecord keeps in the data directory which process may own chains. With it, the next process need
+// not wait for the lease of one that has ended.
+type ownerRecord struct {
+	boot    string // see [Config.Boot]
+	owns    bool
+	program bool // see [Config.OwnProgram]
+	disks   *disks
+	log     hclog.Logger
+
+	ended placement.Incarnation // set before the parts that read it start
 }
+
+// predecessor returns the earlier process that is known to have ended, or 0.
+func (o *ownerRecord) predecessor() placement.Incarnation { return o.ended }
 
 // programEndTimeout limits how long a node that starts waits until the program of its
 // predecessor has been killed. Usually this takes milliseconds.
@@ -44,9 +60,9 @@ const programEndTimeout = 5 * time.Second
 // during this boot of the machine and has ended: its lock is free, and so is that of the
 // program that acted for it. Otherwise it may live on, such as on a machine from which the
 // volume was detached. It must be called before this process announces itself.
-func (n *Node) endedOwner(ctx context.Context, dir *datadir.Dir) placement.Incarnation {
+func (o *ownerRecord) endedOwner(ctx context.Context, dir *datadir.Dir) placement.Incarnation {
 	last, err := dir.Owner()
-	if err != nil || n.cfg.Boot == "" || last.Boot != n.cfg.Boot {
+	if err != nil || o.boot == "" || last.Boot != o.boot {
 		return 0
 	}
 	if !last.Program {
@@ -54,12 +70,13 @@ func (n *Node) endedOwner(ctx context.Context, dir *datadir.Dir) placement.Incar
 	}
 	ctx, cancel := context.WithTimeout(ctx, programEndTimeout)
 	defer cancel()
-	ended, err := dir.ProgramEnded(n.cfg.Boot)
+	ended, err := dir.ProgramEnded(o.boot)
 	for errors.Is(err, datadir.ErrInUse) && wait.Sleep(ctx, 10*time.Millisecond) {
-		ended, err = dir.ProgramEnded(n.cfg.Boot)
+		ended, err = dir.ProgramEnded(o.boot)
 	}
 	if !ended {
-		n.log.Warn("the program of the last agent may still run: its chains are free when their lease has expired", "error", err)
+		o.log.Warn("the program of the last agent may still run: its chains are free when their lease has expired",
+			"error", err)
 		return 0
 	}
 	return last.Incarnation
@@ -67,12 +84,14 @@ func (n *Node) endedOwner(ctx context.Context, dir *datadir.Dir) placement.Incar
 
 // storeOwner records that this process may own chains. If it cannot, the next process must
 // wait until the lease of this one has expired.
-func (n *Node) storeOwner(process placement.Incarnation) {
-	if n.owners == nil || n.cfg.Boot == "" {
+func (o *ownerRecord) storeOwner(process placement.Incarnation) {
+	if !o.owns || o.boot == "" {
 		return
 	}
-	if err := n.dir.Load().SetOwner(datadir.Owner{Boot: n.cfg.Boot, Incarnation: process, Program: n.cfg.OwnProgram}); err != nil {
-		n.log.Warn("cannot record this process: after a crash, its chains are free only when the lease has expired", "error", err)
+	owner := datadir.Owner{Boot: o.boot, Incarnation: process, Program: o.program}
+	if err := o.disks.dir.Load().SetOwner(owner); err != nil {
+		o.log.Warn("cannot record this process: after a crash, its chains are free only when the lease has expired",
+			"error", err)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 )
 
@@ -21,6 +22,9 @@ const (
 
 // readiness says whether this node keeps up with the log.
 type readiness struct {
+	core
+	catchUps *catchUps
+
 	mu     sync.Mutex
 	ready  bool
 	behind string
@@ -36,6 +40,16 @@ func (r *readiness) set(ready bool, behind string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ready, r.behind = ready, behind
+}
+
+// awaitCaughtUp waits until this node is not behind the leader, or ctx ends.
+func (r *readiness) awaitCaughtUp(ctx context.Context) {
+	for {
+		_, behind := r.get()
+		if behind == "" || !wait.Sleep(ctx, compareEarly) {
+			return
+		}
+	}
 }
 
 // backlog lists the commit indexes that a node has not reached yet, oldest first.
@@ -65,32 +79,33 @@ func (b *backlog) update(committed uint64, reached func(index uint64) bool) time
 	return time.Since((*b)[0].since)
 }
 
-// watchReadiness compares the local state with the leader's commit index until ctx ends.
-func (n *Node) watchReadiness(ctx context.Context) error {
+// watch compares the local state with the leader's commit index until ctx ends.
+func (r *readiness) watch(ctx context.Context) error {
 	var pending backlog
 	var ready, late bool
 	var compared [2]uint64 // the indexes of the last comparison
 	for every := compareEarly; beat.Wait(ctx, every); {
-		committed, applied := n.consensus.Committed(), n.View().Index
+		committed, applied := r.consensus.Committed(), r.consensus.View().Index
 		indexes := [2]uint64{committed, applied}
 		if ready && len(pending) == 0 && indexes == compared {
 			continue // the same result, for which it may have to read the log
 		}
 		compared = indexes
-		age, wasLate := pending.update(committed, n.consensus.HasApplied), late
+		age, wasLate := pending.update(committed, r.consensus.HasApplied), late
 		late = age >= behindAfter
-		ready = ready || n.hasAppliedOwnStart()
+		ready = ready || r.hasAppliedOwnStart()
 		behind := ""
 		if late || !ready && len(pending) > 0 {
 			behind = fmt.Sprintf("the node is %v behind the leader: it has applied the log up to index %d of %d", age.Round(time.Second), applied, committed)
-			behind += n.ownProgress()
+			behind += r.catchUps.ownProgress()
 		}
-		n.ready.set(ready, behind)
+		r.set(ready, behind)
 		switch {
 		case late && !wasLate:
-			n.log.Warn("this node is behind the leader, and not ready until it has caught up", "applied", applied, "committed", committed)
+			r.log.Warn("this node is behind the leader, and not ready until it has caught up",
+				"applied", applied, "committed", committed)
 		case wasLate && !late:
-			n.log.Info("this node has caught up with the leader", "applied", applied)
+			r.log.Info("this node has caught up with the leader", "applied", applied)
 		}
 		if ready {
 			every = compareEvery
@@ -102,8 +117,8 @@ func (n *Node) watchReadiness(ctx context.Context) error {
 // hasAppliedOwnStart reports whether the local state includes the announcement of this process, and
 // so all that was committed before it started. A commit index cannot show that: the leader's first
 // request may be an old one that it repeats.
-func (n *Node) hasAppliedOwnStart() bool {
-	self, own := n.View().Node(n.cfg.Node), n.member.Incarnation()
+func (r *readiness) hasAppliedOwnStart() bool {
+	self, own := r.consensus.View().Node(r.id), r.member.Incarnation()
 	return own != 0 && self != nil && self.Incarnation == own
 }
 
@@ -114,18 +129,18 @@ type followerLag struct {
 }
 
 // watchFollowers records and logs the followers that answer this leader but do not catch up, until ctx ends.
-func (n *Node) watchFollowers(ctx context.Context) error {
+func (t *catchUps) watchFollowers(ctx context.Context) error {
 	lags := map[string]followerLag{} // by instance
 	for beat.Wait(ctx, compareEvery) {
 		before := lags
 		lags = map[string]followerLag{}
-		if !n.consensus.IsLeader() {
-			n.lagging.Store(nil)
+		if !t.consensus.IsLeader() {
+			t.lagging.Store(nil)
 			continue
 		}
 		var lagging []CatchUp
-		committed := n.consensus.Committed()
-		for _, p := range n.Peers() {
+		committed := t.consensus.Committed()
+		for _, p := range raftPeers(t.consensus, t.leader) {
 			if !p.Known || p.Leader || p.Answered >= followerWithin { // the health checks report a silent one
 				continue
 			}
@@ -135,10 +150,11 @@ func (n *Node) watchFollowers(ctx context.Context) error {
 			switch {
 			case age >= followerWithin && time.Since(lag.logged) >= followerRepeat:
 				lag.logged = time.Now()
-				n.log.Warn("a follower does not keep up with the log: check its link and its disk", "follower", p.Node, "behind", age.Round(time.Second), "index", p.Match, "committed", committed)
+				t.log.Warn("a follower does not keep up with the log: check its link and its disk",
+					"follower", p.Node, "behind", age.Round(time.Second), "index", p.Match, "committed", committed)
 			case age < behindAfter && !lag.logged.IsZero():
 				lag.logged = time.Time{}
-				n.log.Info("a follower has caught up", "follower", p.Node, "index", p.Match)
+				t.log.Info("a follower has caught up", "follower", p.Node, "index", p.Match)
 			}
 			lags[p.Instance] = lag
 			if age >= behindAfter {
@@ -146,7 +162,7 @@ func (n *Node) watchFollowers(ctx context.Context) error {
 				lagging = append(lagging, CatchUp{Node: p.Node, Instance: p.Instance, Entries: entries})
 			}
 		}
-		n.lagging.Store(&lagging)
+		t.lagging.Store(&lagging)
 	}
 	return nil
 }

@@ -25,19 +25,3 @@ func (n *Node) Comparison() Comparison {
 	}
 	return c
 }
-
-// newDigests creates the part that compares the servers' states.
-func (n *Node) newDigests() {
-	n.digests = digest.New(digest.Config{
-		Consensus: n.consensus, Caller: n.caller, LeaderTime: n.LeaderTime,
-		Metrics: n.cfg.Metrics, Logger: n.log.Named("digest"),
-	})
-}
-
-// beforeApply is called with each entry before it is applied.
-func (n *Node) beforeApply(index, term uint64, data []byte) {
-	n.digests.BeforeApply()
-	if n.cfg.OnApply != nil {
-		n.cfg.OnApply(index, term, data)
-	}
-}

@@ -4,22 +4,28 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
 // scorerNames has the names of other nodes' scorers. The leader learns them from the answers to its
 // probes, and passes them on with the next ones. So its successor knows which scorer it had.
 type scorerNames struct {
-	mu    sync.Mutex
-	names map[placement.NodeID]string
+	core
+	leader   *leader.Loop
+	registry *scheduler.Registry
+	own      guard.Namer
 
-	own guard.Namer
-
+	mu     sync.Mutex
+	names  map[placement.NodeID]string
 	report scoring.Report // of the leader
 	told   time.Time      // when
 }
+
+func (s *scorerNames) ownName() string { return s.own.Name(s.registry) }
 
 func (s *scorerNames) get(node placement.NodeID) string {
 	s.mu.Lock()
@@ -44,15 +50,17 @@ func (s *scorerNames) replace(names map[placement.NodeID]string) {
 
 // Scorers returns the name of each voter's scorer, as last heard. Voters that have not told theirs,
 // such as those with an older build, are left out.
-func (n *Node) Scorers() map[placement.NodeID]string {
+func (n *Node) Scorers() map[placement.NodeID]string { return n.scorers.ofVoters() }
+
+func (s *scorerNames) ofVoters() map[placement.NodeID]string {
 	names := map[placement.NodeID]string{}
-	for _, s := range n.consensus.Status().Servers {
-		name := n.scorers.get(s.Node)
-		if s.Node == n.cfg.Node {
-			name = n.scorers.own.Name(n.cfg.Registry)
+	for _, server := range s.consensus.Status().Servers {
+		name := s.get(server.Node)
+		if server.Node == s.id {
+			name = s.ownName()
 		}
-		if s.Voter && name != "" {
-			names[s.Node] = name
+		if server.Voter && name != "" {
+			names[server.Node] = name
 		}
 	}
 	return names
@@ -73,11 +81,12 @@ func (s *scorerNames) hear(report *scoring.Report) {
 }
 
 // ScorerReport returns what the leader has found wrong with its scorer lately.
-func (n *Node) ScorerReport() scoring.Report {
-	if r, leads := n.leader.ScorerReport(); leads {
+func (n *Node) ScorerReport() scoring.Report { return n.scorers.faults() }
+
+func (s *scorerNames) faults() scoring.Report {
+	if r, leads := s.leader.ScorerReport(); leads {
 		return r
 	}
-	s := &n.scorers
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.told) > reportLasts {

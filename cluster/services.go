@@ -31,28 +31,40 @@ func (c Config) validateServiceCheck() error {
 	return nil
 }
 
+// serviceChecker makes the health checks of services, and asks other nodes to make them.
+type serviceChecker struct {
+	core
+	caller  *transport.Caller
+	network transport.Network
+}
+
 // checkService asks a node, possibly this one, to check the service of another.
-func (n *Node) checkService(ctx context.Context, from, of *placement.Node, check string) (failure string, err error) {
+func (s serviceChecker) checkService(
+	ctx context.Context, from, of *placement.Node, check string,
+) (failure string, err error) {
 	request := rpc.CheckRequest{Node: of.ID, Incarnation: of.Incarnation, Check: check}
 	var answer rpc.CheckAnswer
-	if from.Instance == n.member.Instance() {
-		answer, err = n.answerCheck(ctx, n.member.Identity(), request)
+	if from.Instance == s.member.Instance() {
+		answer, err = s.answerCheck(ctx, s.member.Identity(), request)
 	} else {
-		answer, err = rpc.CallTargetOften[rpc.CheckAnswer](ctx, n.caller, n.consensus.Target(from.Instance), rpc.MethodCheck, request)
+		to := s.consensus.Target(from.Instance)
+		answer, err = rpc.CallTargetOften[rpc.CheckAnswer](ctx, s.caller, to, rpc.MethodCheck, request)
 	}
 	return answer.Failure, err
 }
 
 // answerCheck checks the service of a node. The address is the one in this node's state, which callers
 // use too, so a peer cannot make it connect anywhere else.
-func (n *Node) answerCheck(ctx context.Context, _ transport.Identity, asked rpc.CheckRequest) (rpc.CheckAnswer, error) {
-	node := n.View().Node(asked.Node)
+func (s serviceChecker) answerCheck(
+	ctx context.Context, _ transport.Identity, asked rpc.CheckRequest,
+) (rpc.CheckAnswer, error) {
+	node := s.consensus.View().Node(asked.Node)
 	if node == nil || node.Incarnation != asked.Incarnation {
 		return rpc.CheckAnswer{}, fmt.Errorf("this node does not know process %d of node %s", asked.Incarnation, asked.Node)
 	}
 	if err := servicecheck.Validate(node.Addresses.Service, asked.Check); err != nil {
 		return rpc.CheckAnswer{}, err
 	}
-	failure := servicecheck.Run(ctx, n.cfg.Network.Dial, node.Addresses.Service, asked.Check)
+	failure := servicecheck.Run(ctx, s.network.Dial, node.Addresses.Service, asked.Check)
 	return rpc.CheckAnswer{Failure: placement.CleanWhy(failure)}, ctx.Err()
 }

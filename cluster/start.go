@@ -3,21 +3,19 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/hostnames"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/driver"
+	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
-
-// diskStopTimeout is how long a stopping node waits for a disk that hangs.
-const diskStopTimeout = time.Second
 
 // start opens and starts all parts in order. If it fails, the caller stops those that
 // have started.
@@ -28,7 +26,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	}
 	n.names.Remember(dir.Names())
 	parts.opened("host names", n.names.Close)
-	n.ended = n.endedOwner(ctx, dir)
+	n.record.ended = n.record.endedOwner(ctx, dir)
 	if err := n.port.Bind(); err != nil {
 		return err
 	}
@@ -39,19 +37,26 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	n.log.Info("starting", "address", n.Address(), "cluster", n.cfg.Cluster, "cluster_id", n.member.ClusterID(), "instance", n.member.Instance(),
 		"expect", n.cfg.BootstrapExpect, "join", n.cfg.Join, "profile", n.cfg.Profile, "data", n.cfg.DataDir)
 	parts.run("node port", n.port.Run)
-	n.openHistory(dir, parts)
+	n.archive.open(dir, parts)
 	if err := n.consensus.Open(dir); err != nil {
 		return err
 	}
 	parts.opened("raft", n.consensus.Close)
-	if err := n.checkStoredLevel(); err != nil {
+	if err := n.cfg.checkStoredLevel(n.consensus); err != nil {
 		return err
 	}
 	if err := n.member.Open(dir); err != nil {
 		return err
 	}
 	n.external.count(0)
-	n.dir.Store(dir)
+	n.disks.dir.Store(dir)
+	n.runParts(dir, parts)
+	return ctx.Err()
+}
+
+// runParts starts the parts from top to bottom. The group stops them from bottom to top, before it closes
+// what start has opened.
+func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 	parts.run("raft log and state", n.consensus.Watch)
 	parts.run("own name", n.watchNames)
 	parts.run("addresses", n.consensus.Locate)
@@ -84,23 +89,22 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	parts.run("leadership", n.consensus.Run)
 	parts.run("size of the log", n.consensus.BoundLog)
 	parts.run("snapshots in use", n.consensus.PostponeSnapshots)
-	parts.run("progress of followers", n.logCatchUps)
+	parts.run("progress of followers", n.catchUps.logCatchUps)
 	parts.run("first snapshot", n.consensus.SnapshotReplayed)
 	parts.run("timers", n.consensus.WatchTimers)
 	parts.run("elections", n.consensus.WatchElections)
 	parts.run("leader probe", n.consensus.WatchLeader)
 	parts.run("links to the leader", n.links.WatchLeader)
 	parts.run("gossip packets", n.links.WatchGossip)
-	parts.run("missing history", n.fillHistory)
+	parts.run("missing history", n.archive.fill)
 	parts.run("comparison of states", n.digests.Run)
 	parts.run("majority's state", n.digests.Preserve)
 	if n.cfg.Certificate != nil {
-		parts.run("certificate", n.watchCertificate)
+		parts.run("certificate", n.certificate.watchCertificate)
 	}
-	parts.run("readiness", n.watchReadiness)
-	parts.run("slow followers", n.watchFollowers)
-	parts.run("gauges", n.gauges)
-	return ctx.Err()
+	parts.run("readiness", n.ready.watch)
+	parts.run("slow followers", n.catchUps.watchFollowers)
+	parts.run("gauges", gauges{n.core, n.ready, n.cfg.Metrics}.run)
 }
 
 // Check reports problems that would otherwise end Run only after a slow start: a data
@@ -132,13 +136,22 @@ func (n *Node) openDir(parts *group) (*datadir.Dir, error) {
 	}
 	parts.opened("data directory", func() {
 		dir.Volume().Stop(diskStopTimeout)
-		n.contents.Stop(diskStopTimeout)
-		n.leaseDisk.Stop(diskStopTimeout)
+		n.disks.contents.Stop(diskStopTimeout)
+		n.disks.leases.Stop(diskStopTimeout)
 		if err := dir.Close(); err != nil {
 			n.log.Error("close the data directory", "error", err)
 		}
 	})
 	return dir, n.member.Bind(dir)
+}
+
+// watchNames follows the node's own name, and reports names that do not resolve as they should.
+func (n *Node) watchNames(ctx context.Context) error {
+	return n.names.Watch(ctx, hostnames.Config{
+		Port: n.port, Listen: n.cfg.Listen, Seeds: n.cfg.Join, Dir: n.disks.dir.Load(), Logger: n.log,
+		Peers: n.nodes.aliveAddresses, Services: n.nodes.serviceAddresses,
+		Report: func(why string) { n.conditions.report(placement.ConditionName, why) },
+	})
 }
 
 // runGossip starts gossip once the node is a member. Before that, it must only send
@@ -184,20 +197,20 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodLeave:     rpc.Handle(n.member.AnswerLeave),
 			rpc.MethodReport:    rpc.Handle(n.copies.AnswerReport),
 			rpc.MethodAwait:     rpc.Handle(n.copies.AnswerAwait),
-			rpc.MethodProbe:     rpc.Handle(n.answerProbe),
-			rpc.MethodEcho:      rpc.Handle(n.answerEcho),
+			rpc.MethodProbe:     rpc.Handle(n.probes.answerProbe),
+			rpc.MethodEcho:      rpc.Handle(n.echoes.answerEcho),
 			rpc.MethodTerm:      rpc.Handle(n.consensus.AnswerTerm),
 			rpc.MethodHeartbeat: rpc.Handle(n.member.AnswerHeartbeat),
 			rpc.MethodContact:   rpc.Handle(n.leader.AnswerContact),
-			rpc.MethodHistory:   rpc.Handle(n.answerHistory),
+			rpc.MethodHistory:   rpc.Handle(n.archive.answerHistory),
 			rpc.MethodLease:     rpc.Handle(n.leases.AnswerRenew),
 			rpc.MethodRelease:   rpc.Handle(n.leases.AnswerRelease),
-			rpc.MethodCheck:     rpc.Handle(n.answerCheck),
-			rpc.MethodLoad:      rpc.Handle(n.answerLoads),
-			rpc.MethodSync:      rpc.Handle(n.answerSync),
-			rpc.MethodSpecs:     rpc.Handle(n.answerSpecs),
-			standings.Method:    rpc.Handle(n.answerStandings),
-			driver.RenewMethod:  rpc.Handle(n.answerRenewals),
+			rpc.MethodCheck:     rpc.Handle(n.services.answerCheck),
+			rpc.MethodLoad:      rpc.Handle(n.inbox.answerLoads),
+			rpc.MethodSync:      rpc.Handle(n.workers.answerSync),
+			rpc.MethodSpecs:     rpc.Handle(n.disks.answerSpecs),
+			standings.Method:    rpc.Handle(n.inbox.answerStandings),
+			driver.RenewMethod:  answerRenewals(n.driver),
 			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),
 			digest.MethodSum:    rpc.Handle(n.digests.AnswerSum),
 			digest.MethodTell:   rpc.Handle(n.digests.AnswerTell),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
+	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -69,13 +70,15 @@ type Peer struct {
 }
 
 // Peers returns the servers of the raft configuration.
-func (n *Node) Peers() []Peer {
-	status, view := n.Status(), n.View()
+func (n *Node) Peers() []Peer { return raftPeers(n.consensus, n.leader) }
+
+func raftPeers(raft *consensus.Runtime, lead *leader.Loop) []Peer {
+	status, view := raft.Status(), raft.View()
 	peers := make([]Peer, 0, len(status.Servers))
 	for _, s := range status.Servers {
 		p := Peer{Server: s, Leader: status.Leader != nil && status.Leader.Instance == s.Instance}
 		if node := view.Node(s.Node); node != nil {
-			p.Match, p.Answered, p.Known = n.leader.Progress(node)
+			p.Match, p.Answered, p.Known = lead.Progress(node)
 		}
 		peers = append(peers, p)
 	}
@@ -125,17 +128,11 @@ func (n *Node) WaitLeader(ctx context.Context) (Leader, error) {
 	}
 }
 
-// showReadings sets the gauges for this node's own measurements.
-func (n *Node) showReadings(s placement.Sample) {
-	number := func(bytes int64) float64 {
-		if bytes < 0 {
-			return math.NaN()
-		}
-		return float64(bytes)
-	}
-	n.cfg.Metrics.Load.Set(s.Load)
-	n.cfg.Metrics.FreeBytes.Set(number(s.FreeBytes))
-	n.cfg.Metrics.MemoryFreeBytes.Set(number(s.MemoryFreeBytes))
+// gauges sets the metrics that describe the node at present.
+type gauges struct {
+	core
+	ready   *readiness
+	metrics *Metrics
 }
 
 // Update intervals of the gauges.
@@ -144,11 +141,11 @@ const (
 	gaugesGap   = 100 * time.Millisecond // minimum between two updates for a changing view
 )
 
-// gauges updates the gauges.
-func (n *Node) gauges(ctx context.Context) error {
-	m := n.cfg.Metrics
+// run updates the gauges until ctx ends.
+func (g gauges) run(ctx context.Context) error {
+	m := g.metrics
 	for {
-		view, leaders, raft := n.View(), n.consensus.LeaderChanged(), n.consensus.Status()
+		view, leaders, raft := g.consensus.View(), g.consensus.LeaderChanged(), g.consensus.Status()
 		m.Leader.Set(0)
 		if raft.IsLeader {
 			m.Leader.Set(1)
@@ -156,8 +153,8 @@ func (n *Node) gauges(ctx context.Context) error {
 		m.Term.Set(float64(raft.Term))
 		m.AppliedIndex.Set(float64(view.Index))
 		m.Revision.Set(float64(view.Revision))
-		m.Heartbeat.Set(n.consensus.Heartbeat().Seconds())
-		write, timer := n.consensus.WorstDelays()
+		m.Heartbeat.Set(g.consensus.Heartbeat().Seconds())
+		write, timer := g.consensus.WorstDelays()
 		m.WorstWriteSeconds.Set(write.Seconds())
 		m.WorstLagSeconds.Set(timer.Seconds())
 		m.Chains.Set(float64(view.Chains.Len()))
@@ -168,12 +165,12 @@ func (n *Node) gauges(ctx context.Context) error {
 		}
 		m.Owned.Set(float64(owned))
 		vacant := float64(view.OwnedOn("").Len())
-		if owned > 0 && n.consensus.Leader() == nil {
+		if owned > 0 && g.consensus.Leader() == nil {
 			vacant = math.NaN()
 		}
 		m.Vacant.Set(vacant)
 		next := view.Next()
-		if ready, _ := n.ready.get(); ready {
+		if ready, _ := g.ready.get(); ready {
 			next = nil
 		}
 		select {
@@ -184,5 +181,20 @@ func (n *Node) gauges(ctx context.Context) error {
 		case <-next:
 			wait.Sleep(ctx, gaugesGap)
 		}
+	}
+}
+
+// showReadings returns a function that sets the gauges for this node's own measurements.
+func showReadings(m *Metrics) func(placement.Sample) {
+	number := func(bytes int64) float64 {
+		if bytes < 0 {
+			return math.NaN()
+		}
+		return float64(bytes)
+	}
+	return func(s placement.Sample) {
+		m.Load.Set(s.Load)
+		m.FreeBytes.Set(number(s.FreeBytes))
+		m.MemoryFreeBytes.Set(number(s.MemoryFreeBytes))
 	}
 }

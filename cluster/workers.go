@@ -2,34 +2,51 @@ package cluster
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
+// workerRelay passes the requests of workers to the leader, and remembers how well that keeps up.
+type workerRelay struct {
+	core
+	caller *transport.Caller
+	leader *leader.Loop
+
+	backlog atomic.Pointer[heardBacklog]
+}
+
 // SyncWorkers sends the leader a batch of requests of workers, once (docs/internals/rules.md#w1). It is
 // for package agent.
 func (n *Node) SyncWorkers(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
-	switch leader := n.consensus.Leader(); {
+	return n.workers.send(ctx, batch)
+}
+
+func (w *workerRelay) send(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
+	switch leader := w.consensus.Leader(); {
 	case leader == nil:
-		return sessions.Answer{}, n.consensus.NotLeader()
-	case leader.Instance == n.consensus.Instance():
-		return n.answerSync(ctx, transport.Identity{}, batch)
+		return sessions.Answer{}, w.consensus.NotLeader()
+	case leader.Instance == w.consensus.Instance():
+		return w.answerSync(ctx, transport.Identity{}, batch)
 	default:
 		to := transport.Target{Instance: leader.Instance, Address: leader.Address}
-		return n.noteBacklog(rpc.CallTargetOften[sessions.Answer](ctx, n.batches, to, rpc.MethodSync, batch))
+		return w.noteBacklog(rpc.CallTargetOften[sessions.Answer](ctx, w.caller, to, rpc.MethodSync, batch))
 	}
 }
 
 // answerSync answers a server's batch. Only the leader can do this.
-func (n *Node) answerSync(ctx context.Context, _ transport.Identity, batch sessions.Batch) (sessions.Answer, error) {
-	if n.consensus.Serving(ctx) == nil {
-		return sessions.Answer{}, n.consensus.NotLeader()
+func (w *workerRelay) answerSync(
+	ctx context.Context, _ transport.Identity, batch sessions.Batch,
+) (sessions.Answer, error) {
+	if w.consensus.Serving(ctx) == nil {
+		return sessions.Answer{}, w.consensus.NotLeader()
 	}
-	return n.noteBacklog(n.leader.Sync(ctx, batch))
+	return w.noteBacklog(w.leader.Sync(ctx, batch))
 }
 
 // backlogKept is for how long the leader's word about renewals counts.
@@ -41,17 +58,19 @@ type heardBacklog struct {
 	at time.Time
 }
 
-func (n *Node) noteBacklog(answer sessions.Answer, err error) (sessions.Answer, error) {
+func (w *workerRelay) noteBacklog(answer sessions.Answer, err error) (sessions.Answer, error) {
 	if err == nil {
-		n.backlog.Store(&heardBacklog{answer.Backlog, time.Now()})
+		w.backlog.Store(&heardBacklog{answer.Backlog, time.Now()})
 	}
 	return answer, err
 }
 
 // WorkerBacklog returns how well the servers keep up with the renewals of workers
 // (docs/internals/rules.md#w20). It is for package agent, and never blocks.
-func (n *Node) WorkerBacklog() sessions.Backlog {
-	if heard := n.backlog.Load(); heard != nil && time.Since(heard.at) < backlogKept {
+func (n *Node) WorkerBacklog() sessions.Backlog { return n.workers.lastBacklog() }
+
+func (w *workerRelay) lastBacklog() sessions.Backlog {
+	if heard := w.backlog.Load(); heard != nil && time.Since(heard.at) < backlogKept {
 		return heard.Backlog
 	}
 	return sessions.Backlog{}

@@ -33,10 +33,10 @@ func (s *Server) askOnce(ctx context.Context) func(placement.NodeID) recorded {
 	answers := map[placement.NodeID]recorded{}
 	return func(node placement.NodeID) recorded {
 		answer, ok := answers[node]
-		if ok || s.cfg.RecordedSpecs == nil {
+		if ok || s.cfg.Inspector == nil {
 			return answer
 		}
-		records, err := s.cfg.RecordedSpecs(ctx, node)
+		records, err := s.cfg.Inspector.RecordedSpecs(ctx, node)
 		answer = recorded{map[holder.Replica]*driver.Record{}, err}
 		for _, r := range records {
 			answer.copies[holder.Replica{Chain: r.Chain, ID: r.Data}] = r

@@ -43,10 +43,10 @@ func (s *Server) forecastWithScorer(ctx context.Context, v *fsm.View, work score
 
 // scorerReport returns what the leader has found wrong with its scorer.
 func (s *Server) scorerReport() scoring.Report {
-	if s.cfg.ScorerReport == nil {
+	if s.cfg.Inspector == nil {
 		return scoring.Report{}
 	}
-	return s.cfg.ScorerReport()
+	return s.cfg.Inspector.ScorerReport()
 }
 
 // explainWithScorer is withScorer for an explanation, which also knows whether the leader's evictions pause.

@@ -101,6 +101,14 @@ type Decider interface {
 	DecideInput(view *fsm.View) scheduler.Input
 }
 
+// Inspector returns what other nodes know and the replicated state lacks.
+type Inspector interface {
+	// ScorerReport returns what the leader has found wrong with its scorer.
+	ScorerReport() scoring.Report
+	// RecordedSpecs asks a node for the last specs that it has seen for the copies of its adapter.
+	RecordedSpecs(context.Context, placement.NodeID) ([]*driver.Record, error)
+}
+
 // Content stores and reads the contents of chains.
 type Content interface {
 	// Put streams body to enough holders and commits it once they have it on disk
@@ -147,6 +155,7 @@ type Config struct {
 	Program    Program   // nil: this node owns nothing, or its service is in this process
 	Adapter    Adapter   // nil: this node has no adapter, or it is in this process
 	Workers    Workers   // nil: this node serves no workers
+	Inspector  Inspector // optional
 	// LeaderTime returns the present cluster time, or Never if this node does not lead. Optional.
 	LeaderTime func() placement.Time
 	// ClusterTime returns the present cluster time as well as this node knows it. Optional.
@@ -157,8 +166,6 @@ type Config struct {
 	FixedHeartbeat bool
 	// Scorers returns the name of each voter's scorer. Optional.
 	Scorers func() map[placement.NodeID]string
-	// ScorerReport returns what the leader has found wrong with its scorer. Optional.
-	ScorerReport func() scoring.Report
 	// Serves returns the token with which this node acts for a chain at this moment. It must not block.
 	// nil: it owns nothing.
 	Serves func(placement.ChainID) (token placement.Token, ok bool)
@@ -172,8 +179,6 @@ type Config struct {
 	WorkerLateness func() time.Duration
 	// Standings returns what nodes have told the leader about their copies of chains with acks. Optional.
 	Standings func() placement.Standings
-	// RecordedSpecs asks a node for the last specs that it has seen for the copies of its adapter. Optional.
-	RecordedSpecs func(context.Context, placement.NodeID) ([]*driver.Record, error)
 	// TakeVote makes a running node a standby before it is removed, or refuses. It works only on the
 	// leader. nil: the node keeps its vote until it is removed.
 	TakeVote func(context.Context, *placement.Node) error

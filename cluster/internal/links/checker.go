@@ -61,8 +61,8 @@ type Config struct {
 	// Voters returns the other nodes that may lead, and Alive those that answer the leader.
 	Voters, Alive func() []Peer
 	Peer          func(instance string) Peer
-	// Call sends a node an echo with the faults of this one.
-	Call   func(ctx context.Context, instance string) (rpc.EchoAnswer, error)
+	// Echo sends a node an echo.
+	Echo   func(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
 	Gossip Gossip
 	Keyed  bool // gossip is encrypted
 	// Report is called when a fault begins, changes or ends. At its end, why is "".

@@ -102,7 +102,7 @@ func (l *leaderCheck) target(s State) (Peer, bool) {
 func (l *leaderCheck) call(ctx context.Context, peer Peer) {
 	calling, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, err := l.cfg.Call(calling, peer.Instance)
+	answer, err := l.cfg.Echo(calling, peer.Instance, rpc.EchoRequest{Links: new(l.Faults())})
 	l.hint = answer.Leader
 	_, replied := errors.AsType[*transport.RPCError](err) // an older build knows no echo
 	why := ""

@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
+	"github.com/holdfast-cluster/holdfast/cluster/leader"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// inbox takes the loads and the standings that nodes send to the leader. The leader's own take no
+// detour through the network.
+type inbox struct {
+	core
+	leader *leader.Loop
+}
+
+// newLoads creates the part that sends the loads of chains to the leader.
+func newLoads(cfg Config, in inbox) *telemetry.Loads {
+	return telemetry.NewLoads(telemetry.LoadsConfig{
+		Monotonic: cfg.Elapsed, Logger: in.log, Send: in.sendLoads,
+		Term:      func() uint64 { return in.consensus.Status().Term },
+		Committed: func(chain placement.ChainID) (placement.Load, bool) { return in.consensus.View().Measured(chain) },
+	})
+}
+
+// ReportLoad reports what a chain costs on this node now: requests or bytes per second, CPU, or
+// anything else, but the same for all chains (docs/concepts/scoring.md#measured-load). It returns an
+// error if load is not a number from 0 to 10^12.
+func (n *Node) ReportLoad(chain placement.ChainID, load float64) error {
+	return n.loads.Report(chain, load)
+}
+
+// ReportSize reports how many bytes this node's copy of a chain without content has now. Other chains
+// and sizes below 1 are ignored.
+func (n *Node) ReportSize(chain placement.ChainID, bytes int64) { n.copies.ReportSize(chain, bytes) }
+
+func (in inbox) sendLoads(ctx context.Context, loads map[placement.ChainID]int64) (term uint64, err error) {
+	request := rpc.LoadRequest{Node: in.id, Loads: loads}
+	answer, err := rpc.AskLeader(ctx, in.port, in.consensus, rpc.MethodLoad, request, in.addLoads)
+	return answer.Term, err
+}
+
+// answerLoads stores the loads of another node. Only the leader can do this.
+func (in inbox) answerLoads(
+	ctx context.Context, peer transport.Identity, asked rpc.LoadRequest,
+) (rpc.LoadAnswer, error) {
+	if err := in.member.Authorize(peer, asked.Node); err != nil {
+		return rpc.LoadAnswer{}, err
+	}
+	return in.addLoads(ctx, asked)
+}
+
+func (in inbox) addLoads(_ context.Context, asked rpc.LoadRequest) (rpc.LoadAnswer, error) {
+	if !in.consensus.IsLeader() {
+		return rpc.LoadAnswer{}, in.consensus.NotLeader()
+	}
+	term, err := in.leader.Measured(asked.Node, asked.Loads)
+	return rpc.LoadAnswer{Term: term}, err
+}
+
+// newStandings creates the part that sends the standings of this node's copies to the leader.
+func newStandings(in inbox) *standings.Sender {
+	caller := transport.NewCaller(in.port)
+	return standings.NewSender(standings.Config{
+		Node: in.id, Incarnation: in.member.Incarnation, LeaderChanged: in.consensus.LeaderChanged, Logger: in.log,
+		Send: func(ctx context.Context, r standings.Request) (standings.Answer, error) {
+			return rpc.AskLeaderOften(ctx, caller, in.consensus, standings.Method, r, in.hearStandings)
+		},
+	})
+}
+
+// Standings returns what nodes have said about their copies of chains with acks. Only the leader knows it:
+// on other nodes, it returns nil.
+func (n *Node) Standings() placement.Standings { return n.leader.Standings() }
+
+// answerStandings stores the standings of another node. Only the leader can do this.
+func (in inbox) answerStandings(
+	ctx context.Context, peer transport.Identity, r standings.Request,
+) (standings.Answer, error) {
+	in.consensus.Serving(ctx) // nodes ask as soon as they know of the election
+	if err := in.member.Authorize(peer, r.Node); err != nil {
+		return standings.Answer{}, err
+	}
+	return in.hearStandings(ctx, r)
+}
+
+func (in inbox) hearStandings(ctx context.Context, r standings.Request) (standings.Answer, error) {
+	if in.consensus.Serving(ctx) == nil {
+		return standings.Answer{}, in.consensus.NotLeader()
+	}
+	return in.leader.Hear(r)
+}

@@ -7,23 +7,20 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/reconcile"
-	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// condition returns the operation of [reconcile.Condition], if there is one, and logs it.
-func (t *leadership) condition(view *fsm.View, n *placement.Node, kind placement.ConditionKind, why string) []fsm.Op {
-	change := reconcile.Condition(view, n, kind, why)
-	switch {
-	case change == nil:
-		return nil
-	case change.Why == "":
-		t.Logger.Info("a condition of a node has ended", "member", n.ID, "condition", kind)
-	default:
-		t.Logger.Warn("a node has a condition", "member", n.ID, "condition", kind, "why", change.Why)
+// reportConditions logs the conditions that some operations begin or end.
+func (t *leadership) reportConditions(ops []fsm.Op) {
+	for _, op := range ops {
+		switch c, ok := op.Body.(*fsm.SetCondition); {
+		case !ok:
+		case c.Why == "":
+			t.Logger.Info("a condition of a node has ended", "member", c.Node, "condition", c.Kind)
+		default:
+			t.Logger.Warn("a node has a condition", "member", c.Node, "condition", c.Kind, "why", c.Why)
+		}
 	}
-	return []fsm.Op{t.operation(string(kind), change)}
 }
 
 // probeFailure returns why a probe failed, for an operator. replied reports whether the node itself said so.

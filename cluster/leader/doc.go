@@ -1,6 +1,6 @@
 // Package leader runs what only the leader does: its goroutines, probes and proposals. The rules are
 // elsewhere: package reconcile decides about nodes and their chains, package leases about pools, package
-// voters chooses the voters, and package fsm accepts or refuses.
+// verdict about slow nodes, failing services and voters, and package fsm accepts or refuses.
 //
 // [Loop.Lead] leads one term. After the barrier, it commits a first entry and then makes
 // passes until the term ends (pass.go). Concurrently, it probes all nodes, makes the passes for
@@ -17,8 +17,8 @@
 //
 //	loop, pass, evidence                     a term, and the calls of package reconcile
 //	scorer, scored                           plans with a user's scorer, and pools that a scorer places
-//	probe, examine, slow, links, conditions  what the leader observes of nodes
-//	leases, yield, workers, ownertimes       renewals and hand-overs
+//	probe, examine, services, conditions     what the leader observes of nodes
+//	leases, workers, ownertimes              renewals and hand-overs
 //	watchdog                                 passes that make no progress
 //	clock, heardclock, outage                cluster time, and the times without a leader
 //	voters, removal, level                   changes of the membership and the feature level

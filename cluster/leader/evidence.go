@@ -15,7 +15,7 @@ import (
 type evidence struct{ *leadership }
 
 func (e evidence) Facts() placement.Facts     { return e.Config.Facts() }
-func (e evidence) CutOff(view *fsm.View) bool { return e.voterHealth(view).silent > 0 }
+func (e evidence) CutOff(view *fsm.View) bool { return e.examiner.CutOff(view) }
 
 func (e evidence) Gossiping() map[string]bool {
 	alive := map[string]bool{}

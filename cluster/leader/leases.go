@@ -58,9 +58,5 @@ func (l *Loop) Supersede(node placement.NodeID) (decided func(bool)) {
 	if t == nil {
 		return func(bool) {}
 	}
-	n := t.Consensus.View().Node(node)
-	if n == nil {
-		return func(bool) {}
-	}
-	return t.leader.Leases.Supersede(n.Incarnation)
+	return t.leader.Supersede(node)
 }

@@ -3,12 +3,8 @@ package leader
 import (
 	"context"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
-	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
-	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/internal/verdict"
 )
 
 // RaiseLevel raises the feature level to what every server supports (docs/internals/rules.md#s19),
@@ -22,37 +18,14 @@ func (l *Loop) RaiseLevel(ctx context.Context, locked *consensus.Term) {
 
 func (t *leadership) raiseLevel(ctx context.Context) {
 	view := t.Consensus.View()
-	level := commonLevel(fsm.Level, view, t.term.Servers())
-	if level <= view.FeatureLevel {
+	raise := verdict.RaiseLevel(view, t.servers())
+	if raise == nil {
 		return
 	}
-	t.Logger.Info("every server supports a higher feature level: raising it", "from", view.FeatureLevel, "to", level)
-	op := t.operation("every server supports it", &fsm.RaiseLevel{Level: level})
-	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	results, err := t.term.Propose(proposing, t.term.Fence(view), op)
-	if err != nil || !results[0].OK() {
-		t.Logger.Info("cannot raise the feature level", "error", err, "results", results)
+	t.Logger.Info("every server supports a higher feature level: raising it",
+		"from", view.FeatureLevel, "to", raise.Level)
+	results, err := t.propose(ctx, "feature level", t.term.Fence(view), t.operation("every server supports it", raise))
+	if err == nil && !results[0].OK() {
+		t.Logger.Info("cannot raise the feature level", "results", results)
 	}
-}
-
-// commonLevel returns the highest feature level, up to the given one, that the running
-// process of every server, including standbys, supports. It returns 0 if a server is
-// down, because that server may come back with an older build.
-func commonLevel(level int, view *fsm.View, servers []raft.Server) int {
-	nodes := consensus.NodesByInstance(view)
-	for _, s := range servers {
-		n := nodes[string(s.ID)]
-		if n == nil || n.State != placement.NodeAlive {
-			return 0
-		}
-		level = min(level, n.FeatureLevel)
-	}
-	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		if levelcap.Limits(n) { // also if it has been dead for so long that raft has dropped it
-			level = min(level, n.FeatureLevel)
-		}
-		return true
-	})
-	return level
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
-	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/pools/leases"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
+	"github.com/holdfast-cluster/holdfast/internal/verdict"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -82,7 +82,7 @@ type Config struct {
 type Loop struct {
 	cfg     Config
 	current atomic.Pointer[leadership] // nil while this node does not lead
-	cutOff  time.Time                  // when it last handed over without knowing a fit successor
+	guessed time.Time                  // when it last handed over without knowing a fit successor
 	heard   heardClock
 	namer   guard.Namer
 
@@ -95,14 +95,20 @@ type Loop struct {
 // New returns a loop. It starts nothing.
 func New(cfg Config) *Loop { return &Loop{cfg: cfg} }
 
+// entryLog is the part of a [consensus.Term] that commits entries.
+type entryLog interface {
+	Propose(context.Context, consensus.Fence, ...fsm.Op) ([]fsm.Result, error)
+}
+
 // leadership is the state of one term, from the barrier to the loss of leadership.
 type leadership struct {
 	*Config
 	term                *consensus.Term
+	log                 entryLog // the term; only propose uses it
 	clock               *clock
 	lineage             string // of the state to which the clock belongs
 	leader              *reconcile.Leader
-	linkReports         linkReports
+	examiner            *verdict.Examiner
 	observationsChanged chan struct{} // size 1: there are new observations
 	steward             *leases.Steward
 	workersChanged      chan struct{} // size 1: another worker can get chains
@@ -121,7 +127,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		return
 	}
 	t := &leadership{
-		Config: &l.cfg, term: term,
+		Config: &l.cfg, term: term, log: term,
 		clock:               newClock(l.cfg.Elapsed, l.resumeTime(l.cfg.Consensus.View())),
 		observationsChanged: make(chan struct{}, 1),
 		workersChanged:      make(chan struct{}, 1),
@@ -137,6 +143,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		return
 	}
 	t.leader = t.newLeader()
+	t.examiner = t.newExaminer(&l.guessed)
 	t.lineage = t.Consensus.View().Lineage
 	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
 		"scorer", l.namer.Name(t.Registry))
@@ -157,7 +164,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	parts.Go(func() { term.TuneHeartbeat(ctx) })
 	parts.Go(func() { term.WatchLog(ctx) })
 	if t.Echo != nil {
-		parts.Go(func() { t.examine(ctx, &l.cutOff) })
+		parts.Go(func() { t.examine(ctx) })
 	}
 	parts.Go(func() { t.run(ctx) })
 	ended := make(chan struct{})
@@ -177,24 +184,29 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 func (t *leadership) commitFirstEntry(ctx context.Context) bool {
 	genesis := t.Genesis(ctx)
 	for ctx.Err() == nil {
-		var ops []fsm.Op
-		if v := t.Consensus.View(); v.ClusterID == "" {
-			ops = []fsm.Op{genesis}
-		} else if v.FeatureLevel >= feature.Audit {
-			ops = []fsm.Op{t.operation("elected", &fsm.Elected{Node: t.Node})}
-		}
-		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
-		results, err := t.term.Propose(proposing, consensus.Fence{}, ops...)
-		cancel()
+		ops := verdict.FirstEntry(t.Node, t.Consensus.View(), genesis)
+		results, err := t.propose(ctx, "first entry of the term", consensus.Fence{}, ops...)
 		if err == nil && (len(results) == 0 || results[0].OK()) {
 			return true
 		}
-		if ctx.Err() == nil {
-			t.Logger.Warn("the first entry of a new term failed", "term", t.term.Number, "error", err, "results", results)
+		if err == nil {
+			t.Logger.Warn("the first entry of a new term was refused", "term", t.term.Number, "results", results)
 		}
 		wait.Sleep(ctx, proposeRetry)
 	}
 	return false
+}
+
+// propose commits one entry, and is the leader's only way into the log. It logs a failure, unless that is due to
+// the end of ctx. what names the entry in that line.
+func (t *leadership) propose(ctx context.Context, what string, f consensus.Fence, ops ...fsm.Op) ([]fsm.Result, error) {
+	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	results, err := t.log.Propose(proposing, f, ops...)
+	if err != nil && ctx.Err() == nil {
+		t.Logger.Warn("a proposal of the leader failed", "what", what, "operations", len(ops), "error", err)
+	}
+	return results, err
 }
 
 // operation returns an operation with the leader as its actor.

@@ -7,16 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
-	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/verdict"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
-
-// outageMin is the shortest time without a leader that the history mentions. An election is shorter.
-const outageMin = 3 * probeEvery
 
 // stragglerWait is how long a leader waits for other voters once a majority has answered. The first term
 // after an outage is often short.
@@ -42,11 +37,11 @@ func (c *contacts) add(term uint64, now time.Time) {
 		c.term = term
 		c.earlier = c.last
 		c.resumed = time.Time{}
-	case now.Sub(c.newest) > outageMin:
+	case now.Sub(c.newest) > verdict.OutageMin:
 		c.resumed = now
 	}
 	c.newest = now
-	if term == c.term && now.Sub(c.resumed) >= outageMin {
+	if term == c.term && now.Sub(c.resumed) >= verdict.OutageMin {
 		c.last = now
 	}
 }
@@ -83,21 +78,11 @@ func (l *Loop) AnswerContact(
 // node last heard a leader. That alone proves no outage: it may have been stopped or cut off.
 func (t *leadership) recordOutage(ctx context.Context, heard time.Time) {
 	elected := t.term.Elected
-	if elected.Sub(heard) >= outageMin {
+	if elected.Sub(heard) >= verdict.OutageMin {
 		heard = t.lastContact(ctx, heard)
 	}
-	if elected.Sub(heard) < outageMin {
-		return
-	}
-	op := &fsm.RecordOutage{Node: t.Node, Ended: time.Since(elected)}
-	if !heard.IsZero() {
-		op.Began = time.Since(heard)
-	}
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	_, err := t.term.Propose(ctx, consensus.Fence{}, t.operation("outage", op))
-	if err != nil {
-		t.Logger.Info("the time without a leader may be missing from the history", "error", err)
+	if ops := verdict.Outage(t.Node, heard, elected, time.Now()); ops != nil {
+		_, _ = t.propose(ctx, "time without a leader", consensus.Fence{}, ops...) // only the history would lack it
 	}
 }
 
@@ -105,8 +90,7 @@ func (t *leadership) recordOutage(ctx context.Context, heard time.Time) {
 func (t *leadership) lastContact(ctx context.Context, own time.Time) time.Time {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	standby := func(s raft.Server) bool { return s.Suffrage != raft.Voter }
-	servers := slices.DeleteFunc(slices.Clone(t.term.Servers()), standby)
+	servers := t.voters()
 	var answers atomic.Int64
 	times := make([]time.Time, len(servers))
 	var calls sync.WaitGroup

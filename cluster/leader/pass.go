@@ -71,7 +71,7 @@ func (t *leadership) pass(ctx context.Context) (busy bool) {
 			break
 		}
 		busy = busy || len(p.Ops) > 0
-		t.propose(ctx, p)
+		t.commit(ctx, p)
 	}
 	return busy
 }
@@ -99,13 +99,11 @@ func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
 	return false
 }
 
-// propose commits an entry. It only logs a failure, because the next pass decides again.
-func (t *leadership) propose(ctx context.Context, p *reconcile.Proposal) {
+// commit commits an entry of a pass. After a failure, the next pass decides again.
+func (t *leadership) commit(ctx context.Context, p *reconcile.Proposal) {
 	t.reportNodes(p)
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
 	t.watchdog.nodes.wait()
-	results, err := t.term.Propose(ctx, consensus.Fence{Term: p.Term, ConfigAt: p.ConfigAt}, p.Ops...)
+	results, err := t.propose(ctx, "pass for nodes", consensus.Fence{Term: p.Term, ConfigAt: p.ConfigAt}, p.Ops...)
 	t.watchdog.nodes.step()
 	pause := t.leader.Settle(p, results, err)
 	switch {
@@ -115,8 +113,6 @@ func (t *leadership) propose(ctx context.Context, p *reconcile.Proposal) {
 	case err == nil:
 		t.Metrics.LeasesExpired.Add(float64(len(p.Expiries)))
 		t.reportDecisions(p.Decisions, results)
-	case ctx.Err() == nil:
-		t.Logger.Warn("a proposal of the leader failed", "operations", len(p.Ops), "error", err)
 	}
 	if pause {
 		wait.Sleep(ctx, proposeRetry)

@@ -7,13 +7,14 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/internal/verdict"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Times and limits of probes.
 const (
 	probeEvery   = time.Second
-	probeTimeout = time.Second
+	probeTimeout = verdict.ProbeTimeout
 	probesMax    = 128 // concurrent probes
 	// behindMax is how many committed entries a server may lack when it is probed and
 	// still count as caught up.

@@ -68,7 +68,7 @@ func (t *leadership) checkRemaining(node *placement.Node, servers []raft.Server)
 
 // transferForRemoval makes another server the leader. It always returns an error.
 func (t *leadership) transferForRemoval(ctx context.Context, self *placement.Node) error {
-	to, ok := voters.Successor(t.voterInput(t.Consensus.View(), newSeenServers()))
+	to, ok := voters.Successor(t.newVoters().Input(t.Consensus.View(), t.servers(), t.clock.read()))
 	switch {
 	case !ok && !t.probedAll():
 		return &rpc.NotLeaderError{} // the caller tries again

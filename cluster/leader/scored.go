@@ -89,10 +89,10 @@ func (t *leadership) evict(ctx context.Context, pool placement.PoolID) {
 	}
 	for ctx.Err() == nil {
 		e := evictor.Plan(t.Registry.Installs())
-		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number, ConfigAt: e.ConfigAt}, &e.Round)
+		fence := consensus.Fence{Term: t.term.Number, ConfigAt: e.ConfigAt}
+		results, err := t.commitRound(ctx, "evictions in pool "+string(pool), fence, &e.Round)
 		t.reportDecisions(e.Decisions[:len(results)], results)
-		if err != nil && ctx.Err() == nil {
-			t.Logger.Warn("cannot commit evictions; will decide again", "pool", pool, "error", err)
+		if err != nil {
 			t.awaitOutcome(ctx)
 		}
 		wait.Sleep(ctx, e.Rest)
@@ -102,9 +102,7 @@ func (t *leadership) evict(ctx context.Context, pool placement.PoolID) {
 // awaitOutcome commits an empty entry. After it, the state shows what has become of earlier proposals.
 func (t *leadership) awaitOutcome(ctx context.Context) {
 	for wait.Sleep(ctx, proposeRetry) {
-		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
-		_, err := t.term.Propose(proposing, consensus.Fence{Term: t.term.Number})
-		cancel()
+		_, err := t.propose(ctx, "empty entry", consensus.Fence{Term: t.term.Number})
 		if err == nil {
 			return
 		}

@@ -162,16 +162,12 @@ func (t *leadership) keepPlanning(ctx context.Context, active func() bool, plan 
 	}
 }
 
-// commitPlan commits the decisions of a plan. It only logs a failure, because the next pass decides again.
+// commitPlan commits the decisions of a plan. After a failure, the next pass decides again.
 func (t *leadership) commitPlan(ctx context.Context, planning *reconcile.Planning, p *reconcile.Proposal) {
-	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	results, err := t.term.Propose(proposing, consensus.Fence{Term: p.Term, ConfigAt: p.ConfigAt}, p.Ops...)
+	results, err := t.propose(ctx, "plan with a scorer", consensus.Fence{Term: p.Term, ConfigAt: p.ConfigAt}, p.Ops...)
 	planning.Settle(p, results)
 	if err == nil {
 		t.reportDecisions(p.Decisions, results)
-	} else if ctx.Err() == nil {
-		t.Logger.Warn("a proposal of the leader failed", "operations", len(p.Ops), "error", err)
 	}
 }
 

@@ -38,7 +38,8 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 		return sessions.Answer{}, errors.New("this node does not lead")
 	}
 	round := t.steward.Record(batch)
-	results, err := t.commitRound(ctx, consensus.Fence{}, round) // unfenced, so that batches share entries
+	// The round is unfenced, so that batches share entries.
+	results, err := t.commitRound(ctx, "requests of workers", consensus.Fence{}, round)
 	if t.steward.Settle(round, results); err != nil {
 		return sessions.Answer{}, err
 	}
@@ -72,12 +73,12 @@ func (t *leadership) wakePools() {
 }
 
 // commitRound proposes the entries of a round in order. With an error, it returns the results before it.
-func (t *leadership) commitRound(ctx context.Context, f consensus.Fence, round *leases.Round) ([]fsm.Result, error) {
+func (t *leadership) commitRound(
+	ctx context.Context, what string, f consensus.Fence, round *leases.Round,
+) ([]fsm.Result, error) {
 	var results []fsm.Result
 	for _, ops := range round.Entries() {
-		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
-		part, err := t.term.Propose(proposing, f, ops...)
-		cancel()
+		part, err := t.propose(ctx, what, f, ops...)
 		if err != nil {
 			return results, err
 		}
@@ -97,13 +98,10 @@ func (t *leadership) runPools(ctx context.Context) {
 		scored.follow(ctx, t, view)
 		round, more := t.steward.Pass()
 		t.watchdog.pools.wait()
-		results, err := t.commitRound(ctx, consensus.Fence{Term: t.term.Number}, round)
+		results, err := t.commitRound(ctx, "pass for pools", consensus.Fence{Term: t.term.Number}, round)
 		t.watchdog.pools.step()
 		progress := t.steward.Settle(round, results)
 		t.reportPools(round.Ops, results)
-		if err != nil && ctx.Err() == nil {
-			t.Logger.Warn("cannot commit the decisions about pools; will retry", "operations", len(round.Ops), "error", err)
-		}
 		switch {
 		case err == nil && (progress || more):
 		case len(round.Ops) > 0:

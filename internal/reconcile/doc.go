@@ -14,5 +14,6 @@
 // [LostCopies], [OwnerOps] and [DecisionOps].
 //
 // The package starts no goroutine, reads no real clock and logs nothing. One goroutine drives a [Leader].
-// Any other may use its exported fields, [Leader.Lag], [Leader.Unreplicated] and a [Planning] of its own.
+// Any other may use its exported fields, [Leader.Lag], [Leader.Unreplicated], [Leader.Supersede] and a
+// [Planning] of its own.
 package reconcile

@@ -105,6 +105,16 @@ func (l *Leader) endLeases(view *fsm.View) *Proposal {
 	return p
 }
 
+// Supersede stops the renewals of a node's process before a newer one is announced, because its lease then counts
+// from the time of that entry. The caller tells decided whether the outcome of the entry is known.
+func (l *Leader) Supersede(node placement.NodeID) (decided func(known bool)) {
+	n := l.cfg.View().Node(node)
+	if n == nil {
+		return func(bool) {}
+	}
+	return l.Leases.Supersede(n.Incarnation)
+}
+
 // renewed returns the test of whether a node's lease is new enough for a grant.
 func (l *Leader) renewed(view *fsm.View, now placement.Time) func(*placement.Node) bool {
 	ttl := view.LeaseTTL()

@@ -132,11 +132,3 @@ func cause(ctx context.Context, err error, late string) string {
 	}
 	return err.Error()
 }
-
-// Why returns the cause of the condition of a node whose service fails a check.
-func Why(address, check, failure string) string {
-	if check != TCP {
-		check = "GET " + check
-	}
-	return fmt.Sprintf("its service at %s fails the health check (%s): %s", address, check, failure)
-}

@@ -55,7 +55,7 @@ func House() Rules {
 			"internal/feature", "internal/simcluster", "internal/pulls", "internal/relief", "internal/scoring/pushed.go",
 			"internal/pools/assign", "internal/pools/ranked", "internal/pools/leases", "internal/smooth",
 			"internal/text/plural", "internal/text/shell", "internal/text/specs", "internal/text/textfile",
-			"internal/text/units", "internal/text/ident", "internal/scoretable",
+			"internal/text/units", "internal/text/ident", "internal/scoretable", "internal/verdict",
 		},
 		compiled: newCompiledTypes(),
 	}

@@ -1,13 +1,11 @@
-package leader
+package verdict
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/cluster/internal/links"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -28,35 +26,30 @@ type linkReport struct {
 	at time.Time
 }
 
-// ReportLinks records which channels of an instance fail. It does nothing unless this node leads.
-func (l *Loop) ReportLinks(instance string, faults rpc.LinkFaults) {
-	if t := l.current.Load(); t != nil {
-		t.linkReports.add(instance, faults)
-	}
-}
-
-func (r *linkReports) add(instance string, faults rpc.LinkFaults) {
+// Report records which channels of an instance fail. Any goroutine may call it.
+func (e *Examiner) Report(instance string, faults rpc.LinkFaults) {
+	r := &e.reports
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.latest == nil {
 		r.latest = map[string]linkReport{}
 	}
-	r.latest[instance] = linkReport{faults, time.Now()}
+	r.latest[instance] = linkReport{faults, e.cfg.Now()}
 }
 
 // linkConditions returns the operations that make the conditions of the nodes match their reports.
-func (e *examiner) linkConditions(view *fsm.View) (ops []fsm.Op) {
-	r, valid := &e.linkReports, reportsMissed*links.Every(view.Nodes.Len())
+func (e *Examiner) linkConditions(view *fsm.View) (ops []fsm.Op) {
+	r, valid := &e.reports, reportsMissed*e.cfg.ReportEvery(view.Nodes.Len())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.latest, func(_ string, report linkReport) bool { return time.Since(report.at) > valid })
+	maps.DeleteFunc(r.latest, func(_ string, report linkReport) bool { return e.since(report.at) > valid })
 	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
 		report, known := r.latest[n.Instance]
 		if seen := e.nodes[n.ID]; !known && seen != nil && seen.pings.answered >= pingsMin {
 			report.Calls = "no calls get through between it and the leader in either direction (TCP), " +
 				"although it answers gossip (UDP) at " + n.Addresses.Node
 		}
-		if known || time.Since(e.term.Elected) > valid {
+		if known || e.since(e.cfg.Elected) > valid {
 			ops = append(ops, slices.Concat(
 				e.condition(view, n, placement.ConditionGossip, report.Gossip),
 				e.condition(view, n, placement.ConditionRaft, report.Raft),
@@ -76,26 +69,30 @@ type pings struct {
 	answered int // in a row
 }
 
+// Ping is a gossip packet that the leader must send. Done is told whether the node has answered.
+type Ping struct {
+	Node *placement.Node
+	Done func(answered bool)
+}
+
 // pingIfSilent pings a node once a second while its probes get no answer, unless the cause is known.
-func (e *examiner) pingIfSilent(ctx context.Context, n *placement.Node, r *readings) {
-	if e.Ping == nil || !r.silent || n.Condition(placement.ConditionCertificate) != nil {
+func (e *Examiner) pingIfSilent(n *placement.Node, r *readings) []Ping {
+	if !r.silent || n.Condition(placement.ConditionCertificate) != nil {
 		r.pings.answered = 0
-		return
+		return nil
 	}
-	if time.Since(r.pings.sent) < echoEvery {
-		return
+	if e.since(r.pings.sent) < echoEvery {
+		return nil
 	}
-	r.pings.sent = time.Now()
-	e.inFlight.Go(func() {
-		record := func() { r.pings.answered = 0 }
-		if e.Ping(ctx, string(n.ID), n.Addresses.Node) {
-			record = func() { r.pings.answered++ }
-		}
-		select {
-		case e.results <- record:
-		case <-ctx.Done():
-		}
-	})
+	r.pings.sent = e.cfg.Now()
+	return []Ping{{n, r.pings.record}}
+}
+
+func (p *pings) record(answered bool) {
+	p.answered++
+	if !answered {
+		p.answered = 0
+	}
 }
 
 // connected reports whether raft and calls work for a node, as a vote or leadership requires.
@@ -105,7 +102,7 @@ func connected(n *placement.Node) bool {
 
 // replies reports whether a node has answered its last probe, if only with an error. A process that
 // cannot call the leader to announce itself does so, and stays dead.
-func (t *leadership) replies(n *placement.Node) bool {
-	last := t.leader.Probes.Of(n)
+func (e *Examiner) replies(n *placement.Node) bool {
+	last := e.cfg.Probes.Of(n)
 	return last.Seen && !last.Silent
 }

@@ -1,28 +1,20 @@
-package leader
+package verdict
 
 import (
 	"testing"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/voters"
-	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
-
-// self is a Consensus that knows only the instance of its node.
-type self string
-
-func (self) View() *fsm.View         { return nil }
-func (s self) Instance() string      { return string(s) }
-func (self) AddressOf(string) string { return "" }
 
 // A dead voter in maintenance must not count as dead, so that no standby takes its vote. When
 // its maintenance ends without it, it counts as dead from then on.
 func TestVoterInMaintenance(t *testing.T) {
 	at := func(d time.Duration) placement.Time { return placement.Time(d) }
-	l := &leadership{Config: &Config{Consensus: self("a")}, clock: newClock(func() time.Duration { return 0 }, 0)}
-	l.leader = reconcile.New(reconcile.Config{Clock: l.clock.readSteady})
+	clock := func() (now, steady placement.Time) { return 0, 0 }
+	l := NewVoters("a", 0, reconcile.New(reconcile.Config{Clock: clock}).Probes)
 	for _, c := range []struct {
 		name string
 		node placement.Node
@@ -54,7 +46,7 @@ func TestServerThatNeverJoinedIsRemoved(t *testing.T) {
 		{true, stabilization, ""},
 		{true, time.Hour, "it never announced itself"},
 	} {
-		seen := seenServers{map[string]placement.NodeID{}, map[string]placement.Time{}}
+		seen := NewVoters("a", 0, nil)
 		seen.removalReason("i-1", c.votes, 1, time.Hour)
 		if got := seen.removalReason("i-1", c.votes, placement.Time(1).Add(c.after), time.Hour); got != c.want {
 			t.Errorf("votes %v, after %v: got %q, want %q", c.votes, c.after, got, c.want)

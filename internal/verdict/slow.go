@@ -1,4 +1,4 @@
-package leader
+package verdict
 
 import (
 	"fmt"
@@ -35,23 +35,23 @@ func whySlowDisk(own rpc.DiskTimes, others time.Duration) string {
 	switch {
 	case own.Least <= max(diskFloor, slowFactor*others):
 		return ""
-	case own.Least > probeTimeout:
-		return fmt.Sprintf("a synced write takes more than %v; on the other nodes, %v", probeTimeout, rounded(others))
+	case own.Least > ProbeTimeout:
+		return fmt.Sprintf("a synced write takes more than %v; on the other nodes, %v", ProbeTimeout, rounded(others))
 	}
 	return fmt.Sprintf("a synced write takes %v; on the other nodes, %v", rounded(own.Least), rounded(others))
 }
 
 // trips are the times of the last echoes over one link, oldest first. One that got no answer took
-// echoTimeout.
+// EchoTimeout.
 type trips []time.Duration
 
 func (l *trips) add(took time.Duration) {
-	*l = append((*l)[max(len(*l)-tripsKept+1, 0):], min(took, echoTimeout))
+	*l = append((*l)[max(len(*l)-tripsKept+1, 0):], min(took, EchoTimeout))
 }
 
 // forgetUnanswered drops the echoes without an answer. They say nothing of a node that is down.
 func (l *trips) forgetUnanswered() {
-	*l = slices.DeleteFunc(*l, func(took time.Duration) bool { return took == echoTimeout })
+	*l = slices.DeleteFunc(*l, func(took time.Duration) bool { return took == EchoTimeout })
 }
 
 // above returns how many echoes took longer than limit.
@@ -80,10 +80,11 @@ func (l trips) whySlow(others time.Duration, otherZone bool) string {
 	switch slow := l.above(limit); {
 	case slow < slowTrips:
 		return ""
-	case l.above(echoTimeout-1) == slow && l[len(l)-1] == echoTimeout && l[len(l)-2] == echoTimeout:
+	case l.above(EchoTimeout-1) == slow && l[len(l)-1] == EchoTimeout && l[len(l)-2] == EchoTimeout:
 		return fmt.Sprintf("small messages get through, but those of %d bytes do not; check the MTU", rpc.EchoPadding)
 	default:
-		return fmt.Sprintf("%d of %d round trips took more than %v; between the other nodes, %v", slow, len(l), rounded(limit), rounded(others))
+		return fmt.Sprintf("%d of %d round trips took more than %v; between the other nodes, %v",
+			slow, len(l), rounded(limit), rounded(others))
 	}
 }
 

@@ -1,10 +1,8 @@
-package leader
+package verdict
 
 import (
 	"testing"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
@@ -42,7 +40,7 @@ func TestCommonLevel(t *testing.T) {
 			if n := m.Machine.View().Node(placement.NodeID(c.away)); n != nil {
 				do(fsm.Op{Body: &fsm.Observe{Node: n.ID, Incarnation: n.Incarnation, State: placement.NodeDead}})
 			}
-			servers := []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c", Suffrage: raft.Nonvoter}}
+			servers := []Server{{"a", true}, {"b", true}, {"c", false}}
 			if got := commonLevel(3, m.Machine.View(), servers); got != c.want {
 				t.Errorf("level %d, want %d", got, c.want)
 			}

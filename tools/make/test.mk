@@ -79,7 +79,7 @@ sweep-short: ## the same, with only the tests that make test leaves out, and few
 	@HOLDFAST_SWEEP=short $(SWEEP) -run '$(call swept,sweep\.Long|sweep\.Only)'
 
 sim: ## simulate clusters with faults
-	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 12h -v -run 'Sim$$' ./internal/testing/sim
+	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 12h -v -run 'Sim(Verdicts)?$$' ./internal/testing/sim
 
 ## SEED=7 repeats one run, and SEEDS=n runs n new seeds, also below.
 ## Without either, make sim runs the seeds of make sweep.

@@ -20,6 +20,13 @@ func (w *World) draw() {
 	}
 	pace := []time.Duration{250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}[w.rng.IntN(5)]
 	w.serves = w.rng.IntN(2) == 0
+	if w.Judged { // verdicts compare nodes, and need some rounds
+		nodes = min(nodes+2, 8)
+		chains = min(chains, 8)
+		steps = min(steps+100, 400)
+		pace = min(pace, time.Second)
+		w.serves = w.serves || w.rng.IntN(2) == 0
+	}
 	w.zones, w.contradictory = w.rng.IntN(4), w.rng.IntN(8) == 0
 	w.sampled = []int{1, 50, 50, 50}[w.rng.IntN(4)]
 	if w.sampled == 1 && w.rng.IntN(10) > 0 {

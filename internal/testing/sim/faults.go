@@ -23,6 +23,9 @@ func (w *World) inject() {
 		w.pass(time.Duration(w.rng.IntN(600)) * time.Second)
 		w.note("all pause")
 	}
+	if w.Judged {
+		w.trouble()
+	}
 	w.stale()
 	if w.chance("", 8) {
 		w.command()
@@ -34,7 +37,7 @@ func (w *World) inject() {
 	if w.chance("", 60) {
 		w.changeScorer()
 	}
-	if w.chance("level raised", 100) {
+	if !w.Judged && w.chance("level raised", 100) {
 		w.note("feature level %d", fsm.Level)
 		w.keepError(w.raise())
 	}

@@ -27,13 +27,13 @@ func (w *World) beginTerm() {
 		Evidence: evidence{w},
 		Registry: &w.scorers,
 		Plan:     w.plan,
-	}, simleader.Log{Commit: w.commitProposal, Late: w.delay, Chance: w.chance})
+	}, simleader.Log{Commit: w.commitProposal, Late: w.delay, Chance: w.chance, Proposed: w.checkProposal})
 }
 
 // evidence implements [reconcile.Evidence].
 type evidence struct{ *World }
 
-func (e evidence) CutOff(*fsm.View) bool                         { return false }
+func (e evidence) CutOff(v *fsm.View) bool                       { return e.term != nil && e.term.examiner.CutOff(v) }
 func (e evidence) Facts() placement.Facts                        { return e.facts }
 func (e evidence) Standings(*placement.View) placement.Standings { return nil }
 
@@ -54,14 +54,18 @@ func (w *World) lead() error {
 	for _, n := range w.nodes {
 		// A process with another data directory does not answer for the old one.
 		if m := v.Node(n.id); m != nil {
-			w.leader.Probe(m, n.reachable() && !n.deaf && m.Instance == n.instanceName())
+			answers := w.answers(n) && m.Instance == n.instanceName()
+			w.leader.Probe(m, answers)
+			w.noteProbe(m, answers)
 		}
 	}
 	w.leader.HoldPlans = w.holds
 	if !w.chance("pass skipped", 8) && w.leader.Turn() {
 		w.keepError(w.noOrphans(v.LeaseMax))
 		w.keepError(w.holdsEnd())
+		w.checkSuspects(v)
 	}
+	w.judge()
 	return w.failed
 }
 
@@ -165,6 +169,9 @@ func (w *World) elect() error {
 	w.beginTerm()
 	if w.chance("wall clock wrong", 2) {
 		w.skew = time.Duration(w.rng.IntN(48)-24) * time.Hour
+	}
+	if w.Judged {
+		w.chooseLeader()
 	}
 	return nil
 }

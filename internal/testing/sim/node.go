@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -35,8 +36,12 @@ type node struct {
 	seen        *fsm.View        // the view that asked for nothing
 	idle        placement.Time   // until when nothing happens by time alone
 
-	service service
-	ended   placement.Incarnation // of an earlier process on the same disk, 0 = not known
+	troubles
+	guessed, yielded time.Time // when it last handed the lead to any voter, and when it last tried at all
+
+	service   service
+	lingering *service              // of an earlier process that still runs, and only renews its lease
+	ended     placement.Incarnation // of an earlier process on the same disk, 0 = not known
 
 	slow  time.Duration // how long pulls take in a script; 0 = a second
 	fails bool          // pulls fail, in a script
@@ -83,6 +88,15 @@ func (n *node) crash() {
 	if m := n.view.Node(n.id); m != nil && m.Process == n.name() && !n.w.chance("end of a process not proven", 2) {
 		n.ended = m.Incarnation
 	}
+}
+
+// restartBeside starts a new process while the old one goes on, as if the volume had moved to another machine.
+func (n *node) restartBeside() {
+	ended := n.ended
+	n.lingering = new(n.service)
+	n.crash()
+	n.ended = ended
+	n.start()
 }
 
 // wipe replaces the disk by an empty one.
@@ -230,7 +244,7 @@ func (n *node) drop(drops []holder.Copy) error {
 	return nil
 }
 
-func (n *node) instanceName() string { return fmt.Sprintf("%s-%d", n.id, n.instance) }
+func (n *node) instanceName() string { return string(n.id) + "-" + strconv.Itoa(n.instance) }
 
 func (n *node) name() string { return fmt.Sprintf("%s-%d-%d", n.id, n.instance, n.process) }
 
@@ -243,7 +257,16 @@ func (n *node) announce() error {
 	if m := v.Node(n.id); m != nil && m.Process == n.name() && (!n.w.hasGoals() || m.State == placement.NodeLeft || n.announcement().RecordedIn(m)) {
 		return nil
 	}
-	return n.w.apply(fsm.Op{Actor: string(n.id), Reason: "start", Body: n.announcement()})
+	op := fsm.Op{Actor: string(n.id), Reason: "start", Body: n.announcement()}
+	if n.w.Judged {
+		n.w.leader.Flush() // it may be the last attempt
+		if m := n.w.Machine.View().Node(n.id); m != nil && m.Process != n.name() {
+			n.w.Verdicts["process superseded"]++
+			n.w.leader.Announce(m, op)
+			return n.w.failed
+		}
+	}
+	return n.w.apply(op)
 }
 
 // tasks returns what the state asks, as a node's holder loop sees it. The grace of a

@@ -43,13 +43,16 @@ func (s *service) restart() {
 // was cut off or its state was old, and follows the state.
 func (n *node) serve() error {
 	s, w := &n.service, n.w
+	if old := n.lingering; old != nil && old.process != 0 {
+		n.renew(old, old.process)
+	}
 	if !n.up || !s.runs {
 		return nil
 	}
 	m := w.Machine.View().Node(n.id)
 	if n.reachable() && m != nil && m.Process == n.name() && !w.chance("owner's view stale", 6) {
 		n.view = w.Machine.View()
-		n.renew(m.Incarnation)
+		n.renew(s, m.Incarnation)
 	}
 	if m = n.view.Node(n.id); m == nil || m.Process != n.name() {
 		return nil
@@ -62,9 +65,18 @@ func (n *node) serve() error {
 
 // renew renews the lease of the process. Its request may not be confirmed by a majority, and the
 // answer may be lost.
-func (n *node) renew(process placement.Incarnation) {
-	s, w := &n.service, n.w
-	ttl, err := w.leader.Leases.Record(lessor.Renewal{Node: n.id, Incarnation: process})
+func (n *node) renew(s *service, process placement.Incarnation) {
+	w := n.w
+	ttl, err := w.leader.Leases.Record(lessor.Renewal{Node: n.id, Incarnation: process, Check: "tcp"})
+	if err == nil && w.term != nil {
+		w.known(process).renewed = true
+	}
+	if err == nil {
+		delete(w.dead, process) // it lingers
+	}
+	if err != nil && s == n.lingering && w.leader.Judges(process) {
+		w.Verdicts["old process refused"]++
+	}
 	if err == nil && w.leader.Judges(process) {
 		w.keepError(fmt.Errorf("one-owner: node %s is renewed while an entry about it is undecided", n.id))
 	}
@@ -151,7 +163,12 @@ func (w *World) oneOwner(n *node, id placement.ChainID, token placement.Token) e
 // leaseHasEnded checks that no process still relies on a lease that the leader expires.
 func (w *World) leaseHasEnded(process placement.Incarnation) error {
 	for _, n := range w.nodes {
-		if s := &n.service; n.up && s.process == process && w.now < s.until {
+		s, runs := &n.service, n.up
+		if n.lingering != nil && n.lingering.process == process {
+			s = n.lingering
+			runs = true
+		}
+		if runs && s.process == process && w.now < s.until {
 			return fmt.Errorf("one-owner: the lease of node %s expires %v before its end", n.id, s.until.Sub(w.now))
 		}
 	}

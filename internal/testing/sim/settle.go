@@ -33,6 +33,7 @@ func (w *World) heal() {
 	w.scorers.Install(scorer.New())
 	w.note("heal")
 	w.keepError(w.raise())
+	w.cure()
 	for _, n := range w.nodes {
 		n.cut = false
 		n.deaf = false
@@ -80,7 +81,7 @@ func (w *World) settle() error {
 			decided, quiet = d, w.now
 		}
 		if w.now.Sub(quiet) >= enough {
-			if err := errors.Join(w.refilled(), w.allOwned()); err != nil {
+			if err := errors.Join(w.refilled(), w.allOwned(), w.recovered()); err != nil {
 				return err
 			}
 			return w.examine()

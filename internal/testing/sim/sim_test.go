@@ -36,15 +36,7 @@ func TestSim(t *testing.T) {
 	for i := range count {
 		all = append(all, first+i)
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the worlds are small and short-lived
-	sum := simulate(all)
-	t.Log(sum)
-	if sum.err != nil {
-		w := New(Options{Seed: sum.seed, Trace: true})
-		err := w.Run()
-		log := w.Log()
-		t.Fatalf("%s\n%v\nrepeat with: make sim SEED=%d", strings.Join(log[max(0, len(log)-150):], "\n"), err, sum.seed)
-	}
+	sum := mustSimulate(t, Options{}, all)
 	if count >= swept {
 		for _, kind := range kinds {
 			if sum.faults[kind] == 0 {
@@ -54,13 +46,56 @@ func TestSim(t *testing.T) {
 	}
 }
 
+// With a node as the leader, each of its verdicts must follow from a fault, lasting faults must be found, and every
+// kind of verdict must occur. It takes a quarter of the seeds that TestSim is asked for.
+func TestSimVerdicts(t *testing.T) {
+	first, count := sweep.Asked(t)
+	asked := count > 0
+	count = (count + 3) / 4
+	if !asked {
+		first, count = 1, uint64(sweep.Seeds(40, swept/20))
+	}
+	var all []uint64
+	for i := range count {
+		all = append(all, first+i)
+	}
+	sum := mustSimulate(t, Options{Judged: true}, all)
+	for _, kind := range []string{
+		"slow-disk begins", "slow-disk ends", "slow-link begins", "slow-link ends", "service begins", "service ends",
+		"leader slow", "leader isolated", "leader failing", "leader unreachable", "leader stalled",
+		"silent node spared", "process superseded", "old process refused",
+		"voters: promote", "voters: demote", "voters: remove", "voters: transfer", "level raised", "outage",
+	} {
+		if !asked && sum.verdicts[kind] == 0 {
+			t.Errorf("in no seed: %s", kind)
+		}
+	}
+}
+
+// mustSimulate runs seeds, and ends the test with the log of one that fails.
+func mustSimulate(t *testing.T, o Options, seeds []uint64) *summary {
+	t.Helper()
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the worlds are small and short-lived
+	sum := simulate(o, seeds)
+	t.Log(sum)
+	if sum.err != nil {
+		o.Seed = sum.seed
+		o.Trace = true
+		w := New(o)
+		err := w.Run()
+		log := w.Log()
+		t.Fatalf("%s\n%v\nrepeat with: make sim SEED=%d", strings.Join(log[max(0, len(log)-150):], "\n"), err, sum.seed)
+	}
+	return sum
+}
+
 // TestSeedRepeats runs a seed twice; the state at the end must be the same, byte
 // for byte.
 func TestSeedRepeats(t *testing.T) {
 	for seed := range uint64(sweep.Seeds(2, 5)) {
 		var hashes []string
 		for range 2 {
-			w := New(Options{Seed: seed})
+			w := New(Options{Seed: seed, Judged: seed%2 == 1})
 			if err := w.Run(); err != nil {
 				t.Fatal(err)
 			}
@@ -107,6 +142,7 @@ type summary struct {
 	commits   uint64
 	faults    map[string]int
 	decisions map[string]int
+	verdicts  map[string]int
 	seed      uint64 // the first that failed
 	err       error
 }
@@ -121,6 +157,9 @@ func (s *summary) add(w *World) {
 	for kind, n := range w.Faults {
 		s.faults[kind] += n
 	}
+	for kind, n := range w.Verdicts {
+		s.verdicts[kind] += n
+	}
 	for kind, n := range w.Decisions() {
 		s.decisions[kind] += n
 	}
@@ -133,7 +172,7 @@ func (s *summary) String() string {
 	for _, part := range []struct {
 		name   string
 		counts map[string]int
-	}{{"injected", s.faults}, {"decided", s.decisions}} {
+	}{{"injected", s.faults}, {"decided", s.decisions}, {"judged", s.verdicts}} {
 		fmt.Fprintf(&b, "%s:", part.name)
 		for _, kind := range slices.Sorted(maps.Keys(part.counts)) {
 			fmt.Fprintf(&b, " %s %d,", kind, part.counts[kind])
@@ -145,16 +184,18 @@ func (s *summary) String() string {
 
 // simulate runs the worlds of all seeds, each on one goroutine, as many at once as
 // there are processors. After a failure no new one is begun.
-func simulate(all []uint64) *summary {
+func simulate(o Options, all []uint64) *summary {
 	began := time.Now()
-	sum := &summary{faults: map[string]int{}, decisions: map[string]int{}}
+	sum := &summary{faults: map[string]int{}, decisions: map[string]int{}, verdicts: map[string]int{}}
 	var mu sync.Mutex
 	var next atomic.Int64
 	var done sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		done.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(all)); i = next.Add(1) - 1 {
-				w := New(Options{Seed: all[i]})
+				o := o
+				o.Seed = all[i]
+				w := New(o)
 				err := w.Run()
 				mu.Lock()
 				sum.add(w)

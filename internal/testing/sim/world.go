@@ -22,7 +22,9 @@ type Options struct {
 	Steps  int           // length of the safety phase
 	Pace   time.Duration // what a step of it takes
 	Trace  bool          // keep a log of what happens, for people
-	Quiet  bool          // no random events: a script says what happens
+	// Judged lets a node lead, so that the leader also judges slow nodes, services, voters and itself.
+	Judged bool
+	Quiet  bool // no random events: a script says what happens
 }
 
 // World is a simulated cluster with faults.
@@ -70,6 +72,7 @@ type World struct {
 	purged           map[orphan]bool            // the orphans that an operator has given up
 	stopping         *node                      // an operator stops it after the present command
 
+	machines
 	undoing undoing
 	pushing pushing
 	goals   *rand.Rand // see newGoals
@@ -82,8 +85,10 @@ type World struct {
 
 	// Faults counts what was injected, by kind.
 	Faults map[string]int
-	log    []string
-	told   placement.Revision // decisions up to here are in the log
+	// Verdicts counts what the leader has decided outside its plans, by kind.
+	Verdicts map[string]int
+	log      []string
+	told     placement.Revision // decisions up to here are in the log
 }
 
 // entry is one entry of the log.
@@ -99,8 +104,9 @@ func New(o Options) *World {
 		rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), check: invariant.New(),
 		rates: map[string]int{}, Faults: map[string]int{}, lostDisks: map[placement.ChainID]bool{}, givenUp: map[placement.ChainID]bool{},
 		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o), goals: newGoals(o), pushing: newPushing(o),
-		purged: map[orphan]bool{},
-		start:  time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
+		purged:   map[orphan]bool{},
+		Verdicts: map[string]int{},
+		start:    time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
 	w.scorers.Install(scorer.New())
 	w.beginTerm()
@@ -243,6 +249,9 @@ func (w *World) pass(d time.Duration) {
 // step simulates one tick: the leader plans, then the nodes work.
 func (w *World) step(d time.Duration) error {
 	w.pass(d)
+	if w.Judged {
+		w.keepLeader()
+	}
 	for _, n := range w.nodes {
 		if err := n.serve(); err != nil {
 			return err

@@ -16,6 +16,7 @@ func (w *World) checkStart(x *worker, c *call) {
 	if w.used[c.token] || x.leased() && c.token < w.tokens[c.chain] {
 		w.fail("token-grows: worker %s starts chain %s with token %d after %d", x, c.chain, c.token, w.tokens[c.chain])
 	}
+	w.checkOpinion(x, c)
 	w.Starts++
 	w.used[c.token], w.tokens[c.chain] = true, max(w.tokens[c.chain], c.token)
 	for _, y := range w.workers {
@@ -90,6 +91,11 @@ func (w *World) restlessPool(p *pool) error {
 		if !x.leased() || v.Worker(x.session) == nil {
 			return fmt.Errorf("worker %s has no lease", x)
 		}
+		for _, c := range x.calls {
+			if y := w.betterOwner(x, c.chain); w.Scoring == Opinions && y != nil {
+				return fmt.Errorf("chain %s stays on worker %s, although %s is better by the gap", c.chain, x, y)
+			}
+		}
 	}
 	var err error
 	acting := 0
@@ -106,7 +112,11 @@ func (w *World) restlessPool(p *pool) error {
 	for _, n := range counts {
 		acting -= n
 	}
-	uneven := v.Loads.Pooled == nil && !p.mixed && slices.Max(counts) > slices.Min(counts)+1
+	most := slices.Min(counts) + 1
+	if w.Scoring == BuiltIn { // it moves no chain for a small difference
+		most += slices.Max(counts) / 4
+	}
+	uneven := v.Loads.Pooled == nil && !p.mixed && w.Scoring != Opinions && slices.Max(counts) > most
 	if err == nil && (acting != 0 || uneven) {
 		err = fmt.Errorf("the workers of pool %s act for %v chains, which are too many or uneven", p.Pool, counts)
 	}

@@ -12,6 +12,8 @@
 //     on_silence continue, that holds only for those whose leases last.
 //   - token-grows: each token is used once, and one that is used within a lease is the largest so far.
 //   - sent-away: no worker hears that its session has ended while the state has it.
+//   - evicts-for-better, never-refused: in pools that a user's scorer places, a chain moves only as its scores
+//     say, and no worker that it refuses gets one. At rest, no chain may have a worker that is better by the gap.
 //
 // Then the faults end. Every chain must get an owner that acts, every pool of equal workers must become even,
 // only running workers may have sessions, none may keep a condition, and the log must stop growing.

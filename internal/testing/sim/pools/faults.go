@@ -175,7 +175,11 @@ func (w *World) rewrite(saved, present *fsm.View) {
 
 // allFaults returns every kind of fault that a seed may choose.
 func (w *World) allFaults() []fault {
-	return slices.Concat(w.workerFaults(), w.serviceFaults(), w.serverFaults(), w.operatorFaults())
+	all := slices.Concat(w.workerFaults(), w.serviceFaults(), w.serverFaults(), w.operatorFaults())
+	if w.Scoring != Unscored {
+		all = append(all, w.scorerFaults()...)
+	}
+	return all
 }
 
 // chooseFaults returns about half of the kinds, each as often as its weight says. Some mistakes show only

@@ -32,6 +32,8 @@ type leader struct {
 
 	pending []*proposal   // in its log, and not committed yet
 	stalled time.Duration // nothing is committed before
+
+	scorerHangs time.Duration // until then, the scorer gives no answer
 }
 
 // proposal is an entry on its way through the log.
@@ -52,13 +54,16 @@ func (w *World) elect() {
 	w.log.Term++
 	now := w.state().Now
 	l := &leader{process: process{w: w}, term: w.log.Term, rate: w.clockRate(), base: now, steady: now, since: w.now}
-	l.steward = leases.New(leases.Config{Actor: "leader", View: l.view, Clock: l.clock})
+	l.steward = leases.New(leases.Config{Actor: "leader", View: l.view, Clock: l.clock, Scorer: l.scorer})
 	l.lessor = lessor.New(lessor.Config{View: l.view, Clock: l.clock, Unreachable: func(*placement.Node) bool { return false }})
 	w.leader = l
 	w.note("term %d begins, with a clock of rate %v", l.term, l.rate)
 	w.commit(fsm.Batch{Now: now})
 	l.pass()
 	l.settleLeases()
+	if w.Scoring != Unscored {
+		l.score()
+	}
 }
 
 // depose ends the present term. Some of the leader's entries are committed nevertheless.

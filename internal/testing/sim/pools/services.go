@@ -125,6 +125,7 @@ func (w *World) serviceFaults() []fault {
 				Weight: pick[int64](w, 0, 3_000_000), Require: pick(w, nil, nil, []string{"zone=a"}),
 				Prefer: pick(w, nil, []string{"zone=b"}), Cooldown: pick(w, 0, time.Second, time.Minute),
 				HandoverTimeout: pick(w, 0, time.Second), NoQuarantine: w.oneIn(4),
+				Scored: w.Scoring != Unscored,
 			}))
 		})},
 	}
@@ -141,10 +142,11 @@ func (w *World) tidy(state *placement.Pool) {
 		}
 		return true
 	})
-	if state.Settings != nil && !state.Deleted {
+	plain := placement.PoolSettings{Scored: w.Scoring != Unscored}
+	if !state.Policy().Equal(plain) && !state.Deleted {
 		put := fsm.PutPool{
 			Pool: state.ID, Slots: state.Slots, OnDemand: state.OnDemand, OnSilence: state.OnSilence, ChainsMax: state.ChainsMax,
 		}
-		w.command(put.WithSettings(placement.PoolSettings{}))
+		w.command(put.WithSettings(plain))
 	}
 }

@@ -11,13 +11,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
 )
 
 // Options says what is simulated.
 type Options struct {
-	Seed   uint64
-	Faulty time.Duration // how long faults strike
-	Trace  bool          // keep a log of what happens, for people
+	Seed    uint64
+	Faulty  time.Duration // how long faults strike
+	Scoring Scoring
+	Trace   bool // keep a log of what happens, for people
 }
 
 // Totals is what has happened in one or more runs.
@@ -48,6 +51,9 @@ type World struct {
 	pools   []*pool
 	workers []*worker // that run
 	started int       // processes so far
+
+	installed scheduler.PlacementScorer // in a world with BuiltIn; nil = none
+	installs  uint64
 
 	flaky  int         // one message in so many is lost, late or repeated; 0 = none
 	saved  *fsm.View   // a snapshot that an operator may restore
@@ -82,6 +88,9 @@ func New(o Options) *World {
 		p.OnSilence = pick(w, placement.SilenceStop, placement.SilenceStop, placement.SilenceContinue)
 		p.mixed, p.deadly = w.oneIn(3), map[string]time.Duration{}
 		w.shape(p)
+		if o.Scoring != Unscored {
+			p.PutPool = *p.WithSettings(placement.PoolSettings{Scored: true})
+		}
 		w.pools = append(w.pools, p)
 	}
 	return w
@@ -100,6 +109,10 @@ func (w *World) shape(p *pool) {
 func (w *World) Run() error {
 	config := placement.DefaultConfig()
 	config.HandoverTimeout, config.OwnerCooldown = pick(w, 2*time.Second, 10*time.Second), 5*time.Second
+	if w.Scoring == Opinions {
+		config.Cooldown = 10 * time.Second // the ban on returns must end in time
+	}
+	w.install(scorer.New())
 	for _, body := range []fsm.Body{
 		&fsm.Genesis{ClusterID: "c", Name: "sim", Lineage: "l"}, &fsm.RaiseLevel{Level: fsm.Level}, fsm.NewPutConfig(config),
 	} {
@@ -111,6 +124,7 @@ func (w *World) Run() error {
 	w.strike(w.chooseFaults())
 	w.runFor(w.Faulty)
 	w.healed = true
+	w.install(scorer.New())
 	w.rest()
 	if w.Simulated = w.now; w.failed != nil {
 		return fmt.Errorf("seed %d at %v: %w", w.Seed, w.now, w.failed)
@@ -141,6 +155,9 @@ func (w *World) commit(b fsm.Batch) []fsm.Result {
 	results, err := w.log.Commit(b)
 	if err != nil {
 		w.fail("%w", err)
+	}
+	if results == nil {
+		results = []fsm.Result{} // nil would be an unknown outcome
 	}
 	for i := 0; w.Trace && i < len(results); i++ {
 		body, _ := json.Marshal(b.Ops[i].Body) // %+v would show addresses, which differ between runs

@@ -43,7 +43,8 @@ func (w *World) elect() {
 	}, simleader.Log{Commit: w.commit, Late: w.delay, Chance: func(_ string, n int) bool { return w.chance(n) }})
 }
 
-// evidence implements [reconcile.Evidence]. A node that answers no probes does not gossip either.
+// evidence implements [reconcile.Evidence]. A node that answers no probes does not gossip either. The voters
+// are not among the nodes, so the leader is never cut off from them: package sim has that.
 type evidence struct{ *World }
 
 func (e evidence) Gossiping() map[string]bool                      { return nil }

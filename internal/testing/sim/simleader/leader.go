@@ -21,6 +21,8 @@ type Log struct {
 	Late func(fsm.Batch)
 	// Chance is true about once in n calls. It counts the fault, if that has a name.
 	Chance func(fault string, n int) bool
+	// Proposed is told of each entry of a pass when it is decided. It may be nil.
+	Proposed func(fsm.Batch)
 }
 
 // Leader leads one term.
@@ -30,12 +32,18 @@ type Leader struct {
 
 	log      Log
 	clock    reconcile.Clock
-	appended *reconcile.Proposal // in the log, and not yet committed
-	awaited  bool                // the leader has not given up on appended
-	inPass   bool                // the last turn has ended before its pass
+	appended *slowEntry
+	inPass   bool // the last turn has ended before its pass
 
-	doubted []fsm.Op // of entries with an unknown outcome, until a later entry is committed
-	cleared []fsm.Op // those that were doubted until an entry of the last pass
+	doubted []placement.Incarnation // judged by entries with an unknown outcome, until a later entry is committed
+	cleared []placement.Incarnation // those that were doubted until an entry of the last pass
+}
+
+// slowEntry is in the log, and not yet committed.
+type slowEntry struct {
+	batch  fsm.Batch
+	judged []placement.Incarnation
+	done   func([]fsm.Result) // nil = the leader has given up on it
 }
 
 // New returns the leader of a term that begins.
@@ -47,7 +55,7 @@ func New(cfg reconcile.Config, log Log) *Leader {
 func (l *Leader) Probe(n *placement.Node, answers bool) {
 	l.Notify()
 	if answers {
-		l.Probes.Succeeded(n, reconcile.Progress{})
+		l.Probes.Succeeded(n, reconcile.Progress{CaughtUp: true})
 		return
 	}
 	now, _ := l.clock()
@@ -81,15 +89,20 @@ func (l *Leader) finishPass() bool {
 // propose sends an entry to the log, and reports whether it is committed.
 func (l *Leader) propose(p *reconcile.Proposal) bool {
 	p.Now, _ = l.clock()
-	anyTime := len(p.Ops) > 0 && !slices.ContainsFunc(p.Ops, reliesOnOrder)
+	if l.log.Proposed != nil {
+		l.log.Proposed(p.Batch)
+	}
+	// An entry that judges a process is safe only because raft commits entries in order: renewals go on once a
+	// later entry is committed. Apply checks the others itself.
+	anyTime := len(p.Ops) > 0 && len(judged(p.Ops)) == 0
 	switch {
 	case l.HoldPlans && len(p.Decisions) > 0, anyTime && l.log.Chance("plan late", 10):
 		l.log.Late(p.Batch)
 	case l.log.Chance("proposal lost", 40):
 	case l.log.Chance("commit slow", 10):
-		l.appended = p
-		l.awaited = !l.log.Chance("proposal timed out", 4)
-		if l.awaited {
+		l.appended = &slowEntry{batch: p.Batch, judged: judged(p.Ops)}
+		if !l.log.Chance("proposal timed out", 4) {
+			l.appended.done = func(results []fsm.Result) { l.settle(p, results, nil) }
 			return false
 		}
 	default:
@@ -103,11 +116,35 @@ func (l *Leader) propose(p *reconcile.Proposal) bool {
 	return false
 }
 
+// Announce commits the start of a process that follows another one of node n, as package membership does.
+func (l *Leader) Announce(n *placement.Node, op fsm.Op) {
+	l.Flush()
+	decided := l.Supersede(n.ID)
+	b := fsm.Batch{Ops: []fsm.Op{op}}
+	b.Now, _ = l.clock()
+	old := []placement.Incarnation{n.Incarnation}
+	switch {
+	case l.log.Chance("announcement lost", 4):
+	case l.log.Chance("announcement slow", 2):
+		l.appended = &slowEntry{batch: b, judged: old}
+		if !l.log.Chance("announcement timed out", 2) {
+			l.appended.done = func([]fsm.Result) { decided(true) }
+			return
+		}
+	default:
+		l.log.Commit(b)
+		decided(true)
+		return
+	}
+	decided(false)
+	l.doubted = append(l.doubted, old...)
+}
+
 // settle tells the leader the outcome of an entry.
 func (l *Leader) settle(p *reconcile.Proposal, results []fsm.Result, err error) {
 	l.Settle(p, results, err)
 	if err != nil {
-		l.doubted = append(l.doubted, p.Ops...)
+		l.doubted = append(l.doubted, judged(p.Ops)...)
 		return
 	}
 	l.cleared = append(l.cleared, l.doubted...)
@@ -117,28 +154,25 @@ func (l *Leader) settle(p *reconcile.Proposal, results []fsm.Result, err error) 
 // JustLearned reports whether it took an entry of the last pass to learn the outcome of an earlier one about a
 // process. The leader could not propose the expiry of its lease before that.
 func (l *Leader) JustLearned(process placement.Incarnation) bool {
-	return slices.ContainsFunc(l.cleared, func(op fsm.Op) bool { return judged(op) == process })
+	return slices.Contains(l.cleared, process)
 }
 
-// judged returns the process whose state or lease an operation changes, or 0.
-func judged(op fsm.Op) placement.Incarnation {
-	switch body := op.Body.(type) {
-	case *fsm.Observe:
-		return body.Incarnation
-	case *fsm.ExpireLease:
-		return body.Incarnation
+// judged returns the processes whose state or lease some operations change.
+func judged(ops []fsm.Op) (processes []placement.Incarnation) {
+	for _, op := range ops {
+		switch body := op.Body.(type) {
+		case *fsm.Observe:
+			processes = append(processes, body.Incarnation)
+		case *fsm.ExpireLease:
+			processes = append(processes, body.Incarnation)
+		}
 	}
-	return 0
+	return processes
 }
-
-// reliesOnOrder reports whether an operation is safe only because raft commits entries in order: renewals go on
-// once a later entry is committed. Apply checks the others itself.
-func reliesOnOrder(op fsm.Op) bool { return judged(op) != 0 }
 
 // Judges reports whether an entry that changes the state or lease of a process waits for its commit.
 func (l *Leader) Judges(process placement.Incarnation) bool {
-	about := func(op fsm.Op) bool { return judged(op) == process }
-	return l.appended != nil && slices.ContainsFunc(l.appended.Ops, about)
+	return l.appended != nil && slices.Contains(l.appended.judged, process)
 }
 
 // Flush commits the leader's slow entry, if there is one. l may be nil.
@@ -146,10 +180,10 @@ func (l *Leader) Flush() {
 	if l == nil || l.appended == nil {
 		return
 	}
-	p := l.appended
+	e := l.appended
 	l.appended = nil
-	results := l.log.Commit(p.Batch)
-	if l.awaited {
-		l.settle(p, results, nil)
+	results := l.log.Commit(e.batch)
+	if e.done != nil {
+		e.done(results)
 	}
 }

@@ -17,7 +17,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/testhook"
+	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -29,6 +31,7 @@ type world struct {
 	root   string
 	agents map[string]*member
 	logs   *lockedBuffer
+	audit  *invariant.Audit
 	web    *http.Transport // for HTTP requests from outside the cluster
 }
 
@@ -64,6 +67,7 @@ func inBubble(t *testing.T, scenario func(t *testing.T, w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, net: simnet.New(1), root: t.TempDir(), agents: map[string]*member{}, logs: new(lockedBuffer)}
+		w.audit = invariant.AuditTest(t)
 		browser := w.net.Host("browser", "10.0.9.9")
 		w.web = &http.Transport{
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return browser.Dial(ctx, addr) },
@@ -114,6 +118,8 @@ func (w *world) start(i int, change ...func(*Config)) *member {
 	for _, f := range change {
 		f(&cfg)
 	}
+	var a *Agent
+	cfg.Testing.OnApply = w.audit.Observer(name, func() *fsm.View { return a.Node().View() }, cfg.Testing.OnApply)
 	a, err := New(cfg)
 	if err != nil {
 		w.t.Fatal(err)

@@ -102,6 +102,7 @@ func (w *world) greeter(ip, greeting string) {
 // A node with wrong seeds of all kinds at once must explain each within 5 s, with and without TLS.
 func TestWrongSeedsAreExplained(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
+		w.audit.Allow("one-cluster")
 		w.pass(time.Hour)
 		dir := filepath.Join(w.root, "tls")
 		ours := keyed(t, dir, 300, "n2", "n11")

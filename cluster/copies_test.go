@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -59,6 +60,11 @@ func TestCopiedDirectory(t *testing.T) {
 					w.makeLeader(original)
 				}
 				before := w.awaitProcess(original, time.Minute)
+				if name == "alone" {
+					// The copy of the only voter is a quorum too. It violates same-state with a log of
+					// its own until it ends, so each log gets its own audit.
+					w.audit = invariant.AuditTest(t)
+				}
 				second := func(c *Config) { c.Node = "n1" }
 				twin := w.start(4, count, second)
 				w.until("the copy ends", time.Minute, func() bool { return !twin.running() })

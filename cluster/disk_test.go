@@ -273,6 +273,7 @@ func TestContentVolumeHangBlocksNothing(t *testing.T) {
 // after it.
 func TestUnknownEntryEndsNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
+		w.audit.Allow("readable")
 		w.startAll(1, 1)
 		m := w.settle(1)
 		w.write("a")
@@ -307,6 +308,7 @@ func TestUnknownEntryEndsNode(t *testing.T) {
 // the field or file, and leave nothing running.
 func TestRefusedStarts(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
+		w.audit.Allow("one-cluster")
 		for name, c := range map[string]struct {
 			change func(*Config)
 			want   string
@@ -328,7 +330,7 @@ func TestRefusedStarts(t *testing.T) {
 				Network: w.net.Host("n8", "10.0.0.8"), Listen: "10.0.0.8:7400", Insecure: true,
 			}
 			c.change(&cfg)
-			err := runOnce(cfg)
+			err := w.runOnce(cfg)
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s: got %v, want something about %s", name, err, c.want)
 			}
@@ -336,8 +338,8 @@ func TestRefusedStarts(t *testing.T) {
 	})
 }
 
-func runOnce(cfg Config) error {
-	n, err := New(cfg)
+func (w *world) runOnce(cfg Config) error {
+	n, err := newAudited(w.audit, cfg)
 	if err != nil {
 		return err
 	}
@@ -349,7 +351,7 @@ func runOnce(cfg Config) error {
 // bound returns a data directory that belongs to the node owner.
 func (w *world) bound(owner, host string) string {
 	dir := filepath.Join(w.root, "of-"+owner)
-	err := runOnce(Config{
+	err := w.runOnce(Config{
 		Node: placement.NodeID(owner), DataDir: dir, Cluster: "test", BootstrapExpect: 1,
 		Network: w.net.Host(host, "10.0.0.8"), Listen: "10.0.0.8:7400", Insecure: true,
 	})

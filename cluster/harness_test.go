@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -29,6 +30,7 @@ type world struct {
 	root    string
 	members map[string]*member
 	logs    *lockedLog
+	audit   *invariant.Audit
 }
 
 // member is a machine. Its data directory outlives its processes.
@@ -59,6 +61,7 @@ func inBubble(t *testing.T, scenario func(t *testing.T, w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, net: simnet.New(1), root: t.TempDir(), members: map[string]*member{}, logs: new(lockedLog)}
+		w.audit = invariant.AuditTest(t)
 		defer func() {
 			for _, m := range w.members {
 				m.kill()
@@ -76,6 +79,12 @@ func inBubble(t *testing.T, scenario func(t *testing.T, w *world)) {
 		}()
 		scenario(t, w)
 	})
+}
+
+// newAudited is [New] for a node whose entries the audit checks.
+func newAudited(audit *invariant.Audit, cfg Config) (node *Node, err error) {
+	cfg.OnApply = audit.Observer(string(cfg.Node), func() *fsm.View { return node.View() }, cfg.OnApply)
+	return New(cfg)
 }
 
 // start starts machine i, counted from 1, with its existing data directory.
@@ -112,7 +121,7 @@ func (w *world) startOn(i int, ip string, expect int, change ...func(*Config)) *
 	for _, f := range change {
 		f(&m.cfg)
 	}
-	node, err := New(m.cfg)
+	node, err := newAudited(w.audit, m.cfg)
 	if err != nil {
 		w.t.Fatal(err)
 	}

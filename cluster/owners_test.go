@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,9 +29,7 @@ type owners struct {
 	watching sync.WaitGroup
 	starting sync.Mutex // held while a node starts, which watch must not see
 
-	mu      sync.Mutex
-	entries *invariant.Checker
-	broken  bool
+	broken atomic.Bool
 }
 
 // machine is what a node's processes share: clocks, and what the test does to them.
@@ -117,7 +116,7 @@ func (m *machine) block(field *chan struct{}) (end func()) {
 func withOwners(t *testing.T, rates []float64, chains int, scenario func(o *owners), options ...func(*owners, *Config)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T, w *world) {
-		o := &owners{world: w, options: options, machines: map[string]*machine{}, end: make(chan struct{}), entries: invariant.New()}
+		o := &owners{world: w, options: options, machines: map[string]*machine{}, end: make(chan struct{})}
 		o.services = invariant.NewServices(o.fail)
 		for i, rate := range rates {
 			o.machines[fmt.Sprintf("n%d", i+1)] = &machine{rate: rate}
@@ -158,8 +157,7 @@ func chain(i int) placement.ChainID { return placement.ChainID(fmt.Sprint("c", i
 
 // fail reports a violation. Others may follow from the first.
 func (o *owners) fail(err error) {
-	if !o.broken {
-		o.broken = true
+	if !o.broken.Swap(true) {
 		o.t.Errorf("at %s: %v", time.Now().Format("04:05.000"), err)
 	}
 }
@@ -185,17 +183,7 @@ func (o *owners) on(c *Config) {
 		m.await(&m.stubborn)
 		return nil
 	})
-	c.OnApply = func(index, term uint64, data []byte) {
-		m.await(&m.stalled)
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		if o.broken {
-			return
-		}
-		if err := o.entries.Entry(index, term, data); err != nil {
-			o.fail(err)
-		}
-	}
+	c.OnApply = func(_, _ uint64, _ []byte) { m.await(&m.stalled) }
 	for _, option := range o.options {
 		option(o, c)
 	}

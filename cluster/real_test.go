@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -23,9 +24,9 @@ type realNode struct {
 	done   chan error
 }
 
-func startReal(t *testing.T, cfg Config) *realNode {
+func startReal(t *testing.T, audit *invariant.Audit, cfg Config) *realNode {
 	t.Helper()
-	node, err := New(cfg)
+	node, err := newAudited(audit, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,13 +77,14 @@ func leavesNothing(t *testing.T, before goleak.Option) {
 //
 //race:sample
 func TestRealSockets(t *testing.T) {
+	audit := invariant.AuditTest(t)
 	defer leavesNothing(t, goleak.IgnoreCurrent())
 	root := t.TempDir()
 	var nodes []*realNode
 	seed := "127.0.0.1:1" // nothing listens there; the other nodes will contact this one
 	for i := range 3 {
 		id := fmt.Sprintf("n%d", i+1)
-		r := startReal(t, Config{
+		r := startReal(t, audit, Config{
 			Node: placement.NodeID(id), DataDir: filepath.Join(root, id), BootstrapExpect: 3, Join: []string{seed},
 			Listen: "127.0.0.1:0", HTTP: "127.0.0.1:0", Profile: ProfileLocal, Runner: newMemoryRunner(),
 		})
@@ -103,7 +105,7 @@ func TestRealSockets(t *testing.T) {
 	if err := <-second.done; err != nil {
 		t.Error(err)
 	}
-	again := startReal(t, restarted(leader)) // a quorum needs two of three
+	again := startReal(t, audit, restarted(leader)) // a quorum needs two of three
 	rest = append(withoutNode(rest, second), again)
 	writeReal(t, rest, "c")
 	for _, id := range []placement.ChainID{"a", "b", "c"} {
@@ -193,9 +195,10 @@ func greet(t *testing.T, nodes []*realNode, leader *realNode) {
 //
 //race:sample
 func TestRealSingle(t *testing.T) {
+	audit := invariant.AuditTest(t)
 	defer leavesNothing(t, goleak.IgnoreCurrent())
 	cfg := Config{Node: "n1", DataDir: t.TempDir(), BootstrapExpect: 1, Listen: "127.0.0.1:0", Profile: ProfileLocal}
-	r := startReal(t, cfg)
+	r := startReal(t, audit, cfg)
 	writeReal(t, []*realNode{r}, "first")
 	errs := make(chan error, 16)
 	for caller := range 16 {
@@ -217,7 +220,7 @@ func TestRealSingle(t *testing.T) {
 	if err := <-r.done; err != nil {
 		t.Error(err)
 	}
-	r = startReal(t, cfg)
+	r = startReal(t, audit, cfg)
 	writeReal(t, []*realNode{r}, "last")
 	view, err := r.node.Read(t.Context(), Linearizable)
 	if err != nil || view.Chains.Len() != 16*64+2 {

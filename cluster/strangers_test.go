@@ -15,6 +15,7 @@ import (
 // of them and stay there.
 func TestTwoClustersStayTwo(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
+		w.audit.Allow("one-cluster")
 		var one, two []string
 		for j := 1; j <= 3; j++ {
 			one, two = append(one, fmt.Sprintf("10.0.0.%d:7400", j)), append(two, fmt.Sprintf("10.0.0.%d:7400", j+3))

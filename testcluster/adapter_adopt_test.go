@@ -62,7 +62,7 @@ func onPort(port string) map[string]string { return map[string]string{"port": po
 
 // An adopted database has its last spec again, although one node was away when it changed.
 func TestAdoptedDatabaseHasItsLastSpec(t *testing.T) {
-	withDatabases(t, 3, false, func(d *databases) {
+	withDatabases(t, 3, func(d *databases) {
 		ctx := d.t.Context()
 		spec := api.Spec{Desired: new(3), Acks: new(2), Labels: onPort("7001")}
 		d.must(d.leader().PutChain(ctx, db, spec))
@@ -91,7 +91,7 @@ func TestAdoptedDatabaseHasItsLastSpec(t *testing.T) {
 
 // What the operator gives replaces the record, and the rest of the spec stays valid.
 func TestAdoptionTakesWhatIsGiven(t *testing.T) {
-	withDatabases(t, 3, false, func(d *databases) {
+	withDatabases(t, 3, func(d *databases) {
 		ctx := d.t.Context()
 		for _, chain := range []string{"created", "fewer", "single"} {
 			spec := api.Spec{MinReady: new(3), Acks: new(2), OnSilence: "continue", Labels: onPort(chain)}
@@ -117,7 +117,7 @@ func TestAdoptionTakesWhatIsGiven(t *testing.T) {
 
 // Adoption names a chain that has the same port: a new one, or one that is adopted, too.
 func TestAdoptionNamesTakenPort(t *testing.T) {
-	withDatabases(t, 2, false, func(d *databases) {
+	withDatabases(t, 2, func(d *databases) {
 		d.put("a", 2, onPort("7001"))
 		d.put("b", 2, onPort("7002"))
 		d.put("c", 2, onPort("7002"))
@@ -131,7 +131,7 @@ func TestAdoptionNamesTakenPort(t *testing.T) {
 // A damaged record stops no node, and is not believed. Adoption then takes that of another node, says which
 // node it cannot ask, and works without any.
 func TestAdoptionWithoutRecords(t *testing.T) {
-	withDatabases(t, 2, false, func(d *databases) {
+	withDatabases(t, 2, func(d *databases) {
 		write := d.put(db, 2, onPort("7001"))
 		d.damageRecords(d.machines[0])
 		d.loseEveryLog(d.machines)
@@ -151,7 +151,7 @@ func TestAdoptionWithoutRecords(t *testing.T) {
 
 // A node writes the records that it lacks, as after an upgrade, and removes each with its copy.
 func TestRecordsFollowCopies(t *testing.T) {
-	withDatabases(t, 2, true, func(d *databases) {
+	withDatabases(t, 2, func(d *databases) {
 		i := d.machines[0]
 		awaitRecords := func(n int) {
 			d.t.Helper()
@@ -178,7 +178,7 @@ func TestRecordsFollowCopies(t *testing.T) {
 
 // Records stay while an adapter lists no copy at all, since it may have been started without its disk.
 func TestRecordsOutlastMissingDisk(t *testing.T) {
-	withDatabases(t, 2, false, func(d *databases) {
+	withDatabases(t, 2, func(d *databases) {
 		d.put(db, 2, nil)
 		i := d.machines[0]
 		d.loseEveryLog(nil)
@@ -193,7 +193,7 @@ func TestRecordsOutlastMissingDisk(t *testing.T) {
 
 // One node has missed a whole cluster. Adoption says that it knows another spec, and takes that if asked to.
 func TestAdoptionWithRecordsOfTwoClusters(t *testing.T) {
-	withDatabases(t, 2, false, func(d *databases) {
+	withDatabases(t, 2, func(d *databases) {
 		d.put(db, 2, onPort("7001"))
 		d.loseEveryLog(d.machines[1:])
 		d.must(d.leader().PutChain(d.t.Context(), db, api.Spec{Acks: new(1), Labels: onPort("7002")}))

@@ -24,8 +24,8 @@ type databases struct {
 	machines []int
 }
 
-// withDatabases runs a test. checks must be false if a log is lost.
-func withDatabases(t *testing.T, machines int, checks bool, test func(d *databases)) {
+// withDatabases runs a test.
+func withDatabases(t *testing.T, machines int, test func(d *databases)) {
 	skipShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -43,7 +43,7 @@ func withDatabases(t *testing.T, machines int, checks bool, test func(d *databas
 			cfg.Adapter = d.fleet.Adapter(placement.NodeID(cfg.Node))
 		}
 		d.Cluster = testcluster.Start(t, testcluster.Options{
-			Nodes: 1 + machines, NonVoters: machines, NoChecks: !checks, Config: configure,
+			Nodes: 1 + machines, NonVoters: machines, Config: configure,
 		})
 		d.drill.Cluster = d.Cluster
 		d.machines = d.Nodes()[1:]
@@ -56,7 +56,7 @@ func withEachAdapter(t *testing.T, machines int, test func(d *databases, optiona
 	t.Parallel()
 	for _, optional := range []bool{false, true} {
 		t.Run(fmt.Sprint("optional steps=", optional), func(t *testing.T) {
-			withDatabases(t, machines, true, func(d *databases) {
+			withDatabases(t, machines, func(d *databases) {
 				d.fleet.Announce(holder.Features{Stop: optional, SetAside: optional})
 				test(d, optional)
 			})
@@ -146,6 +146,7 @@ func (d *databases) loseEveryLog(joining []int) {
 		}
 		d.set(i, 0)
 	}
+	d.Allow("one-cluster")
 	d.drill.alone = d.Len() + 1
 	d.drill.waitListed(d.Add())
 	d.drill.rejoin(joining)
@@ -166,7 +167,7 @@ func (d *databases) moveAway() (from, to []int) {
 
 // Since the snapshot, one database has moved, one was created, and one was created again. All come back.
 func TestR9EveryLogLost(t *testing.T) {
-	withDatabases(t, 4, false, func(d *databases) {
+	withDatabases(t, 4, func(d *databases) {
 		d.put(db, 2, nil)
 		d.put("again", 2, nil)
 		_, saved := d.drill.snapshot()
@@ -193,7 +194,7 @@ func TestR9EveryLogLost(t *testing.T) {
 
 // Without any snapshot, a new chain adopts the database. Its tokens exceed those in the data.
 func TestR9NoSnapshot(t *testing.T) {
-	withDatabases(t, 2, false, func(d *databases) {
+	withDatabases(t, 2, func(d *databases) {
 		write := d.put(db, 2, nil)
 		token := d.owner().Token
 		d.loseEveryLog(d.machines)
@@ -213,7 +214,7 @@ func TestR9NoSnapshot(t *testing.T) {
 // The operator grants an empty copy before the machines with the data have joined. Their copies are kept
 // and reported, and a revert brings the data back.
 func TestR10DataJoinsLate(t *testing.T) {
-	withDatabases(t, 4, false, func(d *databases) {
+	withDatabases(t, 4, func(d *databases) {
 		d.put(db, 2, nil)
 		_, saved := d.drill.snapshot()
 		empty, full := d.moveAway()

@@ -37,7 +37,7 @@ func TestAdviceOnEmptyCopies(t *testing.T) {
 	t.Parallel()
 	for _, back := range []bool{false, true} {
 		t.Run(fmt.Sprint("back=", back), func(t *testing.T) {
-			withDatabases(t, 4, false, func(d *databases) {
+			withDatabases(t, 4, func(d *databases) {
 				d.put(db, 2, nil)
 				_, saved := d.drill.snapshot()
 				empty, full := d.moveAway()

@@ -11,7 +11,7 @@ import (
 
 // After a recovery, the status says that a node must rejoin, but only until it has.
 func TestAdviceAfterRecovery(t *testing.T) {
-	withDatabases(t, 1, false, func(d *databases) {
+	withDatabases(t, 1, func(d *databases) {
 		d.Settle()
 		d.drill.kill(d.Nodes())
 		offline, err := membership.OpenOffline(d.drill.dirs[1])

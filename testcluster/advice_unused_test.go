@@ -4,7 +4,7 @@ import "testing"
 
 // A database is created anew before its old nodes join. The status advises what brings their data back.
 func TestAdviceOnUnusedData(t *testing.T) {
-	withDatabases(t, 4, false, func(d *databases) {
+	withDatabases(t, 4, func(d *databases) {
 		write := d.put(db, 2, nil)
 		empty, full := d.moveAway()
 		d.loseEveryLog(empty)

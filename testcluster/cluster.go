@@ -27,7 +27,7 @@ type Cluster struct {
 	root  string
 	logs  *logs
 	notes journal
-	audit *audit // nil with NoChecks
+	audit *invariant.Audit // nil with NoChecks
 	// services knows what the nodes' services own, and checks it unless NoChecks is set.
 	services *invariant.Services
 	end      chan struct{}
@@ -67,7 +67,7 @@ func Start(t testing.TB, opts Options) *Cluster {
 	})
 	c.services.OnLinger = c.lingers
 	if !opts.NoChecks {
-		c.audit = newAudit(func(err error) { c.failf("%v", err) })
+		c.audit = invariant.NewAudit(func(err error) { c.failf("%v", err) })
 		c.parts.Go(c.watch)
 	}
 	t.Cleanup(c.close)
@@ -136,16 +136,14 @@ func (c *Cluster) watch() {
 			return
 		case <-ticker.C:
 		}
-		claims := map[string]uint64{}
+		claims := map[string]claim{}
 		for _, m := range c.all() {
 			if s, ok := m.status(); ok && s.IsLeader {
-				claims[m.name] = s.Term
+				claims[m.name] = claim{s.ClusterID, s.Term}
 			}
 		}
-		if err := cmp.Or(seen.observe(claims), c.alarm()); err != nil {
-			c.failf("%v", err)
-			return
-		}
+		c.audit.Report(seen.observe(claims))
+		c.audit.Report(c.alarm())
 		c.checkOwners()
 	}
 }

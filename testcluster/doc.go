@@ -42,7 +42,8 @@
 // # Invariants
 //
 // The invariants of the design are checked automatically. An [invariant.Checker] gets every
-// entry that a node applies. All nodes must apply the same entries with the same indexes
+// entry that a node applies, also after a restore or a recovery.
+// All nodes must apply the same entries with the same indexes
 // and terms, and a term must have one leader. Settle and the end of the test also compare
 // the encoded states of nodes that have applied the same entry.
 //

@@ -24,3 +24,6 @@ func (c *Cluster) StartLoad(seed int64, count int, timeout time.Duration) (stop,
 func (c *Cluster) StartWorkerThrough(cfg worker.Config, wrap func(http.RoundTripper) http.RoundTripper) *Worker {
 	return c.startWorker(cfg, wrap)
 }
+
+// Allow names an invariant that the test violates on purpose.
+func (c *Cluster) Allow(invariant string) { c.audit.Allow(invariant) }

@@ -128,15 +128,6 @@ func (c *Cluster) config(m *member) agent.Config {
 	if cfg.Own != nil {
 		cfg.Own = c.services.Watch(placement.NodeID(m.name), cfg.Own)
 	}
-	if c.audit != nil {
-		observe, users := c.audit.observer(m.name, m.view), cfg.Testing.OnApply
-		cfg.Testing.OnApply = func(index, term uint64, data []byte) {
-			observe(index, term, data)
-			if users != nil {
-				users(index, term, data)
-			}
-		}
-	}
 	return cfg
 }
 
@@ -162,7 +153,11 @@ const volumeBytes = 1 << 40
 // launch starts a process on a member.
 func (c *Cluster) launch(m *member) {
 	c.t.Helper()
-	a, err := agent.New(c.config(m))
+	cfg := c.config(m)
+	if c.audit != nil {
+		cfg.Testing.OnApply = c.audit.Observer(m.name, m.view, cfg.Testing.OnApply)
+	}
+	a, err := agent.New(cfg)
 	if err != nil {
 		c.t.Fatalf("testcluster: node %s: %v", m.name, err)
 	}

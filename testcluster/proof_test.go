@@ -22,6 +22,7 @@ func (d *drill) loseLogsAfter(writes int) (old []int, saved []byte) {
 	d.Settle()
 	old = d.Nodes()
 	d.kill(old)
+	d.Allow("one-cluster")
 	d.alone = d.Len() + 1
 	d.waitListed(d.Add())
 	return old, saved
@@ -52,7 +53,7 @@ func TestS38SavedBeforeOldNodesJoin(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				d := startDrill(t, 1, 3, false)
+				d := startDrill(t, 1, 3)
 				old, saved := d.loseLogsAfter(3)
 				create(d)
 				next(d, saved)
@@ -87,7 +88,7 @@ func TestS38SavedBeforeOldNodesJoin(t *testing.T) {
 func TestS38LateDuplicatesGo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := startDrill(t, 1, 3, false)
+		d := startDrill(t, 1, 3)
 		old, _ := d.loseLogsAfter(1)
 		d.rejoin(old[:1])
 		_, err := d.Client(d.alone).AdoptChains(t.Context(), api.AdoptRequest{})

@@ -44,7 +44,7 @@ type replicas struct {
 func startReplicas(t *testing.T, nodes int, snapshots bool) *replicas {
 	t.Helper()
 	r := &replicas{t: t, dirs: map[int]string{}}
-	r.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, NoChecks: true, Config: func(i int, cfg *agent.Config) {
+	r.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: func(i int, cfg *agent.Config) {
 		r.dirs[i] = cfg.DataDir
 		if snapshots {
 			cfg.Testing.Snapshots = cluster.Snapshots{Entries: 1, Every: 5 * time.Second}
@@ -55,6 +55,7 @@ func startReplicas(t *testing.T, nodes int, snapshots bool) *replicas {
 			}
 		}
 	}})
+	r.Allow("same-state")
 	return r
 }
 

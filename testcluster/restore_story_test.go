@@ -12,7 +12,7 @@ import (
 
 // The history tells of a restore in its period only, and with the copies that it has caused.
 func TestStoryOfRestore(t *testing.T) {
-	withDatabases(t, 2, false, func(d *databases) {
+	withDatabases(t, 2, func(d *databases) {
 		d.put(db, 2, nil)
 		_, saved := d.drill.snapshot()
 		d.must(d.leader().PurgeChain(d.t.Context(), db, "test"))

@@ -50,9 +50,9 @@ type write struct {
 	acked, refused bool
 }
 
-func startDrill(t *testing.T, seed int64, nodes int, checks bool) *drill {
+func startDrill(t *testing.T, seed int64, nodes int) *drill {
 	d := &drill{t: t, rng: rand.New(rand.NewPCG(uint64(seed), 7)), dirs: map[int]string{}, writes: map[string]write{}}
-	d.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Seed: seed, NoChecks: !checks, Config: func(i int, cfg *agent.Config) {
+	d.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Seed: seed, Config: func(i int, cfg *agent.Config) {
 		d.dirs[i] = cfg.DataDir
 		switch {
 		case i == d.alone:
@@ -281,7 +281,7 @@ func drills(t *testing.T, seeds int64, run func(t *testing.T, seed int64)) {
 // that is recovered. Later the lost machines turn up after all: before or after the next write.
 func TestRunbookLostQuorum(t *testing.T) {
 	drills(t, sweep.Seeds(4, 16), func(t *testing.T, seed int64) {
-		d := startDrill(t, seed, 3+2*int(seed%2), false)
+		d := startDrill(t, seed, 3+2*int(seed%2))
 		survivors, lost := d.split(d.Len() / 2)
 		d.slowDown(survivors, 40)
 		d.writeUntil(lost, func() { d.kill(lost) })
@@ -343,7 +343,7 @@ func (d *drill) wantListed(id string, number int) {
 // "Dead machine": two of five machines are lost, with both disks of some acknowledged writes.
 func TestRunbookDeadMachines(t *testing.T) {
 	drills(t, sweep.Seeds(2, 8), func(t *testing.T, seed int64) {
-		d := startDrill(t, seed, 5, true)
+		d := startDrill(t, seed, 5)
 		lost, survivors := d.split(2)
 		d.slowDown(survivors, 20)
 		d.writeUntil(lost, func() { d.kill(lost) })
@@ -363,7 +363,7 @@ func TestRunbookDeadMachines(t *testing.T) {
 // A snapshot is restored while clients write, and after they have deleted a chain.
 func TestRunbookRestoreSnapshot(t *testing.T) {
 	drills(t, sweep.Seeds(2, 6), func(t *testing.T, seed int64) {
-		d := startDrill(t, seed, 3+int(seed%2), true)
+		d := startDrill(t, seed, 3+int(seed%2))
 		_, saved := d.snapshot()
 		d.writeUntil(d.Nodes(), func() {
 			_, err := d.Client().DeleteChain(t.Context(), d.chains[seed%6], "by mistake")
@@ -387,13 +387,14 @@ func TestRunbookRestoreSnapshot(t *testing.T) {
 // join before or after that. The history of the snapshot is kept.
 func TestRunbookEveryLogLost(t *testing.T) {
 	drills(t, sweep.Seeds(2, 6), func(t *testing.T, seed int64) {
-		d := startDrill(t, seed, 3, false)
+		d := startDrill(t, seed, 3)
 		_, saved := d.snapshot()
 		old := d.Nodes()
 		d.slowDown(old[:1], 40)
 		d.writeUntil(old[1:], func() { d.kill(old) })
 		surviving := d.newestOn(old)
 
+		d.Allow("one-cluster")
 		d.alone = len(old) + 1
 		d.waitListed(d.Add())
 		if seed%2 == 0 {

@@ -157,11 +157,7 @@ func (c *Cluster) lagging(leader int) string {
 // chains. Settle and the end of the test call it.
 func (c *Cluster) CheckSame() {
 	c.t.Helper()
-	if c.audit == nil {
-		return
+	if c.audit != nil {
+		c.audit.CheckStates()
 	}
-	for _, m := range c.all() {
-		c.audit.report(c.audit.state(m.name, m.view()))
-	}
-	c.audit.report(c.audit.accounts())
 }

@@ -163,6 +163,7 @@ func benchmark[C interface{ Validate() error }](
 		spawner := newSpawner()
 		defer spawner.close()
 		setup.Start = p.starter(spawner)
+		setup.Observer = p.observer
 		report, err := measure(cmd.Context(), *cfg)
 		if err != nil {
 			return cmp.Or(context.Cause(cmd.Context()), err) // an interrupt causes other errors

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/bench"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/runner"
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 )
@@ -43,6 +44,8 @@ type program struct {
 	abortOnPanic func()
 	// network, if set, changes how commands reach a cluster.
 	network func(*http.Transport)
+	// observer, if set, checks the nodes that a benchmark runs in this process.
+	observer bench.Observer
 }
 
 // run executes one command line and returns its exit code.

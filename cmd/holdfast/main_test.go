@@ -25,6 +25,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -53,6 +54,7 @@ func execute(t *testing.T, environ []string, stdin string, args ...string) ran {
 	p := &program{
 		stdin: strings.NewReader(stdin), stdout: &out, stderr: &errs, environ: environ, now: make(chan struct{}),
 		executable: os.Executable, hostname: func() (string, error) { return "Host-1", nil },
+		observer: invariant.AuditClusters(t),
 	}
 	code := p.run(t.Context(), args)
 	return ran{code, out.String(), errs.String()}

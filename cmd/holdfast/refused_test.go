@@ -13,15 +13,20 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // runNode runs a cluster of one node in this process until the test ends.
 func runNode(t *testing.T) *agent.Agent {
 	t.Helper()
-	a, err := agent.New(agent.Config{
+	cfg := agent.Config{
 		Node: "n1", DataDir: t.TempDir(), BootstrapExpect: 1, Listen: "127.0.0.1:0", HTTP: "127.0.0.1:0", Profile: cluster.ProfileLocal,
-	})
+	}
+	var a *agent.Agent
+	cfg.Testing.OnApply = invariant.AuditTest(t).Observer(cfg.Node, func() *fsm.View { return a.Node().View() }, nil)
+	a, err := agent.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

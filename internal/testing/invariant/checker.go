@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -62,7 +63,7 @@ func (k *Checker) Entry(index, term uint64, data []byte) error {
 	k.index = index
 	batch, err := fsm.DecodeBatch(data)
 	if err != nil {
-		return fmt.Errorf("entry %d: %w", index, err)
+		return fmt.Errorf("readable: entry %d: %w", index, err)
 	}
 	ops := batch.Ops
 	batch.Ops = nil // first apply what only time causes, so that no operation is blamed for it
@@ -98,6 +99,15 @@ func (k *Checker) Restored(snapshot []byte) error {
 		return true
 	})
 	return nil
+}
+
+// inherit copies what [Checker.Restored] keeps from the checker of the history before, which may go on.
+func (k *Checker) inherit(from *Checker) {
+	k.epochs = from.epochs
+	k.sessions = from.sessions
+	maps.Copy(k.tokens, from.tokens)
+	maps.Copy(k.purged, from.purged)
+	maps.Copy(k.operatorChanged, from.operatorChanged)
 }
 
 // one applies a batch of at most one operation and checks it.

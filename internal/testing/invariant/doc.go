@@ -4,6 +4,7 @@
 // one to its own copy of the replicated state. So it sees the state before and after each
 // operation. Its errors start with the name of the violated invariant.
 //
-// A checker must be used by one goroutine. It is meant for tests: the simulation,
-// testcluster, and the tests of programs that embed a node.
+// A checker must be used by one goroutine. The simulations use it directly. Tests of whole
+// nodes use an [Audit], which feeds checkers with what the nodes apply, across restarts,
+// restores and recoveries.
 package invariant

@@ -1,6 +1,6 @@
 // Package tidy is a test of the repository's rules that no linter of .golangci.yml can check: pure
-// packages are deterministic, nodes are dialed by identity, tests sleep only in bubbles, and the
-// links and names in the docs exist. `make tidy` runs it.
+// packages are deterministic, nodes are dialed by identity, tests sleep only in bubbles and audit
+// their nodes, and the links and names in the docs exist. `make tidy` runs it.
 //
 // It parses the Go source and reports each violation with a reason. Only the rule against map
 // iteration needs type information.

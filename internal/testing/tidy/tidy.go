@@ -16,6 +16,7 @@ const (
 	RuleDial      = "dial"      // a call to whichever node is at an address
 	RuleSkip      = "skip"      // a test skipped without a reason
 	RuleSleep     = "sleep"     // a test that sleeps in real time
+	RuleAudit     = "audit"     // a test that runs a node without checking the invariants
 	RuleReference = "reference" // a link or name in the docs that leads nowhere
 )
 
@@ -73,6 +74,7 @@ func Check(root string, rules Rules) ([]Violation, error) {
 		c.checkPure(p)
 		for _, f := range p.files {
 			c.checkTestHabits(f)
+			c.checkAudit(f)
 		}
 	}
 	if err := c.checkText(); err != nil {

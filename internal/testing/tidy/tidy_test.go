@@ -54,7 +54,10 @@ func TestEveryRuleFails(t *testing.T) {
 		}
 		all.Write(text)
 	}
-	for _, rule := range []string{RulePure, RuleMapOrder, RuleMarker, RuleHost, RuleDial, RuleSkip, RuleSleep, RuleReference} {
+	rules := []string{
+		RulePure, RuleMapOrder, RuleMarker, RuleHost, RuleDial, RuleSkip, RuleSleep, RuleAudit, RuleReference,
+	}
+	for _, rule := range rules {
 		if !strings.Contains(all.String(), ": "+rule+": ") {
 			t.Errorf("no case in testdata shows rule %s failing", rule)
 		}

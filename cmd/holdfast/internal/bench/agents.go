@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -27,7 +28,7 @@ type agents struct {
 
 // newAgents starts agents and waits until all of them can get copies. The first ones found the
 // cluster, the others join it.
-func newAgents(ctx context.Context, dir string, count, founders int) (*agents, error) {
+func (s Setup) newAgents(ctx context.Context, dir string, count, founders int) (*agents, error) {
 	running, stop := context.WithCancel(context.Background())
 	a := &agents{stop: stop, web: new(http.Transport)}
 	seed := "127.0.0.1:1" // nothing listens there; the other agents join this one
@@ -43,6 +44,10 @@ func newAgents(ctx context.Context, dir string, count, founders int) (*agents, e
 		}
 		if i > 0 || founders > 1 {
 			cfg.Join = []string{seed}
+		}
+		var one *agent.Agent
+		if s.Observer != nil {
+			cfg.Testing.OnApply = s.Observer(name, func() *fsm.View { return one.Node().View() })
 		}
 		one, err := agent.New(cfg)
 		if err == nil {

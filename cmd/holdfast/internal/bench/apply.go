@@ -47,7 +47,7 @@ func Apply(ctx context.Context, cfg Config) (*Report, error) {
 
 // race measures a cluster of one size.
 func race(ctx context.Context, cfg Config, dir string, servers int, r *Report) (err error) {
-	c, err := newNodes(ctx, dir, servers)
+	c, err := cfg.newNodes(ctx, dir, servers)
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func Backup(ctx context.Context, cfg BackupConfig) (*Report, error) {
 	}
 	defer remove()
 	b := &backupRun{BackupConfig: cfg, dir: filepath.Join(dir, "backup")}
-	if err := withAgents(ctx, filepath.Join(dir, "old"), b.save); err != nil {
+	if err := cfg.withAgents(ctx, filepath.Join(dir, "old"), b.save); err != nil {
 		return nil, err
 	}
 	err = b.measure(ctx, "verify", "verify", func() error {
@@ -74,7 +74,7 @@ func Backup(ctx context.Context, cfg BackupConfig) (*Report, error) {
 		return err
 	})
 	if err == nil {
-		err = withAgents(ctx, filepath.Join(dir, "new"), b.restore)
+		err = cfg.withAgents(ctx, filepath.Join(dir, "new"), b.restore)
 	}
 	if err != nil {
 		return nil, err
@@ -123,8 +123,8 @@ func (b *backupRun) measure(ctx context.Context, key, what string, do func() err
 }
 
 // withAgents runs do on a new cluster of three.
-func withAgents(ctx context.Context, dir string, do func(context.Context, *client.Client) error) (err error) {
-	a, err := newAgents(ctx, dir, copies, copies)
+func (s Setup) withAgents(ctx context.Context, dir string, do func(context.Context, *client.Client) error) (err error) {
+	a, err := s.newAgents(ctx, dir, copies, copies)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 )
 
 // leakPatience is how long a goroutine of memberlist may go on with the probe
@@ -34,7 +36,7 @@ func tiny(t *testing.T) Config {
 	t.Helper()
 	return Config{
 		Chains: 900, Nodes: 9, Clients: 8, Size: 4 << 20, Length: 200 * time.Millisecond,
-		Setup: Setup{Dir: t.TempDir(), Progress: t.Logf},
+		Setup: Setup{Dir: t.TempDir(), Progress: t.Logf, Observer: invariant.AuditClusters(t)},
 	}
 }
 

@@ -35,7 +35,7 @@ type nodes struct {
 }
 
 // newNodes starts nodes with unlimited budgets, and waits until all of them can get copies.
-func newNodes(ctx context.Context, dir string, count int) (*nodes, error) {
+func (s Setup) newNodes(ctx context.Context, dir string, count int) (*nodes, error) {
 	running, stop := context.WithCancel(context.Background())
 	c := &nodes{stop: stop}
 	seed := "127.0.0.1:1" // nothing listens there; the other nodes join this one
@@ -49,6 +49,10 @@ func newNodes(ctx context.Context, dir string, count int) (*nodes, error) {
 		}
 		if count > 1 {
 			cfg.Join = []string{seed}
+		}
+		var n *cluster.Node
+		if s.Observer != nil {
+			cfg.OnApply = s.Observer(name, func() *fsm.View { return n.View() })
 		}
 		n, err := cluster.New(cfg)
 		if err != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
 // Setup is the part of a configuration that all benchmarks have.
@@ -13,7 +15,12 @@ type Setup struct {
 	Start Starter // required by benchmarks that start processes
 	// Progress, if set, receives messages about what is being done.
 	Progress func(format string, args ...any)
+	// Observer, if set, checks the entries that the nodes in this process apply. Only tests set it.
+	Observer Observer
 }
+
+// An Observer returns the OnApply hook for a node whose state view returns.
+type Observer func(node string, view func() *fsm.View) func(index, term uint64, data []byte)
 
 func (s Setup) progress(format string, args ...any) {
 	if s.Progress != nil {

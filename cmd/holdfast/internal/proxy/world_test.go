@@ -24,7 +24,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/proxy"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/testhook"
+	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
@@ -73,6 +75,9 @@ func inWorld(t *testing.T, test func(*world)) {
 				Volume:       func() (int64, int64, error) { return 1 << 40, 1 << 40, nil },
 			},
 		}
+		var node *agent.Agent
+		view := func() *fsm.View { return node.Node().View() }
+		cfg.Testing.OnApply = invariant.AuditTest(t).Observer(cfg.Node, view, nil)
 		node, err := agent.New(cfg)
 		w.must(err)
 		var running sync.WaitGroup

@@ -75,6 +75,9 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 			})
 			cancel()
 			if err != nil {
+				if ctx.Err() == nil {
+					r.log.Warn("a proposal of the leader failed", "what", "heartbeat", "operations", 1, "error", err)
+				}
 				continue // retried in the next round
 			}
 			agreed = r.View().Heartbeat

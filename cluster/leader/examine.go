@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/links"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/internal/verdict"
 )
@@ -72,7 +73,7 @@ func (t *leadership) examine(ctx context.Context) {
 					deliver(func() { p.Done(answered) })
 				})
 			}
-			t.carryOut(ctx, t.examiner.Judge(view, t.watchdog.whyStalled()), &calls)
+			t.carryOut(ctx, view, t.examiner.Judge(view), &calls)
 		}
 	}
 }
@@ -94,29 +95,30 @@ func (t *leadership) echo(ctx context.Context, e verdict.Echo) verdict.Echoed {
 	return verdict.Echoed{Answer: &answer, Took: took}
 }
 
-// carryOut commits the conditions of a verdict, and hands over if it says so. The next round repeats what fails.
-func (t *leadership) carryOut(ctx context.Context, v verdict.Verdict, calls *sync.WaitGroup) {
+// carryOut commits the conditions of a verdict, and hands over if that is due. The next round repeats what fails.
+func (t *leadership) carryOut(ctx context.Context, view *fsm.View, v verdict.Verdict, calls *sync.WaitGroup) {
 	t.reportConditions(v.Ops)
-	h := v.HandOver
-	if h != nil && h.First && t.yield(ctx, h, calls) {
+	if v.OwnDisk != "" && t.yield(ctx, view, v.OwnDisk, calls) {
 		return
 	}
 	if len(v.Ops) > 0 {
 		_, _ = t.propose(ctx, "conditions of nodes", consensus.Fence{}, v.Ops...)
 	}
-	if h != nil && !h.First {
-		t.yield(ctx, h, calls)
-	}
+	t.yield(ctx, view, v.OwnLink, calls) // the commit may have taken long, so the probes are read only now
 }
 
-// yield tries to hand leadership over, and reports whether this node no longer leads.
-func (t *leadership) yield(ctx context.Context, h *verdict.HandOver, calls *sync.WaitGroup) bool {
+// yield tries to hand leadership over if that is due, and reports whether this node no longer leads.
+func (t *leadership) yield(ctx context.Context, view *fsm.View, slow string, calls *sync.WaitGroup) bool {
+	h := t.examiner.HandOver(view, t.watchdog.whyStalled(), slow)
+	if h == nil {
+		return false
+	}
 	// A log that nobody reads may be what has stalled the pass, so the hand-over does not wait for it.
 	calls.Go(func() { t.Logger.Warn("this node should not lead: handing over", "why", h.Why) })
 	transferring, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	unfit := func(s raft.Server) bool { return !slices.Contains(h.To, string(s.ID)) }
-	err := t.term.TransferAmong(transferring, slices.DeleteFunc(t.voters(), unfit))
+	err := t.raft.TransferAmong(transferring, slices.DeleteFunc(t.voters(), unfit))
 	t.examiner.Yielded()
 	if err != nil && ctx.Err() == nil {
 		t.Logger.Warn("cannot hand leadership over; will retry", "error", err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/gossip"
@@ -95,16 +96,18 @@ type Loop struct {
 // New returns a loop. It starts nothing.
 func New(cfg Config) *Loop { return &Loop{cfg: cfg} }
 
-// entryLog is the part of a [consensus.Term] that commits entries.
-type entryLog interface {
+// raftTerm is the part of a [consensus.Term] that commits entries and hands the lead over.
+type raftTerm interface {
 	Propose(context.Context, consensus.Fence, ...fsm.Op) ([]fsm.Result, error)
+	Servers() []raft.Server
+	TransferAmong(context.Context, []raft.Server) error
 }
 
 // leadership is the state of one term, from the barrier to the loss of leadership.
 type leadership struct {
 	*Config
 	term                *consensus.Term
-	log                 entryLog // the term; only propose uses it
+	raft                raftTerm // the same term
 	clock               *clock
 	lineage             string // of the state to which the clock belongs
 	leader              *reconcile.Leader
@@ -127,7 +130,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		return
 	}
 	t := &leadership{
-		Config: &l.cfg, term: term, log: term,
+		Config: &l.cfg, term: term, raft: term,
 		clock:               newClock(l.cfg.Elapsed, l.resumeTime(l.cfg.Consensus.View())),
 		observationsChanged: make(chan struct{}, 1),
 		workersChanged:      make(chan struct{}, 1),
@@ -197,12 +200,12 @@ func (t *leadership) commitFirstEntry(ctx context.Context) bool {
 	return false
 }
 
-// propose commits one entry, and is the leader's only way into the log. It logs a failure, unless that is due to
+// propose commits one entry, and is this package's only way into the log. It logs a failure, unless that is due to
 // the end of ctx. what names the entry in that line.
 func (t *leadership) propose(ctx context.Context, what string, f consensus.Fence, ops ...fsm.Op) ([]fsm.Result, error) {
 	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	results, err := t.log.Propose(proposing, f, ops...)
+	results, err := t.raft.Propose(proposing, f, ops...)
 	if err != nil && ctx.Err() == nil {
 		t.Logger.Warn("a proposal of the leader failed", "what", what, "operations", len(ops), "error", err)
 	}

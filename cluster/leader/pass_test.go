@@ -16,7 +16,7 @@ import (
 )
 
 // stuckLog commits nothing, while its term goes on.
-type stuckLog struct{}
+type stuckLog struct{ raftTerm }
 
 func (stuckLog) Propose(ctx context.Context, _ consensus.Fence, _ ...fsm.Op) ([]fsm.Result, error) {
 	<-ctx.Done()
@@ -30,7 +30,7 @@ func TestPassLogsTimeout(t *testing.T) {
 			var out bytes.Buffer
 			term := &leadership{
 				Config:   &Config{Logger: hclog.New(&hclog.LoggerOptions{Output: &out})},
-				log:      stuckLog{},
+				raft:     stuckLog{},
 				clock:    newClock(func() time.Duration { return 0 }, 0),
 				watchdog: new(watchdog),
 			}

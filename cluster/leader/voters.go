@@ -79,7 +79,7 @@ func (t *leadership) makeChange(ctx context.Context, c voters.Change) error {
 // voters returns the servers that vote, in a slice of its own.
 func (t *leadership) voters() []raft.Server {
 	standby := func(s raft.Server) bool { return s.Suffrage != raft.Voter }
-	return slices.DeleteFunc(slices.Clone(t.term.Servers()), standby)
+	return slices.DeleteFunc(slices.Clone(t.raft.Servers()), standby)
 }
 
 // servers returns the raft configuration.

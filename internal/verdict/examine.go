@@ -75,10 +75,12 @@ type Echoed struct {
 	TimedOut bool
 }
 
-// Verdict is what the leader must do after a round.
+// Verdict is what a round has found. The leader commits Ops, and then asks [Examiner.HandOver] with OwnLink. If its
+// disk is slow, it also asks before, with OwnDisk: the next leader sees that at once, and commits faster.
 type Verdict struct {
-	Ops      []fsm.Op  // the conditions that have changed, as far as they fit one entry
-	HandOver *HandOver // nil = it goes on leading
+	Ops     []fsm.Op // the conditions that have changed, as far as they fit one entry
+	OwnDisk string   // why the leader's disk is slow, or ""
+	OwnLink string   // why its link is slow, or the other voters cannot reach it, or ""
 }
 
 // readings is what the echoes of one process have shown.
@@ -177,8 +179,8 @@ func (e *Examiner) ask(instance string, r *readings, request rpc.EchoRequest) []
 	return []Echo{{instance, request, done}}
 }
 
-// Judge compares the nodes. stalled is which pass of the leader makes no progress, or "".
-func (e *Examiner) Judge(view *fsm.View, stalled string) Verdict {
+// Judge compares the nodes.
+func (e *Examiner) Judge(view *fsm.View) Verdict {
 	now := e.cfg.Now()
 	disks, links := e.usualTimes(view)
 	ops := e.linkConditions(view)
@@ -222,11 +224,8 @@ func (e *Examiner) Judge(view *fsm.View, stalled string) Verdict {
 		}
 		return true
 	})
-	handOver := e.yield(view, stalled, cmp.Or(ownDisk, ownLink, e.inbound.whyUnreachable()))
-	if handOver != nil {
-		handOver.First = ownDisk != ""
-	}
-	return Verdict{Ops: ops[:min(len(ops), conditionOpsMax)], HandOver: handOver}
+	ownLink = cmp.Or(ownLink, e.inbound.whyUnreachable())
+	return Verdict{Ops: ops[:min(len(ops), conditionOpsMax)], OwnDisk: ownDisk, OwnLink: ownLink}
 }
 
 func (e *Examiner) condition(view *fsm.View, n *placement.Node, kind placement.ConditionKind, why string) []fsm.Op {

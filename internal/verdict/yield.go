@@ -65,17 +65,14 @@ func (e *Examiner) voterHealth(view *fsm.View) (v voterHealth) {
 type HandOver struct {
 	Why string
 	To  []string // the instances of the fit voters; none = any voter
-	// First says to try it before the conditions are committed. The leader's own disk is slow, so the next
-	// leader sees that at once, and commits faster.
-	First bool
 }
 
 // Yielded records that an attempt to hand over has ended.
 func (e *Examiner) Yielded() { e.yielded = e.cfg.Now() }
 
-// yield returns a hand-over if this node is slow, fails its own check, cannot probe the voters, or has a pass that
-// has stalled. slow is why it is slow or unreachable by the latest readings, or "".
-func (e *Examiner) yield(view *fsm.View, stalled, slow string) *HandOver {
+// HandOver returns a hand-over if this node is slow, fails its own check, cannot probe the voters, or has a pass that
+// has stalled, and else nil. stalled is which pass makes no progress, and slow is from a [Verdict]; each may be "".
+func (e *Examiner) HandOver(view *fsm.View, stalled, slow string) *HandOver {
 	if e.since(e.yielded) < yieldEvery {
 		return nil
 	}

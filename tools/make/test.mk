@@ -93,7 +93,7 @@ sim-overload: ## simulate pools with more workers than the servers can carry
 	HOLDFAST_SWEEP=1 $(GO) test -tags $(TAGS) -count=1 -timeout 1h -v -run 'Overload|BelowCapacity' ./internal/testing/sim/pools
 
 sim-replicas: ## simulate chains with acks with faults
-	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimReplicas ./internal/testing/sim/replicas
+	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Sim(Replicas|Voting)' ./internal/testing/sim/replicas
 
 model-check: ## check the model of chains with acks for DURATION, in larger worlds
 	GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Schedules|EveryState' ./internal/testing/replicamodel -long $(DURATION)

@@ -20,6 +20,7 @@
 // With [Options].Judged, one of the nodes leads, and the real rules of package verdict run too. Disks and links are
 // slow, services and their witnesses fail, the leader is isolated, and an old process runs beside its successor.
 // Only a node with a fault may be blamed, a lasting fault must be found, and no condition may flap or stay.
+// The heartbeat timeout, and with it the length of leases, must follow the disks of the fastest majority.
 //
 // The files of testdata/scenarios are scripted histories without random events. Package pools
 // simulates workers, and package replicas chains with acks.

@@ -1,11 +1,13 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/voters"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/verdict"
@@ -33,6 +35,7 @@ type troubles struct {
 type machines struct {
 	servers   []verdict.Server // the raft configuration
 	founders  int
+	patience  tuning.Patience
 	allSlow   bool      // all disks are slow
 	blind     *node     // the health checks that it makes fail
 	led       time.Time // when a node last led
@@ -47,6 +50,7 @@ type term struct {
 	examiner *verdict.Examiner
 	services verdict.Services
 	voters   *verdict.Voters
+	tuner    tuner
 
 	isolated bool // its calls reach nobody, although raft and gossip work
 	closed   bool // no other voter can call it
@@ -149,6 +153,7 @@ func (w *World) chooseLeader() {
 		}),
 		services: verdict.Services{Leader: n.id, Leases: w.leader.Leases},
 		voters:   verdict.NewVoters(n.instanceName(), w.founders, w.leader.Probes),
+		tuner:    w.newTuner(),
 		facts:    facts{of: map[placement.Incarnation]*known{}},
 	}
 	w.keepError(w.apply(verdict.FirstEntry(n.id, w.Machine.View(), fsm.Op{})...))
@@ -211,6 +216,7 @@ func (w *World) judge() {
 	}
 	w.led = w.trueTime()
 	w.raiseByRule()
+	w.tuneHeartbeat(&t.tuner)
 	w.checkServices(t)
 	w.examineNodes(t)
 	if w.term == t {
@@ -270,11 +276,12 @@ func (w *World) examineNodes(t *term) {
 	if t.stalled {
 		stalled = "its pass makes no progress"
 	}
-	found := t.examiner.Judge(v, stalled)
+	found := t.examiner.Judge(v)
+	h := t.examiner.HandOver(v, stalled, cmp.Or(found.OwnDisk, found.OwnLink))
 	w.checkSlowVerdicts(v, found.Ops)
-	w.checkHandOver(v, found.HandOver)
+	w.checkHandOver(v, h)
 	w.commitVerdicts(found.Ops)
-	if h := found.HandOver; h != nil {
+	if h != nil {
 		w.note("%s hands over: %s", t.node.id, h.Why)
 		t.examiner.Yielded()
 		if w.chance("hand-over of the lead fails", 4) {

@@ -65,6 +65,7 @@ func TestSimVerdicts(t *testing.T) {
 		"leader slow", "leader isolated", "leader failing", "leader unreachable", "leader stalled",
 		"silent node spared", "process superseded", "old process refused",
 		"voters: promote", "voters: demote", "voters: remove", "voters: transfer", "level raised", "outage",
+		"heartbeat rises", "heartbeat falls", "heartbeat of the election kept", "slow minority ignored",
 	} {
 		if !asked && sum.verdicts[kind] == 0 {
 			t.Errorf("in no seed: %s", kind)

@@ -12,6 +12,9 @@
 //
 // In one seed of four, chains have on_silence continue, all servers fail for a while, and settings change.
 //
+// With [Options].Voting, the leader is cut off from the other voters, and an old process renews its lease while a
+// new one is announced. The leader must not blame nodes early then, nor end a lease on which a process relies.
+//
 // While faults strike, these must hold:
 //
 //   - kept: a new primary has every confirmed write, unless its grant has allowed loss.

@@ -91,6 +91,9 @@ func (w *World) drawFaults() (list []fault) {
 	if w.continuing {
 		all = append(all, w.silences()...)
 	}
+	if w.Voting {
+		all = append(all, w.votingFaults()...)
+	}
 	for i, f := range all {
 		if i == 0 || w.rng.IntN(3) > 0 {
 			list = append(list, slices.Repeat([]fault{f}, f.weight)...)

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/primaries"
 	"github.com/holdfast-cluster/holdfast/internal/testing/sim/simleader"
+	"github.com/holdfast-cluster/holdfast/internal/verdict"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
@@ -15,7 +16,10 @@ import (
 // leader is what the leader of one term knows besides the state.
 type leader struct {
 	*simleader.Leader
-	heard map[placement.NodeID]heard
+	heard      map[placement.NodeID]heard
+	examiner   *verdict.Examiner
+	isolated   time.Duration                 // until then, its probes reach nobody
+	unanswered map[placement.Incarnation]int // probes in a row
 }
 
 // heard is what a process has last said about its copies.
@@ -40,15 +44,22 @@ func (w *World) elect() {
 		Evidence: evidence{w},
 		Registry: scorers,
 		Plan:     scheduler.NewPlanner().Plan,
-	}, simleader.Log{Commit: w.commit, Late: w.delay, Chance: func(_ string, n int) bool { return w.chance(n) }})
+	}, simleader.Log{
+		Commit:   w.commit,
+		Late:     w.delay,
+		Chance:   func(_ string, n int) bool { return w.chance(n) },
+		Proposed: w.checkBlame,
+	})
+	w.examiner = verdict.NewExaminer(verdict.Config{Node: "leader", Servers: w.voters, Probes: w.Probes})
+	w.isolated = 0
+	w.unanswered = map[placement.Incarnation]int{}
 }
 
-// evidence implements [reconcile.Evidence]. A node that answers no probes does not gossip either. The voters
-// are not among the nodes, so the leader is never cut off from them: package sim has that.
+// evidence implements [reconcile.Evidence]. A node that answers no probes does not gossip either.
 type evidence struct{ *World }
 
 func (e evidence) Gossiping() map[string]bool                      { return nil }
-func (e evidence) CutOff(*fsm.View) bool                           { return false }
+func (e evidence) CutOff(v *fsm.View) bool                         { return e.examiner.CutOff(v) }
 func (e evidence) Facts() placement.Facts                          { return placement.Facts{} }
 func (e evidence) Standings(v *placement.View) placement.Standings { return e.believed(v) }
 
@@ -69,11 +80,18 @@ func (w *World) lead() {
 	if w.now%time.Second == 0 {
 		w.Machine.View().Nodes.Ascend("", func(id placement.NodeID, m *placement.Node) bool {
 			n := w.node(id)
-			w.Probe(m, n.reachable() && m.Instance == n.instance())
+			answers := n.reachable() && m.Instance == n.instance() && w.now >= w.isolated
+			w.Probe(m, answers)
+			w.unanswered[m.Incarnation]++
+			if answers {
+				w.unanswered[m.Incarnation] = 0
+			}
 			return true
 		})
 	}
-	w.Turn()
+	if w.Turn() && w.now%time.Second == 0 { // other passes have no news, and may not look at the probes
+		w.checkSpared()
+	}
 }
 
 // grant is an operator who gives a vacant chain a primary: on a node or, with "", the best one.
@@ -84,8 +102,8 @@ func (w *World) grant(id placement.ChainID, to placement.NodeID) {
 		return
 	}
 	standings := w.believed(v)
-	op, verdict := primaries.OperatorGrant(v, c, to, standings, w.Clock)
-	if !verdict.OK() || !w.mayForce(c, standings) {
+	op, allowed := primaries.OperatorGrant(v, c, to, standings, w.Clock)
+	if !allowed.OK() || !w.mayForce(c, standings) {
 		return
 	}
 	if w.healed {

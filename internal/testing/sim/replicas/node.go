@@ -214,7 +214,7 @@ func (n *node) announce() {
 		Capabilities: append(can, placement.Capability{Key: placement.CapabilityOwner, Text: "yes"}),
 		Labels:       placement.Labels{{Key: "runs", Value: string(n.runs)}},
 	})
-	if n.w.now%time.Second == 0 && n.w.command(a).Code == placement.NodeIDTaken {
+	if n.w.now%time.Second == 0 && !n.supersede(a) && n.w.command(a).Code == placement.NodeIDTaken {
 		n.w.command(&fsm.RemoveNode{Node: n.id, AllowDataLoss: true})
 	}
 }

@@ -29,6 +29,8 @@ type Options struct {
 	Follow placement.ChainID
 	// Health makes adapters report their servers' health, and lets that get bad.
 	Health bool
+	// Voting makes two of the nodes vote. The leader is isolated, and old processes run beside their successors.
+	Voting bool
 	// Tamper, if set, changes what the leader believes, to show that the checks notice.
 	Tamper func(*placement.View, placement.Standings) placement.Standings
 }
@@ -43,6 +45,7 @@ type World struct {
 
 	ledger
 	silence
+	lingering []*oldProcess
 
 	config   placement.Config
 	mixed    bool    // it has all kinds of chain, and more operators than accidents
@@ -189,6 +192,7 @@ func (w *World) step() {
 	for i := range w.machines {
 		w.machines[(first+i)%len(w.machines)].work()
 	}
+	w.renewOld()
 	w.deliver()
 	w.checkServing()
 	if w.leaderless() {
@@ -253,6 +257,7 @@ func (w *World) commit(b fsm.Batch) []fsm.Result {
 	for i, r := range results {
 		if r.OK() {
 			w.noteOperation(before, b.Ops[i].Body)
+			w.checkExpiry(b.Ops[i].Body)
 		}
 	}
 	w.follow(b)

@@ -1,0 +1,33 @@
+package replicas
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
+)
+
+// All checks must also hold if the leader is cut off from the voters, and old processes renew beside new ones.
+func TestSimVoting(t *testing.T) {
+	first, count := sweep.Asked(t)
+	asked := count > 0
+	if !asked {
+		first, count = 1, uint64(sweep.Seeds(6, swept/4))
+	}
+	sum := map[string]int{}
+	for seed := first; seed < first+count; seed++ {
+		w := New(Options{Seed: seed, Voting: true, Trace: true})
+		if err := w.Run(); err != nil {
+			log := w.Log()
+			t.Fatalf("%s\n%v", strings.Join(log[max(len(log)-80, 0):], "\n"), err)
+		}
+		for name, n := range w.Counts {
+			sum[name] += n
+		}
+	}
+	for _, name := range []string{"writes confirmed", "silent node spared", "old process refused"} {
+		if !asked && sum[name] == 0 {
+			t.Errorf("in no seed: %s", name)
+		}
+	}
+}

@@ -93,6 +93,7 @@ linters:
             - github.com/holdfast-cluster/holdfast/api$
             - github.com/holdfast-cluster/holdfast/api/client
             - github.com/holdfast-cluster/holdfast/internal/limits
+            - github.com/holdfast-cluster/holdfast/internal/sys/chans
             - github.com/holdfast-cluster/holdfast/internal/sys/resolve
             - github.com/holdfast-cluster/holdfast/internal/sys/sendonce
             - github.com/holdfast-cluster/holdfast/internal/sys/sleep
@@ -111,6 +112,7 @@ linters:
             - github.com/holdfast-cluster/holdfast/api$
             - github.com/holdfast-cluster/holdfast/holder$
             - github.com/holdfast-cluster/holdfast/internal/sys/awake
+            - github.com/holdfast-cluster/holdfast/internal/sys/chans
             - github.com/holdfast-cluster/holdfast/internal/keeper
             - github.com/holdfast-cluster/holdfast/internal/sys/resolve
             - github.com/holdfast-cluster/holdfast/internal/sys/trust

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/server"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -121,7 +122,7 @@ func (p *put) started() bool { return p.window.end > 0 }
 // the content, and marks those that are late.
 func (p *put) removeFailed(view *fsm.View, c *placement.Chain) {
 	p.uploads = slices.DeleteFunc(p.uploads, func(u *upload) bool {
-		h, ended := c.Holder(u.node), closed(u.done)
+		h, ended := c.Holder(u.node), chans.Closed(u.done)
 		holds := h != nil && h.Epoch == u.epoch && h.Phase != placement.Dropping && !h.Lost
 		var r refusal
 		switch {
@@ -219,10 +220,7 @@ func (p *put) pause(view *fsm.View) {
 
 // wake ends a pause.
 func (p *put) wake() {
-	select {
-	case p.changed <- struct{}{}:
-	default:
-	}
+	chans.Signal(p.changed)
 }
 
 // commitment returns the commit request, which lists the disks that have the content. It cancels
@@ -273,7 +271,7 @@ func (p *put) end(committed bool) {
 	timer := time.NewTimer(abandonTimeout)
 	defer timer.Stop()
 	for _, u := range p.all {
-		if u.late && !closed(u.done) {
+		if u.late && !chans.Closed(u.done) {
 			continue
 		}
 		select {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -107,10 +108,7 @@ func (s *Store) Lost() <-chan struct{} { return s.lost }
 
 // NoteLoss is the filestore.Config.Lost of the filestore.
 func (s *Store) NoteLoss() {
-	select {
-	case s.lost <- struct{}{}:
-	default:
-	}
+	chans.Signal(s.lost)
 }
 
 // Space returns the free bytes of the volume, and how many of them content must leave

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder/filestore"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -82,10 +83,10 @@ func (p *put) abandon(u *upload) {
 }
 
 // accepted reports whether the node has accepted the upload. Empty content is stored without a read.
-func (u *upload) accepted() bool { return closed(u.begun) || u.succeeded() }
+func (u *upload) accepted() bool { return chans.Closed(u.begun) || u.succeeded() }
 
 // succeeded reports whether the node has stored the content.
-func (u *upload) succeeded() bool { return closed(u.done) && u.err == nil }
+func (u *upload) succeeded() bool { return chans.Closed(u.done) && u.err == nil }
 
 // overdue reports whether the upload has fallen too far behind.
 func (u *upload) overdue(size int64) bool {
@@ -97,13 +98,4 @@ func (u *upload) overdue(size int64) bool {
 		allowed += spareWait
 	}
 	return u.body.progress().behind >= allowed
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

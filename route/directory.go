@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sendonce"
 	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
@@ -257,12 +258,7 @@ func (d *Directory) apply(u *client.Update) {
 func isFull(u *client.Update) bool { return len(u.Owners)+len(u.Deleted) >= api.LimitMax }
 
 func (d *Directory) isReady() bool {
-	select {
-	case <-d.ready:
-		return true
-	default:
-		return false
-	}
+	return chans.Closed(d.ready)
 }
 
 // changed returns a channel that is closed when the map changes, or a silent node answers again.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -60,10 +61,7 @@ func (u *unreachable) note(worker string, err error) {
 	default:
 		o.over = true
 	}
-	select {
-	case u.wake <- struct{}{}:
-	default:
-	}
+	chans.Signal(u.wake)
 }
 
 // failed requires mu.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 	"github.com/holdfast-cluster/holdfast/worker"
@@ -108,12 +109,7 @@ func (w *Worker) Node() placement.NodeID { return w.process.Node() }
 
 // Running reports whether the worker is running.
 func (w *Worker) Running() bool {
-	select {
-	case <-w.done:
-		return false
-	default:
-		return true
-	}
+	return !chans.Closed(w.done)
 }
 
 // Stop ends the worker gracefully, like SIGTERM, and waits for its end. It hands its chains over first.

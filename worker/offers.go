@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/keeper"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -38,7 +39,7 @@ func (s *session) learn(a *api.SyncAnswer) {
 	if !s.offered {
 		s.warnOfIgnored()
 	}
-	if !closed(s.stopping) {
+	if !chans.Closed(s.stopping) {
 		s.noteStopTime(a)
 	}
 }

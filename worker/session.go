@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/keeper"
 	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -149,16 +150,13 @@ func (s *session) Stop(ctx context.Context) bool {
 
 // interrupt makes Next send another request, if the present one waits for a change.
 func (s *session) interrupt() {
-	select {
-	case s.news <- struct{}{}:
-	default:
-	}
+	chans.Signal(s.news)
 }
 
 // Next implements [keeper.Session].
 func (s *session) Next(ctx context.Context) (keeper.Answer, error) {
 	for s.pause(ctx) {
-		if s.id.Load() == 0 && closed(s.stopping) {
+		if s.id.Load() == 0 && chans.Closed(s.stopping) {
 			return s.leave(ctx)
 		}
 		s.awaitYield()
@@ -198,7 +196,7 @@ func (s *session) leave(ctx context.Context) (keeper.Answer, error) {
 }
 
 func (s *session) noteTold() {
-	if !closed(s.told) {
+	if !chans.Closed(s.told) {
 		close(s.told)
 	}
 }
@@ -231,9 +229,9 @@ func (s *session) request() *api.SyncRequest {
 	default:
 	}
 	in.Released = s.releases()
-	in.Stopping = closed(s.stopping)
+	in.Stopping = chans.Closed(s.stopping)
 	s.describe(in)
-	hasNews := len(in.Released) > 0 || in.Stopping != closed(s.told) || in.NotReadyWhy != s.toldWhy
+	hasNews := len(in.Released) > 0 || in.Stopping != chans.Closed(s.told) || in.NotReadyWhy != s.toldWhy
 	if !hasNews && s.retry.failures == 0 {
 		in.WaitMS = s.nextWait().Milliseconds()
 	}
@@ -319,7 +317,7 @@ func (s *session) answered(in *api.SyncRequest, asked time.Duration, a *api.Sync
 // forget prepares a new session, because the servers have ended this one.
 func (s *session) forget() {
 	s.succeeded()
-	if !closed(s.stopping) {
+	if !chans.Closed(s.stopping) {
 		go s.log.Warn("the session has ended: giving up all chains, and joining again", "node", s.node())
 		s.retry.delay = jitter(quickJitter)
 	}
@@ -332,13 +330,4 @@ func (s *session) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.released)
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/keeper"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -42,7 +43,7 @@ func (w *Worker) Status() Status {
 	switch said := w.session.whyNotReady(); {
 	case !s.Live:
 		s.Why = "it has stopped"
-	case closed(w.session.stopping):
+	case chans.Closed(w.session.stopping):
 		s.Why = "it is stopping"
 	case refused != nil:
 		s.Why = refused.Error()
@@ -71,7 +72,7 @@ func (w *Worker) reporting(own holder.Own) holder.Own {
 		defer context.AfterFunc(ctx, func() { ended(nil) })() // a call that hangs does no work
 		err := own(ctx, o)
 		switch _, owned := w.Owned(o.Chain); {
-		case !owned || closed(o.Yield):
+		case !owned || chans.Closed(o.Yield):
 			ended(nil)
 		case o.Key != "":
 			lasted := w.session.record.now() - x.began

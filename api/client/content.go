@@ -46,13 +46,18 @@ func (c *Client) PutContent(ctx context.Context, id string, r io.Reader, size in
 	if k.header.Get(api.HeaderIdempotencyKey) == "" {
 		k.header.Set(api.HeaderIdempotencyKey, NewKey())
 	}
+	return upload[api.ContentPut](ctx, c, k, r, size)
+}
+
+// upload sends size bytes of r as the body of a call, and decodes the answer.
+func upload[T any](ctx context.Context, c *Client, k *call, r io.Reader, size int64) (*T, error) {
 	k.header.Set("Content-Type", "application/octet-stream")
 	resp, err := c.stream(ctx, k, r, size)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	out := new(api.ContentPut)
+	out := new(T)
 	if err := k.decode(resp.Body, "the node", out); err != nil {
 		return nil, err
 	}

@@ -45,17 +45,7 @@ func Foreign() CallOption { return func(c *call) { c.query.Set("foreign", "1") }
 func (c *Client) Restore(ctx context.Context, cluster string, r io.Reader, size int64, opts ...CallOption) (*api.Restored, error) {
 	k := newCall(http.MethodPut, "/v1/snapshot", opts)
 	k.header.Set(api.HeaderConfirm, cluster)
-	k.header.Set("Content-Type", "application/octet-stream")
-	resp, err := c.stream(ctx, k, r, size)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	out := new(api.Restored)
-	if err := k.decode(resp.Body, "the node", out); err != nil {
-		return nil, err
-	}
-	return out, nil
+	return upload[api.Restored](ctx, c, k, r, size)
 }
 
 // Raft returns the raft configuration as known to the answering node.

@@ -23,6 +23,14 @@ func (x *exchange) reasonOf(body api.NullString) (string, error) {
 	return reason, nil
 }
 
+// decodeWithReason decodes the body of a write, and returns its reason. field points to that of the body.
+func (x *exchange) decodeWithReason(body any, field *api.NullString, emptyAllowed bool) (string, error) {
+	if err := x.decode(body, emptyAllowed); err != nil {
+		return "", err
+	}
+	return x.reasonOf(*field)
+}
+
 // requiredReason is reasonOf for operations that require a reason.
 func (x *exchange) requiredReason(body api.NullString, act string) (string, error) {
 	reason, err := x.reasonOf(body)

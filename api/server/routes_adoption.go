@@ -77,10 +77,7 @@ type selection struct {
 func (s *Server) adoptChains(ctx context.Context, _ *WriteParams) (*api.Adoption, error) {
 	x := exchangeOf(ctx)
 	var body api.AdoptRequest
-	if err := x.decode(&body, false); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, false)
 	if err != nil {
 		return nil, err
 	}

@@ -165,10 +165,7 @@ func (s *Server) putChain(ctx context.Context, in *chainWrite) (*api.Chain, erro
 		return nil, err
 	}
 	var body chainPut
-	if err := x.decode(&body, false); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, false)
 	if err != nil {
 		return nil, err
 	}
@@ -283,10 +280,7 @@ func (s *Server) moveChain(ctx context.Context, in *chainWrite) (*api.Done, erro
 		return nil, err
 	}
 	var body api.MoveRequest
-	if err := x.decode(&body, false); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, false)
 	if err != nil {
 		return nil, err
 	}
@@ -310,10 +304,7 @@ func (s *Server) moveChain(ctx context.Context, in *chainWrite) (*api.Done, erro
 func (s *Server) batchChains(ctx context.Context, _ *WriteParams) (*api.BatchResults, error) {
 	x := exchangeOf(ctx)
 	var body api.BatchPut
-	if err := x.decode(&body, false); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, false)
 	if err != nil {
 		return nil, err
 	}

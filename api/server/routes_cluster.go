@@ -27,10 +27,7 @@ func (s *Server) act(op fsm.Body) func(context.Context, *WriteParams) (*api.Done
 	return func(ctx context.Context, _ *WriteParams) (*api.Done, error) {
 		x := exchangeOf(ctx)
 		var body api.Act
-		if err := x.decode(&body, true); err != nil {
-			return nil, err
-		}
-		reason, err := x.reasonOf(body.Reason)
+		reason, err := x.decodeWithReason(&body, &body.Reason, true)
 		if err != nil {
 			return nil, err
 		}
@@ -41,10 +38,7 @@ func (s *Server) act(op fsm.Body) func(context.Context, *WriteParams) (*api.Done
 func (s *Server) freeze(ctx context.Context, _ *WriteParams) (*api.Done, error) {
 	x := exchangeOf(ctx)
 	var body api.FreezeRequest
-	if err := x.decode(&body, true); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, true)
 	if err != nil {
 		return nil, err
 	}

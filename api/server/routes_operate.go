@@ -215,10 +215,7 @@ func renderServer(r RaftServer) api.RaftServer {
 func (s *Server) transfer(ctx context.Context, _ *WriteParams) (*api.Done, error) {
 	x := exchangeOf(ctx)
 	var body api.TransferRequest
-	if err := x.decode(&body, true); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, true)
 	if err != nil {
 		return nil, err
 	}

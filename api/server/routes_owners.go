@@ -30,10 +30,7 @@ func (s *Server) handOver(ctx context.Context, in *chainWrite) (*api.Chain, erro
 		return nil, err
 	}
 	var body api.HandoverRequest
-	if err := x.decode(&body, true); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, true)
 	if err != nil {
 		return nil, err
 	}

@@ -193,10 +193,7 @@ func (s *Server) putPool(ctx context.Context, in *poolWrite) (*api.Pool, error) 
 		return nil, err
 	}
 	var body poolPut
-	if err := x.decode(&body, true); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, true)
 	if err != nil {
 		return nil, err
 	}
@@ -293,10 +290,7 @@ func (s *Server) deletePool(ctx context.Context, in *poolWrite) (*api.Done, erro
 	}
 	x := exchangeOf(ctx)
 	var body api.Act
-	if err := x.decode(&body, true); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, true)
 	if err != nil {
 		return nil, err
 	}

@@ -108,10 +108,7 @@ func (s *Server) clearScores(ctx context.Context, in *scoresWrite) (*api.Done, e
 		return nil, api.InvalidField("source", "source: %v", err)
 	}
 	var body api.Act
-	if err := x.decode(&body, true); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, true)
 	if err != nil {
 		return nil, err
 	}

@@ -120,10 +120,7 @@ func (s *Server) versionAct(ctx context.Context, in *chainWrite, what string) (i
 	if id, err = chainID("id", in.ID); err != nil {
 		return "", "", err
 	}
-	if err := x.decode(&body, true); err != nil {
-		return "", "", err
-	}
-	if reason, err = x.reasonOf(body.Reason); err != nil {
+	if reason, err = x.decodeWithReason(&body, &body.Reason, true); err != nil {
 		return "", "", err
 	}
 	return id, reason, s.requireLevel(fsm.VersionsLevel, what)
@@ -154,10 +151,7 @@ func (s *Server) revertChain(ctx context.Context, in *chainWrite) (*api.Chain, e
 		return nil, err
 	}
 	var body api.Revert
-	if err := x.decode(&body, false); err != nil {
-		return nil, err
-	}
-	reason, err := x.reasonOf(body.Reason)
+	reason, err := x.decodeWithReason(&body, &body.Reason, false)
 	if err != nil {
 		return nil, err
 	}

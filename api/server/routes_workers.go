@@ -181,10 +181,7 @@ func (s *Server) setWorkerEligibility(e placement.Eligibility) func(context.Cont
 	return func(ctx context.Context, in *workerWrite) (*api.Done, error) {
 		x := exchangeOf(ctx)
 		var body api.WorkerAct
-		if err := x.decode(&body, true); err != nil {
-			return nil, err
-		}
-		reason, err := x.reasonOf(body.Reason)
+		reason, err := x.decodeWithReason(&body, &body.Reason, true)
 		if err != nil {
 			return nil, err
 		}

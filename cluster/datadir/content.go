@@ -47,11 +47,5 @@ func (d *Dir) Content() (c Content, err error) {
 
 // SetContent stores durably which content directory the node uses.
 func (d *Dir) SetContent(c Content) error {
-	line, err := json.Marshal(c)
-	if err != nil {
-		return err
-	}
-	d.writeMu.Lock()
-	defer d.writeMu.Unlock()
-	return d.write(contentFile, string(line))
+	return d.writeJSON(contentFile, c)
 }

@@ -3,6 +3,7 @@ package datadir
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -297,6 +298,17 @@ func (d *Dir) Heartbeat() (time.Duration, error) {
 // write replaces a file with a line and its checksum.
 func (d *Dir) write(name, line string) error {
 	return d.replace(name, seal(line))
+}
+
+// writeJSON stores a value as the line of a file. Unlike write, it takes writeMu itself.
+func (d *Dir) writeJSON(name string, value any) error {
+	line, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	d.writeMu.Lock()
+	defer d.writeMu.Unlock()
+	return d.write(name, string(line))
 }
 
 func (d *Dir) replace(name string, data []byte) error {

@@ -215,11 +215,5 @@ func (d *Dir) Owner() (Owner, error) {
 // SetOwner stores the present process durably. It must be called before the process owns
 // anything.
 func (d *Dir) SetOwner(o Owner) error {
-	line, err := json.Marshal(o)
-	if err != nil {
-		return err
-	}
-	d.writeMu.Lock()
-	defer d.writeMu.Unlock()
-	return d.write(ownerFile, string(line))
+	return d.writeJSON(ownerFile, o)
 }

@@ -1,7 +1,5 @@
 package datadir
 
-import "encoding/json"
-
 const roleFile = "role"
 
 // Role records what manages the copies of a node.
@@ -18,11 +16,5 @@ func (d *Dir) Role() (r Role, err error) {
 
 // SetRole stores the role durably.
 func (d *Dir) SetRole(r Role) error {
-	line, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	d.writeMu.Lock()
-	defer d.writeMu.Unlock()
-	return d.write(roleFile, string(line))
+	return d.writeJSON(roleFile, r)
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 )
 
 // delegates implements the callbacks of memberlist, which usually holds its lock during
@@ -151,10 +153,10 @@ func (d delegates) record(n *memberlist.Node, alive bool) {
 		delete(d.g.logged, m.ID)
 		delete(d.g.claims, m.ID)
 	} else if _, claimed := d.g.claims[m.ID]; claimed {
-		signal(d.g.moved)
+		chans.Signal(d.g.moved)
 	}
 	d.g.mu.Unlock()
-	signal(d.g.changed)
+	chans.Signal(d.g.changed)
 }
 
 func hostPort(n *memberlist.Node) string {

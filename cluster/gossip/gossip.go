@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
@@ -188,7 +189,7 @@ func (g *Gossip) UpdateMeta(meta Meta) error {
 	g.meta = b
 	g.cluster = HashCluster(meta.ClusterID)
 	g.mu.Unlock()
-	signal(g.dirty)
+	chans.Signal(g.dirty)
 	return nil
 }
 
@@ -207,14 +208,6 @@ func (g *Gossip) Members() []Member {
 
 // Changed returns a channel that receives a value when Members may have changed.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed }
-
-// signal sets a flag without blocking.
-func signal(flag chan<- struct{}) {
-	select {
-	case flag <- struct{}{}:
-	default:
-	}
-}
 
 func (g *Gossip) listConfig(wire *wire) *memberlist.Config {
 	t := g.cfg.Timing

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -96,7 +97,7 @@ func (s *Store) Add(e *fsm.Entry) {
 		b = &block{span: span{After: s.until, Base: uint64(e.Base), Lineage: lineage}}
 		if e.After > s.until {
 			b.After = e.After
-			notify(s.missed)
+			chans.Signal(s.missed)
 		}
 		s.blocks = append(s.blocks, b)
 	}
@@ -107,13 +108,6 @@ func (s *Store) Add(e *fsm.Entry) {
 	}
 	if !e.Empty() {
 		b.entries, b.changes, b.Kinds = append(b.entries, e), b.changes+e.Changes(), b.Kinds|e.Kinds()
-	}
-}
-
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 
@@ -138,9 +132,9 @@ func (s *Store) seal() {
 	}
 	if waiting > queueMax { // the disk is too slow: leave a gap
 		s.blocks = s.blocks[:len(s.blocks)-1]
-		notify(s.missed)
+		chans.Signal(s.missed)
 	}
-	notify(s.work)
+	chans.Signal(s.work)
 }
 
 // Run writes blocks until ctx ends, and then the rest.
@@ -206,7 +200,7 @@ func (s *Store) writeAll() {
 		i = slices.Index(s.blocks, b)
 		if err != nil {
 			s.blocks = slices.Delete(slices.Clone(s.blocks), i, i+1)
-			notify(s.missed)
+			chans.Signal(s.missed)
 		} else {
 			s.blocks[i] = written
 		}

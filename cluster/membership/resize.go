@@ -3,6 +3,7 @@ package membership
 import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -15,10 +16,7 @@ type size struct {
 // Resize replaces the capacity and the capabilities of Config.Announce. Enrol announces them.
 func (m *Member) Resize(capacityBytes int64, capabilities placement.Capabilities) {
 	m.size.Store(&size{capacityBytes, levelcap.Mark(capabilities, m.cfg.FeatureLevelMax)})
-	select {
-	case m.resized <- struct{}{}:
-	default: // Enrol has yet to see an earlier change
-	}
+	chans.Signal(m.resized) // Enrol may have yet to see an earlier change
 }
 
 // description returns Config.Announce with the last size.

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/holdfast-cluster/holdfast/internal/smooth"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -70,10 +71,7 @@ func (l *Loads) Report(chain placement.ChainID, load float64) error {
 		}
 		c = smooth.NewLoad(first, now)
 		l.chains[chain] = c
-		select {
-		case l.first <- struct{}{}:
-		default:
-		}
+		chans.Signal(l.first)
 	}
 	c.Add(load, now)
 	return nil

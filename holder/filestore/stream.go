@@ -205,10 +205,6 @@ func alignedBuffer(size int) []byte {
 	return b[skip : skip+size : skip+size]
 }
 
-func aligned(b []byte) bool {
-	return len(b)%blockBytes == 0 && uintptr(unsafe.Pointer(unsafe.SliceData(b)))%blockBytes == 0
-}
-
 // aliveReader calls alive for each read that returned data.
 type aliveReader struct {
 	io.Reader

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"unsafe"
 )
 
 // A file contains exactly what was written, and a sync in the background is part of writing.
@@ -100,4 +101,8 @@ func TestCopyReadsWholeBlocks(t *testing.T) {
 			t.Errorf("%d bytes: aligned %t, %v", size, file.aligned, err)
 		}
 	}
+}
+
+func aligned(b []byte) bool {
+	return len(b)%blockBytes == 0 && uintptr(unsafe.Pointer(unsafe.SliceData(b)))%blockBytes == 0
 }

@@ -109,7 +109,7 @@ func (r *report) ownerless() {
 		if len(ownerless) > 0 && ownerless[0].Vacant != nil {
 			c := &ownerless[0]
 			f.Chain = api.NullString(c.ID)
-			f.Cause = plural.Form(o.Vacant, sentence(c.Vacant.Why), "For example "+c.ID+": "+c.Vacant.Why+".")
+			f.Cause = plural.Form(o.Vacant, Sentence(c.Vacant.Why), "For example "+c.ID+": "+c.Vacant.Why+".")
 		}
 	}
 	r.lostOwners()
@@ -306,7 +306,7 @@ func (r *report) exposure() {
 				who += " and others"
 			}
 			f.Cause, f.Chain = join(f.Cause, who+": "+reason.Why+"."), cmp.Or(f.Chain, api.NullString(reason.Example))
-			advice = cmp.Or(advice, sentence(string(reason.Advice)))
+			advice = cmp.Or(advice, Sentence(string(reason.Advice)))
 		}
 		f.Advice = api.NullString(join(advice, "To see which: holdfast chain list --risk "+k.Risk))
 	}

@@ -1,8 +1,6 @@
 package findings
 
-import (
-	"github.com/holdfast-cluster/holdfast/api"
-)
+import "github.com/holdfast-cluster/holdfast/api"
 
 // notJoined says what a node without a cluster waits for, and what each seed has answered.
 func (r *report) notJoined(status *api.JoinStatus) {
@@ -19,7 +17,7 @@ func (r *report) notJoined(status *api.JoinStatus) {
 			cause += " (" + s.Detail + ")"
 		}
 		f := r.add(api.SeverityWarning, "not-joined", "Cannot join through "+seed+".",
-			sentence(cause), sentence(s.Advice))
+			Sentence(cause), Sentence(s.Advice))
 		f.Nodes = []string{node}
 	}
 }

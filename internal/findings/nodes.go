@@ -222,7 +222,7 @@ func (in *Input) Explain(id string) string {
 	text := ""
 	if n := in.node(id); n != nil {
 		for _, t := range in.troubles(n) {
-			text = join(text, sentence(t.State+": "+t.Why))
+			text = join(text, Sentence(t.State+": "+t.Why))
 		}
 	}
 	return text
@@ -231,11 +231,11 @@ func (in *Input) Explain(id string) string {
 // cause returns the cause of a trouble as a sentence. It names the state if the title does not.
 func (t *Trouble) cause() string {
 	if t.State == "dead" || t.State == "suspect" {
-		return sentence("it is " + t.State + ": " + t.Why)
+		return Sentence("it is " + t.State + ": " + t.Why)
 	}
 	first, _, _ := strings.Cut(t.Why, " ")
 	if slices.Contains([]string{"a", "an", "it", "its", "no", "only", "the"}, first) {
-		return sentence(t.Why)
+		return Sentence(t.Why)
 	}
 	// An error may begin with a name or a system call, which must keep its spelling.
 	return "The reason is: " + strings.TrimSuffix(t.Why, ".") + "."
@@ -345,5 +345,5 @@ func (r *report) overCapacity() {
 	ids = slices.Compact(ids)
 	r.add(api.SeverityWarning, "over-capacity",
 		list(ids, "and")+plural.Form(len(ids), " is over its capacity.", " are over their capacity."), join(causes...),
-		join(sentence(all[0].Advice), "To see what keeps the copies there: holdfast node explain "+ids[0])).Nodes = ids
+		join(Sentence(all[0].Advice), "To see what keeps the copies there: holdfast node explain "+ids[0])).Nodes = ids
 }

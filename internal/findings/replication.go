@@ -27,7 +27,7 @@ func (r *report) affected(a *api.Affected, severity, kind, one, many, advice str
 	}
 	cause := plural.Form(a.Chains, "In ", "For example in ") + first + ", " + a.Why + "."
 	if severity == api.SeverityCritical { // these causes are about the chain, not about a replica
-		cause = plural.Form(a.Chains, sentence(a.Why), "For example "+first+": "+a.Why+".")
+		cause = plural.Form(a.Chains, Sentence(a.Why), "For example "+first+": "+a.Why+".")
 	}
 	f := r.add(severity, kind, names+" "+plural.Form(a.Chains, one, many)+".", cause,
 		advice+" To see more: holdfast chain show "+first)

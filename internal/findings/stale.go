@@ -44,5 +44,5 @@ func (r *report) staleState() {
 		return
 	}
 	r.add(api.SeverityWarning, "state-stale", "What "+s.Node+" shows may be out of date.",
-		sentence(string(s.Stale.Behind)), "To see the cluster, ask another node.").Nodes = []string{s.Node}
+		Sentence(string(s.Stale.Behind)), "To see the cluster, ask another node.").Nodes = []string{s.Node}
 }

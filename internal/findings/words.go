@@ -29,8 +29,8 @@ func list(names []string, word string) string {
 	return fmt.Sprintf("%s %s %s", strings.Join(names[:last], ", "), word, names[last])
 }
 
-// sentence makes a sentence of a clause that does not begin with a name.
-func sentence(clause string) string {
+// Sentence makes a sentence of a clause that does not begin with a name.
+func Sentence(clause string) string {
 	if clause == "" {
 		return ""
 	}

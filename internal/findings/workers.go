@@ -69,7 +69,7 @@ func ofWorkers(p *Pool, workers []Worker, kind, one, several string) *api.Findin
 	f := &api.Finding{Kind: kind, Severity: api.SeverityWarning}
 	if len(workers) == 1 && !p.Troubles.Partial {
 		f.Title = "Worker " + first.label() + " " + one + "."
-		f.Cause = sentence(first.Why)
+		f.Cause = Sentence(first.Why)
 		return f
 	}
 	f.Title = fmt.Sprintf("%s of pool %s %s.", plural.Grouped(len(workers), "worker", "workers"), p.ID,
@@ -77,7 +77,7 @@ func ofWorkers(p *Pool, workers []Worker, kind, one, several string) *api.Findin
 	if p.Troubles.Partial {
 		f.Title = "At least " + f.Title
 	}
-	f.Cause = sentence("for example " + first.label() + ": " + first.Why)
+	f.Cause = Sentence("for example " + first.label() + ": " + first.Why)
 	return f
 }
 
@@ -189,7 +189,7 @@ func (r *report) poolQuarantine(p *Pool) *api.Finding {
 	if p.Waiting > 0 {
 		f.Severity = api.SeverityCritical
 	}
-	f.Cause = join(sentence(plural.Form(len(ids), "", "for example "+c.ID+": ")+string(c.Quarantine.Error)), state)
+	f.Cause = join(Sentence(plural.Form(len(ids), "", "for example "+c.ID+": ")+string(c.Quarantine.Error)), state)
 	return f
 }
 

@@ -1,6 +1,10 @@
 package keeper
 
-import "time"
+import (
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
+)
 
 // DefaultStopTimeout is how long the service has to yield when the process stops.
 const DefaultStopTimeout = stopTimeout
@@ -40,7 +44,7 @@ func (k *Keeper) setDeadline(p *pair, t time.Duration) {
 func (k *Keeper) onTimer() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if closed(k.aborted) {
+	if chans.Closed(k.aborted) {
 		return
 	}
 	now, next, late, unused := k.now(), Forever, 0, 0

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -204,7 +205,7 @@ func (k *Keeper) now() time.Duration { return k.cfg.Clock.Now() }
 func (k *Keeper) apply(a *Answer) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if closed(k.aborted) {
+	if chans.Closed(k.aborted) {
 		return
 	}
 	if a.Ended {
@@ -238,7 +239,7 @@ func (k *Keeper) apply(a *Answer) {
 	for p := range k.waits {
 		k.tryStart(p)
 	}
-	if a.Left && !closed(k.left) {
+	if a.Left && !chans.Closed(k.left) {
 		close(k.left)
 	}
 }
@@ -368,7 +369,7 @@ func (k *Keeper) hasReturned(p *pair, err error) {
 	}
 	delete(k.calls, p.Chain)
 	delete(k.over, p)
-	if closed(k.aborted) {
+	if chans.Closed(k.aborted) {
 		k.noteQuiet()
 		return
 	}
@@ -392,14 +393,5 @@ func (k *Keeper) release(p *pair, r Release) {
 	if !p.released {
 		p.released, r.Chain, r.Token = true, p.Chain, p.Token
 		k.cfg.Session.Release(r)
-	}
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 )
 
 // Stop gives everything back while Run still runs. The cluster is asked to choose the next owners
@@ -78,7 +80,7 @@ func (k *Keeper) awaitLeft(ctx context.Context) bool {
 			patience -= checkEvery
 		}
 	}
-	if !closed(k.aborted) {
+	if !chans.Closed(k.aborted) {
 		k.cfg.Logger.Warn("the owned chains were not given back: they get another owner when the lease has expired")
 	}
 	return false
@@ -88,7 +90,7 @@ func (k *Keeper) awaitLeft(ctx context.Context) bool {
 func (k *Keeper) Abort() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if closed(k.aborted) {
+	if chans.Closed(k.aborted) {
 		return
 	}
 	close(k.aborted)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/metrics"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -86,10 +87,7 @@ func (c *Comparer) AnswerTell(_ context.Context, _ transport.Identity, r Result)
 		return struct{}{}, nil
 	}
 	c.result.Store(&r)
-	select {
-	case c.told <- struct{}{}:
-	default:
-	}
+	chans.Signal(c.told)
 
 	own, message := 0.0, "the states of servers differ"
 	if has(Server{Instance: c.cfg.Consensus.Instance()})(r.Differ) {

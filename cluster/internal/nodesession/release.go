@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/keeper"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -72,10 +73,7 @@ func (o *outbox) add(r fsm.Release) {
 		o.items[r.Chain], o.unsent[r.Chain] = r, r
 	}
 	o.mu.Unlock()
-	select {
-	case o.added <- struct{}{}:
-	default:
-	}
+	chans.Signal(o.added)
 }
 
 // take returns releases for the next call, and drops those that are no longer listed.

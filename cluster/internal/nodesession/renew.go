@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 )
 
 // renew renews the lease until ctx ends, while any chain needs a node as its owner.
@@ -59,10 +60,7 @@ func (s *Session) pause(ctx context.Context, d time.Duration) {
 
 // renewNow ends the pause.
 func (s *Session) renewNow() {
-	select {
-	case s.hurry <- struct{}{}:
-	default:
-	}
+	chans.Signal(s.hurry)
 }
 
 // isAnnounced reports whether the local state has this process. Until then, raft is replaying its log,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -60,10 +61,7 @@ func (s *Sender) Tell(chain placement.ChainID, standing *placement.Standing) {
 	}
 	if _, urgent := s.urgent[chain]; news(old, standing) {
 		s.hasten(chain)
-		select {
-		case s.hurry <- struct{}{}:
-		default:
-		}
+		chans.Signal(s.hurry)
 	} else if !urgent && !same(old, standing) {
 		s.progress[chain] = struct{}{}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/pools/pace"
 	"github.com/holdfast-cluster/holdfast/internal/sessions"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -111,10 +112,7 @@ func (d *Dispatcher) wake(earlier *fsm.View) *fsm.View {
 // signal wakes whoever waits on the channels, which have size 1.
 func signal(channels ...chan struct{}) {
 	for _, c := range channels {
-		select {
-		case c <- struct{}{}:
-		default:
-		}
+		chans.Signal(c)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/internal/pools/assign"
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -117,10 +118,7 @@ func (a *advice) ask(q *question) {
 }
 
 func (a *advice) wake() {
-	select {
-	case a.asked <- struct{}{}:
-	default:
-	}
+	chans.Signal(a.asked)
 }
 
 // Adviser asks the scorer who should own the chains of one pool (docs/internals/rules.md#w18). It must be used

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/steps"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -211,8 +212,8 @@ func (d *Driver) look() (*fsm.View, placement.Incarnation) {
 	for _, c := range d.set.Copies() {
 		d.advance(c)
 	}
-	signal(d.reports)
-	signal(d.looked)
+	chans.Signal(d.reports)
+	chans.Signal(d.looked)
 	return view, process
 }
 
@@ -240,7 +241,7 @@ func (d *Driver) advance(c *steps.Copy) {
 	}
 	if a.Ask != nil {
 		d.asks[c] = a.Ask
-		signal(d.asked)
+		chans.Signal(d.asked)
 	}
 	if a.Cancel {
 		r.cancel()
@@ -328,18 +329,11 @@ func (d *Driver) finish(c *steps.Copy, r *run, state holder.CopyState, err error
 		r.err = ""
 	}
 	if d.noteDown() {
-		signal(d.relook)
+		chans.Signal(d.relook)
 	}
 	if c.Done(d.cfg.Awake(), state, err) {
-		signal(d.relook)
+		chans.Signal(d.relook)
 	}
 	d.advance(c)
 	return isNew
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -234,21 +234,21 @@ func (c *Chain) WhyNoWrites() string {
 	_, faults := c.replicas(nil)
 	switch {
 	case prompt < c.set.Acks && !primary.Serving:
-		return because(fmt.Sprintf("clients are locked out, also from reading, until %s can confirm a write, and %d can",
+		return Because(fmt.Sprintf("clients are locked out, also from reading, until %s can confirm a write, and %d can",
 			plural.Of(c.set.Acks, "replica"), prompt), faults)
 	case prompt < c.set.Acks:
-		return because(fmt.Sprintf("a write needs %s, and %d can confirm it", plural.Of(c.set.Acks, "replica"), prompt),
+		return Because(fmt.Sprintf("a write needs %s, and %d can confirm it", plural.Of(c.set.Acks, "replica"), prompt),
 			faults)
 	case primary.Serving:
 		return ""
 	case c.owner.Yielding != "":
 		return fmt.Sprintf("its primary %s is handing over", c.owner.Node)
 	}
-	return because(fmt.Sprintf("its primary %s has not let clients in yet", c.owner.Node), faults)
+	return Because(fmt.Sprintf("its primary %s has not let clients in yet", c.owner.Node), faults)
 }
 
-// because adds causes to a clause.
-func because(clause string, causes []string) string {
+// Because adds causes to a clause.
+func Because(clause string, causes []string) string {
 	if len(causes) == 0 {
 		return clause
 	}

@@ -32,9 +32,9 @@ func (c *Chain) Risk(node placement.NodeID) string {
 	text := "no seal is missing"
 	switch {
 	case c.set.Doubted:
-		text = because("its members may be outdated", missing)
+		text = Because("its members may be outdated", missing)
 	case len(missing) > 0:
-		text = because("too few copies have sealed", missing)
+		text = Because("too few copies have sealed", missing)
 	}
 	chosen := c.known.Standings.Of(c.ID, node)
 	switch {

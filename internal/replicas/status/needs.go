@@ -39,12 +39,13 @@ func (c *Chain) WhyNeeded(nodes ...placement.NodeID) string {
 	}
 	switch k := c.set.Acks; {
 	case fit == 0:
-		return because(fmt.Sprintf("chain %s would have no member that is caught up", c.ID), faults)
+		return Because(fmt.Sprintf("chain %s would have no member that is caught up", c.ID), faults)
 	case fit <= k:
-		return because(fmt.Sprintf("chain %s would have %s caught up, and a write needs %d", c.ID,
+		return Because(fmt.Sprintf("chain %s would have %s caught up, and a write needs %d", c.ID,
 			plural.Of(fit-1, "replica"), k), faults)
 	case k > 0 && seals < c.set.SealsNeeded(): // with 0 acks, the leader grants the best seal
-		return because(fmt.Sprintf("chain %s could not fail over, with %d of %d seals", c.ID, seals, c.set.SealsNeeded()), faults)
+		return Because(fmt.Sprintf("chain %s could not fail over, with %d of %d seals",
+			c.ID, seals, c.set.SealsNeeded()), faults)
 	}
 	return ""
 }
@@ -73,7 +74,7 @@ func (c *Chain) WhySealNeeded(node placement.NodeID) string {
 		slices.ContainsFunc(seals, func(s placement.Seal) bool { return c.set.MayLead(s.Node, seals) }) {
 		return ""
 	}
-	return because(fmt.Sprintf("a failover needs %s, and the others can give %d",
+	return Because(fmt.Sprintf("a failover needs %s, and the others can give %d",
 		plural.Of(c.set.SealsNeeded(), "seal"), len(seals)), faults)
 }
 
@@ -114,7 +115,7 @@ func (c *Chain) WhyStays(node placement.NodeID) string {
 		return c.whyNoHandOver()
 	case leaves:
 		_, faults := c.replicas(func(id placement.NodeID) bool { return id == node })
-		return because(fmt.Sprintf("%s stays a member until the primary has detached it, and %s confirmed all writes",
+		return Because(fmt.Sprintf("%s stays a member until the primary has detached it, and %s confirmed all writes",
 			node, plural.Form(c.set.Acks, "another replica has", fmt.Sprint(c.set.Acks, " other replicas have"))),
 			faults)
 	}
@@ -137,7 +138,7 @@ func (c *Chain) whyNoHandOver() string {
 		return fmt.Sprintf("the primary %s hands over once its slow command has ended", c.owner.Node)
 	}
 	if fit, faults := c.replicas(nil); fit == 0 && c.owner.Yielding == "" {
-		return because(fmt.Sprintf("the primary %s hands over once a replica has caught up", c.owner.Node), faults)
+		return Because(fmt.Sprintf("the primary %s hands over once a replica has caught up", c.owner.Node), faults)
 	}
 	return ""
 }

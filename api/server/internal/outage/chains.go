@@ -33,13 +33,13 @@ func (p *Plan) database(c *status.Chain) (outcome, why string) {
 	case stays && fit > acks:
 		return "", ""
 	case acks == 0 && fit+len(faults) > 0:
-		return api.ServiceFailover, because("acks is 0, so its last writes may be lost", faults)
+		return api.ServiceFailover, status.Because("acks is 0, so its last writes may be lost", faults)
 	case fit > acks:
 		return api.ServiceFailover, "another member becomes the primary, with every confirmed write"
 	}
 	end := p.After.View
 	lack := fmt.Sprintf("a write needs %d copies that are caught up, and %d would be left", acks+1, fit)
-	lack = because(lack, faults)
+	lack = status.Because(lack, faults)
 	fit, faults = p.members(c, end)
 	switch {
 	case fit > acks:

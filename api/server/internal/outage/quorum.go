@@ -3,8 +3,8 @@ package outage
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/replicas/status"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -39,7 +39,7 @@ func (q Voters) Without(v *placement.View, gone func(*placement.Node) bool) (lef
 		return left, "the only voter would be gone, and nothing can be changed without one"
 	}
 	const text = "%d of %d voters would be left, and %d are needed to change anything"
-	return left, because(fmt.Sprintf(text, left, len(q.All), need), faults)
+	return left, status.Because(fmt.Sprintf(text, left, len(q.All), need), faults)
 }
 
 // WithoutStopped is [Voters.Without] for a planned stop. Nodes in maintenance count as stopped, and the
@@ -51,12 +51,4 @@ func (q Voters) WithoutStopped(v *placement.View, nodes ...placement.NodeID) (le
 		return left, ""
 	}
 	return left, why
-}
-
-// because adds causes to a clause.
-func because(clause string, causes []string) string {
-	if len(causes) == 0 {
-		return clause
-	}
-	return clause + ": " + strings.Join(causes, ", ")
 }

@@ -131,9 +131,14 @@ const patience = time.Minute
 
 // until waits until ok returns true.
 func until(ctx context.Context, what string, ok func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("not within %v: %s", patience, what))
+	return poll(ctx, what, barePoll, patience, ok)
+}
+
+// poll calls ok at an interval until it returns true, and fails after limit.
+func poll(ctx context.Context, what string, interval, limit time.Duration, ok func() bool) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not within %v: %s", limit, what))
 	defer cancel()
-	ticker := time.NewTicker(barePoll)
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for !ok() {
 		select {

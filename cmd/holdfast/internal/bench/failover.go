@@ -353,16 +353,5 @@ func (p *processes) whole(ctx context.Context) (leader *process, err error) {
 
 // until waits until ok returns true.
 func (p *processes) until(ctx context.Context, what string, ok func() bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, failoverPatience, fmt.Errorf("not within %v: %s", failoverPatience, what))
-	defer cancel()
-	ticker := time.NewTicker(failoverPoll)
-	defer ticker.Stop()
-	for !ok() {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-ticker.C:
-		}
-	}
-	return nil
+	return poll(ctx, what, failoverPoll, failoverPatience, ok)
 }

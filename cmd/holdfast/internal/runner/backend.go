@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/relay"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
@@ -182,7 +183,7 @@ func (b *backend) probe(ctx context.Context, first report) error {
 	return errNotListening
 }
 
-func (b *backend) listens() bool { return !closed(b.found.Load().lost) }
+func (b *backend) listens() bool { return !chans.Closed(b.found.Load().lost) }
 
 // dial connects to the process. If that has its socket before and after, nobody else had the port meanwhile.
 func (b *backend) dial(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
@@ -82,10 +83,7 @@ func (g *gate) enter(cut context.CancelFunc) *exchange {
 	defer g.mu.Unlock()
 	g.open[x] = struct{}{}
 	g.count++
-	select {
-	case g.wanted <- struct{}{}:
-	default:
-	}
+	chans.Signal(g.wanted)
 	return x
 }
 
@@ -104,7 +102,7 @@ func (g *gate) await(ctx context.Context) *backend {
 		shut := g.shut
 		changed := g.changed
 		g.mu.Unlock()
-		if shut || closed(g.Yield) || ctx.Err() != nil {
+		if shut || chans.Closed(g.Yield) || ctx.Err() != nil {
 			return nil
 		}
 		if b != nil && b.listens() {

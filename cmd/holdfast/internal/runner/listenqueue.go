@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
@@ -63,7 +64,7 @@ func (q *listenQueue) enter(ctx context.Context, gone <-chan struct{}) error {
 		if waited >= roomWaitMax {
 			return errQueueFull
 		}
-		if sleep.For(ctx, min(max(waited/8, roomPauseMin), roomPauseMax)) != nil || closed(gone) {
+		if sleep.For(ctx, min(max(waited/8, roomPauseMin), roomPauseMax)) != nil || chans.Closed(gone) {
 			return context.Canceled
 		}
 	}

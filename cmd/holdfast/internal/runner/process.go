@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/keeper"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/worker"
 )
@@ -127,7 +128,7 @@ func (p *process) await(ctx context.Context) (last ending) {
 		case first := <-p.tree.reports:
 			if first.PID == 0 {
 				last.report = first
-				last.asked = last.asked || closed(o.Yield)
+				last.asked = last.asked || chans.Closed(o.Yield)
 				return last
 			}
 			attending.Go(func() { found = p.attend(alive, first) })

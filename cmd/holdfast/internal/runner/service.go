@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/worker"
 )
@@ -161,7 +162,7 @@ func (s *service) own(ctx context.Context, o holder.Ownership) (err error) {
 		began := s.now()
 		last := s.once(ctx, o, g, proven)
 		b.worked = b.worked || last.worked
-		if last.Killed && closed(s.stopping) {
+		if last.Killed && chans.Closed(s.stopping) {
 			s.killed.Add(1)
 		}
 		switch {
@@ -230,15 +231,6 @@ func (s *service) afterEnd(o holder.Ownership, g *gate, b *backoff, last ending,
 		g.failed.Store(true)
 	}
 	return gaveUp{last.Status, b.failures}
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // remember keeps the failures of a chain for a while: without another worker, it comes back at once.

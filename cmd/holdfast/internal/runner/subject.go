@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -104,7 +105,7 @@ func (s *subject) readTraffic(now time.Time) {
 	answers := t.answers.Load()
 	failed := t.failed.Load()
 	missed := t.missed.Load()
-	if closed(s.check) {
+	if chans.Closed(s.check) {
 		s.check = nil
 		s.silentSince = time.Time{}
 	}

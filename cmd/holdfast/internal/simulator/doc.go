@@ -7,8 +7,8 @@
 // simulated: pulls take time by size and bandwidth, load is measured with noise,
 // nodes crash. Time jumps from one event to the next.
 //
-// A run starts from the nodes and chains of a scenario ([Parse]), or from the snapshot of a real
-// cluster ([ParseFrom]). docs/reference/scenarios.md describes both, and the results.
+// A run starts from the nodes and chains of a scenario ([Files.Parse]), or from the snapshot of a real
+// cluster ([Files.ParseFrom]). docs/reference/scenarios.md describes both, and the results.
 //
 // No report is lost or late here, and there is one leader: package
 // internal/testing/sim looks for safety bugs. Raft, gossip and two pulls that share

@@ -1,6 +1,7 @@
 package simulator
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -77,7 +78,7 @@ func (w *world) reportLoads() error {
 
 // commitFirstLoads commits the loads with which the scenario begins, however many they are.
 func (w *world) commitFirstLoads() error {
-	for part := range slices.Chunk(sortedKeys(w.loads.values), fsm.ItemsMax) {
+	for part := range slices.Chunk(slices.Sorted(maps.Keys(w.loads.values)), fsm.ItemsMax) {
 		body := &fsm.SetLoads{Chains: part}
 		for _, id := range part {
 			load, _ := placement.LoadOf(w.loads.values[id]) // setLoad keeps it in range

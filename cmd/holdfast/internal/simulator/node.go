@@ -3,6 +3,7 @@ package simulator
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -90,7 +91,7 @@ func (n *node) crash() {
 // inventory reports the complete list of what the disk holds.
 func (w *world) inventory(n *node) error {
 	var items []placement.ReportItem
-	for _, id := range sortedKeys(n.disk) {
+	for _, id := range slices.Sorted(maps.Keys(n.disk)) {
 		items = append(items, w.ready(id, n.disk[id]))
 	}
 	results, err := w.Do(w.Report(n.id, true, items)...)

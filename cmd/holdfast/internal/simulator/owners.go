@@ -1,6 +1,7 @@
 package simulator
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -92,7 +93,7 @@ func (w *world) expireLater(process placement.Incarnation) {
 // grantAll gives the chains their first owners: the given ones, or those that the leader chooses.
 func (w *world) grantAll(given map[placement.NodeID][]placement.ChainID) error {
 	var ops []fsm.Op
-	for _, id := range sortedKeys(given) {
+	for _, id := range slices.Sorted(maps.Keys(given)) {
 		for part := range slices.Chunk(given[id], fsm.ItemsMax) {
 			grant := &fsm.GrantOwners{Node: id, Incarnation: w.byID[id].incarnation, Chains: part}
 			ops = append(ops, reconcile.Op("scenario", "grant", grant))

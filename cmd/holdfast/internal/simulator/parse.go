@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -28,11 +29,8 @@ const (
 // loadUsual is the run queue per core of a node, unless the scenario gives one.
 const loadUsual = 0.5
 
-// Parse reads a scenario and fills in its defaults. An error names the line and the key
-// that is wrong. The scenario cannot name a file.
-func Parse(data []byte) (*Scenario, error) { return Files(noFiles).Parse(data) }
-
-// Parse is like the function [Parse], and also reads the files that the scenario names.
+// Parse reads a scenario and the files that it names, and fills in its defaults. An error names the
+// line and the key that is wrong.
 func (open Files) Parse(data []byte) (*Scenario, error) {
 	s, file, err := decode(data)
 	if err != nil {
@@ -229,7 +227,7 @@ func (g *NodeGroup) describe() (err error) {
 
 func resourcesOf(amounts map[string]Amount) (placement.Resources, error) {
 	numbers := make(map[string]float64, len(amounts))
-	for _, name := range sortedKeys(amounts) {
+	for _, name := range slices.Sorted(maps.Keys(amounts)) {
 		numbers[name] = float64(amounts[name])
 	}
 	return placement.ResourcesOf(numbers)
@@ -362,7 +360,7 @@ func (r *Rate) UnmarshalText(text []byte) error {
 // override returns cfg with some keys of the replicated configuration changed. The
 // keys are the API's: the names of the fields in snake case.
 func override(cfg placement.Config, keys map[string]any) (placement.Config, error) {
-	for _, key := range sortedKeys(keys) {
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		f := simcluster.Field(&cfg, key)
 		if !f.IsValid() {
 			return cfg, fmt.Errorf("%s: no such key of the configuration", key)

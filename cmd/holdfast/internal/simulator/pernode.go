@@ -1,6 +1,9 @@
 package simulator
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -31,7 +34,7 @@ func (w *world) nodeResults() []NodeResult {
 // copiesByGroup counts the ready copies of each group of chains on each node.
 func (w *world) copiesByGroup() map[placement.NodeID]map[string]int {
 	v, counts := w.Machine.View(), map[placement.NodeID]map[string]int{}
-	for _, group := range sortedKeys(w.groups) {
+	for _, group := range slices.Sorted(maps.Keys(w.groups)) {
 		for i := range w.groups[group] {
 			c := v.Chain(chainID(group, i))
 			if c == nil {

@@ -1,7 +1,6 @@
 package simulator
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -26,9 +25,6 @@ type LoadFile struct {
 
 // Files opens the files that a scenario names.
 type Files func(name string) (io.ReadCloser, error)
-
-// noFiles is the Files of a scenario that must be complete in itself.
-func noFiles(string) (io.ReadCloser, error) { return nil, errors.New("no file can be read here") }
 
 // readLoads reads the file of loads, if there is one, and derives the defaults that depend on it.
 // The groups of chains must be valid.

@@ -1,7 +1,9 @@
 package simulator
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -129,3 +131,9 @@ func TestExamplesParse(t *testing.T) {
 		}
 	}
 }
+
+// noFiles is the Files of a scenario that must be complete in itself.
+func noFiles(string) (io.ReadCloser, error) { return nil, errors.New("no file can be read here") }
+
+// Parse reads a scenario that names no file.
+func Parse(data []byte) (*Scenario, error) { return Files(noFiles).Parse(data) }

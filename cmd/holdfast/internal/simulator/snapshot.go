@@ -13,13 +13,8 @@ import (
 // addedGroup is the group of the nodes that events add to a snapshot.
 const addedGroup = "new"
 
-// ParseFrom is [Parse] for a scenario that starts from the state of a real cluster. It may give
+// ParseFrom is [Files.Parse] for a scenario that starts from the state of a real cluster. It may give
 // everything but the nodes, the chains and their placement, and it may be empty.
-func ParseFrom(saved *fsm.View, data []byte) (*Scenario, error) {
-	return Files(noFiles).ParseFrom(saved, data)
-}
-
-// ParseFrom is like the function [ParseFrom], and also reads the files that the scenario names.
 func (open Files) ParseFrom(saved *fsm.View, data []byte) (*Scenario, error) {
 	s, file, err := decode(data)
 	if err != nil {

@@ -46,7 +46,7 @@ func savedAt(t *testing.T, yaml string, at time.Duration, bodies ...fsm.Body) *f
 
 func playFrom(t *testing.T, saved *fsm.View, yaml string) *Result {
 	t.Helper()
-	s, err := ParseFrom(saved, []byte(yaml))
+	s, err := Files(noFiles).ParseFrom(saved, []byte(yaml))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestParseFromNamesTheKey(t *testing.T) {
 		"events: [{at: 1m, drain: {zone: c}}]":    `events[0].drain.zone: no node is in zone "c"`,
 		"events: [{at: 1m, delete: {group: c}}]":  `events[0].delete.group: there is no group of chains "c"`,
 	} {
-		if _, err := ParseFrom(saved, []byte(yaml)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Files(noFiles).ParseFrom(saved, []byte(yaml)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\n  error %v\n  want  %s", yaml, err, want)
 		}
 	}

@@ -1,7 +1,6 @@
 package simulator
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -262,14 +261,4 @@ func (w *world) followChain(then, now *placement.Chain) {
 		}
 		w.instruct(n, then.ID, now, h)
 	}
-}
-
-// sortedKeys is the one place here that loops over a map.
-func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
-	keys := make([]K, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

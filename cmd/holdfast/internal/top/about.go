@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
@@ -16,7 +17,7 @@ func (w *world) where(id string) says {
 	c := w.find(id)
 	switch {
 	case c == nil && w.Answer.Ask.Chain == id && w.Answer.Trouble != "":
-		return says{short, "There is no answer about " + id + ".", sentence(w.Answer.Trouble)}
+		return says{short, "There is no answer about " + id + ".", findings.Sentence(w.Answer.Trouble)}
 	case c == nil && w.Some && w.Answer.Ask.Chain != id:
 		return says{bold, "Asking where " + id + " is.", ""}
 	case c == nil && w.past:
@@ -83,7 +84,7 @@ func (w *world) mayStop(n *node) says {
 	case w.leader == "":
 		return says{short, "Do not stop " + n.ID + " now.", "Wait until there is a leader."}
 	case !stop:
-		return says{short, "Do not stop " + n.ID + " yet.", sentence(why)}
+		return says{short, "Do not stop " + n.ID + " yet.", findings.Sentence(why)}
 	case !answered && w.Overview.Status.Owned.Total > 0: // only the leader knows whose service runs
 		return says{bold, "Asking the leader whether " + n.ID + " may stop.", ""}
 	}
@@ -111,7 +112,7 @@ func draining(n *api.Node) says {
 	s := says{
 		moving,
 		plural.Grouped(d.Left, "copy is", "copies are") + " still on it.",
-		num(d.Moving) + " of them " + be(d.Moving) + " being replaced or deleted.",
+		num(d.Moving) + " of them " + plural.Form(d.Moving, "is", "are") + " being replaced or deleted.",
 	}
 	if d.Estimate != nil {
 		s.more += " That takes about " + length(time.Duration(*d.Estimate)) + "."
@@ -209,12 +210,4 @@ func (w *world) gap(id string) float64 {
 		return *c.Spec.Gap
 	}
 	return w.Config.HysteresisGap
-}
-
-// sentence makes a sentence of a text that the cluster sent.
-func sentence(text string) string {
-	if text == "" {
-		return ""
-	}
-	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/clipperhouse/displaywidth"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
@@ -38,9 +39,9 @@ func (p *Picture) chain(w *world, v *View) {
 func (p *Picture) replicas(v *View, e *api.Explanation) {
 	r := e.Replication
 	if e.Vacant != nil {
-		p.say(v, says{gone, "It has no primary.", sentence(e.Vacant.Why)})
+		p.say(v, says{gone, "It has no primary.", findings.Sentence(e.Vacant.Why)})
 	} else if r.NoWrites != "" {
-		p.say(v, says{gone, "It takes no writes.", sentence(string(r.NoWrites))})
+		p.say(v, says{gone, "It takes no writes.", findings.Sentence(string(r.NoWrites))})
 	}
 	p.add(v.Width, span{bold, " How far each copy is"})
 	names := 2
@@ -82,7 +83,7 @@ func (p *Picture) why(w *world, v *View) {
 		p.add(v.Width, span{plain, " Only a leader can tell."})
 		return
 	case w.Answer.Ask.Chain == v.Chain && w.Answer.Trouble != "":
-		p.wrap(v.Width-1, 1, span{plain, " " + sentence(w.Answer.Trouble)})
+		p.wrap(v.Width-1, 1, span{plain, " " + findings.Sentence(w.Answer.Trouble)})
 		return
 	case w.Answer.Ask.Chain != v.Chain || e == nil:
 		p.add(v.Width, span{plain, " Asking the leader."})
@@ -109,7 +110,7 @@ func (p *Picture) why(w *world, v *View) {
 	if next == "" {
 		next = "Nothing is done."
 	}
-	p.wrap(v.Width-1, 1, span{plain, " "}, span{bold, next}, span{plain, " " + sentence(e.Text)})
+	p.wrap(v.Width-1, 1, span{plain, " "}, span{bold, next}, span{plain, " " + findings.Sentence(e.Text)})
 }
 
 // rating draws the score of a node on an axis from 0 to 1.
@@ -144,7 +145,7 @@ func (p *Picture) machine(w *world, v *View) {
 	if a.Ask.Node == n.ID && !w.past {
 		if a.Stop != nil && len(a.Stop.Blockers) > 1 {
 			for _, b := range a.Stop.Blockers[1:min(len(a.Stop.Blockers), 5)] {
-				p.wrap(v.Width-1, 3, span{plain, " · " + sentence(b.Text)})
+				p.wrap(v.Width-1, 3, span{plain, " · " + findings.Sentence(b.Text)})
 			}
 			if more := a.Stop.BlockersTotal - 5; more > 0 {
 				reasons := plural.Grouped(more, "more reason", "more reasons")

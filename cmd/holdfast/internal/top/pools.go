@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
@@ -154,7 +155,7 @@ func (p *Picture) poolsPage(w *world, v *View) {
 	case a.Ask.Pool != v.Pool:
 		p.add(v.Width, span{plain, " Asking for the workers of " + v.Pool + "."})
 	case a.Trouble != "":
-		p.wrap(v.Width-1, 1, span{plain, " " + sentence(a.Trouble)})
+		p.wrap(v.Width-1, 1, span{plain, " " + findings.Sentence(a.Trouble)})
 	case w.stale != "":
 		workers := plural.Grouped(len(a.Workers), "worker", "workers")
 		p.add(v.Width, span{short, " When last known, it had " + workers + "."})
@@ -296,7 +297,7 @@ func (p *Picture) pooledChain(w *world, v *View) {
 	}
 	p.say(v, s)
 	if a := &w.Answer; !w.past && c.Vacant == nil && a.Ask.Chain == c.ID && a.Why != nil {
-		p.wrap(v.Width-1, 1, span{plain, " " + sentence(a.Why.Text)})
+		p.wrap(v.Width-1, 1, span{plain, " " + findings.Sentence(a.Why.Text)})
 		p.add(v.Width)
 	}
 	p.decisions(w, v)

@@ -79,10 +79,3 @@ type says struct {
 	title string
 	more  string
 }
-
-func be(n int) string {
-	if n == 1 {
-		return "is"
-	}
-	return "are"
-}

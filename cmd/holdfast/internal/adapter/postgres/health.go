@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 )
 
 const (
@@ -106,7 +107,7 @@ type sizeCache struct {
 // get returns the last size, or nil, and starts a measurement if one is due.
 func (c *sizeCache) get(dir string) *uint64 {
 	isDue := c.bytes.Load() == nil || time.Since(c.began) >= sizeEvery
-	if isDue && (c.done == nil || isClosed(c.done)) {
+	if isDue && (c.done == nil || chans.Closed(c.done)) {
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan struct{})
 		c.began = time.Now()

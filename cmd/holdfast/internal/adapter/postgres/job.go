@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
@@ -22,7 +23,7 @@ type job struct {
 	cancelled bool
 }
 
-func (j *job) isRunning() bool { return j != nil && !isClosed(j.done) }
+func (j *job) isRunning() bool { return j != nil && !chans.Closed(j.done) }
 
 // startJob starts work, which begins when the step has ended. No job may run.
 func (c *controller) startJob(work func(context.Context) error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -59,16 +60,7 @@ func (s *server) openLog() (*os.File, error) {
 	return os.OpenFile(s.file("log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 }
 
-func (s *server) isRunning() bool { return s.postmaster != nil && !isClosed(s.ended) }
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
+func (s *server) isRunning() bool { return s.postmaster != nil && !chans.Closed(s.ended) }
 
 // until waits for a condition, for as long as the server runs.
 func (s *server) until(ctx context.Context, what string, done func() (bool, error)) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 )
 
@@ -155,7 +156,7 @@ func (t *trial) connect(ctx context.Context, user string, ended <-chan struct{})
 	if err != nil {
 		return nil, err
 	}
-	for !isClosed(ended) {
+	for !chans.Closed(ended) {
 		conn, err := connect(ctx, cfg)
 		_, refused := errors.AsType[*pgconn.PgError](err)
 		if err == nil || (refused && !hasCode(err, codeStartingUp)) {

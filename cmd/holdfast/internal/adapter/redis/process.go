@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 )
 
 // process is one run of redis-server.
@@ -49,12 +51,7 @@ func spawn(program, dir string) (*process, error) {
 }
 
 func (p *process) ended() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
+	return chans.Closed(p.done)
 }
 
 // endsSoon waits a moment for the end of the process, and reports whether it has come.

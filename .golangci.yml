@@ -61,6 +61,7 @@ linters:
           allow:
             - $gostd
             - github.com/holdfast-cluster/holdfast/internal/feature$
+            - github.com/holdfast-cluster/holdfast/internal/text/ident$
             - github.com/holdfast-cluster/holdfast/internal/text/units
         core:
           files:
@@ -73,8 +74,10 @@ linters:
             - $gostd
             - github.com/holdfast-cluster/holdfast/internal/erasure$
             - github.com/holdfast-cluster/holdfast/internal/feature$
+            - github.com/holdfast-cluster/holdfast/internal/limits$
             - github.com/holdfast-cluster/holdfast/internal/pulls$
             - github.com/holdfast-cluster/holdfast/internal/relief$
+            - github.com/holdfast-cluster/holdfast/internal/scoretable$
             - github.com/holdfast-cluster/holdfast/internal/scoring$
             - github.com/holdfast-cluster/holdfast/internal/text/units
             - github.com/holdfast-cluster/holdfast/placement

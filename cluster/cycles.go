@@ -15,15 +15,15 @@ import (
 // pointer to the stand-in as a small interface, and assemble fills all of them once the last part
 // exists. No part makes a call while it is being made, so none finds a stand-in empty.
 type laterParts struct {
-	gate      struct{ gatekeeper }
-	member    struct{ newcomer }
-	addresses struct{ addressBook }
-	gossip    struct{ gossiper }
-	leader    struct{ termLeader }
-	digests   struct{ applyObserver }
-	probes    struct{ probeSender }
-	echoes    struct{ echoSender }
-	keeper    struct{ ownership }
+	gatekeeper struct{ gatekeeper }
+	member     struct{ newcomer }
+	addresses  struct{ addressBook }
+	gossip     struct{ gossiper }
+	leader     struct{ termLeader }
+	digests    struct{ applyObserver }
+	probes     struct{ probeSender }
+	echoes     struct{ echoSender }
+	keeper     struct{ ownership }
 }
 
 // gatekeeper is the membership as the port sees it. It calls through the port, and decides who else may.

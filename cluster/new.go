@@ -25,7 +25,8 @@ func New(cfg Config) (*Node, error) {
 }
 
 // assemble makes the parts, each from those above it, and the Node last. An argument &later.x marks a
-// cycle: that part is made further down. [Node.start] lists the order in which the parts run and stop.
+// cycle: that part is made further down. [Node.start] gives the parts their files, and runs them.
+// [Node.Run] stops them in the reverse order, after it has handed over the owned chains and the lead.
 func assemble(cfg Config) (*Node, error) {
 	var later laterParts
 	log := cfg.Logger.With("node", string(cfg.Node))
@@ -38,7 +39,7 @@ func assemble(cfg Config) (*Node, error) {
 	past := history.New(history.Config{SizeMax: cfg.HistoryBytes, Gate: cfg.Gate, Logger: log.Named("history")})
 
 	// These parts make the node a member, which can lead.
-	port, err := newPort(cfg, names, &later.gate, &later.member, &later.addresses)
+	port, err := newPort(cfg, names, &later.gatekeeper, &later.member, &later.addresses)
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +83,8 @@ func assemble(cfg Config) (*Node, error) {
 		Consensus: raft, Caller: caller, LeaderTime: lead.Now, Metrics: cfg.Metrics, Logger: log.Named("digest"),
 	})
 
-	// This is the only late binding.
-	later.gate.gatekeeper = member
+	// This closes the cycles. No part learns of another part after this.
+	later.gatekeeper.gatekeeper = member
 	later.member.newcomer = member
 	later.addresses.addressBook = raft
 	later.gossip.gossiper = gossip

@@ -48,7 +48,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	if err := n.member.Open(dir); err != nil {
 		return err
 	}
-	n.external.count(0)
+	n.external.count(0) // the silence of an external runner counts from now
 	n.disks.dir.Store(dir)
 	n.runParts(dir, parts)
 	return ctx.Err()
@@ -86,7 +86,7 @@ func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 	if n.cfg.Adapter != nil {
 		parts.run("standings", n.standings.Run)
 	}
-	parts.run("leadership", n.consensus.Run)
+	parts.run("leadership", n.consensus.Run) // runs n.leader in each term that this node wins
 	parts.run("size of the log", n.consensus.BoundLog)
 	parts.run("snapshots in use", n.consensus.PostponeSnapshots)
 	parts.run("progress of followers", n.catchUps.logCatchUps)

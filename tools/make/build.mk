@@ -54,7 +54,7 @@ clean: ## remove the files that building and testing create
 	rm -rf bin coverage .dev
 
 golden: ## rewrite the golden files; read the diff before you commit it
-	@set -e; for pkg in $(call tests_with,"update"); do \
+	@set -e; for pkg in $(call tests_with,update = flag.Bool); do \
 		$(GO) test -tags $(TAGS) -count=1 $$pkg -update; \
 	done
 	@set -e; for pkg in $(call tests_with,cockroachdb/datadriven); do \

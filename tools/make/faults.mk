@@ -6,7 +6,7 @@ linearizability: build ## check for stale reads and lost writes: RUNS of DURATIO
 
 ## DURATION=60s is the time of a run, also in tenants-faults and model-check.
 ## RUNS=20 is the number of runs for each NEMESIS="none kill stop netns mixed".
-## NODES=n is the size of the cluster. Without it, runs alternate between 3 and 5.
+## NODES=n is the size of the cluster. By default, 3 and 5 take turns.
 DURATION ?= 60s
 RUNS     ?= 20
 NEMESIS  ?= none kill stop netns mixed

@@ -1,6 +1,6 @@
 # linters, formatting and compatibility
 
-check: fmt-check lint tidy compat modules race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except the steps that need root
+check: test fmt-check lint compat modules race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except its lane "system"
 
 # The tools have their own module, so that their dependencies are not ours. They are built into
 # bin, because `go tool` ignores the flags above, and would compile the standard library again.

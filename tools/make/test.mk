@@ -18,7 +18,9 @@ TEST_GO = $(if $(filter go,$(GO)),bin/strictgo -allow-skips,$(GO))
 
 test: bin/strictgo ## run the tests, without the long ones (make sweep has all)
 	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(TEST_GO) test -tags $(TAGS) -p 4 -timeout $(TIMEOUT) $(call some,$(ALL_PKGS))
-	$(QUICK) $(GO) test -tags $(TAGS),nextlevel '-gcflags=$(NO_INLINE)' -run NextLevel ./fsm
+	@$(if $(filter $(MODULE)/fsm,$(ALL_PKGS)),$(NEXT_LEVEL))
+
+NEXT_LEVEL = $(QUICK) $(TEST_GO) test -tags $(TAGS),nextlevel '-gcflags=$(NO_INLINE)' -run NextLevel ./fsm
 
 ## PKGS=./fsm/... tests only these packages, also in make race and race-short.
 ## TIMEOUT=30m is the time after which a package counts as hanging.

@@ -55,6 +55,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	report := newReport(out, expectedSkips)
 	err = report.read(events)
+	report.listFailures()
 	if err == nil && !allowSkips {
 		err = report.checkSkips()
 	}

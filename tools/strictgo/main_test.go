@@ -45,6 +45,7 @@ func TestRun(t *testing.T) {
 	}{
 		{"test", "-run=Passes|Expected", false, "ok  \tsample"},
 		{"test", "-run=Passes|Fails", true, "wrong answer"},
+		{"test", "-run=Passes|Fails", true, "s\nfailed: sample TestFails\n"},
 		{"test", "-run=Unexpected", true, "no python3\n--- SKIP: TestUnexpected/part"},
 		{"test", "-run=Crashes", true, "last words"},
 		{"test", "-tags=broken", true, "undefined: missing"},

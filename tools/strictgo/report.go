@@ -25,6 +25,7 @@ type report struct {
 	reasons    []string
 	output     map[string][]event // by package, without that of the tests that have ended
 	unexpected []string
+	failed     []string // the tests at the top level, each with its package
 	progress   progress
 }
 
@@ -85,6 +86,13 @@ func sendLines(in io.Reader, lines chan<- []byte) error {
 	}
 }
 
+// listFailures repeats the names of the failed tests, because their output has long scrolled away.
+func (r *report) listFailures() {
+	for _, test := range r.failed {
+		fmt.Fprintln(r.out, "failed:", test)
+	}
+}
+
 // checkSkips returns an error if a skip was not expected.
 func (r *report) checkSkips() error {
 	if len(r.unexpected) > 0 {
@@ -123,6 +131,9 @@ func (r *report) finish(e event) {
 	switch e.Action {
 	case "fail":
 		fmt.Fprint(r.out, text)
+		if !strings.Contains(e.Test, "/") {
+			r.failed = append(r.failed, e.Package+" "+e.Test)
+		}
 	case "skip":
 		given := func(reason string) bool { return strings.Contains(text, reason) }
 		if !slices.ContainsFunc(r.reasons, given) {

@@ -31,8 +31,9 @@ func TestExportedNames(t *testing.T) {
 // Every module that a public package or the program links must be in golden/modules.txt.
 func TestLinkedModules(t *testing.T) {
 	compareWithGolden(t, "golden/modules.txt", linkedModules(t),
-		"Every importer of a package builds its modules. If it does not need a new one, find the import with\n"+
-			"`go mod why -m MODULE` or `go list -deps ./PACKAGE`, and remove it.")
+		"Every importer of a package builds its modules. If it does not need a new one, remove the import.\n"+
+			"This shows who imports it:\n"+
+			"\tgo list -deps -f '{{range .Imports}}{{println $.ImportPath .}}{{end}}' ./PACKAGE | grep ' MODULE'")
 }
 
 // The list must have what another module can name, and nothing else. That includes the members

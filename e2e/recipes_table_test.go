@@ -82,6 +82,7 @@ var otherRecipes = map[source]string{
 	{"deploy/prometheus/alerts_test.yaml", ""}:          "make alerts",
 	{"docs/build/data.md", "curl"}:                      "TestRunnerExample",
 	{"docs/build/embedding.md", "curl"}:                 "TestOwnerExample",
+	{"docs/build/routing.md", "X-Tenant: acme"}:         "TestManualRuns",
 	{"docs/build/workers.md", "/readyz"}:                "the subtest workers asks the same probe",
 	{"docs/build/workers.md", "Host: ann"}:              "TestStockServers",
 	{scoresPage, "scrape_configs"}:                      "TestScoresFromPrometheus",

@@ -20,7 +20,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// TestDocumentedRollingRestart: the shell loop of docs/operate/runbooks.md restarts all nodes. A fake
+// TestDocumentedRollingRestart: the shell loop of docs/operate/maintenance.md restarts all nodes. A fake
 // ssh restarts the node that it is asked to. Meanwhile no chain has fewer live copies than its
 // floor, and no copy is moved.
 func TestDocumentedRollingRestart(t *testing.T) {
@@ -50,17 +50,17 @@ func TestDocumentedRollingRestart(t *testing.T) {
 	m.served(files)
 }
 
-// restartAll runs the shell loop of docs/operate/runbooks.md over all nodes. ssh is a script that has
+// restartAll runs the shell loop of docs/operate/maintenance.md over all nodes. ssh is a script that has
 // a node of this cluster restarted.
 func (m *machines) restartAll() {
 	m.t.Helper()
-	page, err := os.ReadFile("../docs/operate/runbooks.md")
+	page, err := os.ReadFile("../docs/operate/maintenance.md")
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	loop := regexp.MustCompile("(?s)```\n(for node in n1 n2 n3; do\n.*?done\n)```").FindSubmatch(page)
 	if loop == nil {
-		m.t.Fatal("docs/operate/runbooks.md has no loop over n1, n2 and n3")
+		m.t.Fatal("docs/operate/maintenance.md has no loop over n1, n2 and n3")
 	}
 	var names, addrs []string
 	for i := 1; i <= m.count; i++ {

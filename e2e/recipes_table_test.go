@@ -40,15 +40,15 @@ var serialRecipes = []recipeTest{
 		{"docs/operate/capacity.md", "jq"},
 	}},
 	{"servers", "", operator.stopServer, nil},
-	{"restart", api.RoleOperate, operator.restartLoop, []source{{"docs/operate/runbooks.md", "ssh $node"}}},
+	{"restart", api.RoleOperate, operator.restartLoop, []source{{"docs/operate/maintenance.md", "ssh $node"}}},
 }
 
 var parallelRecipes = []recipeTest{
 	{"workers", "", operator.runWorkers, nil},
 	{"backup", api.RoleAdmin, operator.backUp, []source{
-		{"docs/operate/backup.md", "backup save"},
+		{"docs/operate/backup.md", "rclone copy --immutable"},
 		{"docs/operate/backup.md", "PATH="},
-		{"docs/operate/backup.md", "backup verify"},
+		{"docs/operate/backup.md", "rclone copy remote:prod"},
 		{"docs/operate/security.md", "tls init"},
 		{"docs/operate/security.md", "token new"},
 		{"deploy/deb/holdfast.yaml", ""},
@@ -71,7 +71,7 @@ var parallelRecipes = []recipeTest{
 		{"docs/reference/protocols.md", "/sync"},
 	}},
 	{"ownership", api.RoleOperate, operator.pollOwnership, []source{{"docs/reference/protocols.md", "/ownership"}}},
-	{"read a backup", "", operator.readBackup, []source{{"docs/operate/backup.md", "jq"}}},
+	{"read a backup", "", operator.readBackup, []source{{"docs/reference/backups.md", "jq"}}},
 }
 
 // otherRecipes are those that TestRecipes does not run, each with the test that covers it, or the reason why

@@ -1,5 +1,5 @@
 // Package backup saves the state and the contents of a cluster to a directory of plain files, and
-// restores them. docs/operate/backup.md describes the commands and the format.
+// restores them. docs/operate/backup.md describes the commands, and docs/reference/backups.md the format.
 //
 // It is a client of the API: nodes know nothing of backups. It does not copy the data of external
 // runners, and neither compresses nor encrypts.

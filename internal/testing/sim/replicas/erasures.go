@@ -121,7 +121,7 @@ func (w *World) judge(s *server, x write, does string) {
 	}
 }
 
-// givesWay reports whether s may be erased for another copy (docs/operate/backup.md#undo-a-deletion).
+// givesWay reports whether s may be erased for another copy (docs/reference/backups.md#deleted-databases).
 func (w *World) givesWay(s *server) bool {
 	v := s.ordered
 	version := versionOf(v, s)

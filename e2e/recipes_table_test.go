@@ -71,6 +71,7 @@ var parallelRecipes = []recipeTest{
 		{"docs/reference/protocols.md", "/sync"},
 	}},
 	{"ownership", api.RoleOperate, operator.pollOwnership, []source{{"docs/reference/protocols.md", "/ownership"}}},
+	{"stack traces", api.RoleAdmin, operator.saveStacks, []source{{"docs/operate/runbooks.md", "/debug/pprof"}}},
 	{"read a backup", "", operator.readBackup, []source{{"docs/reference/backups.md", "jq"}}},
 }
 
@@ -87,6 +88,7 @@ var otherRecipes = map[source]string{
 	{"docs/build/workers.md", "Host: ann"}:              "TestStockServers",
 	{scoresPage, "scrape_configs"}:                      "TestScoresFromPrometheus",
 	{scoresPage, "curl"}:                                "TestScoresFromPrometheus",
+	{"docs/operate/backup.md", "jq"}:                    "TestManualRuns",
 	{"docs/operate/forecasts.md", "a rack is lost"}:     "a scenario needs no cluster",
 	{"docs/operate/forecasts.md", "file: day.csv"}:      "a scenario needs no cluster",
 	{"docs/internals/benchmarks.md", "file: day.csv"}:   "a scenario needs no cluster",

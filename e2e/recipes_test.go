@@ -193,6 +193,11 @@ func (o operator) fetchOpenAPI(texts []string) {
 	o.do("jq -e .paths openapi.json")
 }
 
+// saveStacks: the runbook's command saves the stack traces of a node.
+func (o operator) saveStacks(texts []string) {
+	o.do(texts[0] + "grep -q '^goroutine ' stacks.txt")
+}
+
 // checkStatus: the check for critical findings does not take a refusal for a healthy cluster.
 func (o operator) checkStatus(texts []string) {
 	o.succeeds(texts[0])

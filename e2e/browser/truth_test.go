@@ -163,3 +163,27 @@ func TestBelowFloor(t *testing.T) {
 	tab.sees("once that has lasted for 1h")
 	tab.fits("evict-after")
 }
+
+// The head of a chain's page and its explanation must count down the same cooldown, as time passes and after the
+// cluster's cooldown has changed.
+func TestCountdownsAgree(t *testing.T) {
+	browser, c := launch(t), start(t)
+	c.send(http.MethodPatch, "/v1/config", `{"cooldown":"10m"}`)
+	c.send(http.MethodPut, "/v1/chains/web", `{"spec":{"desired":3,"require":["zone!=z4","node!=n5"]}}`)
+	tab := browser.open(c.http["n2"] + "/ui/#/chain/web")
+	tab.sees("web is on n1, n2 and n3.")
+	c.send(http.MethodPut, "/v1/chains/web", `{"spec":{"desired":3}}`)
+	c.send(http.MethodPut, "/v1/scores/latency", `{"rows":[{"chain":"web","node":"n3","score":0.1}]}`)
+	tab.sees("It is in cooldown for another 9 min")
+	c.send(http.MethodPut, "/v1/scores/latency", `{"rows":[{"chain":"web","node":"n1","score":0.1}]}`)
+
+	// The head, the verdict and the check of the cooldown each have a countdown.
+	tab.do(`void (window.countdowns = () =>
+		document.querySelector('main').textContent.match(/(?<=in cooldown for another )[0-9][0-9 hmins]*[ns]/g) ?? [])`)
+	const agree = `countdowns().length === 3 && new Set(countdowns()).size === 1`
+	tab.until(agree)
+	tab.do(`window.first = countdowns()[0]`)
+	tab.until(agree + ` && countdowns()[0] !== first`)
+	c.send(http.MethodPatch, "/v1/config", `{"cooldown":"30m"}`)
+	tab.until(agree + ` && countdowns()[0].startsWith('29 min')`)
+}

@@ -34,7 +34,7 @@ export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; l
       <section><h2>Where it was</h2><Past f={f} w={w} c={c} log={log} /></section>
       <div class="two">
         <div>
-          <Why f={f} w={w} id={id} live={live} />
+          <Why f={f} w={w} c={c} live={live} />
           {!w.past && c.owned && <Acts live={live} w={w} chain={c} />}
         </div>
         <Decisions f={f} w={w} log={log} />
@@ -170,9 +170,24 @@ function kept(f: Film, t: number): string {
   return then && f.leader && then.node !== f.leader ? `begun under ${then.node}, kept by ${f.leader}: ` : '';
 }
 
-function Why({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) {
-  const { data: e, error } = useAnswer<Explanation>(live, w.past || !f.leader ? null : `/v1/chains/${encodeURIComponent(id)}/explain`, `${f.log.length} ${Math.floor(f.now / 10000)}`); // its text has times
-  const spec = useAnswer<APIChain>(live, e ? `/v1/chains/${encodeURIComponent(id)}` : null, Math.floor(f.now / 10000)).data?.spec;
+/** The words in which the leader counts down a chain's cooldown. */
+const COOLDOWN = /was moved \S+ ago, and is in cooldown for another \S+ \(cooldown\)/;
+
+/** onPageClock replaces the leader's countdown, which is as old as its answer, by the one that the head of the page shows. */
+function onPageClock(text: string, f: Film, w: World, c: Chain): string {
+  if (!c.moved) return text;
+  const left = cooldownEnd(f, c) - w.t;
+  const state = left > 0 ? `is in cooldown for another ${span(left)}` : 'its cooldown has just ended';
+  return text.replace(COOLDOWN, `was moved ${span(w.t - c.moved)} ago, and ${state}`);
+}
+
+function Why({ f, w, c, live }: { f: Film; w: World; c: Chain; live: Live }) {
+  // The answer changes with the revision, and with time alone: above all when the cooldown ends.
+  const path = `/v1/chains/${encodeURIComponent(c.id)}`;
+  const every = Math.abs(cooldownEnd(f, c) - f.now) < 3000 ? 1000 : 10000;
+  const key = `${live.overview?.status.revision} ${Math.floor(f.now / every)}`;
+  const { data: e, error } = useAnswer<Explanation>(live, w.past || !f.leader ? null : `${path}/explain`, key);
+  const spec = useAnswer<APIChain>(live, e ? path : null, key).data?.spec;
   if (w.past || !e) {
     return <section><h2>Why there</h2><p class="muted">{w.past ? 'The decisions tell why. The scores are those of now.' : !f.leader ? 'Only a leader can tell.' : error}</p></section>;
   }
@@ -195,12 +210,12 @@ function Why({ f, w, id, live }: { f: Film; w: World; id: string; live: Live }) 
         </tbody>
       </table>
       <p class="muted">A copy moves if it is below the floor, and another node is better by more than the gap.</p>
-      <p class="verdict"><b>{e.action === 'none' ? 'Nothing is done.' : `Next: ${e.action}.`}</b> {e.text[0].toUpperCase() + e.text.slice(1)}.</p>
+      <p class="verdict"><b>{e.action === 'none' ? 'Nothing is done.' : `Next: ${e.action}.`}</b> {sentence(onPageClock(e.text, f, w, c))}</p>
       {pause && <p>{sentence(pause.text)}</p>}
       {e.goal?.other && <p class="muted">The goal “{e.goal.goal}” decides between {e.goal.node} ({e.goal.found}) and {e.goal.other} ({e.goal.other_found}).</p>}
       <details>
         <summary>{plural(e.gates.length, 'condition')} tried, in order</summary>
-        <ul class="gates">{e.gates.map((g) => <li class={g.pass ? '' : 'no'}><span>{g.pass ? '✓' : '✕'}</span>{g.text}</li>)}</ul>
+        <ul class="gates">{e.gates.map((g) => <li class={g.pass ? '' : 'no'}><span>{g.pass ? '✓' : '✕'}</span>{onPageClock(g.text, f, w, c)}</li>)}</ul>
       </details>
     </section>
   );

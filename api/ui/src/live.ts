@@ -18,6 +18,8 @@ const EPISODES_MAX = 200;
 export const PAGE = 1000;
 /** A node that says nothing for so long is given up. */
 const SILENCE = 6000;
+/** A node repeats its overview for at least so long. */
+const OVERVIEW_AGE = 500;
 
 /** The API of the node that served the page. A proxy may have put it below a path. */
 const home = (): string => new URL('..', location.href).href.slice(0, -1);
@@ -170,16 +172,28 @@ export class Live {
     this.take(await this.call<Overview>('/v1/overview', undefined, 'GET', 4000));
     if (this.revision || !this.small) this.build();
     else this.draw(); // the chains are not known yet, so they must not seem to be missing
-    const c = await this.call<Config>('/v1/config?consistency=stale');
-    this.settings = {
-      repairDelay: parseDuration(c.repair_delay), cooldown: parseDuration(c.cooldown),
-      floor: c.score_floor, lazyFloor: c.lazy_floor, gap: c.hysteresis_gap,
-    };
+    await this.configure();
     if (this.small) await this.list();
     await this.traffic();
     await this.tell();
     await this.history();
     this.build();
+  }
+
+  /** Loads the settings from which the page computes its countdowns. */
+  private async configure() {
+    const c = await this.call<Config>('/v1/config?consistency=stale');
+    this.settings = {
+      repairDelay: parseDuration(c.repair_delay), cooldown: parseDuration(c.cooldown),
+      floor: c.score_floor, lazyFloor: c.lazy_floor, gap: c.hysteresis_gap,
+    };
+  }
+
+  /** Loads what changes with the revision. The chains come last, so their revision shows a change in between. */
+  private async follow() {
+    await this.configure();
+    await this.history();
+    await this.changes();
   }
 
   /** Lists all chains. */
@@ -219,10 +233,16 @@ export class Live {
     await sleep(document.hidden ? 5000 : (this.overview?.nodes.length ?? 0) > 100 ? 3000 : 1000);
     const before = this.overview?.status;
     this.take(await this.call<Overview>('/v1/overview', undefined, 'GET', 4000));
-    const now = this.overview!.status;
+    let now = this.overview!.status;
     if (before?.revision !== now.revision || before.leader?.node !== now.leader?.node) {
-      await this.changes();
-      await this.history();
+      await this.follow();
+      // The nodes are older than the chains. The page asks only once more, since a busy cluster never rests.
+      if (this.revision > now.revision) {
+        await sleep(OVERVIEW_AGE);
+        this.take(await this.call<Overview>('/v1/overview', undefined, 'GET', 4000));
+        now = this.overview!.status;
+        await this.follow();
+      }
     }
     if (now.stale || before?.stale || (this.story?.revision ?? 0) < now.revision) await this.tell();
     await this.traffic();

@@ -11,7 +11,7 @@ type Amounts = Record<string, number>;
 const AGAIN_MS = 5000;
 
 function usePresent<T>(live: Live, f: Film, w: World, kind: string, id: string): T | null {
-  return useAnswer<T>(live, w.past || !w.leader ? null : `/v1/${kind}/${encodeURIComponent(id)}`, Math.floor(f.now / AGAIN_MS)).data;
+  return useAnswer<T>(live, w.past || !w.leader ? null : `/v1/${kind}/${encodeURIComponent(id)}`, `${live.overview?.status.revision} ${Math.floor(f.now / AGAIN_MS)}`).data;
 }
 
 /** Whole mebibytes were probably given as a size. */

@@ -78,7 +78,10 @@ func (o operator) cronJob(table string, env ...string) string {
 // startPackaged starts a cluster with the commands for certificates and tokens, and the settings of the Debian
 // package for three machines. It returns an operator with the role admin.
 func (o operator) startPackaged(certificates, tokens, settings string) operator {
-	o.do(certificates + tokens + "cp tokens.yaml tls")
+	for _, command := range shownCommands(certificates + tokens) {
+		o.do(command.line)
+	}
+	o.do("cp tokens.yaml tls")
 	admin := o.newToken("tls/tokens.yaml", "--name admin --role admin")
 	settings = o.replaced(settings, `(?m)^bootstrap-expect: 1\n|^#([a-z-]+: )`, "$1")
 	settings = o.replaced(settings, `/\S*/(\S+\.(pem|keys|yaml))`, o.home+"/tls/$1")

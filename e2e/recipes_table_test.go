@@ -37,7 +37,7 @@ var serialRecipes = []recipeTest{
 	// It needs a cluster without critical findings, and later recipes leave a pool without workers.
 	{"status", api.RoleRead, operator.checkStatus, []source{
 		{"docs/reference/findings.md", "jq"},
-		{"docs/operate/capacity.md", "jq"},
+		{"docs/operate/monitoring.md", "jq"},
 	}},
 	{"servers", "", operator.stopServer, nil},
 	{"restart", api.RoleOperate, operator.restartLoop, []source{{"docs/operate/maintenance.md", "ssh $node"}}},

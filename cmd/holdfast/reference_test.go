@@ -130,7 +130,7 @@ func limitsPage(*testing.T) string {
 	var page strings.Builder
 	page.WriteString(`# Limits
 
-This page lists every limit, and what happens past it. [Capacity](../operate/capacity.md) says how large a
+This page lists every limit, and what happens past it. [Capacity](../operate/monitoring.md#capacity) says how large a
 cluster can be, and [Error codes](errors.md) explains the refusals.
 `)
 	group := ""

@@ -65,6 +65,12 @@ func newPageShell(t *testing.T, page string, steps []pageStep) *pageShell {
 		sh.check(os.Mkdir(sh.path(dir), 0o755))
 	}
 	sh.check(os.Symlink(binary(t), sh.path("bin/holdfast")))
+	// A page that runs an example has told the reader to work in a clone.
+	if slices.ContainsFunc(steps, func(s pageStep) bool { return strings.Contains(s.command, " examples/") }) {
+		examples, err := filepath.Abs("../examples")
+		sh.check(err)
+		sh.check(os.Symlink(examples, sh.path("home/examples")))
+	}
 	// In a terminal, curl shows no progress.
 	sh.check(os.WriteFile(sh.path(".curlrc"), []byte("no-progress-meter\n"), 0o600))
 

@@ -79,7 +79,11 @@ func nodeLimits() []Limit {
 func stateLimits() []Limit {
 	overloaded, count := limitRefusal(api.Overloaded), units.FormatInt
 	return limitGroup("The replicated state", [][3]string{
-		{"[memory](../operate/monitoring.md#memory) (`state_quota`)", fmt.Sprintf("1/%d of the smallest server's by default", placement.QuotaShare), limitRefusal(api.QuotaExceeded)},
+		{
+			"[memory](../operate/monitoring.md#memory) (`state_quota`)",
+			fmt.Sprintf("1/%d of the smallest server's by default", placement.QuotaShare),
+			limitRefusal(api.QuotaExceeded),
+		},
 		{"memory of a state to restore", "half of the smallest server's, if the quota is enforced", limitRefusal(api.Invalid)},
 		{"answers remembered for `request_ttl`", count(fsm.RequestsMax) + " or " + units.FormatSize(fsm.RequestBytesMax), overloaded},
 		{"forced moves in the queue", count(fsm.ForcedMax), overloaded},

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 )
 
 // shownOutput is the output of a command as a page shows it. Its words must be those of the real output.
@@ -156,4 +157,31 @@ func (s shownOutput) firstMissing(got string) string {
 		}
 	}
 	return ""
+}
+
+// What differs from run to run matches, and a changed word, count or default does not.
+func TestShownOutput(t *testing.T) {
+	for _, c := range []struct {
+		shown, got string
+		want       bool
+	}{
+		{"leader  n1 at 127.0.0.1:7401", "leader n3 at 127.0.0.1:7405", true},
+		{"4m52s left (last_rebalance 12.906)", "5m left (last_rebalance 9.1)", true},
+		{"n1  2 copies\nn2  1 copy", "n1  1 copy\nn2  2 copies", true},
+		{"n1  2 copies\nn2  1 copy", "n1  2 copies\nn2  2 copies", false},
+		{"jobs-2 is mine, with token 31", "jobs-0 is mine, with token 8", true},
+		{"CHAIN  TOKEN  COPIES\na  52  3", "CHAIN  TOKEN  COPIES\na  7  3", true},
+		{"CHAIN  TOKEN  COPIES\na  52  3", "CHAIN  TOKEN  COPIES\na  52  2", false},
+		{"…\nnodes  3 alive\n…", "cluster a\nnodes 3 alive\nvoters", true},
+		{"…\nmoves  1\n…", "moves 10\n", false},
+		{"has 3 rows, for 10m", "has 3 rows, for 5m", false},
+		{"timeout  10s", "timeout  15s", false},
+		{"created chain a", "created pool a", false},
+		{"created chain a", "created chain a\nwarning", false},
+		{"", "created chain a", false},
+	} {
+		if got := newShownOutput(pageStep{text: c.shown}).matches(c.got + "\n"); got != c.want {
+			t.Errorf("%q matches %q: got %v, want %v", c.shown, c.got, got, c.want)
+		}
+	}
 }

@@ -244,3 +244,34 @@ func changesNothing(command string) bool {
 	}
 	return !changingWords.MatchString(command)
 }
+
+// A page cannot escape the test by a wrong mark, and a forgotten mark does not let it act on the machine.
+func TestPageMarks(t *testing.T) {
+	const block = "```\n$ sudo true\n```\n"
+	for page, want := range map[string]string{
+		block:                                 "2: $ sudo true",
+		"<!-- not run: root -->\n" + block:    "must run the first transcript",
+		"<!-- run by: TestNone -->\n" + block: "there is no test TestNone",
+		"<!-- file: ../a -->\n" + block:       "outside the page's directory",
+	} {
+		if _, err := pageSteps(page, []string{"TestRecipes"}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", page, err, want)
+		}
+	}
+}
+
+// Only a command that reads is repeated.
+func TestChangesNothing(t *testing.T) {
+	for command, want := range map[string]bool{
+		"holdfast chain list -o json | jq '.chains | length'":       true,
+		`redis-cli -u "redis://$(holdfast chain owner a)" get key`:  true,
+		`redis-cli -u "redis://$(holdfast chain owner a)" incr key`: false,
+		"echo a | holdfast chain create --file -":                   false,
+		"holdfast plan apply 5c1e --drain n3":                       false,
+		"curl -X PUT localhost:7401/v1/chains/a":                    false,
+	} {
+		if got := changesNothing(command); got != want {
+			t.Errorf("%s: got %v, want %v", command, got, want)
+		}
+	}
+}

@@ -7,6 +7,7 @@
 //
 // testdata has cases for each rule; TestHouse applies the rules to this repository. Two more tests
 // check its product code: imports follow the picture of the packages, and feature levels have names.
+// Others check that the README quotes its figures from the manual, and that one page has all measurements.
 //
 // The folder golden makes growth visible in a diff. It lists the exported names of the public packages,
 // and the modules that each of them links. `make golden` rewrites both lists.

@@ -161,13 +161,13 @@ func (sh *pageShell) run(step pageStep, script string) (code int, pid, log strin
 }
 
 // await repeats a check until it finds no problem.
-func (sh *pageShell) await(step pageStep, check func() (problem, got string)) {
+func (sh *pageShell) await(step pageStep, limit time.Duration, check func() (problem, got string)) {
 	for began := time.Now(); ; <-time.After(200 * time.Millisecond) {
 		problem, got := check()
 		if problem == "" {
 			return
 		}
-		if time.Since(began) > pagePatience {
+		if time.Since(began) > limit {
 			sh.fail(step, problem, got)
 		}
 	}
@@ -217,7 +217,7 @@ func (sh *pageShell) follow(step pageStep) {
 	_, pid, log := sh.run(step, command)
 	sh.jobs = append(sh.jobs, &pageJob{step: step, pid: pid, log: log})
 	if step.text != "" {
-		sh.await(step, func() (string, string) { return sh.compare(step, "") })
+		sh.await(step, pagePatience, func() (string, string) { return sh.compare(step, "") })
 	}
 }
 
@@ -228,7 +228,7 @@ func (sh *pageShell) startDev(step pageStep, command string) {
 	_, pid, log := sh.run(step, "stop_dev\n"+command+" &\ndev_pid=$!; disown")
 	sh.dev = &pageJob{step: step, pid: pid, log: log}
 	want := newShownOutput(step)
-	sh.await(step, func() (string, string) {
+	sh.await(step, devPatience, func() (string, string) {
 		out := sh.read(log, 0)
 		ready := strings.Contains(out, "Ctrl-C stops everything")
 		failed := errorLine.MatchString(out)
@@ -236,10 +236,7 @@ func (sh *pageShell) startDev(step pageStep, command string) {
 		case !ready && !failed:
 			return "the cluster does not start", out
 		case step.text == "" && failed, step.text != "" && !want.matches(out):
-			if failed {
-				sh.fail(step, "the cluster does not start", out)
-			}
-			return "the output differs", out
+			sh.fail(step, "the output differs"+want.firstMissing(out), out)
 		}
 		return "", out
 	})
@@ -253,7 +250,7 @@ func (sh *pageShell) foreground(step pageStep, command string) {
 	var code int
 	var log string
 	again := true
-	sh.await(step, func() (problem, got string) {
+	sh.await(step, pagePatience, func() (problem, got string) {
 		if again {
 			code, _, log = sh.run(step, command)
 		}

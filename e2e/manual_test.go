@@ -19,6 +19,7 @@ const (
 	pagesAtOnce = 4 // a page mostly waits for its cluster
 	// pagePatience is how long a command may take to print what its page shows. The test does not measure speed.
 	pagePatience = 40 * time.Second
+	devPatience  = 3 * time.Minute // dev itself gives up earlier, and says why
 )
 
 // The transcripts of each page of the manual print what the page shows. They run in order, in one shell and an

@@ -131,7 +131,7 @@ func chainShowCommand(a *access) *cobra.Command {
 	when := new(string)
 	cmd.Flags().Var((*timeValue)(when), "at", "show the chain as it was at this `TIME`, such as 2h (ago) or 2026-01-31T15:04 (UTC)")
 	at := level(cmd)
-	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+	cmd.RunE = a.show(func(s *session, cmd *cobra.Command, args []string) error {
 		if *when != "" {
 			c, err := s.ChainAt(cmd.Context(), args[0], *when, at())
 			if err != nil {
@@ -270,7 +270,22 @@ func (s *session) updateSpec(cmd *cobra.Command, id, why string, change func(*ap
 		return err
 	}
 	defer s.warn(c.Warnings)
-	return s.showChain(cmd.Context(), c)
+	return s.showUpdated(ctx, c)
+}
+
+// showUpdated prints a chain after a change. The answer to the change is older than the other reads of the
+// screen, so it is used only for -o json, or if the chain cannot be read with the same spec again.
+func (s *session) showUpdated(ctx context.Context, written *api.Chain) error {
+	if s.json {
+		return s.print(nil)
+	}
+	return s.oneRevision(ctx, func() error {
+		c, err := s.Chain(ctx, written.ID)
+		if err != nil || c.Generation != written.Generation {
+			c = written
+		}
+		return s.showChain(ctx, c)
+	})
 }
 
 func chainMoveCommand(a *access) *cobra.Command {

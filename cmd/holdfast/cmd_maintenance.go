@@ -35,7 +35,7 @@ nobody else stops another one at the same time.`,
 		Example: "  holdfast node can-stop n2\n  holdfast node can-stop n2 n5",
 	}
 	at := level(cmd)
-	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+	cmd.RunE = a.show(func(s *session, cmd *cobra.Command, args []string) error {
 		who := "node " + args[0]
 		if len(args) > 1 {
 			who = "nodes " + strings.Join(args, ", ")

@@ -39,7 +39,7 @@ func nodeListCommand(a *access, use string) *cobra.Command {
 		Example: "  holdfast nodes\n  holdfast node list -o json",
 	}
 	at := level(cmd)
-	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
+	cmd.RunE = a.show(func(s *session, cmd *cobra.Command, _ []string) error {
 		nodes, err := s.Nodes(cmd.Context(), at(), client.Within(leaderPatience))
 		var missing error
 		if isNoLeader(err) {

@@ -91,7 +91,7 @@ const overlapWarning = "with --on-silence continue, a worker that is cut off ove
 func poolListCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the pools", Example: "  holdfast pool list"}
 	at := level(cmd)
-	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
+	cmd.RunE = a.show(func(s *session, cmd *cobra.Command, _ []string) error {
 		pools, err := s.Pools(cmd.Context(), at())
 		if err != nil {
 			return err
@@ -122,7 +122,7 @@ workers as worker_list.`, workersShown),
 	}
 	all := cmd.Flags().Bool("all", false, "list all workers")
 	at := level(cmd)
-	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, args []string) error {
+	cmd.RunE = a.show(func(s *session, cmd *cobra.Command, args []string) error {
 		p, err := s.Pool(cmd.Context(), args[0], at())
 		if err != nil {
 			return err
@@ -198,12 +198,15 @@ unless you add --create. In a pool with neither slots nor chains on demand, the 
 		if *create {
 			lookup = s.Use
 		}
-		found, err := lookup(cmd.Context(), pool, key)
-		if err != nil {
-			return err
-		}
-		return s.print(func(w io.Writer) {
-			fmt.Fprintf(w, "key\t%s\nchain\t%s\nowner\t%s\n", quoted(key), found.Chain, s.ownerOfKey(cmd.Context(), found))
+		return s.oneRevision(cmd.Context(), func() error {
+			found, err := lookup(cmd.Context(), pool, key)
+			if err != nil {
+				return err
+			}
+			lookup = s.Lookup // a second try only reads
+			return s.print(func(w io.Writer) {
+				fmt.Fprintf(w, "key\t%s\nchain\t%s\nowner\t%s\n", quoted(key), found.Chain, s.ownerOfKey(cmd.Context(), found))
+			})
 		})
 	})
 	return cmd

@@ -34,7 +34,7 @@ says which nodes to start, and exits with code 1. So does a node that has not jo
 shows what each seed has answered.`,
 		Example: "  holdfast status\n  holdfast status -o json",
 	}
-	cmd.RunE = a.run(func(s *session, cmd *cobra.Command, _ []string) error {
+	cmd.RunE = a.show(func(s *session, cmd *cobra.Command, _ []string) error {
 		status, err := s.statusToShow(cmd)
 		if err == nil && status.Join != nil {
 			return s.printNotJoined(status)

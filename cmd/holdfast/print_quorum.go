@@ -46,10 +46,10 @@ func (s *session) warnIfStale() {
 	}
 }
 
-// asBefore returns the options for a read that adds to an answer. It does not wait for a leader if that
-// answer was given without one.
+// asBefore returns the options for a read that adds to an answer. It does not ask the leader if that
+// answer was given without one, or was to come from any node: the leader may be at another revision.
 func (s *session) asBefore() []client.CallOption {
-	if s.answer.leaderless.Load() {
+	if s.anyNode || s.answer.leaderless.Load() {
 		return []client.CallOption{client.At(api.Stale)}
 	}
 	return nil

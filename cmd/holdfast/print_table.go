@@ -23,6 +23,9 @@ const (
 
 // columns returns the width of a terminal, or 0 if w is not a terminal.
 func columns(w io.Writer) int {
+	if hidden, ok := w.(screenWriter); ok {
+		return hidden.columns
+	}
 	if f, ok := plaintext.Raw(w).(*os.File); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
 			return width

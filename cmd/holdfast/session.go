@@ -53,6 +53,7 @@ type session struct {
 	addrs  []string  // as the user gave them
 	dialer *trust.Dialer
 
+	anyNode   bool // --consistency stale
 	saidStale bool // the user knows that there is no leader
 }
 
@@ -112,9 +113,10 @@ func (a *access) open(cmd *cobra.Command) (*session, error) {
 	if err != nil {
 		return nil, usage("--addr: %w", err)
 	}
+	consistency := cmd.Flags().Lookup("consistency")
 	return &session{
 		Client: c, http: over, p: a.p, json: a.output == "json", wide: a.output == "wide", answer: r,
-		addrs: addrs, dialer: dialer,
+		addrs: addrs, dialer: dialer, anyNode: consistency != nil && consistency.Value.String() == api.Stale,
 	}, nil
 }
 
@@ -160,6 +162,7 @@ func (p *program) print(table func(w io.Writer), wide bool) error {
 
 // now returns the cluster time, or 0 if it is not known.
 func (s *session) now(ctx context.Context) api.ClusterTime {
+	ctx = context.WithValue(ctx, clockRead{}, true)
 	status, err := s.Status(ctx)
 	if err == nil && status.Leader != nil && status.Leader.Node != status.Node {
 		status, err = s.newestStatus(ctx)
@@ -191,6 +194,9 @@ type recorder struct {
 
 	leaderless atomic.Bool            // the last successful answer was from a node that knows no leader
 	stale      atomic.Pointer[string] // see [staleOf]
+
+	revision atomic.Pointer[string] // of the last answer
+	mixed    atomic.Bool            // see [session.drawHidden]
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -199,13 +205,15 @@ func (r *recorder) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if resp.StatusCode < http.StatusBadRequest {
+	recorded := req.Context().Value(clockRead{}) == nil
+	if recorded && resp.StatusCode < http.StatusBadRequest {
+		r.noteRevision(resp.Header)
 		r.leaderless.Store(resp.Header.Get(api.HeaderKnownLeader) == "false")
 		r.stale.Store(new(staleOf(resp.Header)))
 	}
 	var body io.Reader = resp.Body
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-	if kind == "application/json" {
+	if recorded && kind == "application/json" {
 		kept := new(bytes.Buffer) // one for each, as requests may be concurrent
 		r.last.Store(kept)
 		body = io.TeeReader(body, kept)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 )
 
@@ -34,6 +35,8 @@ type State struct {
 	Story     *api.Story      // nil: the server is too old
 	Moves     []api.Move
 	Answer    Answer
+
+	lastRead client.Meta // of the last answer after the overview
 
 	silent bool // no node answers any more
 	past   bool // it was wound back
@@ -72,7 +75,7 @@ func (f *Feed) Load(ctx context.Context, ask Ask) (*State, error) {
 	var leaderless *State
 	var failed error
 	for range len(f.addrs) {
-		s, err := f.read(ctx, f.addrs[f.at], ask)
+		s, err := f.readOneRevision(ctx, f.addrs[f.at], ask)
 		switch {
 		case err != nil:
 			if !trust.IsMismatch(failed) { // that says more than the error of a node that is down
@@ -102,6 +105,19 @@ func (f *Feed) keep(s *State) {
 			f.addrs = append(f.addrs, n.HTTP)
 		}
 	}
+}
+
+// overviewAge is how long a node repeats its overview at least.
+const overviewAge = 500 * time.Millisecond
+
+// readOneRevision reads the state again if its parts are newer than its overview. It does so only once, because
+// a busy cluster never rests, and the next picture follows soon.
+func (f *Feed) readOneRevision(ctx context.Context, addr string, ask Ask) (*State, error) {
+	s, err := f.read(ctx, addr, ask)
+	if err != nil || s.lastRead.Revision <= s.Overview.Status.Revision || !wait.Sleep(ctx, overviewAge) {
+		return s, err
+	}
+	return f.read(ctx, addr, ask)
 }
 
 // read reads the state from one node. What cannot have changed is not read again.
@@ -178,14 +194,14 @@ func (s *State) fill(ctx context.Context, c *client.Client, last *State) error {
 	if err != nil {
 		return err
 	}
-	acts, err := c.Audit(ctx, client.ActFilter{Limit: actsMax}, stale)
+	acts, err := c.Audit(ctx, client.ActFilter{Limit: actsMax}, stale, client.WithMeta(&s.lastRead))
 	if err != nil {
 		return err
 	}
 	s.Config, s.Decisions, s.Acts = *config, newer(decisions.Decisions, known), acts.Acts
 	addFields(s.Decisions)
 	if s.Overview.Status.MovesOpen > 0 {
-		moves, err := c.Moves(ctx, client.Page{Limit: movesMax}, stale)
+		moves, err := c.Moves(ctx, client.Page{Limit: movesMax}, stale, client.WithMeta(&s.lastRead))
 		if err != nil {
 			return err
 		}
@@ -238,6 +254,7 @@ func (s *State) sortChains() {
 // answer reads the answer to what the user wants to know.
 func (s *State) answer(ctx context.Context, c *client.Client) (err error) {
 	a := &s.Answer
+	noted := client.WithMeta(&s.lastRead)
 	switch {
 	case a.Ask.Find != "" && s.Some:
 		var list *api.ChainList
@@ -247,14 +264,14 @@ func (s *State) answer(ctx context.Context, c *client.Client) (err error) {
 			}
 		}
 	case a.Ask.Pool != "":
-		err = a.readWorkers(ctx, c)
+		err = a.readWorkers(ctx, c, noted)
 	case a.Ask.Node != "":
 		if a.Node, err = c.Node(ctx, a.Ask.Node, client.At(api.Stale)); err == nil {
-			a.Stop, err = c.CanStop(ctx, a.Ask.Node)
+			a.Stop, err = c.CanStop(ctx, a.Ask.Node, noted)
 		}
 	case a.Ask.Chain != "":
 		if s.Some && !slices.ContainsFunc(s.Chains, func(x api.Chain) bool { return x.ID == a.Ask.Chain }) {
-			chain, err := c.Chain(ctx, a.Ask.Chain, client.At(api.Stale))
+			chain, err := c.Chain(ctx, a.Ask.Chain, client.At(api.Stale), noted)
 			if err != nil {
 				return err
 			}
@@ -262,7 +279,7 @@ func (s *State) answer(ctx context.Context, c *client.Client) (err error) {
 			s.sortChains()
 		}
 		if a.Ask.Why {
-			a.Why, err = c.Explain(ctx, a.Ask.Chain)
+			a.Why, err = c.Explain(ctx, a.Ask.Chain, noted)
 		}
 	}
 	return err

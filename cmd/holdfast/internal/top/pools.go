@@ -34,10 +34,10 @@ func (s *State) pooled(id string) *api.Chain {
 }
 
 // readWorkers reads all workers of the pool, and sorts them by what they own.
-func (a *Answer) readWorkers(ctx context.Context, c *client.Client) error {
+func (a *Answer) readWorkers(ctx context.Context, c *client.Client, noted client.CallOption) error {
 	a.Workers, a.Quarantined = nil, nil
 	for page := (client.Page{Limit: api.LimitMax}); ; {
-		list, err := c.Workers(ctx, a.Ask.Pool, page, client.At(api.Stale))
+		list, err := c.Workers(ctx, a.Ask.Pool, page, client.At(api.Stale), noted)
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/agent/internal/cgroup"
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/source"
 	"github.com/holdfast-cluster/holdfast/internal/testhook"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -165,7 +166,7 @@ type Config struct {
 	// Logger receives the logs of the node, raft and gossip. Default: warnings and errors
 	// to stderr.
 	Logger *slog.Logger
-	// Version is the version of your build, shown with the node. Default "devel".
+	// Version is the version of your build, shown with the node. Default: the version of Holdfast.
 	Version string
 
 	// Testing is for the tests of this module.
@@ -176,7 +177,7 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.Cluster = cmp.Or(c.Cluster, "holdfast")
 	c.HTTP = cmp.Or(c.HTTP, "127.0.0.1:7401")
-	c.Version = cmp.Or(c.Version, "devel")
+	c.Version = cmp.Or(c.Version, source.Version)
 	if c.Scorer == nil {
 		c.Scorer = scorer.New()
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/openapi"
+	"github.com/holdfast-cluster/holdfast/internal/source"
 )
 
 // routeDoc is what the OpenAPI document says of a route, beyond what follows from its other fields.
@@ -65,7 +66,7 @@ func (s *Server) addDocuments() {
 func (s *Server) description() *openapi.API {
 	gone := reflect.TypeFor[api.Change]()
 	out := &openapi.API{
-		Title: "Holdfast", Version: cmp.Or(s.cfg.Version, "devel"), Description: apiDescription,
+		Title: "Holdfast", Version: cmp.Or(s.cfg.Version, source.Version), Description: apiDescription,
 		TokenRequired: s.cfg.Authenticate != nil, Problems: problemDocs(),
 		Events: map[string][]reflect.Type{
 			api.EventChain:    {reflect.TypeFor[api.Chain](), gone},

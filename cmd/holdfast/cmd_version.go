@@ -4,23 +4,47 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/holdfast-cluster/holdfast/internal/source"
 )
 
-// buildVersion returns the version that the linker has set, or else the one that "go install
-// …@v1.2.3" records.
+// buildVersion returns the version that the linker has set, or else that of the source.
 func buildVersion() string {
 	if version != "" {
 		return version
 	}
-	if info, ok := debug.ReadBuildInfo(); ok && strings.HasPrefix(info.Main.Version, "v") {
-		return info.Main.Version
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return source.Version
 	}
-	return "devel"
+	return versionOf(source.Version, info.Main.Version)
+}
+
+// versionOf returns the version of a build. tree is the version of its source. module is the version that Go has
+// recorded: a tag, a pseudo-version with the time and the hash of a commit, or "(devel)" without git.
+//
+// The time and the hash follow the version, unless the tree is an unchanged release. deploy/version.sh has the
+// same rule.
+func versionOf(tree, module string) string {
+	module, dirty := strings.CutSuffix(module, "+dirty")
+	var details []string
+	commit := regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{8})[0-9a-f]{4}$`).FindStringSubmatch(module)
+	if commit != nil && (dirty || strings.HasSuffix(tree, "-dev")) {
+		details = append(details, commit[1], "g"+commit[2])
+	}
+	if dirty {
+		details = append(details, "dirty")
+	}
+	if details == nil {
+		return tree
+	}
+	return tree + "+" + strings.Join(details, ".")
 }
 
 // release describes this build in one line.

@@ -21,6 +21,9 @@ import (
 // deploy/release.sh keeps the pages of a release this way.
 var pagesDir = flag.String("pages", "", "directory for the man pages and completions")
 
+// The linker cannot set the version of a test, so deploy/release.sh passes it.
+var pagesVersion = flag.String("release", buildVersion(), "version that the man pages name")
+
 // Every command that the help lists has a man page with its examples, and each shell has
 // its completions.
 func TestPages(t *testing.T) {
@@ -36,9 +39,12 @@ func TestPages(t *testing.T) {
 	}
 	root := new(program).rootCommand()
 	root.DisableAutoGenTag = true
-	header := &doc.GenManHeader{Section: "1", Source: "Holdfast", Manual: "Holdfast"}
+	header := &doc.GenManHeader{Section: "1", Source: "Holdfast " + *pagesVersion, Manual: "Holdfast"}
 	if err := doc.GenManTree(root, header, man); err != nil {
 		t.Fatal(err)
+	}
+	if page, _ := os.ReadFile(filepath.Join(man, "holdfast.1")); !strings.Contains(string(page), *pagesVersion) {
+		t.Errorf("the man page does not name the version %s: %.200s", *pagesVersion, page)
 	}
 	var check func(cmd *cobra.Command)
 	check = func(cmd *cobra.Command) {

@@ -387,7 +387,7 @@ func TestAgentConfig(t *testing.T) {
 		map[string]string{"disk": "ssd"},
 		map[string]any{"gpu": "a100", "ram": 4096.0},
 		16, true, "0.0.0.0:1", "h:1",
-		":2", "h:2", "h:3", "z", "/c", 5, cluster.ProfileWAN, "holdfast", "devel", false, "./serve -p 1",
+		":2", "h:2", "h:3", "z", "/c", 5, cluster.ProfileWAN, "holdfast", buildVersion(), false, "./serve -p 1",
 		"r7",
 		map[string]float64{"cpu": 0.5, "memory": 1024},
 		32.0, "/up",

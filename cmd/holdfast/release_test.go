@@ -17,7 +17,9 @@ func TestDebianVersions(t *testing.T) {
 	}
 	before := "0~"
 	for _, tag := range []string{
-		"12ab34c-dirty", "v0.9.0", "v1.0.0-beta", "v1.0.0-rc.2", "v1.0.0-rc.2-3-gabc1234", "v1.0.0-rc.10",
+		"12ab34c-dirty", "0.3.0", "0.4.0-dev", "0.4.0-dev+20260131150405.gff000000", "0.4.0-dev+20260201080000.g00ff0000",
+		"0.4.0-dev+20260201080000.g00ff0000.dirty", "0.4.0-rc.1", "0.4.0",
+		"v0.9.0", "v1.0.0-beta", "v1.0.0-rc.2", "v1.0.0-rc.2-3-gabc1234", "v1.0.0-rc.10",
 		"v1.0.0", "v1.0.0-dirty", "v1.0.1rc1", "v1.0.1", "v1.0.1-9-gf00", "v1.0.1-10-g123-dirty", "1.0.2",
 	} {
 		out, err := exec.Command("../../deploy/deb/version.sh", tag).Output()

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the Debian version of a tag, or of what "git describe" prints.
+# Prints the Debian version of a tag, or of what deploy/version.sh or "git describe" prints.
 # usage: deploy/deb/version.sh VERSION
 #
 # Only a tilde sorts before the end of a version, so v1.0.0-rc.1 becomes 1.0.0~rc.1. Commits after a

@@ -1,6 +1,6 @@
 # programs, packages and generated files
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+VERSION ?= $(shell deploy/version.sh)
 
 build: ## build bin/holdfast; DEBUG=1 keeps what debuggers need
 	@echo building $(BINARY)

@@ -1,12 +1,15 @@
 package server
 
 import (
+	"maps"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -27,7 +30,8 @@ func (x *exchange) readQuery() *api.Problem {
 	if x.route.query != nil {
 		for _, name := range sortedNames(q) {
 			if !x.route.query[name] {
-				return api.InvalidField(name, "%.60q is not a parameter of %s", name, x.route.pattern())
+				hint := near.Hint(name, slices.Collect(maps.Keys(x.route.query)))
+				return api.InvalidField(name, "%.60q is not a parameter of %s%s", name, x.route.pattern(), hint)
 			}
 		}
 	}

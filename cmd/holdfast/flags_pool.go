@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
@@ -75,7 +76,8 @@ func (v *poolValues) changed(old *api.PoolSettings, reset []string) (*api.PoolSe
 	for _, name := range reset {
 		i := slices.Index(names, flagOf(name))
 		if i < 0 {
-			return nil, usage("--reset: %q is none of chains-max, %s", name, strings.Join(names, ", "))
+			all := append([]string{"chains-max"}, names...)
+			return nil, usage("--reset: %q is none of %s%s", name, strings.Join(all, ", "), near.Hint(name, all))
 		}
 		if given(names[i]) {
 			return nil, usage("--%s is both given and reset", names[i])

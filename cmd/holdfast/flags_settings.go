@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 	"github.com/holdfast-cluster/holdfast/internal/text/yamlfile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -132,24 +133,11 @@ func (p *program) readSettings(flags *pflag.FlagSet) (settings, error) {
 	for _, field := range file.Fields {
 		if key := field.Key; flags.Lookup(key) == nil || key == configFlag || key == "help" {
 			return settings{}, usage("--config: %s: line %d: %.80q is not a flag of this command%s",
-				path, field.Line, key, nearFlag(flags, key))
+				path, field.Line, key, near.Hint(key, flagNames(flags, "")))
 		}
 		s.fields[field.Key] = field
 	}
 	return s, nil
-}
-
-// nearFlag returns a hint if a key is another spelling of a flag, such as Node_ID, --zone or labels.
-func nearFlag(flags *pflag.FlagSet, key string) (hint string) {
-	bare := func(s string) string {
-		return strings.TrimSuffix(strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(s)), "s")
-	}
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Name != key && bare(f.Name) == bare(key) {
-			hint = fmt.Sprintf("; did you mean %q?", f.Name)
-		}
-	})
-	return hint
 }
 
 // words returns a value of a file as the values of a flag. A mapping becomes KEY=VALUE words.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 )
 
 // specValues holds the flags for a chain's spec. Only fields whose flag is given are valid.
@@ -136,7 +137,7 @@ func resetSpec(spec *api.Spec, keys []string) error {
 			}
 		}
 		if !found {
-			return usage("--reset: %q is not a setting of a chain", name)
+			return usage("--reset: %q is not a setting of a chain%s", name, near.Hint(name, near.Keys[api.Spec]()))
 		}
 	}
 	return nil

@@ -212,3 +212,11 @@ func codesIn(t *testing.T, dir string) map[string]*ast.ValueSpec {
 	}
 	return codes
 }
+
+// The page of limits must give the limit that dev applies on this kind of machine, and not only the highest one.
+func TestLimitOfDevNodes(t *testing.T) {
+	want := fmt.Sprintf("| %d per processor, and %d in all |", devNodesCPU, devNodesMax)
+	if page, err := os.ReadFile("../../docs/reference/limits.md"); !strings.Contains(string(page), want) {
+		t.Errorf("the page lacks %q: %v", want, err)
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 )
 
 // rootCommand returns the whole tree of commands.
@@ -37,6 +39,9 @@ do next.`,
 		}
 		if _, word, found := strings.Cut(err.Error(), " in -"); found && word[0] >= '0' && word[0] <= '9' {
 			return usage("-%s: a negative number is not possible here: %s", word, cmd.UseLine())
+		}
+		if hint := nearFlags(cmd, err); hint != "" {
+			return usage("%w%s %q lists the flags", err, hint, cmd.CommandPath()+" --help")
 		}
 		return usage("%w; %q lists the flags", err, cmd.CommandPath()+" --help")
 	})
@@ -107,9 +112,8 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	cmd.SuggestionsMinimumDistance = 2 // wrong letters
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-		return usage("unknown command %q; did you mean %q?", args[0], near[0])
+	if meant := nearCommands(cmd, args[0]); len(meant) > 0 {
+		return usage("unknown command %q%s", args[0], near.Ask(meant))
 	}
 	return usage("unknown command %q for %q; use one of %s", args[0], cmd.CommandPath(), strings.Join(childNames(cmd), ", "))
 }

@@ -1,6 +1,7 @@
 package yamlfile
 
 import (
+	"cmp"
 	"encoding"
 	"fmt"
 	"reflect"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
@@ -123,7 +125,8 @@ func (v *Value) decodeStruct(to reflect.Value, path string) error {
 	for _, f := range v.Fields {
 		i := slices.IndexFunc(keys, func(key string) bool { return strings.EqualFold(key, f.Key) })
 		if i < 0 {
-			return at(f.Line, path, fmt.Errorf("unknown field %.24q: use %s", f.Key, strings.Join(keys, ", ")))
+			advice := cmp.Or(near.Hint(f.Key, keys), ": use "+strings.Join(keys, ", "))
+			return at(f.Line, path, fmt.Errorf("unknown field %.24q%s", f.Key, advice))
 		}
 		if lines[i] != 0 {
 			return repeated(f, lines[i])

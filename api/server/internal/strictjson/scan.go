@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"math/big"
 	"reflect"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 )
 
 // Estimates of the memory that a body takes until its request is answered.
@@ -247,7 +249,7 @@ func (s *scanner) object(t reflect.Type, kind reflect.Kind) error {
 		if kind != reflect.Struct {
 			s.cost += mapEntryCost
 		} else if t = fields[string(key)]; t == nil {
-			return s.refuse("unknown field")
+			return s.refuse("unknown field%s", near.Hint(string(key), slices.Collect(maps.Keys(fields))))
 		}
 		if err := s.value(t, kind == reflect.Map); err != nil {
 			return err

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -185,7 +187,8 @@ func (s *source) isIgnored(name string) bool {
 // unknownColumn returns the error for a column or key that names no setting.
 func unknownColumn(kind, name string) error {
 	return fmt.Errorf("unknown %s %.40q: name it after a flag of this command, or label:KEY to keep it as a label, "+
-		"or leave it out with --ignore-column %s", kind, name, argument(name, "NAME"))
+		"or leave it out with --ignore-column %s%s", kind, name, argument(name, "NAME"),
+		near.Hint(name, append(near.Keys[api.Spec](), "id", "spec", "from")))
 }
 
 // argument returns text of the list as the value of a flag. Text that would flood the message becomes

@@ -72,7 +72,7 @@ func nodeLimits() []Limit {
 		{"labels", units.FormatInt(placement.LabelsMax), refused},
 		{"capabilities, with the measured ones", units.FormatInt(placement.CapabilitiesMax), refused},
 		{"resources", units.FormatInt(placement.ResourcesMax), refused},
-		{"nodes of `holdfast dev`", units.FormatInt(limits.DevNodes), "it does not start"},
+		{"nodes of `holdfast dev`", fmt.Sprintf("10 per processor, and %d in all", limits.DevNodes), "it does not start"},
 	})
 }
 

@@ -11,9 +11,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/text/condition"
+	"github.com/holdfast-cluster/holdfast/internal/text/near"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/internal/text/yamlfile"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -363,7 +365,7 @@ func override(cfg placement.Config, keys map[string]any) (placement.Config, erro
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		f := simcluster.Field(&cfg, key)
 		if !f.IsValid() {
-			return cfg, fmt.Errorf("%s: no such key of the configuration", key)
+			return cfg, fmt.Errorf("%s: no such key of the configuration%s", key, near.Hint(key, near.Keys[api.Config]()))
 		}
 		text, isText := keys[key].(string)
 		switch {

@@ -30,7 +30,7 @@ func TestParseNamesTheKey(t *testing.T) {
 		{fewNodes + "tick: 1s\nsample: 500ms", "sample: must be at least tick"},
 		{fewNodes + "bandwidth: fast", "bandwidth: want an amount such as 4096, 100MB or 1.5GiB, got \"fast\""},
 		{fewNodes + "placement: heap", `placement: "heap" is none of even, random, scheduled, on-first-K`},
-		{fewNodes + "config: {cooldwn: 5m}", "config.cooldwn: no such key of the configuration"},
+		{fewNodes + "config: {cooldwn: 5m}", `config.cooldwn: no such key of the configuration; did you mean "cooldown"?`},
 		{fewNodes + "config: {cooldown: 5}", "config.cooldown: 5 is not a duration such as 90s"},
 		{fewNodes + "config: {moves_max: 0}", "config.moves_max: 0 is not within"},
 		{"name: x\nnodes: [{count: many}]\nchains: [{count: 2}]", `line 2: nodes[0].count: "many" is not a whole number`},

@@ -18,10 +18,11 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// console runs commands on the first machine of a real cluster in a bubble.
+// console runs commands on one machine of a real cluster in a bubble.
 type console struct {
 	*testcluster.Cluster
 	t       *testing.T
+	node    int // the machine; at first it is 1
 	network transport.Network
 	words   map[string]string         // what stands for a word of a command line, such as DIR
 	request func(*http.Request) error // sees each request first, and may fail it
@@ -29,7 +30,7 @@ type console struct {
 }
 
 func startConsole(t *testing.T, opts testcluster.Options) *console {
-	c := &console{t: t, failf: t.Fatalf, request: func(*http.Request) error { return nil }}
+	c := &console{t: t, node: 1, failf: t.Fatalf, request: func(*http.Request) error { return nil }}
 	more := opts.Config
 	opts.Config = func(i int, cfg *agent.Config) {
 		if i == 1 {
@@ -53,7 +54,7 @@ func (c *console) newFiles() {
 	c.words["FILE"] = dir + "/file"
 }
 
-func (c *console) state() *fsm.View { return c.View(1) }
+func (c *console) state() *fsm.View { return c.View(c.node) }
 
 func (c *console) expand(text string) string {
 	for word, value := range c.words {
@@ -80,7 +81,7 @@ func (c *console) tryArgs(ctx context.Context, stdin string, args ...string) ran
 	var out, errs bytes.Buffer
 	p := &program{
 		stdin: strings.NewReader(stdin), stdout: &out, stderr: &errs, network: c.connect,
-		environ: []string{"HOLDFAST_ADDR=" + c.Node(1).HTTPAddr()},
+		environ: []string{"HOLDFAST_ADDR=" + c.Node(c.node).HTTPAddr()},
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()

@@ -52,9 +52,13 @@ func (p *program) devCommand() *cobra.Command {
 		Use:   "dev [-- AGENT-FLAGS]",
 		Short: "Run a cluster on this machine, to try things out",
 		Long: `Runs a cluster on this machine until you press Ctrl-C. Each node is a process. If a node ends, dev
-prints the command that starts it again. It also prints one that joins a further node.
+prints the command that starts it again.
 
-With --database, four more nodes run the servers of a replicated database.
+At the start, dev prints the commands of a tour: join a further node, push scores that evict a
+chain, kill the leader, and see that the chain waits for the same cooldown.
+
+With --database, four more nodes run the servers of a replicated database, and the tour shows a
+failover of that database.
 
 Each node uses two ports: one for the other nodes and, one above it, one for the API. Flags after
 "--" are passed to "holdfast agent"; {i} in them stands for the number of the node.`,
@@ -179,7 +183,7 @@ func (d *dev) openDir() (remove func(), err error) {
 func (d *dev) remove() {
 	users, err := d.users()
 	if len(users) > 0 {
-		fmt.Fprintf(d.p.stderr, "\nBut the data stays, as this still runs: %s.\nStop it with Ctrl-C where you started it, then delete the data:\n  rm -r %s\n",
+		fmt.Fprintf(d.p.stderr, "\nBut the data stays, as this still runs: %s.\nStop it where you started it (Ctrl-C, or kill %%1), then delete the data:\n  rm -r %s\n",
 			strings.Join(users, ", "), shell.Path(d.dir))
 		return
 	}

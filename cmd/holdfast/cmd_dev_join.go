@@ -19,9 +19,11 @@ const (
 	portMax        = 65535
 )
 
-// joinCommand returns an indented shell command that adds a node to the cluster.
+// joinCommand returns an indented shell command that adds a node to the cluster. The node runs in the
+// background, so that the tour needs no third terminal.
 func (d *dev) joinCommand(program string, members []api.Node) string {
-	args := d.agentArgsAt(d.nextNode(members), d.nextPort())
+	node := d.nextNode(members)
+	args := d.agentArgsAt(node, d.nextPort())
 	parts := []string{program}
 	if dir, err := os.Getwd(); err == nil && d.needsWorkingDir() {
 		parts = []string{"cd " + shell.Word(dir) + " &&", program}
@@ -33,7 +35,7 @@ func (d *dev) joinCommand(program string, members []api.Node) string {
 			parts[len(parts)-1] += " " + shell.Word(arg) // a value stays with its flag
 		}
 	}
-	return wrapCommand(parts)
+	return wrapCommand(append(parts, fmt.Sprintf("2>n%d.log &", node)))
 }
 
 // nextNode returns the number of a node to add. It skips nodes of an earlier run that still run or were

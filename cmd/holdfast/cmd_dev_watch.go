@@ -101,8 +101,7 @@ func (d *dev) welcome(ctx context.Context, logged int) error {
 
 // hints suggests commands, which can be pasted into any shell.
 func (d *dev) hints(w io.Writer, leader int, primary string, nodes []api.Node) {
-	fmt.Fprintf(w, "\nSee the cluster in a browser: http://%s/\n", d.httpAddr(1))
-	fmt.Fprintln(w, "Or try this in another terminal.")
+	fmt.Fprintf(w, "\nSee the cluster at http://%s/, or try this in another terminal.\n", d.httpAddr(1))
 	program := "holdfast"
 	if found, err := exec.LookPath(program); err != nil || !sameFile(found, d.exe) {
 		if filepath.Base(d.exe) == program {
@@ -116,24 +115,12 @@ func (d *dev) hints(w io.Writer, leader int, primary string, nodes []api.Node) {
 	}
 	if d.database != "" {
 		d.databaseHints(w, program, primary)
+		fmt.Fprintf(w, "Join a further node through seeds:\n%s\n", d.joinCommand(program, nodes))
 	} else {
-		fmt.Fprintf(w, chainHints, program, leader)
+		printTour(w, d.tour(program, leader, nodes))
 	}
-	fmt.Fprintf(w, "\nJoin a further node through a seed, in a terminal of its own:\n%s\n", d.joinCommand(program, nodes))
-	fmt.Fprintf(w, "\nThe logs are %s.\nCtrl-C stops everything; %s.\n", d.logFiles(), d.dataAfter)
+	fmt.Fprintf(w, "The logs are %s.\nCtrl-C stops everything; %s.\n", d.logFiles(), d.dataAfter)
 }
-
-// chainHints takes the program, and the pid of the leader.
-const chainHints = `Store a file, and see which nodes have a copy of it:
-  %[1]s content put web /etc/hosts
-  %[1]s chain show web
-Kill the leader, and see which node leads now:
-  kill -9 %[2]d
-  %[1]s status
-Create a pool, and start a worker, which runs a process for each chain that it owns:
-  %[1]s pool create jobs --slots 4
-  %[1]s run --pool jobs -- sh -c 'echo "$HOLDFAST_CHAIN is mine"; exec sleep 86400'
-`
 
 func sameFile(a, b string) bool {
 	x, err := os.Stat(a)

@@ -4,12 +4,14 @@ package browser
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,20 +30,32 @@ type cluster struct {
 	lead string
 }
 
+// program returns the path of the program to test, or skips the test.
+func program(t *testing.T) string {
+	t.Helper()
+	bin := os.Getenv("HOLDFAST_BIN")
+	if bin == "" {
+		t.Skip("HOLDFAST_BIN does not name the program: use make browser")
+	}
+	return bin
+}
+
+// basePort returns the first of the ports that clusters may use.
+func basePort(t *testing.T) int {
+	t.Helper()
+	port, err := strconv.Atoi(cmp.Or(os.Getenv("HOLDFAST_PORT"), "28500"))
+	if err != nil {
+		t.Fatalf("HOLDFAST_PORT: %v", err)
+	}
+	return port
+}
+
 // start starts the program in HOLDFAST_BIN with five nodes. Their heartbeat is long, because machines
 // that run tests may be busy. A leader that is killed is replaced at once all the same.
 func start(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{t: t, pids: map[string]string{}, http: map[string]string{}}
-	bin := os.Getenv("HOLDFAST_BIN")
-	if bin == "" {
-		t.Skip("HOLDFAST_BIN does not name the program: use make browser")
-	}
-	port := os.Getenv("HOLDFAST_PORT")
-	if port == "" {
-		port = "28500"
-	}
-	cmd := exec.Command(bin, "dev", "--nodes", "5", "--base-port", port, "--data-dir", t.TempDir(), "--", "--zone", "z{i}", "--profile", "wan", "--disk-reserve", "1MiB", "--service", "sleep infinity") //nolint:noctx // it ends with the signal below
+	cmd := exec.Command(program(t), "dev", "--nodes", "5", "--base-port", strconv.Itoa(basePort(t)), "--data-dir", t.TempDir(), "--", "--zone", "z{i}", "--profile", "wan", "--disk-reserve", "1MiB", "--service", "sleep infinity") //nolint:noctx // it ends with the signal below
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

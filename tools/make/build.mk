@@ -69,6 +69,7 @@ reference: ## write docs/reference anew from the code
 ui: ## build the web page of api/ui from its sources
 	$(GO) test -count=1 -run '^TestBuilt$$' ./api/ui -update
 
-pictures: ## take pictures of the web page in bin/pictures; renew that of the docs
+pictures: ## take pictures of the web page in bin/pictures; renew those of the docs
 	@$(MAKE) --no-print-directory browser PICTURES=bin/pictures
 	cp bin/pictures/killed-1280-light.png docs/page.png
+	cp bin/pictures/cooldown-light.png docs/cooldown.png

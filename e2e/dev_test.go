@@ -30,8 +30,8 @@ func printed(p *procs.Process, pattern string) ([]string, error) {
 	return nil, fmt.Errorf("no line matches %q in:\n%s", pattern, text)
 }
 
-// TestDev: `holdfast dev` starts three processes and prints how to use, kill and restart
-// them, and how to start a pool and a worker. The cluster survives the death of the leader, and the
+// TestDev: `holdfast dev` starts three processes and prints how to kill and restart them,
+// and how to join a node. The cluster survives the death of the leader, and the
 // printed command restarts the node. Ctrl-C stops everything and leaves no files.
 func TestDev(t *testing.T) {
 	m := prepare(t, t.TempDir(), 3)
@@ -59,13 +59,14 @@ func TestDev(t *testing.T) {
 		_, err := printed(dev, `Ctrl-C stops everything`)
 		return err
 	})
-	hints, rest, _ := strings.Cut(dev.Output(), "in a terminal of its own:\n")
-	join, _, _ := strings.Cut(rest, "\n\n")
-	var pasted strings.Builder // the commands that dev prints, including the kill of the leader
-	for _, match := range regexp.MustCompile(`(?m)^  (.*)$`).FindAllStringSubmatch(hints, -1) {
-		fmt.Fprintln(&pasted, match[1])
+	join, err := printed(dev, `(?s)\n  (\S+ agent .*?) 2>n4\.log &\n`)
+	if err != nil {
+		t.Fatal(err)
 	}
-	m.paste(pasted.String(), `chain +web`, `jobs-0 is mine`, `jobs-3 is mine`)
+	kill, _ := printed(dev, `kill -9 \d+`)
+	if out, err := exec.Command("sh", "-c", kill[0]).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", kill[0], err, out)
+	}
 	var restart []string
 	m.eventually(30*time.Second, "dev prints how to restart the dead node", func() (err error) {
 		restart, err = printed(dev, `(?m)in another terminal:\s*(\S+ agent --node-id n\d .*)\n`)
@@ -83,7 +84,7 @@ func TestDev(t *testing.T) {
 		}
 		return err
 	})
-	fourth := exec.Command("sh", "-c", "exec "+join)
+	fourth := exec.Command("sh", "-c", "exec "+join[1])
 	fourth.Env = append(os.Environ(), "PATH="+filepath.Dir(m.bin))
 	m.startAs(4, procs.Spec{Cmd: fourth})
 	m.eventually(time.Minute, "the printed command joins a node that gets a copy", func() error {
@@ -108,25 +109,6 @@ func TestDev(t *testing.T) {
 	if left, _ := filepath.Glob(filepath.Join(tmp, "*")); len(left) > 0 {
 		t.Errorf("dev left %v behind", left)
 	}
-}
-
-// paste runs commands in a shell, in an empty directory, until their output matches all patterns. The
-// last command goes on until Ctrl-C.
-func (m *machines) paste(commands string, patterns ...string) {
-	m.t.Helper()
-	last := strings.LastIndexByte(strings.TrimSpace(commands), '\n') + 1
-	shell := exec.Command("sh", "-ec", commands[:last]+"exec "+commands[last:])
-	shell.Dir = m.t.TempDir()
-	p := procs.Start(m.t, procs.Spec{Cmd: shell})
-	m.eventually(time.Minute, "the pasted commands work", func() error {
-		for _, pattern := range patterns {
-			if _, err := printed(p, pattern); err != nil {
-				return fmt.Errorf("pasted into a shell:\n%s\n%w", commands, err)
-			}
-		}
-		return nil
-	})
-	p.Stop(syscall.SIGINT)
 }
 
 // refused runs the binary. It must end soon, with that exit code and a last line on stderr

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
@@ -108,12 +110,38 @@ type shownCooldown struct {
 	asked, answered time.Time
 }
 
-// The commands of the README's tour print what it shows. The next leader has the same last_rebalance and
-// goes on with the countdown, and nothing critical remains.
+// checkDevPrints fails unless `holdfast dev` has printed the commands of the README, in the same order. Only
+// the ports, the leader's pid and the data directory of the new node may differ.
+func (r tour) checkDevPrints(commands []shownCommand, printed string) {
+	own := regexp.MustCompile(`kill -9 \d+|--data-dir ("[^"]*"|\S+)`)
+	plain := func(line string) string {
+		line = own.ReplaceAllStringFunc(line, func(words string) string { return strings.Fields(words)[0] })
+		return strings.Join(strings.Fields(line), " ")
+	}
+	for i := range 8 {
+		printed = strings.ReplaceAll(printed, fmt.Sprintf(":%d ", r.base+i), fmt.Sprintf(":%d ", 7400+i))
+	}
+	var got, want []string
+	for line := range strings.Lines(strings.ReplaceAll(printed, "\\\n", "")) {
+		if strings.HasPrefix(line, "  ") && !strings.HasPrefix(line, "  export ") {
+			got = append(got, plain(line))
+		}
+	}
+	for _, command := range commands {
+		want = append(want, plain(command.line))
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		r.t.Errorf("holdfast dev prints another tour (-README +dev):\n%s", diff)
+	}
+}
+
+// The commands of the README's tour print what it shows, and `holdfast dev` prints the same commands. The
+// next leader has the same last_rebalance and goes on with the countdown, and nothing critical remains.
 func TestReadmeTour(t *testing.T) {
 	r := tour{machines: prepare(t, t.TempDir(), 4)}
 	r.background("holdfast dev --base-port " + strconv.Itoa(r.base) + " >dev.out 2>&1")
-	r.until("cat dev.out", regexp.MustCompile(`Ctrl-C stops everything`))
+	commands := shownCommands(strings.Join(codeBlocks(t, "README.md", "A tour"), ""))
+	r.checkDevPrints(commands, r.until("cat dev.out", regexp.MustCompile(`(?s).*Ctrl-C stops everything`))[0])
 	c := r.clients(4)
 	status := func() (s *api.ClusterStatus) {
 		r.eventually(time.Minute, "n4 knows the leader", func() (err error) {
@@ -128,9 +156,10 @@ func TestReadmeTour(t *testing.T) {
 
 	var seen []shownCooldown
 	var killed time.Time
-	for _, command := range shownCommands(strings.Join(codeBlocks(t, "README.md", "A tour"), "")) {
+	for _, command := range commands {
 		line := command.line
-		shown := command.output
+		// The chain may start on any node, and the reader of the README is slower than the test.
+		shown := regexp.MustCompile(`(from|for another) \w+`).ReplaceAllString(command.output, "$1 …")
 		switch {
 		case strings.HasSuffix(line, "&"):
 			r.background(strings.TrimSuffix(line, "&"))
@@ -164,7 +193,7 @@ func TestReadmeTour(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ends := decisions.Decisions[0].WallTime.Add(5 * time.Minute)
+	ends := decisions.Decisions[0].WallTime.Add(time.Hour)
 	// Before the kill, it is right within 2 s. The kill adds at most 5 s and the time without a leader.
 	for i, most := range []time.Duration{ends.Sub(seen[0].asked) + 2*time.Second, ends.Sub(killed) + 5*time.Second} {
 		least := ends.Sub(seen[i].answered) - time.Second // it is rounded

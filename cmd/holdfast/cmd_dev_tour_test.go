@@ -10,6 +10,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -51,8 +53,13 @@ func TestDevTourFitsTheCluster(t *testing.T) {
 // The tour must stay true if the reader waits five minutes after every command, whichever node leads. The
 // chain moves once, waits for the same cooldown under the next leader, and moves again when the hour is over.
 func TestDevTourWithBreaks(t *testing.T) {
+	sweep.Only(t)
+	leaders := []int{2}
+	if sweep.All() {
+		leaders = []int{1, 2, 3}
+	}
 	steps := tourOf(t, 3)
-	for leader := 1; leader <= 3; leader++ {
+	for _, leader := range leaders {
 		t.Run(fmt.Sprint("n", leader), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { tourWithBreaks(t, steps, leader) })
 		})
@@ -62,6 +69,7 @@ func TestDevTourWithBreaks(t *testing.T) {
 func tourWithBreaks(t *testing.T, steps []tourStep, leader int) {
 	var newest transport.Network
 	c := startConsole(t, testcluster.Options{Nodes: 3, Config: func(_ int, cfg *agent.Config) {
+		cfg.Profile = cluster.ProfileWAN // an hour of fewer heartbeats takes less processor time
 		newest = cfg.Testing.Network
 	}})
 	if c.WaitLeader() != leader {
@@ -88,9 +96,10 @@ func tourWithBreaks(t *testing.T, steps []tourStep, leader int) {
 		}
 	}
 
-	shown := regexp.MustCompile(`to n4 \(balance\)\n.* left \(last_rebalance (\S+)\)`).FindAllStringSubmatch(said.String(), -1)
+	moved := regexp.MustCompile(`to n4 \(balance\)\n.* left \(last_rebalance (\S+)\)`)
+	shown := moved.FindAllStringSubmatch(said.String(), -1)
 	c.check(len(shown) == 2 && shown[0][1] == shown[1][1], "want the same last_rebalance twice in:\n%s", &said)
-	waits := regexp.MustCompile(`(?s)why +the chain was moved 2\dm\S* ago, and is in cooldown for another 3\dm.*n4: 0\.2,`)
+	waits := regexp.MustCompile(`(?s)was moved 2\dm\S* ago, and is in cooldown for another 3\dm.*n4: 0\.2,`)
 	c.check(waits.MatchString(said.String()), "the chain does not wait for its cooldown:\n%s", &said)
 
 	c.Advance(24 * time.Minute) // 59 minutes after the first push

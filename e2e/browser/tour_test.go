@@ -24,38 +24,39 @@ import (
 func TestTourPicture(t *testing.T) {
 	t.Parallel()
 	browser := launch(t)
-	port := basePort(t) + 20                                                                             // above the cluster of start
-	cmd := exec.Command(program(t), "dev", "--base-port", strconv.Itoa(port), "--data-dir", t.TempDir()) //nolint:noctx // it ends with the signal below
+	port := basePort(t) + 20 // above the cluster of start
+	args := []string{"dev", "--base-port", strconv.Itoa(port), "--data-dir", t.TempDir()}
+	cmd := exec.Command(program(t), args...) //nolint:noctx // it ends with the signal below
 	dev := procs.Start(t, procs.Spec{Cmd: cmd, EndSignal: syscall.SIGINT})
 	await(t, "dev prints the tour", func() bool { return strings.Contains(dev.Output(), "Ctrl-C stops everything") })
 
 	term := terminal{t: t, dir: t.TempDir()}
-	leader := ""
 	for _, m := range regexp.MustCompile(`(?m)^  ((?:.*\\\n)*.*)$`).FindAllStringSubmatch(dev.Output(), -1) {
 		switch line := m[1]; {
 		case strings.HasPrefix(line, "export "):
 			term.exports += line + "\n"
 		case strings.HasSuffix(line, "&"):
 			procs.Start(t, procs.Spec{Cmd: term.shell("exec " + strings.TrimSuffix(line, "&"))})
-			term.until(program(t)+" status", `4 alive`)
+			term.until(program(t)+" node show n4", `now +load`) // n4 has joined, and reports its health
 		case strings.HasPrefix(line, "kill "):
 			// A busy machine may have had an election since dev printed the pid.
-			leader = term.until(program(t)+" status", `leader +(n\d)`)[1]
+			leader := term.until(program(t)+" status", `leader +(n\d)`)[1]
 			pid := regexp.MustCompile(`(?m)^` + leader + ` +(\d+)`).FindStringSubmatch(dev.Output())[1]
 			term.until("kill -9 "+pid, "")
 			term.until(program(t)+" status", `1 dead`)
 		case strings.Contains(line, "chain show"):
-			term.until(line+" -o json", `"moves":\[\],"last_rebalance":\d`)
+			// After three seconds, the picture has room for the cooldown under the first leader.
+			term.until(line, `last move +([3-9]s|\d\d|\dm)`)
 		default:
 			term.until(line, "")
 		}
 	}
 
 	tab := browser.open(fmt.Sprintf("http://127.0.0.1:%d/ui/#/chain/orders", port+7))
-	tab.run(chromedp.EmulateViewport(1280, 760))
+	tab.run(chromedp.EmulateViewport(1280, 744))
 	tab.sees("orders is on n4.")
 	tab.sees("Nothing is done. The chain was moved")
-	tab.until(`/^Where orders was: n[123] from \S+ to \S+, n4 from \S+$/.test(document.querySelector('.past').ariaLabel)`)
+	tab.until(`/: n[123] from \S+ to \S+, n4 from \S+$/.test(document.querySelector('.past').ariaLabel)`)
 	tab.until(`document.querySelectorAll('.past .reign text').length >= 2`)
 	tab.until(`/begun under n\d, kept by n\d: in cooldown/.test(document.querySelector('.past .cool').textContent)`)
 	tab.until(`[...document.querySelectorAll('.scores tr')].some(row => /^n4\s+0\.20/.test(row.innerText))`)

@@ -183,7 +183,8 @@ func (d *dev) openDir() (remove func(), err error) {
 func (d *dev) remove() {
 	users, err := d.users()
 	if len(users) > 0 {
-		fmt.Fprintf(d.p.stderr, "\nBut the data stays, as this still runs: %s.\nStop it where you started it (Ctrl-C, or kill %%1), then delete the data:\n  rm -r %s\n",
+		fmt.Fprintf(d.p.stderr, "\nBut the data stays, as this still runs: %s.\n"+
+			"Stop it where you started it (Ctrl-C, or kill %%1), then delete the data:\n  rm -r %s\n",
 			strings.Join(users, ", "), shell.Path(d.dir))
 		return
 	}

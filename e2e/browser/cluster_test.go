@@ -55,7 +55,11 @@ func basePort(t *testing.T) int {
 func start(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{t: t, pids: map[string]string{}, http: map[string]string{}}
-	cmd := exec.Command(program(t), "dev", "--nodes", "5", "--base-port", strconv.Itoa(basePort(t)), "--data-dir", t.TempDir(), "--", "--zone", "z{i}", "--profile", "wan", "--disk-reserve", "1MiB", "--service", "sleep infinity") //nolint:noctx // it ends with the signal below
+	args := []string{
+		"dev", "--nodes", "5", "--base-port", strconv.Itoa(basePort(t)), "--data-dir", t.TempDir(),
+		"--", "--zone", "z{i}", "--profile", "wan", "--disk-reserve", "1MiB", "--service", "sleep infinity",
+	}
+	cmd := exec.Command(program(t), args...) //nolint:noctx // it ends with the signal below
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

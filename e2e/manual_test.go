@@ -82,7 +82,11 @@ func runPage(t *testing.T, file string, tests []string) {
 	}
 	sh := newPageShell(t, page, steps)
 	for _, step := range steps {
+		began := time.Now()
 		sh.follow(step)
+		if took := time.Since(began); took > 5*time.Second {
+			t.Logf("%s:%d has taken %v", page, step.line, took.Round(time.Second))
+		}
 	}
 	sh.checkJobs()
 }

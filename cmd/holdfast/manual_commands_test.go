@@ -42,7 +42,9 @@ func TestManualCommandsAreAccepted(t *testing.T) {
 		t.Run(page, func(t *testing.T) {
 			withChecker(t, func(c checker) {
 				for _, shown := range commands {
-					if err := c.check(shown); err != nil {
+					err := c.check(shown)
+					// The changelog tells what has changed, and gives no commands to type.
+					if err != nil && (page != "CHANGELOG.md" || strings.Contains(err.Error(), "unknown")) {
 						c.t.Errorf("%s:%d: holdfast %s: %v", page, shown.line, strings.Join(shown.words, " "), err)
 					}
 				}
@@ -105,8 +107,9 @@ var (
 		`(?:\w+=\S+ |sudo (?:-u \w+ )?)*(?:\./|bin/)?holdfast\s`)
 	// promptedLines matches a command of a transcript. Its group is the start of an error that the page shows.
 	promptedLines = regexp.MustCompile(`(?m)^ *\$ (?:.*[\\|]\n)*.*\n( *holdfast: )?`)
-	shellWord     = regexp.MustCompile(`^(?:[ \t]|\\\n)*((?:'(?:\\\n|[^'\n])*'|"[^"\n]*"|\$\([^)]*\)|\\.|[^\s'"|;&<>()\\])+)`)
-	shellQuoted   = regexp.MustCompile(`'([^']*)'|"([^"]*)"`)
+	shellWord     = regexp.MustCompile(`^(?:[ \t]|\\\n)*` +
+		`((?:'(?:\\\n|[^'\n])*'|"[^"\n]*"|\$\([^)]*\)|\\.|[^\s'"|;&<>()\\])+)`)
+	shellQuoted = regexp.MustCompile(`'([^']*)'|"([^"]*)"`)
 )
 
 // commandsOf returns the commands in the code blocks and code spans of a page.

@@ -59,8 +59,8 @@ type Config struct {
 	// this node owns. The agent starts it, and again when it ends; docs/reference/protocols.md#owner says how it
 	// learns what it owns. Own must be nil. Only on Linux.
 	Service string
-	// Adapter drives software that replicates itself. The node then holds the chains with acks, and no
-	// others. It takes the place of Runner and Own. Unlike AdapterCommand, it has no supervisor: if this
+	// Adapter drives software that replicates itself. The node then holds only databases, and no
+	// other chains. It takes the place of Runner and Own. Unlike AdapterCommand, it has no supervisor: if this
 	// process hangs or dies while a server lives on, that server may answer reads beside the next primary.
 	// With acks of 1 or more it cannot confirm a write, because its replicas are sealed.
 	Adapter holder.Adapter
@@ -207,7 +207,7 @@ func (c Config) withDefaults() Config {
 // filestore reports whether the agent keeps content itself.
 func (c Config) filestore() bool { return c.Runner == nil && !c.ExternalRunner && !c.hasAdapter() }
 
-// hasAdapter reports whether the node holds chains with acks.
+// hasAdapter reports whether the node holds databases.
 func (c Config) hasAdapter() bool { return c.Adapter != nil || c.AdapterCommand != "" }
 
 // validateAdapter refuses what an adapter takes the place of.

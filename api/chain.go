@@ -33,11 +33,11 @@ type Spec struct {
 	// null means: as it was.
 	Pool NullString `json:"pool,omitempty" required:"false"`
 
-	// Acks says that the chain's software replicates itself, and answers a write only when so many replicas
+	// Acks makes the chain a database. Its software replicates itself, and answers a write only when so many replicas
 	// besides the primary have it. It never changes, so null means: as it was.
 	Acks *int `json:"acks,omitempty" required:"false" minimum:"0" maximum:"8"`
 
-	// OnSilence says what the primary of a chain with acks does when no server answers. With continue, it serves
+	// OnSilence says what the primary of a database does when no server answers. With continue, it serves
 	// while acks replicas renew its lease. Null means: as it was. Answers have it if it is continue.
 	OnSilence NullString `json:"on_silence,omitempty" required:"false"` // stop (default), continue
 }
@@ -85,7 +85,7 @@ type Chain struct {
 	// Key is the key for which its pool has created the chain on demand.
 	Key string `json:"key,omitempty" required:"false"`
 
-	// Replication is left out unless the chain has acks.
+	// Replication is left out unless the chain is a database.
 	Replication *Replication `json:"replication,omitempty"`
 
 	// Warnings of a PUT name the conditions that match no node, or exclude none; those of a grant, an empty copy.
@@ -95,7 +95,7 @@ type Chain struct {
 // Owner is the node that may act alone for a chain.
 type Owner struct {
 	Node    string      `json:"node"`
-	Address string      `json:"address"` // service address, by default the HTTP address; with acks, that of the copy
+	Address string      `json:"address"` // service address, by default the HTTP address; for a database, that of the copy
 	Zone    NullString  `json:"zone"`
 	Token   uint64      `json:"token"` // larger than that of every earlier owner
 	Since   ClusterTime `json:"since"`
@@ -129,7 +129,7 @@ type Obstacle struct {
 // Holder is a node that has or receives a copy of a chain.
 type Holder struct {
 	Node    string     `json:"node"`
-	Address string     `json:"address"` // service address, by default the HTTP address; with acks, that of the copy
+	Address string     `json:"address"` // service address, by default the HTTP address; for a database, that of the copy
 	Zone    NullString `json:"zone"`
 	Phase   string     `json:"phase"` // pulling, ready, dropping
 	Marks   []string   `json:"marks"` // lost, unconfirmed
@@ -225,8 +225,8 @@ type ChainOwner struct {
 	Vacant   NullString `json:"vacant"`   // why it has no owner; null: it has one, or needs none
 	Copies   []string   `json:"copies"`   // nodes with a copy that is live if the node is alive
 
-	// Only a chain of a pool has these. Its owner is a worker, which is not among the nodes. A chain with
-	// acks has Address too: that of its primary.
+	// Only a chain of a pool has these. Its owner is a worker, which is not among the nodes. A database
+	// has Address too: that of its primary.
 	Pool    NullString `json:"pool,omitempty" required:"false"`
 	Address NullString `json:"address,omitempty" required:"false"` // of the worker's service
 	Zone    NullString `json:"zone,omitempty" required:"false"`
@@ -235,7 +235,7 @@ type ChainOwner struct {
 	// Failing says that the chain has no owner, and that workers have given it up again and again.
 	Failing bool `json:"failing,omitempty" required:"false"`
 
-	// Members has the address of each member of a chain with acks, by node. It replaces that of the node.
+	// Members has the address of each member of a database, by node. It replaces that of the node.
 	Members map[string]string `json:"members,omitempty" required:"false"`
 }
 

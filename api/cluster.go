@@ -46,7 +46,7 @@ type ClusterStatus struct {
 	// Pools is left out if there is none. Chains and Owned include the chains of pools, which have no
 	// copies and count as healthy.
 	Pools *PoolCounts `json:"pools,omitempty"`
-	// Replication is left out if no chain has acks, or no leader has told the answering node.
+	// Replication is left out if there is no database, or no leader has told the answering node.
 	Replication *ReplicationStatus `json:"replication,omitempty"`
 	// CatchingUp lists the nodes whose log is behind the leader's. It is left out if there is none.
 	CatchingUp []CatchUp `json:"catching_up,omitempty"`
@@ -140,7 +140,7 @@ type ChainCounts struct {
 	Unavailable int `json:"unavailable"`
 	Unplaceable int `json:"unplaceable"`
 	Quarantined int `json:"quarantined"`
-	// Unwritable counts the chains with acks that have all their copies, but take no writes. They are not
+	// Unwritable counts the databases that have all their copies, but take no writes. They are not
 	// among Healthy.
 	Unwritable int `json:"unwritable,omitempty" required:"false"`
 }
@@ -150,7 +150,7 @@ type ChainCounts struct {
 type OwnedCounts struct {
 	Total  int `json:"total"`
 	Vacant int `json:"vacant"` // without an owner now
-	// Continuing is how many chains with acks have a primary that may serve without a leader.
+	// Continuing is how many databases have a primary that may serve without a leader.
 	Continuing int `json:"continuing,omitempty" required:"false"`
 	// LeaseTTL is how long the chains of a lost machine wait until others may own them: the
 	// configured lease_ttl, or longer if disks are slow or the servers are busy.
@@ -265,7 +265,7 @@ type Explanation struct {
 	Load       *float64    `json:"load,omitempty" required:"false"`
 	Quarantine *Quarantine `json:"quarantine,omitempty" required:"false"`
 
-	// Only a chain with acks has these.
+	// Only a database has these.
 	Primary NullString `json:"primary,omitempty" required:"false"` // why the owner was chosen
 	Waits   []string   `json:"waits,omitempty" required:"false"`   // what a hand-over or a drop waits for
 

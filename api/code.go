@@ -79,7 +79,7 @@ const (
 	// Refusals that concern chains on demand.
 	CannotStart Code = "cannot-start" // workers could not start the key's new chain, which has just been deleted
 
-	// Refusals that concern chains with acks.
+	// Refusals that concern databases.
 	ReplicaNeeded Code = "replica-needed" // without the node, too few members of a chain would be caught up
 	SealsMissing  Code = "seals-missing"  // confirmed writes may be lost; allow_data_loss accepts that
 )

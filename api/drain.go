@@ -11,7 +11,7 @@ type Drain struct {
 	Deadline ClusterTime `json:"deadline"`
 	Estimate *Seconds    `json:"estimate"` // until the copies that are not stuck have left; null: unknown
 
-	// Members is of how many chains with acks the node is still a member. The drain ends only at 0.
+	// Members counts the databases of which the node is still a member. The drain ends only at 0.
 	Members int `json:"members,omitempty" required:"false"`
 	// Waiting has the first 100 copies that wait for a replica to catch up, or to leave the members.
 	Waiting []WaitingCopy `json:"waiting,omitempty" required:"false"`

@@ -25,7 +25,7 @@ type Node struct {
 	Confirmed     bool              `json:"confirmed"`   // its process is alive and has confirmed all its copies
 	Version       string            `json:"version"`
 
-	// Behind says what the node has yet to catch up with: the log, or the primary of a chain with acks.
+	// Behind says what the node has yet to catch up with: the log, or the primary of a database.
 	// Only an answer about one node has it.
 	Behind string `json:"behind,omitempty" required:"false"`
 
@@ -251,7 +251,7 @@ type Orphan struct {
 	Foreign     bool `json:"foreign"`      // this cluster did not make the copy
 	ChainExists bool `json:"chain_exists"` // its chain exists, with other copies or none
 
-	Data string `json:"data,omitempty" required:"false"` // its id at the adapter, if its chain had acks
+	Data string `json:"data,omitempty" required:"false"` // its id at the adapter, if its chain was a database
 	// Doubted says that it is not known who made the copy: its node had it before it joined, or before a restore.
 	Doubted bool `json:"doubted,omitempty" required:"false"`
 }

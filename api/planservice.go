@@ -15,7 +15,7 @@ type PlanService struct {
 	VotersLeft  int        `json:"voters_left"`   // alive, not lost, and not behind the leader
 	WhyNoQuorum NullString `json:"why_no_quorum"` // null: the cluster would still commit
 
-	Databases PlanOutcomes `json:"databases"` // chains with acks: whether they take writes
+	Databases PlanOutcomes `json:"databases"` // databases: whether they take writes
 	Owned     PlanOutcomes `json:"owned"`     // the other chains that nodes own: whether they have an owner
 	Pools     PlanOutcomes `json:"pools"`     // whether all their chains have an owner
 

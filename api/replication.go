@@ -1,6 +1,6 @@
 package api
 
-// Replication is the state of a chain with acks.
+// Replication is the state of a database.
 type Replication struct {
 	Members  []string `json:"members"`  // the nodes whose copies count, with the primary
 	Revision uint64   `json:"revision"` // at which a member last entered or left
@@ -42,7 +42,7 @@ type CopyStand struct {
 	Warning NullString `json:"warning,omitempty" required:"false"`
 }
 
-// GrantRequest is the body of POST /v1/chains/{id}/grant, which gives a vacant chain with acks a primary
+// GrantRequest is the body of POST /v1/chains/{id}/grant, which gives a vacant database a primary
 // although seals are missing. By default, that is the copy with the highest position.
 type GrantRequest struct {
 	To            NullString `json:"to" required:"false"`
@@ -52,7 +52,7 @@ type GrantRequest struct {
 	MachinesOff bool `json:"machines_off,omitempty" required:"false"`
 }
 
-// ReplicationStatus adds up the chains with acks.
+// ReplicationStatus adds up the databases.
 type ReplicationStatus struct {
 	Chains   int      `json:"chains"`
 	Sealing  Affected `json:"sealing"`   // they have lost their primary; its nodes may still give a seal
@@ -88,7 +88,7 @@ type Affected struct {
 	Nodes    []string `json:"nodes,omitempty" required:"false"`    // all that it concerns
 }
 
-// WaitingCopy is a copy of a chain with acks that leaves its node once replicas have caught up.
+// WaitingCopy is a copy of a database that leaves its node once replicas have caught up.
 type WaitingCopy struct {
 	Chain string `json:"chain"`
 	Why   string `json:"why"`

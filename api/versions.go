@@ -18,7 +18,7 @@ type Version struct {
 	Expires ClusterTime `json:"expires"`
 	Actor   NullString  `json:"actor"`
 	Reason  NullString  `json:"reason"`
-	// Data is the id under which adapters keep a version of a chain with acks. Its sha256 is only a name,
+	// Data is the id under which adapters keep a version of a database. Its sha256 is only a name,
 	// and its size is not known.
 	Data string `json:"data,omitempty" required:"false"`
 }

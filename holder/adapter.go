@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Adapter drives software that replicates itself, with one server for each copy of a chain with acks
+// Adapter drives software that replicates itself, with one server for each copy of a database
 // (docs/build/databases.md). The node decides everything; the adapter carries out one [Step] at a time,
 // and says how far the copy is.
 type Adapter interface {

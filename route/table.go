@@ -14,7 +14,7 @@ import (
 // Target is the service on one node or worker.
 type Target struct {
 	Node    string // id; "" if only the address is known, from the answer of another node
-	Address string // host:port of the service, or of the node's API if it has none; with acks, of the copy
+	Address string // host:port of the service, or of the node's API if it has none; for a database, of the copy
 	Zone    string
 	Token   uint64 // of the owner, larger than that of every earlier one; 0 if it is not the owner
 }
@@ -32,7 +32,7 @@ type entry struct {
 	on       []string // nodes with a copy that is live if the node is alive
 	copies   []Target // the live ones
 
-	members map[string]string // addresses of the copies of a chain with acks, by node
+	members map[string]string // addresses of the copies of a database, by node
 
 	worker bool          // the chain is of a pool, so its owner is not among the nodes
 	asked  time.Duration // after Directory.opened: since when that owner is known to yield; 0 = it does not

@@ -27,7 +27,7 @@
 //
 // # Adapters
 //
-// Set Adapter in [Options].Config to test software that replicates itself. For a chain with acks,
+// Set Adapter in [Options].Config to test software that replicates itself. For a database,
 // [Cluster.WaitOwner] returns the node whose copy lets clients in, and Settle waits for that, and until the
 // members are the holders. Your servers stay in the bubble and outlive their node, so end them before
 // [Cluster.Kill] if the machine loses power, and let them talk only while [Cluster.Connected].

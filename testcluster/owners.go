@@ -13,7 +13,7 @@ import (
 const ownerMax = 2 * time.Minute
 
 // Owner returns the node whose service owns the chain now: its Own runs, and the context has not
-// ended. For a chain with acks, it is the node whose copy lets clients in. It returns 0 if no node owns
+// ended. For a database, it is the node whose copy lets clients in. It returns 0 if no node owns
 // the chain. For the chains of pools, see [Cluster.WorkerOf].
 func (c *Cluster) Owner(chain string) int {
 	c.t.Helper()

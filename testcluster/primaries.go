@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// primaries returns the running nodes whose copies of a chain with acks let clients in.
+// primaries returns the running nodes whose copies of a database let clients in.
 func (c *Cluster) primaries(chain placement.ChainID) (nodes []int) {
 	for _, m := range c.all() {
 		if a := m.present(); m.adapter.Load() && m.running() && a != nil && a.Node() != nil {
@@ -20,7 +20,7 @@ func (c *Cluster) primaries(chain placement.ChainID) (nodes []int) {
 	return nodes
 }
 
-// checkPrimaries checks one-owner for the chains with acks.
+// checkPrimaries checks one-owner for the databases.
 func (c *Cluster) checkPrimaries() {
 	for _, m := range c.all() {
 		if !m.adapter.Load() || !m.running() {
@@ -35,7 +35,7 @@ func (c *Cluster) checkPrimaries() {
 	}
 }
 
-// primaryUnsettled returns why the primary or the members of a chain with acks have not settled, or "".
+// primaryUnsettled returns why the primary or the members of a database have not settled, or "".
 func (c *Cluster) primaryUnsettled(v *fsm.View, ch *placement.Chain) string {
 	o, r := v.Owner(ch.ID), v.Replication(ch.ID)
 	switch {

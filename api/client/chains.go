@@ -176,7 +176,7 @@ func (c *Client) HandOver(ctx context.Context, id, to, reason string, opts ...Ca
 		with(api.HandoverRequest{To: api.NullString(to), Reason: api.NullString(reason)}))
 }
 
-// Grant gives a vacant chain with acks a primary although seals are missing. Without AllowDataLoss, it
+// Grant gives a vacant database a primary although seals are missing. Without AllowDataLoss, it
 // changes nothing, and the error, with the code [api.SealsMissing], says what may be lost.
 func (c *Client) Grant(ctx context.Context, id string, grant api.GrantRequest, opts ...CallOption) (*api.Chain, error) {
 	return get[api.Chain](ctx, c, newCall(http.MethodPost, chainPath(id)+"/grant", opts).with(grant))

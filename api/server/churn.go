@@ -37,9 +37,9 @@ type churnCollector struct {
 func newChurnCollector(s *Server) *churnCollector {
 	return &churnCollector{
 		moves: prometheus.NewDesc("holdfast_last_hour_moves",
-			"Moves completed in the last hour, without repairs and hand-overs. From feature level 13 on.", nil, nil),
+			"Moves completed in the last hour, without repairs and hand-overs.", nil, nil),
 		bytes: prometheus.NewDesc("holdfast_last_hour_moved_bytes",
-			"Size of the copies that the moves of the last hour have made. From feature level 13 on.", nil, nil),
+			"Size of the copies that the moves of the last hour have made.", nil, nil),
 		server: s,
 	}
 }

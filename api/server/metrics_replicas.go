@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// replicationCollector exports what the leader knows about chains with acks. No series is about one chain.
+// replicationCollector exports what the leader knows about databases. No series is about one chain.
 type replicationCollector struct {
 	lag, empty, disconnected *prometheus.Desc // by node
 	sealing, noWrites        *prometheus.Desc
@@ -21,11 +21,11 @@ func newReplicationCollector(s *Server) *replicationCollector {
 		return prometheus.NewDesc(name, help+" Only the leader has it.", labels, nil)
 	}
 	return &replicationCollector{
-		lag:          desc("holdfast_member_lag_seconds", "The largest lag of a node's connected members of chains with acks.", "node"),
+		lag:          desc("holdfast_member_lag_seconds", "The largest lag of a node's connected members of databases.", "node"),
 		empty:        desc("holdfast_members_without_position", "A node's members that have lost data, and are not full again.", "node"),
 		disconnected: desc("holdfast_members_disconnected", "A node's members that are not connected to their primary.", "node"),
-		sealing:      desc("holdfast_chains_waiting_for_seals", "Chains with acks that have lost their primary, and have no new one."),
-		noWrites:     desc("holdfast_chains_without_writes", "Chains with acks whose primary confirms no writes."),
+		sealing:      desc("holdfast_chains_waiting_for_seals", "Databases that have lost their primary, and have no new one."),
+		noWrites:     desc("holdfast_chains_without_writes", "Databases whose primary confirms no writes."),
 		server:       s,
 	}
 }

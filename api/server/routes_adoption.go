@@ -134,7 +134,7 @@ func (s *Server) readSelection(v *fsm.View, body *api.AdoptRequest) (sel selecti
 		if most := cmp.Or(sel.desired, placement.DesiredMax) - 1; sel.acks < 0 || sel.acks > most {
 			return sel, api.InvalidField("acks", "acks: %d is not within 0..%d, one less than desired", sel.acks, most)
 		}
-		if err := s.requireLevel(placement.KeptDataLevel, "adopting chains with acks"); err != nil {
+		if err := s.requireLevel(placement.KeptDataLevel, "adopting databases"); err != nil {
 			return sel, err
 		}
 	}

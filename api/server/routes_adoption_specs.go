@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// This file gives an adopted chain with acks the spec that its nodes have recorded (docs/internals/rules.md#r9).
+// This file gives an adopted database the spec that its nodes have recorded (docs/internals/rules.md#r9).
 
 // recorded is a node's answer to the question for its records.
 type recorded struct {

@@ -68,7 +68,7 @@ func (s *Server) forecastDrain(ctx context.Context, in *nodeRead) (*api.DrainFor
 	}, nil
 }
 
-// lostPrimary reports whether a chain with acks has had a primary, and has none.
+// lostPrimary reports whether a database has had a primary, and has none.
 func lostPrimary(v *placement.View, id placement.ChainID) bool {
 	r := v.Replication(id)
 	return r != nil && len(r.Members) > 0 && v.Owner(id).Vacant()

@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// known returns what this node knows about the copies of chains with acks: nothing, unless it leads.
+// known returns what this node knows about the copies of databases: nothing, unless it leads.
 func (s *Server) known(v *fsm.View) status.Known {
 	if s.cfg.Standings == nil || v.FeatureLevel < placement.ReplicationLevel || !s.cfg.Leadership.Status().IsLeader {
 		return status.Known{}
@@ -23,7 +23,7 @@ func (s *Server) known(v *fsm.View) status.Known {
 	return status.Known{Standings: s.cfg.Standings(), Now: s.now(v)}
 }
 
-// eachAcked visits the chains with acks by id.
+// eachAcked visits the databases by id.
 func (s *Server) eachAcked(v *fsm.View, visit func(*status.Chain)) {
 	known := s.known(v)
 	for _, id := range s.health.WithAcks(v) {
@@ -33,7 +33,7 @@ func (s *Server) eachAcked(v *fsm.View, visit func(*status.Chain)) {
 	}
 }
 
-// renderReplication returns what the state has of a chain with acks, or nil. r may be nil.
+// renderReplication returns what the state has of a database, or nil. r may be nil.
 func renderReplication(r *placement.Replication) *api.Replication {
 	if r == nil {
 		return nil
@@ -52,7 +52,7 @@ func addStandings(to *api.Chain, v *fsm.View, c *placement.Chain, known status.K
 	}
 }
 
-// replicationStatus returns the status of the chains with acks, or nil if there is none. A follower has
+// replicationStatus returns the status of the databases, or nil if there is none. A follower has
 // what the leader last told it: see askLeader.
 func (s *Server) replicationStatus(v *fsm.View, told *api.ReplicationStatus) *api.ReplicationStatus {
 	ids := s.health.WithAcks(v)
@@ -114,7 +114,7 @@ func (s *Server) addWaiting(to *api.Drain, v *fsm.View, node placement.NodeID) {
 	})
 }
 
-// explainPrimary adds why a chain with acks has its primary, and what waits for its replicas.
+// explainPrimary adds why a database has its primary, and what waits for its replicas.
 func explainPrimary(to *api.Explanation, v *fsm.View, c *placement.Chain, known status.Known) {
 	x, o := known.Of(&v.View, c), v.Owner(c.ID)
 	if x == nil {
@@ -146,7 +146,7 @@ func whyPrimary(v *fsm.View, o *placement.Owner) string {
 	return "was granted the chain at position " + o.Replication.From.String()
 }
 
-// nextMember returns the member to which a chain with acks is handed over: the named one, or else the best
+// nextMember returns the member to which a database is handed over: the named one, or else the best
 // of those that are caught up (docs/internals/rules.md#r5).
 func (s *Server) nextMember(
 	v *fsm.View, scored *placement.View, c *placement.Chain, to placement.NodeID,
@@ -188,7 +188,7 @@ func (s *Server) addGrantRoute() {
 		"With it, the request needs a reason and the role admin."
 	handle(s, route{
 		method: http.MethodPost, path: "/v1/chains/{id}/grant", id: "grant-chain", kind: write, body: api.GrantRequest{},
-		summary: "Give a vacant chain with acks a primary, although seals are missing", doc: doc,
+		summary: "Give a vacant database a primary, although seals are missing", doc: doc,
 	}, s.grantChain)
 }
 

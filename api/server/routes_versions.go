@@ -169,7 +169,7 @@ func (s *Server) revertChain(ctx context.Context, in *chainWrite) (*api.Chain, e
 		out.Warnings = append(out.Warnings, warning)
 	}
 	if err == nil && out.Content == nil {
-		// A chain with acks has no content, but clients of 0.2.0 read the version from it without a check.
+		// A database has no content, but clients of 0.2.0 read the version from it without a check.
 		out.Content = &api.Content{Version: out.Revision, SHA256: cmp.Or(sum, strings.ToLower(body.To))}
 	}
 	return out, err

@@ -177,7 +177,7 @@ type Config struct {
 	RenewalsLate func() time.Duration
 	// WorkerLateness returns [api.OwnedCounts.WorkerLateness]. Optional.
 	WorkerLateness func() time.Duration
-	// Standings returns what nodes have told the leader about their copies of chains with acks. Optional.
+	// Standings returns what nodes have told the leader about their copies of databases. Optional.
 	Standings func() placement.Standings
 	// TakeVote makes a running node a standby before it is removed, or refuses. It works only on the
 	// leader. nil: the node keeps its vote until it is removed.

@@ -58,7 +58,7 @@ code is 3 (0 with --dry-run). Decide which copy is right. The others are kept, b
   one chain:            holdfast chain create CHAIN --from NODE
   all chains of a node: holdfast chain adopt --node NODE (its copies win)
 
-The copies of an adapter become a chain with acks, which waits for "holdfast chain grant". It gets
+The copies of an adapter become a database, which waits for "holdfast chain grant". It gets
 the last spec that their nodes have recorded, with its acks and labels. --desired and --acks replace
 those two. For another spec: holdfast chain create CHAIN --acks K --label port=N`,
 		Example: "  holdfast chain adopt --dry-run\n  holdfast chain adopt --reason \"takeover of the old fleet\"\n" +

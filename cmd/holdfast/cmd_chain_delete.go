@@ -25,7 +25,7 @@ func chainDeleteCommand(a *access) *cobra.Command {
 content stays on disk for that time, unless the room is needed. A runner of your own is told to
 discard its copies at once. A pool's chain cannot be brought back, and a slot cannot be deleted.
 
-A chain with acks locks its clients out, and keeps its data. If the adapter cannot stop the servers,
+A database locks its clients out, and keeps its data. If the adapter cannot stop the servers,
 they stay sealed, and give way to a chain with the same id or port label.
 
 --purge erases the content at once, also that of a chain which is deleted already.`,
@@ -131,7 +131,7 @@ func chainUndeleteCommand(a *access) *cobra.Command {
 		Short: "Bring back deleted chains with their content",
 		Long: `Brings back a deleted chain with its settings and its content, within delete_grace (24 h by default)
 of the deletion. "holdfast chain deleted" lists such chains. With a runner of your own, only the
-settings come back. A chain with acks gets a primary as after a failure.
+settings come back. A database gets a primary as after a failure.
 
 With --prefix it brings back all that it can, names the others, and exits with code 3 if there are
 any. It can be repeated.`,
@@ -255,7 +255,7 @@ func (u *undeletion) print(s *session) error {
 			fmt.Fprintf(w, "; %d of them without any", u.WithoutContent)
 		}
 		if u.WithAcks > 0 {
-			fmt.Fprintf(w, "; %d with acks, and with their data", u.WithAcks)
+			fmt.Fprintf(w, "; databases among them, with their data: %d", u.WithAcks)
 		}
 		fmt.Fprintln(w)
 		for _, r := range u.Refused[:min(len(u.Refused), refusedShown)] {

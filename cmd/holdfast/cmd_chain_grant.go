@@ -18,8 +18,8 @@ import (
 func chainGrantCommand(a *access) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "grant CHAIN…",
-		Short: "Give chains with acks a primary although seals are missing, which may lose writes",
-		Long: `A chain with --acks stays without a primary until enough copies have sealed to prove that one of
+		Short: "Give databases a primary although seals are missing, which may lose writes",
+		Long: `A database stays without a primary until enough copies have sealed to prove that one of
 them has every confirmed write. If the missing ones will not come back with their data, this command
 makes the copy with the highest position, on any node, the primary.
 
@@ -108,7 +108,7 @@ func healthWords(c *api.Chain) string {
 // writeOutage says how many chains take no writes, if some of them are counted by the copies that they lack.
 func writeOutage(w io.Writer, s *api.ClusterStatus) {
 	if r := s.Replication; r != nil && r.Sealing.Chains+r.NoWrites.Chains > r.Unwritable {
-		fmt.Fprintf(w, "writes\tnone in %d of %d chains with acks\n", r.Sealing.Chains+r.NoWrites.Chains, r.Chains)
+		fmt.Fprintf(w, "writes\tnone in %d of %d databases\n", r.Sealing.Chains+r.NoWrites.Chains, r.Chains)
 	}
 }
 
@@ -124,7 +124,7 @@ func (s *session) hintSpare(c *api.Chain) {
 	}
 }
 
-// writeReplication writes the members of a chain with acks, and whether it takes writes.
+// writeReplication writes the members of a database, and whether it takes writes.
 func writeReplication(w io.Writer, c *api.Chain) {
 	r := c.Replication
 	if r == nil {
@@ -149,7 +149,7 @@ func writeReplication(w io.Writer, c *api.Chain) {
 	writeCopyHealth(w, r.Copies)
 }
 
-// writeStandings lists the copies of a chain with acks.
+// writeStandings lists the copies of a database.
 func writeStandings(w io.Writer, c *api.Chain) {
 	fmt.Fprintln(w, "\nNODE\tCOPY\tROLE\tADDRESS\tPOSITION\tLAG")
 	for i := range c.Replication.Copies {

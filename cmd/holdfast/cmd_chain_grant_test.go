@@ -87,7 +87,7 @@ func TestOutageOfChainThatLacksCopies(t *testing.T) {
 	cluster := newCluster(t, answers)
 	for line, want := range map[string]string{
 		"chain list":               "no writes",
-		"status":                   "none in 1 of 3 chains with acks",
+		"status":                   "none in 1 of 3 databases",
 		"chain create db --acks 2": "holdfast chain update db --desired 4",
 	} {
 		r := execute(t, cluster.environ(), "", strings.Fields(line)...)

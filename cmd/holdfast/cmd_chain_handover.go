@@ -22,7 +22,7 @@ func chainHandoverCommand(a *access) *cobra.Command {
 is copied. Without --to, the cluster chooses a node with a live copy. An owner that takes longer
 than handover_timeout (see "holdfast config show", or "holdfast pool show") loses the chain.
 
-A chain with --acks goes only to a member that is connected, and lags by at most 2 s.
+A database goes only to a member that is connected, and lags by at most 2 s.
 
 A chain of a pool goes to another worker of that pool. --to names it as POOL:ID, or by its name.`,
 		Example: "  holdfast chain handover web --reason \"n1 is slow\"\n  holdfast chain handover web --to n2\n" +

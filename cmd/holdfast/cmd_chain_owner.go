@@ -27,7 +27,7 @@ func chainOwnerCommand(a *access) *cobra.Command {
 		Use:   "owner CHAIN",
 		Short: "Print the address of the owner of a chain",
 		Long: `Prints only the address of the owner, as HOST:PORT: that of the node's service, of the worker, or
-for a chain with acks that of the primary, once it lets clients in. If there is none, the command
+for a database that of the primary, once it lets clients in. If there is none, the command
 prints why on stderr, and fails. With --consistency stale and no leader, it prints the last known
 owner with a warning, and fails once that must have stopped.`,
 		Example: "  holdfast chain owner web\n  redis-cli -u \"redis://$(holdfast chain owner tenant-7 --wait 30s)\" ping",

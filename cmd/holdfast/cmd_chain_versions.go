@@ -22,7 +22,7 @@ func chainVersionsCommand(a *access) *cobra.Command {
   deleted      the chain was deleted
   replaced     a revert, a recovery or a restored backup has taken its place
   uncommitted  an upload that was refused, or never committed
-  left-behind  "chain grant" chose another copy of a chain with acks
+  left-behind  "chain grant" chose another copy of a database
   found        a recovery has found it; it may be newer than what the chain serves
   older        its node has not copied the current content yet
   foreign      another cluster made it
@@ -153,7 +153,7 @@ func chainRevertCommand(a *access) *cobra.Command {
 content is kept for delete_grace, so that you can revert again. The chain's owner must yield, and
 what it has not saved is lost; the next owner reads the new content.
 
-A chain with acks locks its clients out, and then waits for "holdfast chain grant". If the adapter
+A database locks its clients out, and then waits for "holdfast chain grant". If the adapter
 cannot stop the servers of the replaced data, they give way to copies that need their port label.`,
 		Example: "  holdfast chain revert web --to 3f9a1c27b0d4 --reason \"the newer save is complete\"",
 		Args:    arguments("revert CHAIN"),

@@ -27,7 +27,7 @@ majority of the voters is left, and if every chain keeps enough live copies: its
 else one less than --desired, but at least one. Nodes in maintenance count as stopped already. A
 voter that is behind the leader does not count. Several nodes, of one zone, are checked together.
 
-A chain with --acks must also be able to fail over, and keep a primary and that many replicas that
+A database must also be able to fail over, and keep a primary and --acks replicas that
 lag by at most 2 s. A note names each pool whose chains would not all fit on its other workers.
 
 The exit code is 0 for yes and 3 for no. To stop the node, use "holdfast node maintenance", so that
@@ -215,7 +215,7 @@ func (s *session) startMaintenance(ctx context.Context, node string, length time
 	return n, err
 }
 
-// waitHandedOver waits until a node in maintenance owns nothing. A chain with acks is vacant at that
+// waitHandedOver waits until a node in maintenance owns nothing. A database is vacant at that
 // moment, so it also waits until the next primary can do without the node.
 func (s *session) waitHandedOver(ctx context.Context, n *api.Node) error {
 	_, adapter := n.Capabilities[placement.CapabilityAdapter]

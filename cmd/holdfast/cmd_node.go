@@ -328,8 +328,8 @@ its disk can still be read, start the node again, also on another machine.
 --allow-data-loss gives up such copies. Each of these chains goes back to its newest version on
 another disk, or begins empty if there is none. "holdfast audit" says which did what.
 
-A dead node is also refused while a chain with --acks needs its seal. If you remove it all the same,
-that chain stays without a primary until "holdfast chain grant".`,
+A dead node is also refused while a database needs its seal. If you remove it all the same,
+that database stays without a primary until "holdfast chain grant".`,
 		Example: "  holdfast node remove n2 --reason \"machine scrapped\"",
 	}, func(ctx context.Context, s *session, args []string, why string) (string, error) {
 		if lossy && why == "" {

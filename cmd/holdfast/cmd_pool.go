@@ -233,7 +233,7 @@ func poolUpdateCommand(a *access) *cobra.Command {
 		Short: "Change the settings of a pool",
 		Long: `Changes the settings of a pool while it runs. Those without a flag stay as they are; --reset returns
 to the defaults. A chain that has the pool's old --weight, --require or --prefer gets the new one.
-From feature level 13 on, what somebody else changes at the same time is kept.
+What somebody else changes at the same time is kept.
 
 --slots, --on-demand and --on-silence cannot change, because callers and workers rely on them:
 create another pool instead.`,

@@ -243,8 +243,8 @@ func (s *session) contentPlan(ctx context.Context, saved *fsm.View) string {
 		{p.Undeleted, "deleted since the snapshot would come back with the last content"},
 		{p.Missing, "would be unavailable until the content is uploaded, or a node that has it joins"},
 		{p.Forgotten, `that the snapshot lacks would be forgotten; the copies stay for "holdfast chain adopt"`},
-		{p.Kept, "that the snapshot lacks would stay, because a restore gives up no chain with acks"},
-		{p.Doubted, `with acks would come back without a primary, and wait for "holdfast chain grant"`},
+		{p.Kept, "that the snapshot lacks would stay, because a restore gives up no database"},
+		{p.Doubted, `would come back as databases without a primary, and wait for "holdfast chain grant"`},
 	} {
 		if c.n > 0 {
 			text += fmt.Sprintf("\n%s %s.", plural.Of(c.n, "chain"), c.name)

@@ -49,9 +49,9 @@ func specFlags(cmd *cobra.Command) *specValues {
 	f.BoolVar(v.Owned, "owned", false, "one of the nodes with a copy owns the chain and may act alone for it")
 	f.StringVar((*string)(&v.Pool), "pool", "", "a worker of this `POOL` owns the chain, which then has no copies; it cannot change later")
 	optional(f.IntVar, &v.Acks, "acks", 0,
-		"its software replicates itself, and answers a write when this `NUMBER` of replicas have it; it cannot change later")
+		"make it a database, which confirms a write when this `NUMBER` of replicas have it; it cannot change later")
 	f.StringVar((*string)(&v.OnSilence), "on-silence", api.OnSilenceStop,
-		"`POLICY`: what the primary of a chain with --acks does when no server answers: stop or continue")
+		"`POLICY`: what the primary of a database does when no server answers: stop or continue")
 	return v
 }
 

@@ -152,7 +152,7 @@ func fieldColumns() []column {
 				x.until("the owner yields", func() bool { return x.owner().Vacant() })
 			},
 			inPool:  refuses("chain update CHAIN --owned=false", "a chain of a pool always has an owner"),
-			isAcked: refuses("chain update CHAIN --owned=false", "a chain with acks always has an owner"),
+			isAcked: refuses("chain update CHAIN --owned=false", "a database always has an owner"),
 		}},
 		{"spec pool", cells{
 			withCopies: refuses("chain update CHAIN --pool q", "is in no pool, and that never changes"),

@@ -35,7 +35,7 @@ func (d *adoption) writeFound(w io.Writer) {
 	}
 }
 
-// writeDatabases lists the spec that each chain with acks gets, and all warnings.
+// writeDatabases lists the spec that each database gets, and all warnings.
 func writeDatabases(w io.Writer, all []api.AdoptedChain) {
 	var unknown []api.AdoptedChain
 	for _, c := range all {

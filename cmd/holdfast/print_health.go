@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
-// writeCopyHealth writes what the adapters say about the copies of a chain with acks, if anything.
+// writeCopyHealth writes what the adapters say about the copies of a database, if anything.
 func writeCopyHealth(w io.Writer, copies []api.CopyStand) {
 	title := "volumes"
 	for i := range copies {

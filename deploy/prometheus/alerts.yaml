@@ -61,7 +61,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} chains with acks wait for seals, and have no primary."
+          summary: "{{ $value }} databases wait for seals, and have no primary."
           description: '"holdfast chain list --vacant" names the nodes. See "Missing seals" in docs/operate/runbooks.md.'
 
       - alert: HoldfastChainsWithoutWrites
@@ -69,7 +69,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} chains with acks have a primary, but take no writes."
+          summary: "{{ $value }} databases have a primary, but take no writes."
           description: '"holdfast status" says why. See "Lagging replicas" in docs/operate/runbooks.md.'
 
       - alert: HoldfastMemberLags

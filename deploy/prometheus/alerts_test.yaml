@@ -268,14 +268,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: h}
             exp_annotations:
-              summary: 2 chains with acks wait for seals, and have no primary.
+              summary: 2 databases wait for seals, and have no primary.
               description: '"holdfast chain list --vacant" names the nodes. See "Missing seals" in docs/operate/runbooks.md.'
       - alertname: HoldfastChainsWithoutWrites
         eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: critical, job: h}
             exp_annotations:
-              summary: 1 chains with acks have a primary, but take no writes.
+              summary: 1 databases have a primary, but take no writes.
               description: '"holdfast status" says why. See "Lagging replicas" in docs/operate/runbooks.md.'
       - {alertname: HoldfastChainsWithoutWrites, eval_time: 4m}
       - {alertname: HoldfastMemberLags, eval_time: 3m}

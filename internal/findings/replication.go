@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
-// replication returns the status of the chains with acks. It is empty if that is not known.
+// replication returns the status of the databases. It is empty if that is not known.
 func (in *Input) replication() *api.ReplicationStatus {
 	if in.Status.Replication == nil || in.Status.Leader == nil {
 		return &api.ReplicationStatus{}
@@ -34,7 +34,7 @@ func (r *report) affected(a *api.Affected, severity, kind, one, many, advice str
 	f.Chain, f.Nodes = api.NullString(first), append(f.Nodes, a.Nodes...)
 }
 
-// primaries finds the chains with acks that take no writes.
+// primaries finds the databases that take no writes.
 func (r *report) primaries() {
 	s := r.replication()
 	advice := `If that lasts, "holdfast chain grant CHAIN" says what a new primary would lack.`

@@ -94,10 +94,10 @@ sim-pools: ## simulate pools of workers with faults for DAYS=10 days
 sim-overload: ## simulate pools with more workers than the servers can carry
 	HOLDFAST_SWEEP=1 $(GO) test -tags $(TAGS) -count=1 -timeout 1h -v -run 'Overload|BelowCapacity' ./internal/testing/sim/pools
 
-sim-replicas: ## simulate chains with acks with faults
+sim-replicas: ## simulate databases with faults
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Sim(Replicas|Voting)' ./internal/testing/sim/replicas
 
-model-check: ## check the model of chains with acks for DURATION, in larger worlds
+model-check: ## check the model of databases for DURATION, in larger worlds
 	GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Schedules|EveryState' ./internal/testing/replicamodel -long $(DURATION)
 
 forecasts: ## compare plan and can-stop with what happens in SEEDS=200 new clusters

@@ -43,7 +43,7 @@ export function ChainPage({ f, w, id, live }: { f: Film; w: World; id: string; l
   );
 }
 
-/** noWrites returns the head of a chain with acks that takes no writes, or null. */
+/** noWrites returns the head of a database that takes no writes, or null. */
 function noWrites(c: APIChain): Head | null {
   const why = c.vacant?.why ?? c.replication?.no_writes;
   return why ? { tone: 'gone', title: `${c.id} ${c.vacant ? 'has no primary' : 'takes no writes'}.`, more: `${why[0].toUpperCase()}${why.slice(1)}.` } : null;

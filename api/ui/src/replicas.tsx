@@ -1,4 +1,4 @@
-// The copies of a chain with acks: which one leads, and how far the others are.
+// The copies of a database: which one leads, and how far the others are.
 import { h } from 'preact';
 import { APIChain, CopyStand } from './api';
 import { useAnswer } from './ask';
@@ -10,7 +10,7 @@ import { num, plural, span } from './words';
 /** So often the leader is asked: positions change without a log entry. */
 const POSITIONS_MS = 1000;
 
-/** useStandings asks the leader about a chain with acks. Null: it has none, or there is no answer yet. */
+/** useStandings asks the leader about a database. Null: it has none, or there is no answer yet. */
 export function useStandings(live: Live, w: World, c: Chain | undefined): APIChain | null {
   const path = c?.acks && !w.past && w.leader ? `/v1/chains/${encodeURIComponent(c.id)}` : null;
   return useAnswer<APIChain>(live, path, `${live.overview?.status.revision} ${Math.floor(Date.now() / POSITIONS_MS)}`).data;

@@ -45,7 +45,7 @@ func (d *Driver) begin(chain placement.ChainID, own *ownership) (*steps.Copy, er
 	d.look() // the keeper may have seen the grant first
 	c := d.set.Of(chain)
 	if c == nil {
-		return nil, errors.New("the node has an adapter, and the chain has no acks or was deleted")
+		return nil, errors.New("the node has an adapter, and the chain is not a database or was deleted")
 	}
 	d.runOf(c).own = own
 	d.advance(c)

@@ -30,7 +30,7 @@ func OperatorGrant(
 	o, r := v.Owner(c.ID), v.Replication(c.ID)
 	switch {
 	case c.Spec.Acks == nil:
-		return nil, placement.Refuse(placement.Invalid, "chain %s has no acks, so it needs no grant", c.ID)
+		return nil, placement.Refuse(placement.Invalid, "chain %s is not a database, so it needs no grant", c.ID)
 	case !o.Vacant() || r == nil:
 		return nil, placement.Refuse(placement.StaleDecision, "chain %s is not vacant: node %s owns it", c.ID, o.Node)
 	}

@@ -28,7 +28,7 @@ func Read(in *api.Spec, conditions func(*placement.Spec) error) (placement.Spec,
 		return out, placement.FieldErrorf("owned", "a chain of a pool always has an owner")
 	}
 	if in.Acks != nil && in.Owned != nil && !*in.Owned {
-		return out, placement.FieldErrorf("owned", "a chain with acks always has an owner, its primary")
+		return out, placement.FieldErrorf("owned", "a database always has an owner, its primary")
 	}
 	switch isolate := placement.Isolation(in.Isolate); isolate {
 	case "", api.IsolateNone:

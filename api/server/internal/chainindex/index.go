@@ -42,7 +42,7 @@ type Index struct {
 	empty         btree.Set[placement.ChainID] // chains that have never had a holder
 	revoked       btree.Set[placement.ChainID] // chains that a worker has not given back in time
 	failing       btree.Set[placement.ChainID] // chains that workers gave up again and again, perhaps long ago
-	acked         btree.Set[placement.ChainID] // chains with acks
+	acked         btree.Set[placement.ChainID] // databases
 	examples      exampleIndex
 	exposure      exposureIndex
 	conditions    suspectIndex
@@ -133,7 +133,7 @@ func (ix *Index) Unavailable(v *fsm.View, limit int) []placement.ChainID {
 	return ids[:min(len(ids), limit)]
 }
 
-// WithAcks returns the chains with acks, sorted by id. They are few: each copy is a server of its own.
+// WithAcks returns the databases, sorted by id. They are few: each copy is a server of its own.
 func (ix *Index) WithAcks(v *fsm.View) []placement.ChainID {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()

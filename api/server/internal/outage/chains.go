@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// database returns whether a chain with acks would take writes. That needs a primary, and acks replicas
+// database returns whether a database would take writes. That needs a primary, and acks replicas
 // that confirm them (docs/internals/rules.md#r3).
 func (p *Plan) database(c *status.Chain) (outcome, why string) {
 	vacancy, vacant := p.Vacant[c.ID]

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// Vacancy is why a chain with acks gets no primary.
+// Vacancy is why a database gets no primary.
 type Vacancy struct {
 	Why string
 	// Final says that it would get none even if the members that are silent, failing or away for
@@ -19,7 +19,7 @@ type Vacancy struct {
 	Final bool
 }
 
-// tryFailovers finds the chains with acks that the change leaves without a primary. present is the state
+// tryFailovers finds the databases that the change leaves without a primary. present is the state
 // before the change.
 func (r *run) tryFailovers(present *placement.View) error {
 	asNow, err := r.vacantAfterFailover(present, false)
@@ -109,7 +109,7 @@ func whyVacant(v *placement.View, standings placement.Standings) map[placement.C
 	return vacant
 }
 
-// stranded is the set of chains with acks that get no primary. Only a primary fills a copy, so none of
+// stranded is the set of databases that get no primary. Only a primary fills a copy, so none of
 // their moves would end, and a forecast begins none.
 type stranded map[placement.ChainID]bool
 

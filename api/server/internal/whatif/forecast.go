@@ -26,7 +26,7 @@ type Options struct {
 	Expired   func() bool // asked before each pass; the forecast stops when it returns true
 
 	NoQuorum bool // nothing can be committed after the change, so the forecast ends there
-	// Known has the standings of the copies of chains with acks. Without any, all count as caught up.
+	// Known has the standings of the copies of databases. Without any, all count as caught up.
 	Known status.Known
 }
 
@@ -57,7 +57,7 @@ type Forecast struct {
 	After           scheduler.Input // the last state
 
 	Start *placement.View // the state just after the change
-	// Vacant has the chains with acks that get no primary with their copies as they are now.
+	// Vacant has the databases that get no primary with their copies as they are now.
 	Vacant map[placement.ChainID]Vacancy
 }
 

@@ -118,7 +118,7 @@ func (r *chainRestorer) verify(ctx context.Context, m *manifest, saved *fsm.View
 	case r.entry == nil || saved.Chain(placement.ChainID(id)) == nil:
 		return fmt.Errorf("backup %s has no chain %q: %s", m.ID, id, r.dir.adviseOlder(m.ID, id))
 	case saved.Chain(placement.ChainID(id)).Spec.Acks != nil:
-		return fmt.Errorf("backup %s has no data of chain %s, which has acks: restore that with the tools of its software", m.ID, id)
+		return fmt.Errorf("backup %s has no data of database %s: restore that with the tools of its software", m.ID, id)
 	case r.entry.External:
 		return fmt.Errorf("backup %s has no data of chain %s, because external runners have it", m.ID, id)
 	case r.entry.SHA256 == "" && r.entry.Unread != "":
@@ -152,7 +152,8 @@ func (r *chainRestorer) checkCluster(v *fsm.View, old *placement.Chain, spec *pl
 	}
 	switch {
 	case spec.Acks != nil:
-		return api.NewProblem(api.Exists, "chain %s has acks now, and none in the backup. That cannot change: delete it and repeat the command", e.ID)
+		return api.NewProblem(api.Exists, "chain %s is a database now, but not in the backup. "+
+			"That cannot change: delete it and repeat the command", e.ID)
 	case e.SHA256 == "" && old != nil && old.Content != nil:
 		return api.NewProblem(api.Exists, "chain %s has no content in the backup, but has one now: to make it empty, delete it and repeat the command", e.ID)
 	case e.SHA256 == "":

@@ -35,7 +35,7 @@ func (p *Picture) chain(w *world, v *View) {
 	p.decisions(w, v)
 }
 
-// replicas lists how far each copy of a chain with acks is.
+// replicas lists how far each copy of a database is.
 func (p *Picture) replicas(v *View, e *api.Explanation) {
 	r := e.Replication
 	if e.Vacant != nil {

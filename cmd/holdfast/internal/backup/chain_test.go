@@ -169,7 +169,7 @@ func TestRestoreChainWithAcks(t *testing.T) {
 		w.save()
 		w.delete("now")
 		w.spec("now", api.Spec{Acks: new(1)})
-		for id, words := range map[string]string{"then": "with the tools of its software", "now": "has acks now"} {
+		for id, words := range map[string]string{"then": "with the tools of its software", "now": "is a database now"} {
 			before := w.chain(id).Generation
 			_, err := backup.RestoreChain(w.t.Context(), w.api, w.dir, id, w.confirmed())
 			wantError(w.t, err, words)

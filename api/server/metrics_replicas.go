@@ -21,10 +21,10 @@ func newReplicationCollector(s *Server) *replicationCollector {
 		return prometheus.NewDesc(name, help+" Only the leader has it.", labels, nil)
 	}
 	return &replicationCollector{
-		lag:          desc("holdfast_member_lag_seconds", "The largest lag of a node's connected members of databases.", "node"),
+		lag:          desc("holdfast_member_lag_seconds", "The largest lag of a node's connected database members.", "node"),
 		empty:        desc("holdfast_members_without_position", "A node's members that have lost data, and are not full again.", "node"),
 		disconnected: desc("holdfast_members_disconnected", "A node's members that are not connected to their primary.", "node"),
-		sealing:      desc("holdfast_chains_waiting_for_seals", "Databases that have lost their primary, and have no new one."),
+		sealing:      desc("holdfast_chains_waiting_for_seals", "Databases that lost their primary, and have no new one."),
 		noWrites:     desc("holdfast_chains_without_writes", "Databases whose primary confirms no writes."),
 		server:       s,
 	}

@@ -55,7 +55,9 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 	f.StringVar(&v.serviceAddr, "service-addr", "", "`HOST:PORT` of your own service on this machine; the API shows it with each copy")
 	f.StringVar(&v.service, "service", "", "`COMMAND` that the agent runs, and restarts when it ends: a program that may act alone for the chains that this node owns. It asks the API what they are. Only on Linux")
 	f.StringVar(&v.serviceCheck, "service-check", "", "`CHECK` of the program's health, which other nodes make at --service-addr: a path such as /healthz, or tcp to connect only. A node that fails it hands over its chains")
-	f.StringVar(&v.adapter, "adapter", "", "`COMMAND` that the agent runs, and restarts when it ends: a program that drives software which replicates itself, such as Redis. The node then holds only databases. Only on Linux")
+	f.StringVar(&v.adapter, "adapter", "", "`COMMAND` that the agent runs, and restarts when it ends: "+
+		"a program that drives software which replicates itself, such as Redis. "+
+		"The node then holds only databases. Only on Linux")
 	f.StringVar(&v.cluster, "cluster", "holdfast", "`NAME` of the cluster; nodes of other clusters are refused")
 	f.IntVar(&v.expect, "bootstrap-expect", 0, "`NUMBER` of nodes that bootstrap a new cluster together: 1, 3 or 5; 0 to join an existing one")
 	f.StringSliceVar(&v.join, "join", nil, "`HOST:PORT` of the node port of another node; retried until it answers (repeatable)")

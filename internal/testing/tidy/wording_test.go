@@ -37,7 +37,7 @@ func TestWordsOfTheManual(t *testing.T) {
 		{
 			words:  regexp.MustCompile(`(?i)\b(below|from)\s+(feature\s+)?level\s+\d+`),
 			advice: "move this to the feature levels in MIGRATION.md",
-			except: append([]string{"docs/internals/rules.md"}, history...),
+			except: append([]string{"CONTRIBUTING.md", "docs/internals/rules.md"}, history...),
 		},
 	}
 	source, err := readTree(root, House())

@@ -28,12 +28,12 @@ func (d *dev) tour(program string, leader int, members []api.Node) []tourStep {
 			command("status"),
 		}},
 		{"Push scores that evict the chain to " + joiner + ":", []string{
-			pushCommand(program, members, "0.2", joiner, "0.9"),
+			pushCommand(program, members, "0.2", joiner, "1"),
 			command("chain show orders"),
 		}},
 	}
 	last := []string{
-		pushCommand(program, members, "0.9", joiner, "0.2"),
+		pushCommand(program, members, "1", joiner, "0.2"),
 		command("chain explain orders"),
 		command("chain show orders"),
 	}

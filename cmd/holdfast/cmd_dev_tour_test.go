@@ -38,7 +38,7 @@ func TestDevTourFitsTheCluster(t *testing.T) {
 			t.Errorf("with %d nodes, the tour kills the leader: %v", nodes, kills)
 		}
 		for i := 1; i <= nodes+1; i++ {
-			first, second := fmt.Sprintf(" n%d,0.2 ", i), fmt.Sprintf(" n%d,0.9 ", i)
+			first, second := fmt.Sprintf(" n%d,0.2 ", i), fmt.Sprintf(" n%d,1 ", i)
 			if i > nodes {
 				first, second = second, first
 			}

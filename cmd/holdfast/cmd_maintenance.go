@@ -25,7 +25,8 @@ func nodeCanStopCommand(a *access) *cobra.Command {
 		Long: `Says whether a node may be stopped for a while, for example to restart its machine. It may if a
 majority of the voters is left, and if every chain keeps enough live copies: its --min-ready, or
 else one less than --desired, but at least one. Nodes in maintenance count as stopped already. A
-voter that is behind the leader does not count. Several nodes, of one zone, are checked together.
+voter that is behind the leader does not count. Several nodes with the same --zone are checked
+together. Nodes without a zone stop one at a time.
 
 A database must also be able to fail over, and keep a primary and --acks replicas that
 lag by at most 2 s. A note names each pool whose chains would not all fit on its other workers.
@@ -115,7 +116,7 @@ func stopHelp(code api.Code, forQuorum string) string {
 	case api.NoQuorum:
 		return forQuorum
 	case api.OtherZone:
-		return `take one zone at a time; to end a maintenance: "holdfast node maintenance NODE --end"`
+		return `stop one node at a time; to end a maintenance: "holdfast node maintenance NODE --end"`
 	case api.NoOwner:
 		return `repair the service on another node, or move a copy to a node that runs it: "holdfast chain move CHAIN"`
 	case api.ReplicaNeeded:
@@ -131,10 +132,14 @@ func stopHelp(code api.Code, forQuorum string) string {
 
 // stopSeveralHelp is [stopHelp] for several nodes, which even a healthy chain may not be able to do without.
 func stopSeveralHelp(code api.Code) string {
-	if code == api.BelowMinReady || code == api.LastCopy || code == api.ReplicaNeeded {
+	switch code {
+	case api.BelowMinReady, api.LastCopy, api.ReplicaNeeded:
 		return `stop fewer nodes at a time; to check one: "holdfast node can-stop NODE"`
+	case api.OtherZone:
+		return "stop one node at a time, or only nodes that were started with the same --zone"
+	default:
+		return stopHelp(code, "stop fewer voters at a time")
 	}
-	return stopHelp(code, "stop fewer voters at a time")
 }
 
 func nodeMaintenanceCommand(a *access) *cobra.Command {

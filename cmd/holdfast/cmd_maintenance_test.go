@@ -23,6 +23,22 @@ func maintained() api.Node {
 	return n
 }
 
+// Nodes without a zone stop one at a time, so the advice must not assume that the cluster has zones.
+func TestCanStopAdviceNeedsNoZones(t *testing.T) {
+	answers := exampleAnswers()
+	answers["GET /v1/nodes/n1/can-stop"] = api.CanStop{Blockers: []api.StopBlocker{{Code: api.OtherZone}}}
+	cluster := newCluster(t, answers)
+	for line, want := range map[string]string{
+		"node can-stop n1":    "stop one node at a time; to end a maintenance",
+		"node can-stop n1 n2": "stop one node at a time, or only nodes",
+	} {
+		r := execute(t, cluster.environ(), "", strings.Fields(line)...)
+		if r.code != exitRefused || !strings.Contains(r.out, want) {
+			t.Errorf("holdfast %s: exit %d, want a refusal with %q:\n%s%s", line, r.code, want, r.out, r.err)
+		}
+	}
+}
+
 // The commands about planned stops must send the expected requests, and explain a refusal.
 func TestMaintenance(t *testing.T) {
 	answers := exampleAnswers()

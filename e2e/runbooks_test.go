@@ -24,9 +24,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 )
 
-// TestRunbooks follows docs/operate/runbooks.md and backup.md while clients write to files, a pool and
-// PostgreSQL in one cluster. Afterwards everything takes writes, no confirmed write is lost, and no
-// command that status has advised was refused. `make runbooks` runs all rows.
+// TestRunbooks follows docs/operate/runbooks.md, maintenance.md and backup.md while clients write to files,
+// a pool and PostgreSQL in one cluster. Afterwards everything takes writes, no confirmed write is lost, and
+// no command that status has advised was refused. `make runbooks` runs all rows.
 //
 // The wrong owner of a data directory has no row; see TestWrongOwnerIsNoDamage.
 func TestRunbooks(t *testing.T) {
@@ -163,11 +163,11 @@ func (d *drill) lostQuorum() {
 			d.join(best.node, i)
 		}
 	}
+	d.grant("shop")
 	d.follow(d.sees("node-dead", 2), "node remove")
 	d.follow(d.sees("node-dead", 3), "node remove")
 	d.join(best.node, 8, 9)
 	d.do("audit --actor recovery")
-	d.grant("shop")
 }
 
 // replicasDiffer changes an entry in the log of a server, which then leads. A restart cannot repair that.

@@ -224,7 +224,9 @@ func chainUpdateCommand(a *access) *cobra.Command {
 		Use:   "update CHAIN",
 		Short: "Change the settings of a chain",
 		Long: `Changes the settings of a chain. Those without a flag stay as they are; --reset returns to the
-cluster's values. What somebody else changes at the same time is kept.`,
+cluster's values. What somebody else changes at the same time is kept.
+
+--require, --prefer and --use each replace their whole list, so repeat what you want to keep.`,
 		Example: "  holdfast chain update web --desired 3 --cooldown 10m\n  holdfast chain update web --spread none --colocate chain=cache --reset cooldown",
 	}
 	why := reason(cmd)

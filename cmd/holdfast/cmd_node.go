@@ -300,6 +300,9 @@ func nodeWeightCommand(a *access) *cobra.Command {
   below 0.5  its copies move away, and it gets new ones only if other nodes suit even less
   0          the same, and it gets no new copies at all
 
+At any weight, a copy stays if moving it would put more copies of its chain into one zone or rack.
+To empty a node, use "holdfast node drain".
+
 The weight is not a share. Smaller nodes get fewer copies by themselves if all nodes have a capacity
 (see "holdfast agent --help").`,
 		Example: "  holdfast node weight n2 0.2 --reason \"slow disk\"",

@@ -240,6 +240,20 @@ func (sh *pageShell) startDev(step pageStep, command string) {
 		}
 		return "", out
 	})
+	sh.awaitInventories(step)
+}
+
+// awaitInventories waits until all nodes have listed their copies. A node gets no copy before that, and dev does
+// not wait for it.
+func (sh *pageShell) awaitInventories(step pageStep) {
+	sh.await(step, pagePatience, func() (string, string) {
+		_, _, log := sh.run(step, "holdfast nodes -o json")
+		out := sh.read(log, 0)
+		if strings.Contains(out, `"confirmed":false`) {
+			return "a node does not list its copies", out
+		}
+		return "", out
+	})
 }
 
 var errorLine = regexp.MustCompile(`(?m)^holdfast: `)

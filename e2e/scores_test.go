@@ -22,7 +22,8 @@ const scoresPage = "docs/concepts/scorers.md"
 func scoresOperator(t *testing.T) operator {
 	m := boot(t, 3)
 	o := operator{tour{m, m.plainEnv()}, m.dir}
-	o.until("holdfast status", regexp.MustCompile(`nodes +3 alive`))
+	// A node gets copies only after it has confirmed those that it has.
+	o.until("holdfast nodes -o json", regexp.MustCompile(`(?s)("confirmed":true.*){3}`))
 	return o
 }
 

@@ -243,8 +243,8 @@ func (sh *pageShell) startDev(step pageStep, command string) {
 	sh.awaitInventories(step)
 }
 
-// awaitInventories waits until all nodes have listed their copies. A node gets no copy before that, and dev does
-// not wait for it.
+// awaitInventories waits until all nodes have listed their copies. A node gets no copy before that, and on a busy
+// machine it can take longer than dev waits.
 func (sh *pageShell) awaitInventories(step pageStep) {
 	sh.await(step, pagePatience, func() (string, string) {
 		_, _, log := sh.run(step, "holdfast nodes -o json")

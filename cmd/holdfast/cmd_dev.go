@@ -25,6 +25,7 @@ const (
 	devNodesCPU = 10               // nodes per processor; with more they miss heartbeats
 	devBasePort = 7400             // that of [addrDefault]
 	devReadyIn  = 60 * time.Second // until all nodes have joined
+	devListedIn = 3 * time.Second  // from then until they have listed their copies
 	devStopIn   = 5 * time.Second  // until their programs have ended
 	devPoll     = 50 * time.Millisecond
 )

@@ -107,3 +107,28 @@ func tourWithBreaks(t *testing.T, steps []tourStep, leader int) {
 	c.Advance(2 * time.Minute)
 	c.do("chain show orders", "from n4 to", "(balance)", "healthy")
 }
+
+// dev must not be ready before its nodes can take copies, and must not hang for a node that never can.
+func TestDevWaitsForInventories(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 3})
+		leader := c.WaitLeader()
+		late := leader%3 + 1
+		c.Kill(late)
+		c.Advance(30 * time.Second)
+		confirmed := func() bool {
+			nodes, err := (&dev{nodes: 3}).wait(t.Context(), c.Client(leader))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return nodes[late-1].Confirmed
+		}
+		if confirmed() {
+			t.Fatal("a dead node has listed its copies")
+		}
+		c.Restart(late)
+		if !confirmed() {
+			t.Error("dev is ready before the restarted node has listed its copies")
+		}
+	})
+}

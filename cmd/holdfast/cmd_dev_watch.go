@@ -18,14 +18,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
-// wait waits until all nodes have joined the cluster, and returns them.
+// wait waits until all nodes have joined the cluster and have listed their copies, and returns them.
+// A node gets no copy before it has listed its own, so an earlier chain would be placed badly and
+// then move. A node whose runner has not been started never lists them, so that part of the wait is short.
 func (d *dev) wait(ctx context.Context, c *client.Client) ([]api.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, devReadyIn)
 	defer cancel()
+	unconfirmed := func(n api.Node) bool { return !n.Confirmed }
+	var joined time.Time
 	for {
 		nodes, err := c.Nodes(ctx)
 		if err == nil && len(nodes) >= d.nodes {
-			return nodes, nil
+			if joined.IsZero() {
+				joined = time.Now()
+			}
+			if !slices.ContainsFunc(nodes, unconfirmed) || time.Since(joined) >= devListedIn {
+				return nodes, nil
+			}
 		}
 		if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.Unauthorized {
 			return nil, err

@@ -20,16 +20,18 @@ type tourStep struct {
 // no repair. The cooldown and the scores last long enough for a reader who takes breaks.
 func (d *dev) tour(program string, leader int, members []api.Node) []tourStep {
 	command := func(args string) string { return "  " + program + " " + args }
+	// A join, a move and an election take a moment, and the reader may paste the whole tour at once.
+	afterPause := func(args string) string { return "  sleep 5 && " + program + " " + args }
 	joiner := fmt.Sprintf("n%d", d.nextNode(members))
 	steps := []tourStep{
 		{"Create a chain, and join " + joiner + " through seeds:", []string{
 			command("chain create orders --desired 1 --cooldown 1h"),
 			d.joinCommand(program, members),
-			command("status"),
+			afterPause("status"),
 		}},
 		{"Push scores that evict the chain to " + joiner + ":", []string{
 			pushCommand(program, members, "0.2", joiner, "1"),
-			command("chain show orders"),
+			afterPause("chain show orders"),
 		}},
 	}
 	last := []string{
@@ -41,7 +43,7 @@ func (d *dev) tour(program string, leader int, members []api.Node) []tourStep {
 		text := "Push the opposite scores. The chain waits for its cooldown (for a failover, use --nodes 3):"
 		return append(steps, tourStep{text, last})
 	}
-	failover := []string{fmt.Sprintf("  kill -9 %d", leader), command("status")}
+	failover := []string{fmt.Sprintf("  kill -9 %d", leader), afterPause("status")}
 	text := "Kill the leader, and push the opposite scores. The chain waits for the same cooldown:"
 	return append(steps, tourStep{text, slices.Concat(failover, last)})
 }

@@ -78,7 +78,8 @@ func tourWithBreaks(t *testing.T, steps []tourStep, leader int) {
 	var said strings.Builder
 	for _, step := range steps {
 		for _, command := range step.commands {
-			line := strings.TrimPrefix(strings.TrimSpace(command), "holdfast ")
+			line := strings.TrimPrefix(strings.TrimSpace(command), "sleep 5 && ")
+			line = strings.TrimPrefix(line, "holdfast ")
 			switch words := strings.Fields(line); words[0] {
 			case "agent":
 				c.node = c.Add() // the console moves to the only node that is never killed

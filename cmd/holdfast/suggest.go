@@ -55,10 +55,14 @@ func usualCommands(cmd *cobra.Command, word string) []string {
 		return []string{"holdfast chain delete", "holdfast node remove"}
 	case "leave", "decommission":
 		return []string{"holdfast node drain"}
-	case "start", "serve":
+	case "start", "serve", "init":
 		return []string{"agent", "dev"}
 	case "cluster", "health", "info", "leader":
 		return []string{"status"}
+	case "rebalance":
+		return []string{"moves"}
+	case "log", "logs":
+		return []string{"history"}
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func usualWord(word, name []string) bool {
 // ourWords returns what Holdfast says for a word that other programs use.
 func ourWords(word string) []string {
 	switch word {
-	case "shard", "shards", "partition", "partitions", "tenant", "tenants":
+	case "shard", "shards", "partition", "partitions", "tenant", "tenants", "database", "databases":
 		return []string{"chain"}
 	case "member", "members", "peers", "server", "servers":
 		return []string{"node", "list", "peers"}
@@ -101,7 +101,7 @@ func ourWords(word string) []string {
 		return []string{"create", "new", "save", "put", "init"}
 	case "edit", "set", "change", "modify", "update", "push", "upload":
 		return []string{"update", "set", "put"}
-	case "mv", "migrate", "relocate":
+	case "mv", "migrate", "relocate", "evict":
 		return []string{"move"}
 	case "why":
 		return []string{"explain"}
@@ -113,6 +113,10 @@ func ourWords(word string) []string {
 		return []string{"desired"}
 	case "seed", "seeds":
 		return []string{"join"}
+	case "json", "format":
+		return []string{"output"}
+	case "address", "endpoint", "endpoints":
+		return []string{"addr"}
 	}
 	return nil
 }

@@ -200,9 +200,14 @@ func (o *owners) change(ctx context.Context, c cause, chain int) (gap time.Durat
 	began := last
 	go func() { struck <- c.strike(ctx, owner) }()
 	for time.Since(began) < gap+time.Second || token == first {
-		if token, err = o.ask(ctx, http.MethodGet, id); err != nil {
+		answer, err := o.ask(ctx, http.MethodGet, id)
+		if errors.Is(err, route.ErrOutcomeUnknown) {
+			continue // route repeats a GET only once, and the dying process can break both connections
+		}
+		if err != nil {
 			return 0, all, err
 		}
+		token = answer
 		now := time.Now()
 		gap, last = max(gap, now.Sub(last)), now
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/telemetry"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/source"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
@@ -119,7 +120,7 @@ type Config struct {
 	Rack         string
 	Resources    placement.Resources
 	LoadCapacity placement.Amount
-	// Version is the announced version of the build. Default "devel".
+	// Version is the announced version of the build. Default: the version of Holdfast's source.
 	Version string
 
 	// Runner creates and deletes the local copies. nil = an external runner, which
@@ -197,7 +198,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.Cluster, "holdfast")
 	setDefault(&c.Listen, "127.0.0.1:7400")
 	setDefault(&c.Profile, ProfileAuto)
-	setDefault(&c.Version, "devel")
+	setDefault(&c.Version, source.Version)
 	setDefault(&c.MaxPulls, 2)
 	if c.Network == nil {
 		c.Network = transport.System()

@@ -159,7 +159,7 @@ func TestReadmeTour(t *testing.T) {
 	for _, command := range commands {
 		line := command.line
 		// The chain may start on any node, and the reader of the README is slower than the test.
-		shown := regexp.MustCompile(`(from|for another) \w+`).ReplaceAllString(command.output, "$1 …")
+		shown := regexp.MustCompile(`(from n|for another )\d\w*`).ReplaceAllString(command.output, "$1…")
 		switch {
 		case strings.HasSuffix(line, "&"):
 			r.background(strings.TrimSuffix(line, "&"))

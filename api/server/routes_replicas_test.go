@@ -300,7 +300,7 @@ func TestOperatorGrant(t *testing.T) {
 	f := newReplicated(t, 3, 1)
 	const path, allow = "/v1/chains/db/grant", `{"allow_data_loss":true,"reason":"fire"}`
 	into[api.Chain](t, ask(t, f, "PUT", "/v1/chains/plain", `{"spec":{"owned":true}}`), http.StatusCreated)
-	f.refuses(ask(t, f, "POST", "/v1/chains/plain/grant", allow), api.Invalid, "no acks")
+	f.refuses(ask(t, f, "POST", "/v1/chains/plain/grant", allow), api.Invalid, "not a database")
 	f.refuses(ask(t, f, "POST", "/v1/chains/none/grant", allow), api.UnknownChain)
 	f.refuses(ask(t, f, "POST", path, allow), api.StaleDecision, "m1 owns it")
 	f.delay("m2", time.Minute)

@@ -158,9 +158,9 @@ func load(ctx context.Context, feed *top.Feed, asks <-chan top.Ask, states chan<
 		}
 		began := time.Now()
 		s, err := feed.Load(ctx, ask)
-		wait = min(max(topShare*time.Since(began), topEveryMin), topEveryMax)
-		if err != nil {
-			wait = topEveryMin
+		wait = topEveryMin
+		if err == nil {
+			wait = min(max(topShare*(time.Since(began)-s.Paused), topEveryMin), topEveryMax)
 		}
 		select {
 		case <-ctx.Done():

@@ -133,7 +133,7 @@ func chainColumns() []column {
 				x.do(grant)
 				x.until("a write", func() bool { return x.fleet.Write(x.id()) })
 			},
-			anyKind &^ isAcked: refuses(grant, "no acks"),
+			anyKind &^ isAcked: refuses(grant, "not a database"),
 		}},
 		{"content put", ofContent("content put CHAIN - < second", func(x *cell) {
 			x.write("second")
@@ -241,7 +241,7 @@ func chainColumns() []column {
 		{"backup restore --chain", cells{
 			withContent: (*cell).replaceContent,
 			isExternal:  afterSave(refuses(restoreChain, namesExternal)),
-			isAcked:     afterSave(refuses(restoreChain, namesAcks)),
+			isAcked:     afterSave(refuses(restoreChain, "no data of database")),
 			inPool: afterSave(func(x *cell) {
 				x.do("chain update CHAIN --label a=b")
 				x.do(restoreChain, "labels {a:b} -> {}")

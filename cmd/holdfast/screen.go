@@ -32,18 +32,23 @@ func (a *access) show(
 // shows was true between the two calls. If neither happens, the last output is printed with a warning.
 func (s *session) oneRevision(ctx context.Context, draw func() error) error {
 	var before screen
+	var beforeErr error
 	for try := 1; ; try++ {
 		drawn, mixed, err := s.drawHidden(draw)
 		settled := !mixed || try > 1 && slices.Equal(drawn, before)
-		if !settled && try < screenTries && ctx.Err() == nil {
-			before = drawn
+		if err != nil && len(drawn) == 0 && len(before) > 0 {
+			// The cluster has stopped answering, and a mixed screen is better than none.
+			drawn, err = before, beforeErr
+			settled = false
+		} else if !settled && try < screenTries && ctx.Err() == nil {
+			before, beforeErr = drawn, err
 			continue
 		}
 		if failed := drawn.print(s.p); failed != nil {
 			return failed
 		}
 		if !settled {
-			fmt.Fprintln(s.p.stderr, "Warning: this kept changing while it was read, so some lines are newer than others.")
+			s.hint("Warning: this kept changing while it was read, so some lines are newer than others.")
 		}
 		return err
 	}

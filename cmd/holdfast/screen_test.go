@@ -1,11 +1,13 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
@@ -98,6 +100,26 @@ func TestScreenOfBusyCluster(t *testing.T) {
 	})
 }
 
+// If the cluster stops answering before a mixed screen can be read again, that screen must still be printed.
+func TestScreenSurvivesFailedReread(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 1})
+		c.do("pool create rooms")
+		listed := false
+		c.request = func(r *http.Request) (err error) {
+			switch {
+			case listed && r.URL.Path == "/v1/pools/rooms":
+				err = errors.New("the network is down")
+			case r.URL.Path == "/v1/pools/rooms/workers":
+				listed = true
+				_, err = c.Client().PutChain(t.Context(), "other", api.Spec{})
+			}
+			return err
+		}
+		c.do("pool show rooms", "rooms", "some lines are newer than others")
+	})
+}
+
 // If the leader dies between the reads of top, the nodes and the chains of the picture must agree about it.
 func TestTopOfOneRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -112,5 +134,16 @@ func TestTopOfOneRevision(t *testing.T) {
 		c.check(err == nil, "%v", err)
 		alive, copies := s.Overview.Status.Nodes.Alive, live(&s.Chains[0])
 		c.check(alive == 2 && copies == 2, "%d nodes are alive, and %d copies are live", alive, copies)
+
+		// The wait for a new overview must not count as load, which would slow the next picture down.
+		c.before("/v1/audit", func() { c.Client().PutChain(t.Context(), "other", api.Spec{}) })
+		c.Client().PutChain(t.Context(), "more", api.Spec{})
+		c.Advance(time.Second)
+		states := make(chan loaded)
+		go load(t.Context(), feed, nil, states)
+		first := <-states
+		began := time.Now()
+		<-states
+		c.check(first.state.Paused > 0 && time.Since(began) < topEveryMax, "the next picture took %v", time.Since(began))
 	})
 }

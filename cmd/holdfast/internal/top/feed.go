@@ -35,6 +35,7 @@ type State struct {
 	Story     *api.Story      // nil: the server is too old
 	Moves     []api.Move
 	Answer    Answer
+	Paused    time.Duration // the part of Load that only waited, and cost the node nothing
 
 	lastRead client.Meta // of the last answer after the overview
 
@@ -117,7 +118,11 @@ func (f *Feed) readOneRevision(ctx context.Context, addr string, ask Ask) (*Stat
 	if err != nil || s.lastRead.Revision <= s.Overview.Status.Revision || !wait.Sleep(ctx, overviewAge) {
 		return s, err
 	}
-	return f.read(ctx, addr, ask)
+	if again, err := f.read(ctx, addr, ask); err == nil {
+		s = again
+	}
+	s.Paused = overviewAge
+	return s, nil
 }
 
 // read reads the state from one node. What cannot have changed is not read again.

@@ -82,10 +82,10 @@ func newShownOutput(step pageStep) shownOutput {
 		unordered = nil
 	}
 	for line := range strings.SplitSeq(step.text, "\n") {
-		switch text := strings.TrimSpace(line); {
-		case text == "":
+		switch text := strings.TrimSpace(line); text {
+		case "":
 			head = nil
-		case text == "…":
+		case "…":
 			flush()
 			whole += `(?s:.*)`
 		default:

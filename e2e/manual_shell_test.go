@@ -57,7 +57,7 @@ set -o pipefail
 func newPageShell(t *testing.T, page string, steps []pageStep) *pageShell {
 	sh := &pageShell{t: t, page: page, steps: steps, ports: newPagePorts(steps)}
 	var err error
-	sh.top, err = os.MkdirTemp("", "page") // a short name, because sockets are created below it
+	sh.top, err = os.MkdirTemp("", "page") //nolint:usetesting // sockets are created below it, and need a short path
 	sh.check(err)
 	t.Cleanup(func() { sh.check(os.RemoveAll(sh.top)) })
 	sh.check(os.Chmod(sh.top, 0o755)) // for the user postgres

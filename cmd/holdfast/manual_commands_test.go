@@ -156,7 +156,7 @@ func lacksProgram(root *cobra.Command, words []string) bool {
 func wordsOf(text string) (words []string) {
 	for {
 		m := shellWord.FindStringSubmatch(text)
-		if m == nil || m[1][0] == '#' {
+		if len(m) == 0 || m[1][0] == '#' {
 			return words
 		}
 		text = text[len(m[0]):]

@@ -2,8 +2,8 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -87,7 +87,7 @@ func TestScreenOfBusyCluster(t *testing.T) {
 		other := c.Client()
 		c.request = func(*http.Request) error {
 			changes++
-			spec := api.Spec{Desired: new(3), Labels: map[string]string{"change": fmt.Sprint(changes)}}
+			spec := api.Spec{Desired: new(3), Labels: map[string]string{"change": strconv.Itoa(changes)}}
 			_, err := other.PutChain(t.Context(), changed, spec)
 			return err
 		}

@@ -18,7 +18,7 @@ var (
 	// itemLabel matches the link with which an item begins, as in "- [Workers](page.md#workers): ".
 	itemLabel = regexp.MustCompile(`^- \[[^\]]*\]\([^)\s]+\): `)
 	numeral   = regexp.MustCompile(`\d+([.,]\d+)*`)
-	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	codeBlock = regexp.MustCompile("(?ms)^ *```.*?\n *```")
 	// measurement matches the words with which a text reports a measurement. A bare number is not
 	// enough, because defaults and limits are numbers too.
 	measurement = regexp.MustCompile(`(?i)\b(on|with) (two|2) (cores|processors)\b|\b(two|2) cores carry\b` +
@@ -119,7 +119,7 @@ func checkQuote(item string, read func(page string) string) error {
 // readPage returns a page of this repository without its code blocks.
 func readPage(t *testing.T, page string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("../../..", filepath.FromSlash(page)))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", filepath.FromSlash(page)))
 	if err != nil {
 		t.Fatal(err)
 	}

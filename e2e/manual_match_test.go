@@ -145,7 +145,11 @@ func linePattern(line string, head []string, timeless bool) string {
 	return pattern
 }
 
+// waitingLine matches the progress that a command prints only if it has to wait for long.
+var waitingLine = regexp.MustCompile(`(?m)^waiting: .*\n`)
+
 func (s shownOutput) matches(got string) bool {
+	got = waitingLine.ReplaceAllString(got, "")
 	return s.whole.MatchString(got) && s.firstMissing(got) == ""
 }
 
@@ -173,6 +177,8 @@ func TestShownOutput(t *testing.T) {
 		{"CHAIN  TOKEN  COPIES\na  52  3", "CHAIN  TOKEN  COPIES\na  7  3", true},
 		{"CHAIN  TOKEN  COPIES\na  52  3", "CHAIN  TOKEN  COPIES\na  52  2", false},
 		{"…\nnodes  3 alive\n…", "cluster a\nnodes 3 alive\nvoters", true},
+		{"it is done", "waiting: it is busy\nit is done", true},
+		{"it is done", "waiting: it is busy\n", false},
 		{"…\nmoves  1\n…", "moves 10\n", false},
 		{"has 3 rows, for 10m", "has 3 rows, for 5m", false},
 		{"timeout  10s", "timeout  15s", false},

@@ -119,7 +119,8 @@ func (c *checkTimes) get() rpc.DiskTimes {
 	times := rpc.DiskTimes{Least: slices.Min(c.took[:]), Most: slices.Max(c.took[:])}
 	if len(c.running) > 0 {
 		age := time.Since(c.running[0])
-		if times.Most = max(times.Most, age); age >= hungAfter {
+		times.Most = max(times.Most, age)
+		if age >= hungAfter {
 			times.Least = max(times.Least, age)
 		}
 	}

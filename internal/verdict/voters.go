@@ -101,7 +101,10 @@ func (k *Voters) Input(view *fsm.View, servers []Server, now placement.Time) vot
 
 // assess fills in what the state and the probes say about a server.
 func (k *Voters) assess(e *voters.Server, n *placement.Node, now placement.Time) {
-	e.Zone, e.Unfit, e.Away, e.Slow = n.Zone, n.WhyNoVote(), n.Absent(), n.Slow()
+	e.Zone = n.Zone
+	e.Unfit = n.WhyNoVote()
+	e.Away = n.Absent()
+	e.Slow = n.Slow()
 	e.LastResort = n.Eligibility == placement.Draining || n.Eligibility == placement.NodeQuarantined
 	if n.State == placement.NodeLeft {
 		e.Remove = "it has left the cluster"

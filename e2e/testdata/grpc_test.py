@@ -8,13 +8,13 @@ import os
 import queue
 import signal
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import grpc
 
 KEY = [("x-tenant", "a")]
+CALLERS = 16  # so many that some call is on its way whenever the server stops
 
 
 def serve(name, port, cert=None, key=None):
@@ -69,6 +69,10 @@ def call(address, ca=None):
         assert (trailers["size"], trailers["raw-bin"]) == (str(size), b"\0\xff"), trailers
         return name
 
+    def call_until_replaced(name):
+        while who(10) == name:
+            pass
+
     def talk():
         says = queue.Queue()
         hears = channel.stream_stream("/t/Echo")(iter(says.get, None), metadata=KEY)
@@ -86,8 +90,8 @@ def call(address, ca=None):
 
     _, hears = talk()
     print("streaming", flush=True)
-    while who(10) == first:
-        time.sleep(0.02)
+    with ThreadPoolExecutor(CALLERS) as callers:
+        list(callers.map(call_until_replaced, [first] * CALLERS))
     got = failure(lambda: next(hears))
     assert got[0] == "UNAVAILABLE", got
     says, hears = talk()

@@ -108,3 +108,24 @@ func TestSharedAddress(t *testing.T) {
 	r.call("b", "")
 	r.awaitLog("several processes share --address 127.0.0.1:9000")
 }
+
+// A process to which callers connect directly must get SIGTERM only when they have had time to hear of the
+// hand-over.
+func TestCallersGetNotice(t *testing.T) {
+	r := newRig(t, idling)
+	r.address = "127.0.0.1:9000"
+	r.stopTime = time.Minute
+	c := r.call("a", "")
+	r.read("a.first")
+	began := time.Now()
+	close(c.yield)
+	if err := <-c.done; err != nil {
+		t.Fatal(err)
+	}
+	if took := time.Since(began); took < noticeMax {
+		t.Errorf("the process has ended %v after the yield, want at least %v", took, noticeMax)
+	}
+	if text := r.logged(); !strings.Contains(text, "sent SIGTERM") {
+		t.Errorf("the process has got no SIGTERM:\n%s", text)
+	}
+}

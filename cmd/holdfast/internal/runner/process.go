@@ -21,6 +21,9 @@ const (
 	cutAfter = time.Second
 	// wantedMax is how long a request waits for a process to end, so that the next one can start.
 	wantedMax = 10 * time.Second
+	// noticeMax is how long callers have to hear of a hand-over. It is half of the time for which package route
+	// then keeps away the requests that cannot be repeated.
+	noticeMax = 500 * time.Millisecond
 )
 
 // process is one run of the command for a chain.
@@ -162,7 +165,7 @@ func (p *process) attend(ctx context.Context, first report) verdict {
 		p.working()
 		select {
 		case <-o.Yield:
-			p.terminate("handing over")
+			p.handOverDirect(ctx)
 		case <-ctx.Done():
 		}
 		return verdict{}
@@ -234,6 +237,16 @@ func (p *process) handOver(ctx context.Context) {
 	if sleep.For(ctx, cutAfter) == nil {
 		p.gate.cutStreams()
 	}
+}
+
+// handOverDirect stops a process that has no gate. If callers connect to it, they get time to turn away first: a
+// server that is stopping may drop a request without saying that it has not processed it.
+func (p *process) handOverDirect(ctx context.Context) {
+	notice := min(noticeMax, p.worker.StopTimeout()/10)
+	if p.address != "" && sleep.For(ctx, notice) != nil {
+		return
+	}
+	p.terminate("handing over")
 }
 
 // retire stops a process that gets no requests, while the worker keeps its chain.

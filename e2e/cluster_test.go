@@ -31,9 +31,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
-// firstPort is random, so that two checkouts can be tested on one machine at once. It is
-// below the range from which Linux takes the local ports of connections.
-var firstPort = 10_000 + rand.IntN(20_000)
+// firstPort is random, so that two checkouts can be tested on one machine at once. A run needs some
+// thousand ports, which must stay below the range from which Linux takes the local ports of connections.
+var firstPort = 10_000 + rand.IntN(15_000)
 
 // usedPorts makes each cluster of a test run use its own ports.
 var usedPorts atomic.Int32
@@ -250,29 +250,8 @@ func (m *machines) command(i int) *exec.Cmd {
 	args = append(args, m.tls.flags(i)...)
 	bin := cmp.Or(m.bins[i], m.bin)
 	cmd := procs.Command(m.network.namespace(i), slices.Concat([]string{bin}, args, m.extra)...)
-	cmd.Env = append(os.Environ(), "HOST_PROC="+m.idle())
+	cmd.Env = append(os.Environ(), procs.IdleMachine(m.t, m.dir))
 	return cmd
-}
-
-// idle returns a directory that replaces /proc for the nodes and always reports an idle
-// machine. All nodes share one machine with the tests, and a high load would lower the
-// score of every node.
-func (m *machines) idle() string {
-	m.t.Helper()
-	dir := filepath.Join(m.dir, "proc")
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		m.t.Fatal(err)
-	}
-	load := filepath.Join(dir, "loadavg")
-	if _, err := os.Stat(load); err != nil { // written once, so that other nodes never read an empty file
-		if err := os.WriteFile(load, []byte("0.10 0.10 0.10 1/100 1000\n"), 0o600); err != nil {
-			m.t.Fatal(err)
-		}
-	}
-	if err := os.Symlink("/proc/meminfo", filepath.Join(dir, "meminfo")); err != nil && !os.IsExist(err) {
-		m.t.Fatal(err)
-	}
-	return dir
 }
 
 // kill sends SIGKILL and waits until the process has ended.

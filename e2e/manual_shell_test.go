@@ -79,7 +79,7 @@ func newPageShell(t *testing.T, page string, steps []pageStep) *pageShell {
 	sh.bash.Env = []string{
 		"PATH=" + sh.path("bin") + ":" + os.Getenv("PATH"), "HOME=" + sh.path("home"), "TMPDIR=" + sh.path("tmp"),
 		"CURL_HOME=" + sh.top, "LANG=C.UTF-8", "USER=ann", "PYTHONUNBUFFERED=1",
-		"HOST_PROC=" + (&machines{t: t, dir: sh.top}).idle(),
+		procs.IdleMachine(t, sh.top),
 		"HOLDFAST_ADDR=" + sh.ports.toTest("127.0.0.1:7401,127.0.0.1:7403,127.0.0.1:7405"),
 	}
 	sh.bash.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -247,9 +247,9 @@ func (sh *pageShell) startDev(step pageStep, command string) {
 // machine it can take longer than dev waits.
 func (sh *pageShell) awaitInventories(step pageStep) {
 	sh.await(step, pagePatience, func() (string, string) {
-		_, _, log := sh.run(step, "holdfast nodes -o json")
+		code, _, log := sh.run(step, "holdfast nodes -o json")
 		out := sh.read(log, 0)
-		if strings.Contains(out, `"confirmed":false`) {
+		if code != 0 || strings.Contains(out, `"confirmed":false`) {
 			return "a node does not list its copies", out
 		}
 		return "", out

@@ -25,12 +25,14 @@ func TestTourPicture(t *testing.T) {
 	t.Parallel()
 	browser := launch(t)
 	port := basePort(t) + 20 // above the cluster of start
-	args := []string{"dev", "--base-port", strconv.Itoa(port), "--data-dir", t.TempDir()}
+	term := terminal{t: t, dir: t.TempDir()}
+	// With the short heartbeat of dev, a busy machine could elect the first leader a second time.
+	args := []string{"dev", "--base-port", strconv.Itoa(port), "--data-dir", t.TempDir(), "--", "--profile", "lan"}
 	cmd := exec.Command(program(t), args...) //nolint:noctx // it ends with the signal below
+	cmd.Env = append(os.Environ(), procs.IdleMachine(t, term.dir))
 	dev := procs.Start(t, procs.Spec{Cmd: cmd, EndSignal: syscall.SIGINT})
 	await(t, "dev prints the tour", func() bool { return strings.Contains(dev.Output(), "Ctrl-C stops everything") })
 
-	term := terminal{t: t, dir: t.TempDir()}
 	for _, m := range regexp.MustCompile(`(?m)^  ((?:.*\\\n)*.*)$`).FindAllStringSubmatch(dev.Output(), -1) {
 		switch line := m[1]; {
 		case strings.HasPrefix(line, "export "):
@@ -75,6 +77,7 @@ type terminal struct {
 func (term terminal) shell(line string) *exec.Cmd {
 	cmd := exec.Command("sh", "-c", term.exports+line) //nolint:noctx // it is short, or procs ends it
 	cmd.Dir = term.dir
+	cmd.Env = append(os.Environ(), procs.IdleMachine(term.t, term.dir))
 	return cmd
 }
 

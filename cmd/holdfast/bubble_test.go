@@ -26,6 +26,7 @@ type console struct {
 	network transport.Network
 	words   map[string]string         // what stands for a word of a command line, such as DIR
 	request func(*http.Request) error // sees each request first, and may fail it
+	environ []string                  // of each command, besides HOLDFAST_ADDR
 	failf   func(format string, args ...any)
 }
 
@@ -81,7 +82,7 @@ func (c *console) tryArgs(ctx context.Context, stdin string, args ...string) ran
 	var out, errs bytes.Buffer
 	p := &program{
 		stdin: strings.NewReader(stdin), stdout: &out, stderr: &errs, network: c.connect,
-		environ: []string{"HOLDFAST_ADDR=" + c.Node(c.node).HTTPAddr()},
+		environ: append([]string{"HOLDFAST_ADDR=" + c.Node(c.node).HTTPAddr()}, c.environ...),
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()

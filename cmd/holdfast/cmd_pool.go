@@ -132,6 +132,7 @@ workers as worker_list.`, workersShown),
 		if err != nil && !isCode(err, api.Forbidden) { // the role worker may read only the pool
 			return err
 		}
+		s.acceptIf(func() bool { return s.poolUnchanged(cmd.Context(), p) })
 		sortBusiestFirst(workers)
 		shown := workers
 		if !*all && len(workers) > workersShown {
@@ -222,6 +223,7 @@ func (s *session) ownerOfKey(ctx context.Context, found *api.Lookup) string {
 	case isCode(err, api.UnknownChain):
 		return "none: the chain is created at the first use of its key; to do that now, add --create"
 	case err == nil && c.Vacant != nil:
+		s.acceptIf(func() bool { return true }) // both answers say that the chain has no owner
 		return ownerWords(nil, c.Vacant, s.now(ctx))
 	}
 	return "none"

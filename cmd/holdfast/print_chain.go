@@ -120,6 +120,7 @@ func number(n *int) string {
 // showChain prints a chain.
 func (s *session) showChain(ctx context.Context, c *api.Chain) error {
 	c.Stale = cmp.Or(c.Stale, s.stale())
+	defer s.acceptIf(func() bool { return s.chainUnchanged(ctx, c) })
 	if c.Spec.Pool != "" {
 		return s.print(func(w io.Writer) { s.writePooledChain(ctx, w, c) })
 	}

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"reflect"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -28,8 +30,9 @@ func (a *access) show(
 // cluster. Only the output and the error of the last call count.
 //
 // The output describes one state if all answers had the same revision. A busy cluster may never allow that, but
-// most of its changes concern other objects. So an output also counts if it equals the one before: all that it
-// shows was true between the two calls. If neither happens, the last output is printed with a warning.
+// most of its changes concern other objects. So an output also counts if draw has found its subject unchanged
+// ([session.acceptIf]), or if it equals the output before: all that it shows was then true between the two calls.
+// If none of this happens, the last output is printed with a warning.
 func (s *session) oneRevision(ctx context.Context, draw func() error) error {
 	var before screen
 	var beforeErr error
@@ -68,6 +71,30 @@ func (s *session) drawHidden(draw func() error) (drawn screen, mixed bool, err e
 	s.answer.mixed.Store(false)
 	err = draw()
 	return drawn, s.answer.mixed.Load(), err
+}
+
+// acceptIf lets the answers so far count as one state, although their revisions differ, if they still fit together.
+// A screen needs it if it shows ages or positions: these change by themselves, so two outputs may never be equal.
+func (s *session) acceptIf(fit func() bool) {
+	if s.answer.mixed.Load() && fit() {
+		s.answer.mixed.Store(false)
+	}
+}
+
+// chainUnchanged reads a chain again, and reports whether its record, its copies and its owner are the same.
+// The revision of the chain is not enough, because a copy stops being live when only its node changes.
+func (s *session) chainUnchanged(ctx context.Context, c *api.Chain) bool {
+	again, err := s.Chain(ctx, c.ID, s.asBefore()...)
+	return err == nil && again.Revision == c.Revision && again.Health == c.Health &&
+		cmp.Or(again.Stale, s.stale()) == c.Stale &&
+		reflect.DeepEqual(again.Holders, c.Holders) && reflect.DeepEqual(again.Owner, c.Owner)
+}
+
+// poolUnchanged reads a pool again, and reports whether all is the same that a list of workers could contradict.
+func (s *session) poolUnchanged(ctx context.Context, p *api.Pool) bool {
+	again, err := s.Pool(ctx, p.ID, s.asBefore()...)
+	return err == nil && again.Workers == p.Workers && again.Chains == p.Chains && again.Vacant == p.Vacant &&
+		again.Deleted == p.Deleted && cmp.Or(again.Stale, s.stale()) == p.Stale
 }
 
 // noteRevision records whether an answer is of another state than the answer before.

@@ -2,16 +2,24 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"net"
 	"net/http"
+	"os"
+	"path"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/top"
+	"github.com/holdfast-cluster/holdfast/internal/sys/secure"
+	"github.com/holdfast-cluster/holdfast/internal/testing/memstore"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 	"github.com/holdfast-cluster/holdfast/worker"
@@ -42,7 +50,7 @@ func startWeb(t *testing.T) *console {
 	return c
 }
 
-// killLeader returns when the first node knows that the leader is suspect.
+// killLeader returns when the node of the commands knows that the leader is suspect.
 func (c *console) killLeader() {
 	leader := c.WaitLeader()
 	c.Kill(leader)
@@ -97,6 +105,111 @@ func TestScreenOfBusyCluster(t *testing.T) {
 		changed = "web"
 		r = c.do("chain show web", "3 of 3 copies live", "some lines are newer than others")
 		c.check(strings.Count(r.out, "wanted") == 1, "several screens: %s", r.out)
+	})
+}
+
+// secured is a cluster of three nodes with TLS and access tokens. It has the database db, and the pool rooms
+// with one worker. The commands ask a node that does not lead.
+type secured struct {
+	*console
+	dir    string
+	tokens map[api.Role]string
+	fleet  *memstore.Fleet
+}
+
+func startSecured(t *testing.T) *secured {
+	c := &secured{dir: t.TempDir(), tokens: map[api.Role]string{}, fleet: memstore.New(func(err error) { t.Error(err) })}
+	authFile, entries := filepath.Join(c.dir, "tokens.yaml"), ""
+	for role, more := range map[api.Role]string{api.RoleRead: "", api.RoleOperate: "", api.RoleWorker: " --pool rooms"} {
+		r := execute(t, nil, "", strings.Fields(fmt.Sprintf("token new --name %s --role %[1]s%s", role, more))...)
+		_, c.tokens[role], _ = strings.Cut(strings.TrimSpace(r.err), "HOLDFAST_TOKEN=")
+		entries += r.out
+	}
+	if err := os.WriteFile(authFile, []byte(entries), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.console = startConsole(t, testcluster.Options{Nodes: 3, Config: func(_ int, cfg *agent.Config) {
+		host, _, _ := net.SplitHostPort(cfg.HTTP)
+		set := secure.Set{Dir: c.dir, Cluster: cfg.Cluster, Nodes: []string{cfg.Node}, Hosts: []string{host}, Days: 365}
+		if _, err := secure.Init(set); err != nil {
+			t.Error(err)
+		}
+		cfg.TLSCA = filepath.Join(c.dir, secure.CAFile)
+		cfg.TLSCert = filepath.Join(c.dir, cfg.Node+".pem")
+		cfg.TLSKey = filepath.Join(c.dir, cfg.Node+"-key.pem")
+		cfg.AuthFile = authFile
+		cfg.Own = nil
+		cfg.Adapter = c.fleet.Adapter(placement.NodeID(cfg.Node))
+	}})
+	if c.WaitLeader() == 1 {
+		c.node = 2
+	}
+	c.as(api.RoleOperate)
+	c.all("chain create db --acks 1 --desired 3", "pool create rooms --on-demand")
+	c.StartWorker(worker.Config{Pool: "rooms", Own: ownUntilAsked, Token: c.tokens[api.RoleWorker]})
+	c.Settle()
+	c.until("db takes writes", func() bool { return c.fleet.Write("db") })
+	return c
+}
+
+// as lets the next commands use an access token with that access role.
+func (c *secured) as(role api.Role) {
+	c.environ = []string{"HOLDFAST_TOKEN=" + c.tokens[role], caVariable + "=" + filepath.Join(c.dir, secure.CAFile)}
+}
+
+// Before each read, a second passes, the database takes a write, and another pool is created. Ages and positions
+// then differ from read to read, but no command may warn or read its lists again. Each command has the weakest
+// access role that may run it.
+func TestScreensIgnoreOtherChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSecured(t)
+		other := *c.console // its requests pass unseen
+		changes, reads := 0, map[string]int{}
+		c.request = func(r *http.Request) error {
+			changes++
+			reads[path.Base(r.URL.Path)]++
+			c.fleet.Write("db")
+			c.Advance(time.Second)
+			other.do(fmt.Sprintf("pool create other-%d --slots 1", changes))
+			return nil
+		}
+		for _, run := range []struct {
+			role       api.Role
+			line, says string
+		}{
+			{api.RoleWorker, "pool show rooms", "this token may not list them"},
+			{api.RoleWorker, "pool lookup rooms ann", "owner none"},
+			{api.RoleWorker, "pool lookup rooms ann --create", "owner rooms:"},
+			{api.RoleRead, "pool show rooms", "1 active"},
+			{api.RoleRead, "pool show rooms -o json", "worker_list"},
+			{api.RoleRead, "pool lookup other-1 ann", "owner none for"},
+			{api.RoleRead, "pool list", "rooms"},
+			{api.RoleRead, "chain show db", "primary"},
+			{api.RoleRead, "chain show db --consistency stale", "members"},
+			{api.RoleRead, "status", "3 alive"},
+			{api.RoleRead, "nodes", "leader"},
+			{api.RoleRead, "node can-stop n3", "yes"},
+			{api.RoleOperate, "chain update db --label team=a", "team=a"},
+		} {
+			clear(reads)
+			c.as(run.role)
+			r := c.do(run.line, run.says)
+			if strings.Contains(r.err, "Warning") || reads["workers"] > 1 || reads["versions"] > 1 {
+				t.Errorf("%s, as %s, reads %v\n%s%s", run.line, run.role, reads, r.out, r.err)
+			}
+		}
+	})
+}
+
+// If the leader dies between the reads of a database's screen, the screen must not call it both live and suspect.
+func TestDatabaseScreenOfOneRevision(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSecured(t)
+		c.as(api.RoleRead)
+		dead := string(c.ID(c.WaitLeader()))
+		c.before("/v1/nodes/n1", c.killLeader)
+		r := c.do("chain show db", "2 of 3 copies live", "suspect "+dead, dead+" unreachable")
+		c.check(strings.Count(r.out, "wanted") == 1 && r.err == "", "%s%s", r.out, r.err)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/source"
+	"github.com/holdfast-cluster/holdfast/internal/sys/volume"
 	"github.com/holdfast-cluster/holdfast/internal/testhook"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -190,7 +191,7 @@ func (c Config) withDefaults() Config {
 		c.Testing.ProcessorTime = limits.processorTime
 	}
 	if c.Testing.Volume == nil {
-		c.Testing.Volume = func() (int64, int64, error) { return volumeAt(c.volumeDir()) }
+		c.Testing.Volume = func() (int64, int64, error) { return volume.Size(c.volumeDir()) }
 	}
 	if c.LimitHeap && os.Getenv("GOMEMLIMIT") == "" {
 		limits.limitHeap = debug.SetMemoryLimit

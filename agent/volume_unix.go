@@ -3,7 +3,6 @@
 package agent
 
 import (
-	"fmt"
 	"math"
 	"os"
 	"syscall"
@@ -16,16 +15,6 @@ func filesMax() int {
 		return math.MaxInt // assume no limit
 	}
 	return int(min(limit.Cur, math.MaxInt32))
-}
-
-// volumeAt returns the free and total size of the volume that contains dir.
-func volumeAt(dir string) (freeBytes, totalBytes int64, err error) {
-	var st syscall.Statfs_t
-	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, 0, fmt.Errorf("%s: %w", dir, err)
-	}
-	block := int64(st.Bsize) //nolint:unconvert // another type on other systems
-	return int64(st.Bavail) * block, int64(st.Blocks) * block, nil
 }
 
 // sameVolume reports whether two files are on one volume.

@@ -181,7 +181,7 @@ func (u Unit) format(v float64) string {
 	case Seconds:
 		return time.Duration(v * float64(time.Second)).Round(precision(v)).String()
 	case Bytes:
-		return scaled(v, 1024, " B", " KiB", " MiB", " GiB", " TiB")
+		return scaled(v, 1024, " B", " KiB", " MiB", " GiB", " TiB", " PiB")
 	case BytesRate:
 		return scaled(v, 1000, " B/s", " kB/s", " MB/s", " GB/s")
 	case PerSecond:

@@ -13,17 +13,14 @@ import (
 // The functions of this file say in words what a gate has found. The texts are for the
 // person on call: they name the nodes, the numbers and the setting, and may name a command.
 
-// span formats the time until t. It rounds up, because "0s left" explains nothing.
+// span formats the time until t. It rounds up to a second, because "0s left" explains nothing. From
+// an hour on it rounds to the nearest minute, as "holdfast chain show" does with the same cooldown.
 func (p *pass) span(t placement.Time) string {
 	left := max(t.Sub(p.Now), 0)
-	unit := time.Second
-	if left > 10*time.Minute {
-		unit = time.Minute
+	if left >= time.Hour {
+		return brief(left.Round(time.Minute))
 	}
-	if whole := left.Truncate(unit); whole < left {
-		left = whole + unit
-	}
-	return brief(left)
+	return brief((left + time.Second - 1).Truncate(time.Second))
 }
 
 // brief formats a duration without trailing zeros: 2h instead of 2h0m0s.
@@ -139,7 +136,8 @@ func (p *pass) quarantineText(c *placement.Chain) gateText {
 		return gateText{text: "the chain is not in quarantine", value: "no", limit: "no"}
 	}
 	return gateText{
-		text:  fmt.Sprintf("the last %d attempts to copy the chain failed (%s); the next one is in %s", q.Failures, q.Error, p.span(q.Until)),
+		text: fmt.Sprintf("the last %d attempts to copy the chain failed (%s); the next one is in %s at the earliest",
+			q.Failures, q.Error, p.span(q.Until)),
 		value: p.span(q.Until) + " left", limit: "0s",
 		change: fmt.Sprintf("%s have passed, or an operator retries at once (holdfast chain retry %s)", p.span(q.Until), c.ID),
 	}
@@ -256,22 +254,14 @@ func (p *pass) desiredText(c *placement.Chain, live int) gateText {
 	if p.view.Missing(c) <= 0 { // else repair has said what must change
 		w.change = "the missing copies are live"
 	}
+	if node, due := p.nextLoss(c); node != "" {
+		loss := p.lossText(c, node, due)
+		w.text += "; " + loss.text
+		w.change = loss.change
+		return w
+	}
 	for i := range c.Holders {
-		h := &c.Holders[i]
-		n := p.view.Node(h.Node)
-		switch {
-		case h.Phase != placement.Ready || h.Lost || n == nil || p.view.Live(c, h):
-		case n.Unreachable != placement.Never && n.Absent():
-			left := p.span(max(n.Absence.Until, n.Unreachable.Add(p.view.Config.RepairDelayFor(c.Spec))))
-			w.text += fmt.Sprintf("; node %s is in maintenance, and its copy is replaced if it is away for another %s", h.Node, left)
-			w.change = fmt.Sprintf("node %s is back, or %s have passed", h.Node, left)
-			return w
-		case n.Unreachable != placement.Never:
-			left := p.span(n.Unreachable.Add(p.view.Config.RepairDelayFor(c.Spec)))
-			w.text += fmt.Sprintf("; node %s does not answer, and its copy is replaced if that lasts for another %s", h.Node, left)
-			w.change = fmt.Sprintf("node %s is back, or %s have passed", h.Node, left)
-			return w
-		case h.Unconfirmed:
+		if h := &c.Holders[i]; h.Phase == placement.Ready && !h.Lost && h.Unconfirmed {
 			w.text += fmt.Sprintf("; node %s has restarted and is still checking its copies", h.Node)
 			w.change = fmt.Sprintf("node %s has checked its copies", h.Node)
 			return w

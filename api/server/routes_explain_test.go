@@ -113,6 +113,48 @@ var reasons = []struct {
 		ask(st.T, st.s, http.MethodPost, "/v1/nodes/n2/maintenance", `{"for":"15m"}`)
 		st.kill("n2")
 	}},
+	{"an unreachable node, and no other node", func(st *stage) {
+		st.put("web", `{"desired":5}`)
+		st.settle()
+		st.kill("n2")
+	}},
+	{"maintenance, and no other node that takes copies", func(st *stage) {
+		ask(st.T, st.s, http.MethodPost, "/v1/nodes/n2/maintenance", `{"for":"15m"}`)
+		st.kill("n2")
+		st.cordon("n3")
+		st.cordon("n4")
+		st.cordon("n5")
+	}},
+	{"an unreachable node, and no other node that satisfies a requirement", func(st *stage) {
+		st.put("web", `{"desired":2,"require":["node!=n3","node!=n4","node!=n5"]}`)
+		st.kill("n2")
+	}},
+	{"an unreachable node, and no room elsewhere", func(st *stage) {
+		st.put("web", `{"desired":2,"size_bytes":2000000000}`)
+		st.kill("n2")
+	}},
+	{"an unreachable node whose isolated zone has another node", func(st *stage) {
+		st.put("web", `{"desired":2,"isolate":"zone"}`)
+		st.cordon("n3")
+		st.kill("n2")
+	}},
+	{"no copy is reachable", func(st *stage) { st.kill("n1", "n2") }},
+	{"two unreachable nodes, of which the earlier one gets the only free node", func(st *stage) {
+		st.put("web", `{"desired":4,"repair_delay":"5m"}`)
+		st.cordon("n5")
+		st.settle()
+		st.must(&fsm.SetEligibility{Node: "n5", Eligibility: placement.Eligible})
+		st.kill("n2")
+		st.later(2 * time.Minute) // too late for a repair pause
+		st.kill("n1")
+	}},
+	{"unreachable nodes during a repair pause", func(st *stage) {
+		st.put("web", `{"desired":4}`)
+		st.cordon("n5")
+		st.settle()
+		st.must(&fsm.SetEligibility{Node: "n5", Eligibility: placement.Eligible})
+		st.kill("n3", "n4")
+	}},
 	{"a repair pause", func(st *stage) {
 		st.put("web", `{"desired":3,"size_bytes":1000}`)
 		st.kill("n3", "n4", "n5")
@@ -160,6 +202,12 @@ var reasons = []struct {
 	{"the cooldown after a move", func(st *stage) {
 		st.balance("n2", "n3")
 		st.settle()
+	}},
+	{"a long cooldown", func(st *stage) {
+		st.put("web", `{"desired":2,"cooldown":"1h"}`)
+		st.balance("n2", "n3")
+		st.settle()
+		st.later(49*time.Minute + 55*time.Second)
 	}},
 	{"a pin", func(st *stage) { ask(st.T, st.s, http.MethodPost, "/v1/chains/web/pin", `{"for":"2h"}`) }},
 	{"a ban on returning", func(st *stage) {

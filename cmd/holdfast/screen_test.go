@@ -65,7 +65,7 @@ func TestChainScreenOfOneRevision(t *testing.T) {
 				c := startWeb(t)
 				dead := string(c.ID(c.WaitLeader()))
 				c.before("/v1/nodes/n1", c.killLeader)
-				r := c.do(line, "2 of 3 copies live", "suspect "+dead, dead+" unreachable")
+				r := c.do(line, "2 of 3 copies live", "suspect "+dead, dead+" unreachable", "is replaced after 1m")
 				c.check(strings.Count(r.out, "wanted") == 1 && r.err == "", "%s%s", r.out, r.err)
 			})
 		})

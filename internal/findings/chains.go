@@ -265,7 +265,9 @@ func (in *Input) repair(c *api.Chain, away []string) string {
 		delay := cmp.Or(c.Spec.RepairDelay, new(api.Duration(in.RepairDelay)))
 		if since := in.node(away[i]).Unreachable; since != 0 {
 			if left := in.left(since + api.ClusterTime(*delay)); left > 0 {
-				return fmt.Sprintf("New ones are made within %s, unless %s is back by then.", span(max(left.Round(time.Second), time.Second)), away[i])
+				// Findings know nothing of constraints and room, so they cannot promise a copy.
+				return fmt.Sprintf("New ones are made in %s, if %s is still away and a node can take them.",
+					span(max(left.Round(time.Second), time.Second)), away[i])
 			}
 		}
 	}

@@ -1,7 +1,7 @@
 // What the page says, in whole sentences. The node judges the present: see internal/findings.
 import { Overview, Statement } from './api';
 import { Via } from './live';
-import { Film, World, cooldownEnd } from './model';
+import { Chain, Film, World, cooldownEnd } from './model';
 
 const numbers = new Intl.NumberFormat('en');
 
@@ -119,9 +119,11 @@ export interface Due {
 export function due(f: Film, w: World): Due | null {
   if (w.stale || w.past || f.halted) return null;
   const d = w.down.find((n) => n.eligibility !== 'maintenance');
-  const n = w.short.filter((c) => ![...c.copies.values()].some((k) => k.pulling)).length;
+  const hasFreeNode = (c: Chain) => w.nodes.some((m) => m.up && m.eligibility === 'eligible' && !c.copies.has(m.id));
+  const n = w.short.filter((c) => hasFreeNode(c) && ![...c.copies.values()].some((k) => k.pulling)).length;
   if (d && n && d.since + f.settings.repairDelay > w.t) {
-    return { t: d.since + f.settings.repairDelay, lines: [plural(n, 'new copy', 'new copies'), `unless ${d.id} is back`] };
+    // The page knows nothing of constraints and room, so it cannot promise a copy.
+    return { t: d.since + f.settings.repairDelay, lines: [`${plural(n, 'repair')} due`, `unless ${d.id} is back`] };
   }
   const ends = w.chains.map((c) => cooldownEnd(f, c)).filter((t) => t > w.t);
   return ends.length ? { t: Math.min(...ends), lines: ['a cooldown ends', ends.length > 1 ? `the first of ${ends.length}` : ''] } : null;

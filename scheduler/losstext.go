@@ -1,0 +1,90 @@
+package scheduler
+
+import (
+	"fmt"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// The functions of this file say in words what will become of a copy whose node does not answer.
+
+// nextLoss returns the node whose unreachable copy of c is the next to count as lost, and when. node is "" if
+// there is none. Only the outcome for that copy is known, because its replacement may take the last free node.
+func (p *pass) nextLoss(c *placement.Chain) (node placement.NodeID, due placement.Time) {
+	for i := range c.Holders {
+		h := &c.Holders[i]
+		n := p.view.Node(h.Node)
+		if h.Phase != placement.Ready || h.Lost || n == nil || n.Unreachable == placement.Never || p.view.Live(c, h) {
+			continue
+		}
+		at := n.Unreachable.Add(p.view.Config.RepairDelayFor(c.Spec))
+		if n.Absent() {
+			at = max(at, n.Absence.Until)
+		}
+		if node == "" || at < due {
+			node, due = h.Node, at
+		}
+	}
+	return node, due
+}
+
+// lossText says whether the copy of c on node is replaced once it counts as lost at due, and if not, why.
+func (p *pass) lossText(c *placement.Chain, node placement.NodeID, due placement.Time) gateText {
+	left := p.span(due)
+	state, condition := "does not answer", "that lasts for another "+left
+	if p.view.Node(node).Absent() {
+		state, condition = "is in maintenance", "it is away for another "+left
+	}
+	w := gateText{
+		text:   fmt.Sprintf("node %s %s, and its copy counts as lost if %s", node, state, condition),
+		change: fmt.Sprintf("node %s is back, or %s have passed", node, left),
+	}
+	if p.view.Missing(c) != 0 { // a missing copy gets the next free node, and a surplus copy is not replaced
+		return w
+	}
+	obstacle, found := p.repairObstacle(c, node, due)
+	if !found {
+		w.text = fmt.Sprintf("node %s %s, and its copy is replaced if %s", node, state, condition)
+		return w
+	}
+	w.text += ", but cannot be replaced then: " + obstacle.text
+	w.change = obstacle.change
+	if c.HasSource(p.view.LiveCount(c)) { // else the obstacle names the nodes that must be back
+		w.change = fmt.Sprintf("node %s is back, or %s", node, obstacle.change)
+	}
+	return w
+}
+
+// repairObstacle returns what would stop [pass.examineRepair] at due, if the copy of c on node is lost by then and
+// nothing else has changed. Budgets do not count, because the moves that use them end by themselves.
+func (p *pass) repairObstacle(c *placement.Chain, node placement.NodeID, due placement.Time) (_ gateText, found bool) {
+	c = c.Clone()
+	c.Holder(node).Lost = true
+
+	// The rules read the time of the view, while the texts count down from that of the pass.
+	view := *p.view
+	view.Now = max(due, p.Now)
+	then := *p
+	then.view = &view
+	then.trace = nil // every node counts, also in an explanation for one node
+
+	live := view.LiveCount(c)
+	w := targetQuery{cause: placement.CauseRepair, booked: true}
+	_, hasTarget := then.leastLoaded(c, w)
+	switch {
+	case !c.HasSource(live):
+		return sourceText(c, live), true
+	case !hasTarget:
+		none := then.targetText(c, w)
+		w.later = true
+		if _, onlyFull := then.leastLoaded(c, w); onlyFull && p.ranker != nil && view.Config.BalanceMovesMax > 0 {
+			none.text += "; the scheduler makes room if it can move other copies away"
+		}
+		return none, true
+	case view.RepairPaused(c, live) && view.Now < view.RepairPause.Until:
+		return p.pauseText(live), true
+	case c.Quarantined(view.Now):
+		return p.quarantineText(c), true
+	}
+	return gateText{}, false
+}

@@ -88,25 +88,22 @@ func (c PlaceConfig) start(ctx context.Context) (*processes, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	if err := c.checkRoom(); err != nil {
-		return nil, err
-	}
+	c.warnOfRoom()
 	return startProcesses(ctx, FailoverConfig{Setup: c.Setup, Nodes: c.Nodes, Profile: string(cluster.ProfileAuto)})
 }
 
-// checkRoom returns an error if the contents alone are larger than the free space. It counts neither the logs nor
-// the copies that a repair adds: their size is not known yet, and a run that may fit must not be refused.
-func (c PlaceConfig) checkRoom() error {
+// warnOfRoom warns if the contents alone are larger than the free space. It refuses nothing, because the contents
+// are mostly zeros, and a file system may compress them.
+func (c PlaceConfig) warnOfRoom() {
 	dir := cmp.Or(c.Dir, os.TempDir())
 	needed := float64(c.Chains) * float64(c.Copies) * float64(c.Size) // may be too large for an int64
 	free, total, err := volume.Size(dir)
 	known := err == nil && total > 0 // some file systems report no size
-	if !known || needed <= float64(free) {
-		return nil
+	if known && needed > float64(free) {
+		c.progress("warning: the copies take %s, but only %s are free in %s",
+			Bytes.format(needed), Bytes.format(float64(free)), dir)
+		c.progress("the run may fill the disk: use fewer --chains, a smaller --size, or another --dir")
 	}
-	return fmt.Errorf("the contents need at least %s (--chains %d, --copies %d, --size %s), but only %s are free in %s: "+
-		"use fewer --chains, a smaller --size, or another --dir",
-		Bytes.format(needed), c.Chains, c.Copies, Bytes.format(float64(c.Size)), Bytes.format(float64(free)), dir)
 }
 
 // fill creates the chains, uploads their contents and waits until all are healthy.

@@ -3,24 +3,29 @@ package bench
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 )
 
-// Contents that cannot fit on the disk must be refused before any process starts. Small contents must not be.
-func TestPlaceChecksRoom(t *testing.T) {
+// Contents that are larger than the free space must get a warning before any process starts. Small ones must not.
+func TestPlaceWarnsOfRoom(t *testing.T) {
 	errStarted := errors.New("a process was started")
-	setup := Setup{Dir: t.TempDir(), Start: func(string, []string, string) (Process, error) { return nil, errStarted }}
 	for _, measure := range []func(context.Context, PlaceConfig) (*Report, error){Place, Repair} {
-		_, err := measure(t.Context(), PlaceConfig{Setup: setup, Chains: 1 << 20, Copies: 2, Nodes: 3, Size: SizeMax})
-		for _, want := range []string{"need at least 128 PiB", "free in " + setup.Dir} {
-			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("huge contents: got %v, want an error with %q", err, want)
+		for size, warns := range map[int64]bool{SizeMax: true, 1: false} {
+			var said strings.Builder
+			setup := Setup{
+				Dir:      t.TempDir(),
+				Start:    func(string, []string, string) (Process, error) { return nil, errStarted },
+				Progress: func(format string, args ...any) { fmt.Fprintf(&said, format+"\n", args...) },
 			}
-		}
-		_, err = measure(t.Context(), PlaceConfig{Setup: setup, Chains: 10, Copies: 2, Nodes: 3, Size: 1024})
-		if !errors.Is(err, errStarted) {
-			t.Errorf("small contents: got %v, want %v", err, errStarted)
+			_, err := measure(t.Context(), PlaceConfig{Setup: setup, Chains: 1 << 20, Copies: 2, Nodes: 3, Size: size})
+			if !errors.Is(err, errStarted) {
+				t.Errorf("size %d: got %v, want %v", size, err, errStarted)
+			}
+			if strings.Contains(said.String(), "warning: the copies take") != warns {
+				t.Errorf("size %d: it says %q, want a warning: %v", size, &said, warns)
+			}
 		}
 	}
 }

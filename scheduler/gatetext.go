@@ -242,6 +242,11 @@ func (p *pass) pinnedText(c *placement.Chain) gateText {
 		left := p.span(c.PinnedUntil)
 		w.text, w.value = fmt.Sprintf("the chain is pinned for another %s, so balance does not move it", left), "pinned for another "+left
 		w.change = left + " have passed, or " + unpin
+	default:
+		return w
+	}
+	if node, due := p.nextLoss(c); node != "" { // a pin does not stop a repair
+		w.text += "; " + p.lossText(c, node, due).text
 	}
 	return w
 }

@@ -210,6 +210,10 @@ var reasons = []struct {
 		st.later(49*time.Minute + 55*time.Second)
 	}},
 	{"a pin", func(st *stage) { ask(st.T, st.s, http.MethodPost, "/v1/chains/web/pin", `{"for":"2h"}`) }},
+	{"a pin, and an unreachable node", func(st *stage) {
+		ask(st.T, st.s, http.MethodPost, "/v1/chains/web/pin", `{"for":"2h"}`)
+		st.kill("n2")
+	}},
 	{"a ban on returning", func(st *stage) {
 		st.balance("n2", "n3")
 		st.settle()

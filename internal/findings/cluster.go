@@ -192,7 +192,7 @@ func (r *report) lease() {
 				"or find a client that floods them.")
 		return
 	}
-	if r.Lease <= r.LeaseTTL || s.Heartbeat == nil {
+	if ttl > r.Lease || s.Heartbeat == nil {
 		r.add(api.SeverityNotice, "lease-long", title, "It has been shortened, but leases from before may still run. "+effect, "")
 		return
 	}

@@ -129,6 +129,10 @@ func nodeExamples() []example {
 		{"two voters", 2, func(*Input, *api.ClusterStatus) {}, "quorum-at-risk"},
 		{"nobody takes the vote", 3, func(in *Input, _ *api.ClusterStatus) { in.node("n3").NonVoter = true }, "vote-kept"},
 		{"lease was long", 3, func(_ *Input, s *api.ClusterStatus) { s.Owned.LeaseTTL = api.Duration(12 * time.Second) }, "lease-long"},
+		{"lease was longer than the heartbeat needs", 3, func(in *Input, s *api.ClusterStatus) {
+			in.Lease, s.Owned.LeaseTTL = 6*time.Second, api.Duration(12*time.Second)
+			s.Heartbeat = &api.Heartbeat{Timeout: api.Duration(time.Second), Reason: "profile lan"}
+		}, "lease-long"},
 		{"nobody has a lease", 3, func(_ *Input, s *api.ClusterStatus) { s.Owned = api.OwnedCounts{LeaseTTL: api.Duration(time.Minute)} }, ""},
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/membership"
 	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -113,7 +114,8 @@ func writeFound(w io.Writer, f *membership.Summary) {
 	fmt.Fprintf(w, "node\t%s, instance %s\n", f.Node, f.Instance)
 	fmt.Fprintf(w, "cluster\t%s, id %s, lineage %s\n", plaintext.Line(f.View.ClusterName), f.ClusterID, f.View.Lineage)
 	fmt.Fprintf(w, "last entry\tterm %d, index %d\n", f.Term, f.Index)
-	fmt.Fprintf(w, "state\trevision %d, %d chains, %d nodes\n", f.View.Revision, f.View.Chains.Len(), f.View.Nodes.Len())
+	fmt.Fprintf(w, "state\trevision %d, %s, %s\n",
+		f.View.Revision, plural.Of(f.View.Chains.Len(), "chain"), plural.Of(f.View.Nodes.Len(), "node"))
 	title := "servers"
 	for _, s := range f.Servers {
 		fmt.Fprintf(w, "%s\t%s, %s, at %s\n", title, dash(s.Node), raftRole(false, s.Voter), s.Address)

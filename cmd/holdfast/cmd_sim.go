@@ -135,7 +135,7 @@ func writeSim(w io.Writer, r *simulator.Result, took time.Duration) {
 	for _, note := range r.Notes {
 		fmt.Fprintf(w, "note\t%s\n", note)
 	}
-	fmt.Fprintf(w, "cluster\t%s, %s, %d copies\n", plural.Of(r.Nodes, "node"), plural.Of(r.Chains, "chain"), r.Copies)
+	fmt.Fprintf(w, "cluster\t%s, %s, %s\n", plural.Of(r.Nodes, "node"), plural.Of(r.Chains, "chain"), copies(&r.Copies))
 	fmt.Fprintf(w, "simulated\t%s in %s (%.3g s per simulated hour)\n", formatSpan(seconds64(r.SimulatedSeconds)), formatSpan(took), took.Seconds()/r.SimulatedSeconds*3600)
 	for _, e := range r.Events {
 		fmt.Fprintf(w, "event\tat %s %s: %s until the next event; all copies there %s\n",

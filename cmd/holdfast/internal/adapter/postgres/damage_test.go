@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -60,6 +61,54 @@ func TestPrimaryLacksAFile(t *testing.T) {
 		b.wantKept("1")
 		a, b = b, a
 	}
+}
+
+// TestDamagedControlFile: a copy whose control file fails its checksum names that file, and keeps its data. No value
+// of the file is believed, so a fresh copy starts once the operator has renamed the data.
+func TestDamagedControlFile(t *testing.T) {
+	t.Parallel()
+	nodes := newTenant(t, "ab", "")
+	a, b := nodes[0], nodes[1]
+	file := b.file("data/global/pg_control")
+	garbage := bytes.Repeat([]byte{0x53}, 8192)
+	b.crash()
+	for _, content := range [][]byte{nil, make([]byte, len(garbage)), garbage} {
+		check(t, os.WriteFile(file, content, 0o600))
+		for _, step := range []holder.Step{a.replicaStep(), sealedStep()} {
+			_, err := b.doWithin(patience, step)
+			wantError(t, err, file)
+		}
+	}
+
+	check(t, os.Rename(b.file("data"), b.file("damaged")))
+	a.serve(b)
+	a.handOver(b)
+	b.wantKept("1")
+}
+
+// TestControlFileIsReadAgain: one bad checksum is no damage, since a server may have been writing the file. Two are,
+// also in the words of newer versions. Other warnings change nothing.
+func TestControlFileIsReadAgain(t *testing.T) {
+	t.Parallel()
+	a := newNodes(t, "a")[0]
+	a.env["POSTGRES_BIN"] = wrapPrograms(t, map[string]string{"pg_controldata": `
+		if rm "$1/../torn-1" || rm "$1/../torn-2"; then
+			echo "pg_controldata: warning: calculated CRC checksum does not match value stored in control file" >&2
+		fi
+		echo "WARNING: something else"
+		exec $REAL "$@"`})
+	a.restart()
+	a.do(holder.Step{Role: holder.RoleSealed})
+	s := a.Server.(*controller).server
+
+	check(t, os.WriteFile(a.file("torn-1"), nil, 0o600))
+	_, err := s.raiseLimits(t.Context())
+	check(t, err)
+
+	check(t, os.WriteFile(a.file("torn-1"), nil, 0o600))
+	check(t, os.WriteFile(a.file("torn-2"), nil, 0o600))
+	_, err = s.raiseLimits(t.Context())
+	wantError(t, err, "pg_control is damaged")
 }
 
 // TestHistoryIsWrittenAgain: replicas can follow a primary whose timeline history was deleted.

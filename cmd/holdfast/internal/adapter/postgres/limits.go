@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 )
@@ -38,14 +39,30 @@ func limitIndex(setting string) int {
 	return -1
 }
 
-// control returns the fields of the control file, which needs no running server.
+// badChecksum is in the warning with which pg_controldata prints the values of a damaged file, and still succeeds.
+// Older versions write it to the standard output, and newer ones to the standard error. The locale is always C.
+const badChecksum = "CRC checksum does not match"
+
+// control returns the fields of the control file, which needs no running server. It fails if the file is damaged.
 func (s *server) control(ctx context.Context) (map[string]string, error) {
-	out, err := s.machine.command(ctx, s.version.path("pg_controldata"), s.data).Output()
+	file := filepath.Join(s.data, "global", "pg_control")
+	read := func() (string, error) {
+		out, err := s.machine.command(ctx, s.version.path("pg_controldata"), s.data).CombinedOutput()
+		return string(out), err
+	}
+	out, err := read()
+	// A server may have been writing the file, and only later releases of pg_controldata read it again themselves.
+	if strings.Contains(out, badChecksum) {
+		out, err = read()
+	}
+	if strings.Contains(out, badChecksum) {
+		return nil, fmt.Errorf("the control file %s is damaged: its checksum is wrong", file)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the control file in %s: %w", s.data, err)
+		return nil, fmt.Errorf("cannot read the control file %s (%w): %s", file, err, oneLine(out))
 	}
 	fields := map[string]string{}
-	for line := range strings.Lines(string(out)) {
+	for line := range strings.Lines(out) {
 		name, value, _ := strings.Cut(line, ":")
 		fields[name] = strings.TrimSpace(value)
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -223,7 +224,10 @@ func (s *Server) adopt(ctx context.Context, reason string, sel *selection, chain
 		}
 	}
 	results := make([]api.BatchResult, len(items))
-	err := s.putEntries(ctx, reason, fsm.Request{}, splitBatch(sel.reader, items, true, results), results)
+	// Only an operation with a key is audited. The client's key will not do: a retry selects the chains
+	// that are left, and would get the remembered answer about other chains.
+	req := fsm.Request{Key: rand.Text(), Hash: exchangeOf(ctx).request.Hash}
+	err := s.putEntries(ctx, reason, req, splitBatch(sel.reader, items, true, results), results)
 	for i, r := range results {
 		if c := &chains[at[i]]; r.Code != "" {
 			c.Code, c.Detail, c.Desired = r.Code, r.Detail, 0

@@ -183,6 +183,31 @@ func TestAdoptChains(t *testing.T) {
 	})
 }
 
+// Each adoption that creates chains must leave an act with its reason. A request that repeats an
+// idempotency key must adopt what is left, and not get the answer about other chains.
+func TestAdoptionIsAudited(t *testing.T) {
+	b, s := newFleet(t, nil)
+	b.must(&fsm.RaiseLevel{Level: fsm.Level})
+	adopt := func() {
+		t.Helper()
+		w := ask(t, s, http.MethodPost, "/v1/chains:adopt", `{"reason":"takeover"}`, api.HeaderIdempotencyKey, "k")
+		into[api.Adoption](t, w, http.StatusOK)
+	}
+	for _, chain := range []string{"a", "b"} {
+		b.has("n1", existing(chain, "1", 10))
+		adopt()
+	}
+	adopt() // nothing is left
+	var got []string
+	b.m.View().Acts(0, func(a *fsm.Act) bool {
+		got = append(got, a.Act+" "+a.Target+": "+a.Reason)
+		return true
+	})
+	if diff := cmp.Diff([]string{"put-chains b: takeover", "put-chains a: takeover"}, got); diff != "" {
+		t.Errorf("acts (-want +got):\n%s", diff)
+	}
+}
+
 // Adoption continues after the last chain of a page.
 func TestAdoptPages(t *testing.T) {
 	sweep.Long(t)

@@ -84,14 +84,11 @@ func readItem(r *expressionReader, item *api.BatchItem, result *api.BatchResult)
 	return op, size, err
 }
 
-// putEntries commits the entries of a batch, each with its own idempotency key unless req is zero,
-// and sets the results of the items.
+// putEntries commits the entries of a batch, each with its own idempotency key, and sets the
+// results of the items.
 func (s *Server) putEntries(ctx context.Context, reason string, req fsm.Request, entries []batchEntry, results []api.BatchResult) error {
 	for i, entry := range entries {
-		part := req
-		if req.Key != "" {
-			part.Key = entryKey(req.Key, i)
-		}
+		part := fsm.Request{Key: entryKey(req.Key, i), Hash: req.Hash}
 		level := s.cfg.State.View().FeatureLevel
 		for j := range entry.items {
 			keepAtLevel(&entry.items[j], level)

@@ -83,7 +83,9 @@ func TestNoAllClearWithoutLeader(t *testing.T) {
 	if c := into[api.CanStop](t, ask(t, s, "GET", "/v1/nodes/n1/can-stop?consistency=stale", ""), http.StatusOK); c.OK {
 		t.Errorf("can-stop: %+v", c)
 	}
-	for path, named := range map[string]bool{"/v1/chains": true, "/v1/nodes/n1/explain": false} {
+	for path, named := range map[string]bool{
+		"/v1/chains": true, "/v1/nodes/n1/explain": false, "/v1/nodes/n1/can-stop": false,
+	} {
 		if got := ask(t, s, "GET", path+"?timeout=1ms", "").Body.String(); strings.Contains(got, "consistency=stale") != named {
 			t.Errorf("%s: %s", path, got)
 		}

@@ -50,10 +50,11 @@ func (s *Server) readAsLeader(ctx context.Context, x *exchange) (*fsm.View, erro
 	return v, err
 }
 
-// noAnswer returns the error for this request if no leader answered it. A read can do without one.
+// noAnswer returns the error for this request if no leader answered it. A read can do without one,
+// but a stale state is no basis for stopping a node.
 func (x *exchange) noAnswer(unknown bool) *api.Problem {
 	p := noAnswer(unknown, x.timeout)
-	if x.route.kind != write && x.route.kind != leaderOnly {
+	if x.route.kind != write && x.route.kind != leaderOnly && x.route.id != canStopRoute {
 		p.Detail += "; ?consistency=stale reads the last state that this node knows"
 	}
 	return p

@@ -14,6 +14,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
+// canStopRoute is the id of the route can-stop.
+const canStopRoute = "can-stop-node"
+
 // canStopRead has the parameters of can-stop.
 type canStopRead struct {
 	IDParam

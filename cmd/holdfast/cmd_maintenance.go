@@ -34,6 +34,8 @@ lag by at most 2 s. A note names each pool whose chains would not all fit on its
 The exit code is 0 for yes and 3 for no. To stop the node, use "holdfast node maintenance", so that
 nobody else stops another one at the same time.`,
 		Example: "  holdfast node can-stop n2\n  holdfast node can-stop n2 n5",
+
+		Annotations: map[string]string{staleCommand: ""}, // a stale state is no basis for stopping a node
 	}
 	at := level(cmd)
 	cmd.RunE = a.show(func(s *session, cmd *cobra.Command, args []string) error {

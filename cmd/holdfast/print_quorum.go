@@ -20,7 +20,7 @@ import (
 const probeTime = 2 * time.Second
 
 // staleCommand is the annotation of a read that only a leader answers. Its value is a command that shows
-// something similar without one.
+// something similar without one, or "" if no stale read should be advised.
 const staleCommand = "stale"
 
 func isNoLeader(err error) bool { return isCode(err, api.NoLeader) }
@@ -66,11 +66,11 @@ func (s *session) explainNoLeader(cmd *cobra.Command, err error) error {
 		return err // the server's own text says how to read
 	}
 	const read = ". To read the last state that one node knows"
-	switch other := cmd.Annotations[staleCommand]; {
+	switch other, needsLeader := cmd.Annotations[staleCommand]; {
 	case s.saidStale:
 	case other != "":
 		text += read + ": " + other + " --consistency stale"
-	case cmd.Flags().Lookup("consistency") != nil:
+	case !needsLeader && cmd.Flags().Lookup("consistency") != nil:
 		text += read + ", add --consistency stale"
 	}
 	return errors.New(text)

@@ -86,6 +86,15 @@ func TestReadsWithoutLeader(t *testing.T) {
 	}
 }
 
+// Without a leader, can-stop must not advise a stale read, which is a poor basis for stopping a node.
+func TestCanStopAdvisesNoStaleRead(t *testing.T) {
+	c := leaderless(t, hangsUp(t))
+	r := execute(t, c.environ(), "", "node", "can-stop", "n1", "--timeout", "0s")
+	if r.code != exitFailed || !strings.Contains(r.err, "leader") || strings.Contains(r.err, "stale") {
+		t.Errorf("exit %d\n%s%s", r.code, r.out, r.err)
+	}
+}
+
 // Every command that shows a sick or slow node must give the cause.
 func TestCausesAreShown(t *testing.T) {
 	n := exampleNode()

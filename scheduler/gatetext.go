@@ -267,7 +267,7 @@ func (p *pass) desiredText(c *placement.Chain, live int) gateText {
 	}
 	for i := range c.Holders {
 		if h := &c.Holders[i]; h.Phase == placement.Ready && !h.Lost && h.Unconfirmed {
-			w.text += fmt.Sprintf("; node %s has restarted and is still checking its copies", h.Node)
+			w.text += fmt.Sprintf("; node %s is still checking its copies after a restart or a restore", h.Node)
 			w.change = fmt.Sprintf("node %s has checked its copies", h.Node)
 			return w
 		}

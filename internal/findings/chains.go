@@ -29,7 +29,7 @@ func chains(n int, first []api.Chain) string {
 // holders sorts the nodes whose copies of a chain are not live by the reason.
 type holders struct {
 	away     []string // the node is down
-	checking []string // the node has restarted
+	checking []string // the node has restarted, or a snapshot was restored
 	pulling  []string
 }
 
@@ -46,6 +46,15 @@ func (in *Input) holdersOf(c *api.Chain) (out holders) {
 		}
 	}
 	return out
+}
+
+// unconfirmed says why copies on a node do not count yet. Only the restore guard tells a restore from a
+// restart, and an operator may have released the guard.
+func (in *Input) unconfirmed(node, copies string) string {
+	if guard := in.Status.RestoreGuard; guard != nil && slices.Contains(guard.Missing, node) {
+		return node + " has not confirmed " + copies + " since the restore."
+	}
+	return node + " is still checking " + copies + " after a restart or a restore."
 }
 
 // RestoreMark and the id of a backup are the id of the chain that marks its unfinished restore.
@@ -72,11 +81,9 @@ func (r *report) unavailable() {
 		f.Advice = api.NullString("To see more: holdfast chain show " + c.ID)
 	}
 	switch h := r.holdersOf(c); {
-	case len(h.checking) > 0 && r.Status.RestoreGuard != nil:
-		f.Nodes = h.checking
-		f.Cause = fmt.Sprintf("%s has not confirmed its copy of %s since the restore.", h.checking[0], c.ID)
 	case len(h.checking) > 0:
-		f.Nodes, f.Cause = h.checking, fmt.Sprintf("%s has restarted, and is still checking its copy of %s.", h.checking[0], c.ID)
+		f.Nodes = h.checking
+		f.Cause = r.unconfirmed(h.checking[0], "its copy of "+c.ID)
 	case len(h.away) > 0:
 		f.Nodes = h.away
 		f.Cause = fmt.Sprintf("%s is only on %s, which %s down.", c.ID, list(h.away, "and"),
@@ -235,7 +242,7 @@ func (r *report) under() {
 		f.Cause = fmt.Sprintf("%s lacks the %s on %s.", c.ID, plural.Form(len(h.away), "one", "ones"),
 			list(h.away, "and"))
 	case len(h.checking) > 0:
-		f.Cause = h.checking[0] + " has restarted, and is still checking its copies."
+		f.Cause = r.unconfirmed(h.checking[0], "its copies")
 		return
 	}
 	if coming == "" && len(h.away) == 0 && len(h.pulling) > 0 && r.Status.Leader != nil {

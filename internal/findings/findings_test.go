@@ -156,6 +156,15 @@ func chainExamples() []example {
 			s.Chains.Unavailable, in.Unreadable = 7, chainOn("solo", 1, "n2")
 			in.Unreadable[0].Holders[0].Marks = []string{"unconfirmed"}
 		}, "chains-unavailable"},
+		{"copies unconfirmed after a restart", 3, func(in *Input, s *api.ClusterStatus) {
+			s.Chains.Under, in.Under = 1, chainOn("web", 2, "n3", "n1")
+			in.Under[0].Holders[0].Marks = []string{"unconfirmed"}
+		}, "chains-under"},
+		{"copies unconfirmed after a restore", 3, func(in *Input, s *api.ClusterStatus) {
+			s.Chains.Under, in.Under = 1, chainOn("web", 2, "n3", "n1")
+			in.Under[0].Holders[0].Marks = []string{"unconfirmed"}
+			s.RestoreGuard = &api.Guard{Missing: []string{"n3"}}
+		}, "restore-guard chains-under"},
 		{"too few nodes", 1, func(in *Input, s *api.ClusterStatus) { s.Chains.Under, in.Under = 1, chainOn("web", 3, "n1") }, "chains-under"},
 		{"no place", 3, func(in *Input, s *api.ClusterStatus) {
 			in.New, s.Chains.Unavailable, s.Unplaced = 1, 1, []api.WhyNowhere{{Chains: 1, Example: "train", Why: "the node has no resource gpu"}}

@@ -102,6 +102,16 @@ func TestRefused(t *testing.T) {
 	}
 }
 
+// A similar key is not suggested if its values are of another kind than the condition needs.
+func TestNoSuggestionThatCannotMatch(t *testing.T) {
+	for _, expr := range []string{"memory=x", "memory!=x", "dsik>3"} {
+		got := strings.Join(testCluster(t).Warnings(&placement.Spec{Prefer: []string{expr}}), "\n")
+		if !strings.Contains(got, "none has the key") || strings.Contains(got, "did you mean") {
+			t.Errorf("%s: warning %q", expr, got)
+		}
+	}
+}
+
 // A condition without an effect names its near miss. The status shows it only if it can hardly be intended.
 func TestNearMisses(t *testing.T) {
 	for _, c := range []struct {
@@ -118,6 +128,8 @@ func TestNearMisses(t *testing.T) {
 		{"ssd", "did you mean disk=ssd?", false},
 		{"tier=gold", "did you mean example.com/Tier=gold?", false},
 		{"memory>=24GB", "did you mean memory_bytes>=24GB?", false},
+		{"memory=24GB", "did you mean memory_bytes=24GB?", false},
+		{"memory", "did you mean memory_bytes?", false},
 		{"memory_bytes>=16", "is a unit missing", false},
 		{"zone=A", "matches no node: letter case and blanks count; did you mean zone=a?", true},
 		{"zone!=A", "did you mean zone!=a?", true},

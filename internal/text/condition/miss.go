@@ -104,7 +104,8 @@ func (c *Cluster) misspelled(t term) string {
 func (c *Cluster) missedKey(t term) (why string, sure bool) {
 	why, meant := "none has the key "+t.key, t
 	for i, like := range []func(a, b string) bool{sameLetters, relatedKeys, isTypo} {
-		if meant.key = c.findKey(t.key, like); meant.key != "" {
+		meant.key = c.findKey(t.key, func(typed, known string) bool { return like(typed, known) && c.suits(t, known) })
+		if meant.key != "" {
 			return why + "; did you mean " + meant.typed() + "?", i == 0
 		}
 	}
@@ -115,6 +116,22 @@ func (c *Cluster) missedKey(t term) (why string, sure bool) {
 		}
 	}
 	return why, false
+}
+
+// suits reports whether t could match if it had another key. A comparison needs a key with numbers, and
+// a text never equals a number.
+func (c *Cluster) suits(t term, key string) bool {
+	_, err := storedNumber(t.value)
+	isText := err != nil
+	return slices.ContainsFunc(c.valuesOf(key), func(p property) bool {
+		switch {
+		case t.compares():
+			return p.number || isStoredNumber(p.text)
+		case t.equates() && isText:
+			return !p.number
+		}
+		return true
+	})
 }
 
 // missedValue explains a condition whose value no node has.

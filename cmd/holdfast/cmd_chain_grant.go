@@ -120,7 +120,8 @@ func (s *session) hintGrant(chain string) {
 // hintSpare says if a new chain has too few copies to do without one.
 func (s *session) hintSpare(c *api.Chain) {
 	if acks, desired := c.Spec.Acks, c.Spec.Desired; acks != nil && desired != nil && *acks > 0 && *desired < *acks+2 {
-		s.hint("It takes no writes while one of them is down. To change that: holdfast chain update %s --desired %d", c.ID, *acks+2)
+		s.hint("It confirms no writes while one of them is down. To change that: holdfast chain update %s --desired %d",
+			c.ID, *acks+2)
 	}
 }
 

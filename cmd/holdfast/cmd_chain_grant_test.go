@@ -75,7 +75,7 @@ func TestReplication(t *testing.T) {
 	golden.Compare(t, *update, "replication.txt", all.String())
 }
 
-// A chain that takes no writes must be shown as such, also if it lacks copies. One that will take none
+// A chain that takes no writes must be shown as such, also if it lacks copies. One that will confirm none
 // without a copy must be pointed out when it is created.
 func TestOutageOfChainThatLacksCopies(t *testing.T) {
 	answers, chain := exampleAnswers(), withAcks()
@@ -89,6 +89,7 @@ func TestOutageOfChainThatLacksCopies(t *testing.T) {
 		"chain list":               "no writes",
 		"status":                   "none in 1 of 3 databases",
 		"chain create db --acks 2": "holdfast chain update db --desired 4",
+		"chain create db --acks 1": "It confirms no writes while one of them is down",
 	} {
 		r := execute(t, cluster.environ(), "", strings.Fields(line)...)
 		if !strings.Contains(r.out+r.err, want) {

@@ -54,7 +54,10 @@ func (s *Server) addNodeRoutes() {
 	act("cordon", "cordon-node", "Prevent new copies on a node", api.Act{}, s.cordon)
 	act("uncordon", "uncordon-node", "Make a node eligible again", api.Act{}, s.uncordon)
 	act("weight", "weigh-node", "Make a node less attractive than others", api.WeightRequest{}, s.setWeight)
-	handle(s, route{method: http.MethodGet, path: "/v1/nodes/{id}/can-stop", id: canStopRoute, summary: "Whether a node may be stopped for a while", kind: read}, s.getCanStop)
+	handle(s, route{
+		method: http.MethodGet, path: "/v1/nodes/{id}/can-stop", id: canStopRoute,
+		summary: "Whether a node may be stopped for a while", kind: read,
+	}, s.getCanStop)
 	act("maintenance", "maintain-node", "Begin a planned absence, if the node may be stopped", api.MaintenanceRequest{}, s.startMaintenance)
 	handle(s, route{method: http.MethodDelete, path: "/v1/nodes/{id}/maintenance", id: "end-maintenance", summary: "End a planned absence", kind: write, body: api.Act{}}, s.endMaintenance)
 	handle(s, route{method: http.MethodDelete, path: "/v1/nodes/{id}", id: "remove-node", summary: "Remove a node that is drained, is dead or has left", kind: write, body: api.NodeRemoval{}}, s.removeNode)

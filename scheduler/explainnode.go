@@ -48,20 +48,22 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 		e.Open, e.Text = false, v.Detail
 	}
 	p := newPass(in, indexPending(in.weighed(), in.refusal()))
+	var held, others chainGroups
 	examined := 0
 	in.View.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {
-		e.Held = p.group(e.Held, c, node)
+		p.group(&held, c, node)
 		examined++
 		return examined < sampleMax
 	})
 	examined = 0
 	in.View.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
 		if withCopies(c) != nil && c.Holder(node) == nil && e.Open {
-			e.Others = p.group(e.Others, c, node)
+			p.group(&others, c, node)
 			examined++
 		}
 		return examined < sampleMax && e.Open
 	})
+	e.Held, e.Others = held.list, others.list
 	for _, list := range [][]ChainGroup{e.Held, e.Others} {
 		slices.SortStableFunc(list, func(a, b ChainGroup) int { return cmp.Compare(b.Chains, a.Chains) })
 	}
@@ -80,8 +82,23 @@ func (p *pass) poorText(c *placement.Chain, node placement.NodeID) string {
 	return fmt.Sprintf("it scores %s for chain %s%s, and copies leave nodes below %v (score_floor)", rounded(score), c.ID, p.because(c, node), floor)
 }
 
+// chainGroups collects groups. keys has an entry for each one in list.
+type chainGroups struct {
+	list []ChainGroup
+	keys []groupKey
+}
+
+// groupKey is what the chains of a group have in common.
+type groupKey struct {
+	action  Action
+	cause   placement.Cause
+	gate    string
+	code    placement.Code
+	outlook outlook
+}
+
 // group adds c to the group with the same explanation for node.
-func (p *pass) group(list []ChainGroup, c *placement.Chain, node placement.NodeID) []ChainGroup {
+func (p *pass) group(groups *chainGroups, c *placement.Chain, node placement.NodeID) {
 	e := p.pair(c, node)
 	g := ChainGroup{Chains: 1, Action: e.Action, Cause: e.Cause, Example: c.ID, Text: e.Text}
 	if len(e.Candidates) > 0 {
@@ -90,12 +107,14 @@ func (p *pass) group(list []ChainGroup, c *placement.Chain, node placement.NodeI
 	if i := slices.IndexFunc(e.Gates, func(x Gate) bool { return !x.Pass }); i >= 0 && e.Decision == nil {
 		g.Gate, g.Cause = e.Gates[i].Name, e.Gates[i].Cause
 	}
-	same := func(x ChainGroup) bool {
-		return x.Action == g.Action && x.Cause == g.Cause && x.Gate == g.Gate && x.Code == g.Code
+	key := groupKey{action: g.Action, cause: g.Cause, gate: g.Gate, code: g.Code}
+	if g.Gate == GatePinned || g.Gate == GateDesired { // their texts say whether a lost copy is replaced
+		key.outlook = p.outlook(c)
 	}
-	if i := slices.IndexFunc(list, same); i >= 0 {
-		list[i].Chains++
-		return list
+	if i := slices.Index(groups.keys, key); i >= 0 {
+		groups.list[i].Chains++
+		return
 	}
-	return append(list, g)
+	groups.list = append(groups.list, g)
+	groups.keys = append(groups.keys, key)
 }

@@ -246,7 +246,9 @@ func (p *pass) pinnedText(c *placement.Chain) gateText {
 		return w
 	}
 	if node, due := p.nextLoss(c); node != "" { // a pin does not stop a repair
-		w.text += "; " + p.lossText(c, node, due).text
+		loss := p.lossText(c, node, due)
+		w.text += "; " + loss.text + p.ownerAwayText(c)
+		w.change = loss.change
 	}
 	return w
 }
@@ -261,7 +263,7 @@ func (p *pass) desiredText(c *placement.Chain, live int) gateText {
 	}
 	if node, due := p.nextLoss(c); node != "" {
 		loss := p.lossText(c, node, due)
-		w.text += "; " + loss.text
+		w.text += "; " + loss.text + p.ownerAwayText(c)
 		w.change = loss.change
 		return w
 	}

@@ -55,6 +55,45 @@ func (p *pass) lossText(c *placement.Chain, node placement.NodeID, due placement
 	return w
 }
 
+// ownerAwayText returns a clause that says when an unreachable owner of c loses the chain, or "". Without it, the
+// time until the repair would read as the time of the outage.
+func (p *pass) ownerAwayText(c *placement.Chain) string {
+	o := p.view.Owner(c.ID)
+	if o == nil {
+		return ""
+	}
+	if n := p.view.Node(o.Node); n == nil || n.Unreachable == placement.Never {
+		return ""
+	}
+	return fmt.Sprintf("; node %s ceases to be the owner if it does not renew its lease of %s",
+		o.Node, brief(p.view.LeaseMax))
+}
+
+// outlook is what [pass.lossText] says about a chain, without nodes and times.
+type outlook int
+
+const (
+	allReachable outlook = iota
+	lossOpen             // whether the copy is replaced depends on another copy
+	lossReplaced
+	lossRemains
+)
+
+// outlook returns what will become of the copy of c that is the next to count as lost.
+func (p *pass) outlook(c *placement.Chain) outlook {
+	node, due := p.nextLoss(c)
+	switch {
+	case node == "":
+		return allReachable
+	case p.view.Missing(c) != 0:
+		return lossOpen
+	}
+	if _, found := p.repairObstacle(c, node, due); found {
+		return lossRemains
+	}
+	return lossReplaced
+}
+
 // repairObstacle returns what would stop [pass.examineRepair] at due, if the copy of c on node is lost by then and
 // nothing else has changed. Budgets do not count, because the moves that use them end by themselves.
 func (p *pass) repairObstacle(c *placement.Chain, node placement.NodeID, due placement.Time) (_ gateText, found bool) {

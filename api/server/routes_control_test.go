@@ -66,6 +66,40 @@ func TestExplainNode(t *testing.T) {
 	}
 }
 
+// The explanation of a dead node must not put a copy that is replaced into one group with a copy that is not.
+func TestExplainDeadNode(t *testing.T) {
+	st := newStage(t)
+	st.put("full", `{"desired":5}`)
+	st.settle()
+	st.kill("n2")
+	e := into[api.NodeExplanation](t, ask(t, st.s, http.MethodGet, "/v1/nodes/n2/explain", ""), http.StatusOK)
+	if len(e.Held) != 2 || !strings.Contains(e.Held[0].Text, "cannot be replaced") ||
+		!strings.Contains(e.Held[1].Text, "is replaced if") {
+		t.Errorf("n2 holds %+v, want a group for full and one for web", e.Held)
+	}
+}
+
+// The explanation of a chain whose owner is dead must name the lease, and not only the longer time until the repair.
+func TestExplainDeadOwner(t *testing.T) {
+	b := newOwners(t)
+	_, s := b.serve("n1")
+	st := &stage{b, t, s}
+	st.put("web", `{"desired":3,"owned":true}`)
+	st.settle()
+	st.grant("n2", "web")
+	explain := func() string {
+		return into[api.Explanation](t, ask(t, s, http.MethodGet, "/v1/chains/web/explain", ""), http.StatusOK).Text
+	}
+	st.kill("n3")
+	if text := explain(); strings.Contains(text, "owner") {
+		t.Errorf("with a living owner: %s", text)
+	}
+	st.kill("n2")
+	if text := explain(); !strings.Contains(text, "node n2 ceases to be the owner if it does not renew its lease of 5s") {
+		t.Errorf("with a dead owner: %s", text)
+	}
+}
+
 // An operator must be able to cancel a move, retry after a failure, and pin a chain for a
 // time, but only when every server knows how.
 func TestManualControl(t *testing.T) {

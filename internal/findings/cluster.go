@@ -198,7 +198,8 @@ func (r *report) lease() {
 	}
 	r.add(api.SeverityNotice, "lease-long", title,
 		fmt.Sprintf("It must outlast an election, and the heartbeat timeout is %s (%s). %s", span(time.Duration(s.Heartbeat.Timeout)), s.Heartbeat.Reason, effect),
-		"It shrinks with that timeout, unless --profile fixes that. To accept it: holdfast config set lease_ttl="+r.Lease.String())
+		"It shrinks with that timeout, unless --profile has set the timeout. "+
+			"To accept it: holdfast config set lease_ttl="+r.Lease.String())
 }
 
 func (r *report) stuckMoves() {

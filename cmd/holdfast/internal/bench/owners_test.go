@@ -52,7 +52,7 @@ func TestChangeSurvivesBrokenRequests(t *testing.T) {
 				fmt.Fprint(w, i) // differs from owner to owner, as a fencing token does
 			})}
 			go service.Serve(ln)
-			defer service.Close()
+			t.Cleanup(func() { service.Close() })
 		}
 		if err := o.create(t.Context(), 1, true); err != nil {
 			t.Fatal(err)

@@ -22,8 +22,8 @@ import (
 // testdata/puppets has the same program in Python and JavaScript.
 //
 // It prints started for a chain, and then yielded or cancelled. It needs 100 ms to stop, so a next owner that
-// does not wait is seen. It fails at the key "fail", returns at once at the key "early", and is idle at the
-// key "idle". With the name "cold", it is not ready at first. The commands are:
+// does not wait is seen. It fails at the key "fail", and is idle at the key "idle". With the name "cold", it
+// is not ready at first. The commands are:
 //
 //	ready, not-ready  change its readiness
 //	load              reports the load 42
@@ -49,8 +49,6 @@ func runPuppet(pool, name, file string) {
 		switch o.Key {
 		case "fail":
 			return errors.New("the disk is on fire")
-		case "early":
-			return nil
 		case "idle":
 			return worker.ErrIdle
 		}

@@ -236,7 +236,7 @@ func (r *trial) readinessAndLoad() {
 	}
 }
 
-// An idle chain on demand is deleted, and a failure is logged and reported. An early return is logged, too.
+// An idle chain on demand is deleted, and a failure is logged and reported.
 func (r *trial) idleAndFail() {
 	ann := r.launch("ann")
 	admin := r.any()
@@ -259,8 +259,6 @@ func (r *trial) idleAndFail() {
 		}
 		return err
 	})
-	use("early")
-	r.await(".*(gave the chain back unasked, with no error)", 1)
 	failing := use("fail")
 	r.await(".*(the disk is on fire)", 1)
 	r.eventually(time.Minute, "the history has the failure", func() error {

@@ -1,7 +1,6 @@
 package keeper
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -335,18 +334,15 @@ func (k *Keeper) start(p *pair) {
 		if _, ok := k.Owned(p.Chain); ok { // in a busy process, this goroutine may begin after the lease
 			err = k.cfg.Own(ctx, holder.Ownership{Chain: p.Chain, Token: p.Token, Yield: p.yield, Key: p.Key})
 		}
-		failed := k.hasReturned(p, err)
-		benign := err == nil || errors.Is(err, ErrIdle) || errors.Is(err, ErrLapsed) || errors.Is(err, context.Canceled)
-		if failed || !benign {
-			k.cfg.Logger.Warn("the service gave up a chain", "chain", p.Chain, "token", p.Token,
-				"error", cmp.Or(err, ErrUnasked))
+		k.hasReturned(p, err)
+		if err != nil && !errors.Is(err, ErrIdle) && !errors.Is(err, ErrLapsed) && !errors.Is(err, context.Canceled) {
+			k.cfg.Logger.Warn("the service gave up a chain", "chain", p.Chain, "token", p.Token, "error", err)
 		}
 	}()
 }
 
-// hasReturned gives a chain back after Own has returned. It reports whether the call has ended
-// unasked, as a failure of the service.
-func (k *Keeper) hasReturned(p *pair, err error) (failed bool) {
+// hasReturned gives a chain back after Own has returned.
+func (k *Keeper) hasReturned(p *pair, err error) {
 	r := Release{Idle: errors.Is(err, ErrIdle)}
 	if a, ok := errors.AsType[*Attempt](err); ok {
 		r.Worked = &a.Worked
@@ -367,7 +363,6 @@ func (k *Keeper) hasReturned(p *pair, err error) (failed bool) {
 		r.Lapsed = true
 	default:
 		r.Error = text
-		failed = true
 	}
 	if p.live {
 		k.finish(p)
@@ -376,13 +371,12 @@ func (k *Keeper) hasReturned(p *pair, err error) (failed bool) {
 	delete(k.over, p)
 	if chans.Closed(k.aborted) {
 		k.noteQuiet()
-		return failed
+		return
 	}
 	k.release(p, r)
 	if next := k.listed[p.Chain]; next != nil && next.cancel == nil && !next.released {
 		k.tryStart(next)
 	}
-	return failed
 }
 
 // finish ends the context of a call.

@@ -12,7 +12,6 @@ const say = (act, token) => writeSync(1, `${name} ${act} ${token}\n`);
 async function own(o) {
   say('started', o.token);
   if (o.key === 'fail') throw new Error('the disk is on fire');
-  if (o.key === 'early') return;
   if (o.key === 'idle') return IDLE;
   await o.wait();
   await setTimeout(100);

@@ -27,8 +27,6 @@ def begin(o):
 def own_in_thread(o):
     if begin(o):
         return IDLE
-    if o.key == "early":
-        return None
     o.wait()
     time.sleep(0.1)
     say("cancelled" if o.cancelled.is_set() else "yielded", o.token)
@@ -37,8 +35,6 @@ def own_in_thread(o):
 async def own_in_task(o):
     if begin(o):
         return IDLE
-    if o.key == "early":
-        return None
     try:
         await o.wait_async()
         await asyncio.sleep(0.1)

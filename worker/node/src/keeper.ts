@@ -153,12 +153,10 @@ export class Keeper {
     this.calls.set(pair.chain, pair);
     pair.live = true;
     let idle = false;
-    let threw = false;
     let error = 'the service gave the chain back unasked, with no error';
     try {
       idle = (await this.own.call(undefined, this.#ownership(pair))) === IDLE;
     } catch (thrown) {
-      threw = true;
       error = describe(thrown);
       const aborted = pair.yielding.signal.aborted && error.startsWith('AbortError');
       const trace = thrown instanceof Error ? thrown.stack : undefined;
@@ -172,7 +170,6 @@ export class Keeper {
     else if (lapsed) this.#release(pair, { reason: 'lease' });
     else if (unasked) this.#release(pair, { reason: 'failed', error });
     else this.#release(pair);
-    if (unasked && !idle && !lapsed && !threw) this.log.warn(`gave back ${pair.chain}: ${error}`);
     this.wake();
   }
 

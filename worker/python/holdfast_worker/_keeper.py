@@ -192,11 +192,9 @@ class Keeper:
         why = "the service gave the chain back unasked, with no error"
         if error:
             why = traceback.format_exception_only(type(error), error)[-1].strip()
-        logged = False
         if error and not isinstance(error, asyncio.CancelledError):
             trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
             self._log(logging.WARNING, f"own has failed at {o.chain}:\n{trace.rstrip()}")
-            logged = True
         with self.lock:
             unasked = o._live and not o._asked
             self._cancel(o)
@@ -205,10 +203,8 @@ class Keeper:
                 self._release(o, idle=True)
             elif o._lapsed or (unasked and now() >= self.end):
                 self._release(o, reason="lease")
-            elif unasked and logged:
-                self._release(o, reason="failed", error=why)
             elif unasked:
-                self._fail(o, why)
+                self._release(o, reason="failed", error=why)
             else:
                 self._release(o)
 

@@ -95,6 +95,7 @@ type groupKey struct {
 	gate    string
 	code    placement.Code
 	outlook outlook
+	away    bool // the owner does not answer
 }
 
 // group adds c to the group with the same explanation for node.
@@ -108,8 +109,9 @@ func (p *pass) group(groups *chainGroups, c *placement.Chain, node placement.Nod
 		g.Gate, g.Cause = e.Gates[i].Name, e.Gates[i].Cause
 	}
 	key := groupKey{action: g.Action, cause: g.Cause, gate: g.Gate, code: g.Code}
-	if g.Gate == GatePinned || g.Gate == GateDesired { // their texts say whether a lost copy is replaced
+	if g.Code == "" && (g.Gate == GatePinned || g.Gate == GateDesired) { // these texts tell of unreachable nodes
 		key.outlook = p.outlook(c)
+		key.away = p.ownerAwayText(c) != ""
 	}
 	if i := slices.Index(groups.keys, key); i >= 0 {
 		groups.list[i].Chains++

@@ -85,8 +85,10 @@ func TestExplainDeadOwner(t *testing.T) {
 	_, s := b.serve("n1")
 	st := &stage{b, t, s}
 	st.put("web", `{"desired":3,"owned":true}`)
+	st.put("other", `{"desired":3,"owned":true}`)
 	st.settle()
 	st.grant("n2", "web")
+	st.grant("n1", "other")
 	explain := func() string {
 		return into[api.Explanation](t, ask(t, s, http.MethodGet, "/v1/chains/web/explain", ""), http.StatusOK).Text
 	}
@@ -97,6 +99,10 @@ func TestExplainDeadOwner(t *testing.T) {
 	st.kill("n2")
 	if text := explain(); !strings.Contains(text, "node n2 ceases to be the owner if it does not renew its lease of 5s") {
 		t.Errorf("with a dead owner: %s", text)
+	}
+	e := into[api.NodeExplanation](t, ask(t, s, http.MethodGet, "/v1/nodes/n2/explain", ""), http.StatusOK)
+	if len(e.Held) != 2 {
+		t.Errorf("n2 holds %+v, want a group for the chain that it owns and one for the other", e.Held)
 	}
 }
 

@@ -222,8 +222,7 @@ func (s *session) writeUnreachable(ctx context.Context, w io.Writer, c *api.Chai
 	if nodes == nil {
 		return
 	}
-	live := slices.ContainsFunc(c.Holders, func(h api.Holder) bool { return h.Live })
-	if !live && c.Spec.Acks == nil { // a new copy of a database begins empty, and needs no source
+	if live(c) == 0 && c.Spec.Acks == nil { // a new copy of a database begins empty, and needs no source
 		fmt.Fprintf(w, "unreachable\t%s; the copy cannot be replaced, because no live copy is left to copy from\n",
 			list(nodes))
 		return

@@ -94,7 +94,8 @@ func (s *session) chainUnchanged(ctx context.Context, c *api.Chain) bool {
 func (s *session) poolUnchanged(ctx context.Context, p *api.Pool) bool {
 	again, err := s.Pool(ctx, p.ID, s.asBefore()...)
 	return err == nil && again.Workers == p.Workers && again.Chains == p.Chains && again.Vacant == p.Vacant &&
-		again.Deleted == p.Deleted && cmp.Or(again.Stale, s.stale()) == p.Stale
+		again.Deleted == p.Deleted && cmp.Or(again.Stale, s.stale()) == p.Stale &&
+		reflect.DeepEqual(again.Settings, p.Settings)
 }
 
 // noteRevision records whether an answer is of another state than the answer before.

@@ -167,6 +167,13 @@ var reasons = []struct {
 			st.fail()
 		}
 	}},
+	{"an unreachable node, and a quarantine that outlasts the repair delay", func(st *stage) {
+		st.configure(func(c *placement.Config) { c.QuarantineAfter = 1 })
+		st.put("web", `{"desired":2,"size_bytes":1000,"repair_delay":"10s"}`)
+		st.balance("n2", "n3")
+		st.fail()
+		st.kill("n2")
+	}},
 	{"a backoff after a failure, and a disk at its reserve", func(st *stage) {
 		st.put("web", `{"desired":3,"size_bytes":1000,"require":["zone=a"]}`)
 		st.put("web", `{"desired":3,"size_bytes":1000}`)

@@ -87,6 +87,19 @@ func TestPoolScreenOfOneRevision(t *testing.T) {
 	})
 }
 
+// If a setting changes between the reads of pool show, the screen must have the new value, as its list of workers does.
+func TestPoolScreenHasNewSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 1})
+		c.do("pool create rooms")
+		other := *c // its requests pass unseen
+		c.before("/v1/pools/rooms/workers", func() { other.do("pool update rooms --worker-chains-max 7") })
+		var shown poolWithWorkers
+		c.decode("pool show rooms", &shown)
+		c.check(shown.Settings != nil, "the screen has the pool from before the update: %+v", shown.Pool)
+	})
+}
+
 // On a cluster that changes before every read, chain show must end. It warns only if its own lines keep changing.
 func TestScreenOfBusyCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -53,5 +53,5 @@ const (
 
 	Steady = 13 // slow load averages, reliefs of nodes in poor health, moves that wait for their turn, pushed scores
 
-	Latest = 13 // the highest level in this table
+	Latest = 14 // the highest level that this build supports
 )

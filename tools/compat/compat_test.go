@@ -33,6 +33,7 @@ func TestCompatible(t *testing.T) {
 		{name: "0.1.0", edits: editsOf010(), metrics: oldPage, vague: true},
 		{name: "0.2.0", edits: editsOf020(), metrics: oldPage},
 		{name: "0.3.0", edits: editsOf030(), metrics: "docs/reference/metrics.md"},
+		{name: "0.4.0", edits: editsOf040(), metrics: "docs/reference/metrics.md"},
 	}
 	commits := strings.Fields(os.Getenv("HOLDFAST_RELEASED"))
 	if len(commits) != len(releases) {
@@ -145,6 +146,19 @@ func editsOf030() []edit {
 			"cmd/holdfast/internal/adapter/redis/proof.go", `json:"offset"`, `json:"harmless"`,
 			"protocol cmd/holdfast/internal/adapter/redis.mark .offset: gone",
 		},
+	}
+}
+
+// editsOf040 breaks only what 0.3.0 did not have. Few packages import these files, so few are compiled again.
+func editsOf040() []edit {
+	return []edit{
+		{"cmd/holdfast/cmd_scores.go", `"node-label"`, `"harmless"`, "flag holdfast scores put --node-label: gone"},
+		{"api/server/routes_scores.go", `"/v1/scores"`, `"/v1/harmless"`, "route GET /v1/scores: gone"},
+		{
+			"api/server/routes_chains.go", `query:"below_floor"`, `query:"harmless"`,
+			"parameter GET /v1/chains query below_floor: gone",
+		},
+		{"api/server/balance.go", "_score_floor", "_harmless", "metric holdfast_score_floor: gone"},
 	}
 }
 

@@ -15,12 +15,13 @@ import (
 // applied index are skipped and return no results, so a log may be replayed over existing
 // state. An error wraps [ErrFatal]: nothing was changed, and the node must stop.
 func (m *Machine) Apply(index, term uint64, data []byte) ([]Result, error) {
-	if index <= m.s.index {
+	s := stateOf(m)
+	if index <= s.index {
 		return nil, nil
 	}
 	b, err := DecodeBatch(data)
-	if err == nil && b.Level > m.s.level {
-		err = fmt.Errorf("%w: the entry has feature level %d, but the state has %d", ErrFatal, b.Level, m.s.level)
+	if err == nil && b.Level > s.level {
+		err = fmt.Errorf("%w: the entry has feature level %d, but the state has %d", ErrFatal, b.Level, s.level)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("log entry %d: %w", index, err)
@@ -31,12 +32,13 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]Result, error) {
 // do applies a batch and publishes the new state.
 func (m *Machine) do(index, term uint64, b *Batch) []Result {
 	before := m.View()
-	m.s.begin(m.follow != nil, index, term, b.Wall)
-	m.s.index, m.s.term = index, term
-	m.s.now = max(m.s.now, min(b.Now, lastInstant), firstInstant)
-	m.s.expire()
+	s := stateOf(m)
+	s.begin(m.follow != nil, index, term, b.Wall)
+	s.index, s.term = index, term
+	s.now = max(s.now, min(b.Now, lastInstant), firstInstant)
+	s.expire()
 	results := make([]Result, len(b.Ops))
-	t := &tx{state: m.s, batch: b}
+	t := &tx{state: s, batch: b}
 	for i := range b.Ops {
 		t.op = &b.Ops[i]
 		if t.entry != nil {
@@ -45,7 +47,7 @@ func (m *Machine) do(index, term uint64, b *Batch) []Result {
 		results[i] = t.run()
 	}
 	if m.follow != nil { // before others see the new state, so that they find its history
-		m.follow(m.s.end())
+		m.follow(s.end())
 	}
 	m.publish(before)
 	return results

@@ -137,7 +137,7 @@ func (t *tx) deletePool(b *DeletePool) Result {
 	p.Deleted, p.Brake, p.Generation = true, placement.Brake{}, placement.Generation(t.rev+1)
 	t.storePool(&p)
 	m := t.pools.membersOf(p.ID)
-	chains, workers := m.chains.Keys(), m.workers.Keys()
+	chains, workers := mapOf(m.chains).Keys(), mapOf(m.workers).Keys()
 	for _, id := range chains {
 		t.removeChain(t.chain(id))
 	}
@@ -182,9 +182,9 @@ func (t *tx) resumePools(b *ResumePools) Result {
 		return Result{}
 	}
 	t.pools.held = false
-	t.pools.former.Clear()
+	mapOf(t.pools.former).Clear()
 	t.nextRevision()
-	for _, p := range t.pools.all.Values() {
+	for _, p := range mapOf(t.pools.all).Values() {
 		t.storePool(p)
 	}
 	return Result{}

@@ -282,7 +282,7 @@ func TestGoldenSnapshotWithPools(t *testing.T) {
 	all := func(v *View) []any {
 		members := v.MembersOf("p")
 		return []any{
-			v.pools.all.Values(), v.pools.workers.Values(), v.Size(), chainsOf(v), v.Owner("p-0"), v.Owner("p-1"),
+			mapOf(v.pools.all).Values(), mapOf(v.pools.workers).Values(), v.Size(), chainsOf(v), v.Owner("p-0"), v.Owner("p-1"),
 			v.SessionOf("p", processOf("a")), v.SessionOf("p", processOf("new")), members.Chains.Len(), members.Workers.Len(), viewBytes(t, v),
 		}
 	}

@@ -3,8 +3,6 @@ package fsm
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/holdfast-cluster/holdfast/internal/erasure"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -13,7 +11,7 @@ import (
 // Verdicts on copies that the state does not list (docs/internals/rules.md#s1). Feature level 1
 // judged them differently, see apply_unlisted_level1.go.
 
-type tombstones = *btree.Map[placement.ChainID, Tombstone]
+type tombstones = tree[placement.ChainID, Tombstone]
 
 // evidence is the part of a state that verdicts depend on.
 type evidence struct {

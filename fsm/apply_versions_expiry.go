@@ -86,7 +86,7 @@ func (s *state) expireVersions() {
 		}
 		s.putPast(p)
 	}
-	for _, node := range s.past.bytes.Keys() {
+	for _, node := range mapOf(s.past.bytes).Keys() {
 		s.makeRoom(node)
 	}
 }
@@ -97,7 +97,7 @@ func (s *state) makeRoom(node placement.NodeID) {
 	if s.past.excess(&live, node) <= 0 {
 		return
 	}
-	for _, id := range s.past.expiries.Values() {
+	for _, id := range mapOf(s.past.expiries).Values() {
 		excess, p := s.past.excess(&live, node), s.past.edit(id)
 		if excess <= 0 {
 			return

@@ -37,7 +37,7 @@ func (t *tx) finishSearches() {
 	if len(awaitedByAll(&v, t.past.Survey)) > 0 {
 		return
 	}
-	for _, id := range t.past.undecided.Keys() {
+	for _, id := range mapOf(t.past.undecided).Keys() {
 		if c := t.chain(id); c != nil && t.past.of(id).search != 0 {
 			t.finishSearch(t.past.edit(id), c)
 		}

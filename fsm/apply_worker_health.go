@@ -156,7 +156,7 @@ func (t *tx) holdName(old *placement.Pool, name string, hold placement.Eligibili
 		}
 		t.storePool(&p)
 	}
-	for _, id := range t.pools.membersOf(old.ID).workers.Keys() {
+	for _, id := range mapOf(t.pools.membersOf(old.ID).workers).Keys() {
 		if w := t.worker(id); w.Name == name {
 			t.hold(w, hold)
 		}

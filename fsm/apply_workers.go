@@ -301,7 +301,7 @@ func (t *tx) handOverInPool(c *placement.Chain, to placement.NodeID, cause place
 // hasOtherWorker reports whether the pool of o has another worker that may own its chain. It begins
 // with the newest, because a rollout stops the oldest.
 func (t *tx) hasOtherWorker(o *placement.Owner) (found bool) {
-	t.pools.membersOf(o.Pool).workers.Reverse(func(id placement.Incarnation, _ struct{}) bool {
+	mapOf(t.pools.membersOf(o.Pool).workers).Reverse(func(id placement.Incarnation, _ struct{}) bool {
 		w := t.worker(id)
 		found = id != o.Incarnation && w.Open() && w.Unmet(t.chain(o.Chain).Spec.Require) == ""
 		return !found

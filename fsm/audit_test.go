@@ -158,7 +158,7 @@ func TestActsAreReplicated(t *testing.T) {
 // Acts with much text, which bulk operations leave, must not make the state and its snapshots
 // large: the oldest go first, and a restored state counts the same bytes.
 func TestActBytesAreBounded(t *testing.T) {
-	s, back := newRig(t).m.s, New()
+	s, back := stateOf(newRig(t).m), New()
 	for range ActBytesMax/10_000 + 100 {
 		s.addAct(Act{Revision: s.nextRevision(), After: strings.Repeat("x", 10_000)})
 	}
@@ -169,7 +169,7 @@ func TestActBytesAreBounded(t *testing.T) {
 	if err := back.Restore(&data); err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range []*state{s, back.s} {
+	for _, s := range []*state{s, stateOf(back)} {
 		if n := s.acts.len(); n != ActBytesMax/10_000 || s.actBytes != n*10_000 {
 			t.Errorf("%d acts with %d bytes are kept", n, s.actBytes)
 		}

@@ -37,13 +37,13 @@ func bigRig(b *testing.B, chains int) *rig {
 			ID: placement.ChainID(fmt.Sprintf("chain-%07d", i)), EverReady: true, Holders: make([]placement.Holder, 0, 3),
 		}
 		c.Spec = &wish
-		c.Generation = placement.Generation(r.m.s.nextRevision())
+		c.Generation = placement.Generation(stateOf(r.m).nextRevision())
 		for k := range 3 {
 			c.Holders = append(c.Holders, placement.Holder{
-				Node: names[(i+k*nodes/3)%nodes], Phase: placement.Ready, Epoch: placement.Epoch(r.m.s.nextRevision()), Since: r.now, SizeBytes: 1 << 20,
+				Node: names[(i+k*nodes/3)%nodes], Phase: placement.Ready, Epoch: placement.Epoch(stateOf(r.m).nextRevision()), Since: r.now, SizeBytes: 1 << 20,
 			})
 		}
-		r.m.s.putChain(c)
+		stateOf(r.m).putChain(c)
 	}
 	r.batch(Batch{})
 	return r

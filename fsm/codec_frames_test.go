@@ -56,7 +56,7 @@ func TestFramesKeepEverything(t *testing.T) {
 		if i%19 == 0 {
 			c.PinnedUntil = placement.Time(i)
 		}
-		r.m.s.putChain(c)
+		stateOf(r.m).putChain(c)
 	}
 	r.batch(Batch{})
 	back := restored(t, r.bytes())

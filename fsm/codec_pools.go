@@ -174,10 +174,10 @@ func (s *loader) internPool(id placement.PoolID) placement.PoolID {
 // endSessions prepares the saved pools for a restore. It ends all sessions, and holds back all grants
 // even if no pool is known: the state may have lost one (docs/internals/rules.md#w6).
 func (s *state) endSessions(present *View) {
-	for _, w := range s.pools.workers.Values() {
+	for _, w := range mapOf(s.pools.workers).Values() {
 		s.dropWorker(w)
 	}
-	for _, old := range s.pools.all.Values() {
+	for _, old := range mapOf(s.pools.all).Values() {
 		p := *old
 		p.Brake = placement.Brake{}
 		p.Starting = p.Policy().WorkersMin > 0

@@ -28,7 +28,7 @@ func (m *Machine) Restore(in io.Reader) error {
 		return fmt.Errorf("%w: %w", ErrFatal, err)
 	}
 	before := m.View()
-	m.s = s
+	m.state = s
 	m.publish(before)
 	return nil
 }

@@ -90,7 +90,7 @@ func TestEntriesAreReadStrictly(t *testing.T) {
 // the state's level to 0 to simulate an older one.
 func TestEntriesOfALaterLevelStop(t *testing.T) {
 	r := newRig(t)
-	r.m.s.level = 0
+	stateOf(r.m).level = 0
 	data, err := EncodeBatch(Batch{Level: 1})
 	if err != nil {
 		t.Fatal(err)

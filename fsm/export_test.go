@@ -1,4 +1,4 @@
 package fsm
 
 // SetIndex lets a test apply several entries under one index, as if they were one.
-func (m *Machine) SetIndex(index uint64) { m.s.index = index }
+func (m *Machine) SetIndex(index uint64) { stateOf(m).index = index }

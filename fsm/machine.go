@@ -17,14 +17,19 @@ var ErrFatal = errors.New("the replicated state cannot continue")
 
 // Machine holds the replicated state. Create it with [New].
 type Machine struct {
-	s      *state
+	state  any // see stateOf
 	view   atomic.Pointer[View]
 	follow func(*Entry) // see Follow
 }
 
+// stateOf returns the state of a machine. A typed field or a method would show its maps to importers; see [tree].
+func stateOf(m *Machine) *state {
+	return m.state.(*state) //nolint:errcheck,forcetypeassert // it has no other type
+}
+
 // New returns a machine with the empty state, to which Genesis must be applied first.
 func New() *Machine {
-	m := &Machine{s: newState()}
+	m := &Machine{state: newState()}
 	m.publish(nil)
 	return m
 }
@@ -34,7 +39,7 @@ func (m *Machine) View() *View { return m.view.Load() }
 
 // publish makes the current state visible and notifies those who wait on the previous view.
 func (m *Machine) publish(before *View) {
-	m.view.Store(m.s.immutableView())
+	m.view.Store(stateOf(m).immutableView())
 	if before != nil {
 		close(before.next)
 	}
@@ -49,8 +54,8 @@ type View struct {
 	acts        ring[Act]
 	changes     ring[Change]
 	unlisted    unlistedCopies
-	tombstones  *btree.Map[placement.ChainID, Tombstone]
-	requests    *btree.Map[string, *request]
+	tombstones  tree[placement.ChainID, Tombstone]
+	requests    tree[string, *request]
 	past        pastTable
 	pools       *poolTable // nil = it is empty
 	churn       churnBuckets
@@ -183,6 +188,8 @@ func (v *View) Answered(key string) bool {
 
 // WithoutRequests returns a copy of v that remembers no answers. A restore forgets them anyway, and they may be
 // most of a busy cluster's state.
+//
+//go:noinline
 func (v *View) WithoutRequests() *View {
 	out := *v
 	out.requests = new(btree.Map[string, *request])

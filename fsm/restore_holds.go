@@ -57,7 +57,7 @@ func (s *state) keepHolds(present *View) {
 		}
 		s.nodes.Set(n.ID, &n)
 	}
-	for _, old := range s.pools.all.Values() {
+	for _, old := range mapOf(s.pools.all).Values() {
 		if is := present.Pool(old.ID); is != nil && !is.Deleted {
 			p := *old
 			p.Holds = is.Holds

@@ -36,7 +36,7 @@ func (s *state) keepOrigin(present *View, from origin, savedOrigin, savedLineage
 // separateNumbers keeps the numbers of the present cluster apart from those of a restored state of another origin.
 // What the present cluster has made counts as made after the restore, so nothing on a disk can be newer.
 func (s *state) separateNumbers(present *View) {
-	for _, id := range s.past.byChain.Keys() {
+	for _, id := range mapOf(s.past.byChain).Keys() {
 		p := s.past.edit(id)
 		p.gaps = nil
 		p.refused = nil

@@ -951,7 +951,7 @@ func TestS20Bounds(t *testing.T) {
 		t.Fatalf("the wide chain: %+v", res[1])
 	}
 	for key, limit := range map[string]int{"many": BatchAnswerMax, "wide": AnswerMax} {
-		answer, _ := r.m.s.requests.Get(key)
+		answer, _ := stateOf(r.m).requests.Get(key)
 		if size := encodedSize(answer.answer); size > limit {
 			t.Errorf("the answer to %s has %d bytes, the limit is %d", key, size, limit)
 		}
@@ -961,7 +961,7 @@ func TestS20Bounds(t *testing.T) {
 		t.Error("repeated requests got other answers")
 	}
 
-	r.m.s.reqBytes += RequestBytesMax
+	stateOf(r.m).reqBytes += RequestBytesMax
 	at := r.still()
 	if got := r.batch(Batch{Ops: []Op{{Body: NewPutChain("y", spec(1)), Request: Request{"full", make([]byte, HashBytes)}}}})[0]; got.Code != placement.Overloaded {
 		t.Errorf("a full table: %+v", got)
@@ -972,10 +972,10 @@ func TestS20Bounds(t *testing.T) {
 	if !bytes.Equal(at, r.still()) {
 		t.Error("a refusal because of the full table changed the state")
 	}
-	r.m.s.reqBytes -= RequestBytesMax
+	stateOf(r.m).reqBytes -= RequestBytesMax
 	r.pass(time.Minute)
-	if r.m.s.reqBytes != 0 || r.m.s.expiries.Len() != 0 {
-		t.Errorf("an empty table accounts for %d bytes and %d expiries", r.m.s.reqBytes, r.m.s.expiries.Len())
+	if stateOf(r.m).reqBytes != 0 || stateOf(r.m).expiries.Len() != 0 {
+		t.Errorf("an empty table accounts for %d bytes and %d expiries", stateOf(r.m).reqBytes, stateOf(r.m).expiries.Len())
 	}
 }
 

@@ -42,7 +42,7 @@ func TestCensusAgreesWithAScan(t *testing.T) {
 			default:
 				r.try(&Observe{id, n.Incarnation, rapid.SampledFrom(states).Draw(rt, "state")})
 			}
-			if got, want := tell(r.m.s.census()), scan(r.m.View()); got != want {
+			if got, want := tell(stateOf(r.m).census()), scan(r.m.View()); got != want {
 				rt.Fatalf("the census says %s, the nodes %s", got, want)
 			}
 		}

@@ -1,13 +1,5 @@
 package fsm
 
-import (
-	"cmp"
-
-	"github.com/tidwall/btree"
-
-	"github.com/holdfast-cluster/holdfast/placement"
-)
-
 // Fork is an independent copy of the state, used to try out a change. It has no history,
 // remembers no requests, and never expires tombstones. It must be used by one goroutine.
 type Fork struct{ m *Machine }
@@ -30,9 +22,9 @@ func (v *View) Fork() *Fork {
 	if err := s.setHeader(&header); err != nil {
 		panic(err) // a view's level is always supported by its build
 	}
-	s.chains = fork(v.Chains.(*btree.Map[placement.ChainID, *placement.Chain])) //nolint:errcheck,forcetypeassert // immutableView put it there
-	s.nodes = fork(v.Nodes.(*btree.Map[placement.NodeID, *placement.Node]))     //nolint:errcheck,forcetypeassert // the same
-	on := v.Usages.(usageTable).nodeIndex                                       //nolint:errcheck,forcetypeassert // the same
+	s.chains = fork(v.Chains)
+	s.nodes = fork(v.Nodes)
+	on := v.Usages.(usageTable).nodeIndex //nolint:errcheck,forcetypeassert // immutableView put it there
 	s.on = nodeIndex{nodes: fork(on.nodes), age: on.age}
 	s.unlisted = unlistedCopies{fork(v.unlisted.byNode), fork(v.unlisted.byChain)}
 	s.tombstones = fork(v.tombstones)
@@ -42,14 +34,7 @@ func (v *View) Fork() *Fork {
 	s.past = v.past.fork()
 	s.scores = v.Scores
 	s.openMoves, s.timers, s.chainMemory = v.OpenMoves, v.timers, v.chainMemory
-	m := &Machine{s: s}
+	m := &Machine{state: s}
 	m.publish(nil)
 	return &Fork{m}
-}
-
-// fork returns a copy of an immutable tree. Unlike the tree's Copy method it does not write
-// to the original, which other goroutines may read or copy concurrently.
-func fork[K cmp.Ordered, V any](old *btree.Map[K, V]) *btree.Map[K, V] {
-	shared := *old
-	return shared.Copy()
 }

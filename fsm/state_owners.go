@@ -142,11 +142,11 @@ func ownersOf(v *placement.View) ownerTable {
 	if v.Owners == nil {
 		return o
 	}
-	by := v.OwnedBy.(heldTable).nodeIndex                                    //nolint:errcheck,forcetypeassert // show put it there
-	o.all = fork(v.Owners.(*btree.Map[placement.ChainID, *placement.Owner])) //nolint:errcheck,forcetypeassert // the same
+	by := v.OwnedBy.(heldTable).nodeIndex //nolint:errcheck,forcetypeassert // show put it there
+	o.all = fork(v.Owners)
 	o.byNode = nodeIndex{nodes: fork(by.nodes), age: by.age}
-	o.leases = fork(v.Leases.(*btree.Map[placement.Incarnation, placement.Lease]))  //nolint:errcheck,forcetypeassert // the same
-	o.ofNodes = fork(v.NodeProcesses.(*btree.Map[placement.Incarnation, struct{}])) //nolint:errcheck,forcetypeassert // the same
+	o.leases = fork(v.Leases)
+	o.ofNodes = fork(v.NodeProcesses)
 	o.pooled = v.PoolOwners
 	return o
 }

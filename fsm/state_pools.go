@@ -9,23 +9,23 @@ import (
 // poolTable has the pools and the sessions of their workers. members, sessions and workerMemory are
 // derived and never encoded.
 type poolTable struct {
-	all     *btree.Map[placement.PoolID, *placement.Pool]
-	workers *btree.Map[placement.Incarnation, *placement.Worker]
-	held    bool                                    // see placement.View.PoolsHeld
-	former  *btree.Map[placement.ChainID, struct{}] // see placement.View.FormerPoolChains
+	all     tree[placement.PoolID, *placement.Pool]
+	workers tree[placement.Incarnation, *placement.Worker]
+	held    bool                              // see placement.View.PoolsHeld
+	former  tree[placement.ChainID, struct{}] // see placement.View.FormerPoolChains
 
-	members      *btree.Map[placement.PoolID, *members]
-	sessions     *btree.Map[string, placement.Incarnation] // by sessionKey
-	workerMemory int64                                     // the part of state.chainMemory that sessions take
-	age          uint64                                    // advances with each view
+	members      tree[placement.PoolID, *members]
+	sessions     tree[string, placement.Incarnation] // by sessionKey
+	workerMemory int64                               // the part of state.chainMemory that sessions take
+	age          uint64                              // advances with each view
 }
 
 // members is what belongs to one pool.
 type members struct {
 	age      uint64 // if it is not that of the table, a view shares the entry
-	chains   *btree.Map[placement.ChainID, struct{}]
-	workers  *btree.Map[placement.Incarnation, struct{}]
-	troubled *btree.Map[placement.Incarnation, struct{}]
+	chains   tree[placement.ChainID, struct{}]
+	workers  tree[placement.Incarnation, struct{}]
+	troubled tree[placement.Incarnation, struct{}]
 }
 
 func (m *members) show() placement.PoolMembers {
@@ -48,8 +48,8 @@ func (p *poolTable) show(v *View) {
 	}
 	p.age++
 	shown := *p
-	shown.all, shown.workers, shown.former = p.all.Copy(), p.workers.Copy(), p.former.Copy()
-	shown.members, shown.sessions = p.members.Copy(), p.sessions.Copy()
+	shown.all, shown.workers, shown.former = share(p.all), share(p.workers), share(p.former)
+	shown.members, shown.sessions = share(p.members), share(p.sessions)
 	v.pools = &shown
 	if p.all.Len() > 0 {
 		v.Pools, v.Members, v.Workers = shown.all, membersTable{shown.members}, shown.workers
@@ -179,7 +179,7 @@ func (s *state) dropMember(c *placement.Chain) {
 
 // membersTable implements placement.Table for the members of pools.
 type membersTable struct {
-	all *btree.Map[placement.PoolID, *members]
+	all tree[placement.PoolID, *members]
 }
 
 func (t membersTable) Get(id placement.PoolID) (placement.PoolMembers, bool) {

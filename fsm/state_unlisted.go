@@ -13,8 +13,8 @@ import (
 // unlistedCopies are the copies that nodes have reported but that have no holder in the
 // state (docs/internals/rules.md#s1), indexed by node and by chain.
 type unlistedCopies struct {
-	byNode  *btree.Map[string, UnlistedCopy] // the snapshot has only this one
-	byChain *btree.Map[string, UnlistedCopy]
+	byNode  tree[string, UnlistedCopy] // the snapshot has only this one
+	byChain tree[string, UnlistedCopy]
 }
 
 func newUnlistedCopies() unlistedCopies {
@@ -22,7 +22,7 @@ func newUnlistedCopies() unlistedCopies {
 }
 
 func (u unlistedCopies) copy() unlistedCopies {
-	return unlistedCopies{u.byNode.Copy(), u.byChain.Copy()}
+	return unlistedCopies{share(u.byNode), share(u.byChain)}
 }
 
 func (u unlistedCopies) set(s UnlistedCopy) {
@@ -37,7 +37,7 @@ func (u unlistedCopies) delete(s UnlistedCopy) {
 
 // has returns the stored entry for a reported copy.
 func (u unlistedCopies) has(s UnlistedCopy) (UnlistedCopy, bool) {
-	return u.byNode.Get(s.key(string(s.Node), string(s.Chain)))
+	return mapOf(u.byNode).Get(s.key(string(s.Node), string(s.Chain)))
 }
 
 func (u unlistedCopies) all() []UnlistedCopy {
@@ -52,7 +52,7 @@ func (u unlistedCopies) all() []UnlistedCopy {
 // on returns the copies on node in chain order, of one chain or, if chain is "", of all.
 func (u unlistedCopies) on(node placement.NodeID, chain placement.ChainID) []UnlistedCopy {
 	var list []UnlistedCopy
-	u.byNode.Ascend(string(node)+"\x00"+string(chain), func(_ string, s UnlistedCopy) bool {
+	mapOf(u.byNode).Ascend(string(node)+"\x00"+string(chain), func(_ string, s UnlistedCopy) bool {
 		if s.Node != node || chain != "" && s.Chain != chain {
 			return false
 		}
@@ -65,7 +65,7 @@ func (u unlistedCopies) on(node placement.NodeID, chain placement.ChainID) []Unl
 // of returns the copies of a chain, in node order.
 func (u unlistedCopies) of(chain placement.ChainID) []UnlistedCopy {
 	var list []UnlistedCopy
-	u.byChain.Ascend(string(chain)+"\x00", func(_ string, s UnlistedCopy) bool {
+	mapOf(u.byChain).Ascend(string(chain)+"\x00", func(_ string, s UnlistedCopy) bool {
 		if s.Chain != chain {
 			return false
 		}

@@ -125,12 +125,12 @@ func (p *past) undecided() bool {
 // pastTable has the past of each chain that has one. A snapshot has only byChain and the
 // fields of recoveries.
 type pastTable struct {
-	byChain   *btree.Map[placement.ChainID, *past]
-	byNode    *btree.Map[string, placement.ChainID]   // chains with a kept copy, by node
-	expiries  *btree.Map[string, placement.ChainID]   // by their first expiry
-	undecided *btree.Map[placement.ChainID, struct{}] // see past.undecided
-	bytes     *btree.Map[placement.NodeID, int64]     // of the copies that will expire
-	memory    *int64                                  // total of past.memory
+	byChain   tree[placement.ChainID, *past]
+	byNode    tree[string, placement.ChainID]   // chains with a kept copy, by node
+	expiries  tree[string, placement.ChainID]   // by their first expiry
+	undecided tree[placement.ChainID, struct{}] // see past.undecided
+	bytes     tree[placement.NodeID, int64]     // of the copies that will expire
+	memory    *int64                            // total of past.memory
 	recoveries
 }
 
@@ -143,7 +143,10 @@ func newPastTable() pastTable {
 }
 
 func (t pastTable) copy() pastTable {
-	return pastTable{t.byChain.Copy(), t.byNode.Copy(), t.expiries.Copy(), t.undecided.Copy(), t.bytes.Copy(), new(*t.memory), t.recoveries}
+	return pastTable{
+		share(t.byChain), share(t.byNode), share(t.expiries), share(t.undecided), share(t.bytes),
+		new(*t.memory), t.recoveries,
+	}
 }
 
 // fork is copy for a table that other goroutines may read.
@@ -182,7 +185,7 @@ func (t pastTable) set(p *past) {
 
 // account adds p to the derived tables, or removes it.
 func (t pastTable) account(p *past, sign int64) {
-	index := func(m *btree.Map[string, placement.ChainID], key string) {
+	index := func(m tree[string, placement.ChainID], key string) {
 		if sign > 0 {
 			m.Set(key, p.chain)
 		} else {
@@ -214,7 +217,7 @@ func (t pastTable) account(p *past, sign int64) {
 func (t pastTable) chainsOn(node placement.NodeID) []placement.ChainID {
 	var list []placement.ChainID
 	prefix := string(node) + "\x00"
-	t.byNode.Ascend(prefix, func(key string, id placement.ChainID) bool {
+	mapOf(t.byNode).Ascend(prefix, func(key string, id placement.ChainID) bool {
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}

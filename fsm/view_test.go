@@ -259,7 +259,7 @@ func TestDecisionPages(t *testing.T) {
 
 	old := r.m.View().Decided()
 	for i := range HistoryMax {
-		tx := &tx{state: r.m.s, batch: &Batch{}, op: &Op{}}
+		tx := &tx{state: stateOf(r.m), batch: &Batch{}, op: &Op{}}
 		tx.record(&placement.Chain{}, placement.Decision{Move: placement.MoveID(i)}, placement.Accepted)
 	}
 	r.batch(Batch{})

@@ -48,8 +48,17 @@ type entry struct {
 
 // queue holds chains ordered by rank, then by id.
 type queue struct {
-	*btree.BTreeG[entry]
+	entries
 	began time.Time // a rank that is a time counts from here, on the monotonic clock
+}
+
+// entries hides a B-tree from the packages that import this one (docs/internals/architecture.md#build-time).
+type entries interface {
+	Set(entry) (entry, bool)
+	Delete(entry) (entry, bool)
+	Min() (entry, bool)
+	Len() int
+	Scan(visit func(entry) bool)
 }
 
 func newQueue() *queue {

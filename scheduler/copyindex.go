@@ -67,7 +67,7 @@ func rankOf(x int64, kept int) int {
 // sample returns the first chain, and whether all copies take exactly as much as its own.
 func (g *similarCopies) sample(v *placement.View, node placement.NodeID) (c *placement.Chain, equal bool) {
 	if g.first == nil {
-		id, _ := g.chains.Min()
+		id := g.chains.Min()
 		g.first = v.Chain(id)
 		_, g.print = demandKeys(v, g.first, node)
 	}
@@ -106,7 +106,7 @@ func (a *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put
 		all := s.of(&class, appendZones(buffer[:0], c, i, nodes))
 		g := all.of(key)
 		if g.first = nil; put {
-			g.chains.Load(c.ID)
+			g.chains.Insert(c.ID)
 			g.sum += fingerprint
 		} else {
 			g.chains.Delete(c.ID)

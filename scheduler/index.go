@@ -3,13 +3,12 @@ package scheduler
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // chainSet is a set of chains in id order.
-type chainSet = btree.Set[placement.ChainID]
+type chainSet = chainset.Set
 
 // workIndex has a queue of chains for each stage. In which queues a chain is depends on the
 // chain, on the nodes that hold it and, if it needs a target, on which nodes are open. It
@@ -91,7 +90,7 @@ func (a *workIndex) insert(c *placement.Chain) {
 	nodes := nodesOf(a.nodes, c, buffer[:0])
 	f := a.queuesOf(c, nodes)
 	for _, s := range a.sets(f) {
-		s.Load(c.ID) // faster than Insert for ascending ids
+		s.Insert(c.ID)
 	}
 	if f.requiring(c) {
 		a.requiring++

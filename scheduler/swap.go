@@ -89,8 +89,8 @@ func (p *pass) variety(node placement.NodeID, movable bool) []*placement.Chain {
 		groups = append(groups, c.groups...)
 	}
 	slices.SortFunc(groups, func(a, b *similarCopies) int {
-		x, _ := a.chains.Min()
-		y, _ := b.chains.Min()
+		x := a.chains.Min()
+		y := b.chains.Min()
 		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(x, y))
 	})
 	var list []*placement.Chain

@@ -113,7 +113,7 @@ type leadership struct {
 	leader              *reconcile.Leader
 	examiner            *verdict.Examiner
 	observationsChanged chan struct{} // size 1: there are new observations
-	steward             *leases.Steward
+	steward             leases.Steward
 	workersChanged      chan struct{} // size 1: another worker can get chains
 	standings           standings.Table
 	standingsChanged    chan struct{} // size 1: they have news

@@ -15,7 +15,7 @@ import (
 )
 
 // newSteward returns the rules for pools of a term that begins.
-func (t *leadership) newSteward() *leases.Steward {
+func (t *leadership) newSteward() leases.Steward {
 	return leases.New(leases.Config{
 		Actor:  fsm.NodeActor(t.Node),
 		View:   t.Consensus.View,

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/internal/pools/ranked"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -48,8 +49,8 @@ type Pool struct {
 
 	offers    *btree.BTreeG[offer]                          // the movable chains of each worker, and the vacant ones
 	timed     ranked.Set[placement.ChainID, placement.Time] // by the end of their state
-	shunned   btree.Set[placement.ChainID]
-	misplaced btree.Set[placement.ChainID]
+	shunned   chainset.Set
+	misplaced chainset.Set
 
 	fills    ranked.Set[placement.Incarnation, float64]        // those that take chains; on ties, oldest highest
 	full     ranked.Set[placement.Incarnation, float64]        // those of them that have their maximum

@@ -43,7 +43,7 @@ type question struct {
 func grown(from, to int) bool { return to > from+from/10 }
 
 // outdated reports whether an answer no longer counts. One for a hand-over lasts until the release.
-func (s *Steward) outdated(p *pool, q *question) bool {
+func (s *steward) outdated(p *pool, q *question) bool {
 	o := s.view.Owner(q.chain.ID)
 	switch {
 	case q.answered == placement.Never:
@@ -57,7 +57,7 @@ func (s *Steward) outdated(p *pool, q *question) bool {
 }
 
 // placeIn returns [assign.Pool.Place] for a pool.
-func (s *Steward) placeIn(p *pool) func(*placement.Chain, func(placement.Incarnation) bool) placement.Incarnation {
+func (s *steward) placeIn(p *pool) func(*placement.Chain, func(placement.Incarnation) bool) placement.Incarnation {
 	return func(c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation {
 		return s.place(p, c, admit)
 	}
@@ -65,7 +65,7 @@ func (s *Steward) placeIn(p *pool) func(*placement.Chain, func(placement.Incarna
 
 // place returns the scorer's answer about a chain, or asks for one. The first question guesses whom admit
 // accepts, because to find out takes time in proportion to the workers.
-func (s *Steward) place(p *pool, c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation {
+func (s *steward) place(p *pool, c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation {
 	q := p.advice.questions[c.ID]
 	switch {
 	case s.scorer() == nil:
@@ -101,7 +101,7 @@ func (s *Steward) place(p *pool, c *placement.Chain, admit func(placement.Incarn
 }
 
 // foresee asks for the successor when a hand-over without one begins, so that the release finds the answer.
-func (s *Steward) foresee(o *placement.Owner) {
+func (s *steward) foresee(o *placement.Owner) {
 	c := s.view.Chain(o.Chain)
 	if o.To == "" && c != nil && c.Spec.Pool == o.Pool && s.view.Pool(o.Pool).Policy().Scored && s.scorer() != nil {
 		s.pool(o.Pool).advice.ask(&question{chain: c, owner: o})
@@ -128,7 +128,7 @@ type Adviser struct {
 	// can wait for longer. By default, both just call work.
 	Run, RunFirstUses RunFunc
 
-	steward *Steward
+	steward Steward
 	pool    placement.PoolID
 	asked   chan struct{}
 
@@ -140,7 +140,7 @@ type Adviser struct {
 }
 
 // NewAdviser returns the adviser of a pool. Without one, a pool that the scorer places gets no owners.
-func (s *Steward) NewAdviser(pool placement.PoolID) *Adviser {
+func (s *steward) NewAdviser(pool placement.PoolID) *Adviser {
 	return &Adviser{Run: runDirectly, RunFirstUses: runDirectly, steward: s, pool: pool, asked: make(chan struct{}, 1)}
 }
 
@@ -178,7 +178,7 @@ func (a *Adviser) Advise() (progress bool) {
 			answers = append(answers, a.answer(x, q))
 		}
 	})
-	s := a.steward
+	s := stewardOf(a.steward)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
@@ -208,7 +208,7 @@ func (a *Adviser) answer(x *consultation, q *question) placement.Incarnation {
 
 // begin takes the next questions, and forgets outdated answers. starved says that a choice has waited for it.
 func (a *Adviser) begin() (x *consultation, starved bool) {
-	s := a.steward
+	s := stewardOf(a.steward)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
@@ -239,12 +239,12 @@ func (a *Adviser) begin() (x *consultation, starved bool) {
 
 // renew replaces the placer.
 func (a *Adviser) renew(x *consultation) {
-	began, _ := a.steward.cfg.Clock()
+	began, _ := stewardOf(a.steward).cfg.Clock()
 	a.placer = scheduler.NewPlacer(x.in, a.pool)
 	for i := range x.promised {
 		a.placer.Reserve(x.promised[i].chain, x.promised[i].to)
 	}
-	a.until = began.Add(a.steward.restAfter(began))
+	a.until = began.Add(stewardOf(a.steward).restAfter(began))
 	a.live = x.live
 	a.watch = x.in.Watch
 	x.renewed = true

@@ -9,7 +9,7 @@ import (
 // Answer returns the verdicts on a batch. All operations of its round must be settled with their results,
 // and the term confirmed afterwards, with that state (docs/internals/rules.md#o2). wake says that a
 // worker can now get chains that could not before, so a pass may find something to do.
-func (s *Steward) Answer(r *Round, confirmed *fsm.View) (answer sessions.Answer, wake bool) {
+func (s *steward) Answer(r *Round, confirmed *fsm.View) (answer sessions.Answer, wake bool) {
 	b := &r.batch
 	answer = sessions.Answer{
 		Lineage: confirmed.Lineage, Index: confirmed.Index, TTL: b.ttl,

@@ -33,7 +33,7 @@ func refusal(code placement.Code, format string, args ...any) sessions.Verdict {
 
 // Record notes the arrival of a batch's renewals, and returns the operations that it needs. Renewals need
 // none, nor does anything that the state already shows.
-func (s *Steward) Record(b sessions.Batch) *Round {
+func (s *steward) Record(b sessions.Batch) *Round {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
@@ -76,7 +76,7 @@ func missing(v *fsm.View, id placement.PoolID) sessions.Verdict {
 	return sessions.Verdict{}
 }
 
-func (s *Steward) join(r *Round, asked *sessions.Sync) outcome {
+func (s *steward) join(r *Round, asked *sessions.Sync) outcome {
 	if verdict := missing(s.view, asked.Pool); verdict.Code != "" {
 		return outcome{verdict: verdict}
 	}
@@ -97,7 +97,7 @@ func (s *Steward) join(r *Round, asked *sessions.Sync) outcome {
 }
 
 // sync records the renewal, the stop and the loads of a session.
-func (s *Steward) sync(r *Round, asked *sessions.Sync) outcome {
+func (s *steward) sync(r *Round, asked *sessions.Sync) outcome {
 	x := s.sessions[asked.Session]
 	if x == nil || x.process != (process{asked.Pool, asked.Process}) || x.expired() {
 		if p, known := s.pools.Get(asked.Pool); known {
@@ -138,7 +138,7 @@ func holds(v *fsm.View, session placement.Incarnation, id placement.ChainID, tok
 }
 
 // release gives back the chains that a session owns, each with its successor.
-func (s *Steward) release(r *Round, x *session, asked *sessions.Sync) {
+func (s *steward) release(r *Round, x *session, asked *sessions.Sync) {
 	var items []fsm.WorkerRelease
 	for _, item := range s.regrant(r, x, asked) {
 		o := holds(s.view, x.id, item.Chain, item.Token)
@@ -164,7 +164,7 @@ func (s *Steward) release(r *Round, x *session, asked *sessions.Sync) {
 }
 
 // use creates the chains of the batch's keys (docs/internals/rules.md#w10).
-func (s *Steward) use(r *Round) {
+func (s *steward) use(r *Round) {
 	open := map[placement.PoolID]int{} // the operation that takes the next keys of each pool
 	known := map[sessions.Use]outcome{}
 	for i, u := range r.batch.Uses {
@@ -193,7 +193,7 @@ func usesOf(r *Round, op int) *fsm.UseKeys {
 }
 
 // firstOwner chooses the owner of a key's chain. It returns 0 if the chain exists, or is refused.
-func (s *Steward) firstOwner(r *Round, u sessions.Use) (placement.Incarnation, sessions.Verdict) {
+func (s *steward) firstOwner(r *Round, u sessions.Use) (placement.Incarnation, sessions.Verdict) {
 	if verdict := missing(s.view, u.Pool); verdict.Code != "" {
 		return 0, verdict
 	}

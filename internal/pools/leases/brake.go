@@ -39,7 +39,7 @@ func (b *brake) lose(x *session) {
 
 // brake engages or releases the brake of a pool, and reports whether it is engaged. It judges only when a lease
 // has run out. Silence that ends earlier, as after a change of leader or the restart of a server, frees no chain.
-func (s *Steward) brake(r *Round, p *pool, state *placement.Pool, expiring bool) bool {
+func (s *steward) brake(r *Round, p *pool, state *placement.Pool, expiring bool) bool {
 	b := &p.brake
 	// A session expires a lease after it fell silent, and is then compared with those of the minute before.
 	for len(b.lost) > 0 && s.now.Sub(b.lost[0].renewed) > placement.BrakeTime+s.view.LeaseMax {
@@ -71,7 +71,7 @@ func (s *Steward) brake(r *Round, p *pool, state *placement.Pool, expiring bool)
 
 // silent returns how many workers of a pool have fallen silent lately, and how many it had before. Those that
 // have not expired yet count too: by the time they have, the others would own the chains of the first.
-func (s *Steward) silent(p *pool) (silent, of int) {
+func (s *steward) silent(p *pool) (silent, of int) {
 	b := &p.brake
 	losses := slices.Clone(b.lost)
 	for _, id := range p.arrivals.UpTo(s.now.Add(-s.view.LeaseTTL()/2), p.arrivals.Len()) {

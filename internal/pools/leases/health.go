@@ -11,7 +11,7 @@ import (
 )
 
 // hasSettings reports whether the state knows the sizes, the conditions and the crashes of workers.
-func (s *Steward) hasSettings() bool { return s.view.FeatureLevel >= placement.PoolSettingsLevel }
+func (s *steward) hasSettings() bool { return s.view.FeatureLevel >= placement.PoolSettingsLevel }
 
 func valueOr[T any](p *T, fallback T) T {
 	if p == nil {
@@ -21,7 +21,7 @@ func valueOr[T any](p *T, fallback T) T {
 }
 
 // describe commits what a worker says of its size and its readiness, if the state differs.
-func (s *Steward) describe(r *Round, x *session, asked *sessions.Sync) {
+func (s *steward) describe(r *Round, x *session, asked *sessions.Sync) {
 	if !s.hasSettings() {
 		return
 	}
@@ -49,7 +49,7 @@ const lapseWithin = 2 * time.Second
 // regrant gives a worker the chains again that it had to stop because its lease was not renewed
 // (docs/internals/rules.md#w16). It returns the other releases of the request. Of a worker that gives no
 // reasons, it assumes that of the chains that it releases right after such a gap.
-func (s *Steward) regrant(r *Round, x *session, asked *sessions.Sync) (rest []fsm.WorkerRelease) {
+func (s *steward) regrant(r *Round, x *session, asked *sessions.Sync) (rest []fsm.WorkerRelease) {
 	if len(asked.Lapsed)+len(asked.Released) == 0 {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (s *Steward) regrant(r *Round, x *session, asked *sessions.Sync) (rest []fs
 
 // judge begins and ends the conditions of a pool's workers, and ends the quarantine of chains that have proved
 // harmless. It reports whether it has added operations.
-func (s *Steward) judge(r *Round, p *pool) bool {
+func (s *steward) judge(r *Round, p *pool) bool {
 	if !s.hasSettings() {
 		return false
 	}
@@ -105,7 +105,7 @@ func (s *Steward) judge(r *Round, p *pool) bool {
 // judgeCrashes decides how the sessions that are about to expire count (docs/internals/rules.md#w17). They
 // are compared with those that fell silent within half a lease of them. Sessions that stop, or have never
 // renewed, have not crashed. Nor do those count that fell silent while the servers were behind.
-func (s *Steward) judgeCrashes(p *pool, due []placement.Incarnation) {
+func (s *steward) judgeCrashes(p *pool, due []placement.Incarnation) {
 	due = slices.DeleteFunc(slices.Clone(due), func(id placement.Incarnation) bool {
 		x := s.sessions[id]
 		return !x.counts || s.wasBehind(x.renewed)
@@ -127,7 +127,7 @@ func (s *Steward) judgeCrashes(p *pool, due []placement.Incarnation) {
 
 // silentWith returns how many workers fell silent within half a lease of one that is about to expire, with that one,
 // and how many the pool had.
-func (s *Steward) silentWith(p *pool, first *session) (silent, among int) {
+func (s *steward) silentWith(p *pool, first *session) (silent, among int) {
 	half := s.view.LeaseTTL() / 2
 	for _, l := range p.brake.lost {
 		if first.renewed.Sub(l.renewed) <= half {

@@ -141,7 +141,7 @@ func (l *lapses) repeated(now placement.Time) (list []placement.Lapse) {
 
 // noteLapse notes that a worker had to stop a chain that it got at that time. One loss stops many chains, and these
 // may come back one by one. So a chain counts only if it was granted after the last loss.
-func (s *Steward) noteLapse(x *session, granted placement.Time) {
+func (s *steward) noteLapse(x *session, granted placement.Time) {
 	trouble := max(s.began, s.steady, s.lateness.behind)
 	excused := granted <= trouble && s.now.Sub(trouble) < reportWithin
 	if x.lapsed <= granted {

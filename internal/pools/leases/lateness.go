@@ -50,7 +50,7 @@ type lateness struct {
 }
 
 // noteGap records how late the renewal of a session is. A worker is not late by the pause that it usually makes.
-func (s *Steward) noteGap(x *session) {
+func (s *steward) noteGap(x *session) {
 	gap, due := s.now.Sub(x.renewed), sessions.RenewEvery(s.view)
 	if x.among == 0 {
 		x.first = s.now
@@ -72,7 +72,7 @@ func (s *Steward) noteGap(x *session) {
 }
 
 // noteDelay records what a server says with a batch. Its renewals must have been noted.
-func (s *Steward) noteDelay(b *sessions.Batch) {
+func (s *steward) noteDelay(b *sessions.Batch) {
 	l, now, count := &s.lateness, time.Duration(s.now), len(b.Syncs)+len(b.Uses)
 	l.delays.Add(now, b.Delay, count)
 	late := s.measured()
@@ -90,7 +90,7 @@ func (s *Steward) noteDelay(b *sessions.Batch) {
 }
 
 // noteOverdue looks for renewals that have not even arrived. If all are held up, nothing else shows that.
-func (s *Steward) noteOverdue() {
+func (s *steward) noteOverdue() {
 	s.lateness.overdue = 0
 	s.pools.Scan(func(_ placement.PoolID, p *pool) bool {
 		if !s.areMany(p.arrivals.Len()) {
@@ -106,7 +106,7 @@ func (s *Steward) noteOverdue() {
 
 // measured returns how late the recent renewals were. The gaps of a few workers say more about these than about
 // the servers.
-func (s *Steward) measured() time.Duration {
+func (s *steward) measured() time.Duration {
 	now := time.Duration(s.now)
 	if !s.many() {
 		return s.lateness.delays.Get(now)
@@ -115,17 +115,17 @@ func (s *Steward) measured() time.Duration {
 }
 
 // late returns how late renewals are at present.
-func (s *Steward) late() time.Duration { return max(s.measured(), s.lateness.overdue) }
+func (s *steward) late() time.Duration { return max(s.measured(), s.lateness.overdue) }
 
 // untried reports whether so many workers are new to this leader that it cannot tell yet whether the servers carry
 // them: more than 1/share of the others.
-func (s *Steward) untried(share int) bool {
+func (s *steward) untried(share int) bool {
 	fresh := len(s.sessions) - s.lateness.timed
 	return s.many() && s.renewals(fresh) >= untriedRenewals && fresh > s.lateness.timed/share
 }
 
 // budget returns how many chains may change their owners now.
-func (s *Steward) budget() int {
+func (s *steward) budget() int {
 	late := s.late()
 	if late <= pace.OnTime && !s.many() {
 		return math.MaxInt
@@ -137,14 +137,14 @@ func (s *Steward) budget() int {
 }
 
 // restoring reports whether earlier owners wait for their chains. They go before all others.
-func (s *Steward) restoring() bool {
+func (s *steward) restoring() bool {
 	l := &s.lateness
 	return l.deferred != placement.Never && s.now.Sub(l.deferred) < s.view.Config.LeaseTTL/2
 }
 
 // spare returns how many chains may get new owners now. Servers that are behind grant nothing, because the new
 // owners would lose it again.
-func (s *Steward) spare() int {
+func (s *steward) spare() int {
 	if s.restoring() || (s.many() && s.wasBehind(s.now.Add(-s.view.Config.LeaseTTL/2))) {
 		return 0
 	}
@@ -152,31 +152,31 @@ func (s *Steward) spare() int {
 }
 
 // renewals returns how often a second so many workers renew.
-func (s *Steward) renewals(workers int) float64 {
+func (s *steward) renewals(workers int) float64 {
 	return float64(workers) / sessions.RenewEvery(s.view).Seconds()
 }
 
 // areMany reports whether the renewals of so many workers can make the servers late.
-func (s *Steward) areMany(workers int) bool {
+func (s *steward) areMany(workers int) bool {
 	return workers >= manyRenewals && s.renewals(workers) >= manyRenewals
 }
 
-func (s *Steward) many() bool { return s.areMany(len(s.sessions)) }
+func (s *steward) many() bool { return s.areMany(len(s.sessions)) }
 
 // atLimit reports whether many workers have been late for some seconds.
-func (s *Steward) atLimit() bool {
+func (s *steward) atLimit() bool {
 	return s.many() && s.lateness.lately.Get(time.Duration(s.now)) > pace.OnTime
 }
 
 // strained reports whether the servers have lately been at their limit.
-func (s *Steward) strained() bool {
+func (s *steward) strained() bool {
 	l := &s.lateness
 	return l.strained != placement.Never && s.now.Sub(l.strained) < strainedFor && s.many()
 }
 
 // stretch makes leases longer while the servers have no reserve, because any further trouble would make renewals
 // too late. A new leader cannot tell at once that this is over.
-func (s *Steward) stretch(r *Round) {
+func (s *steward) stretch(r *Round) {
 	pressed := s.lateness.pressed != placement.Never && s.now.Sub(s.lateness.pressed) < strainedFor
 	switch {
 	case s.view.FeatureLevel < feature.Stretch || pressed == s.view.LeasesStretched:
@@ -188,19 +188,19 @@ func (s *Steward) stretch(r *Round) {
 }
 
 // backlog returns what the servers need to know to admit workers and clients.
-func (s *Steward) backlog() sessions.Backlog {
+func (s *steward) backlog() sessions.Backlog {
 	late := s.late()
 	full := s.many() && (late >= pace.JoinsStop || s.atLimit() || s.restoring())
 	return sessions.Backlog{Late: late, Full: full || s.untried(2)}
 }
 
 // wasBehind reports whether the servers have been behind since a time.
-func (s *Steward) wasBehind(since placement.Time) bool {
+func (s *steward) wasBehind(since placement.Time) bool {
 	return s.lateness.behind != placement.Never && s.lateness.behind >= since
 }
 
 // silentSince returns the latest renewal with which a session expires now.
-func (s *Steward) silentSince() placement.Time {
+func (s *steward) silentSince() placement.Time {
 	if s.wasBehind(s.now.Add(-s.view.LeaseMax)) {
 		return s.ago((1 + graceLeases) * s.view.LeaseMax)
 	}
@@ -209,7 +209,7 @@ func (s *Steward) silentSince() placement.Time {
 
 // mustWait reports whether a worker that asks for the chains it had to stop must repeat that later. One that
 // has got some of them back never has to, because it would lose those again. So the first counts for all.
-func (s *Steward) mustWait(x *session, asked *sessions.Sync) bool {
+func (s *steward) mustWait(x *session, asked *sessions.Sync) bool {
 	if len(asked.Lapsed)+len(asked.Released) == 0 {
 		return false
 	}

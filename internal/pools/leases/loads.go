@@ -42,7 +42,7 @@ func (l *loads) forget(id placement.ChainID) {
 }
 
 // measure adds a reading of a chain's owner.
-func (s *Steward) measure(p *pool, reading sessions.Load) {
+func (s *steward) measure(p *pool, reading sessions.Load) {
 	if reading.Value < 0 || reading.Value > placement.LoadMax {
 		return
 	}
@@ -71,7 +71,7 @@ func (s *Steward) measure(p *pool, reading sessions.Load) {
 
 // commitLoads commits the loads that have changed enough. Many take several passes. If one fails, the next
 // reading marks the chain again.
-func (s *Steward) commitLoads(r *Round) {
+func (s *steward) commitLoads(r *Round) {
 	l := &s.loads
 	if s.now.Sub(l.committed) >= loadsEvery && len(l.changed.UpTo(s.now.Add(-loadsAfter), 1)) > 0 {
 		l.committed = s.now

@@ -27,7 +27,7 @@ type losses struct {
 }
 
 // inheritLosses continues with what the state says about a pool that is new to this leader.
-func (s *Steward) inheritLosses(p *pool) {
+func (s *steward) inheritLosses(p *pool) {
 	var known placement.Losses
 	if state := s.view.Pool(p.id); state != nil && state.Losses != nil {
 		known = *state.Losses
@@ -37,7 +37,7 @@ func (s *Steward) inheritLosses(p *pool) {
 }
 
 // noteJoin notes a session that is new to this leader.
-func (s *Steward) noteJoin(p *pool, w *placement.Worker) {
+func (s *steward) noteJoin(p *pool, w *placement.Worker) {
 	a := &p.losses.absence
 	restart := w.Name != "" && s.index.Pool(p.id).Named(w.Name) > 1
 	switch {
@@ -51,7 +51,7 @@ func (s *Steward) noteJoin(p *pool, w *placement.Worker) {
 
 // noteExpiries notes the sessions that are about to expire. An outage has ended those that no server could renew,
 // and those that fell silent with many others: the leader cannot see the network between them and the servers.
-func (s *Steward) noteExpiries(p *pool, due []placement.Incarnation) {
+func (s *steward) noteExpiries(p *pool, due []placement.Incarnation) {
 	if len(due) == 0 {
 		return
 	}
@@ -83,7 +83,7 @@ func (l *losses) end(x *session) {
 }
 
 // commitLosses brings the summary in the state up to date.
-func (s *Steward) commitLosses(r *Round, p *pool) {
+func (s *steward) commitLosses(r *Round, p *pool) {
 	l, pause := &p.losses, lossesSweep
 	if l.lapses.changed || l.absence.changed {
 		pause = lossesEvery

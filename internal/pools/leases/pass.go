@@ -22,7 +22,7 @@ func Idle(v *fsm.View) bool { return v.Pools == nil && !v.PoolsHeld && !v.Leases
 
 // Pass returns what is due. It derives that from the state, so it repeats what an earlier pass could not
 // commit. more says that the next pass should follow at once, even if this one has no operations.
-func (s *Steward) Pass() (r *Round, more bool) {
+func (s *steward) Pass() (r *Round, more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
@@ -48,7 +48,7 @@ func (s *Steward) Pass() (r *Round, more bool) {
 
 // expire ends the sessions of a pool whose leases have run out, after the brake if they are many. From then on
 // they are not renewed. It reports whether it has added operations.
-func (s *Steward) expire(r *Round, p *pool) bool {
+func (s *steward) expire(r *Round, p *pool) bool {
 	before, state := len(r.Ops), s.view.Pool(p.id)
 	due := p.arrivals.UpTo(s.silentSince(), passSessionsMax)
 	if braked := s.brake(r, p, state, len(due) > 0); braked && state.OnSilence == placement.SilenceContinue {
@@ -77,13 +77,13 @@ func (s *Steward) expire(r *Round, p *pool) bool {
 }
 
 // choose grants the vacant chains of a pool, or else balances it, as far as the budget allows.
-func (s *Steward) choose(r *Round, p *pool) {
+func (s *steward) choose(r *Round, p *pool) {
 	spare := s.spare()
 	if spare == 0 {
 		return
 	}
 	spare = max(spare/s.pools.Len(), 1) // each pool gets its part
-	r.pools = append(r.pools, make([]*pool, len(r.Ops)-len(r.pools))...)
+	r.pauses = append(r.pauses, make([]*placement.Time, len(r.Ops)-len(r.pauses))...)
 	chooser, v := s.chooser(p), &s.view.View
 	grants := chooser.Grants(v, s.now, min(spare, passChainsMax))
 	why := "it owns least of the pool's workers"
@@ -104,7 +104,7 @@ func (s *Steward) choose(r *Round, p *pool) {
 			r.chosen = append(r.chosen, h.Chain)
 		}
 	}
-	for len(r.pools) < len(r.Ops) {
-		r.pools = append(r.pools, p)
+	for len(r.pauses) < len(r.Ops) {
+		r.pauses = append(r.pauses, &p.pause)
 	}
 }

@@ -22,7 +22,7 @@ const (
 type rig struct {
 	simcluster.Cluster
 	t       testing.TB
-	s       *Steward
+	s       *steward
 	steady  placement.Time
 	workers []*worker
 	started uint64 // processes
@@ -89,7 +89,8 @@ func (r *rig) configure(change func(*placement.Config)) {
 // elect begins a term.
 func (r *rig) elect() {
 	r.steady = r.Clock
-	r.s = New(Config{Actor: "leader", View: r.view, Clock: func() (now, steady placement.Time) { return r.Clock, r.steady }})
+	clock := func() (now, steady placement.Time) { return r.Clock, r.steady }
+	r.s = stewardOf(New(Config{Actor: "leader", View: r.view, Clock: clock}))
 	r.pass()
 }
 

@@ -19,7 +19,7 @@ type Round struct {
 
 	actor   string
 	chosen  []placement.ChainID // for which the index counts a choice
-	pools   []*pool             // for each operation of a pass, the pool for which it chooses; nil = none
+	pauses  []*placement.Time   // for each operation of a pass, that of the pool for which it chooses; nil = none
 	results []fsm.Result
 	batch   recorded
 }
@@ -56,7 +56,7 @@ func (r *Round) Entries() [][]fsm.Op {
 
 // Settle must be called for each round when its proposals have ended. results are those of the operations
 // that are known to be applied: all, or the first ones. It reports whether any had an effect.
-func (s *Steward) Settle(r *Round, results []fsm.Result) (progress bool) {
+func (s *steward) Settle(r *Round, results []fsm.Result) (progress bool) {
 	if len(r.Ops) == 0 {
 		return false
 	}
@@ -71,8 +71,8 @@ func (s *Steward) Settle(r *Round, results []fsm.Result) (progress bool) {
 		switch {
 		case result.OK() && (len(result.Items) == 0 || slices.Contains(result.Items, placement.Accepted)):
 			progress = true
-		case i < len(r.pools) && r.pools[i] != nil:
-			r.pools[i].pause = s.now.Add(PassEvery)
+		case i < len(r.pauses) && r.pauses[i] != nil:
+			*r.pauses[i] = s.now.Add(PassEvery)
 		}
 	}
 	return progress

@@ -17,13 +17,13 @@ const (
 )
 
 // restAfter returns the rest after work that has begun at that time.
-func (s *Steward) restAfter(began placement.Time) time.Duration {
+func (s *steward) restAfter(began placement.Time) time.Duration {
 	now, _ := s.cfg.Clock()
 	return min(restFactor*now.Sub(began), restMax)
 }
 
 // scorer returns the installed scorer, or nil.
-func (s *Steward) scorer() scheduler.PlacementScorer {
+func (s *steward) scorer() scheduler.PlacementScorer {
 	if s.cfg.Scorer == nil {
 		return nil
 	}
@@ -31,19 +31,19 @@ func (s *Steward) scorer() scheduler.PlacementScorer {
 }
 
 // input returns the scheduler's input for the state that the steward has followed. The caller holds the lock.
-func (s *Steward) input() scheduler.Input {
+func (s *steward) input() scheduler.Input {
 	return scheduler.Input{View: &s.view.View, Now: s.now, Config: s.view.Config, Scorer: s.scorer()}
 }
 
 // Facts returns what the scheduler must know about the workers of a pool, besides the state.
-func (s *Steward) Facts(id placement.PoolID) scheduler.PoolFacts {
+func (s *steward) Facts(id placement.PoolID) scheduler.PoolFacts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
 	return s.facts(id)
 }
 
-func (s *Steward) facts(id placement.PoolID) scheduler.PoolFacts {
+func (s *steward) facts(id placement.PoolID) scheduler.PoolFacts {
 	p, known := s.pools.Get(id)
 	switch {
 	case !known:
@@ -81,7 +81,7 @@ func runDirectly(in scheduler.Input, work func(scheduler.Input)) { work(in) }
 type Evictor struct {
 	Run RunFunc // by default, it just calls work
 
-	steward *Steward
+	steward Steward
 	pool    placement.PoolID
 
 	// These are of the last plan.
@@ -100,14 +100,14 @@ type Evictions struct {
 }
 
 // NewEvictor returns the evictor of a pool.
-func (s *Steward) NewEvictor(pool placement.PoolID) *Evictor {
+func (s *steward) NewEvictor(pool placement.PoolID) *Evictor {
 	return &Evictor{Run: runDirectly, steward: s, pool: pool}
 }
 
 // Plan returns the evictions that are due. Budgets count what the state shows, so the outcome of the last
 // ones must be known. installs must change whenever another scorer is installed.
 func (e *Evictor) Plan(installs uint64) *Evictions {
-	s := e.steward
+	s := stewardOf(e.steward)
 	s.mu.Lock()
 	s.follow()
 	in, facts := s.input(), s.facts(e.pool)

@@ -46,7 +46,7 @@ type session struct {
 }
 
 // readSession follows a session, which may have ended.
-func (s *Steward) readSession(id placement.Incarnation) {
+func (s *steward) readSession(id placement.Incarnation) {
 	w, x := s.view.Worker(id), s.sessions[id]
 	if w == nil {
 		if x != nil {
@@ -104,14 +104,14 @@ func (x *session) stop() {
 func (x *session) expired() bool { return x.pool.expired.Has(x.id) }
 
 // withhold gives a session no chains until its next confirmed renewal.
-func (s *Steward) withhold(x *session) {
+func (s *steward) withhold(x *session) {
 	x.pool.fresh.Delete(x.id)
 	s.index.Pool(x.pool.id).Allow(x.id, false, s.now)
 }
 
 // renew records the arrival of a renewal that names a revision, unless the worker has named the same outdated
 // one for a whole lease: then it does not hear the answers.
-func (s *Steward) renew(x *session, named placement.Revision) {
+func (s *steward) renew(x *session, named placement.Revision) {
 	switch {
 	case named == s.view.Worker(x.id).Revision:
 		x.outdatedSince = placement.Never
@@ -135,7 +135,7 @@ func (s *Steward) renew(x *session, named placement.Revision) {
 
 // confirm records that a renewal is being answered. It reports whether the worker can now get chains,
 // and could not before.
-func (s *Steward) confirm(x *session, arrived placement.Time) bool {
+func (s *steward) confirm(x *session, arrived placement.Time) bool {
 	s.rate.add(s.now)
 	if x.confirmed = max(x.confirmed, arrived); x.stopping || x.unrenewed || x.expired() {
 		return false
@@ -145,7 +145,7 @@ func (s *Steward) confirm(x *session, arrived placement.Time) bool {
 }
 
 // chooser returns what chooses among those workers of a pool that have renewed within half a lease.
-func (s *Steward) chooser(p *pool) *assign.Pool {
+func (s *steward) chooser(p *pool) *assign.Pool {
 	for _, id := range p.fresh.UpTo(s.now.Add(-s.view.LeaseTTL()/2), p.fresh.Len()) {
 		s.withhold(s.sessions[id])
 	}
@@ -158,10 +158,10 @@ func (s *Steward) chooser(p *pool) *assign.Pool {
 
 // leaseAgo returns the latest time from which on this leader has waited for longer than any lease. If it has
 // not run steadily for so long, that is before all times.
-func (s *Steward) leaseAgo() placement.Time { return s.ago(s.view.LeaseMax) }
+func (s *steward) leaseAgo() placement.Time { return s.ago(s.view.LeaseMax) }
 
 // ago is like leaseAgo for any duration.
-func (s *Steward) ago(d time.Duration) placement.Time {
+func (s *steward) ago(d time.Duration) placement.Time {
 	if s.now.Sub(s.steady) <= d {
 		return placement.Never
 	}

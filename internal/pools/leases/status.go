@@ -43,7 +43,7 @@ func (r *rate) perSecond(now placement.Time) float64 {
 }
 
 // Status returns what only the leader knows about all workers.
-func (s *Steward) Status() sessions.Status {
+func (s *steward) Status() sessions.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
@@ -60,7 +60,7 @@ func (s *Steward) Status() sessions.Status {
 }
 
 // Renewed returns how long ago a session's last renewal arrived. ok is false if this leader has confirmed none.
-func (s *Steward) Renewed(id placement.Incarnation) (ago time.Duration, ok bool) {
+func (s *steward) Renewed(id placement.Incarnation) (ago time.Duration, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
@@ -71,7 +71,7 @@ func (s *Steward) Renewed(id placement.Incarnation) (ago time.Duration, ok bool)
 }
 
 // Why returns why a chain of a pool is vacant, or why it stays with its owner. For other chains, it returns "".
-func (s *Steward) Why(id placement.ChainID) string {
+func (s *steward) Why(id placement.ChainID) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()

@@ -2,12 +2,14 @@ package leases
 
 import (
 	"sync"
+	"time"
 
 	"github.com/tidwall/btree"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/pools/assign"
 	"github.com/holdfast-cluster/holdfast/internal/pools/ranked"
+	"github.com/holdfast-cluster/holdfast/internal/sessions"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -27,7 +29,33 @@ type Config struct {
 }
 
 // Steward is what the leader knows about pools during one term.
-type Steward struct {
+//
+// It is an interface only to hide the B-trees of its one implementation, which documents the methods
+// (docs/internals/architecture.md#build-time). No other exported type may reach a steward, pool or session.
+type Steward interface {
+	Reader
+	Scored
+	Record(b sessions.Batch) *Round
+	Pass() (r *Round, more bool)
+	Settle(r *Round, results []fsm.Result) (progress bool)
+	Answer(r *Round, confirmed *fsm.View) (answer sessions.Answer, wake bool)
+}
+
+// Reader is the part of a [Steward] that answers questions.
+type Reader interface {
+	Status() sessions.Status
+	Renewed(id placement.Incarnation) (ago time.Duration, ok bool)
+	Why(id placement.ChainID) string
+}
+
+// Scored is the part of a [Steward] for pools that the scorer places.
+type Scored interface {
+	Facts(id placement.PoolID) scheduler.PoolFacts
+	NewAdviser(pool placement.PoolID) *Adviser
+	NewEvictor(pool placement.PoolID) *Evictor
+}
+
+type steward struct {
 	cfg Config
 
 	mu          sync.Mutex
@@ -66,13 +94,19 @@ type pool struct {
 }
 
 // New returns the steward of a term that begins.
-func New(cfg Config) *Steward { return &Steward{cfg: cfg} }
+//
+//go:noinline
+func New(cfg Config) Steward { return &steward{cfg: cfg} }
+
+func stewardOf(s Steward) *steward {
+	return s.(*steward) //nolint:errcheck,forcetypeassert // New has made it
+}
 
 // readMax is how many chains a new index reads at once, so that renewals need not wait for all.
 const readMax = 8192
 
 // follow reads the state and the clock, and brings everything up to date. The caller holds the lock.
-func (s *Steward) follow() {
+func (s *steward) follow() {
 	old, v := s.view, s.cfg.View()
 	s.view = v
 	s.now, s.steady = s.cfg.Clock() // after the view: what that shows has happened by now
@@ -92,13 +126,13 @@ func (s *Steward) follow() {
 	}
 }
 
-func (s *Steward) forgetSessions() {
+func (s *steward) forgetSessions() {
 	s.pools.Clear()
 	s.sessions, s.processes = map[placement.Incarnation]*session{}, map[process]*session{}
 }
 
 // apply follows the changes since old. Sessions come first, because chains refer to them.
-func (s *Steward) apply(old *fsm.View) {
+func (s *steward) apply(old *fsm.View) {
 	var pools []placement.PoolID
 	var chains []placement.ChainID
 	s.view.ChangedSince(old.Revision, func(c fsm.Change) bool {
@@ -127,7 +161,7 @@ func (s *Steward) apply(old *fsm.View) {
 }
 
 // rebuild begins a new index. The leases stay, but yields and revocations count again.
-func (s *Steward) rebuild() {
+func (s *steward) rebuild() {
 	s.index, s.unread, s.yields, s.loads = assign.New(), nil, newYields(), newLoads()
 	for _, p := range s.pools.Values() {
 		for _, id := range append(p.arrivals.UpTo(s.now, p.arrivals.Len()), p.expired.UpTo(s.now, p.expired.Len())...) {
@@ -159,7 +193,7 @@ func (s *Steward) rebuild() {
 }
 
 // readMore adds the next chains to a new index.
-func (s *Steward) readMore() {
+func (s *steward) readMore() {
 	from, read := s.unread, 0
 	if s.unread = nil; from == nil || s.view.Owners == nil {
 		return
@@ -174,7 +208,7 @@ func (s *Steward) readMore() {
 	})
 }
 
-func (s *Steward) readPool(id placement.PoolID) {
+func (s *steward) readPool(id placement.PoolID) {
 	if s.view.Pool(id) != nil {
 		s.pool(id)
 		return
@@ -184,7 +218,7 @@ func (s *Steward) readPool(id placement.PoolID) {
 }
 
 // pool returns a pool, which it adds if necessary.
-func (s *Steward) pool(id placement.PoolID) *pool {
+func (s *steward) pool(id placement.PoolID) *pool {
 	p, ok := s.pools.Get(id)
 	if !ok {
 		p = &pool{id: id}
@@ -195,7 +229,7 @@ func (s *Steward) pool(id placement.PoolID) *pool {
 }
 
 // readChain follows a chain, which need not be of a pool. If a hand-over has begun, it returns the cause.
-func (s *Steward) readChain(id placement.ChainID) placement.YieldCause {
+func (s *steward) readChain(id placement.ChainID) placement.YieldCause {
 	s.index.Update(&s.view.View, id, s.now)
 	s.index.FollowTrial(&s.view.View, id)
 	o := s.view.Owner(id)

@@ -16,10 +16,10 @@ const recordsMax = 4096
 const unstartedFor = time.Second
 
 // hasTrials reports whether all servers pass on what trials need (docs/internals/rules.md#w21).
-func (s *Steward) hasTrials() bool { return s.view.FeatureLevel >= feature.Steady }
+func (s *steward) hasTrials() bool { return s.view.FeatureLevel >= feature.Steady }
 
 // tryOut judges the release of a chain that may never have worked.
-func (s *Steward) tryOut(x *session, o *placement.Owner, asked *sessions.Sync, idle bool) assign.Finding {
+func (s *steward) tryOut(x *session, o *placement.Owner, asked *sessions.Sync, idle bool) assign.Finding {
 	v, c := &s.view.View, s.view.Chain(o.Chain)
 	if c == nil || c.Key == "" || o.Yielding == placement.YieldDeleted || !s.hasTrials() {
 		return assign.NoTrial
@@ -49,7 +49,7 @@ func (s *Steward) tryOut(x *session, o *placement.Owner, asked *sessions.Sync, i
 }
 
 // isUntried reports whether no owner before o can have run a chain.
-func (s *Steward) isUntried(c *placement.Chain, o *placement.Owner) bool {
+func (s *steward) isUntried(c *placement.Chain, o *placement.Owner) bool {
 	// A first use takes three revisions in a row: for the token, for its record, and for the chain's generation.
 	// After any other grant, the third is the chain's revision, which leaves the generation alone.
 	if uint64(c.Generation) == o.Token+2 {
@@ -81,7 +81,7 @@ func (s *Steward) isUntried(c *placement.Chain, o *placement.Owner) bool {
 }
 
 // isBlameless reports whether bad keys explain all chains on demand that have not started on a worker.
-func (s *Steward) isBlameless(x *session) bool {
+func (s *steward) isBlameless(x *session) bool {
 	p := s.view.Pool(x.pool.id)
 	return p != nil && p.OnDemand && s.hasTrials() && s.index.Pool(p.ID).Blameless(&s.view.View, x.id, s.now)
 }

@@ -48,7 +48,7 @@ func (y *yields) ownerships(chains []placement.ChainID) []fsm.Ownership {
 }
 
 // takeBack revokes the chains that were not given back in time, and frees them one lease later.
-func (s *Steward) takeBack(r *Round) {
+func (s *steward) takeBack(r *Round) {
 	y := &s.yields
 	var late []placement.ChainID
 	soonest := s.view.Config.HandoverTimeout

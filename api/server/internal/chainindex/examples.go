@@ -1,10 +1,9 @@
 package chainindex
 
 import (
-	"github.com/tidwall/btree"
-
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -25,13 +24,13 @@ func allComing(v *fsm.View, c *placement.Chain) bool {
 
 // exampleIndex is the part of an [Index] that keeps the chains that findings name in order.
 type exampleIndex struct {
-	unreadable  btree.Set[placement.ChainID] // unavailable, and not new
-	lacking     btree.Set[placement.ChainID] // under or unplaceable
-	quarantined btree.Set[placement.ChainID]
+	unreadable  chainset.Set // unavailable, and not new
+	lacking     chainset.Set // under or unplaceable
+	quarantined chainset.Set
 }
 
 // of returns the set for the chains of a group, or nil.
-func (x *exampleIndex) of(g *chainGroup) *btree.Set[placement.ChainID] {
+func (x *exampleIndex) of(g *chainGroup) *chainset.Set {
 	switch g.health {
 	case placement.HealthUnavailable:
 		return &x.unreadable
@@ -64,7 +63,7 @@ func (ix *Index) AddExamples(v *fsm.View, in *findings.Input, render Render) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	ix.advance(v)
-	first := func(set *btree.Set[placement.ChainID], health placement.Health, limit int) (chains []api.Chain) {
+	first := func(set *chainset.Set, health placement.Health, limit int) (chains []api.Chain) {
 		if limit == 0 {
 			return nil
 		}

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -15,7 +14,7 @@ import (
 type exposureKind struct {
 	risk   placement.Risk
 	domain placement.Isolation
-	chains btree.Set[placement.ChainID]
+	chains chainset.Set
 }
 
 // exposureIndex is the part of an [Index] that knows the exposed and crowded chains.
@@ -38,7 +37,7 @@ func (x *exposureIndex) rebuild(v *fsm.View) {
 		e := x.domains.ExposureOf(&v.View, c)
 		for i := range x.kinds {
 			if k := &x.kinds[i]; k.risk == e.Risk && k.domain == e.Domain {
-				k.chains.Load(id)
+				k.chains.Insert(id)
 			}
 		}
 		return true
@@ -98,7 +97,7 @@ func (ix *Index) Exposed(v *fsm.View) []api.ExposedChains {
 }
 
 // firstOf returns the first ExplainedMax chains of a set.
-func firstOf(set *btree.Set[placement.ChainID]) []placement.ChainID {
+func firstOf(set *chainset.Set) []placement.ChainID {
 	var ids []placement.ChainID
 	set.Scan(func(id placement.ChainID) bool {
 		ids = append(ids, id)

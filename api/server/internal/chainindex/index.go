@@ -8,10 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidwall/btree"
-
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -39,10 +38,10 @@ type Index struct {
 	most          int                               // maximum length of chains
 	withMoves     map[placement.ChainID]struct{}
 	nodes         map[placement.NodeID]nodeFacts
-	empty         btree.Set[placement.ChainID] // chains that have never had a holder
-	revoked       btree.Set[placement.ChainID] // chains that a worker has not given back in time
-	failing       btree.Set[placement.ChainID] // chains that workers gave up again and again, perhaps long ago
-	acked         btree.Set[placement.ChainID] // databases
+	empty         chainset.Set // chains that have never had a holder
+	revoked       chainset.Set // chains that a worker has not given back in time
+	failing       chainset.Set // chains that workers gave up again and again, perhaps long ago
+	acked         chainset.Set // databases
 	examples      exampleIndex
 	exposure      exposureIndex
 	conditions    suspectIndex

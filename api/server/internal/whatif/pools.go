@@ -46,7 +46,7 @@ func (f *PoolForecast) Why(id placement.ChainID) string {
 // poolRun plays the leader of the pools, and workers that do at once what they are asked.
 type poolRun struct {
 	*Trial
-	steward *leases.Steward
+	steward leases.Steward
 	out     *PoolForecast
 	lost    map[placement.Incarnation]bool
 	renewed placement.Time // when all workers last did

@@ -21,7 +21,7 @@ const (
 type leader struct {
 	process
 	term    uint64
-	steward *leases.Steward
+	steward leases.Steward
 	lessor  *lessor.Leases // decides when longer leases have ended
 	last    *fsm.View      // its state when it was deposed; nil = it leads
 	notices time.Duration  // when it learns that it was deposed, and ends

@@ -34,7 +34,7 @@ type busyWorld struct {
 
 	free    time.Duration // when the processor has done what is queued
 	used    time.Duration // by all work so far
-	steward *leases.Steward
+	steward leases.Steward
 	servers [3]*busyServer
 	fleet   []*busyWorker
 	owners  map[placement.ChainID]*busyWorker // the last of each
@@ -101,7 +101,7 @@ func (w *busyWorld) lead() {
 }
 
 // settle commits a round, and goes on when all servers have applied it.
-func (w *busyWorld) settle(s *leases.Steward, r *leases.Round, then func()) {
+func (w *busyWorld) settle(s leases.Steward, r *leases.Round, then func()) {
 	before := w.state().Revision
 	var results []fsm.Result
 	for _, ops := range r.Entries() {

@@ -40,7 +40,8 @@ func bigRig(b *testing.B, chains int) *rig {
 		c.Generation = placement.Generation(stateOf(r.m).nextRevision())
 		for k := range 3 {
 			c.Holders = append(c.Holders, placement.Holder{
-				Node: names[(i+k*nodes/3)%nodes], Phase: placement.Ready, Epoch: placement.Epoch(stateOf(r.m).nextRevision()), Since: r.now, SizeBytes: 1 << 20,
+				Node: names[(i+k*nodes/3)%nodes], Phase: placement.Ready, Epoch: placement.Epoch(stateOf(r.m).nextRevision()),
+				Since: r.now, SizeBytes: 1 << 20,
 			})
 		}
 		stateOf(r.m).putChain(c)

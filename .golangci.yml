@@ -9,6 +9,7 @@ run:
   build-tags:
     - hashicorpmetrics
     - e2e
+    - esbuild
 
 linters:
   default: none
@@ -72,6 +73,7 @@ linters:
           list-mode: strict
           allow:
             - $gostd
+            - github.com/holdfast-cluster/holdfast/internal/chainset$
             - github.com/holdfast-cluster/holdfast/internal/erasure$
             - github.com/holdfast-cluster/holdfast/internal/feature$
             - github.com/holdfast-cluster/holdfast/internal/limits$
@@ -139,7 +141,7 @@ linters:
           list-mode: lax
           deny:
             - pkg: github.com/jackc
-            - pkg: github.com/redis
+            - pkg: github.com/gomodule/redigo
         supervisors: # they serve agents and workers alike
           files:
             - "${config-path}/agent/supervise/**"

@@ -7,11 +7,13 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync/atomic"
+	"syscall"
+	"time"
 
-	goredis "github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
+	redigo "github.com/gomodule/redigo/redis"
 )
+
+const dialTimeout = 5 * time.Second
 
 // command is the words of a command.
 type command []any
@@ -21,51 +23,71 @@ type command []any
 // A call that takes too long is left to run, and the next one waits for it. So commands take effect in
 // order, and the connection is never given up: clients may have used up all others.
 type link struct {
-	client *goredis.Client
-	conn   atomic.Pointer[net.Conn] // that the client uses
-	idle   chan struct{}            // closed when the last call has ended
+	address, password string
+
+	life context.Context // ends with close
+	end  context.CancelFunc
+	idle chan struct{} // closed when the last call has ended
+
+	// These belong to the running call.
+	socket net.Conn // nil = there is no connection
+	conn   redigo.Conn
+	unbind func() bool // keeps the end of life from closing socket
 }
 
 func newLink(address, password string) *link {
-	l := &link{idle: make(chan struct{})}
+	l := &link{address: address, password: password, idle: make(chan struct{})}
+	l.life, l.end = context.WithCancel(context.Background())
 	close(l.idle)
-	l.client = goredis.NewClient(&goredis.Options{
-		Addr:                     address,
-		Username:                 adapterUser,
-		Password:                 password,
-		Dialer:                   l.dial,
-		OnConnect:                exempt,
-		Protocol:                 2,
-		PoolSize:                 1,
-		MaxRetries:               -1,
-		DialerRetries:            1,
-		ReadTimeout:              -1,
-		WriteTimeout:             -1,
-		ConnMaxIdleTime:          -1,
-		ReadBufferSize:           8 << 10,
-		WriteBufferSize:          4 << 10,
-		DisableIdentity:          true,
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-	})
 	return l
 }
 
-func (l *link) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
-	if err == nil {
-		l.conn.Store(&conn)
+// connect makes a new connection, unless the last one can still be used.
+func (l *link) connect() error {
+	if l.socket != nil {
+		if l.conn.Err() == nil && isQuiet(l.socket) {
+			return nil
+		}
+		l.unbind()
+		l.socket.Close()
+		l.socket = nil
 	}
-	return conn, err
+	dialer := net.Dialer{Timeout: dialTimeout}
+	socket, err := dialer.DialContext(l.life, "tcp", l.address)
+	if err != nil {
+		return err
+	}
+	l.socket = socket
+	l.conn = redigo.NewConn(socket, 0, 0)
+	l.unbind = context.AfterFunc(l.life, func() { socket.Close() })
+	_, err = l.conn.Do("AUTH", adapterUser, l.password)
+	if err == nil { // or Redis may close the connection when clients exceed maxmemory-clients
+		_, err = l.conn.Do("CLIENT", "NO-EVICT", "on")
+	}
+	if err != nil {
+		l.conn.Close()
+	}
+	return err
 }
 
-// exempt keeps Redis from closing the connection when clients exceed maxmemory-clients.
-func exempt(ctx context.Context, conn *goredis.Conn) error {
-	return conn.Do(ctx, "CLIENT", "NO-EVICT", "on").Err()
+// isQuiet reports whether an idle connection is open and has nothing to read. The server may have closed it, or have
+// refused a command that has no other reply. That refusal would be taken for the reply to the next command.
+func isQuiet(socket net.Conn) (quiet bool) {
+	raw, err := socket.(syscall.Conn).SyscallConn() //nolint:errcheck,forcetypeassert // it is a TCP connection
+	if err != nil {
+		return false
+	}
+	err = raw.Read(func(fd uintptr) (done bool) {
+		_, err := syscall.Read(int(fd), make([]byte, 1))
+		quiet = errors.Is(err, syscall.EAGAIN)
+		return true
+	})
+	return err == nil && quiet
 }
 
 // close ends the connection, and with it the last call.
 func (l *link) close() {
-	l.client.Close()
+	l.end()
 	<-l.idle
 }
 
@@ -99,19 +121,10 @@ func unanswered(ctx context.Context) error {
 
 // ask sends commands in one packet, and returns their replies, or the first error.
 func (l *link) ask(ctx context.Context, commands ...command) ([]any, error) {
-	replies := make([]any, len(commands))
-	err := l.run(ctx, func() error {
-		ctx := context.WithoutCancel(ctx)
-		pipe := l.client.Pipeline()
-		results := make([]*goredis.Cmd, len(commands))
-		for i, c := range commands {
-			results[i] = pipe.Do(ctx, c...)
-		}
-		if _, err := pipe.Exec(ctx); err != nil {
+	var replies []any
+	err := l.run(ctx, func() (err error) {
+		if replies, err = l.exchange(commands); err != nil {
 			return fmt.Errorf("redis-server: %w", err)
-		}
-		for i, r := range results {
-			replies[i] = r.Val()
 		}
 		return nil
 	})
@@ -119,6 +132,24 @@ func (l *link) ask(ctx context.Context, commands ...command) ([]any, error) {
 		return nil, err
 	}
 	return replies, nil
+}
+
+func (l *link) exchange(commands []command) ([]any, error) {
+	if err := l.connect(); err != nil {
+		return nil, err
+	}
+	for _, c := range commands {
+		if err := l.conn.Send(fmt.Sprint(c[0]), c[1:]...); err != nil {
+			return nil, err
+		}
+	}
+	replies, err := redigo.Values(l.conn.Do("")) // without a command, it reads all pending replies
+	for _, reply := range replies {
+		if refusal, ok := reply.(redigo.Error); ok {
+			return nil, refusal
+		}
+	}
+	return replies, err
 }
 
 // tell is like ask, for commands whose replies say nothing.
@@ -134,26 +165,38 @@ func (l *link) tell(ctx context.Context, commands ...command) error {
 // it. It must follow a call that succeeded.
 func (l *link) acknowledge(ctx context.Context) error {
 	return l.run(ctx, func() error {
-		_, err := io.WriteString(*l.conn.Load(), "REPLCONF GETACK *\r\n")
+		_, err := io.WriteString(l.socket, "REPLCONF GETACK *\r\n")
 		return err
 	})
 }
 
 // isReply reports whether err is an answer of the server.
 func isReply(err error) bool {
-	_, ok := errors.AsType[goredis.Error](err)
+	_, ok := errors.AsType[redigo.Error](err)
 	return ok
 }
 
+// replyBegins reports whether err is an answer of the server that begins with prefix.
+func replyBegins(err error, prefix string) bool {
+	reply, ok := errors.AsType[redigo.Error](err)
+	return ok && strings.HasPrefix(string(reply), prefix)
+}
+
 // runsScript reports whether err says that the server is in a slow script.
-func runsScript(err error) bool { return goredis.HasErrorPrefix(err, "BUSY ") }
+func runsScript(err error) bool { return replyBegins(err, "BUSY ") }
 
 // errLoading stands in for the error of a server that answers although it is loading a full sync.
 var errLoading = errors.New("redis-server is loading data")
 
 // loads reports whether err says that the server is reading its file, or a full sync.
 func loads(err error) bool {
-	return errors.Is(err, errLoading) || goredis.HasErrorPrefix(err, "LOADING ")
+	return errors.Is(err, errLoading) || replyBegins(err, "LOADING ")
+}
+
+// textOf returns a reply that is a string, or "".
+func textOf(reply any) string {
+	text, _ := redigo.String(reply, nil)
+	return text
 }
 
 // texts returns the elements of a reply that is an array, with "" for those that are no strings.
@@ -161,7 +204,7 @@ func texts(reply any) []string {
 	elements, _ := reply.([]any)
 	out := make([]string, len(elements))
 	for i, e := range elements {
-		out[i], _ = e.(string)
+		out[i] = textOf(e)
 	}
 	return out
 }

@@ -50,7 +50,7 @@ func (s *server) closeNewest(ctx context.Context, count uint64) error {
 	if err != nil {
 		return err
 	}
-	list, _ := replies[0].(string)
+	list := textOf(replies[0])
 	var ids []uint64 // they grow
 	for line := range strings.Lines(list) {
 		var id uint64

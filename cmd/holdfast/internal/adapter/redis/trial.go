@@ -7,8 +7,6 @@ import (
 	"os"
 	"strings"
 
-	goredis "github.com/redis/go-redis/v9"
-
 	"github.com/holdfast-cluster/holdfast/holder"
 )
 
@@ -51,7 +49,7 @@ func (m *machine) serveOnce(ctx context.Context) error {
 		err = s.link.tell(ctx, words("SET trial 1"))
 	}
 	switch {
-	case goredis.HasErrorPrefix(err, "OOM"):
+	case replyBegins(err, "OOM"):
 		return fmt.Errorf("an empty server already exceeds maxmemory; without a unit such as mb, it is in bytes: %w", err)
 	case err != nil && s.process != nil && strings.Contains(s.process.logged(), "output buffer limits"):
 		return fmt.Errorf("client-output-buffer-limit leaves no room for an answer: %w", err)

@@ -15,7 +15,7 @@ type info map[string]string
 func infoCommand() command { return words("INFO clients memory persistence replication keyspace") }
 
 func parseInfo(reply any) info {
-	text, _ := reply.(string)
+	text := textOf(reply)
 	fields := info{}
 	for line := range strings.Lines(text) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
@@ -64,7 +64,7 @@ func writeToken(t placement.Token) command {
 
 // parseToken returns the token in a reply to FUNCTION LIST, or 0.
 func parseToken(reply any) placement.Token {
-	_, rest, _ := strings.Cut(fmt.Sprint(reply), " token_")
+	_, rest, _ := strings.Cut(fmt.Sprintf("%s", reply), " token_")
 	digits, _, _ := strings.Cut(rest, " ")
 	token, _ := strconv.ParseUint(digits, 10, 64)
 	return token

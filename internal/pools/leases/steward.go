@@ -32,24 +32,16 @@ type Config struct {
 //
 // It is an interface only to hide the B-trees of its one implementation, which documents the methods
 // (docs/internals/architecture.md#build-time). No other exported type may reach a steward, pool or session.
-type Steward interface {
-	Reader
-	Scored
+type Steward interface { //nolint:interfacebloat // see above
 	Record(b sessions.Batch) *Round
 	Pass() (r *Round, more bool)
 	Settle(r *Round, results []fsm.Result) (progress bool)
 	Answer(r *Round, confirmed *fsm.View) (answer sessions.Answer, wake bool)
-}
 
-// Reader is the part of a [Steward] that answers questions.
-type Reader interface {
 	Status() sessions.Status
 	Renewed(id placement.Incarnation) (ago time.Duration, ok bool)
 	Why(id placement.ChainID) string
-}
 
-// Scored is the part of a [Steward] for pools that the scorer places.
-type Scored interface {
 	Facts(id placement.PoolID) scheduler.PoolFacts
 	NewAdviser(pool placement.PoolID) *Adviser
 	NewEvictor(pool placement.PoolID) *Evictor

@@ -178,11 +178,11 @@ func (a *Audit) state(node string, v *fsm.View) error {
 	if v.Index == 0 {
 		return nil
 	}
-	hash := sha256.New()
-	if _, err := v.WriteTo(hash); err != nil {
+	var sum lastBytes // a snapshot ends with its SHA-256
+	if _, err := v.WriteTo(&sum); err != nil {
 		return fmt.Errorf("same-state: encode the state of node %s: %w", node, err)
 	}
-	now := applied{node: node, term: v.Term, sum: [sha256.Size]byte(hash.Sum(nil))}
+	now := applied{node: node, term: v.Term, sum: sum}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	at := stateAt{v.Index, v.Lineage}
@@ -194,6 +194,17 @@ func (a *Audit) state(node string, v *fsm.View) error {
 			first.node, node, v.Index, v.Revision)
 	}
 	return nil
+}
+
+// lastBytes keeps the end of what is written to it.
+type lastBytes [sha256.Size]byte
+
+// Write implements io.Writer.
+func (b *lastBytes) Write(p []byte) (int, error) {
+	end := p[max(len(p)-len(b), 0):]
+	kept := copy(b[:], b[len(end):])
+	copy(b[kept:], end)
+	return len(p), nil
 }
 
 // entry checks an entry that a node is about to apply to the state v.

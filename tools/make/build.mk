@@ -68,7 +68,7 @@ reference: ## write docs/reference anew from the code
 		./cmd/holdfast ./agent ./internal/findings -update
 
 ui: ## build the web page of api/ui from its sources
-	$(GO) test -count=1 -run '^TestBuilt$$' ./api/ui -update
+	$(GO) test -tags esbuild -count=1 -run '^TestBuilt$$' ./api/ui -write
 
 pictures: ## take pictures of the web page in bin/pictures; renew those of the docs
 	@$(MAKE) --no-print-directory browser PICTURES=bin/pictures

@@ -1,6 +1,6 @@
 # linters, formatting and compatibility
 
-check: test fmt-check lint compat modules race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except its lane "system"
+check: test fmt-check ui-check lint compat modules race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except its lane "system"
 
 # The tools have their own module, so that their dependencies are not ours. They are built into
 # bin, because `go tool` ignores the flags above, and would compile the standard library again.
@@ -43,6 +43,9 @@ fmt: gofumpt ## format all Go files
 fmt-check: gofumpt ## list the Go files that are not formatted
 	@bad=$$(bin/gofumpt -modpath $(MODULE) -l .) || exit 1; \
 	if [ -n "$$bad" ]; then echo "not formatted (make fmt):"; echo "$$bad"; exit 1; fi
+
+ui-check: ## check that the built web page is current
+	$(GO) test -tags esbuild -count=1 -run '^TestBuilt$$' ./api/ui
 
 tidy: ## check what no linter can: pure packages, links and names in the docs
 	$(GO) test -tags $(TAGS) -count=1 ./internal/testing/tidy

@@ -102,6 +102,7 @@ func (w *world) timesLogged(text string) int {
 // A follower whose link can carry the writes must catch up with one snapshot, although the leader writes
 // several others during the transfer. Every node must show the progress.
 func TestFollowerCatchesUpWithOneSnapshot(t *testing.T) {
+	sweep.Long(t)
 	for _, c := range []struct {
 		name        string
 		nodes, away int

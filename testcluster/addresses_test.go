@@ -19,6 +19,7 @@ import (
 // Nodes that restart at other addresses are alive within seconds, with all their addresses in the
 // state, and stay so. They keep their votes, and content can be read and written through each.
 func TestNodesChangeAddresses(t *testing.T) {
+	sweep.Long(t)
 	sweep.ChangesAddresses(t)
 	for name, moves := range map[string]map[int]int{
 		"two exchange":            {1: 2, 2: 1},

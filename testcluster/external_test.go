@@ -140,6 +140,7 @@ func TestExternalRunnerLosesCopies(t *testing.T) {
 // After a restart of its node, a program can confirm 12,000 copies with ids of maximum
 // length, in one request or in parts.
 func TestExternalRunnerConfirmsManyCopies(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	for _, part := range []int{0, 5000}[:sweep.Seeds(1, 2)] {
 		t.Run(fmt.Sprintf("part=%d", part), func(t *testing.T) {

@@ -71,6 +71,7 @@ func TestLeaderCutOff(t *testing.T) {
 // After a partition of five minutes, gossip and raft reconnect automatically, and all
 // copies become healthy.
 func TestLongPartitionHeals(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	for seed := int64(1); seed <= sweep.Seeds(1, 2); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -211,6 +212,7 @@ func TestBrokenDiskEndsNode(t *testing.T) {
 // A slow network that loses a fifth of the packets causes no moves, and a dead leader is
 // still replaced.
 func TestSlowLossyNetwork(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := testcluster.Start(t, testcluster.Options{Nodes: 5})

@@ -86,6 +86,7 @@ func runNemesis(t *testing.T, seed int64, steps int, kinds ...string) {
 // Restarts at reused, exchanged and unused addresses break no invariant and lose no write. It takes
 // the flags of TestNemesis, which mixes these faults with all others.
 func TestNemesisOfAddresses(t *testing.T) {
+	sweep.Long(t)
 	sweep.ChangesAddresses(t)
 	for seed := *nemesisSeed; seed < *nemesisSeed+cmp.Or(*nemesisSeeds, sweep.Seeds(1, 6)); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 )
 
 // loseLogsAfter writes each chain up to a number, stops all nodes, and starts a new cluster on a new node. It
@@ -31,6 +32,7 @@ func (d *drill) loseLogsAfter(writes int) (old []int, saved []byte) {
 // S38: every log is lost, and a service creates its chain again and saves, before the old nodes have joined.
 // Whatever happens next, the old content stays on their disks, and an operator can go back to it.
 func TestS38SavedBeforeOldNodesJoin(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	create := func(d *drill) {
 		_, err := d.Client(d.alone).PutChain(d.t.Context(), d.chains[0], spec(1))

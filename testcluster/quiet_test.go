@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
 // A minute after the last upload, an idle cluster writes no log entries.
 func TestQuietClusterWritesNothing(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := testcluster.Start(t, testcluster.Options{Nodes: 3, Replicated: func(cfg *placement.Config) { cfg.MoveDeadline = time.Minute }})

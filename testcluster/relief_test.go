@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
@@ -102,6 +103,7 @@ func (m *machines) moved() (chains []placement.ChainID) {
 // S36: a node with a high run queue gives up about as many chains as cure it, and is not refilled, although its
 // gauge lags and the leader changes.
 func TestBusyNodeGivesUpALittle(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := startMachines(t, nil)
@@ -122,6 +124,7 @@ func TestBusyNodeGivesUpALittle(t *testing.T) {
 
 // S36: a chain that fills the memory of any node moves once, and a finding names it.
 func TestOverloadFollowsChain(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := startMachines(t, nil)

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/testcluster"
@@ -264,6 +265,7 @@ func TestRandomFaultsOfUser(t *testing.T) {
 
 // Slow copies must not keep the clients of RandomFaults from writing, nor lose what they have written.
 func TestRandomFaultsWithCopyTime(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := testcluster.Start(t, testcluster.Options{Nodes: 4, CopyTime: 20 * time.Second})

@@ -280,6 +280,7 @@ func drills(t *testing.T, seeds int64, run func(t *testing.T, seed int64)) {
 // "Lost quorum": most machines are lost, and the survivors were behind. Any survivor may be the one
 // that is recovered. Later the lost machines turn up after all: before or after the next write.
 func TestRunbookLostQuorum(t *testing.T) {
+	sweep.Long(t)
 	drills(t, sweep.Seeds(4, 16), func(t *testing.T, seed int64) {
 		d := startDrill(t, seed, 3+2*int(seed%2))
 		survivors, lost := d.split(d.Len() / 2)
@@ -342,6 +343,7 @@ func (d *drill) wantListed(id string, number int) {
 
 // "Dead machine": two of five machines are lost, with both disks of some acknowledged writes.
 func TestRunbookDeadMachines(t *testing.T) {
+	sweep.Long(t)
 	drills(t, sweep.Seeds(2, 8), func(t *testing.T, seed int64) {
 		d := startDrill(t, seed, 5)
 		lost, survivors := d.split(2)
@@ -362,6 +364,7 @@ func TestRunbookDeadMachines(t *testing.T) {
 
 // A snapshot is restored while clients write, and after they have deleted a chain.
 func TestRunbookRestoreSnapshot(t *testing.T) {
+	sweep.Long(t)
 	drills(t, sweep.Seeds(2, 6), func(t *testing.T, seed int64) {
 		d := startDrill(t, seed, 3+int(seed%2))
 		_, saved := d.snapshot()

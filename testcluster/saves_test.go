@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
@@ -71,6 +72,7 @@ func holdersOf(c *testcluster.Cluster) (holders, others []int) {
 // A drain must end, and the new copy must become live, although the content is saved again
 // before a pull can end.
 func TestDrainWhileContentIsSaved(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := testcluster.Start(t, testcluster.Options{Config: longHeartbeat, Nodes: 4})
@@ -115,6 +117,7 @@ func TestMaintenanceWhileContentIsSaved(t *testing.T) {
 // A save must neither fail nor hang if the node with an outdated copy stops working while it
 // takes part.
 func TestSaveWithoutOutdatedCopy(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := testcluster.Start(t, testcluster.Options{Config: longHeartbeat, Nodes: 3})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
@@ -179,6 +180,7 @@ func (s scored) explain(chain string) string {
 // S37: while any kind of scorer hangs or panics, a dead owner is replaced, its copy is repaired, and nothing is
 // evicted. Every node says why, and explain and plan answer. A new scorer is used at once.
 func TestBrokenScorerStopsOnlyEvictions(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	for name, kind := range scorerKinds {
 		for fault, words := range map[string]string{"scorer-late": "has not returned", "scorer-panics": "panicked: a bug"} {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/cluster"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -47,6 +48,7 @@ func (f *appliedLog) first(i int) uint64 {
 // knows what was moved, and respects the cooldown. The same holds for a cluster that
 // restarts from its snapshots.
 func TestFailoverFromSnapshot(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := &appliedLog{of: map[int]uint64{}, last: map[int]uint64{}}

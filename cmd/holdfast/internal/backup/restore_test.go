@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/backup"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
@@ -161,6 +162,7 @@ func TestRestoreRefuses(t *testing.T) {
 // An interrupted restore is continued, at once or much later and through the death of the leader.
 // It keeps what clients have done meanwhile, and no chain is served or owned without its content.
 func TestRestoreContinues(t *testing.T) {
+	sweep.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	var ids []string

@@ -160,6 +160,7 @@ events: [{at: 1m, lose: {nodes: [n2]}}, {at: 3h, drain: {nodes: [n3]}}]`)
 // Nodes of unequal size end evenly full for their size: all copies start on the
 // smallest nodes, and another large node joins later.
 func TestUnequalNodes(t *testing.T) {
+	sweep.Long(t)
 	size := int(sweep.Seeds(1, 4)) // more and smaller chains, with the same bytes
 	r := play(t, fmt.Sprintf(`
 name: unequal
@@ -264,6 +265,7 @@ events: [{at: 1m, lose: {zone: b}}, {at: 10m, return: {zone: b}}]`)
 // Draining every node in turn moves each copy about once: what leaves a node fills
 // the one before, which is not balanced first and drained again.
 func TestRollingDrain(t *testing.T) {
+	sweep.Long(t)
 	r := play(t, `
 name: rolling
 duration: 24h

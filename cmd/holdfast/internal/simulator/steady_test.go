@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -26,6 +27,7 @@ chains:
 // Loads that only fluctuate move next to nothing, and many copies without the slow average. That also holds if
 // hand-overs take the loads from copy to copy.
 func TestNoiseMovesNoCopies(t *testing.T) {
+	sweep.Long(t)
 	for _, chains := range []string{"desired: 1", "desired: 2, spec: {owned: true}"} {
 		moves := func(config string) int {
 			return play(t, `

@@ -142,6 +142,15 @@ linters:
           deny:
             - pkg: github.com/jackc
             - pkg: github.com/gomodule/redigo
+        commands: # the groups share code only through the kit
+          files:
+            - "${config-path}/cmd/holdfast/internal/cli/*/*.go"
+          list-mode: lax
+          allow:
+            - github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/cli/clitest
+            - github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/cli/kit
+          deny:
+            - pkg: github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/cli
         supervisors: # they serve agents and workers alike
           files:
             - "${config-path}/agent/supervise/**"

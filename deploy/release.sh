@@ -19,7 +19,7 @@ SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 
 # A test writes the man pages and completions, so that the program need not contain their writer.
-go test -tags hashicorpmetrics -count=1 -run '^TestPages$' ./cmd/holdfast -args -pages "$work/pages" -release "$version" >"$work/log" || { cat "$work/log"; exit 1; }
+go test -tags hashicorpmetrics -count=1 -run '^TestPages$' ./cmd/holdfast/internal/cli -args -pages "$work/pages" -release "$version" >"$work/log" || { cat "$work/log"; exit 1; }
 deploy/manual.sh "$work/pages"
 
 # package ARCH BINARY builds a Debian package.

@@ -3,7 +3,7 @@
 # usage: deploy/version.sh
 #
 # In a clone, the time and the hash of the commit follow, unless the tree is an unchanged release. The
-# time makes Debian sort the packages of one version by age. versionOf in cmd/holdfast has the same rule.
+# time makes Debian sort the packages of one version by age. versionOf in the program's kit has the same rule.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 version=$(sed -n 's/^const Version = "\(.*\)"$/\1/p' internal/source/source.go)

@@ -114,7 +114,11 @@ func encodesItself(t *types.Named) bool {
 // the API. These types are private or have no name. So each one that the release encodes is compared
 // with the most similar one that the program passes to any function now.
 func outputBreaks(released, present []*packages.Package) []string {
-	encoders := []string{"(*encoding/json.Encoder).Encode", "(*" + module + "/cmd/holdfast.session).report"}
+	encoders := []string{
+		"(*encoding/json.Encoder).Encode",
+		"(*" + module + "/cmd/holdfast.session).report", // up to 0.4.0
+		"(*" + module + "/" + cliDir + "/kit.Session).PrintValue",
+	}
 	var candidates []types.Type
 	arguments(present, func(_ string, _ types.Object, t types.Type) { candidates = append(candidates, t) })
 	var list []string
@@ -170,7 +174,15 @@ func syntax(all []*packages.Package, dir string) []*ast.File {
 
 // arguments calls visit for each struct that a function of the program passes to another one.
 func arguments(all []*packages.Package, visit func(caller string, callee types.Object, t types.Type)) {
-	p, caller := find(all, "cmd/holdfast"), ""
+	for _, p := range all {
+		if p.PkgPath == module+"/cmd/holdfast" || strings.HasPrefix(p.PkgPath, module+"/"+cliDir) {
+			argumentsIn(p, visit)
+		}
+	}
+}
+
+func argumentsIn(p *packages.Package, visit func(caller string, callee types.Object, t types.Type)) {
+	caller := ""
 	for _, file := range p.Syntax {
 		for node := range ast.Preorder(file) {
 			switch n := node.(type) {

@@ -65,7 +65,7 @@ golden: ## rewrite the golden files; read the diff before you commit it
 
 reference: ## write docs/reference anew from the code
 	$(GO) test -tags $(TAGS) -count=1 -run '^Test(Reference|MetricsPage)$$' \
-		./cmd/holdfast ./agent ./internal/findings -update
+		./cmd/holdfast/internal/cli ./agent ./internal/findings -update
 
 ui: ## build the web page of api/ui from its sources
 	$(GO) test -tags esbuild -count=1 -run '^TestBuilt$$' ./api/ui -write

@@ -70,17 +70,18 @@ var (
 func plainValues() map[string][]string {
 	return map[string][]string{
 		// Ids that the cluster has just accepted.
-		"cmd/holdfast/cmd_chain_control.go": {"args[0]"},
-		"cmd/holdfast/cmd_content.go":       {"args[0]"},
-		"cmd/holdfast/cmd_node.go":          {"args[0]"},
-		"cmd/holdfast/cmd_plan.go":          {"change.Drain[0]"},
+		"cmd/holdfast/internal/cli/clustercmd/cmd_chain_control.go": {"args[0]"},
+		"cmd/holdfast/internal/cli/clustercmd/cmd_content.go":       {"args[0]"},
+		"cmd/holdfast/internal/cli/clustercmd/cmd_node.go":          {"args[0]"},
+		"cmd/holdfast/internal/cli/clustercmd/cmd_plan.go":          {"change.Drain[0]"},
 
 		// Ids, hashes, durations and words of our own.
-		"cmd/holdfast/cmd_dev_database.go":        {"devTenant"},
-		"cmd/holdfast/cmd_story.go":               {"told.Cut.Format(time.RFC3339Nano)"},
-		"cmd/holdfast/internal/backup/save.go":    {"mark.chain()"},
-		"cmd/holdfast/print_backup.go":            {"r.Kept"},
-		"cmd/holdfast/print_chain.go":             {"c.Unadopted[0]"},
+		"cmd/holdfast/internal/cli/agentcmd/cmd_dev_database.go": {"devTenant"},
+		"cmd/holdfast/internal/cli/clustercmd/cmd_story.go":      {"told.Cut.Format(time.RFC3339Nano)"},
+		"cmd/holdfast/internal/backup/save.go":                   {"mark.chain()"},
+		"cmd/holdfast/internal/cli/backupcmd/print_backup.go":    {"r.Kept"},
+		"cmd/holdfast/internal/cli/clustercmd/print_chain.go":    {"c.Unadopted[0]"},
+
 		"fsm/apply_versions.go":                   {"t.foreignNodes(b.Chain)[0]"},
 		"internal/findings/chains.go":             {"first", "health", "k.Risk"},
 		"internal/findings/churn.go":              {"b.Example"},
@@ -96,8 +97,8 @@ func plainValues() map[string][]string {
 		"placement/shortfall.go":                  {"r.Name"},
 
 		// Texts that only look like a command.
-		"cluster/gossip/proof.go":          {"subject"},
-		"cmd/holdfast/cmd_pool_workers.go": {"workerHelp"},
+		"cluster/gossip/proof.go":                                  {"subject"},
+		"cmd/holdfast/internal/cli/clustercmd/cmd_pool_workers.go": {"workerHelp"},
 	}
 }
 

@@ -26,7 +26,7 @@ func TestLevelsAreNamed(t *testing.T) {
 }
 
 // forTests matches the paths in folders that only tests may import.
-var forTests = regexp.MustCompile(`^(e2e|internal/testing|scheduler/internal/scene|testcluster)/`)
+var forTests = regexp.MustCompile(`^(.*/clitest|e2e|internal/testing|scheduler/internal/scene|testcluster)/`)
 
 // productFiles returns the Go files of this repository that are neither tests nor tools for tests.
 func productFiles(t *testing.T) (*token.FileSet, []*goFile) {

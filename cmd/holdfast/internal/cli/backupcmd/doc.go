@@ -1,0 +1,2 @@
+// Package backupcmd has the commands that save and recover a cluster: backup, snapshot and raft.
+package backupcmd

@@ -5,12 +5,15 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"net"
+	"encoding/json"
+	"io"
 	"net/http"
+	"path"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/e2e/internal/lincheck"
 )
@@ -21,18 +24,11 @@ const linearJoiners = 8
 // join sends bursts of writes through one Go client until ctx ends. It returns how many answers to
 // joined writes have arrived.
 func (w *workload) join(ctx context.Context, users []*user) int64 {
-	var answers atomic.Int64
-	transport := &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		return &joinedCounter{conn, &answers}, nil
-	}}
+	transport := new(viaJoinedRoute)
 	defer transport.CloseIdleConnections()
 	rng := users[0].rng
 	for ctx.Err() == nil {
-		// A new client begins at another node, and does not pause joining because of earlier faults.
+		// A new client begins at another node.
 		var addrs []string
 		for _, i := range rng.Perm(w.m.count) {
 			addrs = append(addrs, "http://"+w.m.http(i+1))
@@ -52,7 +48,7 @@ func (w *workload) join(ctx context.Context, users []*user) int64 {
 		case <-time.After(time.Duration(50+rng.IntN(250)) * time.Millisecond):
 		}
 	}
-	return answers.Load()
+	return transport.answers.Load()
 }
 
 // writeThrough puts or deletes a register through a client, and records it.
@@ -73,16 +69,45 @@ func (u *user) writeThrough(c *client.Client) {
 	u.history.Add(*op)
 }
 
-// joinedCounter counts the answers to joined writes on a connection, except those that two reads split.
-// A RoundTripper could not count them, because the client would then join nothing.
-type joinedCounter struct {
-	net.Conn
-	answers *atomic.Int64
+// viaJoinedRoute sends each write of a chain as a joined write, and counts the answers.
+type viaJoinedRoute struct {
+	http.Transport
+	answers atomic.Int64
 }
 
-// Read implements io.Reader.
-func (c *joinedCounter) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.answers.Add(int64(bytes.Count(p[:n], []byte(`{"index":`))))
-	return n, err
+// RoundTrip implements http.RoundTripper.
+func (v *viaJoinedRoute) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodGet {
+		return v.Transport.RoundTrip(r)
+	}
+	write := api.ChainWrite{
+		Method: r.Method, Chain: path.Base(r.URL.Path), Key: r.Header.Get(api.HeaderIdempotencyKey),
+		IfMatch: r.Header.Get("If-Match"), IfNoneMatch: r.Header.Get("If-None-Match"),
+		Timeout: r.URL.Query().Get("timeout"), Reason: r.URL.Query().Get("reason"),
+	}
+	if r.Body != nil {
+		text, _ := io.ReadAll(r.Body) // it is in memory
+		write.Body = string(text)
+	}
+	body, _ := json.Marshal(api.ChainWrites{Writes: []api.ChainWrite{write}})
+	target := "http://" + r.URL.Host + "/v1/chains:writes"
+	joined, _ := http.NewRequestWithContext(r.Context(), http.MethodPost, target, bytes.NewReader(body))
+	joined.Header.Set("Content-Type", "application/json")
+	resp, err := v.Transport.RoundTrip(joined)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		return resp, err
+	}
+	defer resp.Body.Close()
+	var answer api.ChainWriteAnswer
+	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
+		return nil, err
+	}
+	v.answers.Add(1)
+	alone := &http.Response{
+		StatusCode: answer.Status, Header: http.Header{}, Body: io.NopCloser(bytes.NewReader(answer.Body)), Request: r,
+	}
+	for name, value := range answer.Headers {
+		alone.Header.Set(name, value)
+	}
+	return alone, nil
 }

@@ -156,7 +156,7 @@ func (l linear) check(t *testing.T, w *workload, n *nemesis, number int) {
 	fmt.Fprintf(t.Output(), "| %d | %s | %d | %d | %s | %s | %d | %v | %s, %d in %v |\n", number, l.kind, l.nodes,
 		l.seed, kinds, outcomes, w.joined, n, v.Porcupine, v.Ordered, v.Took.Round(time.Millisecond))
 	if w.joined == 0 {
-		t.Error("no write was joined with others")
+		t.Error("no joined write was answered")
 	}
 	for _, text := range w.violations[:min(5, len(w.violations))] {
 		t.Error(text)

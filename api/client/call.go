@@ -106,7 +106,6 @@ type call struct {
 	timeout time.Duration // for one node to answer
 	meta    *Meta
 	from    string // of a PutChain
-	chain   string // of a write that may be joined with others; "": it goes alone
 
 	verbatim  bool // of a PutChain
 	restoring bool // of a PutChain
@@ -131,13 +130,6 @@ func newCall(method, path string, opts []CallOption) *call {
 	for _, o := range opts {
 		o(c)
 	}
-	return c
-}
-
-// newChainWrite returns a PUT or DELETE of a chain.
-func newChainWrite(method, id string, opts []CallOption) *call {
-	c := newCall(method, chainPath(id), opts)
-	c.chain = id
 	return c
 }
 

@@ -19,7 +19,7 @@ func (c *Client) PutChain(ctx context.Context, id string, spec api.Spec, opts ..
 	if err := checkEncoding(id, &spec); err != nil {
 		return nil, err
 	}
-	k := newChainWrite(http.MethodPut, id, opts)
+	k := newCall(http.MethodPut, chainPath(id), opts)
 	put := api.ChainPut{Spec: spec, From: api.NullString(k.from), Verbatim: k.verbatim, Restore: k.restoring}
 	return get[api.Chain](ctx, c, k.with(put))
 }
@@ -100,13 +100,13 @@ func (c *Client) AllChains(ctx context.Context, prefix string, opts ...CallOptio
 
 // DeleteChain deletes a chain. The reason is required.
 func (c *Client) DeleteChain(ctx context.Context, id, reason string, opts ...CallOption) (*api.Done, error) {
-	return get[api.Done](ctx, c, newChainWrite(http.MethodDelete, id, opts).with(act(reason)))
+	return get[api.Done](ctx, c, newCall(http.MethodDelete, chainPath(id), opts).with(act(reason)))
 }
 
 // DeleteEmptyChain deletes a chain without data. Otherwise it fails with [api.StaleContent].
 func (c *Client) DeleteEmptyChain(ctx context.Context, id, reason string, opts ...CallOption) (*api.Done, error) {
 	removal := api.ChainRemoval{IfEmpty: true, Reason: api.NullString(reason)}
-	return get[api.Done](ctx, c, newChainWrite(http.MethodDelete, id, opts).with(removal))
+	return get[api.Done](ctx, c, newCall(http.MethodDelete, chainPath(id), opts).with(removal))
 }
 
 // PutChains creates or replaces up to [api.BatchChainsMax] chains. It is not atomic: each item

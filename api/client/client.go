@@ -26,9 +26,8 @@ const idleMax = 1024
 
 // Client is a client of one cluster. Create it with [New].
 type Client struct {
-	addrs   []*url.URL
-	joiners []*joiner    // one for each address
-	first   atomic.Int64 // index of the address that answered last
+	addrs []*url.URL
+	first atomic.Int64 // index of the address that answered last
 	// writer is 1 + the index of the address at which the leader was found, or 0. forwarded counts the writes that
 	// have not gone there directly.
 	writer, forwarded atomic.Int64
@@ -49,8 +48,7 @@ type Option func(*Client)
 func WithToken(token string) Option { return func(c *Client) { c.token = textfile.Trim(token) } }
 
 // WithHTTPClient makes the client use h, whose Timeout must be 0: it would interrupt blocking
-// reads and event streams. If h has a cookie jar, or a Transport other than an [*http.Transport], writes are
-// not joined, so that it sees each request with the context of its caller.
+// reads and event streams.
 func WithHTTPClient(h *http.Client) Option { return func(c *Client) { c.http = h } }
 
 // WithTLS sets the TLS configuration, such as the trusted certificate authorities. It has no
@@ -95,7 +93,6 @@ func New(addrs []string, opts ...Option) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.joiners = append(c.joiners, &joiner{client: c, at: len(c.addrs)})
 		c.addrs = append(c.addrs, u)
 	}
 	if len(c.addrs) == 0 {

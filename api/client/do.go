@@ -38,18 +38,10 @@ func (c *Client) do(ctx context.Context, k *call, out any) error {
 		k.header.Set(api.HeaderIdempotencyKey, NewKey())
 	}
 	forwarded := false
-	join := c.mayJoin(ctx, k)
-	send := func(ctx context.Context, at int) (*http.Response, error) {
-		if !join {
-			return c.sendBytes(ctx, at, k, body)
-		}
-		join = false // a retry goes alone, in case joining was the cause
-		return c.joiners[at].send(ctx, k, body)
-	}
 	try := func(ctx context.Context, at int) error {
 		ctx, cancel := context.WithTimeoutCause(ctx, k.timeout, &silence{c.addrs[at].Host, k.timeout})
 		defer cancel()
-		resp, err := send(ctx, at)
+		resp, err := c.sendBytes(ctx, at, k, body)
 		if err != nil {
 			return err
 		}

@@ -6,10 +6,6 @@
 // leader, as long as the context and [WithRetry] allow. Every write has an idempotency key,
 // so a retry does not apply it twice.
 //
-// Concurrent calls that put or delete chains share requests, so use one Client for all goroutines.
-// Each call keeps its own answer, error, key and context. A lone write is sent at once. Calls with
-// an [net/http/httptrace.ClientTrace] are not joined; see also [WithHTTPClient].
-//
 // Errors of the cluster are of type [*api.Problem], which has a code.
 //
 // [Client.Watch] follows the chains, and [Client.Events] the event stream, across restarts,

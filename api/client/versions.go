@@ -15,7 +15,7 @@ func KeepReplaced() CallOption { return func(c *call) { c.query.Set("keep", "tru
 // The reason is required.
 func (c *Client) PurgeChain(ctx context.Context, id, reason string, opts ...CallOption) (*api.Done, error) {
 	removal := api.ChainRemoval{Purge: true, Reason: api.NullString(reason)}
-	return get[api.Done](ctx, c, newChainWrite(http.MethodDelete, id, opts).with(removal))
+	return get[api.Done](ctx, c, newCall(http.MethodDelete, chainPath(id), opts).with(removal))
 }
 
 // DeletedChains returns one page of the chains whose deletion can be undone, sorted by id. Of p it

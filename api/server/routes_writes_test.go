@@ -3,24 +3,18 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httptrace"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -149,41 +143,12 @@ func TestJoinedWritesAreLimited(t *testing.T) {
 	})
 }
 
-// joinScene is a node behind a proxy, for Go clients in a bubble. A commit takes a millisecond. That of a
-// chain whose id begins with "slow" waits three seconds first, unless its request ends.
-type joinScene struct {
-	*node
-	transport     *http.Transport
-	joined, alone atomic.Int64 // requests that have reached the proxy
-}
-
-// newJoinScene starts a scene. Its proxy passes joined writes to via, if that is not nil.
-func newJoinScene(t *testing.T, via func(node http.Handler, w http.ResponseWriter, r *http.Request)) *joinScene {
-	scene := new(joinScene)
-	n, s := newBackend(t).serve("n1", func(cfg *Config) { cfg.Writer = scene })
-	scene.node = n
-	dial := pipes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != writesPath {
-			scene.alone.Add(1)
-			s.ServeHTTP(w, r)
-			return
-		}
-		scene.joined.Add(1)
-		if via != nil {
-			via(s, w, r)
-			return
-		}
-		s.ServeHTTP(w, r)
-	}))
-	scene.transport = &http.Transport{
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(), nil },
-	}
-	t.Cleanup(func() { time.Sleep(time.Minute) }) // requests without a caller end
-	return scene
-}
+// slowChains is a node on which the commit of a chain whose id begins with "slow" waits three seconds, unless
+// its request ends.
+type slowChains struct{ *node }
 
 // Propose implements Writer.
-func (s *joinScene) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error) {
+func (s *slowChains) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error) {
 	wait := time.Millisecond
 	if put, ok := ops[0].Body.(*fsm.PutChain); ok && strings.HasPrefix(string(put.Chain), "slow") {
 		wait = 3 * time.Second
@@ -196,142 +161,31 @@ func (s *joinScene) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, e
 	}
 }
 
-// client returns a client without retries, so that each failure shows.
-func (s *joinScene) client(t *testing.T, via http.RoundTripper) *client.Client {
-	t.Helper()
-	c, err := client.New([]string{"n1"}, client.WithRetry(0), client.WithHTTPClient(&http.Client{Transport: via}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// createAll creates chains concurrently. Each call must get its own answer, and would fail if it were
-// applied twice.
-func createAll(ctx context.Context, t *testing.T, c *client.Client, prefix string, count int) {
-	var all sync.WaitGroup
-	for i := range count {
-		all.Go(func() {
-			var meta client.Meta
-			id := fmt.Sprint(prefix, i)
-			chain, err := c.PutChain(ctx, id, api.Spec{}, client.CreateOnly(), client.WithMeta(&meta))
-			if err != nil || chain.ID != id || !meta.Created || meta.ETag != strconv.FormatUint(chain.Generation, 10) {
-				t.Errorf("%s: %v, %+v", id, err, meta)
-			}
-		})
-	}
-	all.Wait()
-}
-
-// The client sends a lone write at once by the ordinary route, and joins concurrent ones.
-func TestClientJoinsWrites(t *testing.T) {
+// A write that waits delays no other answer. It is never applied if its request ends meanwhile.
+func TestJoinedWritesAreIndependent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newJoinScene(t, nil)
-		c := s.client(t, s.transport)
+		slow := new(slowChains)
+		n, s := newBackend(t).serve("n1", func(cfg *Config) { cfg.Writer = slow })
+		slow.node = n
+		dial := pipes(t, s)
+		web := http.Client{Transport: &http.Transport{
+			DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(), nil },
+		}}
+		body, _ := json.Marshal(api.ChainWrites{Writes: []api.ChainWrite{joinedPut("slow"), joinedPut("quick")}})
 		began := time.Now()
-		createAll(t.Context(), t, c, "lone", 1)
-		if took := time.Since(began); took != time.Millisecond || s.joined.Load() != 0 {
-			t.Errorf("a lone write took %v, and %d joined requests", took, s.joined.Load())
+		resp, err := web.Post("http://n1"+writesPath, "application/json", strings.NewReader(string(body)))
+		if err != nil {
+			t.Fatal(err)
 		}
-		createAll(t.Context(), t, c, "c", 200)
-		if s.joined.Load() != 2 || s.alone.Load() != 4 {
-			t.Errorf("%d joined and %d ordinary requests, want 2 and 4", s.joined.Load(), s.alone.Load())
+		var first api.ChainWriteAnswer
+		err = json.NewDecoder(resp.Body).Decode(&first)
+		if took := time.Since(began); err != nil || first.Index != 1 || took > 20*time.Millisecond {
+			t.Errorf("the first answer is for write %d, after %v: %v", first.Index, took, err)
 		}
-	})
-}
-
-// Writes that wait, fail, are large or are cancelled change nothing for the others of a client. A cancelled
-// write that was still waiting is never applied.
-func TestJoinedCallsAreIndependent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newJoinScene(t, nil)
-		c := s.client(t, s.transport)
-		var all sync.WaitGroup
-		all.Go(func() { createAll(t.Context(), t, c, "slow", 6) })
-		synctest.Wait()
-		began := time.Now()
-		for id, patience := range map[string]time.Duration{"queued": time.Millisecond, "slow-sent": time.Second} {
-			all.Go(func() {
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
-				defer cancel()
-				_, err := c.PutChain(ctx, id, api.Spec{})
-				if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != patience {
-					t.Errorf("%s: %v after %v", id, err, time.Since(began))
-				}
-			})
-		}
-		for reason, want := range map[string]api.Code{
-			"unused": api.UnknownChain, "": api.Invalid, strings.Repeat("x", api.BodyBytesMax): api.TooLarge,
-		} {
-			all.Go(func() {
-				_, err := c.DeleteChain(t.Context(), "none", reason)
-				if p, ok := errors.AsType[*api.Problem](err); !ok || p.Code != want {
-					t.Errorf("got %v, want %s", err, want)
-				}
-			})
-		}
-		createAll(t.Context(), t, c, "quick", 10)
-		if took := time.Since(began); took > 20*time.Millisecond || s.joined.Load() != 1 {
-			t.Errorf("the quick writes took %v, in %d joined requests", took, s.joined.Load())
-		}
-		all.Wait()
+		resp.Body.Close()
 		time.Sleep(time.Minute)
-		if v := s.m.View(); v.Chain("queued") != nil || v.Chain("slow-sent") != nil {
-			t.Error("a cancelled write was applied")
-		}
-	})
-}
-
-// If joined writes get no answers, each is sent alone and applied once. The client does not try again at
-// once, but later.
-func TestJoinedWritesFallBack(t *testing.T) {
-	type proxy = func(http.Handler, http.ResponseWriter, *http.Request)
-	status := func(code int) proxy {
-		return func(_ http.Handler, w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
-	}
-	for name, via := range map[string]proxy{
-		"older node":  status(http.StatusNotFound),
-		"forbidden":   status(http.StatusForbidden),
-		"bad gateway": status(http.StatusBadGateway),
-		"other page":  status(http.StatusOK),
-		"hangs up":    func(http.Handler, http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
-		"answers are cut": func(node http.Handler, w http.ResponseWriter, r *http.Request) {
-			whole := httptest.NewRecorder()
-			node.ServeHTTP(whole, r)
-			maps.Copy(w.Header(), whole.Header())
-			w.Write(whole.Body.Bytes()[:whole.Body.Len()/2])
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newJoinScene(t, via)
-				c := s.client(t, s.transport)
-				createAll(t.Context(), t, c, "a", 10)
-				first := s.joined.Load()
-				createAll(t.Context(), t, c, "b", 10)
-				second := s.joined.Load()
-				time.Sleep(2 * time.Minute)
-				createAll(t.Context(), t, c, "c", 10)
-				if first == 0 || second != first || s.joined.Load() == second {
-					t.Errorf("joined requests after each round: %d, %d, %d", first, second, s.joined.Load())
-				}
-			})
-		})
-	}
-}
-
-// watched is a program's own RoundTripper.
-type watched struct{ http.RoundTripper }
-
-// A program's own RoundTripper, and a trace in a context, see a request for each write.
-func TestWatchedWritesGoAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newJoinScene(t, nil)
-		createAll(t.Context(), t, s.client(t, watched{s.transport}), "a", 10)
-		traced := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{})
-		createAll(traced, t, s.client(t, s.transport), "b", 10)
-		if s.joined.Load() != 0 || s.alone.Load() != 20 {
-			t.Errorf("%d joined and %d ordinary requests", s.joined.Load(), s.alone.Load())
+		if v := n.m.View(); v.Chain("quick") == nil || v.Chain("slow") != nil {
+			t.Error("want the answered write applied, and not the cancelled one")
 		}
 	})
 }

@@ -24,8 +24,7 @@ const (
 	Wait          = 10 * time.Minute // of ?timeout= and ?wait=
 )
 
-// JoinedBytes limits a write that the Go client joins with others, and each text but the body of any joined write.
-// As many as a request may carry stay well below the limit of its body.
+// JoinedBytes limits each text but the body of a joined write.
 const JoinedBytes = 4 << 10
 
 // Limits of workers at one server.

@@ -1,3 +1,7 @@
+//go:build linux
+
+// The scripts of a release need bash 4 and the GNU tools.
+
 package cli
 
 import (

@@ -30,8 +30,7 @@ type link struct {
 	idle chan struct{} // closed when the last call has ended
 
 	// These belong to the running call.
-	socket net.Conn // nil = there is no connection
-	conn   redigo.Conn
+	socket net.Conn    // nil = there is no connection
 	unbind func() bool // keeps the end of life from closing socket
 }
 
@@ -45,7 +44,7 @@ func newLink(address, password string) *link {
 // connect makes a new connection, unless the last one can still be used.
 func (l *link) connect() error {
 	if l.socket != nil {
-		if l.conn.Err() == nil && isQuiet(l.socket) {
+		if isQuiet(l.socket) {
 			return nil
 		}
 		l.unbind()
@@ -58,14 +57,14 @@ func (l *link) connect() error {
 		return err
 	}
 	l.socket = socket
-	l.conn = redigo.NewConn(socket, 0, 0)
+	conn := redigo.NewConn(socket, 0, 0)
 	l.unbind = context.AfterFunc(l.life, func() { socket.Close() })
-	_, err = l.conn.Do("AUTH", adapterUser, l.password)
+	_, err = conn.Do("AUTH", adapterUser, l.password)
 	if err == nil { // or Redis may close the connection when clients exceed maxmemory-clients
-		_, err = l.conn.Do("CLIENT", "NO-EVICT", "on")
+		_, err = conn.Do("CLIENT", "NO-EVICT", "on")
 	}
 	if err != nil {
-		l.conn.Close()
+		conn.Close()
 	}
 	return err
 }
@@ -138,12 +137,15 @@ func (l *link) exchange(commands []command) ([]any, error) {
 	if err := l.connect(); err != nil {
 		return nil, err
 	}
+	// Each call has its own buffer. A stray reply in a shared one would escape isQuiet, and shift all later replies.
+	// After an error that is no reply, redigo closes the socket.
+	conn := redigo.NewConn(l.socket, 0, 0)
 	for _, c := range commands {
-		if err := l.conn.Send(fmt.Sprint(c[0]), c[1:]...); err != nil {
+		if err := conn.Send(fmt.Sprint(c[0]), c[1:]...); err != nil {
 			return nil, err
 		}
 	}
-	replies, err := redigo.Values(l.conn.Do("")) // without a command, it reads all pending replies
+	replies, err := redigo.Values(conn.Do("")) // without a command, it reads all pending replies
 	for _, reply := range replies {
 		if refusal, ok := reply.(redigo.Error); ok {
 			return nil, refusal

@@ -475,3 +475,5 @@ func (m *machines) healthy() error {
 	}
 	return nil
 }
+
+func nodeID(i int) string { return "n" + strconv.Itoa(i) }

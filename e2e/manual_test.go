@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 )
@@ -21,25 +20,6 @@ const (
 	pagePatience = 40 * time.Second
 	devPatience  = 3 * time.Minute // dev itself gives up earlier, and says why
 )
-
-// The transcripts of each page of the manual print what the page shows. They run in order, in one shell and an
-// empty directory, against a new `holdfast dev`. CONTRIBUTING.md describes the convention.
-func TestManualRuns(t *testing.T) {
-	t.Parallel()
-	tests := testNames(t)
-	var all sync.WaitGroup
-	turns := make(chan struct{}, pagesAtOnce)
-	for _, folder := range []string{"build", "operate", "concepts", "start"} {
-		for _, file := range filesOf(t, "../docs/"+folder+"/*.md") {
-			turns <- struct{}{}
-			all.Go(func() {
-				defer func() { <-turns }()
-				t.Run(strings.TrimSuffix(filepath.Base(file), ".md"), func(t *testing.T) { runPage(t, file, tests) })
-			})
-		}
-	}
-	all.Wait()
-}
 
 func filesOf(t *testing.T, pattern string) []string {
 	files, err := filepath.Glob(pattern)

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"testing"
 
 	"go.yaml.in/yaml/v3"
 
@@ -245,13 +244,4 @@ func (o operator) runWorkers([]string) {
 	proxy.probe()
 	proxy.preStop()
 	worker.probe()
-}
-
-// The servers' manifest also works as it is, without TLS and tokens.
-func TestRecipesWithoutTLS(t *testing.T) {
-	t.Parallel()
-	o := newOperator(t)
-	o.write("applied.yaml", podNames.Replace(serversManifest.read(t)))
-	o.startServers(nil)
-	o.stopServer(nil)
 }

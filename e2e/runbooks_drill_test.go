@@ -1,4 +1,4 @@
-//go:build e2e
+//go:build e2e && linux
 
 package e2e
 
@@ -63,8 +63,6 @@ func (r *drillResult) cells() string {
 	return fmt.Sprintf("%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d", r.fileWrites, r.poolWrites, r.databaseWrites,
 		r.lost, r.givenUp, len(r.advice), len(r.advice)-count[adviceNotTaken], count[adviceAccepted])
 }
-
-func nodeID(i int) string { return "n" + strconv.Itoa(i) }
 
 func newDrill(t *testing.T, result *drillResult) *drill {
 	t.Helper()

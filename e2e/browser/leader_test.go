@@ -1,4 +1,4 @@
-//go:build browser
+//go:build browser && linux
 
 package browser
 

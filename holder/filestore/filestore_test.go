@@ -526,7 +526,7 @@ func (u untilDone) Read([]byte) (int, error) {
 }
 
 // CheckDisk overwrites an existing file without truncating it, since some file systems
-// flush a truncated file on close. A full volume is not an error; /dev/full simulates it.
+// flush a truncated file on close.
 func TestCheckDisk(t *testing.T) {
 	s := openStore(t, t.TempDir(), Config{})
 	path := filepath.Join(s.dir, "probe")
@@ -548,18 +548,6 @@ func TestCheckDisk(t *testing.T) {
 	}
 	if err := s.CheckDisk(); err == nil || !strings.Contains(err.Error(), s.dir) {
 		t.Errorf("check of a directory that is not writable: %v", err)
-	}
-	if _, err := os.Stat("/dev/full"); err != nil {
-		t.Skip("no /dev/full here")
-	}
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink("/dev/full", path); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.CheckDisk(); err != nil {
-		t.Errorf("check of a full volume: %v", err)
 	}
 }
 

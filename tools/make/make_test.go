@@ -1,5 +1,3 @@
-//go:build linux
-
 // Package make_test checks the Makefile's help and marks, and the lanes of .ci/run.
 package make_test
 

@@ -1,7 +1,3 @@
-//go:build linux
-
-// The scripts of a release need bash 4 and the GNU tools.
-
 package cli
 
 import (

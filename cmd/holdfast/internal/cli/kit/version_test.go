@@ -47,7 +47,7 @@ func TestVersionScript(t *testing.T) {
 			t.Errorf("got %s, want %s", got, version)
 		}
 	}
-	sh(`tar -C ../../../../.. -c deploy/version.sh internal/source | tar -x -C "$DIR"`)
+	sh(`tar -C ../../../../.. -cf - deploy/version.sh internal/source | tar -xf - -C "$DIR"`)
 	want(source.Version)
 	for _, tree := range []string{"1.2.0-dev", "1.2.0"} {
 		hash := sh(`cd "$DIR"; echo 'const Version = "` + tree + `"' >internal/source/source.go

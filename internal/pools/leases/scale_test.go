@@ -78,7 +78,7 @@ func TestChangesWereCut(t *testing.T) {
 // A new leader renews leases while it reads a large pool, and chooses only when it knows what all workers own.
 func TestNewLeaderReadsInParts(t *testing.T) {
 	r := started(t, readMax+2, 2)
-	r.s = New(r.s.cfg)
+	r.s = stewardOf(New(r.s.cfg))
 	failed := release(r.workers[0], r.first(r.workers[0]))
 	failed.Failure = "exit status 1"
 	if r.ask(r.workers[1].Sync) != (sessions.Verdict{}) || r.ask(failed).Code != "" || r.vacant() != 1 {

@@ -119,6 +119,7 @@ linters:
             - github.com/holdfast-cluster/holdfast/internal/sys/awake
             - github.com/holdfast-cluster/holdfast/internal/sys/chans
             - github.com/holdfast-cluster/holdfast/internal/keeper
+            - github.com/holdfast-cluster/holdfast/internal/leasectx
             - github.com/holdfast-cluster/holdfast/internal/sys/resolve
             - github.com/holdfast-cluster/holdfast/internal/sys/trust
             - github.com/holdfast-cluster/holdfast/internal/text/textfile

@@ -241,7 +241,7 @@ type OrphanList struct {
 	Stale string `json:"stale,omitempty" required:"false"`
 }
 
-// Orphan is a copy whose chain does not exist, or that this cluster did not create.
+// Orphan is a copy that no chain uses, and that is kept because it may have data that no other copy has.
 type Orphan struct {
 	Chain     string     `json:"chain"`
 	Epoch     uint64     `json:"epoch"`
@@ -254,4 +254,6 @@ type Orphan struct {
 	Data string `json:"data,omitempty" required:"false"` // its id at the adapter, if its chain was a database
 	// Doubted says that it is not known who made the copy: its node had it before it joined, or before a restore.
 	Doubted bool `json:"doubted,omitempty" required:"false"`
+	// Expires is when the copy is erased, if it is kept because its owner did not finish a hand-over.
+	Expires ClusterTime `json:"expires,omitempty" required:"false"`
 }

@@ -228,7 +228,10 @@ func (t *tx) dropSurplus(c *placement.Chain, d placement.Decision) placement.Ver
 		return verdict
 	}
 	t.record(c, d, placement.Accepted)
-	if c.Holder(d.From).Lost {
+	if h := c.Holder(d.From); h.Lost {
+		if h.Unsaved {
+			t.keepUnsaved(c, h)
+		}
 		removeHolder(c, d.From)
 	} else {
 		t.beginDrop(c, d.From)

@@ -34,6 +34,7 @@ func (s *state) expire() {
 // maintenance. It runs at most once per second of cluster time.
 func (s *state) sweep() {
 	s.expireVersions()
+	s.sweepUnsaved()
 	for {
 		at, id, ok := s.tombstoneExpiries.Min()
 		if !ok {

@@ -37,7 +37,8 @@ type Release struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 	Token placement.Token   `cbor:"2,keyasint"`
 	// Failed says that the owner gave up without having been asked.
-	Failed bool `cbor:"3,keyasint,omitempty"`
+	Failed bool   `cbor:"3,keyasint,omitempty"`
+	Ending Ending `cbor:"4,keyasint,omitempty" json:",omitempty"` // level 14
 }
 
 // ExpireLease frees all chains that a process owns, because its lease has expired. The session of a
@@ -120,16 +121,19 @@ func (t *tx) ownerChanged(id placement.ChainID) {
 // putChain stores a chain and adjusts its owner to it. It hides state.putChain, which is for
 // changes that cannot concern the owner.
 func (t *tx) putChain(c *placement.Chain) {
+	spared := t.spareUnsaved(c)
 	t.adjustOwner(c.ID, c)
 	if c.Spec.Acks != nil {
 		t.raiseDirectTTL(c)
 		t.timeMoves(c)
 	}
 	t.state.putChain(c)
+	t.endDrainWithoutReport(spared...)
 }
 
 // removeChain deletes a chain. Its owner remains until it has given the chain back.
 func (t *tx) removeChain(c *placement.Chain) {
+	t.discardUnsaved(c.ID)
 	t.adjustOwner(c.ID, nil)
 	t.state.removeChain(c)
 }
@@ -277,6 +281,7 @@ func (t *tx) releaseOwners(b *ReleaseOwners) Result {
 			why = placement.ReasonGaveUp
 		}
 		t.free(o, placement.KindRelease, placement.Reason{Name: why}, x.Failed)
+		t.noteEnding(o, x.Ending)
 	}
 	return r
 }
@@ -298,6 +303,7 @@ func (t *tx) expireLease(b *ExpireLease) Result {
 func (t *tx) endLease(node placement.NodeID, process placement.Incarnation, why placement.Reason) {
 	for _, o := range t.owners.ownedBy(node, process) {
 		t.free(o, placement.KindExpire, why, false)
+		t.noteEnding(o, EndingAborted)
 	}
 }
 

@@ -60,7 +60,7 @@ func (r *rig) refusesGrant(code placement.Code, n placement.NodeID, id placement
 
 // release gives a chain back with its present token.
 func (r *rig) release(id placement.ChainID, failed bool) *ReleaseOwners {
-	return &ReleaseOwners{[]Release{{id, r.m.View().Owner(id).Token, failed}}}
+	return &ReleaseOwners{[]Release{{Chain: id, Token: r.m.View().Owner(id).Token, Failed: failed}}}
 }
 
 // owns checks the owner of a chain: "none", "vacant", "a", or "a yields: cause" with the
@@ -134,7 +134,7 @@ func TestO1NothingElseEndsAnOwnership(t *testing.T) {
 			}
 			r.do(r.grant("b", "x"))
 			r.owns("x", x.want)
-			r.do(&ReleaseOwners{[]Release{{"x", token, false}}})
+			r.do(&ReleaseOwners{[]Release{{"x", token, false, ""}}})
 			r.owns("x", x.next)
 		})
 	}
@@ -255,7 +255,7 @@ func TestO7HandOver(t *testing.T) {
 	r.do(&HandOver{"x", "c", placement.YieldBalance})
 	r.owns("x", "a yields: operator to c")
 	for _, stale := range []placement.Token{token - 1, token + 1, 0} {
-		if code := r.do(&ReleaseOwners{[]Release{{"x", stale, false}}}).Items[0]; code != placement.StaleToken {
+		if code := r.do(&ReleaseOwners{[]Release{{"x", stale, false, ""}}}).Items[0]; code != placement.StaleToken {
 			t.Errorf("releasing with token %d is answered %q", stale, code)
 		}
 	}

@@ -128,9 +128,14 @@ func (t pastTable) excess(v *placement.View, node placement.NodeID) int64 {
 	return min(kept, u.UsedBytes+u.ReservedBytes+kept-n.CapacityBytes)
 }
 
-// VersionsExpire reports whether any kept version will expire, and whether a log entry at that
-// cluster time would give one up.
+// VersionsExpire reports whether any kept version or unsaved copy will expire, and whether a log entry at
+// that cluster time would give one up.
 func (v *View) VersionsExpire(now placement.Time) (later, due bool) {
+	later, due = v.pastExpires(now)
+	return later || v.unlisted.expiring.Len() > 0, due || v.unsavedDue(now)
+}
+
+func (v *View) pastExpires(now placement.Time) (later, due bool) {
 	_, id, later := v.past.expiries.Min()
 	if p := v.past.of(id); !later || now >= p.expires() {
 		return later, later

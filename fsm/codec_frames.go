@@ -51,6 +51,7 @@ const (
 	markPhase = 3
 	markLost  = 1 << (iota + 1)
 	markUnconfirmed
+	markUnsaved // level 14
 )
 
 // frame is a frame being encoded.
@@ -118,6 +119,9 @@ func (f *frame) add(c *placement.Chain) {
 		}
 		if h.Unconfirmed {
 			marks |= markUnconfirmed
+		}
+		if h.Unsaved {
+			marks |= markUnsaved
 		}
 		f.number(tableIndex(h.Node, f.nodes, &f.Nodes), tableIndex(h.Source, f.nodes, &f.Nodes), tableIndex(h.SHA256, f.hashes, &f.Hashes),
 			uint64(h.Epoch), signed(h.Since), signed(h.SizeBytes), marks)
@@ -214,7 +218,8 @@ func (f *frameReader) holder() placement.Holder {
 	}
 	marks := f.number()
 	h.Phase, h.Lost, h.Unconfirmed = placement.Phase(marks&markPhase), marks&markLost != 0, marks&markUnconfirmed != 0
-	f.bad = f.bad || h.Phase == 0 || (!f.lenient && marks > markPhase|markLost|markUnconfirmed)
+	h.Unsaved = marks&markUnsaved != 0
+	f.bad = f.bad || h.Phase == 0 || (!f.lenient && marks > markPhase|markLost|markUnconfirmed|markUnsaved)
 	return h
 }
 

@@ -21,6 +21,7 @@ type holderRecord struct {
 	Phase       placement.Phase  `cbor:"3,keyasint"`
 	Lost        bool             `cbor:"4,keyasint,omitempty"`
 	Unconfirmed bool             `cbor:"5,keyasint,omitempty"`
+	Unsaved     bool             `cbor:"10,keyasint,omitempty"` // level 14
 	Since       placement.Time   `cbor:"6,keyasint,omitempty"`
 	Source      placement.NodeID `cbor:"7,keyasint,omitempty"`
 	SHA256      string           `cbor:"8,keyasint,omitempty"`
@@ -287,6 +288,9 @@ type unlistedRecord struct {
 	Doubted bool   `cbor:"10,keyasint,omitempty"` // level 12
 	Origin  string `cbor:"11,keyasint,omitempty"` // this and the following: level 13
 	Purged  bool   `cbor:"12,keyasint,omitempty"`
+
+	Expires  placement.Time `cbor:"13,keyasint,omitempty"` // this and the following: level 14
+	GivesWay bool           `cbor:"14,keyasint,omitempty"`
 }
 
 type tombstoneRecord struct {

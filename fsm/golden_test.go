@@ -78,7 +78,7 @@ func samples() []Body {
 		&CancelMove{"c1"}, &RetryChain{"c1"}, &PinChain{"c1", time.Hour},
 		&StartMaintenance{"n1", time.Hour, []placement.NodeID{"n1", "n2"}}, &EndMaintenance{"n1"},
 		&Elected{"n1"}, &GrantOwners{"n1", 7, []placement.ChainID{"c1"}}, &HandOver{"c1", "n2", placement.YieldOperator},
-		&ReleaseOwners{[]Release{{"c1", 27, true}}}, &ExpireLease{7}, &SettleLeases{time.Minute},
+		&ReleaseOwners{[]Release{{"c1", 27, true, EndingAborted}}}, &ExpireLease{7}, &SettleLeases{time.Minute},
 		&SetLoads{[]placement.ChainID{"c1"}, []int64{1500}},
 		&UndeleteChain{"c1"}, &RevertChain{"c1", sha(3)}, &PurgeVersions{"c1"}, &PurgeChain{"c1", 5, true},
 		&ReplaceContent{"c1", 19, sha(2), 20, []StoredCopy{{"n1", 7, 9}}, "lineage", 26},
@@ -210,6 +210,23 @@ func TestGoldenLevel1Ops(t *testing.T) {
 		if diff := cmp.Diff(sampleBatch(body), got, cmp.Exporter(func(reflect.Type) bool { return true })); diff != "" {
 			t.Errorf("decoded golden bytes (-want +got):\n%s", diff)
 		}
+	}
+}
+
+// The same for the fields that level 14 has added.
+func TestGoldenLevel13Ops(t *testing.T) {
+	for _, body := range samples() {
+		switch b := body.(type) {
+		case *ReleaseOwners:
+			b.Items[0].Ending = ""
+		default:
+			continue
+		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level13-"+kindName(body), data)
 	}
 }
 

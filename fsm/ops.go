@@ -285,6 +285,10 @@ type UnlistedCopy struct {
 	Doubted bool
 	Origin  string // the id of the cluster that made a foreign copy, if known; level 13
 	Purged  bool   // an operator has purged this copy with an Origin
+	// Expires is when the copy is erased, if it is kept because it was [placement.Holder].Unsaved. Such a copy is
+	// also Doubted. Level 14.
+	Expires  placement.Time
+	GivesWay bool // its node may get a new copy of the chain before that, because no other node could
 }
 
 // Tombstone records a deleted chain.

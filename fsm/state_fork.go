@@ -26,7 +26,7 @@ func (v *View) Fork() *Fork {
 	s.nodes = fork(v.Nodes)
 	on := v.Usages.(usageTable).nodeIndex //nolint:errcheck,forcetypeassert // immutableView put it there
 	s.on = nodeIndex{nodes: fork(on.nodes), age: on.age}
-	s.unlisted = unlistedCopies{fork(v.unlisted.byNode), fork(v.unlisted.byChain)}
+	s.unlisted = unlistedCopies{fork(v.unlisted.byNode), fork(v.unlisted.byChain), fork(v.unlisted.expiring)}
 	s.tombstones = fork(v.tombstones)
 	s.owners = ownersOf(&v.View)
 	s.loads = loadTables{loadsOf(&v.Loads), loadsOf(&v.Averages), v.Averages.Variation}

@@ -13,25 +13,35 @@ import (
 // unlistedCopies are the copies that nodes have reported but that have no holder in the
 // state (docs/internals/rules.md#s1), indexed by node and by chain.
 type unlistedCopies struct {
-	byNode  tree[string, UnlistedCopy] // the snapshot has only this one
-	byChain tree[string, UnlistedCopy]
+	byNode   tree[string, UnlistedCopy] // the snapshot has only this one
+	byChain  tree[string, UnlistedCopy]
+	expiring tree[string, UnlistedCopy] // a part of byNode
 }
 
 func newUnlistedCopies() unlistedCopies {
-	return unlistedCopies{new(btree.Map[string, UnlistedCopy]), new(btree.Map[string, UnlistedCopy])}
+	type copies = btree.Map[string, UnlistedCopy]
+	return unlistedCopies{new(copies), new(copies), new(copies)}
 }
 
 func (u unlistedCopies) copy() unlistedCopies {
-	return unlistedCopies{share(u.byNode), share(u.byChain)}
+	return unlistedCopies{share(u.byNode), share(u.byChain), share(u.expiring)}
 }
 
 func (u unlistedCopies) set(s UnlistedCopy) {
-	u.byNode.Set(s.key(string(s.Node), string(s.Chain)), s)
+	key := s.key(string(s.Node), string(s.Chain))
+	if s.expiring() {
+		u.expiring.Set(key, s)
+	} else {
+		u.expiring.Delete(key)
+	}
+	u.byNode.Set(key, s)
 	u.byChain.Set(s.key(string(s.Chain), string(s.Node)), s)
 }
 
 func (u unlistedCopies) delete(s UnlistedCopy) {
-	u.byNode.Delete(s.key(string(s.Node), string(s.Chain)))
+	key := s.key(string(s.Node), string(s.Chain))
+	u.expiring.Delete(key)
+	u.byNode.Delete(key)
 	u.byChain.Delete(s.key(string(s.Chain), string(s.Node)))
 }
 
@@ -86,6 +96,9 @@ func (s UnlistedCopy) key(first, second string) string {
 func (s UnlistedCopy) Unadopted() bool {
 	return s.Verdict == CopyOrphan || (s.unrelated() && s.Verdict == CopyWait)
 }
+
+// expiring reports whether s is an unsaved copy that is still kept.
+func (s UnlistedCopy) expiring() bool { return s.Expires != placement.Never && s.Unadopted() }
 
 // unrelated reports whether no copy of its chain replaces s.
 func (s UnlistedCopy) unrelated() bool { return s.Foreign || s.Doubted }
@@ -151,6 +164,8 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		old := CopyVerdict("")
 		if k.Foreign == s.Foreign {
 			old = k.Verdict
+			s.Expires = k.Expires
+			s.GivesWay = k.GivesWay
 			s.Purged = k.Purged || (old == CopyDiscard && k.Origin == "" && s.Origin != "")
 		}
 		c, e := t.chain(s.Chain), t.evidence()
@@ -233,6 +248,9 @@ func (t *tx) updateForeign(id placement.ChainID) {
 func (s *state) foreignNodes(chain placement.ChainID) []placement.NodeID {
 	var nodes []placement.NodeID
 	for _, x := range s.unlisted.of(chain) {
+		if x.GivesWay {
+			continue
+		}
 		stored := x.Doubted && s.level >= feature.Steady && s.keepsVersions(x.Node)
 		if x.unrelated() && !stored && x.Verdict != CopyAdopt && !x.released() && !slices.Contains(nodes, x.Node) {
 			nodes = append(nodes, x.Node)

@@ -43,6 +43,7 @@ type Holder struct {
 	Phase       Phase
 	Lost        bool   // out of reach for the repair delay, but not removed (docs/internals/rules.md#s1)
 	Unconfirmed bool   // not in an inventory of the node's current incarnation yet (docs/internals/rules.md#s2)
+	Unsaved     bool   // its node has owned the chain, and not yielded cleanly (docs/internals/rules.md#s38)
 	Since       Time   // when Phase or Unconfirmed was last set
 	Source      NodeID // node to pull from; "" for the chain's first copy
 	SHA256      string // of the copy's content, "" without content

@@ -50,6 +50,7 @@ type owned struct {
 	yield bool
 	by    *process      // that knows the token; nil = none
 	over  chan struct{} // closed when no process acts for the chain
+	saved bool          // the process has released it
 }
 
 // NewDesk returns a desk without a program. Call Run, and Started for each program.
@@ -71,6 +72,9 @@ func (d *Desk) Own(ctx context.Context, o holder.Ownership) error {
 	for yield := o.Yield; ; {
 		select {
 		case <-own.over:
+			if yield == nil && !own.saved {
+				return context.Canceled // nil would count as a clean hand-over
+			}
 			return nil
 		case <-yield:
 			yield = nil
@@ -121,6 +125,7 @@ func (d *Desk) Ask(ctx context.Context, in *api.OwnershipRequest, since uint64, 
 	for _, r := range in.Released {
 		chain := placement.ChainID(r.Chain)
 		if own := d.chains[chain]; own != nil && own.token == r.Token && own.by == d.asking {
+			own.saved = true
 			d.end(chain, own)
 			d.update(0)
 		}

@@ -320,7 +320,8 @@ func (s *Server) getOrphans(ctx context.Context, in *orphansRead) (*api.OrphanLi
 		}
 		out.Orphans = append(out.Orphans, api.Orphan{
 			Chain: string(c.Chain), Epoch: uint64(c.Epoch), SHA256: api.NullString(c.SHA256), SizeBytes: c.SizeBytes,
-			Foreign: c.Foreign, ChainExists: v.Chain(c.Chain) != nil, Data: c.Data, Doubted: c.Doubted,
+			Foreign: c.Foreign, ChainExists: v.Chain(c.Chain) != nil, Data: c.Data,
+			Doubted: c.Doubted && c.Expires == placement.Never, Expires: api.ClusterTime(c.Expires),
 		})
 		return true
 	})

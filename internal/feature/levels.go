@@ -53,5 +53,7 @@ const (
 
 	Steady = 13 // slow load averages, reliefs of nodes in poor health, moves that wait for their turn, pushed scores
 
-	Latest = 14 // the highest level that this build supports
+	Unsaved = 14 // the copy of an owner that has not yielded cleanly is kept when it leaves its chain
+
+	Latest = 14 // the highest level in this table
 )

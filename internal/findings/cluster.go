@@ -223,7 +223,8 @@ func (r *report) leftovers() {
 	if len(s.SpentBudgets) > 0 {
 		r.add(api.SeverityNotice, "moves-limited", "Further moves have to wait.", "A limit is reached: "+strings.Join(s.SpentBudgets, "; ")+".", "")
 	}
-	if n := s.Orphans - r.Unused.Copies; n > 0 {
+	r.unsaved()
+	if n := s.Orphans - r.Unused.Copies - r.Unsaved.Copies; n > 0 {
 		adopt := "To create chains for them: holdfast chain adopt --dry-run"
 		if s.RestoreGuard != nil {
 			adopt = "They can be adopted once the restore guard has ended."

@@ -27,6 +27,7 @@ type Input struct {
 	RestoringBackup string
 
 	Unused      Unused
+	Unsaved     Unsaved
 	Rebalancing Rebalancing
 	Scores      []ScoreTable // all, sorted by source
 

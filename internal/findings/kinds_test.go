@@ -117,6 +117,7 @@ var kindRows = map[string][]kindRow{
 		{"level-held", "nodes with `--feature-level-max` keep the feature level from rising"},
 		{"moves-limited", "a limit such as `moves_max` makes moves wait"},
 		{"chains-crowded", "a zone or rack has more copies of a chain than it should"},
+		{"copies-unsaved", "nodes keep the old copies of owners that did not finish a hand-over"},
 		{"orphans", "nodes have copies that belong to no chain"},
 	},
 }

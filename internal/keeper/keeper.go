@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/leasectx"
 	"github.com/holdfast-cluster/holdfast/internal/sys/awake"
 	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -85,6 +86,7 @@ type pair struct {
 	yield    chan struct{}
 	live     bool // Own runs, and its context has not ended
 	asked    bool // to yield
+	stopped  bool // it was asked by Stop first
 	lapsed   bool // its context has ended with the lease, before it was asked
 	released bool
 	deadline time.Duration // of the wait for a start, for the yield, or for the return of Own
@@ -324,6 +326,10 @@ func (k *Keeper) releaseUnused(p *pair, now time.Duration) {
 
 func (k *Keeper) start(p *pair) {
 	ctx, cancel := context.WithCancel(context.Background())
+	ctx = leasectx.With(ctx, func() bool {
+		token, _ := k.Owned(p.Chain)
+		return token == p.Token
+	})
 	p.cancel, p.yield, p.live = cancel, make(chan struct{}), true
 	k.calls[p.Chain] = p
 	delete(k.waits, p)
@@ -348,13 +354,15 @@ func (k *Keeper) hasReturned(p *pair, err error) {
 		r.Worked = &a.Worked
 	}
 	lapsed := errors.Is(err, ErrLapsed)
-	if err == nil {
+	succeeded := err == nil
+	if succeeded {
 		err = ErrUnasked
 	}
 	text := fmt.Sprint(err) // the service's code must not run under the lock
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r.Failed = p.live && !p.asked
+	r.Finished = succeeded && p.asked && k.owned(p.Chain) == p
 	switch {
 	case r.Idle:
 	case !r.Failed:
@@ -392,6 +400,8 @@ func (k *Keeper) release(p *pair, r Release) {
 	delete(k.timed, p)
 	if !p.released {
 		p.released, r.Chain, r.Token = true, p.Chain, p.Token
+		r.Started = p.cancel != nil
+		r.Stopped = p.stopped
 		k.cfg.Session.Release(r)
 	}
 }

@@ -107,12 +107,16 @@ func (r *rig) lasts(token placement.Token) time.Duration {
 	return time.Since(began)
 }
 
-// gaveBack checks the releases since the last check.
+// gaveBack checks the releases since the last check. TestEndings checks how their calls have ended.
 func (r *rig) gaveBack(want ...Release) {
 	r.t.Helper()
 	synctest.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for i := range r.released {
+		x := &r.released[i]
+		x.Started, x.Finished, x.Stopped = false, false, false
+	}
 	if !slices.Equal(r.released, want) {
 		r.t.Errorf("after %v: gave back %+v, want %+v", time.Since(r.began), r.released, want)
 	}
@@ -307,4 +311,33 @@ func TestOwnDoesNotBeginLate(t *testing.T) {
 		}
 		r.gaveBack(Release{Chain: "c", Token: 1, Failed: true, Lapsed: true})
 	})
+}
+
+// Only a call that returns nil after Yield, and in time, has finished.
+func TestEndings(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, then       Grant
+		takes             time.Duration
+		err               error
+		started, finished bool
+	}{
+		"clean":   {grant(1), yield(1), time.Second, nil, true, true},
+		"error":   {grant(1), yield(1), time.Second, errors.New("unsaved"), true, false},
+		"late":    {grant(1), yield(1), time.Minute, nil, true, false},
+		"unasked": {grant(1), grant(1), time.Second, nil, true, false},
+		"no call": {yield(1), yield(1), time.Second, nil, false, false},
+	} {
+		inBubble(t, time.Hour, func(r *rig) {
+			r.tell(time.Hour, c.first)
+			r.tell(time.Hour, c.then)
+			time.Sleep(c.takes)
+			if call := r.call(1); call != nil {
+				call.returns <- c.err
+			}
+			synctest.Wait()
+			if got := r.released[0]; got.Started != c.started || got.Finished != c.finished {
+				t.Errorf("%s: %+v", name, got)
+			}
+		})
+	}
 }

@@ -67,4 +67,8 @@ type Release struct {
 	Lapsed bool
 	Error  string // what has failed, if Failed is set and neither Idle nor Lapsed
 	Worked *bool  // whether the service was up, as an [Attempt] says; nil if that is not known
+
+	Started  bool // Own was called
+	Finished bool // it has returned nil after Yield, and before the end of its context
+	Stopped  bool // Yield was closed because the process stops, before the cluster asked for the chain
 }

@@ -50,6 +50,7 @@ func (k *Keeper) askAll() {
 	}
 	for _, p := range k.calls {
 		if p.live {
+			p.stopped = !p.asked
 			k.ask(p, timeout)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/keeper"
 	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -18,7 +19,19 @@ const releaseMax = 2048
 
 // Release implements [keeper.Session].
 func (s *Session) Release(r keeper.Release) {
-	s.outbox.add(fsm.Release{Chain: r.Chain, Token: r.Token, Failed: r.Failed})
+	s.outbox.add(fsm.Release{Chain: r.Chain, Token: r.Token, Failed: r.Failed, Ending: s.ending(r)})
+}
+
+func (s *Session) ending(r keeper.Release) fsm.Ending {
+	switch {
+	case !r.Started || s.seen.Load().FeatureLevel < feature.Unsaved:
+		return ""
+	case !r.Finished:
+		return fsm.EndingAborted
+	case r.Stopped:
+		return fsm.EndingStopped
+	}
+	return fsm.EndingYielded
 }
 
 // send gives chains back until ctx ends. It repeats this until the state shows it.

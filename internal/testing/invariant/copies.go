@@ -121,6 +121,15 @@ func (s *step) holder(b, a *placement.Chain, old, h *placement.Holder) error {
 	return nil
 }
 
+// keptUnsaved reports whether the copy h has become an orphan that expires (docs/internals/rules.md#s38).
+func (s *step) keptUnsaved(id placement.ChainID, h *placement.Holder) (kept bool) {
+	s.after.UnlistedCopies(h.Node, func(x fsm.UnlistedCopy) bool {
+		kept = x.Chain == id && x.Epoch == h.Epoch && x.Expires > s.after.Now && x.Unadopted()
+		return !kept
+	})
+	return kept
+}
+
 // readyAtOnce reports whether h is a copy without bytes on a node that needs no task for
 // it. It counts when it is new, or when the node's current process reports its inventory.
 func (s *step) readyAtOnce(a *placement.Chain, old, h *placement.Holder) bool {
@@ -269,6 +278,12 @@ func (s *step) gone(a *placement.Chain, h *placement.Holder) error {
 	if r := s.before.Replication(a.ID); r != nil && len(r.Members) == 0 && !r.Doubted &&
 		s.after.ReleasedData(h.Node, a.ID, r.ID) {
 		return nil // the chain has taken other data before it had a primary
+	}
+	if s.keptUnsaved(a.ID, h) {
+		if h.Phase == placement.Dropping {
+			return nil
+		}
+		return s.dropped(s.before.Chain(a.ID), a, h) // the chain loses it just as if it were dropped
 	}
 	n := s.before.Node(h.Node)
 	switch body := s.op.Body.(type) {

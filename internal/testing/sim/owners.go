@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/lessor"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -132,6 +133,13 @@ func (n *node) begins(process placement.Incarnation) error {
 // giveBack ends a call and releases its chain. The release may be late or lost.
 func (n *node) giveBack(id placement.ChainID, token placement.Token, gaveUp bool) {
 	w := n.w
+	release := fsm.Release{Chain: id, Token: token, Failed: gaveUp}
+	if c := n.service.calls[id]; c != nil && n.view.FeatureLevel >= feature.Unsaved {
+		release.Ending = fsm.EndingAborted
+		if c.asked && w.now >= c.ends {
+			release.Ending = fsm.EndingYielded
+		}
+	}
 	delete(n.service.calls, id)
 	n.service.used[id] = token
 	at := w.now
@@ -142,7 +150,7 @@ func (n *node) giveBack(id placement.ChainID, token placement.Token, gaveUp bool
 		at = at.Add(time.Duration(1+w.rng.IntN(30)) * time.Second)
 	}
 	w.deliveries = append(w.deliveries, delivery{at, n, fsm.Op{
-		Actor: string(n.id), Reason: "release", Body: &fsm.ReleaseOwners{Items: []fsm.Release{{Chain: id, Token: token, Failed: gaveUp}}},
+		Actor: string(n.id), Reason: "release", Body: &fsm.ReleaseOwners{Items: []fsm.Release{release}},
 	}})
 }
 

@@ -368,7 +368,8 @@ func nodeOrphansCommand(a *kit.Access) *cobra.Command {
 		Short: "List or delete the copies on a node that no chain uses",
 		Long: `Lists the copies on a node that no chain uses, because their chain does not exist, or because it did
 not adopt them. They are kept until you delete them with --purge. "holdfast chain adopt" creates the
-missing chains.`,
+missing chains. The old copy of an owner that did not finish a hand-over is listed too, until
+delete_grace has passed.`,
 		Example: "  holdfast node orphans n1\n  holdfast node orphans n1 --purge old-chain --reason \"checked, not needed\"",
 	}
 	why := kit.ReasonFlag(cmd)

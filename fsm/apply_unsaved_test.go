@@ -1,0 +1,152 @@
+package fsm
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// leaving returns a cluster of runners in which a owns x, and its only copy is moving to b.
+func leaving(t *testing.T, nodes ...placement.NodeID) *rig {
+	r := serving(t, nodes...)
+	r.owned("x", "a")
+	r.grants("a", "x")
+	r.do(r.move(placement.CauseBalance, "x", "a", "b"))
+	return r
+}
+
+func (r *rig) releases(ending Ending) {
+	op := r.release("x", false)
+	op.Items[0].Ending = ending
+	r.do(op)
+}
+
+// keeping returns a cluster in which a keeps an unsaved copy of x, and that copy as an item of an inventory.
+func keeping(t *testing.T, nodes ...placement.NodeID) (*rig, placement.ReportItem) {
+	r := leaving(t, nodes...)
+	old := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+	r.releases(EndingAborted)
+	r.ready("x", "b")
+	return r, old
+}
+
+// keeps checks whether a is left alone with its old copy of x, also by a server that has read a snapshot.
+func (r *rig) keeps(want bool) {
+	r.Helper()
+	restored := New()
+	if err := restored.Restore(bytes.NewReader(r.bytes())); err != nil {
+		r.Fatal(err)
+	}
+	for _, v := range []*View{r.m.View(), restored.View()} {
+		tasks := v.Tasks("a")
+		orders := len(tasks.List) + len(tasks.Discard)
+		if (orders == 0) != want || (v.OrphanCount() == 1) != want || (v.unlisted.expiring.Len() == 1) != want {
+			r.Errorf("%d orphans and %d orders; want the copy kept: %t", v.OrphanCount(), orders, want)
+		}
+	}
+}
+
+// A move keeps the copy of the last owner unless a clean release shows that it has saved.
+func TestS38UnsavedCopy(t *testing.T) {
+	for name, c := range map[string]struct {
+		end  func(*rig)
+		kept bool
+	}{
+		"yielded":       {func(r *rig) { r.releases(EndingYielded) }, false},
+		"never started": {func(r *rig) { r.releases("") }, false},
+		"aborted":       {func(r *rig) { r.releases(EndingAborted) }, true},
+		"stopped":       {func(r *rig) { r.releases(EndingStopped) }, true},
+		"expired":       {func(r *rig) { r.do(&ExpireLease{r.m.View().Owner("x").Incarnation}) }, true},
+		"saved by its next ownership": {func(r *rig) {
+			r.releases(EndingAborted)
+			r.grants("a", "x")
+			r.releases(EndingYielded)
+		}, false},
+		"its next ownership never started": {func(r *rig) {
+			r.releases(EndingAborted)
+			r.grants("a", "x")
+			r.releases("")
+		}, true},
+		"no grace": {func(r *rig) {
+			r.configure(func(cfg *placement.Config) { cfg.DeleteGrace = 0 })
+			r.releases(EndingAborted)
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := leaving(t, "a", "b")
+			c.end(r)
+			if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+				t.Fatal(err)
+			}
+			r.ready("x", "b")
+			r.keeps(c.kept)
+			if c.kept && len(r.is("x").Moves) > 0 {
+				t.Error("the move has not ended")
+			}
+		})
+	}
+}
+
+// A kept copy outlasts inventories, and ends with its grace, a purge, or its chain.
+func TestS38UnsavedCopyEnds(t *testing.T) {
+	for name, end := range map[string]func(*rig){
+		"grace":    func(r *rig) { r.pass(2 * time.Hour) },
+		"purge":    func(r *rig) { r.do(&PurgeOrphan{"a", "x"}) },
+		"deletion": func(r *rig) { r.do(&DeleteChain{Chain: "x"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, old := keeping(t, "a", "b")
+			r.pass(23 * time.Hour)
+			r.inventory("a", old)
+			r.keeps(true)
+			if later, due := r.m.View().VersionsExpire(r.m.View().Now.Add(2 * time.Hour)); !later || !due {
+				t.Error("the leader would commit no entry for the expiry")
+			}
+			end(r)
+			r.inventory("a", old)
+			r.keeps(false)
+		})
+	}
+}
+
+// A kept copy does not expire while its chain has no live one.
+func TestS38UnsavedCopyMayBeTheLast(t *testing.T) {
+	r, _ := keeping(t, "a", "b")
+	r.loses("b")
+	r.pass(25 * time.Hour)
+	r.keeps(true)
+}
+
+// The copy of an owner that stays away until it is replaced is kept, too.
+func TestS38UnsavedCopyIsLost(t *testing.T) {
+	r := serving(t, "a", "b", "c")
+	r.owned("x", "a", "b")
+	r.grants("a", "x")
+	r.loses("a")
+	r.do(&ExpireLease{r.m.View().Owner("x").Incarnation})
+	r.do(r.assign("x", "c"))
+	r.ready("x", "c")
+	r.do(r.drop("x", "a"))
+	r.keeps(true)
+}
+
+// The node of a kept copy gets a new one only if the chain needs that, and no other node can take it.
+func TestS38UnsavedCopyGivesWay(t *testing.T) {
+	for _, nodes := range [][]placement.NodeID{{"a", "b"}, {"a", "b", "c"}} {
+		r, _ := keeping(t, nodes...)
+		open := func() bool {
+			r.pass(time.Second)
+			return r.m.View().EligibleTarget(r.is("x"), "a").OK()
+		}
+		if open() {
+			t.Error("a may get a copy that nobody needs")
+		}
+		r.do(NewPutChain("x", placement.Spec{Desired: 2, Owned: true}))
+		if got := open(); got != (len(nodes) == 2) {
+			t.Errorf("among %v, a may get the missing copy: %t", nodes, got)
+		}
+		r.keeps(true)
+	}
+}

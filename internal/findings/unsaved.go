@@ -1,0 +1,26 @@
+package findings
+
+import (
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
+)
+
+// Unsaved describes the orphans that are kept because their owners have not given their chains back cleanly.
+type Unsaved struct {
+	Copies      int
+	Chain, Node string // of the first one
+}
+
+func (r *report) unsaved() {
+	u := r.Unsaved
+	if u.Copies == 0 {
+		return
+	}
+	f := r.add(api.SeverityWarning, "copies-unsaved",
+		plural.Grouped(u.Copies, "old copy", "old copies")+" may have writes that no other copy has.",
+		"Chain "+u.Chain+" has left "+u.Node+", whose service had not finished a hand-over. "+
+			"The copy there is erased after delete_grace.",
+		"Save what you need from its disk. To list or delete it: holdfast node orphans "+u.Node)
+	f.Chain = api.NullString(u.Chain)
+	f.Nodes = append(f.Nodes, u.Node)
+}

@@ -9,6 +9,10 @@ import (
 // Adapter drives software that replicates itself, with one server for each copy of a database
 // (docs/build/databases.md). The node decides everything; the adapter carries out one [Step] at a time,
 // and says how far the copy is.
+//
+// Use it for local data that changes: a move waits until the new copy has every write, which it does not with
+// [Own] and a [Runner]. Those suit services without local data, or with data that does not change. For shards
+// in the files of a Go service, package shard has an Adapter.
 type Adapter interface {
 	// Held lists the copies that are on this machine. It is called at the start, until it succeeds.
 	Held(ctx context.Context) ([]Replica, error)

@@ -12,7 +12,11 @@ import (
 // is reported at once, because trying again does not help.
 var ErrNoSpace = errors.New(string(placement.NoSpace))
 
-// Runner creates and removes the local copies of chains. Calls for one chain are serial;
+// Runner creates and removes the local copies of chains whose data does not change. A move calls Pull
+// once, and then drops the old copy, so it loses what was written there meanwhile. For data that
+// changes, use an [Adapter]. Without local data, [Own] is enough.
+//
+// Calls for one chain are serial;
 // different chains may be worked on at the same time. A Runner may also be a [Lister], a
 // [Prover] and a [Watcher].
 type Runner interface {
@@ -59,8 +63,8 @@ var ErrWrongBytes = errors.New("the successor does not have the same bytes")
 
 // Prover is a [Runner] that can compare its bytes with those on another node. If only one
 // other live copy is left, the loop calls Prove before it drops a copy, because the other
-// one may exist only in reports. If the Runner is not a Prover, copies are dropped without
-// this check, because nothing else can read them.
+// one may exist only in reports. It does so only for a content with a hash. Copies without
+// one, and those of a Runner that is no Prover, are dropped without this check.
 type Prover interface {
 	Runner
 	// Prove returns nil if successor has proved that it has the bytes of c, by reading them

@@ -20,5 +20,11 @@ type Ownership struct {
 
 // Own runs your service for one chain while this node owns it. Returning gives the chain back.
 // When ctx ends, the ownership is over: another node may act for the chain. If Own returns
-// without having been asked to yield, other nodes are preferred for a while.
+// without having been asked to yield, other nodes are preferred for a while. A [Gate] keeps requests
+// within the ownership.
+//
+// Own alone suits a service without local data. Add a [Runner] for data that does not change. For
+// data that changes, use an [Adapter] instead: with a Runner, a move loses the writes since Pull.
+// If you send those yourself at Yield, return nil only when they have arrived. After any other end,
+// the old copy is kept for delete_grace (docs/internals/rules.md#s38).
 type Own func(ctx context.Context, o Ownership) error

@@ -26,9 +26,11 @@ type Options struct {
 	Prefix string
 	// Zone is the caller's own zone. Its copies come first in [Directory.Holders].
 	Zone string
-	// Owned reports whether this process serves a chain now. [Directory.Forward] requires it. Use
-	// the method Owned of the embedded agent or, if your service needs time to load a chain, a
-	// function of your own that is false until then: the request waits.
+	// Enter lets a request in if this process serves its chain now, and binds it to that ownership. Use the method
+	// Enter of a holder.Gate or a shard.Set. [Directory.Forward] requires it, or Owned.
+	Enter func(ctx context.Context, chain placement.ChainID) (inside context.Context, leave func(), ok bool)
+	// Owned reports whether this process serves a chain now, like the method Owned of an agent or a worker. It is
+	// asked only when a request arrives. So without Enter, a request may still run beside the next owner.
 	Owned func(chain placement.ChainID) (token uint64, ok bool)
 	// Wait limits how long a request waits for an owner if its context lasts longer. Default: a
 	// minute, in which the cluster replaces any owner.

@@ -16,13 +16,12 @@
 //
 // With [Options].Pool, the owners are the workers of one pool, and requests name keys.
 // [Directory.Chain] maps a key to its chain as the pool says, and Transport and Forward create a chain
-// on demand at its first use. A worker's service uses the method Owned of its worker, and may refuse
-// with a plain status 421.
+// on demand at its first use. A worker's service may refuse with a plain status 421.
 //
 // # What a service must do
 //
-// Owners change. So each node must check for each request that it owns the chain, with the agent's
-// method Owned, and otherwise answer with [Directory.Refuse] or [api.WriteNotOwner] before it has
+// Owners change. So each request must pass a holder.Gate, which binds it to the ownership of its
+// chain. If the gate is closed, answer with [Directory.Refuse] or [api.WriteNotOwner] before it has
 // processed anything. Forward does both. Then a caller with an old map does no harm: the
 // refusal tells it the new owner.
 //

@@ -15,12 +15,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/route"
 )
 
 // counters is a service with one counter per tenant. Only the tenant's owner has it.
-type counters struct{ owned sync.Map } // chain → *counter
+type counters struct{ gate holder.Gate }
+
+type counterKey struct{}
 
 type counter struct {
 	mu sync.Mutex
@@ -29,29 +30,13 @@ type counter struct {
 
 // Own keeps the counter of one tenant while this node owns it.
 func (c *counters) Own(ctx context.Context, o holder.Ownership) error {
-	c.owned.Store(string(o.Chain), new(counter)) // a real service reads it from its storage
-	defer c.owned.Delete(string(o.Chain))
-	select {
-	case <-o.Yield:
-	case <-ctx.Done():
-	}
-	return nil
-}
-
-// Owned reports whether the counter of a tenant is here.
-func (c *counters) Owned(chain placement.ChainID) (token uint64, ok bool) {
-	_, ok = c.owned.Load(string(chain))
-	return 0, ok
+	t := new(counter) // a real service reads it from its storage, and saves it after Serve
+	return c.gate.Serve(context.WithValue(ctx, counterKey{}, t), o)
 }
 
 // ServeHTTP adds one to the tenant's counter.
 func (c *counters) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	found, _ := c.owned.Load(tenant(r))
-	t, ok := found.(*counter)
-	if !ok { // given back a moment ago
-		api.WriteNotOwner(w, "", 0)
-		return
-	}
+	t := r.Context().Value(counterKey{}).(*counter)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.n++
@@ -95,7 +80,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
-	owners, err := route.Open(ctx, cluster, route.Options{Prefix: "tenant-", Owned: service.Owned})
+	owners, err := route.Open(ctx, cluster, route.Options{Prefix: "tenant-", Enter: service.gate.Enter})
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -11,7 +11,6 @@ import (
 	"net/http/httputil"
 
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // bodyMax is how large a request may be that is kept, so that it can be sent again.
@@ -24,14 +23,15 @@ type requestKey struct{}
 // local serves those for chains that this node owns, and those for which keyOf returns "". The others
 // are sent to the owner, as by [Directory.Transport], and so are websockets. A node that gets such
 // a request and does not own the chain either refuses it with [Directory.Refuse], and does not send
-// it on. Forward requires [Options].Owned. With [Options].Pool, keyOf returns a key, and the status
-// for an invalid one is 400.
+// it on. Forward requires [Options].Enter or Owned. With [Options].Pool, keyOf returns a key, and the
+// status for an invalid one is 400.
 //
 // If no owner answers, the status is 503 for a request that may be sent again, and 502 for one that
-// ended with [ErrOutcomeUnknown].
+// ended with [ErrOutcomeUnknown]. It is also 502 if the end of the ownership cancels a request, and local
+// returns without an answer.
 func (d *Directory) Forward(keyOf func(*http.Request) string, local http.Handler) http.Handler {
-	if d.cfg.Owned == nil {
-		panic("route: Forward requires Options.Owned")
+	if d.cfg.Enter == nil && d.cfg.Owned == nil {
+		panic("route: Forward requires Options.Enter or Options.Owned")
 	}
 	proxy := &httputil.ReverseProxy{
 		Transport: d.Transport(func(r *http.Request) string {
@@ -52,9 +52,11 @@ func (d *Directory) Forward(keyOf func(*http.Request) string, local http.Handler
 		if d.cfg.Pool != "" {
 			chain, _ = d.Chain(key) // the transport reports the error
 		}
-		_, owned := d.cfg.Owned(placement.ChainID(chain))
+		if key != "" && d.serveOwned(w, r, chain, local) {
+			return
+		}
 		switch {
-		case owned || key == "":
+		case key == "":
 			local.ServeHTTP(w, r)
 		case r.Header.Get(api.HeaderForwarded) != "":
 			d.Refuse(w, chain)

@@ -25,6 +25,9 @@ import (
 // Ownership is the right to act alone for a chain.
 type Ownership = holder.Ownership
 
+// Gate keeps requests from outliving the ownership of their chain.
+type Gate = holder.Gate
+
 // ErrIdle is what Own returns when nobody uses its chain. A chain that was created on demand is then
 // deleted, and the next use of its key creates it again.
 var ErrIdle = keeper.ErrIdle

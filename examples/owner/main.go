@@ -21,15 +21,17 @@ import (
 	"github.com/holdfast-cluster/holdfast/route"
 )
 
+// gate lets the requests for a chain in while this node owns it.
+var gate holder.Gate
+
 // own runs while this node may act alone for a chain.
 func own(ctx context.Context, o holder.Ownership) error {
 	log.Printf("%s is mine, with token %d", o.Chain, o.Token) // open what belongs to the chain
-	select {
-	case <-o.Yield: // finish, save and return: the next owner waits for it
-	case <-ctx.Done(): // stop at once: there may be another owner
+	defer log.Printf("%s is no longer mine", o.Chain)
+	if err := gate.Serve(ctx, o); err != nil {
+		return err // stop at once: there may be another owner
 	}
-	log.Printf("%s is no longer mine", o.Chain)
-	return nil
+	return nil // no request runs any more: save here, while the next owner waits
 }
 
 func main() {
@@ -55,7 +57,7 @@ func main() {
 	}()
 	<-node.Ready()
 	cluster, _ := client.New([]string{"http://" + node.HTTPAddr()})
-	owners, err := route.Open(context.Background(), cluster, route.Options{Owned: node.Owned})
+	owners, err := route.Open(context.Background(), cluster, route.Options{Enter: gate.Enter})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/coder/websocket"
 	"github.com/coder/websocket/wsjson"
 
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/worker"
 )
 
@@ -36,22 +38,28 @@ type room struct {
 // rooms are the rooms that this worker owns.
 type rooms struct {
 	idle   time.Duration
-	byName sync.Map // string → *room
+	gate   worker.Gate
 	visits sync.WaitGroup
 }
+
+// roomKey is the context key under which a visit finds its room.
+type roomKey struct{}
 
 // own runs a room while this worker owns it.
 func (all *rooms) own(ctx context.Context, o worker.Ownership) error {
 	r := &room{make(chan inbox), make(chan inbox), make(chan message), make(chan struct{})}
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, roomKey{}, r))
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = all.gate.Serve(ctx, o) }) // a room has nothing to save
 	visitors := map[inbox]bool{}
-	all.byName.Store(o.Key, r)
 	log.Printf("room %q opens, with token %d", o.Key, o.Token)
 	defer func() {
-		all.byName.CompareAndDelete(o.Key, r)
 		close(r.closed)
 		for v := range visitors {
 			close(v)
 		}
+		cancel()
+		serving.Wait()
 		log.Printf("room %q closes", o.Key)
 	}()
 	for count := 0; ; {
@@ -99,8 +107,12 @@ func tell[T any](r *room, to chan<- T, value T) bool {
 func (all *rooms) visit(w http.ResponseWriter, req *http.Request) {
 	all.visits.Add(1)
 	defer all.visits.Done()
-	found, _ := all.byName.Load(req.PathValue("room"))
-	r, ok := found.(*room)
+	var r *room
+	ctx, leave, ok := all.gate.Enter(req.Context(), placement.ChainID(req.Header.Get(api.HeaderChain)))
+	if ok {
+		defer leave()
+		r = ctx.Value(roomKey{}).(*room)
+	}
 	in := make(inbox, 256)
 	if !ok || !tell(r, r.enter, in) {
 		http.Error(w, "the room is not here", http.StatusMisdirectedRequest) // the proxy finds it
@@ -130,6 +142,7 @@ func (all *rooms) visit(w http.ResponseWriter, req *http.Request) {
 			return
 		case m, open := <-in:
 			if !open {
+				leave()                                                           // the next owner need not wait until the visitor has heard of it
 				_ = socket.Close(websocket.StatusServiceRestart, "connect again") // the visitor may be gone
 				return
 			}

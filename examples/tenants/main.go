@@ -21,7 +21,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api/client"
-	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/route"
 )
 
@@ -77,7 +76,7 @@ func main() {
 
 // runNode runs one node until ctx ends.
 func runNode(ctx context.Context, o options) error {
-	s := &service{name: o.node, sync: o.sync, copies: o.copies, dir: filepath.Join(o.data, "open"), open: map[placement.ChainID]*tenant{}}
+	s := &service{name: o.node, sync: o.sync, copies: o.copies, dir: filepath.Join(o.data, "open")}
 	if s.copies == 0 {
 		s.copies = 3
 		if o.expect == 1 {
@@ -139,7 +138,7 @@ func newClient(cfg *agent.Config, dir string) (*client.Client, error) {
 
 // listen answers requests until ctx ends or something fails.
 func (s *service) listen(ctx context.Context, address string, ended chan error) error {
-	directory, err := route.Open(ctx, s.client, route.Options{Prefix: chainPrefix, Owned: s.node.Owned, Wait: requestMax})
+	directory, err := route.Open(ctx, s.client, route.Options{Prefix: chainPrefix, Enter: s.gate.Enter, Wait: requestMax})
 	if err != nil {
 		return err
 	}

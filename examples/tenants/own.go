@@ -14,7 +14,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // own serves a tenant while this node owns its chain. Holdfast calls it; see agent.Config.
@@ -24,16 +23,23 @@ func (s *service) own(ctx context.Context, o holder.Ownership) error {
 		return fmt.Errorf("open the database: %w", err)
 	}
 	defer t.close()
-	s.publish(t)
-	defer s.withdraw(t)
-	yield := o.Yield
+	serving, stop := context.WithCancel(context.WithValue(ctx, tenantKey{}, t))
+	drained := make(chan struct{})
+	go func() { // saves must go on meanwhile, because open requests may wait for one
+		defer close(drained)
+		_ = s.gate.Serve(serving, o) // the loop below looks at ctx itself
+	}()
+	defer func() {
+		stop()
+		<-drained
+	}()
+	yield := drained
 	for {
 		select {
 		case <-ctx.Done(): // another node may own it already, and has read what was saved
 			return ctx.Err()
 		case <-yield:
 			yield = nil
-			t.refuse()
 		case <-t.wake:
 		}
 		last, ok := t.unsaved()
@@ -54,25 +60,8 @@ func (s *service) own(ctx context.Context, o holder.Ownership) error {
 	}
 }
 
-func (s *service) tenant(chain placement.ChainID) *tenant {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.open[chain]
-}
-
-func (s *service) publish(t *tenant) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.open[t.chain] = t
-}
-
-func (s *service) withdraw(t *tenant) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.open[t.chain] == t { // otherwise this node owns it again
-		delete(s.open, t.chain)
-	}
-}
+// tenantKey is the context key under which a request finds its tenant.
+type tenantKey struct{}
 
 // load opens what the last owner has saved.
 func (s *service) load(ctx context.Context, o holder.Ownership) (*tenant, error) {

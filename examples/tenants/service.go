@@ -10,12 +10,12 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/route"
 )
@@ -24,7 +24,6 @@ import (
 const (
 	requestMax   = 20 * time.Second // with the wait for an owner
 	statementMax = 2 * time.Second
-	handoverPoll = 5 * time.Millisecond // while a database is being opened or given back
 )
 
 // service answers requests for all tenants, whichever node owns them.
@@ -36,9 +35,7 @@ type service struct {
 	copies  int            // of each saved database
 	sync    bool           // save each change before it is acknowledged
 	handler http.Handler
-
-	mu   sync.Mutex
-	open map[placement.ChainID]*tenant // that this node owns
+	gate    holder.Gate
 }
 
 // start creates the handler of the HTTP API.
@@ -69,7 +66,7 @@ func chainOf(r *http.Request) string {
 func (s *service) create(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == healthPath {
-			s.tenant("") // it hangs if the lock does that all requests need
+			s.gate.Enter(r.Context(), "") // it hangs if the lock does that all requests need
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), requestMax)
@@ -138,26 +135,8 @@ func (s *service) serve(do func(context.Context, *tenant, request) (any, error))
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		chain := placement.ChainID(chainOf(r))
-		for {
-			if t := s.tenant(chain); t != nil {
-				out, err := do(ctx, t, in)
-				if !errors.Is(err, errMoved) {
-					answer(w, out, err)
-					return
-				}
-			} else if _, owned := s.node.Owned(chain); !owned {
-				r.Body = io.NopCloser(bytes.NewReader(body))
-				s.handler.ServeHTTP(w, r) // passes it to the new owner
-				return
-			}
-			select {
-			case <-time.After(handoverPoll):
-			case <-ctx.Done():
-				answer(w, nil, errBusy)
-				return
-			}
-		}
+		out, err := do(ctx, ctx.Value(tenantKey{}).(*tenant), in)
+		answer(w, out, err)
 	}
 }
 
@@ -166,7 +145,7 @@ func answer(w http.ResponseWriter, out any, err error) {
 	case err == nil:
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(out) // the client may be gone
-	case errors.Is(err, errBusy), errors.Is(err, errUnsaved):
+	case errors.Is(err, errMoved), errors.Is(err, errUnsaved):
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	case errors.Is(err, errUnknown):

@@ -21,7 +21,6 @@ const (
 var (
 	errMoved   = errors.New("this node no longer owns the tenant")
 	errLate    = fmt.Errorf("%w: it has lost the tenant during the statement", errMoved)
-	errBusy    = errors.New("the tenant is busy: try again in a moment")
 	errUnsaved = errors.New("nothing was changed, because earlier changes cannot be saved")
 	errUnknown = errors.New("the statement was run, but it is not known whether the change is saved: read before you repeat it")
 )
@@ -35,24 +34,18 @@ type tenant struct {
 	db    *database
 	wake  chan struct{} // size 1: asks for a save
 
-	requests sync.RWMutex // held for reading by each request that uses the database
-	closed   bool         // guarded by requests
-
 	mu      sync.Mutex
 	changes uint64        // number of changes
 	saved   uint64        // how many of them are saved
 	oldest  time.Time     // when the first of the others was made
 	failure error         // of the last save
 	news    chan struct{} // closed and replaced after a save
-	lost    bool          // nothing can be saved any more
 }
 
-// use runs a statement, unless the tenant is being given back. If the ownership ends meanwhile, its
+// use runs a statement, unless the ownership has ended. If it ends meanwhile, its
 // result does not count: the next owner may have changed the tenant, and never sees this statement.
 func (t *tenant) use(ctx context.Context, run func(context.Context) error) error {
-	t.requests.RLock()
-	defer t.requests.RUnlock()
-	if t.closed || !t.owned() {
+	if !t.owned() {
 		return errMoved
 	}
 	ctx, cancel := context.WithTimeout(ctx, statementMax)
@@ -85,13 +78,10 @@ func (t *tenant) change(ctx context.Context, sync bool, run func(context.Context
 	t.save()
 	for {
 		t.mu.Lock()
-		saved, lost, news, failure := t.saved >= number, t.lost, t.news, t.failure
+		saved, news, failure := t.saved >= number, t.news, t.failure
 		t.mu.Unlock()
-		switch {
-		case saved:
+		if saved {
 			return true, nil
-		case lost:
-			return false, errUnknown
 		}
 		select {
 		case <-news:
@@ -162,20 +152,8 @@ func (t *tenant) hasSaved(last uint64, err error) {
 	t.news = make(chan struct{})
 }
 
-// refuse waits for the requests that use the database, and refuses others.
-func (t *tenant) refuse() {
-	t.requests.Lock()
-	defer t.requests.Unlock()
-	t.closed = true
-}
-
 // close closes the database and deletes the file.
 func (t *tenant) close() {
-	t.refuse()
-	t.mu.Lock()
-	t.lost = true
-	close(t.news)
-	t.mu.Unlock()
 	if err := t.db.close(); err != nil {
 		log.Printf("close the database of %s: %v", t.chain, err)
 	}

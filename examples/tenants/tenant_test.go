@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// If the ownership ends while a statement runs, its result must not be answered: a read goes to the
-// next owner, and a change is not acknowledged. Later statements must not run.
+// If the ownership ends while a statement runs, its result must not be answered: a read must be
+// repeated, and a change is not acknowledged. Later statements must not run.
 func TestNoAnswerAfterOwnership(t *testing.T) {
 	owned := true
 	tn := &tenant{owned: func() bool { return owned }, wake: make(chan struct{}, 1)}

@@ -36,6 +36,7 @@ func (c *Cluster) RestartAt(i, address int) {
 			c.t.Fatalf("testcluster: RestartAt: node %s is running at address %d", other.name, address)
 		}
 		other.address.Store(0)
+		c.closeSockets(other)
 	}
 	c.move(m, address)
 	c.restart(m)
@@ -44,7 +45,14 @@ func (c *Cluster) RestartAt(i, address int) {
 // move gives a machine an address that no other has.
 func (c *Cluster) move(m *member, address int) {
 	m.address.Store(int32(address))
+	c.closeSockets(m)
 	c.net.Move(m.name, nodeIP(address))
+}
+
+// closeSockets closes what the last process of a machine has left open.
+func (c *Cluster) closeSockets(m *member) {
+	c.net.Kill(m.name)
+	c.net.Revive(m.name)
 }
 
 // memberAt returns the machine that has an address, or nil.

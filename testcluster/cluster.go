@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
+	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -29,10 +30,11 @@ type Cluster struct {
 	notes journal
 	audit *invariant.Audit // nil with NoChecks
 	// services knows what the nodes' services own, and checks it unless NoChecks is set.
-	services *invariant.Services
-	end      chan struct{}
-	parts    sync.WaitGroup
-	lingered atomic.Int64 // how many calls of Own have outlived the start of a successor
+	services   *invariant.Services
+	end        chan struct{}
+	parts      sync.WaitGroup
+	lingered   atomic.Int64 // how many calls of Own have outlived the start of a successor
+	randomRuns uint64       // calls of RandomFaults
 
 	mu      sync.Mutex // never held while waiting
 	members []*member
@@ -121,6 +123,10 @@ func (c *Cluster) close() {
 	time.Sleep(time.Minute) // let the remaining timers of libraries expire
 	if c.t.Failed() {
 		c.t.Logf("testcluster, with the seed %d:\n%s%s%s", c.opts.Seed, &c.notes, state, c.logs)
+		if c.randomRuns > 0 {
+			c.t.Logf("to repeat these faults, keep Options.Seed at %d, and run this; the timing differs in each run:\n"+
+				"go test -count 10 -failfast -run %s", c.opts.Seed, shell.Word(runPattern(c.t.Name())))
+		}
 	}
 }
 

@@ -20,7 +20,8 @@
 //
 // # Services with owners
 //
-// Set Own in [Options].Config to run your service on every node. [Cluster.WaitOwner] returns the
+// [Options].Service runs your whole service with each node, on its simulated [Host], and [Cluster.Dial]
+// reaches it. If you need no network, just set Own in [Options].Config. [Cluster.WaitOwner] returns the
 // node whose service owns a chain. The cluster checks in true time that no chain ever has two
 // owners, that tokens grow, and that a chain does not stay without an owner if it can have one.
 // It logs a call of Own that still runs when its successor starts; see [Options].StrictOwners.
@@ -29,8 +30,8 @@
 //
 // Set Adapter in [Options].Config to test software that replicates itself. For a database,
 // [Cluster.WaitOwner] returns the node whose copy lets clients in, and Settle waits for that, and until the
-// members are the holders. Your servers stay in the bubble and outlive their node, so end them before
-// [Cluster.Kill] if the machine loses power, and let them talk only while [Cluster.Connected].
+// members are the holders. Servers that do not run in [Options].Service outlive their node, so end them
+// before [Cluster.Kill] if the machine loses power, and let them talk only while [Cluster.Connected].
 //
 // # Workers
 //
@@ -49,14 +50,14 @@
 //
 // # What it does not do
 //
-// Runs cannot be repeated from the seed, because raft and gossip have random sources of
+// A seed repeats the faults, but not the run, because raft and gossip have random sources of
 // their own. The timers of a paused node continue. A killed node keeps everything that it
 // wrote, synced or not. Links have unlimited bandwidth, except with [Cluster.Throttle].
 //
 // # Concurrency
 //
 // Methods that change the cluster must be called by the test's goroutine. Methods that only
-// read (Leader, View, Node, Decisions, Client, Connected) may be called from any goroutine in
+// read (Leader, View, Node, Decisions, Client, Dial, Connected) may be called from any goroutine in
 // the bubble. Goroutines that the test starts must end before the test does. Loops that poll
 // the cluster must let time pass.
 //

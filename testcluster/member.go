@@ -3,6 +3,7 @@ package testcluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -51,6 +52,7 @@ type member struct {
 // process is one run of an agent.
 type process struct {
 	agent    *agent.Agent
+	host     *Host // nil without a service
 	cancel   context.CancelFunc
 	done     chan struct{} // closed when Run has returned err
 	err      error
@@ -117,6 +119,11 @@ func (c *Cluster) config(m *member) agent.Config {
 	if c.opts.Config != nil {
 		c.opts.Config(m.number, &cfg)
 	}
+	return cfg
+}
+
+// instrument notes what a configuration has, and adds the cluster's hooks to it.
+func (c *Cluster) instrument(m *member, cfg *agent.Config) {
 	m.external = cfg.ExternalRunner
 	m.stock = cfg.Runner == nil && !cfg.ExternalRunner && cfg.Adapter == nil && cfg.Scorer == nil
 	cfg.NonVoter = cfg.NonVoter || m.nonVoter
@@ -129,7 +136,6 @@ func (c *Cluster) config(m *member) agent.Config {
 	if cfg.Own != nil {
 		cfg.Own = c.services.Watch(placement.NodeID(m.name), cfg.Own)
 	}
-	return cfg
 }
 
 // setHooks connects a process to the machine's disk and clocks.
@@ -155,6 +161,13 @@ const volumeBytes = 1 << 40
 func (c *Cluster) launch(m *member) {
 	c.t.Helper()
 	cfg := c.config(m)
+	var host *Host
+	if c.opts.Service != nil {
+		host = c.startService(m, cfg)
+		defer close(host.started)
+		cfg = host.Config
+	}
+	c.instrument(m, &cfg)
 	if c.audit != nil {
 		cfg.Testing.OnApply = c.audit.Observer(m.name, m.view, cfg.Testing.OnApply)
 	}
@@ -163,13 +176,19 @@ func (c *Cluster) launch(m *member) {
 		c.t.Fatalf("testcluster: node %s: %v", m.name, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{agent: a, cancel: cancel, done: make(chan struct{})}
+	if host != nil {
+		host.agent = a
+	}
+	p := &process{agent: a, host: host, cancel: cancel, done: make(chan struct{})}
 	m.mu.Lock()
 	m.run = p
 	m.mu.Unlock()
 	go func() { // close, Kill or Stop waits for done
 		defer close(p.done)
 		p.err = a.Run(ctx)
+		if host != nil {
+			host.end(p.err != nil)
+		}
 	}()
 }
 
@@ -219,6 +238,9 @@ func (c *Cluster) kill(m *member) {
 		return
 	}
 	p := m.end()
+	if p.host != nil {
+		defer p.host.powerOff()()
+	}
 	c.net.Kill(m.name)
 	p.agent.Kill()
 	m.disk.resume(errPowerOff)
@@ -284,7 +306,7 @@ func (c *Cluster) Wipe(i int) {
 	c.note("Wipe n%d%s", i, c.role(i))
 	m := c.member(i)
 	c.kill(m)
-	if err := os.RemoveAll(m.dir); err != nil {
+	if err := errors.Join(os.RemoveAll(m.dir), os.RemoveAll(m.serviceDir())); err != nil {
 		c.t.Fatalf("testcluster: Wipe: %v", err)
 	}
 }

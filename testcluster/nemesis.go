@@ -2,7 +2,10 @@ package testcluster
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +29,9 @@ type Faults struct {
 	// Custom adds kinds of fault by name, such as a scorer that hangs. A function begins its fault on a node
 	// that has no other, and returns a function that ends it. That is called up to 30 s later.
 	Custom map[string]func(node int) (end func())
+	// Ended is called 10 s after the last fault has ended. Stop your clients there: RandomFaults then waits for minutes,
+	// until the cluster is idle. It may be nil.
+	Ended func()
 }
 
 const (
@@ -35,8 +41,8 @@ const (
 )
 
 // RandomFaults breaks the cluster at random, ends all faults, and checks that it recovers. Create your chains,
-// pools and workers first; all nodes must be running. [Options].Seed draws the faults, but does not repeat the
-// exact run.
+// pools and workers first; all nodes must be running. The same [Options].Seed draws the same faults in the same
+// order. It does not repeat the exact run: another node may lead, and so a fault may hit another node.
 //
 // Faults overlap, and may hit a majority. A disk is lost only if the cluster can survive that. Workers that are
 // stopped or killed are replaced by new ones. Clocks stay wrong, and nodes keep their new addresses.
@@ -54,14 +60,17 @@ func (c *Cluster) RandomFaults(faults Faults) {
 	}
 	l := c.startLoad(c.opts.Seed, writers, 0)
 	defer l.stop()
-	for range cmp.Or(faults.Steps, defaultSteps) {
-		n.step()
+	for step := range cmp.Or(faults.Steps, defaultSteps) {
+		n.step(step + 1)
 	}
 	n.endAll()
 	n.readmit()
 	n.mendWorkers()
 	c.note("all random faults have ended")
 	c.Advance(10 * time.Second)
+	if faults.Ended != nil {
+		faults.Ended()
+	}
 	l.stop()
 	c.Settle()
 	l.check()
@@ -76,13 +85,19 @@ type nemesis struct {
 	kinds       []string                        // that this run uses, without workerKind
 	withWorkers bool
 	active      []fault // faults that have not ended
+
+	// What a step draws must not depend on what the cluster has done. So each step has random numbers of its own,
+	// and faults end by a clock that counts only the drawn pauses between the steps.
+	call  uint64 // counts the calls of RandomFaults
+	rng   *rand.Rand
+	clock time.Duration
 }
 
 // fault is a fault that lasts for some time.
 type fault struct {
 	kind  string
-	node  int // the affected node; 0 = the network
-	until time.Time
+	node  int           // the affected node; 0 = the network
+	until time.Duration // by the clock of the nemesis
 	end   func()
 }
 
@@ -97,7 +112,9 @@ func (c *Cluster) newNemesis(faults Faults) *nemesis {
 			c.t.Fatalf("testcluster: RandomFaults: node %s is not running: call Restart first", m.name)
 		}
 	}
-	n := &nemesis{Cluster: c, begin: builtinFaults()}
+	c.randomRuns++
+	n := &nemesis{Cluster: c, begin: builtinFaults(), call: c.randomRuns}
+	n.seed(0, 0)
 	for kind, begin := range faults.Custom {
 		if begin == nil || n.begin[kind] != nil || kind == workerKind {
 			c.t.Fatalf("testcluster: RandomFaults: Custom: %q is nil, or the name of a built-in kind", kind)
@@ -144,29 +161,45 @@ func (n *nemesis) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(n.rng.Int64N(int64(most-least))).Truncate(time.Millisecond)
 }
 
+// seed switches to the random numbers for one part of a step.
+func (n *nemesis) seed(step, part int) {
+	key := sha256.Sum256(fmt.Append(nil, n.opts.Seed, n.call, step, part))
+	n.rng = rand.New(rand.NewChaCha8(key))
+}
+
 // step waits, ends faults whose time is over, and starts a new one.
-func (n *nemesis) step() {
-	n.Advance(n.between(0, 4*time.Second))
+func (n *nemesis) step(step int) {
+	n.seed(step, 0)
+	pause := n.between(0, 4*time.Second)
+	n.Advance(pause)
+	n.clock += pause
 	n.active = slices.DeleteFunc(n.active, func(x fault) bool {
-		if time.Now().Before(x.until) {
+		if n.clock < x.until {
 			return false
 		}
 		x.end()
 		return true
 	})
 	if len(n.kinds) > 0 {
+		n.seed(step, 1)
 		kind := n.kinds[n.rng.IntN(len(n.kinds))]
+		n.note("step %d: %s", step, kind)
 		if x := n.begin[kind](n); x.end != nil {
 			x.kind = kind
 			n.active = append(n.active, x)
 		}
 	}
 	if n.withWorkers {
+		n.seed(step, 2)
 		n.breakWorker()
 	}
 }
 
+// endAll ends all faults. What they draw for that takes nothing from the numbers of the step.
 func (n *nemesis) endAll() {
+	ofStep := n.rng
+	defer func() { n.rng = ofStep }()
+	n.rng = rand.New(rand.NewPCG(ofStep.Uint64(), 0))
 	for _, x := range n.active {
 		x.end()
 	}
@@ -176,17 +209,25 @@ func (n *nemesis) endAll() {
 // readmit waits until the nodes that have lost their disks are members again.
 func (n *nemesis) readmit() { n.WaitFor("the operator readmits the wiped nodes", settleMax, n.Readmit) }
 
-// victim draws a node without a fault, or returns 0.
-func (n *nemesis) victim() int {
-	i := 1 + n.rng.IntN(n.Len())
-	if leader := n.Leader(); leader != 0 && n.rng.IntN(3) == 0 {
-		i = leader // more often, since its faults are the most interesting
-	}
-	if slices.ContainsFunc(n.active, func(x fault) bool { return x.node == i }) {
+// victim draws a node that has no fault and is not taken, or returns 0. Whether it finds one depends only on how
+// many there are, and not on which of them leads.
+func (n *nemesis) victim(taken ...int) int {
+	free := slices.DeleteFunc(n.Nodes(), func(i int) bool {
+		return slices.Contains(taken, i) || slices.ContainsFunc(n.active, func(x fault) bool { return x.node == i })
+	})
+	k := n.rng.IntN(n.Len())
+	wantsLeader := n.rng.IntN(3) == 0 // its faults are the most interesting
+	if k >= len(free) {
 		return 0
 	}
-	return i
+	if leader := n.Leader(); wantsLeader && slices.Contains(free, leader) {
+		return leader
+	}
+	return free[k]
 }
+
+// skip stands in for a fault of a node that the cluster's state forbids, so that later steps draw the same.
+func (n *nemesis) skip(node int, d time.Duration) fault { return n.lasting(node, d, func() {}) }
 
 // cuts reports whether a part of the network is cut.
 func (n *nemesis) cuts() bool {
@@ -197,7 +238,7 @@ func (n *nemesis) cuts() bool {
 
 // lasting returns a fault of a node that ends after d.
 func (n *nemesis) lasting(node int, d time.Duration, end func()) fault {
-	return fault{node: node, until: time.Now().Add(d), end: end}
+	return fault{node: node, until: n.clock + d, end: end}
 }
 
 // custom begins a fault of [Faults].Custom.

@@ -46,7 +46,7 @@ func (n *nemesis) move() fault {
 func (n *nemesis) exchange() fault {
 	var nodes, addresses []int
 	for range 3 {
-		if i := n.victim(); i != 0 && !slices.Contains(nodes, i) {
+		if i := n.victim(nodes...); i != 0 {
 			nodes, addresses = append(nodes, i), append(addresses, n.Address(i))
 		}
 	}

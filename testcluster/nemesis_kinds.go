@@ -1,11 +1,15 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -61,13 +65,13 @@ func (n *nemesis) stop() fault {
 func (n *nemesis) wipe() fault {
 	n.endAll()
 	i := 1 + n.rng.IntN(n.Len())
+	d := n.between(100*time.Millisecond, 90*time.Second)
 	n.WaitFor("all nodes are well before a wipe", settleMax, func() bool { return n.Readmit() && n.allWell() })
 	for began := time.Now(); !n.expendable(i); n.Advance(settleStep) {
 		if time.Since(began) > repairMax {
-			return fault{} // the test has too few voters, or a chain with a single copy
+			return n.skip(i, d) // the test has too few voters, or a chain with a single copy
 		}
 	}
-	d := n.between(100*time.Millisecond, 90*time.Second)
 	n.Wipe(i)
 	return n.lasting(i, d, func() { n.Restart(i) })
 }
@@ -101,10 +105,23 @@ func (n *nemesis) expendable(i int) bool {
 		elsewhere := slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
 			return h.Node != n.ID(i) && v.Live(c, &h)
 		})
+		if c.Spec.Acks != nil {
+			elsewhere = n.inStep(v, c)
+		}
 		safe = safe && (elsewhere || !c.EverReady)
 		return safe
 	})
 	return safe
+}
+
+// inStep reports whether a database can lose any copy: it confirms writes, and no copy is being filled.
+func (n *nemesis) inStep(v *fsm.View, c *placement.Chain) bool {
+	if *c.Spec.Acks == 0 || len(c.Moves) > 0 || n.primaryUnsettled(v, c) != "" {
+		return false
+	}
+	shown, err := n.Client().Chain(n.t.Context(), string(c.ID), client.At(api.FromLeader))
+	lost := func(s api.CopyStand) bool { return s.Position == nil }
+	return err == nil && !slices.ContainsFunc(shown.Replication.Copies, lost)
 }
 
 func (n *nemesis) pause() fault {
@@ -162,8 +179,8 @@ func (n *nemesis) partition() fault {
 }
 
 func (n *nemesis) isolate() fault {
-	leader := n.Leader()
-	if n.cuts() || leader == 0 {
+	leader := cmp.Or(n.Leader(), 1+n.rng.IntN(n.Len()))
+	if n.cuts() {
 		return fault{}
 	}
 	d := n.between(time.Second, 30*time.Second)
@@ -295,10 +312,13 @@ func (n *nemesis) resizeVolume() fault {
 // nonVoter restarts a node with --voter=false for a while.
 func (n *nemesis) nonVoter() fault {
 	i := n.victim()
-	if i == 0 || n.Len() < 3 || !n.Running(i) || n.Node(i).Node() == nil || n.Node(i).Node().Status().ClusterID == "" {
+	if i == 0 || n.Len() < 3 {
 		return fault{}
 	}
 	d := n.between(time.Second, 40*time.Second)
+	if s, running := n.member(i).status(); !running || s.ClusterID == "" {
+		return n.skip(i, d)
+	}
 	restart := func(nonVoter bool) {
 		n.Kill(i)
 		n.note("n%d gets --voter=%t", i, !nonVoter)

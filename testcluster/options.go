@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"context"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/agent"
@@ -20,10 +21,18 @@ type Options struct {
 	Racks []string
 	// Resources are the capacities of every node's named resources, such as cpu.
 	Resources map[string]float64
-	// Seed determines the delays between nodes, and which packets are lost if Loss is used.
+	// Seed determines the delays between nodes, which packets are lost if Loss is used, and the
+	// faults of [Cluster.RandomFaults].
 	Seed int64
 	// Config changes the configuration of node i before each start.
 	Config func(i int, cfg *agent.Config)
+	// Service is the main function of your service. It runs in a goroutine with each start of a node. It adds its
+	// parts to h.Config, calls [Host.Start], and serves until ctx ends, which is when the node has ended. An error
+	// before that fails the test.
+	//
+	// It must listen and dial through h, and the test through [Cluster.Dial]. Simulated time stands still while a
+	// goroutine waits for a real socket, or for a mutex.
+	Service func(ctx context.Context, h *Host) error
 	// Replicated changes the default replicated configuration. It takes effect before Start
 	// returns.
 	Replicated func(cfg *placement.Config)

@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -137,4 +138,9 @@ func describeChains(b *strings.Builder, v *fsm.View) {
 		}
 		b.WriteString("\n")
 	}
+}
+
+// runPattern returns the argument of -run that selects exactly one test.
+func runPattern(name string) string {
+	return "^" + strings.ReplaceAll(regexp.QuoteMeta(name), "/", "$/^") + "$"
 }

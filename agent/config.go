@@ -48,7 +48,7 @@ type Config struct {
 	FeatureLevelMax int
 
 	// Runner creates and deletes the copies on this node. Default: the filestore, which
-	// keeps content as files.
+	// keeps content as files. It is for data that does not change; otherwise set Adapter.
 	Runner holder.Runner
 	// ExternalRunner means that another program manages the copies. It fetches its
 	// assignments and reports over the HTTP API. Runner must be nil.
@@ -60,7 +60,7 @@ type Config struct {
 	// this node owns. The agent starts it, and again when it ends; docs/reference/protocols.md#owner says how it
 	// learns what it owns. Own must be nil. Only on Linux.
 	Service string
-	// Adapter drives software that replicates itself. The node then holds only databases, and no
+	// Adapter drives data that changes; see package shard. The node then holds only databases, and no
 	// other chains. It takes the place of Runner and Own. Unlike AdapterCommand, it has no supervisor: if this
 	// process hangs or dies while a server lives on, that server may answer reads beside the next primary.
 	// With acks of 1 or more it cannot confirm a write, because its replicas are sealed.

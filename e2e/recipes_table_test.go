@@ -102,6 +102,7 @@ var otherRecipes = map[source]string{
 	{"examples/haproxy/README.md", "psql"}:              "make replicas-short",
 	{"examples/postgres/postgresql.conf", ""}:           "make replicas-short",
 	{"examples/redis/redis.conf", ""}:                   "make replicas-short",
+	{"examples/shards/README.md", "keys/color"}:         "TestShardsExample",
 	{"examples/tenants/README.md", "create table"}:      "TestTenantsExample",
 	{"examples/tenants/README.md", "select * from not"}: "TestTenantsExample",
 }

@@ -1,6 +1,6 @@
 # linters, formatting and compatibility
 
-check: test fmt-check ui-check lint compat modules race-short sweep-short e2e alerts openapi-client browser ## run what CI runs, except its lane "system"
+check: test fmt-check ui-check lint compat modules race-short sweep-short sim-shards e2e alerts openapi-client browser ## run what CI runs, except its lane "system"
 
 # The tools have their own module, so that their dependencies are not ours. They are built into
 # bin, because `go tool` ignores the flags above, and would compile the standard library again.
@@ -19,6 +19,7 @@ lint: linters ## run the linters for Go, Python and TypeScript
 	cd e2e/rival && $(GOLANGCI)
 	cd e2e/replicas && $(GOLANGCI)
 	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
+	cd examples/shards && $(GOLANGCI) --disable gochecknoglobals
 	bin/crossvet -os linux -C examples/tenants -tags $(TAGS) .
 	bin/crossvet -os linux -C examples/rooms .
 	bin/crossvet -os linux -C e2e/browser -tags browser .

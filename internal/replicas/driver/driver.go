@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/leasectx"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/steps"
 	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
@@ -287,6 +288,10 @@ func (d *Driver) tell(c *steps.Copy, s *placement.Standing) {
 
 func (d *Driver) start(c *steps.Copy, r *run, s holder.Step, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx = leasectx.With(ctx, func() bool { // for an adapter that serves in this process
+		now := d.cfg.Awake()
+		return d.cfg.Node.Promise(s.Chain, s.Token, now+1) > now
+	})
 	changes := s.Role != r.last.Role || s.Token != r.last.Token || s.Serve != r.last.Serve
 	level := hclog.Debug
 	if s.Serve != r.last.Serve || s.Role == holder.RoleDropped || s.Role == holder.RoleStopped {

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/holdfast-cluster/holdfast/route"
+	"github.com/holdfast-cluster/holdfast/shard"
+)
+
+const valueBytesMax = 1 << 20
+
+// slots divides the keys among the shards kv-0 to kv-3. Their number must never change.
+var slots = route.Slots("kv", 4)
+
+func shardOf(r *http.Request) string { return slots.Chain(r.PathValue("key")) }
+
+// get and put run only on the primary of the key's shard. They answer after [shard.Use] has returned, and so after a
+// replica has the value.
+func get(w http.ResponseWriter, r *http.Request) {
+	var value []byte
+	err := shard.Use(r.Context(), func(s *store) (err error) {
+		value, err = s.get(r.PathValue("key"))
+		return err
+	})
+	answer(w, value, err)
+}
+
+func put(w http.ResponseWriter, r *http.Request) {
+	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, valueBytesMax))
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	err = shard.Use(r.Context(), func(s *store) error { return s.put(r.PathValue("key"), value) })
+	answer(w, nil, err)
+}
+
+func answer(w http.ResponseWriter, value []byte, err error) {
+	switch {
+	case err == nil:
+		w.Header().Set("Content-Type", "application/octet-stream")
+		_, _ = w.Write(value) // the client may be gone
+	case errors.Is(err, errNotFound):
+		http.Error(w, err.Error(), http.StatusNotFound)
+	case errors.Is(err, shard.ErrUnconfirmed):
+		http.Error(w, err.Error(), http.StatusBadGateway)
+	default:
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
+}

@@ -1,0 +1,24 @@
+// Package shard is the [holder.Adapter] for a Go service that keeps its shards in local files, and writes to them.
+// A shard then moves and fails over without losing an acknowledged write.
+//
+// You write a [Store], which knows the files. A [Set] does the bookkeeping: it gives each copy a directory and a
+// role, passes the primary's changes to the replicas, and lets requests in only at the primary. On each node:
+//
+//	set, err := shard.New(shard.Config{Node: cfg.Node, Dir: dir, Address: address, Open: openStore})
+//	cfg.Adapter = set
+//	node, err := agent.New(cfg)
+//	// run the node; when it is ready:
+//	owners, err := route.Open(ctx, cluster, route.Options{Enter: set.Enter})
+//	mux.Handle(shard.Path, set)
+//	mux.Handle("/", owners.Forward(chainOf, handler)) // handler calls shard.Use
+//	// serve mux at address until the node has stopped; then:
+//	set.Close()
+//
+// Create each shard as a chain with acks, such as api.Spec{Desired: new(3), Acks: new(1)}. [Use] returns when so many
+// replicas have a write. With acks 0, moves lose nothing either, but a failover can. examples/shards is a whole
+// service, with its test.
+//
+// The package does not authenticate replicas: whoever reaches [Path] can read all data, and confirm writes. Guard it
+// like the rest of your service, and give [Config].Transport the credentials. Everything is safe for concurrent use.
+// Each replica has one goroutine.
+package shard

@@ -1,0 +1,59 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// Store is your data of one copy of a shard.
+//
+// Beside the data, it keeps a position. Each write raises the position's Offset, in the same transaction, and is on
+// disk before it can be read. A new store is at the zero position. A store must never go back to an earlier state:
+// if its files are damaged, fail, or delete all of them.
+//
+// Position may be called at any time. At the primary, calls of Send and [Use] run concurrently. The other methods
+// run alone.
+type Store interface {
+	// Position returns the position of the last write. It is called for each request.
+	Position() (placement.Position, error)
+	// Lead makes a write that changes no data: it sets the position's Token, and raises its Offset.
+	Lead(token placement.Token) error
+	// Send writes the position, and all changes after the offset since, in a format of your own. Both must be of
+	// one moment. If since is 0, that is all data. A small store may send all its data every time.
+	// A write to w can block for seconds, so hold no lock that requests need.
+	Send(w io.Writer, since uint64) error
+	// Receive stores what the primary's Send has written for since, with its position, in one transaction.
+	// If since is 0, it replaces all data: this copy may have writes that the primary lacks.
+	// r reads a local file, which is complete.
+	Receive(r io.Reader, since uint64) error
+	io.Closer
+}
+
+// ErrUnconfirmed is in the error of [Use] if the function has run, but what it has read or written may not survive.
+// Tell the client that the outcome is unknown.
+var ErrUnconfirmed = errors.New("the shard has not confirmed the request, so its outcome is unknown")
+
+var errNotPrimary = errors.New("this copy is no longer the primary")
+
+type admissionKey struct{}
+
+// Use calls f with the store of a request's shard. ctx must come from [Set.Enter], and S must be the type that
+// [Config].Open returns. Read and write the store only inside f, and keep f short: a hand-over waits for it.
+//
+// Use returns the result of f once enough replicas have all that f could have read or written. Only then may you
+// answer the client. If ctx or this copy's role ends first, Use returns an error.
+func Use[S Store](ctx context.Context, f func(S) error) error {
+	a, ok := ctx.Value(admissionKey{}).(*admission)
+	if !ok {
+		return errors.New("shard: the context is not from Set.Enter: set route.Options.Enter")
+	}
+	store, ok := a.primary.store.(S)
+	if !ok {
+		return fmt.Errorf("shard: the store is a %T, not a %T", a.primary.store, store)
+	}
+	return a.use(ctx, func() error { return f(store) })
+}

@@ -109,7 +109,8 @@ func (s *shardsService) awaitServing() {
 
 // ask writes a key with itself as its value, or checks that it has that value. Nodes count from 0.
 func (s *shardsService) ask(method string, node int, key string) error {
-	req, _ := http.NewRequest(method, fmt.Sprintf("http://127.0.0.1:%d/keys/%s", s.serve+node, key), strings.NewReader(key))
+	url := fmt.Sprintf("http://127.0.0.1:%d/keys/%s", s.serve+node, key)
+	req, _ := http.NewRequest(method, url, strings.NewReader(key))
 	resp, err := s.web.Do(req)
 	if err != nil {
 		return err

@@ -89,7 +89,8 @@ func gated(ctx context.Context, h *testcluster.Host) error {
 	h.Config.Own = gate.Serve
 	h.Config.ServiceAddr = h.IP + ":80"
 	h.Start()
-	owners, err := route.Open(ctx, h.Client(), route.Options{Enter: gate.Enter, Base: &http.Transport{DialContext: h.Dial}})
+	peers := &http.Transport{DialContext: h.Dial}
+	owners, err := route.Open(ctx, h.Client(), route.Options{Enter: gate.Enter, Base: peers})
 	if err != nil {
 		return err
 	}

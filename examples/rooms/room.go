@@ -142,7 +142,8 @@ func (all *rooms) visit(w http.ResponseWriter, req *http.Request) {
 			return
 		case m, open := <-in:
 			if !open {
-				leave()                                                           // the next owner need not wait until the visitor has heard of it
+				// The next owner need not wait until the visitor has heard of it.
+				leave()
 				_ = socket.Close(websocket.StatusServiceRestart, "connect again") // the visitor may be gone
 				return
 			}

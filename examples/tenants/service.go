@@ -145,7 +145,7 @@ func answer(w http.ResponseWriter, out any, err error) {
 	case err == nil:
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(out) // the client may be gone
-	case errors.Is(err, errMoved), errors.Is(err, errUnsaved):
+	case errors.Is(err, errMoved), errors.Is(err, errBusy), errors.Is(err, errUnsaved):
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	case errors.Is(err, errUnknown):

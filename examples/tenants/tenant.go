@@ -21,6 +21,7 @@ const (
 var (
 	errMoved   = errors.New("this node no longer owns the tenant")
 	errLate    = fmt.Errorf("%w: it has lost the tenant during the statement", errMoved)
+	errBusy    = errors.New("the tenant is busy: try again in a moment")
 	errUnsaved = errors.New("nothing was changed, because earlier changes cannot be saved")
 	errUnknown = errors.New("the statement was run, but it is not known whether the change is saved: read before you repeat it")
 )

@@ -241,7 +241,7 @@ func TestRandomFaultsOfUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScores()
 		c := testcluster.Start(t, testcluster.Options{
-			Seed: 1, CopyTime: time.Second, StrictOwners: true,
+			Seed: 2, CopyTime: time.Second, StrictOwners: true,
 			Config: func(_ int, cfg *agent.Config) { cfg.Scorer, cfg.Own = s, obey },
 		})
 		putOwned(t, c)

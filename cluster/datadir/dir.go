@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 )
 
@@ -87,7 +88,7 @@ type Dir struct {
 	forReset bool
 	damaged  []string // paths; only with forReset
 
-	writeMu sync.Mutex // held while files are written
+	writeMu chans.Mutex // held while files are written
 
 	fieldsMu sync.Mutex // guards the fields below; never held during a write
 	nodeID   string
@@ -106,7 +107,10 @@ func Open(path string, options Options) (*Dir, error) {
 	if err := MakeDirs(path); err != nil {
 		return nil, fmt.Errorf("create data directory %s: %w", path, err)
 	}
-	d := &Dir{path: path, gate: options.Gate, forReset: options.ForReset, volume: NewVolume("the data directory")}
+	d := &Dir{
+		path: path, gate: options.Gate, forReset: options.ForReset,
+		volume: NewVolume("the data directory"), writeMu: chans.NewMutex(),
+	}
 	complete, err := d.isComplete()
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-// Package chans uses channels as flags, without blocking. It has no state.
+// Package chans uses channels as flags and locks. It has no state.
 package chans
 
 // Closed reports whether c is closed. Nobody may send on c, because Closed would take the value.
@@ -18,3 +18,16 @@ func Signal(c chan<- struct{}) {
 	default:
 	}
 }
+
+// Mutex is a lock for holders that wait for a disk. While a goroutine waits for a sync.Mutex, the simulated time of
+// a test stands still, and a simulated disk would never answer.
+type Mutex chan struct{}
+
+// NewMutex returns an unlocked Mutex.
+func NewMutex() Mutex { return make(Mutex, 1) }
+
+// Lock waits until m is unlocked, and locks it.
+func (m Mutex) Lock() { m <- struct{}{} }
+
+// Unlock unlocks m, which must be locked.
+func (m Mutex) Unlock() { <-m }

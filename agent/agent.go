@@ -361,6 +361,7 @@ func (r *running) run(ctx context.Context) error {
 		endWorkers()
 		r.drain()
 	case <-r.agent.killed.Done():
+		r.node.Kill() // before its context ends, or it would begin an orderly stop
 	case err = <-r.failed:
 		log.Error("stopping: a part failed", "error", err)
 	case <-r.node.Failed().Done():

@@ -97,6 +97,7 @@ func assemble(cfg Config) (*Node, error) {
 	}
 
 	failed, fail := context.WithCancelCause(context.Background())
+	killed, kill := context.WithCancel(context.Background())
 	return &Node{
 		cfg: cfg, core: c, names: names, disks: disks, nodes: nodes, gossip: gossip, telemetry: facts, leader: lead,
 		https: newTermTransport(port, nodes), pulls: port.NodeTransport(transport.KindPull, nodes.instanceOf),
@@ -108,6 +109,7 @@ func assemble(cfg Config) (*Node, error) {
 		scorers: scorers, catchUps: catchUps, probes: probes, ready: ready, digests: digests,
 		archive: archive{c, past, ready, cfg.Metrics},
 
-		failed: failed, fail: fail, bound: make(chan struct{}), killed: make(chan struct{}),
+		failed: failed, fail: fail, bound: make(chan struct{}),
+		killed: killed, kill: kill,
 	}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -68,12 +67,12 @@ type Node struct {
 	digests     *digest.Comparer
 	archive     archive
 
-	ran      atomic.Bool
-	failed   context.Context
-	fail     context.CancelCauseFunc
-	bound    chan struct{} // closed once the node port is bound
-	killed   chan struct{}
-	killOnce sync.Once
+	ran    atomic.Bool
+	failed context.Context
+	fail   context.CancelCauseFunc
+	bound  chan struct{}   // closed once the node port is bound
+	killed context.Context // ended by kill
+	kill   context.CancelFunc
 }
 
 // Run opens the data directory, starts all parts and runs until ctx ends; then it stops
@@ -94,7 +93,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	limit := stopTimeout
 	if err == nil {
-		n.YieldOwned(context.Background())
+		n.YieldOwned(n.killed)
 		n.handOver()
 	} else if !errors.Is(err, errKilled) {
 		n.fail(err)
@@ -132,13 +131,17 @@ func (n *Node) Failed() context.Context { return n.failed }
 func (n *Node) wait(ctx context.Context, parts *group) (err error) {
 	select {
 	case <-ctx.Done():
-		n.log.Info("stopping: shutdown requested")
-		return nil
-	case <-n.killed:
-		n.log.Info("stopping: killed")
-		return errKilled
+	case <-n.killed.Done():
 	case err = <-parts.failed:
 	case err = <-n.member.Expelled():
+	}
+	switch {
+	case err == nil && n.killed.Err() != nil: // also if ctx has ended with it
+		n.log.Info("stopping: killed")
+		return errKilled
+	case err == nil:
+		n.log.Info("stopping: shutdown requested")
+		return nil
 	}
 	n.log.Error("stopping: node failed", "error", err)
 	n.consensus.Disconnect() // a disk that hangs may delay the shutdown
@@ -154,7 +157,7 @@ func (n *Node) handOver() {
 	if term == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
+	ctx, cancel := context.WithTimeout(n.killed, handOverTimeout)
 	defer cancel()
 	if err := term.TransferLeadership(ctx, nil); err != nil {
 		n.log.Info("cannot transfer leadership", "error", err)
@@ -163,7 +166,7 @@ func (n *Node) handOver() {
 
 // Kill makes Run stop at once, without transferring leadership or leaving gossip, to
 // simulate a crash in tests. It may be called more than once.
-func (n *Node) Kill() { n.killOnce.Do(func() { close(n.killed) }) }
+func (n *Node) Kill() { n.kill() }
 
 // Bound returns a channel that is closed once the node port is bound and Address is
 // known.

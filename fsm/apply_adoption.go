@@ -274,7 +274,7 @@ func (t *tx) forgetSuperseded(c *placement.Chain, node placement.NodeID) {
 		if s.Verdict == CopyDiscard && (t.hasNoTask(c, node) || t.level >= feature.Steady) {
 			continue
 		}
-		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.unrelated()) {
+		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.unrelated() || s.GivesWay) {
 			t.unlisted.delete(s)
 		}
 	}

@@ -40,10 +40,10 @@ func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
 	h := c.Holder(o.Node)
 	switch ending {
 	case "":
-	case EndingYielded:
-		h.Unsaved = false
-	case EndingStopped: // the cluster asks only once the new copy is ready, but a stop does not wait for that
-		h.Unsaved = len(c.Moves) > 0
+	case EndingYielded, EndingStopped:
+		// A move asks for the chain only once the new copy is ready. A stop and a new spec do not wait for that.
+		early := ending == EndingStopped || o.Yielding == placement.YieldUnowned
+		h.Unsaved = early && len(c.Moves) > 0
 	default:
 		h.Unsaved = true
 	}
@@ -102,14 +102,15 @@ func reviewUnsaved(v *placement.View, x UnlistedCopy, now placement.Time) Unlist
 	switch {
 	case erasure.Allowed(erasure.Facts{Guarded: v.RestoreGuard != nil, Kept: needed, Released: now >= x.Expires}):
 		x.Verdict = CopyDiscard
-	case !x.GivesWay:
-		x.GivesWay = !needed && lacksTarget(v, c)
+	case h == nil: // otherwise its node is getting the new copy already
+		x.GivesWay = !needed && lacksTarget(v, c, x.Node)
 	}
 	return x
 }
 
-// lacksTarget reports whether a repair, a drain or a constraint needs a new copy of c, and no node may take it.
-func lacksTarget(v *placement.View, c *placement.Chain) bool {
+// lacksTarget reports whether c needs a new copy, which no node but last may take. A drain or a constraint needs one
+// to end. A repair needs one only if a single live copy is left: until then, the kept writes are the scarcer data.
+func lacksTarget(v *placement.View, c *placement.Chain, last placement.NodeID) bool {
 	leaves := slices.IndexFunc(c.Holders, func(h placement.Holder) bool { return !mayStay(v, c, h.Node) })
 	var from placement.NodeID
 	switch {
@@ -117,12 +118,12 @@ func lacksTarget(v *placement.View, c *placement.Chain) bool {
 		return false
 	case leaves >= 0:
 		from = c.Holders[leaves].Node
-	case v.Missing(c) <= 0:
+	case v.Missing(c) <= 0, v.LiveCount(c) > 1:
 		return false
 	}
 	found := false
 	v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
-		found = v.TargetCode(c, id) == placement.Accepted && v.MayIsolate(c, from, id).OK()
+		found = id != last && v.TargetCode(c, id) == placement.Accepted && v.MayIsolate(c, from, id).OK()
 		return !found
 	})
 	return !found

@@ -59,6 +59,10 @@ func TestS38UnsavedCopy(t *testing.T) {
 		"aborted":       {func(r *rig) { r.releases(EndingAborted) }, true},
 		"stopped":       {func(r *rig) { r.releases(EndingStopped) }, true},
 		"expired":       {func(r *rig) { r.do(&ExpireLease{r.m.View().Owner("x").Incarnation}) }, true},
+		"no longer owned": {func(r *rig) {
+			r.do(NewPutChain("x", placement.Spec{Desired: 1}))
+			r.releases(EndingYielded)
+		}, true},
 		"saved by its next ownership": {func(r *rig) {
 			r.releases(EndingAborted)
 			r.grants("a", "x")
@@ -148,5 +152,39 @@ func TestS38UnsavedCopyGivesWay(t *testing.T) {
 			t.Errorf("among %v, a may get the missing copy: %t", nodes, got)
 		}
 		r.keeps(true)
+	}
+}
+
+// A kept copy gives way only while the chain needs its node, and is listed until a new copy has replaced it.
+func TestS38UnsavedCopyGivesWayNoLonger(t *testing.T) {
+	r, _ := keeping(t, "a", "b")
+	opensFor := func(desired int) bool {
+		r.do(NewPutChain("x", placement.Spec{Desired: desired, Owned: true}))
+		r.pass(time.Second)
+		return r.m.View().EligibleTarget(r.is("x"), "a").OK()
+	}
+	if !opensFor(2) || opensFor(1) || !opensFor(2) {
+		t.Fatal("a must be able to get a copy exactly while one is missing")
+	}
+	r.do(r.assign("x", "a"))
+	r.pass(time.Second)
+	if r.m.View().OrphanCount() != 1 {
+		t.Error("the copy is not listed while its node pulls")
+	}
+	r.ready("x", "a")
+	if r.m.View().OrphanCount() != 0 {
+		t.Error("the replaced copy is still listed")
+	}
+}
+
+// A repair does not replace a kept copy while the chain has two live ones.
+func TestS38UnsavedCopyOutweighsAThirdCopy(t *testing.T) {
+	r, _ := keeping(t, "a", "b", "c")
+	r.do(NewPutChain("x", placement.Spec{Desired: 3, Owned: true}))
+	r.do(r.assign("x", "c"))
+	r.ready("x", "c")
+	r.pass(time.Second)
+	if r.m.View().EligibleTarget(r.is("x"), "a").OK() {
+		t.Error("a may get the third copy")
 	}
 }

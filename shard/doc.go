@@ -7,16 +7,17 @@
 //	set, err := shard.New(shard.Config{Node: cfg.Node, Dir: dir, Address: address, Open: openStore})
 //	cfg.Adapter = set
 //	node, err := agent.New(cfg)
-//	// run the node; when it is ready:
+//	// run the node; after <-node.Ready():
+//	cluster, err := client.New([]string{node.HTTPAddr()})
 //	owners, err := route.Open(ctx, cluster, route.Options{Enter: set.Enter})
 //	mux.Handle(shard.Path, set)
 //	mux.Handle("/", owners.Forward(chainOf, handler)) // handler calls shard.Use
 //	// serve mux at address until the node has stopped; then:
 //	set.Close()
 //
-// Create each shard as a chain with acks, such as api.Spec{Desired: new(3), Acks: new(1)}. [Use] returns when so many
-// replicas have a write. With acks 0, moves lose nothing either, but a failover can. examples/shards is a whole
-// service, with its test.
+// Create each shard as a chain with acks, such as api.Spec{Desired: new(3), Acks: new(1)}; route.Slots does that for
+// a fixed number of shards. [Use] returns when so many replicas have a write. With acks 0, moves lose nothing either,
+// but a failover can. examples/shards is a whole service, with its test.
 //
 // The package does not authenticate replicas: whoever reaches [Path] can read all data, and confirm writes. Guard it
 // like the rest of your service, and give [Config].Transport the credentials. Everything is safe for concurrent use.

@@ -12,8 +12,8 @@ import (
 // Store is your data of one copy of a shard.
 //
 // Beside the data, it keeps a position. Each write raises the position's Offset, in the same transaction, and is on
-// disk before it can be read. A new store is at the zero position. A store must never go back to an earlier state:
-// if its files are damaged, fail, or delete all of them.
+// disk before it can be read. Only Lead and Receive change the Token. A new store is at the zero position. A store
+// must never go back to an earlier state: if its files are damaged, fail, or delete all of them.
 //
 // Position may be called at any time. At the primary, calls of Send and [Use] run concurrently. The other methods
 // run alone.
@@ -23,18 +23,19 @@ type Store interface {
 	// Lead makes a write that changes no data: it sets the position's Token, and raises its Offset.
 	Lead(token placement.Token) error
 	// Send writes the position, and all changes after the offset since, in a format of your own. Both must be of
-	// one moment. If since is 0, that is all data. A small store may send all its data every time.
+	// one moment. since is below the store's offset. If it is 0, the changes are all data. A small store may send
+	// all its data every time.
 	// A write to w can block for seconds, so hold no lock that requests need.
 	Send(w io.Writer, since uint64) error
 	// Receive stores what the primary's Send has written for since, with its position, in one transaction.
-	// If since is 0, it replaces all data: this copy may have writes that the primary lacks.
+	// since is this copy's offset, or 0. Then it replaces all data: this copy may have writes that the primary lacks.
 	// r reads a local file, which is complete.
 	Receive(r io.Reader, since uint64) error
 	io.Closer
 }
 
 // ErrUnconfirmed is in the error of [Use] if the function has run, but what it has read or written may not survive.
-// Tell the client that the outcome is unknown.
+// Tell the client that the outcome is unknown, for example with the status 502.
 var ErrUnconfirmed = errors.New("the shard has not confirmed the request, so its outcome is unknown")
 
 var errNotPrimary = errors.New("this copy is no longer the primary")

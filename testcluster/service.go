@@ -3,9 +3,11 @@ package testcluster
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"runtime"
 	"sync/atomic"
 	"testing/synctest"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
@@ -46,6 +49,9 @@ type Host struct {
 // Start starts the node with h.Config, and returns it. Call it once. It does not wait until the node is ready.
 // The cluster runs and stops the node, so do not call its method Run.
 func (h *Host) Start() *agent.Agent {
+	if chans.Closed(h.configured) {
+		panic("testcluster: Host.Start was called twice")
+	}
 	close(h.configured)
 	<-h.started
 	if h.agent == nil { // the configuration is invalid, and the test has failed
@@ -165,10 +171,28 @@ func (h *Host) powerOff() (undo func()) {
 	synctest.Wait() // nobody is writing
 	h.offline.Store(true)
 	saved := h.Dir + "-killed"
-	err := os.CopyFS(saved, os.DirFS(h.Dir))
+	err := copyDir(saved, h.Dir)
 	return func() {
 		if err := errors.Join(err, os.RemoveAll(h.Dir), os.Rename(saved, h.Dir)); err != nil {
 			h.cluster.failf("keep the files of the service of node %s: %v", h.member.name, err)
 		}
 	}
+}
+
+// copyDir copies a directory with the permissions of its files.
+func copyDir(to, from string) error {
+	files := os.DirFS(from)
+	if err := os.CopyFS(to, files); err != nil {
+		return err
+	}
+	return fs.WalkDir(files, ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.Type() == fs.ModeSymlink {
+			return err
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		return os.Chmod(filepath.Join(to, path), info.Mode())
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
@@ -73,6 +74,9 @@ func TestServiceSharesTheFaultsOfItsNode(t *testing.T) {
 		c.Kill(2)
 		c.Restart(2)
 		sees(outside, "()((")
+		if info, err := os.Stat(filepath.Join(killed.Dir, "lives")); err != nil || info.Mode() != 0o600 {
+			t.Errorf("after a kill, the file is %v: %v", info, err)
+		}
 		if _, err := killed.Dial(t.Context(), "tcp", "n1:80"); err == nil {
 			t.Error("a killed service can dial")
 		}
@@ -80,6 +84,29 @@ func TestServiceSharesTheFaultsOfItsNode(t *testing.T) {
 		c.Wipe(2)
 		c.Restart(2)
 		sees(outside, "(")
+	})
+}
+
+// A killed node ends at once. It never begins an orderly stop, in which its service could save.
+func TestKillAsksNobodyToYield(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, cfg *agent.Config) {
+			cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+				select {
+				case <-o.Yield:
+					t.Error("the service of a killed node was asked to yield")
+				case <-ctx.Done():
+				}
+				return nil
+			}
+		}})
+		c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)})
+		for range 10 {
+			c.Kill(c.WaitOwner("a"))
+			c.Restart(1)
+		}
+		c.Kill(1)
 	})
 }
 

@@ -5,7 +5,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -43,7 +45,8 @@ func simulated(ctx context.Context, h *testcluster.Host) error {
 func writeDuringFaults(t *testing.T, seed int64) {
 	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Seed: seed, Service: simulated})
 	web := &http.Client{Transport: &http.Transport{DialContext: c.Dial}, Timeout: 2 * time.Second}
-	ask := func(method string, node int, key, body string) (status int, value string) {
+	ask := func(method, key, body string) (status int, value string) {
+		node := 1 + rand.IntN(c.Len())
 		req, _ := http.NewRequest(method, fmt.Sprintf("http://n%d/keys/%s", node, key), strings.NewReader(body))
 		resp, err := web.Do(req)
 		if err != nil {
@@ -53,24 +56,22 @@ func writeDuringFaults(t *testing.T, seed int64) {
 		text, _ := io.ReadAll(resp.Body)
 		return resp.StatusCode, string(text)
 	}
-
 	var writers sync.WaitGroup
-	acknowledged := make([][]string, c.Len())
-	writing, stop := context.WithCancel(t.Context())
-	for w := range acknowledged {
-		writers.Go(func() {
-			for n := 0; sleep(writing, 300*time.Millisecond); n++ {
-				key := fmt.Sprint(w, "-", n)
-				if status, _ := ask("PUT", 1+w, key, key); status != http.StatusOK {
-					continue
-				}
-				acknowledged[w] = append(acknowledged[w], key)
-				if status, _ := ask("GET", 1+n%c.Len(), key, ""); status == http.StatusNotFound {
-					t.Errorf("n%d does not find the acknowledged key %s", 1+n%c.Len(), key)
-				}
+	var acknowledged sync.Map
+	write := func(key string) {
+		if status, _ := ask("PUT", key, key); status == http.StatusOK {
+			acknowledged.Store(key, true)
+			if status, _ := ask("GET", key, ""); status == http.StatusNotFound {
+				t.Errorf("a node does not find the acknowledged key %s", key)
 			}
-		})
+		}
 	}
+	writing, stop := context.WithCancel(t.Context())
+	writers.Go(func() {
+		for n := 0; sleep(writing, 100*time.Millisecond); n++ {
+			writers.Go(func() { write(strconv.Itoa(n)) })
+		}
+	})
 	evict := func(node int) (end func()) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		for _, shard := range slots.Chains() {
@@ -78,19 +79,19 @@ func writeDuringFaults(t *testing.T, seed int64) {
 		}
 		return cancel
 	}
-	c.Advance(5 * time.Second)
-	evict(1)()
+	for _, shard := range slots.Chains()[:2] { // a primary that is cut off must confirm nothing
+		c.Partition([]int{c.WaitOwner(shard)})
+		c.Advance(10 * time.Second)
+	}
+	c.Heal()
 	c.RandomFaults(testcluster.Faults{Custom: map[string]func(int) func(){"evict": evict}, Ended: stop})
 	writers.Wait()
-
-	for w, keys := range acknowledged {
-		if len(keys) < 10 {
-			t.Errorf("n%d has acknowledged only %d writes", 1+w, len(keys))
+	for key := range acknowledged.Range {
+		if status, value := ask("GET", key.(string), ""); value != key {
+			t.Fatalf("the acknowledged key %s is lost: %d %s", key, status, value)
 		}
-		for _, key := range keys {
-			if status, value := ask("GET", 1+w, key, ""); value != key {
-				t.Fatalf("the acknowledged key %s is lost: %d %s", key, status, value)
-			}
-		}
+	}
+	if status, text := ask("PUT", "last", ""); status != http.StatusOK {
+		t.Errorf("the service takes no writes: %s", text)
 	}
 }

@@ -98,7 +98,7 @@ sim-replicas: ## simulate databases with faults
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Sim(Replicas|Voting)' ./internal/testing/sim/replicas
 
 sim-shards: ## test examples/shards under random faults, with the first SEEDS=2 seeds
-	$(QUICK) $(GO) test -C examples/shards -tags $(TAGS) -count=1 -timeout 12h . -seeds $(or $(SEEDS),2)
+	$(QUICK) $(GO) test -C examples/shards -tags $(TAGS) -count=1 -timeout $(TIMEOUT) . -seeds $(or $(SEEDS),2)
 
 model-check: ## check the model of databases for DURATION, in larger worlds
 	GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Schedules|EveryState' ./internal/testing/replicamodel -long $(DURATION)

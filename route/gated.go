@@ -32,9 +32,11 @@ func (d *Directory) serveOwned(w http.ResponseWriter, r *http.Request, chain str
 	defer interruptAtEnd(ctx, w, r)()
 	answer := &watchedAnswer{ResponseWriter: w}
 	local.ServeHTTP(answer, r.WithContext(ctx))
-	if !answer.begun && ctx.Err() != nil { // net/http would answer 200
-		http.Error(w, "the request was cancelled, and may have been processed: the outcome is unknown", http.StatusBadGateway)
+	if answer.begun || ctx.Err() == nil {
+		return true
 	}
+	// Without this, net/http would answer 200.
+	http.Error(w, "the request was cancelled, and may have been processed: the outcome is unknown", http.StatusBadGateway)
 	return true
 }
 

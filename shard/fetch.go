@@ -51,9 +51,10 @@ func (s *Set) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p = c.primary.Load()
 	}
 	s.mu.Unlock()
-	if p == nil || p.token != f.Leads || !p.answer(r.Context(), w, &f) {
-		http.Error(w, "this node does not lead, or has not attached "+string(f.Node), http.StatusConflict)
+	if p != nil && p.token == f.Leads && p.answer(r.Context(), w, &f) {
+		return
 	}
+	http.Error(w, "this node does not lead, or has not attached "+string(f.Node), http.StatusConflict)
 }
 
 // answer sends a replica what it lacks. It returns false if the replica is not attached.

@@ -107,12 +107,15 @@ func withPair(t *testing.T, test func(t *testing.T, a, b *node)) {
 				return n.store, nil
 			}
 			n.Set, _ = shard.New(n.cfg)
-			defer func() { n.Close() }()
 			listener, _ := host.Listen(":80")
 			go http.Serve(listener, n.Set)
 			n.Do(t.Context(), holder.Step{Replica: name, Role: holder.RoleSealed})
 			both[i] = n
 		}
+		defer func() {
+			both[1].Close()
+			both[0].Close()
+		}()
 		both[0].takeOver(5, both[1])
 		test(t, both[0], both[1])
 	})

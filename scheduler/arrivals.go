@@ -14,6 +14,7 @@ func (x *projection) findEarlier(in *Input) {
 		return
 	}
 	usersScorer := in.Scorer == nil || in.Watch != nil || in.Scorer.Traits().Name != builtIn
+	// A pool and a chain record whether their cooldown was set. The configuration has only the value.
 	cooldownSet := x.pool.Policy().Cooldown != 0 || in.Config.Cooldown != placement.DefaultConfig().Cooldown
 	if usersScorer || cooldownSet {
 		return
@@ -43,7 +44,8 @@ func (x *projection) forArrival(d *placement.Decision) bool {
 func (p *pass) cooldownText(c *placement.Chain) gateText {
 	if p.pool.skipsCooldown(c.ID) {
 		return gateText{
-			text:  "the chain last moved before a worker arrived, so its cooldown does not count while the pool is that uneven",
+			text: "the chain last moved before a worker arrived, so its cooldown does not count while the pool is " +
+				"that uneven, and has no --cooldown of its own",
 			value: "0s left", limit: "0s",
 		}
 	}

@@ -21,8 +21,10 @@ func (p *pass) balanceStage() {
 	p.upsize()
 	g := newDonors(p)
 	p.unblock(g)
+	p.searched |= upsizing | unblocking
 	if p.shedAll(g) && len(p.touched) == 0 && p.index.ending.Len() == 0 && !p.cooled && p.shares() == nil {
 		p.swap()
+		p.searched |= swapping
 	}
 }
 
@@ -30,7 +32,6 @@ func (p *pass) balanceStage() {
 // has gone and that one is more urgent. It reports whether it has left nothing to the next pass, or to
 // hand-overs.
 func (p *pass) shedAll(g *donors) (complete bool) {
-	handsOver := p.handOversHelp(g)
 	complete = true
 	waiting := false
 	for node, copies := range g.from(p.Cursor.BalanceNode, p.Cursor.Balance) {
@@ -44,39 +45,38 @@ func (p *pass) shedAll(g *donors) (complete bool) {
 		if p.holding[node] || waiting && !g.outranks(node) {
 			continue // level would fill the nodes that a higher goal needs in a moment
 		}
-		urgentOnly := handsOver(node) // the leader levels load by hand-overs first, see Owners
-		if urgentOnly {
+		if p.handOversHelp(node) {
 			complete = false
+			if !p.averaged() {
+				continue // no copy would pass [ruling.precedesHandOvers]
+			}
 		}
-		if urgentOnly && !p.averaged() {
-			continue // that takes only a moment
-		}
-		if !p.shed(g, node, copies, urgentOnly) {
+		if !p.shed(g, node, copies) {
 			return false
 		}
 	}
 	return complete
 }
 
-// handOversHelp returns a function that reports whether a hand-over would lower the load of a node.
-func (p *pass) handOversHelp(g *donors) func(placement.NodeID) bool {
-	if p.view.Loads.Chains == nil || !p.view.NodesOwn() || len(g.nodes) == 0 {
-		return func(placement.NodeID) bool { return false }
+// handOversHelp reports whether a hand-over would lower the load of a node. The loads are those at the first call.
+func (p *pass) handOversHelp(node placement.NodeID) bool {
+	if p.view.Loads.Chains == nil || !p.view.NodesOwn() {
+		return false
 	}
-	levels := newOwnerLevels(p.view, p.Now, func(id placement.NodeID) int64 {
-		if p.Down.On(p.view.Node(id)) {
-			return -1
-		}
-		return p.r.Load(id)
-	})
-	levels.unreplicated = p.Unreplicated
-	return levels.helps
+	if p.levels == nil {
+		p.levels = newOwnerLevels(p, func(id placement.NodeID) int64 {
+			if p.Down.On(p.view.Node(id)) {
+				return -1
+			}
+			return p.r.Load(id)
+		})
+	}
+	return p.levels.helps(node)
 }
 
-// shed moves one of the copies off node; they come with the highest gain first. If urgentOnly is true, it must be
-// for a goal above level. A copy returns to a node that it has left only if no other copy can go. going is
-// false if the stage must end.
-func (p *pass) shed(g *donors, node placement.NodeID, copies copySeq, urgentOnly bool) (going bool) {
+// shed moves one of the copies off node; they come with the highest gain first. A copy returns to a node that it
+// has left only if no other copy can go. going is false if the stage must end.
+func (p *pass) shed(g *donors, node placement.NodeID, copies copySeq) (going bool) {
 	going = true
 	var returning *placement.Chain
 	for id, class := range copies {
@@ -90,11 +90,10 @@ func (p *pass) shed(g *donors, node placement.NodeID, copies copySeq, urgentOnly
 		if p.touched[id] || !p.leavesFirst(g, c, class, node) {
 			continue
 		}
-		if urgentOnly && (p.ranker == nil || !p.ranker.Outranked(id, node, node)) {
-			continue
-		}
-		if p.evict(c, false) == returns {
+		if r := p.rule(proposal{kind: evicting, chain: c}); r.returns && r.due() {
 			returning = cmp.Or(returning, c)
+		} else {
+			r.evict()
 		}
 		if p.touched[id] {
 			p.follow(c, node)
@@ -102,7 +101,8 @@ func (p *pass) shed(g *donors, node placement.NodeID, copies copySeq, urgentOnly
 		}
 	}
 	if returning != nil && !p.filled() {
-		p.evict(returning, true)
+		r := p.rule(proposal{kind: evicting, chain: returning})
+		r.evict()
 	}
 	return going
 }
@@ -137,7 +137,7 @@ func (p *pass) leavesFirst(g *donors, c *placement.Chain, class *Class, node pla
 	if p.ranker != nil && !p.hasTarget(c, node) {
 		return false
 	}
-	if p.ranker == nil && p.score(c, node) >= p.view.Config.FloorFor(c.Spec) {
+	if p.ranker == nil && !p.belowFloor(c, p.score(c, node)) {
 		return false // without asking about the other copies
 	}
 	victim, _ := p.victim(c)

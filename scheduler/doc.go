@@ -25,7 +25,8 @@
 // # Files
 //
 //	pass, plan, planner                                         a pass; start with pass.go
-//	balance, evictafter, belowfloor                             the rebalancer's rule, and what waits for it
+//	balance, holds, evictafter                                  the rebalancer's rule
+//	evict, belowfloor                                           the moves that it allows, and the copies that wait
 //	forced, ending, repair, leave, excess, balancestage         the stages of a pass
 //	victim, donors, swap, room, relief, slowcopy                what the stages share, and special moves
 //	target, gate, crowding, reservations                        where a copy may go

@@ -291,11 +291,21 @@ func (p *pass) candidates(c *placement.Chain) []NodeRating {
 	return list
 }
 
-// rate returns a node's score for c with its axes.
+// rate returns a node's score for c with its axes. If people see the node's fitness in place of that score, it is
+// the last axis, and its lowest part is the limiting one.
 func (p *pass) rate(c *placement.Chain, node placement.NodeID) NodeRating {
 	s := NodeRating{Node: node, Score: p.score(c, node)}
 	if p.scores != nil {
 		s.Axes, s.Limiting = p.scores.Axes(c.ID, node)
+	}
+	if shown := p.shownScore(c, node); shown < s.Score {
+		least := 1.0
+		for _, a := range s.Axes {
+			if a.Goal() == GoalFitness && a.Value < least {
+				s.Limiting, least = a.Name, a.Value
+			}
+		}
+		s.Axes = append(s.Axes, Axis{Name: GoalFitness, Value: shown.Float()})
 	}
 	return s
 }

@@ -1,7 +1,10 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -12,63 +15,218 @@ func (p *pass) explainBalance(c *placement.Chain) {
 		p.gate(GateScorer, false, scorerText)
 		return
 	}
-	switch e := p.rule(c); e.outcome {
-	case stays:
-		p.explainOverload(c)
-	case noTarget:
-		p.explainNoTarget(&e)
-	case awaitsRoom:
-		p.gate(GateRoom, false, func() gateText { return roomText(e.to, nil) })
-	case returns, moves:
-		p.openEviction(&e)
+	r := p.rule(proposal{kind: evicting, chain: c})
+	r.evict()
+}
+
+// explain records the gates of the ruling.
+func (r *ruling) explain() {
+	r.diagnose()
+	for _, gate := range r.passed {
+		if gate != r.failed && r.worthListing(gate) {
+			r.p.gate(gate, true, func() gateText { return r.text(gate) })
+		}
+	}
+	if r.failed == "" {
+		return
+	}
+	gate, w := r.failed, r.text(r.failed)
+	if r.unfit || gate == GateBan {
+		w.text = fmt.Sprintf("node %s scores %s%s, below the floor %v, but %s",
+			r.from, roundedDown(r.score), r.p.because(r.chain, r.from), r.floor, w.text)
+	}
+	if gate == GateFloor && r.p.ranker != nil {
+		if cause, its := r.p.overloadText(r.chain); cause != "" {
+			gate, w = cause, its
+		}
+	}
+	r.p.gate(gate, false, func() gateText { return w })
+}
+
+// worthListing reports whether an explanation names a gate that has passed. It leaves out those that rarely matter.
+func (r *ruling) worthListing(gate string) bool {
+	switch gate {
+	case GateRestoreGuard, GateFreeze, GatePool, GateScorer, GateUnreplicated, GateRoom, GateLasting:
+		return false
+	case GateCost:
+		return r.cost.takes > 0
+	case GateEvictAfter:
+		return r.since != placement.Never
+	case GateFloor, GateBudget:
+		return r.kind != handingOver
+	}
+	return true
+}
+
+// text describes a gate of the ruling. An explanation has ended before the rule if a restore or a freeze holds.
+func (r *ruling) text(gate string) gateText {
+	p, c := r.p, r.chain
+	if r.kind == handingOver && (gate == GateCooldown || gate == GateBudget || gate == GateGap) {
+		return r.ownerText(gate)
+	}
+	switch gate {
+	case GatePool:
+		return gateText{text: p.pool.whyHeld(c)}
+	case GateScorer:
+		return pausedText(p.paused())
+	case GatePinned:
+		return p.pinnedText(c)
+	case GateUnreplicated:
+		return r.unreplicatedText()
+	case GateMove:
+		return p.moveText(c)
+	case GateDesired:
+		return p.desiredText(c, p.view.LiveCount(c))
+	case GateCopies:
+		return p.copiesText(c)
+	case GateLeaving:
+		return leavingText(p.index.mustMove(c))
+	case GateQuarantine:
+		return p.quarantineText(c)
+	case GateCooldown:
+		return p.cooldownText(c)
+	case GateScored:
+		return r.scoredText()
+	case GateFloor:
+		return r.floorText()
+	case GateBudget:
+		return r.budgetText()
+	case GateLasting:
+		return r.lastingText()
+	case GateRoom:
+		return roomText(r.to, nil)
+	case GateBan:
+		return r.banText()
+	case GateTarget:
+		return r.targetText()
+	case GateGap:
+		return r.gapText()
+	case GateCost:
+		return r.costText()
+	default:
+		return r.evictAfterText()
 	}
 }
 
-// explainOverload replaces a failed floor by its cause, if that is a poor health which does not count for now.
-func (p *pass) explainOverload(c *placement.Chain) {
-	t := p.trace
-	if last := t.gates[len(t.gates)-1]; last.Name != GateFloor || p.ranker == nil {
-		return
+func (r *ruling) scoredText() gateText {
+	w := gateText{
+		text:  "no node with a copy can be rated",
+		value: "no score", limit: "a holder with a score", change: "the scorer scores a node with a copy",
 	}
-	if gate, w := p.overloadText(c); gate != "" {
-		t.gates = t.gates[:len(t.gates)-1]
-		t.failed = t.failed[:len(t.failed)-1]
-		p.gate(gate, false, func() gateText { return w })
+	if r.from != "" {
+		w.text = fmt.Sprintf("the copy on node %s has the lowest score%s", r.from, r.p.because(r.chain, r.from))
+		w.value = "node " + string(r.from)
+	}
+	return w
+}
+
+func (r *ruling) floorText() gateText {
+	w := gateText{
+		text:  fmt.Sprintf("the node scores %s, which is below %v", roundedDown(r.score), r.floor),
+		value: fmt.Sprintf("%v (%s)", r.score, r.from), limit: fmt.Sprintf("below %v", r.floor),
+	}
+	if r.failed != GateFloor {
+		return w
+	}
+	w.text = fmt.Sprintf("all copies are on nodes that suit them: the lowest is node %s with a score of %s, "+
+		"and balance moves copies only from nodes below %v (score_floor)", r.from, rounded(r.score), r.floor)
+	w.change = fmt.Sprintf("a node with a copy scores below %v; the lowest is node %s with %s",
+		r.floor, r.from, rounded(r.score))
+	if text, change, ok := r.p.averageText(r.chain); ok {
+		w.text, w.change = text, change
+	} else if text, change := r.exposureText(); text != "" {
+		w.text, w.change = text, change
+	}
+	return w
+}
+
+// exposureText says which zone or rack has too many copies although no node is better, and what would help. It
+// returns "" if none has.
+func (r *ruling) exposureText() (text, change string) {
+	v := r.p.view
+	domains := v.Domains()
+	e := domains.ExposureOf(v, r.chain)
+	if r.p.ranker == nil || e.Risk == "" {
+		return "", ""
+	}
+	h := domains.WhyExposed(v, r.chain, e)
+	return fmt.Sprintf("%s %s has %d of the copies, but %s", e.Domain, cmp.Or(e.Rack, e.Zone), e.Copies, h.Why), h.Advice
+}
+
+func (r *ruling) budgetText() gateText {
+	if r.failed != GateBudget {
+		return budgetText(placement.Verdict{})
+	}
+	return budgetText(r.p.admit(r.chain, targetQuery{cause: placement.CauseBalance, from: r.from}, r.to))
+}
+
+func (r *ruling) banText() gateText {
+	left := r.p.span(r.until)
+	return gateText{
+		text:  fmt.Sprintf("the copy may not return to node %s for another %s (return_ban_cooldowns)", r.to, left),
+		value: left + " left", limit: "0s", change: "the return ban ends",
 	}
 }
 
-// explainNoTarget says why no node is good enough for a copy: the best one is busy, or gains too little.
-func (p *pass) explainNoTarget(e *ruling) {
-	c, w := e.chain, e.query()
-	later := w
-	later.fresh = true
-	if p.ranker != nil {
-		later.later, later.booked = true, true
+func (r *ruling) targetText() gateText {
+	if r.failed != GateTarget {
+		text := fmt.Sprintf("node %s can take the copy", r.to)
+		return gateText{text: text, value: "node " + string(r.to), limit: "1 eligible node"}
 	}
-	if soon, _, ok := p.best(c, later, e.bar()); ok {
-		p.gate(GateBudget, false, func() gateText { return budgetText(p.admit(c, w, soon)) })
-		return
+	if _, possible := r.p.leastLoaded(r.chain, r.query); !possible || r.p.ranker != nil {
+		return r.p.targetText(r.chain, r.query)
 	}
-	to, better, ok := p.best(c, w, placement.NoScore)
-	if ok {
-		e.to = to
-	} else if _, possible := p.leastLoaded(c, w); possible && p.ranker == nil {
-		p.gate(GateTarget, false, func() gateText { return noOfferText(e.from) })
-		return
-	}
-	e.better = better
-	if p.gains(e) {
-		p.gate(GateTarget, false, func() gateText {
-			text := fmt.Sprintf("node %s is better, but not by enough to move a copy", to)
-			return gateText{text: text, value: "node " + string(to), limit: "a clearly better node"}
-		})
-	}
-}
-
-func noOfferText(from NodeID) gateText {
 	return gateText{
 		text: fmt.Sprintf("node %s scores below the floor, but the scorer offers no other node that can take the copy",
-			from),
+			r.from),
 		value: "none", limit: "a node with a score", change: "the scorer offers another node",
+	}
+}
+
+func (r *ruling) gapText() gateText {
+	better := r.shownBetter()
+	w := gateText{
+		value: fmt.Sprintf("%v (%s at %v)", better-r.score, r.to, better), limit: fmt.Sprintf("above %v", r.gap),
+		change: fmt.Sprintf("another node is better by more than %v", r.gap),
+	}
+	switch {
+	case r.failed != GateGap:
+		w.text = fmt.Sprintf("node %s would score %s, which is better by more than %v", r.to, rounded(better), r.gap)
+	case r.unfit && !r.p.ranker.Spreads(r.chain.ID, r.from, r.to):
+		w.text = "on every other node it would share a zone or rack with another copy"
+		w.change = "a fit node in such a zone or rack can take it"
+	case r.unfit:
+		w.text = fmt.Sprintf("no node with room is fitter by more than %v (hysteresis_gap)", r.gap)
+	case slices.Contains(r.passed, GateGap):
+		w.text = fmt.Sprintf("node %s is better, but not by enough to move a copy", r.to)
+	default:
+		w.text = fmt.Sprintf("no other node is much better: node %s would score %s instead of %s%s, "+
+			"and a move must gain more than %v (hysteresis_gap)",
+			r.to, rounded(better), rounded(r.score), r.p.because(r.chain, r.to), r.gap)
+	}
+	return w
+}
+
+func (r *ruling) costText() gateText {
+	gain, least, takes := r.better-r.score, rounded(r.gap+r.cost.score), r.cost.takes.Round(time.Millisecond)
+	w := gateText{
+		text:  fmt.Sprintf("the move gains %s, which is worth copying for %v", rounded(gain), takes),
+		value: gain.String(), limit: fmt.Sprintf("above %v + %v", r.gap, r.cost.score),
+		change: "a node would gain more than " + least,
+	}
+	if r.failed == GateCost {
+		w.text = fmt.Sprintf("the move would gain %s, but it takes %v or more, and so must gain more than %s "+
+			"(move_bandwidth)", rounded(gain), takes, least)
+	}
+	return w
+}
+
+func (r *ruling) evictAfterText() gateText {
+	wait := brief(r.p.view.Config.EvictAfter)
+	return gateText{
+		text: fmt.Sprintf("node %s scores below the floor, and loses the chain once that has lasted for %s (evict_after)",
+			r.from, wait),
+		value: "below the floor", limit: "for " + wait,
+		change: fmt.Sprintf("the score of node %s stays below the floor", r.from),
 	}
 }

@@ -75,8 +75,8 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 
 // poorText says why a node is worse for c than copies may stay on, or returns "".
 func (p *pass) poorText(c *placement.Chain, node placement.NodeID) string {
-	score, floor := p.score(c, node), p.view.Config.FloorFor(c.Spec)
-	if score == placement.NoScore || score >= floor {
+	score, floor := p.shownScore(c, node), p.view.Config.FloorFor(c.Spec)
+	if !p.belowFloor(c, score) {
 		return ""
 	}
 	return fmt.Sprintf("it scores %s for chain %s%s, and copies leave nodes below %v (score_floor)", rounded(score), c.ID, p.because(c, node), floor)

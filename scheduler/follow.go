@@ -37,10 +37,14 @@ func (p *pass) follow(c *placement.Chain, from placement.NodeID) {
 				continue
 			}
 			if victim, _ := p.victim(f); victim == from && !p.holding[from] {
-				p.evict(f, false)
+				p.waive(f, from)
+				p.wakeTimers(f)
+				if r := p.rule(proposal{kind: following, chain: f}); !r.returns {
+					r.evict()
+				}
 			}
 			to, _, ok := p.best(f, targetQuery{cause: placement.CauseBalance, from: from, booked: true, later: true}, placement.NoScore)
-			if ok && !p.touched[id] && f.Spec.Policy != placement.PolicyPinned && p.replicatesAll(f) {
+			if ok && !p.touched[id] && f.Spec.Policy != placement.PolicyPinned && p.unreplicated(f) == "" {
 				p.anticipate(f, from, to)
 			}
 		}

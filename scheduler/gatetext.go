@@ -241,7 +241,7 @@ func (p *pass) pinnedText(c *placement.Chain) gateText {
 	case p.Now < c.PinnedUntil:
 		left := p.span(c.PinnedUntil)
 		w.text, w.value = fmt.Sprintf("the chain is pinned for another %s, so balance does not move it", left), "pinned for another "+left
-		w.change = left + " have passed, or " + unpin
+		w.change = "the pin ends, or " + unpin
 	default:
 		return w
 	}
@@ -300,35 +300,8 @@ func (p *pass) untilText(since, until placement.Time, setting string) gateText {
 	left := p.span(until)
 	return gateText{
 		text:  fmt.Sprintf("the chain was moved %s ago, and is in cooldown for another %s (%s)", brief(p.Now.Sub(since).Truncate(time.Second)), left, setting),
-		value: left + " left", limit: "0s", change: left + " have passed",
+		value: left + " left", limit: "0s", change: "the cooldown ends",
 	}
-}
-
-func (p *pass) scoredText(c *placement.Chain, victim placement.NodeID) gateText {
-	if victim == "" {
-		return gateText{text: "no node with a copy can be rated", value: "no score", limit: "a holder with a score", change: "the scorer scores a node with a copy"}
-	}
-	return gateText{
-		text:  fmt.Sprintf("the copy on node %s has the lowest score%s", victim, p.because(c, victim)),
-		value: "node " + string(victim), limit: "a holder with a score",
-	}
-}
-
-func (p *pass) floorText(c *placement.Chain, victim placement.NodeID, score, floor placement.Score) gateText {
-	w := gateText{
-		text:  fmt.Sprintf("the node scores %s, which is below %v", rounded(score), floor),
-		value: fmt.Sprintf("%v (%s)", score, victim), limit: fmt.Sprintf("below %v", floor),
-		change: fmt.Sprintf("a node with a copy scores below %v; the lowest is node %s with %s", floor, victim, rounded(score)),
-	}
-	if score >= floor {
-		w.text = fmt.Sprintf("all copies are on nodes that suit them: the lowest is node %s with a score of %s, and balance moves copies only from nodes below %v (score_floor)", victim, rounded(score), floor)
-		if text, change, ok := p.averageText(c); ok {
-			w.text, w.change = text, change
-		} else if text, change := p.shortfall(c, victim); text != "" {
-			w.text, w.change = text, change
-		}
-	}
-	return w
 }
 
 func budgetText(v placement.Verdict) gateText {
@@ -336,32 +309,6 @@ func budgetText(v placement.Verdict) gateText {
 	if !v.OK() {
 		w.text, w.value = "the move has to wait for others: "+v.Detail, v.Detail
 		w.change = "one of these moves ends, or an operator raises the limit (holdfast config set)"
-	}
-	return w
-}
-
-func (p *pass) gapText(c *placement.Chain, to placement.NodeID, score, from, gap placement.Score) gateText {
-	w := gateText{
-		text:  fmt.Sprintf("node %s would score %s, which is better by more than %v", to, rounded(score), gap),
-		value: fmt.Sprintf("%v (%s at %v)", score-from, to, score), limit: fmt.Sprintf("above %v", gap),
-		change: fmt.Sprintf("another node is better by more than %v", gap),
-	}
-	if score-from <= gap {
-		w.text = fmt.Sprintf("no other node is much better: node %s would score %s instead of %s%s, and a move must gain more than %v (hysteresis_gap)",
-			to, rounded(score), rounded(from), p.because(c, to), gap)
-	}
-	return w
-}
-
-func costText(k cost, gain, gap placement.Score) gateText {
-	w := gateText{
-		text:  fmt.Sprintf("the move gains %s, which is worth copying for %v", rounded(gain), k.takes.Round(time.Millisecond)),
-		value: fmt.Sprintf("%v", gain), limit: fmt.Sprintf("above %v + %v", gap, k.score),
-		change: fmt.Sprintf("a node would gain more than %s", rounded(gap+k.score)),
-	}
-	if gain <= gap+k.score {
-		w.text = fmt.Sprintf("the move would gain %s, but it takes %v or more, and so must gain more than %s (move_bandwidth)",
-			rounded(gain), k.takes.Round(time.Millisecond), rounded(gap+k.score))
 	}
 	return w
 }

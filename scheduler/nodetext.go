@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,15 +12,24 @@ import (
 
 // because returns what lowers the score of a node for c most, in parentheses, or "".
 func (p *pass) because(c *placement.Chain, node placement.NodeID) string {
-	if p.scores == nil {
+	s := p.rate(c, node)
+	return inParentheses(axisText(axisNamed(s.Axes, s.Limiting)))
+}
+
+// inParentheses returns words in the form in which they follow others, or "" if there are none.
+func inParentheses(words string) string {
+	if words == "" {
 		return ""
 	}
-	axes, limiting := p.scores.Axes(c.ID, node)
-	i := slices.IndexFunc(axes, func(a Axis) bool { return a.Name == limiting })
-	if i < 0 {
-		return ""
+	return " (" + words + ")"
+}
+
+// axisNamed returns the axis with that name. If there is none, the result has only the name.
+func axisNamed(axes []Axis, name string) Axis {
+	if i := slices.IndexFunc(axes, func(a Axis) bool { return a.Name == name }); i >= 0 {
+		return axes[i]
 	}
-	return " (" + axisText(axes[i]) + ")"
+	return Axis{Name: name}
 }
 
 // axisText returns the name of an axis with its input.
@@ -33,39 +41,6 @@ func axisText(a Axis) string {
 		return a.Input
 	}
 	return a.Name + ": " + a.Input
-}
-
-// shortfall says which goal c misses although no node is better for it, and what would help. It
-// returns "" if c misses none. worst is the node of its worst copy.
-func (p *pass) shortfall(c *placement.Chain, worst placement.NodeID) (text, change string) {
-	if p.ranker == nil {
-		return "", ""
-	}
-	domains := p.view.Domains()
-	if e := domains.ExposureOf(p.view, c); e.Risk != "" {
-		h := domains.WhyExposed(p.view, c, e)
-		return fmt.Sprintf("%s %s has %d of the copies, but %s", e.Domain, cmp.Or(e.Rack, e.Zone), e.Copies, h.Why), h.Advice
-	}
-	axes, _ := p.scores.Axes(c.ID, worst)
-	i := slices.IndexFunc(axes, func(a Axis) bool { return a.Goal() == GoalFitness && a.Value < p.view.Config.FloorFor(c.Spec).Float() })
-	if i < 0 {
-		return "", ""
-	}
-	text = fmt.Sprintf("node %s is not fit for the copy (%s), but ", worst, axisText(axes[i]))
-	gap := p.view.Config.GapFor(c.Spec)
-	if better := p.bannedFrom(c, worst, p.merit(c, worst)+gap); better != "" {
-		left := p.span(p.view.ReturnsUntil(c, worst, better))
-		text += fmt.Sprintf("the copy may not return to node %s for another %s (return_ban_cooldowns)", better, left)
-		return text, left + " have passed"
-	}
-	w := targetQuery{cause: placement.CauseBalance, from: worst}
-	if to, _, ok := p.best(c, w, placement.NoScore); !ok {
-		none := p.targetText(c, w)
-		return text + none.text, none.change
-	} else if !p.ranker.Spreads(c.ID, worst, to) {
-		return text + "on every other node it would share a zone or rack with another copy", "a fit node in such a zone or rack can take it"
-	}
-	return text + fmt.Sprintf("no node with room is fitter by more than %v (hysteresis_gap)", gap), fmt.Sprintf("another node is better by more than %v", gap)
 }
 
 // reasonsMax is how many reasons for refusing nodes a text lists.

@@ -34,8 +34,8 @@ func declaredPart(c *placement.Chain) int64 { return c.Spec.Weight - c.Spec.Weig
 // ownerLevels finds hand-overs that level loads, either of measured chains or of the others. They
 // copy nothing, so they come before moves of copies.
 type ownerLevels struct {
+	rules    *pass // knows what holds a chain back
 	view     *placement.View
-	now      placement.Time
 	declared bool                         // hand over the chains whose load is not measured
 	open     []placement.NodeID           // the nodes that may get chains
 	load     map[placement.NodeID]float64 // of these, per capacity
@@ -43,7 +43,7 @@ type ownerLevels struct {
 	mean     float64 // of load
 	lag      lagFunc // nil = no member lags
 
-	unreplicated unreplicatedFunc // nil = no primary has more than its replicas
+	helped map[placement.NodeID]bool // the results of helps
 }
 
 // Chains are handed over when the load of a node exceeds the least by ownerLoadBand, relative
@@ -54,8 +54,9 @@ const ownerLoadBand = 0.07
 
 // newOwnerLevels returns the levels of a view in which nodes have that weight. A node with a
 // negative one does not take part.
-func newOwnerLevels(v *placement.View, now placement.Time, weight func(placement.NodeID) int64) *ownerLevels {
-	l := &ownerLevels{view: v, now: now, load: map[placement.NodeID]float64{}}
+func newOwnerLevels(rules *pass, weight func(placement.NodeID) int64) *ownerLevels {
+	v := rules.view
+	l := &ownerLevels{rules: rules, view: v, load: map[NodeID]float64{}, helped: map[NodeID]bool{}}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		if n.CanOwn() && n.Open() && !n.Leaving() && !n.Impaired() && weight(id) >= 0 {
 			l.open = append(l.open, id)
@@ -90,6 +91,7 @@ type ownedLoad struct {
 	chain  *placement.Chain
 	owner  *placement.Owner
 	weight float64
+	cools  bool // it may be handed over only when its cooldown has ended
 }
 
 // ownedBy returns the chains that a node owns and may hand over, the heaviest first.
@@ -98,16 +100,16 @@ func (l *ownerLevels) ownedBy(node placement.NodeID) []ownedLoad {
 	l.view.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		load, measured := l.view.Measured(id)
 		c, o := l.view.Chain(id), l.view.Owner(id)
-		if measured == l.declared || o.Yielding != "" || c.Spec.Policy == placement.PolicyPinned || l.now < c.PinnedUntil ||
-			!c.Wanted(node) || unreplicated(l.view, c, l.unreplicated) != "" {
+		if measured == l.declared || o.Yielding != "" || !c.Wanted(node) {
 			return true
 		}
+		hold := l.rules.held(levelingOwners, c)
 		weight := declaredPart(c)
 		if measured {
 			weight = l.view.Loads.OwnerWeight(load)
 		}
-		if weight > 0 {
-			list = append(list, ownedLoad{c, o, float64(weight)})
+		if weight > 0 && (hold == "" || hold == GateCooldown) {
+			list = append(list, ownedLoad{c, o, float64(weight), hold == GateCooldown})
 		}
 		return true
 	})
@@ -129,7 +131,7 @@ func (l *ownerLevels) successor(x *ownedLoad) placement.NodeID {
 		id := x.chain.Holders[i].Node
 		load, open := l.load[id]
 		if load += x.weight / l.size(id); open && load < least && id != x.owner.Node &&
-			x.owner.BackedOff(id, l.now) == nil && l.view.MayOwn(x.chain, id).OK() && l.fit(x.chain, id) &&
+			x.owner.BackedOff(id, l.rules.Now) == nil && l.view.MayOwn(x.chain, id).OK() && l.fit(x.chain, id) &&
 			reachesFloor(l.view, x.chain, l.view.Node(id)) {
 			next, least = id, load
 		}
@@ -162,7 +164,11 @@ func (l *ownerLevels) high(node placement.NodeID) bool {
 
 // helps reports whether a hand-over will relieve node, now or when a cooldown ends.
 func (l *ownerLevels) helps(node placement.NodeID) bool {
-	return l.high(node) && slices.ContainsFunc(l.ownedBy(node), func(x ownedLoad) bool { return l.successor(&x) != "" })
+	if _, known := l.helped[node]; !known {
+		fits := func(x ownedLoad) bool { return l.successor(&x) != "" }
+		l.helped[node] = l.high(node) && slices.ContainsFunc(l.ownedBy(node), fits)
+	}
+	return l.helped[node]
 }
 
 // balanceLoad plans the hand-overs that level the loads of nodes. Once those of measured chains have
@@ -171,9 +177,9 @@ func (l *ownerLevels) helps(node placement.NodeID) bool {
 func (p *ownerPass) balanceLoad() {
 	weight := func(id placement.NodeID) int64 { return int64(p.count(p.view.Node(id))) }
 	before := len(p.plan.HandOvers)
-	p.level(newOwnerLevels(p.view, p.Now, weight))
+	p.level(newOwnerLevels(p.rules, weight))
 	if idle := idleWeights(p.view); len(idle) > 0 && len(p.plan.HandOvers) == before {
-		l := newOwnerLevels(p.view, p.Now, func(id placement.NodeID) int64 { return weight(id) - idle[id] })
+		l := newOwnerLevels(p.rules, func(id placement.NodeID) int64 { return weight(id) - idle[id] })
 		l.declared = true
 		p.level(l)
 	}
@@ -214,7 +220,6 @@ func idleWeights(v *placement.View) map[placement.NodeID]int64 {
 // fits elsewhere.
 func (p *ownerPass) level(l *ownerLevels) {
 	l.lag = p.Lag
-	l.unreplicated = p.Unreplicated
 	nodes := slices.Clone(l.open)
 	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load[b], l.load[a]) })
 	for _, node := range nodes {
@@ -223,7 +228,7 @@ func (p *ownerPass) level(l *ownerLevels) {
 		}
 		left := handOversMax
 		for _, x := range l.ownedBy(node) {
-			if p.Now < x.owner.Since.Add(p.view.Config.OwnerCooldown) {
+			if x.cools {
 				continue
 			}
 			next := l.successor(&x)

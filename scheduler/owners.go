@@ -63,6 +63,7 @@ func Owners(in OwnerInput) OwnerPlan {
 	view := *in.View
 	view.Now = in.Now
 	p := ownerPass{OwnerInput: in, view: &view, owned: ownedByNode{}, down: ownedByNode{}, grants: map[placement.NodeID]int{}}
+	p.rules = &pass{Input: Input{Now: in.Now, Unreplicated: in.Unreplicated}, view: &view}
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		switch {
 		case !n.CanOwn() || n.State != placement.NodeAlive || !in.Renewed(n):
@@ -104,6 +105,7 @@ func Owners(in OwnerInput) OwnerPlan {
 type ownerPass struct {
 	OwnerInput
 	view   *placement.View // at the time of the pass
+	rules  *pass           // only for [pass.held]; it has no index and no scores
 	plan   OwnerPlan
 	owned  ownedByNode              // the nodes that may become owners
 	down   ownedByNode              // those that may only as a last resort
@@ -204,7 +206,7 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 			limit--
 			return limit > 0
 		case cause == placement.YieldCopyGone && c.Wanted(node),
-			cause == placement.YieldBalance && (!p.mayBalance(c, o) || !c.Wanted(node)):
+			cause == placement.YieldBalance && (p.rules.held(levelingOwners, c) != "" || !c.Wanted(node)):
 			return true
 		}
 		var next *placement.Node
@@ -265,13 +267,6 @@ func (p *ownerPass) shunned(n *placement.Node) bool {
 		return !reaches && low < shunnedSample
 	})
 	return low > 0 && !reaches
-}
-
-// mayBalance reports whether balance may ask the owner of c to hand it over.
-func (p *ownerPass) mayBalance(c *placement.Chain, o *placement.Owner) bool {
-	pinned := c.Spec.Policy == placement.PolicyPinned || p.Now < c.PinnedUntil
-	cooling := p.Now < o.Since.Add(p.view.Config.OwnerCooldown)
-	return !pinned && !cooling && unreplicated(p.view, c, p.Unreplicated) == ""
 }
 
 // primaries reports whether n owns chains with acks, and no others.

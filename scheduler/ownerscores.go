@@ -124,46 +124,21 @@ func (p *pass) scoreAsOwner(c *placement.Chain, node NodeID) placement.Score {
 	return score
 }
 
-// examineOwner asks the owner of c to hand over if it scores below the floor, and another holder is better by
-// more than the gap.
+// examineOwner applies the rule to the owner of c. Most owners score well, and nothing needs to be said about them.
 func (p *pass) examineOwner(c *placement.Chain) {
 	o := p.view.Owner(c.ID)
-	if o.Vacant() || o.Yielding != "" || p.view.Freeze != nil || p.ignores(c, o.Node) {
+	if o.Vacant() || o.Yielding != "" || p.ignores(c, o.Node) {
 		return
 	}
-	score, floor := p.scoreAsOwner(c, o.Node), p.view.Config.FloorFor(c.Spec)
-	if score == placement.NoScore || score >= floor || !p.mayReplaceOwner(c, o) {
-		return
+	if score := p.scoreAsOwner(c, o.Node); p.belowFloor(c, score) {
+		r := p.rule(proposal{kind: handingOver, chain: c, from: o.Node, score: score})
+		r.evict()
 	}
-	gap := p.view.Config.GapFor(c.Spec)
-	next := p.betterOwner(c, score+gap)
-	if !p.gate(GateGap, next != nil, func() gateText { return ownerGapText(o.Node, score, gap) }) ||
-		!p.lasted(c, o.Node) || !p.mayYield(o.Node) {
-		return
-	}
-	better := p.scoreAsOwner(c, next.ID)
-	detail := fmt.Sprintf("the owner on node %s scores %s%s, below the floor %v; node %s scores %s%s",
-		o.Node, roundedDown(score), p.pushedBy(c, o.Node, score), floor, next.ID, rounded(better), p.scorerName())
-	p.decide(c, placement.Decision{
-		Kind: placement.KindHandOver, Cause: placement.CauseOwner, From: o.Node, To: next.ID,
-		ScoreFrom: score, ScoreTo: better, Reason: placement.Reason{Name: placement.ReasonBelowFloor, Detail: detail},
-	})
-	p.yielding[o.Node]++
-	p.incoming[next.ID]++
 }
 
-// mayReplaceOwner checks the conditions for a hand-over that only scores call for.
-func (p *pass) mayReplaceOwner(c *placement.Chain, o *placement.Owner) bool {
-	pinned := c.Spec.Policy == placement.PolicyPinned || p.cooling(c.PinnedUntil)
-	until := o.Since.Add(p.view.Config.OwnerCooldown)
-	return p.mayEvict() &&
-		p.gate(GatePinned, !pinned, func() gateText { return p.pinnedText(c) }) &&
-		p.replicatesAll(c) &&
-		p.gate(GateCooldown, !p.cooling(until), func() gateText { return p.ownerCooldownText(o, until) })
-}
-
-// betterOwner returns the holder that should own c in place of its owner, among those that score above bar.
-func (p *pass) betterOwner(c *placement.Chain, bar placement.Score) *placement.Node {
+// findOwner reports whether a holder that can take over is better than the owner by the gap, and takes the best.
+func (r *ruling) findOwner() bool {
+	p, c := r.p, r.chain
 	available := within(c, p.Lag, placement.LagSmall, func(n *placement.Node) int {
 		if p.Down.On(n) || (p.Renewed != nil && !p.Renewed(n)) {
 			return -1
@@ -172,16 +147,18 @@ func (p *pass) betterOwner(c *placement.Chain, bar placement.Score) *placement.N
 	})
 	better := false
 	next := p.view.Successor(c, func(n *placement.Node) int {
-		if p.scoreAsOwner(c, n.ID) <= bar || n.Impaired() || n.Eligibility != placement.Eligible {
+		if p.scoreAsOwner(c, n.ID) <= r.score+r.gap || n.Impaired() || n.Eligibility != placement.Eligible {
 			return -1
 		}
 		better = true
 		return available(n)
 	})
-	if next == nil && better && p.Renewed != nil { // only a leader knows leases, and a forecast must come to rest
-		p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when it runs again, or has caught up
+	if next != nil {
+		r.to, r.better = next.ID, p.scoreAsOwner(c, next.ID)
+	} else if better {
+		r.askAgain() // it may run again, or catch up
 	}
-	return next
+	return next != nil
 }
 
 // mayYield reports whether the owners on node may be asked for one more hand-over.
@@ -198,31 +175,35 @@ func (p *pass) mayYield(node NodeID) bool {
 	return p.yielding[node] < handOversMax
 }
 
-func (p *pass) ownerCooldownText(o *placement.Owner, until placement.Time) gateText {
-	if p.Now >= until {
+// ownerText describes the cooldown, the budget or the gap of a hand-over.
+func (r *ruling) ownerText(gate string) gateText {
+	switch {
+	case gate == GateGap:
+		least := rounded(r.score + r.gap)
+		return gateText{
+			text: fmt.Sprintf("the owner on node %s scores %s, and a holder that can take over must score more than %s",
+				r.from, roundedDown(r.score), least),
+			value: roundedDown(r.score), limit: fmt.Sprintf("a holder that is better by more than %v", r.gap),
+			change: fmt.Sprintf("another holder scores more than %s, and can take over", least),
+		}
+	case gate == GateBudget:
+		text := fmt.Sprintf("node %s is handing over %d chains already", r.from, handOversMax)
+		return gateText{text: text, change: "one of these hand-overs ends"}
+	case gate != r.failed:
 		return gateText{text: "the owner has had the chain for long enough", value: "0s left", limit: "0s"}
 	}
-	left := p.span(until)
+	left := r.p.span(r.until)
 	return gateText{
 		text: fmt.Sprintf("the owner on node %s scores below the floor, but keeps the chain for another %s (owner_cooldown)",
-			o.Node, left),
-		value: left + " left", limit: "0s", change: left + " have passed",
-	}
-}
-
-func ownerGapText(owner NodeID, score, gap placement.Score) gateText {
-	return gateText{
-		text: fmt.Sprintf("the owner on node %s scores %s, and a holder that can take over must score more than %s",
-			owner, roundedDown(score), rounded(score+gap)),
-		value: roundedDown(score), limit: fmt.Sprintf("a holder that is better by more than %v", gap),
-		change: fmt.Sprintf("another holder scores more than %s, and can take over", rounded(score+gap)),
+			r.from, left),
+		value: left + " left", limit: "0s", change: "the owner's cooldown ends",
 	}
 }
 
 // pushedBy returns the words that name the source of an owner's score, or "" if the score was not pushed.
-func (p *pass) pushedBy(c *placement.Chain, owner NodeID, score placement.Score) string {
-	if x := p.pushed.For(c).Of(p.view.Node(owner), true); x.Source != "" && x.Score == score {
-		return " (" + x.String() + ")"
+func (r *ruling) pushedBy() string {
+	if x := r.p.pushed.For(r.chain).Of(r.p.view.Node(r.from), true); x.Source != "" && x.Score == r.score {
+		return inParentheses(x.String())
 	}
 	return ""
 }

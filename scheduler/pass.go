@@ -30,6 +30,8 @@ type pass struct {
 	pushed     scoring.Pushed            // the tables that the scorer uses
 	stageBegan time.Duration             // see pass.overtime
 	lowSince   map[string]placement.Time // see Cursor.Waiting
+	searched   moveKind                  // the kinds of moves that balance has looked for
+	levels     *ownerLevels              // see pass.handOversHelp
 	yielding   map[placement.NodeID]int  // hand-overs from each node, once counted
 	incoming   map[placement.NodeID]int  // hand-overs to each node that this pass has asked for
 
@@ -72,7 +74,8 @@ func (p *pass) decideAll() Plan {
 	if p.frozen() {
 		p.assignSupplied()
 		p.ownerStage() // it only renews the scores of holders
-		return p.plan  // open moves finish, no others start (docs/internals/rules.md#s12)
+		p.keepWaiting()
+		return p.plan // open moves finish, no others start (docs/internals/rules.md#s12)
 	}
 	p.repairStage()
 	p.run(stageDrain, &a.drain, p.examineDrain)
@@ -88,8 +91,8 @@ func (p *pass) rebalance() {
 		p.recallWaiting()
 		p.balanceStage()
 		p.ownerStage()
-		p.keepWaiting()
 	}
+	p.keepWaiting()
 	p.withdrawEvictions()
 	if p.Watch != nil && p.Watch.Repeats && (p.paused() != "" || len(p.Watch.Faults()) > 0) {
 		p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when the scorer works again

@@ -92,9 +92,6 @@ func (p *pass) explainInPool(c *placement.Chain) {
 	if len(c.Holders) == 0 || len(c.Moves) > 0 {
 		return
 	}
-	waits := func(why string) bool {
-		return why != "" && !p.gate(GatePool, false, func() gateText { return gateText{text: why} })
-	}
 	switch {
 	case p.scores == nil:
 		p.gate(GateScorer, false, func() gateText {
@@ -104,11 +101,12 @@ func (p *pass) explainInPool(c *placement.Chain) {
 		})
 	case p.frozen():
 		p.gate(GateFreeze, false, p.freezeText)
-	case waits(p.pool.facts.Paused):
+	case p.pool.facts.Paused != "":
+		p.gate(GatePool, false, func() gateText { return gateText{text: p.pool.facts.Paused} })
 	default:
 		p.trace.cause = placement.CauseConstraint
 		p.examineRefused(c)
-		if !p.touched[c.ID] && !waits(p.pool.whyKept(c)) {
+		if !p.touched[c.ID] {
 			p.trace.cause = placement.CauseBalance
 			p.explainBalance(c)
 		}

@@ -206,6 +206,14 @@ func (x *projection) own(c *placement.Chain) {
 	c.Moves = []placement.Move{m}
 }
 
+// whyHeld returns why the rules of the pool keep balance from moving c now, or "". x may be nil.
+func (x *projection) whyHeld(c *placement.Chain) string {
+	if x == nil || len(c.Moves) > 0 {
+		return ""
+	}
+	return cmp.Or(x.facts.Paused, x.whyKept(c))
+}
+
 // whyKept returns why balance leaves a chain with its owner whatever the scores, or "".
 func (x *projection) whyKept(c *placement.Chain) string {
 	switch owner := x.nodes[c.Holders[0].Node]; {

@@ -149,8 +149,7 @@ func TestPushedRowOfOneChain(t *testing.T) {
 	f.spread(30, "n1", "n2", "n3")
 	f.push(time.Hour, rowsOf("n1-00007", 0.12345, 0.2, 0.9))
 	f.run(time.Minute)
-	want := "node n1 scores 0.123 (pushed by source cpu), below the floor 0.5; " +
-		"node n3 would score 1, with a fitness of 0.9"
+	want := "node n1 scores 0.123 (pushed by source cpu), below the floor 0.5; node n3 would score 0.9"
 	if d := f.decided[0]; d.Chain != "n1-00007" || d.Reason.Detail != want {
 		t.Fatalf("the first decision is %+v", d)
 	}

@@ -92,13 +92,16 @@ func (a Axis) Goal() string {
 		return GoalZones
 	case "rack":
 		return GoalRacks
-	case "free", "weight", "health", "near", "pushed", CustomAxis:
+	case "free", "weight", "health", "near", "pushed", CustomAxis, GoalFitness:
 		return GoalFitness
 	case "colocate", "anti-affinity", "prefer":
 		return GoalWishes
 	}
 	return GoalLevel
 }
+
+// fromUser reports whether the axis is a score that a user has supplied.
+func (a Axis) fromUser() bool { return a.Name == CustomAxis || a.Name == "pushed" }
 
 // LoadCapacities returns a function that says how much load a node can take, relative to the open
 // ones. That is its load capacity, or the mean of those that have one. If none has, it is its

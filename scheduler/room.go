@@ -59,8 +59,12 @@ func (p *pass) unblock(g *donors) {
 				return
 			}
 			c := x.first
-			if !p.touched[c.ID] && p.worthwhile(c, sharingScore) && p.mayBalance(c) &&
-				p.makeRoom(c, targetQuery{cause: placement.CauseBalance, from: n.id, fresh: true}, n.id) {
+			if p.touched[c.ID] || restless(c) {
+				continue
+			}
+			r := p.rule(proposal{kind: unblocking, chain: c, from: n.id, score: sharingScore, query: targetQuery{fresh: true}})
+			if r.heed() && p.makeRoom(c, r.query, n.id) {
+				p.waive(c, n.id)
 				return
 			}
 		}
@@ -76,8 +80,9 @@ func (p *pass) clear(c *placement.Chain, node placement.NodeID) bool {
 		return ok && !p.gate(GateRoom, false, func() gateText { return roomText(node, moves) })
 	}
 	for _, m := range moves {
-		if !p.filled() && p.admit(m.chain, targetQuery{cause: placement.CauseBalance, from: node}, m.to).OK() {
-			p.balanceMove(m.chain, node, m.to, 0, placement.ReasonMakeRoom, fmt.Sprintf("chain %s needs the room on node %s", c.ID, node))
+		if !p.filled() {
+			r := p.rule(proposal{kind: makingRoom, chain: m.chain, from: node, to: m.to, partner: c.ID})
+			r.evict()
 		}
 	}
 	p.r.occupy(node, roomFor(p.view, c), 1)
@@ -105,7 +110,7 @@ func (p *pass) evictions(c *placement.Chain, node placement.NodeID) (_ []evictio
 		if left == nil {
 			left = append([]*placement.Chain{}, p.evictable(node)...)
 		}
-		i := p.relieves(left, node, lack)
+		i := relieves(left, node, lack)
 		if p.roomWork++; i < 0 || len(moves) == roomCopiesMax || p.roomWork > roomWorkMax {
 			return nil, false
 		}
@@ -128,7 +133,7 @@ func (p *pass) evictable(node placement.NodeID) []*placement.Chain {
 		p.roomWork += roomListWork
 		looks := 0
 		p.view.ChainsOn(node, func(c *placement.Chain, h *placement.Holder) bool {
-			if settled(h) && !h.Lost && p.mayBalance(c) {
+			if settled(h) && !h.Lost && p.held(makingRoom, c) == "" {
 				list = append(list, c)
 			}
 			looks++
@@ -157,7 +162,7 @@ func (p *pass) lack(c *placement.Chain, node placement.NodeID) Holdings {
 
 // relieves returns the index of the chain whose copy on node makes up most of the lack, and among
 // those the smallest. It returns -1 if none helps.
-func (*pass) relieves(chains []*placement.Chain, node placement.NodeID, lack Holdings) int {
+func relieves(chains []*placement.Chain, node placement.NodeID, lack Holdings) int {
 	best, most, least := -1, 0.0, 0.0
 	for i, c := range chains {
 		covers, size := 0.0, 0.0

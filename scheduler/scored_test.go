@@ -176,7 +176,7 @@ func TestW18Gates(t *testing.T) {
 			p.yield(p.evict())
 			p.scorer = scheduler.FromSimple(byRank{{"a", 1}, {"b", 0}})
 		}},
-		{scheduler.GateTarget, func(p *scoredPool) { // the return ban
+		{scheduler.GateBan, func(p *scoredPool) {
 			p.yield(p.evict())
 			p.scorer = scheduler.FromSimple(byRank{{"a", 1}, {"b", 0}})
 			p.Clock = p.Clock.Add(10 * time.Minute)

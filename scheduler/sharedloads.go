@@ -63,25 +63,32 @@ func (p *pass) moveShare(c *placement.Chain, from, to placement.NodeID) {
 	}
 }
 
-// outlastsHandOvers reports whether a move would still pay after the next hand-overs.
-func (p *pass) outlastsHandOvers(e *ruling) bool {
+// precedesHandOvers reports whether the copy need not wait for hand-overs, which level the load without copying.
+// They take only a moment, unless copies follow slow averages. Then a goal above level does not wait for them.
+func (r *ruling) precedesHandOvers() bool {
+	p := r.p
+	return !p.handOversHelp(r.from) || (p.averaged() && p.ranker != nil && p.ranker.Outranked(r.chain.ID, r.from, r.from))
+}
+
+// outlastsHandOvers reports whether the move would still pay after the next hand-overs.
+func (r *ruling) outlastsHandOvers() bool {
+	p := r.p
 	more := p.shares()
-	if more == nil {
+	if more == nil || r.limiting().Name != LoadAxis {
 		return true
 	}
-	if axis, _ := p.limiting(e.chain, e.from); axis != LoadAxis {
-		return true
+	size := sizes(p.view, p.index.nodes.open)
+	from := float64(p.r.Load(r.from)+more[r.from]) / size(r.from)
+	to := float64(p.r.Load(r.to)+more[r.to]+p.shareOf(r.chain)) / size(r.to)
+	return from-to > sharedLead*from
+}
+
+func (r *ruling) lastingText() gateText {
+	if r.to == "" {
+		text := fmt.Sprintf("node %s first hands over chains that it owns, which lowers its load without a copy", r.from)
+		return gateText{text: text, change: "these hand-overs are done"}
 	}
-	size, share := sizes(p.view, p.index.nodes.open), p.shareOf(e.chain)
-	from := float64(p.r.Load(e.from)+more[e.from]) / size(e.from)
-	to := float64(p.r.Load(e.to)+more[e.to]+share) / size(e.to)
-	lasts := from-to > sharedLead*from
-	return p.gate(GateLasting, lasts, func() gateText {
-		when := "whichever copies own their chains"
-		if !lasts {
-			when = "only with the present owners, which hand-overs change"
-		}
-		text := fmt.Sprintf("node %s has more load than node %s %s", e.from, e.to, when)
-		return gateText{text: text, change: "the loads of the owned chains become steady"}
-	})
+	text := fmt.Sprintf("node %s has more load than node %s only with the present owners, which hand-overs change",
+		r.from, r.to)
+	return gateText{text: text, change: "the loads of the owned chains become steady"}
 }

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -19,23 +18,31 @@ const (
 // not, begins no swap. Each move of balance leaves at least one.
 const swapBansMax = 4
 
+func restless(c *placement.Chain) bool { return len(c.ReturnBans) > swapBansMax }
+
 // swap exchanges two copies between two nodes. Balance calls it when all else is at rest.
 //
 // The first copy moves although that alone makes things worse. The second then follows by the
 // ordinary rules: in the same pass if there is room, else once the first has left.
 func (p *pass) swap() {
 	tries := 0
-	p.ranker.Swaps(p.candidatesOn(true), func(first, second *placement.Chain, from, to placement.NodeID, value float64) bool {
+	p.ranker.Swaps(p.candidatesOn(true), func(first, second *placement.Chain, from, to NodeID, value float64) bool {
 		score, _ := placement.ScoreOf(value)
-		if !p.worthwhile(first, score) || !p.admit(first, targetQuery{cause: placement.CauseBalance, from: from, fresh: true}, to).OK() {
+		r := p.rule(proposal{
+			kind: swapping, chain: first, from: from, to: to, score: score,
+			query: targetQuery{fresh: true}, partner: second.ID,
+		})
+		if restless(first) || !r.due() {
 			return false
 		}
-		if tries++; !p.wouldFollow(first, second, from, to) {
+		tries++
+		if !p.wouldFollow(first, second, from, to) || !r.evict() {
 			return tries >= swapTriesMax
 		}
-		p.balanceMove(first, from, to, score, placement.ReasonSwap,
-			fmt.Sprintf("no single move levels nodes %s and %s; chain %s moves the other way", from, to, second.ID))
-		p.evict(second, true)
+		p.waive(second, to)
+		p.wakeTimers(second)
+		r = p.rule(proposal{kind: following, chain: second})
+		r.evict()
 		return true
 	})
 }
@@ -44,25 +51,26 @@ func (p *pass) swap() {
 // necessary. Ordinary moves then level the two nodes. It comes before them, so that they do not take
 // the room.
 func (p *pass) upsize() {
-	p.ranker.Outsized(p.candidatesOn(false), func(c *placement.Chain, from, to placement.NodeID, value float64) bool {
-		score, _ := placement.ScoreOf(value)
-		w := targetQuery{cause: placement.CauseBalance, from: from, fresh: true, later: true, booked: true}
-		if p.touched[c.ID] || !p.worthwhile(c, score) || !p.mayBalance(c) || !p.admit(c, w, to).OK() {
+	p.ranker.Outsized(p.candidatesOn(false), func(c *placement.Chain, from, to NodeID, value float64) bool {
+		if p.touched[c.ID] || restless(c) {
 			return false
 		}
-		if w.later, w.booked = false, false; p.admit(c, w, to).OK() {
-			p.balanceMove(c, from, to, score, placement.ReasonOutsized, fmt.Sprintf("the copy alone overloads node %s; node %s is larger", from, to))
-			return true
+		score, _ := placement.ScoreOf(value)
+		m := proposal{kind: upsizing, chain: c, from: from, to: to, score: score, query: targetQuery{fresh: true}}
+		r := p.rule(m)
+		if r.failed == GateTarget { // it may lack only room or budget
+			m.query = targetQuery{fresh: true, later: true, booked: true}
+			r = p.rule(m)
+			return r.heed() && p.clear(c, to)
 		}
-		return p.clear(c, to)
-	})
-}
-
-// balanceMove opens a balance move that the copy's own score does not call for.
-func (p *pass) balanceMove(c *placement.Chain, from, to placement.NodeID, score placement.Score, name placement.ReasonName, detail string) {
-	p.decide(c, placement.Decision{
-		Kind: placement.KindOpenMove, Cause: placement.CauseBalance, From: from, To: to, Source: p.source(c, from),
-		Mode: p.modeFor(c, placement.CauseBalance, from), ScoreFrom: score, ScoreTo: placement.ScoreOne, Reason: placement.Reason{Name: name, Detail: detail},
+		if r.failed == "" && r.since != placement.Never {
+			for _, other := range p.evictable(to) {
+				if !p.isLow(other, to) { // else it has a reason of its own, which must last
+					p.waive(other, to)
+				}
+			}
+		}
+		return r.evict()
 	})
 }
 
@@ -98,7 +106,7 @@ func (p *pass) variety(node placement.NodeID, movable bool) []*placement.Chain {
 	for i := range n {
 		looks, wanted := 0, swapCopiesMax/n
 		groups[(i+1)*len(groups)/n-1].chains.Scan(func(id placement.ChainID) bool {
-			if c := p.view.Chain(id); !movable || p.mayBalance(c) {
+			if c := p.view.Chain(id); !movable || p.held(swapping, c) == "" {
 				list, wanted = append(list, c), wanted-1
 			}
 			looks++
@@ -108,22 +116,10 @@ func (p *pass) variety(node placement.NodeID, movable bool) []*placement.Chain {
 	return list
 }
 
-// worthwhile reports whether c may make a move that is worth as much as that of a copy with that
-// score.
-func (p *pass) worthwhile(c *placement.Chain, score placement.Score) bool {
-	cfg := &p.view.Config
-	return len(c.ReturnBans) <= swapBansMax && score < cfg.FloorFor(c.Spec) && placement.ScoreOne-score > cfg.GapFor(c.Spec)+p.costOf(c).score
-}
-
 // wouldFollow reports whether balance would move second away once first has come.
 func (p *pass) wouldFollow(first, second *placement.Chain, from, to placement.NodeID) bool {
 	p.r.shift(first, from, to, 1)
 	defer p.r.shift(first, from, to, -1)
-	victim, score := p.victim(second)
-	if victim != to || score >= p.view.Config.FloorFor(second.Spec) {
-		return false
-	}
-	w := targetQuery{cause: placement.CauseBalance, from: to, fresh: true, later: true}
-	_, _, ok := p.best(second, w, score+p.view.Config.GapFor(second.Spec)+p.costOf(second).score)
-	return ok
+	r := p.rule(proposal{kind: following, chain: second, query: targetQuery{fresh: true}})
+	return r.from == to && (r.failed == "" || r.failed == GateRoom)
 }

@@ -300,7 +300,9 @@ type Candidate struct {
 	Why      NullString `json:"why"`   // the same in words, to be put after the name of the node
 	Score    *float64   `json:"score"` // null: no score
 	Limiting NullString `json:"limiting"`
-	Axes     []Axis     `json:"axes"`
+	// Axes are the parts of the score. The built-in scorer's score is relative to the best node, and may hide a low
+	// fitness. The last axis is then "fitness", with the figure to show, and Limiting names its lowest part.
+	Axes []Axis `json:"axes"`
 
 	Name string `json:"name,omitempty" required:"false"` // of a worker
 }

@@ -68,6 +68,15 @@ func LowScore(score float64) string {
 	return strconv.FormatFloat(math.Floor(score*1000+1e-6)/1000, 'f', -1, 64)
 }
 
+// ShownScore returns the one figure that people see for a node, or nil if it has none. That is the score, or the
+// fitness if the server has added it as an axis.
+func ShownScore(c *api.Candidate) *float64 {
+	if n := len(c.Axes); n > 0 && c.Axes[n-1].Name == "fitness" {
+		return c.Axes[n-1].Value
+	}
+	return c.Score
+}
+
 // addBalance adds the copies below the floor and the chains in cooldown to a summary. They are no fault, so they
 // take only the place of statements that say nothing else.
 func (in *Input) addBalance(out *api.Summary) {

@@ -231,7 +231,7 @@ export interface Score {
 export interface Explanation {
   action: string;
   text: string;
-  gates: { name: string; pass: boolean; text: string }[];
+  gates: { name: string; cause: string | null; pass: boolean; text: string }[];
   holders: Score[];
   candidates: Score[];
   goal?: { goal: string; node: string; found: string; other: string | null; other_found: string | null } | null;

@@ -1,6 +1,6 @@
 // One chain: where it is, where it was, why there, and what would change that.
 import { h } from 'preact';
-import { APIChain, Axis, Explanation, Score } from './api';
+import { APIChain, Explanation, Score } from './api';
 import { Acts } from './acts';
 import { useAnswer } from './ask';
 import { Live } from './live';
@@ -170,15 +170,13 @@ function kept(f: Film, t: number): string {
   return then && f.leader && then.node !== f.leader ? `begun under ${then.node}, kept by ${f.leader}: ` : '';
 }
 
-/** The words in which the leader counts down a chain's cooldown. */
-const COOLDOWN = /was moved \S+ ago, and is in cooldown for another \S+ \(cooldown\)/;
-
 /** onPageClock replaces the leader's countdown, which is as old as its answer, by the one that the head of the page shows. */
-function onPageClock(text: string, f: Film, w: World, c: Chain): string {
-  if (!c.moved) return text;
+function onPageClock(text: string, e: Explanation, f: Film, w: World, c: Chain): string {
+  const cooldown = e.gates.find((g) => !g.pass && g.name === 'cooldown' && g.cause === 'balance');
+  if (!cooldown || !c.moved) return text;
   const left = cooldownEnd(f, c) - w.t;
   const state = left > 0 ? `is in cooldown for another ${span(left)}` : 'its cooldown has just ended';
-  return text.replace(COOLDOWN, `was moved ${span(w.t - c.moved)} ago, and ${state}`);
+  return text.replace(cooldown.text, `the chain was moved ${span(w.t - c.moved)} ago, and ${state}`);
 }
 
 function Why({ f, w, c, live }: { f: Film; w: World; c: Chain; live: Live }) {
@@ -193,7 +191,7 @@ function Why({ f, w, c, live }: { f: Film; w: World; c: Chain; live: Live }) {
   }
   const floor = spec?.floor ?? (spec?.policy === 'lazy' ? f.settings.lazyFloor : f.settings.floor);
   const gap = spec?.gap ?? f.settings.gap;
-  const worst = Math.min(floor, ...e.holders.map((s) => s.score ?? 1));
+  const worst = Math.min(floor, ...e.holders.map((s) => shown(s) ?? 1));
   const rule: Rule = { floor, from: worst, to: Math.min(1, worst + gap) };
   const pause = e.gates.find((g) => !g.pass && (g.name === 'scorer' || g.name === 'evict-after') && !e.text.includes(g.text));
   return (
@@ -210,12 +208,12 @@ function Why({ f, w, c, live }: { f: Film; w: World; c: Chain; live: Live }) {
         </tbody>
       </table>
       <p class="muted">A copy moves if it is below the floor, and another node is better by more than the gap.</p>
-      <p class="verdict"><b>{e.action === 'none' ? 'Nothing is done.' : `Next: ${e.action}.`}</b> {sentence(onPageClock(e.text, f, w, c))}</p>
+      <p class="verdict"><b>{e.action === 'none' ? 'Nothing is done.' : `Next: ${e.action}.`}</b> {sentence(onPageClock(e.text, e, f, w, c))}</p>
       {pause && <p>{sentence(pause.text)}</p>}
       {e.goal?.other && <p class="muted">The goal “{e.goal.goal}” decides between {e.goal.node} ({e.goal.found}) and {e.goal.other} ({e.goal.other_found}).</p>}
       <details>
         <summary>{plural(e.gates.length, 'condition')} tried, in order</summary>
-        <ul class="gates">{e.gates.map((g) => <li class={g.pass ? '' : 'no'}><span>{g.pass ? '✓' : '✕'}</span>{onPageClock(g.text, f, w, c)}</li>)}</ul>
+        <ul class="gates">{e.gates.map((g) => <li class={g.pass ? '' : 'no'}><span>{g.pass ? '✓' : '✕'}</span>{onPageClock(g.text, e, f, w, c)}</li>)}</ul>
       </details>
     </section>
   );
@@ -230,20 +228,24 @@ interface Rule {
 
 const percent = (score: number) => `${score * 100}%`;
 
-/** against says what counts most against a node. Scores are relative to the best node, so an unfit one may score 1. */
-function against(s: Score, floor: number): string {
+/** shown is the one figure that people see for a node: its score, or its fitness if the server has added that. */
+function shown(s: Score): number | null {
+  const last = s.axes.at(-1);
+  return last?.name === 'fitness' ? last.value : s.score;
+}
+
+/** against says what counts most against a node. */
+function against(s: Score): string {
   if (s.score === null) return 'does not answer';
-  const good = Math.max(0.9, floor), value = (a: Axis) => a.value ?? 1;
-  const unfit = s.axes.filter((a) => a.goal === 'fitness' && value(a) < good).sort((a, b) => value(a) - value(b));
-  const axis = s.limiting && s.score <= good ? s.axes.find((a) => a.name === s.limiting) : unfit[0];
-  if (!axis) return s.score < floor ? 'below the floor' : 'nothing against it';
-  const own = `${+value(axis).toFixed(3)}`;
+  const axis = s.axes.find((a) => a.name === s.limiting);
+  if (!axis) return s.score === 1 ? 'nothing against it' : 'the scorer gives no reason';
+  const own = `${+(axis.value ?? 1).toFixed(3)}`;
   if (axis.name === 'pushed') return `${own}, ${axis.input}`;
   return axis.input?.startsWith(axis.name) ? axis.input : `${axis.name}: ${axis.input || own}`;
 }
 
 function Rated({ s, has, rule, w }: { s: Score; has?: boolean; rule: Rule; w: World }) {
-  const at = percent(s.score ?? 0), why = s.why ?? against(s, rule.floor);
+  const score = shown(s), at = percent(score ?? 0), why = s.why ?? against(s);
   return (
     <tr class={(has ? 'has' : 'not') + (s.score === null ? ' none' : '')}>
       <th scope="row"><Rich text={s.node} w={w} /></th>
@@ -254,7 +256,7 @@ function Rated({ s, has, rule, w }: { s: Score; has?: boolean; rule: Rule; w: Wo
           {s.score !== null && <svg x={at}><rect class="score" x="-4" y="5" width="8" height="20" rx="4" /></svg>}
         </svg>
       </td>
-      <td class="n">{s.score === null ? '' : s.score.toFixed(2)}</td>
+      <td class="n">{score === null ? '' : score.toFixed(2)}</td>
       <td class="why">{why}</td>
     </tr>
   );

@@ -141,37 +141,20 @@ func (c *chain) others(node string) string {
 	return text
 }
 
-// limit returns the index of the axis that counts most against a node, or -1. Scores are relative to the best
-// node, so an unfit node may score 1. Then it is the worst part of its fitness.
-func limit(c *api.Candidate, floor float64) int {
-	good := max(0.9, floor)
-	if c.Limiting != "" && c.Score != nil && *c.Score <= good {
-		return slices.IndexFunc(c.Axes, func(a api.Axis) bool { return a.Name == string(c.Limiting) })
-	}
-	worst := -1
-	for i, a := range c.Axes {
-		if a.Goal == "fitness" && a.Value != nil && *a.Value < good {
-			worst = i
-			good = *a.Value
-		}
-	}
-	return worst
-}
-
 // against says what lowers the score of a node most.
-func (w *world) against(c *api.Candidate, floor float64) string {
-	axis := limit(c, floor)
+func (w *world) against(c *api.Candidate) string {
+	axis := slices.IndexFunc(c.Axes, func(a api.Axis) bool { return a.Name != "" && a.Name == string(c.Limiting) })
 	switch {
 	case c.Why != "":
 		return string(c.Why)
 	case c.Score == nil:
 		return "does not answer"
-	case axis < 0 && *c.Score < floor:
-		return "below the floor"
+	case axis < 0 && *c.Score != 1:
+		return "the scorer gives no reason"
 	case axis < 0:
 		return "nothing against it"
-	case c.Limiting == "weight" && c.Axes[axis].Name == "weight":
-		text := fmt.Sprintf("weight %v", *c.Score)
+	case c.Limiting == "weight":
+		text := fmt.Sprintf("weight %v", *findings.ShownScore(c))
 		for i := range w.Acts {
 			if a := &w.Acts[i]; a.Act == "set-weight" && string(a.Target) == c.Node {
 				if a.Reason != "" {

@@ -120,13 +120,12 @@ func (p *Picture) rating(w *world, v *View, c *api.Candidate, names, width, floo
 		sign = string(rune(x.copies[c.Node]))
 	}
 	axis[floor] = '┊'
-	if c.Score != nil {
-		axis[min(width-1, int(*c.Score*float64(width)))] = '●'
-		score = fmt.Sprintf("%.2f", *c.Score)
+	if shown := findings.ShownScore(c); shown != nil {
+		axis[min(width-1, int(*shown*float64(width)))] = '●'
+		score = fmt.Sprintf("%.2f", *shown)
 	}
-	why := w.against(c, w.floor(v.Chain))
 	p.add(v.Width-1, span{plain, " " + sign + " " + pad(c.Node, names) + "  "}, span{plain, string(axis)},
-		span{plain, "  " + score + "  " + why})
+		span{plain, "  " + score + "  " + w.against(c)})
 }
 
 // machine draws the page of the chosen machine: whether it may be stopped, and what it has.

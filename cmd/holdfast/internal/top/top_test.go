@@ -410,17 +410,16 @@ func TestFindings(t *testing.T) {
 	}
 }
 
-// An unfit node is never without blame, even if it scores 1 because no node is better.
+// The server names what counts against a node. An unfit node has that even if it scores 1 because no node is better.
 func TestAgainst(t *testing.T) {
-	weight := func(value float64) []api.Axis {
-		return []api.Axis{{Name: "weight", Goal: "fitness", Value: &value, Input: "a part of 1"}}
-	}
+	weight := api.Axis{Name: "weight", Goal: "fitness", Value: new(0.2), Input: "0.2 of 1"}
+	fitness := api.Axis{Name: "fitness", Goal: "fitness", Value: new(0.2)}
 	for want, c := range map[string]api.Candidate{
-		"nothing against it":  {Score: new(1.0), Axes: weight(1)},
-		"weight: a part of 1": {Score: new(1.0), Axes: weight(0.2)},
-		"below the floor":     {Score: new(0.1)},
+		"nothing against it":         {Score: new(1.0), Axes: []api.Axis{{Name: "load", Value: new(1.0)}}},
+		"weight 0.2":                 {Score: new(1.0), Limiting: "weight", Axes: []api.Axis{weight, fitness}},
+		"the scorer gives no reason": {Score: new(0.1)},
 	} {
-		if got := new(world).against(&c, 0.5); got != want {
+		if got := (&world{State: new(State)}).against(&c); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/cli/kit"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
 )
 
 func chainExplainCommand(a *kit.Access) *cobra.Command {
@@ -98,12 +99,7 @@ func writeExplanation(w io.Writer, e *api.Explanation, wide bool) {
 		title = ""
 	}
 	writeGoal(w, e.Goal)
-	if len(e.Gates) > 0 {
-		fmt.Fprintln(w, "\nCHECK\tFOR\tRESULT\tFOUND")
-		for i := range e.Gates {
-			writeGate(w, &e.Gates[i])
-		}
-	}
+	writeGates(w, e)
 	if len(e.Holders)+len(e.Candidates) > 0 {
 		first, last := "NODE\tCOPY", "LOWERED BY"
 		if e.Pool != "" {
@@ -132,13 +128,23 @@ func writeGoal(w io.Writer, g *api.DecidingGoal) {
 	}
 }
 
-// writeGate writes the result of a check.
-func writeGate(w io.Writer, g *api.Gate) {
-	result, found := "passed", cmp.Or(g.Text, kit.Dash(g.Value)) // older servers send no text
-	if !g.Pass {
-		result = "stopped"
+// writeGates writes the results of the checks. It says only once what the chain waits for.
+func writeGates(w io.Writer, e *api.Explanation) {
+	if len(e.Gates) > 0 {
+		fmt.Fprintln(w, "\nCHECK\tFOR\tRESULT\tFOUND")
 	}
-	fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", g.Name, kit.Dash(g.Cause), result, found)
+	said := e.Text
+	for _, g := range e.Gates {
+		result, found := "passed", cmp.Or(g.Text, kit.Dash(g.Value)) // older servers send no text
+		if !g.Pass {
+			result = "stopped"
+			if g.Text != "" && strings.Contains(said, g.Text) {
+				found = "see above"
+			}
+			said += g.Text
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", g.Name, kit.Dash(g.Cause), result, found)
+	}
 }
 
 // writeCandidates lists the score of each node for a chain, and why. With wide, each
@@ -147,7 +153,7 @@ func writeCandidates(w io.Writer, all []api.Candidate, copied string, wide bool)
 	for i := range all {
 		c := &all[i]
 		why := kit.Dash(strings.Join(reasons(c, wide), "\n\t\t\t"))
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", c.Node+inParentheses(c.Name), copied, formatScore(c.Score), why)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", c.Node+inParentheses(c.Name), copied, formatScore(findings.ShownScore(c)), why)
 	}
 }
 

@@ -2,8 +2,6 @@ package leader
 
 import (
 	"context"
-	"maps"
-	"sync"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
@@ -24,12 +22,9 @@ const hangAfter = 10 * time.Second
 
 // userScorer is what a term knows about a user's scorer.
 type userScorer struct {
-	log   guard.Log
-	guard guard.Guard // of the plans for copies
-
-	mu      sync.RWMutex
-	install uint64
-	holders map[placement.ChainID][]scoring.HolderScore // its last answers about owned chains
+	log     guard.Log
+	guard   guard.Guard // of the plans for copies
+	holders scoring.Holders
 }
 
 // watchScorer prepares the term for users' scorers.
@@ -99,7 +94,7 @@ func (t *leadership) planWithScores(ctx context.Context) {
 			if err != nil {
 				planner = scheduler.NewPlanner() // the call that hangs may still read the old one
 			} else {
-				t.scorer.remember(in.Watch, in.View)
+				t.scorer.holders.Remember(in.Watch, in.View)
 			}
 		}
 		if again {
@@ -171,36 +166,11 @@ func (t *leadership) commitPlan(ctx context.Context, planning *reconcile.Plannin
 	}
 }
 
-// remember keeps the scores of holders that a pass over v has collected.
-func (s *userScorer) remember(watch *scoring.Watch, v *placement.View) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.holders == nil || s.install != watch.Install || v.Owners == nil {
-		s.install = watch.Install
-		s.holders = map[placement.ChainID][]scoring.HolderScore{}
-	} else if len(s.holders) > 2*v.Owners.Len() {
-		maps.DeleteFunc(s.holders, func(id placement.ChainID, _ []scoring.HolderScore) bool { return v.Owner(id) == nil })
-	}
-	maps.Copy(s.holders, watch.Holders)
-}
-
 // ownerScores implements [reconcile.Config].OwnerScores. It has the last answers of a user's scorer, so a vacant
 // chain never waits for one.
 func (t *leadership) ownerScores(in scheduler.Input) (_ *placement.View, current bool) {
 	if !guard.Needed(in.Scorer) {
 		return scheduler.WithOwnerScores(in), true
 	}
-	s, install := &t.scorer, t.Registry.Installs()
-	v := *in.View
-	v.OwnerScore = func(c *placement.Chain, n *placement.Node) (placement.Score, bool) {
-		s.mu.RLock()
-		defer s.mu.RUnlock()
-		for _, h := range s.holders[c.ID] {
-			if h.Node == n.ID && s.install == install {
-				return h.Score, true
-			}
-		}
-		return placement.NoScore, false
-	}
-	return &v, t.scorerReport().Paused == ""
+	return t.scorer.holders.View(in.View, t.Registry.Installs()), t.scorerReport().Paused == ""
 }

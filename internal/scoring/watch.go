@@ -2,6 +2,7 @@ package scoring
 
 import (
 	"fmt"
+	"maps"
 	"runtime"
 	"runtime/debug"
 	"sync"
@@ -38,6 +39,43 @@ type Watch struct {
 type HolderScore struct {
 	Node  placement.NodeID
 	Score placement.Score
+}
+
+// Holders has the last answers of a user's scorer about owned chains. The zero value is ready to use, and safe for
+// concurrent use.
+type Holders struct {
+	mu      sync.RWMutex
+	install uint64
+	scores  map[placement.ChainID][]HolderScore
+}
+
+// Remember keeps the scores that a pass over v has collected.
+func (h *Holders) Remember(w *Watch, v *placement.View) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.scores == nil || h.install != w.Install || v.Owners == nil {
+		h.install = w.Install
+		h.scores = map[placement.ChainID][]HolderScore{}
+	} else if len(h.scores) > 2*v.Owners.Len() {
+		maps.DeleteFunc(h.scores, func(id placement.ChainID, _ []HolderScore) bool { return v.Owner(id) == nil })
+	}
+	maps.Copy(h.scores, w.Holders)
+}
+
+// View returns v with the answers of that installed scorer as its [placement.View.OwnerScore].
+func (h *Holders) View(v *placement.View, install uint64) *placement.View {
+	scored := *v
+	scored.OwnerScore = func(c *placement.Chain, n *placement.Node) (placement.Score, bool) {
+		h.mu.RLock()
+		defer h.mu.RUnlock()
+		for _, x := range h.scores[c.ID] {
+			if x.Node == n.ID && h.install == install {
+				return x.Score, true
+			}
+		}
+		return placement.NoScore, false
+	}
+	return &scored
 }
 
 // Call names a call of the scorer.

@@ -78,21 +78,21 @@ func (g *Guard) Without(ctx context.Context, in scheduler.Input, trouble error, 
 		in.Scorer = last // Traits may wait for the same lock as the call that hangs
 	}
 	err := g.attempt(ctx, &g.refusals, in, Patience{Call: LateAfter}, func(in scheduler.Input) {
-		in.Scorer = standIn(in.Scorer.Traits().Refuse)
+		in.Scorer = StandIn(in.Scorer.Traits().Refuse)
 		work(in)
 	})
 	if err == nil {
 		return
 	}
 	in.Watch = &scoring.Watch{Install: install, Paused: trouble.Error(), Silent: true}
-	in.Scorer = standIn(func(*placement.Chain, *placement.Node) string { return "" })
+	in.Scorer = StandIn(func(*placement.Chain, *placement.Node) string { return "" })
 	work(in)
 	g.Log.add(install, in.Watch.TakeFaults())
 }
 
-// standIn returns the built-in scorer with refuse, which may be nil. It is asked only about new copies, because
+// StandIn returns the built-in scorer with refuse, which may be nil. It is asked only about new copies, because
 // those that exist stay anyway, and to ask about all of them may take long.
-func standIn(refuse func(*placement.Chain, *placement.Node) string) scheduler.PlacementScorer {
+func StandIn(refuse func(*placement.Chain, *placement.Node) string) scheduler.PlacementScorer {
 	if refuse == nil {
 		return scorer.New()
 	}

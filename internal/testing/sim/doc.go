@@ -17,6 +17,8 @@
 //
 // In a fifth of the seeds, sources push scores, renew them, clear them, and let them expire.
 //
+// A user's scorer plans apart from the leader's passes, as in a real node. Its plans may be late.
+//
 // With [Options].Judged, one of the nodes leads, and the real rules of package verdict run too. Disks and links are
 // slow, services and their witnesses fail, the leader is isolated, and an old process runs beside its successor.
 // Only a node with a fault may be blamed, a lasting fault must be found, and no condition may flap or stay.

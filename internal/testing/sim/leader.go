@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
+	"github.com/holdfast-cluster/holdfast/internal/scoring/guard"
 	"github.com/holdfast-cluster/holdfast/internal/testing/sim/simleader"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -14,7 +15,6 @@ import (
 
 // beginTerm starts the real leader's pass, with no memory of earlier terms.
 func (w *World) beginTerm() {
-	w.planner = scheduler.NewPlanner()
 	w.steady = w.Clock
 	w.ticked = w.Clock
 	w.dead = map[placement.Incarnation]placement.Time{}
@@ -26,8 +26,12 @@ func (w *World) beginTerm() {
 		Clock:    func() (now, steady placement.Time) { return w.Clock, w.steady },
 		Evidence: evidence{w},
 		Registry: &w.scorers,
-		Plan:     w.plan,
+		Plan:     w.newPlanner(),
+
+		Apart:       guard.Needed,
+		OwnerScores: w.ownerScores,
 	}, simleader.Log{Commit: w.commitProposal, Late: w.delay, Chance: w.chance, Proposed: w.checkProposal})
+	w.apart = w.newApart()
 }
 
 // evidence implements [reconcile.Evidence].
@@ -65,6 +69,7 @@ func (w *World) lead() error {
 		w.keepError(w.holdsEnd())
 		w.checkSuspects(v)
 	}
+	w.planApart()
 	w.judge()
 	return w.failed
 }
@@ -109,8 +114,16 @@ func (w *World) delay(b fsm.Batch) {
 	w.late = append(w.late, b)
 }
 
+// newPlanner returns the passes of a new planner.
+func (w *World) newPlanner() reconcile.PlanFunc {
+	planner := scheduler.NewPlanner()
+	return func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
+		return w.plan(planner, in, changes)
+	}
+}
+
 // plan is a pass of the real planner, which faults may cut short or deceive.
-func (w *World) plan(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
+func (w *World) plan(planner *scheduler.Planner, in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
 	if w.chance("short pass", 8) {
 		in.Work = []int{0, 1, 3}[w.rng.IntN(3)]
 	}
@@ -120,7 +133,7 @@ func (w *World) plan(in scheduler.Input, changes scheduler.Changes) scheduler.Pl
 	if w.chance("changes forgotten", 50) {
 		changes = func(placement.Revision, func(placement.ChainID), func(placement.NodeID)) bool { return false }
 	}
-	plan := w.planner.Plan(in, changes)
+	plan := planner.Plan(in, changes)
 	w.keepError(w.compare(in, plan))
 	return plan
 }

@@ -120,7 +120,7 @@ var kinds = []string{
 	"batch of a deposed leader", "entry of an older term", "wall clock wrong", "node's clock wrong",
 	"report lost", "report late", "report repeated", "reports reordered", "inventory in parts", "view stale", "node busy",
 	"pull slow", "pull stalled", "pull failed", "put", "put lost", "put late",
-	"no scorer", "random scorer", "scorer that refuses",
+	"no scorer", "random scorer", "scorer that refuses", "scorer late",
 	"command repeated", "configuration changed", "freeze", "forced move", "node drained or cordoned", "node weight changed",
 	"chain uses a resource", "chain isolated", "copy grown",
 	"maintenance", "maintenance ended", "planned stop",

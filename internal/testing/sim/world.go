@@ -32,7 +32,7 @@ type World struct {
 	Options
 	simcluster.Cluster // Clock is the leader's cluster time (rule S13)
 	leader             *simleader.Leader
-	planner            *scheduler.Planner // of the present leader
+	apart              *apart // of the present leader
 	scorers            scheduler.Registry
 	facts              placement.Facts
 	rng                *rand.Rand

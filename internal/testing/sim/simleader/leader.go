@@ -79,15 +79,23 @@ func (l *Leader) Turn() bool {
 
 func (l *Leader) finishPass() bool {
 	for p := l.Next(); p != nil; p = l.Next() {
-		if !l.propose(p) {
+		if !l.propose(p, func(results []fsm.Result, err error) { l.settle(p, results, err) }) {
 			return false
 		}
 	}
 	return true
 }
 
-// propose sends an entry to the log, and reports whether it is committed.
-func (l *Leader) propose(p *reconcile.Proposal) bool {
+// ProposePlan sends a plan to the log that was made apart from the passes. p may be nil.
+func (l *Leader) ProposePlan(planning *reconcile.Planning, p *reconcile.Proposal) {
+	if p != nil {
+		l.Flush()
+		l.propose(p, func(results []fsm.Result, _ error) { planning.Settle(p, results) })
+	}
+}
+
+// propose sends an entry to the log, and reports whether it is committed. settle gets its outcome.
+func (l *Leader) propose(p *reconcile.Proposal, settle func([]fsm.Result, error)) bool {
 	p.Now, _ = l.clock()
 	if l.log.Proposed != nil {
 		l.log.Proposed(p.Batch)
@@ -102,17 +110,17 @@ func (l *Leader) propose(p *reconcile.Proposal) bool {
 	case l.log.Chance("commit slow", 10):
 		l.appended = &slowEntry{batch: p.Batch, judged: judged(p.Ops)}
 		if !l.log.Chance("proposal timed out", 4) {
-			l.appended.done = func(results []fsm.Result) { l.settle(p, results, nil) }
+			l.appended.done = func(results []fsm.Result) { settle(results, nil) }
 			return false
 		}
 	default:
-		l.settle(p, l.log.Commit(p.Batch), nil)
+		settle(l.log.Commit(p.Batch), nil)
 		if anyTime && l.log.Chance("plan repeated", 50) {
 			l.log.Late(p.Batch)
 		}
 		return true
 	}
-	l.settle(p, nil, errUnknown)
+	settle(nil, errUnknown)
 	return false
 }
 

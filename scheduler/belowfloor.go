@@ -15,7 +15,7 @@ func BelowFloor(in Input, visit func(scoring.LowCopy) bool) {
 	if in.Scorer == nil {
 		return
 	}
-	going := newPass(in, indexPending(in.weighed(), in.refusal())).visitLow(visit)
+	going := trialPass(in).visitLow(visit)
 	if in.View.Pools == nil {
 		return
 	}

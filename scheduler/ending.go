@@ -48,9 +48,7 @@ func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placem
 			p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when a replica has caught up
 		}
 		for _, b := range p.view.Owner(c.ID).Backoffs { // another node may be able to own it then
-			if p.Now < b.Until {
-				p.wake(b.Until)
-			}
+			p.cooling(b.Until)
 		}
 		return false
 	}
@@ -91,9 +89,7 @@ func (p *pass) ending(c *placement.Chain, m *placement.Move) (placement.Kind, pl
 		return placement.KindCallOff, placement.Reason{Name: placement.ReasonTooSlow, Detail: why}
 	}
 	if !p.view.Overdue(m) {
-		if p.Now < m.Deadline {
-			p.wake(m.Deadline)
-		}
+		p.cooling(m.Deadline)
 		return "", placement.Reason{}
 	}
 	return placement.KindCallOff, placement.Reason{

@@ -62,12 +62,7 @@ func Explain(in Input, id placement.ChainID) (e Explanation, ok bool) {
 	if c == nil {
 		return Explanation{}, false
 	}
-	p := newPass(in, indexPending(in.weighed(), in.refusal()))
-	e = p.trial(c, "")
-	e.Goal = p.decidingGoal(c, e.Decision, "")
-	e.Holders, e.Candidates = p.holders(c), p.candidates(c)
-	p.explainFaults(&e)
-	return e, true
+	return trialPass(in).explanation(c, ""), true
 }
 
 // ExplainPair is Explain for one node: why its copy of the chain stays or moves or, if it
@@ -77,19 +72,27 @@ func ExplainPair(in Input, id placement.ChainID, node placement.NodeID) (e Expla
 	if c == nil || in.View.Node(node) == nil {
 		return Explanation{}, false
 	}
-	p := newPass(in, indexPending(in.weighed(), in.refusal()))
-	e = p.pair(c, node)
+	return trialPass(in).explanation(c, node), true
+}
+
+// explanation is [pass.pair] with the deciding goal, and the faults of the scorer.
+func (p *pass) explanation(c *placement.Chain, node placement.NodeID) Explanation {
+	e := p.pair(c, node)
 	p.trace.node = ""
 	e.Goal = p.decidingGoal(c, e.Decision, node)
 	p.explainFaults(&e)
-	return e, true
+	return e
 }
 
-// pair explains what a pass would do with c on node.
+// pair explains what a pass would do with c on node, or on any node if that is "".
 func (p *pass) pair(c *placement.Chain, node placement.NodeID) Explanation {
 	e := p.trial(c, node)
+	e.Holders, e.Candidates = p.holders(c), p.candidates(c)
+	if node == "" {
+		return e
+	}
 	others := func(r NodeRating) bool { return r.Node != node }
-	e.Holders, e.Candidates = slices.DeleteFunc(p.holders(c), others), slices.DeleteFunc(p.candidates(c), others)
+	e.Holders, e.Candidates = slices.DeleteFunc(e.Holders, others), slices.DeleteFunc(e.Candidates, others)
 	if len(e.Candidates) > 0 && !e.Candidates[0].Eligible && e.Action == ActionNone {
 		e.Text = fmt.Sprintf("node %s %s", node, e.Candidates[0].Why)
 		e.WouldChange = append([]string{fmt.Sprintf("node %s can take a copy", node)}, e.WouldChange...)

@@ -47,7 +47,7 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 	if v := in.View.EligibleTarget(&empty, node); !v.OK() { // so it gets no copy of any chain
 		e.Open, e.Text = false, v.Detail
 	}
-	p := newPass(in, indexPending(in.weighed(), in.refusal()))
+	p := trialPass(in)
 	var held, others chainGroups
 	examined := 0
 	in.View.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {

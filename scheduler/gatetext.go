@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -24,16 +25,7 @@ func (p *pass) span(t placement.Time) string {
 }
 
 // brief formats a duration without trailing zeros: 2h instead of 2h0m0s.
-func brief(d time.Duration) string {
-	text := d.String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
-}
+func brief(d time.Duration) string { return units.FormatDurationExact(d) }
 
 // rounded formats a score with at most three decimals.
 func rounded(s placement.Score) string {

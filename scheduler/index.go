@@ -84,44 +84,25 @@ func (a *workIndex) queuesOf(c *placement.Chain, nodes []*placement.Node) queues
 	return f
 }
 
-// insert adds c to its queues.
-func (a *workIndex) insert(c *placement.Chain) {
+// update adds c to its queues (sign 1), or removes it (-1). For that, c and its nodes must be as they were when it
+// was added.
+func (a *workIndex) update(c *placement.Chain, sign int) {
 	var buffer [nodesUsual]*placement.Node
 	nodes := nodesOf(a.nodes, c, buffer[:0])
 	f := a.queuesOf(c, nodes)
 	for _, s := range a.sets(f) {
-		s.Insert(c.ID)
+		include(s, c.ID, sign)
 	}
 	if f.requiring(c) {
-		a.requiring++
+		a.requiring += sign
 	}
 	if c.Spec.Owned && c.Spec.Floor != nil {
-		a.ownFloors++
+		a.ownFloors += sign
 	}
 	if f.balanced {
-		a.indexCopies(c, nodes, true)
+		a.indexCopies(c, nodes, sign > 0)
 	}
-	a.add(&a.view, c, 1)
-}
-
-// remove removes c from its queues. c and its nodes must be as they were for insert.
-func (a *workIndex) remove(c *placement.Chain) {
-	var buffer [nodesUsual]*placement.Node
-	nodes := nodesOf(a.nodes, c, buffer[:0])
-	f := a.queuesOf(c, nodes)
-	for _, s := range a.sets(f) {
-		s.Delete(c.ID)
-	}
-	if f.requiring(c) {
-		a.requiring--
-	}
-	if c.Spec.Owned && c.Spec.Floor != nil {
-		a.ownFloors--
-	}
-	if f.balanced {
-		a.indexCopies(c, nodes, false)
-	}
-	a.add(&a.view, c, -1)
+	a.add(&a.view, c, int64(sign))
 }
 
 // requiring reports whether the chain needs a target and has required expressions or acks.

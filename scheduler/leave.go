@@ -9,7 +9,7 @@ import (
 // examineDrain opens a move off a draining node.
 func (p *pass) examineDrain(c *placement.Chain) {
 	victim := p.worst(c, p.mustDrain)
-	if victim == nil || !p.gate(GateQuarantine, !p.quarantined(c), func() gateText { return p.quarantineText(c) }) {
+	if victim == nil || !p.outOfQuarantine(c) {
 		return
 	}
 	p.openMove(c, moveRequest{cause: placement.CauseDrain, victim: victim, reason: placement.Reason{
@@ -21,7 +21,7 @@ func (p *pass) examineDrain(c *placement.Chain) {
 func (p *pass) examineConstraint(c *placement.Chain) {
 	victim := p.worst(c, func(h *placement.Holder) bool { return p.mustLeave(c, h) })
 	if victim == nil ||
-		!p.gate(GateQuarantine, !p.quarantined(c), func() gateText { return p.quarantineText(c) }) ||
+		!p.outOfQuarantine(c) ||
 		!p.gate(GateConstraintCooldown, !p.cooling(p.view.ConstraintCoolingUntil(c)), func() gateText {
 			return p.untilText(c.LastConstraint, p.view.ConstraintCoolingUntil(c), "constraint_cooldown")
 		}) {

@@ -69,8 +69,8 @@ func newPass(in Input, a *workIndex) *pass {
 func (p *pass) decideAll() Plan {
 	a := p.index
 	p.forced()
-	p.run(stageEnding, &a.ending, p.examineEnding)
-	p.run(stageRefill, &a.refill, p.examineRefill)
+	p.plan.Next.Ending = p.run("", &a.ending, p.Cursor.Ending, p.examineEnding)
+	p.plan.Next.Refill = p.run("", &a.refill, p.Cursor.Refill, p.examineRefill)
 	if p.frozen() {
 		p.assignSupplied()
 		p.ownerStage() // it only renews the scores of holders
@@ -78,9 +78,9 @@ func (p *pass) decideAll() Plan {
 		return p.plan // open moves finish, no others start (docs/internals/rules.md#s12)
 	}
 	p.repairStage()
-	p.run(stageDrain, &a.drain, p.examineDrain)
-	p.run(stageConstraint, &a.constraint, p.examineConstraint)
-	p.run(stageExcess, &a.excess, p.examineExcess)
+	p.plan.Next.Drain = p.run(placement.CauseDrain, &a.drain, p.Cursor.Drain, p.examineDrain)
+	p.plan.Next.Constraint = p.run(placement.CauseConstraint, &a.constraint, p.Cursor.Constraint, p.examineConstraint)
+	p.plan.Next.Excess = p.run("", &a.excess, p.Cursor.Excess, p.examineExcess)
 	p.rebalance()
 	return p.plan
 }
@@ -99,65 +99,20 @@ func (p *pass) rebalance() {
 	}
 }
 
-// stage is a stage of a pass.
-type stage int
-
-const (
-	stageEnding stage = iota
-	stageRefill
-	stageDrain
-	stageConstraint
-	stageExcess
-	stageBalance
-)
-
-// cause returns the cause whose budget the stage uses, or "" for none.
-func (a stage) cause() placement.Cause {
-	switch a {
-	case stageDrain:
-		return placement.CauseDrain
-	case stageConstraint:
-		return placement.CauseConstraint
-	case stageBalance:
-		return placement.CauseBalance
-	default:
-		return ""
-	}
-}
-
-// cursor returns the stage's field of a cursor.
-func (a stage) cursor(c *Cursor) *placement.ChainID {
-	switch a {
-	case stageEnding:
-		return &c.Ending
-	case stageRefill:
-		return &c.Refill
-	case stageDrain:
-		return &c.Drain
-	case stageConstraint:
-		return &c.Constraint
-	case stageExcess:
-		return &c.Excess
-	default:
-		return &c.Balance
-	}
-}
-
-// run examines the chains of a set in cyclic order, starting after the stage's cursor. If
-// Work, the plan's size or the budget ends the stage early, run sets the next cursor.
-func (p *pass) run(a stage, chains *chainSet, examine func(*placement.Chain)) {
+// run examines the chains of a set in cyclic order, starting after last. cause is that of the budget which the stage
+// uses, or "". If Work, the plan's size or the budget ends the stage early, run returns the next cursor.
+func (p *pass) run(cause placement.Cause, chains *chainSet, last ChainID, examine func(*placement.Chain)) ChainID {
 	examined := 0
 	p.waits = 0
-	last := *a.cursor(&p.Cursor)
 	for id := range after(chains, last) {
-		if p.stop(a.cause(), examined, chains.Len()) {
-			*a.cursor(&p.plan.Next) = last
-			return
+		if p.stop(cause, examined, chains.Len()) {
+			return last
 		}
 		p.examine(id, examine)
 		last = id
 		examined++
 	}
+	return ""
 }
 
 // examine calls examine for a chain, unless the pass has already made a decision about it.

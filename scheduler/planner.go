@@ -48,7 +48,7 @@ func (p *Planner) Plan(in Input, changes Changes) Plan {
 	p.follow(view, changes)
 	index := p.index
 	if refuse := in.refusal(); refuse != nil {
-		index = indexAll(view, refuse)
+		index = indexChains(view, "", refuse, true)
 	}
 	p.last, p.plan = in, newPass(in, index).decideAll()
 	return p.plan
@@ -83,36 +83,32 @@ func same(a, b any) bool {
 // follow updates the index to the view, or rebuilds it.
 func (p *Planner) follow(v *placement.View, changes Changes) {
 	if p.index == nil || changes == nil || v.Lineage != p.index.view.Lineage || !p.index.follow(v, changes) {
-		p.index = indexAll(v, nil)
+		p.index = indexChains(v, "", nil, true)
 	}
 }
 
-// indexAll returns a new index of a view.
-func indexAll(v *placement.View, refuse refuseFunc) *workIndex {
+// indexChains returns a new index of the chains of a pool, or of those with copies if pool is "". Without queues,
+// it has only their pending changes.
+func indexChains(v *placement.View, pool placement.PoolID, refuse refuseFunc, queues bool) *workIndex {
 	a := newWorkIndex(v, indexNodes(v))
 	a.refuse = refuse
 	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-		if withCopies(c) != nil {
-			a.insert(c)
-		}
-		return true
-	})
-	a.recount(v.Chains, a.nodes)
-	return a
-}
-
-// indexPending returns an index with the pending changes of a view and empty queues.
-func indexPending(v *placement.View, refuse refuseFunc) *workIndex {
-	a := newWorkIndex(v, indexNodes(v))
-	a.refuse = refuse
-	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-		if withCopies(c) != nil {
+		switch {
+		case c.Spec.Pool != pool:
+		case queues:
+			a.update(c, 1)
+		default:
 			a.add(v, c, 1)
 		}
 		return true
 	})
 	a.recount(v.Chains, a.nodes)
 	return a
+}
+
+// trialPass prepares a pass that can only explain and count, because its queues are empty.
+func trialPass(in Input) *pass {
+	return newPass(in, indexChains(in.weighed(), "", in.refusal(), false))
 }
 
 // withCopies returns c, or nil for a chain of a pool: that is no concern of the scheduler. c may be nil.
@@ -166,13 +162,13 @@ func (a *workIndex) follow(v *placement.View, changes Changes) bool {
 	}
 	for _, c := range chains {
 		if c.was != nil {
-			a.remove(c.was)
+			a.update(c.was, -1)
 		}
 	}
 	a.show(v, r)
 	for _, c := range chains {
 		if c.is != nil {
-			a.insert(c.is)
+			a.update(c.is, 1)
 		}
 	}
 	a.recount(v.Chains, a.nodes)

@@ -39,7 +39,7 @@ func DecidePool(in Input, id placement.PoolID) Plan {
 	}
 	x := project(&in, id, facts)
 	p := x.pass(in, true)
-	p.run(stageConstraint, &p.index.constraint, p.examineRefused)
+	p.plan.Next.Constraint = p.run(placement.CauseConstraint, &p.index.constraint, p.Cursor.Constraint, p.examineRefused)
 	p.rebalance()
 	for i := range p.plan.Decisions {
 		d := &p.plan.Decisions[i]
@@ -67,22 +67,14 @@ func ExplainInPool(in Input, id ChainID, worker NodeID) (e Explanation, ok bool)
 		return Explanation{}, false
 	}
 	x := project(&in, pooled.Spec.Pool, in.poolFacts(pooled.Spec.Pool))
-	p, c := x.pass(in, false), x.view.Chain(id)
-	switch {
-	case worker == "":
-		e = p.trial(c, "")
-		e.Holders, e.Candidates = p.holders(c), p.candidates(c)
-	case x.nodes[worker] == nil:
+	if worker != "" && x.nodes[worker] == nil {
 		return Explanation{}, false
-	default:
-		e = p.pair(c, worker)
-		p.trace.node = ""
 	}
-	e.Goal = p.decidingGoal(c, e.Decision, worker)
+	c := x.view.Chain(id)
+	e = x.pass(in, false).explanation(c, worker)
 	if m := c.Rebalance(); m != nil { // the successor is no owner yet
 		e.Holders = slices.DeleteFunc(e.Holders, func(r NodeRating) bool { return r.Node == m.To })
 	}
-	p.explainFaults(&e)
 	x.reword(&e)
 	return e, true
 }

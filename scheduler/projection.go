@@ -231,18 +231,8 @@ func (x *projection) use(node NodeID, u placement.Usage) { x.usages[node] = x.us
 
 // pass prepares a pass over the projection. Without queues, it can only explain and place single chains.
 func (x *projection) pass(in Input, queues bool) *pass {
-	a := newWorkIndex(&x.view, indexNodes(&x.view))
 	in.View = &x.view
-	a.refuse = in.refusal()
-	x.view.Chains.Ascend("", func(_ ChainID, c *placement.Chain) bool {
-		if queues {
-			a.insert(c)
-		} else {
-			a.add(&x.view, c, 1)
-		}
-		return true
-	})
-	a.recount(x.view.Chains, a.nodes)
+	a := indexChains(&x.view, x.pool.ID, in.refusal(), queues)
 	p := newPass(Input{
 		View: &x.view, Now: in.Now, Config: x.view.Config, Scorer: in.Scorer, Cursor: in.Cursor, Work: in.Work,
 		Watch: in.Watch,

@@ -177,7 +177,7 @@ func (p *pass) refill(c *placement.Chain, m *placement.Move) (placement.Decision
 
 // mayAssign checks the conditions for another pulling copy of c.
 func (p *pass) mayAssign(c *placement.Chain, live int) bool {
-	return p.gate(GateQuarantine, !p.quarantined(c), func() gateText { return p.quarantineText(c) }) &&
+	return p.outOfQuarantine(c) &&
 		p.gate(GateSource, c.HasSource(live), func() gateText { return sourceText(c, live) }) &&
 		p.gate(GateCopies, !p.crowded(c), func() gateText { return p.copiesText(c) })
 }
@@ -191,12 +191,10 @@ func (p *pass) repairPaused(c *placement.Chain, live int) bool {
 	return true
 }
 
-func (p *pass) quarantined(c *placement.Chain) bool {
-	if !c.Quarantined(p.Now) {
-		return false
-	}
-	p.wake(c.Quarantine.Until)
-	return true
+// outOfQuarantine checks that no quarantine keeps c from being copied.
+func (p *pass) outOfQuarantine(c *placement.Chain) bool {
+	quarantined := c.Quarantine != nil && p.cooling(c.Quarantine.Until)
+	return p.gate(GateQuarantine, !quarantined, func() gateText { return p.quarantineText(c) })
 }
 
 func (p *pass) repairReason(c *placement.Chain, live int) placement.Reason {
@@ -219,8 +217,6 @@ func refillMove(c *placement.Chain) *placement.Move {
 // wakeBackoffs requests passes for the times at which failed targets may be tried again.
 func (p *pass) wakeBackoffs(c *placement.Chain) {
 	for i := range c.Backoffs {
-		if p.Now < c.Backoffs[i].Until {
-			p.wake(c.Backoffs[i].Until)
-		}
+		p.cooling(c.Backoffs[i].Until)
 	}
 }

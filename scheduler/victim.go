@@ -72,8 +72,6 @@ func hasLeft(c *placement.Chain, from, node placement.NodeID) bool {
 func (p *pass) wakeTimers(c *placement.Chain) {
 	p.wakeBackoffs(c)
 	for _, d := range c.ReturnBans {
-		if until := p.view.ReturnsUntil(c, d.Copy, d.Node); p.Now < until {
-			p.wake(until)
-		}
+		p.cooling(p.view.ReturnsUntil(c, d.Copy, d.Node))
 	}
 }

@@ -30,7 +30,7 @@ func BelowFloor(in Input, visit func(scoring.LowCopy) bool) {
 // visitLow is [BelowFloor] for the view of one pass. It reports whether visit wants more.
 func (p *pass) visitLow(visit func(scoring.LowCopy) bool) (going bool) {
 	going = true
-	isLow := p.lowCopies()
+	filter := p.withoutBudgets()
 	p.view.Chains.Ascend("", func(id ChainID, c *placement.Chain) bool {
 		if p.pool == nil && withCopies(c) == nil {
 			return true
@@ -38,7 +38,8 @@ func (p *pass) visitLow(visit func(scoring.LowCopy) bool) (going bool) {
 		waits := ""
 		for i := 0; i < len(c.Holders) && going; i++ {
 			h := &c.Holders[i]
-			if !p.view.Live(c, h) || !isLow(c, h) || p.view.Node(h.Node).Absent() || p.mustDrain(h) || p.mustLeave(c, h) {
+			score := p.lowScore(c, h, filter)
+			if !p.belowFloor(c, score) || p.view.Node(h.Node).Absent() || p.mustDrain(h) || p.mustLeave(c, h) {
 				continue
 			}
 			if waits == "" { // a copy behind a worse one waits for what that one waits for
@@ -46,33 +47,39 @@ func (p *pass) visitLow(visit func(scoring.LowCopy) bool) (going bool) {
 				r.diagnose()
 				waits = waitsFor(r.failed)
 			}
-			going = visit(scoring.LowCopy{
-				Chain: id, Node: h.Node, Score: p.shownScore(c, h.Node), Floor: p.view.Config.FloorFor(c.Spec), Waits: waits,
-			})
+			floor := p.view.Config.FloorFor(c.Spec)
+			going = visit(scoring.LowCopy{Chain: id, Node: h.Node, Score: score, Floor: floor, Waits: waits})
 		}
 		return going
 	})
 	return going
 }
 
-// lowCopies returns a function that reports whether [pass.shownScore] of a copy is below the floor, but is faster.
-func (p *pass) lowCopies() func(*placement.Chain, *placement.Holder) bool {
-	filter := p
-	if p.ranker != nil {
-		// Without budgets, the scorer's prefilter skips only copies that have no reason to move.
-		in := p.Input
-		in.Config.MovesMax, in.Config.BalanceMovesMax = math.MaxInt32, math.MaxInt32
-		in.Config.NodeMovesInMax, in.Config.NodeMovesOutMax = math.MaxInt32, math.MaxInt32
-		filter = newPass(in, p.index)
+// withoutBudgets returns a pass in which the prefilter of ranked scores skips only copies that have no reason to move.
+func (p *pass) withoutBudgets() *pass {
+	if p.ranker == nil {
+		return nil
 	}
-	return func(c *placement.Chain, h *placement.Holder) bool {
-		if low := p.belowFloor(c, p.merit(c, h.Node)); low || filter.ranker == nil {
-			return low
-		}
+	in := p.Input
+	in.Config.MovesMax, in.Config.BalanceMovesMax = math.MaxInt32, math.MaxInt32
+	in.Config.NodeMovesInMax, in.Config.NodeMovesOutMax = math.MaxInt32, math.MaxInt32
+	return newPass(in, p.index)
+}
+
+// lowScore returns [pass.shownScore] of a live copy if that is below the floor. Otherwise it may return NoScore,
+// which is much faster. filter is [pass.withoutBudgets].
+func (p *pass) lowScore(c *placement.Chain, h *placement.Holder, filter *pass) placement.Score {
+	if !p.view.Live(c, h) {
+		return placement.NoScore
+	}
+	if filter != nil && filter.ranker != nil && !p.belowFloor(c, p.merit(c, h.Node)) {
 		class := ClassOf(p.view, c, h)
-		return filter.scores.Movable(&class, h.Node) && filter.ranker.MayLeave(&class, h.Node, c) &&
-			p.belowFloor(c, p.score(c, h.Node))
+		if !filter.scores.Movable(&class, h.Node) || !filter.ranker.MayLeave(&class, h.Node, c) {
+			return placement.NoScore
+		}
+		return p.score(c, h.Node)
 	}
+	return p.shownScore(c, h.Node)
 }
 
 // waitsFor returns [scoring.LowCopy].Waits for the gate that has failed. The status has fewer names than there are

@@ -216,7 +216,8 @@ func TestNoCopyWaitsForFreeBudget(t *testing.T) {
 
 // The status and the explanation must name what really keeps a copy, with every kind of scores.
 func TestOneCause(t *testing.T) {
-	const busy = "config node_moves_in_max=1\nchain m desired=1 : z good>\nmove m 7 drain z>good pulling deadline=2000s\n"
+	const busy = "config node_moves_in_max=1\nchain m desired=1 : z good>\n" +
+		"move m 7 drain z>good pulling deadline=2000s\n"
 	for _, tc := range []struct{ name, scene, waits, text string }{
 		{
 			"a ban beside a poor node", "chain c desired=1 return_ban=good:a:600s : a",
@@ -237,7 +238,8 @@ func TestOneCause(t *testing.T) {
 				s, _ := read(t, "node a\nnode b\nnode good\nnode poor\nnode z eligibility=cordoned\n"+tc.scene)
 				in := inputOf(s, with)
 				low := checkStatus(t, in)
-				if e, _ := scheduler.Explain(in, "c"); len(low) == 0 || low[0].Waits != tc.waits || !strings.Contains(e.Text, tc.text) {
+				e, _ := scheduler.Explain(in, "c")
+				if len(low) == 0 || low[0].Waits != tc.waits || !strings.Contains(e.Text, tc.text) {
 					t.Errorf("the status has %+v, and the explanation: %s", low, e.Text)
 				}
 			})
@@ -407,4 +409,27 @@ func TestNoSwapWaitsBetweenMoves(t *testing.T) {
 		}
 	})
 	t.Logf("%d swaps", swaps)
+}
+
+// While a hand-over can lower the load of a node, its copies wait for that, and not for a budget.
+func TestCopyWaitsForHandOvers(t *testing.T) {
+	f := newScoredFleet(t, 3)
+	f.create(placement.Spec{}, "c", 4, "n1", "n2")
+	f.silent["n2"] = true // so n1 owns all chains
+	f.settle()
+	chains := []placement.ChainID{"c00000", "c00001", "c00002", "c00003"}
+	f.do(&fsm.SetLoads{Chains: chains, Loads: []int64{1000, 1000, 1000, 1000}})
+	low := checkStatus(t, f.input())
+	if len(low) == 0 || low[0].Waits != scheduler.GateLasting {
+		t.Errorf("the status has %+v", low)
+	}
+}
+
+// A pool that does not balance now must not blame the budget.
+func TestLowChainOfPausedPool(t *testing.T) {
+	p := newScoredPool(t, 1, scheduler.FromSimple(byRank{{"b", 0.9}, {"a", 0.2}}), named("a", "b")...)
+	p.facts.Paused = "it starts"
+	if got, want := lowCopies(p.input()), fmt.Sprintf("p-0 on %s 0.2<0.5 desired", p.node(0)); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

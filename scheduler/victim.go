@@ -9,23 +9,18 @@ import (
 // victim returns the holder of c that balance takes the copy from, and its score: the lowest. With
 // ranked goals, one that misses a goal above level comes first, and then one that need not wait.
 func (p *pass) victim(c *placement.Chain) (placement.NodeID, placement.Score) {
-	lowestOf := func(among func(NodeID) bool) (NodeID, placement.Score) {
-		return p.lowest(c, func(id NodeID) placement.Score {
-			if !among(id) {
-				return placement.NoScore
-			}
-			return p.score(c, id)
-		})
-	}
-	node, score := lowestOf(func(NodeID) bool { return true })
+	node, score := p.lowest(c, p.score, nil)
 	if p.ranker == nil || !p.belowFloor(c, score) || len(c.Holders) == 1 {
 		return node, score
 	}
-	outranked := func(id NodeID) bool { return p.belowFloor(c, p.score(c, id)) && p.ranker.Outranked(c.ID, id, id) }
-	if first, its := lowestOf(outranked); first != "" {
+	outranked := func(id NodeID) bool { return p.ranker.Outranked(c.ID, id, id) }
+	if first, its := p.lowest(c, p.score, outranked); p.belowFloor(c, its) {
 		return first, its
 	}
-	if first, its := lowestOf(func(id NodeID) bool { return p.hasTarget(c, id) }); first != "" {
+	if p.hasTarget(c, node) {
+		return node, score
+	}
+	if first, its := p.lowest(c, p.score, func(id NodeID) bool { return p.hasTarget(c, id) }); first != "" {
 		return first, its
 	}
 	return node, score
@@ -38,16 +33,20 @@ func (p *pass) hasTarget(c *placement.Chain, node placement.NodeID) bool {
 	return r.belowFloor() && r.findTarget()
 }
 
-// lowest returns the ready holder with the lowest score, or "" if none has one. Copies on nodes in maintenance
-// stay. Ties go to the holder that the scorer calls worse, then to the lowest id.
-func (p *pass) lowest(c *placement.Chain, score func(NodeID) placement.Score) (NodeID, placement.Score) {
+// lowest returns the ready holder with the lowest score, or "" if none has one.
+// Copies on nodes in maintenance stay, and those for which among, if not nil, is false.
+// Ties go to the holder that the scorer calls worse, then to the lowest id.
+func (p *pass) lowest(
+	c *placement.Chain, score func(*placement.Chain, NodeID) placement.Score, among func(NodeID) bool,
+) (NodeID, placement.Score) {
 	victim, least := placement.NodeID(""), placement.NoScore
 	for i := range c.Holders {
 		h := &c.Holders[i]
-		if n := p.view.Node(h.Node); n == nil || n.Absent() || !settled(h) || h.Lost || p.ignores(c, h.Node) {
+		n := p.view.Node(h.Node)
+		if n == nil || n.Absent() || !settled(h) || h.Lost || p.ignores(c, h.Node) || (among != nil && !among(h.Node)) {
 			continue
 		}
-		s := score(h.Node)
+		s := score(c, h.Node)
 		if s != placement.NoScore && (victim == "" || s < least || s == least && p.worse(c, h.Node, victim)) {
 			victim, least = h.Node, s
 		}

@@ -76,3 +76,21 @@ func TestAuditShowsTimes(t *testing.T) {
 		t.Errorf("got %s", &out)
 	}
 }
+
+// An explanation must show the fitness of an unfit node that is the best, and say only once what the chain waits for.
+func TestExplanationShowsOneScore(t *testing.T) {
+	const pinned = "the chain is pinned"
+	var out strings.Builder
+	writeExplanation(&out, &api.Explanation{
+		Action: "none", Text: pinned,
+		Gates: []api.Gate{{Name: "pinned", Cause: "balance", Text: pinned}, {Name: "pinned", Cause: "owner", Text: pinned}},
+		Holders: []api.Candidate{{Node: "n1", Eligible: true, Score: new(1.0), Limiting: "pushed", Axes: []api.Axis{
+			{Name: "pushed", Goal: "fitness", Value: new(0.5), Input: "pushed by source cpu"},
+			{Name: "fitness", Goal: "fitness", Value: new(0.3)},
+		}}},
+	}, false)
+	got := out.String()
+	if strings.Count(got, pinned) != 1 || !strings.Contains(got, "n1\tyes\t0.300\tfitness: pushed") {
+		t.Errorf("the explanation is:\n%s", got)
+	}
+}

@@ -18,7 +18,7 @@ import (
 )
 
 // addNode adds the routes and metrics of a running node. It uses TLS and has placed a chain. If the
-// build can, it also has a resource and a pool, because some metrics appear only then.
+// build can, it also has a resource, a pool and scores, because some metrics appear only then.
 func (f facts) addNode(ctx context.Context, bin, scratch string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
@@ -48,6 +48,11 @@ func (f facts) addNode(ctx context.Context, bin, scratch string) error {
 			return err
 		}
 		awaited = append(awaited, "holdfast_findings{")
+	}
+	if _, ok := f["command holdfast scores"]; ok {
+		if _, err := n.send(ctx, http.MethodPut, "/v1/scores/s", `{"rows":[{"node":"n1","score":1}]}`); err != nil {
+			return err
+		}
 	}
 	return f.addMetrics(ctx, n, awaited)
 }

@@ -70,7 +70,8 @@ func encoded(m *fsm.Machine) ([]byte, error) {
 func (w *World) contentKept() error {
 	for _, c := range w.chains() {
 		if c.Content != nil && !w.excused(c) && w.gone(c) {
-			return fmt.Errorf("acked-is-kept: the content of chain %s, version %d, is on no disk", c.ID, c.Content.Version)
+			return fmt.Errorf("acked-is-kept: the content of chain %s, version %d, is on no disk: %.8s;%s",
+				c.ID, c.Content.Version, c.SHA256(), w.onDisks(c.ID))
 		}
 	}
 	return nil

@@ -18,7 +18,8 @@ type undoing struct {
 	// written has the acknowledged contents of each chain, in order, since an operator last chose
 	// what becomes of it.
 	written map[placement.ChainID][]string
-	listed  map[string]bool // hashes that the state has offered to an operator
+	listed  map[string]bool                // hashes that the state has offered to an operator
+	found   map[placement.ChainID][]string // the found versions that the state shows now
 }
 
 func newUndoing(o Options) undoing {
@@ -133,14 +134,23 @@ func (w *World) noteVersions(op fsm.Op) {
 		w.lostDisks[b.Chain] = w.lostDisks[b.Chain] || w.lineages > 0 && w.gone(v.Chain(b.Chain)) // a restore had named that content
 	case *fsm.PurgeOrphan:
 		delete(u.written, b.Chain)
+	case *fsm.PurgeVersions: // it also erases the found versions that the operator was shown
+		for _, sha := range u.found[b.Chain] {
+			u.listed[sha] = true
+		}
 	case *fsm.PutChain:
 		if b.From != "" {
 			delete(u.written, b.Chain)
 		}
 	}
+	u.found = map[placement.ChainID][]string{}
 	for nth := range w.made {
-		for _, x := range v.Versions(chainID(nth + 1)) {
+		id := chainID(nth + 1)
+		for _, x := range v.Versions(id) {
 			u.listed[x.SHA256] = u.listed[x.SHA256] || x.Kept != 0
+			if x.State == fsm.VersionFound {
+				u.found[id] = append(u.found[id], x.SHA256)
+			}
 		}
 	}
 }

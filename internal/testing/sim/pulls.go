@@ -112,9 +112,9 @@ func (n *node) setAside(id placement.ChainID, sha string) {
 	w, before := n.w, len(n.disk)
 	n.disk = slices.DeleteFunc(n.disk, func(c holder.Copy) bool { return c.Chain == id && c.SHA256 == sha && n.wrong[c] })
 	n.seen = nil
-	// A restored chain whose content was gone may have gone back to this copy, which nobody had read.
-	_, restored := w.restoredContents[id]
-	if c := w.Machine.View().Chain(id); restored && len(n.disk) < before && c != nil && c.SHA256() == sha && w.gone(c) &&
+	// Nobody had read this copy, so a new chain may have adopted it, or a restored one gone back to it. The removal of
+	// a last good copy is caught by drop.
+	if c := w.Machine.View().Chain(id); len(n.disk) < before && c != nil && c.SHA256() == sha && w.gone(c) &&
 		!slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase == placement.Ready }) {
 		w.lostDisks[id] = true
 	}

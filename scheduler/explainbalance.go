@@ -22,6 +22,9 @@ func (p *pass) explainBalance(c *placement.Chain) {
 // explain records the gates of the ruling.
 func (r *ruling) explain() {
 	r.diagnose()
+	if r.unfit {
+		r.passed = append(r.passed, GateFloor)
+	}
 	for _, gate := range r.passed {
 		if gate != r.failed && r.worthListing(gate) {
 			r.p.gate(gate, true, func() gateText { return r.text(gate) })
@@ -227,6 +230,6 @@ func (r *ruling) evictAfterText() gateText {
 		text: fmt.Sprintf("node %s scores below the floor, and loses the chain once that has lasted for %s (evict_after)",
 			r.from, wait),
 		value: "below the floor", limit: "for " + wait,
-		change: fmt.Sprintf("the score of node %s stays below the floor", r.from),
+		change: fmt.Sprintf("node %s has been below the floor for all of evict_after", r.from),
 	}
 }

@@ -271,6 +271,10 @@ func TestUnfitBestNodeShowsItsFitness(t *testing.T) {
 		if !strings.Contains(e.Text, fmt.Sprint(pushed)) {
 			t.Errorf("with the pushed score %v: %s", pushed, e.Text)
 		}
+		floor := slices.IndexFunc(e.Gates, func(g scheduler.Gate) bool { return g.Name == scheduler.GateFloor })
+		if floor < 0 || e.Gates[floor].Pass != (pushed < 0.5) {
+			t.Errorf("with the pushed score %v, the checks are %+v", pushed, e.Gates)
+		}
 	}
 }
 

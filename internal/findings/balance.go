@@ -63,9 +63,12 @@ func Waiting(b *api.Balance) (clauses []string) {
 	return clauses
 }
 
-// LowScore formats a score below a floor. It rounds down, so that the score never looks like the floor.
-func LowScore(score float64) string {
-	return strconv.FormatFloat(math.Floor(score*1000+1e-6)/1000, 'f', -1, 64)
+// LowScore formats a score below a floor.
+func LowScore(score float64) string { return strconv.FormatFloat(RoundDown(score, 3), 'f', -1, 64) }
+
+// RoundDown cuts a score to so many decimals. Unlike rounding, that never makes a low score look like the floor.
+func RoundDown(score float64, decimals int) float64 {
+	return math.Floor(score*math.Pow10(decimals)+1e-6) / math.Pow10(decimals)
 }
 
 // ShownScore returns the one figure that people see for a node, or nil if it has none. That is the score, or the

@@ -122,7 +122,7 @@ func (p *Picture) rating(w *world, v *View, c *api.Candidate, names, width, floo
 	axis[floor] = '┊'
 	if shown := findings.ShownScore(c); shown != nil {
 		axis[min(width-1, int(*shown*float64(width)))] = '●'
-		score = fmt.Sprintf("%.2f", *shown)
+		score = fmt.Sprintf("%.2f", findings.RoundDown(*shown, 2))
 	}
 	p.add(v.Width-1, span{plain, " " + sign + " " + pad(c.Node, names) + "  "}, span{plain, string(axis)},
 		span{plain, "  " + score + "  " + w.against(c)})

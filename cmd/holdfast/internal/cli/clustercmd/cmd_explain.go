@@ -153,7 +153,11 @@ func writeCandidates(w io.Writer, all []api.Candidate, copied string, wide bool)
 	for i := range all {
 		c := &all[i]
 		why := kit.Dash(strings.Join(reasons(c, wide), "\n\t\t\t"))
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", c.Node+inParentheses(c.Name), copied, formatScore(findings.ShownScore(c)), why)
+		score := findings.ShownScore(c)
+		if score != nil && copied == "yes" {
+			score = new(findings.RoundDown(*score, 3))
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", c.Node+inParentheses(c.Name), copied, formatScore(score), why)
 	}
 }
 

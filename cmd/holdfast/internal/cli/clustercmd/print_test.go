@@ -86,11 +86,11 @@ func TestExplanationShowsOneScore(t *testing.T) {
 		Gates: []api.Gate{{Name: "pinned", Cause: "balance", Text: pinned}, {Name: "pinned", Cause: "owner", Text: pinned}},
 		Holders: []api.Candidate{{Node: "n1", Eligible: true, Score: new(1.0), Limiting: "pushed", Axes: []api.Axis{
 			{Name: "pushed", Goal: "fitness", Value: new(0.5), Input: "pushed by source cpu"},
-			{Name: "fitness", Goal: "fitness", Value: new(0.3)},
+			{Name: "fitness", Goal: "fitness", Value: new(0.4996)},
 		}}},
 	}, false)
 	got := out.String()
-	if strings.Count(got, pinned) != 1 || !strings.Contains(got, "n1\tyes\t0.300\tfitness: pushed") {
+	if strings.Count(got, pinned) != 1 || !strings.Contains(got, "n1\tyes\t0.499\tfitness: pushed") {
 		t.Errorf("the explanation is:\n%s", got)
 	}
 }

@@ -28,7 +28,8 @@ type Store interface {
 	// A write to w can block for seconds, so hold no lock that requests need.
 	Send(w io.Writer, since uint64) error
 	// Receive stores what the primary's Send has written for since, with its position, in one transaction.
-	// since is this copy's offset, or 0. Then it replaces all data: this copy may have writes that the primary lacks.
+	// since is this copy's offset, or 0. With 0, Receive replaces all data, because this copy may have writes that
+	// the primary lacks.
 	// r reads a local file, which is complete.
 	Receive(r io.Reader, since uint64) error
 	io.Closer

@@ -125,12 +125,6 @@ func withUnit(name string) column {
 // idRank returns how surely a column of that name has the ids, or 0.
 func idRank(name string) int {
 	key := squeeze(name)
-	isCommon := func(noun string) bool { return noun == "chain" || noun == "shard" || noun == "tenant" }
-	isNoun := func(noun string) bool {
-		return isCommon(noun) || slices.Contains([]string{
-			"account", "bucket", "client", "consumer", "customer", "database", "db", "job", "org", "partition", "project", "room", "user",
-		}, noun)
-	}
 	switch noun := strings.TrimSuffix(key, "name"); {
 	case key == "id", key == "chainid":
 		return rankBest
@@ -144,6 +138,49 @@ func idRank(name string) int {
 		return rankGuess
 	}
 	return 0
+}
+
+// isCommon reports whether a noun is what most users call a chain.
+func isCommon(noun string) bool { return noun == "chain" || noun == "shard" || noun == "tenant" }
+
+// isNoun reports whether a noun is something that a chain may stand for.
+func isNoun(noun string) bool {
+	return isCommon(noun) || slices.Contains([]string{
+		"account", "bucket", "client", "consumer", "customer", "database", "db", "job", "org", "partition", "project",
+		"room", "user",
+	}, noun)
+}
+
+// Match is how surely a column or a label names chains, in a table that is also about other things.
+// The names are those of a list, but in another order: here, id may as well number the rows.
+type Match int
+
+// The matches, from the worst to the best.
+const (
+	NoMatch Match = iota
+	Vague         // id, name, order_id; also job, which Prometheus adds to every series
+	Likely        // customer, database_name
+	Sure          // tenant, shard_id
+	Exact         // chain, Chain ID
+)
+
+// MatchOf returns how surely a column or label of that name has the ids of chains.
+func MatchOf(name string) Match {
+	noun := squeeze(name)
+	for _, suffix := range []string{"s", "id", "name", "s"} {
+		noun = strings.TrimSuffix(noun, suffix)
+	}
+	switch {
+	case noun == "chain":
+		return Exact
+	case isCommon(noun):
+		return Sure
+	case isNoun(noun) && noun != "job":
+		return Likely
+	case idRank(name) > 0:
+		return Vague
+	}
+	return NoMatch
 }
 
 // endsInID reports whether id is the last of several words of a name.

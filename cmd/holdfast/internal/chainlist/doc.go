@@ -6,4 +6,5 @@
 // does not talk to a cluster.
 //
 // [ReadSheet] reads the cells of any other table in the same way, and [ReadText] its text.
+// [MatchOf] gives such tables the names that a list has for its ids.
 package chainlist

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
-// Sheet is a table whose cells the caller interprets. It has no empty rows or comments.
+// Sheet is a table whose cells the caller interprets. It has no empty rows, comments or footer.
 type Sheet struct {
 	Rows     [][]Cell
 	Notation units.Notation // of its numbers
@@ -26,8 +26,8 @@ func (c Cell) Errorf(format string, args ...any) error {
 	return fmt.Errorf("row %d, column %d: %w", c.Row, c.Column, fmt.Errorf(format, args...))
 }
 
-// IsIDColumn reports whether name is a usual name of a column of ids, such as id or tenant.
-func IsIDColumn(name string) bool { return idRank(name) > 0 }
+// IsNothing reports whether the cell is empty, or stands for no value, as NULL and NaN do.
+func (c Cell) IsNothing() bool { return value{text: c.Text}.isNothing() }
 
 // ReadSheet reads a table of at most cellsMax cells, with the encodings, separators and quotes of a list.
 func ReadSheet(in io.Reader, cellsMax int) (*Sheet, error) {
@@ -35,6 +35,7 @@ func ReadSheet(in io.Reader, cellsMax int) (*Sheet, error) {
 	if err != nil {
 		return nil, err
 	}
+	text = strings.TrimSuffix(text, footerForm.FindString(text[max(len(text)-footerBytesMax, 0):]))
 	src := &source{body: cursor{text, 1}}
 	sep := separatorOf(text, src.readSeparator())
 	isComment := func(line string) bool {

@@ -20,8 +20,11 @@ import (
 type Trace struct {
 	Chains []placement.ChainID
 	ByName bool            // the file names them; otherwise they are matched by order
-	Loads  [][]float64     // by step, then as in Chains; NaN for an empty cell
+	Loads  [][]float64     // by step, then as in Chains; NaN for a gap
 	Times  []time.Duration // when each step begins, from 0, and then when the last one ends
+
+	Tiny    int     // loads that the rounding to thousandths changes by more than a tenth
+	TinyMax float64 // the largest of them
 }
 
 // Length returns the time that the trace covers.
@@ -29,7 +32,7 @@ func (t *Trace) Length() time.Duration { return t.Times[len(t.Times)-1] }
 
 type cell = chainlist.Cell
 
-// table is a file of either layout, turned so that it has a row for each chain.
+// table is a file of any layout, turned so that it has a row for each chain.
 type table struct {
 	names  []cell // of the chains; nil if the file has none
 	stamps []cell // of the steps; nil if the file has none
@@ -47,18 +50,19 @@ func Read(in io.Reader, chains []placement.ChainID, every time.Duration) (*Trace
 	if err != nil {
 		return nil, err
 	}
-	known := make(map[string]bool, len(chains))
-	for _, id := range chains {
-		known[string(id)] = true
-	}
+	known := newIDs(chains)
 	t, err := layOut(rows, known)
 	if err != nil {
 		return nil, err
 	}
-	if len(t.loads) == 0 || len(t.loads[0]) == 0 {
+	hasLoad := func(c cell) bool { return !isGap(c) }
+	if !slices.ContainsFunc(t.loads, func(row []cell) bool { return slices.ContainsFunc(row, hasLoad) }) {
 		return nil, errNoLoads
 	}
-	trace := &Trace{ByName: slices.ContainsFunc(t.names, func(c cell) bool { return known[c.Text] })}
+	for i, c := range t.names {
+		t.names[i].Text = known.idIn(c.Text)
+	}
+	trace := &Trace{ByName: slices.ContainsFunc(t.names, known.has)}
 	if trace.Loads, err = t.numbers(sheet.Notation); err != nil {
 		return nil, err
 	}
@@ -68,7 +72,21 @@ func Read(in io.Reader, chains []placement.ChainID, every time.Duration) (*Trace
 	if trace.Times, err = times(t.stamps, len(trace.Loads), every); err != nil {
 		return nil, err
 	}
+	trace.countTiny()
 	return trace, nil
+}
+
+// countTiny sets Tiny and TinyMax.
+func (t *Trace) countTiny() {
+	for _, step := range t.Loads {
+		for _, load := range step {
+			rounded, ok := placement.LoadOf(load)
+			if ok && math.Abs(float64(rounded)/1000-load) > load/10 {
+				t.Tiny++
+				t.TinyMax = max(t.TinyMax, load)
+			}
+		}
+	}
 }
 
 var errNoLoads = errors.New("the file has no loads")
@@ -106,25 +124,38 @@ func filled(row []cell) int {
 	return n
 }
 
-// isWord reports whether a cell is neither empty nor meant as a number. NaN is no word.
+// isGap reports whether a cell stands for a missing load. Python writes None, and Grafana undefined.
+func isGap(c cell) bool { return c.IsNothing() || c.Text == "None" || c.Text == "undefined" }
+
+// isWord reports whether a cell is neither a gap nor meant as a number.
 func isWord(c cell) bool {
 	_, invalid := units.DecimalPoint.ParseFraction(c.Text)
 	_, notFloat := strconv.ParseFloat(c.Text, 64)
-	return c.Text != "" && invalid != nil && notFloat != nil
+	return !isGap(c) && invalid != nil && notFloat != nil
 }
+
+func isNumber(c cell) bool { return !isGap(c) && !isWord(c) }
 
 // allWords reports whether there are words, and no numbers.
 func allWords(cells []cell) bool {
-	isNumber := func(c cell) bool { return c.Text != "" && !isWord(c) }
 	return slices.ContainsFunc(cells, isWord) && !slices.ContainsFunc(cells, isNumber)
 }
 
 // layOut finds the names, the times and the loads among the rows.
-func layOut(rows [][]cell, known map[string]bool) (*table, error) {
-	isChain := func(c cell) bool { return known[c.Text] }
-	isName := func(c cell) bool { return isChain(c) && isWord(c) } // a number may as well be a load
+func layOut(rows [][]cell, known *ids) (*table, error) {
+	if s := findSamples(rows, known); s != nil {
+		return s.table()
+	}
+	isName := known.isName
+	isChain := func(c cell) bool { return known.has(c) || isName(c) }
+	at := slices.IndexFunc(rows[0], func(c cell) bool { return isTimeColumn(c.Text) && !isChain(c) })
+	if at > 0 && isChain(rows[0][0]) { // the times stand among the chains
+		for _, row := range rows {
+			row[0], row[at] = row[at], row[0]
+		}
+	}
 	corner, top, left := rows[0][0], rows[0][1:], column(rows[1:], 0)
-	idsBelow := !isChain(corner) && chainlist.IsIDColumn(corner.Text)
+	idsBelow := !isChain(corner) && chainlist.MatchOf(corner.Text) != chainlist.NoMatch
 	timesBelow := isTimeColumn(corner.Text) && !isChain(corner) || len(left) > 0 && isTime(left[0])
 	if !slices.ContainsFunc(left, isName) && (timesBelow || slices.ContainsFunc(top, isName)) {
 		if isChain(corner) || isTime(corner) {
@@ -176,7 +207,7 @@ func (t *table) numbers(notation units.Notation) ([][]float64, error) {
 		steps[i] = make([]float64, len(t.loads))
 		for j, row := range t.loads {
 			c := row[i]
-			if c.Text == "" {
+			if isGap(c) {
 				steps[i][j] = math.NaN()
 				continue
 			}
@@ -194,24 +225,20 @@ func (t *table) numbers(notation units.Notation) ([][]float64, error) {
 }
 
 // match returns the chain of each row.
-func (t *table) match(chains []placement.ChainID, known map[string]bool, byName bool) ([]placement.ChainID, error) {
+func (t *table) match(chains []placement.ChainID, known *ids, byName bool) ([]placement.ChainID, error) {
 	var named []placement.ChainID
 	seen := map[string]cell{}
-	folded := make(map[string]placement.ChainID, len(chains))
-	for _, id := range chains {
-		folded[strings.ToLower(string(id))] = id
-	}
 	for _, c := range t.names {
-		similar := folded[strings.ToLower(c.Text)]
+		similar := known.folded[strings.ToLower(c.Text)]
 		before, repeated := seen[c.Text]
 		switch {
 		case c.Text == "":
 			return nil, c.Errorf("the name of the chain is missing")
 		case repeated:
 			return nil, c.Errorf("chain %.40q is also in row %d, column %d", c.Text, before.Row, before.Column)
-		case similar != "" && !known[c.Text]: // matching by order would swap chains
+		case similar != "" && !known.has(c): // matching by order would swap chains
 			return nil, c.Errorf("unknown chain %q; letter case counts, so write %s", c.Text, similar)
-		case byName && !known[c.Text]:
+		case byName && !known.has(c):
 			return nil, c.Errorf("unknown chain %.40q; the file names other chains that exist at the start", c.Text)
 		}
 		seen[c.Text] = c

@@ -61,6 +61,10 @@ func (s *Scenario) readLoads(open Files, file *yamlfile.Value) error {
 		s.Sample.Duration = max(sample, s.Tick.Duration, s.Duration.Duration/100_000)
 	}
 	s.notes = append(s.notes, l.describe(len(chains), s.Duration.Duration))
+	if t := l.trace; t.Tiny > 0 {
+		s.notes = append(s.notes, fmt.Sprintf("%s has %s of %.2g or less; loads are rounded to thousandths, and those "+
+			"below 0.0005 to 0, so use a smaller unit, such as millicores", l.File, plural.Of(t.Tiny, "load"), t.TinyMax))
+	}
 	return nil
 }
 

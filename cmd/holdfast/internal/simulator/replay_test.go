@@ -76,6 +76,14 @@ func TestReplayWithDuration(t *testing.T) {
 	}
 }
 
+// Loads that are too small for the cluster get a note, because they would look like a perfect balance.
+func TestReplayOfTinyLoads(t *testing.T) {
+	r := replay(t, twoNodes+"chains: [{count: 3, desired: 1}]", "0.0001\n0.0004\n0\n")
+	if len(r.Notes) != 2 || !strings.HasPrefix(r.Notes[1], "f has 2 loads of 0.0004 or less") {
+		t.Errorf("notes %q", r.Notes)
+	}
+}
+
 // A file changes the chains of a snapshot that it names, from the start. The others keep their loads.
 func TestReplayFromSnapshot(t *testing.T) {
 	saved := savedAt(t, fleet, 0)

@@ -31,6 +31,7 @@ the end. No cluster is needed. The same scenario and seed give the same result.
 
 With "loads: {file: day.csv, every: 5m}", a scenario replays measured loads from a CSV file. sim
 then shows the moves, the bytes and the busiest node beside those of a run without the rebalancer.
+The file has a column for each chain, a row for each chain, or a row for each sample.
 
 With --snapshot it starts from a real cluster, as "holdfast snapshot save" has saved it. A scenario
 may then add events, config and a duration. docs/reference/scenarios.md describes scenarios and

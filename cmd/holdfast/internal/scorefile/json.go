@@ -9,6 +9,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/chainlist"
 )
 
 // object is a JSON object whose members are not decoded yet.
@@ -92,17 +94,19 @@ func (r *reader) readItem(place string, item json.RawMessage) error {
 		return fmt.Errorf(`%s: expected a row such as {%q:"n1","score":0.9}, not %.60s`,
 			place, cmp.Or(r.nodeLabel, "node"), item)
 	}
-	texts := map[string]string{}
+	cells := make([]string, len(names))
 	for i, name := range names {
 		value := members[name]
-		if fields[i] != "" && (value[0] == '{' || value[0] == '[') {
-			return fmt.Errorf("%s: %s: expected one value, not a list or an object", place, fields[i])
+		isRead := fields[i] != "" || chainlist.MatchOf(name) >= chainlist.Sure
+		if isRead && (value[0] == '{' || value[0] == '[') {
+			return fmt.Errorf("%s: %s: expected one value, not a list or an object", place, name)
 		}
 		var text string
 		if json.Unmarshal(value, &text) != nil { // a number, which may also be an id
 			text = string(value)
 		}
-		texts[fields[i]] = strings.TrimSpace(text)
+		cells[i] = strings.TrimSpace(text)
 	}
-	return r.add(place, texts)
+	r.records = append(r.records, newRecord(place, names, fields, cells))
+	return nil
 }

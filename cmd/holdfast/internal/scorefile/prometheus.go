@@ -9,6 +9,8 @@ import (
 	"net"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
 // seriesOf returns the series in an answer of Prometheus.
@@ -16,6 +18,7 @@ func (r *reader) seriesOf(value json.RawMessage) ([]json.RawMessage, error) {
 	var answer struct {
 		Status, Error string
 		Warnings      []string
+		IsPartial     bool // of VictoriaMetrics; Thanos uses warnings
 		Data          struct {
 			ResultType string
 			Result     json.RawMessage
@@ -30,8 +33,11 @@ func (r *reader) seriesOf(value json.RawMessage) ([]json.RawMessage, error) {
 	case answer.Data.ResultType != "vector":
 		return nil, fmt.Errorf("the result of the query is a %.20s: %w", answer.Data.ResultType, errNoVector)
 	}
+	if answer.IsPartial {
+		r.warn("the answer is partial, so nodes may be missing from the table")
+	}
 	for _, text := range answer.Warnings {
-		r.warn("Prometheus warns: %.300s", text)
+		r.warn("the answer may be partial; Prometheus warns: %.300s", text)
 	}
 	return listOf(answer.Data.Result)
 }
@@ -52,28 +58,65 @@ func (r *reader) readSeries(item json.RawMessage) error {
 		return fmt.Errorf("%s has no single value: %w", place, errNoVector)
 	}
 
-	texts := map[string]string{"chain": labels["chain"], "node": labels[label], "score": value}
-	if host, _, err := net.SplitHostPort(labels[label]); err == nil && label == "instance" {
+	texts := map[string]string{"node": labels[label], "zone": labels["zone"], "score": value}
+	rec := record{place: place, texts: texts, isSeries: true, isTarget: labels["instance"] != ""}
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		switch field := r.fieldOf(name); {
+		case field == "node", field == "zone":
+			texts[field] = cmp.Or(texts[field], labels[name])
+		case name != "__name__" && name != "job" && name != "instance": // every scraped series has these
+			rec.others = append(rec.others, other{name, labels[name]})
+		}
+	}
+	if host, _, err := net.SplitHostPort(texts["node"]); err == nil && label == "instance" {
 		texts["node"] = host
 	}
 	// Many series of a node also have its zone, so the zone counts only where there is no node.
-	if texts["node"] == "" {
-		if labels["zone"] == "" || r.nodeLabel != "" {
-			return fmt.Errorf("%s has no label %s; name the label that has the node with --node-label", place, label)
-		}
-		texts["zone"] = labels["zone"]
-		if labels["instance"] != "" {
+	if texts["node"] != "" || r.nodeLabel != "" {
+		texts["zone"] = ""
+	}
+	r.hasNodes = r.hasNodes || texts["node"] != ""
+	r.records = append(r.records, rec)
+	return nil
+}
+
+// dropNodeless leaves out the series that name no node, because Prometheus may scrape machines outside the
+// cluster. If that leaves none, the label is wrong, and an empty table would hide the mistake.
+func (r *reader) dropNodeless() error {
+	var dropped []string
+	r.records = slices.DeleteFunc(r.records, func(rec record) bool {
+		switch {
+		case !rec.isSeries, rec.texts["node"] != "":
+		case rec.texts["zone"] == "", rec.isTarget && r.hasNodes:
+			dropped = append(dropped, rec.place)
+			return true
+		case rec.isTarget:
 			r.warn("series without the label node count for their whole zone; --node-label names another label")
 		}
+		return false
+	})
+	if len(dropped) == 0 {
+		return nil
 	}
-	if value == "NaN" { // as from 0/0, for a node without requests
+	label := cmp.Or(r.nodeLabel, "node")
+	if len(r.records) == 0 {
+		return fmt.Errorf("%s has no label %s; name the label that has the node with --node-label", dropped[0], label)
+	}
+	r.warn("%s left out for lack of the label %s, such as %s",
+		plural.Grouped(len(dropped), "series is", "series are"), label, dropped[0])
+	return nil
+}
+
+// addSample is add for a series. Its errors say how to change the query.
+func (r *reader) addSample(place string, texts map[string]string) error {
+	if texts["score"] == "NaN" { // as from 0/0, for a node without requests
 		r.warn("%s is NaN, so it gives no row", place)
 		return nil
 	}
-	err = r.add(place, texts)
+	err := r.add(place, texts)
 	switch {
 	case errors.Is(err, errTwoScores):
-		return fmt.Errorf("%w; combine them, as in min by (%s) (QUERY)", err, label)
+		return fmt.Errorf("%w; combine them, as in min by (%s) (QUERY)", err, cmp.Or(r.nodeLabel, "node"))
 	case errors.Is(err, errRange):
 		return fmt.Errorf("%w; scale the values, or use clamp(QUERY, 0, 1)", err)
 	}

@@ -28,6 +28,8 @@ type File struct {
 type reader struct {
 	File
 	nodeLabel string
+	records   []record
+	hasNodes  bool                 // some series has the label of the node
 	seen      map[api.ScoreRow]int // the index of each row, by the row without its score
 }
 
@@ -48,6 +50,9 @@ func Read(in io.Reader, nodeLabel string) (*File, error) {
 	default:
 		err = r.readSheet(text)
 	}
+	if err == nil {
+		err = r.addRecords()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -61,29 +66,32 @@ func (r *reader) warn(format string, args ...any) {
 	}
 }
 
-// fieldOf returns the field for which the name of a column or key stands, or "".
+// fieldOf returns the field for which the name of a column, key or label stands, or "".
+// The chain is not among the fields, because its column depends on the other names and on the values.
 func (r *reader) fieldOf(name string) string {
 	if r.nodeLabel != "" && strings.EqualFold(name, r.nodeLabel) {
 		return "node"
 	}
-	field := strings.TrimRight(strings.TrimSuffix(strings.ToLower(strings.TrimSpace(name)), "id"), " _-") // Node ID
-	switch field = strings.TrimSuffix(field, "s"); {
-	case field == "node" && r.nodeLabel == "", field == "chain", field == "zone", field == "score":
+	switch field := stemOf(name); {
+	case field == "node" && r.nodeLabel == "", field == "zone", field == "score":
 		return field
 	}
 	return ""
 }
 
-// fieldsOf returns the field of each name, and warns of the names that are left out.
+// stemOf returns node for names such as Node ID and nodes.
+func stemOf(name string) string {
+	name = strings.TrimSuffix(strings.ToLower(strings.TrimSpace(name)), "id")
+	return strings.TrimSuffix(strings.TrimRight(name, " _-"), "s")
+}
+
+// fieldsOf returns the field of each name.
 func (r *reader) fieldsOf(names []string) ([]string, error) {
 	fields := make([]string, len(names))
 	for i, name := range names {
 		field := r.fieldOf(name)
-		switch {
-		case field != "" && slices.Contains(fields, field):
+		if field != "" && slices.Contains(fields, field) {
 			return nil, fmt.Errorf("%s is given twice: keep one", field)
-		case field == "" && name != "":
-			r.warn("column %.40q is left out; a table has chain, node, zone and score", name)
 		}
 		fields[i] = field
 	}

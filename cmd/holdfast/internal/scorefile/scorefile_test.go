@@ -53,7 +53,8 @@ func TestFormats(t *testing.T) {
 		`{"rows":` + rows + `,"ttl":"5m"}`,
 		`{"now":3,"tables":[{"source":"a","rows":` + rows + `,"warnings":[]}]}`,
 		"{\"Node\":\"n1\",\"zone\":null,\"score\":\"0.9\"}\n{\"node\":\"n2\",\"score\":1}\n",
-		vector(`"job":"j","node":"n1","zone":"a"`, "0.9", `"node":"n2"`, "1", `"node":"n2","cpu":"1"`, "1"),
+		vector(`"job":"j","node":"n1","zone":"a"`, "0.9", `"node":"n2"`, "1", `"node":"n2","instance":"b"`, "1"),
+		vector(`"Node":"n1"`, "0.9", `"node":"n2","node_id":"7"`, "1"),
 		`[{"metric":{"node":"n1"},"value":[1,"0.9"]},{"metric":{"node":"n2"},"value":[1,"1"]}]`,
 	} {
 		if got, want := read(text, ""), "* n1 0.9, * n2 1"; got != want {
@@ -68,15 +69,15 @@ func TestRows(t *testing.T) {
 		{"chain,node,zone,score\n007,n1,,0\ntier = gold,,a,0.5\n", "", "007 n1 0, tier=gold zone:a 0.5"},
 		{`[{"chain":17,"zone":"a","score":0}]`, "", "17 zone:a 0"},
 		{vector(`"chain":"web","zone":"a"`, "1e-3"), "", "web zone:a 0.001"},
-		{vector(`"instance":"n1:9100","node":"x"`, "1"), "instance", "* n1 1"},
+		{vector(`"instance":"n1:9100","job":"x"`, "1"), "instance", "* n1 1"},
 		{vector(`"pod":"jobs:12"`, "1"), "pod", "* jobs:12 1"},
 		{"host,score\nn1,1\n", "host", "* n1 1"},
 		{"node,score\n", "", ""},
 		{vector(), "", ""},
 		{
 			"Costs of May\nnode,score,note\nn1,1,new\n", "",
-			`* n1 1, warning: column "note" is left out; a table has chain, node, zone and score, ` +
-				"warning: line 1 is taken for a title; the header is line 2",
+			"* n1 1, warning: line 1 is taken for a title; the header is line 2, " +
+				`warning: column "note" is left out, so the rows count for all chains; if it names chains, call it chain`,
 		},
 		{
 			vector(`"node":"n1"`, "NaN", `"node":"n2"`, "0"), "",
@@ -87,10 +88,61 @@ func TestRows(t *testing.T) {
 			"* zone:a 0, warning: series without the label node count for their whole zone; " +
 				"--node-label names another label",
 		},
-		{`{"data":{"resultType":"vector","result":[]},"warnings":["cut"]}`, "", "warning: Prometheus warns: cut"},
+		{
+			`{"data":{"resultType":"vector","result":[]},"warnings":["cut"]}`, "",
+			"warning: the answer may be partial; Prometheus warns: cut",
+		},
+		{
+			`{"data":{"resultType":"vector","result":[]},"isPartial":true}`, "",
+			"warning: the answer is partial, so nodes may be missing from the table",
+		},
+		{
+			vector(``, "7", `"node":"n1"`, "1", `"instance":"db:9100","zone":"a"`, "0", `"zone":"b"`, "1"), "",
+			"* n1 1, * zone:b 1, warning: 2 series are left out for lack of the label node, such as series {}",
+		},
 	} {
 		if got := read(c.text, c.nodeLabel); got != c.want {
 			t.Errorf("%q gives\n%s, want\n%s", c.text, got, c.want)
+		}
+	}
+}
+
+// Each name for the ids of a list of chains also names the chain of a score, in every format.
+func TestNamesOfChains(t *testing.T) {
+	for name, isSure := range map[string]bool{
+		"chain": true, "Chain ID": true, "chain_name": true, "TENANT": true, "tenantId": true, "Shards": true,
+		"id": false, "name": false, "customer": false, "db_name": false, "order_id": false,
+	} {
+		for _, text := range []string{
+			"node," + name + ",score\nn1,shop-1,0\n",
+			fmt.Sprintf(`{%q:"shop-1","node":"n1","score":0}`, name),
+			vector(fmt.Sprintf(`%q:"shop-1","node":"n1","job":"j"`, name), "0"),
+		} {
+			rows, warning, _ := strings.Cut(read(text, ""), ", warning: ")
+			if rows != "shop-1 n1 0" || strings.Contains(warning, "is taken for the chains") == isSure {
+				t.Errorf("%q gives %s, and warns %q", text, rows, warning)
+			}
+		}
+	}
+}
+
+// A column that does not name chains is left out, with a warning that says what follows.
+func TestOtherColumns(t *testing.T) {
+	const all = "is left out, so the rows count for all chains"
+	for _, c := range []struct{ text, rows, warning string }{
+		{"id,node,score\n1,n1,0\n2,n2,1\n", "* n1 0, * n2 1", all},
+		{"name,node,score\nn1,n1,0\n", "* n1 0", all},
+		{"node,score,user\nn1,0,ann\nn2,1,Jo Doe\n", "* n1 0, * n2 1", all},
+		{"node,rack_id,score\nn1,r1,0\n", "* n1 0", all},
+		{",node,score\nshop,n1,0\n", "* n1 0", all},
+		{vector(`"app":"shop","node":"n1"`, "0"), "* n1 0", `label "app" ` + all},
+		{vector(`"id":"/","node":"n1"`, "0"), "* n1 0", `label "id" ` + all},
+		{"id,tenant,node,score\nx7,shop,n1,0\n", "shop n1 0", `column "id" is left out; "tenant" names the chains`},
+		{"tenant,node,score,chain\nshop,n1,0,\n", "* n1 0", `column "tenant" is left out; "chain" names`},
+	} {
+		rows, warning, _ := strings.Cut(read(c.text, ""), ", warning: ")
+		if rows != c.rows || !strings.Contains(warning, c.warning) {
+			t.Errorf("%q gives %s, and warns %q", c.text, rows, warning)
 		}
 	}
 }

@@ -47,13 +47,8 @@ func (r *reader) readSheet(text string) error {
 			return fmt.Errorf(`%s: %d values for %d columns; a value with a comma needs quotes, as in "0,9"`,
 				place, len(row), len(header))
 		}
-		texts := map[string]string{}
-		for i, cell := range cells {
-			texts[fields[i]] = cell
-		}
-		if err := r.add(place, texts); err != nil {
-			return err
-		}
+		cells = append(cells, make([]string, len(header)-len(cells))...)
+		r.records = append(r.records, newRecord(place, header, fields, cells))
 	}
 	return nil
 }

@@ -43,6 +43,9 @@ FILE, or - for standard input, is CSV with a header, JSON, or the answer of a Pr
 query. The columns are node or zone, score, and optionally chain: an id, a label as KEY=VALUE, or *.
 An id beats a label, which beats *; then a node beats a zone. If a row is wrong, nothing changes.
 
+The column or label chain may also be called tenant, shard and the like, as in a list of chains.
+Without it, the rows count for all chains. A series that names no node is left out, with a warning.
+
 To see first what would move: holdfast plan --scores FILE`,
 		Example: `  printf 'node,score\nn1,0.9\nn2,0.9\nn3,0.2\n' | holdfast scores put -
   holdfast scores put costs.csv --source costs --ttl 24h

@@ -147,6 +147,37 @@ func TestLargeScores(t *testing.T) {
 	refusedWith(t, ask(t, s, http.MethodPut, "/v1/scores/s", body(most+1, 1000, 8)), api.Invalid, "rows")
 }
 
+// The status warns of a table that is about no node and no scored worker, and gives notice of an empty one.
+func TestScoresWithoutEffect(t *testing.T) {
+	f := newRooms(t, 2, placement.PoolSettings{})
+	f.must(fsm.PutPool{Pool: "jobs", Slots: 1}.WithSettings(placement.PoolSettings{Scored: true}))
+	f.hire("jobs", "gpu1", "cloud")
+	f.hire("rooms", "w9", "edge")
+	const unmatched = "warning scores-unmatched"
+	for _, c := range []struct{ rows, want string }{
+		{``, "notice scores-empty"},
+		{`{"node":"10.0.0.1","score":1},{"zone":"x","score":1}`, unmatched},
+		{`{"node":"w9","score":1},{"zone":"edge","score":1}`, unmatched},
+		{`{"node":"10.0.0.1","score":1},{"node":"n2","score":1}`, ""},
+		{`{"zone":"a","score":1}`, ""},
+		{`{"node":"gpu1","score":1}`, ""},
+		{`{"zone":"cloud","score":1}`, ""},
+	} {
+		_, s := f.serve("n1") // a server caches its overview
+		push(t, s, c.rows)
+		o := into[api.Overview](t, ask(t, s, http.MethodGet, "/v1/overview", ""), http.StatusOK)
+		got := ""
+		for _, x := range o.Status.Findings {
+			if strings.HasPrefix(x.Kind, "scores-") {
+				got += x.Severity + " " + x.Kind
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: the status has %q, want %q", c.rows, got, c.want)
+		}
+	}
+}
+
 // A put, the list and a plan warn of the rows that have no effect.
 func TestScoreWarnings(t *testing.T) {
 	f := newRooms(t, 2, placement.PoolSettings{})

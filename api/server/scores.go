@@ -72,6 +72,36 @@ func unknownPlaces(v *fsm.View, rows []placement.ScoreRow) (nodes, zones, unscor
 	return nodes, zones, unscored
 }
 
+// unmatchedPlace returns [findings.ScoreTable.Unmatched] for a table with those rows.
+func unmatchedPlace(v *fsm.View, rows []placement.ScoreRow) string {
+	names, zones := map[string]bool{}, map[string]bool{}
+	for _, r := range rows {
+		if r.Zone != "" {
+			zones[r.Zone] = true
+		} else {
+			names[string(r.Node)] = true
+		}
+	}
+	matched := false
+	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		matched = n.State != placement.NodeLeft && (names[string(id)] || zones[n.Zone])
+		return !matched
+	})
+	if !matched && len(rows) > 0 && v.Workers != nil {
+		v.Workers.Ascend(0, func(_ placement.Incarnation, w *placement.Worker) bool {
+			matched = (names[w.Name] || zones[w.Zone]) && !ignoresScores(v, w.Pool)
+			return !matched
+		})
+	}
+	switch {
+	case matched, len(rows) == 0:
+		return ""
+	case rows[0].Zone != "":
+		return fmt.Sprintf("zone %q", rows[0].Zone)
+	}
+	return fmt.Sprintf("node %q", rows[0].Node)
+}
+
 // unknownChains returns the ids and labels in rows that match no chain, and the chains whose pools ignore scores.
 func unknownChains(v *fsm.View, rows []placement.ScoreRow) (ids, labels, unscored map[string]bool) {
 	ids, labels, unscored = map[string]bool{}, map[string]bool{}, map[string]bool{}

@@ -13,6 +13,10 @@ type ScoreTable struct {
 	Source  string
 	Rows    int
 	Expires api.ClusterTime
+
+	// Unmatched is the node or zone of one row, such as `node "n9"`, if no row is about a node, or about a worker
+	// whose pool uses scores. Otherwise it is "".
+	Unmatched string
 }
 
 // List joins names for a sentence, and counts those after the first few.
@@ -38,7 +42,18 @@ func (r *report) pushedScores() {
 				fmt.Sprintf("Their TTL ended %s ago without a new push, so they no longer count.", span(age)),
 				fmt.Sprintf("Check the program that runs holdfast scores put --source %s. "+
 					"To remove the table: holdfast scores clear --source %[1]s", t.Source))
-		case t.Rows > 0:
+		case t.Rows == 0: // no fault, because a list of exceptions may be empty
+			r.add(api.SeverityNotice, "scores-empty", fmt.Sprintf("The table of source %s is empty.", t.Source),
+				"Its last push had no rows, as from a query without a result.",
+				fmt.Sprintf("If it should have rows, check the program that runs holdfast scores put --source %s. "+
+					"To remove the table: holdfast scores clear --source %[1]s", t.Source))
+		case t.Unmatched != "":
+			r.add(api.SeverityWarning, "scores-unmatched", fmt.Sprintf("The scores of source %s match no node.", t.Source),
+				fmt.Sprintf("No row names a node, a zone, or a worker of a pool with placement scorer, "+
+					"so the table has no effect. One row is for %s.", t.Unmatched),
+				"Use the ids that holdfast node list shows; with Prometheus, --node-label names the label that has them. "+
+					"To see the rows: holdfast scores show --source "+t.Source)
+		default:
 			live = append(live, t.Source)
 		}
 	}

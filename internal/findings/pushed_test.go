@@ -28,6 +28,10 @@ func pushedExamples() []example {
 		{"pushed scores beside a custom score", 3, pushed(3, time.Second, "built-in with gpu"), ""},
 		{"expired scores", 3, pushed(3, -time.Minute, "gpu"), "scores-expired"},
 		{"ignored scores", 3, pushed(3, time.Second, "gpu"), "scores-ignored"},
-		{"an ignored table without rows", 3, pushed(0, time.Second, "gpu"), ""},
+		{"an ignored table without rows", 3, pushed(0, time.Second, "gpu"), "scores-empty"},
+		{"scores for addresses", 3, func(in *Input, s *api.ClusterStatus) {
+			pushed(3, time.Second, "built-in")(in, s)
+			in.Scores[0].Unmatched = `node "10.0.0.1"`
+		}, "scores-unmatched"},
 	}
 }

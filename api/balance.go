@@ -25,7 +25,7 @@ type LowCopy struct {
 	Node  string  `json:"node"` // or a worker, as POOL:SESSION
 	Score float64 `json:"score"`
 	Floor float64 `json:"floor"` // of its chain
-	// WaitsFor is what keeps it there: cooldown, gap, ban, budget, evict-after, open-move, pinned, freeze, scorer,
-	// desired, lasting or unreplicated. Later versions may add some.
+	// WaitsFor is what keeps it there: cooldown, gap, ban, budget, evict-after, evict-share, open-move, pinned,
+	// freeze, scorer, desired, lasting or unreplicated. Later versions may add some.
 	WaitsFor string `json:"waits_for"`
 }

@@ -181,6 +181,9 @@ func (t *tx) putConfig(b *PutConfig) Result {
 	c.ReturnBanCooldowns = cmp.Or(c.ReturnBanCooldowns, t.config.ReturnBanCooldowns)
 	c.LoadHalfLife = cmp.Or(c.LoadHalfLife, t.config.LoadHalfLife)
 	if c = c.AtLevel(t.level); c != t.config {
+		if c.EvictShare != t.config.EvictShare {
+			t.flows = nil // they say nothing about the new setting
+		}
 		t.config = c
 		t.timers = max(t.timers, t.now.Add(max(c.Cooldown, c.ConstraintCooldown))) // a timer may be longer now
 		t.leaseChanged()

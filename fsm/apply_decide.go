@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -49,7 +50,7 @@ func (t *tx) decide(b *Decide) Result {
 // checkDecision refuses a decision about c that is too large, or was made in another state.
 func (t *tx) checkDecision(c *placement.Chain, d *placement.Decision) Result {
 	if len(d.Kind)+len(d.Cause)+len(d.Mode)+len(d.Reason.Name)+len(d.Reason.Detail) > ReasonMax ||
-		max(len(d.From), len(d.To), len(d.Source)) > placement.NodeIDMax {
+		len(d.ScoredBy) > ReasonMax || max(len(d.From), len(d.To), len(d.Source)) > placement.NodeIDMax {
 		return refuse(placement.Invalid, "decision: its words are longer than %d bytes, or its node ids than %d", ReasonMax, placement.NodeIDMax)
 	}
 	if t.batch.ConfigAt != 0 && t.batch.ConfigAt != t.configGen {
@@ -147,12 +148,17 @@ func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdic
 	if verdict := v.MayMove(c, &d); !verdict.OK() {
 		return verdict
 	}
+	var verdict placement.Verdict
 	if d.Relief {
-		if verdict := t.openRelief(d.From); !verdict.OK() {
-			return verdict
-		}
+		verdict = t.openRelief(d.From)
+	} else {
+		verdict = t.countInRounds(&d)
 	}
-	m := placement.Move{Cause: d.Cause, Mode: d.Mode, FromEpoch: c.Holder(d.From).Epoch, Relief: d.Relief}
+	if !verdict.OK() {
+		return verdict
+	}
+	m := placement.Move{Cause: d.Cause, Mode: d.Mode, FromEpoch: c.Holder(d.From).Epoch}
+	m.Relief = d.Relief || (d.ScoredBy != "" && relief.Paced(&v))
 	if d.Mode == placement.EvictFirst {
 		m.Phase = placement.MoveDropping
 		t.beginDrop(c, d.From)

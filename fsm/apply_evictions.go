@@ -47,6 +47,9 @@ func (t *tx) evictChain(b *EvictChain) Result {
 	if b.Arrival && verdict.Code == placement.Cooling { // only the ban is checked after the cooldown
 		verdict = v.MayReturn(old, o.Node, v.WorkerAt(d.To).Node())
 	}
+	if verdict.OK() {
+		verdict = t.countInRounds(&d)
+	}
 	if !verdict.OK() {
 		t.recordRefusal(d, verdict.Code)
 		return refused(verdict)

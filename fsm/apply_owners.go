@@ -184,6 +184,9 @@ func (t *tx) handOver(b *HandOver) Result {
 	if verdict := request(c, b.To, b.Cause); !verdict.OK() {
 		return refused(verdict)
 	}
+	if o := t.owners.of(b.Chain); b.Cause == placement.YieldBalance {
+		t.countRefill(o.Node, o.To, true)
+	}
 	t.ownerChanged(b.Chain)
 	return Result{Chain: t.chain(b.Chain)}
 }
@@ -208,6 +211,9 @@ func (t *tx) evictOwner(c *placement.Chain, d placement.Decision) placement.Verd
 		return placement.Refuse(placement.StaleDecision, "node %s cannot hand chain %s over to %s", o.Node, c.ID, d.To)
 	}
 	if verdict := v.MayOwn(c, d.To); !verdict.OK() {
+		return verdict
+	}
+	if verdict := t.countInRounds(&d); !verdict.OK() {
 		return verdict
 	}
 	next := *o

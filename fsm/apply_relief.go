@@ -31,6 +31,83 @@ func (t *tx) openRelief(victim placement.NodeID) placement.Verdict {
 	return placement.Verdict{}
 }
 
+// countInRounds counts a decision in the rounds of evict_share (docs/internals/rules.md#s36). It refuses one that a
+// user's score has caused if a round is used up. It must be the last check of a decision.
+func (t *tx) countInRounds(d *placement.Decision) placement.Verdict {
+	v, owners := t.liveWithOwned(), d.Kind == placement.KindHandOver
+	switch {
+	case d.ScoredBy == "" && d.Cause == placement.CauseBalance:
+		t.countRefill(d.From, d.To, owners)
+		return placement.Verdict{}
+	case d.ScoredBy == "":
+		return placement.Verdict{}
+	case t.level < feature.Paced:
+		return placement.Refuse(placement.Unsupported, "scored_by: it is not known at feature level %d", t.level)
+	case relief.Paced(&v):
+		from, to := t.party(d.From), t.party(d.To)
+		given, ok := relief.Give(&v, from, owners)
+		if !ok {
+			return placement.Refuse(placement.Cooling, "%s waits for the effect of giving up %d chains (evict_share)",
+				d.From, from.Relief.Given)
+		}
+		taken, ok := relief.Take(&v, to, owners, given.Base)
+		if !ok {
+			return placement.Refuse(placement.Cooling, "%s waits for the effect of taking %d chains (evict_share)",
+				d.To, to.Intake.Given)
+		}
+		given.ScoredBy = d.ScoredBy
+		if !owners {
+			given.Open++
+			taken.Open++
+		}
+		t.putRounds(d.From, given, from.Intake)
+		t.putRounds(d.To, to.Relief, taken)
+	}
+	t.countFlow(d)
+	return placement.Verdict{}
+}
+
+// countRefill counts a chain that load balance brings to a node in the node's round, if it [relief.Recovers].
+func (t *tx) countRefill(from, to placement.NodeID, owners bool) {
+	v := t.liveWithOwned()
+	if n := t.party(to); n != nil && relief.Recovers(&v, n) {
+		taken, _ := relief.Take(&v, n, owners, relief.Chains(&v, from, owners))
+		t.putRounds(to, n.Relief, taken)
+	}
+}
+
+// liveWithOwned is [state.live] with the chains that each node owns.
+func (t *tx) liveWithOwned() placement.View {
+	v := t.live()
+	v.OwnedBy = heldTable{t.owners.byNode}
+	return v
+}
+
+// party returns a node, or a worker as a node, or nil.
+func (t *tx) party(id placement.NodeID) *placement.Node {
+	v := t.live()
+	if w := v.WorkerAt(id); w != nil {
+		return w.AsNode()
+	}
+	return t.node(id)
+}
+
+// putRounds stores the rounds of a node or a worker.
+func (t *tx) putRounds(id placement.NodeID, given, taken placement.Relief) {
+	v := t.live()
+	if old := v.WorkerAt(id); old != nil {
+		w := *old
+		w.Relief = given
+		w.Intake = taken
+		t.putWorker(&w)
+		return
+	}
+	n := *t.node(id)
+	n.Relief = given
+	n.Intake = taken
+	t.putNode(&n)
+}
+
 // clearSuspects forgets the copies that left a node in its last round. The node needs another one, so they
 // were not the cause of its trouble.
 func (t *tx) clearSuspects(from *placement.Node) {
@@ -49,18 +126,26 @@ func (t *tx) clearSuspects(from *placement.Node) {
 	}
 }
 
-// completeRelief restarts the wait of the victim of a move, and records the arrival on its target. It does
-// nothing for a move that is no relief, or has become a repair.
+// completeRelief restarts the wait of the victim of a move. If the move was for a user's score, it also restarts
+// that of the target; otherwise it records the arrival there. It does nothing for a move that is no relief, or has
+// become a repair.
 func (t *tx) completeRelief(c *placement.Chain, m *placement.Move) {
 	if !m.Relief || m.From == "" {
 		return
 	}
+	target := *t.node(m.To)
 	if old := t.node(m.From); old != nil {
 		victim := *old
 		victim.Relief.At = t.now
+		victim.Relief.Open = max(victim.Relief.Open-1, 0)
 		t.putNode(&victim)
+		if victim.Relief.ScoredBy != "" {
+			target.Intake.At = t.now
+			target.Intake.Open = max(target.Intake.Open-1, 0)
+			t.putNode(&target)
+			return
+		}
 	}
-	target := *t.node(m.To)
 	v := t.live()
 	kept := relief.Suspects(&v, &target)
 	if kept == nil {
@@ -76,6 +161,11 @@ type reliefRecord struct {
 	At    placement.Time `cbor:"1,keyasint"`
 	Size  int            `cbor:"2,keyasint"`
 	Given int            `cbor:"3,keyasint"`
+
+	Number   int    `cbor:"4,keyasint,omitempty"` // this and the following: level 14
+	Open     int    `cbor:"5,keyasint,omitempty"`
+	Base     int    `cbor:"6,keyasint,omitempty"`
+	ScoredBy string `cbor:"7,keyasint,omitempty"`
 }
 
 type arrivalRecord struct {

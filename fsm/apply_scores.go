@@ -2,14 +2,17 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/internal/scoretable"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -66,10 +69,17 @@ func (t *tx) putScores(b *PutScores) Result {
 	if size, ok := t.hasRoom(t.enforcedQuota(), memoryOfScores(table)-memoryOfScores(old)); !ok {
 		return refuse(placement.QuotaExceeded, "%s", size.refusal("this table of scores"))
 	}
+	if t.level >= feature.Paced {
+		v := t.live()
+		table.Lost = relief.Lost(&v, old, rows)
+		if t.op.Request.Key != "" {
+			table.Actor = t.op.Actor
+		}
+	}
 	t.setScores(b.Source, table)
 	t.nextRevision()
-	if old == nil {
-		t.noteScoresAct("put-scores", nil, table)
+	if old == nil || old.Actor != table.Actor {
+		t.noteScoresAct("put-scores", old, table)
 	}
 	return Result{}
 }
@@ -82,7 +92,10 @@ func (t *tx) renewScores(b *RenewScores) Result {
 	if old == nil || !bytes.Equal(rowsToRecord(old.Rows).hash(), b.SHA256) {
 		return refuse(placement.StaleGeneration, "source %s has other scores now; put the whole table", b.Source)
 	}
-	t.setScores(b.Source, &placement.ScoreTable{Source: b.Source, Rows: old.Rows, Put: t.now, Expires: t.now.Add(b.TTL)})
+	table := *old
+	table.Put = t.now
+	table.Expires = t.now.Add(b.TTL)
+	t.setScores(b.Source, &table)
 	t.nextRevision()
 	return Result{}
 }
@@ -90,6 +103,9 @@ func (t *tx) renewScores(b *RenewScores) Result {
 func (t *tx) clearScores(b *ClearScores) Result {
 	if old := t.scoreTable(b.Source); old != nil {
 		t.setScores(b.Source, nil)
+		t.flows = slices.DeleteFunc(slices.Clone(t.flows), func(f Flow) bool {
+			return f.ScoredBy == relief.BySource+b.Source
+		})
 		t.nextRevision()
 		t.noteScoresAct("clear-scores", old, nil)
 	}
@@ -111,8 +127,8 @@ func (t *tx) checkPush(source string, ttl time.Duration) Result {
 	return Result{}
 }
 
-// noteScoresAct records that a client has added or removed a source. The pushes in between are not
-// recorded, because a pusher would soon replace all other acts.
+// noteScoresAct records that a client has added or removed a source, or has changed the table of another actor.
+// The other pushes are not recorded, because a pusher would soon replace all other acts.
 func (t *tx) noteScoresAct(name string, before, after *placement.ScoreTable) {
 	if t.op.Request.Key == "" {
 		return
@@ -122,6 +138,9 @@ func (t *tx) noteScoresAct(name string, before, after *placement.ScoreTable) {
 		if table != nil {
 			all.add("source", jsonText(table.Source))
 			all.add("rows", strconv.Itoa(len(table.Rows)))
+		}
+		if before != nil && after != nil && table.Actor != "" {
+			all.add("pushed_by", jsonText(table.Actor))
 		}
 		return all.String()
 	}
@@ -152,6 +171,10 @@ func (s *state) delayScores(d time.Duration) {
 		table := *old
 		table.Put = old.Put.Add(d)
 		table.Expires = old.Expires.Add(d)
+		table.Lost = convert(old.Lost, func(r placement.LostRow) placement.LostRow {
+			r.Until = r.Until.Add(d)
+			return r
+		})
 		s.setScores(table.Source, &table)
 	}
 }
@@ -217,6 +240,18 @@ type scoresRecord struct {
 	Put     placement.Time `cbor:"2,keyasint"`
 	Expires placement.Time `cbor:"3,keyasint"`
 	Rows    rowsRecord     `cbor:"4,keyasint"`
+
+	Actor     string           `cbor:"5,keyasint,omitempty"` // this and the following: level 14
+	Lost      rowsRecord       `cbor:"6,keyasint,omitzero"`
+	LostUntil []placement.Time `cbor:"7,keyasint,omitempty"` // for each row of Lost
+}
+
+func scoresToRecord(t *placement.ScoreTable) scoresRecord {
+	return scoresRecord{
+		t.Source, t.Put, t.Expires, rowsToRecord(t.Rows), t.Actor,
+		rowsToRecord(convert(t.Lost, func(r placement.LostRow) placement.ScoreRow { return r.ScoreRow })),
+		convert(t.Lost, func(r placement.LostRow) placement.Time { return r.Until }),
+	}
 }
 
 func (s *loader) loadScores(body []byte) error {
@@ -225,9 +260,17 @@ func (s *loader) loadScores(body []byte) error {
 		return err
 	}
 	rows, err := r.Rows.rows()
-	if err != nil {
+	lost, lostErr := r.Lost.rows()
+	if len(lost) != len(r.LostUntil) {
+		lostErr = cmp.Or(lostErr, errors.New("a lost row has no time"))
+	}
+	if err := cmp.Or(err, lostErr); err != nil {
 		return fmt.Errorf("%w: the scores of source %.80q: %w", errSnapshot, r.Source, err)
 	}
-	s.setScores(r.Source, &placement.ScoreTable{Source: r.Source, Rows: rows, Put: r.Put, Expires: r.Expires})
+	table := &placement.ScoreTable{Source: r.Source, Rows: rows, Put: r.Put, Expires: r.Expires, Actor: r.Actor}
+	for i, row := range lost {
+		table.Lost = append(table.Lost, placement.LostRow{ScoreRow: row, Until: r.LostUntil[i]})
+	}
+	s.setScores(r.Source, table)
 	return nil
 }

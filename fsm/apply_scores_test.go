@@ -172,6 +172,31 @@ func TestScoresInAudit(t *testing.T) {
 	}
 }
 
+// A changed table from another actor is audited, and the next ones of that actor are not. A snapshot keeps who it was,
+// and the low rows that the table has lost.
+func TestScoresOfAnotherActor(t *testing.T) {
+	r := newRig(t, "a")
+	for i, who := range []string{"cron", "cron", "ann", "ann"} {
+		request := Request{strconv.Itoa(i), make([]byte, HashBytes)}
+		r.batch(Batch{Ops: []Op{{Actor: who, Request: request, Body: NewPutScores("s", someScores(1)[:4-i], time.Hour)}}})
+	}
+	var got []string
+	r.m.View().Acts(0, func(a *Act) bool {
+		got = append(got, a.Actor+" "+a.Before)
+		return true
+	})
+	if diff := cmp.Diff([]string{`ann {"source":"s","rows":3,"pushed_by":"cron"}`, "cron {}"}, got); diff != "" {
+		t.Errorf("acts (-want +got):\n%s", diff)
+	}
+	saved, err := ReadSnapshot(bytes.NewReader(r.bytes()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(r.m.View().Scores, saved.Scores); diff != "" || len(saved.Scores[0].Lost) != 3 {
+		t.Errorf("%d rows are lost; the table (-before +after a snapshot):\n%s", len(saved.Scores[0].Lost), diff)
+	}
+}
+
 // Snapshots and forks have the tables. A restore counts the time since the snapshot only if it is of the
 // same cluster, whose clock knows it.
 func TestScoresSurvive(t *testing.T) {

@@ -117,7 +117,7 @@ func internalField(of reflect.Type, name string) bool {
 		"Absence", "Drain", "Surveyed",
 		"Pools", "Members", "Workers", "PoolsHeld", "FormerPoolChains", "PoolOwners", "NodeProcesses", "Created",
 		"Starting", "Holds", "Crashes", "Losses", "LeasesStretched", "OwnerScore",
-		"Averages", "Assigned", "PullRate", "CrawlsUntil", "Relief", "Arrivals", "Scores":
+		"Averages", "Assigned", "PullRate", "CrawlsUntil", "Relief", "Arrivals", "Intake", "Scores":
 		return true
 	}
 	return false

@@ -114,6 +114,7 @@ func (q *fastDecoder) decide(b *Decide) {
 		q.data, d.Relief = bytes.CutPrefix(q.data, []byte{cborTrue})
 		q.bad = q.bad || !d.Relief
 	}
+	text(q, &left, 15, &d.ScoredBy)
 	q.bad = q.bad || left != 0
 }
 

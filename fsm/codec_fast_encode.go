@@ -65,6 +65,7 @@ func (w *writer) decision(d *decisionRecord) {
 		w.data[m]++
 		w.data = append(w.data, 14, cborTrue)
 	}
+	w.textIf(m, 15, d.ScoredBy)
 }
 
 // open appends an empty map and returns its position. The map may have up to 23 fields,

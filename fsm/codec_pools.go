@@ -93,6 +93,9 @@ type workerRecord struct {
 	ChainsMax   int                   `cbor:"12,keyasint,omitempty"`
 	Eligibility placement.Eligibility `cbor:"13,keyasint,omitempty"`
 	Conditions  []conditionRecord     `cbor:"14,keyasint,omitempty"`
+
+	Relief reliefRecord `cbor:"15,keyasint,omitzero"` // this and the following: level 14
+	Intake reliefRecord `cbor:"16,keyasint,omitzero"`
 }
 
 // poolsRecord is the part of the header about pools.
@@ -129,6 +132,7 @@ func (w *recordWriter) pools(t *poolTable) {
 			x.ID, x.Pool, x.Process, x.Name, x.Address, x.Zone, labelsToRecords(x.Labels), x.Since, x.Stopping, x.Revision,
 			x.Weight, x.ChainsMax, x.Eligibility,
 			convert(x.Conditions, func(c placement.Condition) conditionRecord { return conditionRecord(c) }),
+			reliefRecord(x.Relief), reliefRecord(x.Intake),
 		})
 	})
 	t.former.Scan(func(id placement.ChainID, _ struct{}) bool { return w.record(recFormer, id) })
@@ -163,6 +167,7 @@ func (s *loader) loadWorker(r *workerRecord) {
 		Labels: labelsFromRecords(r.Labels), Since: r.Since, Stopping: r.Stopping, Revision: r.Revision,
 		Weight: r.Weight, ChainsMax: r.ChainsMax, Eligibility: r.Eligibility,
 		Conditions: convert(r.Conditions, func(c conditionRecord) placement.Condition { return placement.Condition(c) }),
+		Relief:     placement.Relief(r.Relief), Intake: placement.Relief(r.Intake),
 	})
 }
 

@@ -188,6 +188,7 @@ type configRecord struct {
 	ReturnBanCooldowns placement.BanLength `cbor:"38,keyasint,omitempty"` // level 12
 	LoadHalfLife       placement.HalfLife  `cbor:"39,keyasint,omitempty"` // level 13
 	EvictAfter         time.Duration       `cbor:"40,keyasint,omitempty"` // level 13
+	EvictShare         float64             `cbor:"41,keyasint,omitempty"` // level 14
 }
 
 type reportRecord struct {
@@ -264,12 +265,13 @@ type decisionRecord struct {
 	Forced        placement.Revision `cbor:"12,keyasint,omitempty"`
 	Reason        reasonRecord       `cbor:"13,keyasint"`
 	Relief        bool               `cbor:"14,keyasint,omitempty"` // level 13
+	ScoredBy      string             `cbor:"15,keyasint,omitempty"` // level 14
 }
 
 func decisionToRecord(d placement.Decision) decisionRecord {
 	return decisionRecord{
 		d.Kind, d.Cause, d.Chain, d.ChainRevision, d.Move, d.From, d.To, d.Source, d.Mode,
-		d.ScoreFrom, d.ScoreTo, d.Forced, reasonRecord(d.Reason), d.Relief,
+		d.ScoreFrom, d.ScoreTo, d.Forced, reasonRecord(d.Reason), d.Relief, d.ScoredBy,
 	}
 }
 
@@ -277,6 +279,6 @@ func (r decisionRecord) decision() placement.Decision {
 	return placement.Decision{
 		Kind: r.Kind, Cause: r.Cause, Chain: r.Chain, ChainRevision: r.ChainRevision, Move: r.Move,
 		From: r.From, To: r.To, Source: r.Source, Mode: r.Mode, ScoreFrom: r.ScoreFrom, ScoreTo: r.ScoreTo,
-		Forced: r.Forced, Reason: placement.Reason(r.Reason), Relief: r.Relief,
+		Forced: r.Forced, Reason: placement.Reason(r.Reason), Relief: r.Relief, ScoredBy: r.ScoredBy,
 	}
 }

@@ -81,6 +81,8 @@ type headerRecord struct {
 	Assigned  uint64       `cbor:"29,keyasint,omitempty"`
 	Variation uint8        `cbor:"30,keyasint,omitempty"`
 	Scores    int          `cbor:"31,keyasint,omitempty"`
+
+	Flows []Flow `cbor:"32,keyasint,omitempty"` // level 14
 }
 
 func (v *View) header() headerRecord {
@@ -105,6 +107,7 @@ func (v *View) header() headerRecord {
 		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
 		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
 		Churn: v.churn, UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned, Variation: v.Averages.Variation,
+		Flows:  v.flows,
 		Scores: len(v.Scores),
 	}
 }
@@ -185,7 +188,7 @@ func (v *View) WriteTo(out io.Writer) (int64, error) {
 	w.loads(v.Loads.Pooled, v.Loads.Pooled)
 	v.past.byChain.Scan(func(_ placement.ChainID, p *past) bool { return w.record(recPast, pastToRecord(p)) })
 	for _, t := range v.Scores {
-		w.record(recScores, scoresRecord{t.Source, t.Put, t.Expires, rowsToRecord(t.Rows)})
+		w.record(recScores, scoresToRecord(t))
 	}
 	w.bytes([]byte{byte(recEnd)})
 	sum := w.sum.Sum(nil)

@@ -357,6 +357,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.loads.average.unit = h.LoadUnit + h.UnitLead
 	s.owners.stretched = h.Stretched
 	s.churn = h.Churn
+	s.flows = h.Flows
 	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
 	s.changesCut = s.rev // changes before a snapshot are not kept: readers must list again

@@ -160,6 +160,7 @@ type nodeRecord struct {
 	Relief            reliefRecord          `cbor:"36,keyasint,omitzero"`
 	Arrivals          []arrivalRecord       `cbor:"37,keyasint,omitempty"`
 	CrawlsUntil       placement.Time        `cbor:"38,keyasint,omitempty"`
+	Intake            reliefRecord          `cbor:"39,keyasint,omitzero"` // level 14
 }
 
 type drainRecord struct {
@@ -198,6 +199,7 @@ func nodeToRecord(n *placement.Node) nodeRecord {
 		n.Rack, resourcesToRecords(n.Resources), n.LoadCapacity, conditionsToRecords(n.Conditions), n.NonVoter,
 		n.PullRate, reliefRecord(n.Relief),
 		convert(n.Arrivals, func(a placement.Arrival) arrivalRecord { return arrivalRecord(a) }), n.CrawlsUntil,
+		reliefRecord(n.Intake),
 	}
 }
 
@@ -214,6 +216,7 @@ func (r *nodeRecord) node() *placement.Node {
 		Conditions: conditionsFromRecords(r.Conditions), NonVoter: r.NonVoter,
 		PullRate: r.PullRate, CrawlsUntil: r.CrawlsUntil, Relief: placement.Relief(r.Relief),
 		Arrivals: convert(r.Arrivals, func(a arrivalRecord) placement.Arrival { return placement.Arrival(a) }),
+		Intake:   placement.Relief(r.Intake),
 	}
 }
 

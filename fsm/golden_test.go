@@ -47,6 +47,7 @@ func samples() []Body {
 	config.ReturnBanCooldowns = 3
 	config.LoadHalfLife = placement.HalfLife(time.Hour)
 	config.EvictAfter = time.Minute
+	config.EvictShare = 0.05
 	return []Body{
 		&Genesis{"cluster", "name", "lineage"}, announce,
 		&Observe{"n1", 7, placement.NodeSuspect}, &MarkCopiesLost{"n1", 7}, &Leave{"n1", "i1", 7}, &RemoveNode{"n1", true},
@@ -64,12 +65,12 @@ func samples() []Body {
 		NewDecide(placement.Decision{
 			Kind: placement.KindOpenMove, Cause: placement.CauseForced, Chain: "c1", ChainRevision: 13, Move: 14, From: "n1", To: "n2",
 			Source: "n3", Mode: placement.EvictFirst, ScoreFrom: 15, ScoreTo: 16, Forced: 17,
-			Reason: placement.Reason{Name: placement.ReasonForced, Detail: "words"}, Relief: true,
+			Reason: placement.Reason{Name: placement.ReasonForced, Detail: "words"}, Relief: true, ScoredBy: "source s",
 		}),
 		&EvictChain{27, decisionToRecord(placement.Decision{
 			Kind: placement.KindHandOver, Cause: placement.CauseBalance, Chain: "c1", ChainRevision: 13, Move: 14,
 			From: "p:34", To: "p:35", Source: "n3", Mode: placement.PlaceFirst, ScoreFrom: 15, ScoreTo: 16, Forced: 17,
-			Reason: placement.Reason{Name: placement.ReasonBelowFloor, Detail: "words"}, Relief: true,
+			Reason: placement.Reason{Name: placement.ReasonBelowFloor, Detail: "words"}, Relief: true, ScoredBy: "source s",
 		}), true},
 		&PutConfig{Config: configRecord(config), IfGeneration: 18}, &SetFreeze{time.Minute}, &Thaw{}, &ResumeRepair{},
 		&Force{"c1", "n1", "n2"},
@@ -219,6 +220,14 @@ func TestGoldenLevel13Ops(t *testing.T) {
 		switch b := body.(type) {
 		case *ReleaseOwners:
 			b.Items[0].Ending = ""
+		case *Decide:
+			b.Decision.ScoredBy = ""
+		case *EvictChain:
+			b.Decision.ScoredBy = ""
+		case *PutConfig:
+			b.Config.EvictShare = 0
+		case *ApplyPlan:
+			b.Config.EvictShare = 0
 		default:
 			continue
 		}
@@ -236,15 +245,19 @@ func TestGoldenLevel12Ops(t *testing.T) {
 		switch b := body.(type) {
 		case *Decide:
 			b.Decision.Relief = false
+			b.Decision.ScoredBy = ""
 		case *EvictChain:
 			b.Decision.Relief = false
+			b.Decision.ScoredBy = ""
 			b.Arrival = false
 		case *PutConfig:
 			b.Config.LoadHalfLife = 0
 			b.Config.EvictAfter = 0
+			b.Config.EvictShare = 0
 		case *ApplyPlan:
 			b.Config.LoadHalfLife = 0
 			b.Config.EvictAfter = 0
+			b.Config.EvictShare = 0
 		case *Report:
 			b.Items[0].Origin = ""
 		case *PutPool:

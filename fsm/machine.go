@@ -59,6 +59,7 @@ type View struct {
 	past        pastTable
 	pools       *poolTable // nil = it is empty
 	churn       churnBuckets
+	flows       []Flow
 	changesCut  placement.Revision
 	timers      placement.Time
 	chainMemory int64

@@ -89,7 +89,8 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	s.keepOrigin(present, from, savedOrigin, savedLineage)
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
-	s.churn = present.churn         // a restore does not undo the moves of the last hour
+	s.flows = present.flows
+	s.churn = present.churn // a restore does not undo the moves of the last hour
 	s.forced = nil
 	s.requests = new(btree.Map[string, *request])
 	s.keepNodes(present)

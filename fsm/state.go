@@ -53,6 +53,7 @@ type state struct {
 	past       pastTable    // level 6
 	pools      poolTable    // level 10
 	churn      churnBuckets // level 13
+	flows      []Flow       // level 14; immutable
 
 	scores []*placement.ScoreTable // level 13; views share the slice, so it is replaced instead of changed
 
@@ -99,6 +100,7 @@ func (s *state) immutableView() *View {
 		changesCut: s.changesCut, timers: s.timers, chainMemory: s.chainMemory, next: make(chan struct{}),
 	}
 	v.churn = s.churn
+	v.flows = s.flows
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()
 	on := s.on.snapshot()
 	v.Usages, v.Held, v.Uses = usageTable{on}, heldTable{on}, usesTable{on.nodes}

@@ -85,6 +85,9 @@ func memoryOfScores(t *placement.ScoreTable) int64 {
 	for _, r := range t.Rows {
 		n += rowMemory + len(r.Chain) + len(r.Node) + len(r.Zone)
 	}
+	for _, r := range t.Lost {
+		n += rowMemory + len(r.Chain) + len(r.Node) + len(r.Zone)
+	}
 	return int64(n)
 }
 

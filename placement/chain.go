@@ -108,7 +108,7 @@ type Move struct {
 	Rate        int64 // bytes per second, over the last move deadline or more; 0 = not measured yet
 	Marked      Time  // when the present measurement began; Never = with the holder
 	MarkedBytes int64 // BytesDone at that time
-	Relief      bool  // as in its decision
+	Relief      bool  // it counts in a round of From; see [Relief]
 }
 
 // Backoff excludes a failed target for a while.

@@ -110,6 +110,9 @@ type Config struct {
 	// EvictAfter is how long a copy must stay below the floor before the rebalancer evicts it, or hands its
 	// ownership over. Default 0: at once.
 	EvictAfter time.Duration
+	// EvictShare is the share of a node's chains that users' scores may take from it in one round, and at least
+	// one chain. Above 0 and up to 1; 0 (default) means 1: all at once.
+	EvictShare float64
 }
 
 // DefaultConfig returns the configuration of a new cluster.
@@ -150,6 +153,9 @@ func (c Config) WithoutOwnership() Config {
 // AtLevel returns c as a cluster of that feature level stores it: without the settings that it does
 // not know yet.
 func (c Config) AtLevel(level int) Config {
+	if level < feature.Paced || c.EvictShare == 1 {
+		c.EvictShare = 0
+	}
 	if level < feature.Steady {
 		c.EvictAfter = 0
 	}
@@ -181,7 +187,12 @@ func (c Config) Validate() error {
 	for _, f := range []struct {
 		name string
 		v    float64
-	}{{"score_floor", c.ScoreFloor}, {"lazy_floor", c.LazyFloor}, {"hysteresis_gap", c.HysteresisGap}} {
+	}{
+		{"score_floor", c.ScoreFloor},
+		{"lazy_floor", c.LazyFloor},
+		{"hysteresis_gap", c.HysteresisGap},
+		{"evict_share", c.EvictShare},
+	} {
 		if math.IsNaN(f.v) || f.v < 0 || f.v > 1 {
 			return FieldErrorf(f.name, "%v is not within 0..1", f.v)
 		}

@@ -99,6 +99,9 @@ type Decision struct {
 	Forced        Revision // the queued forced move that this decision opens, 0 = none
 	Reason        Reason
 	Relief        bool // the move is made for the run queue or memory of From (docs/internals/rules.md#s36); level 13
+	// ScoredBy names the user's score that has put From below the floor: "source NAME" or "scorer NAME". It is ""
+	// if the decision has another reason, and below level 14.
+	ScoredBy string
 }
 
 // Code says why something was refused, for programs. Empty means accepted.

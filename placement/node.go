@@ -96,6 +96,8 @@ type Node struct {
 	CrawlsUntil Time  // other nodes get the new copies until then, because this one was much too slow
 	Relief      Relief
 	Arrivals    []Arrival // of late, the oldest first; immutable
+
+	Intake Relief // the last round in which it took chains from nodes with a low score; level 14
 }
 
 // Drain is what a node had when its drain began. The progress of a drain is relative to it.

@@ -7,6 +7,17 @@ type ScoreTable struct {
 	Rows []ScoreRow
 	// Put is when the source last pushed the table, changed or not. From Expires on, the table is no opinion.
 	Put, Expires Time
+
+	// These are known from feature level 14 on.
+	Actor string    // the client that last changed the rows
+	Lost  []LostRow // sorted like Rows
+}
+
+// LostRow is a row below the floor that an earlier table of the source had, and the present one lacks. For a while,
+// it still keeps chains from coming to its node.
+type LostRow struct {
+	ScoreRow
+	Until Time
 }
 
 // ScoreRow says how good a node, or each node of a zone, is for some chains.

@@ -15,6 +15,8 @@ func (w *Worker) AsNode() *Node {
 		Capabilities: Capabilities{{Key: capabilityWorker, Text: w.Name}},
 		Weight:       ScoreOne,
 		LoadCapacity: max(Amount(cmp.Or(w.Weight, int64(ScoreOne)))*AmountOne/Amount(ScoreOne), 1),
+		Relief:       w.Relief,
+		Intake:       w.Intake,
 	}
 }
 

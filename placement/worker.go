@@ -31,6 +31,8 @@ type Worker struct {
 	ChainsMax   int         // 0 = that of its pool; see [Pool.ChainsMaxOf]
 	Eligibility Eligibility // cordoned or draining; "" = it is eligible
 	Conditions  []Condition // sorted by kind
+
+	Relief, Intake Relief // as those of a [Node]; level 14
 }
 
 // Kinds of the conditions of workers (docs/internals/rules.md#w16).

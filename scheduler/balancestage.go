@@ -90,10 +90,14 @@ func (p *pass) shed(g *donors, node placement.NodeID, copies copySeq) (going boo
 		if p.touched[id] || !p.leavesFirst(g, c, class, node) {
 			continue
 		}
-		if r := p.rule(proposal{kind: evicting, chain: c}); r.returns && r.due() {
+		r := p.rule(proposal{kind: evicting, chain: c})
+		if r.returns && r.due() {
 			returning = cmp.Or(returning, c)
 		} else {
 			r.evict()
+		}
+		if r.failed == GateEvictShare && r.to == "" {
+			break // the whole node waits, and the copies that have a higher goal to meet have come first
 		}
 		if p.touched[id] {
 			p.follow(c, node)

@@ -25,7 +25,7 @@
 // # Files
 //
 //	pass, plan, planner                                         a pass; start with pass.go
-//	balance, holds, evictafter                                  the rebalancer's rule
+//	balance, holds, evictafter, evictshare                      the rebalancer's rule
 //	evict, belowfloor                                           the moves that it allows, and the copies that wait
 //	forced, ending, repair, leave, excess, balancestage         the stages of a pass
 //	victim, donors, swap, room, relief, slowcopy                what the stages share, and special moves

@@ -13,6 +13,7 @@ func (r *ruling) evict() bool {
 	}
 	p, c := r.p, r.chain
 	d := placement.Decision{From: r.from, To: r.to, ScoreFrom: r.score, ScoreTo: r.better}
+	d.ScoredBy = r.scoredBy()
 	axis := r.limiting()
 	d.Reason = r.reason(axis)
 	if r.kind == handingOver {
@@ -23,7 +24,7 @@ func (r *ruling) evict() bool {
 		d.Kind, d.Cause = placement.KindOpenMove, placement.CauseBalance
 		d.Source = p.source(c, r.from)
 		d.Mode = p.modeFor(c, d.Cause, r.from)
-		d.Relief = p.isRelief(r.from, axis.Name)
+		d.Relief = d.ScoredBy == "" && p.isRelief(r.from, axis.Name)
 	}
 	p.decide(c, d)
 	if r.kind&byScore != 0 {
@@ -44,7 +45,7 @@ func (r *ruling) heed() bool {
 		p.lowSince[waitingKey(r.kind, r.chain.ID, r.from)] = r.since
 	}
 	switch r.failed {
-	case GateEvictAfter:
+	case GateEvictAfter, GateEvictShare:
 		p.cooled = true
 	case GateRoom:
 		p.anticipate(r.chain, r.from, r.to) // so that no worse move takes the place of this one
@@ -93,6 +94,9 @@ func (r *ruling) reason(axis Axis) placement.Reason {
 func (r *ruling) shownBetter() placement.Score {
 	if r.p.ranker == nil || r.p.merit(r.chain, r.from) != r.score {
 		return r.better
+	}
+	if r.paced {
+		return r.p.merit(r.chain, r.to)
 	}
 	return min(r.better, r.p.shownScore(r.chain, r.to))
 }

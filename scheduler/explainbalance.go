@@ -34,7 +34,7 @@ func (r *ruling) explain() {
 		return
 	}
 	gate, w := r.failed, r.text(r.failed)
-	if r.unfit || gate == GateBan {
+	if r.unfit || gate == GateBan || gate == GateEvictShare {
 		w.text = fmt.Sprintf("node %s scores %s%s, below the floor %v, but %s",
 			r.from, roundedDown(r.score), r.p.because(r.chain, r.from), r.floor, w.text)
 	}
@@ -49,7 +49,7 @@ func (r *ruling) explain() {
 // worthListing reports whether an explanation names a gate that has passed. It leaves out those that rarely matter.
 func (r *ruling) worthListing(gate string) bool {
 	switch gate {
-	case GateRestoreGuard, GateFreeze, GatePool, GateScorer, GateUnreplicated, GateRoom, GateLasting:
+	case GateRestoreGuard, GateFreeze, GatePool, GateScorer, GateUnreplicated, GateRoom, GateLasting, GateEvictShare:
 		return false
 	case GateCost:
 		return r.cost.takes > 0
@@ -92,6 +92,8 @@ func (r *ruling) text(gate string) gateText {
 		return r.scoredText()
 	case GateFloor:
 		return r.floorText()
+	case GateEvictShare:
+		return r.shareText()
 	case GateBudget:
 		return r.budgetText()
 	case GateLasting:

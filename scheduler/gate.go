@@ -33,6 +33,7 @@ const (
 	GatePool               = "pool"
 	GateBan                = "ban"
 	GateEvictAfter         = "evict-after"
+	GateEvictShare         = "evict-share"
 	GateUnreplicated       = "unreplicated"
 )
 

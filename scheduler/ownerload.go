@@ -132,7 +132,7 @@ func (l *ownerLevels) successor(x *ownedLoad) placement.NodeID {
 		load, open := l.load[id]
 		if load += x.weight / l.size(id); open && load < least && id != x.owner.Node &&
 			x.owner.BackedOff(id, l.rules.Now) == nil && l.view.MayOwn(x.chain, id).OK() && l.fit(x.chain, id) &&
-			reachesFloor(l.view, x.chain, l.view.Node(id)) {
+			mayRefill(l.view, x.chain, l.view.Node(id)) {
 			next, least = id, load
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -97,6 +98,7 @@ func Owners(in OwnerInput) OwnerPlan {
 		if adapters {
 			p.balanceAmong(true)
 		}
+		p.limitRefills()
 	}
 	return p.plan
 }
@@ -233,11 +235,21 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 func (p *ownerPass) reachingFloor(c *placement.Chain) func(*placement.Node) int {
 	with := p.with(c, p.owned)
 	return func(n *placement.Node) int {
-		if !reachesFloor(p.view, c, n) {
+		if !mayRefill(p.view, c, n) {
 			return -1
 		}
 		return with(n)
 	}
+}
+
+// mayRefill reports whether the scores of users let balance hand c over to n.
+func mayRefill(v *placement.View, c *placement.Chain, n *placement.Node) bool {
+	if v.OwnerScore == nil {
+		return true
+	}
+	score, _ := v.OwnerScore(c, n)
+	rests := relief.Recovers(v, n) && v.Now < relief.RestsUntil(v, n)
+	return !rests && reachesFloor(v, c, n) && !relief.Warm(v, score, v.Config.FloorFor(c.Spec), v.Config.GapFor(c.Spec))
 }
 
 // reachesFloor reports whether no score of a user speaks against n as the owner of c, and none is awaited.
@@ -261,7 +273,7 @@ func (p *ownerPass) shunned(n *placement.Node) bool {
 	low, reaches := 0, false
 	p.view.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
 		if c.Spec.Owned {
-			reaches = reachesFloor(p.view, c, n)
+			reaches = mayRefill(p.view, c, n)
 			low++
 		}
 		return !reaches && low < shunnedSample
@@ -272,6 +284,20 @@ func (p *ownerPass) shunned(n *placement.Node) bool {
 // primaries reports whether n owns chains with acks, and no others.
 func (p *ownerPass) primaries(n *placement.Node) bool {
 	return p.view.FeatureLevel >= placement.ReplicationLevel && n.HasAdapter()
+}
+
+// limitRefills leaves one hand-over for balance to each node that [relief.Recovers]. The state machine counts it in
+// the node's round, so the next plan knows whether the node may get more.
+func (p *ownerPass) limitRefills() {
+	refilled := map[NodeID]bool{}
+	p.plan.HandOvers = slices.DeleteFunc(p.plan.HandOvers, func(h OwnerHandOver) bool {
+		if h.Cause != placement.YieldBalance || !relief.Recovers(p.view, p.view.Node(h.To)) {
+			return false
+		}
+		again := refilled[h.To]
+		refilled[h.To] = true
+		return again
+	})
 }
 
 // balanceAmong balances the nodes with an adapter, or the others. No chain can go from one kind to the other.

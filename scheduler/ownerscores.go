@@ -150,6 +150,9 @@ func (r *ruling) findOwner() bool {
 		if p.scoreAsOwner(c, n.ID) <= r.score+r.gap || n.Impaired() || n.Eligibility != placement.Eligible {
 			return -1
 		}
+		if !r.query.includes(n.ID) {
+			return -1
+		}
 		better = true
 		return available(n)
 	})
@@ -200,9 +203,17 @@ func (r *ruling) ownerText(gate string) gateText {
 	}
 }
 
+// ownersOpinion returns the pushed score of the owner. It has no source if the owner's score was not pushed.
+func (r *ruling) ownersOpinion() scoring.Opinion {
+	if x := r.p.pushed.For(r.chain).Of(r.p.view.Node(r.from), true); x.Score == r.score {
+		return x
+	}
+	return scoring.Opinion{}
+}
+
 // pushedBy returns the words that name the source of an owner's score, or "" if the score was not pushed.
 func (r *ruling) pushedBy() string {
-	if x := r.p.pushed.For(r.chain).Of(r.p.view.Node(r.from), true); x.Source != "" && x.Score == r.score {
+	if x := r.ownersOpinion(); x.Source != "" {
 		return inParentheses(x.String())
 	}
 	return ""

@@ -35,6 +35,8 @@ type pass struct {
 	yielding   map[placement.NodeID]int  // hand-overs from each node, once counted
 	incoming   map[placement.NodeID]int  // hand-overs to each node that this pass has asked for
 
+	handsOver map[placement.NodeID]bool // see pass.handsOverFirst
+
 	shared      map[placement.NodeID]int64 // see pass.shares
 	sharesKnown bool
 
@@ -51,6 +53,7 @@ func newPass(in Input, a *workIndex) *pass {
 	p.residents, p.holding = map[placement.NodeID][]*placement.Chain{}, map[placement.NodeID]bool{}
 	p.r = newReservations(&view, a.nodes, &a.pendingChanges)
 	p.r.watch = in.Watch
+	p.handsOver = map[placement.NodeID]bool{}
 	p.lowSince = map[string]placement.Time{}
 	p.yielding, p.incoming = map[placement.NodeID]int{}, map[placement.NodeID]int{}
 	if in.Scorer != nil {

@@ -27,6 +27,9 @@ func rankerOf(s Scores) *ranker {
 type rater interface {
 	// Fitness returns how fit node is for chain, or NoScore.
 	Fitness(chain placement.ChainID, node placement.NodeID) placement.Score
+	// ScoredBy reports whether the copy of chain on node has a better node only because a user's score is low.
+	// source is that of the score, or "" if it is a custom one.
+	ScoredBy(chain placement.ChainID, node placement.NodeID) (source string, ok bool)
 	// OwnerScore returns [placement.View.OwnerScore].
 	OwnerScore() ownerScoreFunc
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -12,17 +13,39 @@ import (
 // MayRelieve reports whether another copy may leave node because of its run queue or memory. If not, the node
 // waits for the effect of those that have left (docs/internals/rules.md#s36).
 func (r *Reservations) MayRelieve(node placement.NodeID) bool {
-	_, ok := r.nextRelief(node)
+	_, ok := relief.Next(r.view, node, r.node(node).Relief)
 	return ok
 }
 
-// nextRelief is [relief.Next] with the decisions of the pass.
-func (r *Reservations) nextRelief(node placement.NodeID) (placement.Relief, bool) {
-	last, planned := r.reliefs[node]
-	if !planned {
-		last = r.view.Node(node).Relief
+// node returns a node with the rounds that the decisions of the pass leave it with.
+func (r *Reservations) node(id NodeID) *placement.Node { return cmp.Or(r.rounds[id], r.view.Node(id)) }
+
+// countInRounds counts a decision in the rounds of its nodes, as the state machine will.
+func (r *Reservations) countInRounds(d *placement.Decision) {
+	v, owners := r.view, d.Kind == placement.KindHandOver
+	switch {
+	case d.Relief:
+		from := *r.node(d.From)
+		from.Relief, _ = relief.Next(v, d.From, from.Relief)
+		r.rounds[d.From] = &from
+	case d.ScoredBy != "" && relief.Paced(v):
+		from, to := *r.node(d.From), *r.node(d.To)
+		from.Relief, _ = relief.Give(v, &from, owners)
+		from.Relief.ScoredBy = d.ScoredBy
+		to.Intake, _ = relief.Take(v, &to, owners, from.Relief.Base)
+		r.rounds[d.From] = &from
+		r.rounds[d.To] = &to
+	case d.Kind == placement.KindOpenMove && d.Cause == placement.CauseBalance && relief.Recovers(v, r.node(d.To)):
+		to := *r.node(d.To)
+		to.Intake, _ = relief.Take(v, &to, false, relief.Chains(v, d.From, false))
+		r.rounds[d.To] = &to
 	}
-	return relief.Next(r.view, node, last)
+}
+
+// Rests reports whether load balance must not move copies to node now, because the node has given up chains for its
+// health or for a user's score (docs/internals/rules.md#s36).
+func (r *Reservations) Rests(node placement.NodeID) bool {
+	return r.view.Now < relief.RestsUntil(r.view, r.node(node))
 }
 
 // isRelief reports whether a copy that leaves node because of that axis counts in the node's round. A slow disk
@@ -36,7 +59,7 @@ func (p *pass) isRelief(node placement.NodeID, axis string) bool {
 func (p *pass) wakeReliefs() {
 	for _, n := range p.index.nodes.nodes {
 		p.cooling(relief.WaitsUntil(n.Relief))
-		p.cooling(relief.RestsUntil(n))
+		p.cooling(relief.RestsUntil(p.view, n))
 		p.cooling(n.CrawlsUntil)
 		for _, a := range n.Arrivals {
 			p.cooling(relief.StaysUntil(a))

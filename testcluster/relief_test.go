@@ -165,3 +165,69 @@ func TestUsersScoreDoesNotWait(t *testing.T) {
 		}
 	})
 }
+
+// S36: a killed leader neither restarts nor skips a round of evict_share.
+func TestRoundSurvivesFailover(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := startMachines(t, nil)
+		if _, err := m.Client().PatchConfig(t.Context(), map[string]any{"evict_share": 0.1}); err != nil {
+			t.Fatal(err)
+		}
+		low := m.Leader()%4 + 1
+		m.pushLow(t, low)
+		m.Advance(time.Minute)
+		m.Kill(m.Leader())
+		m.Advance(45 * time.Second)
+		before := len(m.on(low))
+		m.Advance(30 * time.Second)
+		if after := len(m.on(low)); before != 9 || after != 8 {
+			t.Errorf("the node has %d chains before the second round is due, and %d after; want 9 and 8", before, after)
+		}
+	})
+}
+
+// pushLow pushes a low score for some nodes, and 1 for the others.
+func (m *machines) pushLow(t *testing.T, low ...int) {
+	t.Helper()
+	var rows []api.ScoreRow
+	for _, i := range m.Nodes() {
+		rows = append(rows, api.ScoreRow{Node: string(m.ID(i)), Score: 1})
+		if slices.Contains(low, i) {
+			rows[len(rows)-1].Score = 0.1
+		}
+	}
+	if _, err := m.Client().PutScores(t.Context(), "heat", rows, time.Hour); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Scores that empty one node are no fault. If they then send it the chains of the others, a finding names their
+// source, until its advice is taken.
+func TestSwingIsNamed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := startMachines(t, nil)
+		swing := func() string {
+			m.Advance(15 * time.Second)
+			status, err := m.Client().Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if i := slices.IndexFunc(status.Findings, func(f api.Finding) bool { return f.Kind == "scores-swing" }); i >= 0 {
+				return status.Findings[i].Title
+			}
+			return ""
+		}
+		m.pushLow(t, 1)
+		innocent := swing()
+		m.pushLow(t, 2, 3, 4)
+		named := swing()
+		if _, err := m.Client().PatchConfig(t.Context(), map[string]any{"evict_share": 0.05}); err != nil {
+			t.Fatal(err)
+		}
+		if cured := swing(); innocent != "" || named != "The scores of source heat make the cluster swing." || cured != "" {
+			t.Errorf("the findings are %q, then %q, then %q", innocent, named, cured)
+		}
+	})
+}

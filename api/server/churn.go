@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // lastHour returns the moves of the last hour, or nil if the cluster does not count them yet.
@@ -25,7 +26,44 @@ func (s *Server) rebalancing(v *fsm.View) findings.Rebalancing {
 		Repeated: churn.Repeated,
 		Example:  string(churn.Example),
 		Measured: v.Loads.Chains != nil && v.Loads.Chains.Len() > 0,
+
+		Flows:      flowsOf(v, s.now(v)),
+		EvictShare: v.Config.EvictShare,
 	}
+}
+
+// flowsOf returns the flows of the nodes and workers that still exist.
+func flowsOf(v *fsm.View, now placement.Time) (out []findings.Flow) {
+	nodes, copies, owned := 0, 0, 0
+	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+		if n.Open() {
+			nodes++
+		}
+		copies += v.Usage(id).Ready
+		owned += v.OwnedOn(id).Len()
+		return true
+	})
+	for _, f := range v.Flows(now) {
+		x := findings.Flow{
+			Place: "node " + string(f.Node), ScoredBy: f.ScoredBy, Lost: f.Lost, Got: f.Got, Had: f.Had,
+			Has: v.Usage(f.Node).Ready, Total: copies, Peers: nodes,
+		}
+		switch w := v.WorkerAt(f.Node); {
+		case w != nil:
+			members := v.MembersOf(w.Pool)
+			x.Place = "worker " + string(f.Node)
+			x.Has = v.ChainsOf(w)
+			x.Total = members.Chains.Len()
+			x.Peers = members.Workers.Len()
+		case v.Node(f.Node) == nil:
+			continue
+		case f.Owners:
+			x.Has = v.OwnedOn(f.Node).Len()
+			x.Total = owned
+		}
+		out = append(out, x)
+	}
+	return out
 }
 
 // churnCollector exports the moves of the last hour. It has no series while they are not counted.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -65,6 +66,9 @@ func showConfig(x *exchange, v *fsm.View) *api.Config {
 		out.LoadHalfLife = api.HalfLife(v.Config.LoadHalfLife.String())
 		out.EvictAfter = v.Config.EvictAfter.String()
 	}
+	if v.FeatureLevel >= feature.Paced {
+		out.EvictShare = cmp.Or(v.Config.EvictShare, 1)
+	}
 	return out
 }
 
@@ -75,7 +79,8 @@ func (s *Server) putConfig(ctx context.Context, _ *WriteParams) (*api.Config, er
 		return nil, err
 	}
 	base := placement.DefaultConfig()
-	base.EvictAfter = v.Config.EvictAfter // a client that does not know the key must not reset it
+	base.EvictAfter = v.Config.EvictAfter // a client that does not know a key must not reset it
+	base.EvictShare = v.Config.EvictShare
 	cfg, err := merge(x.body, base)
 	if err != nil {
 		return nil, err
@@ -205,6 +210,16 @@ func merge(body []byte, base placement.Config) (placement.Config, error) {
 			return base, api.InvalidField("evict_after", "evict_after: %v", err)
 		}
 	}
+	switch given := string(keys["evict_share"]); {
+	case given == "":
+		cfg.EvictShare = base.EvictShare
+	case given == "null":
+		cfg.EvictShare = def.EvictShare
+	case out.EvictShare <= 0 || out.EvictShare > 1:
+		return base, api.InvalidField("evict_share", "evict_share: %v is not above 0 and at most 1", out.EvictShare)
+	default:
+		cfg.EvictShare = unlessDefault(out.EvictShare, 1)
+	}
 	if err := cfg.Validate(); err != nil {
 		return cfg, api.InvalidField(fieldOf(err), "%v", err)
 	}
@@ -249,6 +264,11 @@ func (s *Server) configAtLevel(ctx context.Context, cfg placement.Config) (place
 	}
 	if cfg.EvictAfter != 0 {
 		if err := s.awaitLevel(ctx, feature.Steady, "setting evict_after"); err != nil {
+			return cfg, err
+		}
+	}
+	if cfg.EvictShare != 0 {
+		if err := s.awaitLevel(ctx, feature.Paced, "setting evict_share"); err != nil {
 			return cfg, err
 		}
 	}

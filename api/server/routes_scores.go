@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/internal/scoretable"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -49,7 +50,7 @@ func (s *Server) listScores(ctx context.Context, _ *ReadParams) (*api.ScoreTable
 	render := func(t *placement.ScoreTable) api.ScoreTable {
 		return api.ScoreTable{
 			Source: t.Source, Put: api.ClusterTime(t.Put), Expires: api.ClusterTime(t.Expires), Expired: now >= t.Expires,
-			Rows: list(t.Rows, renderScoreRow), Warnings: s.scoreWarnings(v, t.Rows),
+			Rows: list(t.Rows, renderScoreRow), Warnings: s.tableWarnings(v, t.Source, t.Rows),
 		}
 	}
 	return &api.ScoreTables{Now: api.ClusterTime(now), Tables: list(v.Scores, render)}, nil
@@ -98,7 +99,7 @@ func (s *Server) putScores(ctx context.Context, in *scoresWrite) (*api.ScoresPut
 	}
 	return &api.ScoresPut{
 		Revision: uint64(r.Revision), Source: in.Source, Rows: len(rows), Unchanged: unchanged && !r.Replayed, TTL: ttl,
-		Warnings: s.scoreWarnings(s.cfg.State.View(), rows),
+		Warnings: s.tableWarnings(s.cfg.State.View(), in.Source, rows),
 	}, nil
 }
 
@@ -150,6 +151,7 @@ func (s *Server) previewScores(ctx context.Context, v *fsm.View, c *api.PlanChan
 	given := givenScores(exchangeOf(ctx).body).Scores
 	now := s.now(v)
 	preview := *v
+	preview.Now = now
 	var warnings []string
 	for _, source := range sortedNames(c.Scores) {
 		if err := scoretable.CheckSource(source); err != nil {
@@ -160,8 +162,9 @@ func (s *Server) previewScores(ctx context.Context, v *fsm.View, c *api.PlanChan
 			return nil, nil, err
 		}
 		table := &placement.ScoreTable{Source: source, Rows: rows, Put: now, Expires: now.Add(placement.DurationMax)}
+		table.Lost = relief.Lost(&preview.View, scoreTable(v, source), rows)
 		preview.Scores = scoretable.With(preview.Scores, source, table)
-		for _, w := range s.scoreWarnings(&preview, rows) {
+		for _, w := range s.tableWarnings(&preview, source, rows) {
 			warnings = append(warnings, "source "+source+": "+w)
 		}
 	}

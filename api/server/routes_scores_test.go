@@ -289,3 +289,20 @@ func TestEvictAfterSetting(t *testing.T) {
 		refusedWith(t, ask(t, s, http.MethodPatch, "/v1/config", `{"evict_after":`+value+`}`), api.Invalid, "evict_after")
 	}
 }
+
+// The same for evict_share.
+func TestEvictShareSetting(t *testing.T) {
+	_, s := newPlanBackend(t).serve("n1")
+	for value, want := range map[string]float64{"0.05": 0.05, "1": 1, "null": 1} {
+		ask(t, s, http.MethodPatch, "/v1/config", `{"evict_share":0.5}`)
+		ask(t, s, http.MethodPatch, "/v1/config", `{"evict_share":`+value+`}`)
+		ask(t, s, http.MethodPatch, "/v1/config", `{"cooldown":"1m"}`)
+		put := into[api.Config](t, ask(t, s, http.MethodPut, "/v1/config", `{"moves_max":70}`), http.StatusOK)
+		if put.EvictShare != want {
+			t.Errorf("%s became %v, want %v", value, put.EvictShare, want)
+		}
+	}
+	for _, value := range []string{"0", "-0.1", "5", `"few"`} {
+		refusedWith(t, ask(t, s, http.MethodPatch, "/v1/config", `{"evict_share":`+value+`}`), api.Invalid, "evict_share")
+	}
+}

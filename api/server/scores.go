@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -38,6 +40,25 @@ func (s *Server) scoreWarnings(v *fsm.View, rows []placement.ScoreRow) []string 
 	warn("labels that no chain has", labels)
 	warn("workers in pools that ignore scores, because their placement is not scorer", unscoredWorkers)
 	warn("chains in pools that ignore scores, because their placement is not scorer", unscoredChains)
+	return out
+}
+
+// tableWarnings is [Server.scoreWarnings] for the table that a source has in v. It also names the nodes that have lost
+// a low row.
+func (s *Server) tableWarnings(v *fsm.View, source string, rows []placement.ScoreRow) []string {
+	out := s.scoreWarnings(v, rows)
+	lost := map[string]bool{}
+	if t := scoreTable(v, source); t != nil {
+		for _, r := range t.Lost {
+			if s.now(v) < min(r.Until, t.Expires) {
+				lost[cmp.Or(string(r.Node), "zone "+r.Zone)] = true
+			}
+		}
+	}
+	if len(lost) > 0 {
+		out = append(out, fmt.Sprintf("a low row is gone, but keeps chains away for %.0f minutes or until a good row: %s",
+			relief.Rest.Minutes(), findings.List(sortedNames(lost))))
+	}
 	return out
 }
 

@@ -27,6 +27,7 @@ func Waits() []Wait {
 		{"ban", "a return ban to end"},
 		{"budget", "the budget of moves"},
 		{"evict-after", "evict_after to pass"},
+		{"evict-share", "the next round of evict_share"},
 		{"open-move", "a move that is under way"},
 		{"pinned", "the chain to be unpinned"},
 		{"freeze", "the freeze to end"},

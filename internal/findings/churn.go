@@ -24,6 +24,9 @@ type Rebalancing struct {
 	Repeated int    // those of copies that it had moved shortly before
 	Example  string // a chain with a repeated move
 	Measured bool   // some chains with copies have measured loads
+
+	Flows      []Flow
+	EvictShare float64 // as in the configuration; 0 means 1
 }
 
 // futileMoves finds a rebalancer that keeps moving the copies that it has just placed.
@@ -35,8 +38,12 @@ func (r *report) futileMoves() {
 	cause := fmt.Sprintf("%s of its %s moves in the last hour took a copy that it had placed itself "+
 		"less than 6 hours before, such as one of %s.", num(b.Repeated), num(b.Opened), b.Example)
 	const damp = "raise cooldown, hysteresis_gap or return_ban_cooldowns."
-	var advice string
-	switch {
+	advice, trail := "", " To see its moves: holdfast decisions --chain "+b.Example
+	switch scoredBy := b.mainScore(); {
+	case scoredBy != "":
+		cause += " Many were for the scores of " + scoredBy + "."
+		advice = r.paceAdvice()
+		trail = ""
 	case r.leadersScorer() != builtInScorer:
 		advice = "Make the scorer's answers steadier, or " + damp
 	case b.Measured:
@@ -44,8 +51,7 @@ func (r *report) futileMoves() {
 	default:
 		advice = "Change the declared weights less often, or " + damp
 	}
-	advice += " To see its moves: holdfast decisions --chain " + b.Example
-	f := r.add(api.SeverityWarning, "moves-futile", "The rebalancer keeps moving the same copies.", cause, advice)
+	f := r.add(api.SeverityWarning, "moves-futile", "The rebalancer keeps moving the same copies.", cause, advice+trail)
 	f.Chain = api.NullString(b.Example)
 }
 

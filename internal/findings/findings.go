@@ -77,7 +77,7 @@ func Of(in *Input) []api.Finding {
 	r.under()
 	r.quarantined()
 	r.stuckMoves()
-	r.futileMoves()
+	r.swing()
 	r.overCapacity()
 	r.exposure()
 	r.lease()

@@ -103,6 +103,7 @@ var kindRows = map[string][]kindRow{
 		{"chains-quarantined", "the moves of a chain have failed repeatedly"},
 		{"moves-stuck", "moves make no progress"},
 		{"moves-futile", "the rebalancer keeps moving copies that it has just placed"},
+		{"scores-swing", "your scores empty and refill nodes, or pile most chains on one"},
 		{"chains-exposed", "all copies of a chain are in one zone or rack"},
 		{"data-unused", "nodes have other data under the id of a chain; a notice if that has content"},
 		{"copies-left-behind", "nodes keep copies that an operator's grant did not choose"},

@@ -1,7 +1,7 @@
-// Package relief has the rules by which a node whose run queue or memory is too high gives up its copies. It does
-// so in rounds, because its gauges show the effect of a move only later (docs/internals/rules.md#s36). The
-// scheduler and the state machine share them. [Readings] rates the health of a node, for the scorer and the leader.
-// The package is pure.
+// Package relief has the rules by which a node gives up its chains if its run queue or memory is too high, or a
+// user's score is too low. It does so in rounds, because gauges and scores show the effect of a move only later
+// (docs/internals/rules.md#s36). The scheduler and the state machine share the rules. [Readings] rates the health
+// of a node, for the scorer and the leader. The package is pure.
 package relief
 
 import (
@@ -14,8 +14,10 @@ const (
 	reliefShare = 10               // the first round is a tenth of the copies
 	reliefWait  = 2 * time.Minute  // between rounds; the load average of Linux has a lag of one minute
 	reliefSpan  = 10 * time.Minute // events that are closer than this belong to the same trouble
-	reliefRest  = 30 * time.Minute // after the last round, until load balance may refill the node
 )
+
+// Rest is the time after its last round until load balance may refill a node.
+const Rest = 30 * time.Minute
 
 // WaitsUntil returns when the node's gauges will show the effect of the round.
 func WaitsUntil(r placement.Relief) placement.Time { return r.At.Add(reliefWait) }
@@ -37,11 +39,15 @@ func Next(v *placement.View, node placement.NodeID, last placement.Relief) (next
 
 // RestsUntil returns when load balance may move copies to a node that has been relieved, or Never if
 // nothing forbids that. A change of the node's weight or eligibility ends its rest.
-func RestsUntil(n *placement.Node) placement.Time {
-	if n.OperatorChangedAt > n.Relief.At {
+func RestsUntil(v *placement.View, n *placement.Node) placement.Time {
+	if n.OperatorChangedAt > n.Relief.At || withdrawn(v, n.Relief.ScoredBy) {
 		return placement.Never
 	}
-	return n.Relief.At.Add(reliefRest)
+	until := n.Relief.At.Add(Rest)
+	if n.Relief.ScoredBy != "" && n.Intake.Given >= n.Intake.Size {
+		until = max(until, WaitsUntil(n.Intake)) // see [Recovers]
+	}
+	return until
 }
 
 // Suspects returns the chains that seem to have brought an overload to n: each one's leaving cured another

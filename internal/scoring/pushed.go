@@ -1,6 +1,7 @@
 package scoring
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -10,18 +11,25 @@ import (
 // allChains is the chain of the rows that apply to every chain.
 const allChains = "*"
 
-// Missing is what a node without a row counts for a copy that it does not have. It must not attract copies,
-// because its exporter may be dead.
+// Missing is what a node counts for a copy that it does not have, if no source has a row for it. It must not
+// attract copies, because its exporter may be dead.
 const Missing = placement.ScoreOne / 2
 
 // Pushed has the pushed tables that count in one view. The zero value has none.
 type Pushed struct {
-	tables   []*placement.ScoreTable
+	tables   []table
 	general  Opinions // the rows that apply to every chain
 	specific bool     // some rows name a chain or a label
 
-	// Expires is when the first table expires, or Never.
+	// Expires is when the first table or lost row expires, or Never.
 	Expires placement.Time
+}
+
+// table has the rows of a source, or its lost rows. Those follow the others.
+type table struct {
+	source string
+	rows   []placement.ScoreRow
+	lost   bool
 }
 
 // PushedIn returns the tables that have not expired at now, and that name a node of v or its zone. So
@@ -33,21 +41,41 @@ func PushedIn(v *placement.View, now placement.Time) Pushed {
 	}
 	present := presentIn(v)
 	for _, t := range v.Scores {
-		expired := t.Expires != placement.Never && now >= t.Expires
-		if expired || !slices.ContainsFunc(t.Rows, present) {
+		if t.Expires != placement.Never && now >= t.Expires {
 			continue
 		}
-		p.tables = append(p.tables, t)
-		general := rowsFor(t.Rows, allChains)
-		if len(general) > 0 {
-			p.general = append(p.general, sourceRows{source: t.Source, general: general})
+		if slices.ContainsFunc(t.Rows, present) {
+			p.add(table{source: t.Source, rows: t.Rows})
+			p.expireAt(t.Expires)
 		}
-		p.specific = p.specific || len(general) < len(t.Rows)
-		if p.Expires == placement.Never || (t.Expires != placement.Never && t.Expires < p.Expires) {
-			p.Expires = t.Expires
+		lost := table{source: t.Source, lost: true}
+		for _, r := range t.Lost {
+			if now < r.Until && present(r.ScoreRow) {
+				lost.rows = append(lost.rows, r.ScoreRow)
+				p.expireAt(r.Until)
+			}
+		}
+		if len(lost.rows) > 0 {
+			p.add(lost)
+			p.expireAt(t.Expires)
 		}
 	}
 	return p
+}
+
+func (p *Pushed) add(t table) {
+	p.tables = append(p.tables, t)
+	general := rowsFor(t.rows, allChains)
+	if len(general) > 0 {
+		p.general = append(p.general, sourceRows{source: t.source, lost: t.lost, general: general})
+	}
+	p.specific = p.specific || len(general) < len(t.rows)
+}
+
+func (p *Pushed) expireAt(t placement.Time) {
+	if p.Expires == placement.Never || (t != placement.Never && t < p.Expires) {
+		p.Expires = t
+	}
 }
 
 // presentIn returns a function that reports whether a row is about a node of v.
@@ -69,8 +97,8 @@ func presentIn(v *placement.View) func(placement.ScoreRow) bool {
 
 // names reports whether a row names c, or one of its labels.
 func (p *Pushed) names(c *placement.Chain) bool {
-	return p.specific && slices.ContainsFunc(p.tables, func(t *placement.ScoreTable) bool {
-		return len(rowsFor(t.Rows, string(c.ID))) > 0 || len(labelRows(t, c)) > 0
+	return p.specific && slices.ContainsFunc(p.tables, func(t table) bool {
+		return len(rowsFor(t.rows, string(c.ID))) > 0 || len(labelRows(t.rows, c)) > 0
 	})
 }
 
@@ -85,10 +113,11 @@ func (p *Pushed) For(c *placement.Chain) Opinions {
 	var all Opinions
 	for _, t := range p.tables {
 		s := sourceRows{
-			source:  t.Source,
-			own:     rowsFor(t.Rows, string(c.ID)),
-			labels:  labelRows(t, c),
-			general: rowsFor(t.Rows, allChains),
+			source:  t.source,
+			lost:    t.lost,
+			own:     rowsFor(t.rows, string(c.ID)),
+			labels:  labelRows(t.rows, c),
+			general: rowsFor(t.rows, allChains),
 		}
 		if len(s.own)+len(s.labels)+len(s.general) > 0 {
 			all = append(all, s)
@@ -111,8 +140,8 @@ func (p *Pushed) Ranges() func(*placement.Node) Range {
 	}
 	specific := map[place]*Range{}
 	for _, t := range p.tables {
-		for i := 0; i < len(t.Rows) && p.specific; i++ {
-			row := &t.Rows[i]
+		for i := 0; i < len(t.rows) && p.specific; i++ {
+			row := &t.rows[i]
 			if r := specific[place{row.Node, row.Zone}]; r != nil {
 				r.widen(Range{row.Score, row.Score})
 			} else {
@@ -165,6 +194,7 @@ type Opinions []sourceRows
 // sourceRows has the rows of one source for a chain, the most specific first.
 type sourceRows struct {
 	source  string
+	lost    bool // the source had these rows, and no longer has
 	own     []placement.ScoreRow
 	labels  [][]placement.ScoreRow
 	general []placement.ScoreRow
@@ -175,6 +205,7 @@ type Opinion struct {
 	Score   placement.Score
 	Source  string // "" = no source has an opinion, and the score is 1
 	Missing bool   // the source has no row for the node
+	Lost    bool   // it had one with this score
 }
 
 // PushedBy goes before the name of a source in the reason of a decision.
@@ -182,28 +213,39 @@ const PushedBy = "pushed by source "
 
 // String says where the score comes from.
 func (x Opinion) String() string {
+	if x.Lost {
+		return "source " + x.Source + " had this score for the node, and now has no row"
+	}
 	if x.Missing {
 		return "source " + x.Source + " has no row for the node"
 	}
 	return PushedBy + x.Source
 }
 
-// Of returns the lowest score that any source gives n. held says that n has the copy, or the ownership, that is
-// in question. Such a node keeps it if it has no row.
+// Of returns the lowest score that any source gives n. A source without a row for n does not overrule one that has.
+// held says that n has the copy, or the ownership, that is in question. It keeps that if it has no row.
 func (o Opinions) Of(n *placement.Node, held bool) Opinion {
 	lowest := Opinion{Score: placement.ScoreOne}
+	silent, answered := "", "" // the first source without a row, and the last with one
 	for i := range o {
-		x := Opinion{Score: o[i].score(n), Source: o[i].source}
-		if x.Score == placement.NoScore {
-			if held {
-				continue
+		s := &o[i]
+		if s.lost && (held || s.source == answered) {
+			continue
+		}
+		score := s.score(n)
+		if score == placement.NoScore {
+			if !s.lost {
+				silent = cmp.Or(silent, s.source)
 			}
-			x.Score = Missing
-			x.Missing = true
+			continue
 		}
-		if lowest.Source == "" || x.Score < lowest.Score {
-			lowest = x
+		answered = s.source
+		if lowest.Source == "" || score < lowest.Score {
+			lowest = Opinion{Score: score, Source: s.source, Missing: s.lost, Lost: s.lost}
 		}
+	}
+	if answered == "" && silent != "" && !held {
+		return Opinion{Score: Missing, Source: silent, Missing: true}
 	}
 	return lowest
 }
@@ -244,10 +286,10 @@ func lowestOf(lists [][]placement.ScoreRow, node placement.NodeID, zone string) 
 	return lowest
 }
 
-// labelRows returns the rows of t for each label of c that has any.
-func labelRows(t *placement.ScoreTable, c *placement.Chain) (lists [][]placement.ScoreRow) {
+// labelRows returns the rows of a table for each label of c that has any.
+func labelRows(all []placement.ScoreRow, c *placement.Chain) (lists [][]placement.ScoreRow) {
 	for _, l := range c.Spec.Labels {
-		if rows := rowsFor(t.Rows, l.Key+"="+l.Value); len(rows) > 0 {
+		if rows := rowsFor(all, l.Key+"="+l.Value); len(rows) > 0 {
 			lists = append(lists, rows)
 		}
 	}

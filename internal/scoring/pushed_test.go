@@ -75,8 +75,13 @@ func TestSourcesAndMissingRows(t *testing.T) {
 		"no row, held": {true, []*placement.ScoreTable{table("a", 200, other)}, none},
 		"no row, new": {
 			false,
-			[]*placement.ScoreTable{table("a", 200, high), table("b", 200, other)},
+			[]*placement.ScoreTable{table("b", 200, other)},
 			scoring.Opinion{Score: 500_000, Source: "b", Missing: true},
+		},
+		"a row in one table": {
+			false,
+			[]*placement.ScoreTable{table("a", 200, high), table("b", 200, other)},
+			scoring.Opinion{Score: 900_000, Source: "a"},
 		},
 		"other chain":   {false, []*placement.ScoreTable{table("a", 200, row{Chain: "d", Node: "n2"})}, none},
 		"unknown nodes": {false, []*placement.ScoreTable{table("a", 200, row{Chain: "*", Node: "w1"})}, none},

@@ -77,7 +77,7 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 		n.pushed = rangeOf(p)
 		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
 		n.crawls = view.Now < p.CrawlsUntil
-		n.rests = view.Now < relief.RestsUntil(p)
+		n.rests = view.Now < relief.RestsUntil(view, p)
 		for _, a := range relief.Staying(view, p) {
 			b.suspects = append(b.suspects, a.Chain)
 		}

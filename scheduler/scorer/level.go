@@ -149,6 +149,9 @@ func (l *levels) provide(n *node, k int, capacity float64, limit int64) {
 func (b *bound) measure(n *node) {
 	h := b.r.Planned(n.ID)
 	n.busy = b.view.Usage(n.ID).MovesIn >= b.view.Config.NodeMovesInMax
+	if n.Relief.ScoredBy != "" && b.r.Rests(n.ID) {
+		n.rests = true // this pass has refilled it enough
+	}
 	n.waits = n.health < 1 && !b.r.MayRelieve(n.ID)
 	others := int64(0) // of resources that no node has
 	for _, r := range h.Uses {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
@@ -131,7 +132,8 @@ func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
 		if r[rankRoom], r[rankFitness] = n.full(0), f.bar.rank(fitness); r.compare(&limit) > 0 {
 			continue
 		}
-		if n.rests && r == limit {
+		warm := !c.class.Colocate && !c.class.Apart && relief.Warm(b.view, n.pushed.New, c.floor, c.gap)
+		if (n.rests || warm) && r == limit {
 			continue
 		}
 		t := target{n, surcharge(fitness, f.preferences.missed(i)), f.preferences.missed(i)}

@@ -1,6 +1,9 @@
 package scorer
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/relief"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // pushedScore returns the pushed score of node i for the current chain.
 func (b *bound) pushedScore(i int) placement.Score {
@@ -14,6 +17,15 @@ func (b *bound) pushedScore(i int) placement.Score {
 	return n.pushed.New
 }
 
+// warm reports whether the scores of users make node i [relief.Warm] for the current chain.
+func (b *bound) warm(i int) bool {
+	if !relief.Paced(b.view) {
+		return false
+	}
+	custom, _ := b.customScore(&b.nodes[i])
+	return relief.Warm(b.view, min(millionths(custom), b.pushedScore(i)), b.current.floor, b.current.gap)
+}
+
 // Fitness returns how fit a node is for a chain, whatever the other nodes are like.
 func (b *bound) Fitness(chain placement.ChainID, node placement.NodeID) placement.Score {
 	i := b.index(node)
@@ -22,6 +34,24 @@ func (b *bound) Fitness(chain placement.ChainID, node placement.NodeID) placemen
 	}
 	c := &b.current
 	return millionths(b.fitnessWith(i, b.nodes[i].healthFor(c.holds(i), c.suspect, c.floor)))
+}
+
+// ScoredBy reports whether the copy of chain on node has a better node only because a user's score is low. source is
+// that of the score, or "" if it is the custom one. A health that is lower still is the reason instead.
+func (b *bound) ScoredBy(chain placement.ChainID, node placement.NodeID) (source string, ok bool) {
+	s := b.copyOf(chain, node)
+	c, n := &b.current, &b.nodes[s.victim]
+	pushed := c.opinions.Of(n.Node, true)
+	custom, _ := b.customScore(n)
+	fitOtherwise := millionths(b.fitness(c.preferences, s.victim, true, 1)) >= c.floor
+	lowest := min(custom, pushed.Score.Float()) <= s.healthOn(s.victim)
+	if !fitOtherwise || !lowest || s.here.ranks.differs(&s.baseline().ranks) != rankFitness {
+		return "", false
+	}
+	if custom < pushed.Score.Float() {
+		return "", true
+	}
+	return pushed.Source, true
 }
 
 // OwnerScore returns the scores of users as they count for owners: the lower of the custom and the pushed score.

@@ -275,13 +275,17 @@ func (s *subject) target() *offer {
 
 // misleads reports whether a move for level would not last, although the price is lower: the copy
 // alone overloads the node, and more than its own is; or it has come back from there once before,
-// as it does if wishes contradict each other. Nor would a move for level or a wish to a node that rests.
+// as it does if wishes contradict each other. Nor would a move for level to a node that is warm, or one
+// for level or a wish to a node that rests.
 func (s *subject) misleads(o *offer) bool {
 	if !s.leaves && s.nodes[o.node].rests && o.ranks.differs(&s.here.ranks) > rankFitness {
 		return true
 	}
 	if s.leaves || o.ranks != s.here.ranks {
 		return false
+	}
+	if s.warm(o.node) {
+		return true
 	}
 	n := &s.nodes[o.node]
 	heat := s.heatOf(s.takes, n)

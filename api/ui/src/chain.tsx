@@ -193,7 +193,7 @@ function Why({ f, w, c, live }: { f: Film; w: World; c: Chain; live: Live }) {
   const gap = spec?.gap ?? f.settings.gap;
   const worst = Math.min(floor, ...e.holders.map((s) => shown(s) ?? 1));
   const rule: Rule = { floor, from: worst, to: Math.min(1, worst + gap) };
-  const pause = e.gates.find((g) => !g.pass && (g.name === 'scorer' || g.name === 'evict-after') && !e.text.includes(g.text));
+  const pause = e.gates.find((g) => !g.pass && ['scorer', 'evict-after', 'evict-share'].includes(g.name) && !e.text.includes(g.text));
   return (
     <section class="scores">
       <h2>Why there</h2>

@@ -20,6 +20,7 @@ type pushing struct {
 	// rng is nil in a world without them. It is a source of its own, so that the seeds of other worlds keep
 	// their histories.
 	rng     *rand.Rand
+	shares  *rand.Rand                // for evict_share, for the same reason
 	last    map[string]*fsm.PutScores // by source
 	expired map[*placement.ScoreTable]bool
 }
@@ -30,13 +31,14 @@ func newPushing(o Options) pushing {
 	}
 	return pushing{
 		rng:     rand.New(rand.NewPCG(o.Seed, feature.Steady)),
+		shares:  rand.New(rand.NewPCG(o.Seed, feature.Paced)),
 		last:    map[string]*fsm.PutScores{},
 		expired: map[*placement.ScoreTable]bool{},
 	}
 }
 
-// push now and then puts, renews or clears the table of one of three sources, or changes evict_after. Some
-// tables expire in the liveness phase, and some outlast it.
+// push now and then puts, renews or clears the table of one of three sources, or changes evict_after and
+// evict_share. Some tables expire in the liveness phase, and some outlast it.
 func (w *World) push() {
 	p, v := &w.pushing, w.Machine.View()
 	if p.rng == nil || v.FeatureLevel < feature.Steady {
@@ -66,6 +68,7 @@ func (w *World) push() {
 	case n == 8:
 		config := v.Config
 		config.EvictAfter = []time.Duration{0, 0, 5 * time.Second, time.Minute}[p.rng.IntN(4)]
+		config.EvictShare = []float64{0, 0, 0.25, 0.5}[p.shares.IntN(4)]
 		kind, body = "evict_after changed", fsm.NewPutConfig(config)
 	default:
 		return

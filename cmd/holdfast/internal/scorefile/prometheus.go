@@ -64,6 +64,7 @@ func (r *reader) readSeries(item json.RawMessage) error {
 		switch field := r.fieldOf(name); {
 		case field == "node", field == "zone":
 			texts[field] = cmp.Or(texts[field], labels[name])
+		case name == "tenant_id" && labels[name] == "default-tenant": // Thanos adds it to every series
 		case name != "__name__" && name != "job" && name != "instance": // every scraped series has these
 			rec.others = append(rec.others, other{name, labels[name]})
 		}

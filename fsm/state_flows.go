@@ -1,0 +1,53 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/holdfast-cluster/holdfast/internal/relief"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// flowsMax limits the flows. A swing in a larger cluster shows in those that are counted. Apply depends on it.
+const flowsMax = 1024
+
+// Flow counts the chains that users' scores have taken from one node or worker, and given to it. A flow ends an hour
+// after its first chain. It is also the record in a snapshot. Level 14.
+type Flow struct {
+	Node     placement.NodeID `cbor:"1,keyasint"`
+	Owners   bool             `cbor:"2,keyasint,omitempty"` // it counts hand-overs, and not moves of copies
+	Since    placement.Time   `cbor:"3,keyasint"`
+	ScoredBy string           `cbor:"4,keyasint"` // of the last decision
+	Lost     int              `cbor:"5,keyasint,omitempty"`
+	Got      int              `cbor:"6,keyasint,omitempty"`
+	Had      int              `cbor:"7,keyasint,omitempty"` // the most that it had when it lost one
+}
+
+// Flows returns the flows that have not ended at now. The caller may change the list.
+func (v *View) Flows(now placement.Time) []Flow { return recentFlows(v.flows, now) }
+
+func recentFlows(all []Flow, now placement.Time) []Flow {
+	return slices.DeleteFunc(slices.Clone(all), func(f Flow) bool { return now.Sub(f.Since) >= churnWindow })
+}
+
+// countFlow counts a decision that a user's score has caused, before it takes effect.
+func (t *tx) countFlow(d *placement.Decision) {
+	t.flows = recentFlows(t.flows, t.now) // views share the old list
+	owners := d.Kind == placement.KindHandOver
+	flowOf := func(node placement.NodeID) *Flow {
+		i := slices.IndexFunc(t.flows, func(f Flow) bool { return f.Node == node && f.Owners == owners })
+		if i < 0 {
+			if len(t.flows) == flowsMax {
+				return new(Flow)
+			}
+			i = len(t.flows)
+			t.flows = append(t.flows, Flow{Node: node, Owners: owners, Since: t.now})
+		}
+		t.flows[i].ScoredBy = d.ScoredBy
+		return &t.flows[i]
+	}
+	v := t.liveWithOwned()
+	from := flowOf(d.From)
+	from.Lost++
+	from.Had = max(from.Had, relief.Chains(&v, d.From, owners))
+	flowOf(d.To).Got++
+}

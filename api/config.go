@@ -61,7 +61,7 @@ type Config struct {
 	EvictAfter string `json:"evict_after,omitempty" required:"false" doc:"wait below the floor before a move"`
 	// EvictShare is above 0 and at most 1. Set it to about 0.05 if your scores follow the load of a node. It stays as
 	// it is if a PUT leaves it out.
-	EvictShare float64 `json:"evict_share,omitempty" required:"false" doc:"share of a node's chains evicted per round"`
+	EvictShare float64 `json:"evict_share,omitempty" required:"false" doc:"share that scores evict per round; not 0"`
 }
 
 // HalfLife is a duration as text, such as "30m". Unlike with a [Duration], "0s" differs from no value.

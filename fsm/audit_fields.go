@@ -141,6 +141,8 @@ func fieldValue(name string, v reflect.Value) string {
 	switch name { // for these, zero means the default
 	case "DiskFull":
 		return fmt.Sprint(cmp.Or(v.Float(), placement.DiskFullDefault))
+	case "EvictShare":
+		return fmt.Sprint(cmp.Or(v.Float(), 1))
 	case "BalanceResources":
 		return fieldValue("", reflect.ValueOf(strings.Split(cmp.Or(v.String(), placement.BalanceResourcesDefault), ",")))
 	}

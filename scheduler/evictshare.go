@@ -81,14 +81,15 @@ type receiver struct {
 	merit placement.Score
 }
 
+// compare puts the better receiver first.
 func (a receiver) compare(b receiver) int {
-	if a.rests != b.rests {
-		if a.rests {
-			return 1
-		}
-		return -1
+	switch {
+	case a.rests == b.rests:
+		return cmp.Compare(b.merit, a.merit)
+	case a.rests:
+		return 1
 	}
-	return cmp.Compare(b.merit, a.merit)
+	return -1
 }
 
 // findFittest replaces the target of a paced move by the fittest node whose round has room, and reports whether

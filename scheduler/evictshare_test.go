@@ -165,6 +165,26 @@ func TestS36Refill(t *testing.T) {
 	f.holds(10, 10, 10)
 }
 
+// Load balance does not pass on what the fittest node takes, and fills a new node that scores as well as the others.
+func TestS36AgreesWithLoadBalance(t *testing.T) {
+	f := newPacedFleet(t, 4)
+	f.push(time.Hour, rowsOf("*", 0.2, 0.9, 0.8, 0.7))
+	f.run(12 * round)
+	moves := slices.DeleteFunc(f.decided, func(d placement.Decision) bool { return d.Kind != placement.KindOpenMove })
+	f.holds(0)
+	if len(moves) > 11 {
+		t.Errorf("%d moves for 10 chains", len(moves))
+	}
+
+	f = newPacedFleet(t, 3)
+	f.join("n4", "yes")
+	f.push(time.Hour, rowsOf("*", 0.6, 0.6, 0.6, 0.6))
+	f.run(2 * time.Minute)
+	if got := f.Machine.View().Usage("n4").Ready; got < 7 {
+		t.Errorf("the new node has %d chains", got)
+	}
+}
+
 // The workers of a scored pool have rounds, too.
 func TestS36Workers(t *testing.T) {
 	p := newScoredPool(t, 30, scorer.New(), named("n1", "n2", "n3")...)
@@ -189,7 +209,13 @@ func TestLostRow(t *testing.T) {
 	for name, end := range map[string]func(*scoredFleet){
 		"a good row": func(f *scoredFleet) { f.push(time.Hour, rowsOf("*", 1, 1, 1)) },
 		"a clear":    func(f *scoredFleet) { f.do(&fsm.ClearScores{Source: "cpu"}) },
-		"time":       func(f *scoredFleet) { f.run(20 * time.Minute) },
+		"time, although the table expires": func(f *scoredFleet) {
+			f.push(time.Minute, nil)
+			f.run(10 * time.Minute)
+			f.holds(0)
+			f.run(10 * time.Minute)
+		},
+		"time": func(f *scoredFleet) { f.run(20 * time.Minute) },
 	} {
 		for _, rest := range [][]placement.ScoreRow{rowsOf("*", -1, 1, 1), nil} {
 			t.Run(name, func(t *testing.T) {

@@ -244,12 +244,20 @@ func (p *ownerPass) reachingFloor(c *placement.Chain) func(*placement.Node) int 
 
 // mayRefill reports whether the scores of users let balance hand c over to n.
 func mayRefill(v *placement.View, c *placement.Chain, n *placement.Node) bool {
-	if v.OwnerScore == nil {
-		return true
+	reaches := reachesFloor(v, c, n)
+	if !reaches || v.OwnerScore == nil || !relief.Paced(v) {
+		return reaches
 	}
 	score, _ := v.OwnerScore(c, n)
+	from := placement.ScoreOne
+	if o := v.Owner(c.ID); !o.Vacant() && v.Node(o.Node) != nil {
+		from, _ = v.OwnerScore(c, v.Node(o.Node))
+		if score < from && relief.Keeps(v, v.Node(o.Node)) {
+			return false
+		}
+	}
 	rests := relief.Recovers(v, n) && v.Now < relief.RestsUntil(v, n)
-	return !rests && reachesFloor(v, c, n) && !relief.Warm(v, score, v.Config.FloorFor(c.Spec), v.Config.GapFor(c.Spec))
+	return !rests && !relief.Warm(v, score, from, v.Config.FloorFor(c.Spec), v.Config.GapFor(c.Spec))
 }
 
 // reachesFloor reports whether no score of a user speaks against n as the owner of c, and none is awaited.

@@ -60,6 +60,7 @@ func (p *pass) wakeReliefs() {
 	for _, n := range p.index.nodes.nodes {
 		p.cooling(relief.WaitsUntil(n.Relief))
 		p.cooling(relief.RestsUntil(p.view, n))
+		p.cooling(n.Intake.At.Add(relief.Rest))
 		p.cooling(n.CrawlsUntil)
 		for _, a := range n.Arrivals {
 			p.cooling(relief.StaysUntil(a))

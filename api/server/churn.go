@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -51,7 +53,7 @@ func flowsOf(v *fsm.View, now placement.Time) (out []findings.Flow) {
 		switch w := v.WorkerAt(f.Node); {
 		case w != nil:
 			members := v.MembersOf(w.Pool)
-			x.Place = "worker " + string(f.Node)
+			x.Place = "worker " + cmp.Or(w.Name, string(f.Node))
 			x.Has = v.ChainsOf(w)
 			x.Total = members.Chains.Len()
 			x.Peers = members.Workers.Len()

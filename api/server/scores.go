@@ -50,7 +50,7 @@ func (s *Server) tableWarnings(v *fsm.View, source string, rows []placement.Scor
 	lost := map[string]bool{}
 	if t := scoreTable(v, source); t != nil {
 		for _, r := range t.Lost {
-			if s.now(v) < min(r.Until, t.Expires) {
+			if s.now(v) < r.Until {
 				lost[cmp.Or(string(r.Node), "zone "+r.Zone)] = true
 			}
 		}

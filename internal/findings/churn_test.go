@@ -18,7 +18,8 @@ func churnExamples() []example {
 	return []example{
 		{"a bad node is emptied, and recovers", 3, flow(Flow{Lost: 20, Had: 20, Has: 20}, 0, 0), ""},
 		{"a node takes the chains of a bad one", 3, flow(Flow{Got: 20, Has: 40}, 0, 0), ""},
-		{"scores refill an emptied node", 3, flow(Flow{Lost: 20, Had: 20, Got: 15, Has: 15}, 0, 0), "scores-swing"},
+		{"one node after the other is bad", 3, flow(Flow{Lost: 20, Had: 20, Got: 27, Has: 27}, 0, 0), ""},
+		{"scores flood an emptied node", 3, flow(Flow{Lost: 20, Had: 20, Got: 35, Has: 35}, 0, 0), "scores-swing"},
 		{"scores empty a node twice", 3, flow(Flow{Lost: 40, Had: 20}, 0, 10), "scores-swing"},
 		{"scores pile chains up", 3, flow(Flow{Got: 40, Has: 60}, 0, 0), "scores-swing"},
 		{"scores pile chains up in rounds", 3, flow(Flow{Got: 40, Has: 60}, 0.05, 0), "scores-swing"},

@@ -22,11 +22,11 @@ type Flow struct {
 	Peers      int // the nodes, or the workers of its pool
 }
 
-// refilled reports whether the node has been emptied and refilled. A bad node that is emptied once and recovers does
-// not count: scores must also have sent it the chains of others, or have emptied it again.
+// refilled reports whether scores have emptied the node, and then have flooded it or have emptied it again. A bad
+// node that is emptied once and recovers does not count, even if it then takes the chains of the next bad one.
 func (f Flow) refilled() bool {
 	emptied := f.Lost >= swingMin && 2*f.Lost >= f.Had
-	return emptied && (2*f.Got >= max(f.Had, f.Lost) || 2*f.Lost >= 3*f.Had)
+	return emptied && 2*max(f.Lost, f.Got) > 3*f.Had
 }
 
 // piled reports whether scores have given the node most of the chains, and more than twice its share.
@@ -38,26 +38,22 @@ func (f Flow) piled() bool {
 // other futile moves.
 func (r *report) swing() {
 	flows := r.Rebalancing.Flows
-	var f Flow
-	var effect string
-	if i := slices.IndexFunc(flows, Flow.piled); i >= 0 {
-		f = flows[i]
-		effect = fmt.Sprintf("they have given %s to %s, which now has %s of all %s.",
-			plural.Grouped(f.Got, "chain", "chains"), f.Place, num(f.Has), num(f.Total))
-	} else if i := slices.IndexFunc(flows, Flow.refilled); i >= 0 {
-		f = flows[i]
-		effect = fmt.Sprintf("they have emptied and refilled %s: it has lost %s, although it never had more than %s "+
-			"at a time.", f.Place, plural.Grouped(f.Lost, "chain", "chains"), num(f.Had))
-		if f.Lost <= f.Had {
-			effect = fmt.Sprintf("they have taken %s of its %s chains from %s, and have given it %s.",
-				num(f.Lost), num(f.Had), f.Place, num(f.Got))
-		}
+	var title, effect string
+	if i := slices.IndexFunc(flows, Flow.refilled); i >= 0 {
+		f := flows[i]
+		title = fmt.Sprintf("The scores of %s make the cluster swing.", f.ScoredBy)
+		effect = fmt.Sprintf("emptied and refilled %s. It had up to %s, has lost %s, and has got %s from other low nodes.",
+			f.Place, plural.Grouped(f.Had, "chain", "chains"), num(f.Lost), num(f.Got))
+	} else if i := slices.IndexFunc(flows, Flow.piled); i >= 0 {
+		f := flows[i]
+		title = fmt.Sprintf("The scores of %s pile most chains on %s.", f.ScoredBy, f.Place)
+		effect = fmt.Sprintf("given it %s. It now has %s of all %s.",
+			plural.Grouped(f.Got, "chain", "chains"), num(f.Has), num(f.Total))
 	} else {
 		r.futileMoves()
 		return
 	}
-	r.add(api.SeverityWarning, "scores-swing", fmt.Sprintf("The scores of %s make the cluster swing.", f.ScoredBy),
-		"Within the last hour, "+effect+" That happens when scores follow the load of a node.", r.paceAdvice())
+	r.add(api.SeverityWarning, "scores-swing", title, "Within the last hour, they have "+effect, r.paceAdvice())
 }
 
 // paceAdvice says how to calm the moves that a user's score causes.
@@ -65,7 +61,8 @@ func (r *report) paceAdvice() string {
 	if share := r.Rebalancing.EvictShare; share > 0 && share <= 0.05 {
 		return "Make the scores steadier, or let only a lasting one count: holdfast config set evict_after=10m"
 	}
-	return "To take only a few chains from a node at a time: holdfast config set evict_share=0.05"
+	return "If they follow the load of a node, let them take a few chains at a time: " +
+		"holdfast config set evict_share=0.05"
 }
 
 // mainScore returns the user's score that has caused many of the rebalancer's moves, or "".

@@ -83,9 +83,16 @@ func Recovers(v *placement.View, n *placement.Node) bool {
 	return n.Relief.ScoredBy != "" && RestsUntil(v, n) != placement.Never
 }
 
-// Warm reports whether a user's score is too close to the floor of a chain for load balance to bring the chain.
-func Warm(v *placement.View, score, floor, gap placement.Score) bool {
-	return Paced(v) && score != placement.NoScore && score < min(floor+gap, placement.ScoreOne)
+// Warm reports whether load balance must not bring a chain to a node with that user's score: it is not above the
+// floor of the chain by the gap, and it is lower than the score where the chain is.
+func Warm(v *placement.View, score, from, floor, gap placement.Score) bool {
+	return Paced(v) && score != placement.NoScore && score < min(floor+gap, from)
+}
+
+// Keeps reports whether load balance must not take chains from n to a node with a lower score. That is so after n has
+// taken the chains of a low node: it was the fittest, and now has more chains than the others for a good reason.
+func Keeps(v *placement.View, n *placement.Node) bool {
+	return Paced(v) && n.Intake.At > n.OperatorChangedAt && v.Now < n.Intake.At.Add(Rest)
 }
 
 // withdrawn reports whether a user's score has called for a round, and an operator has since cleared its table, or
@@ -99,7 +106,7 @@ func withdrawn(v *placement.View, scoredBy string) bool {
 // Lost returns the lost rows of a source whose table old is replaced by rows. old may be nil. A missing figure is no
 // good news, so a node that had a low score rests.
 func Lost(v *placement.View, old *placement.ScoreTable, rows []placement.ScoreRow) (lost []placement.LostRow) {
-	if old == nil || v.Now >= old.Expires || v.FeatureLevel < feature.Paced {
+	if old == nil || v.FeatureLevel < feature.Paced {
 		return nil
 	}
 	keep := func(r placement.LostRow) {
@@ -110,7 +117,7 @@ func Lost(v *placement.View, old *placement.ScoreTable, rows []placement.ScoreRo
 	}
 	floor, _ := placement.ScoreOf(v.Config.ScoreFloor)
 	for _, r := range old.Rows {
-		if r.Score < floor {
+		if r.Score < floor && v.Now < old.Expires {
 			keep(placement.LostRow{ScoreRow: r, Until: v.Now.Add(Rest)})
 		}
 	}

@@ -41,10 +41,8 @@ func PushedIn(v *placement.View, now placement.Time) Pushed {
 	}
 	present := presentIn(v)
 	for _, t := range v.Scores {
-		if t.Expires != placement.Never && now >= t.Expires {
-			continue
-		}
-		if slices.ContainsFunc(t.Rows, present) {
+		expired := t.Expires != placement.Never && now >= t.Expires
+		if !expired && slices.ContainsFunc(t.Rows, present) {
 			p.add(table{source: t.Source, rows: t.Rows})
 			p.expireAt(t.Expires)
 		}
@@ -57,7 +55,6 @@ func PushedIn(v *placement.View, now placement.Time) Pushed {
 		}
 		if len(lost.rows) > 0 {
 			p.add(lost)
-			p.expireAt(t.Expires)
 		}
 	}
 	return p

@@ -33,6 +33,8 @@ type filter struct {
 	*classRules
 	ranks ranks // of the copy's node, without wishes
 	bar   bar
+	// pushed is at most the pushed score of the copy's node; see [relief.Warm].
+	pushed placement.Score
 
 	targets  []target           // nodes with budget, whose rank is at least as good
 	zone     int                // that all of them are in, or none
@@ -66,9 +68,13 @@ func (b *bound) filterAt(class *scheduler.Class, v int, pushed placement.Score) 
 	fitness, missed := b.fitness(c.preferences, v, true, n.atMost(true, pushed, c.floor)), c.preferences.missed(v)
 	r, standard := c.spread.on(n), bar{c.floor, c.gap, min(millionths(fitness), c.floor)}
 	r[rankOver], r[rankRoom], r[rankFitness] = n.over(nil), n.full(0), standard.rank(fitness)
-	k := slices.IndexFunc(c.filters, func(f *filter) bool { return f.ranks == r && f.bar == standard })
+	good := placement.Score(0) // nodes with a good score share a filter, and so do all others
+	if relief.Paced(b.view) && pushed >= c.floor+c.gap {
+		good = c.floor + c.gap
+	}
+	k := slices.IndexFunc(c.filters, func(f *filter) bool { return f.ranks == r && f.bar == standard && f.pushed == good })
 	if k < 0 {
-		k, c.filters = len(c.filters), append(c.filters, b.newFilter(c, r, standard))
+		k, c.filters = len(c.filters), append(c.filters, b.newFilter(c, r, standard, good))
 	}
 	return c.filters[k], target{n, surcharge(fitness, missed), missed}
 }
@@ -119,8 +125,9 @@ func (b *bound) otherDomains(class *scheduler.Class) (list []domain) {
 }
 
 // newFilter finds the nodes whose ranks are at least as good as limit.
-func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
+func (b *bound) newFilter(c *classRules, limit ranks, standard bar, pushed placement.Score) *filter {
 	f := &filter{classRules: c, ranks: limit, bar: standard, zone: none, improves: rankLevel, targets: make([]target, 0, len(b.open)/max(b.zones, 1))}
+	f.pushed = pushed
 	f.ideal = target{&node{gauges: slices.Repeat([]gauge{{per: math.Inf(1), use: 1}}, len(b.resources))}, math.Inf(1), 1}
 	f.room = slices.Repeat(amounts{-1}, len(b.resources))
 	for _, i := range b.open {
@@ -132,7 +139,7 @@ func (b *bound) newFilter(c *classRules, limit ranks, standard bar) *filter {
 		if r[rankRoom], r[rankFitness] = n.full(0), f.bar.rank(fitness); r.compare(&limit) > 0 {
 			continue
 		}
-		warm := !c.class.Colocate && !c.class.Apart && relief.Warm(b.view, n.pushed.New, c.floor, c.gap)
+		warm := !c.class.Colocate && !c.class.Apart && relief.Warm(b.view, n.pushed.New, pushed, c.floor, c.gap)
 		if (n.rests || warm) && r == limit {
 			continue
 		}

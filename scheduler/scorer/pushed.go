@@ -17,13 +17,18 @@ func (b *bound) pushedScore(i int) placement.Score {
 	return n.pushed.New
 }
 
-// warm reports whether the scores of users make node i [relief.Warm] for the current chain.
-func (b *bound) warm(i int) bool {
-	if !relief.Paced(b.view) {
+// warm reports whether the scores of users keep load balance from moving the copy to node i.
+func (s *subject) warm(i int) bool {
+	users := func(i int) placement.Score {
+		custom, _ := s.customScore(&s.nodes[i])
+		return min(millionths(custom), s.pushedScore(i))
+	}
+	if !relief.Paced(s.view) {
 		return false
 	}
-	custom, _ := b.customScore(&b.nodes[i])
-	return relief.Warm(b.view, min(millionths(custom), b.pushedScore(i)), b.current.floor, b.current.gap)
+	score, from := users(i), users(s.victim)
+	return relief.Warm(s.view, score, from, s.current.floor, s.current.gap) ||
+		(score < from && relief.Keeps(s.view, s.fromNode))
 }
 
 // Fitness returns how fit a node is for a chain, whatever the other nodes are like.

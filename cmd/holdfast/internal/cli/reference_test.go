@@ -89,6 +89,7 @@ The settings of one node are [the flags of its agent](commands.md#holdfast-agent
 	defaults := placement.DefaultConfig()
 	defaults.StateQuota = placement.QuotaAuto
 	defaults.BalanceResources, defaults.DiskFull = placement.BalanceResourcesDefault, defaults.FullAt()
+	defaults.EvictShare = 1
 	for field := range reflect.TypeFor[api.Config]().Fields() {
 		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		if field.Tag.Get("doc") == "" {

@@ -181,3 +181,94 @@ func TestLivingLeaderIsNotTakenForDead(t *testing.T) {
 		})
 	}
 }
+
+// silenceMessage is logged by a follower that stands for election as soon as the heartbeat timeout allows.
+const silenceMessage = "the leader is silent"
+
+// failOver makes the leader fail, and returns how long it takes until the next one leads.
+func (w *world) failOver(old *member, fail func()) time.Duration {
+	term, began := old.node.Status().Term, time.Now()
+	fail()
+	w.until("a new leader", 10*time.Second, func() bool {
+		return slices.ContainsFunc(w.except(old), func(m *member) bool {
+			return m.running() && m.node.consensus.IsLeader() && m.node.Status().Term > term
+		})
+	})
+	return time.Since(began)
+}
+
+// A leader that falls silent must be replaced at the heartbeat timeout: not before raft could, and in most cases long
+// before it would. Its last heartbeat may be a quarter of the timeout old.
+func TestSilentLeaderIsReplacedAtTheTimeout(t *testing.T) {
+	for _, size := range []int{3, 5} {
+		inBubble(t, func(t *testing.T, w *world) {
+			w.allVote(size)
+			var times []time.Duration
+			for range 7 {
+				old := w.settle(size)
+				w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
+				times = append(times, w.failOver(old, func() { w.net.Partition([]string{old.name}) }))
+				w.net.Heal()
+				advance(5 * time.Second)
+			}
+			slices.Sort(times)
+			if times[0] < tuning.Harmless*3/4 || times[4] > tuning.Harmless+100*time.Millisecond {
+				t.Errorf("of %d: without a leader for %v", size, times)
+			}
+		})
+	}
+}
+
+// Early elections must also work between distant voters.
+func TestEarlyElectionAtDistance(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.allVote(3)
+		for _, pair := range [][2]string{{"n1", "n2"}, {"n1", "n3"}, {"n2", "n3"}} {
+			w.net.Delay(pair[0], pair[1], 50*time.Millisecond)
+		}
+		const rounds = 5
+		for range rounds {
+			advance(20 * time.Second)
+			old := w.settle(3)
+			w.failOver(old, old.kill)
+			w.start(old.number(), 3)
+			advance(20 * time.Second)
+			old = w.settle(3)
+			w.failOver(old, func() { w.net.Partition([]string{old.name}) })
+			w.net.Heal()
+		}
+		if dead, silent := w.said(electionMessage), w.said(silenceMessage); dead < rounds || silent < 2 {
+			t.Errorf("of %d elections each, %d were early after a death, and %d after silence", rounds, dead, silent)
+		}
+	})
+}
+
+// A minority that hears nothing must not stand, and neither must voters that were paused themselves.
+func TestSilenceNeedsEvidence(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		var paused atomic.Int64 // a process that was paused finds that its clock has jumped
+		leader := w.allVote(5, func(c *Config) {
+			began := time.Now()
+			c.Elapsed = func() time.Duration { return time.Since(began) + time.Duration(paused.Load()) }
+		})
+		w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
+		term := leader.node.Status().Term
+		for _, m := range w.except(leader)[:2] {
+			w.net.Cut(leader.name, m.name)
+		}
+		advance(3 * time.Second)
+		if now := leader.node.Status().Term; now != term || !leader.node.consensus.IsLeader() {
+			t.Errorf("term %d follows %d", now, term)
+		}
+		w.net.Heal()
+		advance(5 * time.Second)
+
+		w.net.Partition([]string{leader.name})
+		advance(tuning.Harmless * 2 / 3)
+		paused.Add(int64(tuning.Harmless / 2))
+		advance(tuning.Harmless * 2 / 3)
+		if stood := w.said(silenceMessage); stood > 0 {
+			t.Errorf("voters have stood %d times", stood)
+		}
+	})
+}

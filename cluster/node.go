@@ -76,8 +76,8 @@ type Node struct {
 }
 
 // Run opens the data directory, starts all parts and runs until ctx ends; then it stops
-// everything and returns nil. A leader first transfers leadership. If the node fails
-// earlier, Run returns the cause, and the process should exit. Run also returns an error within
+// everything and returns nil. A leader first transfers leadership, and a voter its vote if a standby can take
+// it. If the node fails earlier, Run returns the cause, and the process should exit. Run also returns an error within
 // seconds if a part does not stop, such as on a disk that hangs.
 func (n *Node) Run(ctx context.Context) error {
 	if !n.ran.CompareAndSwap(false, true) {
@@ -93,7 +93,9 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	limit := stopTimeout
 	if err == nil {
+		n.consensus.RefuseVote()
 		n.YieldOwned(n.killed)
+		n.handOverVote()
 		n.handOver()
 	} else if !errors.Is(err, errKilled) {
 		n.fail(err)
@@ -146,22 +148,6 @@ func (n *Node) wait(ctx context.Context, parts *group) (err error) {
 	n.log.Error("stopping: node failed", "error", err)
 	n.consensus.Disconnect() // a disk that hangs may delay the shutdown
 	return err
-}
-
-// handOverTimeout limits the leadership transfer of a node that is stopping.
-const handOverTimeout = 5 * time.Second
-
-// handOver transfers leadership to another server, if there is one.
-func (n *Node) handOver() {
-	term := n.consensus.Term()
-	if term == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(n.killed, handOverTimeout)
-	defer cancel()
-	if err := term.TransferLeadership(ctx, nil); err != nil {
-		n.log.Info("cannot transfer leadership", "error", err)
-	}
 }
 
 // Kill makes Run stop at once, without transferring leadership or leaving gossip, to

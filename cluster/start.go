@@ -195,6 +195,7 @@ func (n *Node) calls() *rpc.Server {
 		},
 		Members: map[string]rpc.Handler{
 			rpc.MethodLeave:     rpc.Handle(n.member.AnswerLeave),
+			rpc.MethodStopping:  rpc.Handle(n.leader.AnswerStopping),
 			rpc.MethodReport:    rpc.Handle(n.copies.AnswerReport),
 			rpc.MethodAwait:     rpc.Handle(n.copies.AnswerAwait),
 			rpc.MethodProbe:     rpc.Handle(n.probes.answerProbe),

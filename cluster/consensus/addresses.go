@@ -211,7 +211,7 @@ func (r *Runtime) NotLeader() error { return &rpc.NotLeaderError{Leader: r.Leade
 // term.
 func (r *Runtime) IsLeader() bool {
 	t := r.term.Load()
-	return t != nil && !t.deposed() // on a slow disk, raft reports that much later
+	return t != nil && !t.Deposed() // on a slow disk, raft reports that much later
 }
 
 // Serving returns the present term if this node leads, or nil. If the node has just been

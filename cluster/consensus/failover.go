@@ -2,10 +2,13 @@ package consensus
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 	"github.com/holdfast-cluster/holdfast/transport"
@@ -15,23 +18,28 @@ import (
 const (
 	standCheckEvery = 50 * time.Millisecond
 	deadCheckEvery  = 10 * time.Millisecond
-	deadAskShare    = 4 // a voter that does not answer within this part of the heartbeat is left out
+	deadAskShare    = 4 // a voter that answers within this part of the heartbeat is never left out
 )
 
-// WatchLeader detects that the leader's process has died, so that the election need not
-// wait for the heartbeat timeout. It returns when ctx ends.
+// WatchLeader replaces a leader that has died or fallen silent, sooner than raft would. It returns when ctx ends.
 //
 // When a process dies, its streams end and its port refuses connections. Neither is proof
 // on its own: a network may cut streams, and a busy host is slow to accept. So the other
 // voters must have lost their streams, too. A false alarm would cost one election.
+//
+// A silent leader is replaced when a majority has heard nothing for a heartbeat timeout. raft allows an election
+// from then on, but each follower looks at a random time, and refuses its vote until it has looked.
 func (r *Runtime) WatchLeader(ctx context.Context) error {
+	var listening sync.WaitGroup
+	defer listening.Wait()
+	listening.Go(func() { r.listen(ctx) })
 	for ctx.Err() == nil {
-		disconnected, s := r.disconnects.Next(), r.server.Load()
-		if leader := s.disconnectedLeader(); leader != "" && r.isVoter() {
+		missed, s := r.misses.Next(), r.server.Load()
+		if leader := s.missedLeader(); leader != "" && r.isVoter() {
 			r.electEarly(ctx, s, leader)
 		}
 		select {
-		case <-disconnected:
+		case <-missed:
 		case <-ctx.Done():
 		}
 	}
@@ -50,41 +58,104 @@ func (s *server) disconnectedLeader() raft.ServerID {
 	return ""
 }
 
-// electEarly stands for election if the leader has left its port, and this voter is its successor. It
-// returns when the leader is back or replaced, or when raft's own timeout is due.
+// missedLeader returns the leader of this follower if it is disconnected or overdue, or else "".
+func (s *server) missedLeader() raft.ServerID {
+	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && s.overdue() {
+		return leader
+	}
+	return s.disconnectedLeader()
+}
+
+// electEarly stands for election if the leader has left its port or is silent, and this voter is its successor. It
+// returns when the leader is back or replaced, or after a heartbeat timeout.
 func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerID) {
 	began, term := time.Now(), s.raft.CurrentTerm()
-	lost := func() bool {
-		return s.disconnectedLeader() == leader && s.raft.CurrentTerm() == term && r.server.Load() == s
+	missed := func() bool {
+		return s.missedLeader() == leader && s.raft.CurrentTerm() == term && r.server.Load() == s
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.heartbeat)
 	defer cancel()
 	r.caller.Store(transport.NewCaller(r.cfg.Port)) // a voter must not be left out because a kept stream is dead
-	for gone := false; lost() && ctx.Err() == nil; wait.Sleep(ctx, deadCheckEvery) {
-		gone = gone || r.cfg.Port.Gone(ctx, r.Target(string(leader))) // it may restart meanwhile
-		if gone && r.succeeds(ctx, s, leader) && !r.holdsBack(s, term+1) && lost() {
+	for gone := false; missed() && ctx.Err() == nil; wait.Sleep(ctx, deadCheckEvery) {
+		if !gone && s.disconnectedLeader() == leader {
+			gone = r.cfg.Port.Gone(ctx, r.Target(string(leader))) // it may restart meanwhile
+		}
+		if !gone && !s.overdue() {
+			continue
+		}
+		// The first question comes before the timeout. So the stream is open when the answer counts.
+		answers := r.askSurvivors(ctx, s, leader, gone)
+		if !r.succeeds(answers, term) || r.holdsBack(s, term+1) || !missed() {
+			continue
+		}
+		switch {
+		case gone && allHaveLost(answers, leader):
 			r.log.Info("the leader's process has ended: starting an election early",
 				"leader", leader, "after", time.Since(began))
-			s.trans.startElection(ctx)
-			return
+		case r.mostHearNothing(answers) && r.hearsNothing(s):
+			r.log.Info("the leader is silent: starting an election", "leader", leader, "for", s.unheard())
+		default:
+			continue
 		}
+		r.stood.Store(term + 1)
+		s.trans.startElection(ctx)
+		return
 	}
 }
 
-// succeeds reports whether this voter is the one to replace a leader. All others that answer must have
-// lost that leader too, and be a majority. Their logs no longer change, so all choose the same successor:
-// the first with the longest log, for which each will vote.
-func (r *Runtime) succeeds(ctx context.Context, s *server, leader raft.ServerID) bool {
-	ctx, cancel := context.WithTimeout(ctx, s.heartbeat/deadAskShare)
+// askSurvivors returns the answers of the voters other than the leader, or none if that one says that it leads. It
+// is asked only if its port is closed, because a silent one would not answer. The others are waited for twice as long
+// as a majority has taken, however far away they are.
+func (r *Runtime) askSurvivors(
+	ctx context.Context, s *server, leader raft.ServerID, gone bool,
+) map[string]rpc.HeartbeatAnswer {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers, _ := r.askVoters(ctx)
+	began, voters := time.Now(), r.votingServers()
+	majority := len(voters)/2 + 1
+	voters = slices.DeleteFunc(voters, func(v raft.Server) bool { return v.ID == leader && !gone })
+	late := time.AfterFunc(s.heartbeat, cancel)
+	defer late.Stop()
+	answers, _ := r.askEach(ctx, voters, func(answered int) {
+		if took := time.Since(began); answered == majority {
+			late.Reset(max(took, s.heartbeat/deadAskShare-took))
+		}
+	})
 	if answers[string(leader)].Leads {
-		return false
+		return nil
 	}
 	delete(answers, string(leader))
-	var longest uint64
+	return answers
+}
+
+// allHaveLost reports whether no voter that has answered has a stream from the leader.
+func allHaveLost(answers map[string]rpc.HeartbeatAnswer, leader raft.ServerID) bool {
 	for _, a := range answers {
 		if a.Lost != string(leader) {
+			return false
+		}
+	}
+	return true
+}
+
+// mostHearNothing reports whether a majority of the voters has heard nothing for a heartbeat timeout.
+func (r *Runtime) mostHearNothing(answers map[string]rpc.HeartbeatAnswer) bool {
+	silent := 0
+	for _, a := range answers {
+		if a.Silence {
+			silent++
+		}
+	}
+	return silent > len(r.votingServers())/2
+}
+
+// succeeds reports whether a majority has answered, and this voter is the one to replace the leader of a term. The
+// logs of the voters no longer change, so all choose the same successor: the first with the longest log, for which
+// each will vote. One that has asked for votes in vain is passed over, because raft would ignore its new start.
+func (r *Runtime) succeeds(answers map[string]rpc.HeartbeatAnswer, term uint64) bool {
+	var longest uint64
+	for _, a := range answers {
+		if a.Term > term {
 			return false
 		}
 		longest = max(longest, a.LastIndex)
@@ -92,7 +163,7 @@ func (r *Runtime) succeeds(ctx context.Context, s *server, leader raft.ServerID)
 	voters := r.votingServers()
 	var complete []raft.Server
 	for _, v := range voters {
-		if a, ok := answers[string(v.ID)]; ok && a.LastIndex == longest {
+		if a, ok := answers[string(v.ID)]; ok && a.LastIndex == longest && !a.Candidate {
 			complete = append(complete, v)
 		}
 	}

@@ -52,7 +52,7 @@ func (t *Term) TransferAmong(ctx context.Context, voters []raft.Server) error {
 		if err == nil || errors.Is(err, errOnlyVoter) || !wait.Sleep(ctx, 10*time.Millisecond) {
 			break
 		}
-		if t.deposed() {
+		if t.Deposed() {
 			return nil
 		}
 		err = t.tryTransfer(ctx, voters)
@@ -91,7 +91,7 @@ func (t *Term) handOver(ctx context.Context, candidates []raft.Server, index uin
 	defer cancel()
 	ready := server.trans.commits.awaitMatch(ctx, candidates, 1, index)
 	switch {
-	case t.deposed():
+	case t.Deposed():
 		return t.runtime.NotLeader()
 	case len(ready) == 0:
 		return errUnconfirmed
@@ -109,15 +109,15 @@ func (t *Term) handOver(ctx context.Context, candidates []raft.Server, index uin
 	case <-t.ended:
 	case <-ctx.Done():
 	}
-	if !t.deposed() {
+	if !t.Deposed() {
 		return err
 	}
 	t.runtime.cfg.Metrics.HandOvers.Add(1)
 	return nil
 }
 
-// deposed reports whether raft no longer leads in this term.
-func (t *Term) deposed() bool {
+// Deposed reports whether raft no longer leads in this term.
+func (t *Term) Deposed() bool {
 	return t.raft.State() != raft.Leader || t.raft.CurrentTerm() != t.Number
 }
 

@@ -136,6 +136,9 @@ func (r *Runtime) AnswerHeartbeat(ctx context.Context, _ transport.Identity, ask
 	if r.server.Load() == nil {
 		return rpc.HeartbeatAnswer{}, ErrStopped
 	}
+	if asked.Heartbeat != 0 && r.stopping.Load() && !r.isVoter() { // a leader prepares it for a vote
+		return rpc.HeartbeatAnswer{}, ErrStopped
+	}
 	if h := asked.Heartbeat; h != 0 && h != r.Heartbeat() {
 		if h != tuning.Step(h) || r.IsLeader() {
 			return rpc.HeartbeatAnswer{}, &rpc.RefusedError{Code: placement.Invalid, Detail: "only a follower can change its heartbeat on request, and only to a standard step"}
@@ -157,12 +160,24 @@ func (r *Runtime) AnswerHeartbeat(ctx context.Context, _ transport.Identity, ask
 		Report: r.minHeartbeat(), Running: r.Heartbeat(), Fixed: r.cfg.Heartbeat.Heartbeat > 0,
 		Leads: r.IsLeader(), Receiving: receiving,
 		Lost: string(s.disconnectedLeader()), LastIndex: s.raft.LastIndex(),
+		Silence: r.hearsNothing(s), Candidate: s.raft.State() == raft.Candidate,
+		Term: max(s.raft.CurrentTerm(), r.stood.Load()), // read last: a candidate of that term has stood before
 	}, nil
 }
+
+// RefuseVote keeps a leader from giving this node a vote, because the node is about to stop.
+func (r *Runtime) RefuseVote() { r.stopping.Store(true) }
 
 // askVoters asks all voters of the raft configuration concurrently and counts those that
 // do not answer.
 func (r *Runtime) askVoters(ctx context.Context) (answers map[string]rpc.HeartbeatAnswer, missing int) {
+	return r.askEach(ctx, r.votingServers(), func(int) {})
+}
+
+// askEach is askVoters for some of them. It calls progress with the number of answers whenever that rises.
+func (r *Runtime) askEach(
+	ctx context.Context, voters []raft.Server, progress func(answered int),
+) (answers map[string]rpc.HeartbeatAnswer, missing int) {
 	type reply struct {
 		instance string
 		answer   rpc.HeartbeatAnswer
@@ -171,18 +186,17 @@ func (r *Runtime) askVoters(ctx context.Context) (answers map[string]rpc.Heartbe
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	replies := make(chan reply)
-	asked := 0
-	for _, s := range r.votingServers() {
-		asked++
+	for _, s := range voters {
 		go func() { // ends with asking; its result is received below
 			a, err := r.askVoter(asking, s, rpc.HeartbeatRequest{})
 			replies <- reply{string(s.ID), a, err}
 		}()
 	}
 	answers = map[string]rpc.HeartbeatAnswer{}
-	for range asked {
+	for range voters {
 		if o := <-replies; o.err == nil {
 			answers[o.instance] = o.answer
+			progress(len(answers))
 		} else {
 			missing++
 		}

@@ -45,7 +45,7 @@ func (r *Runtime) watchQuorum(ctx context.Context, s *server) {
 	term := &Term{Number: s.raft.CurrentTerm(), Elected: time.Now(), runtime: r, raft: s.raft, ended: ctx.Done()}
 	w := &quorumWatch{term: term, server: s, caller: transport.NewCaller(r.cfg.Port)}
 	defer w.checks.Wait()
-	for ctx.Err() == nil && !term.deposed() {
+	for ctx.Err() == nil && !term.Deposed() {
 		longest := w.longestSilence()
 		if longest < r.timeout() {
 			wait.Sleep(ctx, r.timeout()-longest)
@@ -165,7 +165,7 @@ func (w *quorumWatch) followers(voters []raft.Server) []raft.Server {
 // for stepping down, but does so when its lease ends.
 func (w *quorumWatch) yield(ctx context.Context, able []raft.Server) {
 	r := w.term.runtime
-	if w.term.deposed() {
+	if w.term.Deposed() {
 		return
 	}
 	var silent, unable []string

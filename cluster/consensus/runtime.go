@@ -94,7 +94,9 @@ type Runtime struct {
 	term           atomic.Pointer[Term]     // nil unless this node leads and serves
 	lostLead       atomic.Pointer[lostLead] // the last term that it served; nil = none
 	leaderNotifier wait.Notifier            // the leader or the term may have changed
-	disconnects    wait.Notifier            // a peer's last raft stream has ended
+	misses         wait.Notifier            // a peer's last raft stream has ended, or the leader is overdue
+	stood          atomic.Uint64            // the last term for which it has stood early
+	stopping       atomic.Bool              // see RefuseVote
 	diverged       chan error               // size 1
 
 	restores  chan restoreRequest  // for the goroutine of Run
@@ -102,6 +104,7 @@ type Runtime struct {
 	ended     chan struct{}        // closed when Run accepts no more requests
 	restoring chan struct{}        // size 1: held during a restore
 	lag       lag
+	hearing   hearing
 	patience  atomic.Int64 // nanoseconds; see tuning.Patience
 }
 

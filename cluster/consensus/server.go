@@ -37,7 +37,7 @@ type server struct {
 func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	streams := &raftStreams{
 		Listener: r.cfg.Port.Accept(transport.KindRaft), port: r.cfg.Port, admitted: &r.admitted,
-		closed: make(chan struct{}), onDisconnect: r.disconnects.Notify, open: map[string]*accepted{},
+		closed: make(chan struct{}), onDisconnect: r.misses.Notify, open: map[string]*accepted{},
 	}
 	s := &server{heartbeat: heartbeat, streams: streams, pending: make(chan struct{}, 1)}
 	s.trans = newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{

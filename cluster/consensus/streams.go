@@ -131,6 +131,20 @@ func (s *raftStreams) connected(id raft.ServerID) bool {
 	return from != nil && from.connected()
 }
 
+// lastRead returns when data last arrived on an open stream of a server, or zero.
+func (s *raftStreams) lastRead(id raft.ServerID) (last time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if from := s.open[string(id)]; from != nil {
+		for c := range from.streams {
+			if read := c.lastRead(); read.After(last) {
+				last = read
+			}
+		}
+	}
+	return last
+}
+
 // countedStream is an accepted stream. raft closes it as soon as reading fails.
 type countedStream struct {
 	net.Conn

@@ -287,7 +287,7 @@ func (t *Term) change(ctx context.Context, what string, begin func() raft.Future
 	if err := t.acquire(ctx, t.pending); err != nil {
 		return err
 	}
-	if t.deposed() { // if it leads again, another leader may have changed the configuration
+	if t.Deposed() { // if it leads again, another leader may have changed the configuration
 		<-t.pending
 		return t.runtime.NotLeader()
 	}

@@ -112,7 +112,8 @@ type leadership struct {
 	lineage             string // of the state to which the clock belongs
 	leader              *reconcile.Leader
 	examiner            *verdict.Examiner
-	observationsChanged chan struct{} // size 1: there are new observations
+	votes               *verdict.Voters // guarded by the term's lock
+	observationsChanged chan struct{}   // size 1: there are new observations
 	steward             leases.Steward
 	workersChanged      chan struct{} // size 1: another worker can get chains
 	standings           standings.Table
@@ -147,6 +148,7 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	}
 	t.leader = t.newLeader()
 	t.examiner = t.newExaminer(&l.guessed)
+	t.votes = t.newVoters()
 	t.lineage = t.Consensus.View().Lineage
 	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
 		"scorer", l.namer.Name(t.Registry))

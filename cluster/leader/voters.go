@@ -25,11 +25,10 @@ func (t *leadership) newVoters() *verdict.Voters {
 // keepVoters applies the voter plan to the raft configuration, one change at a time,
 // until ctx ends.
 func (t *leadership) keepVoters(ctx context.Context) {
-	k := t.newVoters()
 	for ctx.Err() == nil {
 		again := false
 		if t.term.Lock(ctx) == nil {
-			again = t.nextChange(ctx, k)
+			again = t.nextChange(ctx)
 			t.raiseLevel(ctx)
 			t.term.Unlock()
 		}
@@ -39,8 +38,9 @@ func (t *leadership) keepVoters(ctx context.Context) {
 	}
 }
 
-// nextChange makes the next change, if one is due, and reports whether it did.
-func (t *leadership) nextChange(ctx context.Context, k *verdict.Voters) bool {
+// nextChange makes the next change, if one is due, and reports whether it did. The caller must hold the term's lock.
+func (t *leadership) nextChange(ctx context.Context) bool {
+	k := t.votes
 	change, ok := k.Next(t.Consensus.View(), t.servers(), t.clock.read())
 	if !ok {
 		return false

@@ -16,7 +16,8 @@ const (
 	MethodPledge    = "pledge" // used before there is a cluster
 	MethodJoin      = "join"   // makes a node a member; also announces each new process
 	MethodLeave     = "leave"
-	MethodReport    = "report" // a placement.Report of a node's copies
+	MethodStopping  = "stopping" // a voter that stops asks for a standby to take its vote, with a LeaveRequest
+	MethodReport    = "report"   // a placement.Report of a node's copies
 	MethodAwait     = "await-content"
 	MethodProbe     = "probe"
 	MethodEcho      = "echo" // measures a link, and asks for a node's own findings
@@ -285,4 +286,9 @@ type HeartbeatAnswer struct {
 	// Lost is the instance of its leader if no stream from that is open. LastIndex is the end of its log.
 	Lost      string `json:"lost,omitempty"`
 	LastIndex uint64 `json:"last_index,omitempty"`
+	// Silence reports whether it has listened for a whole heartbeat timeout, and has heard nothing from a leader.
+	Silence bool `json:"silence,omitempty"`
+	// Candidate reports whether it asks for votes. Term is its term, or the one for which it is about to stand.
+	Candidate bool   `json:"candidate,omitempty"`
+	Term      uint64 `json:"term,omitempty"`
 }

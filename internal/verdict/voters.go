@@ -14,6 +14,7 @@ import (
 const (
 	stabilization = 10 * time.Second // how long a voter is dead before it is replaced (docs/internals/rules.md#s16)
 	passOverFor   = 10 * time.Second // after a server has failed to take a vote or leadership
+	stopsWithin   = 20 * time.Second // a voter that has said that it stops
 )
 
 // Server is a member of the raft configuration.
@@ -30,9 +31,10 @@ type Voters struct {
 	probes   *reconcile.Probes
 
 	floor      int
-	nodeIDs    map[string]placement.NodeID // of the servers known to the state in this term, by instance
-	unknown    map[string]placement.Time   // servers unknown to the state, by instance, with the time since when
-	passedOver map[string]placement.Time   // by instance: until when
+	nodeIDs    map[string]placement.NodeID              // of the servers known to the state in this term, by instance
+	unknown    map[string]placement.Time                // servers unknown to the state, by instance, with the time since when
+	passedOver map[string]placement.Time                // by instance: until when
+	stopping   map[placement.Incarnation]placement.Time // by process: until when
 }
 
 // NewVoters returns the rules of a term that the instance leads. founders is how many servers bootstrapped the
@@ -45,6 +47,7 @@ func NewVoters(leader string, founders int, probes *reconcile.Probes) *Voters {
 		nodeIDs:    map[string]placement.NodeID{},
 		unknown:    map[string]placement.Time{},
 		passedOver: map[string]placement.Time{},
+		stopping:   map[placement.Incarnation]placement.Time{},
 	}
 }
 
@@ -59,11 +62,23 @@ func (k *Voters) Next(view *fsm.View, servers []Server, now placement.Time) (vot
 		k.floor = 1 // the operator asks for what the cluster began with
 	}
 	input.Floor = k.floor
+	hurry := slices.ContainsFunc(input.Servers, func(s voters.Server) bool { return s.Voter && s.Unfit == stops })
 	for i := range input.Servers {
 		s := &input.Servers[i]
+		if hurry { // a standby that has just started is better than a voter that is about to be gone
+			s.StableFor = max(s.StableFor, stabilization)
+		}
 		s.CaughtUp = s.CaughtUp && now >= k.passedOver[s.ID]
 	}
 	return voters.Plan(input)
+}
+
+// stops is why the process of a server that stops gets no vote.
+const stops = "it is stopping"
+
+// Stops records that a process is about to end, so that it hands over its vote if a standby can take it.
+func (k *Voters) Stops(process placement.Incarnation, now placement.Time) {
+	k.stopping[process] = now.Add(stopsWithin)
 }
 
 // Failed records that a change has failed, so that its server does not block other changes.
@@ -104,6 +119,9 @@ func (k *Voters) assess(e *voters.Server, n *placement.Node, now placement.Time)
 	e.Zone = n.Zone
 	e.Unfit = n.WhyNoVote()
 	e.Away = n.Absent()
+	if now < k.stopping[n.Incarnation] && !e.Away { // a voter in maintenance keeps its vote
+		e.Unfit = stops
+	}
 	e.Slow = n.Slow()
 	e.LastResort = n.Eligibility == placement.Draining || n.Eligibility == placement.NodeQuarantined
 	if n.State == placement.NodeLeft {

@@ -1,0 +1,76 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/leader"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+// Times of a node that is stopping.
+const (
+	handOverTimeout = 5 * time.Second // for the leadership transfer
+	// leaderWait is how long it looks for a leader to take its vote. All other nodes may be stopping, too.
+	leaderWait       = time.Second
+	leaderCheckEvery = 20 * time.Millisecond
+)
+
+// handOverVote asks the leader to give this node's vote to a standby (docs/internals/rules.md#s16). The node may
+// never come back, and the next voter may stop before the leader has noticed.
+func (n *Node) handOverVote() {
+	ctx, cancel := context.WithTimeout(n.killed, leader.StoppingTimeout)
+	defer cancel()
+	request := rpc.LeaveRequest{Node: n.id, Instance: n.member.Instance(), Incarnation: n.member.Incarnation()}
+	local := func(ctx context.Context, r rpc.LeaveRequest) (struct{}, error) {
+		return n.leader.AnswerStopping(ctx, transport.Identity{}, r)
+	}
+	for began := time.Now(); n.hasReplacement(); {
+		_, err := rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodStopping, request, local)
+		if err == nil {
+			return
+		}
+		_, elsewhere := errors.AsType[*rpc.NotLeaderError](err)
+		if !elsewhere || time.Since(began) > leaderWait || !wait.Sleep(ctx, leaderCheckEvery) {
+			n.log.Info("cannot hand over the vote", "error", err)
+			return
+		}
+	}
+}
+
+// hasReplacement reports whether this node has a vote to hand over, and a standby might take it.
+func (n *Node) hasReplacement() bool {
+	view, votes, standby := n.View(), false, false
+	voters := 0
+	for _, s := range n.consensus.Servers() {
+		node := view.Node(s.Node)
+		if s.Voter {
+			voters++
+		}
+		switch {
+		case node == nil || node.Absent():
+		case s.Instance == n.member.Instance():
+			votes = s.Voter
+		case !s.Voter && node.State == placement.NodeAlive && node.WhyNoVote() == "":
+			standby = true
+		}
+	}
+	return votes && (standby || (voters > 2 && voters%2 == 0)) // with an even number, one has just been promoted
+}
+
+// handOver transfers leadership to another server, if there is one.
+func (n *Node) handOver() {
+	term := n.consensus.Term()
+	if term == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(n.killed, handOverTimeout)
+	defer cancel()
+	if err := term.TransferLeadership(ctx, nil); err != nil {
+		n.log.Info("cannot transfer leadership", "error", err)
+	}
+}

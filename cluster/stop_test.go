@@ -1,0 +1,91 @@
+package cluster
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// withStandbys starts nodes of which so many vote, and returns those.
+func (w *world) withStandbys(nodes, voters int) (old []*member) {
+	w.startAll(3, 3)
+	w.settle(3)
+	w.setMaxVoters(voters)
+	for i := 4; i <= nodes; i++ {
+		w.start(i, 0)
+	}
+	leader := w.settle(nodes)
+	advance(15 * time.Second)
+	for _, id := range w.voters(leader) {
+		old = append(old, w.members[string(id)])
+	}
+	if len(old) != voters {
+		w.t.Fatalf("the voters are %v", w.voters(leader))
+	}
+	return old
+}
+
+// S16: voters that stop one after the other, faster than they are found dead, hand over their votes.
+func TestStoppingVotersHandOver(t *testing.T) {
+	for _, pause := range []time.Duration{0, 5 * time.Second} {
+		inBubble(t, func(t *testing.T, w *world) {
+			for _, m := range w.withStandbys(6, 3) {
+				began := time.Now()
+				m.stop()
+				if took := time.Since(began); took > 3*time.Second {
+					t.Errorf("%s took %v to stop", m.name, took)
+				}
+				advance(pause)
+			}
+			w.write("afterwards")
+			if got := w.voters(w.lead()); !slices.Equal(got, []placement.NodeID{"n4", "n5", "n6"}) {
+				t.Errorf("the voters are %v", got)
+			}
+		})
+	}
+}
+
+// S16: a voter in maintenance keeps its vote, and stops at once.
+func TestVoterInMaintenanceKeepsVote(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.withStandbys(4, 3)
+		leader := w.lead()
+		m := w.members[string(slices.DeleteFunc(w.voters(leader), func(id placement.NodeID) bool {
+			return string(id) == leader.name
+		})[0])]
+		away := &fsm.StartMaintenance{Node: placement.NodeID(m.name), For: time.Hour, Voters: w.voters(leader)}
+		op := fsm.Op{Actor: "test", Reason: "test", Body: away}
+		if results, err := leader.node.Propose(t.Context(), op); err != nil || !results[0].OK() {
+			t.Fatal(results, err)
+		}
+		advance(time.Second)
+		m.stop()
+		advance(30 * time.Second)
+		if got := w.voters(leader); !slices.Contains(got, placement.NodeID(m.name)) {
+			t.Errorf("the voters are %v", got)
+		}
+	})
+}
+
+// S16: a cluster with standbys stops as a whole within seconds, and starts again.
+func TestWholeClusterStops(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.withStandbys(5, 3)
+		began := time.Now()
+		var stopping sync.WaitGroup
+		for _, m := range w.members {
+			stopping.Go(m.stop)
+		}
+		stopping.Wait()
+		if took := time.Since(began); took > 7*time.Second {
+			t.Errorf("the stop took %v", took)
+		}
+		w.startAll(5, 0)
+		w.settle(5)
+		w.write("afterwards")
+	})
+}

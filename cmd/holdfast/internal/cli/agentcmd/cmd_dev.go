@@ -255,7 +255,7 @@ func (d *dev) agentArgs(i int) []string { return d.agentArgsAt(i, d.basePort+2*(
 func (d *dev) agentArgsAt(i, port int) []string {
 	args := []string{
 		"agent", "--node-id", fmt.Sprintf("n%d", i), "--data-dir", d.dataDir(i),
-		"--listen", local(port), "--http", local(port + 1), "--profile", "local",
+		"--listen", local(port), "--http", local(port + 1),
 	}
 	expect := d.expect()
 	if i <= expect {

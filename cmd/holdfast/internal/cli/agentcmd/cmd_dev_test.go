@@ -38,7 +38,7 @@ func TestDevAgents(t *testing.T) {
 		i := strconv.Itoa(c.node)
 		listen, http := strconv.Itoa(7398+2*c.node), strconv.Itoa(7399+2*c.node)
 		want := "agent --node-id n" + i + " --data-dir /d/n" + i + "/data --listen 127.0.0.1:" + listen + " --http 127.0.0.1:" + http +
-			" --profile local " + c.want + " --zone z" + i
+			" " + c.want + " --zone z" + i
 		if diff := cmp.Diff(want, strings.Join(d.agentArgs(c.node), " ")); diff != "" {
 			t.Errorf("node %d of %d (-want +got):\n%s", c.node, c.nodes, diff)
 		}

@@ -165,7 +165,7 @@ type Config struct {
 	// your own score to it, use scorer.With. To replace it later, see [Agent.Registry].
 	Scorer scheduler.PlacementScorer
 	// Logger receives the logs of the node, raft and gossip. Default: warnings and errors
-	// to stderr.
+	// to stderr. The node waits for each line, so a handler whose output can block needs a queue.
 	Logger *slog.Logger
 	// Version is the version of your build, shown with the node. Default: the version of Holdfast.
 	Version string

@@ -43,7 +43,7 @@ type Config struct {
 	Command        []string       // a program and its arguments
 	Environ        []string       // of the processes; the access token is removed
 	Stdout, Stderr *os.File       // of the processes
-	Log            io.Writer      // gets a line for each start and end
+	Log            io.Writer      // gets a line for each start and end, from any goroutine; must not block
 	Admin          string         // host:port at which to serve the probes and the metrics
 	TermAlone      bool           // SIGTERM goes to the process that was started, and not to its process group
 
@@ -81,7 +81,7 @@ func New(cfg Config) (*Runner, error) {
 		name, _, _ := strings.Cut(kv, "=")
 		return slices.Contains(removed, name)
 	})
-	s := newService(append([]string{path}, cfg.Command...), newJournal())
+	s := newService(append([]string{path}, cfg.Command...), &journal{cfg.Log})
 	cfg.Worker.Own, cfg.Worker.Logger = s.own, slog.New(handler{journal: s.log})
 	cfg.Worker.LongStop = true
 	cfg.Worker.ReportsStarts = true
@@ -112,8 +112,6 @@ func New(cfg Config) (*Runner, error) {
 // other children that it waits for.
 func (r *Runner) Run(ctx context.Context, now <-chan struct{}) (err error) {
 	s := r.service
-	go s.log.write(r.cfg.Log)
-	defer s.log.close()
 	if s.front != nil {
 		defer s.front.serve(r.cfg.Listener)() // until the worker has ended: callers get 421, and ask again
 		s.log.printf("passing requests on from %s; the address of this worker is %s",

@@ -40,6 +40,7 @@ const idling = `echo $$ >$HOLDFAST_CHAIN.first; while :; do sleep 0.1 & wait; do
 
 // rig is a service with a real guard, whose lease the test controls.
 type rig struct {
+	lines lineWriter
 	*service
 	t   *testing.T
 	dir string
@@ -71,7 +72,8 @@ func (r *rig) Promise(_ placement.ChainID, _ placement.Token, limit time.Duratio
 func newRig(t *testing.T, script string) *rig {
 	t.Helper()
 	r := &rig{t: t, dir: t.TempDir(), stopTime: 500 * time.Millisecond}
-	r.service = newService([]string{"/bin/sh", "sh", "-c", "cd " + r.dir + "; " + script}, newJournal())
+	r.lines = make(lineWriter, 4096)
+	r.service = newService([]string{"/bin/sh", "sh", "-c", "cd " + r.dir + "; " + script}, &journal{r.lines})
 	r.lease = r
 	r.worker = r
 	var err error
@@ -118,10 +120,21 @@ func (r *rig) pid(name string) int {
 
 func (r *rig) exists(name string) bool { return syscall.Kill(r.pid(name), 0) == nil }
 
+// lineWriter keeps the lines that fit.
+type lineWriter chan string
+
+func (w lineWriter) Write(b []byte) (int, error) {
+	select {
+	case w <- string(b):
+	default:
+	}
+	return len(b), nil
+}
+
 // logged returns the lines so far.
 func (r *rig) logged() (text string) {
-	for len(r.log.lines) > 0 {
-		text += <-r.log.lines
+	for len(r.lines) > 0 {
+		text += <-r.lines
 	}
 	return text
 }
@@ -292,19 +305,5 @@ func TestStopKills(t *testing.T) {
 	<-deaf.done
 	if took := time.Since(began); took < r.StopTimeout() || r.killed.Load() != 1 || r.failures.Load() > 0 {
 		t.Errorf("%d were killed after %v, and %d have failed", r.killed.Load(), took, r.failures.Load())
-	}
-}
-
-// A log that nobody reads must not block, and must say later what it has lost.
-func TestJournalNeverWaits(t *testing.T) {
-	j := newJournal()
-	for range linesMax + 3 {
-		j.printf("line")
-	}
-	var out bytes.Buffer
-	go j.write(&out)
-	j.close()
-	if <-j.done; !strings.Contains(out.String(), "3 lines are missing") {
-		t.Error("the loss is not mentioned")
 	}
 }

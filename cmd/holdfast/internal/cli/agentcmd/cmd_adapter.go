@@ -40,6 +40,7 @@ func runsAdapter(
 ) *cobra.Command {
 	settings := cmd.Flags().String("settings", "", "`FILE` with settings for every server, in the database's own format")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		p.QueueOutput(kit.TextLog)
 		cfg, err := adapterConfig(p, args[0], args[1], *settings)
 		if err != nil {
 			return err
@@ -76,7 +77,7 @@ func adapterConfig(p *kit.Program, dir, host, settings string) (cfg adapter.Conf
 		Node:   placement.NodeID(node),
 		Host:   host,
 		Env:    p.Env,
-		Logger: slog.New(slog.NewTextHandler(p.Stderr, nil)),
+		Logger: slog.New(kit.TextLog(p.Stderr)),
 	}
 	cfg.Dir, err = filepath.Abs(dir)
 	if err != nil || settings == "" {

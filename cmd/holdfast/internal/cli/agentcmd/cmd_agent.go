@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"runtime"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -46,11 +45,12 @@ second one stops it at once. If its disk fails, the process exits; let a supervi
 		if err != nil {
 			return err
 		}
-		logs := &logOutput{out: p.Stderr}
-		defer logs.end()
-		if cfg.Logger, err = v.logger(logs); err != nil {
+		format, err := v.logHandler()
+		if err != nil {
 			return err
 		}
+		p.QueueOutput(format)
+		cfg.Logger = slog.New(format(p.Stderr))
 		cfg.LimitHeap = true // the process is only this node
 		a, err := agent.New(cfg)
 		if err != nil {
@@ -119,31 +119,8 @@ func runAgent(ctx context.Context, p *kit.Program, a *agent.Agent) error {
 	return err
 }
 
-// logOutput is where a node logs until it has ended. After that, only the reason is printed:
-// raft's transport may still log about streams that were closed.
-type logOutput struct {
-	mu  sync.Mutex
-	out io.Writer // nil = the node has ended
-}
-
-// Write implements io.Writer.
-func (l *logOutput) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.out == nil {
-		return len(b), nil
-	}
-	return l.out.Write(b)
-}
-
-func (l *logOutput) end() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.out = nil
-}
-
-// logger returns the logger that --log-level and --log-format ask for.
-func (v *agentFlags) logger(to io.Writer) (*slog.Logger, error) {
+// logHandler returns a constructor of the handler that --log-level and --log-format ask for.
+func (v *agentFlags) logHandler() (func(io.Writer) slog.Handler, error) {
 	level, known := map[string]slog.Level{
 		"trace": 2 * slog.LevelDebug, "debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError,
 	}[strings.ToLower(v.logLevel)]
@@ -153,9 +130,9 @@ func (v *agentFlags) logger(to io.Writer) (*slog.Logger, error) {
 	opts := &slog.HandlerOptions{Level: level}
 	switch v.logFormat {
 	case "text":
-		return slog.New(slog.NewTextHandler(to, opts)), nil
+		return func(to io.Writer) slog.Handler { return slog.NewTextHandler(to, opts) }, nil
 	case "json":
-		return slog.New(slog.NewJSONHandler(to, opts)), nil
+		return func(to io.Writer) slog.Handler { return slog.NewJSONHandler(to, opts) }, nil
 	}
 	return nil, kit.Usage("--log-format: %q is neither text nor json", v.logFormat)
 }

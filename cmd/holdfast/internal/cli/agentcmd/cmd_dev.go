@@ -82,6 +82,7 @@ Each node uses two ports: one for the other nodes and, one above it, one for the
 	cmd.Flags().StringVar(&d.dir, "data-dir", "", "`DIRECTORY` that keeps the data (default: a temporary one, which is deleted at the end)")
 	cmd.Flags().StringVar(&d.database, "database", "", "also run a replicated database of this `KIND`: postgres or redis")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		p.QueueOutput(nil)
 		d.extra = args
 		return d.run(cmd.Context())
 	}

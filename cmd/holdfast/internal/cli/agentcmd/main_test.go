@@ -106,20 +106,3 @@ func TestAgentConfig(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
-
-// The reason why a node ended must be the last line that it prints, even if something still
-// logs.
-func TestNodeLogsUntilItEnds(t *testing.T) {
-	var printed strings.Builder
-	logs := &logOutput{out: &printed}
-	log, err := (&agentFlags{logLevel: "info", logFormat: "text"}).logger(logs)
-	if err != nil {
-		t.Fatal(err)
-	}
-	log.Info("ready")
-	logs.end()
-	log.Error("a stream was closed")
-	if got := printed.String(); !strings.Contains(got, "ready") || strings.Contains(got, "stream") {
-		t.Errorf("printed %q", got)
-	}
-}

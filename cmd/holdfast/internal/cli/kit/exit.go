@@ -37,7 +37,9 @@ func Usage(format string, args ...any) error { return &UsageError{fmt.Errorf(for
 // Exit prints err and returns the exit code. The message is one line, except that copies
 // that differ have a line each.
 func (p *Program) Exit(err error) int {
+	p.endOutput(p.Stdout, "")
 	if err == nil {
+		p.endOutput(p.Stderr, "")
 		return ExitDone
 	}
 	code := ExitFailed
@@ -53,7 +55,7 @@ func (p *Program) Exit(err error) int {
 	if IsCode(err, api.CopiesDiffer) {
 		text = strings.NewReplacer(": ", ":\n  ", "), ", "),\n  ", "; ", ";\n  ").Replace(text)
 	}
-	fmt.Fprintln(p.Stderr, strings.Join(Fold("holdfast: "+text, Columns(p.Stderr)), "\n"))
+	p.endOutput(p.Stderr, strings.Join(Fold("holdfast: "+text, Columns(p.Stderr)), "\n")+"\n")
 	return code
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/clipperhouse/displaywidth"
 	"golang.org/x/term"
 
+	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/logqueue"
 	"github.com/holdfast-cluster/holdfast/internal/text/plaintext"
 	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -26,6 +27,9 @@ const (
 func Columns(w io.Writer) int {
 	if hidden, ok := w.(screenWriter); ok {
 		return hidden.columns
+	}
+	if q, ok := w.(*logqueue.Queue); ok {
+		return Columns(q.To)
 	}
 	if f, ok := plaintext.Raw(w).(*os.File); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil {

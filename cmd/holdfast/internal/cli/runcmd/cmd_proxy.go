@@ -80,6 +80,7 @@ check, it goes on with the owners that it knows, and /readyz answers 503 until t
 	f.BoolVar(&v.OwnerTLS, "owner-tls", false,
 		"connect to the owners with TLS; the system's authorities and those of --ca are trusted")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		a.Program.QueueOutput(kit.TextLog)
 		if err := v.check(f); err != nil {
 			return err
 		}
@@ -94,7 +95,7 @@ check, it goes on with the owners that it knows, and /readyz answers 503 until t
 		if err := v.loadTLS(ca); err != nil {
 			return err
 		}
-		v.Logger = slog.New(slog.NewTextHandler(a.Program.Stderr, nil))
+		v.Logger = slog.New(kit.TextLog(a.Program.Stderr))
 		// The proxy has a dialer of its own, so that the warnings about TLS go to its log.
 		v.dialer, err = trust.NewDialer(s.Dialer.Config(), s.Dialer.File(), func(text string) { v.Logger.Warn(text) })
 		if err != nil {

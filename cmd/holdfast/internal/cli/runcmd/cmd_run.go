@@ -71,6 +71,7 @@ func RunCommand(a *kit.Access) *cobra.Command {
 	}
 	flags.addTo(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		a.Program.QueueOutput(nil)
 		if err := cmp.Or(flags.check(), flags.checkListen(cmd)); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ func (b bridge) catchingUp() []api.CatchUp {
 			Node: string(c.Node), EntriesBehind: c.Entries,
 			Snapshots: c.Snapshots, SnapshotBytes: c.SnapshotBytes, ReceivedBytes: c.SnapshotDone,
 			SendBytesPerSecond: c.SendRate, WriteBytesPerSecond: c.WriteRate,
-			TooSlow: c.TooSlow(), LogDropped: c.LogDropped,
+			TooSlow: c.TooSlow(), LogDropped: c.LogDropped, NoSnapshot: c.NoSnapshot,
 		})
 	}
 	return all

@@ -15,4 +15,6 @@ type CatchUp struct {
 	// LogDropped reports whether the entries that it needs have exceeded what the leader keeps, so that it
 	// will need another snapshot.
 	LogDropped bool `json:"log_dropped"`
+	// NoSnapshot reports whether it needs a snapshot that the leader cannot read, and has not replaced yet.
+	NoSnapshot bool `json:"no_snapshot,omitempty"`
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -67,14 +68,15 @@ func (t *catchUps) list() []CatchUp {
 // request ends, and a single request with large entries can take minutes. The probes cover that time.
 func (t *catchUps) followersBehind() []CatchUp {
 	all := t.consensus.CatchingUp()
-	lagging := t.lagging.Load()
-	if lagging == nil {
-		return all
-	}
+	lagging := cmp.Or(t.lagging.Load(), new([]CatchUp))
 	for _, probed := range *lagging {
 		if !slices.ContainsFunc(all, func(c CatchUp) bool { return c.Instance == probed.Instance }) {
 			all = append(all, probed)
 		}
+	}
+	committed := t.consensus.Committed()
+	for i, c := range all {
+		all[i].NoSnapshot = t.consensus.LacksSnapshotFor(committed - min(c.Entries, committed))
 	}
 	return all
 }
@@ -84,6 +86,11 @@ func (t *catchUps) followersBehind() []CatchUp {
 func (n *Node) LateVoters(ctx context.Context) []placement.NodeID { return n.consensus.LateVoters(ctx) }
 
 func (t *catchUps) isOwn(c CatchUp) bool { return c.Instance == t.member.Instance() }
+
+// leaderLacksSnapshot reports whether this node waits for a snapshot that the leader cannot read.
+func (t *catchUps) leaderLacksSnapshot() bool {
+	return slices.ContainsFunc(t.list(), func(c CatchUp) bool { return t.isOwn(c) && c.NoSnapshot })
+}
 
 // toTell returns the followers that a probe of an instance lists, or nil. It is among them if it
 // is behind.
@@ -139,6 +146,8 @@ func (t *catchUps) logCatchUp(c CatchUp) {
 		args = append(args, "gets", units.FormatSize(c.SendRate)+"/s", "writes", units.FormatSize(c.WriteRate)+"/s")
 	}
 	switch {
+	case c.NoSnapshot:
+		t.log.Warn("cannot catch up: the leader cannot read its own snapshot", args...)
 	case c.TooSlow():
 		t.log.Warn("cannot catch up: the follower's link or disk is too slow for the writes", args...)
 	case c.LogDropped:

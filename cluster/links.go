@@ -13,6 +13,7 @@ type linkView struct {
 	gossip      *gossip.Gossip
 	certificate *certificateWatch
 	conditions  *ownConditions
+	catchUps    *catchUps
 }
 
 func newLinks(cfg Config, view linkView, nodes directory, echoes *echoer) *links.Checker {
@@ -37,7 +38,7 @@ func (v linkView) state() links.State {
 	return links.State{
 		Instance: v.member.Instance(), Address: v.port.AdvertiseAddr(), Nodes: v.consensus.View().Nodes.Len(),
 		Leader: leaderInstance(v.consensus), Progress: last + v.consensus.BulkReceived(),
-		Waiting: last < v.consensus.Committed() && !receiving,
+		Waiting: last < v.consensus.Committed() && !receiving && !v.catchUps.leaderLacksSnapshot(),
 		Excused: v.certificate.check() != nil,
 	}
 }

@@ -74,9 +74,9 @@ func assemble(cfg Config) (*Node, error) {
 
 	// These watch the node and its peers.
 	echoes := &echoer{c, transport.NewCaller(port), lead, disks, conditions}
-	links := newLinks(cfg, linkView{c, gossip, certificate, conditions}, nodes, echoes)
-	scorers := &scorerNames{core: c, leader: lead, registry: cfg.Registry}
 	catchUps := &catchUps{core: c, leader: lead}
+	links := newLinks(cfg, linkView{c, gossip, certificate, conditions, catchUps}, nodes, echoes)
+	scorers := &scorerNames{core: c, leader: lead, registry: cfg.Registry}
 	probes := &prober{c, caller, lead, health, certificate, links, scorers, catchUps, repeated}
 	ready := &readiness{core: c, catchUps: catchUps}
 	digests := digest.New(digest.Config{

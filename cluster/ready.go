@@ -147,7 +147,9 @@ func (t *catchUps) watchFollowers(ctx context.Context) error {
 			lag := before[p.Instance]
 			// The age is as of the follower's last answer.
 			age := lag.pending.update(committed, func(index uint64) bool { return p.Match >= index }) - p.Answered
+			noSnapshot := t.consensus.LacksSnapshotFor(p.Match)
 			switch {
+			case noSnapshot: // the fault is the leader's
 			case age >= followerWithin && time.Since(lag.logged) >= followerRepeat:
 				lag.logged = time.Now()
 				t.log.Warn("a follower does not keep up with the log: check its link and its disk",
@@ -157,7 +159,7 @@ func (t *catchUps) watchFollowers(ctx context.Context) error {
 				t.log.Info("a follower has caught up", "follower", p.Node, "index", p.Match)
 			}
 			lags[p.Instance] = lag
-			if age >= behindAfter {
+			if age >= behindAfter || noSnapshot {
 				entries := committed - min(p.Match, committed)
 				lagging = append(lagging, CatchUp{Node: p.Node, Instance: p.Instance, Entries: entries})
 			}

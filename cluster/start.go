@@ -89,6 +89,7 @@ func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 	parts.run("leadership", n.consensus.Run) // runs n.leader in each term that this node wins
 	parts.run("size of the log", n.consensus.BoundLog)
 	parts.run("snapshots in use", n.consensus.PostponeSnapshots)
+	parts.run("unreadable snapshots", n.consensus.ReplaceSnapshots)
 	parts.run("progress of followers", n.catchUps.logCatchUps)
 	parts.run("first snapshot", n.consensus.SnapshotReplayed)
 	parts.run("timers", n.consensus.WatchTimers)

@@ -128,13 +128,10 @@ func (r *Runtime) LearnReceived(instance string, bytes int64) {
 // writes another. [Runtime.BoundLog] still writes its own.
 func (r *Runtime) PostponeSnapshots(ctx context.Context) error {
 	usual := r.raftConfig(0).SnapshotThreshold
-	missing := func(index uint64) bool {
-		return errors.Is(r.storage.Load().log.GetLog(index, new(raft.Log)), raft.ErrLogNotFound)
-	}
 	for beat.Wait(ctx, time.Second) {
 		s := r.server.Load()
 		threshold := usual
-		if slices.ContainsFunc(s.retaining.SnapshotsInUse(), missing) {
+		if slices.ContainsFunc(s.retaining.SnapshotsInUse(), r.lacksEntry) {
 			threshold = math.MaxUint64
 		}
 		if s.raft.ReloadableConfig().SnapshotThreshold == threshold {

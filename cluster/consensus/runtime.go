@@ -89,7 +89,9 @@ type Runtime struct {
 	locator  *locator
 	learned  atomic.Uint64 // the highest commit index that a leader has told
 
-	snapshotBytes atomic.Int64 // of the newest snapshot, as BoundLog last saw it
+	snapshotBytes  atomic.Int64  // of the newest snapshot, as BoundLog last saw it
+	snapshotFailed chan struct{} // size 1: raft could not get at its snapshot
+	noSnapshot     atomic.Bool   // this leader has not replaced that snapshot yet
 
 	term           atomic.Pointer[Term]     // nil unless this node leads and serves
 	lostLead       atomic.Pointer[lostLead] // the last term that it served; nil = none
@@ -123,7 +125,7 @@ func New(cfg Config) *Runtime {
 	m.fsm.Follow(cfg.OnEntry)
 	r := &Runtime{
 		cfg: cfg, log: cfg.Logger, machine: m, locator: newLocator(),
-		admitted: newAdmission(), diverged: make(chan error, 1),
+		admitted: newAdmission(), diverged: make(chan error, 1), snapshotFailed: make(chan struct{}, 1),
 		restores: make(chan restoreRequest), changes: make(chan heartbeatChange), ended: make(chan struct{}), restoring: make(chan struct{}, 1),
 		lag: lag{tuning.RecentMax{Window: tuning.Brief}, tuning.RecentMax{Window: tuning.Fresh}},
 	}

@@ -59,7 +59,8 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		logs, stable := disk.log.ForRaft(nil)
 		s.logs = logs
 		s.retaining = r.retainingLog(s, disk)
-		s.raft, err = raft.NewRaft(config, r.machine, s.retaining, stable, disk.snapshots, s.trans)
+		snapshots := watchedSnapshots{disk.snapshots, s.trans, r.snapshotFailed}
+		s.raft, err = raft.NewRaft(config, r.machine, s.retaining, stable, snapshots, s.trans)
 		return err
 	})
 	if failed := r.machine.failure(); failed != nil {

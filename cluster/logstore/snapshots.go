@@ -185,6 +185,9 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 		if _, err := fmt.Sscanf(name, "%d-%d-", &term, &index); err != nil || !entry.IsDir() {
 			continue // not a snapshot
 		}
+		if strings.HasSuffix(name, incompleteSuffix) {
+			continue // raft is writing it
+		}
 		ok, err := intact(snapshots, name)
 		if err != nil {
 			return nil, err

@@ -14,6 +14,7 @@ type CatchUp struct {
 	SendRate      int64  `json:"send_rate,omitempty"`      // bytes per second that it gets; 0 = unknown
 	WriteRate     int64  `json:"write_rate,omitempty"`     // bytes per second of new entries
 	LogDropped    bool   `json:"log_dropped,omitempty"`    // the entries that it needs exceeded the bound
+	NoSnapshot    bool   `json:"no_snapshot,omitempty"`    // it needs a snapshot that the leader cannot read
 }
 
 // TooSlow reports whether the follower cannot catch up while things stay as they are.

@@ -12,11 +12,16 @@ import (
 func (r *report) nodesBehind() {
 	for _, c := range r.Status.CatchingUp {
 		var f *api.Finding
-		if c.TooSlow {
+		switch {
+		case c.NoSnapshot:
+			f = r.add(api.SeverityWarning, "node-cannot-catch-up",
+				c.Node+" cannot catch up: the leader cannot read its own snapshot.", progressOf(c),
+				"The leader tries to write a new one, or to hand over. If this lasts, check its log and its disk.")
+		case c.TooSlow:
 			f = r.add(api.SeverityWarning, "node-cannot-catch-up",
 				c.Node+" cannot catch up: its link or disk is too slow for the writes.", progressOf(c),
 				"Give it a faster link or disk, or write less. It then catches up by itself.")
-		} else {
+		default:
 			f = r.add(api.SeverityNotice, "node-catching-up",
 				c.Node+" is catching up with the leader.", progressOf(c), "")
 		}

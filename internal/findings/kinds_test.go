@@ -42,7 +42,7 @@ var kindRows = map[string][]kindRow{
 		{"node-silent", "there is no leader, and the answering node does not hear a node"},
 		{"node-slow-disk", "a node's disk is much slower than the others"},
 		{"node-slow-link", "a node's network is much slower than the others"},
-		{"node-cannot-catch-up", "the log grows faster than a node's link or disk takes it"},
+		{"node-cannot-catch-up", "a node's link or disk is too slow, or the leader cannot read its snapshot"},
 		{"node-service", "a node's service fails its health check"},
 		{"node-certificate", "a certificate has expired, or will soon"},
 		{"node-overloaded", "a node's run queue or memory is much higher than that of the healthiest node"},

@@ -44,7 +44,7 @@ type State struct {
 	Nodes    int
 	Leader   string // the instance that raft follows, or ""
 	Progress uint64 // changes while entries arrive
-	Waiting  bool   // its log lacks committed entries, and no snapshot is arriving
+	Waiting  bool   // its log lacks committed entries, and the cause is not a snapshot
 	Excused  bool   // another condition explains why it has no streams
 }
 

@@ -49,6 +49,11 @@ func (t *tx) announce(b *Announce) Result {
 	if t.level >= feature.RoleChange && changesRole(old, &n) {
 		t.forgetVersionsOn(n.ID)
 	}
+	if t.level >= feature.Unheard && changesRole(old, &n) {
+		for _, s := range t.unlisted.on(n.ID, "") {
+			t.updateForeign(s.Chain) // it depends on the role, and a snapshot derives it anew
+		}
+	}
 	t.retryIfRoomier(old, &n)
 	t.superseded(&n, b.Ended)
 	t.endPause()

@@ -237,6 +237,11 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
 		case t.isPassedOver(p, c, n, item, items):
 			t.keepUnknown(p, item.SHA256, item.SizeBytes, at)
+			if k < 0 && t.isUnheardOf(p, c, at) {
+				found := &p.versions[p.index(item.SHA256)]
+				found.State = VersionFound
+				found.Expires = placement.Never
+			}
 			changed = true
 		}
 	}

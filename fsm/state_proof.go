@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -66,6 +68,22 @@ func (t *tx) isPassedOver(
 		return inGap || t.predates(n, item.Epoch)
 	}
 	return c != nil && c.EverReady && t.predates(n, item.Epoch)
+}
+
+// isUnheardOf reports whether a copy was made by lost log entries, and precedes no content of c that the state knew
+// then. Nobody who used c has seen it, as when a service has created c again. So its expiry would be no proof. c may
+// be nil.
+func (t *tx) isUnheardOf(p *past, c *placement.Chain, at VersionCopy) bool {
+	lost := placement.Revision(at.Epoch) < t.past.Lost && at.Order.version() < t.past.Lost
+	deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.deletedWith(t.tombstones)
+	if t.level < feature.Unheard || c == nil || !lost || deleted {
+		return false
+	}
+	precedes := func(g gap) bool {
+		return (g.Order != 0 || g.Epoch != 0) && !at.newerThan(VersionCopy{Order: g.Order, Epoch: g.Epoch})
+	}
+	last, open := t.lostAfter(c)
+	return !slices.ContainsFunc(p.gaps, precedes) && (!open || !precedes(last))
 }
 
 // beginProofs is called when the state reaches level 13. The orphans that it has are doubted, and their nodes list

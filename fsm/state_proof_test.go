@@ -562,3 +562,53 @@ func TestS38UndeleteAdoptsNoDiscardedCopy(t *testing.T) {
 		t.Errorf("the deleted copy has the verdict %q", got)
 	}
 }
+
+// A recovery forgets a chain, and a service creates it again and saves. The old content then turns up, and stays
+// until an operator decides. A content that the state had replaced before the recovery still expires.
+func TestS30ExpiryIsNoProof(t *testing.T) {
+	d := &disks{newRigAt(t, Level, "a", "b"), map[placement.NodeID][]placement.ReportItem{}}
+	d.emptyReady("a", "b")
+	saved := d.bytes()
+	d.chain("x", spec(1), "a")
+	d.do(d.upload(1, "a"))
+	d.recoverFrom(saved)
+	d.list("b")
+	d.do(&ReleaseGuard{})
+	d.chain("x", spec(1), "b")
+	d.do(d.upload(2, "b"))
+	d.list("a")
+	d.pass(2 * d.m.View().Config.DeleteGrace)
+	d.wantVersions("2 1:found")
+	d.wantSafe("a", 1)
+
+	d = newDisks(t, Level)
+	d.do(d.upload(2, "a", "b", "c"))
+	d.recoverFrom(d.bytes())
+	d.list("b", "c", "d")
+	d.do(&ReleaseGuard{})
+	d.do(d.upload(3, "b", "c"))
+	d.held["a"] = d.held["a"][:1]
+	d.list("a")
+	d.wantVersions("3 1:replaced")
+}
+
+// A node with a doubted copy changes its role. A server that restores a snapshot then must have the same state.
+func TestSnapshotAfterChangeOfRole(t *testing.T) {
+	r := newRig(t, "a")
+	r.chain("x", spec(1), "a")
+	r.start("b", "disk-b", "run-1")
+	r.report("b", true, placement.ReportItem{Chain: "x", Epoch: 2, Phase: placement.ReportReady, SizeBytes: 9})
+	if got := r.is("x").Foreign; len(got) != 1 {
+		t.Fatalf("the nodes with a doubted copy are %v", got)
+	}
+	store := NewAnnounce(r.m.View().Node("b"))
+	store.SetCapabilities(placement.Capabilities{{Key: placement.CapabilityEmptyCopies, Text: "ready"}})
+	r.do(store)
+	restored := New()
+	if err := restored.Restore(bytes.NewReader(r.bytes())); err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Equal(viewBytes(r, restored.View()), r.bytes()) {
+		t.Error("the states differ")
+	}
+}

@@ -13,6 +13,7 @@ import (
 // Checker checks the invariants of one history.
 type Checker struct {
 	shadow          *fsm.Machine
+	twin            *twin // nil = none
 	index           uint64
 	epochs          placement.Epoch // the highest epoch assigned so far
 	lastMoves       map[placement.ChainID]placement.Time
@@ -90,6 +91,9 @@ func (k *Checker) Restored(snapshot []byte) error {
 		return err
 	}
 	k.restored = true
+	if k.twin != nil {
+		k.twin.machine = nil
+	}
 	v := k.shadow.View()
 	k.opened, k.firstAnswers = map[placement.MoveID]placement.Decision{}, map[string]answered{}
 	k.lastMoves, k.departures = map[placement.ChainID]placement.Time{}, map[placement.ChainID]departures{}
@@ -124,6 +128,12 @@ func (k *Checker) one(term uint64, batch fsm.Batch) error {
 	after := k.shadow.View()
 	if after.Revision < before.Revision || after.Now < before.Now {
 		return fmt.Errorf("same-state: revision or cluster time decreased: %d→%d, %d→%d", before.Revision, after.Revision, before.Now, after.Now)
+	}
+	if k.twin != nil {
+		// A change of a node's role lasts only until its next inventory, so it gets a snapshot of its own.
+		if err := k.twin.follow(data, results, after, changesRole(before, after, batch.Ops)); err != nil {
+			return err
+		}
 	}
 	if len(results) == 0 {
 		return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -257,6 +258,9 @@ func (n *node) announce() error {
 	if m := v.Node(n.id); m != nil && m.Process == n.name() && (!n.w.hasGoals() || m.State == placement.NodeLeft || n.announcement().RecordedIn(m)) {
 		return nil
 	}
+	if err := n.tryOtherRole(); err != nil {
+		return err
+	}
 	op := fsm.Op{Actor: string(n.id), Reason: "start", Body: n.announcement()}
 	if n.w.Judged {
 		n.w.leader.Flush() // it may be the last attempt
@@ -267,6 +271,35 @@ func (n *node) announce() error {
 		}
 	}
 	return n.w.apply(op)
+}
+
+// tryOtherRole now and then announces a process that has a runner in place of the built-in store, or the other way
+// round. It ends before it lists anything, as when an operator corrects a wrong flag.
+func (n *node) tryOtherRole() error {
+	w := n.w
+	m := w.Machine.View().Node(n.id)
+	due := w.Seed%8 >= 6 && !w.Quiet && !w.healed && !w.Judged && m != nil && m.Process != n.name()
+	if !due || w.Machine.View().FeatureLevel < feature.Unheard {
+		return nil
+	}
+	doubted := false // the role matters most for such a copy
+	w.Machine.View().UnlistedCopies(n.id, func(s fsm.UnlistedCopy) bool {
+		doubted = s.Doubted
+		return !doubted
+	})
+	if w.roles.IntN(4) > 0 && !doubted {
+		return nil
+	}
+	a := n.announcement()
+	a.Process += "-other"
+	var other placement.Capabilities
+	if !w.emptyReady() {
+		other = placement.Capabilities{{Key: placement.CapabilityEmptyCopies, Text: "ready"}}
+	}
+	a.SetCapabilities(other)
+	w.Faults["role changed"]++
+	w.note("%s starts in another role", n.id)
+	return w.apply(fsm.Op{Actor: string(n.id), Reason: "start", Body: a})
 }
 
 // tasks returns what the state asks, as a node's holder loop sees it. The grace of a

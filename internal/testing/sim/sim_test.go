@@ -114,7 +114,7 @@ func TestSeedRepeats(t *testing.T) {
 
 // kinds are the faults that must strike somewhere in a full run.
 var kinds = []string{
-	"crash", "restart", "disk replaced", "node cut off", "node left", "node changed",
+	"crash", "restart", "disk replaced", "node cut off", "node left", "node changed", "role changed",
 	"leader change", "pass skipped", "leader paused", "plan late", "plan repeated", "hold ignored",
 	"probes fail", "proposal lost", "commit slow", "proposal timed out",
 	"batch of a deposed leader", "entry of an older term", "wall clock wrong", "node's clock wrong",

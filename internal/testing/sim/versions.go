@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -20,10 +21,14 @@ type undoing struct {
 	written map[placement.ChainID][]string
 	listed  map[string]bool                // hashes that the state has offered to an operator
 	found   map[placement.ChainID][]string // the found versions that the state shows now
+	// unknown has the last content of each chain that a recovery has forgotten, until that is current again or an
+	// operator decides about the chain. No expiry excuses its loss.
+	unknown map[placement.ChainID]string
 }
 
 func newUndoing(o Options) undoing {
 	u := undoing{written: map[placement.ChainID][]string{}, listed: map[string]bool{}}
+	u.unknown = map[placement.ChainID]string{}
 	if o.Seed%4 == 3 && !o.Quiet {
 		u.rng = rand.New(rand.NewPCG(o.Seed, 6))
 	}
@@ -98,6 +103,13 @@ func (w *World) recoverSaved() error {
 			delete(w.undoing.written, id)
 		}
 	}
+	clear(w.undoing.unknown)
+	for id, written := range w.undoing.written {
+		_, deleted := saved.Tombstone(id)
+		if saved.Chain(id) == nil && !deleted && len(written) > 0 && saved.FeatureLevel >= feature.Unheard {
+			w.undoing.unknown[id] = written[len(written)-1]
+		}
+	}
 	for _, n := range w.nodes { // every node must be stopped for a recovery
 		if n.up {
 			n.crash()
@@ -135,6 +147,7 @@ func (w *World) noteVersions(op fsm.Op) {
 	case *fsm.PurgeOrphan:
 		delete(u.written, b.Chain)
 	case *fsm.PurgeVersions: // it also erases the found versions that the operator was shown
+		delete(u.unknown, b.Chain)
 		for _, sha := range u.found[b.Chain] {
 			u.listed[sha] = true
 		}
@@ -146,6 +159,9 @@ func (w *World) noteVersions(op fsm.Op) {
 	u.found = map[placement.ChainID][]string{}
 	for nth := range w.made {
 		id := chainID(nth + 1)
+		if c := v.Chain(id); u.written[id] == nil || (c != nil && c.SHA256() == u.unknown[id]) {
+			delete(u.unknown, id)
+		}
 		for _, x := range v.Versions(id) {
 			u.listed[x.SHA256] = u.listed[x.SHA256] || x.Kept != 0
 			if x.State == fsm.VersionFound {
@@ -163,8 +179,13 @@ func (w *World) keepsNewest(n *node, c holder.Copy) error {
 	if i < 0 || !w.emptyReady() {
 		return nil
 	}
+	last := !slices.ContainsFunc(w.nodes, func(o *node) bool { return o.has(c.Chain, c.SHA256) })
+	if last && w.undoing.unknown[c.Chain] == c.SHA256 {
+		return fmt.Errorf("disks-count: node %s removed %.8s of chain %s, which the recovered state has never had",
+			n.id, c.SHA256, c.Chain)
+	}
 	if w.undoing.listed[c.SHA256] {
-		if !slices.ContainsFunc(w.nodes, func(o *node) bool { return o.has(c.Chain, c.SHA256) }) {
+		if last {
 			w.undoing.written[c.Chain] = written[i+1:] // the operator did not want it, nor what it had replaced
 		}
 		return nil

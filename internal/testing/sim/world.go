@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/simcluster"
 	"github.com/holdfast-cluster/holdfast/internal/testing/invariant"
 	"github.com/holdfast-cluster/holdfast/internal/testing/sim/simleader"
@@ -66,6 +67,7 @@ type World struct {
 	lineages         int
 	restoredContents map[placement.ChainID]placement.Revision
 	ended            []*fsm.View                // the last state of each lineage before the present one
+	roles            *rand.Rand                 // for nodes that start in another role; of its own, so that other seeds keep their histories
 	lostDisks        map[placement.ChainID]bool // whose last disk was replaced
 	pieces           int                        // of data that existed before its chain did
 	givenUp          map[placement.ChainID]bool // whose existing data may be deleted
@@ -101,10 +103,11 @@ type entry struct {
 func New(o Options) *World {
 	w := &World{
 		Options: o, Cluster: simcluster.New(),
-		rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), check: invariant.New(),
+		rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), check: invariant.New().WithTwin(),
 		rates: map[string]int{}, Faults: map[string]int{}, lostDisks: map[placement.ChainID]bool{}, givenUp: map[placement.ChainID]bool{},
 		tokens: map[placement.ChainID]placement.Token{}, undoing: newUndoing(o), goals: newGoals(o), pushing: newPushing(o),
 		purged:   map[orphan]bool{},
+		roles:    rand.New(rand.NewPCG(o.Seed, feature.Paced+1)),
 		Verdicts: map[string]int{},
 		start:    time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
 	}

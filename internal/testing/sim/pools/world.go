@@ -75,7 +75,7 @@ type pool struct {
 // New returns the world of a seed.
 func New(o Options) *World {
 	w := &World{
-		Options: o, Totals: Totals{Faults: map[string]int{}}, log: simcluster.New(), check: invariant.New(),
+		Options: o, Totals: Totals{Faults: map[string]int{}}, log: simcluster.New(), check: invariant.New().WithTwin(),
 		rng: rand.New(rand.NewPCG(o.Seed, 27)), tokens: map[placement.ChainID]placement.Token{}, used: map[placement.Token]bool{},
 	}
 	w.Decisions, w.log.OnEntry = w.check.Decisions, w.check.Entry

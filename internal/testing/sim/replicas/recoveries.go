@@ -22,7 +22,7 @@ func (w *World) bootstrap() {
 	w.entries++ // for a new name
 	w.Leader = nil
 	w.Cluster = simcluster.New()
-	w.check = invariant.New()
+	w.check = invariant.New().WithTwin()
 	w.OnEntry = w.check.Entry
 	w.command(&fsm.Genesis{ClusterID: w.newName(), Name: "sim", Lineage: w.newName()})
 	w.origin = w.Machine.View().ClusterID

@@ -34,6 +34,7 @@ func After(revision uint64, wait time.Duration) CallOption {
 	return func(c *call) {
 		c.query.Set("revision", strconv.FormatUint(revision, 10))
 		c.setWait(wait)
+		c.follows = true
 	}
 }
 
@@ -106,10 +107,16 @@ type call struct {
 	timeout time.Duration // for one node to answer
 	meta    *Meta
 	from    string // of a PutChain
+	at      int    // the address of the last attempt
 
 	verbatim  bool // of a PutChain
 	restoring bool // of a PutChain
 	once      bool // it is not retried
+
+	follows     bool // it waits for changes, so a long silence is normal
+	wantsLeader bool // it is stale, but prefers a node that knows a leader
+	steady      bool // its node is checked before it is sent, and not left afterwards
+	download    bool // its answer cannot be continued at another node
 
 	answerMax int64 // limit in bytes
 }

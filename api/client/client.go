@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,9 @@ type Client struct {
 	// have not gone there directly.
 	writer, forwarded atomic.Int64
 
+	mu     sync.Mutex // guards the elements of checks
+	checks []*check   // the latest one of each address; nil if the client does not check its nodes
+
 	http     *http.Client
 	token    string
 	tls      *tls.Config
@@ -48,7 +52,7 @@ type Option func(*Client)
 func WithToken(token string) Option { return func(c *Client) { c.token = textfile.Trim(token) } }
 
 // WithHTTPClient makes the client use h, whose Timeout must be 0: it would interrupt blocking
-// reads and event streams.
+// reads and event streams. With MaxConnsPerHost, the client leaves a silent node only after 10 s or more.
 func WithHTTPClient(h *http.Client) Option { return func(c *Client) { c.http = h } }
 
 // WithTLS sets the TLS configuration, such as the trusted certificate authorities. It has no
@@ -98,11 +102,23 @@ func New(addrs []string, opts ...Option) (*Client, error) {
 	if len(c.addrs) == 0 {
 		return nil, errors.New("no address given: use that of at least one node, such as http://127.0.0.1:7401")
 	}
+	// With a limit of connections, a probe could wait behind the very request that it is sent for.
+	transport, ok := c.http.Transport.(*http.Transport)
+	limited := ok && transport.MaxConnsPerHost > 0
+	if len(c.addrs) > 1 && !limited {
+		c.checks = make([]*check, len(c.addrs))
+	}
 	return c, nil
 }
 
 // preferNext makes the next call start with another address than the one that answered last.
-func (c *Client) preferNext() { c.first.Store((c.first.Load() + 1) % int64(len(c.addrs))) }
+func (c *Client) preferNext() { c.demote(int(c.first.Load())) }
+
+// demote takes the preference from an address, if it has it. So concurrent calls that fail there skip no other.
+func (c *Client) demote(at int) {
+	c.first.CompareAndSwap(int64(at), int64((at+1)%len(c.addrs)))
+	c.writer.CompareAndSwap(int64(at)+1, 0)
+}
 
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }

@@ -150,8 +150,8 @@ func TestHangingNode(t *testing.T) {
 		good := func(w http.ResponseWriter, _ *http.Request) { answerJSON(w, http.StatusOK, api.Done{Revision: 1}) }
 		start := time.Now()
 		_, err := hosts{"a": hang, "b": good}.client(t).Thaw(t.Context(), "x")
-		if d := time.Since(start); err != nil || d != defaultTimeout {
-			t.Errorf("%v after %v, want an answer after %v", err, d, defaultTimeout)
+		if d := time.Since(start); err != nil || d != leaveAfter {
+			t.Errorf("%v after %v, want an answer after %v", err, d, leaveAfter)
 		}
 	})
 }
@@ -162,6 +162,9 @@ func TestContentRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var bodies []string
 		h := hosts{"b": func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/readyz" {
+				return
+			}
 			data, _ := io.ReadAll(r.Body)
 			if token := r.Header.Get(api.HeaderOwnerToken); token != "7" {
 				t.Errorf("attempt %d has token %q", len(bodies)+1, token)

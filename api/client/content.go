@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -74,6 +75,9 @@ func (c *Client) stream(ctx context.Context, k *call, r io.Reader, size int64) (
 			return nil, fmt.Errorf("find the start of the content: %w", err)
 		}
 	}
+	once := r != nil && !seeks
+	k.steady = k.steady || once
+	k.download = !k.follows
 	var resp *http.Response
 	sent := false
 	err := c.tryAll(ctx, func(ctx context.Context, at int) error {
@@ -88,8 +92,8 @@ func (c *Client) stream(ctx context.Context, k *call, r io.Reader, size int64) (
 			body = io.NopCloser(io.LimitReader(r, size))
 		}
 		var err error
-		resp, err = c.sendStream(ctx, at, k, body, size) //nolint:bodyclose // stream returns it open
-		if err != nil && r != nil && !seeks {
+		resp, err = c.sendStream(ctx, at, k, body, size)    //nolint:bodyclose // stream returns it open
+		if err != nil && once && !errors.Is(err, errLeft) { // a steady call leaves before it reads r
 			return &permanent{err}
 		}
 		return err

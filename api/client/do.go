@@ -55,9 +55,10 @@ func (c *Client) do(ctx context.Context, k *call, out any) error {
 	}
 	switch {
 	case k.once:
-		err := try(ctx, int(c.first.Load()))
+		at := int(c.first.Load())
+		err := try(ctx, at)
 		if err != nil && retryable(err) {
-			c.preferNext()
+			c.demote(at)
 		}
 		return err
 	case k.method == http.MethodGet:
@@ -122,13 +123,18 @@ func (c *Client) tryAll(ctx context.Context, try func(ctx context.Context, at in
 	backoff := backoffMin
 	for {
 		var err, best error // prefer the error of a node that answered
-		start := int(c.first.Load())
-		for i := range c.addrs {
-			at := (start + i) % len(c.addrs)
+		tried := make([]bool, len(c.addrs))
+		for range c.addrs {
+			at := int(c.first.Load()) // a check, or another call, may have found a better one meanwhile
+			for tried[at] {
+				at = (at + 1) % len(c.addrs)
+			}
+			tried[at] = true
 			if err = try(ctx, at); err == nil || !retryable(err) {
 				c.first.Store(int64(at))
 				return err
 			}
+			c.demote(at)
 			if ctx.Err() != nil {
 				return ended(ctx, err)
 			}
@@ -156,6 +162,13 @@ func ended(ctx context.Context, last error) error {
 
 // send sends the call to one address. It returns an error answer as an [*api.Problem].
 func (c *Client) send(ctx context.Context, at int, k *call, body io.Reader, size int64) (*http.Response, error) {
+	k.at = at
+	if k.steady && c.checks != nil {
+		nodes := c.check(ctx, at, quietCall)
+		if better := k.better(nodes, at); better != at {
+			return nil, &unanswered{c.leave(at, better, nodes[at])}
+		}
+	}
 	target := c.addrs[at].String() + k.path
 	if len(k.query) > 0 {
 		target += "?" + k.query.Encode()
@@ -173,8 +186,22 @@ func (c *Client) send(ctx context.Context, at int, k *call, body io.Reader, size
 		req.Header.Set("Content-Type", "application/json")
 	}
 	c.authorize(req)
-	resp, err := c.http.Do(req)
-	return c.received(ctx, at, k, resp, err)
+	ctx, m := c.monitor(ctx, at, k)
+	if size > largeBody {
+		req.Body = &monitoredBody{ReadCloser: req.Body, m: m}
+	}
+	resp, err := c.http.Do(req.WithContext(ctx))
+	resp, err = c.received(ctx, at, k, resp, err)
+	if err != nil {
+		m.close()
+		k.steady = k.steady || size > largeBody // the body may delay the probes, and would at the next node too
+		return nil, err
+	}
+	if k.download {
+		m.stop()
+	}
+	resp.Body = &monitoredBody{ReadCloser: resp.Body, m: m, answer: true}
+	return resp, nil
 }
 
 // sendBytes is send for a body in memory.

@@ -6,6 +6,11 @@
 // leader, as long as the context and [WithRetry] allow. Every write has an idempotency key,
 // so a retry does not apply it twice.
 //
+// While a call or stream makes no progress, the client probes its node at /readyz. If that node
+// is silent or knows no leader, and another one is in better health, a call goes there after about
+// a second, and a stream within five. A node that is only slow keeps its requests. An address also
+// loses its preference if the caller's context ends before it answers.
+//
 // Errors of the cluster are of type [*api.Problem], which has a code.
 //
 // [Client.Watch] follows the chains, and [Client.Events] the event stream, across restarts,

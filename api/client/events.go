@@ -68,6 +68,7 @@ func (c *Client) events(ctx context.Context, filter, value, after string) iter.S
 // when the caller leaves the loop.
 func (c *Client) eventStream(ctx context.Context, k *call, after *string, yield func(Event, error) bool) error {
 	k.header.Set("Accept", "text/event-stream")
+	k.follows = true
 	if *after != "" {
 		k.header.Set(api.HeaderLastEventID, *after)
 	}
@@ -76,6 +77,10 @@ func (c *Client) eventStream(ctx context.Context, k *call, after *string, yield 
 		return err
 	}
 	defer resp.Body.Close()
+	lineage := resp.Header.Get(api.HeaderLineage)
+	if *after == "" && lineage != "" { // servers before 0.5.0 send no id at the start
+		*after = lineage + "-" + resp.Header.Get(api.HeaderRevision)
+	}
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, eventBytesMax)
 	var e Event
@@ -97,6 +102,7 @@ func (c *Client) eventStream(ctx context.Context, k *call, after *string, yield 
 	if err := lines.Err(); err != nil {
 		return &unanswered{fmt.Errorf("read events: %w", err)}
 	}
+	c.demote(k.at) // the node stops, or has no leader
 	return &unanswered{fmt.Errorf("the event stream ended: %w", io.ErrUnexpectedEOF)}
 }
 

@@ -18,23 +18,17 @@ const (
 	searchTimeout = 250 * time.Millisecond
 )
 
-// leaderPatience is how long a write waits for the leader, before it is repeated at the other addresses. A
-// follower would notice sooner than the client that the leader has gone.
-const leaderPatience = 2 * time.Second
-
 // tryLeaderFirst is like tryAll, but begins where the leader was found. It forgets that address when it fails.
 func (c *Client) tryLeaderFirst(ctx context.Context, try func(ctx context.Context, at int) error) error {
 	if writer := c.writer.Load(); writer > 0 {
-		short, cancel := context.WithTimeout(ctx, leaderPatience)
-		err := try(short, int(writer-1))
-		cancel()
+		err := try(ctx, int(writer-1))
 		if err == nil || !retryable(err) {
 			return err
 		}
+		c.demote(int(writer - 1))
 		if ctx.Err() != nil {
 			return ended(ctx, err)
 		}
-		c.writer.CompareAndSwap(writer, 0)
 	}
 	return c.tryAll(ctx, try)
 }

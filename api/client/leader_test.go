@@ -56,7 +56,7 @@ func TestWritesFollowLeader(t *testing.T) {
 		write(searchAfter+1, "b", 0)
 		set(&hanging, "b")
 		set(&leader, "c")
-		write(1, "a", leaderPatience)
+		write(1, "a", leaveAfter)
 		write(searchAfter, "c", 0)
 		set(&leader, "elsewhere")
 		write(1000, "c", 6*searchTimeout)

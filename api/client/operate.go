@@ -45,6 +45,7 @@ func Foreign() CallOption { return func(c *call) { c.query.Set("foreign", "1") }
 func (c *Client) Restore(ctx context.Context, cluster string, r io.Reader, size int64, opts ...CallOption) (*api.Restored, error) {
 	k := newCall(http.MethodPut, "/v1/snapshot", opts)
 	k.header.Set(api.HeaderConfirm, cluster)
+	k.steady = true // its key does not keep a restore from being applied twice
 	return upload[api.Restored](ctx, c, k, r, size)
 }
 

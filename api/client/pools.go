@@ -102,6 +102,7 @@ func (c *Client) ReportUnreachable(ctx context.Context, pool, worker, failure st
 func (c *Client) Sync(ctx context.Context, pool string, in api.SyncRequest) (*api.SyncAnswer, error) {
 	k := newCall(http.MethodPost, poolPath(pool)+"/sync", nil).with(in)
 	k.once = true
+	k.follows = in.WaitMS > 0
 	k.timeout += time.Duration(min(max(in.WaitMS, 0), time.Hour.Milliseconds())) * time.Millisecond
 	return get[api.SyncAnswer](ctx, c, k)
 }

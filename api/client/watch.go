@@ -42,8 +42,8 @@ type Update struct {
 type WatchOption func(*watch)
 
 // Heartbeat makes a watch yield an update at least that often while any node answers, even if
-// nothing has changed. If a node is silent for twice as long, the watch asks the next one. By
-// default, it yields only changes, and leaves a silent node after 40 s.
+// nothing has changed. If an answer takes twice as long, the watch asks the next node. By
+// default, it yields only changes.
 func Heartbeat(every time.Duration) WatchOption {
 	return func(w *watch) { w.wait, w.timeout = every, 2*every }
 }
@@ -226,6 +226,8 @@ func (w *watch) since(ctx context.Context, wait time.Duration, max int) (*api.Ch
 		set("since", strconv.FormatUint(w.at.Revision, 10), "prefix", w.prefix, "pool", w.pool).
 		set("limit", limit(max), "fields", w.fields)
 	k.setWait(wait)
+	k.follows = true
+	k.wantsLeader = true
 	k.timeout = cmp.Or(w.timeout, k.timeout)
 	k.header.Set(api.HeaderLineage, w.at.Lineage)
 	list, err := get[api.ChainList](ctx, w.c, k)

@@ -25,7 +25,9 @@ type quietNodes map[string]*quietNode
 
 func (q quietNodes) RoundTrip(r *http.Request) (*http.Response, error) {
 	n := q[r.URL.Host]
-	n.asked++
+	if r.URL.Path != "/readyz" {
+		n.asked++
+	}
 	if n.hangs {
 		<-r.Context().Done()
 		return nil, r.Context().Err()

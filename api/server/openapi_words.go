@@ -157,6 +157,12 @@ func probeDoc() routeDoc {
 	return routeDoc{media: openapi.Text, problems: []int{http.StatusServiceUnavailable}}
 }
 
+func readyDoc() routeDoc {
+	doc := probeDoc()
+	doc.gives = []openapi.Value{header(api.HeaderKnownLeader, "whether the node knows a leader, also if it is not ready")}
+	return doc
+}
+
 func configDoc() routeDoc { return routeDoc{needsBody: true, gives: generationTag()} }
 
 func getContentDoc() routeDoc {
@@ -203,7 +209,9 @@ func putSnapshotDoc() routeDoc {
 func eventsDoc() routeDoc {
 	return routeDoc{
 		text: "The data of an event is JSON, by its kind: chain has a Chain, node a Node, move a Move, pool a Pool " +
-			"and worker a Worker, or a Change if that no longer exists; decision has a Decision, config a Config and reset a Reset.",
+			"and worker a Worker, or a Change if that no longer exists; decision has a Decision, config a Config " +
+			"and reset a Reset. " +
+			"A node that knows no leader ends the stream after some seconds, unless consistency is stale.",
 		media: openapi.Events,
 		gives: []openapi.Value{header("X-Accel-Buffering", "no: a proxy must pass each event on at once")},
 		takes: []openapi.Value{header(api.HeaderLastEventID, "continue after this event; if it is no longer known, the stream begins with a reset")},

@@ -25,6 +25,9 @@ const heartbeat = 15 * time.Second
 // event counts as unknown.
 const eventsLagMax = 5 * time.Second
 
+// leaderlessMax is how long a stream stays open while this node knows no leader. It outlasts an election.
+const leaderlessMax = 3 * time.Second
+
 // streamPause, for each open stream, is how long a stream gathers events before it sends
 // them. So the streams together never keep the machine from answering writes.
 const streamPause = 100 * time.Microsecond
@@ -44,7 +47,8 @@ type stream struct {
 // getEvents streams the changes of this node's state, from now on or after Last-Event-ID. If that
 // event is no longer known or belongs to another lineage, the stream starts with a reset
 // (docs/internals/rules.md#s21). With ?prefix=, it leaves out the chains whose id begins otherwise; with
-// ?pool=, all that is not about that pool.
+// ?pool=, all that is not about that pool. It ends if this node stays without a leader, unless it has
+// ?consistency=stale, because the client could not tell that from a cluster in which nothing happens.
 func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 	x := exchangeOf(r.Context())
 	v, err := s.own(x)
@@ -72,6 +76,8 @@ func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 		if st.at = at; lineage != v.Lineage {
 			st.lineage = "" // causes a reset
 		}
+	} else {
+		st.writePosition()
 	}
 	s.streams.Add(1)
 	defer func() {
@@ -83,6 +89,11 @@ func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 	defer beat.Stop()
 	lag := time.NewTimer(eventsLagMax)
 	defer lag.Stop()
+	var news <-chan struct{}
+	var leaderless <-chan time.Time
+	if x.level != api.Stale {
+		news, leaderless = s.timeLeaderless(nil)
+	}
 	for {
 		leave := s.gate.enter(r.Context(), x)
 		if leave == nil {
@@ -97,18 +108,37 @@ func (s *Server) getEvents(w http.ResponseWriter, r *http.Request) error {
 		select {
 		case <-v.Next():
 			_ = sleep.For(r.Context(), min(time.Duration(s.streams.Load())*streamPause, time.Second))
+		case <-news:
+			news, leaderless = s.timeLeaderless(leaderless)
+		case <-leaderless:
+			if s.cfg.Leadership.Status().Leader == nil {
+				return nil
+			}
+			leaderless = nil
 		case <-lag.C:
 			st.late = true
 		case <-beat.C:
 			if s.authorize(x) != nil {
 				return nil // the token was revoked; the client gets the reason when it reconnects
 			}
-			// A line of its own changes the client's last event id, and is no event.
-			st.write(fmt.Appendf(nil, "id: %s-%d\n\n", st.lineage, st.at))
+			st.writePosition()
 		case <-r.Context().Done():
 			return nil
 		}
 	}
+}
+
+// timeLeaderless returns a channel for the next change of the leader and, while this node knows none, a timer
+// of leaderlessMax. It keeps the timer that is running, if any.
+func (s *Server) timeLeaderless(running <-chan time.Time) (news <-chan struct{}, timer <-chan time.Time) {
+	news = s.cfg.Leadership.LeaderChanged()
+	switch {
+	case s.cfg.Leadership.Status().Leader != nil:
+		return news, nil
+	case running != nil:
+		return news, running
+	}
+	return news, time.After(leaderlessMax)
 }
 
 // readEventID splits "<lineage>-<revision>". A lineage may contain dashes.
@@ -158,6 +188,9 @@ func (st *stream) reset(v *fsm.View) {
 	t.write(api.EventReset, v.Revision, api.Reset{Lineage: v.Lineage, Revision: uint64(v.Revision)})
 	st.write(t.Bytes())
 }
+
+// writePosition writes an id without an event, which only changes the client's last event id.
+func (st *stream) writePosition() { st.write(fmt.Appendf(nil, "id: %s-%d\n\n", st.lineage, st.at)) }
 
 func (st *stream) write(text []byte) {
 	_, _ = st.w.Write(text) // Flush reports errors

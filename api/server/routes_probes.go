@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/pprof"
+	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
@@ -36,7 +37,7 @@ func (s *Server) addRoutes() {
 	s.plain(route{
 		method: http.MethodGet, path: "/v1/events", id: "events", summary: "What happens, as server-sent events",
 		long: true, doc: eventsDoc(),
-	}, []string{"prefix", "pool"}, s.getEvents)
+	}, []string{"prefix", "pool", "consistency"}, s.getEvents)
 	s.addProbes()
 	s.addProfiles()
 	s.addDocuments()
@@ -50,7 +51,7 @@ func (s *Server) addProbes() {
 	}, nil, s.getLive)
 	s.plain(route{
 		method: http.MethodGet, path: "/readyz", id: "readyz", summary: "The node keeps up with the log; with ?leader=1, a leader is known",
-		doc: probeDoc(),
+		doc: readyDoc(),
 	}, []string{"leader"}, s.getReady)
 	metrics := promhttp.HandlerFor(s.cfg.Metrics, promhttp.HandlerOpts{})
 	s.plain(route{
@@ -80,6 +81,7 @@ func (s *Server) getReady(w http.ResponseWriter, r *http.Request) error {
 	join := s.joinStatus()
 	stalled := s.whyStalled()
 	leader := r.URL.Query().Get("leader")
+	w.Header().Set(api.HeaderKnownLeader, strconv.FormatBool(status.Leader != nil))
 	switch {
 	case leader != "" && leader != "0" && leader != "1":
 		return api.InvalidField("leader", "leader: %.40q is not 0 or 1", leader)

@@ -255,8 +255,8 @@ func TestTopOfOneRevision(t *testing.T) {
 		c := startWeb(t)
 		transport := &http.Transport{DisableKeepAlives: true}
 		c.connect(transport)
-		feed := top.NewFeed([]string{c.Node(1).HTTPAddr()}, func(addr string) (*client.Client, error) {
-			return client.New([]string{addr}, client.WithHTTPClient(&http.Client{Transport: transport}))
+		feed := top.NewFeed([]string{c.Node(1).HTTPAddr()}, func(addrs ...string) (*client.Client, error) {
+			return client.New(addrs, client.WithHTTPClient(&http.Client{Transport: transport}))
 		})
 		c.before("/v1/chains", c.killLeader)
 		s, err := feed.Load(t.Context(), top.Ask{})

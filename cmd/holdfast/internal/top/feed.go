@@ -59,14 +59,15 @@ type Answer struct {
 // Feed reads the state of a cluster. It stays with one node until that does not answer, or knows
 // no leader.
 type Feed struct {
-	dial  func(addr string) (*client.Client, error)
-	addrs []string
-	at    int // in addrs
-	last  *State
+	dial   func(addrs ...string) (*client.Client, error)
+	client *client.Client // begins at addrs[at], and leaves a silent node by itself; nil: not dialed yet
+	addrs  []string
+	at     int // in addrs
+	last   *State
 }
 
 // NewFeed returns a feed that asks the nodes at addrs first, and later also the other voters.
-func NewFeed(addrs []string, dial func(addr string) (*client.Client, error)) *Feed {
+func NewFeed(addrs []string, dial func(addrs ...string) (*client.Client, error)) *Feed {
 	return &Feed{dial: dial, addrs: slices.Clone(addrs)}
 }
 
@@ -76,7 +77,7 @@ func (f *Feed) Load(ctx context.Context, ask Ask) (*State, error) {
 	var leaderless *State
 	var failed error
 	for range len(f.addrs) {
-		s, err := f.readOneRevision(ctx, f.addrs[f.at], ask)
+		s, err := f.readOneRevision(ctx, ask)
 		switch {
 		case err != nil:
 			if !trust.IsMismatch(failed) { // that says more than the error of a node that is down
@@ -89,6 +90,7 @@ func (f *Feed) Load(ctx context.Context, ask Ask) (*State, error) {
 			leaderless = s
 		}
 		f.at = (f.at + 1) % len(f.addrs)
+		f.client = nil
 	}
 	if leaderless == nil {
 		return nil, failed
@@ -104,6 +106,7 @@ func (f *Feed) keep(s *State) {
 		n := &s.Overview.Nodes[i]
 		if n.Voter && n.HTTP != "" && !slices.Contains(f.addrs, n.HTTP) {
 			f.addrs = append(f.addrs, n.HTTP)
+			f.client = nil
 		}
 	}
 }
@@ -113,12 +116,12 @@ const overviewAge = 500 * time.Millisecond
 
 // readOneRevision reads the state again if its parts are newer than its overview. It does so only once, because
 // a busy cluster never rests, and the next picture follows soon.
-func (f *Feed) readOneRevision(ctx context.Context, addr string, ask Ask) (*State, error) {
-	s, err := f.read(ctx, addr, ask)
+func (f *Feed) readOneRevision(ctx context.Context, ask Ask) (*State, error) {
+	s, err := f.read(ctx, ask)
 	if err != nil || s.lastRead.Revision <= s.Overview.Status.Revision || !wait.Sleep(ctx, overviewAge) {
 		return s, err
 	}
-	if again, err := f.read(ctx, addr, ask); err == nil {
+	if again, err := f.read(ctx, ask); err == nil {
 		s = again
 	}
 	s.Paused = overviewAge
@@ -126,13 +129,17 @@ func (f *Feed) readOneRevision(ctx context.Context, addr string, ask Ask) (*Stat
 }
 
 // read reads the state from one node. What cannot have changed is not read again.
-func (f *Feed) read(ctx context.Context, addr string, ask Ask) (*State, error) {
+func (f *Feed) read(ctx context.Context, ask Ask) (*State, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	c, err := f.dial(addr)
-	if err != nil {
-		return nil, err
+	if f.client == nil {
+		c, err := f.dial(slices.Concat(f.addrs[f.at:], f.addrs[:f.at])...)
+		if err != nil {
+			return nil, err
+		}
+		f.client = c
 	}
+	c := f.client
 	o, err := c.Overview(ctx, client.At(api.Stale))
 	if err != nil {
 		return nil, err

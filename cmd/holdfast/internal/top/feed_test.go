@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -13,6 +15,39 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 )
+
+func dial(addrs ...string) (*client.Client, error) { return client.New(addrs, client.WithRetry(0)) }
+
+// firstHangs is a transport whose host a never answers. The others know a leader.
+type firstHangs struct{}
+
+func (firstHangs) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Host == "a" {
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}
+	w := httptest.NewRecorder()
+	fmt.Fprint(w, `{"status":{"node":"b","leader":{"node":"b"}}}`)
+	return w.Result(), nil
+}
+
+// A silent node costs the feed a second, and only once.
+func TestFeedLeavesSilentNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := NewFeed([]string{"a", "b"}, func(addrs ...string) (*client.Client, error) {
+			return client.New(addrs, client.WithRetry(0), client.WithHTTPClient(&http.Client{Transport: firstHangs{}}))
+		})
+		begin := time.Now()
+		for range 3 {
+			if _, err := f.Load(t.Context(), Ask{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took := time.Since(begin); took > time.Second {
+			t.Errorf("three pictures took %v", took)
+		}
+	})
+}
 
 // The feed must go on with another voter when a node stops answering, and prefer a node that knows
 // a leader.
@@ -36,7 +71,6 @@ func TestFeed(t *testing.T) {
 	first := serve("n1", &api.Leader{Node: "n2"})
 	lonely := serve("n3", nil)
 	defer lonely.Close()
-	dial := func(addr string) (*client.Client, error) { return client.New([]string{addr}, client.WithRetry(0)) }
 	ask := func(f *Feed, want string) {
 		t.Helper()
 		s, err := f.Load(t.Context(), Ask{})
@@ -76,7 +110,7 @@ func TestFeedOfManyChains(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	f := NewFeed([]string{server.URL}, func(addr string) (*client.Client, error) { return client.New([]string{addr}, client.WithRetry(0)) })
+	f := NewFeed([]string{server.URL}, dial)
 	rest := []string{"config ", "decisions ", "audit "}
 	for _, c := range []struct {
 		ask    Ask

@@ -101,6 +101,7 @@ func withStores(ctx context.Context, s *kit.Session, retry time.Duration) (*clie
 		}
 	}
 	token, _ := s.Program.Env("HOLDFAST_TOKEN")
+	addrs = s.AnsweredFirst(addrs)
 	return client.New(addrs, client.WithToken(token), client.WithHTTPClient(s.HTTP), client.WithRetry(retry))
 }
 

@@ -61,7 +61,7 @@ no UTF-8, such as LANG=C, the signs are ASCII.`,
 		if _, err := s.Overview(ctx, client.At(api.Stale)); err != nil { // with retries
 			return err
 		}
-		feed := top.NewFeed(s.Addrs, s.Dial)
+		feed := top.NewFeed(s.AnsweredFirst(s.Addrs), s.Dial)
 		state, err := feed.Load(ctx, top.Ask{})
 		if err != nil {
 			return err

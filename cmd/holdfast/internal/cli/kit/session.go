@@ -62,11 +62,21 @@ type Session struct {
 	saidStale bool // the user knows that there is no leader
 }
 
-// Dial returns a client for one node, which tries once.
-func (s *Session) Dial(addr string) (*client.Client, error) {
+// Dial returns a client that tries each of the nodes once.
+func (s *Session) Dial(addrs ...string) (*client.Client, error) {
 	token, _ := s.Program.Env("HOLDFAST_TOKEN")
-	addr = s.Dialer.Learned(addr)
-	return client.New([]string{addr}, client.WithToken(token), client.WithHTTPClient(s.HTTP), client.WithRetry(0))
+	learned := make([]string, len(addrs))
+	for i, addr := range addrs {
+		learned[i] = s.Dialer.Learned(addr)
+	}
+	return client.New(learned, client.WithToken(token), client.WithHTTPClient(s.HTTP), client.WithRetry(0))
+}
+
+// AnsweredFirst returns addrs for a further client, from the one that answered last: those before it may be silent.
+func (s *Session) AnsweredFirst(addrs []string) []string {
+	host := *cmp.Or(s.Answer.host.Load(), new(""))
+	at := max(slices.IndexFunc(addrs, func(addr string) bool { return strings.Contains(addr, host) }), 0)
+	return slices.Concat(addrs[at:], addrs[:at])
 }
 
 // CAFile returns the file with the authorities of the cluster, or "".
@@ -201,6 +211,7 @@ type Recorder struct {
 
 	Leaderless atomic.Bool            // the last successful answer was from a node that knows no leader
 	stale      atomic.Pointer[string] // see [staleOf]
+	host       atomic.Pointer[string] // that gave the last successful answer
 
 	revision atomic.Pointer[string] // of the last answer
 	mixed    atomic.Bool            // see [Session.drawHidden]
@@ -212,9 +223,11 @@ func (r *Recorder) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	recorded := req.Context().Value(clockRead{}) == nil
+	probe := strings.HasSuffix(req.URL.Path, "/readyz") && req.URL.Query().Has("leader") // the client's own
+	recorded := req.Context().Value(clockRead{}) == nil && !probe
 	if recorded && resp.StatusCode < http.StatusBadRequest {
 		r.noteRevision(resp.Header)
+		r.host.Store(&req.URL.Host)
 		r.Leaderless.Store(resp.Header.Get(api.HeaderKnownLeader) == "false")
 		r.stale.Store(new(staleOf(resp.Header)))
 	}

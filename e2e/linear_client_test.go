@@ -455,7 +455,11 @@ func (u *user) through(c *client.Client, r *request) {
 	case op.IfNone:
 		opts = append(opts, client.CreateOnly())
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), retryTimeout)
+	timeout := retryTimeout
+	if u.rng.IntN(3) == 0 { // it ends before, while or just after the client leaves a silent node
+		timeout = time.Duration(100+u.rng.IntN(1900)) * time.Millisecond
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	err := u.call(ctx, c, r, opts)
 	op.Answer.Created = at.Created

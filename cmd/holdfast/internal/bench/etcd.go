@@ -151,9 +151,9 @@ func (m *etcdMember) writer(prefix string) write {
 // forwarded to a dead leader would otherwise fail only after five seconds.
 const etcdRetry = 50 * time.Millisecond
 
-// failover kills the leader, and returns for how long the clients of the others could not
+// failover kills the leader, or first pauses it, and returns for how long the clients of the others could not
 // write.
-func (e *etcd) failover(ctx context.Context) (time.Duration, error) {
+func (e *etcd) failover(ctx context.Context, silent bool) (time.Duration, error) {
 	old, err := e.leader(ctx)
 	if err != nil {
 		return 0, err
@@ -175,6 +175,14 @@ func (e *etcd) failover(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	began := time.Now()
+	if silent {
+		if err := old.running.Pause(); err != nil {
+			return 0, err
+		}
+		if err := writing.beats(ctx); err != nil {
+			return 0, err
+		}
+	}
 	old.running.Kill()
 	select {
 	case <-old.running.Ended():

@@ -143,7 +143,7 @@ func Failover(ctx context.Context, cfg FailoverConfig) (_ *Report, err error) {
 	return report, nil
 }
 
-// compareFailover kills the leader of an etcd cluster as often, if etcd is installed. Its
+// compareFailover kills and pauses the leader of an etcd cluster as often, if etcd is installed. Its
 // servers wait as long for a silent leader.
 func (p *processes) compareFailover(ctx context.Context, cfg FailoverConfig, heartbeat float64, report *Report) error {
 	e, err := startEtcd(ctx, cfg.Setup, p.dir, time.Duration(heartbeat*float64(time.Second)))
@@ -151,20 +151,27 @@ func (p *processes) compareFailover(ctx context.Context, cfg FailoverConfig, hea
 		return err
 	}
 	defer e.close()
-	var outages []time.Duration
-	for run := range cfg.Runs {
-		outage, err := e.failover(ctx)
-		if err != nil {
-			return fmt.Errorf("%s, run %d of %d: %w", e.version, run+1, cfg.Runs, err)
+	for _, c := range p.causes()[:2] {
+		var outages []time.Duration
+		for run := range cfg.Runs {
+			outage, err := e.failover(ctx, c.pauses)
+			if errors.Is(err, errors.ErrUnsupported) {
+				return nil
+			}
+			if err != nil {
+				return fmt.Errorf("%s, run %d of %d: %w", e.version, run+1, cfg.Runs, err)
+			}
+			cfg.progress("%s, %s, run %d of %d: no write answered for %v",
+				e.version, c.what, run+1, cfg.Runs, outage.Round(time.Millisecond/10))
+			outages = append(outages, outage)
 		}
-		cfg.progress("%s, leader killed, run %d of %d: no write answered for %v", e.version, run+1, cfg.Runs, outage.Round(time.Millisecond/10))
-		outages = append(outages, outage)
+		slices.Sort(outages)
+		key, what := "etcd_"+c.key, e.version+" with this timeout, "+c.what
+		report.add(
+			Figure{Key: key + "_median_seconds", What: what + ", median", Value: at(outages, 0.5), Unit: Seconds},
+			Figure{Key: key + "_max_seconds", What: "the same, worst", Value: at(outages, 1), Unit: Seconds},
+		)
 	}
-	slices.Sort(outages)
-	report.add(
-		Figure{Key: "etcd_kill_median_seconds", What: e.version + " with this timeout, leader killed, median", Value: at(outages, 0.5), Unit: Seconds},
-		Figure{Key: "etcd_kill_max_seconds", What: "the same, worst", Value: at(outages, 1), Unit: Seconds},
-	)
 	return nil
 }
 

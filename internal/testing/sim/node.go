@@ -258,9 +258,6 @@ func (n *node) announce() error {
 	if m := v.Node(n.id); m != nil && m.Process == n.name() && (!n.w.hasGoals() || m.State == placement.NodeLeft || n.announcement().RecordedIn(m)) {
 		return nil
 	}
-	if err := n.tryOtherRole(); err != nil {
-		return err
-	}
 	op := fsm.Op{Actor: string(n.id), Reason: "start", Body: n.announcement()}
 	if n.w.Judged {
 		n.w.leader.Flush() // it may be the last attempt
@@ -273,23 +270,25 @@ func (n *node) announce() error {
 	return n.w.apply(op)
 }
 
-// tryOtherRole now and then announces a process that has a runner in place of the built-in store, or the other way
-// round. It ends before it lists anything, as when an operator corrects a wrong flag.
-func (n *node) tryOtherRole() error {
-	w := n.w
-	m := w.Machine.View().Node(n.id)
-	due := w.Seed%8 >= 6 && !w.Quiet && !w.healed && !w.Judged && m != nil && m.Process != n.name()
-	if !due || w.Machine.View().FeatureLevel < feature.Unheard {
-		return nil
+// changeRole now and then restarts a node with a runner in place of the built-in store, or the other way round. That
+// process ends before it lists anything, as when an operator corrects a wrong flag.
+func (w *World) changeRole() {
+	v := w.Machine.View()
+	if w.Seed%8 < 6 || w.Quiet || w.Judged || v.FeatureLevel < feature.Unheard {
+		return
 	}
-	doubted := false // the role matters most for such a copy
-	w.Machine.View().UnlistedCopies(n.id, func(s fsm.UnlistedCopy) bool {
-		doubted = s.Doubted
-		return !doubted
+	n, odds := w.nodes[w.roles.IntN(len(w.nodes))], 200
+	v.UnlistedCopies(n.id, func(s fsm.UnlistedCopy) bool {
+		if s.Doubted { // the role matters most for such a copy
+			odds = 2
+		}
+		return true
 	})
-	if w.roles.IntN(4) > 0 && !doubted {
-		return nil
+	if !n.reachable() || v.Node(n.id) == nil || w.roles.IntN(odds) > 0 {
+		return
 	}
+	n.crash()
+	n.start()
 	a := n.announcement()
 	a.Process += "-other"
 	var other placement.Capabilities
@@ -299,7 +298,7 @@ func (n *node) tryOtherRole() error {
 	a.SetCapabilities(other)
 	w.Faults["role changed"]++
 	w.note("%s starts in another role", n.id)
-	return w.apply(fsm.Op{Actor: string(n.id), Reason: "start", Body: a})
+	w.keepError(w.apply(fsm.Op{Actor: string(n.id), Reason: "start", Body: a}))
 }
 
 // tasks returns what the state asks, as a node's holder loop sees it. The grace of a

@@ -141,6 +141,7 @@ func (w *World) Run() error {
 		w.undo()
 		w.grow()
 		w.push()
+		w.changeRole()
 		if err = w.failed; err == nil {
 			err = w.step(w.Pace)
 		}

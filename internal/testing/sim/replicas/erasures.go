@@ -23,7 +23,7 @@ const (
 	surplus    excuse = "surplus"    // R1: the primary has it
 	superseded excuse = "superseded" // S3: a client has replaced that content
 	purged     excuse = "purged"     // S38: by an operator
-	expired    excuse = "expired"    // S29, S30, R10: it has been listed for the whole grace
+	expired    excuse = "expired"    // S29, S30, R10: it has been listed for the whole grace, and is not unheard of
 	gaveWay    excuse = "gave way"   // R10: its adapter cannot stop it, and another copy needs its port
 	previewed  excuse = "previewed"  // R6, R10: the preview of a grant has called it overwritten
 	noAcks     excuse = "0 acks"     // R7
@@ -54,14 +54,15 @@ type onNode struct {
 // ledger is what the check remembers.
 type ledger struct {
 	confirmed   map[write]bool
-	files       map[file]excuse            // those that were confirmed
-	listed      map[file]time.Duration     // when each version was first listed
-	ordered     map[onNode]excuse          // a runner's copies that were given up, even if another has been served since
-	served      map[placement.ChainID]file // the data of an external runner that was last live
-	chosen      map[string][]string        // by hash: the origins of the clusters in which each content was current
-	origin      string                     // of the present cluster
-	savedOrigin string                     // of the saved state
-	changed     time.Duration              // when the state last did
+	files       map[file]excuse              // those that were confirmed
+	listed      map[file]time.Duration       // when each version was first listed
+	ordered     map[onNode]excuse            // a runner's copies that were given up, even if another has been served since
+	served      map[placement.ChainID]file   // the data of an external runner that was last live
+	chosen      map[string][]string          // by hash: the origins of the clusters in which each content was current
+	unheard     map[placement.ChainID]string // the last content of each forgotten chain, until somebody decides
+	origin      string                       // of the present cluster
+	savedOrigin string                       // of the saved state
+	changed     time.Duration                // when the state last did
 }
 
 // forfeit is an excuse for one copy. It ends when the copy gets a write under a later token.
@@ -223,6 +224,21 @@ func isPresent(v *fsm.View, s *server) bool {
 	return r != nil && r.ID == s.ID
 }
 
+// noteLoss is called before log entries are lost. No expiry excuses the loss of the last content of a chain that the
+// saved state does not know.
+func (w *World) noteLoss() {
+	clear(w.unheard)
+	for _, id := range w.chains {
+		c := w.Machine.View().Chain(id)
+		if c == nil || w.saved == nil || w.saved.Chain(id) != nil {
+			continue
+		}
+		if _, deleted := w.saved.Tombstone(id); !deleted {
+			w.unheard[id] = c.SHA256()
+		}
+	}
+}
+
 // noteTime follows an entry that has changed the state before. A version may end once it has been listed for
 // the whole grace, and the time that it shows has come.
 func (w *World) noteTime(before *fsm.View) {
@@ -233,6 +249,12 @@ func (w *World) noteTime(before *fsm.View) {
 		}
 		if c, was := v.Chain(id), before.Chain(id); c != nil && (was == nil || was.SHA256() != c.SHA256()) {
 			w.chose(c.SHA256())
+			if w.unheard[id] == c.SHA256() {
+				delete(w.unheard, id)
+			}
+		}
+		if v.Chain(id) == nil && before.Chain(id) != nil {
+			delete(w.unheard, id) // a deletion is about all that has the id
 		}
 		for _, version := range before.Versions(id) {
 			name := file{id, version.SHA256}
@@ -240,6 +262,7 @@ func (w *World) noteTime(before *fsm.View) {
 				w.listed[name] = w.changed
 			}
 			due := version.Expires != placement.Never && version.Expires <= v.Now
+			due = due && (version.SHA256 == "" || version.SHA256 != w.unheard[id])
 			if due && w.now >= w.listed[name]+w.config.DeleteGrace-time.Second {
 				w.forfeitVersion(before, id, &version, expired)
 			}
@@ -258,6 +281,10 @@ func (w *World) noteOperation(before *fsm.View, body fsm.Body) {
 		}
 	}
 	switch op := body.(type) {
+	case *fsm.PutChain:
+		if op.From != "" {
+			delete(w.unheard, op.Chain)
+		}
 	case *fsm.GrantPrimary:
 		w.granted(op)
 	case *fsm.Report:
@@ -265,6 +292,7 @@ func (w *World) noteOperation(before *fsm.View, body fsm.Body) {
 	case *fsm.DeleteChain:
 		w.forfeitExternal(before, before.Chain(op.Chain))
 	case *fsm.RevertChain:
+		delete(w.unheard, op.Chain)
 		w.forfeitExternal(before, before.Chain(op.Chain))
 	case *fsm.PurgeVersions:
 		purgeVersions(op.Chain)

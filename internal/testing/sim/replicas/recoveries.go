@@ -50,6 +50,7 @@ func (w *World) restartAll() {
 // loseLogs follows the runbook for when every log is lost. The snapshot, if there is one, is restored before
 // any node has joined, or some time later.
 func (w *World) loseLogs() {
+	w.noteLoss()
 	w.bootstrap()
 	switch draw := w.rng.IntN(4); {
 	case w.saved == nil || draw == 0:
@@ -79,6 +80,7 @@ func (w *World) recoverLog() {
 		w.save()
 		return
 	}
+	w.noteLoss()
 	survivor := *w.saved
 	survivor.ClusterID = w.newName()
 	w.rewrite(&survivor)

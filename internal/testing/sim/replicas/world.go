@@ -85,6 +85,7 @@ func New(o Options) *World {
 		ledger: ledger{
 			confirmed: map[write]bool{}, files: map[file]excuse{}, listed: map[file]time.Duration{},
 			served: map[placement.ChainID]file{}, ordered: map[onNode]excuse{}, chosen: map[string][]string{},
+			unheard: map[placement.ChainID]string{},
 		},
 		rng: rand.New(rand.NewPCG(o.Seed, 11)), //nolint:gosec // a seed must repeat
 	}

@@ -224,7 +224,7 @@ func (r *trial) loseTrust() {
 }
 
 // In a pool that continues on silence, a worker that trusts no server keeps its chain, and recovers once its CA is
-// put right. One without a chain ends, and so does the first when its token is revoked.
+// put right. One without a chain ends. The first also keeps its chain when its token is revoked.
 func (r *trial) continueWithoutTrust() {
 	oldCA, oldTLS := r.newAuthority()
 	newCA, newTLS := r.newAuthority()
@@ -246,7 +246,11 @@ func (r *trial) continueWithoutTrust() {
 	r.link(file, newCA)
 	g.awaitReturn(ann)
 	r.revoke()
-	ann.ends("the servers refuse this")
+	r.await(".*(keeping the chains).*the servers refuse this", 1)
+	<-time.After(trust.Patience * 4 / 3)
+	if ann.check() == 0 {
+		r.t.Errorf("ann must keep its chain:\n%s", r.printed())
+	}
 }
 
 // A proxy that trusts no server is not ready, but keeps routing. It and the command events say why, and recover

@@ -111,10 +111,10 @@ func hasCode(err error, code api.Code) bool {
 	return ok && p.Code == code
 }
 
-// refused reports whether the cluster would give the same answer again.
+// refused reports whether the cluster would give the same answer again. A gateway's answer has the code internal.
 func refused(err error) bool {
 	p, ok := errors.AsType[*api.Problem](err)
-	return ok && p.Status < http.StatusInternalServerError && !p.Code.Retryable()
+	return ok && p.Status < http.StatusInternalServerError && !p.Code.Retryable() && p.Code != api.Internal
 }
 
 // final reports whether it is of no use to repeat a lookup.

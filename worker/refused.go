@@ -4,16 +4,25 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/sys/trust"
 )
 
 // errRequiresTLS is a server's answer to a request without TLS.
 var errRequiresTLS = errors.New("the server requires TLS")
 
+// says reports whether Holdfast itself has answered with one of the statuses. A gateway in front of the servers may
+// send any status, and knows nothing of the token or the session.
+func (r *reply) says(statuses ...int) bool {
+	p, ok := errors.AsType[*api.Problem](r.err)
+	return ok && p.Status == r.status && slices.Contains(statuses, r.status)
+}
+
 // noteFailure records what a failed request to the present server says about the worker's credentials.
 func (s *servers) noteFailure(r *reply) {
-	denied := r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
+	denied := r.says(http.StatusUnauthorized, http.StatusForbidden)
 	mismatch := trust.IsMismatch(r.err) || errors.Is(r.err, errRequiresTLS)
 	switch {
 	case !denied && !mismatch && r.status != 0:
@@ -36,26 +45,18 @@ func (s *session) checkRefused(r *reply) error {
 	if err == nil {
 		return nil
 	}
+	chains, _ := s.holdings()
+	outlasts := s.continues && chains > 0 // a restart would end chains that may run without the servers
 	text := "the credentials no longer work: ending soon unless that changes"
-	if s.outlasts(err) {
-		text = "TLS with the servers fails: keeping the chains, and trying again"
+	if outlasts {
+		text = "the credentials no longer work: keeping the chains, and trying again"
 	}
 	if text != s.retry.refusal {
 		s.retry.refusal = text
 		go s.log.Error(text, "error", err)
 	}
-	if err := s.servers.refusals.Err(trust.Patience); err != nil && !s.outlasts(err) && s.clock.Now() >= s.end {
+	if err := s.servers.refusals.Err(trust.Patience); err != nil && !outlasts && s.clock.Now() >= s.end {
 		return fmt.Errorf("worker: pool %s: %w", s.pool, err)
 	}
 	return nil
-}
-
-// outlasts reports whether the worker goes on despite a refusal. A restart cures no failure of TLS, and would end
-// the chains that the pool lets it run without the servers.
-func (s *session) outlasts(refusal error) bool {
-	if !s.continues || errors.Is(refusal, trust.ErrDenied) {
-		return false
-	}
-	chains, _ := s.holdings()
-	return chains > 0
 }

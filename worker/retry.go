@@ -154,7 +154,7 @@ func (s *session) failed(ctx context.Context, in *api.SyncRequest, r *reply) err
 		return ctx.Err()
 	}
 	lastOne := s.retry.failures+1 >= s.servers.configured
-	if !s.joined.Load() && (isRefusal(r.status) || trust.IsMismatch(r.err) && lastOne) {
+	if !s.joined.Load() && (isRefusal(r) || (trust.IsMismatch(r.err) && lastOne)) {
 		return fmt.Errorf("worker: join pool %s at %s: %w", s.pool, s.servers.present().url, r.err)
 	}
 	if err := s.checkRefused(r); err != nil {
@@ -185,10 +185,10 @@ func (s *session) failed(ctx context.Context, in *api.SyncRequest, r *reply) err
 	return nil
 }
 
-// isRefusal reports whether a status says that the request or its token is wrong.
-func isRefusal(status int) bool {
-	return status == http.StatusBadRequest || status == http.StatusUnauthorized ||
-		status == http.StatusForbidden || status == http.StatusRequestEntityTooLarge
+// isRefusal reports whether a server says that the request or its token is wrong.
+func isRefusal(r *reply) bool {
+	return errors.Is(r.err, errRequiresTLS) ||
+		r.says(http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusRequestEntityTooLarge)
 }
 
 // probe looks for fallbacks if the present server is the last configured one that has not failed.

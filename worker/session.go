@@ -164,7 +164,7 @@ func (s *session) Next(ctx context.Context) (keeper.Answer, error) {
 		asked := s.clock.Now()
 		switch r := s.exchange(ctx, in); {
 		case r == nil: // a newer request takes its place
-		case r.status == http.StatusGone:
+		case r.says(http.StatusGone):
 			s.forget()
 			return keeper.Answer{Ended: true}, nil
 		case r.err != nil:

@@ -164,7 +164,7 @@ func New(cfg Config) (*Worker, error) {
 //
 // Run returns an error if the servers refuse its first request for good, as they do with a wrong token.
 // It also does if later they refuse the token, or it trusts none of them, for 10 s and beyond its lease.
-// If only trust is lacking, it goes on while it runs chains of a pool that continues on silence.
+// But it goes on while it runs chains of a pool that continues on silence.
 // After any other failure it logs, and keeps trying. A worker runs only once.
 func (w *Worker) Run(ctx context.Context) error {
 	if w.ran.Swap(true) {

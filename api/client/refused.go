@@ -32,14 +32,13 @@ func (c *Client) noteOutcome(at int, k *call, err error) {
 }
 
 // isRefusal reports whether a node will serve this client nothing. One that may only read is not refused.
+// The status alone proves nothing, because a gateway may have sent it.
 func isRefusal(method string, err error) bool {
 	p, ok := errors.AsType[*api.Problem](err)
 	if !ok {
 		return false
 	}
-	return p.Status == http.StatusUnauthorized ||
-		p.Status == http.StatusForbidden && method == http.MethodGet ||
-		lacksTLS(err)
+	return p.Code == api.Unauthorized || (p.Code == api.Forbidden && method == http.MethodGet) || lacksTLS(err)
 }
 
 // lacksTLS reports whether a request without TLS has reached a node with it.

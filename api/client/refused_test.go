@@ -26,6 +26,8 @@ func (byName) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, syscall.ECONNREFUSED
 	case "untrusted":
 		return nil, &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}
+	case "gateway":
+		status, body = http.StatusUnauthorized, "sign in"
 	case "refusing":
 		status, body = http.StatusUnauthorized, `{"code": "unauthorized", "status": 401}`
 	}
@@ -43,6 +45,7 @@ func TestWatchAndRefusals(t *testing.T) {
 		{"refusing,down,refusing", "unauthorized", true},
 		{"untrusted,down,untrusted", "the test is over", true},
 		{"untrusted,down,down", "the test is over", false},
+		{"gateway", "", false},
 		{"down,down,down", "the test is over", false},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -69,7 +69,6 @@ export class Session {
   #ignored = ''; // settings that the last warning has named
   #loadsDue = 0;
   readonly #refusals: Refusals;
-  readonly #denials: Refusals; // only the refusals of the token
   #refusalLogged = '';
 
   constructor(
@@ -80,7 +79,6 @@ export class Session {
     private readonly wake: () => void,
   ) {
     this.#refusals = new Refusals(servers.configured);
-    this.#denials = new Refusals(servers.configured);
   }
 
   /** Reports whether the worker stops, and the servers have no session for it. */
@@ -209,12 +207,11 @@ export class Session {
   }
 
   #receive(request: Request, reply: Reply): void {
-    if (!reply.answer && reply.status !== 410) return this.#failed(request, reply);
+    if (!reply.answer && !(reply.code && reply.status === 410)) return this.#failed(request, reply);
     if (this.#warned.size) this.log.info('the servers answer again');
     this.#warned.clear();
     this.#failures = 0;
     this.#refusals.accepted();
-    this.#denials.accepted();
     this.#refusalLogged = '';
     if (!reply.answer) return this.#forget();
     this.#learn(reply.answer);
@@ -280,8 +277,8 @@ export class Session {
   #failed(request: Request, reply: Reply): void {
     const last = this.#failures + 1 >= this.servers.configured.length;
     const what = this.secret.hide(`${this.servers.present}: ${reply.error}`);
-    const refused = [400, 401, 403, 413].includes(reply.status);
-    if (!this.joined && (refused || (reply.tlsMismatch && last))) {
+    const refused = reply.code && [400, 401, 403, 413].includes(reply.status);
+    if (!this.joined && (refused || reply.requiresTLS || (reply.tlsMismatch && last))) {
       throw new JoinError(`cannot join the pool at ${what}`);
     }
     this.#checkRefused(reply, what);
@@ -312,30 +309,25 @@ export class Session {
 
   /** Records a failure, and throws a JoinError if the worker stays refused beyond its lease. */
   #checkRefused(reply: Reply, what: string): void {
-    const denied = reply.status === 401 || reply.status === 403;
     let why = '';
     if (reply.tlsMismatch) {
       why = `this worker trusts none of the servers: ${what}`;
-    } else if (denied || reply.requiresTLS) {
+    } else if (reply.code === 'unauthorized' || reply.code === 'forbidden' || reply.requiresTLS) {
       why = `the servers refuse this worker: ${what}`;
     } else if (reply.status) {
       this.#refusals.accepted();
-      this.#denials.accepted();
       return;
     }
     this.#refusals.failed(this.servers.present, why);
-    this.#denials.failed(this.servers.present, denied ? why : '');
-    // A restart cures no failure of TLS, and would end the chains that may run without servers.
+    // A restart would end the chains that may run without servers.
     const continues = this.keeper.end === Infinity && this.keeper.live().length > 0;
-    const fatal = continues ? this.#denials : this.#refusals;
-    if (now() >= Math.max(fatal.since + REFUSED_MAX, this.keeper.lease)) {
-      throw new JoinError(fatal.why);
+    if (!continues && now() >= Math.max(this.#refusals.since + REFUSED_MAX, this.keeper.lease)) {
+      throw new JoinError(this.#refusals.why);
     }
     if (this.#refusals.since === Infinity) return;
-    const text =
-      fatal.since < Infinity
-        ? 'the credentials no longer work: ending soon unless that changes'
-        : 'TLS with the servers fails: keeping the chains, and trying again';
+    const text = continues
+      ? 'the credentials no longer work: keeping the chains, and trying again'
+      : 'the credentials no longer work: ending soon unless that changes';
     if (text !== this.#refusalLogged) {
       this.#refusalLogged = text;
       this.log.warn(`${text}: ${this.#refusals.why}`);

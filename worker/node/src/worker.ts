@@ -73,9 +73,9 @@ export class Worker {
   /**
    * Joins the pool, and calls own for each chain, until stop has handed over. It rejects with a
    * JoinError if the servers refuse the first request for good. It also does if later they refuse
-   * the token, or it trusts none of them, for 10 s and beyond its lease. If only trust is lacking,
-   * it goes on while it runs chains of a pool that continues on silence. After other failures it
-   * logs, and keeps trying. A worker runs only once.
+   * the token, or it trusts none of them, for 10 s and beyond its lease. But it goes on while it
+   * runs chains of a pool that continues on silence. After other failures it logs, and keeps
+   * trying. A worker runs only once.
    */
   async run(): Promise<void> {
     if (this.#ran) throw new Error('the worker has run before: create another one');

@@ -40,7 +40,7 @@ class Reply:
     status: int = 0  # 0 = there was no response
     answer: dict[str, Any] = field(default_factory=dict)
     error: str = ""
-    code: str = ""  # of a problem
+    code: str = ""  # of a problem; an answer without one may be a gateway's
     retry_after: int = 0
     tls_mismatch: bool = False
     requires_tls: bool = False
@@ -169,8 +169,8 @@ class Servers:
                 return Reply(200, parsed)
             return Reply(200, error="the answer is not that of a Holdfast server to this request")
         reply = Reply(response.status, error=f"the answer has the status {response.status}")
-        if isinstance(parsed, dict) and parsed.get("code"):
-            reply.code = str(parsed["code"])
+        if isinstance(parsed, dict) and has(parsed, code=str, detail=str, status=int):
+            reply.code = parsed["code"]
             reply.error = f"{reply.code}: {parsed.get('detail')}"
         elif b"HTTP request to an HTTPS server" in data:
             reply.error = "the server requires TLS: use an address with https://"

@@ -70,7 +70,6 @@ class Session:
         self.quiet_until = -math.inf  # the program is held till then, so a reply may yet come
         self._servers = servers
         self._refusals = Refusals(servers.configured)
-        self._denials = Refusals(servers.configured)  # only the refusals of the token
         self._refusal_logged = ""
         self._keeper = keeper
         self._secret = secret
@@ -260,7 +259,7 @@ class Session:
         return max(left / 4, JITTER_MIN) if left > 0 else JITTER_MAX
 
     def _receive(self, request: Request, reply: Reply) -> None:
-        if reply.error and reply.status != 410:
+        if reply.error and not (reply.code and reply.status == 410):
             self._failed(request, reply)
             return
         if self._warned:
@@ -268,7 +267,6 @@ class Session:
         self._warned.clear()
         self._failures = 0
         self._refusals.accepted()
-        self._denials.accepted()
         self._refusal_logged = ""
         if reply.status == 410:
             if not self._keeper.stopping:
@@ -322,8 +320,8 @@ class Session:
     def _failed(self, request: Request, reply: Reply) -> None:
         last = self._failures + 1 >= len(self._servers.configured)
         what = self._secret.hide(f"{self._servers.present}: {reply.error}")
-        refused = reply.status in (400, 401, 403, 413)
-        if not self.joined and (refused or (reply.tls_mismatch and last)):
+        refused = reply.code and reply.status in (400, 401, 403, 413)
+        if not self.joined and (refused or reply.requires_tls or (reply.tls_mismatch and last)):
             raise JoinError(f"cannot join the pool at {what}")
         self._check_refused(request, reply, what)
         if reply.code in ("invalid", "unsupported"):
@@ -348,28 +346,24 @@ class Session:
 
     def _check_refused(self, request: Request, reply: Reply, what: str) -> None:
         """Record a failure, and raise JoinError if the worker stays refused beyond its lease."""
-        denied = reply.status in (401, 403)
         why = ""
         if reply.tls_mismatch:
             why = f"this worker trusts none of the servers: {what}"
-        elif denied or reply.requires_tls:
+        elif reply.code in ("unauthorized", "forbidden") or reply.requires_tls:
             why = f"the servers refuse this worker: {what}"
         elif reply.status:
             self._refusals.accepted()
-            self._denials.accepted()
             return
         self._refusals.failed(request.url, why)
-        self._denials.failed(request.url, why if denied else "")
-        # A restart cures no failure of TLS, and would end the chains that may run without servers.
+        # A restart would end the chains that may run without servers.
         continues = self._keeper.end == math.inf and self._keeper.acts()
-        fatal = self._denials if continues else self._refusals
-        if now() >= max(fatal.since + REFUSED_MAX, self._keeper.lease):
-            raise JoinError(fatal.why)
+        if not continues and now() >= max(self._refusals.since + REFUSED_MAX, self._keeper.lease):
+            raise JoinError(self._refusals.why)
         if self._refusals.since == math.inf:
             return
-        text = "TLS with the servers fails: keeping the chains, and trying again"
-        if fatal.since < math.inf:
-            text = "the credentials no longer work: ending soon unless that changes"
+        text = "the credentials no longer work: ending soon unless that changes"
+        if continues:
+            text = "the credentials no longer work: keeping the chains, and trying again"
         if text != self._refusal_logged:
             self._refusal_logged = text
             self._log(logging.ERROR, f"{text}: {self._refusals.why}")

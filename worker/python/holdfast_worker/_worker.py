@@ -126,9 +126,9 @@ class Worker:
 
         KeyboardInterrupt and SystemExit also hand over, and are then raised again. It raises
         JoinError if the servers refuse the first request for good. It also does if later they
-        refuse the token, or it trusts none of them, for 10 s and beyond its lease. If only trust is
-        lacking, it goes on while it runs chains of a pool that continues on silence. After other
-        failures it logs, and keeps trying. A worker runs only once.
+        refuse the token, or it trusts none of them, for 10 s and beyond its lease. But it goes on
+        while it runs chains of a pool that continues on silence. After other failures it logs, and
+        keeps trying. A worker runs only once.
         """
         self._begin(asynchronous=False)
         self._session.in_place = True

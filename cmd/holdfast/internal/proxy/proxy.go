@@ -44,6 +44,9 @@ type Config struct {
 
 // Proxy sends requests to the owners of their keys. Create it with [Open].
 type Proxy struct {
+	// OwnersStop says that the owners are known to stop without the servers. Whoever follows the pool sets it.
+	OwnersStop atomic.Bool
+
 	cfg     Config
 	owners  *route.Directory
 	servers *client.Client

@@ -215,7 +215,7 @@ func runProxy(ctx context.Context, p *kit.Program, c *client.Client, v *proxyFla
 	fmt.Fprintln(p.Stdout, owners+probesAt)
 	refused := make(chan error, 1)
 	parts.Go(func() {
-		refused <- v.followCredentials(ctx, c)
+		refused <- v.followCredentials(ctx, c, server)
 		stop()
 	})
 	err = server.Run(ctx, listener, p.Now)
@@ -225,8 +225,8 @@ func runProxy(ctx context.Context, p *kit.Program, c *client.Client, v *proxyFla
 
 // followCredentials reloads the authorities for owners and servers until ctx ends. It returns an error if
 // the servers keep refusing the proxy's token, since only a restart gives it another. The proxy outlasts a failed
-// TLS check, which package route logs.
-func (v *proxyFlags) followCredentials(ctx context.Context, c *client.Client) error {
+// TLS check, which package route logs, and any refusal if its owners may work without the servers.
+func (v *proxyFlags) followCredentials(ctx context.Context, c *client.Client, server *proxy.Proxy) error {
 	var since time.Time
 	for sleep.For(ctx, time.Second) == nil {
 		if v.Authorities != nil {
@@ -238,8 +238,8 @@ func (v *proxyFlags) followCredentials(ctx context.Context, c *client.Client) er
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
-			v.Logger.Error("the credentials no longer work: ending soon unless that changes", "error", err)
-		case time.Since(since) >= trust.Patience:
+			v.Logger.Error("the credentials no longer work", "exits_soon", server.OwnersStop.Load(), "error", err)
+		case time.Since(since) >= trust.Patience && server.OwnersStop.Load():
 			return err
 		}
 	}

@@ -55,9 +55,10 @@ func AwaitProxy(ctx context.Context, c *client.Client, cfg proxy.Config, waiting
 // FollowPool lets a proxy wait while its pool is deleted, until ctx ends. The owners cannot tell that:
 // a pool may have no chains, and a proxy that is not ready gets no requests that would make it look.
 func FollowPool(ctx context.Context, c *client.Client, pool string, server *proxy.Proxy, waiting *proxy.Waiting) {
-	for sleep.For(ctx, proxyPoolPause) == nil {
-		switch _, err := livePool(ctx, c, pool); { // an outage of the servers changes nothing
+	for pause := time.Duration(0); sleep.For(ctx, pause) == nil; pause = proxyPoolPause {
+		switch state, err := livePool(ctx, c, pool); { // an outage of the servers changes nothing
 		case err == nil:
+			server.OwnersStop.Store(state.OnSilence != api.OnSilenceContinue)
 			waiting.End(server)
 		case kit.IsCode(err, api.UnknownPool):
 			waiting.For("pool "+pool, err)

@@ -47,13 +47,15 @@ type body struct {
 	err      error         // of from; io.EOF at the end
 	arriving chan struct{} // closed when the read that is under way has ended; nil without one
 	newest   *attempt
+	window   window
 }
 
 // more returns a channel that is closed when another read has ended. It requires mu.
 func (b *body) more() <-chan struct{} {
 	if b.arriving == nil {
 		b.arriving = make(chan struct{})
-		go b.read() // an attempt must be able to end while the caller is silent
+		b.window.count(false) // a read lasts only while the window is empty
+		go b.read()           // an attempt must be able to end while the caller is silent
 	}
 	return b.arriving
 }
@@ -69,6 +71,7 @@ func (b *body) read() {
 		err = fmt.Errorf("%w: %w", errIncomplete, err)
 	}
 	b.err = err
+	b.window.count(err == nil)
 	if n > 0 {
 		b.parts = append(b.parts, bytes.Clone(buffer[:n]))
 		b.size += int64(n)
@@ -109,6 +112,14 @@ func (b *body) gather() bool {
 		}
 	}
 	return b.keeping && errors.Is(b.err, io.EOF)
+}
+
+// end stops counting the window, because the request is over.
+func (b *body) end() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.window.count(false)
+	b.window.memory = nil
 }
 
 // forget ends the keeping, because the request will not be sent again.
@@ -217,6 +228,10 @@ func (p *Proxy) keepBody(r *http.Request) *body {
 		return nil
 	}
 	b := &body{from: r.Body, limit: p.cfg.BodyMax, memory: &p.bodies, keeping: true}
+	if q := requestOf(r); r.ProtoMajor == 2 && (r.ContentLength < 0 || r.ContentLength > smallBody) {
+		b.window = window{memory: q.memory, ofKey: q.ofKey}
+		b.window.count(true)
+	}
 	if len(r.Trailer) > 0 {
 		b.atEnd = p.passTrailers(r)
 	}
@@ -224,6 +239,9 @@ func (p *Proxy) keepBody(r *http.Request) *body {
 	if !streams && b.gather() && b.atEnd == nil {
 		r.ContentLength = b.size // not every server reads chunks
 		r.TransferEncoding = nil
+	}
+	if relay.IsGRPC(r) {
+		go b.gather() // so that the window of a small call does not count while it waits for an owner
 	}
 	r.GetBody = b.open
 	return b

@@ -52,6 +52,28 @@ func (p *Proxy) admit(q *request) bool {
 	return true
 }
 
+// window is the part of an upload over HTTP/2 that net/http accepts before anyone reads it. It counts unless it is
+// known to be empty, also once the answer has begun. It is never refused, but keeps further requests out.
+type window struct {
+	memory *budget // nil without a window
+	ofKey  *atomic.Int32
+	counts bool
+}
+
+// count begins or ends counting the window.
+func (w *window) count(on bool) {
+	switch {
+	case w.memory == nil || on == w.counts:
+	case on:
+		w.memory.used.Add(limits.StreamBytes)
+		w.ofKey.Add(1)
+	default:
+		w.memory.give(limits.StreamBytes)
+		w.ofKey.Add(-1)
+	}
+	w.counts = on
+}
+
 // sizeOf returns what a request counts for while it waits for its answer.
 func sizeOf(r *http.Request) int64 {
 	const entryBytes = 200 // of a header, in the maps that are made of them

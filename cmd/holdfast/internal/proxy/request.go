@@ -73,6 +73,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 	r = r.WithContext(context.WithValue(r.Context(), requestKey{}, q))
 	q.body = p.keepBody(r)
 	if q.body != nil {
+		defer q.body.end()
 		if r.Body, err = r.GetBody(); err != nil {
 			p.fail(w, r, err)
 			return

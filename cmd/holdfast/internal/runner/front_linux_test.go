@@ -110,11 +110,18 @@ func (r *frontRig) send(chain, path, body string) <-chan string {
 	return answer
 }
 
+// requests returns how many are open.
+func (g *gate) requests() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.open)
+}
+
 // hold sends a request, and waits until the gate has it.
 func (r *frontRig) hold(g *gate, body string) <-chan string {
-	r.until("no request is open", func() bool { return g.longestWait() == 0 })
+	r.until("no request is open", func() bool { return g.requests() == 0 })
 	answer := r.send(string(g.Chain), "/", body)
-	r.until("the request waits", func() bool { return g.longestWait() > 0 })
+	r.until("the request waits", func() bool { return g.requests() > 0 })
 	return answer
 }
 
@@ -347,7 +354,7 @@ func TestIdle(t *testing.T) {
 	r.awaitLog("warning: --idle has no effect on named")
 	c, g := r.open("c", "key")
 	go func() {
-		for g.longestWait() == 0 {
+		for g.requests() == 0 {
 			<-time.After(time.Millisecond)
 		}
 		r.touch("go")

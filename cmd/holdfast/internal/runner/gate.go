@@ -38,12 +38,11 @@ type gate struct {
 
 // exchange is a request and its answer.
 type exchange struct {
-	gate    *gate
-	arrived time.Time
-	cut     context.CancelFunc
-	over    <-chan struct{} // closed when it has ended, or its caller has left
-	sent    time.Time       // when the last try has begun; zero once that has an answer, or has failed
-	unsent  error           // why the last try has found no connection
+	gate   *gate
+	cut    context.CancelFunc
+	over   <-chan struct{} // closed when it has ended, or its caller has left
+	sent   time.Time       // when the last try has begun; zero once that has an answer, or has failed
+	unsent error           // why the last try has found no connection
 
 	// sending says that a gRPC call has not ended its request. Until it has, it may be a stream.
 	sending atomic.Bool
@@ -78,7 +77,7 @@ func (g *gate) change(to *backend, shut bool) {
 
 // enter registers a request. It is use of the chain until it leaves.
 func (g *gate) enter(cut context.CancelFunc) *exchange {
-	x := &exchange{gate: g, arrived: time.Now(), cut: cut}
+	x := &exchange{gate: g, cut: cut}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.open[x] = struct{}{}
@@ -171,16 +170,6 @@ func (g *gate) lastUse() time.Time {
 		return time.Now()
 	}
 	return g.used
-}
-
-// longestWait returns the age of the oldest open request, or 0.
-func (g *gate) longestWait() (longest time.Duration) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for x := range g.open {
-		longest = max(longest, time.Since(x.arrived))
-	}
-	return longest
 }
 
 func (g *gate) takeCount() int {

@@ -19,8 +19,6 @@ import (
 const (
 	// cutAfter is how long a process has after SIGTERM to end its streams. Many servers would wait for them.
 	cutAfter = time.Second
-	// wantedMax is how long a request waits for a process to end, so that the next one can start.
-	wantedMax = 10 * time.Second
 	// noticeMax is how long callers have to hear of a hand-over. It is half of the time for which package route
 	// then keeps away the requests that cannot be repeated.
 	noticeMax = 500 * time.Millisecond
@@ -249,16 +247,13 @@ func (p *process) handOverDirect(ctx context.Context) {
 	p.terminate("handing over")
 }
 
-// retire stops a process that gets no requests, while the worker keeps its chain.
+// retire stops a process that gets no requests, while the worker keeps its chain. The process may be saving what
+// it has confirmed, so a request that waits does not shorten its time.
 func (p *process) retire(ctx context.Context, why string) {
 	p.terminate(why)
-	deadline := time.Now().Add(p.worker.StopTimeout())
-	for time.Now().Before(deadline) && p.gate.longestWait() < wantedMax {
-		if sleep.For(ctx, pollEvery) != nil {
-			return
-		}
+	if sleep.For(ctx, p.worker.StopTimeout()) == nil {
+		p.kill()
 	}
-	p.kill()
 }
 
 func (p *process) terminate(why string) {

@@ -23,6 +23,7 @@ const (
 	whyFrozen   = "the cluster is frozen, so nothing is handed over"
 	whyBraked   = "the brake is engaged, so nothing is handed over"
 	whySettling = "workers of the pool are starting or stopping, and balance waits for that to end"
+	whyOutage   = "several chains fail on more than one worker, and balance waits for that to end"
 	whyBudget   = "as many hand-overs are open as the pool allows"
 	whyNoTaker  = "no other worker can take it now"
 	whySilent   = "its owner has not renewed its lease lately, and keeps it until that expires"
@@ -40,9 +41,9 @@ func (p *Pool) budget() int { return max(p.all.chains/budgetShare, budgetMin) }
 
 // keeps returns the price of a chain of a class on the worker that owns it, less what may be noise. The chain
 // should go only where its price is lower. That makes the pool more even, so no chain moves back while loads
-// stay the same.
+// stay the same. Chains that are starting count only against a worker that would get the chain.
 func (p *Pool) keeps(w *worker, k *class) float64 {
-	return (p.weigh(w.owns)-tolerance*w.owns.load)/w.size + p.surcharge(w, k)
+	return (p.weigh(w.runs)-tolerance*w.runs.load)/w.size + p.surcharge(w, k)
 }
 
 // halted returns why no chain of the pool is handed over now, or "".
@@ -65,6 +66,8 @@ func (p *Pool) Paused(v *placement.View, now placement.Time) string {
 		return halted
 	case p.roster.filling != placement.Never || p.roster.settling(p.live < len(p.workers), now):
 		return whySettling
+	case p.outage.lasts(now):
+		return whyOutage
 	case p.open >= p.budget():
 		return whyBudget
 	}
@@ -256,7 +259,7 @@ func (m *moves) spreadAtStart() {
 		m.view.OwnedOn(from.state.Node()).Ascend(next[from], func(id placement.ChainID, _ struct{}) bool {
 			next[from], c = id, p.index.chains[id]
 			o := m.view.Owner(id)
-			if c.state != cooling || o.Since >= p.roster.lastJoin || m.view.Chain(id).Spec.Cooldown != nil {
+			if c.state != cooling || c.starting || o.Since >= p.roster.lastJoin || m.view.Chain(id).Spec.Cooldown != nil {
 				return from.cooling > 0
 			}
 			to, _ = p.cheaper(&c)
@@ -309,7 +312,7 @@ func (m *moves) try(to *worker) {
 	from, seen := p.workers[id], 0
 	m.view.OwnedOn(from.state.Node()).Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		c := p.index.chains[id]
-		free := c.state == movable || (c.state == cooling && m.view.Chain(id).Spec.Cooldown == nil)
+		free := c.state == movable || (c.state == cooling && !c.starting && m.view.Chain(id).Spec.Cooldown == nil)
 		if free && p.suits(to, &c) && p.keeps(from, c.class) > p.fill(to, c.amount)+p.surcharge(to, c.class) {
 			m.add(&c, to, placement.YieldBalance)
 			return false
@@ -341,6 +344,8 @@ func (p *Pool) whyStays(v *placement.View, o *placement.Owner, now placement.Tim
 		return whyPinned
 	case p.state.Policy().Scored:
 		return cmp.Or(p.Paused(v, now), whyScored)
+	case c.starting:
+		return "it has just been started, and may yet fail"
 	case c.state == cooling:
 		return fmt.Sprintf("it was handed over lately, and is in cooldown for another %v", left(c.until, now))
 	}

@@ -141,7 +141,7 @@ func (p *Pool) backoff(o *placement.Owner, id placement.Incarnation, now placeme
 
 // give records the choice of a worker for a chain.
 func (p *Pool) give(c *chain, to *worker) placement.Incarnation {
-	p.index.choose(chain{id: c.id, pool: p, class: c.class, amount: c.amount, state: fixed, at: to})
+	p.index.choose(chain{id: c.id, pool: p, class: c.class, amount: c.amount, state: fixed, at: to, starting: true})
 	return to.id
 }
 

@@ -13,9 +13,10 @@ import (
 // When a worker is failing (docs/internals/rules.md#w16).
 const (
 	strikesMin  = 3
-	failuresMax = 1024            // that are remembered of a worker
-	verdictWait = 2 * time.Second // so that others can fail at the same chains first
-	distrustMax = 4               // how often the pause of a worker that keeps giving chains up doubles
+	failuresMax = 1024             // that are remembered of a worker
+	verdictWait = 2 * time.Second  // so that others can fail at the same chains first
+	distrustMax = 4                // how often the pause of a worker that keeps giving chains up doubles
+	outageGap   = 90 * time.Second // without a failure, an outage ends; longer than a backoff
 )
 
 // health is what a leader remembers of a worker's failures.
@@ -34,6 +35,35 @@ type health struct {
 
 	distrusted bool // its pause lasts
 	probation  bool // it gets one chain on trial, and else only what no other worker can take
+}
+
+// outage is a series of failures that are neither those of one worker nor those of bad keys. If it has several
+// chains, a service that is stopped now may start nowhere.
+type outage struct {
+	first       placement.ChainID
+	since, last placement.Time
+	several     bool
+}
+
+func (o *outage) note(id placement.ChainID, now placement.Time) {
+	if o.first == "" || now.Sub(o.last) >= outageGap {
+		*o = outage{first: id, since: now}
+	}
+	o.last = now
+	o.several = o.several || id != o.first
+}
+
+// lasts reports whether balance must wait. That has a limit, or two broken chains would stop it for good.
+func (o *outage) lasts(now placement.Time) bool {
+	return o.several && now.Sub(o.last) < outageGap && now.Sub(o.since) < placement.CrashMemory
+}
+
+// runsElsewhere reports whether a chain that w has given up runs on another worker, so that moving more can help.
+func (p *Pool) runsElsewhere(w *worker) bool {
+	return slices.ContainsFunc(w.failures, func(f failure) bool {
+		c := p.index.chains[f.chain]
+		return c.at != nil && c.at != w && !c.starting
+	})
 }
 
 // failure is a chain that a worker has given up. Unless it is excused, it is a strike.
@@ -128,6 +158,9 @@ func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, why string, now pla
 		}
 	}
 	everywhere := len(others)+1 >= p.live
+	if everywhere || len(others) > 0 {
+		p.outage.note(o.Chain, now)
+	}
 	if everywhere || slices.ContainsFunc(others, (*worker).proven) {
 		w.excuse(o.Chain)
 	}

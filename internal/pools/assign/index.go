@@ -23,6 +23,7 @@ type chain struct {
 	from   *worker        // the owner, while it gives the chain back
 
 	misplaced bool // its owner does not satisfy what it requires
+	starting  bool // it may yet fail to start, so it is no reason to move another chain
 }
 
 type state int
@@ -140,10 +141,34 @@ func (p *Pool) read(v *placement.View, o *placement.Owner, now placement.Time) c
 	default:
 		c.state = movable
 	}
+	if started := p.startedAt(state, o); now < started {
+		c.starting = true
+		c.until = started
+		if c.state == movable {
+			c.state = cooling
+		}
+	}
 	return c
 }
 
 // entry returns the entry of a vacant chain.
 func (p *Pool) entry(v *placement.View, id placement.ChainID, spec *placement.Spec) chain {
 	return chain{id: id, pool: p, class: p.classOf(spec), amount: amountOf(v, id, spec)}
+}
+
+// startedAt returns from when a chain counts as running on its owner. That takes time only if it is new and on
+// demand, or has been given up lately.
+func (p *Pool) startedAt(c *placement.Chain, o *placement.Owner) placement.Time {
+	doubtful := c.Key != "" && !o.Moved
+	for _, b := range o.Backoffs {
+		recent := o.Since.Sub(b.Until) < shunFor
+		if recent && b.Node == o.Node { // it may pause before it tries again
+			return o.Since.Add(queuedMax)
+		}
+		doubtful = doubtful || recent
+	}
+	if !doubtful {
+		return placement.Never
+	}
+	return o.Since.Add(max(SteadyAfter, 2*p.trials.slowest))
 }

@@ -27,6 +27,7 @@ type Pool struct {
 	named   map[string][]*worker
 	roster  roster
 	trials  trials
+	outage  outage
 
 	all      amount  // all chains
 	shared   amount  // those of the workers that take chains
@@ -130,6 +131,9 @@ func (p *Pool) count(c *chain, sign int) {
 	if w := c.at; w != nil {
 		w.tried = true
 		w.owns.add(c.amount, sign)
+		if !c.starting {
+			w.runs.add(c.amount, sign)
+		}
 		if w.takes {
 			p.shared.add(c.amount, sign)
 		}

@@ -47,7 +47,8 @@ func (m *moves) relieve(w *worker) {
 	for _, pinned := range []bool{false, true} {
 		m.view.OwnedOn(w.state.Node()).Ascend("", func(id placement.ChainID, _ struct{}) bool {
 			cause, c := p.mustShed(w), p.index.chains[id]
-			if cause == "" || !m.mayGive(w) {
+			futile := cause == placement.YieldImpaired && w.why != "" && !p.runsElsewhere(w)
+			if cause == "" || futile || !m.mayGive(w) {
 				return false
 			}
 			onTrial := cause == placement.YieldImpaired && m.view.Owner(id).Since > w.failing().Since

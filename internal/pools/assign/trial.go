@@ -18,6 +18,7 @@ const (
 	queuedMax       = 2 * time.Minute // for which a start may wait behind those of bad keys
 	steadyEvery     = time.Second     // how often a pool looks for steady workers, while it needs them
 	steadyChainsMax = 1024            // at which it then looks
+	workedMax       = 1024            // chains that a pool remembers to have worked
 )
 
 // Finding is what a release means for the trial of its chain.
@@ -60,14 +61,12 @@ type trialFailure struct {
 type trials struct {
 	due     ranked.Set[placement.ChainID, placement.Time] // by the end of their patience
 	dropped ranked.Set[placement.ChainID, placement.Time] // deleted chains, by the time of that
+	worked  ranked.Set[placement.ChainID, placement.Time] // chains that have, also if deleted since
 
 	slowest  time.Duration                  // how long the last attempt took to fail
 	steady   map[placement.Incarnation]bool // workers that are known to run a chain
 	steadyAt placement.Time
 }
-
-// OnTrial reports whether all earlier owners of a chain are known to have ended as an [Attempt].
-func (x *Index) OnTrial(id placement.ChainID) bool { return x.trials[id] != nil }
 
 // FollowTrial must be called for each change of a chain. An ownership that ends without a report, as by a crash,
 // may have worked, and so ends the trial.
@@ -90,6 +89,10 @@ func (x *Index) FollowTrial(v *placement.View, id placement.ChainID) {
 
 // Worked notes that a chain has worked with the owner that gives it back. So those that failed were at fault.
 func (p *Pool) Worked(v *placement.View, id placement.ChainID, now placement.Time) {
+	p.trials.worked.Put(id, now)
+	if w := &p.trials.worked; w.Len() > workedMax {
+		w.Delete(w.UpTo(now, 1)[0])
+	}
 	if t := p.index.trials[id]; t != nil {
 		p.countFailures(v, id, t, now)
 	}
@@ -148,6 +151,9 @@ func (p *Pool) drop(id placement.ChainID, t *trial, now placement.Time) {
 		}
 	}
 	p.trials.dropped.Put(id, now)
+	if p.trials.worked.Has(id) {
+		p.outage.note(id, now)
+	}
 }
 
 // JustDropped reports whether a chain was deleted for a bad key a moment ago.

@@ -1,6 +1,7 @@
 package assign
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -21,6 +22,7 @@ type worker struct {
 	groups []*group
 
 	owns    amount // with the chains that are on their way to it, without those that it gives back
+	runs    amount // those of them that are not starting
 	giving  int    // chains that it gives back
 	open    int    // those of them for balance
 	cooling int
@@ -129,6 +131,15 @@ func (p *Pool) Takes(id placement.Incarnation) bool {
 	p.rank()
 	w := p.workers[id]
 	return w != nil && w.room && !w.distrusted && w.onTrial() == w.probation
+}
+
+// Spared returns the workers of a pool that have starting chains, and at most their share without them.
+func (x *Index) Spared(pool placement.PoolID) map[placement.Incarnation]bool {
+	spared, p := map[placement.Incarnation]bool{}, cmp.Or(x.pools[pool], new(Pool))
+	for id, w := range p.workers {
+		spared[id] = w.runs.chains < w.owns.chains && p.weigh(w.runs)/w.size <= p.share()
+	}
+	return spared
 }
 
 // Named returns how many workers have a name.

@@ -111,6 +111,7 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 	s.mu.Lock()
 	s.follow()
 	in, facts := s.input(), s.facts(e.pool)
+	spared := s.index.Spared(e.pool)
 	s.mu.Unlock()
 
 	r := &Evictions{Round: Round{actor: s.cfg.Actor}, ConfigAt: in.View.ConfigGeneration, Rest: in.Config.TickInterval}
@@ -124,7 +125,9 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 		e.in = in
 		e.facts = facts
 		e.installs = installs
-		r.Decisions = e.plan.Decisions
+		r.Decisions = slices.DeleteFunc(slices.Clone(e.plan.Decisions), func(d placement.Decision) bool {
+			return spared[in.View.Owner(d.Chain).Incarnation]
+		})
 	})
 	for _, d := range r.Decisions {
 		op := fsm.NewEvictChain(d, in.View.Owner(d.Chain).Token)

@@ -9,9 +9,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// recordsMax is how far a new leader reads the history for a trial that its predecessor has begun.
-const recordsMax = 4096
-
 // unstartedFor is how soon after its grant a chain may be handed on without having been started.
 const unstartedFor = time.Second
 
@@ -30,6 +27,8 @@ func (s *steward) tryOut(x *session, o *placement.Owner, asked *sessions.Sync, i
 	worked, said := asked.Worked[o.Token]
 	switch lasted := s.now.Sub(o.Since); {
 	case said:
+	case o.Since < max(s.began, s.steady): // the cluster's clock has stood still since, for an unknown time
+		worked = true
 	case asked.Failure != "":
 		worked = lasted >= assign.SteadyAfter
 	default:
@@ -44,40 +43,10 @@ func (s *steward) tryOut(x *session, o *placement.Owner, asked *sessions.Sync, i
 	if !failed && !yields {
 		return assign.NoTrial // it names no failure, so the usual rules judge the worker
 	}
-	first := !s.index.OnTrial(c.ID) && s.isUntried(c, o)
-	return chooser.Attempted(v, o, assign.Attempt{Failed: failed, Why: asked.Failure, First: first}, s.now)
-}
-
-// isUntried reports whether no owner before o can have run a chain.
-func (s *steward) isUntried(c *placement.Chain, o *placement.Owner) bool {
 	// A first use takes three revisions in a row: for the token, for its record, and for the chain's generation.
 	// After any other grant, the third is the chain's revision, which leaves the generation alone.
-	if uint64(c.Generation) == o.Token+2 {
-		return true
-	}
-	if len(o.Backoffs) == 0 {
-		return false
-	}
-	// An earlier leader may have begun a trial. The history shows whether each owner gave up within moments.
-	untried, seen := false, 0
-	ended := placement.Never
-	s.view.Decisions(placement.Revision(o.Token), func(r *placement.Record) bool {
-		seen++
-		switch d := &r.Decision; {
-		case d.Chain != c.ID:
-		case d.Kind == placement.KindRelease && d.Reason.Name == placement.ReasonGaveUp && r.At <= s.began:
-			ended = r.At
-		case d.Kind != placement.KindGrant || ended == placement.Never || ended.Sub(r.At) >= assign.SteadyAfter:
-			return false
-		case d.Reason.Name == placement.ReasonFirstUse:
-			untried = s.began.Sub(r.At) < assign.SteadyAfter
-			return false
-		default:
-			ended = placement.Never
-		}
-		return seen < recordsMax
-	})
-	return untried
+	first := uint64(c.Generation) == o.Token+2
+	return chooser.Attempted(v, o, assign.Attempt{Failed: failed, Why: asked.Failure, First: first}, s.now)
 }
 
 // isBlameless reports whether bad keys explain all chains on demand that have not started on a worker.

@@ -65,12 +65,10 @@ func TestW21BadKeysGoAway(t *testing.T) {
 	}
 }
 
-// W21: a bad key is refused only for a moment, and a new leader finishes its trial.
-func TestW21TrialOutlastsLeader(t *testing.T) {
+// W21: a bad key is refused only for a moment, and may then be used again.
+func TestW21BadKeyIsRefusedBriefly(t *testing.T) {
 	r := withTenant(t, 1)
 	r.use("p", "typo")
-	r.until("it has failed", time.Second, func() bool { return r.vacant() == 1 })
-	r.elect()
 	r.until("it is deleted", 10*time.Second, func() bool { return !r.hasKey("typo") })
 	if got := r.use("p", "typo")[0]; got.Code != sessions.CannotStart {
 		t.Errorf("the next use gets %+v", got)
@@ -93,6 +91,17 @@ func TestW21WorkedChainStays(t *testing.T) {
 		},
 		"its owner says so": func(r *rig, w *worker) {
 			w.Worked = map[placement.Token]bool{r.first(w).Token: true}
+		},
+		"it fails just before the leader changes": func(r *rig, w *worker) {
+			r.run(time.Second)
+			w.Failure = "exit status 1"
+			w.Worked = map[placement.Token]bool{r.first(w).Token: true}
+			r.ask(release(w, r.first(w)))
+			r.elect()
+		},
+		"it runs while the cluster has no leader": func(r *rig, _ *worker) {
+			r.run(time.Second)
+			r.elect()
 		},
 		"the leader changes": func(r *rig, _ *worker) {
 			r.run(11 * time.Second)

@@ -22,6 +22,7 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 	now := s.now(v)
 	revoked := s.health.RevokedByPool(v)
 	failing := s.health.FailingByPool(v, now)
+	dropped := chainindex.DroppedByPool(v, now)
 	ascendPools(v, "", func(p *placement.Pool) bool {
 		pool := findings.Pool{Pool: s.renderPool(v, p), Troubles: troublesOf(v, p, now), Losses: p.Losses}
 		if c := longestVacant(v, p.ID, now); c != nil {
@@ -35,6 +36,12 @@ func (s *Server) poolFindings(v *fsm.View) (all []findings.Pool) {
 		if id, ok := failing[p.ID]; ok && !onlyFailingGaveUp(v, v.Owner(id)) {
 			pool.Failing = string(id)
 			pool.GivenUp = chainindex.GivenUp(v.Owner(id), now)
+		} else if keys := dropped[p.ID]; len(keys) > 0 {
+			others := slices.DeleteFunc(slices.Clone(keys), func(id placement.ChainID) bool { return id == keys[0] })
+			if len(others) > 0 { // one key alone may be mistyped
+				pool.Failing = string(keys[0])
+				pool.GivenUp = len(keys) - len(others)
+			}
 		}
 		if p.Starting && p.WhyStarting(v.OpenWorkers(p.ID)) != "" {
 			pool.Awaited, pool.Open = p.Policy().WorkersMin, v.OpenWorkers(p.ID)

@@ -110,6 +110,43 @@ func TestFailingPool(t *testing.T) {
 	check(false)
 }
 
+// W21: a pool is failing while several keys are deleted again and again. One typo or a scanner shows nothing.
+func TestDroppedKeys(t *testing.T) {
+	b := newPools(t)
+	var idle time.Duration
+	_, s := b.serve("n1", func(c *Config) { c.LeaderTime = func() placement.Time { return b.now.Add(idle) } })
+	check := func(when string, want bool) {
+		t.Helper()
+		found := slices.ContainsFunc(fetch[api.ClusterStatus](t, s, "/v1/status").Findings,
+			func(f api.Finding) bool { return f.Kind == "pool-failing" })
+		if found != want {
+			t.Errorf("%s: the finding is there: %v", when, found)
+		}
+	}
+	w := b.enlist("chat", "pod-0")
+	drop := func(keys ...string) {
+		for _, key := range keys {
+			id := b.firstUse(w, key)
+			failed := fsm.WorkerRelease{Chain: id, Token: b.m.View().Owner(id).Token}
+			b.mustAll(&fsm.ReleaseChains{Session: w.ID, Items: []fsm.WorkerRelease{failed}})
+			b.mustAll(&fsm.GrantChains{Items: []fsm.Grant{{Chain: id, To: w.ID}}})
+			b.giveBack(id)
+		}
+	}
+	for _, key := range []string{"ann", "bob", "ann", "bob"} {
+		b.giveBack(b.firstUse(w, key))
+	}
+	check("tenants go idle", false)
+	drop("a", "b", "c", "d")
+	check("a scanner", false)
+	drop("typo", "typo", "typo")
+	check("one typo", false)
+	drop("ann", "bob")
+	check("tenants fail", true)
+	idle = 2 * chainindex.FailingFor
+	check("later", false)
+}
+
 // renewedBefore is a leader at which every worker has last renewed that long ago.
 type renewedBefore time.Duration
 

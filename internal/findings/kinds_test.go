@@ -78,7 +78,7 @@ var kindRows = map[string][]kindRow{
 		{"replica-disconnected", "a member on a live node has no link to its primary, or its steps fail"},
 		{"replica-empty", "a member has lost its data, and is not refilled yet"},
 		{"pool-brake", "many workers of a pool have fallen silent at once"},
-		{"pool-failing", "workers have given a chain up three times or more lately"},
+		{"pool-failing", "workers have given a chain up three times or more lately, or several keys keep failing"},
 		{"pool-full", "a pool with chains on demand has reached `chains_max`"},
 		{"pool-starting", "a pool has fewer workers than `workers_min`, and grants nothing yet"},
 		{"worker-crashing", "two sessions or more with one name have fallen silent within 15 minutes"},

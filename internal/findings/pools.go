@@ -177,8 +177,9 @@ func (r *report) poolFailing(p *Pool) *api.Finding {
 	}
 	return &api.Finding{
 		Kind: "pool-failing", Severity: api.SeverityWarning, Chain: api.NullString(p.Failing),
-		Title:  "Workers of pool " + p.ID + " give chains up again and again.",
-		Cause:  fmt.Sprintf("For example %s, %d times lately. Their program probably fails.", p.Failing, p.GivenUp),
+		Title: "Workers of pool " + p.ID + " give chains up again and again.",
+		Cause: "For example " + p.Failing + ", " + plural.Grouped(p.GivenUp, "time", "times") +
+			" lately. Their program probably fails.",
 		Advice: api.NullString("See the logs of its workers. To see which: holdfast decisions --chain " + p.Failing),
 	}
 }

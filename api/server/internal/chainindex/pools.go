@@ -62,3 +62,32 @@ func (ix *Index) FailingByPool(v *fsm.View, now placement.Time) map[placement.Po
 	}
 	return first
 }
+
+// recordsMax is how far [DroppedByPool] reads the history.
+const recordsMax = 4096
+
+// DroppedByPool returns the keys of each pool that were given up lately, and deleted more than once: their chains,
+// once for each recent failure. A key of a scanner is deleted only once (docs/internals/rules.md#w21).
+func DroppedByPool(v *fsm.View, now placement.Time) map[placement.PoolID][]placement.ChainID {
+	var failures []placement.Decision
+	deletions, seen := map[placement.ChainID]int{}, 0
+	v.Decisions(v.Decided()+1, func(r *placement.Record) bool {
+		recent := now.Sub(r.At) < FailingFor
+		switch d := r.Decision; {
+		case d.Reason.Name == placement.ReasonIdle:
+			deletions[d.Chain]++
+		case d.Reason.Name == placement.ReasonGaveUp && recent:
+			failures = append(failures, d)
+		}
+		seen++
+		return seen < recordsMax && (recent || len(failures) > 0)
+	})
+	dropped := map[placement.PoolID][]placement.ChainID{}
+	for _, d := range failures {
+		// A failing worker has a finding of its own.
+		if w := v.WorkerAt(d.From); w != nil && w.Condition(placement.WorkerFailing) == nil && deletions[d.Chain] > 1 {
+			dropped[w.Pool] = append(dropped[w.Pool], d.Chain)
+		}
+	}
+	return dropped
+}

@@ -148,8 +148,8 @@ export class Servers {
       if (fits(body, parsed)) return { ...reply, answer: parsed };
       return { ...reply, error: 'the answer is not that of a Holdfast server to this request' };
     }
-    if (isObject(parsed) && typeof parsed.code === 'string' && parsed.status === reply.status) {
-      return { ...reply, code: parsed.code, error: `${parsed.code}: ${String(parsed.detail)}` };
+    if (isObject(parsed) && typeof parsed.code === 'string' && typeof parsed.detail === 'string') {
+      return { ...reply, code: parsed.code, error: `${parsed.code}: ${parsed.detail}` };
     }
     if (text.includes('HTTP request to an HTTPS server')) {
       const error = 'the server requires TLS: use an address with https://';

@@ -169,7 +169,7 @@ class Servers:
                 return Reply(200, parsed)
             return Reply(200, error="the answer is not that of a Holdfast server to this request")
         reply = Reply(response.status, error=f"the answer has the status {response.status}")
-        if isinstance(parsed, dict) and has(parsed, code=str, detail=str, status=int):
+        if isinstance(parsed, dict) and has(parsed, code=str, detail=str):
             reply.code = parsed["code"]
             reply.error = f"{reply.code}: {parsed.get('detail')}"
         elif b"HTTP request to an HTTPS server" in data:

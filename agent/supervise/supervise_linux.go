@@ -42,7 +42,8 @@ func Main(dataDir, command string) error {
 		return err
 	}
 	watch := pauses.NewWatch(awake.Clock(), pauses.GraceMax)
-	if os.Getenv(adapterVariable) != "" {
+	isAdapter := os.Getenv(adapterVariable) != ""
+	if isAdapter {
 		_ = os.Unsetenv(adapterVariable) // it fails only on Windows
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
@@ -52,6 +53,7 @@ func Main(dataDir, command string) error {
 		orders:  readOrders(os.Stdin),
 		overdue: awaitAlarm(alarmFile, watch.Grace),
 		run:     datadir.ProgramRun{Boot: awake.BootID(), Run: uuid.NewString()},
+		adapter: isAdapter,
 	}
 	lock, err := s.lock(dataDir)
 	if err == nil {
@@ -78,6 +80,7 @@ type supervisor struct {
 	orders  <-chan struct{} // has an element when the program must stop; closed when the agent has ended
 	overdue <-chan struct{} // closed when the program must be killed, because its lease is ending
 	run     datadir.ProgramRun
+	adapter bool // the program is one
 }
 
 // readOrders returns a channel with an element for each line, which is closed at the end.
@@ -171,6 +174,11 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 	for {
 		select {
 		case how := <-ended:
+			// A service manager may signal every process of the agent. The adapter's servers must still save.
+			if late == nil && s.adapter && how.Signal() == syscall.SIGTERM {
+				_ = syscall.Kill(-pid, syscall.SIGTERM) // it may have ended
+				late = time.After(termTimeout)
+			}
 			if late != nil {
 				s.awaitGroup(pid, late)
 			}
@@ -202,8 +210,10 @@ func (s *supervisor) awaitGroup(group int, late <-chan time.Time) {
 			continue
 		}
 		select {
-		case <-s.orders:
-			return
+		case _, open := <-s.orders:
+			if !open {
+				return
+			}
 		case <-late:
 			return
 		case <-s.overdue:

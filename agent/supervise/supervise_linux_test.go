@@ -141,6 +141,28 @@ func TestProgramOutlivesItsShell(t *testing.T) {
 	}
 }
 
+// An adapter gets time to end if somebody else's SIGTERM ends its shell, also when the agent stops meanwhile. It gets
+// none after another signal, and nor does another program, whose chains wait for its end.
+func TestAdapterOutlivesItsShell(t *testing.T) {
+	for _, c := range []struct {
+		adapter, signal string
+		saves           bool
+	}{{"1", "TERM", true}, {"1", "KILL", false}, {"", "TERM", false}} {
+		t.Setenv(adapterVariable, c.adapter)
+		s := &shop{t, t.TempDir()}
+		ctx, end := context.WithCancel(t.Context())
+		if c.saves {
+			go func() { s.wait("saving"); end() }()
+		}
+		s.run(ctx, t.Context(), `sh -c 'trap "echo 1 >saving; sleep 0.2; echo 1 >saved; exit" TERM
+			kill -`+c.signal+` $PPID; while :; do sleep 0.01; done'; true`)
+		end()
+		if _, err := os.Stat(filepath.Join(s.dir, "saved")); (err == nil) != c.saves {
+			t.Errorf("%+v: the program's last file: %v", c, err)
+		}
+	}
+}
+
 // If the supervisor itself is killed, nobody may claim that the program has ended. The next
 // supervisor first kills what is left of it.
 func TestSupervisorDies(t *testing.T) {

@@ -215,3 +215,24 @@ func TestServerHasItsOwnGroup(t *testing.T) {
 		t.Errorf("the server is in group %d, with the error %v", group, err)
 	}
 }
+
+// A signal to every process of the agent leaves the end of a server to the adapter, so the copy keeps its position.
+func TestSignalsDoNotEndServer(t *testing.T) {
+	t.Parallel()
+	x := newTenant(t, `save ""`, nil)
+	x.a.dial().write("k", "v")
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
+		if err := x.b.process.cmd.Process.Signal(signal); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 5 { // Redis would end at its next timer, within 100 ms
+		if x.b.process.endsSoon() {
+			t.Fatal(x.b.process.failure())
+		}
+	}
+	x.b.restart("", nil)
+	x.a.sealed()
+	x.b.takeOver(6, x.b.sealed().Position, x.a)
+	x.b.dial().want("GET k", "v")
+}

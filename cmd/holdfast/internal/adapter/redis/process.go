@@ -38,8 +38,7 @@ func spawn(program, dir string) (*process, error) {
 	p.cmd.Dir = dir
 	p.cmd.Stdout = log
 	p.cmd.Stderr = log
-	p.cmd.SysProcAttr = ownGroup()
-	if err := p.cmd.Start(); err != nil {
+	if err := startShielded(p.cmd); err != nil {
 		return nil, err
 	}
 	go func() {

@@ -2,13 +2,29 @@ package redis
 
 import (
 	"os"
+	"os/exec"
+	"runtime"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
-// ownGroup keeps the supervisor's SIGTERM from a server, which must be sealed before it saves. The server
-// dies with the adapter.
-func ownGroup() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+// startShielded starts a server that neither SIGTERM nor SIGINT ends, because it must be sealed before it saves.
+// A service manager may send them to every process of the agent. The server dies with the adapter.
+func startShielded(cmd *exec.Cmd) error {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+
+	// Redis installs its own handlers, but keeps the signal mask of the thread that starts it.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var blocked, before unix.Sigset_t
+	blocked.Val[0] = 1<<(unix.SIGTERM-1) | 1<<(unix.SIGINT-1)
+	if err := unix.PthreadSigmask(unix.SIG_BLOCK, &blocked, &before); err != nil {
+		return err
+	}
+	err := cmd.Start()
+	_ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil) // it fails only for invalid arguments
+	return err
 }
 
 // killChildren kills what a server has forked.

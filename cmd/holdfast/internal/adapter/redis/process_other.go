@@ -4,11 +4,11 @@ package redis
 
 import (
 	"os"
-	"syscall"
+	"os/exec"
 )
 
 // Agents run adapters only on Linux.
 
-func ownGroup() *syscall.SysProcAttr { return nil }
+func startShielded(cmd *exec.Cmd) error { return cmd.Start() }
 
 func killChildren(*os.Process) {}

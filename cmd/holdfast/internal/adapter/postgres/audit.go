@@ -40,6 +40,9 @@ func (c *controller) audit(ctx context.Context, step holder.Step) error {
 		c.interruptJob()
 		return s.start(ctx, "") // report tells of it, also after a restart
 	}
+	if err := s.removeArchived(ctx); err != nil {
+		c.warnings.condition("cannot remove archived WAL from the full volume: " + err.Error())
+	}
 	if s.linked && (r[1] != s.links.standbyNames() || r[2] != s.links.source || s.isEdited()) {
 		c.warnEdited()
 		s.linked = false

@@ -108,14 +108,18 @@ func (s *server) readStored(ctx context.Context) (stored, error) {
 		return stored{}, nil
 	}
 	control, err := s.control(ctx)
-	if err != nil || control["Backup start location"] != "0/0" {
+	if err != nil {
 		return stored{}, err
 	}
+	backup, backupErr := parseLSN(control["Backup start location"])
 	redo, redoErr := parseLSN(control["Latest checkpoint's REDO location"])
 	checkpoint, checkpointErr := parseLSN(control["Latest checkpoint location"])
 	needed, neededErr := parseLSN(control["Minimum recovery ending location"])
-	if err := errors.Join(redoErr, checkpointErr, neededErr); err != nil {
+	if err := errors.Join(backupErr, redoErr, checkpointErr, neededErr); err != nil {
 		return stored{}, fmt.Errorf("the control file in %s: %w", s.data, err)
+	}
+	if backup != 0 {
+		return stored{}, nil
 	}
 	h, file, err := readHistory(s.data)
 	if err != nil {

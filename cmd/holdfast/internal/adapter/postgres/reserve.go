@@ -1,8 +1,11 @@
 package postgres
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
 )
 
 // A copy sets space aside, and gives it up in two halves when the volume is full. The first lets the tenant go on.
@@ -10,6 +13,7 @@ import (
 const (
 	reserveBytes = 6 << 20
 	neededBytes  = 2 << 20 // to start a server, to seal it and to promote it
+	plentyBytes  = 4 * reserveBytes
 )
 
 // hasRoom reports whether the volume has so many bytes free, or does not tell.
@@ -22,7 +26,7 @@ func (s *server) hasRoom(bytes uint64) bool {
 func (s *server) keepReserve() {
 	path := s.file("reserve")
 	info, err := os.Stat(path)
-	if (err == nil && info.Size() == reserveBytes) || !s.hasRoom(4*reserveBytes) {
+	if (err == nil && info.Size() == reserveBytes) || !s.hasRoom(plentyBytes) {
 		return
 	}
 	file, err := os.Create(path)
@@ -53,3 +57,36 @@ func (s *server) useReserve() {
 
 // mayReceive reports whether a replica could still be sealed after WAL has filled its volume.
 func (s *server) mayReceive() bool { return exists(s.file("reserve")) || s.hasRoom(reserveBytes) }
+
+// removeArchived removes from a full volume the archived WAL that the next checkpoint would remove. That checkpoint
+// may never come: a standby must first receive one, for which it has no room, and an idle primary makes none.
+func (s *server) removeArchived(ctx context.Context) error {
+	const segmentsMax = 256 // in one step, which may have to lock clients out
+	if s.hasRoom(plentyBytes) {
+		return nil
+	}
+	r, err := s.queryRow(ctx, `SELECT pg_size_bytes(current_setting('wal_segment_size')), greatest(0, least(
+		(SELECT redo_lsn - '0/0' FROM pg_control_checkpoint()),
+		(SELECT min(restart_lsn) - '0/0' FROM pg_replication_slots),
+		`+endOffset+` - pg_size_bytes(current_setting('wal_keep_size'))))`)
+	if err != nil {
+		return err
+	}
+	segmentLen, oldest := r.number(0), r.number(1)
+	needed := fmt.Sprintf("%08X%08X", oldest>>32, oldest%(1<<32)/segmentLen) // as in a name, after the timeline
+	rows, err := s.query(ctx, fmt.Sprintf(`SELECT left(name, 24) FROM pg_ls_archive_statusdir()
+		WHERE name ~ '^[0-9A-F]{24}\.done$' AND substr(name, 9, 16) < '%s' COLLATE "C"
+		ORDER BY substr(name, 9) COLLATE "C" LIMIT %d`, needed, segmentsMax))
+	if err != nil {
+		return err
+	}
+	wal := filepath.Join(s.data, "pg_wal")
+	for _, segment := range rows {
+		// The segment goes first: without its status, it would be archived again.
+		if err := os.RemoveAll(filepath.Join(wal, segment[0])); err != nil {
+			return err
+		}
+		os.Remove(filepath.Join(wal, "archive_status", segment[0]+".done"))
+	}
+	return nil
+}

@@ -183,6 +183,10 @@ func (c *controller) backUp(ctx context.Context, p *primary) error {
 	if err != nil {
 		return err
 	}
+	args := []string{"-d", p.conninfo(), "--checkpoint=fast", "--no-manifest"}
+	if p.noSlots {
+		args = append(args, "--no-slot")
+	}
 	err = c.unlocked(ctx, func() error {
 		if err := c.takeTurn(ctx); err != nil {
 			return err
@@ -191,7 +195,7 @@ func (c *controller) backUp(ctx context.Context, p *primary) error {
 		if err := c.remove(ctx, "side", "old"); err != nil {
 			return err
 		}
-		err := c.fetch(ctx, p, v.path("pg_basebackup"), "-d", p.conninfo(), "--checkpoint=fast", "--no-manifest")
+		err := c.fetch(ctx, p, v.path("pg_basebackup"), args...)
 		if err != nil {
 			_ = c.remove(ctx, "side") // it may have filled the volume; the next attempt removes it, too
 		}
@@ -255,7 +259,8 @@ func (s *server) checkRewindable(ctx context.Context) error {
 		return err
 	}
 	// pg_rewind takes the timeline from the last checkpoint, which may be on an earlier one.
-	if fields["Latest checkpoint's TimeLineID"] != strconv.Itoa(len(h.switches())+1) {
+	checkpointed, err := strconv.Atoi(fields["Latest checkpoint's TimeLineID"])
+	if err != nil || checkpointed != len(h.switches())+1 {
 		return errors.New("there is no checkpoint on the last timeline")
 	}
 	return nil

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/adapter"
 )
 
 //go:embed defaults.conf
@@ -124,9 +122,10 @@ type settings struct {
 	commit  string   // the value of synchronous_commit
 	ignored []string // names that the adapter overrides
 	custom  bool     // the file has a setting that the defaults lack
+	noSlots bool     // max_replication_slots is 0
 }
 
-// newSettings checks the text of the operator's file. With [adapter.ErrNoReplicas], it returns the settings too.
+// newSettings checks the text of the operator's file.
 func newSettings(file string) (settings, error) {
 	s := settings{text: defaults + file + "\n", limits: stockLimits(), commit: "on"}
 	var stock []setting
@@ -135,7 +134,6 @@ func newSettings(file string) (settings, error) {
 		stock = append(stock, one)
 		_ = s.add(one)
 	}
-	slots := 0 // the line that turns them off, unless a later one turns them on
 	for i, line := range strings.Split(file, "\n") {
 		one, err := parseSetting(line)
 		if err == nil {
@@ -145,15 +143,6 @@ func newSettings(file string) (settings, error) {
 			return settings{}, fmt.Errorf("line %d: %w", i+1, err)
 		}
 		s.custom = s.custom || (one.name != "" && !slices.Contains(stock, one))
-		if one.name == "max_replication_slots" {
-			slots = 0
-			if isZero(one.value) {
-				slots = i + 1
-			}
-		}
-	}
-	if slots > 0 {
-		return s, fmt.Errorf("line %d: max_replication_slots must be at least 1, or %w", slots, adapter.ErrNoReplicas)
 	}
 	return s, nil
 }
@@ -173,6 +162,8 @@ func (s *settings) add(one setting) (err error) {
 		}
 	case one.name == "synchronous_commit":
 		s.commit = one.value
+	case one.name == "max_replication_slots":
+		s.noSlots = isZero(one.value)
 	case one.isOverridden():
 		s.ignored = append(s.ignored, one.name)
 	}

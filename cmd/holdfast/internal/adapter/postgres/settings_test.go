@@ -23,8 +23,6 @@ func TestSettingsAreRefused(t *testing.T) {
 		"wal_receiver_status_interval = 0s": "above 0",
 		"max_wal_senders = 2":               "at least 4",
 		"superuser_reserved_connections 0":  "at least 1",
-		"max_replication_slots = 0":         "at least 1",
-		"max_replication_slots = '0x0'":     "at least 1",
 		"include 'other.conf'":              "one file",
 		"max_connections = many":            "number",
 		"work_mem = 'open":                  "syntax",
@@ -45,7 +43,7 @@ func TestSettingsAreRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.limits != (limits{30, 8, 12, 0, 64}) || s.commit != "remote_apply" ||
+	if s.limits != (limits{30, 8, 12, 0, 64}) || s.commit != "remote_apply" || s.noSlots ||
 		!slices.Equal(s.ignored, []string{"port"}) {
 		t.Errorf("got limits %v, synchronous_commit %s, and ignored %v", s.limits, s.commit, s.ignored)
 	}

@@ -52,13 +52,13 @@ func TestOddSettingsServe(t *testing.T) {
 // a primary goes on with them.
 func TestSettingsWithoutReplicas(t *testing.T) {
 	t.Parallel()
-	const settings = "max_replication_slots = 0\nwal_sender_timeout = 1"
+	const settings = "wal_sender_timeout = 1"
 	n := newNodes(t, "a")[0]
 	n.home = n.file("copy") // the other tests must not see it
 	check(t, os.Mkdir(n.home, 0o700))
 	n.settings = settings
 	_, err := n.open()
-	wantError(t, err, "max_replication_slots must be at least 1")
+	wantError(t, err, "with a unit")
 
 	n.settings = ""
 	n.restart()
@@ -70,5 +70,15 @@ func TestSettingsWithoutReplicas(t *testing.T) {
 	n.until(holder.Step{Role: holder.RoleSealed}, hasPosition)
 	n.promote(1)
 	n.serve()
-	n.want("SHOW max_replication_slots", "0")
+	n.want("SHOW wal_sender_timeout", "1ms")
+}
+
+// TestWithoutSlots: new machines accept max_replication_slots = 0. The primary warns, and its replica is filled.
+func TestWithoutSlots(t *testing.T) {
+	t.Parallel()
+	nodes := newTenant(t, "ab", "max_replication_slots = 0")
+	a, b := nodes[0], nodes[1]
+	a.until(a.servingStep(b), warns("raise max_replication_slots"))
+	a.handOver(b)
+	b.wantKept("1")
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -155,13 +157,17 @@ func (c *controller) serve(ctx context.Context, s holder.Step) (holder.CopyState
 	if !unchanged || !c.server.hasLinks(wanted) || !c.server.isBusy(err) {
 		return state, err
 	}
+	if !isTimeout(err) {
+		c.warnings.condition("the adapter cannot check the server, which goes on serving: " + err.Error())
+	}
 	c.last = last
 	state = *last
 	state.Busy = true
 	return state, nil
 }
 
-// isBusy reports whether a query has failed although the server works. One that waits for its disk does not.
+// isBusy reports whether a query has failed although the server works. One that waits for its disk does not. One
+// that answers with an error does, unless that shows it to be broken: the next primary might answer the same.
 func (s *server) isBusy(err error) bool {
 	if !s.isRunning() || s.isPaused() {
 		return false
@@ -169,7 +175,8 @@ func (s *server) isBusy(err error) bool {
 	if isTimeout(err) {
 		return s.isComputing()
 	}
-	return hasCode(err, codeOutOfMemory, codeTooManyConnections, codeLockNotAvailable)
+	_, answered := errors.AsType[*pgconn.PgError](err)
+	return answered && !isBroken(err)
 }
 
 // stopServing carries out the step that locks clients out. That must succeed in time, or the supervisor kills the

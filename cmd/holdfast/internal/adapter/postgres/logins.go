@@ -29,7 +29,7 @@ func loginOf(step holder.Step, node placement.NodeID) string {
 	return fmt.Sprintf("r%d_%.20s_%x", step.Token, name, digest[:8])
 }
 
-// createLogins creates those logins of replicas that are missing.
+// createLogins creates those logins of replicas that are missing. They get the shield of the adapter's session.
 func (s *server) createLogins(ctx context.Context, logins []string) error {
 	present, err := s.query(ctx, "SELECT rolname FROM pg_roles WHERE rolreplication")
 	if err != nil {
@@ -40,6 +40,9 @@ func (s *server) createLogins(ctx context.Context, logins []string) error {
 		if !slices.ContainsFunc(present, func(r row) bool { return r[0] == login }) {
 			password := adapter.Password(s.machine.secrets[0], login)
 			sql += "CREATE ROLE " + login + " LOGIN REPLICATION IN ROLE replicas PASSWORD '" + password + "';"
+			for name := range s.shield() { // a literal cannot stand for an empty list
+				sql += "ALTER ROLE " + login + " SET " + name + " FROM CURRENT;"
+			}
 		}
 	}
 	return s.exec(ctx, sql)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -69,23 +71,30 @@ func probe(ctx context.Context, cfg *pgconn.Config) error {
 	return nil
 }
 
-// isBroken reports whether a probe has failed for a reason that a restart or another copy cures. Load and locks
-// follow the clients, and all copies have the same catalog.
+// isBroken reports whether an error is known to be a fault of this server alone, so that a restart or another copy
+// cures it. Any other may come from the load or the catalog, which the next primary would have too.
 func isBroken(err error) bool {
-	if err == nil || isTimeout(err) || errors.Is(err, context.Canceled) || errors.Is(err, errAppRefused) {
-		return false
-	}
-	return !hasCode(err, codeOutOfMemory, codeTooManyConnections, codeLockNotAvailable, codeNotAllowed)
+	isEnding := hasCode(err, codeCannotConnectNow) || errors.Is(err, syscall.ECONNREFUSED)
+	return isEnding || isDamage(err) || blamesFile(err)
 }
 
-// isDamage reports whether a server refuses a session because files are missing, unreadable or corrupt.
+// isDamage reports whether an error says that files of the data are missing or corrupt. Those that the server may
+// not open are still whole.
 func isDamage(err error) bool {
+	return hasCode(err, codeDataCorrupted, codeIndexCorrupted) || (blamesFile(err) && !hasCode(err, codeNoPermission))
+}
+
+// dataPath matches a path in the data directory, as a message names it in any language.
+var dataPath = regexp.MustCompile(`(^|[^\w/])(base|global|pg_[a-z_]+)/`)
+
+// blamesFile reports whether the server cannot use a file of its data. The code of an error does not tell: a
+// missing library and a wrong setting have the same ones.
+func blamesFile(err error) bool {
 	refusal, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok {
+	if !ok || strings.HasPrefix(refusal.Code, classResources) {
 		return false
 	}
-	return strings.HasPrefix(refusal.Code, classSystem) || strings.HasPrefix(refusal.Code, classInternal) ||
-		hasCode(err, codeNoDatabase, codeInvalidValue, codeNoPermission, codeWrongType)
+	return dataPath.MatchString(refusal.Message + " " + refusal.Detail)
 }
 
 // poll starts a probe if one is due, and returns the error of the last ones if they keep failing.
@@ -146,8 +155,8 @@ func (p *prober) reset() {
 	*p = prober{began: time.Now()}
 }
 
-// checkSessions fails the step of a primary that lets no new session begin, so that it gives the chain up. It
-// restarts such a standby, which then works again, or has no position.
+// checkSessions fails the step of a primary that is too broken for a new session, so that it gives the chain up. It
+// restarts such a standby, which then works again, or has no position. Other failures only cause a warning.
 func (c *controller) checkSessions(ctx context.Context, step holder.Step) error {
 	s := c.server
 	leads := step.Role == holder.RolePrimary && c.leads != 0 && c.leads == step.Token
@@ -165,8 +174,10 @@ func (c *controller) checkSessions(ctx context.Context, step holder.Step) error 
 	case isBroken(err):
 		c.warnings.event("restarted the server, because no new session could begin: " + err.Error())
 		return c.start(ctx, step)
-	case err != nil && leads:
+	case errors.Is(err, errAppRefused) && leads:
 		c.warnings.condition("clients cannot log in: " + err.Error())
+	case err != nil && leads:
+		c.warnings.condition("the check of new sessions fails, so clients may be unable to log in: " + err.Error())
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -19,20 +20,16 @@ const answerMax = 10 * time.Second
 
 // Error codes of PostgreSQL.
 const (
-	codeInvalidValue       = "22023" // also if the directory of a database lacks PG_VERSION
 	codeWrongPassword      = "28P01"
-	codeNoDatabase         = "3D000"
-	codeNoPermission       = "42501" // the superuser lacks it only for files
-	codeWrongType          = "42809" // also of a file
-	codeOutOfMemory        = "53200" // also if clients have filled the table of locks
+	codeNoPermission       = "42501" // also for a file
 	codeTooManyConnections = "53300"
-	codeNotAllowed         = "55000" // as by ALLOW_CONNECTIONS false
 	codeLockNotAvailable   = "55P03"
 	codeQueryCanceled      = "57014"
 	codeCannotConnectNow   = "57P03"
+	codeDataCorrupted      = "XX001"
+	codeIndexCorrupted     = "XX002"
 
-	classSystem   = "58"
-	classInternal = "XX"
+	classResources = "53" // memory, space, descriptors and connections
 )
 
 func hasCode(err error, codes ...string) bool {
@@ -54,8 +51,8 @@ func (r row) number(i int) uint64 {
 // literal quotes a string for SQL.
 func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
 
-// sessionConfig describes a session that no setting of a role or a database changes, and whose search path has
-// nothing that clients made.
+// sessionConfig describes a session whose statements mean the same under all settings of roles and databases, and
+// whose search path has nothing that clients made.
 func sessionConfig(network, address, user, password string) (*pgconn.Config, error) {
 	cfg, err := pgconn.ParseConfig("host=127.0.0.1 dbname=postgres sslmode=disable passfile=/dev/null user=" + user)
 	if err != nil {
@@ -79,6 +76,27 @@ func sessionConfig(network, address, user, password string) (*pgconn.Config, err
 		"client_encoding":               "UTF8",
 	}
 	return cfg, nil
+}
+
+// shield returns the settings that keep a tenant's role, libraries, triggers and limits out of the adapter's
+// sessions. Only a superuser may give some of them to a session, or to a login.
+func (s *server) shield() map[string]string {
+	all := map[string]string{
+		"role":                            "none",
+		"session_preload_libraries":       "",
+		"local_preload_libraries":         "",
+		"session_replication_role":        "replica", // most triggers do not fire
+		"exit_on_error":                   "off",
+		"quote_all_identifiers":           "off",
+		"temp_file_limit":                 "-1",
+		"jit":                             "off",
+		"max_parallel_workers_per_gather": "0",
+	}
+	if s.version.major >= 17 {
+		all["event_triggers"] = "off"
+		all["transaction_timeout"] = "0"
+	}
+	return all
 }
 
 // connect opens a session. Its error does not name the address in cfg, which is not the one that is dialed.
@@ -127,6 +145,7 @@ func (s *server) localConfig() (*pgconn.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+	maps.Copy(cfg.RuntimeParams, s.shield())
 	cfg.RuntimeParams["log_statement"] = "none" // some have passwords, and most repeat twice a second
 	cfg.RuntimeParams["log_min_duration_statement"] = "-1"
 	cfg.RuntimeParams["log_min_error_statement"] = "panic"

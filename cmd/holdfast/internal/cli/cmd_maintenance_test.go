@@ -142,3 +142,34 @@ func TestMaintenanceWaits(t *testing.T) {
 		}
 	}
 }
+
+// A command that takes primaries from a node names what they lose, once. The cluster forgets it at the hand-over.
+func TestLossesAreNamed(t *testing.T) {
+	const loss = "chain db loses its primary on node n1, and with it what is not replicated: logical slot s"
+	for _, line := range []string{"node maintenance n1", "node maintenance n1 --wait", "node drain n1"} {
+		for _, notes := range [][]string{{loss}, nil} {
+			owner := exampleNode()
+			owner.Owners = 1
+			drained := exampleNode()
+			drained.Eligibility = "draining"
+			answers := exampleAnswers()
+			answers["GET /v1/nodes/n1"] = owner
+			answers["GET /v1/nodes/n1/can-stop"] = api.CanStop{OK: true, Notes: notes}
+			answers["GET /v1/nodes/n1/drain"] = api.DrainForecast{}
+			answers["POST /v1/nodes/n1/maintenance"] = maintained()
+			answers["POST /v1/nodes/n1/drain"] = drained
+			c := newCluster(t, answers)
+			c.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Method == http.MethodPost && strings.HasSuffix(line, "--wait") {
+					c.answers["GET /v1/nodes/n1/can-stop"] = api.CanStop{OK: true}
+				}
+				c.serve(w, r)
+			})
+			r := execute(t, c.environ(), "", strings.Fields(line)...)
+			if r.code != kit.ExitDone || strings.Count(r.out, "note: ") != len(notes) ||
+				strings.Count(r.out, "not replicated") != len(notes) {
+				t.Errorf("holdfast %s with the notes %q: exit %d:\n%s%s", line, notes, r.code, r.out, r.err)
+			}
+		}
+	}
+}

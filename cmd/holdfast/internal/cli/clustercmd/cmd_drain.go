@@ -106,6 +106,11 @@ func startDrain(ctx context.Context, s *kit.Session, id string, deadline time.Du
 	if f.Copies > 0 && f.StuckAll == f.Copies && n.Eligibility != "draining" {
 		return nil, api.NewProblem(api.IneligibleTarget, "node %s is not drained, because none of its copies could leave: %s", id, f.Stuck[0].Help)
 	}
+	if n.Owners > 0 {
+		if err := sayNotes(s, stopNotes(ctx, s, id, isLoss)); err != nil {
+			return nil, err
+		}
+	}
 	return s.Drain(ctx, id, deadline, why)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/cli/kit"
+	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -186,14 +187,14 @@ the node is still away when the time is over, it counts as failed, and its copie
 			text = fmt.Sprintf("\nit owns %s, which other nodes are taking over; --wait waits for that",
 				plural.Of(n.Owners, "chain"))
 		}
-		text += stopNotes(ctx, s, node)
+		text += stopNotes(ctx, s, node, func(note string) bool { return !isLoss(note) })
 		return s.Say("node %s may be stopped; its copies stay for %s%s", node, kit.FormatCoarse(*length), text)
 	})
 	return cmd
 }
 
-// stopNotes returns the risks of stopping a node that do not prevent it, each after a line break.
-func stopNotes(ctx context.Context, s *kit.Session, node string) (text string) {
+// stopNotes returns the wanted risks of stopping a node that do not prevent it, each after a line break.
+func stopNotes(ctx context.Context, s *kit.Session, node string, wanted func(note string) bool) (text string) {
 	if s.JSON { // it prints the last answer
 		return ""
 	}
@@ -202,9 +203,23 @@ func stopNotes(ctx context.Context, s *kit.Session, node string) (text string) {
 		return "\nnote: its risks are not known; ask again: holdfast node can-stop " + node
 	}
 	for _, note := range check.Notes {
-		text += "\nnote: " + note
+		if wanted(note) {
+			text += "\nnote: " + note
+		}
 	}
 	return text
+}
+
+// isLoss reports whether a note names what only a primary has. The cluster forgets that once the primary has handed
+// over, so a command asks before it acts.
+func isLoss(note string) bool { return strings.Contains(note, unreplicated.Prefix) }
+
+// sayNotes prints the result of [stopNotes] on its own.
+func sayNotes(s *kit.Session, notes string) error {
+	if notes == "" {
+		return nil
+	}
+	return s.Say("%s", strings.TrimPrefix(notes, "\n"))
 }
 
 // startMaintenance begins maintenance. With wait, it tries again while the node may not stop.
@@ -212,7 +227,11 @@ func startMaintenance(
 	ctx context.Context, s *kit.Session, node string, length time.Duration, why string, wait bool,
 ) (n *api.Node, err error) {
 	err = poll(ctx, s, func() (waitsFor string, err error) {
+		losses := stopNotes(ctx, s, node, isLoss)
 		n, err = s.Maintenance(ctx, node, length, why)
+		if err == nil {
+			return "", sayNotes(s, losses)
+		}
 		var p *api.Problem
 		if wait && errors.As(err, &p) && p.Code == api.CannotStop {
 			if len(p.Blockers) > 0 {

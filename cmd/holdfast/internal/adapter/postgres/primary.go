@@ -26,7 +26,6 @@ type primary struct {
 	major   int
 	history history
 	oldest  uint64 // the LSN at which its WAL begins
-	noSlots bool   // its max_replication_slots is 0
 }
 
 // conninfo is for tools, which get the password in their environment.
@@ -93,8 +92,7 @@ func (p *primary) read(ctx context.Context, conn *pgconn.PgConn) error {
 		convert_from(pg_read_binary_file('pg_wal/' || max(f) FILTER (WHERE f LIKE '%.history')), 'UTF8'),
 		min(substr(f, 9)) FILTER (WHERE f ~ '^[0-9A-F]{24}$'),
 		pg_size_bytes(current_setting('wal_segment_size')),
-		current_setting('server_version_num')::int / 10000,
-		current_setting('max_replication_slots')::int = 0
+		current_setting('server_version_num')::int / 10000
 		FROM pg_ls_dir('pg_wal', false, false) f`)
 	if err != nil {
 		return fmt.Errorf("cannot ask the primary for its history: %w", err)
@@ -110,7 +108,6 @@ func (p *primary) read(ctx context.Context, conn *pgconn.PgConn) error {
 	p.history = history(r[0])
 	p.oldest = high<<32 | low*r.number(2)
 	p.major = int(r.number(3))
-	p.noSlots = r.isTrue(4)
 	return nil
 }
 

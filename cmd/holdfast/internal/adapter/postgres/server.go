@@ -94,9 +94,6 @@ func (s *server) untilItAnswers(ctx context.Context) error {
 func (s *server) start(ctx context.Context, source string) (err error) {
 	s.kill()
 	s.useReserve()
-	if err := s.restrictData(); err != nil {
-		return err
-	}
 	s.version, err = s.machine.programs.of(s.data)
 	if err != nil {
 		return err
@@ -108,17 +105,6 @@ func (s *server) start(ctx context.Context, source string) (err error) {
 		return err
 	}
 	return s.launch(links{source: source})
-}
-
-// restrictData takes those permissions from the data directory with which PostgreSQL refuses to start. A volume
-// gets them when it is mounted for a group, as with fsGroup in Kubernetes.
-func (s *server) restrictData() error {
-	const refused = 0o027
-	info, err := os.Stat(s.data)
-	if err != nil || info.Mode()&refused == 0 {
-		return err
-	}
-	return os.Chmod(s.data, info.Mode()&^refused)
 }
 
 // launch starts the postmaster. No other may run.

@@ -107,9 +107,7 @@ func startDrain(ctx context.Context, s *kit.Session, id string, deadline time.Du
 		return nil, api.NewProblem(api.IneligibleTarget, "node %s is not drained, because none of its copies could leave: %s", id, f.Stuck[0].Help)
 	}
 	if n.Owners > 0 {
-		if err := sayNotes(s, stopNotes(ctx, s, id, isLoss)); err != nil {
-			return nil, err
-		}
+		sayNotes(s, stopNotes(ctx, s, id, true))
 	}
 	return s.Drain(ctx, id, deadline, why)
 }

@@ -187,14 +187,15 @@ the node is still away when the time is over, it counts as failed, and its copie
 			text = fmt.Sprintf("\nit owns %s, which other nodes are taking over; --wait waits for that",
 				plural.Of(n.Owners, "chain"))
 		}
-		text += stopNotes(ctx, s, node, func(note string) bool { return !isLoss(note) })
+		text += stopNotes(ctx, s, node, false)
 		return s.Say("node %s may be stopped; its copies stay for %s%s", node, kit.FormatCoarse(*length), text)
 	})
 	return cmd
 }
 
-// stopNotes returns the wanted risks of stopping a node that do not prevent it, each after a line break.
-func stopNotes(ctx context.Context, s *kit.Session, node string, wanted func(note string) bool) (text string) {
+// stopNotes returns the risks of stopping a node that do not prevent it, each after a line break: either the losses of
+// what only its primaries have, or the others. Ask for the losses first, because a hand-over ends them.
+func stopNotes(ctx context.Context, s *kit.Session, node string, losses bool) (text string) {
 	if s.JSON { // it prints the last answer
 		return ""
 	}
@@ -203,23 +204,18 @@ func stopNotes(ctx context.Context, s *kit.Session, node string, wanted func(not
 		return "\nnote: its risks are not known; ask again: holdfast node can-stop " + node
 	}
 	for _, note := range check.Notes {
-		if wanted(note) {
+		if strings.Contains(note, unreplicated.Prefix) == losses {
 			text += "\nnote: " + note
 		}
 	}
 	return text
 }
 
-// isLoss reports whether a note names what only a primary has. The cluster forgets that once the primary has handed
-// over, so a command asks before it acts.
-func isLoss(note string) bool { return strings.Contains(note, unreplicated.Prefix) }
-
 // sayNotes prints the result of [stopNotes] on its own.
-func sayNotes(s *kit.Session, notes string) error {
-	if notes == "" {
-		return nil
+func sayNotes(s *kit.Session, notes string) {
+	if notes != "" {
+		_ = s.Say("%s", strings.TrimPrefix(notes, "\n")) // the command's last line would fail too
 	}
-	return s.Say("%s", strings.TrimPrefix(notes, "\n"))
 }
 
 // startMaintenance begins maintenance. With wait, it tries again while the node may not stop.
@@ -227,10 +223,10 @@ func startMaintenance(
 	ctx context.Context, s *kit.Session, node string, length time.Duration, why string, wait bool,
 ) (n *api.Node, err error) {
 	err = poll(ctx, s, func() (waitsFor string, err error) {
-		losses := stopNotes(ctx, s, node, isLoss)
+		losses := stopNotes(ctx, s, node, true)
 		n, err = s.Maintenance(ctx, node, length, why)
 		if err == nil {
-			return "", sayNotes(s, losses)
+			sayNotes(s, losses)
 		}
 		var p *api.Problem
 		if wait && errors.As(err, &p) && p.Code == api.CannotStop {

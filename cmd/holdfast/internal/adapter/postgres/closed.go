@@ -108,25 +108,22 @@ func (s *server) readStored(ctx context.Context) (stored, error) {
 		return stored{}, nil
 	}
 	control, err := s.control(ctx)
-	if err != nil {
+	backup, backupErr := parseLSN(control["Backup start location"])
+	if err != nil || backup != 0 {
 		return stored{}, err
 	}
-	backup, backupErr := parseLSN(control["Backup start location"])
 	redo, redoErr := parseLSN(control["Latest checkpoint's REDO location"])
 	checkpoint, checkpointErr := parseLSN(control["Latest checkpoint location"])
 	needed, neededErr := parseLSN(control["Minimum recovery ending location"])
 	if err := errors.Join(backupErr, redoErr, checkpointErr, neededErr); err != nil {
 		return stored{}, fmt.Errorf("the control file in %s: %w", s.data, err)
 	}
-	if backup != 0 {
-		return stored{}, nil
-	}
 	h, file, err := readHistory(s.data)
 	if err != nil {
 		return stored{}, err
 	}
 	timelines := h.timelines(file)
-	reader, err := newWALReader(s.data, control, timelines)
+	reader, err := s.newWALReader(ctx, timelines)
 	if err != nil {
 		return stored{}, err
 	}

@@ -48,11 +48,7 @@ func (s *server) checkReceived(ctx context.Context, replayed uint64, timelines [
 	if err != nil || state.received <= replayed {
 		return err
 	}
-	control, err := s.control(ctx)
-	if err != nil {
-		return err
-	}
-	reader, err := newWALReader(s.data, control, timelines)
+	reader, err := s.newWALReader(ctx, timelines)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"os"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -115,14 +116,16 @@ func (c *controller) catchUp(ctx context.Context, step holder.Step) error {
 		return err
 	}
 	if at != nil && !s.isGarbled() {
-		h, _, err := readHistory(s.data)
+		h, file, err := readHistory(s.data)
 		if err != nil {
 			return err
 		}
 		fork, ok := h.sharedWith(p.history)
 		switch {
 		case !ok || min(at.Offset, fork) < p.oldest:
-		case at.Offset <= fork:
+		case at.Offset == fork:
+			return s.streamFromFork(ctx, p, h.timelines(file), fork)
+		case at.Offset < fork:
 			return s.stream(ctx, links{source: p.source()})
 		default:
 			c.log.Info("rewinding, because the primary lacks the copy's last writes")
@@ -143,6 +146,29 @@ func (c *controller) catchUp(ctx context.Context, step holder.Step) error {
 	}
 	c.log.Info("copying the primary")
 	return c.backUp(ctx, p)
+}
+
+// streamFromFork connects a standby whose data ends where the primary's history leaves its timeline. If an unfinished
+// record follows and fills the segment, it first erases that. The standby would wait for the rest for ever.
+func (s *server) streamFromFork(ctx context.Context, p *primary, timelines []timeline, fork uint64) error {
+	r, err := s.newWALReader(ctx, timelines)
+	if err != nil {
+		return err
+	}
+	segment, offset := fork/r.segmentLen, fork%r.segmentLen
+	needed, err := r.neededFor(fork)
+	if err != nil || needed/r.segmentLen == segment {
+		return s.stream(ctx, links{source: p.source()})
+	}
+	file, err := os.OpenFile(r.path(timelines[len(timelines)-1].id, segment), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if _, err := file.WriteAt(make([]byte, r.segmentLen-offset), int64(offset)); err != nil {
+		return err
+	}
+	return s.start(ctx, p.source())
 }
 
 // positionFor returns where the data ends, or nil. Only WAL of this primary can arrive afterwards.

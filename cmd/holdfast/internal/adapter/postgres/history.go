@@ -28,11 +28,8 @@ type history string
 
 // switches returns the LSN of each promotion.
 func (h history) switches() (lsns []uint64) {
-	for line := range strings.Lines(string(h)) {
-		var timeline, high, low uint64
-		if _, err := fmt.Sscanf(line, "%d %X/%X", &timeline, &high, &low); err == nil {
-			lsns = append(lsns, high<<32|low)
-		}
+	for _, t := range h.timelines("")[1:] {
+		lsns = append(lsns, t.begin)
 	}
 	return lsns
 }

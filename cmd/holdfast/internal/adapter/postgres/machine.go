@@ -116,8 +116,7 @@ func (m *machine) readSettings() error {
 		return fmt.Errorf("%s: %w", m.Settings, err)
 	}
 	if m.settings.noSlots {
-		m.Logger.Warn("max_replication_slots is 0, so a primary keeps only wal_keep_size for its replicas",
-			"file", m.Settings)
+		m.Logger.Warn("max_replication_slots is 0, so only wal_keep_size is kept for replicas", "file", m.Settings)
 	}
 	for _, name := range m.settings.ignored {
 		m.Logger.Warn("ignoring a setting that the adapter chooses", "file", m.Settings, "setting", name)

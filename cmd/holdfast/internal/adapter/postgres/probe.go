@@ -31,7 +31,7 @@ const probeSQL = `SELECT (SELECT count(*) FROM holdfast.token), EXISTS (
 		AND rolcanlogin AND rolconnlimit <> 0 AND datconnlimit <> 0 AND coalesce(rolvaliduntil > now(), true)
 		AND has_database_privilege(a.oid, d.oid, 'CONNECT'))`
 
-var errAppRefused = errors.New(
+var errAppRefused = errors.New("clients cannot log in: " +
 	"the role app is missing, has expired, or may not log in to the database postgres, as with CONNECTION LIMIT 0")
 
 // prober runs one probe at a time in the background, so that a slow one delays no step.
@@ -91,10 +91,8 @@ var dataPath = regexp.MustCompile(`(^|[^\w/])(base|global|pg_[a-z_]+)/`)
 // missing library and a wrong setting have the same ones.
 func blamesFile(err error) bool {
 	refusal, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || strings.HasPrefix(refusal.Code, classResources) {
-		return false
-	}
-	return dataPath.MatchString(refusal.Message + " " + refusal.Detail)
+	return ok && !strings.HasPrefix(refusal.Code, classResources) &&
+		dataPath.MatchString(refusal.Message+" "+refusal.Detail)
 }
 
 // poll starts a probe if one is due, and returns the error of the last ones if they keep failing.
@@ -174,10 +172,8 @@ func (c *controller) checkSessions(ctx context.Context, step holder.Step) error 
 	case isBroken(err):
 		c.warnings.event("restarted the server, because no new session could begin: " + err.Error())
 		return c.start(ctx, step)
-	case errors.Is(err, errAppRefused) && leads:
-		c.warnings.condition("clients cannot log in: " + err.Error())
 	case err != nil && leads:
-		c.warnings.condition("the check of new sessions fails, so clients may be unable to log in: " + err.Error())
+		c.warnings.condition("the check of new sessions fails: " + err.Error())
 	}
 	return nil
 }

@@ -184,7 +184,7 @@ func (c *controller) backUp(ctx context.Context, p *primary) error {
 		return err
 	}
 	args := []string{"-d", p.conninfo(), "--checkpoint=fast", "--no-manifest"}
-	if p.noSlots {
+	if c.machine.settings.noSlots {
 		args = append(args, "--no-slot")
 	}
 	err = c.unlocked(ctx, func() error {

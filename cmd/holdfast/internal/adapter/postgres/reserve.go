@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 )
@@ -13,7 +12,6 @@ import (
 const (
 	reserveBytes = 6 << 20
 	neededBytes  = 2 << 20 // to start a server, to seal it and to promote it
-	plentyBytes  = 4 * reserveBytes
 )
 
 // hasRoom reports whether the volume has so many bytes free, or does not tell.
@@ -26,7 +24,7 @@ func (s *server) hasRoom(bytes uint64) bool {
 func (s *server) keepReserve() {
 	path := s.file("reserve")
 	info, err := os.Stat(path)
-	if (err == nil && info.Size() == reserveBytes) || !s.hasRoom(plentyBytes) {
+	if (err == nil && info.Size() == reserveBytes) || !s.hasRoom(4*reserveBytes) {
 		return
 	}
 	file, err := os.Create(path)
@@ -60,23 +58,19 @@ func (s *server) mayReceive() bool { return exists(s.file("reserve")) || s.hasRo
 
 // removeArchived removes from a full volume the archived WAL that the next checkpoint would remove. That checkpoint
 // may never come: a standby must first receive one, for which it has no room, and an idle primary makes none.
+// It removes a limited number at a time, because the step may be urgent.
 func (s *server) removeArchived(ctx context.Context) error {
-	const segmentsMax = 256 // in one step, which may have to lock clients out
-	if s.hasRoom(plentyBytes) {
+	if s.hasRoom(64 << 20) { // from there on, the node no longer counts the volume as full
 		return nil
 	}
-	r, err := s.queryRow(ctx, `SELECT pg_size_bytes(current_setting('wal_segment_size')), greatest(0, least(
-		(SELECT redo_lsn - '0/0' FROM pg_control_checkpoint()),
-		(SELECT min(restart_lsn) - '0/0' FROM pg_replication_slots),
-		`+endOffset+` - pg_size_bytes(current_setting('wal_keep_size'))))`)
-	if err != nil {
-		return err
-	}
-	segmentLen, oldest := r.number(0), r.number(1)
-	needed := fmt.Sprintf("%08X%08X", oldest>>32, oldest%(1<<32)/segmentLen) // as in a name, after the timeline
-	rows, err := s.query(ctx, fmt.Sprintf(`SELECT left(name, 24) FROM pg_ls_archive_statusdir()
-		WHERE name ~ '^[0-9A-F]{24}\.done$' AND substr(name, 9, 16) < '%s' COLLATE "C"
-		ORDER BY substr(name, 9) COLLATE "C" LIMIT %d`, needed, segmentsMax))
+	rows, err := s.query(ctx, `WITH needed AS (SELECT greatest(0, least(
+			(SELECT redo_lsn - '0/0' FROM pg_control_checkpoint()),
+			(SELECT min(restart_lsn) - '0/0' FROM pg_replication_slots),
+			`+endLSN+` - '0/0' - pg_size_bytes(current_setting('wal_keep_size'))))::bigint AS lsn)
+		SELECT left(name, 24) FROM pg_ls_archive_statusdir(), needed, pg_control_init()
+		WHERE name ~ '^[0-9A-F]{24}\.done$' AND lower(substr(name, 9, 16)) COLLATE "C" <
+			lpad(to_hex(lsn >> 32), 8, '0') || lpad(to_hex((lsn & 4294967295) / bytes_per_wal_segment), 8, '0')
+		ORDER BY name LIMIT 256`)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 	"syscall"
 	"time"
 
@@ -23,13 +22,12 @@ const promotingFile = "promoting"
 // fromStartup ends a query about the process that replays WAL.
 const fromStartup = " FROM pg_stat_activity WHERE backend_type = 'startup'"
 
-// endOffset is an expression for where the data ends.
-const endOffset = "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END" +
-	" - '0/0'"
+// endLSN is an expression for where the data ends.
+const endLSN = "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END"
 
 // position reads where the data ends. An empty database is at zero, wherever its WAL ends.
 func (s *server) position(ctx context.Context) (*placement.Position, error) {
-	r, err := s.queryRow(ctx, "SELECT token, "+endOffset+" FROM holdfast.token")
+	r, err := s.queryRow(ctx, "SELECT token, "+endLSN+" - '0/0' FROM holdfast.token")
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +42,7 @@ func (s *server) position(ctx context.Context) (*placement.Position, error) {
 func (c *controller) report(role holder.Role, at *placement.Position) (holder.CopyState, error) {
 	state := holder.CopyState{Role: role}
 	if at == nil && c.server.postmaster != nil && !c.server.isRunning() { // that says nothing about its data
-		return state, fmt.Errorf("postgres has ended; see %s", c.server.file("log"))
+		return state, errors.New("postgres has ended; see " + c.server.file("log"))
 	}
 	if at == nil {
 		c.progress.replayed(c.server.replayedSegment())

@@ -94,6 +94,10 @@ func (s *server) untilItAnswers(ctx context.Context) error {
 func (s *server) start(ctx context.Context, source string) (err error) {
 	s.kill()
 	s.useReserve()
+	// PostgreSQL refuses a directory that its group may write or others may use, as after a mount with fsGroup.
+	if info, err := os.Stat(s.data); err == nil {
+		_ = os.Chmod(s.data, info.Mode()&^0o027) // if that fails and matters, the server's log says so
+	}
 	s.version, err = s.machine.programs.of(s.data)
 	if err != nil {
 		return err

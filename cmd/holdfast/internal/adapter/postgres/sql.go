@@ -28,8 +28,7 @@ const (
 	codeCannotConnectNow   = "57P03"
 	codeDataCorrupted      = "XX001"
 	codeIndexCorrupted     = "XX002"
-
-	classResources = "53" // memory, space, descriptors and connections
+	classResources         = "53" // memory, space, descriptors and connections
 )
 
 func hasCode(err error, codes ...string) bool {
@@ -82,15 +81,11 @@ func sessionConfig(network, address, user, password string) (*pgconn.Config, err
 // sessions. Only a superuser may give some of them to a session, or to a login.
 func (s *server) shield() map[string]string {
 	all := map[string]string{
-		"role":                            "none",
-		"session_preload_libraries":       "",
-		"local_preload_libraries":         "",
-		"session_replication_role":        "replica", // most triggers do not fire
-		"exit_on_error":                   "off",
-		"quote_all_identifiers":           "off",
-		"temp_file_limit":                 "-1",
-		"jit":                             "off",
-		"max_parallel_workers_per_gather": "0",
+		"role":                      "none",
+		"session_preload_libraries": "",
+		"local_preload_libraries":   "",
+		"session_replication_role":  "replica", // most triggers do not fire
+		"quote_all_identifiers":     "off",
 	}
 	if s.version.major >= 17 {
 		all["event_triggers"] = "off"

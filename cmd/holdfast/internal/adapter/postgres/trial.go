@@ -151,7 +151,6 @@ func checkTimeouts(ctx context.Context, admin *pgconn.PgConn) error {
 
 // connect waits until the server accepts or refuses a login, or has ended.
 func (t *trial) connect(ctx context.Context, user string, ended <-chan struct{}) (*pgconn.PgConn, error) {
-	const codeStartingUp = "57P03"
 	cfg, err := sessionConfig("unix", t.socketDir()+"/.s.PGSQL.5432", user, "")
 	if err != nil {
 		return nil, err
@@ -159,7 +158,7 @@ func (t *trial) connect(ctx context.Context, user string, ended <-chan struct{})
 	for !chans.Closed(ended) {
 		conn, err := connect(ctx, cfg)
 		_, refused := errors.AsType[*pgconn.PgError](err)
-		if err == nil || (refused && !hasCode(err, codeStartingUp)) {
+		if err == nil || (refused && !hasCode(err, codeCannotConnectNow)) {
 			return conn, err
 		}
 		if err := sleep.For(ctx, 10*time.Millisecond); err != nil {

@@ -61,14 +61,18 @@ type walReader struct {
 	loaded  uint64 // the LSN at which page ends; 0 = none is loaded
 }
 
-// newWALReader takes the fields of the control file, and the timelines from the oldest to the newest.
-func newWALReader(data string, control map[string]string, timelines []timeline) (*walReader, error) {
-	r := &walReader{dir: filepath.Join(data, "pg_wal"), timelines: timelines}
+// newWALReader takes the timelines from the oldest to the newest.
+func (s *server) newWALReader(ctx context.Context, timelines []timeline) (*walReader, error) {
+	control, err := s.control(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r := &walReader{dir: filepath.Join(s.data, "pg_wal"), timelines: timelines}
 	r.segmentLen, _ = strconv.ParseUint(control["Bytes per WAL segment"], 10, 64)
 	r.pageLen, _ = strconv.ParseUint(control["WAL block size"], 10, 64)
 	r.multiple, _ = strconv.ParseUint(control["Maximum data alignment"], 10, 64)
 	if r.segmentLen == 0 || r.pageLen == 0 || r.multiple == 0 {
-		return nil, fmt.Errorf("the control file in %s does not tell the format of the WAL", data)
+		return nil, fmt.Errorf("the control file in %s does not tell the format of the WAL", s.data)
 	}
 	r.page = make([]byte, r.pageLen)
 	return r, nil
@@ -204,12 +208,11 @@ func (r *walReader) open(segment uint64) error {
 		return nil
 	}
 	r.close()
-	perName := (1 << 32) / r.segmentLen
 	for _, t := range slices.Backward(r.timelines) {
 		if t.id < r.on || segment < t.begin/r.segmentLen {
 			continue
 		}
-		file, err := os.Open(filepath.Join(r.dir, fmt.Sprintf("%08X%08X%08X", t.id, segment/perName, segment%perName)))
+		file, err := os.Open(r.path(t.id, segment))
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -222,6 +225,11 @@ func (r *walReader) open(segment uint64) error {
 		return nil
 	}
 	return errEndOfWAL
+}
+
+func (r *walReader) path(timeline, segment uint64) string {
+	perName := (1 << 32) / r.segmentLen
+	return filepath.Join(r.dir, fmt.Sprintf("%08X%08X%08X", timeline, segment/perName, segment%perName))
 }
 
 func (r *walReader) close() {

@@ -153,3 +153,25 @@ func TestArchivedWALIsRemoved(t *testing.T) {
 	a.handOver(b)
 	b.wantKept("1")
 }
+
+// TestUnfinishedRecordAtFork: a copy that ends within a long record, as after its volume was full, follows a new
+// primary that writes nothing.
+func TestUnfinishedRecordAtFork(t *testing.T) {
+	t.Parallel()
+	nodes := newTenant(t, "ab", "")
+	a, b := nodes[0], nodes[1]
+	last := a.admin("SELECT pg_walfile_name(pg_logical_emit_message(true, 'x', repeat('x', 3000000)))")
+	a.serve(b)
+	for _, n := range nodes {
+		n.crash()
+		check(t, os.Remove(n.file("data/pg_wal/"+last)))
+	}
+	a.seal()
+	b.promote(2)
+	b.serve(a)
+	if strings.Contains(a.log(), "is ahead of the WAL flush position") {
+		t.Error("the replica has asked for the rest of the record")
+	}
+	b.handOver(a)
+	a.wantKept("1")
+}

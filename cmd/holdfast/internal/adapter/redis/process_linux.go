@@ -19,12 +19,9 @@ func startShielded(cmd *exec.Cmd) error {
 	defer runtime.UnlockOSThread()
 	var blocked, before unix.Sigset_t
 	blocked.Val[0] = 1<<(unix.SIGTERM-1) | 1<<(unix.SIGINT-1)
-	if err := unix.PthreadSigmask(unix.SIG_BLOCK, &blocked, &before); err != nil {
-		return err
-	}
-	err := cmd.Start()
-	_ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil) // it fails only for invalid arguments
-	return err
+	_ = unix.PthreadSigmask(unix.SIG_BLOCK, &blocked, &before) // it fails only for invalid arguments
+	defer func() { _ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil) }()
+	return cmd.Start()
 }
 
 // killChildren kills what a server has forked.

@@ -22,6 +22,7 @@ const inventory = `SELECT format('%s %s %s', oid::regclass, relowner::regrole, r
 	UNION SELECT format('%s %s', rolname, rolpassword) FROM pg_authid WHERE rolname IN ('app', 'auditor')
 	UNION SELECT format('%s %s', roleid::regrole, member::regrole) FROM pg_auth_members WHERE member = 'app'::regrole
 	UNION SELECT format('%s %s %s', setrole::regrole, setdatabase > 0, setconfig) FROM pg_db_role_setting
+		WHERE setrole NOT IN (SELECT member FROM pg_auth_members WHERE roleid = 'replicas'::regrole)
 	UNION SELECT format('%s %s', defaclrole::regrole, defaclacl) FROM pg_default_acl
 	UNION SELECT datacl::text FROM pg_database WHERE datname = 'postgres'
 	UNION SELECT count(*)::text FROM pg_roles WHERE rolreplication

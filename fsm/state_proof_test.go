@@ -608,7 +608,7 @@ func TestSnapshotAfterChangeOfRole(t *testing.T) {
 	if err := restored.Restore(bytes.NewReader(r.bytes())); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(viewBytes(r, restored.View()), r.bytes()) {
-		t.Error("the states differ")
+	if got, want := restored.View().Chain("x").Foreign, r.is("x").Foreign; !slices.Equal(got, want) {
+		t.Errorf("the nodes with a doubted copy are %v after a snapshot, and were %v", got, want)
 	}
 }

@@ -24,6 +24,7 @@ var errDiverged = errors.New("same-state: a server that has restored a snapshot 
 type twin struct {
 	machine *fsm.Machine // nil = it has not begun
 	left    int          // operations until it is replaced
+	early   bool         // it has begun before its time, and runs to its end: a node that changes back would hide a fault
 }
 
 // WithTwin makes the checker compare the state with one that is restored from a snapshot every few entries.
@@ -48,9 +49,10 @@ func (t *twin) follow(data []byte, want []fsm.Result, after *fsm.View, renew boo
 		}
 	}
 	t.left--
-	if t.left > 0 && !renew {
+	if t.left > 0 && (!renew || t.early) {
 		return nil
 	}
+	t.early = renew
 	var snapshot bytes.Buffer
 	if _, err := after.WriteTo(&snapshot); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Times by which a worker judges its service (docs/reference/run-and-proxy.md#readiness).
+// Times by which a worker judges its service (see "Readiness" in the package comment).
 const (
 	steadyAfter = 10 * time.Second // work that has run this long is sound, unless it has failed before
 	// spareAfter is how long a new worker waits for a chain before it is ready without one. Its share comes

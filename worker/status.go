@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Status is what a worker knows of itself. docs/reference/run-and-proxy.md#readiness says when it is ready.
+// Status is what a worker knows of itself. The package comment says when it is ready.
 type Status struct {
 	Live bool // Run has not returned, whatever the servers do
 	// Ready says that a rollout may go on: the worker has joined, has proved itself, and its service does not

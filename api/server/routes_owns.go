@@ -32,6 +32,9 @@ func (s *Server) addOwnsRoute() {
 }
 
 // getOwns has one error status, because some load balancers read a meaning into others, such as 404.
+// A node with a service answers 200 only once the program has been told that it owns the chain, and a
+// database's primary must also accept clients. The check is not logged, and is answered under overload.
+// It may be a GET, HEAD or OPTIONS, even in HTTP/1.0 without a host name.
 func (s *Server) getOwns(_ context.Context, in *ownsCheck) (*api.OwnedChain, error) {
 	status := s.cfg.Leadership.Status()
 	if placement.NodeID(in.ID) != status.Node {

@@ -26,7 +26,15 @@ export type Own = (ownership: Ownership) => Promise<unknown>;
 /** What own returns when nobody uses its chain. A chain on demand is then deleted. */
 export const IDLE: unique symbol = Symbol.for('holdfast.idle');
 
-/** The servers refuse the worker for good, as they do with a wrong token. */
+/**
+ * The servers refuse the worker for good, as they do with a wrong token.
+ *
+ * run throws it if the first join fails for a reason that waiting cannot cure, such as an invalid
+ * name, zone or label, or an untrusted certificate. It also does once a running worker has been
+ * refused for 10 s, and its lease has ended. But a failed TLS check does not stop a worker that
+ * has chains of a pool that continues on silence. After any other failure, the worker logs a
+ * warning, and keeps trying, also at other servers that the cluster has named.
+ */
 export class JoinError extends Error {
   override name = 'JoinError';
 }
@@ -39,11 +47,18 @@ export interface Logger {
 
 /** The settings of a worker. */
 export interface Options {
-  /** URLs of servers, as a list or separated by commas. Default: HOLDFAST_ADDR. */
+  /**
+   * URLs of servers, as a list or separated by commas.
+   * Default: HOLDFAST_ADDR, or else 127.0.0.1:7401.
+   */
   servers?: string | readonly string[];
   /** An access token with the role worker. Default: HOLDFAST_TOKEN. */
   token?: string;
-  /** The file with the certificate of the cluster's authority. Default: HOLDFAST_CACERT. */
+  /**
+   * The file with the certificate of the cluster's authority. It may be replaced while the worker
+   * runs. With it, an address without a scheme is tried with TLS first. Default: HOLDFAST_CACERT,
+   * or else SSL_CERT_FILE, or else the authorities that Node.js trusts.
+   */
   ca?: string;
   /** The host:port at which callers reach the service. */
   address?: string;

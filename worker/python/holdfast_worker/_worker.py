@@ -44,6 +44,11 @@ class Worker:
     the host:port at which callers reach the service, and name defaults to the host name. weight is
     the worker's relative share, and chains_max its limit; 0 means that of the pool. With not_ready,
     it takes no chains until set_ready. A wrong setting raises ValueError or TypeError.
+
+    If nothing is set, servers is 127.0.0.1:7401, and the authorities are those of SSL_CERT_FILE,
+    or else Python's. With ca, an address without a scheme is tried with TLS first, and the file may
+    be replaced while the worker runs. Constraints test zone and labels. Without a logger, warnings
+    go to stderr. White space around the token is removed, and the token is never printed.
     """
 
     def __init__(

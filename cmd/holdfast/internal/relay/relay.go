@@ -2,7 +2,7 @@
 // `holdfast proxy` and `holdfast run --listen` are built on it.
 //
 // It is [httputil.ReverseProxy] without the changes that net/http makes on the way. What remains of those is
-// listed in docs/reference/run-and-proxy.md.
+// listed in the comment of package proxy.
 package relay
 
 import (

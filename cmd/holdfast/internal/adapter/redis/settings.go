@@ -15,7 +15,14 @@ import (
 // the function that holds the token.
 const clientRules = "~* &* +@all -@admin -function -migrate +role"
 
-// defaultSettings apply unless the operator's file has a line with the same name.
+// defaultSettings apply unless the operator's file has a line with the same name. They have these reasons:
+//
+//   - save limits what a power cut loses.
+//   - The two settings for a diskless sync let a full sync start at once.
+//   - With repl-timeout and the period of pings, a broken full sync delays a seal by only 10 s.
+//   - After busy-reply-threshold, a slow script can be killed, and other clients get BUSY.
+//   - With the interval for events, a server that loads data tells its progress.
+//   - With sanitize-dump-payload, a damaged value in RESTORE crashes no server.
 const defaultSettings = `save 60 1
 repl-diskless-sync yes
 repl-diskless-sync-delay 0

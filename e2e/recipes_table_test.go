@@ -26,7 +26,7 @@ type recipeTest struct {
 
 // The recipes that set up the cluster of TestRecipes, and its clients.
 var (
-	secretsRecipe   = source{"docs/start/install.md", "kubectl create secret"}
+	secretsRecipe   = source{"deploy/kubernetes-secure.sh", ""}
 	serversManifest = source{"deploy/kubernetes.yaml", ""}
 	workersManifest = source{"deploy/workers.yaml", ""}
 	clientsRecipe   = source{"docs/operate/security.md", "CURL_CA_BUNDLE"}

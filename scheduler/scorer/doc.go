@@ -14,7 +14,7 @@
 // The best node scores 1, whatever goals it misses. A node that only has a higher price scores
 // less, down to 0.1. One that loses at a higher goal scores 0.01 to 0.05, or its fitness if that is
 // why. One that the rules exclude scores 0. The low scores are 0.01 for the zone, 0.02 for the rack,
-// 0.03 for a full disk, 0.04 for a colocation and 0.05 for an anti-affinity.  See docs/concepts/scoring.md.
+// 0.03 for a full disk, 0.04 for a colocation and 0.05 for an anti-affinity. See docs/concepts/scoring.md.
 //
 // A [Scorer] is immutable and may be shared. The scores that it returns for a pass follow
 // the pass's reservations. Nothing reads a clock or keeps state between passes.

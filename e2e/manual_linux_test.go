@@ -10,7 +10,21 @@ import (
 )
 
 // The transcripts of each page of the manual print what the page shows. They run in order, in one shell and an
-// empty directory, against a new `holdfast dev`. CONTRIBUTING.md describes the convention.
+// empty directory, against a new `holdfast dev`.
+//
+// A transcript is a code block whose commands begin with "$ ". A `holdfast dev` in a transcript replaces the
+// cluster, and a command that ends with & runs until the page ends. To kill a node, name the node in a comment:
+// `kill -9 2557  # n2`. A page whose commands name examples/ finds that folder in its directory.
+//
+// Each command must print what the page shows, and a command that fails must be shown with its error. "…" stands
+// for any text. Spacing, measured times, counters, ids, and the order of rows about nodes may differ. The test
+// repeats a command that changes nothing until the output matches.
+//
+// A comment on the line before a code block changes what the test does with the block:
+//   - <!-- file: NAME --> writes the block to the file NAME.
+//   - <!-- run by: TestName --> leaves the block to another test.
+//   - <!-- not run: REASON --> leaves the block out, for example because it needs root. The first transcript of
+//     a page must run.
 func TestManualRuns(t *testing.T) {
 	t.Parallel()
 	tests := testNames(t)

@@ -28,6 +28,10 @@ import (
 // a pool and PostgreSQL in one cluster. Afterwards everything takes writes, no confirmed write is lost, and
 // no command that status has advised was refused. `make runbooks` runs all rows.
 //
+// A write that is newer than a restored backup is given up, and does not count as lost. A worker's write counts as
+// lost if it follows a write with a higher fencing token. An advised command is not run if the runbook goes another
+// way. The quorum is lost with write_copies=3, because that runbook gives up what only the lost nodes had.
+//
 // The wrong owner of a data directory has no row; see TestWrongOwnerIsNoDamage.
 func TestRunbooks(t *testing.T) {
 	runbooks := []struct {

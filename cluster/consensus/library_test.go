@@ -15,7 +15,7 @@ import (
 )
 
 // The tests of this file run raft without any code of this package. They check the behaviour that
-// docs/internals/architecture.md#what-raft-does-not-document lists.
+// the comment of the package lists.
 
 // bare is the raft server "a" with the default timeouts of one second. The test plays the other
 // voter, "b".

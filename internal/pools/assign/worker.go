@@ -136,8 +136,8 @@ func (p *Pool) Takes(id placement.Incarnation) bool {
 // Spared returns the workers of a pool that have starting chains, and at most their share without them.
 func (x *Index) Spared(pool placement.PoolID) map[placement.Incarnation]bool {
 	spared, p := map[placement.Incarnation]bool{}, cmp.Or(x.pools[pool], new(Pool))
-	for id, w := range p.workers {
-		spared[id] = w.runs.chains < w.owns.chains && p.weigh(w.runs)/w.size <= p.share()
+	for _, w := range p.allWorkers() {
+		spared[w.id] = w.runs.chains < w.owns.chains && p.weigh(w.runs)/w.size <= p.share()
 	}
 	return spared
 }

@@ -68,7 +68,8 @@
 //
 //   - While the proxy waits at its start, a signal ends the proxy with status 0. A refused access token
 //     or an untrusted certificate ends the waiting proxy with an error.
-//   - A running proxy is not ready while the nodes refuse it.
+//   - A running proxy is not ready while the nodes refuse it. It ends only if they reject its access
+//     token for 10 s, and its pool has --on-silence stop.
 //   - If a deleted pool is created again, the proxy and package route serve the new pool, whatever its
 //     kind.
 //

@@ -4,7 +4,7 @@
 #   kubectl exec holdfast-0 -- holdfast pool create rooms --on-demand
 #
 # If the servers have TLS and tokens, drop the lines marked "insecure" and enable those marked "secure". The
-# commands are in docs/start/install.md#kubernetes-with-tls-and-tokens.
+# commands are in kubernetes-secure.sh.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -21,6 +21,10 @@ const (
 const actChainsMax = 10
 
 // Act is a change that a client of the API made: who changed what, and why.
+//
+// Some acts are not named after their command. "backup restore" leaves restore-snapshot, or with --chain
+// restore-chain and replace-content. "raft recover" leaves recover-cluster, and "node drain" set-eligibility.
+// "chain adopt" and "chain create --file" leave put-chains. "plan apply" leaves one act for each change.
 type Act struct {
 	Revision placement.Revision // of the state after it; unique
 	Actor    string

@@ -74,7 +74,7 @@ type selection struct {
 }
 
 // adoptChains creates chains for reported copies. It does not use the idempotency key: a retry
-// adopts the rest.
+// adopts the rest. A dry run does not check the quota; "holdfast chain adopt --dry-run" does that itself.
 func (s *Server) adoptChains(ctx context.Context, _ *WriteParams) (*api.Adoption, error) {
 	x := exchangeOf(ctx)
 	var body api.AdoptRequest

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// tidyEvery is how often Run removes leftovers.
+// tidyEvery is how often Run removes leftovers, and checks whether to compact small.db.
 const tidyEvery = 10 * time.Minute
 
 // Run periodically checks the files for damage and removes leftovers. It returns ctx's

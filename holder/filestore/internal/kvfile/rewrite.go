@@ -147,7 +147,8 @@ func (db *DB) salvage(file *os.File, sizeBytes int64, damage error) error {
 }
 
 // Compact replaces the file by a smaller one if much of it is free. Reads and writes continue
-// meanwhile, except while the entries written since the start are copied.
+// meanwhile, except while the entries written since the start are copied. The volume needs room
+// for both files.
 func (db *DB) Compact(ctx context.Context) error {
 	db.rewriting.Lock()
 	defer db.rewriting.Unlock()

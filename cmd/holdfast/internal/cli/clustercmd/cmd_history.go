@@ -195,6 +195,7 @@ an event "reset" some events may be missing.`,
 }
 
 // sayRefusal tells the user of a failure of TLS through which a command keeps trying, or with nil of its end.
+// A rejected access token ends "holdfast events" instead, and so does a node that requires TLS if the client uses none.
 func sayRefusal(s *kit.Session, cause error) {
 	if cause == nil {
 		fmt.Fprintln(s.Program.Stderr, "TLS with the servers no longer fails.")

@@ -101,7 +101,8 @@ type drawn struct {
 	view  top.View // of this second
 }
 
-// run draws until the user quits.
+// run draws until the user quits. It keeps asking while the nodes refuse it: the picture names a failed TLS check,
+// and shows a rejected access token as nodes that do not answer.
 func (t *topScreen) run(ctx context.Context, feed *top.Feed, in io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	states, keys, asks := make(chan TopLoaded), make(chan string), make(chan top.Ask)

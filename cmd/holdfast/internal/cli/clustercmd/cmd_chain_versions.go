@@ -29,8 +29,8 @@ func chainVersionsCommand(a *kit.Access) *cobra.Command {
   foreign      another cluster made it
 
 The first four are erased after delete_grace, or when their room is needed. Found ones stay until
-you revert to a version, or erase them with --purge. So does a content that the cluster has never
-known, such as an old content of a chain that a recovery forgot and a client has created again.`,
+you revert to a version, or erase them with --purge. A content that the cluster has never known
+counts as found, even if a client has created or written its chain since the recovery.`,
 		Example: "  holdfast chain versions web\n  holdfast chain versions web --purge --reason \"checked, not needed\"",
 	}
 	why := kit.ReasonFlag(cmd)

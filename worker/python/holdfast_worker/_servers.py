@@ -34,9 +34,9 @@ class JoinError(Exception):
 
     run raises it if the first join fails for a reason that waiting cannot cure, such as an invalid
     name, zone or label, or an untrusted certificate. It also does once a running worker has been
-    refused for 10 s, and its lease has ended. But a failed TLS check does not stop a worker that
-    has chains of a pool that continues on silence. After any other failure, the worker logs a
-    warning, and keeps trying, also at other servers that the cluster has named.
+    refused for 10 s, and its lease has ended. But no refusal stops a worker that has chains of a
+    pool that continues on silence. After any other failure, the worker logs a warning, and keeps
+    trying, also at other servers that the cluster has named.
     """
 
 

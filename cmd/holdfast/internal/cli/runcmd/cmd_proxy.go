@@ -54,8 +54,9 @@ it is also sent again if no answer comes, but only once.
 The proxy itself answers 400 without a valid key, 404 for an unknown chain, 503 if no owner answers
 in time, 502 if the owner may have processed the request, and 508 if its address leads back here.
 
-If the servers refuse its token for 10s, the proxy fails. If their certificates stop passing its
-check, it goes on with the owners that it knows, and /readyz answers 503 until they pass again.`,
+If the servers refuse its token, or their certificates stop passing its check, the proxy goes on
+with the owners that it knows, and /readyz answers 503. But if its pool has --on-silence stop, the
+proxy fails once its token has been refused for 10s.`,
 		Example: `  holdfast proxy --pool rooms --key path:2
   holdfast proxy --pool shop --key header:X-Tenant --listen 0.0.0.0:8080 --admin :9100
   holdfast proxy --key host`,

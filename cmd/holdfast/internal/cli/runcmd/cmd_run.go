@@ -42,7 +42,7 @@ With --admin, /readyz answers 200 once a process has run for 10s, or the worker 
 chain for 20s. It answers 503 while most of the processes fail, so that a bad release stops its
 rollout. An outage of the servers fails neither /readyz nor /livez. If they refuse the token, or
 none is trusted, /readyz answers 503, and after 10s and the end of the lease this command fails.
-If only trust is lacking, it goes on while it runs chains of a pool that continues on silence.`
+But it goes on while it runs chains of a pool that continues on silence.`
 
 // runFlags holds the flags of `holdfast run`.
 type runFlags struct {

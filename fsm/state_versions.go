@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/internal/erasure"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -19,7 +20,7 @@ const VersionsLevel = feature.Versions
 
 // versionsMax is how many versions of one chain are kept. Beyond it, the oldest one that would
 // expire anyway is given up.
-const versionsMax = 16
+const versionsMax = limits.Versions
 
 // VersionState says why a version that is not the current content of its chain is still on disk.
 type VersionState string

@@ -11,10 +11,11 @@ import (
 	"net/http/httputil"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // bodyMax is how large a request may be that is kept, so that it can be sent again.
-const bodyMax = 1 << 20
+const bodyMax = limits.ForwardBytes
 
 // requestKey is the context key of what keyOf has returned for a forwarded request.
 type requestKey struct{}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/agent"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -50,7 +51,7 @@ type Options struct {
 }
 
 // nodesMax is the number of available addresses.
-const nodesMax = 200
+const nodesMax = limits.TestNodes
 
 // expect returns how many servers found a cluster of n nodes.
 func expect(n int) int {

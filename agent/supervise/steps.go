@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 	"github.com/holdfast-cluster/holdfast/internal/sys/pauses"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -31,7 +32,7 @@ const (
 // Limits of what an adapter says.
 const (
 	addressBytesMax = 255
-	errorRunesMax   = 300
+	errorRunesMax   = limits.AdapterTextRunes
 	errorsMax       = 10 // in one answer
 )
 

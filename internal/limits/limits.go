@@ -11,6 +11,7 @@ const (
 	ScoreSources = 32
 	ScoreTTLMin  = time.Second // the longest is placement.DurationMax
 	LostWorkers  = 32          // of each list in a placement.Losses
+	Versions     = 16          // that are kept of one chain
 )
 
 // Limits of connections and requests.
@@ -26,6 +27,12 @@ const (
 
 // JoinedBytes limits each text but the body of a joined write.
 const JoinedBytes = 4 << 10
+
+// AdapterTextRunes limits an error or a warning of an adapter.
+const AdapterTextRunes = 300
+
+// ForwardBytes limits the body that package route keeps, so that it can send a request again.
+const ForwardBytes = 1 << 20
 
 // Limits of workers at one server.
 const (
@@ -46,6 +53,8 @@ const (
 	// ReserveRequests requests that wait for an answer.
 	ReserveShare    = 16
 	ReserveRequests = 16
+
+	RelayHeaderTimeout = 30 * time.Second
 )
 
 // Limits of JSON bodies.
@@ -84,9 +93,12 @@ const (
 const (
 	ClusterNameBytes = 128
 	HostNameBytes    = 253
-	AddressBytes     = 255 // what a handshake can carry
+	AddressBytes     = 255             // what a handshake can carry
+	CheckPathBytes   = 200             // of --service-check
+	ScoreFileCells   = 100 * ScoreRows // leaves room for columns that are left out
 	TokenFileBytes   = 1 << 20
 	KeyFileBytes     = 1 << 20
 	GossipKeys       = 16
 	DevNodes         = 99
+	TestNodes        = 200 // of package testcluster, which has no more addresses
 )

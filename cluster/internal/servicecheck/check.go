@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 // TCP is the check that only connects. Any other check is the path of an HTTP request.
@@ -22,7 +24,7 @@ const Timeout = 1500 * time.Millisecond
 
 // Limits of a check.
 const (
-	pathMax        = 200
+	pathMax        = limits.CheckPathBytes
 	headerBytesMax = 64 << 10
 )
 

@@ -22,8 +22,8 @@ type Limit struct {
 
 // Limits returns all limits, with the values of the constants that enforce them.
 func Limits() []Limit {
-	return slices.Concat(chainLimits(), nodeLimits(), stateLimits(), bodyLimits(), portLimits(), relayLimits(),
-		answerLimits(), fileLimits())
+	return slices.Concat(chainLimits(), nodeLimits(), poolLimits(), stateLimits(), bodyLimits(), portLimits(),
+		relayLimits(), answerLimits(), fileLimits())
 }
 
 // limitGroup returns the limits of one group from rows of name, value and consequence.
@@ -47,11 +47,13 @@ func chainLimits() []Limit {
 		{"copies (`desired`, `max_per_zone`)", count(placement.DesiredMax), invalid},
 		{"labels", count(placement.LabelsMax), invalid},
 		{"key or value of a label", limitBytes(placement.LabelLengthMax), invalid},
+		{"key with a slash", "253 bytes before the slash, and 63 after it", invalid},
 		{"conditions in each list of a spec", count(placement.ExpressionsMax), invalid},
 		{"resources in `uses`", count(placement.ResourcesMax), invalid},
 		{"name of a resource", limitBytes(placement.ResourceNameLengthMax), invalid},
 		{"amount of a resource", count(int(placement.AmountMax / placement.AmountOne)), invalid},
 		{"`weight`", count(placement.WeightMax), invalid},
+		{"measured load", count(placement.LoadMax / 1000), invalid},
 		{"`size_bytes`", units.FormatSize(placement.SizeBytesMax), invalid},
 		{"a duration in a spec or the configuration", units.FormatDuration(placement.DurationMax), invalid},
 		{
@@ -66,13 +68,34 @@ func nodeLimits() []Limit {
 	return limitGroup("Nodes", [][3]string{
 		{"id of a node", limitBytes(placement.NodeIDMax), "a longer host name is shortened"},
 		{"name of the cluster", limitBytes(limits.ClusterNameBytes), refused},
+		{"name of the cluster, with TLS", "63 bytes", refused},
 		{"zone, rack, host name as the id", limitBytes(limits.HostNameBytes), refused},
 		{"advertised address, with port and any `https://`", limitBytes(limits.AddressBytes), refused},
 		{"key or value of a label", limitBytes(placement.LabelLengthMax), refused},
 		{"labels", units.FormatInt(placement.LabelsMax), refused},
 		{"capabilities, with the measured ones", units.FormatInt(placement.CapabilitiesMax), refused},
 		{"resources", units.FormatInt(placement.ResourcesMax), refused},
+		{"path of `--service-check`", limitBytes(limits.CheckPathBytes), refused},
+		{"`error` or `warning` of an adapter", units.FormatInt(limits.AdapterTextRunes) + " characters", "it is cut"},
+		{"id of an adapter's copy", limitBytes(placement.DataIDMax), "the copy is left out"},
+		{"nodes of `testcluster`", units.FormatInt(limits.TestNodes), "the test fails"},
 		{"nodes of `holdfast dev`", fmt.Sprintf("10 per processor, and %d in all", limits.DevNodes), "it does not start"},
+	})
+}
+
+func poolLimits() []Limit {
+	invalid, count := limitRefusal(api.Invalid), units.FormatInt
+	return limitGroup("Pools and workers", [][3]string{
+		{"name of a pool", limitBytes(placement.PoolIDMax), invalid},
+		{"slots", count(placement.SlotsMax), invalid},
+		{"key in a pool on demand", limitBytes(placement.KeyBytesMax), invalid},
+		{"cordoned or draining names in a pool", count(placement.HoldsMax), invalid},
+		{"name, zone or address of a worker", limitBytes(placement.LabelLengthMax), invalid},
+		{"labels of a worker", count(placement.LabelsMax), invalid},
+		{"`weight` of a worker", count(placement.WeightMax), invalid},
+		{"`error` or `not_ready_why` of a worker", limitBytes(placement.WhyMax), "its middle is cut out"},
+		{"`error` in a report that a worker is unreachable", limitBytes(placement.WhyMax), invalid},
+		{"body that `Forward` keeps for a retry", units.FormatSize(limits.ForwardBytes), "the request is sent only once"},
 	})
 }
 
@@ -87,7 +110,10 @@ func stateLimits() []Limit {
 		{"memory of a state to restore", "half of the smallest server's, if the quota is enforced", limitRefusal(api.Invalid)},
 		{"answers remembered for `request_ttl`", count(fsm.RequestsMax) + " or " + units.FormatSize(fsm.RequestBytesMax), overloaded},
 		{"forced moves in the queue", count(fsm.ForcedMax), overloaded},
+		{"kept versions of a chain", count(limits.Versions), "the oldest one that would expire is given up"},
 		{"sources of pushed scores", count(limits.ScoreSources), limitRefusal(api.Invalid)},
+		{"name of a source", limitBytes(placement.NodeIDMax), limitRefusal(api.Invalid)},
+		{"`ttl` of a source's scores", units.FormatDuration(placement.DurationMax), limitRefusal(api.Invalid)},
 		{"rows of a source's scores", count(limits.ScoreRows), limitRefusal(api.Invalid)},
 		{
 			"those rows in the log: about 13 bytes each, and each name once",
@@ -118,9 +144,11 @@ func bodyLimits() []Limit {
 		{"entries of a list or object, except in reports and a worker's request", count(limits.JSONEntries), invalid},
 		{"levels of nesting", count(limits.JSONDepth), invalid},
 		{"reason", limitBytes(api.ReasonBytesMax), invalid},
+		{"`for` of a maintenance or a pin", units.FormatDuration(placement.DurationMax), invalid},
 		{"`Idempotency-Key`", limitBytes(api.KeyBytesMax), invalid},
 		{"`timeout`, `wait`", units.FormatDuration(limits.Wait), invalid},
 		{"nodes that a plan adds, drains or weights", count(api.PlanNodesMax) + " each", invalid},
+		{"workers in each list of a plan", count(api.PlanNodesMax), invalid},
 	})
 }
 
@@ -151,6 +179,7 @@ func relayLimits() []Limit {
 	count := units.FormatInt
 	window := units.FormatSize(limits.StreamBytes)
 	return limitGroup("The proxy and `holdfast run --listen`", [][3]string{
+		{"time for the headers", units.FormatDuration(limits.RelayHeaderTimeout), "the connection is closed"},
 		{"open streams of one HTTP/2 connection", count(limits.Streams), "the caller waits, or connects again"},
 		{"memory for the unread upload of a stream", window, "only that stream waits"},
 		{"memory for the unread answer to a gRPC call", window, "only that call waits"},
@@ -187,8 +216,11 @@ func fileLimits() []Limit {
 		{"YAML: levels of nesting", units.FormatInt(yamlfile.DepthMax), refused},
 		{"nodes of a scenario", units.FormatInt(limits.ScenarioNodes), refused},
 		{"chains of a scenario", units.FormatInt(limits.ScenarioChains), refused},
+		{"duration of a scenario", "ten years", refused},
 		{"cells of a scenario's file of loads", units.FormatInt(limits.ScenarioLoadCells), refused},
+		{"cells of a table of scores", units.FormatInt(limits.ScoreFileCells), refused},
 		{"token file", units.FormatSize(limits.TokenFileBytes), refused},
+		{"name of an access token", "64 characters", refused},
 		{"list of chains", units.FormatSize(limits.ListBytes), refused},
 		{"lines or chains of a list", units.FormatInt(limits.ListChains), refused},
 		{"row or JSON of one chain in a list", units.FormatSize(limits.ListLineBytes), refused},

@@ -16,7 +16,7 @@ import (
 
 // Times of the connections of callers.
 const (
-	headerMax = 30 * time.Second // to send the headers of a request
+	headerMax = limits.RelayHeaderTimeout // to send the headers of a request
 	// callerIdleMax is longer than that of common load balancers. A POST that meets a close has an unknown outcome.
 	callerIdleMax = 15 * time.Minute
 	lingerMax     = 5 * time.Second // to send the rest of a request that has been answered

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/chainlist"
+	"github.com/holdfast-cluster/holdfast/internal/limits"
 )
 
 const (
-	titleRowsMax = 10                     // above the header
-	cellsMax     = 100 * api.ScoreRowsMax // leaves room for columns that are left out
+	titleRowsMax = 10 // above the header
+	cellsMax     = limits.ScoreFileCells
 )
 
 // readSheet reads a table with a header.

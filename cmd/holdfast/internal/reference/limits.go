@@ -189,7 +189,7 @@ func relayLimits() []Limit {
 		},
 		{"keys with gRPC connections of their own to one service", count(limits.KeysApart), "further keys share them"},
 		{
-			"requests in the proxy without an answer", "[`--memory`](../build/routing.md#what-the-caller-gets)",
+			"requests in the proxy without an answer", "[`--memory`](run-and-proxy.md#what-the-caller-gets)",
 			"503 for keys that have " + count(limits.ReserveRequests) + " of them",
 		},
 		{"further such requests, of other keys", fmt.Sprintf("1/%d of `--memory`", limits.ReserveShare), "503"},

@@ -30,6 +30,7 @@ package() {
 	install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/deb/holdfast.service
 	install -D -m 644 -t "$root/etc/holdfast" deploy/deb/holdfast.yaml
 	install -D -m 644 LICENSE "$root/usr/share/doc/holdfast/copyright"
+	deploy/manual.sh "$root/usr/share/doc/holdfast" # messages and alerts point to its pages
 	install -D -m 644 -t "$root/usr/share/man/man1" "$work"/pages/man/*
 	gzip -9n "$root"/usr/share/man/man1/*
 	install -D -m 644 "$work/pages/completions/holdfast.bash" "$root/usr/share/bash-completion/completions/holdfast"

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -57,5 +58,51 @@ func TestArchiveHasNoDeadLinks(t *testing.T) {
 	})
 	if err != nil || links == 0 {
 		t.Errorf("%d links: %v", links, err)
+	}
+}
+
+// fakeGo stands in for the go command of deploy/release.sh, and writes empty files.
+const fakeGo = `#!/bin/sh
+while [ $# -gt 0 ]; do
+	case $1 in
+	-o) touch "$2" ;;
+	-pages)
+		mkdir -p "$2/man" "$2/completions" && cd "$2" &&
+			touch man/holdfast.1 completions/holdfast.bash completions/_holdfast completions/holdfast.fish ;;
+	esac
+	shift
+done
+`
+
+// The Debian package must have the pages of the manual that messages and alerts point to.
+func TestPackageHasManual(t *testing.T) {
+	if _, err := exec.LookPath("dpkg-deb"); err != nil {
+		t.Skip("needs dpkg-deb")
+	}
+	if err := exec.Command("git", "rev-parse", "HEAD").Run(); err != nil {
+		t.Skip("needs a clone")
+	}
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "go"), []byte(fakeGo), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	release := exec.Command("../../../../deploy/release.sh", "0.0.1", dir, "linux/amd64")
+	release.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
+	if out, err := release.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	files, err := exec.Command("dpkg-deb", "--contents", filepath.Join(dir, "holdfast_0.0.1_amd64.deb")).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages, err := exec.Command("git", "-C", "../../../..", "grep", "-ohE", `docs/[a-z/-]+\.md`, "--",
+		"cmd/*.go", "internal/*.go", "deploy/prometheus/alerts.yaml", ":!*_test.go", ":!internal/testing").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for page := range strings.Lines(string(pages)) {
+		if !strings.Contains(string(files), "./usr/share/doc/holdfast/"+page) {
+			t.Errorf("the package lacks %s", page)
+		}
 	}
 }

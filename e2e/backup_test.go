@@ -185,14 +185,20 @@ func TestBackupSurvives(t *testing.T) {
 	}
 	wantBackups(1)
 
-	// during causes a fault when the save has shown its first line of progress. It cannot end
+	// during causes a fault when the save has written its snapshot. It cannot end
 	// before, because the only holder of a chain is paused.
 	during := func(fault func(*procs.Process)) error {
 		m.process(holder).Signal(syscall.SIGSTOP)
+		began := time.Now()
 		saving := procs.Start(t, procs.Spec{Cmd: exec.Command(save[0], save[1:]...)})
-		m.eventually(time.Minute, "the save shows its progress", func() error {
-			_, err := printed(saving, `^saving: 0 of 2`)
-			return err
+		m.eventually(time.Minute, "the save has written its snapshot", func() error {
+			snapshots, _ := filepath.Glob(filepath.Join(dir, "backups", "*.snap"))
+			for _, name := range snapshots {
+				if info, err := os.Stat(name); err == nil && info.ModTime().After(began) {
+					return nil
+				}
+			}
+			return os.ErrNotExist
 		})
 		fault(saving)
 		m.process(holder).Signal(syscall.SIGCONT)

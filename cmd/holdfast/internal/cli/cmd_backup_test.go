@@ -38,3 +38,10 @@ func TestBackupCommands(t *testing.T) {
 		t.Errorf("as JSON: %s%s", r.out, r.err)
 	}
 }
+
+// The commands of backup share their line of progress, which only a terminal may get.
+func TestBackupProgressNeedsTerminal(t *testing.T) {
+	if r := execute(t, nil, "", "backup", "verify", "../backup/testdata/format1"); r.code != kit.ExitDone || r.err != "" {
+		t.Errorf("exit %d, and on stderr: %q", r.code, r.err)
+	}
+}

@@ -13,25 +13,22 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
-// backupProgress returns a function that shows progress: in place on a terminal, and otherwise with
-// a line every few seconds. end erases it.
+// progressEvery is the least time between two updates of the progress of one step.
+const progressEvery = 100 * time.Millisecond
+
+// backupProgress returns a function that shows progress on a terminal. end erases it. Without a
+// terminal it shows nothing, so that the log of a job has only results and errors.
 func backupProgress(s *kit.Session) (show func(backup.Progress), end func()) {
-	line, every := s.Program.Progress(), 100*time.Millisecond
-	if line == nil {
-		every = 5 * time.Second
-	}
+	line := s.Program.Progress()
 	var last time.Time
 	var step string
 	return func(p backup.Progress) {
-		if p.Total == 0 || p.Step == step && time.Since(last) < every {
+		if p.Total == 0 || p.Step == step && time.Since(last) < progressEvery {
 			return
 		}
 		last, step = time.Now(), p.Step
-		text := fmt.Sprintf("%s: %d of %d contents, %s of %s",
-			p.Step, p.Done, p.Total, kit.FormatBytes(min(p.Bytes, p.TotalBytes)), kit.FormatBytes(p.TotalBytes))
-		if line.Show(text); line == nil {
-			s.Hint("%s", text)
-		}
+		line.Show(fmt.Sprintf("%s: %d of %d contents, %s of %s",
+			p.Step, p.Done, p.Total, kit.FormatBytes(min(p.Bytes, p.TotalBytes)), kit.FormatBytes(p.TotalBytes)))
 	}, line.Clear
 }
 

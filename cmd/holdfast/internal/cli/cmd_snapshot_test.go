@@ -92,6 +92,32 @@ func TestSnapshot(t *testing.T) {
 	}
 }
 
+// The preview of a restore must offer only a command that the cluster would accept.
+func TestSnapshotPreviewOffersWhatWorks(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "a.snap")
+	if err := os.WriteFile(name, exampleSnapshot(t), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range []struct {
+		id, want string
+		level    int
+	}{
+		{"c-1", "add --confirm c-1", 1},
+		{"c-2", "add --confirm c-2 --foreign", 1},
+		{"c-1", "cannot be restored until", 0},
+	} {
+		answers := exampleAnswers()
+		status := answers["GET /v1/status"].(api.ClusterStatus)
+		status.Cluster.ID, status.Cluster.FeatureLevel = test.id, test.level
+		answers["GET /v1/status"], answers["GET /v1/snapshot"] = status, exampleSnapshot(t)
+		r := execute(t, newCluster(t, answers).environ(), "", "snapshot", "restore", name)
+		offered := strings.Contains(r.err, "--confirm")
+		if r.code != kit.ExitUsage || !strings.Contains(r.err, test.want) || offered != (test.level > 0) {
+			t.Errorf("%+v: exit %d: %s", test, r.code, r.err)
+		}
+	}
+}
+
 // raft recover must refuse a directory that is not that of a member, and not change it.
 func TestRaftRecoverRefuses(t *testing.T) {
 	dir := t.TempDir()

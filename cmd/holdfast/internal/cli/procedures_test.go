@@ -264,7 +264,7 @@ func TestRestoreRefusesDatabaseInSlotFirst(t *testing.T) {
 		x.until("the pool is gone", func() bool { return x.state().Pool("p") == nil })
 		x.do("chain create CHAIN --acks 1")
 		x.serves()
-		x.fails("snapshot restore FILE", "would be refused: chain p-0 has acks")
+		x.fails("snapshot restore FILE", "cannot be restored: chain p-0 has acks")
 		x.fails(restoreSnapshot, "pool p of the snapshot reserves", "(invalid)")
 	})
 }

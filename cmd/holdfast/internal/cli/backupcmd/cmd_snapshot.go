@@ -170,11 +170,7 @@ Without --confirm it only says what it would do.`,
 			return err
 		}
 		if *confirm == "" {
-			for line := range strings.Lines(restorePlan(args[0], saved, now) + contentPlan(cmd.Context(), s, saved)) {
-				s.Hint("%s",
-					strings.Join(kit.Fold(strings.TrimSpace(line), cmp.Or(kit.Columns(s.Program.Stderr), kit.WidthPiped)), "\n"))
-			}
-			return kit.Usage("to restore, add --confirm %s", now.Cluster.ID)
+			return previewRestore(cmd.Context(), s, args[0], saved, now, *foreign)
 		}
 		if *confirm != now.Cluster.ID {
 			return kit.Usage("--confirm: %s is not the id of this cluster, %s", *confirm, now.Cluster.ID)
@@ -198,6 +194,26 @@ Without --confirm it only says what it would do.`,
 		})
 	})
 	return cmd
+}
+
+// previewRestore says what a restore would do. It always returns an error, which names the next step.
+func previewRestore(
+	ctx context.Context, s *kit.Session, name string, saved *fsm.View, now *api.ClusterStatus, foreign bool,
+) error {
+	contents, refused := contentPlan(ctx, s, saved)
+	width := cmp.Or(kit.Columns(s.Program.Stderr), kit.WidthPiped)
+	for line := range strings.Lines(restorePlan(name, saved, now) + contents) {
+		s.Hint("%s", strings.Join(kit.Fold(strings.TrimSpace(line), width), "\n"))
+	}
+	switch {
+	case saved.FeatureLevel > now.Cluster.FeatureLevel:
+		return kit.Usage("%s cannot be restored until the cluster is at feature level %d", name, saved.FeatureLevel)
+	case refused != nil:
+		return kit.Usage("%s cannot be restored: %w", name, refused)
+	case saved.ClusterID != now.Cluster.ID && !foreign:
+		return kit.Usage("to restore, add --confirm %s --foreign", now.Cluster.ID)
+	}
+	return kit.Usage("to restore, add --confirm %s", now.Cluster.ID)
 }
 
 // restorePlan says what a restore would do.
@@ -231,14 +247,15 @@ func presentState(ctx context.Context, s *kit.Session) (*fsm.View, error) {
 	return fsm.ReadSnapshot(state)
 }
 
-// contentPlan says what a restore would do to the contents of chains.
-func contentPlan(ctx context.Context, s *kit.Session, saved *fsm.View) string {
+// contentPlan says what a restore would do to the contents of chains. It returns an error if the
+// cluster would refuse the restore because of a chain.
+func contentPlan(ctx context.Context, s *kit.Session, saved *fsm.View) (string, error) {
 	present, err := presentState(ctx, s)
 	if err != nil { // such as without the role admin
-		return fmt.Sprintf("\nThe chains written since the snapshot cannot be counted: %v.", err)
+		return fmt.Sprintf("\nThe chains written since the snapshot cannot be counted: %v.", err), nil
 	}
 	if err := fsm.CheckRestore(saved, present); err != nil {
-		return fmt.Sprintf("\nBut the restore would be refused: %v.", err)
+		return "", err
 	}
 	p, text := fsm.PlanRestore(saved, present), ""
 	if saved.ClusterID != present.ClusterID {
@@ -256,7 +273,7 @@ func contentPlan(ctx context.Context, s *kit.Session, saved *fsm.View) string {
 			text += fmt.Sprintf("\n%s %s.", plural.Of(c.N, "chain"), c.Name)
 		}
 	}
-	return text + effectsPlan(saved, present) + servingAfterRestore(saved, present)
+	return text + effectsPlan(saved, present) + servingAfterRestore(saved, present), nil
 }
 
 func snapshotReleaseCommand(a *kit.Access) *cobra.Command {

@@ -62,3 +62,15 @@ func TestChainOwnerWaits(t *testing.T) {
 		t.Errorf("exit %d, %q, %q", r.code, r.out, r.err)
 	}
 }
+
+// chain show must say next to the owner that its node is dead.
+func TestChainShowMarksDeadOwner(t *testing.T) {
+	for owner, want := range map[string]string{"n1": "token 57\n", "n2": "token 57; the node is dead\n"} {
+		answers, dead := exampleAnswers(), exampleNode()
+		dead.ID, dead.State = "n2", "dead"
+		answers["GET /v1/chains/web"], answers["GET /v1/nodes/n2"] = ownedBy(owner, 57, "active"), dead
+		if r := execute(t, newCluster(t, answers).environ(), "", "chain", "show", "web"); !strings.Contains(r.out, want) {
+			t.Errorf("owner %s: want %q in:\n%s%s", owner, want, r.out, r.err)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/cli/kit"
@@ -59,9 +60,28 @@ func staleOwner(c *api.Chain) string {
 
 // writeChainOwner writes who owns a chain, if it needs an owner.
 func writeChainOwner(ctx context.Context, s *kit.Session, w io.Writer, c *api.Chain) {
-	if c.Stale == "" {
-		writeOwner(ctx, s, w, c.Owner, c.Vacant)
-	} else if c.Owner != nil || c.Vacant != nil {
+	switch {
+	case c.Owner == nil && c.Vacant == nil:
+	case c.Stale != "":
 		fmt.Fprintf(w, "owner\t%s\n", staleOwner(c))
+	default:
+		fmt.Fprintf(w, "owner\t%s%s\n", ownerWords(c.Owner, c.Vacant, s.Now(ctx)), ownerTrouble(ctx, s, c))
 	}
+}
+
+// ownerTrouble returns a remark if the node that owns c is not alive. Such a node stays the owner
+// until its lease has ended.
+func ownerTrouble(ctx context.Context, s *kit.Session, c *api.Chain) string {
+	ownersCopyDown := func(h api.Holder) bool { return h.Node == c.Owner.Node && !h.Live }
+	if c.Owner == nil || !slices.ContainsFunc(c.Holders, ownersCopyDown) {
+		return ""
+	}
+	n, err := s.Node(ctx, c.Owner.Node, s.AsBefore()...)
+	if err != nil || n.State == api.NodeAlive {
+		return ""
+	}
+	if n.State == "left" {
+		return "; the node has left"
+	}
+	return "; the node is " + n.State
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/cli/clitest"
@@ -37,12 +38,18 @@ func TestPages(t *testing.T) {
 	}
 	root := rootCommand(new(kit.Program))
 	root.DisableAutoGenTag = true
+	for _, cmd := range root.Commands() {
+		describeFlagGroups(cmd)
+	}
 	header := &doc.GenManHeader{Section: "1", Source: "Holdfast " + *pagesVersion, Manual: "Holdfast"}
 	if err := doc.GenManTree(root, header, man); err != nil {
 		t.Fatal(err)
 	}
 	if page, _ := os.ReadFile(filepath.Join(man, "holdfast.1")); !strings.Contains(string(page), *pagesVersion) {
 		t.Errorf("the man page does not name the version %s: %.200s", *pagesVersion, page)
+	}
+	if page, _ := os.ReadFile(filepath.Join(man, "holdfast-agent.1")); !strings.Contains(string(page), "ADDRESSES") {
+		t.Errorf("the man page of agent does not group its flags: %s", page)
 	}
 	var check func(cmd *cobra.Command)
 	check = func(cmd *cobra.Command) {
@@ -70,6 +77,20 @@ func TestPages(t *testing.T) {
 		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), "__complete") {
 			t.Errorf("%s does not ask the program for completions: %v", name, err)
 		}
+	}
+}
+
+// describeFlagGroups moves the grouped flags of a command into its description, because cobra's
+// man pages have only one list of flags.
+func describeFlagGroups(cmd *cobra.Command) {
+	for _, g := range flagGroups[cmd.CommandPath()] {
+		var text strings.Builder
+		flags := g.flags(cmd)
+		writeFlags(&text, g.title, flags)
+		_, list, _ := strings.Cut(text.String(), ":\n")
+		list = strings.ReplaceAll("\n"+list, "\n      ", "\n")
+		cmd.Long += "\n\n# OPTIONS: " + strings.ToUpper(g.title) + "\n\n```" + list + "```"
+		flags.VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 	}
 }
 

@@ -12,6 +12,44 @@ import (
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/cli/kit"
 )
 
+// otherCommands is the heading of the commands that are in no group.
+const otherCommands = "Other commands"
+
+// flagGroup is a heading in the help of a command, with the names of the flags under it.
+type flagGroup struct {
+	title string
+	names []string
+}
+
+// flagGroups has the headings of the commands that have too many flags for one list.
+var flagGroups = map[string][]flagGroup{
+	"holdfast agent": {
+		{"Node and cluster", []string{
+			"config", "data-dir", "node-id", "cluster", "bootstrap-expect", "join", "voter", "role", "profile",
+			"feature-level-max",
+		}},
+		{"Addresses", []string{"listen", "advertise", "http", "http-advertise", "http-host"}},
+		{"Security", []string{
+			"tls-ca", "tls-cert", "tls-key", "http-tls-cert", "http-tls-key", "gossip-key", "gossip-key-file",
+			"auth-file", "insecure",
+		}},
+		{"Placement", []string{"zone", "rack", "label", "capability", "resource", "capacity", "load-capacity"}},
+		{"Storage", []string{"content-dir", "replace-content-dir", "disk-reserve", "history-size", "max-pulls"}},
+		{"What the node runs", []string{"runner", "adapter", "force-role", "service", "service-addr", "service-check"}},
+		{"Logging", []string{"log-level", "log-format"}},
+	},
+}
+
+// flags returns the flags of the group, in the group's order.
+func (g flagGroup) flags(cmd *cobra.Command) *pflag.FlagSet {
+	set := pflag.NewFlagSet("", pflag.ContinueOnError)
+	set.SortFlags = false
+	for _, name := range g.names {
+		set.AddFlag(cmd.Flag(name))
+	}
+	return set
+}
+
 // writeHelp prints the help of a command. Only the root command's explains the flags of
 // [kit.Access].
 func writeHelp(w io.Writer, cmd *cobra.Command) {
@@ -25,9 +63,14 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 	}
 	fmt.Fprintf(w, "%s\n\nUsage:\n  %s\n\nExamples:\n%s\n", text, line, cmd.Example)
 	writeCommands(w, cmd)
+	listed := []string{"help", "version"}
+	for _, g := range flagGroups[cmd.CommandPath()] {
+		writeFlags(w, g.title, g.flags(cmd))
+		listed = append(listed, g.names...)
+	}
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
 	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Name != "help" && f.Name != "version" {
+		if !slices.Contains(listed, f.Name) {
 			own.AddFlag(f)
 		}
 	})
@@ -68,7 +111,7 @@ func writeCommands(w io.Writer, cmd *cobra.Command) {
 		list(g.Title, g.ID)
 	}
 	if len(cmd.Groups()) > 0 {
-		list("Other commands", "")
+		list(otherCommands, "")
 		return
 	}
 	list("Commands", "")

@@ -25,10 +25,10 @@ func nodeCanStopCommand(a *kit.Access) *cobra.Command {
 		Use:   "can-stop NODE…",
 		Short: "Say whether a node may be stopped for a while",
 		Long: `Says whether a node may be stopped for a while, for example to restart its machine. It may if a
-majority of the voters is left, and if every chain keeps enough live copies: its --min-ready, or
-else one less than --desired, but at least one. Nodes in maintenance count as stopped already. A
-voter that is behind the leader does not count. Several nodes with the same --zone are checked
-together. Nodes without a zone stop one at a time.
+majority of the voters is left, and if every chain keeps its --min-ready live copies (see
+"holdfast chain create --help"). Nodes in maintenance count as stopped already. A voter that is
+behind the leader does not count. Several nodes with the same --zone are checked together. Nodes
+without a zone stop one at a time.
 
 A database must also be able to fail over, and keep a primary and --acks replicas that
 lag by at most 2 s. A note names each pool whose chains would not all fit on its other workers.

@@ -27,7 +27,8 @@ func specFlags(cmd *cobra.Command) *specValues {
 	f := cmd.Flags()
 	v.SizeBytes, v.Cooldown, v.RepairDelay = new(int64), new(api.Duration), new(api.Duration)
 	optional(f.IntVar, &v.Desired, "desired", 3, "`NUMBER` of copies that the chain should have, 1 to 9")
-	optional(f.IntVar, &v.MinReady, "min-ready", 0, "`NUMBER` of live copies that moves must leave (default: as --desired)")
+	optional(f.IntVar, &v.MinReady, "min-ready", 0, "`NUMBER` of live copies that moves and stops must leave "+
+		"(default: one less than --desired, but at least 1; a place-first move leaves --desired)")
 	f.Var((*kit.BytesValue)(v.SizeBytes), "size", "expected `BYTES` of one copy, such as 20GiB")
 	optional(f.Float64Var, &v.Weight, "weight", 1, "`NUMBER`: load of one copy compared with other chains")
 	f.StringArrayVar(&v.labels, "label", nil, "`KEY=VALUE` of your choice, or several with commas; 'k=\"a=1,b=2\"' is one (repeatable)")

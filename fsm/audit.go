@@ -96,6 +96,9 @@ func (t *tx) recordAct(old *subject) {
 	a := Act{Revision: t.rev, Actor: t.op.Actor, Reason: t.op.Reason, At: t.now, Wall: t.batch.Wall}
 	body := reflect.ValueOf(t.op.Body).Elem()
 	a.Act = strings.ReplaceAll(fieldName(body.Type().Name()), "_", "-")
+	if t.asksForTransfer() {
+		a.Act = "transfer-leadership"
+	}
 	if _, many := t.op.Body.(*PutChains); many {
 		if !t.describeChains(&a, old) {
 			return

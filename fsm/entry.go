@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -129,8 +130,18 @@ func (e *Entry) record(at placement.Revision, kind placement.Kind, node placemen
 	})
 }
 
-// elected records that a node has become the leader.
+// asksForTransfer reports whether the present operation is a client's request for another leader.
+func (t *tx) asksForTransfer() bool {
+	_, elected := t.op.Body.(*Elected)
+	return elected && t.op.fromClient() && t.level >= feature.Paced
+}
+
+// elected records that a node has become the leader, or that a client asks for another leader.
 func (t *tx) elected(b *Elected) Result {
+	if t.asksForTransfer() {
+		t.nextRevision() // an act needs a revision of its own
+		return Result{}
+	}
 	if _, err := placement.ParseNodeID(string(b.Node)); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}

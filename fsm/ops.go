@@ -209,6 +209,9 @@ type AwaitContent struct {
 
 // Elected says that a node has become the leader. It is the first operation of a term, for
 // the history only. Level 3.
+//
+// From level 14 on, an Elected with the key of a client's request says that the client asks for
+// Node to lead, or for any other voter if Node is "". It is for the audit only.
 type Elected struct {
 	Node placement.NodeID `cbor:"1,keyasint"`
 }

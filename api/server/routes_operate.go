@@ -5,10 +5,13 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -231,6 +234,7 @@ func (s *Server) transfer(ctx context.Context, _ *WriteParams) (*api.Done, error
 	}
 	// The leader that was asked first may transfer leadership without being able to answer.
 	if handedOver := to == "" && askedIn > 0 && askedIn < s.cfg.Leadership.Status().Term; !handedOver {
+		s.auditTransfer(ctx, to, reason)
 		if err := s.cfg.Operator.Transfer(ctx, to, s.signature(ctx, reason)); err != nil {
 			return nil, err //nolint:wrapcheck // see problem
 		}
@@ -238,4 +242,25 @@ func (s *Server) transfer(ctx context.Context, _ *WriteParams) (*api.Done, error
 	v := s.cfg.State.View()
 	s.stamp(x, v)
 	return &api.Done{Revision: uint64(v.Revision)}, nil
+}
+
+// auditTransferWait is how long a transfer of leadership waits for its entry in the audit.
+const auditTransferWait = time.Second
+
+// auditTransfer adds the request for a transfer to the audit, unless the transfer will be refused or
+// change nothing. It precedes the transfer, because this node cannot commit afterwards. A failure
+// does not stop the transfer: a leader that cannot commit is a good reason to ask for another.
+func (s *Server) auditTransfer(ctx context.Context, to placement.NodeID, reason string) {
+	v := s.cfg.State.View()
+	if n := v.Node(to); v.FeatureLevel < feature.Paced || n != nil && (n.WhyNoVote() != "" || n.Slow()) {
+		return
+	}
+	canLead := func(r RaftServer) bool { return r.Voter && !r.Leader && (to == "" || r.Node == to) }
+	if !slices.ContainsFunc(s.cfg.Operator.Raft().Servers, canLead) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, auditTransferWait)
+	defer cancel()
+	op := fsm.Op{Actor: actor(ctx), Reason: reason, Request: exchangeOf(ctx).request, Body: &fsm.Elected{Node: to}}
+	_, _ = s.cfg.Writer.Propose(ctx, op) // the log of the leader also names the requester
 }

@@ -143,7 +143,7 @@ func recipesIn(t *testing.T, file string) (texts []string) {
 	if recipeFile.MatchString(file) && path.Dir(file) != "examples/scenarios" { // the simulator's tests run all
 		return []string{source{file: file}.read(t)}
 	}
-	if path.Ext(file) != ".md" || file == "docs/reference/commands.md" { // its blocks are help texts
+	if path.Ext(file) != ".md" {
 		return nil
 	}
 	page := source{file: file}.read(t)

@@ -29,9 +29,8 @@ func TestWordsOfTheManual(t *testing.T) {
 			words:  regexp.MustCompile(`(?i)(^|[\s(])0\.[123]\.0\b|\b(older|earlier)\s+(releases?|builds?)\b`),
 			advice: "move this to MIGRATION.md",
 			except: append([]string{
-				"CONTRIBUTING.md",            // how compatibility is tested
-				"docs/internals/rules.md",    // the rules also hold for old data
-				"docs/reference/commands.md", // the help of --feature-level-max
+				"CONTRIBUTING.md",         // how compatibility is tested
+				"docs/internals/rules.md", // the rules also hold for old data
 			}, history...),
 		},
 		{

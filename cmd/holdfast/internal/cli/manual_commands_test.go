@@ -32,7 +32,7 @@ import (
 func TestManualCommandsAreAccepted(t *testing.T) {
 	pages := readManual(t, "*.md", "docs/*.md", "docs/*/*.md", "examples/*/README.md")
 	pages["help"] = "```\n" + examplesOf(rootCommand(new(kit.Program))) + "```\n"
-	delete(pages, "docs/reference/commands.md") // generated from the help texts
+	delete(pages, "docs/reference/commands.md") // generated, and names commands without their arguments
 	seen := 0
 	for _, page := range slices.Sorted(maps.Keys(pages)) {
 		commands := commandsOf(pages[page])

@@ -37,35 +37,37 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// commandsPage has the help of every command.
+// commandsPage has a row for every command, in the groups of the program's help.
 func commandsPage(*testing.T) string {
-	var index, sections strings.Builder
-	var visit func(*cobra.Command)
-	visit = func(cmd *cobra.Command) {
-		fmt.Fprintf(&sections, "\n## %s\n\n```\n", cmd.CommandPath())
-		var help strings.Builder
-		writeHelp(&help, cmd)
-		text, _, _ := strings.Cut(help.String(), "\n\""+cmd.Root().Name()+" ") // how to get more help
-		fmt.Fprintf(&sections, "%s```\n", text)
+	var page strings.Builder
+	page.WriteString(`# Commands
+
+This page lists every command. For the flags and examples of one, run ` + "`holdfast COMMAND --help`" + ` or
+` + "`man holdfast-COMMAND`. `holdfast --help`" + ` has the exit codes, and the flags that commands share.
+`)
+	var rows func(*cobra.Command)
+	rows = func(cmd *cobra.Command) {
+		if !cmd.IsAvailableCommand() {
+			return
+		}
+		if !cmd.HasAvailableSubCommands() || cmd.Name() == "completion" {
+			fmt.Fprintf(&page, "| `%s` | %s |\n", strings.TrimPrefix(cmd.CommandPath(), "holdfast "), cmd.Short)
+			return
+		}
 		for _, c := range cmd.Commands() {
-			if !c.IsAvailableCommand() || cmd.Name() == "completion" {
-				continue
-			}
-			if !cmd.HasParent() {
-				fmt.Fprintf(&index, "| [%s](#holdfast-%[1]s) | %s |\n", c.Name(), c.Short)
-			}
-			visit(c)
+			rows(c)
 		}
 	}
-	p := &kit.Program{Executable: os.Executable, Hostname: func() (string, error) { return "host", nil }}
-	visit(rootCommand(p))
-	return `# Commands and flags
-
-This page has the help of every command, as ` + "`holdfast COMMAND --help`" + ` prints it.
-
-| command | what it does |
-|---|---|
-` + index.String() + sections.String()
+	root := rootCommand(new(kit.Program))
+	for _, g := range append(root.Groups(), &cobra.Group{Title: otherCommands}) {
+		fmt.Fprintf(&page, "\n## %s\n\n| command | what it does |\n|---|---|\n", g.Title)
+		for _, c := range root.Commands() {
+			if c.GroupID == g.ID {
+				rows(c)
+			}
+		}
+	}
+	return page.String()
 }
 
 // configurationPage has every key with the default and the range that the state machine uses.
@@ -81,7 +83,7 @@ holdfast config set cooldown=10m balance_moves_max=8 --reason "fewer moves at ni
 holdfast config reset cooldown
 ` + "```" + `
 
-The settings of one node are [the flags of its agent](commands.md#holdfast-agent).
+The settings of one node are the flags of its agent: see ` + "`holdfast agent --help`" + `.
 
 | key | default | range | meaning |
 |---|---|---|---|

@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"strings"
+	"syscall"
 
+	"github.com/holdfast-cluster/holdfast/cluster/internal/seeds"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -23,15 +27,41 @@ func (t *leadership) reportConditions(ops []fsm.Op) {
 	}
 }
 
-// probeFailure returns why a probe failed, for an operator. replied reports whether the node itself said so.
-func probeFailure(err error) (why string, replied bool) {
+// probeFailure returns why a probe of the node at addr failed, for an operator. replied reports whether the node
+// itself said so.
+func probeFailure(addr string, err error) (why string, replied bool) {
 	if answer, ok := errors.AsType[*transport.RPCError](err); ok {
 		return answer.Detail, true
 	}
 	if timedOut(err) {
 		return fmt.Sprintf("it does not answer the leader within %v", probeTimeout), false
 	}
-	return "the leader cannot reach it: " + strings.TrimPrefix(strings.TrimPrefix(err.Error(), "rpc probe: "), "rpc stream to "), false
+	if addr == "" {
+		return "the leader knows no address of it", false
+	}
+	return fmt.Sprintf("the leader cannot reach it at %s: %s", addr, plainCause(addr, err)), false
+}
+
+// plainCause returns why a call to addr failed, without the address and the names of system calls. Where a seed
+// can fail in the same way, the words are those for a seed.
+func plainCause(addr string, err error) string {
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		answer, _ := seeds.Refused.Words()
+		return answer
+	}
+	if refusal, ok := seeds.OfRefusal(err); ok && refusal.Detail != "" {
+		return refusal.Detail
+	}
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		return "its name does not resolve"
+	}
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno.Error()
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return "it has closed the connection"
+	}
+	return strings.TrimPrefix(strings.TrimPrefix(err.Error(), "rpc probe: "), "rpc stream to "+addr+": ")
 }
 
 // timedOut reports whether a call got no answer in time.

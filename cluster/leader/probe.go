@@ -90,7 +90,7 @@ func (p *prober) probeNode(ctx context.Context, n *placement.Node) {
 		caughtUp := index+behindMax >= committed
 		t.leader.Probes.Succeeded(n, reconcile.Progress{Index: index, Answered: time.Now(), CaughtUp: caughtUp})
 	} else {
-		why, replied := probeFailure(err)
+		why, replied := probeFailure(t.Consensus.AddressOf(n.Instance), err)
 		counts := t.leader.Probes.Failed(n, began, why, !replied)
 		if !counts {
 			return

@@ -159,6 +159,7 @@ func (t *tx) genesis(b *Genesis) Result {
 	}
 	t.clusterID, t.name, t.lineage = b.ClusterID, b.Name, b.Lineage
 	t.touchConfig()
+	t.recordFounder()
 	return Result{}
 }
 

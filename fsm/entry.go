@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -138,6 +139,17 @@ func (t *tx) elected(b *Elected) Result {
 		t.entry.record(at, KindLeader, b.Node, placement.Reason{Name: "elected", Detail: fmt.Sprintf("in term %d", t.term)})
 	}
 	return Result{}
+}
+
+// recordFounder records the first leader, which proposes [Genesis] in place of [Elected]. The record shares the
+// revision of the genesis, so the state is the same as in a build that records nothing.
+func (t *tx) recordFounder() {
+	node, ok := strings.CutPrefix(t.op.Actor, NodeActor(""))
+	if !ok || t.entry == nil {
+		return
+	}
+	why := placement.Reason{Name: "founded", Detail: fmt.Sprintf("the first leader, in term %d", t.term)}
+	t.entry.record(placement.Revision(t.configGen), KindLeader, placement.NodeID(node), why)
 }
 
 // Walk selects entries of a history. The entries and gaps are passed newest first.

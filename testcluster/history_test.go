@@ -97,6 +97,25 @@ func TestHistoryIsCompleteEverywhere(t *testing.T) {
 	})
 }
 
+// The history names the first leader, which has no election in the log.
+func TestHistoryHasFirstLeader(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 3})
+		first := fmt.Sprint("n", c.WaitLeader())
+		c.Settle()
+		for _, i := range c.Nodes() {
+			list, err := c.Client(i).Decisions(t.Context(), client.DecisionFilter{}, client.At(api.Stale))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if oldest := list.Decisions[len(list.Decisions)-1]; oldest.Kind != "leader" || string(oldest.To) != first {
+				t.Errorf("the history of node %d begins with %+v, want the leader %s", i, oldest, first)
+			}
+		}
+	})
+}
+
 // A node that has restarted reads decisions from its files, and the others from memory.
 func TestDecisionsAreTheSameFromFiles(t *testing.T) {
 	t.Parallel()

@@ -97,9 +97,13 @@ func (t *teller) outageBefore(at time.Time) *event {
 
 // elections tells of the elections, each with the outage or the failure that it followed.
 func (t *teller) elections() {
-	was := "" // not known: the first leader of a cluster is not in its log
+	was := "" // not known until a record names a leader
 	for from, r := range t.records(fsm.KindLeader) {
 		id := string(r.Decision.To)
+		if r.Decision.Reason.Name == "founded" { // the first leader follows nobody, so it is no event
+			was = either(from.brief, "", id)
+			continue
+		}
 		e := newEvent(api.HappeningElection, r.Wall)
 		e.nodes.add(id)
 		e.title = id + " leads"

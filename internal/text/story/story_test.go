@@ -117,6 +117,14 @@ func TestNoOutageWithoutLength(t *testing.T) {
 	s.expect(t, "n1 leads; term 0")
 }
 
+// The first leader is no event, but its successor names it.
+func TestFirstLeader(t *testing.T) {
+	s := newScript(2)
+	s.add(0, placement.Decision{Kind: fsm.KindLeader, To: "n1", Reason: placement.Reason{Name: "founded"}})
+	s.add(10, placement.Decision{Kind: fsm.KindLeader, To: "n2"})
+	s.expect(t, "n2 leads; term 0, after n1")
+}
+
 // Conditions of workers and quarantines are told, and a caller's report is not taken for the cause of a grant.
 func TestTroubledWorkers(t *testing.T) {
 	s := newScript(1)

@@ -143,7 +143,7 @@ func (p *Picture) sentences(w *world, v *View) {
 			q := &Picture{}
 			column := v.Width/3 - 2
 			q.add(column, span{plain, []string{"Is my data safe?", "May I stop a machine?", "What is it doing?"}[i]})
-			q.wrap(column, 0, span{a.tone, a.title}, span{plain, " " + a.more})
+			q.answer(column, "", a)
 			beside = append(beside, q)
 			continue
 		}
@@ -151,20 +151,34 @@ func (p *Picture) sentences(w *world, v *View) {
 		if v.Height > 0 && v.Height < roomy {
 			a.more = a.fitting(v.Width - 1 - questions)
 		}
-		p.wrap(v.Width-1, questions, span{plain, pad(question, questions)}, span{a.tone, a.title}, span{plain, " " + a.more})
+		p.answer(v.Width-1, pad(question, questions), a)
 	}
 	p.beside(v.Width, v.Width/3, beside)
 	p.add(v.Width)
 }
 
-// fitting returns as many of the further sentences as fit on the same line.
-func (s *says) fitting(width int) string {
-	more := s.more
-	for more != "" && displaywidth.String(s.title+" "+more) > width {
-		i := strings.LastIndex(strings.TrimSuffix(more, "."), ". ")
-		more = more[:i+1]
+// answer writes an answer after a label. Each of several further sentences gets a row, so that the figure that
+// ends one stays apart from the next.
+func (p *Picture) answer(width int, label string, a says) {
+	indent := len(label)
+	rows := strings.SplitAfter(a.more, ". ")
+	if len(rows) == 1 {
+		p.wrap(width, indent, span{plain, label}, span{a.tone, a.title}, span{plain, " " + a.more})
+		return
 	}
-	return more
+	p.wrap(width, indent, span{plain, label}, span{a.tone, a.title})
+	for _, row := range rows {
+		p.wrap(width, indent, span{plain, pad("", indent)}, span{plain, strings.TrimSpace(row)})
+	}
+}
+
+// fitting returns the first of the further sentences, if it fits on the same line.
+func (s *says) fitting(width int) string {
+	first := strings.TrimSpace(strings.SplitAfter(s.more, ". ")[0])
+	if displaywidth.String(s.title+" "+first) > width {
+		return ""
+	}
+	return first
 }
 
 // room returns how many lines are left above the keys.

@@ -19,6 +19,16 @@ func TestWideCharacters(t *testing.T) {
 	}
 }
 
+// The figure that ends a sentence of an answer must not run into the one that begins the next.
+func TestAnswerInRows(t *testing.T) {
+	var p Picture
+	p.answer(100, "Doing  ", says{plain, "Waiting.", "The lowest is orders on n4, with 0.2. 1 chain is in cooldown."})
+	want := "Doing  Waiting.\n       The lowest is orders on n4, with 0.2.\n       1 chain is in cooldown.\n"
+	if got := p.Text(); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
 // A command must mean the same when it is pasted from a terminal of any width that its words fit in.
 func TestWrappedCommandsCanBePasted(t *testing.T) {
 	for _, name := range paste.Names() {

@@ -20,7 +20,8 @@ import (
 )
 
 // After the tour that `holdfast dev` prints, the chain's page shows what the README's picture and its caption
-// claim: one move to n4, and one cooldown under two leaders. `make pictures` keeps the picture.
+// claim: one move to n4, and one cooldown under two leaders. `make pictures` keeps the picture. The overview
+// shows the move as a bold arrow, and names each leader once.
 func TestTourPicture(t *testing.T) {
 	t.Parallel()
 	browser := launch(t)
@@ -65,6 +66,20 @@ func TestTourPicture(t *testing.T) {
 	if dir := os.Getenv("HOLDFAST_PICTURES"); dir != "" {
 		tab.picture(filepath.Join(dir, "cooldown"))
 	}
+
+	// A hand-over is an election without a failure, which the history gives a tag of its own.
+	leader := term.until(program(t)+" status", `leader +(n\d)`)[1]
+	next := term.until(program(t)+" node list", `(n\d) +alive +voter`)[1]
+	term.until(program(t)+" raft transfer "+next, "")
+	tab.do(`location.hash = '#/'`)
+	tab.sees(next + " leads")
+	tab.sees("after " + leader)
+	tab.until(`document.querySelectorAll('.lanes .crown').length >= 3`)
+	tab.until(`[...document.querySelectorAll('.lanes .tag text')].every(tag => !/ leads$/.test(tag.textContent))`)
+	tab.until(`document.querySelector('.lanes .move.bold text')?.textContent === 'orders moved'`)
+	tab.until(`/with 0\.2\.\s*\n1 chain is in cooldown/.test(document.querySelector('.answers').innerText)`)
+	tab.sees("connection refused, nothing listens there")
+	tab.fits("tour")
 }
 
 // terminal runs the commands of the tour in shells that share a directory and exports.

@@ -31,6 +31,8 @@ export interface Event {
   end: number;
   /** Nobody led meanwhile. */
   outage: boolean;
+  /** A node became the leader. */
+  election: boolean;
   title: string;
   why: string;
   tone: string;

@@ -187,7 +187,7 @@ export function Lanes(p: LanesProps) {
     >
       <Folds s={s} top={rows.top} bottom={rows.bottom} />
       {label > 0 && w.nodes.map((n, i) => <text class="node" x={0} y={yOf(rows, i) + 5}>{short(n.id, label + 8, !!n.says)}</text>)}
-      <Tags tags={p.tags} s={s} span={p.span} bottom={rows.bottom} end={end} />
+      <Tags tags={p.tags.filter((e) => !e.election)} s={s} span={p.span} bottom={rows.bottom} end={end} />
       <Lives f={f} s={s} place={place} span={p.span} />
       <Reigns f={f} s={s} place={place} span={p.span} />
       <Moves f={f} s={s} place={place} span={p.span} focus={p.focus} />
@@ -293,24 +293,37 @@ function Reigns({ f, s, place, span: { from, to } }: Part) {
 /** The most moves that are drawn: a picture of more says nothing. */
 export const MOVES_MAX = 400;
 
+/** Up to this many moves off a machine are drawn as bold arrows. More would cover each other. */
+const BOLD_MAX = 12;
+
 function Moves({ f, s, place, span: { from, to }, focus }: Part & { focus: Focus }) {
   const hot = (d: Decision) => (focus.chain ? d.chain === focus.chain : !focus.lit || focus.lit.has(d.chain));
   const all = f.log.filter((d) => opens(d) && d.to && d.t >= from && d.t <= to).slice(-MOVES_MAX);
+  const swaps = all.filter((d) => d.from);
   return (
     <g>
       {all.map((d) => {
         const b = place.get(d.to!), a = place.get(d.from ?? d.source ?? d.to!) ?? b;
         if (a === undefined || b === undefined) return null;
         const x1 = s.x(d.t), x2 = Math.max(s.x(Math.min(d.done ?? f.now, to)), x1 + 1.5);
+        const bold = !!d.from && swaps.length <= BOLD_MAX, back = a < b ? -11 : 11;
         return (
-          <g key={d.revision} class={`move ${d.from ? 'swap' : 'copy'}${hot(d) ? '' : ' dim'}${focus.chain === d.chain ? ' on' : ''}`}>
+          <g key={d.revision} class={`move ${d.from ? 'swap' : 'copy'}${bold ? ' bold' : ''}${hot(d) ? '' : ' dim'}${focus.chain === d.chain ? ' on' : ''}`}>
             <path d={`M${x1} ${a}C${x1} ${a * 0.35 + b * 0.65} ${x2} ${a * 0.65 + b * 0.35} ${x2} ${b}`} />
-            <circle cx={x2} cy={b} r={2.4} />
+            {bold ? <polygon points={`${x2},${b} ${x2 - 6},${b + back} ${x2 + 6},${b + back}`} /> : <circle cx={x2} cy={b} r={2.4} />}
+            {bold && swaps.length === 1 && <Moved d={d} x={x2} y={a < b ? b - 6 : b + 17} end={s.x(to)} />}
           </g>
         );
       })}
     </g>
   );
+}
+
+/** Moved names a move at the head of its arrow, on the side that has room. */
+function Moved({ d, x, y, end }: { d: Decision; x: number; y: number; end: number }) {
+  const text = `${short(d.chain, 160)} ${d.done === null ? 'moves' : 'moved'}`;
+  const side = x + 10 + text.length * 7.2 > end ? { 'text-anchor': 'end', x: x - 10 } : { x: x + 10 };
+  return <text {...side} y={y}>{text}</text>;
 }
 
 /** Shortage draws how many chains lacked copies, or an owner. */
@@ -336,7 +349,7 @@ function Shortage({ all, lack, s, base, to }: { all: Risk[]; lack: string; s: Sc
   );
 }
 
-/** Tags names what happened, above the rows, in two lines. */
+/** Tags names what happened, above the rows, in two lines. It gets no elections: a leader is named in its row. */
 function Tags({ tags, s, span: { from, to }, bottom, end }: { tags: Event[]; s: Scale; span: Span; bottom: number; end: number }) {
   const free = [-99, -99]; // where each line has room again
   return (

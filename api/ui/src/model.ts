@@ -157,7 +157,7 @@ export const terms = once((film): Term[] => {
   const out: Term[] = [], begin = film.log[0]?.t ?? film.now;
   for (const d of film.log) {
     if (d.kind !== 'leader' || !d.to) continue;
-    const last = out.at(-1), node = last ? null : predecessor(film, d);
+    const last = out.at(-1), node = last || d.name === 'founded' ? null : predecessor(film, d);
     const outage = film.story.find((e) => e.outage && e.kids.some((k) => k.t === d.t));
     if (last?.node === d.to && !outage) continue; // elected again
     if (last) last.to = Math.max(last.from, outage?.t ?? d.t);
@@ -170,7 +170,7 @@ export const terms = once((film): Term[] => {
   return out;
 });
 
-/** The first leader of a cluster is not in its log. It is known from its failure. */
+/** A log may lack its first leader: it is cut, or older than 0.5.0. That leader is then known from its failure. */
 function predecessor(film: Film, next: Decision): string | null {
   const failed = film.log.find((d) => d.kind === 'node' && falls(d) && Math.abs(d.t - next.t) < 3000);
   return failed?.to ?? null;

@@ -59,11 +59,18 @@ function Answers({ all, w }: { all: Answer[]; w: World }) {
       {all.map((a) => (
         <div class={a.tone}>
           <dt>{a.question}</dt>
-          <dd><b><Rich text={a.title} w={w} /></b> <Rich text={a.more} w={w} /></dd>
+          <dd><b><Rich text={a.title} w={w} /></b> <Sentences text={a.more} w={w} /></dd>
         </div>
       ))}
     </dl>
   );
+}
+
+/** Sentences gives each of several sentences a row, so that the figure that ends one stays apart from the next. */
+function Sentences({ text, w }: { text: string; w: World }) {
+  const all = text.split(/(?<=\. )/);
+  if (all.length === 1) return <Rich text={text} w={w} />;
+  return <Fragment>{all.map((s) => <div><Rich text={s} w={w} /></div>)}</Fragment>;
 }
 
 function Loom({ f, w }: { f: Film; w: World }) {

@@ -13,7 +13,7 @@ function eventOf(h: Happening, effects: Happening[], now: number): Event {
   if (!h.until) took = 'going on';
   else if (outage) took = `until ${day(until, now)}${clock(until)}`;
   return {
-    t, end: outage ? until : Math.max(until, ...kids.map((k) => k.end)), outage, took, kids,
+    t, end: outage ? until : Math.max(until, ...kids.map((k) => k.end)), outage, election: h.kind === 'election', took, kids,
     title: h.title, why: h.detail, tag: h.tag, tone: h.severity ? toneOf(h.severity) : '', chains: h.chains, nodes: h.nodes,
     pool: h.pool,
   };

@@ -2,6 +2,7 @@ package top
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -157,12 +158,12 @@ func (p *Picture) sentences(w *world, v *View) {
 	p.add(v.Width)
 }
 
-// answer writes an answer after a label. Each of several further sentences gets a row, so that the figure that
-// ends one stays apart from the next.
+// answer writes an answer after a label. If a later sentence begins with a figure, each sentence gets a row, so
+// that the figures stay apart. Otherwise the answer takes as few lines as it can.
 func (p *Picture) answer(width int, label string, a says) {
 	indent := len(label)
 	rows := strings.SplitAfter(a.more, ". ")
-	if len(rows) == 1 {
+	if !slices.ContainsFunc(rows[1:], func(row string) bool { return strings.IndexAny(row, "0123456789") == 0 }) {
 		p.wrap(width, indent, span{plain, label}, span{a.tone, a.title}, span{plain, " " + a.more})
 		return
 	}

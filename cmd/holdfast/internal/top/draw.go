@@ -2,6 +2,7 @@ package top
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -143,7 +144,7 @@ func (p *Picture) sentences(w *world, v *View) {
 			q := &Picture{}
 			column := v.Width/3 - 2
 			q.add(column, span{plain, []string{"Is my data safe?", "May I stop a machine?", "What is it doing?"}[i]})
-			q.wrap(column, 0, span{a.tone, a.title}, span{plain, " " + a.more})
+			q.answer(column, "", a)
 			beside = append(beside, q)
 			continue
 		}
@@ -151,20 +152,34 @@ func (p *Picture) sentences(w *world, v *View) {
 		if v.Height > 0 && v.Height < roomy {
 			a.more = a.fitting(v.Width - 1 - questions)
 		}
-		p.wrap(v.Width-1, questions, span{plain, pad(question, questions)}, span{a.tone, a.title}, span{plain, " " + a.more})
+		p.answer(v.Width-1, pad(question, questions), a)
 	}
 	p.beside(v.Width, v.Width/3, beside)
 	p.add(v.Width)
 }
 
-// fitting returns as many of the further sentences as fit on the same line.
-func (s *says) fitting(width int) string {
-	more := s.more
-	for more != "" && displaywidth.String(s.title+" "+more) > width {
-		i := strings.LastIndex(strings.TrimSuffix(more, "."), ". ")
-		more = more[:i+1]
+// answer writes an answer after a label. If a later sentence begins with a figure, each sentence gets a row, so
+// that the figures stay apart. Otherwise the answer takes as few lines as it can.
+func (p *Picture) answer(width int, label string, a says) {
+	indent := len(label)
+	rows := strings.SplitAfter(a.more, ". ")
+	if !slices.ContainsFunc(rows[1:], func(row string) bool { return strings.IndexAny(row, "0123456789") == 0 }) {
+		p.wrap(width, indent, span{plain, label}, span{a.tone, a.title}, span{plain, " " + a.more})
+		return
 	}
-	return more
+	p.wrap(width, indent, span{plain, label}, span{a.tone, a.title})
+	for _, row := range rows {
+		p.wrap(width, indent, span{plain, pad("", indent)}, span{plain, strings.TrimSpace(row)})
+	}
+}
+
+// fitting returns the first of the further sentences, if it fits on the same line.
+func (s *says) fitting(width int) string {
+	first := strings.TrimSpace(strings.SplitAfter(s.more, ". ")[0])
+	if displaywidth.String(s.title+" "+first) > width {
+		return ""
+	}
+	return first
 }
 
 // room returns how many lines are left above the keys.

@@ -159,7 +159,6 @@ func (t *tx) genesis(b *Genesis) Result {
 	}
 	t.clusterID, t.name, t.lineage = b.ClusterID, b.Name, b.Lineage
 	t.touchConfig()
-	t.recordFounder()
 	return Result{}
 }
 
@@ -236,7 +235,8 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 			}
 		}
 	}
-	if t.foundedWithQuota() {
+	isNew := t.foundedWithQuota()
+	if isNew {
 		t.config.StateQuota = placement.QuotaAuto // unless the new level is too low for it
 	}
 	if t.level < feature.Steady && b.Level >= feature.Steady {
@@ -249,6 +249,9 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 		t.updateForeign(s.Chain)
 	}
 	t.touchConfig()
+	if isNew && t.level >= feature.Told {
+		t.recordFounder()
+	}
 	return Result{}
 }
 

@@ -134,7 +134,7 @@ func (e *Entry) record(at placement.Revision, kind placement.Kind, node placemen
 // asksForTransfer reports whether the present operation is a client's request for another leader.
 func (t *tx) asksForTransfer() bool {
 	_, elected := t.op.Body.(*Elected)
-	return elected && t.op.fromClient() && t.level >= feature.Paced
+	return elected && t.op.fromClient() && t.level >= feature.Told
 }
 
 // elected records that a node has become the leader, or that a client asks for another leader.
@@ -152,8 +152,8 @@ func (t *tx) elected(b *Elected) Result {
 	return Result{}
 }
 
-// recordFounder records the first leader, which proposes [Genesis] in place of [Elected]. The record shares the
-// revision of the genesis, so the state is the same as in a build that records nothing.
+// recordFounder records the leader that raises the level of a new cluster, since the first level has no [Elected].
+// The record shares the revision of the raise.
 func (t *tx) recordFounder() {
 	node, ok := strings.CutPrefix(t.op.Actor, NodeActor(""))
 	if !ok || t.entry == nil {

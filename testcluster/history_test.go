@@ -109,8 +109,14 @@ func TestHistoryHasFirstLeader(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if oldest := list.Decisions[len(list.Decisions)-1]; oldest.Kind != "leader" || string(oldest.To) != first {
-				t.Errorf("the history of node %d begins with %+v, want the leader %s", i, oldest, first)
+			var leaders []string
+			for _, d := range list.Decisions {
+				if d.Kind == "leader" {
+					leaders = append(leaders, string(d.To))
+				}
+			}
+			if len(leaders) != 1 || leaders[0] != first {
+				t.Errorf("the history of node %d has the leaders %q, want %s", i, leaders, first)
 			}
 		}
 	})

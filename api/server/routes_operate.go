@@ -252,7 +252,7 @@ const auditTransferWait = time.Second
 // does not stop the transfer: a leader that cannot commit is a good reason to ask for another.
 func (s *Server) auditTransfer(ctx context.Context, to placement.NodeID, reason string) {
 	v := s.cfg.State.View()
-	if n := v.Node(to); v.FeatureLevel < feature.Paced || n != nil && (n.WhyNoVote() != "" || n.Slow()) {
+	if n := v.Node(to); v.FeatureLevel < feature.Told || n != nil && (n.WhyNoVote() != "" || n.Slow()) {
 		return
 	}
 	canLead := func(r RaftServer) bool { return r.Voter && !r.Leader && (to == "" || r.Node == to) }

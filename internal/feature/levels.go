@@ -55,7 +55,8 @@ const (
 
 	Unsaved = 14 // the copy of an owner that has not yielded cleanly is kept when it leaves its chain
 	Unheard = 14 // a content from lost entries does not expire; a change of a node's role updates its chains
-	Paced   = 14 // evict_share; evictions name their score; tables of scores remember lost rows; audited transfers
+	Paced   = 14 // evict_share; evictions name the score that caused them; tables of scores remember lost rows
+	Told    = 14 // the history has the first leader, and the audit has transfers of leadership
 
 	Latest = 14 // the highest level in this table
 )

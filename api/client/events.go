@@ -28,7 +28,8 @@ type Event struct {
 // Events iterates over the events after the one with the given id or, if that is empty, from now
 // on. It leaves out the chains whose id does not start with prefix. It reconnects automatically and misses no event, unless it yields one of kind reset: then
 // list everything again. It ends with ctx or with a permanent error, such as a refused token.
-// It keeps trying through a failed TLS check; [Client.Refused] tells the cause.
+// It keeps trying through a failed TLS check; [Client.Refused] tells the cause. But it ends if the node
+// requires TLS and the client uses none.
 func (c *Client) Events(ctx context.Context, prefix, after string) iter.Seq2[Event, error] {
 	return c.events(ctx, "prefix", prefix, after)
 }

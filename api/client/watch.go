@@ -63,7 +63,7 @@ func InPool(pool string) WatchOption { return func(w *watch) { w.pool = pool } }
 // the cluster was restored, it yields a reset and all chains again. It ends with ctx or with a
 // permanent error, such as a refused token. If a node knows no leader, or refuses the token, the
 // watch asks the next one first. It keeps trying through a failed TLS check; [Client.Refused] tells
-// the cause.
+// the cause. But it ends if the node requires TLS and the client uses none.
 //
 // When a node fails or returns, Watch yields the chains with a copy there again, at the same
 // revision, because the copy's Live has changed. This takes seconds, not until the copy counts as

@@ -106,6 +106,8 @@ func (s PoolSettings) Follow(old PoolSettings, spec Spec) Spec {
 }
 
 // PoolCooldown returns how long balance leaves a chain of a pool alone after it has moved it.
+// If neither the chain nor its pool sets that time, it is the cluster's owner_cooldown. But in a pool that the
+// scorer places, it is the cluster's cooldown.
 func (v *View) PoolCooldown(spec *Spec) time.Duration {
 	if spec.Cooldown != nil {
 		return *spec.Cooldown

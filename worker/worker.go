@@ -30,6 +30,7 @@ type Gate = holder.Gate
 
 // ErrIdle is what Own returns when nobody uses its chain. A chain that was created on demand is then
 // deleted, and the next use of its key creates it again.
+// If Own returns nil or an error of your own before it is asked to stop, the worker reports the chain as failed.
 var ErrIdle = keeper.ErrIdle
 
 // ErrLeaseEnded is what Own returns when it has stopped because its last [Worker.Promise] ran out. That
@@ -62,6 +63,7 @@ type Config struct {
 	// CAFile is a PEM file with the authorities to trust, in place of TLS.RootCAs. It is read again for each new
 	// connection. With either, a server without a scheme is tried with TLS first. Only if it answers that it has
 	// none, the worker uses plain HTTP, and logs a warning.
+	// The authorities in TLS.RootCAs are never reloaded, so use CAFile to replace an authority without a restart.
 	CAFile string
 
 	Token      string       // access token with the role worker or operate

@@ -131,6 +131,8 @@ func (r *report) poolBrake(p *Pool) *api.Finding {
 }
 
 // poolVacant leaves out a chain that is between two owners, and what other findings say.
+// In a pool with chains on demand, a single failing chain causes only the warning of poolFailing, even if it is
+// the only chain of the pool.
 func (r *report) poolVacant(p *Pool) *api.Finding {
 	c := p.Longest
 	if c == nil || p.Workers == 0 || p.Awaited > 0 || r.pooled().Held {

@@ -14,6 +14,9 @@ const missingFor = 15 * time.Minute
 
 // absence counts the workers of a pool that have not returned after an outage. A session is one process, so a worker
 // that returns is a new session, like one that replaces it. Each new session therefore stands for one that was lost.
+//
+// A worker that was stopped during the outage counts as missing, because it could not say that it was stopping.
+// A restore or "holdfast raft recover" ends all sessions, but makes no worker count as missing.
 type absence struct {
 	count   int
 	names   []string       // that have not returned; at most limits.LostWorkers

@@ -16,6 +16,9 @@ const unstartedFor = time.Second
 func (s *steward) hasTrials() bool { return s.view.FeatureLevel >= feature.Steady }
 
 // tryOut judges the release of a chain that may never have worked.
+//
+// The history does not say whether a process has listened. So a new leader keeps each chain that was given up or
+// handed over before its election. "holdfast chain delete" removes such a chain, and so does a release as idle.
 func (s *steward) tryOut(x *session, o *placement.Owner, asked *sessions.Sync, idle bool) assign.Finding {
 	v, c := &s.view.View, s.view.Chain(o.Chain)
 	if c == nil || c.Key == "" || o.Yielding == placement.YieldDeleted || !s.hasTrials() {

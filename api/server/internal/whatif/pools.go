@@ -24,6 +24,7 @@ type PoolChange struct {
 }
 
 // PoolForecast is what the leader would do with the pools until they are at rest.
+// It has no duration: the time that a plan shows covers the copying of data, and not the hand-overs in pools.
 type PoolForecast struct {
 	After   *placement.View
 	Stopped bool // its time was up before that

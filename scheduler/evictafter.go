@@ -11,7 +11,7 @@ import (
 // So a new leader counts from the start, which never shortens the wait.
 //
 // Moves that pay only together wait before the first of them. The others are then admitted, and do not wait again:
-// half a swap leaves the nodes less even than none.
+// half a swap leaves the nodes less even than none. Moves that make room for a repair or a drain do not wait at all.
 
 // waitingMax limits the copies that wait at once, because each pass scores all of them.
 const waitingMax = WorkUsual

@@ -49,7 +49,8 @@ type spread struct {
 //
 // A node without a zone may be in any. Where such nodes are the exception, a copy there counts like
 // the last one of an even spread, so they get their share of the copies, but not one of every chain.
-// Only isolation needs proof.
+// Otherwise it shares a zone with no other node, and a node without a rack shares no rack. Only isolation needs
+// proof, so it counts nodes without a zone as one zone, and those of a zone without a rack as one rack.
 func (s *spread) set(d *domains, spec *placement.Spec, others []domain) {
 	how, perZone, isolate := spec.Spread, spec.MaxPerZone, spec.Isolate
 	s.inZone, s.others = append(s.inZone[:0], make([]int32, d.zones+1)...), s.others[:0]

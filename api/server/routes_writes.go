@@ -19,6 +19,9 @@ const writesPath = "/v1/chains:writes"
 
 // addWritesRoute adds the route for joined writes. It is local: each write is forwarded as an ordinary
 // request, so the leader need not know the route.
+//
+// The Go client of 0.4.0 uses the route. A reverse proxy that cannot turn off the buffering of answers should
+// refuse the path, because that client then sends each write separately.
 func (s *Server) addWritesRoute() {
 	s.plain(route{
 		method: http.MethodPost, path: writesPath, id: "write-chains", summary: "Send several writes of chains at once",

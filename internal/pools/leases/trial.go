@@ -13,6 +13,7 @@ import (
 const unstartedFor = time.Second
 
 // hasTrials reports whether all servers pass on what trials need (docs/internals/rules.md#w21).
+// Until they do, a chain with a bad key is not deleted.
 func (s *steward) hasTrials() bool { return s.view.FeatureLevel >= feature.Steady }
 
 // tryOut judges the release of a chain that may never have worked.

@@ -9,6 +9,7 @@ import (
 
 // A copy sets space aside, and gives it up in two halves when the volume is full. The first lets the tenant go on.
 // Clients may use that up, so the second is only for a seal or a promotion.
+// A replica that waits for room confirms no writes, and the primary may have to keep WAL for it.
 const (
 	reserveBytes = 6 << 20
 	neededBytes  = 2 << 20 // to start a server, to seal it and to promote it

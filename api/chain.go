@@ -93,9 +93,6 @@ type Chain struct {
 }
 
 // Owner is the node that may act alone for a chain.
-//
-// An age computed from Since can be too short after all nodes have restarted, because cluster time does not advance
-// while the cluster is down. The decisions record the time of day of each change of owner.
 type Owner struct {
 	Node    string      `json:"node"`
 	Address string      `json:"address"` // service address, by default the HTTP address; for a database, that of the copy

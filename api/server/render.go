@@ -115,6 +115,8 @@ func renderOwner(v *fsm.View, c *placement.Chain, known status.Known) (*api.Owne
 	case o.Vacant():
 		return nil, &api.Vacancy{Since: api.ClusterTime(o.Since), Why: known.WhyVacant(&v.View, c)}
 	}
+	// An age computed from Since can be too short after all nodes have restarted, because cluster time does not
+	// advance while the cluster is down. The decisions record the time of day of each change of owner.
 	out := &api.Owner{Node: string(o.Node), Token: o.Token, Since: api.ClusterTime(o.Since), State: "active"}
 	if o.Yielding != "" {
 		out.State = "yielding"

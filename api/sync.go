@@ -62,7 +62,8 @@ const OfferHealth = "health"
 // OfferWorked says that the servers accept Released.Worked. It holds for the rest of the session.
 const OfferWorked = "worked"
 
-// Values of SyncAnswer.Fault.
+// Values of SyncAnswer.Fault. They are meant for the readiness probe of a worker, so that bad keys do not make
+// it unready.
 const (
 	FaultKeys   = "keys"   // nothing speaks against the worker
 	FaultWorker = "worker" // it keeps failing at chains that work elsewhere

@@ -191,7 +191,8 @@ func (l *loop) addAside(chain, id string) {
 	}
 }
 
-// stop ends all steps, and then all servers, each as soon as it can.
+// stop ends all steps, and then all servers, each as soon as it can. They share stopTimeout, and a pause of the
+// machine counts towards it.
 func (l *loop) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()

@@ -83,6 +83,7 @@ func (r *reader) readSeries(item json.RawMessage) error {
 
 // dropNodeless leaves out the series that name no node, because Prometheus may scrape machines outside the
 // cluster. If that leaves none, the label is wrong, and an empty table would hide the mistake.
+// If other series name nodes, one with instance and zone is left out too: it describes one machine, not its zone.
 func (r *reader) dropNodeless() error {
 	var dropped []string
 	r.records = slices.DeleteFunc(r.records, func(rec record) bool {

@@ -105,9 +105,9 @@ type Mark struct {
 	RefillSeconds *float64 `json:"refill_seconds"` // until no chain lacked a copy; null if one did at the end
 }
 
-// Sample is the cluster at one instant. Max, Min and StdDev describe the
-// utilisation, weight per capacity, of the nodes that may be given copies, relative
-// to its mean.
+// Sample is the cluster at one instant. Samples are taken at regular times, and before and
+// after each event. Max, Min and StdDev describe the utilisation, weight per capacity, of the nodes
+// that may be given copies, relative to its mean.
 type Sample struct {
 	Seconds     float64 `json:"seconds"`
 	Nodes       int     `json:"nodes"` // that may be given copies

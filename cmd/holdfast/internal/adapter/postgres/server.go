@@ -127,6 +127,7 @@ func (s *server) launch(l links) error {
 	defer log.Close()
 	cmd := s.machine.command(context.Background(), s.version.path("postgres"), s.arguments()...)
 	cmd.Dir = s.data
+	// The directory of a copy has the same name on all machines, so all copies of a database share one archive.
 	cmd.Env = append(cmd.Env, "HOLDFAST_CHAIN="+string(s.chain), "HOLDFAST_DATA_ID="+filepath.Base(s.home))
 	cmd.Stdout = log
 	cmd.Stderr = log

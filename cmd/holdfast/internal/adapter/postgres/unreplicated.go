@@ -19,7 +19,7 @@ const (
 )
 
 // survey finds what a primary has and its replicas lack, and warns of it (docs/internals/rules.md#r5). It fails no
-// step: after an error, the last warning stays.
+// step: after an error, the last warning stays. Temporary tables and temporary slots do not count.
 func (s *server) survey(ctx context.Context) {
 	began := time.Now()
 	if began.Before(s.surveyDue) {

@@ -15,6 +15,7 @@ const (
 	// elsewhere has renewed them, their owners have stopped.
 	StaleExpired = "expired"
 	// StaleContinuing replaces StaleExpired for a pool or chain with on_silence continue: its owners may go on.
+	// Only the field stale of a body has this value. [HeaderStale] still says expired.
 	StaleContinuing = "continuing"
 )
 

@@ -16,6 +16,8 @@ const KindNoLeader placement.Kind = "no-leader"
 
 // RecordOutage says that the cluster had no leader before the term of a node. It is for the history
 // only. Its times count back from that of the entry, so no two clocks must agree. Level 12.
+// If all voters have restarted, none remembers the beginning, and the history gives only an upper limit
+// for the length.
 type RecordOutage struct {
 	Node  placement.NodeID `cbor:"1,keyasint"`
 	Began time.Duration    `cbor:"2,keyasint,omitempty"` // 0: no voter remembers

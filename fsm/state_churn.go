@@ -33,6 +33,7 @@ type Churn struct {
 // Churn returns the moves of the hour before now. They are counted in steps of five minutes, so a move
 // leaves the result after 55 to 60 minutes. now may be later than v.Now, because an idle cluster commits
 // no time. ok is false below feature level 13, where nothing is counted.
+// The last moves of an idle cluster may count again after all nodes have restarted.
 func (v *View) Churn(now placement.Time) (sum Churn, ok bool) {
 	for _, b := range v.churn.recent(now) {
 		sum.Moves += b.Moves

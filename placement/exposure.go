@@ -137,6 +137,9 @@ func (d *Domains) count(key string) *domainCounts {
 //
 // Copies count until they are lost, and new ones from their assignment. A copy that is being moved
 // counts at its source until the target is ready.
+//
+// An even spread also ignores dead nodes and those with weight 0. A chain has only one exposure: exposed
+// comes before crowded, and for the same risk a zone comes before a rack.
 func (d *Domains) ExposureOf(v *View, c *Chain) Exposure {
 	s := c.Spec
 	if s.Desired < 2 {

@@ -83,7 +83,8 @@ func (p *pass) lowScore(c *placement.Chain, h *placement.Holder, filter *pass) p
 }
 
 // waitsFor returns [scoring.LowCopy].Waits for the gate that has failed. The status has fewer names than there are
-// gates. A copy that the next pass will move counts as waiting for the budget.
+// gates. A copy that the next pass will move counts as waiting for the budget. The name desired stands for any more
+// urgent problem of the chain, such as a missing copy, a quarantine or a restore, and for a pool that is not ready.
 func waitsFor(gate string) string {
 	switch gate {
 	case "", GateRoom:

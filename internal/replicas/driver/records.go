@@ -52,6 +52,7 @@ func fileOf(r holder.Replica) string {
 }
 
 // Record keeps a record of each copy in files, until ctx ends. No step waits for it, and no failure ends it.
+// A record stays until its copy is erased. A missing or damaged one is written again while the state knows the spec.
 func (d *Driver) Record(ctx context.Context, files Files) {
 	stored, err := ReadRecords(files)
 	if err != nil {

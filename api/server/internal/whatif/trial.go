@@ -193,7 +193,8 @@ func isMove(c *placement.Chain, d *placement.Decision) bool {
 	}
 }
 
-// sizeOf returns the size of a new copy of c in bytes.
+// sizeOf returns the size of a new copy of c in bytes. A chain without content counts with at least the size
+// in its spec, even if its real copies are empty and take no time.
 func sizeOf(c *placement.Chain) int64 {
 	size := c.SizeBytes()
 	for i := 0; i < len(c.Holders) && c.Content == nil; i++ {

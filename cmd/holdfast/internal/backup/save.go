@@ -28,6 +28,7 @@ type SaveOptions struct {
 	// NewCluster allows a directory whose newest backup is of another cluster.
 	NewCluster bool
 	// Quick does not read the contents of the newest backup again, but only checks their sizes.
+	// It misses damage that keeps the size, so run [Verify] from time to time.
 	Quick bool
 	// Wait is how long to go on while no content can be read.
 	Wait     time.Duration

@@ -13,5 +13,8 @@
 // It checks the structure of the file, but not keys and values: the caller must be able to
 // verify these. It relies on the caller to keep other processes out of the directory.
 //
+// bbolt maps the file, so the pages that were read count as memory of the process. The kernel can
+// reclaim them.
+//
 // A DB is safe for concurrent use, and has no goroutines.
 package kvfile

@@ -22,7 +22,7 @@ func (db *DB) Spare() int64 {
 
 // Trim returns the space of free pages to the file system by making holes of them. Unlike
 // [DB.Compact], it needs no room. The error wraps [errors.ErrUnsupported] if the file system has no
-// holes. Writes wait meanwhile.
+// holes. Writes wait meanwhile. The file keeps its length, so du shows the gain, but ls does not.
 func (db *DB) Trim() error {
 	db.writing.Lock()
 	defer db.writing.Unlock()

@@ -34,12 +34,17 @@ func (n *Node) handOverVote() {
 		if err == nil {
 			return
 		}
-		_, elsewhere := errors.AsType[*rpc.NotLeaderError](err)
-		if !elsewhere || time.Since(began) > leaderWait || !wait.Sleep(ctx, leaderCheckEvery) {
+		if !askAgain(err) || time.Since(began) > leaderWait || !wait.Sleep(ctx, leaderCheckEvery) {
 			n.log.Info("cannot hand over the vote", "error", err)
 			return
 		}
 	}
+}
+
+// askAgain reports whether this node knows no leader, or has asked one whose term has ended or not yet begun.
+func askAgain(err error) bool {
+	_, here := errors.AsType[*rpc.NotLeaderError](err)
+	return here || rpc.IsLeaderless(err) || rpc.LeaderHint(err) != ""
 }
 
 // hasReplacement reports whether this node has a vote to hand over, and a standby might take it.

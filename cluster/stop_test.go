@@ -49,6 +49,23 @@ func TestStoppingVotersHandOver(t *testing.T) {
 	}
 }
 
+// S16: a leader that stops asks its successor again if that is still busy with the first entries of its term.
+func TestStoppingLeaderWaitsForSuccessor(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.withStandbys(6, 5)
+		old := w.lead()
+		for _, a := range w.except(old) {
+			for _, b := range w.except(old) {
+				w.net.Delay(a.name, b.name, 20*time.Millisecond)
+			}
+		}
+		old.stop()
+		if got := w.voters(w.lead()); slices.Contains(got, placement.NodeID(old.name)) {
+			t.Errorf("%s has stopped, and the voters are %v", old.name, got)
+		}
+	})
+}
+
 // S16: a voter in maintenance keeps its vote, and stops at once.
 func TestVoterInMaintenanceKeepsVote(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

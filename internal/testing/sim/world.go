@@ -67,7 +67,7 @@ type World struct {
 	lineages         int
 	restoredContents map[placement.ChainID]placement.Revision
 	ended            []*fsm.View                // the last state of each lineage before the present one
-	roles            *rand.Rand                 // for nodes that start in another role; of its own, so that other seeds keep their histories
+	roles            *rand.Rand                 // draws changes of role, and leaves other draws as they were
 	lostDisks        map[placement.ChainID]bool // whose last disk was replaced
 	pieces           int                        // of data that existed before its chain did
 	givenUp          map[placement.ChainID]bool // whose existing data may be deleted

@@ -36,6 +36,7 @@ func TestConfigValidate(t *testing.T) {
 		"score_floor":         of(unit(func(c *Config) *float64 { return &c.ScoreFloor })),
 		"lazy_floor":          of(unit(func(c *Config) *float64 { return &c.LazyFloor })),
 		"hysteresis_gap":      of(unit(func(c *Config) *float64 { return &c.HysteresisGap })),
+		"evict_share":         of(unit(func(c *Config) *float64 { return &c.EvictShare })),
 		"cooldown":            of(checkDuration(func(c *Config) *time.Duration { return &c.Cooldown }, 0, DurationMax)),
 		"constraint_cooldown": of(checkDuration(func(c *Config) *time.Duration { return &c.ConstraintCooldown }, 0, DurationMax)),
 		"tick_interval":       of(checkDuration(func(c *Config) *time.Duration { return &c.TickInterval }, 100*time.Millisecond, 10*time.Second)),

@@ -60,6 +60,7 @@ func TestWatchHeartbeat(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			synctest.Wait() // for the client's probes, which read the nodes
 			a, b := all["a"], all["b"]
 			since, age := time.Since(last), time.Since(u.AsOf)
 			last = time.Now()

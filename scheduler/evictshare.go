@@ -7,7 +7,6 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/relief"
-	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -170,8 +169,8 @@ func (r *ruling) shareText() gateText {
 		w.change = "these hand-overs are done, and the node is still below the floor"
 	default:
 		round := p.r.node(r.from).Relief
-		w.text = fmt.Sprintf("it has given up %s in this round, and waits for the effect (evict_share)",
-			plural.Grouped(round.Given, "chain", "chains"))
+		w.text = fmt.Sprintf("it has given up %d of its chains in this round, and waits for the effect (evict_share)",
+			round.Given)
 		w.change = fmt.Sprintf("the moves off node %s have ended, and that has not helped", r.from)
 	}
 	if r.until != placement.Never {

@@ -90,7 +90,7 @@ func (m *monitor) close() {
 // better returns the node that is best for the call, which is at unless another one is in better health.
 func (c *call) better(nodes []health, at int) int {
 	anyNode := c.query.Get("consistency") == api.Stale && !c.wantsLeader
-	if nodes == nil || (nodes[at] == leaderless && anyNode) {
+	if len(nodes) == 0 || (nodes[at] == leaderless && anyNode) {
 		return at
 	}
 	best := at

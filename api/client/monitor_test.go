@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -86,7 +87,7 @@ func (w *ward) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Request: r}
 	resp.Header.Set(api.HeaderLineage, "l")
 	resp.Header.Set(api.HeaderRevision, "7")
-	resp.Header.Set(api.HeaderKnownLeader, fmt.Sprint(!n.cutOff))
+	resp.Header.Set(api.HeaderKnownLeader, strconv.FormatBool(!n.cutOff))
 	resp.Body = io.NopCloser(strings.NewReader("{}"))
 	wait, _ := time.ParseDuration(r.URL.Query().Get("wait"))
 	switch {

@@ -83,7 +83,7 @@ func TestPages(t *testing.T) {
 // describeFlagGroups moves the grouped flags of a command into its description, because cobra's
 // man pages have only one list of flags.
 func describeFlagGroups(cmd *cobra.Command) {
-	for _, g := range flagGroups[cmd.CommandPath()] {
+	for _, g := range flagGroups(cmd) {
 		var text strings.Builder
 		flags := g.flags(cmd)
 		writeFlags(&text, g.title, flags)

@@ -21,9 +21,12 @@ type flagGroup struct {
 	names []string
 }
 
-// flagGroups has the headings of the commands that have too many flags for one list.
-var flagGroups = map[string][]flagGroup{
-	"holdfast agent": {
+// flagGroups returns the headings for the flags of a command. Only the agent has too many for one list.
+func flagGroups(cmd *cobra.Command) []flagGroup {
+	if cmd.CommandPath() != "holdfast agent" {
+		return nil
+	}
+	return []flagGroup{
 		{"Node and cluster", []string{
 			"config", "data-dir", "node-id", "cluster", "bootstrap-expect", "join", "voter", "role", "profile",
 			"feature-level-max",
@@ -37,7 +40,7 @@ var flagGroups = map[string][]flagGroup{
 		{"Storage", []string{"content-dir", "replace-content-dir", "disk-reserve", "history-size", "max-pulls"}},
 		{"What the node runs", []string{"runner", "adapter", "force-role", "service", "service-addr", "service-check"}},
 		{"Logging", []string{"log-level", "log-format"}},
-	},
+	}
 }
 
 // flags returns the flags of the group, in the group's order.
@@ -64,7 +67,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 	fmt.Fprintf(w, "%s\n\nUsage:\n  %s\n\nExamples:\n%s\n", text, line, cmd.Example)
 	writeCommands(w, cmd)
 	listed := []string{"help", "version"}
-	for _, g := range flagGroups[cmd.CommandPath()] {
+	for _, g := range flagGroups(cmd) {
 		writeFlags(w, g.title, g.flags(cmd))
 		listed = append(listed, g.names...)
 	}

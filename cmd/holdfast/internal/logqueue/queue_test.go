@@ -2,6 +2,7 @@ package logqueue
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -39,7 +40,7 @@ func (r *reader) mustHave(t *testing.T, count int, then ...string) {
 	defer r.mu.Unlock()
 	var want []string
 	for i := range count {
-		want = append(want, fmt.Sprint(i))
+		want = append(want, strconv.Itoa(i))
 	}
 	if fmt.Sprint(r.lines) != fmt.Sprint(append(want, then...)) {
 		t.Errorf("got %d lines that end in %q, want %d and %q", len(r.lines), r.lines[max(len(r.lines)-3, 0):], count, then)
@@ -86,11 +87,17 @@ func TestClose(t *testing.T) {
 	}{
 		{"nothing waits", 0, 0, 0, never, 0, "", 0, nil},
 		{"slow", 9, 0, time.Second - 1, never, 10*time.Second - 10, "fatal", 9, []string{"fatal"}},
-		{"too slow", 99, 0, 600 * time.Millisecond, never, 11400 * time.Millisecond, "fatal",
-			17, []string{"dropped 82", "fatal"}},
+		{
+			"too slow", 99, 0, 600 * time.Millisecond, never, 11400 * time.Millisecond, "fatal",
+			17,
+			[]string{"dropped 82", "fatal"},
+		},
 		{"full", linesMax + 1, time.Second, 0, never, time.Second, "fatal", linesMax, []string{"dropped 1", "fatal"}},
-		{"back late", linesMax + 1, 3 * time.Second, 0, never, 3 * time.Second, "fatal",
-			1, []string{fmt.Sprint("dropped ", linesMax), "fatal"}},
+		{
+			"back late", linesMax + 1, 3 * time.Second, 0, never, 3 * time.Second, "fatal",
+			1,
+			[]string{fmt.Sprint("dropped ", linesMax), "fatal"},
+		},
 		{"gone", 9, never, 0, never, stalledAfter, "", 0, nil},
 		{"gone at a failure", 9, never, 0, never, 2 * stalledAfter, "fatal", 0, nil},
 		{"gone at the second interrupt", 9, never, 0, 0, hurriedMax, "", 0, nil},

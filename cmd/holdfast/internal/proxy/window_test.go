@@ -26,7 +26,7 @@ func TestWindowsCount(t *testing.T) {
 			for range 30 {
 				calls.Go(func() {
 					body := io.MultiReader(strings.NewReader(strings.Repeat("x", size)))
-					r, _ := http.NewRequestWithContext(w.Context(), "POST", "http://"+proxyAddress+"/a", body)
+					r, _ := http.NewRequestWithContext(w.Context(), http.MethodPost, "http://"+proxyAddress+"/a", body)
 					r.Header.Set("Content-Type", "application/grpc")
 					if resp, err := caller.RoundTrip(r); err == nil {
 						resp.Body.Close()

@@ -13,6 +13,8 @@ import (
 func TestSettingsAreTried(t *testing.T) {
 	t.Parallel()
 	n := newNodes(t, "a")[0]
+	n.home = n.file("copy") // a new machine: it must not see the copies of other tests
+	check(t, os.Mkdir(n.home, 0o700))
 	for settings, want := range map[string]string{
 		"shared_preload_libraries = missing":  `"missing"`,
 		"session_preload_libraries = missing": `"missing"`,

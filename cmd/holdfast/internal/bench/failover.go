@@ -151,7 +151,13 @@ func (p *processes) compareFailover(ctx context.Context, cfg FailoverConfig, hea
 		return err
 	}
 	defer e.close()
-	for _, c := range p.causes()[:2] {
+	for _, c := range []struct {
+		what, median, worst string
+		pauses              bool
+	}{
+		{"leader killed", "etcd_kill_median_seconds", "etcd_kill_max_seconds", false},
+		{"leader falls silent", "etcd_silent_median_seconds", "etcd_silent_max_seconds", true},
+	} {
 		var outages []time.Duration
 		for run := range cfg.Runs {
 			outage, err := e.failover(ctx, c.pauses)
@@ -166,10 +172,10 @@ func (p *processes) compareFailover(ctx context.Context, cfg FailoverConfig, hea
 			outages = append(outages, outage)
 		}
 		slices.Sort(outages)
-		key, what := "etcd_"+c.key, e.version+" with this timeout, "+c.what
+		what := e.version + " with this timeout, " + c.what
 		report.add(
-			Figure{Key: key + "_median_seconds", What: what + ", median", Value: at(outages, 0.5), Unit: Seconds},
-			Figure{Key: key + "_max_seconds", What: "the same, worst", Value: at(outages, 1), Unit: Seconds},
+			Figure{Key: c.median, What: what + ", median", Value: at(outages, 0.5), Unit: Seconds},
+			Figure{Key: c.worst, What: "the same, worst", Value: at(outages, 1), Unit: Seconds},
 		)
 	}
 	return nil

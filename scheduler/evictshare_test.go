@@ -64,7 +64,7 @@ func TestS36EvictShare(t *testing.T) {
 			if got := f.waits(); !slices.Equal(got, []string{"evict-share"}) {
 				t.Errorf("the copies wait for %v", got)
 			}
-			if text := f.explain("n1-00009"); !strings.Contains(text, "has given up 1 chain in this round") {
+			if text := f.explain("n1-00009"); !strings.Contains(text, "has given up 1 of its chains in this round") {
 				t.Errorf("the explanation is %q", text)
 			}
 			f.run(7 * round)

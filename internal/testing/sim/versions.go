@@ -159,7 +159,7 @@ func (w *World) noteVersions(op fsm.Op) {
 	u.found = map[placement.ChainID][]string{}
 	for nth := range w.made {
 		id := chainID(nth + 1)
-		if c := v.Chain(id); u.written[id] == nil || (c != nil && c.SHA256() == u.unknown[id]) {
+		if c := v.Chain(id); u.written[id] == nil || (c != nil && u.goesOnFromUnknown(c)) {
 			delete(u.unknown, id)
 		}
 		for _, x := range v.Versions(id) {
@@ -169,6 +169,13 @@ func (w *World) noteVersions(op fsm.Op) {
 			}
 		}
 	}
+}
+
+// goesOnFromUnknown reports whether c has its forgotten content again, or an upload that was never acknowledged.
+// The disks do not tell such an upload from an acknowledged one, so it replaces the content that it was made over.
+func (u *undoing) goesOnFromUnknown(c *placement.Chain) bool {
+	sha := c.SHA256()
+	return sha == u.unknown[c.ID] || (sha != "" && !slices.Contains(u.written[c.ID], sha))
 }
 
 // keepsNewest checks that a copy which was removed from a disk was not the last one of the newest

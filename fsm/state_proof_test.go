@@ -319,6 +319,57 @@ func TestS38PurgeOfFoundCopies(t *testing.T) {
 	}
 }
 
+// A content is listed once, so a doubted copy may be hidden behind a foreign one with the same bytes. A purge of the
+// versions spares it, until the list shows it as found.
+func TestS38PurgeSparesWhatIsListedAsForeign(t *testing.T) {
+	for _, level := range []int{feature.Unheard - 1, Level} {
+		d := newDisks(t, level)
+		d.held["d"] = []placement.ReportItem{madeBy("old", fileOf(7, 3, 900))}
+		d.start("runner", "disk-runner", "run-1")
+		d.held["runner"] = []placement.ReportItem{fileOf(7, 3, 0), fileOf(8, 4, 0)}
+		d.list("d", "runner")
+		d.wantVersions("1 7:foreign 8:found")
+		d.do(&PurgeVersions{Chain: "x"})
+		d.list("runner")
+		if !d.erases("runner", 8, d.held["runner"]...) {
+			t.Errorf("level %d: the found copy stays", level)
+		}
+		old := level < feature.Unheard // its log must replay as before
+		if erased := d.erases("runner", 7, d.held["runner"]...); erased != old {
+			t.Fatalf("level %d: the hidden copy is erased: %v", level, erased)
+		}
+		if old {
+			continue
+		}
+
+		d.do(&PurgeOrphan{Node: "d", Chain: "x"})
+		d.wantVersions("1 7:found")
+		d.do(&PurgeVersions{Chain: "x"})
+		d.list("runner")
+		if !d.erases("runner", 7, d.held["runner"]...) {
+			t.Error("the copy stays, although it was listed as found")
+		}
+	}
+}
+
+// The list leaves out the current content. So a purge of the versions spares a doubted copy whose bytes a client has
+// written again.
+func TestS38PurgeSparesTheCurrentContent(t *testing.T) {
+	d := newDisks(t, Level)
+	d.start("runner", "disk-runner", "run-1")
+	d.held["runner"] = []placement.ReportItem{fileOf(7, 3, 0), fileOf(8, 4, 0)}
+	d.list("runner")
+	d.do(d.upload(7, "a", "b"))
+	d.wantVersions("7 8:found")
+	d.do(&PurgeVersions{Chain: "x"})
+	d.m.View().UnlistedCopies("runner", func(s UnlistedCopy) bool {
+		if (s.Verdict == CopyDiscard) != (s.SHA256 == sha(8)) {
+			t.Errorf("the state has %+v", s)
+		}
+		return true
+	})
+}
+
 // A node returns with an upload while its chain lacks a copy, and may not keep it. It lists an upload only when asked,
 // so the state asks once the chain is whole.
 func TestS38AsksForWhatHasBecomeSurplus(t *testing.T) {

@@ -54,7 +54,7 @@ const (
 	Steady = 13 // slow load averages, reliefs of nodes in poor health, moves that wait for their turn, pushed scores
 
 	Unsaved = 14 // the copy of an owner that has not yielded cleanly is kept when it leaves its chain
-	Unheard = 14 // a content from lost entries does not expire; a change of a node's role updates its chains
+	Unheard = 14 // no expiry or purge erases a content that nobody has seen; chains follow the role of a node
 	Paced   = 14 // evict_share; evictions name the score that caused them; tables of scores remember lost rows
 	Told    = 14 // the history has the first leader, and the audit has transfers of leadership
 

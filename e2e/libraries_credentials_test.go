@@ -37,6 +37,7 @@ type gateway struct {
 	trial    *trial
 	answered atomic.Int64 // requests over the connections since the last change
 	exposed  atomic.Bool  // the token has arrived in clear since the last change
+	denial   atomic.Int64 // the status with which the gateway itself answers; 0 = it passes requests on
 
 	mu    sync.Mutex
 	greet greeting
@@ -91,7 +92,17 @@ func (r *trial) newGateway(greet greeting) *gateway {
 		g.answered.Add(1)
 		return nil
 	}
-	server := &http.Server{Handler: proxy, ErrorLog: silent}
+	serve := func(w http.ResponseWriter, req *http.Request) {
+		status := int(g.denial.Load())
+		if status == 0 {
+			proxy.ServeHTTP(w, req)
+			return
+		}
+		w.WriteHeader(status)
+		fmt.Fprintf(w, `{"code": "sign_in", "detail": "your session has expired", "status": %d}`, status)
+		g.answered.Add(1)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(serve), ErrorLog: silent}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(g) }) // it ends with Close
 	r.t.Cleanup(func() {
@@ -206,6 +217,24 @@ func (p *puppet) ends(why string) {
 	p.trial.await(".*("+why+")", 1)
 	if code := p.ExitCode(); code != 1 {
 		p.trial.t.Errorf("want status 1, got %d and:\n%s", code, p.Output())
+	}
+}
+
+// A gateway's own problem document neither keeps a worker from joining, nor ends its session. The pool
+// continues on silence, so that the end of a lease does not look the same.
+func (r *trial) outlastGateway() {
+	ca, greet := r.newAuthority()
+	g := r.newGateway(greet)
+	g.denial.Store(http.StatusUnauthorized)
+	ann := r.launch("ann", "HOLDFAST_ADDR=https://"+g.Addr().String(), "HOLDFAST_CACERT="+ca)
+	g.awaitAnswers()
+	g.denial.Store(0)
+	ann.owns()
+	g.denial.Store(http.StatusGone)
+	g.restart(greet)
+	g.awaitAnswers()
+	if ann.check() == 0 {
+		r.t.Errorf("ann must keep its chain:\n%s", r.printed())
 	}
 }
 

@@ -41,6 +41,7 @@ var laterScenes = map[string]func(*trial){
 	"untrusted": (*trial).loseTrust,
 	"continue":  (*trial).continueWithoutTrust,
 	"revoked":   (*trial).loseToken,
+	"gateway":   (*trial).outlastGateway,
 	"tls-first": (*trial).tryTLSFirst,
 	"busy":      (*trial).keepInterpreterBusy,
 }
@@ -137,7 +138,7 @@ func (r *trial) begin(t *testing.T) {
 	if strings.HasSuffix(r.pool, "on-demand") {
 		put = api.PoolPut{OnDemand: true}
 	}
-	if strings.HasSuffix(r.pool, "continue") {
+	if strings.HasSuffix(r.pool, "continue") || strings.HasSuffix(r.pool, "gateway") {
 		put.OnSilence = api.OnSilenceContinue
 	}
 	admin := r.any()

@@ -111,10 +111,10 @@ func hasCode(err error, code api.Code) bool {
 	return ok && p.Code == code
 }
 
-// refused reports whether the cluster would give the same answer again. A gateway's answer has the code internal.
+// refused reports whether the cluster would give the same answer again. In a gateway's, code and status disagree.
 func refused(err error) bool {
 	p, ok := errors.AsType[*api.Problem](err)
-	return ok && p.Status < http.StatusInternalServerError && !p.Code.Retryable() && p.Code != api.Internal
+	return ok && p.Status < http.StatusInternalServerError && !p.Code.Retryable() && p.Status == api.Status(p.Code)
 }
 
 // final reports whether it is of no use to repeat a lookup.

@@ -17,7 +17,7 @@ var errRequiresTLS = errors.New("the server requires TLS")
 // send any status, and knows nothing of the token or the session.
 func (r *reply) says(statuses ...int) bool {
 	p, ok := errors.AsType[*api.Problem](r.err)
-	return ok && p.Detail != "" && slices.Contains(statuses, r.status)
+	return ok && p.Detail != "" && api.Status(p.Code) == r.status && slices.Contains(statuses, r.status)
 }
 
 // noteFailure records what a failed request to the present server says about the worker's credentials.

@@ -32,10 +32,10 @@ func (c *Client) noteOutcome(at int, k *call, err error) {
 }
 
 // isRefusal reports whether a node will serve this client nothing. One that may only read is not refused.
-// The status alone proves nothing, because a gateway may have sent it.
+// A gateway may send any status or code, but only a node's problem has the status that belongs to its code.
 func isRefusal(method string, err error) bool {
 	p, ok := errors.AsType[*api.Problem](err)
-	if !ok {
+	if !ok || p.Status != api.Status(p.Code) {
 		return false
 	}
 	return p.Code == api.Unauthorized || (p.Code == api.Forbidden && method == http.MethodGet) || lacksTLS(err)

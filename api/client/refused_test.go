@@ -28,6 +28,8 @@ func (byName) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}
 	case "gateway":
 		status, body = http.StatusUnauthorized, "sign in"
+	case "json-gateway":
+		status, body = http.StatusUnauthorized, `{"code": "unauthorized", "message": "sign in"}`
 	case "refusing":
 		status, body = http.StatusUnauthorized, `{"code": "unauthorized", "status": 401}`
 	}
@@ -46,6 +48,7 @@ func TestWatchAndRefusals(t *testing.T) {
 		{"untrusted,down,untrusted", "the test is over", true},
 		{"untrusted,down,down", "the test is over", false},
 		{"gateway", "", false},
+		{"json-gateway", "", false},
 		{"down,down,down", "the test is over", false},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -17,6 +17,7 @@ const JITTER_MIN = 50;
 const JITTER_MAX = 1000;
 const EARLY_PAUSE = 100; // between requests that are answered early, and without news
 const YIELD_PAUSE = 10; // so that a quick release needs no second connection
+const REFUSALS = ['invalid', 'unauthorized', 'forbidden', 'cross-site', 'too-large']; // of a join
 const REFUSED_MAX = 10_000; // after which a refused worker ends, once its lease has ended
 
 const STOP_TIMEOUT = 5000; // for own to yield when the worker stops, unless the pool sets a time
@@ -207,7 +208,7 @@ export class Session {
   }
 
   #receive(request: Request, reply: Reply): void {
-    if (!reply.answer && !(reply.code && reply.status === 410)) return this.#failed(request, reply);
+    if (!reply.answer && reply.code !== 'unknown-session') return this.#failed(request, reply);
     if (this.#warned.size) this.log.info('the servers answer again');
     this.#warned.clear();
     this.#failures = 0;
@@ -277,7 +278,7 @@ export class Session {
   #failed(request: Request, reply: Reply): void {
     const last = this.#failures + 1 >= this.servers.configured.length;
     const what = this.secret.hide(`${this.servers.present}: ${reply.error}`);
-    const refused = reply.code && [400, 401, 403, 413].includes(reply.status);
+    const refused = REFUSALS.includes(reply.code ?? '');
     if (!this.joined && (refused || reply.requiresTLS || (reply.tlsMismatch && last))) {
       throw new JoinError(`cannot join the pool at ${what}`);
     }

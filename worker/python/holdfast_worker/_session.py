@@ -259,7 +259,7 @@ class Session:
         return max(left / 4, JITTER_MIN) if left > 0 else JITTER_MAX
 
     def _receive(self, request: Request, reply: Reply) -> None:
-        if reply.error and not (reply.code and reply.status == 410):
+        if reply.error and reply.code != "unknown-session":
             self._failed(request, reply)
             return
         if self._warned:
@@ -320,7 +320,7 @@ class Session:
     def _failed(self, request: Request, reply: Reply) -> None:
         last = self._failures + 1 >= len(self._servers.configured)
         what = self._secret.hide(f"{self._servers.present}: {reply.error}")
-        refused = reply.code and reply.status in (400, 401, 403, 413)
+        refused = reply.code in ("invalid", "unauthorized", "forbidden", "cross-site", "too-large")
         if not self.joined and (refused or reply.requires_tls or (reply.tls_mismatch and last)):
             raise JoinError(f"cannot join the pool at {what}")
         self._check_refused(request, reply, what)

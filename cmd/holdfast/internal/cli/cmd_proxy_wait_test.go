@@ -108,6 +108,30 @@ func TestProxyWithRefusedToken(t *testing.T) {
 	}
 }
 
+// A gateway's answer is no refusal, even if it resembles a problem. So a proxy that starts meanwhile waits.
+func TestProxyWaitsForGateway(t *testing.T) {
+	for _, body := range []string{
+		"sign in",
+		`{"code": "unauthorized", "message": "sign in"}`,
+		`{"code": "session_expired", "detail": "sign in", "status": 401}`,
+	} {
+		gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, body, http.StatusUnauthorized)
+		}))
+		t.Cleanup(gateway.Close)
+		ctx, stop := context.WithCancel(t.Context())
+		p := &kit.Program{
+			Stdout: io.Discard, Stderr: interrupter{"waiting for the servers", stop},
+			Environ: []string{"HOLDFAST_ADDR=" + gateway.URL},
+		}
+		code := run(ctx, p, []string{"proxy", "--pool", "p", "--key", "host"})
+		if code != kit.ExitDone || ctx.Err() == nil {
+			t.Errorf("after %s: exit %d; the signal: %v", body, code, ctx.Err())
+		}
+		stop()
+	}
+}
+
 // The warning that a server has no TLS must be a line of the proxy's log like any other.
 func TestProxyLogsMissingTLS(t *testing.T) {
 	dir := t.TempDir()

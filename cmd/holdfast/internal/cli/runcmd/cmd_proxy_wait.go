@@ -32,6 +32,7 @@ func AwaitProxy(ctx context.Context, c *client.Client, cfg proxy.Config, waiting
 		}
 		slow.Stop()
 		problem, answered := errors.AsType[*api.Problem](err)
+		answered = answered && problem.Status == api.Status(problem.Code) // by a node, and not by a gateway
 		switch {
 		case err == nil:
 			return server, owners, nil

@@ -129,3 +129,38 @@ func TestPutWithToken(t *testing.T) {
 		t.Errorf("exit %d, token %q, %q", r.code, token, r.err)
 	}
 }
+
+// A command that may give one database another primary names what only the present one has.
+func TestChangeOfPrimaryNamesLosses(t *testing.T) {
+	const slot = "not replicated: logical slot s; the archive is late"
+	for _, test := range []struct {
+		line, warning string
+		named         bool
+	}{
+		{"chain handover web", slot, true},
+		{"chain handover web", "the archive is late", false},
+		{"chain move web --from n1", slot, true},
+		{"chain move web --to n4", slot, true},
+		{"chain move web --from n2", slot, false},
+	} {
+		database := ownedBy("n1", 57, "active")
+		database.Replication = &api.Replication{Copies: []api.CopyStand{
+			{Node: "n1", Role: "primary", Warning: api.NullString(test.warning)},
+			{Node: "n2", Role: "replica", Warning: api.NullString(test.warning)},
+		}}
+		c := newCluster(t, exampleAnswers())
+		c.answers["GET /v1/chains/web"] = database
+		c.answers["POST /v1/chains/web/handover"] = ownedBy("n2", 99, "active")
+		c.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				c.answers["GET /v1/chains/web"] = ownedBy("n2", 99, "active")
+			}
+			c.serve(w, r)
+		})
+		r := execute(t, c.environ(), "", strings.Fields(test.line)...)
+		named := strings.Contains(r.out, "not replicated: logical slot s\n")
+		if r.code != kit.ExitDone || named != test.named || strings.Contains(r.out, "archive") {
+			t.Errorf("%+v: exit %d:\n%s%s", test, r.code, r.out, r.err)
+		}
+	}
+}

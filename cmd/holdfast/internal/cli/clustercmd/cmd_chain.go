@@ -308,8 +308,12 @@ the best one. The move is done before all others.`,
 		if from == "" && to == "" {
 			return "", kit.Usage("--from or --to is missing: name the node to move the copy from, or to")
 		}
-		_, err := s.Move(ctx, args[0], from, to, why)
-		return fmt.Sprintf("the move of %s is queued; to follow it: holdfast moves", args[0]), err
+		c, err := s.Chain(ctx, args[0])
+		if err != nil {
+			return "", err
+		}
+		_, err = s.Move(ctx, args[0], from, to, why)
+		return fmt.Sprintf("the move of %s is queued; to follow it: holdfast moves%s", args[0], lossNote(c, from)), err
 	})
 	cmd.Flags().StringVar(&from, "from", "", "`NODE` to move the copy from")
 	cmd.Flags().StringVar(&to, "to", "", "`NODE` to move the copy to")

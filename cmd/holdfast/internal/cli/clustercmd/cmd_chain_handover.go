@@ -67,7 +67,7 @@ A chain of a pool goes to another worker of that pool. --to names it as POOL:ID,
 		if *to != "" && now.Node != *to && string(now.Name) != *to {
 			text += fmt.Sprintf("\n%s %s could not take it", kind, *to)
 		}
-		return s.Say("%s", text)
+		return s.Say("%s%s", text, lossNote(before, ""))
 	})
 	return cmd
 }

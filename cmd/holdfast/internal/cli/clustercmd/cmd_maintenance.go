@@ -211,6 +211,17 @@ func stopNotes(ctx context.Context, s *kit.Session, node string, losses bool) (t
 	return text
 }
 
+// lossNote is like [stopNotes], for the loss of one chain if its primary is on node, or with "" anywhere.
+func lossNote(c *api.Chain, node string) string {
+	for _, x := range cmp.Or(c.Replication, new(api.Replication)).Copies {
+		loss, _, _ := strings.Cut(string(x.Warning), ";")
+		if x.Role == "primary" && (node == "" || node == x.Node) && strings.HasPrefix(loss, unreplicated.Prefix) {
+			return "\nnote: a new primary lacks what is " + loss
+		}
+	}
+	return ""
+}
+
 // sayNotes prints the result of [stopNotes] on its own.
 func sayNotes(s *kit.Session, notes string) {
 	if notes != "" {

@@ -378,7 +378,16 @@ func (t *tx) purgeVersions(b *PurgeVersions) Result {
 		return t.tooEarly("purge")
 	}
 	p := t.past.edit(b.Chain)
-	doubted := t.doubtedVersions(p)
+	// The list that the operator has seen has each content only once, so it may hide a doubted copy.
+	offered := map[string]bool{}
+	for _, v := range versionsOf(p, t.chain(b.Chain), t.unlisted, t.level) {
+		offered[v.SHA256] = len(v.Copies) > 0 && v.State != VersionForeign && v.State != VersionOlder
+	}
+	doubted := slices.DeleteFunc(t.unlisted.of(b.Chain), func(s UnlistedCopy) bool {
+		listed := t.chain(b.Chain) != nil && s.SHA256 != "" && s.Verdict == CopyWait // as found: see versionsOf
+		hidden := t.level >= feature.Unheard && !offered[s.SHA256]
+		return t.level < feature.Steady || !s.Doubted || !listed || hidden
+	})
 	switch {
 	case t.op.Reason == "":
 		return refuse(placement.Invalid, "reason: erasing versions needs one")
@@ -397,24 +406,6 @@ func (t *tx) purgeVersions(b *PurgeVersions) Result {
 	t.releaseAll(p)
 	t.putPast(p)
 	return Result{}
-}
-
-// doubtedVersions returns the doubted copies that a purge of the versions in p erases. The operator has decided by
-// the list of versions, which has each content only once. So a copy stays if that list leaves out its content, or
-// shows it as one that no purge erases.
-func (t *tx) doubtedVersions(p *past) []UnlistedCopy {
-	c := t.chain(p.chain)
-	if t.level < feature.Steady || c == nil {
-		return nil
-	}
-	offered := map[string]bool{}
-	for _, v := range versionsOf(p, c, t.unlisted, t.level) {
-		offered[v.SHA256] = len(v.Copies) > 0 && v.State != VersionForeign && v.State != VersionOlder
-	}
-	return slices.DeleteFunc(t.unlisted.of(c.ID), func(s UnlistedCopy) bool {
-		hidden := t.level >= feature.Unheard && !offered[s.SHA256]
-		return hidden || !s.Doubted || s.SHA256 == "" || s.Verdict != CopyWait
-	})
 }
 
 func (t *tx) tooEarly(what string) Result {

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -52,6 +53,7 @@ func (s *state) keepHistory(present *View, from origin) {
 // keepPast replaces the kept versions with the present ones, and records whether disks may have
 // versions that neither state knows.
 func (s *state) keepPast(present *View, from origin) {
+	earlier := max(s.past.Restored, present.past.Restored)
 	s.past = newPastTable()
 	if s.level < VersionsLevel {
 		return
@@ -81,6 +83,9 @@ func (s *state) keepPast(present *View, from origin) {
 	}
 	if s.level >= placement.KeptDataLevel {
 		s.past.Restored = s.nextRevision()
+	}
+	if s.level >= feature.Unheard {
+		s.past.Earlier = earlier
 	}
 }
 

@@ -24,6 +24,8 @@ type recoveries struct {
 	Origin string `cbor:"5,keyasint,omitempty"`
 	// Lineage is that of the state whose later log entries were last lost. Level 13.
 	Lineage string `cbor:"6,keyasint,omitempty"`
+	// Earlier is like Restored, for the last but one restore or recovery. Level 14.
+	Earlier placement.Revision `cbor:"7,keyasint,omitempty"`
 }
 
 // awaits reports whether n may have files that the state does not know, because it has not listed its copies
@@ -237,7 +239,7 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
 		case t.isPassedOver(p, c, n, item, items):
 			t.keepUnknown(p, item.SHA256, item.SizeBytes, at)
-			if k < 0 && t.isUnheardOf(p, c, at) {
+			if k < 0 && t.isUnheardOf(p, c, n, at) {
 				found := &p.versions[p.index(item.SHA256)]
 				found.State = VersionFound
 				found.Expires = placement.Never
@@ -269,8 +271,8 @@ func (t *tx) belongsTo(v *Version, c *placement.Chain, item *placement.ReportIte
 }
 
 // copyAt returns the place of a reported copy among the versions of c, which may be nil. The first upload of a
-// chain follows no version. If its epoch is later than the last content that the state knew, lost entries have
-// created the chain again, and the upload follows that epoch.
+// chain follows no version. Lost entries may have created the chain again, so the upload follows its epoch. In a
+// search, and below level 14, it does so only if that is later than a known content which nobody has replaced since.
 func (t *tx) copyAt(p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem) VersionCopy {
 	at := VersionCopy{n.ID, item.Epoch, orderOf(item)}
 	if t.level < feature.KeptData || c == nil || !item.Staged || item.Version != 0 {
@@ -278,8 +280,9 @@ func (t *tx) copyAt(p *past, c *placement.Chain, n *placement.Node, item *placem
 	}
 	g, open := t.openGap(p, c)
 	assigned := placement.Revision(item.Epoch)
-	if known := g.Order.version(); open && known != 0 && known < assigned && assigned < g.Before {
-		at.Order = committed(assigned) + 1
+	lost := t.level >= feature.Unheard && p.search == 0 && max(assigned, n.Surveyed) < t.past.Lost
+	if known := g.Order.version(); lost || (open && known != 0 && known < assigned && assigned < g.Before) {
+		at.Order = firstUpload(item.Epoch)
 	}
 	return at
 }

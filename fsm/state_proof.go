@@ -70,14 +70,17 @@ func (t *tx) isPassedOver(
 	return c != nil && c.EverReady && t.predates(n, item.Epoch)
 }
 
-// isUnheardOf reports whether a copy was made by lost log entries, and precedes no content of c that the state knew
-// then. Nobody who used c has seen it, as when a service has created c again. So its expiry would be no proof. c may
-// be nil.
-func (t *tx) isUnheardOf(p *past, c *placement.Chain, at VersionCopy) bool {
-	lost := placement.Revision(at.Epoch) < t.past.Lost && at.Order.version() < t.past.Lost
+// isUnheardOf reports whether a restore or recovery has forgotten a copy on n, and it precedes no content of c that the
+// state knew then. Nobody who used c may have seen it, so its expiry would be no proof. c may be nil.
+func (t *tx) isUnheardOf(p *past, c *placement.Chain, n *placement.Node, at VersionCopy) bool {
 	deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.deletedWith(t.tombstones)
-	if t.level < feature.Unheard || c == nil || !lost || deleted {
+	switch made := max(placement.Revision(at.Epoch), at.Order.version()); {
+	case t.level < feature.Unheard || c == nil || deleted || made >= max(t.past.Lost, t.past.Restored):
 		return false
+	case max(n.Surveyed, at.Order.version()) < t.past.Earlier:
+		return true // n has missed two restores, and a content from between them need not follow its copy
+	case made >= t.past.Lost: // the cluster's own snapshot forgets only whole chains
+		return placement.Revision(c.Generation) > t.past.Restored
 	}
 	precedes := func(g gap) bool {
 		return (g.Order != 0 || g.Epoch != 0) && !at.newerThan(VersionCopy{Order: g.Order, Epoch: g.Epoch})

@@ -643,6 +643,81 @@ func TestS30ExpiryIsNoProof(t *testing.T) {
 	d.wantVersions("3 1:replaced")
 }
 
+// As above, but the old content has a lower number than one that the state knew, or no log entry was lost.
+func TestS30ExpiryAfterOtherHistories(t *testing.T) {
+	createAgain := func(d *disks) {
+		d.list("b")
+		d.do(&ReleaseGuard{})
+		d.chain("x", spec(1), "b")
+		d.do(d.upload(2, "b"))
+	}
+	for name, history := range map[string]func(d *disks){
+		"a second recovery": func(d *disks) {
+			saved := d.bytes()
+			d.chain("x", spec(1), "a")
+			d.do(d.upload(1, "a"))
+			d.recoverFrom(saved)
+			createAgain(d)
+			d.recoverFrom(d.bytes())
+			d.list("b")
+		},
+		"the cluster's own snapshot": func(d *disks) {
+			saved := d.bytes()
+			d.chain("x", spec(1), "a")
+			d.do(d.upload(1, "a"))
+			d.restoreFrom(saved)
+			createAgain(d)
+		},
+		"lost entries have created it again": func(d *disks) {
+			d.chain("x", spec(1), "b")
+			d.do(d.upload(9, "b"))
+			saved := d.bytes()
+			d.do(&DeleteChain{Chain: "x"})
+			d.chain("x", spec(1), "a")
+			d.do(d.upload(1, "a"))
+			d.recoverFrom(saved)
+			d.list("b")
+			d.do(&ReleaseGuard{})
+			d.do(d.upload(2, "b"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := &disks{newRigAt(t, Level, "a", "b"), map[placement.NodeID][]placement.ReportItem{}}
+			d.emptyReady("a", "b")
+			history(d)
+			d.list("a")
+			d.pass(2 * d.m.View().Config.DeleteGrace)
+			d.wantVersions("2 1:found")
+			d.wantSafe("a", 1)
+		})
+	}
+}
+
+// Lost entries have created a chain again, and the chain has begun empty since. Its node returns with the contents of
+// both chains, and the first upload of the second one is the newer.
+func TestS30GoesForwardToALaterChain(t *testing.T) {
+	d := &disks{newRigAt(t, Level, "a", "b"), map[placement.NodeID][]placement.ReportItem{}}
+	d.emptyReady("a", "b")
+	d.chain("x", spec(1), "a")
+	d.do(d.upload(1, "a"))
+	d.held["a"] = nil
+	d.do(d.upload(2, "a"))
+	saved := d.bytes()
+	d.do(&DeleteChain{Chain: "x"})
+	d.chain("x", spec(1), "a")
+	d.do(d.upload(3, "a"))
+	d.recoverFrom(saved)
+	d.burn("a")
+	d.list("b")
+	d.wantVersions("none")
+
+	d.start("c", "disk-c", "run-1")
+	d.emptyReady("c")
+	d.held["c"] = d.held["a"]
+	d.list("c")
+	d.wantVersions("3 2:replaced")
+}
+
 // A node with a doubted copy changes its role. A server that restores a snapshot then must have the same state.
 func TestSnapshotAfterChangeOfRole(t *testing.T) {
 	r := newRig(t, "a")

@@ -294,7 +294,9 @@ func (w *worker) awaitsTrial(now placement.Time) bool {
 func (m *moves) tryNewcomers() {
 	p := m.pool
 	id, _, _ := p.fills.Highest()
-	if p.workers[id].owns.chains < 2 || m.now.Sub(p.roster.lastJoin) >= tryUntil {
+	failed := p.index.chains[p.outage.chain] // under a bad release, it runs again on an old worker
+	futile := p.outage.lasts(m.now) && (failed.at == nil || failed.starting)
+	if futile || p.workers[id].owns.chains < 2 || m.now.Sub(p.roster.lastJoin) >= tryUntil {
 		return
 	}
 	for _, id := range p.fills.UpTo(0, p.fills.Len()) {

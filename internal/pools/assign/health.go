@@ -37,25 +37,28 @@ type health struct {
 	probation  bool // it gets one chain on trial, and else only what no other worker can take
 }
 
-// outage is a series of failures that are neither those of one worker nor those of bad keys. If it has several
+// outage is a series of failures that are neither those of one worker nor those of a scanner. If it has several
 // chains, a service that is stopped now may start nowhere.
 type outage struct {
-	first       placement.ChainID
-	since, last placement.Time
-	several     bool
+	chain       placement.ChainID // that has failed last
+	last, other placement.Time    // of that failure, and of the last one of another chain
+	since       placement.Time    // from when several chains have failed
 }
 
 func (o *outage) note(id placement.ChainID, now placement.Time) {
-	if o.first == "" || now.Sub(o.last) >= outageGap {
-		*o = outage{first: id, since: now}
+	if now.Sub(o.other) >= outageGap {
+		o.since = now
 	}
+	if id != o.chain {
+		o.other = o.last
+	}
+	o.chain = id
 	o.last = now
-	o.several = o.several || id != o.first
 }
 
 // lasts reports whether balance must wait. That has a limit, or two broken chains would stop it for good.
 func (o *outage) lasts(now placement.Time) bool {
-	return o.several && now.Sub(o.last) < outageGap && now.Sub(o.since) < placement.CrashMemory
+	return o.other != placement.Never && now.Sub(o.other) < outageGap && now.Sub(o.since) < placement.CrashMemory
 }
 
 // runsElsewhere reports whether a chain that w has given up runs on another worker, so that moving more can help.

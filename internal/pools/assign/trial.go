@@ -18,7 +18,7 @@ const (
 	queuedMax       = 2 * time.Minute // for which a start may wait behind those of bad keys
 	steadyEvery     = time.Second     // how often a pool looks for steady workers, while it needs them
 	steadyChainsMax = 1024            // at which it then looks
-	workedMax       = 1024            // chains that a pool remembers to have worked
+	knownMax        = 1024            // chains that a pool remembers beyond their deletion
 )
 
 // Finding is what a release means for the trial of its chain.
@@ -61,7 +61,7 @@ type trialFailure struct {
 type trials struct {
 	due     ranked.Set[placement.ChainID, placement.Time] // by the end of their patience
 	dropped ranked.Set[placement.ChainID, placement.Time] // deleted chains, by the time of that
-	worked  ranked.Set[placement.ChainID, placement.Time] // chains that have, also if deleted since
+	known   ranked.Set[placement.ChainID, placement.Time] // chains that have worked, or were dropped earlier
 
 	slowest  time.Duration                  // how long the last attempt took to fail
 	steady   map[placement.Incarnation]bool // workers that are known to run a chain
@@ -89,10 +89,7 @@ func (x *Index) FollowTrial(v *placement.View, id placement.ChainID) {
 
 // Worked notes that a chain has worked with the owner that gives it back. So those that failed were at fault.
 func (p *Pool) Worked(v *placement.View, id placement.ChainID, now placement.Time) {
-	p.trials.worked.Put(id, now)
-	if w := &p.trials.worked; w.Len() > workedMax {
-		w.Delete(w.UpTo(now, 1)[0])
-	}
+	p.trials.known.Put(id, now)
 	if t := p.index.trials[id]; t != nil {
 		p.countFailures(v, id, t, now)
 	}
@@ -151,7 +148,7 @@ func (p *Pool) drop(id placement.ChainID, t *trial, now placement.Time) {
 		}
 	}
 	p.trials.dropped.Put(id, now)
-	if p.trials.worked.Has(id) {
+	if p.trials.known.Has(id) { // so it is no key of a scanner
 		p.outage.note(id, now)
 	}
 }
@@ -166,6 +163,10 @@ func (p *Pool) forgetDropped(now placement.Time) {
 	dropped := &p.trials.dropped
 	for _, id := range dropped.UpTo(now.Add(-droppedFor), dropped.Len()) {
 		dropped.Delete(id)
+		p.trials.known.Put(id, now)
+	}
+	for _, id := range p.trials.known.UpTo(now, max(p.trials.known.Len()-knownMax, 0)) {
+		p.trials.known.Delete(id)
 	}
 }
 

@@ -133,11 +133,11 @@ func (p *Pool) Takes(id placement.Incarnation) bool {
 	return w != nil && w.room && !w.distrusted && w.onTrial() == w.probation
 }
 
-// Spared returns the workers of a pool that have starting chains, and at most their share without them.
+// Spared returns the workers of a pool that have starting chains. Their scores count those as load.
 func (x *Index) Spared(pool placement.PoolID) map[placement.Incarnation]bool {
 	spared, p := map[placement.Incarnation]bool{}, cmp.Or(x.pools[pool], new(Pool))
 	for _, w := range p.allWorkers() {
-		spared[w.id] = w.runs.chains < w.owns.chains && p.weigh(w.runs)/w.size <= p.share()
+		spared[w.id] = w.runs.chains < w.owns.chains
 	}
 	return spared
 }

@@ -43,7 +43,8 @@ func (r *rig) failSlowly(fails func(*placement.Owner) bool) {
 	}
 }
 
-// W16: keys that cannot start are no reason to stop a tenant that works, and keep no new worker from its share.
+// W16: keys that cannot start are no reason to stop a tenant that works. While several keep failing, nothing shows that
+// it could start on a new worker. But one typo and a scanner keep no new worker from its share.
 func TestW16FailingStartsAreNoLoad(t *testing.T) {
 	for _, scored := range []bool{false, true} {
 		plain := newRig(t, *fsm.PutPool{Pool: "p", OnDemand: true}.WithSettings(placement.PoolSettings{Scored: scored}))
@@ -62,18 +63,27 @@ func TestW16FailingStartsAreNoLoad(t *testing.T) {
 		}
 		r.score(15 * time.Second)
 		before := r.tokens()
-		callTypos := func() {
+		call := func(key func(step int) string) {
 			for i := range 600 {
 				r.failSlowly(func(o *placement.Owner) bool { return before[o.Chain] == 0 })
-				use(fmt.Sprint("typo", i/7%6))
+				use(key(i))
 			}
 		}
-		callTypos()
+		several := func(step int) string { return fmt.Sprint("cold", step/7%6) }
+		call(several)
+		r.start("p", 6)
+		call(several)
 		if n := r.stopped(before); n > 0 || len(before) != 4 {
 			t.Errorf("scored %v: %d of %d working chains were stopped", scored, n, len(before))
 		}
-		r.start("p", 6)
-		callTypos()
+		for round := range 3 {
+			call(func(step int) string {
+				if step%7 > 0 {
+					return "typo"
+				}
+				return fmt.Sprint("scan", round, "-", step)
+			})
+		}
 		if r.stopped(before) == 0 && !scored {
 			t.Error("the new workers get no working chain")
 		}

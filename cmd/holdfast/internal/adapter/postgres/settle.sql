@@ -1,5 +1,7 @@
 -- Runs after each promotion, also on data that an earlier release has made.
 
+GRANT CONNECT ON DATABASE postgres TO replicas; -- an administrator may revoke it from PUBLIC
+
 -- POSTGRES_PASSWORD has had these values. Each is set only once.
 CREATE TABLE IF NOT EXISTS holdfast.password (digest text NOT NULL, token numeric NOT NULL);
 

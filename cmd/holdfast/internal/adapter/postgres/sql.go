@@ -85,6 +85,8 @@ func (s *server) shield() map[string]string {
 		"session_preload_libraries": "",
 		"local_preload_libraries":   "",
 		"session_replication_role":  "replica", // most triggers do not fire
+		"idle_session_timeout":      "0",       // pg_rewind does not turn it off
+		"temp_file_limit":           "-1",
 		"quote_all_identifiers":     "off",
 	}
 	if s.version.major >= 17 {

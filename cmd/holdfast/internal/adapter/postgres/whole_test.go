@@ -13,17 +13,17 @@ import (
 	"github.com/holdfast-cluster/holdfast/holder"
 )
 
-// TestSessionsAreShielded: no setting of the database and no login trigger keeps the adapter from its checks, from a
-// hand-over, or from connecting a replica.
+// TestSessionsAreShielded: no setting, privilege or login trigger of the database keeps the adapter from its checks,
+// from a hand-over, or from connecting a replica.
 func TestSessionsAreShielded(t *testing.T) {
 	t.Parallel()
 	nodes := newTenant(t, "ab", "")
 	a, b := nodes[0], nodes[1]
 	settings := []string{"role = app", "session_preload_libraries = missing", "local_preload_libraries = missing"}
-	sql := ""
+	sql := "REVOKE CONNECT ON DATABASE postgres FROM PUBLIC; GRANT CONNECT ON DATABASE postgres TO app;"
 	if needPostgres(t).major >= 17 {
 		settings = append(settings, "transaction_timeout = 1")
-		sql = `CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$;
+		sql += `CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$;
 			CREATE EVENT TRIGGER refuse ON login EXECUTE FUNCTION refuse(); ALTER EVENT TRIGGER refuse ENABLE ALWAYS;`
 	}
 	for _, one := range settings {

@@ -175,7 +175,7 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 		select {
 		case how := <-ended:
 			// A service manager may signal every process of the agent. The adapter's servers must still save.
-			if late == nil && s.adapter && how.Signal() == syscall.SIGTERM {
+			if late == nil && s.adapter && (how.Signal() == syscall.SIGTERM || how.Signal() == syscall.SIGHUP) {
 				_ = syscall.Kill(-pid, syscall.SIGTERM) // it may have ended
 				late = time.After(termTimeout)
 			}

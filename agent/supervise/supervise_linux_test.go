@@ -141,13 +141,13 @@ func TestProgramOutlivesItsShell(t *testing.T) {
 	}
 }
 
-// An adapter gets time to end if somebody else's SIGTERM ends its shell, also when the agent stops meanwhile. It gets
-// none after another signal, and nor does another program, whose chains wait for its end.
+// An adapter gets time to end if somebody else's SIGTERM or SIGHUP ends its shell, also when the agent stops meanwhile.
+// It gets none after another signal, and nor does another program, whose chains wait for its end.
 func TestAdapterOutlivesItsShell(t *testing.T) {
 	for _, c := range []struct {
 		adapter, signal string
 		saves           bool
-	}{{"1", "TERM", true}, {"1", "KILL", false}, {"", "TERM", false}} {
+	}{{"1", "TERM", true}, {"1", "HUP", true}, {"1", "KILL", false}, {"", "TERM", false}} {
 		t.Setenv(adapterVariable, c.adapter)
 		s := &shop{t, t.TempDir()}
 		ctx, end := context.WithCancel(t.Context())

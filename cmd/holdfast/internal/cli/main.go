@@ -48,23 +48,24 @@ func interrupts(parent context.Context) (ctx context.Context, now <-chan struct{
 	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
 		signal.Notify(signals, syscall.SIGHUP) // a closed terminal must not leave temporary files
 	}
-	second, ended, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	second, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		for count := range 2 {
-			select {
-			case <-signals:
-			case <-ended:
-				return
+		count := 0
+		for s := range signals {
+			cancel()
+			if s != syscall.SIGHUP { // systemd may send it together with SIGTERM
+				count++
 			}
-			if cancel(); count == 1 {
+			if count == 2 {
 				close(second)
+				return
 			}
 		}
 	}()
 	return ctx, second, func() {
 		signal.Stop(signals)
-		close(ended)
+		close(signals)
 		<-done
 		cancel()
 	}

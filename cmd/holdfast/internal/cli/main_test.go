@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -319,4 +320,27 @@ func TestInterrupts(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-now
+}
+
+// A hangup stops the program, but never hurries it, in whichever order it arrives with SIGTERM.
+func TestHangupIsNoSecondInterrupt(t *testing.T) {
+	for _, order := range [][]syscall.Signal{{syscall.SIGTERM, syscall.SIGHUP}, {syscall.SIGHUP, syscall.SIGTERM}} {
+		seen := make(chan os.Signal, 1)
+		signal.Notify(seen, order[0], order[1])
+		ctx, now, stop := interrupts(context.Background())
+		for _, s := range order {
+			if err := syscall.Kill(os.Getpid(), s); err != nil {
+				t.Fatal(err)
+			}
+			<-seen
+			<-ctx.Done()
+		}
+		stop() // it waits until the signals are counted
+		signal.Stop(seen)
+		select {
+		case <-now:
+			t.Errorf("%v count as two interrupts", order)
+		default:
+		}
+	}
 }

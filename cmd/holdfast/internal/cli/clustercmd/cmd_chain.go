@@ -313,7 +313,7 @@ the best one. The move is done before all others.`,
 			return "", err
 		}
 		_, err = s.Move(ctx, args[0], from, to, why)
-		return fmt.Sprintf("the move of %s is queued; to follow it: holdfast moves%s", args[0], lossNote(c, from)), err
+		return fmt.Sprintf("the move of %s is queued; to follow it: holdfast moves", args[0]) + lossNote(c, from), err
 	})
 	cmd.Flags().StringVar(&from, "from", "", "`NODE` to move the copy from")
 	cmd.Flags().StringVar(&to, "to", "", "`NODE` to move the copy to")

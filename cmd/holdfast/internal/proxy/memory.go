@@ -62,13 +62,14 @@ type window struct {
 
 // count begins or ends counting the window.
 func (w *window) count(on bool) {
+	const windowBytes = limits.StreamBytes + 64<<10 // with the part that was read, and the buffer that passes it on
 	switch {
 	case w.memory == nil || on == w.counts:
 	case on:
-		w.memory.used.Add(limits.StreamBytes)
+		w.memory.used.Add(windowBytes)
 		w.ofKey.Add(1)
 	default:
-		w.memory.give(limits.StreamBytes)
+		w.memory.give(windowBytes)
 		w.ofKey.Add(-1)
 	}
 	w.counts = on

@@ -35,7 +35,10 @@ func (t *tx) isDoubted(s, known UnlistedCopy, c *placement.Chain, n *placement.N
 	// The empty copies of the built-in store replace nothing.
 	unused := c != nil && c.EverReady && c.Holder(n.ID) == nil && !s.deletedWith(t.tombstones) &&
 		t.onlyInStores(c) && s.onlyInRunner(new(t.live()), c)
-	doubted := known.Doubted || unused || (!proven && t.predates(n, s.Epoch))
+	// Nor does a chain without content replace one in a runner, which cannot keep it as a version.
+	forgotten := t.level >= feature.Unheard && c != nil && c.EverReady && n.HasRunner() &&
+		s.onlyData(new(t.live()), c) && !s.deletedWith(t.tombstones)
+	doubted := known.Doubted || unused || forgotten || (!proven && t.predates(n, s.Epoch))
 	return doubted && s.mayBeDoubted(n) && !s.isContentOf(c) && !t.keptTwice(s, c)
 }
 

@@ -718,6 +718,22 @@ func TestS30GoesForwardToALaterChain(t *testing.T) {
 	d.wantVersions("3 2:replaced")
 }
 
+// A chain has begun empty, although a runner has a content under its id. An empty copy there does not replace that
+// content, even before the runner has listed it. Afterwards it is an orphan, which no upload replaces either.
+func TestS30EmptyChainSparesContentInRunner(t *testing.T) {
+	d := &disks{newRigAt(t, Level, "a"), map[placement.NodeID][]placement.ReportItem{}}
+	d.chain("x", spec(1), "a")
+	epoch := d.holder("x", "a").Epoch
+	d.held["a"] = []placement.ReportItem{fileOf(7, epoch-1, 0), {Chain: "x", Epoch: epoch, Phase: placement.ReportReady}}
+	if d.erases("a", 7, d.held["a"]...) {
+		t.Error("the empty copy replaces the content")
+	}
+	d.list("a")
+	d.do(d.upload(1, "a"))
+	d.wantVersions("1 7:found")
+	d.wantSafe("a", 7)
+}
+
 // A node with a doubted copy changes its role. A server that restores a snapshot then must have the same state.
 func TestSnapshotAfterChangeOfRole(t *testing.T) {
 	r := newRig(t, "a")

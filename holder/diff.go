@@ -32,7 +32,7 @@ type Proof struct {
 //   - Its task is dropping under its epoch, and the grace period is over.
 //   - A discard names its epoch, and no task does.
 //   - It is superseded, and its chain's task is ready, settled and held in the current
-//     version.
+//     version. A task without content supersedes no copy with a hash.
 //
 // So a copy that the tasks say to keep stays, and a foreign one is removed only by a discard
 // (docs/internals/rules.md#s38). A copy without a task waits until the state adopts or discards it. If at most
@@ -169,7 +169,8 @@ func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) 
 		p.Pulls = append(p.Pulls, task)
 	}
 	old := erasable(copies, keep, func(c Copy) erasure.Facts {
-		return erasure.Facts{Obsolete: task.Settled && superseded(task, c)}
+		unknown := task.Content == nil && c.SHA256 != "" // the state has to decide about these bytes first
+		return erasure.Facts{Unproven: unknown, Obsolete: task.Settled && superseded(task, c)}
 	})
 	p.Drops = append(p.Drops, old...)
 }

@@ -238,7 +238,8 @@ func named(d placement.Tasks, held []Copy, c Copy, now time.Time) bool {
 		}
 	}
 	foreign := c.Foreign || c.Epoch == 0
-	if task == nil || task.Epoch != c.Epoch {
+	// Another cluster may have used the task's epoch for other bytes.
+	if task == nil || task.Epoch != c.Epoch || (foreign && c.SHA256 != task.SHA256()) {
 		if slices.ContainsFunc(d.Discard, func(x placement.Discard) bool {
 			return x.Chain == c.Chain && x.Epoch == c.Epoch && x.Foreign == foreign &&
 				(x.Successor.Node == "" || c.SHA256 != x.SHA256 || c.SHA256 == "")
@@ -246,7 +247,7 @@ func named(d placement.Tasks, held []Copy, c Copy, now time.Time) bool {
 			return true
 		}
 	}
-	if task == nil || foreign {
+	if task == nil || foreign || (task.Content == nil && c.SHA256 != "") {
 		return false
 	}
 	if task.Phase == placement.Dropping {

@@ -69,7 +69,7 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 			return // it may have the epoch of the listed copy, but is another version
 		}
 	}
-	if old == nil {
+	if old == nil || (item.Phase == placement.ReportKept && t.ofEarlierDrop(old, b, item)) {
 		return
 	}
 	h := old.Holder(node)
@@ -107,6 +107,15 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 		return
 	}
 	t.putChain(c)
+}
+
+// ofEarlierDrop reports whether the report of a kept copy is about an earlier content or successor. The copy has kept
+// its epoch, but its node may have deleted it by now.
+func (t *tx) ofEarlierDrop(c *placement.Chain, b *placement.Report, item *placement.ReportItem) bool {
+	next := c.Holder(item.Successor)
+	replaced := next != nil && b.Revision != 0 && b.Revision < placement.Revision(next.Epoch)
+	written := item.SHA256 != "" && item.SHA256 != c.SHA256()
+	return t.level >= feature.Late && (replaced || written)
 }
 
 // copyReady marks a pulling holder ready and continues its move.

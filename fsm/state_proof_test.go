@@ -754,3 +754,32 @@ func TestSnapshotAfterChangeOfRole(t *testing.T) {
 		t.Errorf("the nodes with a doubted copy are %v after a snapshot, and were %v", got, want)
 	}
 }
+
+// A node says that its successor has wrong bytes. A duplicate of that report arrives during a later move, when the
+// node may have deleted its copy. It must not drop the new successor.
+func TestS1LateReportOfAKeptCopy(t *testing.T) {
+	for _, written := range []bool{false, true} {
+		r := newRig(t, "a", "b")
+		r.chain("x", spec(1), "a")
+		r.do(r.stored("x", 1, "a"))
+		r.do(r.move(placement.CauseBalance, "x", "a", "b"))
+		r.ready("x", "b")
+		v := r.m.View()
+		kept := &Report{Node: "a", Lineage: v.Lineage, Incarnation: v.Node("a").Incarnation, Revision: v.Revision}
+		kept.Items = []placement.ReportItem{
+			{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportKept, SHA256: sha(1), Successor: "b"},
+		}
+		r.do(kept)
+		r.wants("x", "a:ready b:dropping")
+		r.dropped("x", "b")
+		if written {
+			r.do(r.stored("x", 2, "a"))
+			kept.Revision = 0 // a runner need not name one
+		}
+		r.pass(24 * time.Hour)
+		r.do(r.move(placement.CauseBalance, "x", "a", "b"))
+		r.ready("x", "b")
+		r.do(kept)
+		r.wants("x", "a:dropping b:ready balance(a→b dropping)")
+	}
+}

@@ -56,6 +56,7 @@ const (
 	Unsaved = 14 // the copy of an owner that has not yielded cleanly is kept when it leaves its chain
 	Unheard = 14 // no expiry or purge erases a content that nobody has seen; chains follow the role of a node
 	Paced   = 14 // evict_share; evictions name the score that caused them; tables of scores remember lost rows
+	Late    = 14 // a late report of a kept copy is ignored
 	Told    = 14 // the history has the first leader, and the audit has transfers of leadership
 
 	Latest = 14 // the highest level in this table

@@ -37,7 +37,8 @@ func (t *tx) isDoubted(s, known UnlistedCopy, c *placement.Chain, n *placement.N
 		t.onlyInStores(c) && s.onlyInRunner(new(t.live()), c)
 	// Nor does a chain without content replace one in a runner, which cannot keep it as a version.
 	forgotten := t.level >= feature.Unheard && c != nil && c.EverReady && n.HasRunner() &&
-		s.onlyData(new(t.live()), c) && !s.deletedWith(t.tombstones)
+		s.onlyData(new(t.live()), c) && !s.deletedWith(t.tombstones) &&
+		(c.Holder(n.ID) == nil || c.Holder(n.ID).Epoch != s.Epoch)
 	doubted := known.Doubted || unused || forgotten || (!proven && t.predates(n, s.Epoch))
 	return doubted && s.mayBeDoubted(n) && !s.isContentOf(c) && !t.keptTwice(s, c)
 }

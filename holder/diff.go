@@ -32,7 +32,7 @@ type Proof struct {
 //   - Its task is dropping under its epoch, and the grace period is over.
 //   - A discard names its epoch, and no task does.
 //   - It is superseded, and its chain's task is ready, settled and held in the current
-//     version. A task without content supersedes no copy with a hash.
+//     version. A task without content supersedes no earlier copy with a hash.
 //
 // So a copy that the tasks say to keep stays, and a foreign one is removed only by a discard
 // (docs/internals/rules.md#s38). A copy without a task waits until the state adopts or discards it. If at most
@@ -169,8 +169,7 @@ func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) 
 		p.Pulls = append(p.Pulls, task)
 	}
 	old := erasable(copies, keep, func(c Copy) erasure.Facts {
-		unknown := task.Content == nil && c.SHA256 != "" // the state has to decide about these bytes first
-		return erasure.Facts{Unproven: unknown, Obsolete: task.Settled && superseded(task, c)}
+		return erasure.Facts{Unproven: c.forgottenBy(&task), Obsolete: task.Settled && superseded(task, c)}
 	})
 	p.Drops = append(p.Drops, old...)
 }
@@ -276,6 +275,11 @@ func superseded(task placement.Task, c Copy) bool {
 		return task.Content != nil && task.Content.Version > c.Base
 	}
 	return true
+}
+
+// forgottenBy reports whether c is an earlier content of a chain that has none now. The state has to decide about it.
+func (c Copy) forgottenBy(task *placement.Task) bool {
+	return task.Phase == placement.Ready && task.Content == nil && c.SHA256 != "" && c.Epoch < task.Epoch
 }
 
 // copiesOf returns the copies of one chain. sorted is sorted by chain.

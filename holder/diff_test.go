@@ -247,7 +247,7 @@ func named(d placement.Tasks, held []Copy, c Copy, now time.Time) bool {
 			return true
 		}
 	}
-	if task == nil || foreign || (task.Content == nil && c.SHA256 != "") {
+	if task == nil || foreign || (task.Content == nil && c.SHA256 != "" && c.Epoch < task.Epoch) {
 		return false
 	}
 	if task.Phase == placement.Dropping {

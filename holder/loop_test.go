@@ -369,6 +369,21 @@ func TestLoopOrphan(t *testing.T) {
 	})
 }
 
+// S30: an empty copy replaces no content, so that is in each inventory until the state keeps it.
+func TestLoopContentBesideEmptyCopy(t *testing.T) {
+	inBubble(t, Config{}, []Copy{{Chain: "a", Epoch: 3, SHA256: "v1"}, {Chain: "a", Epoch: 4}}, func(h *harness) {
+		h.state.only(task("a", placement.Ready, 4, ""))
+		h.advance(time.Hour)
+		if n := strings.Count(h.reports.take(), "a 3 ready v1"); n < 50 {
+			t.Errorf("%d inventories in an hour, want at least 50", n)
+		}
+		h.state.set(func(d *placement.Tasks) { d.Keep = []placement.Kept{{Chain: "a", Epoch: 3, SHA256: "v1"}} })
+		h.advance(time.Hour)
+		h.wantReports("")
+		h.wantCalls("")
+	})
+}
+
 // The copy of a deleted chain is reported within seconds, not with the next regular
 // inventory.
 func TestLoopTaskDisappears(t *testing.T) {

@@ -51,7 +51,14 @@ func hasTask(list []placement.Task, id placement.ChainID) bool {
 // hasOrphan reports whether a copy makes the node send its regular listing, as in [holder.Loop]. Otherwise
 // the state gets only the inventories that it asks for.
 func (n *node) hasOrphan(d placement.Tasks) bool {
-	return slices.ContainsFunc(n.untasked(d), func(c holder.Copy) bool {
+	forgotten := func(c holder.Copy) bool {
+		isEmpty := func(t placement.Task) bool {
+			return t.Chain == c.Chain && t.Phase == placement.Ready && t.Content == nil && t.Epoch > c.Epoch
+		}
+		named := slices.Contains(d.Keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
+		return c.SHA256 != "" && !c.Foreign && !named && slices.ContainsFunc(d.List, isEmpty)
+	}
+	return slices.ContainsFunc(n.disk, forgotten) || slices.ContainsFunc(n.untasked(d), func(c holder.Copy) bool {
 		return !d.EmptyReady || c.Foreign || c.SHA256 != "" && !c.Staged
 	})
 }

@@ -75,7 +75,7 @@ func (t *tx) isPassedOver(
 }
 
 // isUnheardOf reports whether a restore or recovery has forgotten a copy on n, and it precedes no content of c that the
-// state knew then. Nobody who used c may have seen it, so its expiry would be no proof. c may be nil.
+// state knew then. Perhaps no client has seen it since, so its expiry would be no proof. c may be nil.
 func (t *tx) isUnheardOf(p *past, c *placement.Chain, n *placement.Node, at VersionCopy) bool {
 	deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.deletedWith(t.tombstones)
 	switch made := max(placement.Revision(at.Epoch), at.Order.version()); {

@@ -111,7 +111,7 @@ func hasCode(err error, code api.Code) bool {
 	return ok && p.Code == code
 }
 
-// refused reports whether the cluster would give the same answer again. In a gateway's, code and status disagree.
+// refused reports whether the cluster would give the same answer again. If code and status disagree, a gateway sent it.
 func refused(err error) bool {
 	p, ok := errors.AsType[*api.Problem](err)
 	return ok && p.Status < http.StatusInternalServerError && !p.Code.Retryable() && p.Status == api.Status(p.Code)

@@ -32,7 +32,7 @@ func (c *Client) noteOutcome(at int, k *call, err error) {
 }
 
 // isRefusal reports whether a node will serve this client nothing. One that may only read is not refused.
-// A gateway may send any status or code, but only a node's problem has the status that belongs to its code.
+// A node's problem always has the status that belongs to its code. Any other is a gateway's, and proves nothing.
 func isRefusal(method string, err error) bool {
 	p, ok := errors.AsType[*api.Problem](err)
 	if !ok || p.Status != api.Status(p.Code) {

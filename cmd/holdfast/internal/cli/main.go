@@ -40,7 +40,7 @@ func run(ctx context.Context, p *kit.Program, args []string) int {
 }
 
 // interrupts returns a context that the first interrupt cancels, and a channel that the
-// second one closes. stop restores the default handling of signals.
+// second one closes. SIGHUP only cancels. stop restores the default handling of signals.
 func interrupts(parent context.Context) (ctx context.Context, now <-chan struct{}, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
 	signals := make(chan os.Signal, 2)

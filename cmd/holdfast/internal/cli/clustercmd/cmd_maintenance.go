@@ -211,7 +211,7 @@ func stopNotes(ctx context.Context, s *kit.Session, node string, losses bool) (t
 	return text
 }
 
-// lossNote is like [stopNotes], for the loss of one chain if its primary is on node, or with "" anywhere.
+// lossNote names, after a line break, what only the primary of c has. If node is set, the primary must be there.
 func lossNote(c *api.Chain, node string) string {
 	for _, x := range cmp.Or(c.Replication, new(api.Replication)).Copies {
 		loss, _, _ := strings.Cut(string(x.Warning), ";")

@@ -36,11 +36,12 @@ const (
 	level020 = 11
 	level030 = 12
 	level040 = 13
+	level050 = 14
 )
 
 // releases returns the names of the releases by their feature levels.
 func releases() map[int]string {
-	return map[int]string{level010: "0.1.0", level020: "0.2.0", level030: "0.3.0", level040: "0.4.0"}
+	return map[int]string{level010: "0.1.0", level020: "0.2.0", level030: "0.3.0", level040: "0.4.0", level050: "0.5.0"}
 }
 
 // released reports whether a release has that feature level.

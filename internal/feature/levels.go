@@ -59,5 +59,7 @@ const (
 	Late    = 14 // a late report of a kept copy is ignored
 	Told    = 14 // the history has the first leader, and the audit has transfers of leadership
 
-	Latest = 14 // the highest level in this table
+	GiveWay = 15 // a copy that is kept after a crash gives way to a move that has no other target
+
+	Latest = 15 // the highest level in this table
 )

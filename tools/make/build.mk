@@ -27,11 +27,12 @@ LEVELS   := a64941d92af28f9536fddf64ca23598de7edae0e b6b566128fe5c53b2d182c8b3e5
 	1baf355ce93c416ff09cef863cf5c69480443f13 09d06523dc6060401d73af65cce3e1bef74c6fc4 \
 	8c00cbac05162f35bcded4a1c84c0e33d51ee1e2 a7c7e38b393dcc2db817cbff1212de84255f9d7a \
 	b1c0e2f8992d4d3757c22ab36cb50a0f14ebdc7a ceac227dfd9bdb94a0da58ac3cb7ba77920726ed \
-	9c3f6a17801dc73a4f595373620abe8cb25380ee
+	9c3f6a17801dc73a4f595373620abe8cb25380ee 546ef8ecd38e37847aa0616b8d332da72cc6f4ae
 OLD_BINS := $(LEVELS:%=$(BINARY)-%)
-# The releases 0.1.0 to 0.4.0. make compat checks that this tree keeps what they offered.
+# The releases 0.1.0 to 0.5.0. make compat checks that this tree keeps what they offered.
 RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11 b1c0e2f8992d4d3757c22ab36cb50a0f14ebdc7a \
-	ceac227dfd9bdb94a0da58ac3cb7ba77920726ed 9c3f6a17801dc73a4f595373620abe8cb25380ee
+	ceac227dfd9bdb94a0da58ac3cb7ba77920726ed 9c3f6a17801dc73a4f595373620abe8cb25380ee \
+	546ef8ecd38e37847aa0616b8d332da72cc6f4ae
 
 builds: $(RELEASED:%=$(BINARY)-%) ## build the programs of the releases, and of the next feature level
 	$(GO) build -tags $(TAGS),nextlevel -o $(BINARY)-next ./cmd/holdfast

@@ -14,7 +14,7 @@ HERE = Path(__file__).resolve().parent
 # The source archive has a copy of the repository's license.
 LICENSE = HERE / "LICENSE" if (HERE / "LICENSE").exists() else HERE / "../../LICENSE"
 # The version of internal/source, as PEP 440 spells it. TestLibraryVersions compares the two.
-VERSION = "0.5.0.dev0"
+VERSION = "0.6.0.dev0"
 STEM = f"holdfast_worker-{VERSION}"
 METADATA = f"""\
 Metadata-Version: 2.1

@@ -79,8 +79,8 @@ func newAgentFlags(f *pflag.FlagSet) *agentFlags {
 		"`BYTES` that the history of the cluster may use in the data directory (default: 1GiB)")
 	f.IntVar(&v.maxPulls, "max-pulls", 2, "`NUMBER` of copies that the node fetches at the same time")
 	f.IntVar(&v.levelMax, "feature-level-max", 0, "highest feature `LEVEL` that the cluster may reach, "+
-		"so that an upgrade can be taken back: 13 for release 0.4.0, 12 for 0.3.0, 11 for 0.2.0, 5 for 0.1.0. "+
-		"One node with it is enough (default: 0, no limit)")
+		"so that an upgrade can be taken back: 14 for release 0.5.0, 13 for 0.4.0, 12 for 0.3.0, 11 for 0.2.0, "+
+		"5 for 0.1.0. One node with it is enough (default: 0, no limit)")
 	f.StringVar(&v.role, "role", "server", "`ROLE` of the node; this release has only server")
 	f.StringVar(&v.forceRole, "force-role", "", "`ID` that a node with data names when it refuses a change of "+
 		"--runner or --adapter; copies that it no longer sees count as lost")

@@ -34,6 +34,7 @@ func TestCompatible(t *testing.T) {
 		{name: "0.2.0", edits: editsOf020(), metrics: oldPage},
 		{name: "0.3.0", edits: editsOf030(), metrics: "docs/reference/metrics.md"},
 		{name: "0.4.0", edits: editsOf040(), metrics: "docs/reference/metrics.md"},
+		{name: "0.5.0", edits: editsOf050(), metrics: "docs/reference/metrics.md"},
 	}
 	commits := strings.Fields(os.Getenv("HOLDFAST_RELEASED"))
 	if len(commits) != len(releases) {
@@ -159,6 +160,14 @@ func editsOf040() []edit {
 			"parameter GET /v1/chains query below_floor: gone",
 		},
 		{"api/server/balance.go", "_score_floor", "_harmless", "metric holdfast_score_floor: gone"},
+	}
+}
+
+// editsOf050 breaks only what 0.4.0 did not have.
+func editsOf050() []edit {
+	return []edit{
+		{"shard/fetch.go", `"/.holdfast/shard"`, `"/.holdfast/other"`, "go shard.Path: value changed"},
+		{"shard/fetch.go", `json:"leads"`, `json:"harmless"`, "protocol shard.fetch .leads: gone"},
 	}
 }
 

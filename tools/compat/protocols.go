@@ -15,7 +15,7 @@ func protocolPackages() []string {
 	return []string{
 		"cluster/datadir", "cluster/internal/digest", "cluster/internal/standings", "cluster/rpc",
 		"cmd/holdfast/internal/adapter/redis", "cmd/holdfast/internal/backup", "holder/filestore",
-		"internal/replicas/driver", "internal/sessions",
+		"internal/replicas/driver", "internal/sessions", "shard",
 	}
 }
 

@@ -1,6 +1,6 @@
 # linters, formatting and compatibility
 
-check: test fmt-check ui-check lint compat modules race-short sweep-short sim-shards e2e alerts openapi-client browser ## run what CI runs, except its lane "system"
+check: test fmt-check ui-check lint compat modules race-short sweep-short sim-shards ordinary e2e alerts openapi-client browser ## run what CI runs, except its lane "system"
 
 # The tools have their own module, so that their dependencies are not ours. They are built into
 # bin, because `go tool` ignores the flags above, and would compile the standard library again.

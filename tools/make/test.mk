@@ -88,6 +88,23 @@ sim: ## simulate clusters with faults
 SEED  ?=
 SEEDS ?=
 
+ORDINARY      := internal/testing/ordinary
+ORDINARY_FLAGS = -tags $(TAGS) -count=$(COUNT) -timeout 12h \
+	-seed $(or $(SEED),$(if $(SEEDS),0,1)) -seeds $(or $(SEEDS),$(if $(SEED),1,20))
+
+ordinary: ## count what users expect after restarts, drains, joins and low scores
+ifdef RELEASE
+	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+	git archive -o "$$dir/source.tar" $(patsubst last,$(lastword $(RELEASED)),$(RELEASE)) && \
+	tar -xf "$$dir/source.tar" -C "$$dir" && rm -rf "$$dir/$(ORDINARY)" && cp -R $(ORDINARY) "$$dir/$(ORDINARY)" && \
+	$(QUICK) $(GO) test -C "$$dir/$(ORDINARY)" $(ORDINARY_FLAGS)
+else
+	$(QUICK) $(GO) test -C $(ORDINARY) $(ORDINARY_FLAGS)
+endif
+
+## It runs the seeds 1 to 20. SEED=7 SEEDS=n runs n seeds from 7 on.
+## RELEASE=last runs them on the last release, and RELEASE=COMMIT on that commit.
+
 sim-pools: ## simulate pools of workers with faults for DAYS=10 days
 	HOLDFAST_SEED=$(SEED) HOLDFAST_DAYS=$(or $(DAYS),10) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimPools ./internal/testing/sim/pools
 

@@ -1,0 +1,144 @@
+package ordinary
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// checkPlacement checks that every chain has its copies on suitable hosts, and can be used.
+func (d *day) checkPlacement() error {
+	if d.cluster.Leader() == 0 {
+		return errors.New("leader: there is none")
+	}
+	want := min(d.copies, len(d.hosts.running()))
+	held := map[int]int{}
+	for _, chain := range d.chains {
+		holders := d.work.holders(chain)
+		switch {
+		case len(holders) != want:
+			return fmt.Errorf("copies: %s is on %v, want %d copies", chain, holders, want)
+		case slices.Contains(holders, d.drained):
+			return fmt.Errorf("drain: %s stays on %v", chain, holders)
+		case slices.Contains(holders, d.low) && d.canLeaveLowHost(holders):
+			return fmt.Errorf("score: %s stays on %v", chain, holders)
+		}
+		for _, host := range holders {
+			held[host]++
+		}
+	}
+	if err := d.checkShares(held, want); err != nil {
+		return err
+	}
+	for _, chain := range d.chains {
+		if err := d.work.use(chain); err != nil {
+			return fmt.Errorf("use of %s: %w", chain, err)
+		}
+	}
+	return nil
+}
+
+// goodHosts returns the hosts that should get chains.
+func (d *day) goodHosts() []int {
+	return filter(d.hosts.running(), func(host int) bool { return host != d.low && host != d.drained })
+}
+
+// inZoneOf returns those of the hosts that are in the same zone as one.
+func (d *day) inZoneOf(one int, hosts []int) []int {
+	return filter(hosts, func(host int) bool { return d.hosts.zone(host) == d.hosts.zone(one) })
+}
+
+// canLeaveLowHost reports whether a good host could take the copy of the low one without crowding a zone.
+func (d *day) canLeaveLowHost(holders []int) bool {
+	others := filter(holders, func(host int) bool { return host != d.low })
+	return slices.ContainsFunc(d.goodHosts(), func(host int) bool {
+		return !slices.Contains(holders, host) && len(d.inZoneOf(host, others)) <= len(d.inZoneOf(d.low, others))
+	})
+}
+
+// checkShares checks that each good host has at least half of its share of the copies.
+func (d *day) checkShares(held map[int]int, copies int) error {
+	all := d.hosts.running()
+	for _, host := range d.goodHosts() {
+		if d.evictShare != 0 && d.wasLow[host] {
+			continue // the user has asked that it rests for half an hour
+		}
+		// A host gets at most one copy of each chain, and so may its whole zone.
+		share := min(d.shareOf(host, all, len(d.chains)*copies), len(d.chains))
+		if d.hosts.zone(host) != "" {
+			share = min(share, d.shareOf(host, d.inZoneOf(host, all), len(d.chains)))
+		}
+		if held[host] < share/2 {
+			return fmt.Errorf("share: %s has less than half of %d: %v", d.hosts.name(host), share, held)
+		}
+	}
+	return nil
+}
+
+// shareOf returns how many of the copies one host gets if the hosts divide them by their sizes.
+func (d *day) shareOf(one int, hosts []int, copies int) int {
+	total := 0.0
+	for _, host := range hosts {
+		total += d.size(host)
+	}
+	return int(float64(copies) * d.size(one) / total)
+}
+
+// survivableLosses returns the running nodes and the zones without which a majority of the voters would still run.
+func (d *day) survivableLosses() []string {
+	state, err := d.cluster.Client(d.cluster.WaitLeader()).Raft(d.t.Context())
+	d.must(state, err)
+	votes := map[string]bool{}
+	voters := 0
+	for _, server := range state.Servers {
+		if server.Voter {
+			votes[string(server.Node)] = true
+			voters++
+		}
+	}
+	m := nodes{d}
+	names := slices.Clone(d.zones)
+	for _, i := range m.running() {
+		names = append(names, m.name(i))
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		left := filter(m.running(), func(i int) bool { return votes[m.name(i)] && !belongsTo(m, i, name) })
+		return len(left) <= voters/2
+	})
+}
+
+// checkVoters checks that the voters survive as many losses as before. After a brief absence, they must survive the
+// same ones.
+func (d *day) checkVoters(before []string, brief bool) error {
+	if len(nodes{d}.running()) < d.cluster.Len() {
+		return nil // a node is lost for good
+	}
+	now := d.survivableLosses()
+	changed := slices.ContainsFunc(before, func(name string) bool { return !slices.Contains(now, name) })
+	if len(now) < len(before) || (brief && changed) {
+		return fmt.Errorf("voters: they survived the loss of any of %v, and now of %v", before, now)
+	}
+	return nil
+}
+
+// checkRest checks that no copy, owner or leader changes for longer than a copy is kept from moving back.
+func (d *day) checkRest() error {
+	describe := func() []string {
+		all := []string{fmt.Sprint("leader ", d.cluster.Leader())}
+		for _, chain := range d.chains {
+			all = append(all, fmt.Sprintf("%s on %v, owner %d", chain, d.work.holders(chain), d.cluster.Owner(chain)))
+		}
+		return all
+	}
+	first := describe()
+	for end := time.Now().Add(25 * time.Second); time.Now().Before(end); {
+		d.cluster.Advance(250 * time.Millisecond)
+		for i, now := range describe() {
+			if now != first[i] {
+				return fmt.Errorf("rest: first %s, and then %s", first[i], now)
+			}
+		}
+	}
+	return d.checkPlacement()
+}

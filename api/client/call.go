@@ -105,6 +105,7 @@ type call struct {
 	body    any           // as JSON; nil: none
 	raw     []byte        // in place of body
 	timeout time.Duration // for one node to answer
+	wait    time.Duration // how long the node may hold back its answer
 	meta    *Meta
 	from    string // of a PutChain
 	at      int    // the address of the last attempt
@@ -141,6 +142,7 @@ func newCall(method, path string, opts []CallOption) *call {
 }
 
 func (c *call) setWait(wait time.Duration) {
+	c.wait = wait
 	c.query.Set("wait", wait.String())
 	c.timeout += wait
 }

@@ -80,7 +80,7 @@ func (c *Client) stream(ctx context.Context, k *call, r io.Reader, size int64) (
 	k.download = !k.follows
 	var resp *http.Response
 	sent := false
-	err := c.tryAll(ctx, func(ctx context.Context, at int) error {
+	err := c.tryAll(ctx, k, func(ctx context.Context, at int) error {
 		if sent && seeks {
 			if _, err := seeker.Seek(begin, io.SeekStart); err != nil {
 				return fmt.Errorf("return to the start of the content: %w", err)

@@ -55,16 +55,11 @@ func (c *Client) do(ctx context.Context, k *call, out any) error {
 	}
 	switch {
 	case k.once:
-		at := int(c.first.Load())
-		err := try(ctx, at)
-		if err != nil && retryable(err) {
-			c.demote(at)
-		}
-		return err
+		return c.tryOne(ctx, k, int(c.first.Load()), try)
 	case k.method == http.MethodGet:
-		return c.tryAll(ctx, try)
+		return c.tryAll(ctx, k, try)
 	}
-	err := c.tryLeaderFirst(ctx, try)
+	err := c.tryLeaderFirst(ctx, k, try)
 	if err == nil {
 		c.noteWrite(ctx, forwarded)
 	}
@@ -116,9 +111,25 @@ func retryable(err error) bool {
 	return false
 }
 
+// attempt sends a call to one address.
+type attempt func(ctx context.Context, at int) error
+
+// tryOne makes one attempt, and takes the preference from the address if its node has failed. A caller's cancel says
+// nothing about the node. Neither does a deadline that ends while the node may still wait, as it does in a watch.
+func (c *Client) tryOne(ctx context.Context, k *call, at int, try attempt) error {
+	due := time.Now().Add(k.wait)
+	err := try(ctx, at)
+	deadline, _ := ctx.Deadline()
+	overdue := errors.Is(ctx.Err(), context.DeadlineExceeded) && deadline.After(due)
+	if err != nil && retryable(err) && (ctx.Err() == nil || overdue) {
+		c.demote(at)
+	}
+	return err
+}
+
 // tryAll tries the addresses in turn, with growing pauses between the rounds, until try
 // succeeds, fails permanently, or the time is over.
-func (c *Client) tryAll(ctx context.Context, try func(ctx context.Context, at int) error) error {
+func (c *Client) tryAll(ctx context.Context, k *call, try attempt) error {
 	until := time.Now().Add(c.retry)
 	backoff := backoffMin
 	for {
@@ -130,11 +141,10 @@ func (c *Client) tryAll(ctx context.Context, try func(ctx context.Context, at in
 				at = (at + 1) % len(c.addrs)
 			}
 			tried[at] = true
-			if err = try(ctx, at); err == nil || !retryable(err) {
+			if err = c.tryOne(ctx, k, at, try); err == nil || !retryable(err) {
 				c.first.Store(int64(at))
 				return err
 			}
-			c.demote(at)
 			if ctx.Err() != nil {
 				return ended(ctx, err)
 			}

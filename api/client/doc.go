@@ -9,7 +9,8 @@
 // While a call or stream makes no progress, the client probes its node at /readyz. If that node
 // is silent or knows no leader, and another one is in better health, a call goes there after about
 // a second, and a stream within five. A node that is only slow keeps its requests. An address also
-// loses its preference if the caller's context ends before it answers.
+// loses its preference if its answer is overdue at the caller's deadline, but not if the caller
+// cancels.
 //
 // Errors of the cluster are of type [*api.Problem], which has a code.
 //

@@ -3,6 +3,7 @@ package client
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -100,7 +101,7 @@ func (c *Client) eventStream(ctx context.Context, k *call, after *string, yield 
 		}
 		e = Event{}
 	}
-	if err := lines.Err(); err != nil {
+	if err := cmp.Or(lines.Err(), ctx.Err()); err != nil {
 		return &unanswered{fmt.Errorf("read events: %w", err)}
 	}
 	c.demote(k.at) // the node stops, or has no leader

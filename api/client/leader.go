@@ -19,18 +19,17 @@ const (
 )
 
 // tryLeaderFirst is like tryAll, but begins where the leader was found. It forgets that address when it fails.
-func (c *Client) tryLeaderFirst(ctx context.Context, try func(ctx context.Context, at int) error) error {
+func (c *Client) tryLeaderFirst(ctx context.Context, k *call, try attempt) error {
 	if writer := c.writer.Load(); writer > 0 {
-		err := try(ctx, int(writer-1))
+		err := c.tryOne(ctx, k, int(writer-1), try)
 		if err == nil || !retryable(err) {
 			return err
 		}
-		c.demote(int(writer - 1))
 		if ctx.Err() != nil {
 			return ended(ctx, err)
 		}
 	}
-	return c.tryAll(ctx, try)
+	return c.tryAll(ctx, k, try)
 }
 
 // noteWrite looks for the leader if many writes were forwarded. That costs the servers twice the work.

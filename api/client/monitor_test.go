@@ -201,6 +201,60 @@ func TestShortDeadlines(t *testing.T) {
 	}
 }
 
+// A caller that ends its request leaves the preference with a node, unless that node's answer was overdue.
+func TestEndedRequestsKeepHealthyNode(t *testing.T) {
+	const end = 300 * time.Millisecond
+	poll := func(wait time.Duration) func(context.Context, *Client) error {
+		return func(ctx context.Context, c *Client) error {
+			_, err := c.Chain(ctx, "c", After(7, wait))
+			return err
+		}
+	}
+	watch := func(ctx context.Context, c *Client) (last error) {
+		for _, err := range c.Watch(ctx, "", Position{}) {
+			last = err
+		}
+		return last
+	}
+	longSync := func(ctx context.Context, c *Client) error {
+		_, err := c.Sync(ctx, "p", api.SyncRequest{WaitMS: 1000})
+		return err
+	}
+	busy := ailing{work: time.Second}
+	for _, tc := range []struct {
+		name     string
+		node     ailing
+		call     func(context.Context, *Client) error
+		deadline time.Duration // the caller cancels at end
+		stays    bool
+	}{
+		{"canceled watch", ailing{}, watch, time.Hour, true},
+		{"canceled write", busy, thaw, time.Hour, true},
+		{"canceled upload", busy, putFrom(strings.NewReader("x"), 1), time.Hour, true},
+		{"canceled sync", busy, longSync, time.Hour, true},
+		{"deadline of a watch", ailing{}, watch, end / 2, true},
+		{"deadline of a long poll", ailing{}, poll(time.Minute), end / 2, true},
+		{"deadline before the call", busy, thaw, 0, true},
+		{"overdue poll", ailing{hangs: true}, poll(end / 4), end / 2, false},
+		{"overdue watch", ailing{hangs: true}, watch, end / 2, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, c := newWard(t, tc.node, ailing{})
+				c.writer.Store(1)
+				ctx, cancel := context.WithTimeout(t.Context(), tc.deadline)
+				defer cancel()
+				time.AfterFunc(end, cancel)
+				err := tc.call(ctx, c)
+				stays := c.first.Load() == 0 && c.writer.Load() == 1
+				if err == nil || stays != tc.stays {
+					t.Errorf("after the error %v, the client stays with its node: %t", err, stays)
+				}
+			})
+		})
+	}
+}
+
 // A hundred calls that wait for one node need no more probes than one does.
 func TestCallsShareProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -103,7 +103,8 @@ func (c *Client) Sync(ctx context.Context, pool string, in api.SyncRequest) (*ap
 	k := newCall(http.MethodPost, poolPath(pool)+"/sync", nil).with(in)
 	k.once = true
 	k.follows = in.WaitMS > 0
-	k.timeout += time.Duration(min(max(in.WaitMS, 0), time.Hour.Milliseconds())) * time.Millisecond
+	k.wait = time.Duration(min(max(in.WaitMS, 0), time.Hour.Milliseconds())) * time.Millisecond
+	k.timeout += k.wait
 	return get[api.SyncAnswer](ctx, c, k)
 }
 
